@@ -2,13 +2,11 @@ package singlevm
 
 import (
 	"context"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"os/user"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -16,36 +14,17 @@ import (
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/internal/textfile"
-	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 	"github.com/ciaocloud/ciao/templates"
 )
 
-// makeFiles makes the authority, all certificates, the cluster file and the users' environments. It
-// keeps what is there.
+// makeFiles makes the nodes' cluster files, founds the cluster on the first node, and makes the
+// users' certificates and environments. It keeps what is there.
 func (s *Setup) makeFiles(context.Context) error {
-	for _, directory := range []string{s.layout.pki(), s.layout.controller(), s.layout.gateway()} {
-		if err := os.MkdirAll(directory, 0o700); err != nil {
-			return fmt.Errorf("make %s: %w", directory, err)
-		}
-	}
-	if err := os.MkdirAll(s.layout.users(), 0o755); err != nil {
-		return fmt.Errorf("make %s: %w", s.layout.users(), err)
-	}
-	if err := errors.Join(s.copyPrograms(), s.followNameServers()); err != nil {
+	if err := errors.Join(os.MkdirAll(s.layout.gateway(), 0o700), os.MkdirAll(s.layout.users(), 0o755)); err != nil {
 		return err
 	}
-	authority, err := install.Authority(s.pki(), "ciao "+ClusterName)
-	if err != nil {
-		return err
-	}
-	if err := s.issueDaemons(authority); err != nil {
-		return err
-	}
-	if err := s.issueUsers(authority); err != nil {
-		return err
-	}
-	if err := s.keepStorage(); err != nil {
+	if err := errors.Join(s.copyPrograms(), s.followNameServers(), s.keepStorage()); err != nil {
 		return err
 	}
 	nodes, err := s.wantNodes()
@@ -53,11 +32,20 @@ func (s *Setup) makeFiles(context.Context) error {
 		return err
 	}
 	for _, n := range nodes {
-		if err := s.makeNode(n, authority); err != nil {
+		if err := s.writeClusterFile(n); err != nil {
 			return err
 		}
 	}
-	return nil
+	authority, err := node{s.layout, 1}.member().Found(s.config.APINames...)
+	if err != nil {
+		return err
+	}
+	for _, n := range nodes[1:] {
+		if n.member().Joined() { // its certificate may have expired while the machine was off
+			err = errors.Join(err, n.member().Certify(authority))
+		}
+	}
+	return errors.Join(err, s.issueUsers(authority))
 }
 
 // keepStorage saves the part "storage" of the cluster files for this setup, later ones and later
@@ -80,45 +68,6 @@ func (s *Setup) keepStorage() error {
 	return replaceFile(s.layout.storageFile(), []byte(text), 0o600)
 }
 
-func (s *Setup) pki() config.PKI { return config.PKI{Directory: s.layout.pki()} }
-
-// issueDaemons gives each daemon, except launchers, a certificate with its role alone.
-func (s *Setup) issueDaemons(authority *certs.Authority) error {
-	names, err := s.apiNames()
-	if err != nil {
-		return err
-	}
-	for name, subject := range map[string]func() certs.Subject{
-		config.SchedulerCertificate:  func() certs.Subject { return certs.Node(ssntp.NewID(), ssntp.RoleScheduler, hostAddress) },
-		config.ControllerCertificate: func() certs.Subject { return certs.Node(ssntp.NewID(), ssntp.RoleController) },
-		config.APICertificate:        func() certs.Subject { return certs.Web(names...) },
-	} {
-		if err := install.Issue(authority, s.pki(), name, subject); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// apiNames are what the API's certificate must say. One that lacks a name is removed, so that its
-// successor has those of both.
-func (s *Setup) apiNames() ([]string, error) {
-	names := append([]string{hostAddress, "127.0.0.1", "localhost"}, s.config.APINames...)
-	if host, err := os.Hostname(); err == nil {
-		names = append(names, host)
-	}
-	file := s.pki().CertificateFile(config.APICertificate)
-	had, err := certs.LoadCertificate(file)
-	if err == nil && slices.ContainsFunc(s.config.APINames, func(name string) bool { return had.VerifyHostname(name) != nil }) {
-		names = append(names, certs.Inspect(had).Names...)
-		if err := os.Remove(file); err != nil {
-			return nil, fmt.Errorf("replace the API's certificate: %w", err)
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names), nil
-}
-
 // issueUsers gives the operator and each tenant a certificate, and the file of environment
 // variables that goes with it.
 func (s *Setup) issueUsers(authority *certs.Authority) error {
@@ -126,7 +75,7 @@ func (s *Setup) issueUsers(authority *certs.Authority) error {
 	if err != nil {
 		return err
 	}
-	if err := replaceFile(s.layout.userCA(), inPEM("CERTIFICATE", authority.Certificate.Raw), 0o644); err != nil {
+	if err := certs.SaveCertificate(s.layout.userCA(), authority.Certificate); err != nil {
 		return err
 	}
 	subjects := map[string]certs.Subject{operatorName: certs.User(operatorName, "admin")}
@@ -148,10 +97,6 @@ func (s *Setup) issueUsers(authority *certs.Authority) error {
 		}
 	}
 	return s.giveToCaller()
-}
-
-func inPEM(kind string, der []byte) []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 }
 
 // giveToCaller makes the users' files readable by whoever called sudo.
@@ -213,7 +158,7 @@ func (s *Setup) writeClusterFile(n node) error {
 	text, err := templates.Render("singlevm/cluster.yaml", clusterFile{
 		Version: config.Version, Name: ClusterName, TimeScale: s.config.TimeScale, Address: hostAddress,
 		SSNTPPort: config.SSNTPPort, APIPort: config.APIPort, Placement: config.Spread, Docker: s.engine.DaemonHost(), Hostname: hostname, Number: n.number,
-		PKI: n.pki().Directory, Scheduler: s.layout.scheduler(), Controller: s.layout.controller(), Launcher: n.directory(),
+		PKI: n.files().pki(), Scheduler: s.layout.scheduler(), Controller: s.layout.controller(), Launcher: n.directory(),
 		Underlay: underlayBridge, Blocked: []string{underlayPrefix, underlayPrefix6},
 	})
 	if err != nil {
@@ -223,14 +168,8 @@ func (s *Setup) writeClusterFile(n node) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read the part storage of the cluster file: %w", err)
 	}
-	text += string(storage)
-	if _, err := config.Parse(n.clusterFile(), []byte(text)); err != nil {
-		return err
-	}
-	if old, err := os.ReadFile(n.clusterFile()); err == nil && string(old) == text {
-		return nil // a new time would restart the daemons
-	}
-	return replaceFile(n.clusterFile(), []byte(text), 0o600)
+	_, err = install.WriteClusterFile(n.member().ClusterFile(), text+string(storage))
+	return err
 }
 
 func exists(name string) bool {

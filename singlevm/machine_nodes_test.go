@@ -55,6 +55,9 @@ func TestMachineNodes(t *testing.T) {
 		t.Errorf("node 3 was removed and is listed:\n%s", got.out)
 	}
 	m.must("node", "add")
+	if left, err := m.user(operatorName).Tokens(ctx); err != nil || len(left) > 0 {
+		t.Errorf("the nodes have joined, and left the tokens %v, %v", left, err)
+	}
 	m.must("verify")
 	m.cleanup()
 	m.restored("everything that was done to nodes, and cleanup")

@@ -13,11 +13,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
-	"github.com/ciaocloud/ciao/ssntp"
-	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 // maxNodes bounds the launchers on one machine.
@@ -47,9 +44,9 @@ func (n node) files() layout {
 	return layout{n.home()}
 }
 
-func (n node) pki() config.PKI     { return config.PKI{Directory: n.files().pki()} }
-func (n node) directory() string   { return n.files().launcher() }
-func (n node) clusterFile() string { return n.files().clusterFile() }
+func (n node) member() install.Member { return install.Member{Directory: n.files().root} }
+func (n node) id() (string, error)    { return n.member().ID() }
+func (n node) directory() string      { return n.files().launcher() }
 
 // daemon returns the name of the node's launcher.
 func (n node) daemon() string {
@@ -78,19 +75,6 @@ func numbered(hostname string, number int) string {
 		short += "." + domain
 	}
 	return short
-}
-
-// id returns the node's id, or "" if it never had a certificate.
-func (n node) id() (string, error) {
-	certificate, err := certs.LoadCertificate(n.pki().CertificateFile(config.LauncherCertificate))
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	if err != nil {
-		return "", err
-	}
-	identity, err := ssntp.IdentityOf(certificate)
-	return identity.ID.String(), err
 }
 
 // nodes are those that there are, in the order of their numbers.
@@ -163,7 +147,7 @@ func (s *Setup) wantNodes() ([]node, error) {
 		have = append(have, node{s.layout, freeNumber(have)})
 	}
 	for _, n := range have {
-		for _, directory := range []string{n.home(), n.directory(), n.pki().Directory} {
+		for _, directory := range []string{n.home(), n.directory(), n.files().pki()} {
 			if err := os.MkdirAll(directory, 0o700); err != nil {
 				return nil, fmt.Errorf("make the directory of node %d: %w", n.number, err)
 			}
@@ -182,75 +166,23 @@ func freeNumber(have []node) int {
 	}
 }
 
-// makeNode makes what a node's launcher reads: the authority's certificate, its own, and its
-// cluster file.
-func (s *Setup) makeNode(n node, authority *certs.Authority) error {
-	if !exists(n.pki().CAFile()) {
-		if err := replaceFile(n.pki().CAFile(), inPEM("CERTIFICATE", authority.Certificate.Raw), 0o644); err != nil {
-			return err
-		}
+// daemons are those that should run for a node. The scheduler and the controller, which belong to
+// the first one, run on when that is stopped.
+func (n node) daemons() ([]supervise.Daemon, error) {
+	if !n.member().Joined() {
+		return nil, nil
 	}
-	subject := func() certs.Subject { return certs.Node(ssntp.NewID(), ssntp.RoleAgent|ssntp.RoleNetAgent) }
-	if err := install.Issue(authority, n.pki(), config.LauncherCertificate, subject); err != nil {
-		return err
-	}
-	return s.writeClusterFile(n)
-}
-
-// launchers are the daemons of the nodes that are not stopped.
-func (s *Setup) launchers() ([]supervise.Daemon, error) {
-	nodes, err := s.nodes()
+	all, err := n.member().Daemons(n.layout.program("ciao"))
 	if err != nil {
 		return nil, err
 	}
-	var daemons []supervise.Daemon
-	for _, n := range nodes {
-		if n.fault() == stopped {
-			continue
-		}
-		program := s.layout.program("ciao")
-		identity, err := supervise.IdentityOf(program, n.clusterFile())
-		if err != nil {
-			return nil, err
-		}
-		daemons = append(daemons, supervise.Daemon{
-			Name: n.daemon(), Summary: "node " + strconv.Itoa(n.number), Identity: identity,
-			Command:  []string{program, "run", "launcher", "--config", n.clusterFile()},
-			After:    []string{"scheduler", "dhcp"},
-			Children: true, // CNCIs outlive the launcher
-		})
+	all[0].After = []string{"gateway"}
+	launcher := &all[len(all)-1]
+	launcher.Name, launcher.Summary, launcher.After = n.daemon(), "node "+strconv.Itoa(n.number), []string{"scheduler", "dhcp"}
+	if n.fault() == stopped {
+		return all[:len(all)-1], nil
 	}
-	return daemons, nil
-}
-
-// nodesReady returns an error that names the node that is not ready. An evacuated node counts as
-// ready.
-func (s *Setup) nodesReady(ctx context.Context) error {
-	all, err := s.nodes()
-	if err != nil {
-		return err
-	}
-	known, err := s.knownNodes(ctx)
-	if err != nil {
-		return err
-	}
-	for _, n := range all {
-		id, err := n.id()
-		if err != nil {
-			return err
-		}
-		if one := known[id]; one.State != cluster.NodeReady && one.State != cluster.NodeMaintenance {
-			return fmt.Errorf("node %d is %s, not ready%s", n.number, stateText(one.State), because(one.Reason))
-		}
-	}
-	return nil
-}
-
-func because(reason string) string {
-	if reason == "" {
-		return ""
-	}
-	return ": " + reason
+	return all, nil
 }
 
 // knownNodes returns the cluster's nodes by their ids, without those that have not reported yet.

@@ -163,8 +163,8 @@ func (s *Setup) AddNode(ctx context.Context) (number int, err error) {
 		return 0, terminal.Usage("there are %d nodes, which is as many as one machine carries; `singlevm node remove` makes room", maxNodes)
 	}
 	return number, s.steps(ctx, []step{
-		{fmt.Sprintf("certificate and cluster file of node %d", number), s.makeFiles},
-		{"its launcher", s.startDaemons},
-		{"it is ready", s.waitReady},
+		{fmt.Sprintf("cluster file of node %d", number), s.makeFiles},
+		{"daemons", s.startDaemons},
+		{"it joins and is ready", s.joinNodes},
 	})
 }

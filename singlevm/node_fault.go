@@ -58,6 +58,9 @@ func (s *Setup) Break(ctx context.Context, number int, wanted fault) error {
 	if have := n.fault(); have != "" && have != wanted {
 		return fmt.Errorf("%w: node %d is %s; `singlevm node heal %d` makes it whole first", cluster.ErrConflict, number, have, number)
 	}
+	if id == "" {
+		return fmt.Errorf("%w: node %d has not joined yet; `singlevm setup` completes it", cluster.ErrConflict, number)
+	}
 	if err := replaceFile(n.faultFile(), []byte(wanted+"\n"), 0o644); err != nil {
 		return err
 	}

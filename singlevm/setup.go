@@ -3,6 +3,7 @@ package singlevm
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -121,7 +122,7 @@ func (s *Setup) Run(ctx context.Context) error {
 	}, images, []step{
 		{"nodes that were broken", s.healAll},
 		{"daemons: gateway, dhcp, scheduler, controller, launchers", s.startDaemons},
-		{"the controller answers and the nodes are ready", s.waitReady},
+		{"the controller answers and the nodes are ready", s.joinNodes},
 		{"tenants " + fmt.Sprint(tenantNames) + " and workloads", s.makeTenants},
 	}))
 }
@@ -179,39 +180,42 @@ func (s *Setup) daemons() ([]supervise.Daemon, error) {
 	if err != nil {
 		dnsmasq = "/usr/sbin/dnsmasq"
 	}
-	singlevm, ciao := s.layout.program("singlevm"), s.layout.program("ciao")
-	role := func(name, summary string, after ...string) supervise.Daemon {
-		return supervise.Daemon{Name: name, Summary: summary, Command: []string{ciao, "run", name, "--config", s.layout.clusterFile()}, After: after}
-	}
 	daemons := []supervise.Daemon{
-		{Name: "gateway", Summary: "the underlay's way out", Command: []string{singlevm, "gateway", "--directory", s.layout.root}},
+		{Name: "gateway", Summary: "the underlay's way out", Command: []string{s.layout.program("singlevm"), "gateway", "--directory", s.layout.root}},
 		{Name: "dhcp", Summary: "the underlay's DHCP and DNS", Command: append([]string{dnsmasq}, s.dhcpArguments()...), After: []string{"gateway"}},
-		role("scheduler", "the hub", "gateway"),
-		role("controller", "state and API", "scheduler"),
 	}
 	for i := range daemons {
 		if daemons[i].Identity, err = supervise.IdentityOf(daemons[i].Command[0], s.layout.clusterFile()); err != nil {
 			return nil, err
 		}
 	}
-	launchers, err := s.launchers()
-	return append(daemons, launchers...), err
+	nodes, err := s.nodes()
+	for _, n := range nodes {
+		own, problem := n.daemons()
+		daemons, err = append(daemons, own...), errors.Join(err, problem)
+	}
+	return daemons, err
 }
+
+// upLimit is how long daemons that were started may take until they work.
+const upLimit = 30 * time.Second
 
 // waitReady waits until the cluster can run instances.
 func (s *Setup) waitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, s.scaled(30*time.Second))
+	waiting, cancel := context.WithTimeout(ctx, s.scaled(upLimit))
 	defer cancel()
-	err := until(ctx, 10*time.Millisecond, func() error {
-		if err := s.nodesReady(ctx); err != nil {
-			return cmp.Or(s.failedDaemon(ctx), err)
+	nodes, err := s.nodes()
+	for _, n := range nodes {
+		if _, err := n.member().Await(waiting); err != nil {
+			return s.notUp(ctx, fmt.Errorf("node %d: %w", n.number, err))
 		}
-		return nil
-	})
-	if err != nil {
-		return fmt.Errorf("%w: the cluster did not come up: %w; `singlevm doctor`, `singlevm status` and `singlevm logs` tell more", cluster.ErrTimeout, err)
 	}
-	return nil
+	return err
+}
+
+// notUp is the error of a wait for the cluster. A daemon that keeps ending is the better reason.
+func (s *Setup) notUp(ctx context.Context, why error) error {
+	return fmt.Errorf("%w: the cluster did not come up: %w; `singlevm doctor`, `singlevm status` and `singlevm logs` tell more", cluster.ErrTimeout, cmp.Or(supervise.Trouble(ctx, s.supervisor), why))
 }
 
 // until repeats try until it succeeds, with pauses. When ctx ends, it returns the last error that
@@ -236,20 +240,6 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	case <-time.After(d):
 		return true
 	}
-}
-
-// failedDaemon returns the problem of a daemon that keeps ending. It explains why a wait failed.
-func (s *Setup) failedDaemon(ctx context.Context) error {
-	all, err := s.supervisor.Status(ctx)
-	if err != nil {
-		return err
-	}
-	for _, daemon := range all {
-		if !daemon.Running && daemon.Restarts > 2 {
-			return fmt.Errorf("%s keeps ending (%s)", daemon.Name, daemon.Problem)
-		}
-	}
-	return nil
 }
 
 func (s *Setup) scaled(d time.Duration) time.Duration {

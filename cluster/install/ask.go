@@ -39,45 +39,36 @@ func (e Enrollment) ask(ctx context.Context, request []byte) (joined api.Joined,
 	if err != nil {
 		return joined, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	call, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+address+api.JoinPath, bytes.NewReader(body))
-	if err != nil {
-		return joined, err
-	}
-	call.Header.Set("Content-Type", "application/json")
 	transport := &http.Transport{TLSClientConfig: e.security(host)}
 	defer transport.CloseIdleConnections()
-	answer, err := transport.RoundTrip(call)
+	_, err = call(ctx, transport, http.MethodPost, address, api.JoinPath, body, &joined)
+	return joined, err
+}
+
+// call sends one request to the API, and reads the answer into result unless it is empty.
+func call(ctx context.Context, transport *http.Transport, method, address, path string, body []byte, result any) (empty bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, method, "https://"+address+path, bytes.NewReader(body))
 	if err != nil {
-		return joined, unanswered(ctx, address, err)
+		return false, err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	answer, err := transport.RoundTrip(request)
+	if err != nil {
+		return false, unanswered(ctx, address, err)
 	}
 	defer answer.Body.Close()
-	text, err := readAnswer(answer)
-	if err != nil {
-		return joined, unanswered(ctx, address, err)
+	text, err := io.ReadAll(io.LimitReader(answer.Body, maxAnswer))
+	switch {
+	case err != nil:
+		return false, unanswered(ctx, address, err)
+	case answer.StatusCode == http.StatusNoContent:
+		return true, nil
+	case answer.StatusCode != http.StatusOK:
+		return false, refusal(address, answer, text)
 	}
-	if answer.StatusCode != http.StatusOK {
-		return joined, refusal(address, answer, text)
-	}
-	return joined, cluster.Wrap(json.Unmarshal(text, &joined), "the answer of %s cannot be read", address)
-}
-
-func readAnswer(answer *http.Response) ([]byte, error) {
-	return io.ReadAll(io.LimitReader(answer.Body, maxAnswer))
-}
-
-// memberTransport speaks to the cluster with the certificate of this machine's node.
-func memberTransport(pki config.PKI) (*http.Transport, error) {
-	roots, err := certs.LoadPool(pki.CAFile())
-	if err != nil {
-		return nil, err
-	}
-	own, err := certs.Load(pki.CertificateFile(config.LauncherCertificate), pki.KeyFile(config.LauncherCertificate))
-	if err != nil {
-		return nil, err
-	}
-	return &http.Transport{TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, Certificates: []tls.Certificate{*own.TLS()}}}, nil
+	return false, cluster.Wrap(json.Unmarshal(text, result), "the answer of %s cannot be read", address)
 }
 
 // endpoint completes an address.

@@ -5,13 +5,70 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
+	"slices"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/statefile"
+	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
+
+// Found makes a member that has a cluster file the first one of its cluster: it gets the authority
+// and the certificates of all daemons. What is there and good stays. apiNames are further names and
+// addresses by which the API is reached.
+func (m Member) Found(apiNames ...string) (*certs.Authority, error) {
+	settings, err := config.Load(m.ClusterFile())
+	if err != nil {
+		return nil, err
+	}
+	names, err := namesOf(settings)
+	if err != nil {
+		return nil, err
+	}
+	pki := settings.PKI
+	if err := errors.Join(os.MkdirAll(pki.Directory, 0o755), os.MkdirAll(settings.Controller.Directory, 0o700)); err != nil {
+		return nil, err
+	}
+	authority, err := Authority(pki, "ciao "+settings.Name)
+	if err != nil {
+		return nil, err
+	}
+	for name, subject := range map[string]func() certs.Subject{
+		config.SchedulerCertificate:  func() certs.Subject { return certs.Node(ssntp.NewID(), ssntp.RoleScheduler, names...) },
+		config.APICertificate:        func() certs.Subject { return certs.Web(slices.Concat(names, apiNames)...) },
+		config.ControllerCertificate: func() certs.Subject { return certs.Node(ssntp.NewID(), ssntp.RoleController) },
+	} {
+		if err := Issue(authority, pki, name, subject); err != nil {
+			return nil, err
+		}
+	}
+	return authority, errors.Join(m.Certify(authority), statefile.SyncDirectory(pki.Directory))
+}
+
+// Certify gives the member's launcher a good certificate, where the authority is at hand.
+func (m Member) Certify(authority *certs.Authority) error {
+	return Issue(authority, m.PKI(), config.LauncherCertificate, func() certs.Subject { return certs.Node(ssntp.NewID(), ssntp.RoleAgent|ssntp.RoleNetAgent) })
+}
+
+// namesOf are the names and addresses by which the daemons of this machine are reached.
+func namesOf(settings config.Cluster) ([]string, error) {
+	names := []string{"localhost", "127.0.0.1"}
+	if host, err := os.Hostname(); err == nil && host != "localhost" {
+		names = append(names, host)
+	}
+	for _, address := range append([]string{settings.Controller.Address}, settings.Scheduler.Addresses...) {
+		host, _, err := net.SplitHostPort(address)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %q in the cluster file: %w", cluster.ErrInvalid, address, err)
+		}
+		names = append(names, host)
+	}
+	return names, nil
+}
 
 // Authority reads the cluster's authority, or makes one of that name where there is none. A machine
 // that has the authority's certificate without its key belongs to a cluster already.
@@ -27,20 +84,24 @@ func Authority(pki config.PKI, name string) (*certs.Authority, error) {
 }
 
 // Issue makes a daemon's certificate with its key, if there is none. A certificate that is old, of
-// another authority, or without its key, gets a successor for the same subject, which the daemon
-// adopts by itself.
+// another authority, without its key or without one of the subject's names gets a successor, which
+// the daemon adopts by itself. That keeps the identity and the names that it had.
 func Issue(authority *certs.Authority, pki config.PKI, name string, subject func() certs.Subject) error {
 	certificate, key := pki.CertificateFile(name), pki.KeyFile(name)
+	wanted := subject()
 	switch had, err := certs.LoadCertificate(certificate); {
 	case err == nil:
-		if _, err := certs.Load(certificate, key); err == nil && !outdated(authority, had) {
+		lacking := slices.DeleteFunc(slices.Clone(wanted.Names), func(name string) bool { return had.VerifyHostname(name) == nil })
+		if _, err := certs.Load(certificate, key); err == nil && !outdated(authority, had) && len(lacking) == 0 {
 			return nil
 		}
-		subject = func() certs.Subject { return certs.SubjectOf(had) }
+		wanted = certs.SubjectOf(had)
+		wanted.Names = append(wanted.Names, lacking...)
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
-	pair, err := authority.Issue(subject())
+	wanted.Names = slices.Compact(slices.Sorted(slices.Values(wanted.Names)))
+	pair, err := authority.Issue(wanted)
 	if err != nil {
 		return err
 	}

@@ -2,8 +2,10 @@ package install
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -96,5 +99,44 @@ func TestIssueAgain(t *testing.T) {
 	}
 	if _, err := Authority(pki, "test"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the authority of others was replaced: %v", err)
+	}
+}
+
+// TestFoundAgain: certificates get the names that are new and keep the others, and every daemon
+// stays who it is.
+func TestFoundAgain(t *testing.T) {
+	m := Member{t.TempDir()}
+	found := func(address string, apiNames ...string) map[string]certs.Summary {
+		t.Helper()
+		_, err := WriteClusterFile(m.ClusterFile(), fmt.Sprintf(`api_version: ciao/v1
+name: test
+pki: {directory: %[1]s/pki}
+scheduler: {addresses: ['%[2]s:8888']}
+controller: {address: '%[2]s:8889', directory: %[1]s/controller}
+network: {underlay: lo}
+`, m.Directory, address))
+		require.NoError(t, err)
+		_, err = m.Found(apiNames...)
+		require.NoError(t, err)
+		all := map[string]certs.Summary{}
+		for _, name := range []string{config.SchedulerCertificate, config.APICertificate, config.LauncherCertificate} {
+			certificate, err := certs.LoadCertificate(m.PKI().CertificateFile(name))
+			require.NoError(t, err)
+			all[name] = certs.Inspect(certificate)
+		}
+		return all
+	}
+	first, moved := found("127.9.0.1", "a.test"), found("127.9.0.2", "b.test")
+	for name, now := range found("127.9.0.2") {
+		if now.Identity != first[name].Identity || now.Serial != moved[name].Serial {
+			t.Errorf("%s was %v, then %v, and is %v", name, first[name], moved[name], now)
+		}
+	}
+	for name, wanted := range map[string][]string{config.SchedulerCertificate: {"127.9.0.2"}, config.APICertificate: {"localhost", "127.9.0.2", "a.test", "b.test"}} {
+		for _, one := range wanted {
+			if !slices.Contains(moved[name].Names, one) {
+				t.Errorf("%s is for %v, not for %s", name, moved[name].Names, one)
+			}
+		}
 	}
 }

@@ -15,5 +15,6 @@
 // machine that was killed at any moment does the same again, and is the same node. So does one
 // that is a member: it gets the present settings, even if the token has expired meanwhile.
 //
-// The first machine has no cluster to ask: [Authority], [Issue] and [IssueUser] make what it needs.
+// The first machine has no cluster to ask: [Member.Found] makes what it needs. [Machine] puts these
+// steps together for `ciao init`, `ciao join` and `ciao leave`, and singlevm for its nodes.
 package install

@@ -8,9 +8,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"path/filepath"
 	"strconv"
-	"time"
 
 	engine "github.com/docker/docker/client"
 
@@ -18,9 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
-	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 	"github.com/ciaocloud/ciao/templates"
 )
@@ -35,9 +31,6 @@ type First struct {
 	// present one, or that of the link with the default route.
 	Address string
 }
-
-// readyLimit is how long a machine's daemons may take until its node is ready.
-const readyLimit = time.Minute
 
 // Init makes this machine the first one of a cluster: it runs a scheduler, a controller and a
 // launcher. It may be repeated after whatever went wrong, and repairs what is missing. It returns
@@ -62,15 +55,22 @@ func (m Machine) Init(ctx context.Context, first First) (address string, token a
 	if err != nil {
 		return "", token, err
 	}
-	if err := m.issue(settings); err != nil {
+	authority, err := m.member().Found()
+	if err != nil {
+		return "", token, err
+	}
+	if err := IssueUser(authority, m.AdminFile(), certs.User("admin", api.Admin)); err != nil {
 		return "", token, err
 	}
 	if err := m.start(ctx); err != nil {
 		return "", token, err
 	}
+	if _, err := m.await(ctx, settings.Name); err != nil {
+		return "", token, err
+	}
 	address, _, err = net.SplitHostPort(settings.Controller.Address)
 	if err == nil {
-		token, err = m.await(ctx, settings)
+		token, err = m.token(ctx, settings)
 	}
 	return address, token, err
 }
@@ -106,13 +106,7 @@ func (m Machine) settle(first First) (settings config.Cluster, err error) {
 	if text, err = yamlfile.Merge(text, data); err != nil {
 		return settings, fmt.Errorf("%s: %w", m.ClusterFile(), err)
 	}
-	if settings, err = config.Parse(m.ClusterFile(), []byte(text)); err != nil || text == string(present) {
-		return settings, err
-	}
-	if err := os.MkdirAll(filepath.Dir(m.ClusterFile()), 0o755); err != nil {
-		return settings, err
-	}
-	return settings, statefile.Write(m.ClusterFile(), []byte(text), true)
+	return WriteClusterFile(m.ClusterFile(), text)
 }
 
 // newSettings is the cluster file of a machine that has none, without what the cluster decides.
@@ -128,127 +122,12 @@ func (m Machine) newSettings(link string) (string, error) {
 	})
 }
 
-// issue makes the authority and the certificates of this machine's daemons and of its operator.
-func (m Machine) issue(settings config.Cluster) error {
-	pki := settings.PKI
-	for directory, mode := range map[string]os.FileMode{pki.Directory: 0o755, settings.Controller.Directory: 0o700} {
-		if err := os.MkdirAll(directory, mode); err != nil {
-			return err
-		}
-	}
-	authority, err := Authority(pki, "ciao "+settings.Name)
+// token creates a token for the next machines.
+func (m Machine) token(ctx context.Context, settings config.Cluster) (api.Token, error) {
+	operator, err := client.New(client.Config{Controller: apiAddress(settings), Certificate: m.AdminFile(), CA: settings.PKI.CAFile()})
 	if err != nil {
-		return err
-	}
-	names, err := namesOf(settings)
-	if err != nil {
-		return err
-	}
-	for _, d := range []struct {
-		name    string
-		subject func() certs.Subject
-	}{
-		{config.SchedulerCertificate, func() certs.Subject { return certs.Node(ssntp.NewID(), ssntp.RoleScheduler, names...) }},
-		{config.APICertificate, func() certs.Subject { return certs.Web(names...) }},
-		{config.ControllerCertificate, func() certs.Subject { return certs.Node(ssntp.NewID(), ssntp.RoleController) }},
-		{config.LauncherCertificate, func() certs.Subject { return certs.Node(ssntp.NewID(), ssntp.RoleAgent|ssntp.RoleNetAgent) }},
-	} {
-		if d.name == config.SchedulerCertificate || d.name == config.APICertificate {
-			if err := dropUnlessFor(pki.CertificateFile(d.name), names); err != nil {
-				return err
-			}
-		}
-		if err := Issue(authority, pki, d.name, d.subject); err != nil {
-			return err
-		}
-	}
-	return IssueUser(authority, m.AdminFile(), certs.User("admin", api.Admin))
-}
-
-// namesOf are the names and addresses by which the daemons of this machine are reached.
-func namesOf(settings config.Cluster) ([]string, error) {
-	names := []string{"localhost", "127.0.0.1"}
-	if host, err := os.Hostname(); err == nil && host != "localhost" {
-		names = append(names, host)
-	}
-	for _, address := range append([]string{settings.Controller.Address}, settings.Scheduler.Addresses...) {
-		host, _, err := net.SplitHostPort(address)
-		if err != nil {
-			return nil, fmt.Errorf("%w: %q in the cluster file: %w", cluster.ErrInvalid, address, err)
-		}
-		names = append(names, host)
-	}
-	return names, nil
-}
-
-// dropUnlessFor removes a certificate that lacks one of the names, as after a change of the
-// machine's address, so that another one is issued.
-func dropUnlessFor(file string, names []string) error {
-	had, err := certs.LoadCertificate(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if had.VerifyHostname(name) != nil {
-			return os.Remove(file)
-		}
-	}
-	return nil
-}
-
-// await waits until the machine's own node is ready, and then creates a token for the next ones.
-func (m Machine) await(ctx context.Context, settings config.Cluster) (token api.Token, err error) {
-	id, err := m.id(settings.PKI)
-	if err != nil {
-		return token, err
-	}
-	how, _ := m.Operator()
-	how.Controller = net.JoinHostPort("localhost", strconv.Itoa(config.APIPort)) // its own way may be closed to it
-	operator, err := client.New(how)
-	if err != nil {
-		return token, err
+		return api.Token{}, err
 	}
 	defer operator.Close()
-	waiting, cancel := context.WithTimeout(ctx, time.Duration(settings.TimeScale*float64(readyLimit)))
-	defer cancel()
-	err = until(waiting, func() error {
-		node, err := operator.Node(waiting, id)
-		if err != nil {
-			return err
-		}
-		return notReady(node)
-	})
-	if err != nil {
-		return token, m.gaveUp(ctx, settings.Name, err)
-	}
 	return operator.CreateToken(ctx, api.CreateToken{})
-}
-
-// id is that of this machine's node.
-func (m Machine) id(pki config.PKI) (string, error) {
-	certificate, err := certs.LoadCertificate(pki.CertificateFile(config.LauncherCertificate))
-	if err != nil {
-		return "", err
-	}
-	identity, err := ssntp.IdentityOf(certificate)
-	return identity.ID.String(), err
-}
-
-// notReady says why a node cannot take instances. One that is being evacuated counts as ready.
-func notReady(node api.Node) error {
-	if node.State == cluster.NodeReady || node.State == cluster.NodeMaintenance {
-		return nil
-	}
-	return fmt.Errorf("the node is %s: %s", node.State, node.Reason)
-}
-
-// gaveUp is the error of a machine whose node did not get ready in time.
-func (m Machine) gaveUp(ctx context.Context, name string, why error) error {
-	if trouble := m.trouble(ctx, name); trouble != nil {
-		why = trouble
-	}
-	return fmt.Errorf("%w: this machine's node did not get ready: %w; the same command goes on where this one ended", cluster.ErrTimeout, why)
 }

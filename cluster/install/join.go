@@ -2,17 +2,14 @@ package install
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/config"
 )
 
 // Newcomer is a machine that joins a cluster.
@@ -68,18 +65,8 @@ func (m Machine) Join(ctx context.Context, n Newcomer) (node api.Node, skew time
 	if err := m.start(ctx); err != nil {
 		return node, 0, err
 	}
-	waiting, cancel := context.WithTimeout(ctx, time.Duration(member.Settings.TimeScale*float64(readyLimit)))
-	defer cancel()
-	err = until(waiting, func() error {
-		if node, _, err = m.self(waiting, http.MethodGet, ""); err != nil {
-			return err
-		}
-		return notReady(node)
-	})
-	if err != nil {
-		return node, 0, m.gaveUp(ctx, member.Settings.Name, err)
-	}
-	return node, member.ClockSkew, nil
+	node, err = m.await(ctx, member.Settings.Name)
+	return node, member.ClockSkew, err
 }
 
 // enrollPatiently asks again while the cluster answers that it is too busy, as when many machines
@@ -114,39 +101,4 @@ func reachable(ctx context.Context, addresses []string) (problem error) {
 		problem = fmt.Errorf("%w: this machine does not reach the scheduler at %s (%w): let TCP through to that port", cluster.ErrUnavailable, address, err)
 	}
 	return problem
-}
-
-// self asks the controller about this machine's node, or to let it leave.
-func (m Machine) self(ctx context.Context, method, query string) (node api.Node, gone bool, err error) {
-	settings, err := config.Load(m.ClusterFile())
-	if err != nil {
-		return node, false, err
-	}
-	transport, err := memberTransport(settings.PKI)
-	if err != nil {
-		return node, false, err
-	}
-	defer transport.CloseIdleConnections()
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	address := settings.Controller.Address
-	call, err := http.NewRequestWithContext(ctx, method, "https://"+address+api.SelfPath+query, nil)
-	if err != nil {
-		return node, false, err
-	}
-	answer, err := transport.RoundTrip(call)
-	if err != nil {
-		return node, false, unanswered(ctx, address, err)
-	}
-	defer answer.Body.Close()
-	text, err := readAnswer(answer)
-	switch {
-	case err != nil:
-		return node, false, unanswered(ctx, address, err)
-	case answer.StatusCode == http.StatusNoContent:
-		return node, true, nil
-	case answer.StatusCode != http.StatusOK:
-		return node, false, refusal(address, answer, text)
-	}
-	return node, false, cluster.Wrap(json.Unmarshal(text, &node), "the answer of %s cannot be read", address)
 }

@@ -5,22 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 	"github.com/ciaocloud/ciao/internal/statefile"
-)
-
-// Deadlines of leaving.
-const (
-	emptyLimit  = 5 * time.Minute // until the node's instances are elsewhere
-	forgetLimit = time.Minute     // until the cluster knows that it is not connected
 )
 
 // leaving is a file that says that nothing kept the machine in its cluster. After an interrupted
@@ -58,7 +50,7 @@ func (m Machine) Leave(ctx context.Context, force bool) error {
 		if first {
 			err = m.last(ctx)
 		} else if m.has(config.LauncherCertificate) {
-			err = m.handOver(ctx)
+			err = m.member().HandOver(ctx)
 		}
 	}
 	if exists(m.state(leaving)) && (errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrPermission)) {
@@ -78,7 +70,7 @@ func (m Machine) Leave(ctx context.Context, force bool) error {
 		return err
 	}
 	if !first && m.has(config.LauncherCertificate) {
-		if err := m.forget(ctx, force); err != nil && !force {
+		if err := m.member().Forget(ctx, force); err != nil && !force {
 			return err
 		}
 	}
@@ -99,7 +91,7 @@ func (m Machine) last(ctx context.Context) error {
 		return err
 	}
 	defer operator.Close()
-	id, err := m.id(m.pki())
+	id, err := m.member().ID()
 	if err != nil {
 		return err
 	}
@@ -120,54 +112,10 @@ func (m Machine) last(ctx context.Context) error {
 	return nil
 }
 
-// handOver waits until the node's instances are elsewhere.
-func (m Machine) handOver(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, emptyLimit)
-	defer cancel()
-	for {
-		node, gone, err := m.self(ctx, http.MethodDelete, "")
-		if gone || err != nil || node.Instances == 0 && node.MemoryMiBAllocated == 0 {
-			return err
-		}
-		if len(node.Staying) > 0 {
-			return fmt.Errorf("%w: no other node takes %s: %s", cluster.ErrConflict, node.Staying[0].Name, node.Staying[0].Reason)
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%w: %d instances are still here; `ciao list events` tells more, and the same command goes on", cluster.ErrTimeout, node.Instances)
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
-}
-
-// forget has the cluster forget this machine's node, whose launcher has ended. A cluster that does
-// not know the certificate any more has done so.
-func (m Machine) forget(ctx context.Context, force bool) error {
-	query := ""
-	if force {
-		query = "?lost=true"
-	}
-	ctx, cancel := context.WithTimeout(ctx, forgetLimit)
-	defer cancel()
-	return until(ctx, func() error {
-		_, gone, err := m.self(ctx, http.MethodDelete, query)
-		switch {
-		case gone, errors.Is(err, cluster.ErrPermission), errors.Is(err, cluster.ErrNotFound):
-			return nil
-		case err != nil:
-			return err
-		}
-		return fmt.Errorf("%w: the cluster still takes this machine for connected", cluster.ErrTimeout)
-	})
-}
-
 // removeRemains removes what the launcher has made outside its directory.
 func (m Machine) removeRemains(ctx context.Context, settings config.Cluster) error {
-	if !m.has(config.LauncherCertificate) {
-		return nil
-	}
-	id, err := m.id(m.pki())
-	if err != nil {
+	id, err := m.member().ID()
+	if err != nil || id == "" {
 		return err
 	}
 	return Remains{

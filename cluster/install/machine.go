@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
@@ -26,13 +28,15 @@ type Machine struct {
 
 func (m Machine) file(name string) string { return filepath.Join("/", m.Root, name) }
 
+func (m Machine) member() Member { return Member{m.file("etc/ciao")} }
+
 // ClusterFile is the cluster file that the daemons read.
-func (m Machine) ClusterFile() string { return m.file("etc/ciao/cluster.yaml") }
+func (m Machine) ClusterFile() string { return m.member().ClusterFile() }
 
 // AdminFile has the certificate and key of an operator, on the first machine.
 func (m Machine) AdminFile() string { return m.pki().AdminFile() }
 
-func (m Machine) pki() config.PKI { return config.PKI{Directory: m.file("etc/ciao/pki")} }
+func (m Machine) pki() config.PKI { return m.member().PKI() }
 
 // state is the directory of a daemon, or of all that supervises them.
 func (m Machine) state(name string) string { return m.file("var/lib/ciao/" + name) }
@@ -70,36 +74,6 @@ func (m Machine) lock(ctx context.Context) (unlock func(), err error) {
 	return func() { _ = lock.Unlock() }, nil // the lock goes with the process in any case
 }
 
-// daemons are those of which this machine has the certificate.
-func (m Machine) daemons() (all []supervise.Daemon, err error) {
-	program, err := os.Executable()
-	if err != nil {
-		return nil, fmt.Errorf("find this program: %w", err)
-	}
-	identity, err := supervise.IdentityOf(program, m.ClusterFile(), m.pki().CAFile())
-	if err != nil {
-		return nil, err
-	}
-	for _, role := range []struct{ name, certificate, summary string }{
-		{"scheduler", config.SchedulerCertificate, "the hub"},
-		{"controller", config.ControllerCertificate, "state and API"},
-		{"launcher", config.LauncherCertificate, "instances on this machine"},
-	} {
-		if !m.has(role.certificate) {
-			continue
-		}
-		d := supervise.Daemon{
-			Name: role.name, Summary: role.summary, Identity: identity, Command: []string{program, "run", role.name, "--config", m.ClusterFile()},
-			Children: role.name == "launcher", // instances and CNCIs outlive it
-		}
-		for _, before := range all {
-			d.After = append(d.After, before.Name)
-		}
-		all = append(all, d)
-	}
-	return all, nil
-}
-
 // supervision is how the daemons are kept running. The mark names the machine's root, too, because
 // in a test several machines have the same processes.
 func (m Machine) supervision(cluster string) (supervise.Config, error) {
@@ -122,7 +96,7 @@ func (m Machine) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	daemons, err := m.daemons()
+	daemons, err := m.member().Daemons(supervision.Program)
 	if err != nil {
 		return err
 	}
@@ -149,39 +123,16 @@ func (m Machine) Supervise(ctx context.Context, log *slog.Logger) error {
 	return supervise.Serve(ctx, supervision, log)
 }
 
-// trouble says what keeps a daemon of this machine from running, to explain why a wait failed.
-func (m Machine) trouble(ctx context.Context, name string) error {
+// await waits until this machine's node is ready.
+func (m Machine) await(ctx context.Context, name string) (api.Node, error) {
 	supervision, err := m.supervision(name)
 	if err != nil {
-		return err
+		return api.Node{}, err
 	}
-	all, err := supervise.New(supervision).Status(ctx)
+	node, err := m.member().Await(ctx)
 	if err != nil {
-		return err
+		err = cmp.Or(supervise.Trouble(ctx, supervise.New(supervision)), err)
+		return node, fmt.Errorf("%w: this machine's node did not get ready: %w; the same command goes on where this one ended", cluster.ErrTimeout, err)
 	}
-	for _, daemon := range all {
-		if !daemon.Running || daemon.Restarts > 2 {
-			return fmt.Errorf("the %s does not stay up (%s): `journalctl -u ciao-%[1]s`, or %s without systemd, says why", daemon.Name, daemon.Problem, supervision.LogFile(daemon.Name))
-		}
-	}
-	return nil
-}
-
-// until repeats try until it succeeds. When ctx ends, it returns the last error that says more than
-// that.
-func until(ctx context.Context, try func() error) (problem error) {
-	for {
-		err := try()
-		if err == nil || problem == nil || ctx.Err() == nil {
-			problem = err
-		}
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return problem
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
+	return node, nil
 }

@@ -15,13 +15,21 @@ import (
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
-// Save writes what a launcher reads: the authority, the list of revoked certificates, the cluster
-// file, and at last the launcher's certificate.
+// Save writes what a launcher reads: the cluster file, and then the certificates.
 //
 // A machine that has a cluster file keeps its own settings in it, with their comments. One that has
 // none begins with the text first, which has what the cluster does not know, such as the machine's
 // link to the underlay.
 func (m *Membership) Save(file, first string) error {
+	if err := m.saveSettings(file, first); err != nil {
+		return err
+	}
+	return m.SaveCertificates()
+}
+
+// SaveCertificates writes the authority, the list of revoked certificates, and at last the
+// launcher's certificate. It is for callers that have written the cluster file themselves.
+func (m *Membership) SaveCertificates() error {
 	pki := m.enrollment.PKI
 	if had, err := certs.LoadCertificate(pki.CAFile()); err != nil || !had.Equal(m.authority) { // a new file restarts daemons
 		if err := certs.SaveCertificate(pki.CAFile(), m.authority); err != nil {
@@ -31,14 +39,11 @@ func (m *Membership) Save(file, first string) error {
 	if err := m.saveRevoked(); err != nil {
 		return err
 	}
-	if err := m.saveSettings(file, first); err != nil {
-		return err
-	}
 	// after a loss of power, too, the certificate must not be without the others
-	if err := errors.Join(statefile.SyncDirectory(pki.Directory), statefile.SyncDirectory(filepath.Dir(file))); err != nil {
+	if err := statefile.SyncDirectory(pki.Directory); err != nil {
 		return err
 	}
-	return certs.SaveCertificate(pki.CertificateFile(config.LauncherCertificate), m.certificate)
+	return errors.Join(certs.SaveCertificate(pki.CertificateFile(config.LauncherCertificate), m.certificate), statefile.SyncDirectory(pki.Directory))
 }
 
 // saveRevoked writes the list of revoked certificates, unless the machine has a newer one.
@@ -57,20 +62,16 @@ func (m *Membership) saveRevoked() error {
 	return list.Take(m.revoked)
 }
 
-// saveSettings brings the cluster file up to date. A file that would not change is left alone,
-// because a new one restarts daemons.
+// saveSettings brings the cluster file up to date.
 func (m *Membership) saveSettings(file, first string) error {
 	present, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		present, err = nil, os.MkdirAll(filepath.Dir(file), 0o755)
+		present, err = []byte(first), nil
 	}
 	if err != nil {
 		return fmt.Errorf("read the cluster file: %w", err)
 	}
 	text := string(present)
-	if present == nil {
-		text = first
-	}
 	own := map[string]any{
 		"api_version": config.Version, "launcher": map[string]string{"hostname": m.enrollment.Name}, "pki": map[string]string{"directory": m.enrollment.PKI.Directory},
 	}
@@ -83,11 +84,6 @@ func (m *Membership) saveSettings(file, first string) error {
 			return fmt.Errorf("%s: %w", file, err)
 		}
 	}
-	if text == string(present) {
-		return nil
-	}
-	if _, err := config.Parse(file, []byte(text)); err != nil {
-		return err
-	}
-	return statefile.Write(file, []byte(text), true)
+	_, err = WriteClusterFile(file, text)
+	return err
 }

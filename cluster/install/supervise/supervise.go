@@ -13,6 +13,7 @@
 package supervise
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -20,6 +21,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -81,6 +83,18 @@ func New(config Config) Supervisor {
 func SystemdRuns() bool {
 	info, err := os.Stat("/run/systemd/system")
 	return err == nil && info.IsDir()
+}
+
+// Trouble names a daemon that does not stay up, to explain why a wait failed; nil if there is none.
+// With systemd it starts a program for each daemon, so it is not for polling.
+func Trouble(ctx context.Context, s Supervisor) error {
+	all, err := s.Status(ctx)
+	for _, daemon := range all {
+		if !daemon.Running || daemon.Restarts > 2 && time.Since(daemon.Since) < healthy {
+			return fmt.Errorf("%s does not stay up (%s): `%s` says why", daemon.Name, cmp.Or(daemon.Problem, "it keeps ending"), strings.Join(s.Logs(daemon.Name, 20, false), " "))
+		}
+	}
+	return err
 }
 
 // Mark is the name of the environment variable that every process of a cluster carries; its value

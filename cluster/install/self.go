@@ -1,0 +1,114 @@
+package install
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/ssntp/certs"
+)
+
+// Deadlines, which the cluster's time scale multiplies.
+const (
+	readyLimit  = time.Minute     // until a node whose daemons were started is ready
+	emptyLimit  = 5 * time.Minute // until its instances are elsewhere
+	forgetLimit = time.Minute     // until the cluster knows that it is not connected
+)
+
+// Await waits until the member's node can take instances. One that is being evacuated counts as
+// ready. The error is the last reason why it was not.
+func (m Member) Await(ctx context.Context) (node api.Node, err error) {
+	err = m.poll(ctx, http.MethodGet, "", readyLimit, func(now api.Node, _ bool, err error) (bool, error) {
+		switch node = now; {
+		case errors.Is(err, cluster.ErrNotFound):
+			return false, errors.New("the node is not connected yet")
+		case err != nil:
+			return false, err
+		case node.State != cluster.NodeReady && node.State != cluster.NodeMaintenance:
+			return false, fmt.Errorf("the node is %s: %s", node.State, cmp.Or(node.Reason, "no reason is known"))
+		case node.MemoryMiB == 0:
+			return false, errors.New("the node is connected, and has not reported yet")
+		}
+		return true, nil
+	})
+	return node, err
+}
+
+// HandOver has the instances of the member's node go to other nodes, and waits for that.
+func (m Member) HandOver(ctx context.Context) error {
+	return m.poll(ctx, http.MethodDelete, "", emptyLimit, func(node api.Node, gone bool, err error) (bool, error) {
+		switch {
+		case gone || err != nil || node.Instances == 0 && node.MemoryMiBAllocated == 0:
+			return true, err
+		case len(node.Staying) > 0:
+			return true, fmt.Errorf("%w: no other node takes %s: %s", cluster.ErrConflict, node.Staying[0].Name, node.Staying[0].Reason)
+		}
+		return false, fmt.Errorf("%w: %d instances are still on the node; `ciao list events` tells more, and the same command goes on", cluster.ErrTimeout, node.Instances)
+	})
+}
+
+// Forget has the cluster forget the member's node, whose launcher has ended, and revoke its
+// certificate. A cluster that refuses the certificate has done so. lost gives up what the node has.
+func (m Member) Forget(ctx context.Context, lost bool) error {
+	return m.poll(ctx, http.MethodDelete, "?lost="+strconv.FormatBool(lost), forgetLimit, func(_ api.Node, gone bool, err error) (bool, error) {
+		if gone || errors.Is(err, cluster.ErrPermission) || errors.Is(err, cluster.ErrNotFound) {
+			return true, nil
+		}
+		return false, cmp.Or(err, fmt.Errorf("%w: the cluster still takes the node for connected; the same command goes on", cluster.ErrTimeout))
+	})
+}
+
+// poll repeats a request about the member's node, on one connection, until judge is done with the
+// answer or the time is up. It returns the last error of judge that says more than that.
+func (m Member) poll(ctx context.Context, method, query string, limit time.Duration, judge func(node api.Node, gone bool, err error) (done bool, problem error)) (problem error) {
+	settings, err := config.Load(m.ClusterFile())
+	if err != nil {
+		return err
+	}
+	roots, err := certs.LoadPool(settings.PKI.CAFile())
+	if err != nil {
+		return err
+	}
+	own, err := certs.Load(settings.PKI.CertificateFile(config.LauncherCertificate), settings.PKI.KeyFile(config.LauncherCertificate))
+	if err != nil {
+		return err
+	}
+	transport := &http.Transport{TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, Certificates: []tls.Certificate{*own.TLS()}}}
+	defer transport.CloseIdleConnections()
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(settings.TimeScale*float64(limit)))
+	defer cancel()
+	for {
+		var node api.Node
+		gone, err := call(ctx, transport, method, apiAddress(settings), api.SelfPath+query, nil, &node)
+		done, err := judge(node, gone, err)
+		if err == nil || problem == nil || ctx.Err() == nil {
+			problem = err
+		}
+		if done {
+			return problem
+		}
+		select {
+		case <-ctx.Done():
+			return problem
+		case <-time.After(time.Duration(settings.TimeScale * float64(20*time.Millisecond))):
+		}
+	}
+}
+
+// apiAddress is where a member reaches the API. The first machine takes the short way where it can,
+// because the address by which others reach it may be closed to itself.
+func apiAddress(settings config.Cluster) string {
+	if strings.HasPrefix(settings.Controller.Listen, ":") && exists(settings.PKI.CAKeyFile()) {
+		return "localhost" + settings.Controller.Listen
+	}
+	return settings.Controller.Address
+}

@@ -1,0 +1,64 @@
+package singlevm
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/install"
+)
+
+// joinNodes lets new nodes join as machines do, with a token that is deleted afterwards, and waits
+// until all nodes are ready.
+func (s *Setup) joinNodes(ctx context.Context) error {
+	nodes, err := s.nodes()
+	if err != nil {
+		return err
+	}
+	if nodes = slices.DeleteFunc(nodes, func(n node) bool { return n.member().Joined() }); len(nodes) == 0 {
+		return s.waitReady(ctx)
+	}
+	operator, err := newClient(s.layout.client(operatorName))
+	if err != nil {
+		return err
+	}
+	defer operator.Close()
+	waiting, cancel := context.WithTimeout(ctx, s.scaled(upLimit))
+	defer cancel()
+	// Creating the token is not repeated, because an attempt without an answer may leave one.
+	if err := until(waiting, s.scaled(20*time.Millisecond), func() error { _, err := operator.Tokens(waiting); return err }); err != nil {
+		return s.notUp(ctx, err)
+	}
+	token, err := operator.CreateToken(ctx, api.CreateToken{})
+	if err != nil {
+		return err
+	}
+	for _, n := range nodes {
+		err = errors.Join(err, cluster.Wrap(n.enroll(ctx, token.Token), "node %d", n.number))
+	}
+	if err := errors.Join(err, operator.DeleteToken(ctx, token.ID), s.startDaemons(ctx)); err != nil {
+		return err
+	}
+	return s.waitReady(ctx)
+}
+
+// enroll gets a node its certificates. It replaces a former node of its number that the cluster
+// still knows, as after a restored backup.
+func (n node) enroll(ctx context.Context, text string) error {
+	token, err := cluster.ParseJoinToken(text)
+	if err != nil {
+		return err
+	}
+	name, err := n.hostname()
+	if err != nil {
+		return err
+	}
+	membership, err := install.Enroll(ctx, install.Enrollment{Address: hostAddress, Token: token, Name: name, Replace: true, PKI: n.member().PKI()})
+	if err != nil {
+		return err
+	}
+	return membership.SaveCertificates()
+}
