@@ -21,9 +21,6 @@ func (s *Server) showSelf(w http.ResponseWriter, r *http.Request, node string) {
 // certificate with which it calls, and has no content.
 func (s *Server) leaveSelf(w http.ResponseWriter, r *http.Request, node string) {
 	found, gone, err := s.config.Controller.Leave(r.Context(), node, r.URL.Query().Get("lost") == "true")
-	if err == nil && gone && s.config.Revoke != nil {
-		err = s.config.Revoke(r.TLS.PeerCertificates[0])
-	}
 	switch {
 	case err != nil:
 		writeProblem(w, api.ProblemOf(err))

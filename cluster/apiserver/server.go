@@ -46,7 +46,7 @@ const (
 )
 
 // Config is what a server is made of; every field is required but Admit, JudgeAgain, Version,
-// Logger, Settings and Revoke.
+// Logger and Settings.
 type Config struct {
 	Controller *controller.Controller
 	Snapshot   Snapshot
@@ -60,8 +60,6 @@ type Config struct {
 	Version    string // of the program, for the OpenAPI document
 	Logger     *slog.Logger
 	Settings   api.SharedSettings // for machines that join
-	// revokes the certificate of a machine that has left; nil leaves it valid
-	Revoke func(*x509.Certificate) error
 	// says why the cluster takes nothing new for want of room on the controller's disk; nil does
 	// not know
 	Full func() error

@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"log/slog"
 	"sync"
@@ -46,6 +47,9 @@ type Config struct {
 	// Revocations is the list of revoked certificates, which is shared with other controllers; nil
 	// is none.
 	Revocations Revocations
+	// RevokedFile is the file of that list, to which nodes are added that leave or are replaced;
+	// empty leaves their certificates valid.
+	RevokedFile string
 	// Authority signs the certificates of nodes and users; nil lets nobody join.
 	Authority *certs.Authority
 }
@@ -54,6 +58,8 @@ type Config struct {
 type Revocations interface {
 	// List is the list in force, DER; nil without one. It is asked every second.
 	List() []byte
+	// Check refuses a certificate that is on the list.
+	Check(*x509.Certificate) error
 	// Take brings a list in force that came from elsewhere, unless it is older than the one in
 	// force. Its error says that the list is not the authority's, or was not kept.
 	Take(list []byte) error
@@ -80,6 +86,7 @@ type Controller struct {
 	joinTimeout time.Duration
 	blobs       Blobs
 	revocations Revocations
+	revokedFile string
 	authority   *certs.Authority
 	maxImage    int64
 	sweeping    sync.RWMutex // held for writing while contents of images are removed
@@ -101,7 +108,7 @@ func New(config Config) (*Controller, error) {
 	return &Controller{
 		store: config.Store, logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)), meter: cmp.Or(config.Meter, &state.Meter{}),
 		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), sharedPorts: config.SharedPorts, disks: config.Disks, address: config.Address, joinTimeout: cmp.Or(config.JoinTimeout, DefaultJoinTimeout),
-		blobs: config.Blobs, revocations: config.Revocations, authority: config.Authority, maxImage: cmp.Or(config.MaxImage, DefaultMaxImage),
+		blobs: config.Blobs, revocations: config.Revocations, revokedFile: config.RevokedFile, authority: config.Authority, maxImage: cmp.Or(config.MaxImage, DefaultMaxImage),
 		streams: newStreams(), samples: &samples{latest: map[string]cluster.NodeStatistics{}}, refused: map[string]time.Time{},
 	}, nil
 }

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -42,6 +43,8 @@ type Joined struct {
 // ErrBadToken is of class cluster.ErrPermission: the cluster has no such token.
 var ErrBadToken = fmt.Errorf("%w: the token is wrong, or was deleted; `ciao create token` makes another", cluster.ErrPermission)
 
+var errRevokedNode = fmt.Errorf("%w: this machine's node has left the cluster, or was replaced: `ciao leave --force` removes what it had, and then it can join as a new one", cluster.ErrPermission)
+
 var errNoAuthority = fmt.Errorf("%w: this controller has no authority, which signs certificates", cluster.ErrUnavailable)
 
 // maxClockSkew is how far a machine's clock may be off. Certificates begin 48 hours early, so that
@@ -67,6 +70,9 @@ func (c *Controller) Join(ctx context.Context, request JoinRequest) (joined Join
 		return joined, err
 	}
 	if c.revocations != nil {
+		if issued, err := certs.ParseCertificate(joined.Certificate); err != nil || c.revocations.Check(issued) != nil {
+			return Joined{}, cmp.Or(err, errRevokedNode)
+		}
 		joined.Revoked = c.revocations.List()
 	}
 	if request.Replace {
@@ -153,7 +159,7 @@ func enrol(tx store.Tx, id, name string) (again bool, err error) {
 }
 
 // giveUpNamesake forgets the missing node that has the name, after its instances were taken from
-// it. It may be repeated after a crash.
+// it and its certificates revoked. It may be repeated after a crash.
 func (c *Controller) giveUpNamesake(ctx context.Context, id, name string) error {
 	other, err := read(ctx, c, func(r store.Reader) (cluster.Node, error) {
 		other, _ := namesake(r, id, name)
@@ -163,6 +169,9 @@ func (c *Controller) giveUpNamesake(ctx context.Context, id, name string) error 
 		return err // the record says what is wrong with one that is connected
 	}
 	if _, err := c.EvacuateNode(ctx, other.ID, true); err != nil {
+		return err
+	}
+	if err := c.revokeNode(other.ID); err != nil {
 		return err
 	}
 	return c.DeleteNode(ctx, other.ID)

@@ -12,14 +12,14 @@ import (
 
 // Leave takes a node out of the cluster at the wish of its own machine, a step at each call, until
 // gone. While its launcher is connected, its instances move to other nodes. Once that has ended,
-// the node is forgotten. lost gives up what the node still has.
+// the node is forgotten and its certificates are revoked. lost gives up what it still has.
 //
 // ErrConflict: no other node can take over, or the launcher ended before the node was empty.
 func (c *Controller) Leave(ctx context.Context, id string, lost bool) (node cluster.Node, gone bool, err error) {
 	node, err = c.Node(ctx, id)
 	switch {
 	case errors.Is(err, cluster.ErrNotFound):
-		return node, true, nil
+		return node, true, c.revokeNode(id)
 	case err != nil:
 		return node, false, err
 	case node.State != cluster.NodeMissing && lost:
@@ -40,6 +40,8 @@ func (c *Controller) Leave(ctx context.Context, id string, lost bool) (node clus
 	if left {
 		return node, false, fmt.Errorf("node %q: %w: its launcher has ended, and instances are recorded on it: start the launcher, or give them up with --force", state.NodeName(node), cluster.ErrConflict)
 	}
-	err = c.DeleteNode(ctx, id)
-	return node, err == nil, err
+	if err := c.DeleteNode(ctx, id); err != nil {
+		return node, false, err
+	}
+	return node, true, c.revokeNode(id)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/ssntp"
 )
 
 // revocationsInterval is how often the list of revoked certificates is looked at.
@@ -64,4 +65,16 @@ func (c *Controller) shareRevocations(ctx context.Context) (stored []byte, err e
 func storedRevocations(r store.Reader) []byte {
 	row, _ := state.RevocationLists.Get(r, newestRevocations)
 	return row.List
+}
+
+// revokeNode revokes all certificates of a node.
+func (c *Controller) revokeNode(node string) error {
+	if c.authority == nil || c.revokedFile == "" {
+		return nil
+	}
+	id, err := ssntp.ParseID(node)
+	if err != nil {
+		return err
+	}
+	return c.authority.RevokeNode(c.revokedFile, id)
 }

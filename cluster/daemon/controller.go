@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"crypto/x509"
 	"fmt"
 	"io"
 	"log/slog"
@@ -112,7 +111,7 @@ func (e Environment) halves(db store.Store, authority *certs.Authority, logger *
 	}
 	both.Controller, err = controller.New(controller.Config{
 		Store: db, Revocations: revoked, Authority: authority, Logger: logger, Meter: meter, JoinTimeout: e.scaled(controller.DefaultJoinTimeout), Address: address,
-		Overcommit: e.overcommit(), SharedPorts: e.sharesPorts(), Disks: e.Config.Storage.Disks(), Blobs: blobs, MaxImage: e.Config.Controller.MaxImage << 20,
+		Overcommit: e.overcommit(), SharedPorts: e.sharesPorts(), RevokedFile: e.Config.PKI.Revoked, Disks: e.Config.Storage.Disks(), Blobs: blobs, MaxImage: e.Config.Controller.MaxImage << 20,
 	})
 	if err != nil {
 		return both, err
@@ -154,7 +153,6 @@ func (e Environment) apiServer(service *controller.Controller, db *store.DB, aut
 	}
 	return apiserver.New(apiserver.Config{
 		Controller: service, Certificate: certificate(source), ClientCAs: clients, Admit: revoked.Check, Version: e.Version, Logger: logger, Full: db.Full, Settings: e.shared(),
-		Revoke: func(c *x509.Certificate) error { return authority.Revoke(pki.Revoked, c.SerialNumber) },
 		Snapshot: func(ctx context.Context) (func(io.Writer) error, error) {
 			return backup.Begin(ctx, e.Config.Name, db)
 		},

@@ -3,8 +3,10 @@ package install_test
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -23,6 +25,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/install"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
@@ -327,5 +330,43 @@ func TestManyJoinAtOnce(t *testing.T) {
 	}
 	if len(nodes) != count {
 		t.Errorf("%d machines are %d nodes", count, len(nodes))
+	}
+}
+
+// TestFormerNodesAreRevoked: none of the certificates that a node ever had is good after it has
+// left or was replaced, and a token does not get it another one.
+func TestFormerNodesAreRevoked(t *testing.T) {
+	for name, end := range map[string]func(old, next *machine){
+		"replaced": func(_, next *machine) { next.Replace = true },
+		"left": func(old, _ *machine) {
+			for range 2 { // as if the first answer was lost
+				require.NoError(old.t, install.Member{Directory: filepath.Dir(old.clusterFile())}.Forget(old.t.Context(), false))
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := apiservertest.New(t)
+			certificate := func(m *machine) *x509.Certificate {
+				m.joins()
+				c, err := certs.LoadCertificate(m.PKI.CertificateFile(config.LauncherCertificate))
+				require.NoError(t, err)
+				return c
+			}
+			list, err := certs.WatchRevocations(a.Revoked(), a.Authority.Certificate, slog.New(slog.DiscardHandler))
+			require.NoError(t, err)
+			old, next := newMachine(t, a), newMachine(t, a)
+			had := []*x509.Certificate{certificate(old), certificate(old)}
+			end(old, next)
+			require.NoError(t, list.Check(certificate(next)))
+			for i, c := range had {
+				if err := list.Check(c); !errors.Is(err, certs.ErrRevoked) {
+					t.Errorf("certificate %d of the former node: %v", i, err)
+				}
+			}
+			old.Replace = true
+			if _, err := install.Enroll(t.Context(), old.Enrollment); !errors.Is(err, cluster.ErrPermission) || !strings.Contains(err.Error(), "ciao leave --force") {
+				t.Errorf("the former node joins: %v", err)
+			}
+		})
 	}
 }

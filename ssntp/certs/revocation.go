@@ -60,6 +60,14 @@ func (a *Authority) Revoke(file string, serials ...*big.Int) error {
 	return writeFile(file, encodePEM(pemRevocations, der), 0o644)
 }
 
+// RevokeNode revokes every certificate with a node's id, also those whose serial numbers nobody
+// remembers, and those that are issued later.
+func (a *Authority) RevokeNode(file string, id ssntp.ID) error { return a.Revoke(file, nodeSerial(id)) }
+
+// nodeSerial stands for a node in the list: 2^128 plus its id, which is above the serial number of
+// every certificate.
+func nodeSerial(id ssntp.ID) *big.Int { return new(big.Int).SetBytes(append([]byte{1}, id[:]...)) }
+
 // lockTimeout is generous: whoever writes a list has the lock for milliseconds.
 const lockTimeout = time.Minute
 
@@ -136,10 +144,19 @@ func (r *Revocations) Check(certificate *x509.Certificate) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.tryRefresh()
-	if r.revoked[certificate.SerialNumber.String()] && bytes.Equal(certificate.RawIssuer, r.authority.RawSubject) {
+	if r.lists(certificate) && bytes.Equal(certificate.RawIssuer, r.authority.RawSubject) {
 		return fmt.Errorf("%w (%s, serial %x)", ErrRevoked, certificate.Subject.CommonName, certificate.SerialNumber)
 	}
 	return nil
+}
+
+// lists says whether the list has a certificate, or its node.
+func (r *Revocations) lists(certificate *x509.Certificate) bool {
+	if r.revoked[certificate.SerialNumber.String()] {
+		return true
+	}
+	identity, err := ssntp.IdentityOf(certificate)
+	return err == nil && r.revoked[nodeSerial(identity.ID).String()]
 }
 
 // Admit is Check for the field Admit of [ssntp.ServerConfig].

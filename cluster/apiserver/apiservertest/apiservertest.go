@@ -114,7 +114,8 @@ func newAPI(t *testing.T, memory *memstore.Memory) *API {
 	revoked, err := certs.WatchRevocations(filepath.Join(directory, revokedFile), authority.Certificate, slog.New(slog.DiscardHandler))
 	must(t, err)
 	service, err := controller.New(controller.Config{
-		Store: db, Meter: meter, Address: listener.Addr().String(), Blobs: blobs, MaxImage: 64 << 20, Authority: authority, Revocations: revoked,
+		Store: db, Meter: meter, Address: listener.Addr().String(), Blobs: blobs, MaxImage: 64 << 20, Authority: authority,
+		Revocations: revoked, RevokedFile: filepath.Join(directory, revokedFile),
 	})
 	must(t, err)
 	a := &API{Address: listener.Addr().String(), Controller: service, Authority: authority, directory: directory, db: db, meter: meter, t: t}
