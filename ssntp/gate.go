@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"runtime"
@@ -173,6 +174,9 @@ func (v *visit) listen() error {
 	for !v.spoken() {
 		n, err := conn.Read(v.said[len(v.said):cap(v.said)])
 		v.said = v.said[:len(v.said)+n]
+		if errors.Is(err, io.EOF) && len(v.said) == 0 {
+			return errHungUp // it only looked whether the port is open
+		}
 		if err != nil && !v.spoken() {
 			return fmt.Errorf("wait for a hello: %w", err)
 		}
