@@ -79,7 +79,7 @@ func (s *server) answer(ctx context.Context, connection net.Conn) (last bool) {
 	case in.End:
 		s.apply(ctx, nil)
 	case in.Apply != nil:
-		if err := writeJSON(s.config.listFile(), in.Apply); err != nil {
+		if err := statefile.WriteJSON(s.config.listFile(), in.Apply, true); err != nil {
 			out.Problem = err.Error()
 			break
 		}

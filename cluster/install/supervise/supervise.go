@@ -74,7 +74,7 @@ type Config struct {
 // New chooses systemd where it is process 1.
 func New(config Config) Supervisor {
 	if SystemdRuns() {
-		return &systemd{config}
+		return &systemd{config, unitDirectory}
 	}
 	return &builtin{config}
 }

@@ -258,7 +258,7 @@ func TestReusedProcessIDIsNotSignalled(t *testing.T) {
 }
 
 func TestUnitText(t *testing.T) {
-	s := &systemd{Config{Cluster: "lab", Directory: "/my $cluster"}}
+	s := &systemd{config: Config{Cluster: "lab", Directory: "/my $cluster"}}
 	text, err := s.text(Daemon{
 		Name: "launcher", Summary: "a node", Command: []string{"/opt/my ciao", "50%", `$HOME`}, After: []string{"scheduler"}, Children: true, Identity: "abc",
 	})
@@ -287,9 +287,9 @@ func TestStatusOfUnit(t *testing.T) {
 
 // TestUnitsOfOtherClusters: ciao-singlevm-launcher.service begins like ciao-launcher.service.
 func TestUnitsOfOtherClusters(t *testing.T) {
-	s := &systemd{Config{Cluster: "cloud", Prefix: "ciao-", Directory: "/var/lib/ciao"}}
+	s := &systemd{config: Config{Cluster: "cloud", Prefix: "ciao-", Directory: "/var/lib/ciao"}}
 	for cluster, ours := range map[string]bool{"cloud": true, "cloud2": false, "singlevm": false} {
-		text, err := (&systemd{Config{Cluster: cluster, Directory: "/var/lib/ciao"}}).text(sleeper("launcher"))
+		text, err := (&systemd{config: Config{Cluster: cluster, Directory: "/var/lib/ciao"}}).text(sleeper("launcher"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -299,6 +299,29 @@ func TestUnitsOfOtherClusters(t *testing.T) {
 		}
 		if got := marksCluster(file, "cloud"); got != ours {
 			t.Errorf("a unit of the cluster %s is taken for ours: %t", cluster, got)
+		}
+	}
+}
+
+// TestSystemdAfterAnInterruption: units that were written, and of which systemd never heard, are
+// enabled by the next attempt. A script that notes its arguments plays systemctl.
+func TestSystemdAfterAnInterruption(t *testing.T) {
+	script := filepath.Join(t.TempDir(), "systemctl")
+	if err := os.WriteFile(script, []byte("#!/bin/sh\necho \"$*\" >>\"$CALLS\"\n[ \"$1\" != \"$CUT\" ]\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", filepath.Dir(script))
+	s := &systemd{Config{Cluster: "cut", Directory: t.TempDir()}, t.TempDir()}
+	for _, step := range []struct{ cut, want string }{
+		{"enable", "enable "}, {"restart", "enable restart "}, {"", "enable restart "}, {"", "start "},
+	} {
+		calls := filepath.Join(t.TempDir(), "calls")
+		t.Setenv("CALLS", calls)
+		t.Setenv("CUT", step.cut)
+		err := s.Apply(t.Context(), []Daemon{{Name: "one", Command: []string{"/bin/true"}}})
+		noted, _ := os.ReadFile(calls)
+		if (err != nil) != (step.cut != "") || strings.ReplaceAll(string(noted), "ciao-cut-one.service\n", "") != step.want {
+			t.Errorf("%+v: %v after\n%s", step, err, noted)
 		}
 	}
 }

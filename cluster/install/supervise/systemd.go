@@ -12,10 +12,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/google/renameio/v2"
 	"golang.org/x/sys/unix"
 
+	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/templates"
 )
 
@@ -23,14 +26,21 @@ import (
 const (
 	unitDirectory      = "/etc/systemd/system"
 	transientDirectory = "/run/systemd/system"
+	enabledUnits       = "multi-user.target.wants"
 )
 
+// applying is a file that is there from the first change of a unit until systemd has taken all.
+const applying = "applying"
+
 // systemd lets process 1 keep the daemons running, with a unit for each.
-type systemd struct{ config Config }
+type systemd struct {
+	config    Config
+	directory string // of the units
+}
 
 func (s *systemd) prefix() string                { return cmp.Or(s.config.Prefix, "ciao-"+s.config.Cluster+"-") }
 func (s *systemd) unit(daemon string) string     { return s.prefix() + daemon + ".service" }
-func (s *systemd) unitFile(daemon string) string { return filepath.Join(unitDirectory, s.unit(daemon)) }
+func (s *systemd) unitFile(daemon string) string { return filepath.Join(s.directory, s.unit(daemon)) }
 func (s *systemd) transientFile(daemon string) string {
 	return filepath.Join(transientDirectory, s.unit(daemon))
 }
@@ -51,38 +61,51 @@ func (s *systemd) Apply(ctx context.Context, daemons []Daemon) error {
 			}
 		}
 	}
-	var changed []string
-	for _, d := range daemons {
-		text, err := s.text(d)
-		if err != nil {
-			return fmt.Errorf("write the unit of %s: %w", d.Name, err)
-		}
-		if old, err := os.ReadFile(s.unitFile(d.Name)); err == nil && string(old) == text {
+	changed, unchanged, err := s.write(daemons)
+	if err != nil {
+		return err
+	}
+	for _, call := range []struct {
+		verb  string
+		units []string
+	}{{"enable", changed}, {"restart", changed}, {"start", unchanged}} { // enable reloads the units, too
+		if len(call.units) == 0 {
 			continue
 		}
-		if err := os.WriteFile(s.unitFile(d.Name), []byte(text), 0o644); err != nil {
-			return fmt.Errorf("write the unit of %s: %w", d.Name, err)
+		if err := systemctl(ctx, append([]string{call.verb}, call.units...)...); err != nil {
+			return err
 		}
-		if err := os.RemoveAll(s.transientFile(d.Name)); err != nil {
-			return fmt.Errorf("replace the unit of %s: %w", d.Name, err)
+	}
+	if len(changed) > 0 {
+		_ = statefile.SyncDirectory(filepath.Join(s.directory, enabledUnits)) // a replaced template may name another target
+	}
+	return os.RemoveAll(s.config.file(applying))
+}
+
+// write writes the daemons' units, and says which ones systemd has yet to take. After an
+// interrupted Apply these are all, because a unit's file does not say whether it was enabled.
+func (s *systemd) write(daemons []Daemon) (changed, unchanged []string, err error) {
+	_, err = os.Stat(s.config.file(applying))
+	interrupted := err == nil
+	begin := sync.OnceValue(func() error { return statefile.Write(s.config.file(applying), nil, true) })
+	for _, d := range daemons {
+		text, err := s.text(d)
+		if old, _ := os.ReadFile(s.unitFile(d.Name)); err == nil && string(old) == text && !interrupted {
+			unchanged = append(unchanged, s.unit(d.Name))
+			continue
+		}
+		if err == nil {
+			err = begin()
+		}
+		if err == nil {
+			err = errors.Join(renameio.WriteFile(s.unitFile(d.Name), []byte(text), 0o644, renameio.WithTempDir(s.directory)), os.RemoveAll(s.transientFile(d.Name)))
+		}
+		if err != nil {
+			return nil, nil, fmt.Errorf("write the unit of %s: %w", d.Name, err)
 		}
 		changed = append(changed, s.unit(d.Name))
 	}
-	if err := writeJSON(s.config.listFile(), daemons); err != nil {
-		return err
-	}
-	if len(changed) > 0 {
-		for _, words := range [][]string{{"daemon-reload"}, append([]string{"--quiet", "enable"}, changed...), append([]string{"restart"}, changed...)} {
-			if err := systemctl(ctx, words...); err != nil {
-				return err
-			}
-		}
-	}
-	all := make([]string, len(daemons))
-	for i, d := range daemons {
-		all[i] = s.unit(d.Name)
-	}
-	return systemctl(ctx, append([]string{"start"}, all...)...)
+	return changed, unchanged, errors.Join(statefile.SyncDirectory(s.directory), statefile.WriteJSON(s.config.listFile(), daemons, true))
 }
 
 // unit is what the template of a daemon's unit sees.
@@ -186,7 +209,7 @@ func (s *systemd) Logs(daemon string, lines int, follow bool) []string {
 // units lists the daemons that have a unit, whoever wrote it.
 func (s *systemd) units() ([]string, error) {
 	var names []string
-	for _, directory := range []string{unitDirectory, transientDirectory} {
+	for _, directory := range []string{s.directory, transientDirectory} {
 		files, err := filepath.Glob(filepath.Join(directory, s.prefix()+"*.service"))
 		if err != nil {
 			return nil, fmt.Errorf("find the units: %w", err)
@@ -212,7 +235,7 @@ func marksCluster(file, cluster string) bool {
 func (s *systemd) drop(ctx context.Context, daemon string) error {
 	err := systemctl(ctx, "stop", s.unit(daemon))
 	_ = systemctl(ctx, "reset-failed", s.unit(daemon)) // it fails for a unit without a failure
-	wanted := filepath.Join(unitDirectory, "multi-user.target.wants", s.unit(daemon))
+	wanted := filepath.Join(s.directory, enabledUnits, s.unit(daemon))
 	return errors.Join(err, os.RemoveAll(wanted), os.RemoveAll(s.unitFile(daemon)), os.RemoveAll(s.transientFile(daemon)))
 }
 
