@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 // copyPrograms gives the daemons their own copies of the programs. So a running build never breaks
@@ -20,7 +21,8 @@ func (s *Setup) copyPrograms() error {
 	return nil
 }
 
-// copyProgram copies a program, unless the copy has its size and time already.
+// copyProgram copies a program, unless the copy has its size and time already. A file of root
+// that is write-protected does not change under the daemons, so a hard link to it is enough.
 func copyProgram(from, to string) (err error) {
 	wanted, err := os.Stat(from)
 	if err != nil {
@@ -38,6 +40,12 @@ func copyProgram(from, to string) (err error) {
 		return err
 	}
 	temporary := to + ".new"
+	if err := os.RemoveAll(temporary); err != nil { // it may be a link, which must not be written to
+		return err
+	}
+	if sealed(from) && os.Link(from, temporary) == nil {
+		return os.Rename(temporary, to)
+	}
 	copied, err := os.OpenFile(temporary, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o755)
 	if err != nil {
 		return err
@@ -50,4 +58,10 @@ func copyProgram(from, to string) (err error) {
 		return err
 	}
 	return os.Rename(temporary, to)
+}
+
+// sealed says whether a name is a regular file of root with the mode 0555.
+func sealed(name string) bool {
+	var file syscall.Stat_t
+	return syscall.Lstat(name, &file) == nil && file.Uid == 0 && file.Mode == syscall.S_IFREG|0o555
 }
