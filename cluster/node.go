@@ -50,6 +50,8 @@ type Node struct {
 	Storages []Storage `json:"storages,omitempty"`
 	// why it does not reach a configured storage: one sentence for the operator
 	Unreached string `json:"unreached,omitempty"`
+	// all of its machine, which tenants must not reach
+	Addresses []netip.Addr `json:"addresses,omitempty"`
 	// an operator wants it empty: its instances move away, and nothing new comes
 	Evacuated bool `json:"evacuated,omitempty"`
 	// all that are placed on it, without CNCIs

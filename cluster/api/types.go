@@ -360,6 +360,14 @@ const JoinPath = Version + "/join"
 // answer is a [Node]), and leaves the cluster (DELETE, repeated until the answer has no content).
 const SelfPath = Version + "/self"
 
+// WitnessPath is where a node asks for a Witness.
+const WitnessPath = SelfPath + "/witness"
+
+// Witness is a machine that answers through its tunnels now, unless the network is at fault.
+type Witness struct {
+	Address netip.Addr `json:"address,omitzero"` // missing if there is none
+}
+
 // JoinCluster asks for the certificate of a node. Keys stay on the machine.
 type JoinCluster struct {
 	_       struct{}  `additionalProperties:"true"` // a newer machine may say more
@@ -407,6 +415,7 @@ type SharedController struct {
 // SharedNetwork is the part network of SharedSettings.
 type SharedNetwork struct {
 	External string   `json:"external,omitempty"`
+	MTU      int      `json:"mtu,omitempty"`
 	Blocked  []string `json:"blocked" nullable:"false"`
 }
 

@@ -88,6 +88,7 @@ func New(config Config) *Server {
 	all.HandleFunc("GET "+api.BlobPath+"{digest}", s.nodesOnly(s.readBlob))
 	all.Handle("POST "+api.JoinPath, s.newcomers(mux))
 	all.HandleFunc("GET "+api.SelfPath, s.nodesOnly(s.showSelf))
+	all.HandleFunc("GET "+api.WitnessPath, s.nodesOnly(s.showWitness))
 	all.HandleFunc("DELETE "+api.SelfPath, s.nodesOnly(s.leaveSelf))
 	all.Handle("/", s.authenticate(makingRoom(mux)))
 	s.handler = patiently(ownPagesOnly(all))

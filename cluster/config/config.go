@@ -146,12 +146,22 @@ type Network struct {
 	Address  string `yaml:"address"`  // of the node, with its prefix length; empty is the link's
 	// how tenants' subnets leave: OwnAddress or SharedAddress
 	External string `yaml:"external"`
+	// of the underlay, the same on all machines; zero is that of each machine's link
+	MTU int `yaml:"mtu,omitempty"`
+	// ports that the launcher keeps open on Underlay in the machine's firewall, such as 8890/udp
+	Open []string `yaml:"open,omitempty"`
 	// destinations that tenants must not reach, in addition to the underlay
 	Blocked []string `yaml:"blocked"`
 	// the node has an address of its own, and the launcher connects from the node's namespace, so
 	// that nodes on one machine meet only on the underlay
 	Isolated bool `yaml:"isolated"`
 }
+
+// Bounds of Network.MTU. IPv6 needs 1280 bytes (RFC 8200), and tunnels take 50.
+const (
+	MinMTU = 1330
+	MaxMTU = 65535
+)
 
 // Ways out of a subnet.
 const (
@@ -360,6 +370,13 @@ func (c *Cluster) validateAddresses(problems *cluster.Problems) {
 		"network.external", "%q is not a way out; use own or shared", c.Network.External)
 	problems.AddIf(c.Network.External == SharedAddress && c.Network.Isolated,
 		"network.external", "shared needs the machine's own address, which an isolated node does not use; take network.isolated away")
+	problems.AddIf(c.Network.MTU != 0 && (c.Network.MTU < MinMTU || c.Network.MTU > MaxMTU), "network.mtu", "must be from %d to %d", MinMTU, MaxMTU)
+	for i, port := range c.Network.Open {
+		number, protocol, _ := strings.Cut(port, "/")
+		_, err := strconv.ParseUint(number, 10, 16)
+		problems.AddIf(err != nil || number[0] == '0' || protocol != "tcp" && protocol != "udp",
+			fmt.Sprintf("network.open[%d]", i), "%q is not a port with its protocol, such as 8890/udp", port)
+	}
 	for i, prefix := range c.Network.Blocked {
 		if _, err := netip.ParsePrefix(prefix); err != nil {
 			problems.Add(fmt.Sprintf("network.blocked[%d]", i), "%q is not a prefix, such as 10.0.0.0/8", prefix)
@@ -427,6 +444,9 @@ func (p PKI) CAKeyFile() string { return filepath.Join(p.Directory, "ca-key.pem"
 
 // StorageDirectory has a node's volumes.
 func (l Launcher) StorageDirectory() string { return filepath.Join(l.Directory, "volumes") }
+
+// OpenPortsFile lists the ports that the launcher has opened in firewalld.
+func (l Launcher) OpenPortsFile() string { return filepath.Join(l.Directory, "open-ports.json") }
 
 // WayOutFile has the machine's settings from before its CNCIs left by it.
 func (l Launcher) WayOutFile() string { return filepath.Join(l.Directory, "way-out.json") }

@@ -34,7 +34,7 @@ func runCNCI(ctx context.Context, e Environment) error {
 	if err != nil {
 		return err
 	}
-	place := kernel.CNCIConfig{Cluster: e.Config.Name, Instance: own.Instance, Log: logger}
+	place := kernel.CNCIConfig{Cluster: e.Config.Name, Instance: own.Instance, MTU: e.Config.Network.MTU, Log: logger}
 	if !e.Config.Network.Isolated {
 		home, err := openHome()
 		if err != nil {
@@ -42,11 +42,14 @@ func runCNCI(ctx context.Context, e Environment) error {
 		}
 		defer home.Close()
 		settings.Dial = func(ctx context.Context, address string) (net.Conn, error) { return netns.Dial(ctx, home, address) }
+		machine := &kernel.SharedAddress{Machine: fmt.Sprintf("/proc/self/fd/%d", home.Fd()), Link: e.Config.Network.Underlay}
+		if address, err := netip.ParsePrefix(e.Config.Network.Address); err == nil {
+			machine.Address = address.Addr()
+		}
 		if e.sharesPorts() {
-			place.Shared = &kernel.SharedAddress{Machine: fmt.Sprintf("/proc/self/fd/%d", home.Fd()), Link: e.Config.Network.Underlay}
-			if address, err := netip.ParsePrefix(e.Config.Network.Address); err == nil {
-				place.Shared.Address = address.Addr()
-			}
+			place.Shared = machine
+		} else {
+			place.Home = machine
 		}
 	}
 	network := kernel.NewCNCI(place)

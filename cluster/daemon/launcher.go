@@ -106,11 +106,6 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 		return err
 	}
 	parts = append(parts, network.Run, n.renew)
-	if n.sharesPorts() && roles&ssntp.RoleNetAgent != 0 {
-		parts = append(parts, kernel.NewWayOut(kernel.WayOutConfig{
-			Cluster: n.Config.Name, State: n.Config.Launcher.WayOutFile(), Log: n.logger,
-		}).Run)
-	}
 	images, err := imagecache.Open(filepath.Join(n.Config.Launcher.Directory, "images"), n.Config.Launcher.ImageCacheMiB<<20, &http.Client{Transport: n.streams.HTTP()})
 	if err != nil {
 		return err
@@ -125,7 +120,7 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 		return err
 	}
 	service, err := launcher.New(launcher.Config{
-		Link: n.link, Directory: n.Config.Launcher.Directory, Drivers: drivers, Network: network, Streams: n.streams, Images: images, Revocations: n.revoked, Storage: volumes, Ceph: disks,
+		Link: n.link, Directory: n.Config.Launcher.Directory, Drivers: drivers, Network: network, Watch: n.watch(network), Streams: n.streams, Images: images, Revocations: n.revoked, Storage: volumes, Ceph: disks,
 		Hostname: n.Config.Launcher.Hostname, Version: n.Version, Labels: n.Config.Launcher.Labels,
 		ReserveMemoryMiB: n.Config.Launcher.ReserveMemoryMiB, Overcommit: n.overcommit(),
 		MaxParallelStarts: n.Config.Launcher.MaxParallelStarts,
@@ -134,6 +129,7 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 	if err != nil {
 		return err
 	}
+	parts = append(parts, n.openFirewall(ctx, roles)...)
 	n.logger.Info("launcher runs", "node", n.id, "roles", roles.String(), "version", n.Version)
 	parts = append(parts, service.Run, serveMetrics("launcher.metrics", n.Config.Launcher.Metrics, n.logger, service.Metrics, images.Metrics))
 	return together(ctx, parts...)
@@ -153,7 +149,7 @@ func (n node) ceph() (storage.Driver, error) {
 }
 
 func (n node) network() (*kernel.Node, error) {
-	settings := kernel.NodeConfig{Cluster: n.Config.Name, Node: n.id, Parent: n.Config.Network.Underlay, Machine: !n.Config.Network.Isolated, Log: n.logger}
+	settings := kernel.NodeConfig{Cluster: n.Config.Name, Node: n.id, Parent: n.Config.Network.Underlay, Machine: !n.Config.Network.Isolated, MTU: n.Config.Network.MTU, Log: n.logger}
 	if n.Config.Network.Address != "" {
 		address, err := netip.ParsePrefix(n.Config.Network.Address)
 		if err != nil {

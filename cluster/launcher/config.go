@@ -2,6 +2,7 @@ package launcher
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"path/filepath"
 	"runtime"
@@ -26,6 +27,9 @@ type Config struct {
 	Drivers []driver.Driver
 	// Network keeps the node's network as wanted.
 	Network network.NodeNetwork
+	// Watch, if not nil, runs once the network is set up and tells its condition until ctx ends.
+	// The node is not ready before the first one, nor while that has a problem.
+	Watch func(ctx context.Context, tell func(network.Condition))
 	// Streams reaches controllers for logs and commands; nil disables them.
 	Streams StreamDialer
 	// Images fetches uploaded images; nil refuses instances that start from them.

@@ -23,6 +23,7 @@ type fabric struct {
 	logger  *slog.Logger
 	wake    chan struct{} // signals that there is something to apply
 	changed chan struct{} // signals that there is something to save
+	working chan struct{} // closed after the first Apply without an error
 
 	mu      sync.Mutex
 	ports   map[string]network.Port
@@ -32,12 +33,14 @@ type fabric struct {
 	facts   network.NodeFacts
 	applied bool   // at least once without an error
 	problem string // of the first failed Apply, until one succeeds
+
+	condition *network.Condition // nil before Config.Watch has told one
 }
 
 func newFabric(n network.NodeNetwork, file string, timeout time.Duration, logger *slog.Logger) (*fabric, error) {
 	f := &fabric{
 		network: n, file: file, timeout: timeout, logger: logger, wake: make(chan struct{}, 1), changed: make(chan struct{}, 1),
-		ports: map[string]network.Port{},
+		ports: map[string]network.Port{}, working: make(chan struct{}),
 	}
 	var err error
 	f.subnets, err = readSubnets(file, logger)
@@ -76,6 +79,9 @@ func (f *fabric) apply(ctx context.Context) error {
 	cancel()
 	f.mu.Lock()
 	if err == nil {
+		if !f.applied {
+			close(f.working)
+		}
 		f.facts, f.applied, f.problem = facts, true, ""
 	} else if f.problem == "" { // each new text would be reported
 		f.problem = bounded(err.Error())

@@ -93,12 +93,13 @@ func (l *Launcher) reportStatusChange(urgent bool) {
 // smallest instance fits, or while a part of the node does not work.
 func (l *Launcher) status() (cluster.NodeState, payload.NodeStatus) {
 	facts, broken, early := l.fabric.ready()
+	condition, untested := l.condition()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	status := payload.NodeStatus{
 		Hostname: l.config.Hostname, Roles: l.roles, Kinds: l.kinds(),
 		Capacity: l.config.Capacity, Allocated: l.allocated, Version: l.config.Version, Labels: l.config.Labels,
-		Storages: l.reach.shared, Unreached: l.reach.unreached,
+		Storages: l.reach.shared, Unreached: l.reach.unreached, Addresses: condition.Addresses,
 	}
 	if facts.Underlay.IsValid() {
 		status.Underlay = append(status.Underlay, facts.Underlay)
@@ -106,8 +107,8 @@ func (l *Launcher) status() (cluster.NodeState, payload.NodeStatus) {
 	if l.maintenance {
 		return cluster.NodeMaintenance, status
 	}
-	broken = cmp.Or(l.engineDown(), broken)
-	if status.Reason, status.Impaired = cmp.Or(broken, early, l.noRoom()), broken != ""; status.Reason != "" {
+	broken = cmp.Or(l.engineDown(), broken, condition.Problem)
+	if status.Reason, status.Impaired = cmp.Or(broken, early, untested, l.noRoom()), broken != ""; status.Reason != "" {
 		return cluster.NodeFull, status
 	}
 	return cluster.NodeReady, status

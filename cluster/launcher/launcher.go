@@ -109,6 +109,7 @@ func (l *Launcher) work(ctx context.Context) {
 		l.group.Go(func() { e.run(ctx) })
 	}
 	l.group.Go(func() { l.fabric.run(ctx, func() { l.reportStatusChange(true) }) })
+	l.group.Go(func() { l.watchNetwork(ctx) })
 	l.group.Go(func() { l.fabric.keep(ctx) })
 	l.group.Go(func() { l.watchReach(ctx) })
 	l.group.Go(func() { l.deliver(ctx) })

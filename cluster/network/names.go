@@ -31,6 +31,13 @@ const Underlay = "underlay"
 // SubnetLink is the name of the link to the subnet in a CNCI's namespace.
 const SubnetLink = "subnet"
 
+// EchoLink is the name of the tunnel by which machines test each other, in a node's namespace. Its
+// key is zero, which no subnet has.
+const EchoLink = "echo"
+
+// EchoAddress is the address of EchoLink on every machine. Only ARP is answered there.
+var EchoAddress = netip.MustParseAddr("169.254.111.1")
+
 // NodeNamespace is the name of a node's network namespace, as `ip netns` shows it.
 func NodeNamespace(cluster, node string) string { return "ciao-" + cluster + "-" + short(node) }
 
@@ -43,7 +50,8 @@ func CNCINamespace(cluster, instance string) string {
 // address of their own on the underlay.
 func WayOutBridge(cluster string) string { return "co" + digest(cluster) }
 
-// WayOutEnd is the name of the machine's end of such a CNCI's link.
+// WayOutEnd is the name of the machine's end of such a CNCI's link. For a CNCI with an address of
+// its own, it is the macvlan by which its machine reaches it.
 func WayOutEnd(cnci string) string { return "cw" + digest(cnci) }
 
 // WayOutRange has the addresses on that bridge. They are link-local ones (RFC 3927), which no

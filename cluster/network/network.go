@@ -114,6 +114,8 @@ type CNCI struct {
 	// Blocked are destinations that tenants must not reach. The underlay's own range and addresses
 	// that are never routed (loopback, link-local, multicast) are always blocked.
 	Blocked []netip.Prefix
+	// Machines are all addresses of the cluster's machines, which are blocked as well.
+	Machines []netip.Addr
 	// Mappings give hosts external addresses.
 	Mappings []Mapping
 	// Lent are the ranges of the underlay with instances' external addresses. Tenants may reach

@@ -167,6 +167,7 @@ func tunnelTable(cluster string, peers map[string]bool) Table {
 		Chains: []Chain{
 			{Name: "input", Type: "filter", Hook: "input", Priority: priorityFilter, Policy: "accept", Rules: []Rule{
 				{"tunnel", tunnelRule},
+				{"echo", fmt.Sprintf(`udp dport %d @th,96,24 0 accept`, VXLANPort)},
 				{Stranger, fmt.Sprintf(`udp dport %d counter drop`, VXLANPort)},
 			}},
 			{Name: "output", Type: "filter", Hook: "output", Priority: priorityRaw, Policy: "accept", Rules: untracked},
@@ -193,7 +194,8 @@ var neverRouted = []string{"0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.
 // gatewayTable has the filter and NAT rules of a CNCI.
 func gatewayTable(wanted CNCI, underlay netip.Prefix) Table {
 	return Table{
-		ID: TableID{"ip", TableName},
+		ID:   TableID{"ip", TableName},
+		Sets: []Set{machinesSet("ipv4_addr", wanted.Machines, netip.Addr.Is4)},
 		Chains: []Chain{
 			{Name: "forward", Type: "filter", Hook: "forward", Priority: priorityFilter, Policy: "drop", Rules: forwardRules(wanted, underlay)},
 			{Name: "input", Type: "filter", Hook: "input", Priority: priorityFilter, Policy: "drop", Rules: inputRules(wanted)},
@@ -216,9 +218,24 @@ func forwardRules(wanted CNCI, underlay netip.Prefix) []Rule {
 	)
 }
 
+// metadata are addresses at which clouds tell a machine who it is. Others are link-local, and so
+// never routed.
+var metadata = []netip.Addr{netip.MustParseAddr("100.100.100.200"), netip.MustParseAddr("168.63.129.16"), netip.MustParseAddr("fd00:ec2::254")}
+
+// machinesSet has the addresses of one family that belong to machines, or serve only them.
+func machinesSet(kind string, machines []netip.Addr, is func(netip.Addr) bool) Set {
+	set := Set{Name: "machines", Type: kind, Elements: map[string]bool{}}
+	for _, address := range slices.Concat(machines, metadata) {
+		if address = address.Unmap().WithZone(""); is(address) {
+			set.Elements[address.String()] = true
+		}
+	}
+	return set
+}
+
 // blockedRules drop packets from a tenant to destinations of one family, ip or ip6.
 func blockedRules(family string, never []string, blocked []netip.Prefix) []Rule {
-	destinations := slices.Clone(never)
+	destinations := append(slices.Clone(never), "@machines")
 	for _, prefix := range blocked {
 		if prefix.Addr().Is4() == (family == "ip") {
 			destinations = append(destinations, prefix.Masked().String())

@@ -61,7 +61,7 @@ var neverRouted6 = []string{"::/8", "64:ff9b::/96", "64:ff9b:1::/48", "2002::/16
 // prefix, only external addresses are forwarded, because there is no way out and the underlay's own
 // destinations are unknown.
 func gatewayTable6(wanted CNCI, underlay []netip.Prefix) Table {
-	table := Table{ID: TableID{"ip6", TableName}, Chains: []Chain{
+	table := Table{ID: TableID{"ip6", TableName}, Sets: []Set{machinesSet("ipv6_addr", wanted.Machines, netip.Addr.Is6)}, Chains: []Chain{
 		{Name: "forward", Type: "filter", Hook: "forward", Priority: priorityFilter, Policy: "drop"},
 		{Name: "input", Type: "filter", Hook: "input", Priority: priorityFilter, Policy: "drop", Rules: inputRules6(wanted)},
 		{Name: "postrouting", Type: "nat", Hook: "postrouting", Priority: prioritySource, Policy: "accept"},

@@ -55,6 +55,9 @@ func NodeImage(site Site, wanted Node) (Image, error) {
 	if site.Machine {
 		image.addTable(tunnelTable(site.Cluster, peers))
 		peers = nil
+		image.Links[EchoLink] = Link{Name: EchoLink, Kind: LinkVXLAN, Alias: Mark(site.Cluster, "echo", ""), MTU: site.MTU - Overhead, Up: true,
+			Local: site.Underlay.Addr(), Port: VXLANPort}
+		image.Addresses[Address{EchoLink, netip.PrefixFrom(EchoAddress, 32)}] = true
 	}
 	image.addTable(nodeTable(peers, site.Control))
 	return image, nil

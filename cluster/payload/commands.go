@@ -144,6 +144,8 @@ type CNCI struct {
 	// from.
 	Mappings []Mapping      `cbor:"20,keyasint,omitempty"`
 	Lent     []netip.Prefix `cbor:"21,keyasint,omitempty"`
+	// addresses of the cluster's machines, which tenants must not reach
+	Machines []netip.Addr `cbor:"22,keyasint,omitempty"`
 }
 
 // Mapping gives an endpoint an external address.

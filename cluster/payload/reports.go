@@ -59,6 +59,8 @@ type NodeStatus struct {
 	Storages []cluster.Storage `cbor:"20,keyasint,omitempty"`
 	// why it does not reach a configured storage: one sentence for the operator
 	Unreached string `cbor:"21,keyasint,omitempty"`
+	// all of its machine; empty while it does not know them
+	Addresses []netip.Addr `cbor:"40,keyasint,omitempty"`
 }
 
 // Inventory is everything that a node has (agent, netagent → scheduler, controllers). The node

@@ -156,6 +156,7 @@ func (r *Reconciler) configure(n *network, now time.Time) {
 	}
 	n.changed = noTime
 	next := n.build(uint64(r.revision), r.domain, r.poolRanges)
+	next.body.Machines = r.machines
 	if next.equal(n.applied) {
 		return
 	}

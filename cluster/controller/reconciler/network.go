@@ -190,6 +190,6 @@ func (n *network) build(revision uint64, domain string, lent []netip.Prefix) *wa
 // name and addresses, but can change its ports.
 func (w *wanted) equal(o *wanted) bool {
 	return o != nil && w.body.Prefix6 == o.body.Prefix6 && maps.Equal(w.endpoints, o.endpoints) &&
-		slices.Equal(w.body.Mappings, o.body.Mappings) && slices.Equal(w.body.Lent, o.body.Lent) &&
+		slices.Equal(w.body.Mappings, o.body.Mappings) && slices.Equal(w.body.Lent, o.body.Lent) && slices.Equal(w.body.Machines, o.body.Machines) &&
 		slices.EqualFunc(w.body.Endpoints, o.body.Endpoints, func(a, b payload.Endpoint) bool { return slices.Equal(a.Ports, b.Ports) })
 }

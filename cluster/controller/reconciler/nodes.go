@@ -222,6 +222,9 @@ func (r *Reconciler) nodeArrived(id string, said cluster.NodeState, status paylo
 			n.Labels = cluster.BoundedLabels(status.Labels)
 			n.Reason, n.Impaired = state.Clip(status.Reason), status.Impaired
 			n.Storages, n.Unreached = status.Storages, state.Clip(status.Unreached)
+			if known := len(status.Addresses); known > 0 {
+				n.Addresses = status.Addresses[:min(known, maxAddresses)]
+			}
 		}
 		return arrivalEvent(before, *n), !sameNode(before, *n)
 	})
@@ -242,7 +245,7 @@ func arrivalEvent(before, n cluster.Node) cluster.Event {
 }
 
 func sameNode(a, b cluster.Node) bool {
-	return a.State == b.State && a.Reason == b.Reason && a.Impaired == b.Impaired &&
+	return a.State == b.State && a.Reason == b.Reason && a.Impaired == b.Impaired && slices.Equal(a.Addresses, b.Addresses) &&
 		a.Unreached == b.Unreached && slices.Equal(a.Storages, b.Storages) && a.Hostname == b.Hostname && a.Version == b.Version && a.Capacity == b.Capacity &&
 		slices.Equal(a.Roles, b.Roles) && slices.Equal(a.Kinds, b.Kinds) && slices.Equal(a.Underlay, b.Underlay) && maps.Equal(a.Labels, b.Labels)
 }

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -52,6 +53,12 @@ func (r *Reconciler) observe(ctx context.Context, batch store.Commit) {
 			}
 		}
 	}
+	for row := range state.Nodes.Changes(batch) {
+		if row.Deleted || !slices.Equal(row.Old.Addresses, row.New.Addresses) {
+			r.observeMachines(r.store.Latest())
+			break
+		}
+	}
 	for row := range state.Tenants.Changes(batch) {
 		if row.Deleted {
 			r.tendTenant(row.Key)
@@ -99,6 +106,7 @@ func (r *Reconciler) resync(view store.Reader) {
 		r.observeExternalIP(cluster.ExternalIP{}, e, false)
 	}
 	r.observePools(view)
+	r.observeMachines(view)
 	if !r.begun {
 		r.beginRestored(view)
 		r.refresh()

@@ -45,6 +45,7 @@ type Reconciler struct {
 	nodes      map[string]*node   // by node
 	networks   map[string]*network
 	poolRanges []netip.Prefix    // ranges of all pools
+	machines   []netip.Addr      // addresses of all nodes' machines
 	cncis      map[string]string // instance id of a CNCI → subnet
 	// the newest version of paths; it starts at random, so that no other controller uses the same
 	version       uint64

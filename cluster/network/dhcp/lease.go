@@ -35,12 +35,19 @@ type Client struct {
 	Inside func(func() error) error
 }
 
-// tryLimit bounds the wait for an answer. A request is repeated twice.
+// tryLimit bounds the wait for the first answer, and doubles with each try.
 const tryLimit = time.Second
+
+// How often a request is sent. Before a server offers a new address, it may ping that for three
+// seconds, as dnsmasq does.
+const (
+	acquireTries = 3
+	renewTries   = 2
+)
 
 // Acquire gets a lease. It asks for the address want, which may be invalid.
 func (c *Client) Acquire(ctx context.Context, want netip.Addr) (Lease, error) {
-	conn, err := c.open()
+	conn, err := c.open(acquireTries)
 	if err != nil {
 		return Lease{}, err
 	}
@@ -63,7 +70,7 @@ func (c *Client) Acquire(ctx context.Context, want netip.Addr) (Lease, error) {
 
 // Renew extends a lease.
 func (c *Client) Renew(ctx context.Context, old Lease) (Lease, error) {
-	conn, err := c.open()
+	conn, err := c.open(renewTries)
 	if err != nil {
 		return Lease{}, err
 	}
@@ -95,13 +102,13 @@ func (c *Client) Release(lease Lease) error {
 }
 
 // open opens a socket for requests. The link may have no address yet, or may be losing it.
-func (c *Client) open() (*nclient4.Client, error) {
+func (c *Client) open(tries int) (*nclient4.Client, error) {
 	raw, err := c.raw()
 	if err != nil {
 		return nil, err
 	}
 	unbound := nclient4.NewBroadcastUDPConn(raw, &net.UDPAddr{Port: nclient4.ClientPort})
-	conn, err := nclient4.NewWithConn(unbound, c.MAC, nclient4.WithTimeout(tryLimit), nclient4.WithRetry(2))
+	conn, err := nclient4.NewWithConn(unbound, c.MAC, nclient4.WithTimeout(tryLimit), nclient4.WithRetry(tries))
 	if err != nil {
 		raw.Close()
 		return nil, fmt.Errorf("open a DHCP socket on %s: %w", c.Link, err)

@@ -93,7 +93,7 @@ var fields = map[string]field{
 	"frag nexthdr":    {load: fragment(0, 1), size: 1, network: unix.ETH_P_IPV6, parse: oneOf(protocols)},
 	"frag frag-off":   {load: fragment(2, 2), size: 2, mask: []byte{0xff, 0xf8}, network: unix.ETH_P_IPV6, parse: oneOf(zero)},
 	"@th,64,128":      {load: payload(transportHeader, 8, 16), size: 16},
-	"@th,96,24":       {load: payload(transportHeader, 12, 3), size: 3},
+	"@th,96,24":       {load: payload(transportHeader, 12, 3), size: 3, parse: oneOf(map[string][]byte{"0": {0, 0, 0}})},
 	"udp sport":       {load: payload(transportHeader, 0, 2), size: 2, transport: unix.IPPROTO_UDP, parse: parsePort},
 	"udp dport":       {load: payload(transportHeader, 2, 2), size: 2, transport: unix.IPPROTO_UDP, parse: parsePort},
 	"tcp sport":       {load: payload(transportHeader, 0, 2), size: 2, transport: unix.IPPROTO_TCP, parse: parsePort},

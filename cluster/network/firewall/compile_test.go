@@ -48,6 +48,7 @@ var rules = map[string][]string{
 		`ct state established,related accept`,
 		`oifname "underlay" ip saddr 172.16.0.0/24 masquerade`,
 		`udp dport 4789 notrack`,
+		`udp dport 4789 @th,96,24 0 accept`,
 		`ip daddr 198.51.100.20 dnat to 172.16.0.2`,
 		`iifname "underlay" ip daddr 198.51.100.70 tcp dport 33002 dnat to 172.16.0.2:22`,
 		`iifname "underlay" ip daddr 198.51.100.70 udp dport 53 dnat to 172.16.0.2:5353`,

@@ -4,16 +4,53 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"time"
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
 
 // Follow reports when Apply has something to check, because the machine's addresses, routes or
 // nftables rules have changed. Several changes may be reported as one. It ends with ctx.
 func (g *Gateway) Follow(ctx context.Context) (changed <-chan struct{}, err error) {
+	return follow(ctx, g.config.Namespace)
+}
+
+const (
+	keepPause = 250 * time.Millisecond // so that a repair does not react to its own changes at once
+	keepEvery = 30 * time.Second
+)
+
+// Keep calls apply until ctx ends: at once, whenever addresses, routes or rules of a namespace
+// change, and at least every 30 s.
+func Keep(ctx context.Context, namespace string, log *slog.Logger, apply func(context.Context) error) {
+	changed, err := follow(ctx, namespace)
+	if err != nil {
+		log.Error("changes of the machine's network are noticed late", "err", err)
+	}
+	for {
+		if err := apply(ctx); err != nil && ctx.Err() == nil {
+			log.Error("cannot repair the machine's firewall; retrying", "err", err)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(keepPause):
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-time.After(keepEvery):
+		}
+	}
+}
+
+func follow(ctx context.Context, namespace string) (<-chan struct{}, error) {
 	bit := func(group int) uint32 { return 1 << (group - 1) }
 	signal := make(chan struct{}, 1)
 	for family, groups := range map[int]uint32{
@@ -22,7 +59,7 @@ func (g *Gateway) Follow(ctx context.Context) (changed <-chan struct{}, err erro
 		unix.NETLINK_NETFILTER: bit(unix.NFNLGRP_NFTABLES),
 	} {
 		var conn *netlink.Conn
-		err := g.inside(func() (err error) {
+		err := netns.InsidePath(namespace, func() (err error) {
 			conn, err = netlink.Dial(family, &netlink.Config{Groups: groups})
 			return err
 		})

@@ -225,3 +225,41 @@ func (g *Gateway) translate(wanted ...network.Table) error {
 	}
 	return nil
 }
+
+func (g *Gateway) rules() marked { return marked{markPrefix + g.config.Cluster, g.hasIPv6()} }
+
+// accept puts our rules first into the chains that decide. It leaves out chains that accept
+// everything anyway.
+func (g *Gateway) accept() error { return g.rules().setRules(g.deciders) }
+
+// dropRules removes all of our rules.
+func (g *Gateway) dropRules() error {
+	return g.rules().setRules(func(chains) map[string][][]string { return nil })
+}
+
+// deciders are the chains that need our rules, with those rules.
+func (g *Gateway) deciders(have chains) map[string][][]string {
+	if _, docker := have[dockerUser]; docker {
+		return map[string][][]string{dockerUser: g.forwarded(), input: unlessOpen(have[input], g.served())}
+	}
+	return map[string][][]string{forward: unlessOpen(have[forward], g.forwarded()), input: unlessOpen(have[input], g.served())}
+}
+
+// forwarded are rules that accept packets from the underlay, their answers, and what is sent to
+// published ports.
+func (g *Gateway) forwarded() [][]string {
+	in := "RELATED,ESTABLISHED"
+	if g.config.Published {
+		in += ",DNAT"
+	}
+	return [][]string{
+		g.rules().accepting("-i", g.config.Interface),
+		g.rules().accepting("-o", g.config.Interface, "-m", "conntrack", "--ctstate", in),
+	}
+}
+
+// served is the rule that accepts the underlay's requests to the machine itself: DHCP, DNS and the
+// cluster's daemons. machineRules have already dropped everything else.
+func (g *Gateway) served() [][]string {
+	return [][]string{g.rules().accepting("-i", g.config.Interface)}
+}

@@ -30,11 +30,20 @@ const iptablesWait = 10
 // chains are the lines of `iptables -S` by chain: its policy or -N, and its rules.
 type chains map[string][]string
 
+// marked are the rules that have one comment. They are written as `iptables -S` prints them.
+type marked struct {
+	mark string
+	ipv6 bool // they are in ip6tables as well
+}
+
+// markPrefix begins the comment of every rule of ciao's.
+const markPrefix = "ciao/"
+
 // programs are the commands for each family. On a machine without iptables, iptables blocks nothing
 // either.
-func (g *Gateway) programs() map[string]iptables.Protocol {
+func (m marked) programs() map[string]iptables.Protocol {
 	all := map[string]iptables.Protocol{"iptables": iptables.ProtocolIPv4}
-	if g.hasIPv6() {
+	if m.ipv6 {
 		all["ip6tables"] = iptables.ProtocolIPv6
 	}
 	maps.DeleteFunc(all, func(program string, _ iptables.Protocol) bool {
@@ -63,18 +72,9 @@ func readChains(program string) (chains, error) {
 	return found, nil
 }
 
-// accept puts our rules first into the chains that decide. It leaves out chains that accept
-// everything anyway.
-func (g *Gateway) accept() error { return g.setRules(g.deciders) }
-
-// dropRules removes all of our rules.
-func (g *Gateway) dropRules() error {
-	return g.setRules(func(chains) map[string][][]string { return nil })
-}
-
 // setRules makes our rules in each chain as wanted.
-func (g *Gateway) setRules(wanted func(chains) map[string][][]string) error {
-	for program, family := range g.programs() {
+func (m marked) setRules(wanted func(chains) map[string][][]string) error {
+	for program, family := range m.programs() {
 		have, err := readChains(program)
 		if err != nil {
 			return err
@@ -82,14 +82,14 @@ func (g *Gateway) setRules(wanted func(chains) map[string][][]string) error {
 		want := wanted(have)
 		for _, name := range []string{dockerUser, forward, input} {
 			rules := slices.DeleteFunc(have[name], func(line string) bool { return !strings.HasPrefix(line, "-A") })
-			if g.first(rules, want[name]) {
+			if m.first(rules, want[name]) {
 				continue
 			}
 			tables, err := iptables.New(iptables.IPFamily(family), iptables.Timeout(iptablesWait))
 			if err != nil {
 				return fmt.Errorf("look for the program %s: %w: %w", program, cluster.ErrUnavailable, err)
 			}
-			if err := g.replace(tables, name, rules, want[name]); err != nil {
+			if err := m.replace(tables, name, rules, want[name]); err != nil {
 				return err
 			}
 		}
@@ -97,17 +97,9 @@ func (g *Gateway) setRules(wanted func(chains) map[string][][]string) error {
 	return nil
 }
 
-// deciders are the chains that need our rules, with those rules.
-func (g *Gateway) deciders(have chains) map[string][][]string {
-	if _, docker := have[dockerUser]; docker {
-		return map[string][][]string{dockerUser: g.forwarded(), input: g.unlessOpen(have[input], g.served())}
-	}
-	return map[string][][]string{forward: g.unlessOpen(have[forward], g.forwarded()), input: g.unlessOpen(have[input], g.served())}
-}
-
 // unlessOpen returns no rules for a built-in chain that accepts everything and has no other rules.
-func (g *Gateway) unlessOpen(lines []string, rules [][]string) [][]string {
-	if slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, "-A") && !g.isOurs(line) }) {
+func unlessOpen(lines []string, rules [][]string) [][]string {
+	if slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, "-A") && !isCiaos(line) }) {
 		return rules
 	}
 	if slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, "-P") && !strings.HasSuffix(line, " ACCEPT") }) {
@@ -116,60 +108,45 @@ func (g *Gateway) unlessOpen(lines []string, rules [][]string) [][]string {
 	return nil
 }
 
-// forwarded are rules that accept packets from the underlay, their answers, and what is sent to
-// published ports.
-func (g *Gateway) forwarded() [][]string {
-	in := "RELATED,ESTABLISHED"
-	if g.config.Published {
-		in += ",DNAT"
-	}
-	return [][]string{
-		g.accepting("-i", g.config.Interface),
-		g.accepting("-o", g.config.Interface, "-m", "conntrack", "--ctstate", in),
-	}
+func (m marked) accepting(match ...string) []string {
+	return append(match, "-m", "comment", "--comment", m.mark, "-j", "ACCEPT")
 }
 
-// served is the rule that accepts the underlay's requests to the machine itself: DHCP, DNS and the
-// cluster's daemons. machineRules have already dropped everything else.
-func (g *Gateway) served() [][]string { return [][]string{g.accepting("-i", g.config.Interface)} }
-
-func (g *Gateway) accepting(match ...string) []string {
-	return append(match, "-m", "comment", "--comment", g.mark(), "-j", "ACCEPT")
-}
-
-func (g *Gateway) mark() string { return "ciao/" + g.config.Cluster }
-
-func (g *Gateway) isOurs(line string) bool {
-	return slices.Contains(strings.Fields(line), g.mark()) || strings.Contains(line, `"`+g.mark()+`"`)
+func (m marked) isOurs(line string) bool {
+	return slices.Contains(strings.Fields(line), m.mark) || strings.Contains(line, `"`+m.mark+`"`)
 }
 
 // replace makes our rules the first of a chain, in order. It deletes our old rules only after the
 // new ones are there, so that nothing is refused in between.
-func (g *Gateway) replace(tables *iptables.IPTables, chain string, lines []string, rules [][]string) error {
+func (m marked) replace(tables *iptables.IPTables, chain string, lines []string, rules [][]string) error {
 	for i, rule := range rules {
 		if err := tables.Insert(filter, chain, i+1, rule...); err != nil {
-			return fmt.Errorf("accept the underlay in %s: %w: %w", chain, cluster.ErrUnavailable, err)
+			return fmt.Errorf("add our rule to %s: %w: %w", chain, cluster.ErrUnavailable, err)
 		}
 	}
-	return g.deleteOld(tables, chain, lines, len(rules))
+	return m.deleteOld(tables, chain, lines, len(rules))
 }
 
-// first reports whether the chain begins with our rules and has no other rules of ours.
-func (g *Gateway) first(lines []string, rules [][]string) bool {
+// first reports whether the chain has exactly these rules of ours, before all that are not ciao's.
+// Rules with another mark of ciao's do not count, or their owners would take turns at being first.
+func (m marked) first(lines []string, rules [][]string) bool {
+	lines = slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return isCiaos(line) && !m.isOurs(line) })
 	for i, line := range lines {
-		if g.isOurs(line) != (i < len(rules)) || (i < len(rules) && !strings.HasPrefix(line, "-A "+chainOf(line)+" "+strings.Join(rules[i][:2], " "))) {
+		if m.isOurs(line) != (i < len(rules)) || i < len(rules) && !slices.Equal(strings.Fields(strings.ReplaceAll(line, `"`, ""))[2:], rules[i]) {
 			return false
 		}
 	}
 	return len(lines) >= len(rules)
 }
 
-func chainOf(line string) string { return strings.Fields(line)[1] }
+func isCiaos(line string) bool {
+	return strings.Contains(strings.ReplaceAll(line, `"`, ""), "--comment "+markPrefix)
+}
 
 // deleteOld deletes our old rules, beginning with the last. The new rules have moved them down.
-func (g *Gateway) deleteOld(tables *iptables.IPTables, chain string, lines []string, inserted int) error {
+func (m marked) deleteOld(tables *iptables.IPTables, chain string, lines []string, inserted int) error {
 	for i, line := range slices.Backward(lines) {
-		if !g.isOurs(line) {
+		if !m.isOurs(line) {
 			continue
 		}
 		if err := tables.DeleteById(filter, chain, i+1+inserted); err != nil {

@@ -29,7 +29,10 @@ type CNCIConfig struct {
 	Namespace string // path of the CNCI's namespace; empty is the process's own
 	// Shared is the machine by whose address the subnet leaves; nil: the CNCI has one of its own.
 	Shared *SharedAddress
-	Log    *slog.Logger
+	// Home is the machine of a CNCI that has an address of its own; nil for an isolated node.
+	Home *SharedAddress
+	MTU  int // of the underlay; zero leaves the link to the subnet as the node has made it
+	Log  *slog.Logger
 }
 
 // SharedAddress is an address of a machine that its CNCIs use.
@@ -125,6 +128,12 @@ func (c *CNCI) apply(ctx context.Context, wanted network.CNCI) (facts network.CN
 	if err != nil {
 		return facts, network.Unavailable("find the link to the subnet, which the launcher makes", err)
 	}
+	if mtu := c.config.MTU - network.Overhead; mtu > 0 && link.Attrs().MTU != mtu {
+		if err := c.opened.space.links.LinkSetMTU(link, mtu); err != nil {
+			return facts, network.Unavailable("set the MTU of the link to the subnet", err)
+		}
+		link.Attrs().MTU = mtu
+	}
 	facts.Underlay = address
 	prefixes6, err := c.opened.underlay.prefixes6()
 	if err != nil {
@@ -179,6 +188,11 @@ func (c *CNCI) apply(ctx context.Context, wanted network.CNCI) (facts network.CN
 		servers = dhcp.NameServers()
 		if facts.Unpublished, err = c.opened.shared.ports.apply(wanted.MachinePorts(), prefix.Addr()); err != nil {
 			return facts, err
+		}
+	}
+	if c.config.Home != nil {
+		if err := c.meetMachine(address, wanted.Mappings); err != nil { // the tenant does not need it
+			c.config.Log.Warn("the CNCI's own machine does not reach it; retrying", "err", err)
 		}
 	}
 	// first make the image's settings, which disable IPv6 on all links

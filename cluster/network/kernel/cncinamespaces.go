@@ -82,6 +82,9 @@ func (s *Spaces) Remove(ctx context.Context, instance string) error {
 		if err := removeRunDirectory(s.config.Cluster, instance); err != nil {
 			return err
 		}
+		if err := removeSibling(s.config.Host, instance); err != nil {
+			return err
+		}
 		if s.config.Final || s.config.Shared {
 			return nil
 		}

@@ -19,30 +19,42 @@ import (
 
 // volume is what one transfer moves: little, so that whatever else the machine does meets either
 // side alike.
-const volume = 64 << 20
+const volume = 16 << 20
 
 // pairs of transfers make one round.
-const pairs = 20
+const pairs = 200
 
-// BenchmarkNodeToNode is TCP from an instance on one node to one on another, and, in turn with it,
-// over a bridge and a VXLAN device that are made by hand with ip(8), on the same underlay and
-// without any filter. The ratio is the median of all pairs.
+// BenchmarkNodeToNode is TCP between instances on two machines, whose tunnels end at their own
+// addresses and which have a shared way out, with its connection tracking. In turn with it, two
+// other machines of the same network use a bridge and a VXLAN device that are made by hand with
+// ip(8), without any filter. The ratio is the median of all pairs.
 func BenchmarkNodeToNode(b *testing.B) {
-	m1 := newMachine(b)
-	m2 := m1.beside("node-2")
+	l := newLAN(b)
+	m1, m2 := l.machine(), l.machine()
+	from, to := byHand(b, l)
+	// a slow network would hide the difference
+	l.unguard()
+	l.Run("sh", "-c", unfiltered)
+	for _, m := range []*machine{m1, m2} {
+		m.leaves()
+		m.start()
+	}
 	red1 := m1.tenant("red", 4401)
 	red2 := red1.on(m2)
 	spread(red1, red2)
 	one, two := red1.instance(2), red2.instance(3)
 	spread(red1, red2)
-	ours := connect(b, one.Space, two.Space, two.address, receive)
-	from, to := byHand(b, m1.host)
-	theirs := connect(b, from, to, two.address, receive)
 	var taken, takenByHand time.Duration
 	var ratios []float64
+	ours, theirs := connect(b, one.Space, two.Space, two.address, receive), connect(b, from, to, two.address, receive)
 	for b.Loop() {
-		for range pairs {
-			mine, hand := transfer(b, ours), transfer(b, theirs)
+		for pair := range pairs {
+			var mine, hand time.Duration
+			if pair%2 == 0 { // neither is always first
+				mine, hand = transfer(b, ours), transfer(b, theirs)
+			} else {
+				hand, mine = transfer(b, theirs), transfer(b, ours)
+			}
 			taken, takenByHand, ratios = taken+mine, takenByHand+hand, append(ratios, hand.Seconds()/mine.Seconds())
 		}
 	}
@@ -56,8 +68,8 @@ func BenchmarkNodeToNode(b *testing.B) {
 // transfer sends the volume and waits until it has all been received.
 func transfer(b *testing.B, conn net.Conn) time.Duration {
 	b.Helper()
-	begun := time.Now()
 	chunk := make([]byte, 256<<10)
+	begun := time.Now()
 	for range volume / len(chunk) {
 		if _, err := conn.Write(chunk); err != nil {
 			b.Fatal(err)
@@ -86,18 +98,17 @@ func receive(conn net.Conn) {
 	}
 }
 
-// byHand makes two nodes as a person would, and on each an instance.
-func byHand(b *testing.B, host *networktest.Host) (from, to *networktest.Space) {
-	ends := []string{"198.51.100.30", "198.51.100.31"}
+// unfiltered keeps a namespace's bridges away from the IP tables, if br_netfilter is loaded.
+const unfiltered = "f=/proc/sys/net/bridge/bridge-nf-call-iptables; test ! -e $f || echo 0 > $f"
+
+// byHand adds two machines, joins them as a person would, and makes an instance on each.
+func byHand(b *testing.B, l *lan) (from, to *networktest.Space) {
+	ends := []string{l.address(len(l.machines) + 1), l.address(len(l.machines) + 2)}
 	var made []*networktest.Space
 	for i, end := range ends {
-		node, guest := networktest.NewSpace(b), networktest.NewSpace(b)
-		node.Run("sh", "-c", "echo 0 > /proc/sys/net/bridge/bridge-nf-call-iptables")
-		host.IP(fmt.Sprintf("link add hand%d link %s type macvlan mode bridge", i, networktest.Parent))
-		host.IP(fmt.Sprintf("link set hand%d netns %s name underlay", i, holder(node)))
+		node, guest := l.machine().host, networktest.NewSpace(b)
+		node.Run("sh", "-c", unfiltered)
 		for _, command := range []string{
-			"addr add " + end + "/24 dev underlay",
-			"link set underlay up",
 			"link add name bridge0 type bridge",
 			"link add tunnel mtu 1450 type vxlan id 4402 local " + end + " dstport 4789 nolearning",
 			"link set tunnel master bridge0",

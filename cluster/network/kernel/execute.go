@@ -132,8 +132,14 @@ func (e *executor) addLink(wanted network.Link) error {
 	return fmt.Errorf("unknown kind of link %q", wanted.Kind)
 }
 
+// maxAskers bounds what the tunnel for echoes remembers of other machines.
+const maxAskers = 1 << 16
+
 func (e *executor) addVXLAN(attrs netlink.LinkAttrs, wanted network.Link) error {
 	tunnel := &netlink.Vxlan{LinkAttrs: attrs, VxlanId: int(wanted.Key), SrcAddr: wanted.Local.AsSlice(), Port: int(wanted.Port), Learning: false}
+	if wanted.Name == network.EchoLink { // it answers whoever has asked
+		tunnel.Learning, tunnel.Limit = true, maxAskers
+	}
 	if e.machine != nil {
 		return e.addMachineVXLAN(tunnel)
 	}

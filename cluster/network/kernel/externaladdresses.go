@@ -224,13 +224,19 @@ var etherBroadcast = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 // sendARP broadcasts a request. Without a sender's address it is a probe.
 func sendARP(conn *packet.Conn, own net.HardwareAddr, sender, target netip.Addr) error {
+	_, err := conn.WriteTo(arpRequest(own, sender, target), &packet.Addr{HardwareAddr: etherBroadcast})
+	return err
+}
+
+// arpLength is that of a packet without its Ethernet header.
+const arpLength = 28
+
+func arpRequest(own net.HardwareAddr, sender, target netip.Addr) []byte {
 	frame := append(append([]byte(nil), etherBroadcast...), own...)
 	frame = binary.BigEndian.AppendUint16(frame, unix.ETH_P_ARP)
 	frame = append(frame, 0, 1, 8, 0, 6, 4, 0, 1) // Ethernet, IPv4, their lengths, request
 	frame = append(append(frame, own...), sender.AsSlice()...)
-	frame = append(append(frame, make([]byte, 6)...), target.AsSlice()...)
-	_, err := conn.WriteTo(frame, &packet.Addr{HardwareAddr: etherBroadcast})
-	return err
+	return append(append(frame, make([]byte, 6)...), target.AsSlice()...)
 }
 
 // hear passes on what arrives until a time.
@@ -252,8 +258,8 @@ func hear(conn *packet.Conn, until time.Time, heard func(frame []byte)) error {
 }
 
 func parseARP(frame []byte) (arpPacket, bool) {
-	const header, length = 14, 28
-	if len(frame) < header+length || binary.BigEndian.Uint32(frame[header:]) != 0x00010800 {
+	const header = 14
+	if len(frame) < header+arpLength || binary.BigEndian.Uint32(frame[header:]) != 0x00010800 {
 		return arpPacket{}, false
 	}
 	body := frame[header:]

@@ -21,14 +21,14 @@ import (
 // and guarded switches do. Beyond it is a place with an address of its own.
 type lan struct {
 	*networktest.Space
-	t        *testing.T
+	t        testing.TB
 	cluster  string
 	machines []*machine
 }
 
 const beyondLAN = "198.18.0.1"
 
-func newLAN(t *testing.T) *lan {
+func newLAN(t testing.TB) *lan {
 	require.Command(t, "dnsmasq", "nft", "iptables")
 	l := &lan{Space: networktest.NewSpace(t), t: t, cluster: fmt.Sprintf("t%x", time.Now().UnixNano()&0xffffffff)}
 	l.IP("link add lan type bridge")

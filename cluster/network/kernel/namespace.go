@@ -202,7 +202,7 @@ func (s *space) readForwards(image *network.Image, names map[int]string) error {
 	for _, entry := range entries {
 		name := names[entry.LinkIndex]
 		to, ok := netip.AddrFromSlice(entry.IP)
-		if image.Links[name].Kind != network.LinkVXLAN || !ok {
+		if image.Links[name].Kind != network.LinkVXLAN || name == network.EchoLink || !ok {
 			continue
 		}
 		image.Forwards[network.Forward{Link: name, MAC: entry.HardwareAddr.String(), To: to.Unmap()}] = true

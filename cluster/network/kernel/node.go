@@ -31,6 +31,8 @@ type NodeConfig struct {
 	// underlay address of the node; zero: the first of Parent, or from the underlay's DHCP server
 	Address netip.Prefix
 
+	MTU int // of the underlay, on all machines; zero is that of Parent
+
 	Host string // path of the namespace that has Parent; empty is the process's own
 	// path of the namespace in which the engine looks for its ends of ports; empty is the process's
 	// own
@@ -53,7 +55,8 @@ type Node struct {
 	config NodeConfig
 	gate   chan struct{} // holds one token; guards the fields below and orders calls
 	opened *openedNode
-	last   *network.Node // the last wanted state
+	last   *network.Node     // the last wanted state
+	facts  network.NodeFacts // that go with it
 }
 
 // openedNode is a namespace in use.
@@ -105,12 +108,13 @@ func (n *Node) start(ctx context.Context, wanted *network.Node) (facts network.N
 	if err != nil {
 		return facts, nil, err
 	}
+	mtu = cmp.Or(n.config.MTU, mtu)
 	image, err := network.NodeImage(network.Site{Cluster: n.config.Cluster, Underlay: prefix, MTU: mtu, Control: n.config.Control, Machine: n.config.Machine}, *wanted)
 	if err != nil {
 		return facts, nil, err
 	}
-	n.last = wanted
-	return network.NodeFacts{Underlay: prefix.Addr(), MTU: mtu - network.Overhead}, opened.converger.Start(image), nil
+	n.last, n.facts = wanted, network.NodeFacts{Underlay: prefix.Addr(), MTU: mtu - network.Overhead}
+	return n.facts, opened.converger.Start(image), nil
 }
 
 // open makes the namespace and its link to the underlay, or finds existing ones. The gate is held.
@@ -323,6 +327,7 @@ func leave(gate chan struct{}) { <-gate }
 
 var (
 	_ network.NodeNetwork = (*Node)(nil)
+	_ network.Machine     = (*Node)(nil)
 	_ network.Listener    = (*Node)(nil)
 )
 

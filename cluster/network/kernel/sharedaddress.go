@@ -2,7 +2,6 @@ package kernel
 
 import (
 	"io"
-	"net/netip"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster/network"
@@ -27,10 +26,6 @@ func openShared(config SharedAddress, table string) (*shared, error) {
 	}, nil
 }
 
-// metadata are addresses of services that clouds offer to a machine, by which that is known. Others
-// are link-local, and so never reached.
-var metadata = []netip.Prefix{netip.MustParsePrefix("100.100.100.200/32"), netip.MustParsePrefix("168.63.129.16/32")}
-
 // adapt is the wanted state behind a machine's address. The tenant does not reach the machine's
 // network, where the other machines are. There are no external IPs: that network would have to
 // grant them.
@@ -42,6 +37,5 @@ func (s *shared) adapt(wanted network.CNCI) (network.CNCI, []network.Unclaimed) 
 	}
 	wanted.Mappings, wanted.Lent = nil, nil
 	wanted.Blocked = append(slices.Clone(wanted.Blocked), s.address.last.Masked())
-	wanted.Blocked = append(wanted.Blocked, metadata...)
 	return wanted, unable
 }

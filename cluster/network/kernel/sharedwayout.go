@@ -9,7 +9,6 @@ import (
 	"net/netip"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -80,34 +79,6 @@ func (w *WayOut) withLinks(do func(*netlink.Handle) error) error {
 	}
 	defer machine.close()
 	return do(machine.links)
-}
-
-// wayOutPause keeps a repair from reacting to its own changes at once.
-const wayOutPause = 250 * time.Millisecond
-
-// Run repairs the way out until ctx ends: whenever the machine's addresses, routes or rules change,
-// and at least every repairEvery.
-func (w *WayOut) Run(ctx context.Context) error {
-	changed, err := w.gateway.Follow(ctx)
-	if err != nil {
-		w.config.Log.Error("changes of the machine's network are noticed late", "err", err)
-	}
-	for {
-		if err := w.Apply(ctx); err != nil && ctx.Err() == nil {
-			w.config.Log.Error("subnets do not leave by this machine; retrying", "err", err)
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(wayOutPause):
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-changed:
-		case <-time.After(repairEvery):
-		}
-	}
 }
 
 // ensureWayOut makes the bridge, or completes it.

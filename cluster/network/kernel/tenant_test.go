@@ -23,6 +23,7 @@ type machine struct {
 	engine  *networktest.Space
 	cluster string
 	own     bool // the node uses the machine's own address, and so do its CNCIs
+	lent    bool // unless the network lends them addresses
 	node    *kernel.Node
 	spaces  *kernel.Spaces
 	wanted  network.Node
@@ -69,7 +70,7 @@ func (m *machine) start() {
 	t := m.t
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
 	m.node = m.launch()
-	m.spaces = kernel.NewSpaces(kernel.SpacesConfig{Cluster: m.cluster, Node: m.name, Parent: m.parent(), Shared: m.own, Host: m.host.Path(), Log: log})
+	m.spaces = kernel.NewSpaces(kernel.SpacesConfig{Cluster: m.cluster, Node: m.name, Parent: m.parent(), Shared: m.own && !m.lent, Host: m.host.Path(), Log: log})
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
@@ -179,6 +180,9 @@ func (t *tenant) agent() *kernel.CNCI {
 	config := kernel.CNCIConfig{Cluster: t.cluster, Instance: "cnci-" + t.name, Namespace: t.gateway.Path(), Log: slog.New(slog.NewTextHandler(t.t.Output(), nil))}
 	if t.own {
 		config.Shared = &kernel.SharedAddress{Machine: t.host.Path(), Link: t.parent()}
+	}
+	if t.lent {
+		config.Home, config.Shared = config.Shared, nil
 	}
 	return kernel.NewCNCI(config)
 }

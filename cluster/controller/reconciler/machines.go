@@ -1,0 +1,28 @@
+package reconciler
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// maxAddresses of one machine keep a CNCI's configuration within a frame.
+const maxAddresses = 256
+
+// observeMachines has all CNCIs told when the addresses of the cluster's machines have changed.
+func (r *Reconciler) observeMachines(view store.Reader) {
+	var all []netip.Addr
+	for node := range state.Nodes.All(view) {
+		all = append(all, node.Addresses...)
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
+	if all = slices.Compact(all); slices.Equal(all, r.machines) {
+		return
+	}
+	r.machines = all
+	for _, n := range r.networks {
+		n.touch()
+	}
+}

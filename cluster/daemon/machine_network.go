@@ -1,0 +1,78 @@
+package daemon
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/netip"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/network"
+	"github.com/ciaocloud/ciao/cluster/network/firewall"
+	"github.com/ciaocloud/ciao/cluster/network/kernel"
+	"github.com/ciaocloud/ciao/ssntp"
+)
+
+// openFirewall opens the machine's ports and its shared way out, so that both work when the node
+// says that it is ready. The parts that it returns keep them open.
+func (n node) openFirewall(ctx context.Context, roles ssntp.Role) []part {
+	var steps []func(context.Context) error
+	if settings := n.Config.Network; settings.Open != nil { // an empty list closes what was open
+		ports := &firewall.Ports{Cluster: n.Config.Name, Interface: settings.Underlay, Open: settings.Open, State: n.Config.Launcher.OpenPortsFile()}
+		steps = append(steps, ports.Apply)
+	}
+	if n.sharesPorts() && roles&ssntp.RoleNetAgent != 0 {
+		steps = append(steps, kernel.NewWayOut(kernel.WayOutConfig{Cluster: n.Config.Name, State: n.Config.Launcher.WayOutFile(), Log: n.logger}).Apply)
+	}
+	if len(steps) == 0 {
+		return nil
+	}
+	apply := func(ctx context.Context) (err error) {
+		for _, step := range steps {
+			err = errors.Join(err, step(ctx))
+		}
+		return err
+	}
+	_ = apply(ctx) // Keep tries again at once, and logs what fails
+	return []part{func(ctx context.Context) error {
+		firewall.Keep(ctx, "", n.logger, apply)
+		return nil
+	}}
+}
+
+// watch follows the network of the node's machine; nil if the node is not a machine.
+func (n node) watch(of network.NodeNetwork) func(context.Context, func(network.Condition)) {
+	machine, is := of.(network.Machine)
+	if !is || n.Config.Network.Isolated {
+		return nil
+	}
+	return (&network.Watcher{Machine: machine, Witness: n.witness}).Run
+}
+
+// witnessLimit is how long a controller that hangs may keep a new node from being ready.
+const witnessLimit = 3 * time.Second
+
+// witness is network.Watcher.Witness. An older controller names none.
+func (n node) witness(ctx context.Context) (none netip.Addr) {
+	ctx, cancel := context.WithTimeout(ctx, n.scaled(witnessLimit))
+	defer cancel()
+	call, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+n.Config.Controller.Address+api.WitnessPath, nil)
+	if err != nil || n.Config.Controller.Address == "" {
+		return none
+	}
+	transport := n.streams.HTTP()
+	defer transport.CloseIdleConnections()
+	answer, err := transport.RoundTrip(call)
+	if err != nil {
+		return none
+	}
+	defer answer.Body.Close()
+	var witness api.Witness
+	if answer.StatusCode != http.StatusOK || json.NewDecoder(io.LimitReader(answer.Body, 1<<10)).Decode(&witness) != nil {
+		return none
+	}
+	return witness.Address
+}

@@ -1,0 +1,192 @@
+package firewall
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/google/nftables"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/network/netns"
+	"github.com/ciaocloud/ciao/internal/statefile"
+)
+
+// Ports keeps ports of a machine open in its firewall: iptables, and so ufw, and firewalld. Call
+// its methods one at a time, and not while one of a Gateway runs, because both find their rules by
+// position.
+type Ports struct {
+	Cluster   string
+	Interface string   // on which they are open
+	Open      []string // such as 8890/udp
+	State     string   // file that lists what firewalld was told
+	Namespace string   // path of the machine's network namespace; empty is the process's own
+
+	settled string // firewalld's rules when it was last asked
+}
+
+// Apply opens the ports, or repairs that, and closes those that are not wanted any more.
+func (p *Ports) Apply(ctx context.Context) error {
+	return cluster.Wrap(p.set(ctx, p.Open), "open %s in the machine's firewall", strings.Join(p.Open, ", "))
+}
+
+// Remove takes back what Apply did. It needs neither Interface nor Open.
+func (p *Ports) Remove(ctx context.Context) error {
+	p.settled = ""
+	return cluster.Wrap(p.set(ctx, nil), "close the cluster's ports in the machine's firewall")
+}
+
+func (p *Ports) set(ctx context.Context, ports []string) error {
+	return netns.InsidePath(p.Namespace, func() error {
+		_, noIPv6 := os.Stat(settings6)
+		ours := marked{mark: markPrefix + p.Cluster + "/ports", ipv6: noIPv6 == nil}
+		var rules [][]string
+		for _, port := range ports {
+			number, protocol, _ := strings.Cut(port, "/")
+			rules = append(rules, ours.accepting("-i", p.Interface, "-p", protocol, "-m", protocol, "--dport", number))
+		}
+		return errors.Join(ours.setRules(func(have chains) map[string][][]string {
+			return map[string][][]string{input: unlessOpen(have[input], rules)}
+		}), p.tellFirewalld(ctx, ports))
+	})
+}
+
+// zonePort is a port that ciao has opened in a zone of firewalld. Such ports cannot be marked, and
+// one that the operator has opened must stay, so a file lists ours.
+type zonePort struct {
+	Zone string `json:"zone"`
+	Port string `json:"port"`
+}
+
+// tellFirewalld asks firewalld only after its rules have changed, because that is expensive.
+func (p *Ports) tellFirewalld(ctx context.Context, ports []string) error {
+	rules, err := firewalldInput()
+	if err != nil || rules == "" || rules == p.settled || !firewalldRuns(ctx) {
+		return err
+	}
+	var wanted []zonePort
+	if len(ports) > 0 {
+		zone, err := firewalld(ctx, "--get-zone-of-interface="+p.Interface)
+		if err != nil {
+			zone, err = firewalld(ctx, "--get-default-zone")
+		}
+		if err != nil {
+			return fmt.Errorf("ask firewalld for the zone of %s: %w: %w: %s", p.Interface, cluster.ErrUnavailable, err, zone)
+		}
+		for _, port := range ports {
+			wanted = append(wanted, zonePort{zone, port})
+		}
+	}
+	ours, err := p.closeOthers(ctx, wanted)
+	if err != nil {
+		return err
+	}
+	opened, err := p.openMissing(ctx, ours, wanted)
+	if err == nil {
+		p.settled = rules
+	}
+	if opened { // a reload would bring the same rules back, without our ports
+		p.settled = ""
+	}
+	return err
+}
+
+// closeOthers closes our ports that are not wanted, and returns the rest.
+func (p *Ports) closeOthers(ctx context.Context, wanted []zonePort) (kept []zonePort, err error) {
+	data, err := os.ReadFile(p.State)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var ours []zonePort
+	if err == nil {
+		err = json.Unmarshal(data, &ours)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w; remove it, and reload firewalld", p.State, err)
+	}
+	for _, one := range ours {
+		if slices.Contains(wanted, one) {
+			kept = append(kept, one)
+		} else if out, err := firewalld(ctx, "--zone="+one.Zone, "--remove-port="+one.Port); err != nil && !strings.Contains(out, "INVALID_ZONE") {
+			return nil, fmt.Errorf("close %s in firewalld's zone %s: %w: %w: %s", one.Port, one.Zone, cluster.ErrUnavailable, err, out)
+		}
+	}
+	return kept, statefile.WriteJSON(p.State, kept, true)
+}
+
+// openMissing opens ports of one zone. It lists them as ours first.
+func (p *Ports) openMissing(ctx context.Context, ours, wanted []zonePort) (opened bool, err error) {
+	if len(wanted) == 0 {
+		return false, nil
+	}
+	arguments := []string{"--zone=" + wanted[0].Zone}
+	open, err := firewalld(ctx, arguments[0], "--list-ports")
+	if err != nil {
+		return false, fmt.Errorf("ask firewalld for its ports: %w: %w: %s", cluster.ErrUnavailable, err, open)
+	}
+	for _, one := range wanted {
+		if covers(open, one.Port) {
+			continue
+		}
+		arguments = append(arguments, "--add-port="+one.Port)
+		if !slices.Contains(ours, one) {
+			ours = append(ours, one)
+		}
+	}
+	if len(arguments) == 1 {
+		return false, nil
+	}
+	if err := errors.Join(os.MkdirAll(filepath.Dir(p.State), 0o755), statefile.WriteJSON(p.State, ours, true)); err != nil {
+		return false, err
+	}
+	if out, err := firewalld(ctx, arguments...); err != nil {
+		return false, fmt.Errorf("firewall-cmd %s: %w: %w: %s", strings.Join(arguments, " "), cluster.ErrUnavailable, err, out)
+	}
+	return true, nil
+}
+
+// covers says whether a list such as "22/tcp 1025-65535/udp" has a port.
+func covers(list, port string) bool {
+	parse := func(text string) (low, high int, protocol string) {
+		numbers, protocol, _ := strings.Cut(text, "/")
+		_, _ = fmt.Sscanf(numbers, "%d-%d", &low, &high) // a single port ends early
+		return low, max(low, high), protocol
+	}
+	number, _, wanted := parse(port)
+	return slices.ContainsFunc(strings.Fields(list), func(entry string) bool {
+		low, high, protocol := parse(entry)
+		return protocol == wanted && low <= number && number <= high
+	})
+}
+
+// firewalldInput is a text that changes with firewalld's rules for what the machine receives. It is
+// empty if firewalld does not run, or uses iptables, where our own rules come first.
+func firewalldInput() (string, error) {
+	conn, err := nftables.New(nftables.AsLasting())
+	if err != nil {
+		return "", err
+	}
+	defer conn.CloseLasting()
+	all, err := conn.ListChainsOfTableFamily(nftables.TableFamilyINet)
+	if err != nil {
+		return "", err
+	}
+	var text strings.Builder
+	for _, chain := range all {
+		if chain.Table.Name != "firewalld" || !strings.HasPrefix(chain.Name, "filter_IN") {
+			continue
+		}
+		rules, err := conn.GetRules(chain.Table, chain) // it fails during a reload, which is a change
+		fmt.Fprintln(&text, chain.Name, err)
+		for _, rule := range rules {
+			fmt.Fprintln(&text, rule.Handle)
+		}
+	}
+	return text.String(), nil
+}
