@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -37,11 +38,16 @@ func initialise() *cli.Command {
 			}
 			fmt.Fprintf(run.App.Writer, "ciao runs on %s. On each further machine, install ciao and type\n  sudo ciao join %[1]s %s\nThe token is good until %s; `ciao create token` makes another.\n",
 				address, token.Token, token.Expires.Local().Format("Monday 15:04"))
-			if !install.StartsItself() {
-				fmt.Fprintln(run.App.Writer, "There is no systemd here: have each machine run `ciao run machine` from its start.")
-			}
+			tellOfBoot(run)
 			return nil
 		},
+	}
+}
+
+// tellOfBoot says how the daemons start at a boot, where that is left to the operator.
+func tellOfBoot(run *cli.Context) {
+	if program, err := os.Executable(); err == nil && !install.StartsItself() {
+		fmt.Fprintf(run.App.ErrWriter, "There is no systemd here. This line in /etc/inittab starts the daemons at each boot:\n  ciao:2345:respawn:%s run machine\n", program)
 	}
 }
 
@@ -71,14 +77,19 @@ func join() *cli.Command {
 				return err
 			}
 			newcomer.Address, newcomer.Token = run.Args().First(), token
+			again := machine.Joined()
 			node, skew, err := machine.Join(run.Context, newcomer)
 			if err != nil {
 				return err
+			}
+			if again {
+				fmt.Fprintln(run.App.ErrWriter, "This machine had joined already; it has the cluster's present settings now.")
 			}
 			if skew.Abs() > install.ClockTolerance {
 				fmt.Fprintf(run.App.ErrWriter, "warning: this machine's clock is %s off the cluster's; `timedatectl set-ntp true` corrects it\n", skew.Abs().Round(time.Second))
 			}
 			fmt.Fprintf(run.App.Writer, "%s is ready.\n", node.Hostname)
+			tellOfBoot(run)
 			return nil
 		},
 	}

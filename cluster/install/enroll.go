@@ -19,7 +19,7 @@ import (
 )
 
 // ClockTolerance is how far a machine's clock may be off without anybody needing to know.
-const ClockTolerance = time.Hour
+const ClockTolerance = 5 * time.Minute
 
 // Enrollment is a machine that is to become a node.
 type Enrollment struct {

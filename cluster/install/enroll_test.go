@@ -162,32 +162,24 @@ func TestEnrollAfterACrash(t *testing.T) {
 	}
 }
 
+// expire replaces a certificate by one for the same key that has expired.
+func expire(t *testing.T, authority *certs.Authority, pki config.PKI, name string) {
+	t.Helper()
+	present, err := certs.LoadCertificate(pki.CertificateFile(name))
+	require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) { // here it is the year 2000
+		expired, err := authority.Renew(present)
+		require.NoError(t, err)
+		require.NoError(t, certs.SaveCertificate(pki.CertificateFile(name), expired))
+	})
+}
+
 // TestEnrollAfterExpiry: a node that was off for longer than its certificate lives needs a token
 // again, and is the node that it was.
 func TestEnrollAfterExpiry(t *testing.T) {
 	m := newMachine(t, apiservertest.New(t))
 	first := m.joins()
-	pair, err := certs.Load(m.PKI.CertificateFile(config.LauncherCertificate), m.PKI.KeyFile(config.LauncherCertificate))
-	if err != nil {
-		t.Fatal(err)
-	}
-	request, err := certs.NewRequest(pair.Key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	synctest.Test(t, func(t *testing.T) { // here it is the year 2000
-		signed, err := m.api.Authority.Sign(request, certs.SubjectOf(pair.Certificate))
-		if err != nil {
-			t.Fatal(err)
-		}
-		expired, err := certs.ParseCertificate(signed)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := certs.SaveCertificate(m.PKI.CertificateFile(config.LauncherCertificate), expired); err != nil {
-			t.Fatal(err)
-		}
-	})
+	expire(t, m.api.Authority, m.PKI, config.LauncherCertificate)
 	if err := m.api.Client(m.api.Operator()).DeleteToken(t.Context(), m.Token.String()); err != nil {
 		t.Fatal(err)
 	}

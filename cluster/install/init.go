@@ -36,8 +36,8 @@ type First struct {
 // launcher. It may be repeated after whatever went wrong, and repairs what is missing. It returns
 // the address for other machines, and a token with which they join.
 func (m Machine) Init(ctx context.Context, first First) (address string, token api.Token, err error) {
-	if m.has(config.LauncherCertificate) && !exists(m.pki().CAKeyFile()) {
-		return "", token, fmt.Errorf("%w: this machine has joined the cluster of another one: `ciao leave` takes it out of that", cluster.ErrConflict)
+	if err := m.mayInit(first); err != nil {
+		return "", token, err
 	}
 	var ports []int
 	if !m.has(config.ControllerCertificate) {
@@ -73,6 +73,20 @@ func (m Machine) Init(ctx context.Context, first First) (address string, token a
 		token, err = m.token(ctx, settings)
 	}
 	return address, token, err
+}
+
+// mayInit refuses what is no address, and what does not fit the cluster that the machine has.
+func (m Machine) mayInit(first First) error {
+	if first.Address != "" && net.ParseIP(first.Address) == nil && !cluster.ValidHostname(first.Address) {
+		return fmt.Errorf("%w: --address %q is neither a host name nor an address such as 192.168.1.10, without a port", cluster.ErrInvalid, first.Address)
+	}
+	if exists(m.pki().CAFile()) && !exists(m.pki().CAKeyFile()) {
+		return fmt.Errorf("%w: this machine has joined the cluster of another one: `ciao leave` takes it out of that", cluster.ErrConflict)
+	}
+	if had, err := config.Load(m.ClusterFile()); err == nil && first.Name != "" && first.Name != had.Name && m.Joined() {
+		return fmt.Errorf("%w: the cluster is called %q, and its instances and networks are found by that name: leave --name out, or end the cluster with `ciao leave` first", cluster.ErrConflict, had.Name)
+	}
+	return nil
 }
 
 // settle writes the cluster file. One that is there keeps all but what is asked for.

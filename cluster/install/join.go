@@ -10,13 +10,14 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/config"
 )
 
 // Newcomer is a machine that joins a cluster.
 type Newcomer struct {
 	Address string // of the cluster's first machine: host or host:port
 	Token   cluster.JoinToken
-	Name    string // of the node; empty is the machine's host name
+	Name    string // of the node; empty is the present one, or the machine's host name
 	Replace bool   // give up the node that has the name, as lost, if it is not connected
 }
 
@@ -35,6 +36,9 @@ func (m Machine) Join(ctx context.Context, n Newcomer) (node api.Node, skew time
 		return node, 0, err
 	}
 	defer unlock()
+	if had, err := config.Load(m.ClusterFile()); err == nil && n.Name == "" {
+		n.Name = had.Launcher.Hostname
+	}
 	if n.Name == "" {
 		if n.Name, err = os.Hostname(); err != nil {
 			return node, 0, fmt.Errorf("the machine's host name: %w; name the node with --name", err)

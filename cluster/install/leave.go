@@ -49,7 +49,7 @@ func (m Machine) Leave(ctx context.Context, force bool) error {
 	if !force {
 		if first {
 			err = m.last(ctx)
-		} else if m.has(config.LauncherCertificate) {
+		} else if m.Joined() {
 			err = m.member().HandOver(ctx)
 		}
 	}
@@ -69,7 +69,7 @@ func (m Machine) Leave(ctx context.Context, force bool) error {
 	if err := supervise.New(supervision).Remove(ctx); err != nil {
 		return err
 	}
-	if !first && m.has(config.LauncherCertificate) {
+	if !first && m.Joined() {
 		if err := m.member().Forget(ctx, force); err != nil && !force {
 			return err
 		}

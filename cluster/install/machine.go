@@ -30,6 +30,9 @@ func (m Machine) file(name string) string { return filepath.Join("/", m.Root, na
 
 func (m Machine) member() Member { return Member{m.file("etc/ciao")} }
 
+// Joined says whether this machine is a node of a cluster.
+func (m Machine) Joined() bool { return m.member().Joined() }
+
 // ClusterFile is the cluster file that the daemons read.
 func (m Machine) ClusterFile() string { return m.member().ClusterFile() }
 

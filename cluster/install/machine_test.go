@@ -36,9 +36,15 @@ func (c computer) must(args ...string) string {
 		cut, stop := context.WithTimeout(ctx, moment*time.Millisecond)
 		_ = c.command(cut, args...).Run() // the moment is the point
 		stop()
-		machinetest.Kill(c.t, machinetest.Find(c.t, machinetest.Marked(supervise.Mark, install.DefaultName+c.Root))...)
+		c.losesPower()
 	}
 	return c.once(ctx, args...)
+}
+
+// losesPower ends all processes of the machine, also those that start meanwhile.
+func (c computer) losesPower() {
+	for machinetest.Kill(c.t, machinetest.Find(c.t, machinetest.Marked(supervise.Mark, install.DefaultName+c.Root))...) > 0 {
+	}
 }
 
 func (c computer) once(ctx context.Context, args ...string) string {
