@@ -1,78 +1,192 @@
 package systemtest
 
 import (
+	"context"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
-	"strings"
+	"regexp"
 	"sync"
+	"sync/atomic"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/lan"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/singlevm/machinetest"
 )
 
-// TestSystemJoin installs the package in clean guests of two Debians, which become a cluster as the
-// operator's guide says. They reboot, take the package again, and leave.
+// The versions of the two packages, and of the programs in them.
+const (
+	olderVersion = "1.0.0"
+	newerVersion = "1.0.1"
+)
+
+// member is a guest that becomes a machine of the cluster.
+type member struct {
+	*machine
+	number int
+	suite  string
+	ufw    bool
+	before machinetest.Dump
+}
+
+func (m *member) name() string    { return fmt.Sprint("node-", m.number) }
+func (m *member) address() string { return fmt.Sprint("10.88.0.", m.number) }
+func (m *member) mac() string     { return fmt.Sprintf("52:54:00:00:00:%02x", m.number) }
+
+// TestSystemJoin follows docs/operate/machines.md in three clean guests. They install the package
+// and become a cluster, in which two tenants' containers and VMs reach their own and nobody else's.
+// That holds through an upgrade and a reboot of each, and nothing is left when they have left.
 func TestSystemJoin(t *testing.T) {
 	require.Guest(t)
-	packages, wire := packed(t), t.TempDir()
-	suites := []string{"trixie", "bookworm"}
-	machines := make([]*machine, len(suites))
+	// VMs run on the machines with Debian 12: see virtualises.
+	all := []*member{{number: 1, suite: "trixie", ufw: true}, {number: 2, suite: "bookworm"}, {number: 3, suite: "bookworm"}}
+	first, others := all[0], all[1:]
+	files, wire := packed(t), t.TempDir()
 	var network sync.WaitGroup
 	t.Cleanup(network.Wait)
 	network.Go(func() { lan.Network{Dir: wire}.Serve(t.Context()) })
-	for i, suite := range suites {
-		own, peer := lan.Sockets(wire, i+1)
-		share := sharing(packages, suite)
-		machines[i] = &machine{Machine: vmtest.Boot(t, vmtest.Options{
-			Suite: suite, Packages: installedPackages(suite), MemoryMiB: 2500,
-			Change: func(d *qemu.Machine) {
-				share(d)
-				d.NICs = append(d.NICs, qemu.NIC{MAC: fmt.Sprintf("52:54:00:00:00:%02x", i+1), Wire: &qemu.Wire{Own: own, Peer: peer}})
-			},
-		}), t: t}
+	sideBySide(t, "boot and install", all, func(m *member) {
+		m.boot(t, files, wire)
+		m.run(m.name()+" installs the package", "cd "+olderVersion+" && sudo apt install -y ./ciao_*.deb")
+	})
+
+	join := regexp.MustCompile(`sudo ciao join \S+ \S+`).FindString(first.run("ciao init", "sudo ciao init --address "+first.address()))
+	if join == "" {
+		t.Fatal("ciao init does not say how others join")
 	}
-	for i, m := range machines {
-		m.run("join the network", fmt.Sprintf(`sudo hostnamectl set-hostname node-%[1]d && link=$(ip -o link | awk -F': ' '/52:54:00:00:00:%02[1]x/ {print $2}') &&
-			printf '[Match]\nMACAddress=52:54:00:00:00:%02[1]x\n[Network]\nAddress=10.88.0.%[1]d/24\n' | sudo tee /etc/systemd/network/05-lan.network && sudo networkctl reload && sudo networkctl reconfigure "$link"`, i+1))
-		m.run("install the package", "sudo mount -t 9p -o trans=virtio,version=9p2000.L,ro checkout /mnt && sudo dpkg --install /mnt/ciao_*.deb")
+	sideBySide(t, "join", others, func(m *member) { m.run(m.name()+" joins", join) })
+	c := cloud{t: t, terminal: first}
+	for _, m := range all {
+		c.machines = append(c.machines, m.address())
 	}
-	first, second := machines[0], machines[1]
-	words := strings.Fields(first.run("ciao init", "sudo ciao init --address 10.88.0.1"))
-	at := slices.Index(words, "join")
-	second.run("ciao join", "sudo ciao join "+words[at+1]+" "+words[at+2])
-	first.run("make instances", `printf 'name: sleeper\nvisibility: public\nkind: process\ncommand: [sleep, infinity]\nrequirements: {vcpus: 0.1, memory_mib: 32}\n' >sleeper.yaml &&
-		sudo ciao create tenant blue && sudo ciao create workload -f sleeper.yaml && sudo ciao --admin --tenant blue create instance sleeper --name s --instances 2 --wait`)
-	const reach = `for i in $(seq 60); do sudo ciao --admin --tenant blue exec s-1 -- ping -c 1 -W 5 s-2 && exit; sleep 5; done; sudo ciao list nodes; sudo ciao --admin list instances; exit 1`
-	first.run("they reach each other", reach)
-	second.Reboot(t)
-	first.run("after a reboot of the second", reach)
+	c.populate(others[0].name(), others[1].name())
+	runs := c.probe("at first")
+
+	// In this order a launcher is newer than its controller, and then one is older.
+	for _, m := range []*member{others[0], first, others[1]} {
+		m.enter()
+		m.try(m.name()+" is upgraded", "cd "+newerVersion+" && sudo apt install -y ./ciao_*.deb")
+		m.try("the daemons of "+m.name()+" run the new program", patiently(newProgram))
+		c.awaitNode(m.name(), newerVersion)
+		after := c.probe("after the upgrade of " + m.name())
+		if diff := cmp.Diff(runs, after); diff != "" {
+			t.Errorf("instances did not run on through the upgrade of %s (-before +after):\n%s", m.name(), diff)
+		}
+		runs = after
+	}
+
+	sideBySide(t, "reboot", others, func(m *member) { m.Reboot(t) })
+	c.probe("after a reboot of the others")
 	first.Reboot(t)
-	first.run("after a reboot of the first", reach)
-	for _, m := range machines {
-		m.run("install the package again", "sudo mount -t 9p -o trans=virtio,version=9p2000.L,ro checkout /mnt && sudo dpkg --install /mnt/ciao_*.deb")
+	c.probe("after a reboot of the first")
+
+	c.unpin()
+	for _, m := range others {
+		m.leave()
 	}
-	first.run("after an upgrade", reach)
-	second.run("leave", "sudo ciao leave && ! ls /etc/ciao /var/lib/ciao && ! systemctl is-active ciao-launcher")
-	first.run("end", "sudo ciao --admin --tenant blue delete instance --all --wait && sudo ciao leave && ! ls /etc/ciao /var/lib/ciao && sudo dpkg --remove ciao")
+	c.probe("on the last machine")
+	c.empty()
+	first.leave()
+	sideBySide(t, "compare", all, func(m *member) {
+		if diff := cmp.Diff(m.before, m.look()); diff != "" {
+			t.Errorf("%s is not as it was (-before +after):\n%s", m.name(), diff)
+		}
+		m.try(m.name()+" removes the package", "[ ! -e /etc/ciao ] && [ ! -e /var/lib/ciao ] && sudo apt remove -y ciao")
+	})
 }
 
-// packed is a directory with ciao's package for Debian.
+// newProgram succeeds if each daemon runs the installed file.
+const newProgram = `for unit in /etc/systemd/system/ciao-*.service; do
+	sudo test /proc/"$(systemctl show --value -p MainPID "${unit##*/}")"/exe -ef /usr/bin/ciao || exit; done`
+
+// sideBySide takes a step on several machines at once. A fatal failure ends only its own goroutine,
+// so the test ends here. Subtests would not do: a guest goes with the test that booted it.
+func sideBySide(t *testing.T, what string, members []*member, step func(*member)) {
+	t.Helper()
+	t.Logf("%d machines %s", len(members), what)
+	var group sync.WaitGroup
+	var done atomic.Int32
+	for _, m := range members {
+		group.Go(func() { step(m); done.Add(1) })
+	}
+	group.Wait()
+	if int(done.Load()) < len(members) {
+		t.FailNow()
+	}
+}
+
+// firewall has the rules of the guide, and lets the test in.
+const firewall = `sudo ufw allow 22/tcp && sudo ufw --force enable &&
+	sudo ufw allow from 10.88.0.0/24 to any port 8888,8889 proto tcp &&
+	sudo ufw allow from 10.88.0.0/24 to any port 8890 proto udp`
+
+// boot makes the machine as its operator has it before ciao: with a name, an address, perhaps a
+// firewall, and the downloaded files.
+func (m *member) boot(t *testing.T, files, wire string) {
+	own, peer := lan.Sockets(wire, m.number)
+	m.machine = &machine{Machine: vmtest.Boot(t, vmtest.Options{
+		Suite: m.suite, Packages: installedPackages(m.suite), MemoryMiB: 2500,
+		Change: func(d *qemu.Machine) {
+			sharing(files, m.suite)(d)
+			d.NICs = append(d.NICs, qemu.NIC{MAC: m.mac(), Wire: &qemu.Wire{Own: own, Peer: peer}})
+		},
+	}), t: t}
+	m.run(m.name()+" gets its name and address", fmt.Sprintf(`sudo sh -ec '
+		echo "127.0.1.1 %[1]s" >>/etc/hosts
+		echo %[1]s >/etc/hostname
+		echo "preserve_hostname: true" >/etc/cloud/cloud.cfg.d/99-name.cfg
+		printf "[Match]\nMACAddress=%[2]s\n[Network]\nAddress=%[3]s/24\n" >/etc/systemd/network/05-lan.network'`, m.name(), m.mac(), m.address()))
+	m.run(m.name()+" gets the files", `sudo mount -t 9p -o trans=virtio,version=9p2000.L,msize=1048576,ro checkout /mnt &&
+		cp -r /mnt/packages/. . && cp /mnt/tiny/*/*.qcow2 disk.qcow2 && sudo install /mnt/test /usr/local/bin/`)
+	if m.ufw {
+		m.run(m.name()+" gets a firewall", firewall)
+	}
+	m.Reboot(t) // so that what is compared was seen after a boot both times
+	m.run(m.name()+" is itself", patiently(fmt.Sprintf(`uname -n | grep -x %s && ip -o address | grep -F %s/`, m.name(), m.address())))
+	if m.ufw {
+		m.try("the firewall is on", "sudo ufw status | grep -x 'Status: active'")
+	}
+	m.before = m.look()
+}
+
+// enter connects anew, because a nested VM may have made the guest reboot.
+func (m *member) enter() {
+	m.t.Helper()
+	ctx, cancel := context.WithTimeout(m.t.Context(), stepLimit)
+	defer cancel()
+	client, err := guest.Wait(ctx, m.Access)
+	require.NoError(m.t, err)
+	m.Client.Close()
+	m.Client = client
+}
+
+// leave uses force after a failure, so that the test still sees what is left.
+func (m *member) leave() {
+	m.t.Helper()
+	m.enter()
+	if _, ok := m.try(m.name()+" leaves", "sudo ciao leave"); !ok {
+		m.try(m.name()+" leaves by force", "sudo ciao leave --force")
+	}
+}
+
+// packed is [checkout] with a .deb of each version in packages/VERSION.
 func packed(t *testing.T) string {
 	t.Helper()
-	directory := t.TempDir()
-	if err := os.Chmod(directory, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	made := exec.CommandContext(t.Context(), "sh", "-ec", `rm -f bin/ciao_*.deb; make packages; cp bin/ciao_*.deb "$1"`, "sh", directory)
-	made.Dir = filepath.Join("..", "..")
-	if said, err := made.CombinedOutput(); err != nil {
-		t.Fatalf("make packages: %v\n%s", err, said)
+	directory := checkout(t)
+	for _, version := range []string{olderVersion, newerVersion} {
+		t.Logf("make the package of version %s", version)
+		made := exec.CommandContext(t.Context(), "sh", "-ec",
+			`make packages VERSION=$1 PACKAGE_VERSION=$1; mkdir -p ../packages/$1; mv bin/ciao_*.deb ../packages/$1`, "sh", version)
+		made.Dir = filepath.Join(directory, "ciao")
+		if said, err := made.CombinedOutput(); err != nil {
+			t.Fatalf("make packages: %v\n%s", err, said)
+		}
 	}
 	return directory
 }
