@@ -53,6 +53,7 @@ func makeStore(t *testing.T) {
 		w.create(2, "later") // stays a batch: nobody unfolds it
 		if _, err := w.db.Update(w.ctx, func(tx store.Tx) error {
 			return errors.Join(putSamples(tx, w.tenant.ID), state.Volumes.Put(tx, madeVolumeRow(w.tenant.ID)), state.SSHKeys.Put(tx, keptKeyRow(w.tenant.ID)), state.Tokens.Put(tx, tokenRow()),
+				state.Offices.Put(tx, state.Office{Key: state.Leader, Holder: "192.0.2.1:8889", Ticket: "first", Term: 1}),
 				state.RevocationLists.Put(tx, state.RevocationsRow{Key: newestRevocations, List: []byte("not looked at")}))
 		}); err != nil {
 			t.Fatal(err)
@@ -205,6 +206,7 @@ func checkStored(t *testing.T, r store.Reader, rows map[string][]byte) {
 	take(read, r, state.Images, func(v cluster.Image) string { return v.ID })
 	take(read, r, state.SSHKeys, func(v cluster.SSHKey) string { return v.ID })
 	take(read, r, state.Tokens, func(v cluster.Token) string { return v.ID })
+	take(read, r, state.Offices, func(v state.Office) string { return v.Key })
 	take(read, r, state.Volumes, func(v cluster.Volume) string { return v.ID })
 	take(read, r, state.Pools, func(v cluster.Pool) string { return v.ID })
 	take(read, r, state.ExternalIPs, func(v cluster.ExternalIP) string { return v.Address.String() })

@@ -62,7 +62,7 @@ func runController(ctx context.Context, e Environment) error {
 	}
 	logger.Info("controller runs", "api", listener.Addr().String(), "version", e.Version)
 	return together(ctx, link.Run, both.ShareRevocations,
-		func(ctx context.Context) error { return both.Run(ctx, link) },
+		func(ctx context.Context) error { return e.lead(ctx, both.leadership, db, link) },
 		func(ctx context.Context) error { return server.Run(ctx, listener) },
 		func(ctx context.Context) error { return e.renewOwn(ctx, authority, logger) },
 		func(ctx context.Context) error { return alive(ctx, db) })
@@ -71,13 +71,13 @@ func runController(ctx context.Context, e Environment) error {
 // halves are a controller: its use cases, and the reconciler that carries out what they record.
 type halves struct {
 	*controller.Controller
-	*reconciler.Reconciler
+	*leadership
 }
 
 // Receive gives each half its frames.
 func (h halves) Receive(ctx context.Context, f ssntp.Frame) {
 	h.Controller.Receive(ctx, f)
-	h.Reconciler.Receive(ctx, f)
+	h.leadership.Receive(ctx, f)
 }
 
 // alive ends when the store can no longer work, as after a disk failure: a new process may.
@@ -116,14 +116,14 @@ func (e Environment) halves(db store.Store, authority *certs.Authority, logger *
 	if err != nil {
 		return both, err
 	}
-	both.Reconciler, err = reconciler.New(reconciler.Config{
+	both.leadership = &leadership{config: reconciler.Config{
 		Store: db, Revocations: revoked, Authority: authority, Logger: logger, Meter: meter, Address: address, Overcommit: e.overcommit(), SharedPorts: e.sharesPorts(),
 		Timing: reconciler.Timing{
 			Scale: e.Config.TimeScale, NodeGrace: time.Duration(e.Config.Controller.NodeGrace),
 			Queue: time.Duration(e.Config.Controller.Queue), CNCIIdle: time.Duration(e.Config.Controller.CNCIIdle),
 		},
-	})
-	return both, err
+	}}
+	return both, nil
 }
 
 // controllerLink makes the controller's connection to the scheduler.

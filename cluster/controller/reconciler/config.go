@@ -47,6 +47,8 @@ type Config struct {
 	Address string
 	// Revocations is the list that the scheduler and the nodes are told of; nil is none.
 	Revocations RevocationList
+	// Leads is asked between deciding orders and sending them; nil says that nobody else can lead.
+	Leads func(context.Context) bool
 }
 
 // Defaults of Config.

@@ -25,7 +25,7 @@ type edit struct {
 // unavailable it keeps trying, and senders wait.
 func (r *Reconciler) commit(ctx context.Context) error {
 	for len(r.edits) > 0 {
-		n, cost := 0, 0
+		n, cost := 0, 1 // an elected leader's store reads one row itself
 		for n < len(r.edits) && (n == 0 || cost+r.edits[n].cost <= store.MaxOperations) {
 			cost += r.edits[n].cost
 			n++

@@ -23,6 +23,7 @@ import (
 type Reconciler struct {
 	store       store.Store
 	link        Link
+	leads       func(context.Context) bool
 	box         *mailbox
 	timing      Timing
 	authority   *certs.Authority
@@ -75,7 +76,7 @@ func New(config Config) (*Reconciler, error) {
 	return &Reconciler{
 		store: config.Store, box: newMailbox(), timing: config.Timing.withDefaults(), authority: config.Authority,
 		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), sharedPorts: config.SharedPorts, domain: cmp.Or(config.Domain, DefaultDomain), maxEvents: cmp.Or(config.MaxEvents, DefaultMaxEvents),
-		address: config.Address, revocations: config.Revocations,
+		address: config.Address, revocations: config.Revocations, leads: config.Leads,
 		meter: cmp.Or(config.Meter, &state.Meter{}), log: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
 		memories: map[string]*memory{}, nodes: map[string]*node{}, networks: map[string]*network{}, cncis: map[string]string{},
 		version: rand.Uint64() >> 1, doubted: map[string]bool{}, folded: map[string]bool{}, dirty: map[string]bool{}, volumes: map[string]bool{}, ordered: map[string]time.Time{}, restoredNotes: newRestoredNotes(), deadlines: newDeadlines(), asked: map[order]bool{},
@@ -83,7 +84,7 @@ func New(config Config) (*Reconciler, error) {
 }
 
 // Run drives the instances over the link until ctx ends, and then returns nil, or until the store
-// fails. Call it once. Only one reconciler of a cluster may run at a time.
+// fails. Call it once. Only one reconciler of a cluster may run at a time: see package office.
 func (r *Reconciler) Run(ctx context.Context, link Link) error {
 	defer r.box.close()
 	r.meter.Count(func(n *state.Counters) { n.Leading = true })

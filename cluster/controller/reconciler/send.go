@@ -65,7 +65,7 @@ func (r *Reconciler) send(ctx context.Context) {
 	orders := r.orders
 	r.orders = nil
 	clear(r.asked)
-	if len(orders) == 0 {
+	if len(orders) == 0 || r.leads != nil && !r.leads(ctx) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)

@@ -113,12 +113,14 @@ var (
 var migrations = []store.Migration{
 	// It only adds a table. The number keeps programs away that would leave that out of a backup.
 	{Number: 1, Name: "tokens", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// This number also ends running controllers that would lead without an election.
+	{Number: 2, Name: "offices", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.
 func Schema() store.Schema {
 	return store.Schema{Migrations: migrations, Tables: []store.AnyTable{
-		Tenants, Usages, Claims, Workloads, Instances, Batches, Subnets, Nodes, Events, Restorations, Images, Pools, ExternalIPs, OwnRanges, Volumes, SSHKeys, RevocationLists, Tokens,
+		Tenants, Usages, Claims, Workloads, Instances, Batches, Subnets, Nodes, Events, Restorations, Images, Pools, ExternalIPs, OwnRanges, Volumes, SSHKeys, RevocationLists, Tokens, Offices,
 	}}
 }
 

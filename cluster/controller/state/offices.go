@@ -1,0 +1,22 @@
+package state
+
+import "github.com/ciaocloud/ciao/cluster/store"
+
+// Keys of the table Offices.
+const (
+	Leader    = "controller" // the controller that leads
+	Candidate = "candidate"  // one that takes over unless the leader removes this row
+)
+
+// Office is a part that one controller at a time plays.
+type Office struct {
+	Key    string `json:"key"`
+	Holder string `json:"holder"` // for people; empty after the leader has resigned
+	// Ticket is new with every write of the row.
+	Ticket string `json:"ticket"`
+	// Term counts the leaders.
+	Term uint64 `json:"term,omitempty"`
+}
+
+// Offices has rows only where controllers can share the store.
+var Offices = store.NewTable("offices", func(o Office) string { return o.Key })

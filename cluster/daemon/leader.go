@@ -1,0 +1,84 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ciaocloud/ciao/cluster/controller/office"
+	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/ssntp"
+)
+
+// leadership runs a reconciler while this controller leads, and passes it what the link brings.
+// Each term has a new one, because what the last one remembers is out of date.
+type leadership struct {
+	config  reconciler.Config
+	present atomic.Pointer[reconciler.Reconciler] // nil while the controller stands by
+
+	mu  sync.Mutex      // orders the beginning of a term and changes of the link
+	hub *ssntp.Identity // nil while the link is down
+	// told says that the present reconciler has seen the link up, and so has a session to resume.
+	told bool
+}
+
+// lead runs the reconciler whenever it is this controller's turn. An embedded store has a lock in
+// place of an election.
+func (e Environment) lead(ctx context.Context, l *leadership, db *store.DB, link reconciler.Link) error {
+	if !e.external() {
+		return l.run(ctx, l.config, link)
+	}
+	election := office.Office{
+		Store: db, Name: cmp.Or(e.Config.Controller.Address, e.Config.Controller.Listen), Scale: e.Config.TimeScale, Logger: l.config.Logger,
+	}
+	return election.Run(ctx, func(ctx context.Context, term *office.Term) error {
+		config := l.config
+		config.Store, config.Leads = term, term.Confirm
+		return l.run(ctx, config, link)
+	})
+}
+
+func (l *leadership) run(ctx context.Context, config reconciler.Config, link reconciler.Link) error {
+	r, err := reconciler.New(config)
+	if err != nil {
+		return err
+	}
+	l.mu.Lock()
+	if l.told = l.hub != nil; l.told {
+		r.Connected(ctx, *l.hub, false) // so it asks the nodes for all that it has missed
+	}
+	l.present.Store(r)
+	l.mu.Unlock()
+	defer l.present.Store(nil)
+	return r.Run(ctx, link)
+}
+
+// Connected implements ssntp.Handler.
+func (l *leadership) Connected(ctx context.Context, hub ssntp.Identity, resumed bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.hub = &hub
+	if r := l.present.Load(); r != nil {
+		r.Connected(ctx, hub, resumed && l.told)
+		l.told = true
+	}
+}
+
+// Disconnected implements ssntp.Handler.
+func (l *leadership) Disconnected(ctx context.Context, reason error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.hub = nil
+	if r := l.present.Load(); r != nil {
+		r.Disconnected(ctx, reason)
+	}
+}
+
+// Receive implements ssntp.Handler.
+func (l *leadership) Receive(ctx context.Context, f ssntp.Frame) {
+	if r := l.present.Load(); r != nil {
+		r.Receive(ctx, f)
+	}
+}
