@@ -46,6 +46,8 @@ type Node struct {
 	Underlay  []netip.Addr      `json:"underlay,omitempty"`
 	Version   string            `json:"version,omitempty"`
 	Labels    map[string]string `json:"labels,omitempty"` // from its operator
+	// what its version knows beyond the first release
+	Features []Feature `json:"features,omitempty"`
 	// shared storages that its instances reach
 	Storages []Storage `json:"storages,omitempty"`
 	// why it does not reach a configured storage: one sentence for the operator

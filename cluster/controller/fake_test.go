@@ -69,6 +69,7 @@ type fakeNode struct {
 	underlay  netip.Addr
 	labels    map[string]string
 	storages  []cluster.Storage // besides its own
+	lacks     cluster.Feature
 	connected bool
 	closed    bool // in maintenance
 	instances map[string]*fakeInstance
@@ -474,7 +475,7 @@ func (f *fakeCluster) status(node *fakeNode) payload.NodeStatus {
 	return payload.NodeStatus{
 		Hostname: "node-" + node.id[len(node.id)-2:], Roles: node.roles, Kinds: []cluster.Kind{cluster.KindContainer, cluster.KindVM, cluster.KindCNCI},
 		Underlay: []netip.Addr{node.underlay}, Capacity: cluster.Resources{CPU: 8000, MemoryMiB: 8192}, Labels: node.labels,
-		Storages: node.storages,
+		Storages: node.storages, Features: slices.DeleteFunc(cluster.Features(), func(f cluster.Feature) bool { return f == node.lacks }),
 	}
 }
 

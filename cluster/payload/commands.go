@@ -35,6 +35,8 @@ type PlacementRequest struct {
 	Others cluster.Resources `cbor:"14,keyasint"`
 	// the tenant's group of which a node has at most one instance
 	Spread string `cbor:"11,keyasint,omitempty"`
+	// only nodes that know all of these can run it
+	Features []cluster.Feature `cbor:"15,keyasint,omitempty"`
 	// the storage of the instance's volumes, which its node has to reach
 	Storage cluster.Storage `cbor:"20,keyasint,omitempty"`
 }

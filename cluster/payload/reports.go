@@ -55,6 +55,8 @@ type NodeStatus struct {
 	Reason string `cbor:"9,keyasint,omitempty"`
 	// it is Full because a part of the node does not work, not because it has no room
 	Impaired bool `cbor:"10,keyasint,omitempty"`
+	// what its version knows beyond the first release
+	Features []cluster.Feature `cbor:"11,keyasint,omitempty"`
 	// shared storages that its instances reach
 	Storages []cluster.Storage `cbor:"20,keyasint,omitempty"`
 	// why it does not reach a configured storage: one sentence for the operator

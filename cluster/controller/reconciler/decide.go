@@ -101,6 +101,7 @@ type surroundings struct {
 	company     company       // the others that it must share a node with
 	ready       bool          // its subnet's CNCI serves it and its node
 	obstacle    string        // why it is not ready
+	tooOld      string        // why its node's version cannot start it
 	settling    time.Time     // nothing may be placed or started before
 }
 
@@ -203,7 +204,7 @@ func (d decider) pending() decision {
 // scheduled is for instances that have a node and wait for their network. The user is told what
 // they wait for once it takes longer than an answer, and they fail when it takes too long.
 func (d decider) scheduled() decision {
-	if d.s.ready || d.i.Desired == cluster.WantStopped || d.m.last.action == start && d.m.last.generation == d.i.Generation {
+	if d.s.ready || d.s.tooOld != "" || d.i.Desired == cluster.WantStopped || d.m.last.action == start && d.m.last.generation == d.i.Generation {
 		return d.running(d.start())
 	}
 	until := d.m.isolated.Add(d.t.Network)
@@ -221,8 +222,14 @@ func (d decider) scheduled() decision {
 }
 
 // start tells the node to start the instance. After a restore it waits until other nodes could have
-// reported the instance as theirs.
+// reported the instance as theirs. It waits for the upgrade of a node that is too old.
 func (d decider) start() decision {
+	if d.s.tooOld != "" {
+		if d.i.State == cluster.Scheduled && d.i.Reason != d.s.tooOld {
+			return d.mark(d.i.State, d.s.tooOld)
+		}
+		return decision{}
+	}
 	if d.now.Before(d.s.settling) {
 		return decision{wake: d.s.settling}
 	}

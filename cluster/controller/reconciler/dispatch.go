@@ -58,7 +58,7 @@ func request(i cluster.Instance, m *memory, c company, volumes string, shared cl
 		Instance: i.ID, Generation: i.Generation, Tenant: i.Tenant, Kind: i.Kind, Role: state.RoleOf(i), Resources: needs.Resources(),
 		Node: cmp.Or(volumes, needs.Node), Hostname: needs.Hostname, Labels: needs.Labels,
 		Together: needs.Together, Beside: c.beside, Others: c.others, Spread: needs.Spread, Storage: shared,
-		Avoid: slices.Clone(m.avoid),
+		Avoid: slices.Clone(m.avoid), Features: i.Needs(),
 	}
 }
 
@@ -76,6 +76,9 @@ func (r *Reconciler) surroundings(view store.Reader, i cluster.Instance) surroun
 	}
 	if i.State == cluster.Scheduled {
 		s.ready, s.obstacle = r.readiness(i)
+	}
+	if i.State == cluster.Scheduled || i.State == cluster.Starting {
+		s.tooOld, _ = tooOld(view, i, i.Node)
 	}
 	return s
 }

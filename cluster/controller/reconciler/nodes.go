@@ -32,6 +32,7 @@ type node struct {
 	underlay []netip.Addr
 	strays   map[string]bool // stray volumes that had an event
 
+	features  []cluster.Feature // from its row
 	evacuated bool              // from its row: an operator wants it empty
 	state     cluster.NodeState // from its row
 }
@@ -156,7 +157,8 @@ func (r *Reconciler) observeNode(n cluster.Node) {
 	before := known.leaving()
 	known.evacuated, known.state = n.Evacuated, n.State
 	r.tendNode(n.ID)
-	if known.leaving() != before {
+	if known.leaving() != before || !slices.Equal(known.features, n.Features) {
+		known.features = n.Features
 		r.wakeNode(n.ID, false)
 	}
 	r.roomier = true // waiting instances may fit on it now
@@ -219,7 +221,7 @@ func (r *Reconciler) nodeArrived(id string, said cluster.NodeState, status paylo
 			n.State = said
 			n.Hostname, n.Version = state.Clip(status.Hostname), state.Clip(status.Version)
 			n.Roles, n.Kinds, n.Capacity, n.Underlay = status.Roles, status.Kinds, status.Capacity, status.Underlay
-			n.Labels = cluster.BoundedLabels(status.Labels)
+			n.Labels, n.Features = cluster.BoundedLabels(status.Labels), status.Features
 			n.Reason, n.Impaired = state.Clip(status.Reason), status.Impaired
 			n.Storages, n.Unreached = status.Storages, state.Clip(status.Unreached)
 			if known := len(status.Addresses); known > 0 {
@@ -245,7 +247,7 @@ func arrivalEvent(before, n cluster.Node) cluster.Event {
 }
 
 func sameNode(a, b cluster.Node) bool {
-	return a.State == b.State && a.Reason == b.Reason && a.Impaired == b.Impaired && slices.Equal(a.Addresses, b.Addresses) &&
+	return a.State == b.State && a.Reason == b.Reason && a.Impaired == b.Impaired && slices.Equal(a.Features, b.Features) && slices.Equal(a.Addresses, b.Addresses) &&
 		a.Unreached == b.Unreached && slices.Equal(a.Storages, b.Storages) && a.Hostname == b.Hostname && a.Version == b.Version && a.Capacity == b.Capacity &&
 		slices.Equal(a.Roles, b.Roles) && slices.Equal(a.Kinds, b.Kinds) && slices.Equal(a.Underlay, b.Underlay) && maps.Equal(a.Labels, b.Labels)
 }

@@ -122,6 +122,10 @@ func (r *Reconciler) placed(body payload.Placed) {
 			if state.BreaksGroup(tx, before, d.Node) {
 				return func() { r.placeElsewhere(d) }, nil
 			}
+			// An older scheduler ignores features.
+			if why, reported := tooOld(tx, before, d.Node); why != "" && reported {
+				return func() { r.placeElsewhere(d); r.memory(d.Instance).refusal = why }, nil
+			}
 			if err := state.SerializeGroup(tx, before); err != nil {
 				return nil, err
 			}

@@ -76,6 +76,8 @@ func unsuitable(r store.Reader, overcommit cluster.Overcommit, n cluster.Node, m
 			return "without the role"
 		case !slices.Contains(n.Kinds, i.Kind):
 			return "unable to run its kind"
+		case cluster.Lacking(n.Features, i.Needs()) != "":
+			return "with too old a version of ciao"
 		case !n.Reaches(SharedStorage(r, i.ID)):
 			return "without a way to the storage of its volumes"
 		case BoundVolume(r, i.ID) != "":

@@ -81,7 +81,7 @@ func (c *Cluster) Status(id string, state cluster.NodeState, status payload.Node
 	n.state, n.hostname, n.labels = state, status.Hostname, status.Labels
 	n.roles = bits(status.Roles, roleBits) & n.allowed
 	n.kinds = bits(status.Kinds, kindBits)
-	n.storages = status.Storages
+	n.storages, n.features = status.Storages, status.Features
 	n.limit = c.config.Overcommit.Of(status.Capacity)
 }
 

@@ -59,6 +59,9 @@ var filters = [...]filter{
 	{name: "kind", words: "unable to run its kind", lasting: true, passes: func(c *candidate) bool {
 		return c.kinds&c.kind != 0
 	}},
+	{name: "features", words: "with too old a version of ciao", passes: func(c *candidate) bool {
+		return cluster.Lacking(c.features, c.request.Features) == ""
+	}},
 	{name: "storage", words: "without a way to the storage of its volumes", passes: func(c *candidate) bool {
 		wanted := c.request.Storage
 		return wanted == "" || wanted == cluster.StorageLocal || slices.Contains(c.storages, wanted)

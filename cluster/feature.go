@@ -1,0 +1,49 @@
+package cluster
+
+import "slices"
+
+// Feature is something that not every version of a launcher knows. An older one skips the fields of
+// a command that it does not know, and would run something else than was asked for. So nodes report
+// their features, and an instance starts only where all that it needs are known.
+type Feature string
+
+// Features that the first release lacks. A name is never given another meaning.
+const (
+	// tunnels end at the machine's address; a node without it reaches no other node and no CNCI
+	FeatureMachineTunnels Feature = "machine_tunnels"
+	FeatureEntrypoint     Feature = "entrypoint"
+	FeatureOnExit         Feature = "on_exit"
+	FeatureNewPrivileges  Feature = "new_privileges"
+)
+
+// Features are those of this program.
+func Features() []Feature {
+	return []Feature{FeatureMachineTunnels, FeatureEntrypoint, FeatureOnExit, FeatureNewPrivileges}
+}
+
+// Needs are the features without which a node would start the instance wrongly.
+func (i Instance) Needs() (needs []Feature) {
+	if len(i.Spec.Entrypoint) > 0 {
+		needs = append(needs, FeatureEntrypoint)
+	}
+	if i.Spec.OnExit != "" && i.Spec.OnExit != StayExited {
+		needs = append(needs, FeatureOnExit)
+	}
+	if i.Spec.NewPrivileges {
+		needs = append(needs, FeatureNewPrivileges)
+	}
+	if i.Subnet != "" {
+		needs = append(needs, FeatureMachineTunnels)
+	}
+	return needs
+}
+
+// Lacking is the first needed feature that is not known; empty if all are.
+func Lacking(known, needed []Feature) Feature {
+	for _, feature := range needed {
+		if !slices.Contains(known, feature) {
+			return feature
+		}
+	}
+	return ""
+}
