@@ -29,9 +29,12 @@ func initialise() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "address", Destination: &first.Address, Usage: "`NAME` or address by which other machines reach this one"},
 			&cli.StringFlag{Name: "name", Destination: &first.Name, Usage: "`NAME` of the cluster (" + install.DefaultName + ")"},
+			&cli.StringFlag{Name: "external", Destination: &first.External, Usage: "`WAY` out of subnets: own addresses, or the machines' shared ones (own if DHCP grants one)"},
+			&cli.IntFlag{Name: "mtu", Destination: &first.MTU, DefaultText: "the link's", Usage: "`BYTES` of the largest packet between the machines"},
 			rootFlag(&machine),
 		},
 		Action: func(run *cli.Context) error {
+			first.Tell = func(sentence string) { fmt.Fprintln(run.App.Writer, sentence) }
 			address, token, err := machine.Init(run.Context, first)
 			if err != nil {
 				return err
@@ -61,6 +64,7 @@ func join() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "name", Destination: &newcomer.Name, Usage: "`NAME` of the node (the machine's host name)"},
 			&cli.BoolFlag{Name: "replace", Destination: &newcomer.Replace, Usage: "take the name of a node that is gone, with what it had"},
+			&cli.BoolFlag{Name: "compute-only", Destination: &newcomer.ComputeOnly, Usage: "run instances here, but no CNCIs"},
 			rootFlag(&machine),
 		},
 		Action: func(run *cli.Context) error {

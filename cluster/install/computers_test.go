@@ -27,6 +27,7 @@ echo 1 >/proc/sys/net/ipv6/conf/default/disable_ipv6 # links get no addresses wh
 ip link add lan type bridge
 ip addr add 10.77.0.254/24 dev lan
 ip link set lan up
+ip addr add 169.254.7.7/32 dev lo # a link-local service, as clouds have them
 echo 1 >/proc/sys/net/ipv4/ip_forward
 ip netns add far
 ip link add tofar type veth peer name eth0 netns far

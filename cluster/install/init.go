@@ -30,6 +30,11 @@ type First struct {
 	// Address is a host name or address by which other machines reach this one. Empty is the
 	// present one, or that of the link with the default route.
 	Address string
+	// External is the way out of subnets, config.OwnAddress or config.SharedAddress. Empty is the
+	// present one, or what the network allows.
+	External string
+	MTU      int                   // between the machines; zero is the present one, or that of this machine's link
+	Tell     func(sentence string) // hears what was chosen; may be nil
 }
 
 // Init makes this machine the first one of a cluster: it runs a scheduler, a controller and a
@@ -51,7 +56,7 @@ func (m Machine) Init(ctx context.Context, first First) (address string, token a
 		return "", token, err
 	}
 	defer unlock()
-	settings, err := m.settle(first)
+	settings, err := m.settle(ctx, first)
 	if err != nil {
 		return "", token, err
 	}
@@ -90,7 +95,7 @@ func (m Machine) mayInit(first First) error {
 }
 
 // settle writes the cluster file. One that is there keeps all but what is asked for.
-func (m Machine) settle(first First) (settings config.Cluster, err error) {
+func (m Machine) settle(ctx context.Context, first First) (settings config.Cluster, err error) {
 	present, err := os.ReadFile(m.ClusterFile())
 	text := string(present)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -119,6 +124,9 @@ func (m Machine) settle(first First) (settings config.Cluster, err error) {
 	}
 	if text, err = yamlfile.Merge(text, data); err != nil {
 		return settings, fmt.Errorf("%s: %w", m.ClusterFile(), err)
+	}
+	if text, err = m.chooseNetwork(ctx, first, text, present == nil); err != nil {
+		return settings, err
 	}
 	return WriteClusterFile(m.ClusterFile(), text)
 }

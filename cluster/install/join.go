@@ -19,6 +19,8 @@ type Newcomer struct {
 	Token   cluster.JoinToken
 	Name    string // of the node; empty is the present one, or the machine's host name
 	Replace bool   // give up the node that has the name, as lost, if it is not connected
+	// the node runs no CNCIs, so its network need not grant addresses
+	ComputeOnly bool
 }
 
 // Join makes this machine a node of a cluster and returns when that is ready. It may be repeated
@@ -59,7 +61,7 @@ func (m Machine) Join(ctx context.Context, n Newcomer) (node api.Node, skew time
 	if err != nil {
 		return node, 0, err
 	}
-	first, err := m.newSettings(link)
+	first, err := m.fitNetwork(ctx, n, link, member.Settings.Network)
 	if err != nil {
 		return node, 0, err
 	}

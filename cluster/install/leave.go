@@ -118,6 +118,9 @@ func (m Machine) removeRemains(ctx context.Context, settings config.Cluster) err
 	if err != nil || id == "" {
 		return err
 	}
+	if err := closePorts(ctx, settings); err != nil {
+		return err
+	}
 	return Remains{
 		Cluster: settings.Name, Node: id, Directory: settings.Launcher.Directory, Engine: settings.Launcher.Docker,
 		Underlay: settings.Network.Underlay, Machine: !settings.Network.Isolated, Shared: settings.Network.External == config.SharedAddress,

@@ -72,7 +72,7 @@ func TestMachineJoinAndLeave(t *testing.T) {
 	first := machines[0]
 	t.Cleanup(func() { tellFailure(t, machines) })
 
-	said := strings.Fields(first.must("init"))
+	said := strings.Fields(first.must("init", "--external", "shared"))
 	at := slices.Index(said, "join")
 	if at < 0 || said[at+1] != first.address {
 		t.Fatalf("init does not say how others join: %q", said)
@@ -107,7 +107,7 @@ func TestMachineJoinAndLeave(t *testing.T) {
 	for _, c := range machines {
 		forbidden = append(forbidden, c.address)
 	}
-	forbidden = append(forbidden, "10.77.1.2", "169.254.169.254")
+	forbidden = append(forbidden, "10.77.1.2", "169.254.7.7")
 	for name, own := range tenants {
 		for _, from := range own {
 			var script strings.Builder

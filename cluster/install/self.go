@@ -27,6 +27,7 @@ const (
 // Await waits until the member's node can take instances. One that is being evacuated counts as
 // ready. The error is the last reason why it was not.
 func (m Member) Await(ctx context.Context) (node api.Node, err error) {
+	var cut cutOff
 	err = m.poll(ctx, http.MethodGet, "", readyLimit, func(now api.Node, _ bool, err error) (bool, error) {
 		switch node = now; {
 		case errors.Is(err, cluster.ErrNotFound):
@@ -34,7 +35,7 @@ func (m Member) Await(ctx context.Context) (node api.Node, err error) {
 		case err != nil:
 			return false, err
 		case node.State != cluster.NodeReady && node.State != cluster.NodeMaintenance:
-			return false, fmt.Errorf("the node is %s: %s", node.State, cmp.Or(node.Reason, "no reason is known"))
+			return cut.lasts(node), fmt.Errorf("the node is %s: %s", node.State, cmp.Or(node.Reason, "no reason is known"))
 		case node.MemoryMiB == 0:
 			return false, errors.New("the node is connected, and has not reported yet")
 		}

@@ -14,4 +14,6 @@ launcher:
   docker: {{yaml .Docker}}
 network:
   underlay: {{yaml .Underlay}}
-  external: {{.External}} # tenants' subnets leave by this machine's address
+  external: {{.External}}
+  # The launcher keeps these ports open in the machine's firewall.
+  open: [8890/udp]
