@@ -68,14 +68,17 @@ func portsTable(allowed allowed) Table {
 		},
 		Chains: []Chain{
 			{Name: "forward", Type: "filter", Hook: "forward", Priority: priorityBridgeFilter, Policy: "accept", Rules: []Rule{
-				{"advertisement", `oifname @configured icmpv6 type nd-router-advert drop`},
+				{"advertisement", `icmpv6 type nd-router-advert oifname @configured drop`},
 			}},
 			{Name: "input", Type: "filter", Hook: "input", Priority: priorityBridgeFilter, Policy: "drop"},
 			{Name: "prerouting", Type: "filter", Hook: "prerouting", Priority: priorityBridgeFilter, Policy: "drop", Rules: slices.Concat([]Rule{
 				{"tunnel", `iifname "cx*" ether type ip accept`},
+				// most frames end here; no rule below would drop these
+				{"own", `ip protocol tcp iifname . ether saddr . ip saddr @addresses accept`},
 				{"tunnel", `iifname "cx*" ether type arp accept`},
 				{"tunnel", `iifname "cx*" ether type ip6 accept`},
 				{"gateway", `iifname "cg*" accept`},
+				{"own-ip6", `ip6 nexthdr tcp ` + ownIP6 + ` accept`},
 				{ForgedMAC, `iifname . ether saddr != @senders counter drop`},
 				{"heard", guest + `iifname . arp saddr ether . arp saddr ip @addresses ` + note},
 				{"arp-probe", `arp operation request arp saddr ip 0.0.0.0 iifname . arp saddr ether @senders accept`},
@@ -135,7 +138,7 @@ func (a allowed) add(port Port) {
 // until the settings of that module are made.
 func nodeTable(peers map[string]bool, control []netip.AddrPort) Table {
 	input := []Rule{
-		{"tunnel", tunnelRule},
+		{"tunnel", fromPeer + ` accept`},
 		{Stranger, fmt.Sprintf(`udp dport %d counter drop`, VXLANPort)},
 		{"loopback", `iifname "lo" accept`},
 		{"echo", fmt.Sprintf(`iifname "%s" icmp type echo-request accept`, Underlay)},
@@ -160,26 +163,28 @@ func nodeTable(peers map[string]bool, control []netip.AddrPort) Table {
 // address. It leaves everything else there alone. Datagrams of tunnels are not tracked, because
 // each would pay for that. A firewall of the machine has to accept them as well.
 func tunnelTable(cluster string, peers map[string]bool) Table {
-	untracked := []Rule{{"tunnel", fmt.Sprintf(`udp dport %d notrack`, VXLANPort)}}
+	port := fmt.Sprintf(`udp dport %d `, VXLANPort)
 	return Table{
 		ID:   TableID{"ip", TunnelTable(cluster)},
 		Sets: []Set{peersSet(peers)},
 		Chains: []Chain{
-			{Name: "input", Type: "filter", Hook: "input", Priority: priorityFilter, Policy: "accept", Rules: []Rule{
-				{"tunnel", tunnelRule},
-				{"echo", fmt.Sprintf(`udp dport %d @th,96,24 0 accept`, VXLANPort)},
-				{Stranger, fmt.Sprintf(`udp dport %d counter drop`, VXLANPort)},
+			{Name: "output", Type: "filter", Hook: "output", Priority: priorityRaw, Policy: "accept", Rules: []Rule{{"tunnel", port + `notrack accept`}}},
+			{Name: "prerouting", Type: "filter", Hook: "prerouting", Priority: priorityRaw, Policy: "accept", Rules: []Rule{
+				{"tunnel", fromPeer + ` notrack accept`},
+				{"echo", port + `@th,96,24 0 notrack accept`},
+				{Stranger, port + `fib daddr type != unicast counter drop`},
+				// What is not tracked is not translated. So nobody behind the machine, such as a
+				// tenant, can send VXLAN with the machine's address, which its peers trust.
+				{"forwarded", port + `notrack`},
 			}},
-			{Name: "output", Type: "filter", Hook: "output", Priority: priorityRaw, Policy: "accept", Rules: untracked},
-			{Name: "prerouting", Type: "filter", Hook: "prerouting", Priority: priorityRaw, Policy: "accept", Rules: untracked},
 		},
 	}
 }
 
-// tunnelRule accepts a VXLAN datagram from a peer for a network of the peer. The network's number
+// fromPeer matches a VXLAN datagram from a peer for a network of the peer. The network's number
 // is in the 24 bits after the UDP header's eight bytes and VXLAN's first four (RFC 7348, section
 // 5).
-var tunnelRule = fmt.Sprintf(`udp dport %d ip saddr . @th,96,24 @peers accept`, VXLANPort)
+var fromPeer = fmt.Sprintf(`udp dport %d ip saddr . @th,96,24 @peers`, VXLANPort)
 
 // peersSet writes a network's number as an address, because nft has no type for it: three bytes and
 // a zero.

@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// transports are the protocols that a port may send over IPv6, the most frequent first. IPv6 allows
+// transports are the protocols that a port may send over IPv6, in addition to TCP. IPv6 allows
 // other headers before them. Such packets are dropped, because the receiver would find things that
 // the rules did not check (RFC 6980, RFC 7113).
-var transports = []string{"tcp", "udp", "ipv6-icmp", "esp", "sctp"}
+var transports = []string{"udp", "ipv6-icmp", "esp", "sctp"}
 
 // ownIP6 matches frames that come from the port's own MAC and IPv6 address.
 const ownIP6 = "iifname . ether saddr . ip6 saddr @addresses6"

@@ -85,6 +85,7 @@ var fields = map[string]field{
 	"arp operation":   {load: payload(networkHeader, 6, 2), size: 2, network: unix.ETH_P_ARP, parse: oneOf(operations)},
 	"arp saddr ether": {load: payload(networkHeader, 8, 6), size: 6, network: unix.ETH_P_ARP, parse: parseMAC},
 	"arp saddr ip":    {load: payload(networkHeader, 14, 4), size: 4, network: unix.ETH_P_ARP, parse: parseAddress},
+	"ip protocol":     {load: payload(networkHeader, 9, 1), size: 1, network: unix.ETH_P_IP, names: true, parse: oneOf(protocols)},
 	"ip saddr":        {load: payload(networkHeader, 12, 4), size: 4, network: unix.ETH_P_IP, parse: parseAddress},
 	"ip daddr":        {load: payload(networkHeader, 16, 4), size: 4, network: unix.ETH_P_IP, parse: parseAddress},
 	"ip6 saddr":       {load: payload(networkHeader, 8, 16), size: 16, network: unix.ETH_P_IPV6, parse: parseAddress6},

@@ -26,6 +26,7 @@ var rules = map[string][]string{
 		`ether type ip udp sport 67 counter drop`,
 		`ip saddr 0.0.0.0 udp dport 67 accept`,
 		`iifname . ether saddr . ip saddr @addresses accept`,
+		`ip protocol tcp iifname . ether saddr . ip saddr @addresses accept`,
 		`ether daddr 02:00:ac:10:00:02 drop`,
 		`ether type ip6 icmpv6 type nd-router-advert counter drop`,
 		`ip6 nexthdr ipv6-icmp icmpv6 type nd-neighbor-advert iifname . ether saddr . ip6 saddr @addresses6 iifname . ether saddr . @th,64,128 @targets accept`,

@@ -39,7 +39,11 @@ func (g *Gateway) own(family string) []string {
 // broadcast and anycast addresses, and local routes.
 func (g *Gateway) machineRules(family string) []network.Rule {
 	from := fmt.Sprintf(`iifname "%s" `, g.config.Interface)
-	rules := []network.Rule{{Name: "answers", Text: from + answers}}
+	rules := []network.Rule{
+		// every packet that the machine receives comes by here
+		{Name: "others", Text: fmt.Sprintf(`iifname != "%s" accept`, g.config.Interface)},
+		{Name: "answers", Text: from + answers},
+	}
 	for _, destination := range g.own(family) {
 		rules = append(rules, network.Rule{Name: "own", Text: fmt.Sprintf(`%s%s daddr %s accept`, from, family, destination)})
 	}

@@ -21,17 +21,22 @@ import (
 // side alike.
 const volume = 16 << 20
 
-// pairs of transfers make one round.
-const pairs = 200
+// turns of all sides make one round.
+const turns = 210
 
 // BenchmarkNodeToNode is TCP between instances on two machines, whose tunnels end at their own
 // addresses and which have a shared way out, with its connection tracking. In turn with it, two
 // other machines of the same network use a bridge and a VXLAN device that are made by hand with
-// ip(8), without any filter. The ratio is the median of all pairs.
+// ip(8), without any filter. The ratio is the median of all turns. ratio-with-nat compares with
+// a second such pair, whose machines track connections, as all do that run a Docker Engine.
 func BenchmarkNodeToNode(b *testing.B) {
 	l := newLAN(b)
 	m1, m2 := l.machine(), l.machine()
 	from, to := byHand(b, l)
+	fromNAT, toNAT := byHand(b, l)
+	for _, m := range l.machines[len(l.machines)-2:] {
+		m.host.Run("iptables", "-t", "nat", "-A", "POSTROUTING", "-s", "172.17.0.0/16", "-j", "MASQUERADE")
+	}
 	// a slow network would hide the difference
 	l.unguard()
 	l.Run("sh", "-c", unfiltered)
@@ -44,25 +49,26 @@ func BenchmarkNodeToNode(b *testing.B) {
 	spread(red1, red2)
 	one, two := red1.instance(2), red2.instance(3)
 	spread(red1, red2)
-	var taken, takenByHand time.Duration
-	var ratios []float64
-	ours, theirs := connect(b, one.Space, two.Space, two.address, receive), connect(b, from, to, two.address, receive)
+	sides := [...]net.Conn{
+		connect(b, one.Space, two.Space, two.address, receive), connect(b, from, to, two.address, receive), connect(b, fromNAT, toNAT, two.address, receive),
+	}
+	figures := map[string][]float64{}
 	for b.Loop() {
-		for pair := range pairs {
-			var mine, hand time.Duration
-			if pair%2 == 0 { // neither is always first
-				mine, hand = transfer(b, ours), transfer(b, theirs)
-			} else {
-				hand, mine = transfer(b, theirs), transfer(b, ours)
+		for turn := range turns {
+			var speed [len(sides)]float64
+			for i := range sides {
+				side := (turn + i) % len(sides) // none is always first
+				speed[side] = volume / 1e6 / transfer(b, sides[side]).Seconds()
 			}
-			taken, takenByHand, ratios = taken+mine, takenByHand+hand, append(ratios, hand.Seconds()/mine.Seconds())
+			for unit, value := range map[string]float64{"MB/s": speed[0], "MB/s-by-hand": speed[1], "ratio": speed[0] / speed[1], "ratio-with-nat": speed[0] / speed[2]} {
+				figures[unit] = append(figures[unit], value)
+			}
 		}
 	}
-	slices.Sort(ratios)
-	moved := float64(b.N) * pairs * volume / 1e6
-	b.ReportMetric(moved/taken.Seconds(), "MB/s")
-	b.ReportMetric(moved/takenByHand.Seconds(), "MB/s-by-hand")
-	b.ReportMetric(ratios[len(ratios)/2], "ratio")
+	for unit, all := range figures {
+		slices.Sort(all)
+		b.ReportMetric(all[len(all)/2], unit)
+	}
 }
 
 // transfer sends the volume and waits until it has all been received.

@@ -110,6 +110,11 @@ func TestTenantsReachNoMachineByEitherWayOut(t *testing.T) {
 				closed = append(closed, address)
 			}
 			networktest.Eventually(t, "a way to an address that nobody has reported", func() bool { return one.reaches("198.18.2.2") })
+			// even there, the tenant cannot pass for its machine, which is a peer
+			spread(red, red.on(m2))
+			l.Run("sh", "-c", "for f in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 > $f; done")
+			one.Do(sendUDP(one.address, netip.MustParseAddr("198.18.2.2"), vxlan(6301, datagram(one, one, "probe"))))
+			networktest.Eventually(t, "the counter of strangers", func() bool { return m2.drops(network.Stranger) == 1 })
 			for _, m := range l.machines {
 				condition, err := m.node.Condition()
 				require.NoError(t, err)
