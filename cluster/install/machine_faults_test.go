@@ -30,7 +30,7 @@ func TestMachineComesBack(t *testing.T) {
 	t.Cleanup(func() { tellFailure(t, machines) })
 	first, second, anew := machines[0], machines[1], machines[2]
 	first.refuses(ctx, "without a port", "init", "--address", first.address+":8889")
-	said := strings.Fields(first.must("init"))
+	said := strings.Fields(first.must("init", "--external", "shared"))
 	token := said[slices.Index(said, "join")+2]
 	first.refuses(ctx, "found by that name", "init", "--name", "other")
 
