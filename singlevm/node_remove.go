@@ -29,7 +29,7 @@ func (s *Setup) RemoveNode(ctx context.Context, number int, force bool) error {
 		return os.RemoveAll(n.home())
 	}
 	// without force it disconnects in an orderly way, so that nobody waits for it
-	order, end := []step{{"what it has goes elsewhere", n.member().HandOver}}, s.haltNode
+	order, end := []step{{"what it has goes elsewhere", func(ctx context.Context) error { return n.member().HandOver(ctx, true) }}}, s.haltNode
 	if force {
 		order, end = nil, s.stopNode
 	}

@@ -50,7 +50,7 @@ func (m Machine) Leave(ctx context.Context, force bool) error {
 		if first {
 			err = m.last(ctx)
 		} else if m.Joined() {
-			err = m.member().HandOver(ctx)
+			err = m.member().HandOver(ctx, false)
 		}
 	}
 	if exists(m.state(leaving)) && (errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrPermission)) {

@@ -44,13 +44,14 @@ func (m Member) Await(ctx context.Context) (node api.Node, err error) {
 	return node, err
 }
 
-// HandOver has the instances of the member's node go to other nodes, and waits for that.
-func (m Member) HandOver(ctx context.Context) error {
+// HandOver has the instances of the member's node go to other nodes, and waits for that. An
+// instance that no other node takes is an error at once, unless the caller is patient.
+func (m Member) HandOver(ctx context.Context, patient bool) error {
 	return m.poll(ctx, http.MethodDelete, "", emptyLimit, func(node api.Node, gone bool, err error) (bool, error) {
 		switch {
 		case gone || err != nil || node.Instances == 0 && node.MemoryMiBAllocated == 0:
 			return true, err
-		case len(node.Staying) > 0:
+		case len(node.Staying) > 0 && !patient:
 			return true, fmt.Errorf("%w: no other node takes %s: %s", cluster.ErrConflict, node.Staying[0].Name, node.Staying[0].Reason)
 		}
 		return false, fmt.Errorf("%w: %d instances are still on the node; `ciao list events` tells more, and the same command goes on", cluster.ErrTimeout, node.Instances)
