@@ -30,5 +30,5 @@ overrides:
     depends: [docker.io | docker-ce, dnsmasq-base, nftables, iptables, tini | docker-ce]
     recommends: [qemu-system-x86, qemu-utils, apparmor, busybox-static]
   rpm:
-    depends: [(moby-engine or docker-ce), dnsmasq, nftables, iptables-nft, (tini-static or docker-ce)]
-    recommends: [qemu-system-x86-core, qemu-img]
+    depends: [/bin/sh, (moby-engine or docker-ce), dnsmasq, nftables, iptables-nft, (tini-static or docker-ce)]
+    recommends: [qemu-system-x86-core, qemu-img, busybox]
