@@ -67,7 +67,7 @@ type zonePort struct {
 // tellFirewalld asks firewalld only after its rules have changed, because that is expensive.
 func (p *Ports) tellFirewalld(ctx context.Context, ports []string) error {
 	rules, err := firewalldInput()
-	if err != nil || rules == "" || rules == p.settled || !firewalldRuns(ctx) {
+	if err != nil || rules == "" || rules == p.settled || len(ports) == 0 && !firewalldRuns(ctx) {
 		return err
 	}
 	var wanted []zonePort
