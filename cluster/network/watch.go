@@ -80,7 +80,7 @@ func (w *Watcher) Run(ctx context.Context, tell func(Condition)) {
 	}
 }
 
-// echo tries the tunnel once. Silence counts only if the cluster vouches for the witness afterwards.
+// echo tries the tunnel once. Silence counts only if the cluster names the witness afterwards.
 // Only an answer ends a problem.
 func (w *Watcher) echo(ctx context.Context) {
 	if !w.witness.IsValid() {
