@@ -19,7 +19,7 @@ import (
 
 const ledger = "testdata/keys.txt"
 
-// TestKeysKeepTheirMeaning holds every key on the wire to the ledger, whose head says how to add one.
+// TestKeysKeepTheirMeaning holds every key on the wire to the ledger, which says how to add one.
 func TestKeysKeepTheirMeaning(t *testing.T) {
 	text, err := os.ReadFile(ledger)
 	require.NoError(t, err)

@@ -155,7 +155,8 @@ func (c *cloud) probe(when string) (runs map[string]string) {
 			script += fmt.Sprintf(`got=$(timeout 20 wget -qO- http://%s); case $got in "%s "*) echo "$got";; "") echo "no answer from %[2]s"; missed=1;; *) echo "BREACH: $got answers for %[2]s"; exit;; esac`+"\n", to.name, to)
 		}
 		foreign = slices.DeleteFunc(foreign, func(address string) bool { return slices.Contains(own, address) })
-		// That ping reaches its own shows that its silence means something. A breach ends the attempts.
+		// That ping reaches its own shows that its silence means something.
+		// A breach ends the attempts.
 		script += fmt.Sprintf(`ping -c 1 -W 20 %s >/dev/null || missed=1
 			for to in %s; do { ping -c 1 -W 3 $to >/dev/null 2>&1 && echo "BREACH: reaches $to"; } & done | grep BREACH || exit $missed`, own[0], strings.Join(foreign, " "))
 		seconds := patience

@@ -121,10 +121,8 @@ func sideBySide(t *testing.T, what string, members []*member, step func(*member)
 	}
 }
 
-// firewall has the rules of the guide, and lets the test in.
-const firewall = `sudo ufw allow 22/tcp && sudo ufw --force enable &&
-	sudo ufw allow from 10.88.0.0/24 to any port 8888,8889 proto tcp &&
-	sudo ufw allow from 10.88.0.0/24 to any port 8890 proto udp`
+// firewall lets only the test in: ciao opens its own ports.
+const firewall = `sudo ufw allow 22/tcp && sudo ufw --force enable`
 
 // boot makes the machine as its operator has it before ciao: with a name, an address, perhaps a
 // firewall, and the downloaded files.

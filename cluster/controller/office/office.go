@@ -1,4 +1,5 @@
-// Package office lets one of the controllers that share a store lead. Start reading at [Office.Run].
+// Package office lets one of the controllers that share a store lead. Start reading at
+// [Office.Run].
 //
 // A controller that does not lead writes a candidacy, which the leader removes. Whoever sees the
 // same candidacy for four seconds takes over. A leader steps down when it has not made sure for
