@@ -213,6 +213,7 @@ func mmdebstrap(ctx context.Context, mode string, args []string, work string, re
 	cmd.Dir = work
 	// A place that is on disk, and that the mapped users of a namespace may enter.
 	cmd.Env = append(os.Environ(), "TMPDIR=/var/tmp", "LC_ALL=C.UTF-8", "DEBIAN_FRONTEND=noninteractive",
+		"INITRD=No", // the scripts make their own
 		"PATH="+os.Getenv("PATH")+":/usr/sbin:/sbin")
 	cmd.Env = append(cmd.Env, aptProxy(ctx)...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

@@ -15,9 +15,9 @@ func TestDigestsAreThoseOfUsersImages(t *testing.T) {
 		recipe Recipe
 		want   string
 	}{
-		{Recipe{Suite: "bookworm"}, "recipe:f12036b9cfe4dc5f3967429ead5498a6"},
-		{Recipe{Suite: "trixie", Packages: []string{"git", "make"}}, "recipe:b0e141ba52f12c3c9f78dc7c28efb3fa"},
-		{Recipe{Suite: "bookworm", Boots: true}, "recipe:cb2771d0ed6c1fb9d2b024f3db5ba8c1"},
+		{Recipe{Suite: "bookworm"}, "recipe:1a2a0f5263d46e7f7a3356a5e7770393"},
+		{Recipe{Suite: "trixie", Packages: []string{"git", "make"}}, "recipe:986f8a02f4a37d887db9acc4ccea3f88"},
+		{Recipe{Suite: "bookworm", Boots: true}, "recipe:4a95f53292de418a3c8e84706f02f319"},
 	} {
 		if got := test.recipe.Digest(); got != test.want {
 			t.Errorf("%+v: %s, want %s", test.recipe, got, test.want)

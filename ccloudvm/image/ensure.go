@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 )
 
 // Request asks for an image.
@@ -74,9 +76,26 @@ func (s *Store) Ensure(ctx context.Context, r Request, report Report) (Image, er
 	report.send(Progress{Phase: "build", Text: "the download site cannot be reached, so the image is built from packages"})
 	img, buildErr := s.buildFor(ctx, e, recipe, err.Error(), report)
 	if buildErr != nil {
+		if img, found := s.earlier(recipe); found && ctx.Err() == nil {
+			report.send(Progress{Phase: "build", Text: "an image that was built earlier is taken: " + buildErr.Error()})
+			img.Name = e.Name
+			return img, nil
+		}
 		return Image{}, fmt.Errorf("image %s can neither be downloaded nor built: %w", e.Name, errors.Join(err, buildErr))
 	}
 	return img, nil
+}
+
+// earlier finds an image with a kernel beside it that other scripts built from the same packages.
+func (s *Store) earlier(r Recipe) (Image, bool) {
+	entries, _ := os.ReadDir(s.path("built")) // there may be none
+	for _, entry := range entries {
+		img, ok := readBuilt(s.path("built", entry.Name()))
+		if ok && img.Name == "debian-"+r.Suite && img.Append != "" && slices.Equal(img.Packages, r.normal().Packages) {
+			return img, true
+		}
+	}
+	return Image{}, false
 }
 
 // Held returns the image that the store has for a request. [Store.Ensure] may replace it by a newer

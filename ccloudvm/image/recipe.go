@@ -31,7 +31,8 @@ func base() []string {
 	return []string{
 		"systemd-sysv", "systemd-resolved", "dbus", "udev", "kmod", "libpam-systemd",
 		"linux-image-amd64", // the generic kernel: has 9p and virtiofs
-		"cloud-init", "openssh-server", "sudo", "ca-certificates", "e2fsprogs", "iproute2", "netbase", "lz4",
+		"cloud-init", "openssh-server", "sudo", "ca-certificates", "e2fsprogs", "iproute2", "netbase",
+		"klibc-utils", "lz4", "cpio", "xz-utils", // for the initramfs
 		"bash-completion", "curl", "less", "procps",
 	}
 }
@@ -112,17 +113,20 @@ func (r Recipe) base() []string {
 // scripts are those of mmdebstrap's hooks that make the disk, in their order. The first runs before
 // the kernel is installed.
 func (r Recipe) scripts() ([]string, error) {
-	names, root := []string{"prepare.sh", "configure.sh", "disk.sh"}, "/dev/vda"
+	names, root := []string{"prepare.sh", "configure.sh", "quick.sh", "kernel.sh", "disk.sh"}, "/dev/vda"
 	if r.Boots {
-		names, root = []string{"prepare.sh", "configure.sh", "grow.sh", "boot-disk.sh"}, "/dev/vda2"
+		names, root = []string{"prepare.sh", "configure.sh", "quick.sh", "kernel.sh", "grow.sh", "boot-disk.sh"}, "/dev/vda2"
+	}
+	stages, err := templates.Read("images/debian/stages.py")
+	if err != nil {
+		return nil, err
 	}
 	data := struct {
 		Recipe
-		Append string
-	}{r, appendFor(root)}
+		Append, Stages string
+	}{r, appendFor(root), stages}
 	scripts := make([]string, len(names))
 	for i, name := range names {
-		var err error
 		if scripts[i], err = templates.Render("images/debian/"+name, data); err != nil {
 			return nil, err
 		}

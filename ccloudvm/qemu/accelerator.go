@@ -68,5 +68,10 @@ func (a Accelerator) kernelArguments() string {
 	// Translated code belongs to a virtual address: with random ones every start of a program is
 	// translated anew. The kernel's check whether timer interrupts arrive fails where the host has
 	// little time for the emulation, and ends the boot.
-	return "norandmaps no_timer_check"
+	//
+	// All emulated processors read one counter. A kernel that does not trust it asks an emulated
+	// device for each look at the clock. The rest leaves out clearing memory twice, self-tests of
+	// ciphers and a search of all symbols, and shortens the wait behind each module.
+	return "norandmaps no_timer_check tsc=reliable init_on_alloc=0 cryptomgr.notests " +
+		"initcall_blacklist=ftrace_check_for_weak_functions rcupdate.rcu_expedited=1"
 }

@@ -4,8 +4,9 @@ both firmwares read, with syslinux for BIOS and systemd-boot for UEFI. The secon
 */ -}}
 set -eu
 echo 'I: writing the disk' >&2
-trap 'rm -f "$1.raw"' EXIT
+trap 'rm -f "$1.raw" "$1.kernel" "$1.initrd"' EXIT
 mv "$1/etc/apt/apt.conf.d/00mmdebstrap" "$1.apt" # of the build, not of the image
+mv "$1/ccloudvm.kernel" "$1.kernel"; mv "$1/ccloudvm.initrd" "$1.initrd"
 mkdir "$1.view"
 # As in a disk without a boot loader.
 unshare --mount sh -euc 'mount --bind "$1" "$1.view"
@@ -13,7 +14,7 @@ unshare --mount sh -euc 'mount --bind "$1" "$1.view"
   mke2fs -q -F -t ext4 -L root -m 0 -i 32768 -E offset=68157440,lazy_itable_init=1,lazy_journal_init=1 -J size=32 -d "$1.view" "$1.raw" 4031M' disk "$1"
 rmdir "$1.view"
 mv "$1.apt" "$1/etc/apt/apt.conf.d/00mmdebstrap"
-cp "$1"/boot/vmlinuz-* "$1/ccloudvm.kernel"; cp "$1"/boot/initrd.img-* "$1/ccloudvm.initrd"
+mv "$1.kernel" "$1/ccloudvm.kernel"; mv "$1.initrd" "$1/ccloudvm.initrd"
 append={{shell .Append}}
 printf 'DEFAULT debian\nLABEL debian\nLINUX /vmlinuz\nINITRD /initrd\nAPPEND %s\n' "$append" > "$1/ccloudvm.cfg"
 printf 'title debian\nlinux /vmlinuz\ninitrd /initrd\noptions %s\n' "$append" > "$1/ccloudvm.conf"

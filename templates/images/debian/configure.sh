@@ -10,7 +10,7 @@ datasource_list: [NoCloud, None]
 manage_etc_hosts: true
 apt: {preserve_sources_list: true}
 growpart: {mode: 'off'}
-ssh_genkeytypes: []
+ssh_genkeytypes: [ed25519]
 # The modules that a virtual machine can use. Those left out (for boot loaders, for other systems, for printing keys) cost seconds
 # under emulation.
 cloud_init_modules: [seed_random, bootcmd, write-files, resizefs, disk_setup, mounts, set_hostname, update_hostname, update_etc_hosts, ca-certs, rsyslog, users-groups, ssh]

@@ -1,11 +1,10 @@
 {{- /*
-Only for disks that boot by themselves. cloud-init makes the root's partition as large as the disk allows, and a host
-key for SSH; ccloudvm gives its own machines theirs from outside. The network's DNS knows a tenant's instances by names of
+Only for disks that boot by themselves. cloud-init makes the root's partition as large as the disk allows.
+The network's DNS knows a tenant's instances by names of
 one word, so those are asked of it.
 */ -}}
 set -eu
 cat > "$1/etc/cloud/cloud.cfg.d/91_boots.cfg" <<'END'
-ssh_genkeytypes: [ed25519]
 growpart: {mode: growpart, devices: [/]}
 cloud_init_modules: [seed_random, bootcmd, write-files, growpart, resizefs, disk_setup, mounts, set_hostname, update_hostname, update_etc_hosts, ca-certs, rsyslog, users-groups, ssh]
 END
