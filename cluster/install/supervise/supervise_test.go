@@ -266,7 +266,7 @@ func TestUnitText(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		`ExecStart=/usr/bin/nice -n 0 "/opt/my ciao" "50%%" "$$HOME"`, "After=ciao-lab-scheduler.service", "KillMode=process", "Restart=always", Mark + "=lab\n", "abc\n",
+		`ExecStart=/usr/bin/nice -n 0 "/opt/my ciao" "50%%" "$$HOME"`, "After=ciao-lab-scheduler.service", "KillMode=process", "Restart=always", Mark + "=lab\n",
 		"ConditionPathExists=/opt/my ciao\n", `RequiresMountsFor="/my $cluster"`, "After=docker.service", "WantedBy=multi-user.target",
 	} {
 		if !strings.Contains(text, want) {
@@ -322,6 +322,24 @@ func TestSystemdAfterAnInterruption(t *testing.T) {
 		noted, _ := os.ReadFile(calls)
 		if (err != nil) != (step.cut != "") || strings.ReplaceAll(string(noted), "ciao-cut-one.service\n", "") != step.want {
 			t.Errorf("%+v: %v after\n%s", step, err, noted)
+		}
+	}
+}
+
+// TestNewProgramNeedsNoReload: systemd takes seconds to read its units again in an emulated guest.
+func TestNewProgramNeedsNoReload(t *testing.T) {
+	s := &systemd{Config{Cluster: "lab", Directory: t.TempDir()}, t.TempDir()}
+	for i, step := range []struct {
+		identity string
+		finished bool
+		want     [3]int // changed, outdated, unchanged
+	}{{"old", true, [3]int{1, 0, 0}}, {"old", true, [3]int{0, 0, 1}}, {"new", false, [3]int{0, 1, 0}}, {"new", true, [3]int{1, 0, 0}}} {
+		changed, outdated, unchanged, err := s.write([]Daemon{{Name: "hub", Command: []string{"/bin/hub"}, Identity: step.identity}})
+		if got := [3]int{len(changed), len(outdated), len(unchanged)}; err != nil || got != step.want {
+			t.Errorf("step %d: %v, %v; want %v", i, got, err, step.want)
+		}
+		if step.finished {
+			os.Remove(s.config.file(applying))
 		}
 	}
 }

@@ -61,14 +61,14 @@ func (s *systemd) Apply(ctx context.Context, daemons []Daemon) error {
 			}
 		}
 	}
-	changed, unchanged, err := s.write(daemons)
+	changed, outdated, unchanged, err := s.write(daemons)
 	if err != nil {
 		return err
 	}
 	for _, call := range []struct {
 		verb  string
 		units []string
-	}{{"enable", changed}, {"restart", changed}, {"start", unchanged}} { // enable reloads the units, too
+	}{{"enable", changed}, {"restart", slices.Concat(changed, outdated)}, {"start", unchanged}} { // enable reloads the units, too
 		if len(call.units) == 0 {
 			continue
 		}
@@ -84,14 +84,23 @@ func (s *systemd) Apply(ctx context.Context, daemons []Daemon) error {
 
 // write writes the daemons' units, and says which ones systemd has yet to take. After an
 // interrupted Apply these are all, because a unit's file does not say whether it was enabled.
-func (s *systemd) write(daemons []Daemon) (changed, unchanged []string, err error) {
+// An outdated unit is the same, and needs only a restart: its daemon has a new identity.
+func (s *systemd) write(daemons []Daemon) (changed, outdated, unchanged []string, err error) {
 	_, err = os.Stat(s.config.file(applying))
 	interrupted := err == nil
+	before, _ := s.config.daemons() // without a list all are outdated
 	begin := sync.OnceValue(func() error { return statefile.Write(s.config.file(applying), nil, true) })
 	for _, d := range daemons {
 		text, err := s.text(d)
 		if old, _ := os.ReadFile(s.unitFile(d.Name)); err == nil && string(old) == text && !interrupted {
-			unchanged = append(unchanged, s.unit(d.Name))
+			if had, _ := find(before, d.Name); same(had, d) {
+				unchanged = append(unchanged, s.unit(d.Name))
+				continue
+			}
+			if err := begin(); err != nil {
+				return nil, nil, nil, err
+			}
+			outdated = append(outdated, s.unit(d.Name))
 			continue
 		}
 		if err == nil {
@@ -101,11 +110,11 @@ func (s *systemd) write(daemons []Daemon) (changed, unchanged []string, err erro
 			err = errors.Join(renameio.WriteFile(s.unitFile(d.Name), []byte(text), 0o644, renameio.WithTempDir(s.directory)), os.RemoveAll(s.transientFile(d.Name)))
 		}
 		if err != nil {
-			return nil, nil, fmt.Errorf("write the unit of %s: %w", d.Name, err)
+			return nil, nil, nil, fmt.Errorf("write the unit of %s: %w", d.Name, err)
 		}
 		changed = append(changed, s.unit(d.Name))
 	}
-	return changed, unchanged, errors.Join(statefile.SyncDirectory(s.directory), statefile.WriteJSON(s.config.listFile(), daemons, true))
+	return changed, outdated, unchanged, errors.Join(statefile.SyncDirectory(s.directory), statefile.WriteJSON(s.config.listFile(), daemons, true))
 }
 
 // unit is what the template of a daemon's unit sees.
