@@ -107,6 +107,7 @@ func all() []Need {
 		Need{Name: "gcc", Why: "links the race detector", For: Tests}.names("gcc", "gcc", "gcc"),
 		Need{Name: "C headers", Why: "build the race detector", For: Tests, has: files("/usr/include/stdlib.h")}.names("libc6-dev", "glibc-devel", "glibc"),
 		Need{Name: "ssh", Why: "enters machines in tests", For: Tests}.names("openssh-client", "openssh-clients", "openssh"),
+		Need{Name: "sudo", Why: "runs the commands of the manual in tests", For: Tests}.names("sudo", "sudo", "sudo"),
 		Need{Name: "ps", Why: "lists processes in tests", For: Tests}.names("procps", "procps-ng", "procps-ng"),
 
 		Need{Name: "ceph-mon", Why: "is a monitor of Ceph", For: Ceph}.names("ceph-mon", "ceph-mon", "-"),

@@ -16,7 +16,7 @@ const everything = packages.Cluster | packages.Machines | packages.Tests
 // installedPackages are in a guest's image, because installing them in an emulated guest takes a
 // quarter of an hour. [TestSystemPackages] proves that `singlevm install` finds them by itself.
 func installedPackages(suite string) []string {
-	names := []string{"apparmor", "git", "make"} // of a standard installation
+	names := []string{"apparmor", "git", "make", "ufw"} // of a standard installation
 	if suite != "bookworm" {
 		names = append(names, "docker-cli")
 	}
@@ -24,6 +24,7 @@ func installedPackages(suite string) []string {
 		all := need.Debian()
 		names = append(names, all[len(all)-1])
 	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "sudo" }) // of every image
 	slices.Sort(names)
 	return slices.Compact(names)
 }
