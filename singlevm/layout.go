@@ -57,3 +57,6 @@ func (l layout) leases() string             { return filepath.Join(l.gateway(), 
 
 // of the machine, at the moment
 func (l layout) nameServers() string { return filepath.Join(l.gateway(), "resolv.conf") }
+
+// of the file that an image was last uploaded from
+func (l layout) digestFile(image string) string { return filepath.Join(l.root, image+".digest") }

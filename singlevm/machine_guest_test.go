@@ -22,7 +22,7 @@ func (m *machine) silentGuest(ctx context.Context, t *testing.T) {
 	require.QEMU(t)
 	m.configure("launcher", "guest_grace: 1s")
 	operator := m.user(operatorName)
-	if replaced, err := upload(ctx, operator, "empty", emptyDisk(t, "16M")); err != nil || replaced {
+	if replaced, err := (layout{t.TempDir()}).upload(ctx, operator, "empty", emptyDisk(t, "16M")); err != nil || replaced {
 		t.Fatalf("upload an image: replaced %t, %v", replaced, err)
 	}
 	spec := cluster.WorkloadSpec{Kind: cluster.KindVM, Image: "empty", Requirements: cluster.Requirements{VCPUs: cluster.VCPU, MemoryMiB: 64}}
@@ -70,7 +70,7 @@ func takesOver(ctx context.Context, t *testing.T, operator *client.Client) (form
 	}
 	next := emptyDisk(t, "17M")
 	for _, want := range []bool{true, false} { // the second time it is there
-		replaced, err := upload(ctx, operator, "empty", next)
+		replaced, err := layout{t.TempDir()}.upload(ctx, operator, "empty", next)
 		if err == nil {
 			err = dropFormer(ctx, operator, "empty")
 		}

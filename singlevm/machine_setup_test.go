@@ -17,7 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/driver/container"
-	"github.com/ciaocloud/ciao/cluster/install"
+	"github.com/ciaocloud/ciao/cluster/driver/vm"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/singlevm/machinetest"
 )
@@ -60,7 +60,7 @@ func TestMachineSetupVerifyCleanup(t *testing.T) {
 // tiny.
 func (m *machine) whole(ctx context.Context, proof said) {
 	m.Helper()
-	if install.Emulated() {
+	if vm.Emulated() {
 		return
 	}
 	if _, err := m.user(operatorName).Workload(ctx, tinyImage); errors.Is(err, cluster.ErrNotFound) {

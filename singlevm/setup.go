@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/docker/docker/client"
@@ -138,14 +139,16 @@ func (s *Setup) steps(ctx context.Context, steps []step) error {
 
 // preflight refuses what cannot work, before setup makes anything.
 func (s *Setup) preflight(ctx context.Context) error {
-	for _, check := range s.checks() {
+	checks := s.checks()
+	problems := make([]error, len(checks))
+	var looks sync.WaitGroup // most start a program
+	for i, check := range checks {
 		if check.needed {
-			if err := check.look(ctx); err != nil {
-				return err
-			}
+			looks.Go(func() { problems[i] = check.look(ctx) })
 		}
 	}
-	return nil
+	looks.Wait()
+	return cmp.Or(problems...)
 }
 
 // lock lets one setup or cleanup work at a time.
@@ -185,7 +188,7 @@ func (s *Setup) daemons() ([]supervise.Daemon, error) {
 		{Name: "dhcp", Summary: "the underlay's DHCP and DNS", Command: append([]string{dnsmasq}, s.dhcpArguments()...), After: []string{"gateway"}},
 	}
 	for i := range daemons {
-		if daemons[i].Identity, err = supervise.IdentityOf(daemons[i].Command[0], s.layout.clusterFile()); err != nil {
+		if daemons[i].Identity, err = supervise.IdentityOf(daemons[i].Command[0]); err != nil {
 			return nil, err
 		}
 	}

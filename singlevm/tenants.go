@@ -64,7 +64,7 @@ func (s *Setup) makeTenants(ctx context.Context) error {
 		}
 	}
 	for name, disk := range s.disks {
-		replaced, err := upload(ctx, operator, name, disk)
+		replaced, err := s.layout.upload(ctx, operator, name, disk)
 		if err == nil {
 			err = dropFormer(ctx, operator, name)
 		}

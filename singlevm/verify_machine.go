@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/driver/vm"
 	"github.com/ciaocloud/ciao/cluster/install"
 )
 
@@ -53,7 +54,7 @@ func (p *proof) provideDebian(ctx context.Context) error {
 		return err
 	}
 	p.setup.progress.say("  uploading the image")
-	if _, err := upload(ctx, p.operator, debianImage, p.setup.disks[debianImage]); err != nil {
+	if _, err := p.setup.layout.upload(ctx, p.operator, debianImage, p.setup.disks[debianImage]); err != nil {
 		return err
 	}
 	return p.setup.makeWorkloads(ctx, p.operator)
@@ -63,7 +64,7 @@ func (p *proof) provideDebian(ctx context.Context) error {
 // process, and logs in to each. It skips nodes that cannot run any, and a machine that is itself
 // emulated.
 func (p *proof) machinesAreEqual(ctx context.Context) error {
-	if install.Emulated() {
+	if vm.Emulated() {
 		p.setup.progress.say("! this machine's own processor is emulated, so no virtual machine was proven; `bat --suite smoke` proves one")
 		return errLeftOut
 	}

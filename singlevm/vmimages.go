@@ -2,8 +2,6 @@ package singlevm
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -68,8 +66,8 @@ func (s *Setup) makeDisk(ctx context.Context, name string, by func(*image.Store,
 
 // upload gives the cluster an image, unless it has it. An image of the same name with other content
 // is renamed. It stays for the instances that started from it, and goes with the last of them.
-func upload(ctx context.Context, operator *client.Client, name, disk string) (replaced bool, err error) {
-	digest, err := digestOf(disk)
+func (l layout) upload(ctx context.Context, operator *client.Client, name, disk string) (replaced bool, err error) {
+	digest, err := l.digest(name, disk)
 	if err != nil {
 		return false, err
 	}
@@ -114,19 +112,6 @@ func give(ctx context.Context, operator *client.Client, name, disk, digest strin
 	}
 	_, err = operator.UploadImage(ctx, name, found.Uploaded, file)
 	return err
-}
-
-func digestOf(disk string) (string, error) {
-	file, err := os.Open(disk)
-	if err != nil {
-		return "", err
-	}
-	defer file.Close()
-	sum := sha256.New()
-	if _, err := io.Copy(sum, file); err != nil {
-		return "", fmt.Errorf("read %s: %w", disk, err)
-	}
-	return "sha256:" + hex.EncodeToString(sum.Sum(nil)), nil
 }
 
 // formerName is the name, made from its content, that an image has before and after it has its own.

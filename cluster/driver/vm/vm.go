@@ -106,8 +106,9 @@ func (d *Driver) Kind() cluster.Kind { return cluster.KindVM }
 // the running machines until ctx ends. Without Run, nobody notices a frozen QEMU or a guest that a
 // full disk halted.
 func (d *Driver) Run(ctx context.Context) error {
-	chosen, err := d.choose(ctx)
-	if err != nil {
+	if Emulated() { // the trial would take a processor from the starting daemons for ten seconds
+		d.Logger.Info("whether KVM works is tried with the first virtual machine")
+	} else if chosen, err := d.choose(ctx); err != nil {
 		d.Logger.Warn("virtual machines cannot run", "error", err)
 	} else {
 		d.Logger.Info("virtual machines can run", "accelerator", chosen.Kind, "reason", chosen.Reason)

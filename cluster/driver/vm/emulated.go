@@ -1,4 +1,4 @@
-package install
+package vm
 
 import (
 	"bytes"
@@ -12,13 +12,4 @@ import (
 func Emulated() bool {
 	processors, err := os.ReadFile("/proc/cpuinfo")
 	return err == nil && bytes.Contains(processors, []byte("QEMU TCG CPU"))
-}
-
-// TimeScale is the factor for deadlines that suits this machine. An emulated processor is about ten
-// times slower, but not everything with a deadline depends on it.
-func TimeScale() float64 {
-	if Emulated() {
-		return 5
-	}
-	return 1
 }

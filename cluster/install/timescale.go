@@ -1,0 +1,14 @@
+package install
+
+import (
+	"github.com/ciaocloud/ciao/cluster/driver/vm"
+)
+
+// TimeScale is the factor for deadlines that suits this machine. An emulated processor is about ten
+// times slower, but not everything with a deadline depends on it.
+func TimeScale() float64 {
+	if vm.Emulated() {
+		return 5
+	}
+	return 1
+}
