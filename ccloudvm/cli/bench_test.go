@@ -50,9 +50,9 @@ func BenchmarkCreateDebian(b *testing.B) {
 	b.Cleanup(func() { p.call("", "delete", "--all") })
 	took := map[string][]float64{}
 	for b.Loop() {
-		took["first-s"] = append(took["first-s"], p.timed("create", "debian-12", "--fresh"))
+		took["first-s"] = append(took["first-s"], p.timed("create", "debian-12", "--cpus", "2", "--fresh"))
 		p.must("quit", "debian-12")
-		took["second-s"] = append(took["second-s"], p.timed("create", "debian-12", "--name", "second"))
+		took["second-s"] = append(took["second-s"], p.timed("create", "debian-12", "--cpus", "2", "--name", "second"))
 		p.must("delete", "--all")
 		took["bare-s"] = append(took["bare-s"], bareDebian(b))
 	}
@@ -93,7 +93,7 @@ func bareDebian(b *testing.B) float64 {
 	require.NoError(b, err)
 	require.NoError(b, seed.Write(iso, seed.Seed{InstanceID: "bench", Hostname: "bench", UserData: append([]byte("#cloud-config\n"), config...)}))
 	process, err := qemu.Start(ctx, qemu.Launch{Dir: dir, Machine: qemu.Machine{
-		Name: "bench", Accelerator: accelerator, VCPUs: 1, MemoryMiB: 1024, Boot: qemu.Boot{Kernel: base.Kernel, Initrd: base.Initrd, Append: base.Append},
+		Name: "bench", Accelerator: accelerator, VCPUs: 2, MemoryMiB: 1024, Boot: qemu.Boot{Kernel: base.Kernel, Initrd: base.Initrd, Append: base.Append},
 		Disks: []qemu.Disk{{Path: disk}}, Seed: iso, Monitors: []string{monitor},
 		NICs: []qemu.NIC{{User: &qemu.UserNet{Forwards: []qemu.Forward{{Host: address, Guest: 22}}}}},
 	}})
@@ -150,7 +150,7 @@ func BenchmarkList(b *testing.B) {
 		took["list-ms"] = append(took["list-ms"], 1000*p.timed("list"))
 		took["status-ms"] = append(took["status-ms"], 1000*p.timed("status", "vm1"))
 		took["help-ms"] = append(took["help-ms"], 1000*p.timed("--help"))
-		const look = 20 * time.Second
+		const look = 5 * time.Second
 		before := processorTime(b, supervisors[0])
 		time.Sleep(look)
 		took["supervisor-idle-%"] = append(took["supervisor-idle-%"], 100*(processorTime(b, supervisors[0])-before)/look.Seconds())

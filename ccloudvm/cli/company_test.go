@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,8 +20,8 @@ import (
 // company has a network as companies have them: nobody gets out but by a forward proxy that wants a
 // password, and behind it is the package "corp".
 type company struct {
-	packages http.Handler
-	open     atomic.Bool // the proxy lets packages through
+	packages http.Handler // forwards to the site that has them
+	open     atomic.Bool  // the proxy lets packages through
 	port     string
 }
 
@@ -40,7 +41,9 @@ packages: [corp]
 
 func newCompany(t *testing.T) *company {
 	t.Helper()
-	c := &company{packages: http.FileServer(http.Dir(repository(t)))}
+	site := httptest.NewServer(http.FileServer(http.Dir(repository(t))))
+	t.Cleanup(site.Close)
+	c := &company{packages: &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Host = site.Listener.Addr().String() }}}
 	server := httptest.NewServer(c)
 	t.Cleanup(server.Close)
 	_, c.port, _ = net.SplitHostPort(server.Listener.Addr().String())

@@ -16,7 +16,7 @@ func (c *command) edit() *cli.Command {
 	return &cli.Command{
 		Name: "edit", Aliases: []string{"set"}, ArgsUsage: "[NAME]", Usage: "Change an instance's machine", Category: changing,
 		UsageText: "  ccloudvm edit vm1 --cpus 4 --mem 8G --disk 40G", BashComplete: c.completeInstance,
-		Description: "A running instance has new ports and a larger disk at once, and the rest after `ccloudvm restart`.",
+		Description: "A running instance has new ports, mounts and a larger disk at once, and the rest after `ccloudvm restart`.",
 		Flags:       append(o.parts(), o.diskFlag()),
 		Action: c.on(func(run *cli.Context, m *instance.Manager, name string) error {
 			overrides, err := o.overrides(run)
@@ -87,7 +87,7 @@ func (c *command) mount() *cli.Command {
 	return &cli.Command{
 		Name: "mount", ArgsUsage: "[NAME] PATH…", Usage: "Share directories of the host with an instance", Category: sharing,
 		UsageText: "  ccloudvm mount vm1 ~/src /data,ro", BashComplete: c.completeInstance,
-		Description: "They have the same path in the guest. A running instance has them after `ccloudvm restart`.",
+		Description: "They have the same path in the guest. A running instance has them at once.",
 		Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
 			o := machine{mounts: words}
 			overrides, err := o.overrides(run)

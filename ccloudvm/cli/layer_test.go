@@ -41,5 +41,6 @@ func (p *binary) another(first string, args ...string) {
 			t.Errorf("two instances share or lack this: %q, %q", one[i], other[i])
 		}
 	}
+	p.mountsWhileItRuns("another")
 	p.must("delete", "another")
 }

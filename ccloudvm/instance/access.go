@@ -1,20 +1,15 @@
 package instance
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"path"
-	"strings"
 	"time"
 
 	"golang.org/x/crypto/ssh"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
-	"github.com/ciaocloud/ciao/templates"
 )
 
 // access returns what SSH needs to reach an instance's guest.
@@ -76,44 +71,4 @@ func (m *Manager) dial(ctx context.Context, r *Record, limit time.Duration) (*gu
 		return nil, &ccloudvm.Error{Class: ccloudvm.ErrTimeout, Cause: err, Text: fmt.Sprintf("%s accepted no login within %v: %v", r.Name, limit, err)}
 	}
 	return nil, guestError(err, "cannot enter %s: %v", r.Name, err)
-}
-
-// share mounts the shares that the guest lacks: those given to start, and all of a workload that
-// mounts none itself.
-func (m *Manager) share(ctx context.Context, client *guest.Client, r *Record, report Report) error {
-	script, err := templates.Read("ccloudvm/mount.sh")
-	if err != nil {
-		return err
-	}
-	argv := []string{"sudo", "-n", "sh", "-c", script, "mount"}
-	mounted, _ := templateMounts(r.Shares)
-	for _, s := range mounted {
-		argv = append(argv, s.Tag, s.Path, s.Options)
-	}
-	if len(mounted) > 0 {
-		var said bytes.Buffer
-		if err := client.Run(ctx, guest.Command{Argv: argv, Stderr: &said}); err != nil {
-			return guestError(err, "cannot mount a directory of the host in the guest: %s", cmp.Or(strings.TrimSpace(said.String()), err.Error()))
-		}
-	}
-	return syncShares(ctx, client, r, report)
-}
-
-// syncShares copies the shares that the guest does not mount.
-func syncShares(ctx context.Context, client *guest.Client, r *Record, report Report) error {
-	for _, s := range r.Shares {
-		if s.Backend != ccloudvm.BackendSync {
-			continue
-		}
-		report.say(PhaseNote, "copying %s into the guest", s.Path)
-		parent := path.Dir(s.Path)
-		prepare := guest.Command{Argv: []string{"sudo", "sh", "-c", `mkdir -p "$1" && chown "$2" "$1" "$3"`, "sh", s.Path, r.User, s.Path}}
-		if err := client.Run(ctx, prepare); err != nil {
-			return guestError(err, "cannot make %s in the guest: %v", s.Path, err)
-		}
-		if err := client.Upload(ctx, s.Path, parent, guest.CopyOptions{Recursive: true}); err != nil {
-			return guestError(err, "cannot copy %s into the guest: %v", s.Path, err)
-		}
-	}
-	return nil
 }

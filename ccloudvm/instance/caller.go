@@ -22,12 +22,13 @@ type Caller struct {
 	Getenv        func(string) string
 	WorkDir       string // for finding the checkout
 	Program       string // path of the running program; for finding the checkout
+	Release       string // the version that `go install` made it of, if any
 	SearchDomains []string
 }
 
 // CallerOfProcess describes the user of this process.
 func CallerOfProcess() Caller {
-	c := Caller{UID: os.Getuid(), GID: os.Getgid(), Getenv: os.Getenv, SearchDomains: searchDomains("/etc/resolv.conf")}
+	c := Caller{UID: os.Getuid(), GID: os.Getgid(), Getenv: os.Getenv, Release: release(), SearchDomains: searchDomains("/etc/resolv.conf")}
 	if u, err := user.Current(); err == nil {
 		c.User, c.Home = u.Username, u.HomeDir
 	}

@@ -224,7 +224,7 @@ func (c *creation) reserve(ctx context.Context) error {
 		return err
 	}
 	c.record = &Record{Name: name, Workload: c.request.Workload, Request: c.again(), Spec: c.workload.Spec, UUID: uuid.NewString(), Address: address,
-		User: c.workspace.User, SearchDomains: c.Caller.SearchDomains, Accelerator: c.request.Accelerator, Created: time.Now()}
+		User: c.workspace.User, SearchDomains: c.Caller.SearchDomains, Accelerator: c.request.Accelerator, SharePorts: sharePorts, Created: time.Now()}
 	if err := c.attach(c.record, names); err != nil {
 		c.lock.releaseAndRemove()
 		return err

@@ -1,13 +1,11 @@
 package instance
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
@@ -22,22 +20,21 @@ type Removal struct {
 	Mounts []string // paths
 }
 
-// Edit changes the machine of an instance. A running one has other ports and a larger disk at once,
-// and misses directories at once; later are the things that it gets at its next start.
+// Edit changes the machine of an instance. A running one has other ports, other directories and a
+// larger disk at once; later are the things that it gets at its next start.
 func (m *Manager) Edit(ctx context.Context, name string, o Overrides, without Removal) (later []string, err error) {
 	err = m.onDisk(ctx, name, "edit", func(r *Record, monitor *qemu.Monitor) error {
 		if _, suspended := m.Layout.suspension(name); suspended {
 			return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is suspended, and only the same machine can go on: resume it first"}
 		}
-		before := r.Spec.VM
+		before, had := r.Spec.VM, r.Shares
 		before.Ports = slices.Clone(before.Ports)
 		if err := closePorts(r, without.Ports); err != nil {
 			return err
 		}
-		if err := m.unmount(ctx, r, without.Mounts, monitor != nil); err != nil {
+		if err := dropMounts(r, without.Mounts); err != nil {
 			return err
 		}
-		before.Mounts = r.Spec.VM.Mounts
 		if o.DiskGiB != 0 && o.DiskGiB < before.DiskGiB {
 			return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("the disk of %s has %d GiB, and can only grow", name, before.DiskGiB)}
 		}
@@ -59,6 +56,11 @@ func (m *Manager) Edit(ctx context.Context, name string, o Overrides, without Re
 			}
 		}
 		if monitor != nil {
+			if all, err := m.remount(ctx, monitor, r, had); err != nil {
+				return err
+			} else if !all {
+				later = append(later, "mounts")
+			}
 			if err := forward(ctx, monitor, r, opened, except(before.Ports, after.Ports)); err != nil {
 				return err
 			}
@@ -69,9 +71,9 @@ func (m *Manager) Edit(ctx context.Context, name string, o Overrides, without Re
 	return later, err
 }
 
-// except are the ports of a list that another one has not.
-func except(ports, others []ccloudvm.Port) []ccloudvm.Port {
-	return slices.DeleteFunc(slices.Clone(ports), func(p ccloudvm.Port) bool { return slices.Contains(others, p) })
+// except are the items of a list that another one has not.
+func except[T comparable](list, others []T) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(item T) bool { return slices.Contains(others, item) })
 }
 
 // closePorts takes forwards away by their ports of the host.
@@ -89,11 +91,8 @@ func closePorts(r *Record, closed []int) error {
 	return nil
 }
 
-// unmount takes directories away from a record, and from a guest that runs.
-func (m *Manager) unmount(ctx context.Context, r *Record, paths []string, running bool) error {
-	if len(paths) == 0 {
-		return nil
-	}
+// dropMounts takes directories away from a record.
+func dropMounts(r *Record, paths []string) error {
 	for _, path := range paths {
 		at := slices.IndexFunc(r.Spec.VM.Mounts, func(m ccloudvm.Mount) bool { return m.Path == path })
 		if at < 0 {
@@ -101,23 +100,6 @@ func (m *Manager) unmount(ctx context.Context, r *Record, paths []string, runnin
 		}
 		r.Spec.VM.Mounts = slices.Delete(slices.Clone(r.Spec.VM.Mounts), at, at+1)
 		r.Shares = slices.DeleteFunc(slices.Clone(r.Shares), func(s ccloudvm.Share) bool { return s.Path == path })
-	}
-	if !running {
-		return nil
-	}
-	client, err := m.dial(ctx, r, destroyLimit)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	script, err := templates.Read("ccloudvm/unmount.sh")
-	if err != nil {
-		return err
-	}
-	var said bytes.Buffer
-	argv := append([]string{"sudo", "-n", "sh", "-c", script, "unmount"}, paths...)
-	if err := client.Run(ctx, guest.Command{Argv: argv, Stderr: &said}); err != nil {
-		return &ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: fmt.Sprintf("%s does not let go of it: %s", r.Name, strings.TrimSpace(said.String()))}
 	}
 	return nil
 }
@@ -128,7 +110,7 @@ func changed(before, after ccloudvm.VM) (names []string) {
 		name        string
 		was, wanted any
 	}{
-		{"CPUs", before.CPUs, after.CPUs}, {"memory", before.MemMiB, after.MemMiB}, {"mounts", before.Mounts, after.Mounts},
+		{"CPUs", before.CPUs, after.CPUs}, {"memory", before.MemMiB, after.MemMiB},
 		{"drives", before.Drives, after.Drives}, {"networks", before.Networks, after.Networks}, {"serial line", before.QEMUPort, after.QEMUPort},
 	} {
 		if !reflect.DeepEqual(part.was, part.wanted) {

@@ -48,7 +48,7 @@ func (c *creation) layerKey() (string, error) {
 	}
 	files := map[string]fileState{r.Image.Disk: {}}
 	for _, name := range r.Spec.Programs {
-		files[c.Caller.beside(name)] = fileState{}
+		files[c.program(name)] = fileState{}
 	}
 	for path := range files {
 		if files[path], err = stateOf(path); err != nil {

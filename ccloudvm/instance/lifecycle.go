@@ -45,6 +45,8 @@ func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Re
 		if phase = "resume"; o.any() {
 			return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is suspended, and only the same machine can go on: resume it first"}
 		}
+	} else {
+		r.SharePorts = sharePorts
 	}
 	if err := m.change(ctx, r, o); err != nil {
 		return ccloudvm.Instance{}, err
@@ -81,7 +83,7 @@ func (m *Manager) boot(ctx context.Context, r *Record, report Report) error {
 	if err := m.join(ctx, client, r); err != nil {
 		return err
 	}
-	return m.share(ctx, client, m.Layout.shared(r), report)
+	return m.share(ctx, client, r, report)
 }
 
 // clearAway ends a QEMU whose guest shut down without a supervisor. It returns whether the guest

@@ -26,6 +26,8 @@ func machine(r *Record, l Layout, accelerator qemu.Accelerator, sockets string) 
 		// QEMU stays to say how the guest ended. The supervisor or the next command ends it.
 		NoShutdown: true,
 		PanicExit:  true,
+		DiskPorts:  r.SharePorts,
+		ShareLinks: sockets,
 	}
 	if m.Boot.Kernel != "" {
 		m.Boot.Append += " " + guest.RebootAfterPanic
@@ -45,7 +47,7 @@ func machine(r *Record, l Layout, accelerator qemu.Accelerator, sockets string) 
 	}
 	for _, s := range r.Shares {
 		if s.Backend == ccloudvm.Backend9P {
-			m.Shares = append(m.Shares, qemu.Share{Tag: s.Tag, Path: s.Path, Security: s.SecurityModel, ReadOnly: s.ReadOnly})
+			m.Shares = append(m.Shares, deviceOf(s))
 		}
 	}
 	if vm.QEMUPort != 0 {

@@ -84,7 +84,7 @@ func (c *creation) image(ctx context.Context) error {
 		return ImageError(err)
 	}
 	c.record.Image = base
-	return errors.Join(c.programs(), c.images(ctx))
+	return errors.Join(c.programs(ctx), c.images(ctx))
 }
 
 // imageRequest asks for the base image of a spec.

@@ -1,6 +1,7 @@
 package instance
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -12,16 +13,11 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
-// beside is where a program lies that came with ccloudvm.
-func (c Caller) beside(program string) string {
-	return filepath.Join(filepath.Dir(c.Program), program)
-}
-
 // checkPrograms refuses a workload whose programs are not here, before any work.
 func (c *creation) checkPrograms() error {
 	var missing []string
 	for _, name := range c.workload.Spec.Programs {
-		if info, err := os.Stat(c.Caller.beside(name)); err != nil || !info.Mode().IsRegular() {
+		if !regular(c.program(name)) && c.Caller.source(name) == "" {
 			missing = append(missing, name)
 		}
 	}
@@ -34,7 +30,7 @@ func (c *creation) checkPrograms() error {
 }
 
 // programs gives the guest copies of the workload's programs: the folder itself may hold anything.
-func (c *creation) programs() error {
+func (c *creation) programs(ctx context.Context) error {
 	names := c.record.Spec.Programs
 	if len(names) == 0 {
 		return nil
@@ -44,7 +40,10 @@ func (c *creation) programs() error {
 		return hostError("cannot make the folder of the guest's programs", err)
 	}
 	for _, name := range names {
-		if err := copyProgram(c.Caller.beside(name), filepath.Join(folder, name)); err != nil {
+		if err := c.install(ctx, name); err != nil {
+			return err
+		}
+		if err := copyProgram(c.program(name), filepath.Join(folder, name)); err != nil {
 			return hostError("cannot copy a program for the guest", err)
 		}
 	}

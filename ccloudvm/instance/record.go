@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/google/renameio/v2"
@@ -40,6 +39,8 @@ type Record struct {
 	// the guest's public SSH key, as in known_hosts
 	HostKey string           `json:"host_key"`
 	Shares  []ccloudvm.Share `json:"shares"`
+	// for shares that come while it runs; the memory of a guest fits only the same number
+	SharePorts int `json:"share_ports,omitempty"`
 	// its address in each network that it is in, or was
 	Networks map[string]netip.Addr `json:"networks,omitempty"`
 	// the layer that its disk lies on; empty: it lies on the image
@@ -86,15 +87,6 @@ func (l Layout) asStarted(r *Record) *Record {
 		return r
 	}
 	return r.with(*run.VM, run.Shares)
-}
-
-// shared are the directories that both a record and the machine that runs have.
-func (l Layout) shared(r *Record) *Record {
-	started := *l.asStarted(r)
-	started.Shares = slices.DeleteFunc(slices.Clone(started.Shares), func(s ccloudvm.Share) bool {
-		return !slices.ContainsFunc(r.Shares, func(wanted ccloudvm.Share) bool { return wanted.Path == s.Path })
-	})
-	return &started
 }
 
 // with is a record of another machine behind the same ports.

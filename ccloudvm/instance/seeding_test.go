@@ -50,7 +50,7 @@ func TestCloudConfigOfEveryInstance(t *testing.T) {
 	if want := map[string]string{"ed25519_private": "a\nb\n", "ed25519_public": "c"}; !cmp.Equal(got.Keys, want) {
 		t.Errorf("host keys %q", got.Keys)
 	}
-	if len(got.Files) != 2 || got.Files[1].Path != workload.GetCommand || !strings.Contains(got.Files[1].Content, `"http://10.0.2.2:1234/secret?url="`) {
+	if len(got.Files) != 3 || got.Files[2].Path != workload.GetCommand || !strings.Contains(got.Files[2].Content, `"http://10.0.2.2:1234/secret?url="`) {
 		t.Errorf("files %+v", got.Files)
 	}
 	report := func(phase string) string {

@@ -19,7 +19,7 @@ import (
 // ninePOptions are the mount options of a 9p share. cache=none shows changes on the host at once,
 // so that people can edit there and run here; large messages make up for its cost. With nofail a
 // machine boots without its share.
-const ninePOptions = "trans=virtio,version=9p2000.L,msize=512000,cache=none,nofail,x-systemd.device-timeout=10"
+const ninePOptions = "trans=virtio,version=9p2000.L,msize=512000,cache=none,nofail"
 
 // chooseShares decides how each mount is shown to the guest, and says why.
 func chooseShares(ctx context.Context, mounts []ccloudvm.Mount, base image.Image, root bool) []ccloudvm.Share {

@@ -1,18 +1,14 @@
 package instance
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
-	"github.com/ciaocloud/ciao/templates"
 )
 
 // suspension says which machine the memory of a suspended guest belongs to. Its file is written
@@ -56,18 +52,18 @@ func (m *Manager) Suspend(ctx context.Context, name string) error {
 	if _, suspended := m.Layout.suspension(name); suspended {
 		return nil
 	}
-	r = m.Layout.asStarted(r)
+	started := m.Layout.asStarted(r)
 	status, err := m.askStatus(ctx, name, commandSocket)
 	if !r.Complete || err != nil || status != qemu.Running && status != qemu.Paused {
 		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is not running, so there is nothing to suspend", Cause: err}
 	}
-	if free, err := freeMiB(m.Layout.Dir(name)); err == nil && free < r.Spec.VM.MemMiB {
-		return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf("the memory of %s may need %d MiB on the disk, which has %d free: make room", name, r.Spec.VM.MemMiB, free)}
+	if free, err := freeMiB(m.Layout.Dir(name)); err == nil && free < started.Spec.VM.MemMiB {
+		return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf("the memory of %s may need %d MiB on the disk, which has %d free: make room", name, started.Spec.VM.MemMiB, free)}
 	}
 	if err := m.unshare(ctx, r); err != nil {
 		return err
 	}
-	if err := m.saveMemory(ctx, r); err != nil {
+	if err := m.saveMemory(ctx, started); err != nil {
 		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), destroyLimit)
 		defer cancel()
 		return errors.Join(hostError(name+" cannot be suspended and runs on", err), m.goOn(undo, r))
@@ -85,6 +81,10 @@ func (m *Manager) saveMemory(ctx context.Context, r *Record) error {
 		return err
 	}
 	defer monitor.Close()
+	// The machine that goes on has the devices that this one was started with.
+	if err := monitor.RemoveShares(ctx, nil, destroyLimit); err != nil {
+		return err
+	}
 	s := suspension{VM: r.Spec.VM, Shares: r.Shares, At: time.Now()}
 	if s.Machine, err = monitor.MachineType(ctx); err != nil {
 		return err
@@ -115,34 +115,6 @@ func (m *Manager) goOn(ctx context.Context, r *Record) error {
 	}
 	defer client.Close()
 	return m.share(ctx, client, r, nil)
-}
-
-// unshare unmounts the shares in the guest: QEMU keeps no memory in which one is mounted. Start
-// mounts them again.
-func (m *Manager) unshare(ctx context.Context, r *Record) error {
-	mounted, _ := templateMounts(r.Shares)
-	if len(mounted) == 0 {
-		return nil
-	}
-	script, err := templates.Read("ccloudvm/unshare.sh")
-	if err != nil {
-		return err
-	}
-	argv := []string{"sudo", "-n", "sh", "-c", script, "unmount"}
-	for _, s := range mounted {
-		argv = append(argv, s.Path)
-	}
-	client, err := m.dial(ctx, r, destroyLimit)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	var said bytes.Buffer
-	if err := client.Run(ctx, guest.Command{Argv: argv, Stderr: &said}); err != nil {
-		return errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: fmt.Sprintf(
-			"%s cannot be suspended while a program in it uses a shared directory: %s", r.Name, strings.TrimSpace(said.String()))}, m.share(ctx, client, r, nil))
-	}
-	return nil
 }
 
 // restore gives a machine that waits for it the memory that its guest was suspended with, and lets

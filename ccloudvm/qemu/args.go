@@ -37,6 +37,7 @@ func (m Machine) Args() ([]string, error) {
 	for i, s := range m.Shares {
 		a.share(i, s)
 	}
+	a.exports(m)
 	a.console(m.Console)
 	a.channels(m.Channels)
 	a.monitors(m)
@@ -283,6 +284,11 @@ func (a *args) share(i int, s Share) {
 			"-device", "vhost-user-fs-pci,chardev="+id+",tag="+escape(s.Tag))
 		return
 	}
+	a.fsdev(id, s)
+	a.add("-device", "virtio-9p-pci,fsdev="+id+",mount_tag="+escape(s.Tag))
+}
+
+func (a *args) fsdev(id string, s Share) {
 	security := s.Security
 	if security == "" {
 		security = "none"
@@ -291,7 +297,7 @@ func (a *args) share(i int, s Share) {
 	if s.ReadOnly {
 		fsdev += ",readonly=on"
 	}
-	a.add("-fsdev", fsdev, "-device", "virtio-9p-pci,fsdev="+id+",mount_tag="+escape(s.Tag))
+	a.add("-fsdev", fsdev)
 }
 
 func (a *args) console(c Console) {

@@ -29,6 +29,10 @@ type Machine struct {
 	Seed string // path of a cloud-init seed ISO, given to the guest as a read-only CD-ROM
 	NICs []NIC
 
+	// ShareLinks is a directory that nobody else can write to. With it, the ports for disks also
+	// take shares while the machine runs ([Monitor.AddShare]).
+	ShareLinks string
+
 	Shares   []Share
 	Channels []Channel
 	Console  Console

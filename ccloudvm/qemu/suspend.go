@@ -13,7 +13,7 @@ import (
 const stateFD = "state"
 
 // stateEvery is the time between looks at how far a state is.
-const stateEvery = 50 * time.Millisecond
+const stateEvery = 10 * time.Millisecond
 
 // Save pauses the machine and writes its memory and devices to file. The disks stay as they are,
 // and belong to the state: who wants to go on from it must not have changed them. QEMU then has

@@ -23,7 +23,7 @@ const (
 // do the rest.
 func TestSystemWithoutCheckout(t *testing.T) {
 	require.Guest(t)
-	programs := installed(t)
+	programs, _ := installed(t)
 	for _, program := range []string{"ciao", "singlevm", "bat", "ccloudvm"} {
 		said, err := exec.CommandContext(t.Context(), filepath.Join(programs, program), "--version").CombinedOutput()
 		if err != nil || !strings.Contains(string(said), release) {
@@ -41,24 +41,46 @@ func TestSystemWithoutCheckout(t *testing.T) {
 	m.run("singlevm cleanup", "sudo go/bin/singlevm cleanup")
 }
 
+// TestSystemDevelopmentVMAlone: who has installed nothing but ccloudvm gets a cluster of its release.
+func TestSystemDevelopmentVMAlone(t *testing.T) {
+	require.Guest(t)
+	programs, environment := installed(t)
+	user := exec.CommandContext(t.Context(), "sh", "-ec", `mkdir alone && cp "$0/ccloudvm" alone/
+		trap 'alone/ccloudvm delete --all' EXIT
+		alone/ccloudvm create ciao
+		alone/ccloudvm run -- singlevm --version
+		eval "$(alone/ccloudvm env ciao)"
+		"$0/ciao" create instance busybox --name box --wait
+		"$0/ciao" list nodes -f 'node {{.state}}'`, programs)
+	images, err := os.UserCacheDir()
+	require.NoError(t, err)
+	t.Cleanup(func() { os.RemoveAll(filepath.Join(images, "ccloudvm/downloads/programs-"+release)) })
+	user.Dir, user.Stderr = t.TempDir(), t.Output()
+	user.Env = append(environment, "XDG_CACHE_HOME="+images, "XDG_DATA_HOME="+t.TempDir())
+	said, err := user.Output()
+	if err != nil || !strings.Contains(string(said), release) || !strings.HasSuffix(string(said), "node ready\n") {
+		t.Errorf("%v:\n%s", err, said)
+	}
+}
+
 // installed are programs that `go install` built, in a new home, from the committed sources as a
-// module proxy would serve them.
-func installed(t *testing.T) (directory string) {
+// module proxy would serve them. With the environment, it finds that proxy.
+func installed(t *testing.T) (directory string, environment []string) {
 	t.Helper()
 	home, proxy := t.TempDir(), t.TempDir()
 	serve(t, filepath.Join(proxy, module, "@v"))
 	directory = filepath.Join(home, "bin")
+	// What this machine has of other modules need not be fetched again.
+	environment = append(os.Environ(), "HOME="+home, "GOBIN="+directory, "GOMODCACHE="+filepath.Join(home, "mod"), "GOCACHE="+variable(t, "GOCACHE"),
+		"GOPROXY=file://"+proxy+",file://"+variable(t, "GOMODCACHE")+"/cache/download,"+variable(t, "GOPROXY"), "GOSUMDB=off", "GOFLAGS=-trimpath -modcacherw")
 	for _, program := range []string{"cluster/cmd/ciao", "singlevm/cmd/singlevm", "bat/cmd/bat", "ccloudvm/cmd/ccloudvm"} {
 		install := exec.CommandContext(t.Context(), "go", "install", module+"/"+program+"@"+release)
-		install.Dir = home
-		// What this machine has of other modules need not be fetched again.
-		install.Env = append(os.Environ(), "HOME="+home, "GOBIN="+directory, "GOMODCACHE="+filepath.Join(home, "mod"), "GOCACHE="+variable(t, "GOCACHE"),
-			"GOPROXY=file://"+proxy+",file://"+variable(t, "GOMODCACHE")+"/cache/download,"+variable(t, "GOPROXY"), "GOSUMDB=off", "GOFLAGS=-trimpath -modcacherw")
+		install.Dir, install.Env = home, environment
 		if said, err := install.CombinedOutput(); err != nil {
 			t.Fatalf("go install %s: %v\n%s", program, err, said)
 		}
 	}
-	return directory
+	return directory, environment
 }
 
 func variable(t *testing.T, name string) string {

@@ -75,10 +75,10 @@ func virtualises(a qemu.Accelerator, suite string) bool {
 	return a.Kind == qemu.KVM || suite == "bookworm"
 }
 
-// clone has a user of the guest clone the sources. The programs in it are built on this machine,
+// clone gives a user of the guest a clean clone. The programs in it are built on this machine,
 // and `make -o build` takes them as they are.
 const clone = `sudo mount -t 9p -o trans=virtio,version=9p2000.L,msize=1048576,ro checkout /mnt &&
-	git config --global --add safe.directory '*' && git clone -q /mnt/ciao ciao && cp -r /mnt/ciao/bin ciao/ && sudo install /mnt/test /usr/local/bin/ && ` + provide
+	tar -b 1000 -xf /mnt/ciao.tar && sudo install /mnt/test /usr/local/bin/ && ` + provide
 
 // provide gives the guest the image tiny as this machine made it: there it would take minutes.
 const provide = "sudo mkdir -p " + image.Provided + "/built && sudo cp -r /mnt/tiny/. " + image.Provided + "/built/"
@@ -117,9 +117,9 @@ func checkout(t *testing.T) string {
 		t.Fatal(err)
 	}
 	for _, words := range [][]string{
-		// A pack is one file; thousands of objects take a guest minutes.
-		{"git", "clone", "-q", "file://" + sources, directory + "/ciao"},
+		{"git", "clone", "-q", "--depth=1", "file://" + sources, directory + "/ciao"},
 		{"make", "-C", directory + "/ciao", "build", "bin/testmachine"},
+		{"tar", "-C", directory, "-cf", directory + "/ciao.tar", "ciao"}, // single files take a guest minutes
 		{"cp", self, directory + "/test"},
 	} {
 		if said, err := exec.CommandContext(t.Context(), words[0], words[1:]...).CombinedOutput(); err != nil {

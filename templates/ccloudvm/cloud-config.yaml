@@ -19,6 +19,8 @@ users:
   sudo: ALL=(ALL) NOPASSWD:ALL
   ssh_authorized_keys: [{{yaml .PublicKey}}]
 write_files:
+# The user's service manager stays, so that no login waits for its start.
+- path: {{yaml (print "/var/lib/systemd/linger/" .User)}}
 # Reports the end of every boot. cloud-init runs it before the workload's commands, so that these may end the set-up as
 # they like: by an exit, or by a reboot, after which the guest reports anew.
 - path: /var/lib/cloud/scripts/per-boot/ccloudvm-finished

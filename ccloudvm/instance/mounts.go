@@ -1,0 +1,156 @@
+package instance
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+)
+
+// sharePorts is how many directories a machine can take beyond those that it was started with. Each
+// port makes its boot longer.
+const sharePorts = 4
+
+func deviceOf(s ccloudvm.Share) qemu.Share {
+	return qemu.Share{Tag: s.Tag, Path: s.Path, Security: s.SecurityModel, ReadOnly: s.ReadOnly}
+}
+
+// sortShares says which of the wanted shares a machine has since its start, and which can be
+// plugged in. The rest has to wait for the next start.
+func sortShares(wanted, started []ccloudvm.Share) (there, late []ccloudvm.Share) {
+	for _, s := range wanted {
+		at := slices.IndexFunc(started, func(had ccloudvm.Share) bool { return had.Tag == s.Tag })
+		switch {
+		case s.Backend != ccloudvm.Backend9P:
+			there = append(there, s)
+		case at < 0 && cmp.Or(s.SecurityModel, "none") == "none":
+			late = append(late, s)
+		case at >= 0 && deviceOf(started[at]) == deviceOf(s):
+			there = append(there, s)
+		}
+	}
+	return there, late
+}
+
+// plug gives a running machine the devices for the shares of its record, and takes away those that
+// it got for others. It returns the shares that the guest can have now.
+func (m *Manager) plug(ctx context.Context, monitor *qemu.Monitor, r *Record) ([]ccloudvm.Share, error) {
+	there, late := sortShares(r.Shares, m.Layout.asStarted(r).Shares)
+	var devices []qemu.Share
+	for _, s := range late {
+		devices = append(devices, deviceOf(s))
+	}
+	if err := monitor.RemoveShares(ctx, devices, destroyLimit); err != nil {
+		return nil, guestError(err, "%s does not let go of a directory: `ccloudvm restart %[1]s` takes it away", r.Name)
+	}
+	for _, s := range late {
+		err := monitor.AddShare(ctx, filepath.Dir(m.socket(r.Name, commandSocket)), deviceOf(s))
+		if err == nil {
+			there = append(there, s)
+		} else if !errors.Is(err, qemu.ErrNoPort) {
+			return nil, hostError("cannot share "+s.Path, err)
+		}
+	}
+	return there, nil
+}
+
+// share gives the guest the shares that it lacks: those that came after its set-up, and all of a
+// workload that mounts none itself.
+func (m *Manager) share(ctx context.Context, client *guest.Client, r *Record, report Report) error {
+	shares, late := sortShares(r.Shares, m.Layout.asStarted(r).Shares)
+	if len(late) > 0 {
+		monitor, err := qemu.Dial(ctx, m.socket(r.Name, commandSocket))
+		if err != nil {
+			return hostError("QEMU does not answer", err)
+		}
+		defer monitor.Close()
+		if shares, err = m.plug(ctx, monitor, r); err != nil {
+			return err
+		}
+	}
+	return mount(ctx, client, r.User, shares, report)
+}
+
+// mount mounts shares in the guest, or copies them into it.
+func mount(ctx context.Context, client *guest.Client, user string, shares []ccloudvm.Share, report Report) error {
+	mounted, synced := templateMounts(shares)
+	var words []string
+	for _, s := range mounted {
+		words = append(words, s.Tag, s.Path, s.Options)
+	}
+	if len(words) > 0 {
+		if _, err := asRoot(ctx, client, "mount.sh", nil, words...); err != nil {
+			return guestError(err, "cannot mount a directory of the host in the guest: %v", err)
+		}
+	}
+	for _, s := range synced {
+		report.say(PhaseNote, "copying %s into the guest", s.Path)
+		prepare := guest.Command{Argv: []string{"sudo", "sh", "-c", `mkdir -p "$1" && chown "$2" "$1"`, "sh", s.Path, user}}
+		if err := client.Run(ctx, prepare); err != nil {
+			return guestError(err, "cannot make %s in the guest: %v", s.Path, err)
+		}
+		if err := client.Upload(ctx, s.Path, path.Dir(s.Path), guest.CopyOptions{Recursive: true}); err != nil {
+			return guestError(err, "cannot copy %s into the guest: %v", s.Path, err)
+		}
+	}
+	return nil
+}
+
+// remount takes a running guest from the shares that it had to those of its record. It returns
+// false if some have to wait for the next start.
+func (m *Manager) remount(ctx context.Context, monitor *qemu.Monitor, r *Record, had []ccloudvm.Share) (all bool, err error) {
+	if slices.Equal(had, r.Shares) {
+		return true, nil
+	}
+	client, err := m.dial(ctx, r, destroyLimit)
+	if err != nil {
+		return false, err
+	}
+	defer client.Close()
+	var gone []string
+	for _, s := range except(had, r.Shares) {
+		gone = append(gone, s.Path)
+	}
+	if len(gone) > 0 {
+		if _, err := asRoot(ctx, client, "unmount.sh", nil, gone...); err != nil {
+			return false, &ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: fmt.Sprintf("%s does not let go of it: %v", r.Name, err)}
+		}
+	}
+	shares, err := m.plug(ctx, monitor, r)
+	if err != nil {
+		return false, err
+	}
+	// A copy that the guest has already may hold its work.
+	due := slices.DeleteFunc(slices.Clone(shares), func(s ccloudvm.Share) bool { return s.Backend == ccloudvm.BackendSync && slices.Contains(had, s) })
+	return len(shares) == len(r.Shares), mount(ctx, client, r.User, due, nil)
+}
+
+// unshare unmounts the shares in the guest: QEMU keeps no memory in which one is mounted. Start
+// mounts them again.
+func (m *Manager) unshare(ctx context.Context, r *Record) error {
+	mounted, _ := templateMounts(r.Shares)
+	var paths []string
+	for _, s := range mounted {
+		paths = append(paths, s.Path)
+	}
+	if len(paths) == 0 {
+		return nil
+	}
+	client, err := m.dial(ctx, r, destroyLimit)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if _, err := asRoot(ctx, client, "unshare.sh", nil, paths...); err != nil {
+		return errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: fmt.Sprintf(
+			"%s cannot be suspended while a program in it uses a shared directory: %v", r.Name, err)}, m.share(ctx, client, r, nil))
+	}
+	return nil
+}
