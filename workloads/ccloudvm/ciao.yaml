@@ -77,14 +77,15 @@ ${{- with $checkout}}
   content: |
     #!/bin/sh
     # fresh NAME ARGUMENT...: run the program NAME of the checkout as it is now on the host; singlevm and bat as root, who only may.
-    name=$1
+    name=$1 user=$(id -u)
     shift
-    case $name in singlevm|bat) [ "$(id -u)" -eq 0 ] || exec sudo -- ${{$helpers}}/fresh "$name" "$@" ;; esac
-    copies=/var/tmp/ciao-programs-$(id -u)
-    mkdir -p -m 700 "$copies"
+    case $name in singlevm|bat) [ "$user" -eq 0 ] || exec sudo -- ${{$helpers}}/fresh "$name" "$@" ;; esac
+    copies=/var/tmp/ciao-programs-$user
+    [ -d "$copies" ] || mkdir -m 700 "$copies"
     for program in ciao singlevm bat; do
-      if [ "$(stat -c '%s %y' "$copies/$program" 2>&1)" != "$(stat -c '%s %y' ${{.}}/bin/$program)" ]; then
-        cp -p ${{.}}/bin/$program "$copies/$program.new" && mv -f "$copies/$program.new" "$copies/$program"
+      built=${{.}}/bin/$program copy=$copies/$program
+      if [ ! -e "$copy" ] || [ "$built" -nt "$copy" ] || [ "$built" -ot "$copy" ]; then
+        install -p -m 555 "$built" "$copy.$$" && mv -f "$copy.$$" "$copy"
       fi
     done
     exec "$copies/$name" "$@"
@@ -104,19 +105,35 @@ ${{- with $checkout}}
     #!/bin/sh
     exec ${{$helpers}}/fresh bat "$@"
 ${{- end}}
-# Every machine has a cluster with a certificate authority of its own, also one whose disk is a copy of another's.
+# Every machine has a cluster with a certificate authority of its own, also one whose disk is a copy
+# of another's. The set-up prepares one that nobody has used, which a copy only gives new keys.
 - path: ${{$helpers}}/make-cluster
   permissions: '0755'
   content: |
     #!/bin/sh
     set -e
-    if ! test -e ${{if $checkout}}${{$checkout}}/bin${{else}}/usr/local/bin${{end}}/singlevm; then
-      echo "There is no cluster yet: make build, and ccloudvm run $CCLOUDVM_NAME -- singlevm setup"
+    export HOME=/root PATH=${{$path}}
+    cluster=/var/lib/ciao/singlevm unused=/var/lib/ciao-unused
+    cd ${{if $checkout}}${{$checkout}}/bin${{else}}/usr/local/bin${{end}} 2> /dev/null || true
+    if ! programs=$(stat -c '%s %y' ciao singlevm 2> /dev/null); then
+      [ "$1" = prepare ] || echo "There is no cluster yet: make build, and ccloudvm run $CCLOUDVM_NAME -- singlevm setup"
       exit
     fi
-    timeout 300 sh -c 'until docker info; do sleep 1; done' > /dev/null 2>&1
-    if test -e /var/lib/ciao/singlevm; then singlevm cleanup; fi
-    singlevm setup --api-name "$CCLOUDVM_ADDRESS"
+    cd /
+    systemctl start docker
+    if [ "$1" = prepare ]; then
+      singlevm setup
+      systemctl stop ciao-singlevm-launcher ciao-singlevm-controller ciao-singlevm-scheduler
+      echo "$programs" > $unused
+      exit
+    fi
+    if [ -e $unused ] && [ "$(cat $unused)" = "$programs" ]; then
+      rm $unused $cluster/pki/ca.pem $cluster/pki/*-key.pem
+    elif [ -e $cluster ]; then
+      rm -f $unused
+      singlevm cleanup
+    fi
+    exec singlevm setup --api-name "$CCLOUDVM_ADDRESS"
 # The cluster's API answers at an address that only this machine has. Through this port the host reaches it, too.
 - path: /etc/systemd/system/ciao-api.socket
   content: |
@@ -168,13 +185,13 @@ ${{- if or .HTTPProxy .HTTPSProxy}}
 - systemctl daemon-reload && systemctl restart docker
 ${{- end}}
 ${{- with .GitUserName}}
-- [sudo, -iu, "${{$.User}}", git, config, --global, user.name, "${{.}}"]
+- [sudo, -Hu, "${{$.User}}", git, config, --global, user.name, "${{.}}"]
 ${{- end}}
 ${{- with .GitEmail}}
-- [sudo, -iu, "${{$.User}}", git, config, --global, user.email, "${{.}}"]
+- [sudo, -Hu, "${{$.User}}", git, config, --global, user.email, "${{.}}"]
 ${{- end}}
 - ${{beginTask . "Docker Engine answers"}}
-- systemctl enable --now docker && timeout 300 sh -c 'until docker info > /dev/null; do sleep 1; done'
+- systemctl start docker && docker version > /dev/null
 - ${{endTaskCheck .}}
 ${{- if $checkout}}
 - ${{beginTask . (printf "Checkout at %s" $checkout)}}
@@ -182,11 +199,10 @@ ${{- if $checkout}}
 - ${{endTaskCheck .}}
 ${{- end}}
 ${{- with .MountPath "programs"}}
-- install ${{.}}/* /usr/local/bin/
+- install -m 555 ${{.}}/* /usr/local/bin/
 ${{- end}}
-${{- with $checkout}}
-# copies the programs, so that machines which start from this one have them
-- test ! -e ${{.}}/bin/singlevm || ${{$helpers}}/singlevm --version
-${{- end}}
-- systemctl enable --now ciao-api.socket
+- systemctl enable --now --no-reload ciao-api.socket
+- ${{beginTask . "The cluster has its images"}}
+- ${{$helpers}}/make-cluster prepare
+- ${{endTaskCheck .}}
 ...
