@@ -9,7 +9,7 @@ import (
 
 // showSelf tells a machine how the cluster sees it.
 func (s *Server) showSelf(w http.ResponseWriter, r *http.Request, node string) {
-	found, err := s.config.Controller.Node(r.Context(), node)
+	found, err := s.config.Controller.PresentNode(r.Context(), node)
 	if err != nil {
 		writeProblem(w, api.ProblemOf(err))
 		return

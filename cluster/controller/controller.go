@@ -87,6 +87,7 @@ type Controller struct {
 	blobs       Blobs
 	revocations Revocations
 	revokedFile string
+	present     sync.Map // by the id of a node that has reported: whether it has just said that it is full
 	authority   *certs.Authority
 	maxImage    int64
 	sweeping    sync.RWMutex // held for writing while contents of images are removed
@@ -121,6 +122,7 @@ func (c *Controller) Attach(link Link) { c.link = link }
 // It waits for nothing.
 func (c *Controller) Receive(_ context.Context, f ssntp.Frame) {
 	c.meter.Received(f.Operand)
+	c.notePresence(f)
 	var err error
 	switch f.Operand {
 	case ssntp.Statistics:
