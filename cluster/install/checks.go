@@ -58,7 +58,7 @@ const (
 
 // EngineAnswers refuses a Docker Engine that does not answer or is too old.
 func EngineAnswers(ctx context.Context, docker *engine.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
+	ctx, cancel := context.WithTimeout(ctx, scaled(engineTimeout))
 	defer cancel()
 	answer, err := docker.Ping(ctx)
 	if err != nil {

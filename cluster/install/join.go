@@ -100,7 +100,7 @@ const dialLimit = 5 * time.Second
 // reachable refuses a machine from which no scheduler can be reached, before anything is written.
 func reachable(ctx context.Context, addresses []string) (problem error) {
 	for _, address := range addresses {
-		connection, err := (&net.Dialer{Timeout: dialLimit}).DialContext(ctx, "tcp", address)
+		connection, err := (&net.Dialer{Timeout: scaled(dialLimit)}).DialContext(ctx, "tcp", address)
 		if err == nil {
 			return connection.Close()
 		}

@@ -140,7 +140,7 @@ func (c *cutOff) lasts(node api.Node) bool {
 	if c.since.IsZero() || !strings.HasPrefix(node.Reason, network.NoTunnels) {
 		c.since = time.Now()
 	}
-	return time.Since(c.since) > recoverLimit
+	return time.Since(c.since) > scaled(recoverLimit)
 }
 
 // closePorts takes back what the launcher has opened in the machine's firewall.

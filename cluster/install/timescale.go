@@ -1,6 +1,8 @@
 package install
 
 import (
+	"time"
+
 	"github.com/ciaocloud/ciao/cluster/driver/vm"
 )
 
@@ -12,3 +14,6 @@ func TimeScale() float64 {
 	}
 	return 1
 }
+
+// scaled is a deadline as it suits this machine.
+func scaled(d time.Duration) time.Duration { return time.Duration(TimeScale() * float64(d)) }

@@ -248,8 +248,11 @@ func (s *systemd) drop(ctx context.Context, daemon string) error {
 	return errors.Join(err, os.RemoveAll(wanted), os.RemoveAll(s.unitFile(daemon)), os.RemoveAll(s.transientFile(daemon)))
 }
 
+// systemctlLimit is long, because a start waits for that of the Docker Engine during a boot.
+const systemctlLimit = 5 * time.Minute
+
 func systemctl(ctx context.Context, arguments ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, systemctlLimit)
 	defer cancel()
 	if out, err := exec.CommandContext(ctx, "systemctl", arguments...).CombinedOutput(); err != nil {
 		return fmt.Errorf("systemctl %s: %w: %s", strings.Join(arguments, " "), err, bytes.TrimSpace(out))
