@@ -41,7 +41,8 @@ func (m *member) mac() string     { return fmt.Sprintf("52:54:00:00:00:%02x", m.
 
 // TestSystemJoin follows docs/operate/machines.md in three clean guests. They install the package
 // and become a cluster, in which two tenants' containers and VMs reach their own and nobody else's.
-// That holds through an upgrade and a reboot of each, and nothing is left when they have left.
+// That holds through an upgrade and a reboot of each, which for one is a power cut in the middle of
+// its upgrade. Nothing is left when they have left.
 func TestSystemJoin(t *testing.T) {
 	require.Guest(t)
 	// VMs run on the machines with Debian 12: see virtualises.
@@ -69,10 +70,8 @@ func TestSystemJoin(t *testing.T) {
 	runs := c.probe("at first")
 
 	// In this order a launcher is newer than its controller, and then one is older.
-	for _, m := range []*member{others[0], first, others[1]} {
-		m.enter()
-		m.try(m.name()+" is upgraded", "cd "+newerVersion+" && sudo apt install -y ./ciao_*.deb")
-		m.try("the daemons of "+m.name()+" run the new program", patiently(newProgram))
+	for _, m := range []*member{others[0], first} {
+		m.upgrade()
 		c.awaitNode(m.name(), newerVersion)
 		after := c.probe("after the upgrade of " + m.name())
 		if diff := cmp.Diff(runs, after); diff != "" {
@@ -81,7 +80,17 @@ func TestSystemJoin(t *testing.T) {
 		runs = after
 	}
 
-	sideBySide(t, "reboot", others, func(m *member) { m.Reboot(t) })
+	sideBySide(t, "reboot", others, func(m *member) {
+		if m == others[0] {
+			m.Reboot(t)
+			return
+		}
+		m.enter()
+		m.try(m.name()+" is half upgraded when its power fails", "sudo dpkg --unpack "+newerVersion+"/ciao_*.deb")
+		m.CutPower(t)
+		m.upgrade()
+	})
+	c.awaitNode(others[1].name(), newerVersion)
 	c.probe("after a reboot of the others")
 	first.Reboot(t)
 	c.probe("after a reboot of the first")
@@ -99,6 +108,14 @@ func TestSystemJoin(t *testing.T) {
 		}
 		m.try(m.name()+" removes the package", "[ ! -e /etc/ciao ] && [ ! -e /var/lib/ciao ] && sudo apt remove -y ciao")
 	})
+}
+
+// upgrade installs the newer package.
+func (m *member) upgrade() {
+	m.t.Helper()
+	m.enter()
+	m.try(m.name()+" is upgraded", "cd "+newerVersion+" && sudo apt install -y ./ciao_*.deb && dpkg -s ciao | grep -x 'Status: install ok installed'")
+	m.try("the daemons of "+m.name()+" run the new program", patiently(newProgram))
 }
 
 // newProgram succeeds if each daemon runs the installed file.
