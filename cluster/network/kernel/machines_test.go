@@ -153,6 +153,15 @@ func TestMachinesWithOneAddress(t *testing.T) {
 		}
 	})
 
+	t.Run("an external IP", func(t *testing.T) {
+		wanted, external := *red.wanted, netip.MustParseAddr("192.0.2.200")
+		wanted.Mappings = []network.Mapping{{External: external, Internal: one.address}}
+		facts, err := red.cnci.Apply(t.Context(), wanted)
+		if err != nil || len(facts.Unclaimed) != 1 || !strings.Contains(facts.Unclaimed[0].Problem, "publish a port") {
+			t.Errorf("facts are %+v, %v; want %s refused with a way out", facts, err, external)
+		}
+	})
+
 	t.Run("a machine that is no peer", func(t *testing.T) {
 		in, control := networktest.Listen(t, one.Space, "eth0"), networktest.Listen(t, two.Space, "eth0")
 		forged := ethernet(one.mac, two.mac, unix.ETH_P_IP, udp(two.address, one.address, 7, 7, []byte("forged")))

@@ -33,7 +33,7 @@ func (s *shared) adapt(wanted network.CNCI) (network.CNCI, []network.Unclaimed) 
 	var unable []network.Unclaimed
 	for _, m := range wanted.Mappings {
 		unable = append(unable, network.Unclaimed{External: m.External,
-			Problem: "subnets leave by their machine's address (network.external: shared), which takes no external IPs"})
+			Problem: "external IPs do not work where subnets share their machine's address; publish a port, or ask the operator for network.external: own"})
 	}
 	wanted.Mappings, wanted.Lent = nil, nil
 	wanted.Blocked = append(slices.Clone(wanted.Blocked), s.address.last.Masked())
