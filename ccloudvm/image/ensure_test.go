@@ -8,7 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// TestImageOfAnEarlierVersion: who cannot build today's image goes on with that of the first release.
+// TestImageOfAnEarlierVersion: who cannot build a new image goes on with the old one.
 func TestImageOfAnEarlierVersion(t *testing.T) {
 	store, err := Open(t.TempDir())
 	require.NoError(t, err)

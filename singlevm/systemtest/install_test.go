@@ -41,7 +41,7 @@ func TestSystemWithoutCheckout(t *testing.T) {
 	m.run("singlevm cleanup", "sudo go/bin/singlevm cleanup")
 }
 
-// TestSystemDevelopmentVMAlone: who has installed nothing but ccloudvm gets a cluster of its release.
+// TestSystemDevelopmentVMAlone: who has only ccloudvm gets a cluster of its release.
 func TestSystemDevelopmentVMAlone(t *testing.T) {
 	require.Guest(t)
 	programs, environment := installed(t)
