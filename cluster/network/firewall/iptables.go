@@ -2,12 +2,14 @@ package firewall
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"maps"
 	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/coreos/go-iptables/iptables"
 
@@ -57,7 +59,9 @@ func (m marked) programs() map[string]iptables.Protocol {
 // every time.
 func readChains(program string) (chains, error) {
 	var complaint bytes.Buffer
-	command := exec.Command(program, "-w", strconv.Itoa(iptablesWait), "-t", filter, "-S")
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute+iptablesWait*time.Second)
+	defer cancel()
+	command := exec.CommandContext(ctx, program, "-w", strconv.Itoa(iptablesWait), "-t", filter, "-S")
 	command.Stderr = &complaint
 	out, err := command.Output()
 	if err != nil {
