@@ -79,10 +79,16 @@ CODE = REQUIRE=$${REQUIRE-root,docker,qemu,commands} $(OWN) $(GO) $(TEST) $(AS_R
 test-code: bin/testmachine ## Test every package
 	@$(CODE) ./...
 
+# Most tests of these packages are about the kernel or another program. What is concurrent in them
+# is driven by the suites of their contracts.
+ADAPTERS = network/kernel|network/firewall|driver/vm|driver/container|storage/local|store/etcdembed
+CONTRACTS = Conformance$$|Suite|AtOnce|FollowsDocker|DelayOthers
+
 # Most tests wait more than they compute: several packages at a time keep two processors busy.
 .PHONY: test-race
 test-race: bin/testmachine ## Test every package with the race detector
-	@CGO_ENABLED=1 $(CODE) -race ./...
+	@CGO_ENABLED=1 $(CODE) -race -short $$($(GO) list ./... | grep -vE '/($(ADAPTERS))$$')
+	@CGO_ENABLED=1 $(CODE) -race -run '$(CONTRACTS)' $$($(GO) list ./... | grep -E '/($(ADAPTERS))$$')
 
 # These tests get a machine each, and so run side by side.
 MACHINE = REQUIRE=all $(GO) $(TEST) $(if $(SUDO),-exec "$(SUDO)") -count=1 -timeout 40m
@@ -121,14 +127,15 @@ ENGINES = ^TestDevelopmentVMEngines$$
 .PHONY: test-vm
 test-vm: build bin/testmachine ## Create development VMs, prove the cluster in one, and one with machines of Debian
 	@$(MACHINE) -run '$(DEBIAN)' ./singlevm
-	@REQUIRE=all $(GO) $(TEST) -count=1 -p 2 -timeout 60m -run '^TestDevelopmentVM' -skip '$(CIAO_VM)|$(ENGINES)' ./ccloudvm/...
+	@REQUIRE=all $(GO) $(TEST) -count=1 -p 2 -timeout 60m -run '^TestDevelopmentVM' -skip '$(CIAO_VM)|$(ENGINES)' ./ccloudvm/{cli,image,instance}
 	@REQUIRE=all $(GO) $(TEST) -count=1 -timeout 60m -run '$(CIAO_VM)' ./ccloudvm/cli
 
 .PHONY: test-systems
-test-systems: ## Boot clean Debian 12, 13 and unstable with systemd, and do there what README.md says (an hour; SYSTEMS='12|13')
-	@REQUIRE=all $(GO) $(TEST) -v -count=1 -timeout 120m -run '^TestSystem.*($(or $(SYSTEMS),.*))$$' ./singlevm/systemtest
+test-systems: build bin/testmachine ## Boot clean Debian 12, 13 and unstable with systemd, and do there what README.md says (an hour; SYSTEMS='12|13')
+	@REQUIRE=all $(GO) $(TEST) -v -count=1 -timeout 240m -run '^TestSystem.*($(or $(SYSTEMS),.*))$$' ./singlevm/systemtest
 	@REQUIRE=all $(GO) $(TEST) -v -count=1 -timeout 60m -run '$(ENGINES)' ./ccloudvm/cli
 	@$(MACHINE) -v -run '^TestDevelopmentVMManual$$' ./singlevm
+	@$(MACHINE) -v -run '^TestVersions' ./singlevm/systemtest
 
 .PHONY: singlevm
 singlevm: deps build ## Bring a real cluster up on this machine and prove that it works

@@ -82,6 +82,7 @@ func (p *binary) must(args ...string) string {
 
 // TestDevelopmentVMDebian12 takes a real guest through its whole life.
 func TestDevelopmentVMDebian12(t *testing.T) {
+	t.Parallel()
 	p := build(t)
 	src := filepath.Join(p.dir, "src")
 	if err := os.MkdirAll(filepath.Join(src, "sub"), 0o777); err != nil {

@@ -11,6 +11,7 @@ import (
 // fails twice, makes a machine that is ready when it was resumed. All that it gets comes through a
 // proxy that wants a password.
 func TestDevelopmentVMSetUps(t *testing.T) {
+	t.Parallel()
 	p := build(t)
 	t.Cleanup(func() { p.call("", "delete", "--all") })
 	network := newCompany(t)
@@ -50,7 +51,7 @@ runcmd:
 			t.Fatalf("ccloudvm %s ended with %d; want %d and %q", strings.Join(args, " "), code, exitGuest, want)
 		}
 	}
-	fails("Failed to install packages: ['corp']", "create", "--keep", file)
+	fails("Failed to install packages: ['corp']", "create", "--keep", "--hostip", "127.211.2.1", file) // the test beside it has another home, and would choose the same address
 	network.open.Store(true)
 	fails("cannot access '/etc/gate'", "create", "--resume", "corp")
 	write(strings.Replace(config, "ls /etc/gate", "ls /etc/hostname", 1)) // its author mends it
