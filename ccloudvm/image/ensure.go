@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"time"
 )
 
 // Request asks for an image.
@@ -86,16 +87,19 @@ func (s *Store) Ensure(ctx context.Context, r Request, report Report) (Image, er
 	return img, nil
 }
 
-// earlier finds an image with a kernel beside it that other scripts built from the same packages.
-func (s *Store) earlier(r Recipe) (Image, bool) {
+// earlier finds the newest image, with a kernel beside it, that other scripts built from the same
+// packages.
+func (s *Store) earlier(r Recipe) (newest Image, found bool) {
+	var made time.Time
 	entries, _ := os.ReadDir(s.path("built")) // there may be none
 	for _, entry := range entries {
 		img, ok := readBuilt(s.path("built", entry.Name()))
-		if ok && img.Name == "debian-"+r.Suite && img.Append != "" && slices.Equal(img.Packages, r.normal().Packages) {
-			return img, true
+		info, err := entry.Info()
+		if ok && err == nil && info.ModTime().After(made) && img.Name == "debian-"+r.Suite && img.Append != "" && slices.Equal(img.Packages, r.normal().Packages) {
+			newest, found, made = img, true, info.ModTime()
 		}
 	}
-	return Image{}, false
+	return newest, found
 }
 
 // Held returns the image that the store has for a request. [Store.Ensure] may replace it by a newer

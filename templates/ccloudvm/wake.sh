@@ -7,6 +7,9 @@
 set -e
 trap '' HUP PIPE # the connection by which this came may end with the old address
 name=$1 mac=$3 instance=$4
+key=
+while read -r line; do key="$key$line
+"; done # before the network goes
 echo "$name" > /etc/hostname
 echo "$name" > /proc/sys/kernel/hostname
 echo "$2" > /etc/machine-id
@@ -26,7 +29,7 @@ network() {
   if [ -e "/etc/systemd/network/10-cloud-init-$link.network.d/ccloudvm.conf" ] &&
     grep -qs '^CLIENTID=01' /run/systemd/netif/leases/*; then manager=; fi
   printf "link set $link %s\n" down "address $mac" up | ip -batch -
-  [ -z "$manager" ] || systemctl restart "$manager"
+  [ -z "$manager" ] || ! systemctl -q is-active "$manager" || systemctl restart "$manager"
 }
 
 # What the kernel and the firmware said when the other one booted, until this one does.
@@ -38,11 +41,12 @@ firmware() {
 {
   network
   firmware
-  until grep -q "^$link.00000000" /proc/net/route; do sleep 0.05; done
+  tries=0 # a guest may have no way out but a proxy
+  until grep -q "^$link" /proc/net/route; do [ $((tries += 1)) -lt 1200 ]; sleep 0.05; done
 } &
 
 # cloud-init needs Python, so it is there.
-python3 -IS -c '
+printf %s "$key" | python3 -IS -c '
 import fcntl, posix, sys, time
 instance, now, public = sys.argv[1:]
 key = sys.stdin.buffer.read()

@@ -124,11 +124,13 @@ ${{- end}}
     if [ "$1" = prepare ]; then
       singlevm setup
       systemctl stop ciao-singlevm-launcher ciao-singlevm-controller ciao-singlevm-scheduler
+      # Without their program, the daemons do not start in a copy that boots.
+      rm $cluster/pki/ca.pem $cluster/pki/*-key.pem $cluster/programs/ciao
       echo "$programs" > $unused
       exit
     fi
     if [ -e $unused ] && [ "$(cat $unused)" = "$programs" ]; then
-      rm $unused $cluster/pki/ca.pem $cluster/pki/*-key.pem
+      rm $unused
     elif [ -e $cluster ]; then
       rm -f $unused
       singlevm cleanup
