@@ -159,7 +159,7 @@ func (m *member) boot(t *testing.T, files, wire string) {
 		echo "preserve_hostname: true" >/etc/cloud/cloud.cfg.d/99-name.cfg
 		printf "[Match]\nMACAddress=%[2]s\n[Network]\nAddress=%[3]s/24\n" >/etc/systemd/network/05-lan.network'`, m.name(), m.mac(), m.address()))
 	m.run(m.name()+" gets the files", `sudo mount -t 9p -o trans=virtio,version=9p2000.L,msize=1048576,ro checkout /mnt &&
-		cp -r /mnt/packages/. . && cp /mnt/tiny/*/*.qcow2 disk.qcow2 && sudo install /mnt/test /usr/local/bin/`)
+		cp -r /mnt/packages/. . && cp /mnt/tiny/*/*.qcow2 disk.qcow2 && sudo install /mnt/test /usr/local/bin/systemtest`)
 	if m.ufw {
 		m.run(m.name()+" gets a firewall", firewall)
 	}

@@ -78,7 +78,7 @@ func virtualises(a qemu.Accelerator, suite string) bool {
 // clone gives a user of the guest a clean clone. The programs in it are built on this machine,
 // and `make -o build` takes them as they are.
 const clone = `sudo mount -t 9p -o trans=virtio,version=9p2000.L,msize=1048576,ro checkout /mnt &&
-	tar -b 1000 -xf /mnt/ciao.tar && sudo install /mnt/test /usr/local/bin/ && ` + provide
+	tar -b 1000 -xf /mnt/ciao.tar && sudo install /mnt/test /usr/local/bin/systemtest && ` + provide
 
 // provide gives the guest the image tiny as this machine made it: there it would take minutes.
 const provide = "sudo mkdir -p " + image.Provided + "/built && sudo cp -r /mnt/tiny/. " + image.Provided + "/built/"
@@ -195,7 +195,7 @@ const dumpVariable = "CIAO_SYSTEMTEST_DUMP"
 func (m *machine) look() (dump machinetest.Dump) {
 	m.t.Helper()
 	m.run("wait for the Docker Engine, whose network belongs to the machine", "sudo docker info >/dev/null")
-	said := m.run("look at the machine", "sudo "+dumpVariable+"=/var/tmp/dump /usr/local/bin/test -test.run '^TestDump$' >/dev/null && sudo cat /var/tmp/dump && sudo rm /var/tmp/dump")
+	said := m.run("look at the machine", "sudo "+dumpVariable+"=/var/tmp/dump /usr/local/bin/systemtest -test.run '^TestDump$' >/dev/null && sudo cat /var/tmp/dump && sudo rm /var/tmp/dump")
 	if err := json.Unmarshal([]byte(said), &dump); err != nil {
 		m.t.Fatalf("read what the machine has: %v", err)
 	}
