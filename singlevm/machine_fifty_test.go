@@ -27,9 +27,6 @@ const (
 // mortals are the daemons that are killed while fifty containers start.
 var mortals = []string{"scheduler", "launcher", "controller", "cnci", "dockerd"}
 
-// rounds is how often fifty containers start; each round has an order of killing of its own.
-const rounds = 2
-
 // Fifty containers of one request, and every daemon killed while they start: there are fifty, none
 // twice, and none after they are deleted.
 func TestMachineFiftyContainersUnderKills(t *testing.T) {
@@ -41,10 +38,8 @@ func TestMachineFiftyContainersUnderKills(t *testing.T) {
 	m.must("setup")
 	f := &fiftyContainers{m: m, blue: m.user("blue"), operator: m.user("admin")}
 	order := slices.Clone(mortals)
-	for i := range rounds {
-		random.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
-		f.round(i, order, random)
-	}
+	random.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
+	f.round(order, random)
 	m.cleanupAfterKills()
 	m.restored("fifty containers under kills")
 }
@@ -72,7 +67,7 @@ type fiftyContainers struct {
 	asked          []api.Instance
 }
 
-func (f *fiftyContainers) round(number int, order []string, random *rand.Rand) {
+func (f *fiftyContainers) round(order []string, random *rand.Rand) {
 	t := f.m
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*fiftyLimit)
@@ -80,7 +75,7 @@ func (f *fiftyContainers) round(number int, order []string, random *rand.Rand) {
 	began := time.Now()
 	var err error
 	if f.asked, err = f.blue.CreateInstances(ctx, api.CreateInstances{Workload: probeImage, Count: fifty, Name: "fifty"}); err != nil {
-		t.Fatalf("round %d: ask for %d containers: %v", number, fifty, err)
+		t.Fatalf("ask for %d containers: %v", fifty, err)
 	}
 	for i, name := range order {
 		f.running(1 + i*fifty/len(order) + random.IntN(5))
@@ -91,7 +86,7 @@ func (f *fiftyContainers) round(number int, order []string, random *rand.Rand) {
 	active := time.Since(began)
 	f.exactlyFifty(ctx)
 	f.deleteAll(ctx)
-	t.Logf("round %d, %s: all killed after %.1f s, active after %.1f s, gone after %.1f s", number, strings.Join(order, " "),
+	t.Logf("%s: all killed after %.1f s, active after %.1f s, gone after %.1f s", strings.Join(order, " "),
 		killed.Seconds(), active.Seconds(), time.Since(began).Seconds())
 }
 

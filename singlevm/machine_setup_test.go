@@ -38,7 +38,11 @@ func TestMachineSetupVerifyCleanup(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), commandLimit)
 	defer cancel()
 	m.whole(ctx, proof)
-	if got := m.run(exec.Command(m.program("bat"), "--suite", "smoke")); got.code != 0 {
+	smoke := "^smoke/"
+	if vm.Emulated() { // as verify, without virtual machines
+		smoke = "^smoke/(Nodes|Workloads|TwoTenants)$"
+	}
+	if got := m.run(exec.Command(m.program("bat"), "--run", smoke)); got.code != 0 {
 		t.Fatalf("bat ended with %d:\n%s%s", got.code, got.out, got.err)
 	}
 	blue := m.user("blue")

@@ -38,8 +38,8 @@ func TestDevelopmentVMCiao(t *testing.T) {
 	if strings.HasPrefix(p.must("ls", "-f", "{{.accelerator}}"), "tcg") {
 		// QEMU 7.2 (Debian 12) emulates virtualisation with faults: while a nested machine boots,
 		// the kernel around it may panic. TestMachineAcceptance starts such machines without
-		// nesting.
-		smoke = "^smoke/(Nodes|Workloads|TwoTenants)$"
+		// nesting. And verify has just proven the containers of two tenants.
+		smoke = "^smoke/(Nodes|Workloads)$"
 	}
 	judged := timed("smoke suite", "run", "ciao", "--", "sudo", "bat", "--run", smoke)
 	if !strings.Contains(judged, " 0 skipped") {

@@ -21,6 +21,7 @@ func TestOwnTestsDebian13(t *testing.T) { ownTests(t, "trixie") }
 // on this machine, because that would take an emulated guest an hour.
 func ownTests(t *testing.T, suite string) {
 	require.Guest(t)
+	t.Parallel()
 	directory := checkout(t)
 	packages := systemPackages(t)
 	for _, name := range append(packages, "singlevm") {
@@ -32,11 +33,15 @@ func ownTests(t *testing.T, suite string) {
 	}
 	m := &machine{Machine: vmtest.Boot(t, vmtest.Options{
 		Suite: suite, Packages: installedPackages(suite), MemoryMiB: 4500,
-		Change: sharing(directory, suite),
+		Change: func(d *qemu.Machine) {
+			sharing(directory, suite)(d)
+			d.VCPUs = 1 // two such guests run side by side
+		},
 	}), t: t}
 	m.run("clone the sources", clone+" && cp -r /mnt/tests .")
 	m.run("make deps", "cd ciao && make -o build deps")
 	const runTests = " -test.shuffle=on -test.timeout=40m"
+	m.part("a whole cluster", `cd ciao/singlevm && sudo env "PATH=$PATH" REQUIRE=all ~/tests/`+program("singlevm")+" -test.run='^TestMachineSetupVerifyCleanup$'"+runTests)
 	for _, name := range packages {
 		if name == "cluster/driver/vm" && m.Description.Accelerator.Kind != qemu.KVM {
 			t.Logf("%s is left out: an emulator in an emulated guest takes hours for it", name)
@@ -44,7 +49,6 @@ func ownTests(t *testing.T, suite string) {
 		}
 		m.part(strings.ReplaceAll(name, "/", "-"), "cd ciao/"+name+` && sudo env "PATH=$PATH" REQUIRE=root,docker,qemu,commands ~/ciao/bin/testmachine ~/tests/`+program(name)+runTests)
 	}
-	m.part("a whole cluster", `cd ciao/singlevm && sudo env "PATH=$PATH" REQUIRE=all ~/tests/`+program("singlevm")+" -test.run='^TestMachineSetupVerifyCleanup$'"+runTests)
 }
 
 // part runs a line as a test of its own, so that it can be chosen by -run.
