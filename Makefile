@@ -1,6 +1,6 @@
 # The index of everything one can do here; `make help` lists it.
 SHELL := bash
-.SHELLFLAGS := -euo pipefail -c
+.SHELLFLAGS := --norc -euo pipefail -c
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
 
