@@ -1,6 +1,8 @@
 package install_test
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +23,11 @@ const crowd = 50
 func BenchmarkJoin(b *testing.B) {
 	require.Machine(b)
 	machines := computers(b, 2+crowd)
+	lasting, err := os.MkdirTemp("", "") // daemons write there until the test machine ends
+	require.NoError(b, err)
+	for i := range machines {
+		machines[i].Root = filepath.Join(lasting, machines[i].name)
+	}
 	timed := func(do func()) float64 {
 		begun := time.Now()
 		do()
