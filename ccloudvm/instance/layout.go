@@ -22,6 +22,7 @@ import (
 //	    console.log              everything the guest wrote on its serial line
 //	    supervisor.log           what the supervisor had to say
 //	    supervisor.lock          held by the supervisor
+//	    runs.lock                held by it while it knows that the guest runs (voucher)
 //	    ssh.config known_hosts   for OpenSSH and editors
 //	    memory suspended.json    what a suspended guest goes on from (suspension)
 //	    qemu.*                   package qemu's notes about the process
@@ -43,6 +44,7 @@ const (
 	consoleFile        = "console.log"
 	supervisorLogFile  = "supervisor.log"
 	supervisorLockFile = "supervisor.lock"
+	runsLockFile       = "runs.lock"
 	memoryFile         = "memory"
 	suspendedFile      = "suspended.json"
 

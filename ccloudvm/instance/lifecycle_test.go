@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // TestLifecycle takes an instance that is declared complete through its life, with a QEMU that
@@ -59,7 +60,20 @@ func TestLifecycle(t *testing.T) {
 		return err == nil && i.State == ccloudvm.StateRunning && i.Reason == ""
 	})
 
+	vouched := func() bool { return held(m.Layout.file("vm", runsLockFile)) }
+	eventually(t, "the supervisor vouches for the guest", vouched)
+	monitor, err := qemu.Dial(t.Context(), m.socket("vm", commandSocket))
+	require.NoError(t, err)
+	require.NoError(t, monitor.Pause(t.Context()))
+	eventually(t, "it does not for a paused one", func() bool { return !vouched() })
+	require.NoError(t, errors.Join(monitor.Continue(t.Context()), monitor.Close()))
+	eventually(t, "it does again", vouched)
+
 	syscall.Kill(qemuPID, syscall.SIGSTOP)
+	eventually(t, "the list shows that it hangs", func() bool {
+		list, err := m.List(t.Context())
+		return err == nil && list[0].State == ccloudvm.StateUnresponsive
+	})
 	state(ccloudvm.StateUnresponsive, "ccloudvm quit")
 	how, err := m.Quit(t.Context(), "vm")
 	if err != nil || how != qemu.Kill {

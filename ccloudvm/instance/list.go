@@ -30,7 +30,7 @@ func (m *Manager) List(ctx context.Context) ([]ccloudvm.Instance, error) {
 				list[i] = ccloudvm.Instance{Name: name, State: ccloudvm.StateFailed, Reason: err.Error(), Directory: m.Layout.Dir(name)}
 				return
 			}
-			list[i] = m.describe(ctx, r)
+			list[i] = m.describe(ctx, r, held(m.Layout.file(name, runsLockFile)))
 		})
 	}
 	group.Wait()
@@ -43,10 +43,11 @@ func (m *Manager) Get(ctx context.Context, name string) (ccloudvm.Instance, erro
 	if err != nil {
 		return ccloudvm.Instance{}, err
 	}
-	return m.describe(ctx, r), nil
+	return m.describe(ctx, r, false), nil
 }
 
-func (m *Manager) describe(ctx context.Context, r *Record) ccloudvm.Instance {
+// describe asks QEMU for the state, unless its supervisor vouches for it.
+func (m *Manager) describe(ctx context.Context, r *Record, vouched bool) ccloudvm.Instance {
 	vm := r.Spec.VM
 	i := ccloudvm.Instance{
 		Name: r.Name, Workload: r.Workload, Image: r.Spec.BaseImageName, Address: r.Address, SSHPort: int(r.sshAddress().Port()),
@@ -60,6 +61,8 @@ func (m *Manager) describe(ctx context.Context, r *Record) ccloudvm.Instance {
 	var process qemu.Process
 	if process, f.alive = m.process(r.Name); f.alive && process.Stopped() {
 		f.statusErr = qemu.ErrUnresponsive // without a wait, which would delay the whole list
+	} else if vouched {
+		f.status = qemu.Running
 	} else if f.alive {
 		f.status, f.statusErr = m.askStatus(ctx, r.Name, statusSocket)
 	}

@@ -39,8 +39,10 @@ func acquire(path, note string) (*lock, error) {
 			f.Close()
 			continue
 		}
-		f.Truncate(0)
-		f.WriteAt([]byte(note), 0)
+		if note != "" {
+			f.Truncate(0)
+			f.WriteAt([]byte(note), 0)
+		}
 		return &lock{f}, nil
 	}
 }

@@ -250,15 +250,24 @@ func (s *supervisor) monitor(ctx context.Context) string {
 		return ""
 	}
 	defer m.Close()
+	runs := voucher{path: s.layout.file(s.record.Name, runsLockFile)}
+	defer runs.withdraw()
+	again := time.NewTimer(0)
+	defer again.Stop()
 	how := ""
 	for {
 		select {
+		case <-again.C:
+			runs.renew(ctx, m)
+			again.Reset(vouchEvery)
 		case <-ctx.Done():
 			return how
 		case e, open := <-m.Events():
 			if !open {
 				return how
 			}
+			runs.withdraw()
+			again.Reset(time.Second)
 			// The first reason counts: after a panic the supervisor ends QEMU, which reports that,
 			// too.
 			if ended := s.event(e); ended != "" && how == "" {
