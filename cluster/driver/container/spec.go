@@ -83,7 +83,7 @@ func (d *Driver) engineConfig(instance driver.Instance, from string) *container.
 // hostConfig is what the container may use of the node. It has the engine's usual capabilities,
 // because tenants expect ping. The port drops forged frames.
 func hostConfig(instance driver.Instance, networkID string) *container.HostConfig {
-	spec, memory, pids := instance.Spec, instance.Spec.Requirements.MemoryMiB<<20, instance.Spec.Requirements.Pids
+	spec, memory, pids := instance.Spec, driver.MemoryLimit(instance.Spec.Requirements), instance.Spec.Requirements.Pids
 	host := &container.HostConfig{
 		NetworkMode: container.NetworkMode(networkID),
 		Privileged:  spec.Privileged,

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
@@ -156,13 +157,13 @@ func cgroup(v1, v2 string) string {
 func memory(s *suite) {
 	s.needs(s.Shell, "a shell in its instances")
 	instance := s.instance()
-	instance.Spec.Requirements.MemoryMiB = 24
+	instance.Spec.Requirements.MemoryMiB = 40
 	got := s.output(instance, cgroup("memory/memory.limit_in_bytes", "memory.max"))
-	if want := fmt.Sprintln(24 << 20); got != want {
+	if want := fmt.Sprintln(40 << 20); got != want {
 		s.Errorf("the limit seen from inside is %q, want %q", got, want)
 	}
 	greedy := s.instance()
-	greedy.Spec.Requirements.MemoryMiB = 24
+	greedy.Spec.Requirements.MemoryMiB = cluster.MinMemoryMiB // it must start all the same
 	greedy = shell(greedy, "exec tail /dev/zero")
 	s.run(greedy)
 	status := s.becomes(greedy, driver.Ended)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
 
@@ -83,7 +84,7 @@ func environment(described description) []string {
 
 func resources(described description) *specs.LinuxResources {
 	requirements := described.Spec.Requirements
-	memory, period := requirements.MemoryMiB<<20, uint64(cpuPeriod)
+	memory, period := driver.MemoryLimit(requirements), uint64(cpuPeriod)
 	quota, pids := int64(requirements.VCPUs)*cpuPeriod/1000, requirements.Pids
 	return &specs.LinuxResources{
 		// the runtime itself allows /dev/null and similar devices
