@@ -86,7 +86,7 @@ CONTRACTS = Conformance$$|Suite|AtOnce|FollowsDocker|DelayOthers
 
 # Most tests wait more than they compute: several packages at a time keep two processors busy.
 .PHONY: test-race
-test-race: bin/testmachine ## Test every package with the race detector
+test-race: bin/testmachine ## Test the packages with the race detector
 	@CGO_ENABLED=1 $(CODE) -race -short $$($(GO) list ./... | grep -vE '/($(ADAPTERS))$$')
 	@CGO_ENABLED=1 $(CODE) -race -run '$(CONTRACTS)' $$($(GO) list ./... | grep -E '/($(ADAPTERS))$$')
 
@@ -131,7 +131,7 @@ test-vm: build bin/testmachine ## Create development VMs, prove the cluster in o
 	@REQUIRE=all $(GO) $(TEST) -count=1 -timeout 60m -run '$(CIAO_VM)' ./ccloudvm/cli
 
 .PHONY: test-systems
-test-systems: build bin/testmachine ## Boot clean Debian 12, 13 and unstable with systemd, and do there what README.md says (an hour; SYSTEMS='12|13')
+test-systems: build bin/testmachine ## Boot clean Debian 12, 13 and unstable with systemd, and do there what README.md says (two hours; SYSTEMS='12|13')
 	@REQUIRE=all $(GO) $(TEST) -v -count=1 -timeout 240m -run '^TestSystem.*($(or $(SYSTEMS),.*))$$' ./singlevm/systemtest
 	@REQUIRE=all $(GO) $(TEST) -v -count=1 -timeout 60m -run '$(ENGINES)' ./ccloudvm/cli
 	@$(MACHINE) -v -run '^TestDevelopmentVMManual$$' ./singlevm

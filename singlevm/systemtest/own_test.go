@@ -70,6 +70,7 @@ func systemPackages(t *testing.T) []string {
 	for file := range strings.FieldsSeq(string(said)) {
 		names = append(names, path.Dir(file))
 	}
+	slices.Sort(names)
 	return slices.Compact(names)
 }
 
