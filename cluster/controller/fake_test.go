@@ -376,6 +376,8 @@ func (f *fakeCluster) volume(node *fakeNode, o payload.VolumeOrder) {
 		report.State, report.Stray = cluster.VolumeAttached, true
 	case o.Stray && !slices.Contains(node.kept, o.Volume.ID):
 		return
+	case o.Delete && o.Volume.Storage == cluster.StorageCeph && !slices.Contains(node.storages, cluster.StorageCeph):
+		return // it was chosen by what it reached before it came back, and cannot do it
 	case change == nil && o.Delete:
 		node.kept = slices.DeleteFunc(node.kept, func(id string) bool { return id == o.Volume.ID })
 		report.State, report.Stray = cluster.VolumeGone, o.Stray
