@@ -75,9 +75,12 @@ OWN = $(SUDO) bin/testmachine --caller
 AS_ROOT = $(if $(SUDO),-exec 'env GOCACHE=/tmp/go-build setpriv --reuid=0 --regid=0 --clear-groups --inh-caps=-all')
 CODE = REQUIRE=$${REQUIRE-root,docker,qemu,commands} $(OWN) $(GO) $(TEST) $(AS_ROOT) -shuffle=on -p 4 -timeout 20m
 
+# These begin first, or the others would be done long before them.
+LONGEST = ./cluster/network/kernel ./cluster/driver/vm ./cluster/driver/container
+
 .PHONY: test-code
 test-code: bin/testmachine ## Test every package
-	@$(CODE) ./...
+	@$(CODE) $(LONGEST) ./...
 
 # Most tests of these packages are about the kernel or another program. What is concurrent in them
 # is driven by the suites of their contracts.

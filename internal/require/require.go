@@ -62,6 +62,9 @@ func QEMU(t testing.TB) {
 // it, and root.
 func Ceph(t testing.TB) {
 	t.Helper()
+	if !owned("ceph") {
+		t.Skip("this test starts a Ceph cluster (run `make test-ceph`)")
+	}
 	Root(t)
 	QEMU(t)
 	programs(t, "ceph", "`make test-ceph` does it", "ceph-mon", "ceph-osd", "monmaptool", "ceph-authtool", "ceph", "rbd")
