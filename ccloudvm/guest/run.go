@@ -64,8 +64,9 @@ func (c *Client) Run(ctx context.Context, cmd Command) error {
 	}
 	defer session.Close()
 	session.Stdout, session.Stderr = outputs(cmd.Stdout, cmd.Stderr)
-	if err := c.input(session, cmd.Stdin); err != nil {
-		return err
+	input, err := session.StdinPipe()
+	if err != nil {
+		return c.lost(err)
 	}
 	if err := terminal(session, cmd.Terminal); err != nil {
 		return c.lost(err)
@@ -78,6 +79,7 @@ func (c *Client) Run(ctx context.Context, cmd Command) error {
 	if err != nil {
 		return c.lost(fmt.Errorf("start a command in the guest: %w", err))
 	}
+	go feed(input, cmd.Stdin)
 	ended := make(chan error, 1)
 	go func() { ended <- session.Wait() }()
 	return c.await(ctx, session, cmd.Terminal, ended)
@@ -104,20 +106,13 @@ func (o *oneByOne) Write(b []byte) (int, error) {
 	return o.w.Write(b)
 }
 
-// input copies stdin by hand: ssh.Session would wait for it after the program's end.
-func (c *Client) input(session *ssh.Session, stdin io.Reader) error {
-	if stdin == nil {
-		return nil
-	}
-	pipe, err := session.StdinPipe()
-	if err != nil {
-		return c.lost(err)
-	}
-	go func() {
+// feed copies stdin by hand: ssh.Session would wait for it after the program's end. The program
+// must have been started, because Dropbear hangs up on input that comes earlier.
+func feed(pipe io.WriteCloser, stdin io.Reader) {
+	if stdin != nil {
 		io.Copy(pipe, stdin)
-		pipe.Close()
-	}()
-	return nil
+	}
+	pipe.Close()
 }
 
 func (c *Client) await(ctx context.Context, session *ssh.Session, t *Terminal, ended <-chan error) error {

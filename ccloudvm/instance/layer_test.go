@@ -176,6 +176,11 @@ func TestDevelopmentVMLayer(t *testing.T) {
 		r.Name, r.UUID, r.Layer, r.Complete, r.Due = name, uuid.NewString(), "", false, true
 		r.Spec.PerInstance = []ccloudvm.Command{{Run: `echo "$CCLOUDVM_NAME" > /root/own; echo hello`}}
 		c := &creation{Manager: m, record: &r, workspace: first.workspace}
+		c.phases.report = func(e Event) {
+			if strings.HasPrefix(e.Text, "that does not work") { // a tiny guest cannot boot as a copy
+				t.Fatal(e.Text)
+			}
+		}
 		var err error
 		r.Address, err = chooseAddress(54322, nil, r.Spec.VM.Ports)
 		require.NoError(t, err)
