@@ -2,6 +2,7 @@ package process
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"time"
@@ -113,7 +114,7 @@ func (d *Driver) start(ctx context.Context, c carrier) error {
 	if err := d.launch(ctx, c, described, turn); err != nil {
 		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.Scaled(killWait))
 		defer cancel()
-		if failed := d.undo(limited, c); failed != nil {
+		if failed := errors.Join(turn.Close(), d.undo(limited, c)); failed != nil {
 			d.Logger.Warn("cannot clean up after a failed start; the next start tries again", "instance", c.ID, "error", failed)
 		}
 		return err

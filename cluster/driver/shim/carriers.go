@@ -112,6 +112,7 @@ func (c *Carriers) Clean(ctx context.Context, remove func(ctx context.Context, i
 func (c *Carriers) Crash(ctx context.Context) error {
 	var problems []error
 	for id := range c.Traces() {
+		problems = append(problems, c.Carrier(id).awaitRecord(ctx))
 		c.Carrier(id).Kill()
 		problems = append(problems, c.Carrier(id).Wait(ctx), cgroup.Remove(ctx, cgroup.Root, c.Group(id)))
 		if _, err := os.Lstat(netns.Path(c.Group(id))); err == nil {

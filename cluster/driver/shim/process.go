@@ -34,6 +34,28 @@ func (s Shim) processes() (script, program process) {
 	return parseProcess(lines[1]), parseProcess(lines[2])
 }
 
+// recordEvery is how often the record of a script that is starting is looked for.
+const recordEvery = 5 * time.Millisecond
+
+// starting says whether a script lives that has not recorded its processes yet. A launcher finds
+// one if its predecessor was killed during a start.
+func (s Shim) starting() bool {
+	running, _ := s.Running() // whoever asks for the state gets the error
+	return running && !s.Has(noteFile)
+}
+
+// awaitRecord waits until a script that is starting has recorded its processes or has ended.
+func (s Shim) awaitRecord(ctx context.Context) error {
+	for s.starting() {
+		select {
+		case <-time.After(recordEvery):
+		case <-ctx.Done():
+			return fmt.Errorf("%w: the program of %s is still starting: %w", cluster.ErrUnavailable, s.Owner, context.Cause(ctx))
+		}
+	}
+	return nil
+}
+
 func parseProcess(line string) process {
 	pid, begun, _ := strings.Cut(line, " ")
 	number, err := strconv.Atoi(pid)
@@ -83,13 +105,21 @@ func (s Shim) Kill() {
 
 // Wait waits until the script, and so the program, has ended.
 func (s Shim) Wait(ctx context.Context) error {
+	if err := s.awaitRecord(ctx); err != nil {
+		return err
+	}
 	script, _ := s.processes()
 	return script.wait(ctx)
 }
 
 // End asks the program to end, kills it after the grace time, and waits for it and its script.
-// limit bounds how long a killed program may take to end.
+// limit bounds how long a killed program may take to end. The caller must not hold the turn.
 func (s Shim) End(ctx context.Context, grace, limit time.Duration) error {
+	recording, done := context.WithTimeout(ctx, limit)
+	defer done()
+	if err := s.awaitRecord(recording); err != nil {
+		return err
+	}
 	script, program := s.processes()
 	if grace > 0 {
 		program.signal(syscall.SIGTERM)

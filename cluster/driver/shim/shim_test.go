@@ -3,6 +3,7 @@ package shim_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver/shim"
 )
 
@@ -99,6 +101,29 @@ func TestOneProgramAtATime(t *testing.T) {
 	}
 	if state, err := s.State(); err != nil || !state.Asked || state.Code == nil || *state.Code != 128+int(syscall.SIGTERM) {
 		t.Errorf("after stop: %+v, %v", state, err)
+	}
+}
+
+// A launcher that is killed during a start leaves a script that has not recorded its processes yet.
+// The next launcher must not take its program for ended.
+func TestEndOfAProgramThatIsStarting(t *testing.T) {
+	s := shim.Shim{Directory: t.TempDir(), Owner: "the test's"}
+	turn, err := s.Take()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer turn.Close()
+	if err := s.End(t.Context(), 0, time.Millisecond); !errors.Is(err, cluster.ErrUnavailable) {
+		t.Errorf("End of a program that is not recorded in time returns %v", err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- s.End(t.Context(), 0, patience) }()
+	if err := errors.Join(turn.Start(t.Context(), shim.Program{Arguments: []string{"sleep", "1000"}}), <-ended); err != nil {
+		t.Error(err)
+	}
+	if state, err := s.State(); err != nil || state.Running {
+		t.Errorf("after End: %+v, %v", state, err)
+		s.Kill()
 	}
 }
 

@@ -91,7 +91,16 @@ func (w *endWatch) look(id string) {
 		w.all()
 		return
 	}
-	script, _ := w.Carrier(id).processes()
+	carrier := w.Carrier(id)
+	if carrier.starting() {
+		w.group.Go(func() {
+			if carrier.awaitRecord(w.ctx) == nil {
+				w.Changed(id)
+			}
+		})
+		return
+	}
+	script, _ := carrier.processes()
 	if script.pid == 0 {
 		delete(w.awaited, id)
 		return
