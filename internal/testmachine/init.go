@@ -11,7 +11,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
-	"strings"
 	"syscall"
 	"time"
 
@@ -161,10 +160,10 @@ func furnish(dir, program string) error {
 	return os.WriteFile(filepath.Join(dir, "daemon.json"), []byte("{}"), 0o644)
 }
 
-// ownDirectories mounts empty directories over those that Docker and ciao write to. What go(1) made
-// for the command stays in /tmp.
+// ownDirectories mounts empty directories over those that Docker and ciao write to. What the
+// command needs of them stays.
 func ownDirectories(dir, program string) error {
-	program, err := filepath.Abs(program)
+	kept, err := needed(program)
 	if err != nil {
 		return err
 	}
@@ -183,14 +182,8 @@ func ownDirectories(dir, program string) error {
 				return err
 			}
 		}
-		if built := filepath.Dir(program); strings.HasPrefix(built, path+"/") {
-			inside := filepath.Join(dir, built)
-			if err := os.MkdirAll(inside, 0o755); err != nil {
-				return err
-			}
-			if err := unix.Mount(built, inside, "", unix.MS_BIND, ""); err != nil {
-				return fmt.Errorf("keep %s: %w", built, err)
-			}
+		if err := keep(kept, path, dir); err != nil {
+			return err
 		}
 		if err := unix.Mount(from, path, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
 			return fmt.Errorf("mount %s: %w", path, err)
