@@ -222,8 +222,10 @@ func TestSlowReaderAmongFastOnes(t *testing.T) {
 		if f := fastLog.Frame(t, ssntp.Start); string(f.Payload) != fmt.Sprint(i) {
 			t.Fatalf("the fast peer got %q, want %d", f.Payload, i)
 		}
-	}
-	for range 60 {
+		if i < 40 {
+			continue
+		}
+		// At once, because the sender's queue is as short and would not hold all refusals.
 		refusal, err := ssntp.ParseRefusal(log.Frame(t, ssntp.Undeliverable).Payload)
 		if err != nil || refusal.Destination != slow.Identity().ID {
 			t.Fatalf("got %+v, %v", refusal, err)
