@@ -8,11 +8,14 @@ VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo unve
 PROGRAMS := ./cluster/cmd/ciao ./singlevm/cmd/singlevm ./bat/cmd/bat ./ccloudvm/cmd/ccloudvm
 GO := go
 # The same flags wherever there is no race detector, so that every package is compiled once for all of them.
-export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) -trimpath)
+# The linker would drop the debugging information anyway.
+export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false)
+# Compiler and linker collect less garbage. What they build runs with the defaults.
+QUICK := -toolexec 'env GOGC=400 GOMEMLIMIT=1GiB'
 export CGO_ENABLED := 0
 LDFLAGS := -s -w -X main.version=$(VERSION)
 # What `go test` would vet again, `make check` vets.
-TEST := test -vet=off
+TEST := test $(QUICK) -vet=off
 STATICCHECK := $(GO) tool -modfile=internal/tree/tools.mod staticcheck
 APIDIFF := $(GO) tool -modfile=internal/tree/tools.mod apidiff
 # Commands run as root in this environment. All variables are named, because sudo-rs, which newer Ubuntus have, ignores -E.
@@ -29,7 +32,7 @@ deps: build ## Install the operating system's packages that ciao uses, and start
 .PHONY: build
 build: ## Build bin/ciao, bin/singlevm, bin/bat and bin/ccloudvm (static)
 	@mkdir -p bin
-	@$(GO) build -ldflags '$(LDFLAGS)' -o bin/ $(PROGRAMS)
+	@$(GO) build $(QUICK) -ldflags '$(LDFLAGS)' -o bin/ $(PROGRAMS)
 
 # A version that begins with a digit and grows, for package managers.
 PACKAGE_VERSION = $(or $(patsubst v%,%,$(shell git describe --tags --exact-match 2>/dev/null)),0.0.$(shell git show -s --format=%ct)+$(shell git rev-parse --short HEAD))
@@ -45,7 +48,7 @@ check: ## Look for faults without running: gofmt, vet, staticcheck, import rules
 	@unformatted=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "run gofmt -w on:" $$unformatted; exit 1; fi
 	@$(GO) mod verify >/dev/null && $(GO) mod tidy -diff
-	@$(GO) vet ./...
+	@$(GO) vet $(QUICK) ./...
 	@$(STATICCHECK) ./...
 	@$(GO) $(TEST) -count=1 ./internal/tree
 	@lost=$$(for package in cluster cluster/api cluster/client cluster/config ssntp ssntp/certs workloads ccloudvm/{qemu,image,seed,guest}; do \
@@ -67,16 +70,16 @@ test-all: check test-race test-machine test-vm test-ceph test-fuzz ## Prove what
 # out: modules are fetched before.
 .PHONY: bin/testmachine
 bin/testmachine:
-	@$(GO) build -o bin/ ./internal/testmachine
+	@$(GO) build $(QUICK) -o bin/ ./internal/testmachine
 	@$(GO) list -deps -test ./... >/dev/null
 
 # The tests are root's, but go(1) is yours, and so is what it keeps.
 OWN = $(SUDO) bin/testmachine --caller
 AS_ROOT = $(if $(SUDO),-exec 'env GOCACHE=/tmp/go-build setpriv --reuid=0 --regid=0 --clear-groups --inh-caps=-all')
-CODE = REQUIRE=$${REQUIRE-root,docker,qemu,commands} $(OWN) $(GO) $(TEST) $(AS_ROOT) -shuffle=on -p 4 -timeout 20m
+CODE = REQUIRE=$${REQUIRE-root,docker,qemu,commands} $(OWN) $(GO) $(TEST) $(AS_ROOT) -shuffle=on -p 6 -timeout 20m
 
 # These begin first, or the others would be done long before them.
-LONGEST = ./cluster/network/kernel ./cluster/driver/vm ./cluster/driver/container
+LONGEST = ./cluster/network/kernel ./cluster/driver/vm ./cluster/driver/container ./ssntp ./cluster/simulation ./cluster/store/etcdembed ./cluster/store/etcdstore ./cluster/storage/local
 
 .PHONY: test-code
 test-code: bin/testmachine ## Test every package

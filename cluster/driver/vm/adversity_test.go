@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -303,26 +304,30 @@ func TestTinyGuest(t *testing.T) {
 			}
 			b.saysTimes(t, instance.ID, "is up after", 2)
 			b.types(t, instance.ID, "cat /root/typed; echo now $((1 + 1))", "typed in life 1", "now 2")
-			b.shutsDown(t, instance.ID)
+			b.panics(t, instance.ID)
 			if all := b.saysTimes(t, instance.ID, "is up after", 2); strings.Count(all, "was written") != strings.Count(console, "was written") {
 				t.Errorf("it did again what a machine does in its first life only:\n%s", all)
 			}
 		})
 	}
-	t.Run("panic", func(t *testing.T) {
-		t.Parallel()
-		instance := b.instance()
-		instance.Spec.Requirements.MemoryMiB = 128
-		instance.Spec.CloudInit = "#!/bin/sh\necho c >/proc/sysrq-trigger\n"
-		instance.Image = tiny
-		if err := b.Driver.Create(t.Context(), instance, nil); err != nil {
-			t.Fatal(err)
-		}
-		b.begin(t, instance)
-		if status := b.becomes(t, instance.ID, driver.Ended); status.ExitCode == nil || *status.ExitCode != 1 || !strings.Contains(status.Reason, "panicked") {
-			t.Errorf("after a panic: %+v", status)
-		}
-	})
+}
+
+// panics crashes the guest's kernel.
+func (b bench) panics(t *testing.T, id string) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	keys, typed := io.Pipe()
+	var seat sync.WaitGroup
+	defer seat.Wait()
+	defer typed.Close()
+	defer cancel()
+	seat.Go(func() { keys.CloseWithError(b.Console(ctx, id, driver.Seat{Input: keys, Output: io.Discard})) })
+	if _, err := io.WriteString(typed, "echo c >/proc/sysrq-trigger\n"); err != nil {
+		t.Fatal(err)
+	}
+	if status := b.becomes(t, id, driver.Ended); status.ExitCode == nil || *status.ExitCode != 1 || !strings.Contains(status.Reason, "panicked") {
+		t.Errorf("after a panic: %+v", status)
+	}
 }
 
 // shutsDown presses the power button of a machine whose guest obeys.
