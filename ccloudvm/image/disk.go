@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"runtime"
 	"strings"
-	"syscall"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/child"
 )
 
 // Info describes a disk image.
@@ -89,16 +89,12 @@ func Overlay(ctx context.Context, base Image, path string, bytes int64) error {
 	return err
 }
 
-// tool runs qemu-img. It ends with this process, however that ends: an orphan would hold the lock
-// of a disk that the next process makes anew. The kernel ends it when the thread ends that started
-// it (prctl(2), PR_SET_PDEATHSIG), so that is kept meanwhile.
+// tool runs qemu-img.
 func tool(ctx context.Context, args ...string) ([]byte, error) {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
 	ctx, cancel := context.WithTimeout(ctx, toolLimit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "qemu-img", args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	defer child.Tie(cmd)()
 	cmd.WaitDelay = time.Second
 	var stderr strings.Builder
 	cmd.Stderr = &stderr

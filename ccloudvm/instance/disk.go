@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"runtime"
 	"strings"
-	"syscall"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/child"
 )
 
 // diskLimit bounds work on a disk that may copy all of it.
@@ -17,15 +17,12 @@ const diskLimit = time.Hour
 // diskNode is what QEMU calls an instance's own disk.
 const diskNode = "disk0"
 
-// qemuImg works on the disk of an instance whose lock is held. It ends with this process, and keeps
-// to its thread for that (prctl(2), PR_SET_PDEATHSIG): an orphan would hold the disk.
+// qemuImg works on the disk of an instance whose lock is held.
 func qemuImg(ctx context.Context, args ...string) ([]byte, error) {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
 	ctx, cancel := context.WithTimeout(ctx, diskLimit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "qemu-img", args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	defer child.Tie(cmd)()
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/child"
 )
 
 // making is the part of a temporary name between the volume's name and a random number. The new
@@ -128,6 +129,7 @@ func mayWrite(user User, owner, group int, mode os.FileMode) bool {
 
 // Run runs a program that copies, and classifies its errors for the launcher.
 func Run(ctx context.Context, command *exec.Cmd) error {
+	defer child.Tie(command)()
 	var words strings.Builder
 	command.Stderr = &words
 	err := command.Run()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/child"
 )
 
 // programs are the places where a node has its programs and libraries: directories, or links into
@@ -83,6 +84,7 @@ func unpack(ctx context.Context, image driver.Image, root string) error {
 		return fmt.Errorf("%w: image %s is of format %s; a process needs a tar archive", cluster.ErrInvalid, image.Name, image.Format)
 	}
 	command := exec.CommandContext(ctx, "tar", "--extract", "--preserve-permissions", "--numeric-owner", "--file", image.Path, "--directory", root)
+	defer child.Tie(command)()
 	var words strings.Builder
 	command.Stderr = &words
 	if err := command.Run(); err != nil {

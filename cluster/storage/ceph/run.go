@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"runtime"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/child"
 )
 
 // errBusy means that somebody has the image open.
@@ -100,13 +100,10 @@ func (d *Driver) copy(ctx context.Context, source options, id string) error {
 }
 
 // run runs a program and classifies its error. The program ends with this process, even after a
-// kill, because nobody would know of it later (prctl(2), PR_SET_PDEATHSIG; the signal depends on
-// the thread that started the program). file is the program's descriptor 3.
+// kill, because nobody would know of it later. file is the program's descriptor 3.
 func (d *Driver) run(ctx context.Context, program string, args []string, file *os.File) ([]byte, error) {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
 	command := exec.CommandContext(ctx, program, args...)
-	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	defer child.Tie(command)()
 	if file != nil {
 		command.ExtraFiles = []*os.File{file}
 	}

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path"
-	"runtime"
 	"strings"
 	"syscall"
 	"time"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/internal/child"
 )
 
 // fillDisk makes a disk with at least the given size. The upload has already checked that the image
@@ -52,13 +52,10 @@ func (d *Driver) copyTree(ctx context.Context, from, to string) error {
 
 // run runs a program that prints nothing unless it fails. The program ends with this process, even
 // after a kill, and holds the directory's lock until then, because whoever opens the directory next
-// removes unfinished volumes. The kernel ends it together with the thread that started it
-// (prctl(2), PR_SET_PDEATHSIG), so that thread is kept.
+// removes unfinished volumes.
 func (d *Driver) run(ctx context.Context, program string, args ...string) error {
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
 	command := exec.CommandContext(ctx, program, args...)
-	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	defer child.Tie(command)()
 	command.ExtraFiles = []*os.File{d.lock}
 	command.WaitDelay = time.Second
 	command.Env = append(os.Environ(), "LC_ALL=C")

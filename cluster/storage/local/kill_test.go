@@ -28,13 +28,13 @@ const (
 
 func TestMain(m *testing.M) {
 	if directory := os.Getenv(childDirectory); directory != "" {
-		fmt.Fprintln(os.Stderr, child(directory))
+		fmt.Fprintln(os.Stderr, victim(directory))
 		os.Exit(1)
 	}
 	os.Exit(m.Run())
 }
 
-func child(directory string) error {
+func victim(directory string) error {
 	d, err := Open(directory)
 	for err == nil {
 		id := uuid.NewString()
