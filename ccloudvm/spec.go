@@ -96,6 +96,10 @@ type Mount struct {
 // ImageTiny is the image that a workload's images may name.
 const ImageTiny = "tiny"
 
+// PathTag begins the tags of mounts for which nobody chose one. No workload knows them, so they do
+// not decide what its set-up comes to.
+const PathTag = "path-"
+
 // ProgramsTag is the tag of the mount with [Spec.Programs].
 const ProgramsTag = "programs"
 

@@ -84,7 +84,8 @@ func (p *binary) must(args ...string) string {
 func TestDevelopmentVMDebian12(t *testing.T) {
 	t.Parallel()
 	p := build(t)
-	src := filepath.Join(p.dir, "src")
+	src, odd := filepath.Join(p.dir, "entwürfe"), filepath.Join(p.dir, "My Projects (old)")
+	require.NoError(t, os.MkdirAll(filepath.Join(odd, "seen"), 0o777))
 	if err := os.MkdirAll(filepath.Join(src, "sub"), 0o777); err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +99,7 @@ func TestDevelopmentVMDebian12(t *testing.T) {
 	if err := os.WriteFile(ending, []byte("#cloud-config\nfinal_message: done\nruncmd:\n- exit 0\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if name := p.must("create", ending, "--mount", "src,none,"+src, "--port", "8080-80", "--network", "lab"); name != "debian-12\n" {
+	if name := p.must("create", ending, "--mount", "src,none,"+src, "--port", "8080-80", "--network", "lab", "--mount", odd); name != "debian-12\n" {
 		t.Errorf("create says %q on standard output, want the name", name)
 	}
 	var made ccloudvm.Instance
@@ -109,6 +110,7 @@ func TestDevelopmentVMDebian12(t *testing.T) {
 		t.Errorf("status: %+v", made)
 	}
 
+	p.must("run", "--", "test", "-d", odd+"/seen")
 	p.inside(src)
 	p.copying(src)
 	p.another("debian-12", ending, "--mount", "src,none,"+src, "--port", "8080-80")

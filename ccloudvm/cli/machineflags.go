@@ -110,12 +110,15 @@ func absolute(path string) string {
 func mount(text string) (m ccloudvm.Mount, err error) {
 	plain, readOnly := strings.CutSuffix(text, ",ro")
 	parts := strings.SplitN(plain, ",", 3)
+	if info, err := os.Stat(absolute(plain)); err == nil && info.IsDir() {
+		parts = []string{plain} // its name may have commas
+	}
 	m.Path, m.ReadOnly = absolute(parts[len(parts)-1]), readOnly
 	switch {
 	case len(parts) == 3:
 		m.Tag, m.SecurityModel = parts[0], parts[1]
 	case len(parts) == 1 && plain != "":
-		m.Tag = fmt.Sprintf(instance.PathTag+"%08x", crc32.ChecksumIEEE([]byte(m.Path)))
+		m.Tag = fmt.Sprintf(ccloudvm.PathTag+"%08x", crc32.ChecksumIEEE([]byte(m.Path)))
 	default:
 		return m, terminal.Usage("--mount %s: it is PATH[,ro] or TAG,SECURITY-MODEL,PATH[,ro], such as ~/src or src,none,/home/me/src", text)
 	}

@@ -15,7 +15,7 @@ func (p *binary) mountsWhileItRuns(name string) {
 	t.Helper()
 	var folders []string
 	for _, letter := range []string{"a", "b", "c", "d", "e"} {
-		folder := filepath.Join(p.dir, "late", letter)
+		folder := filepath.Join(p.dir, "late", letter+` Zoë's "R&D", $(old) \n #1`)
 		require.NoError(t, os.MkdirAll(folder, 0o755))
 		require.NoError(t, os.WriteFile(filepath.Join(folder, "file"), []byte(letter), 0o644))
 		folders = append(folders, folder)

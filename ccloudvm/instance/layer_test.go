@@ -106,7 +106,7 @@ func TestLayerKey(t *testing.T) {
 	for what, same := range map[string]string{
 		"another name":             key("plain", named),
 		"more memory":              key("plain", func(c *creation) { c.record.Spec.VM.MemMiB *= 2 }),
-		"a mount that nobody uses": key("plain", mount(PathTag+"1", "/a")),
+		"a mount that nobody uses": key("plain", mount(ccloudvm.PathTag+"1", "/a")),
 	} {
 		if same != plain || same == "" {
 			t.Errorf("%s: the key is %q, and was %q", what, same, plain)

@@ -20,10 +20,6 @@ import (
 	"github.com/ciaocloud/ciao/templates"
 )
 
-// PathTag begins the tags of mounts for which nobody chose one. No workload knows them, so they do
-// not decide what its set-up comes to.
-const PathTag = "path-"
-
 // layerKey is the digest of all that decides what the disk holds after the set-up. It is empty for
 // an instance that nobody else could be like.
 func (c *creation) layerKey() (string, error) {
@@ -73,7 +69,7 @@ func (c *creation) configFor(id string) (string, error) {
 	}
 	ws.Packages, ws.Networks = wantsPackages(r.Spec, r.Image.Packages), r.networks()
 	for _, m := range r.Spec.VM.Mounts {
-		if strings.HasPrefix(m.Tag, PathTag) {
+		if strings.HasPrefix(m.Tag, ccloudvm.PathTag) {
 			continue
 		}
 		if below, err := filepath.Rel(c.Layout.Dir(r.Name), m.Path); err == nil && !strings.HasPrefix(below, "..") {

@@ -8,6 +8,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
@@ -78,12 +79,15 @@ func (m *Manager) share(ctx context.Context, client *guest.Client, r *Record, re
 	return mount(ctx, client, r.User, shares, report)
 }
 
+// inFstab is a path as fstab(5) and /proc/mounts write it.
+func inFstab(path string) string { return strings.NewReplacer(" ", `\040`, `\`, `\134`).Replace(path) }
+
 // mount mounts shares in the guest, or copies them into it.
 func mount(ctx context.Context, client *guest.Client, user string, shares []ccloudvm.Share, report Report) error {
 	mounted, synced := templateMounts(shares)
 	var words []string
 	for _, s := range mounted {
-		words = append(words, s.Tag, s.Path, s.Options)
+		words = append(words, s.Tag, s.Path, inFstab(s.Path), s.Options)
 	}
 	if len(words) > 0 {
 		if _, err := asRoot(ctx, client, "mount.sh", nil, words...); err != nil {
@@ -116,7 +120,7 @@ func (m *Manager) remount(ctx context.Context, monitor *qemu.Monitor, r *Record,
 	defer client.Close()
 	var gone []string
 	for _, s := range except(had, r.Shares) {
-		gone = append(gone, s.Path)
+		gone = append(gone, s.Path, inFstab(s.Path))
 	}
 	if len(gone) > 0 {
 		if _, err := asRoot(ctx, client, "unmount.sh", nil, gone...); err != nil {

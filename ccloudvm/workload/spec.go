@@ -60,7 +60,7 @@ func (l *level) render(ws *Workspace) (*cloudConfig, error) {
 	if l.config.empty {
 		return &cloudConfig{}, nil
 	}
-	expanded, err := expand(l.config, ws, Functions())
+	expanded, err := expand(l.config, ws.forTemplates(), Functions())
 	if err != nil {
 		return nil, err
 	}

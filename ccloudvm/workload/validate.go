@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 )
@@ -171,7 +173,7 @@ func (c *checker) mounts(mounts []ccloudvm.Mount) {
 		if m.SecurityModel != "" && !slices.Contains(SecurityModels, m.SecurityModel) {
 			c.fail(path+".security_model", "must be one of %s, and is %q", strings.Join(SecurityModels, ", "), m.SecurityModel)
 		}
-		c.path(path+".path", m.Path)
+		c.path(path+".path", m.Path, !strings.HasPrefix(m.Tag, ccloudvm.PathTag))
 		if paths[m.Path] {
 			c.fail(path+".path", "%s is mounted twice", m.Path)
 		}
@@ -180,15 +182,18 @@ func (c *checker) mounts(mounts []ccloudvm.Mount) {
 	once(c, "vm.mounts", mounts, func(m ccloudvm.Mount) string { return "tag " + m.Tag })
 }
 
-// path accepts absolute paths that can be written into fstab and a shell without quotes.
-func (c *checker) path(field, value string) {
+// path checks the path of a mount. Workloads write that of a tagged one into commands as it is.
+func (c *checker) path(field, value string, tagged bool) {
 	switch {
 	case !filepath.IsAbs(value):
 		c.fail(field, "must be an absolute path, and is %q", value)
 	case filepath.Clean(value) != value || value == "/":
 		c.fail(field, "must be a plain path below /, without a slash at its end and without . or .. in it, and is %q", value)
-	case strings.ContainsFunc(value, unsafeInShell):
-		c.fail(field, "%q holds a blank, a quote or another character that a mount point in the guest cannot have", value)
+	case strings.ContainsFunc(value, unicode.IsControl) || !utf8.ValidString(value):
+		c.fail(field, "%q holds a control character or is not UTF-8; rename the directory", value)
+	case tagged && needsQuotes(value):
+		c.fail(field, "%q holds a blank, a quote or another character that would break the workload's commands; "+
+			"mount it without a tag (--mount PATH), or name a symbolic link to it", value)
 	}
 }
 

@@ -1,6 +1,12 @@
 package workload
 
-import "github.com/ciaocloud/ciao/ccloudvm"
+import (
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+)
 
 // Workspace is the data of the templates: facts about the user, the host and the instance.
 // The spec document sees what is known before the machine is chosen; Mounts is empty there.
@@ -46,4 +52,19 @@ func (w Workspace) MountPath(tag string) string {
 		}
 	}
 	return ""
+}
+
+// forTemplates leaves out the mounts whose paths would break a command. ccloudvm mounts those after
+// the set-up.
+func (w Workspace) forTemplates() *Workspace {
+	odd := func(m Mount) bool { return needsQuotes(m.Path) }
+	w.Mounts, w.Synced = slices.DeleteFunc(slices.Clone(w.Mounts), odd), slices.DeleteFunc(slices.Clone(w.Synced), odd)
+	return &w
+}
+
+// needsQuotes says whether a path cannot stand as it is in a shell, in YAML or in fstab.
+func needsQuotes(path string) bool {
+	return strings.ContainsFunc(path, func(r rune) bool {
+		return unsafeInShell(r) && !unicode.In(r, unicode.Letter, unicode.Mark, unicode.Number)
+	})
 }

@@ -1,15 +1,15 @@
 # Runs in the guest as root, and mounts shares that it does not have yet. The arguments are the tag,
-# path and options of each.
+# the path, the path as fstab writes it, and the options of each.
 set -e
 listed() { while read -r line; do case $line in "$1"*) return; esac; done < "$2"; return 1; }
 while [ $# -gt 0 ]; do
-  listed "$1 $2 " /etc/fstab || echo "$1 $2 9p $3 0 0" >> /etc/fstab
+  listed "$1 $3 " /etc/fstab || printf '%s\n' "$1 $3 9p $4 0 0" >> /etc/fstab
   [ -d "$2" ] || mkdir -p "$2"
   tries=0 said= # the kernel takes a moment to find a device that was just plugged in
-  until listed "$1 $2 " /proc/mounts || { [ $tries != 0 ] && mountpoint -q "$2"; }; do
+  until listed "$1 $3 " /proc/mounts || { [ $tries != 0 ] && mountpoint -q "$2"; }; do
     [ $tries = 0 ] || sleep 0.2
     [ $((tries += 1)) -le 100 ] || { echo "${said:-there is no device for $2}" >&2; exit 1; }
     said=$(mount "$2" 2>&1) || true
   done
-  shift 3
+  shift 4
 done

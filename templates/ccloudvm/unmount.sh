@@ -1,5 +1,6 @@
-# Unmounts the paths that it is called with for good.
-for path; do
-  ! mountpoint -q "$path" || umount "$path" || exit 1
-  rest=$(grep -vF " $path 9p " /etc/fstab); echo "$rest" > /etc/fstab
+# Unmounts shares for good. The arguments are the path of each, and the path as fstab writes it.
+while [ $# -gt 0 ]; do
+  ! mountpoint -q "$1" || umount "$1" || exit 1
+  rest=$(grep -vF " $2 9p " /etc/fstab); printf '%s\n' "$rest" > /etc/fstab
+  shift 2
 done
