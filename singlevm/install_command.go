@@ -17,7 +17,7 @@ import (
 const engineStart = time.Minute
 
 func (c *commands) install() *cli.Command {
-	var tests, ceph bool
+	var tests, ceph, linters bool
 	installer := packages.Installer{In: c.streams.In, Out: c.streams.Err}
 	return &cli.Command{
 		Name: "install", Usage: "Install the packages that a cluster needs, and start the Docker Engine",
@@ -25,12 +25,16 @@ func (c *commands) install() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "tests", Destination: &tests, Usage: "also what building and testing ciao takes"},
 			&cli.BoolFlag{Name: "ceph", Destination: &ceph, Usage: "also what the tests of disks in Ceph take"},
+			&cli.BoolFlag{Name: "linters", Destination: &linters, Usage: "also the linters of the scripts in ciao's sources"},
 			&cli.BoolFlag{Name: "dry-run", Destination: &installer.DryRun, Usage: "only say what would be done"},
 		},
 		Action: func(run *cli.Context) error {
 			purpose := packages.Cluster | packages.Machines
 			if tests {
 				purpose |= packages.Tests
+			}
+			if linters {
+				purpose |= packages.Linters
 			}
 			if ceph {
 				purpose |= packages.Ceph

@@ -26,6 +26,7 @@ const (
 	Tests                        // building and testing ciao
 	Ceph                         // the tests of disks in Ceph
 	Node                         // a node of a cluster, without what ciao's own images are made of
+	Linters                      // checking the scripts in ciao's sources
 )
 
 // Need is something that a machine must have.
@@ -109,6 +110,11 @@ func all() []Need {
 		Need{Name: "ssh", Why: "enters machines in tests", For: Tests}.names("openssh-client", "openssh-clients", "openssh"),
 		Need{Name: "sudo", Why: "runs the commands of the manual in tests", For: Tests}.names("sudo", "sudo", "sudo"),
 		Need{Name: "ps", Why: "lists processes in tests", For: Tests}.names("procps", "procps-ng", "procps-ng"),
+
+		Need{Name: "shellcheck", Why: "lints shell scripts", For: Linters}.names("shellcheck", "ShellCheck", "shellcheck"),
+		Need{Name: "perl", Why: "makes scripts of templates for that", For: Linters}.names("perl-base", "perl-interpreter", "perl"),
+		Need{Name: "pyflakes", Why: "lints Python", For: Linters, has: programs("pyflakes3", "pyflakes")}.names("pyflakes3", "python3-pyflakes", "python-pyflakes"),
+		Need{Name: "mypy", Why: "checks the types of Python", For: Linters}.names("mypy", "python3-mypy", "mypy"),
 
 		Need{Name: "ceph-mon", Why: "is a monitor of Ceph", For: Ceph}.names("ceph-mon", "ceph-mon", "-"),
 		Need{Name: "ceph-osd", Why: "keeps the data of Ceph", For: Ceph}.names("ceph-osd", "ceph-osd", "-"),

@@ -5,7 +5,7 @@ set -e
 variables=$(cat "/var/lib/ciao/singlevm/users/$1.env" 2> /dev/null || sudo singlevm env "$1")
 eval "$variables"
 for name in CIAO_CLIENT_CERT_FILE CIAO_ADMIN_CLIENT_CERT_FILE CIAO_CA_CERT_FILE; do
-	eval "file=\$$name"
+	file= && eval "file=\$$name"
 	echo "$name $(base64 -w 0 "$file" 2> /dev/null || sudo base64 -w 0 "$file")"
 done
 echo "CIAO_TENANT_ID $(printf %s "$CIAO_TENANT_ID" | base64 -w 0)"

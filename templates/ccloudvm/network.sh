@@ -12,7 +12,7 @@ while [ $# -gt 0 ]; do
       printf '[Match]\nMACAddress=%s\nKind=!*\n[Link]\nRequiredForOnline=no\n[Network]\nAddress=%s\nAddress=%s\nDNS=%s\nDomains=%s\n' \
         "$1" "$2" "$3" "$4" "$5" > "/etc/systemd/network/80-ccloudvm-$5.network"
       networkctl reload
-      for try in $(seq 100); do # for who asks for a name at once
+      for _ in $(seq 100); do # for who asks for a name at once
         if ip address | grep -qF " $2 " && { ! command -v resolvectl || resolvectl dns "$device" | grep -F " $4"; } > /dev/null; then break; fi
         sleep 0.2
       done
