@@ -44,19 +44,25 @@ packages: build ## Make ciao's .deb and .rpm in bin/
 	  $(GO) tool -modfile=cluster/install/packaging/tools.mod nfpm package --config cluster/install/packaging/nfpm.yaml --packager $$format --target bin/; done
 
 .PHONY: check
-check: ## Look for faults without running: gofmt, vet, staticcheck, import rules, stale generated text
+check: ## Look for faults without running: gofmt, vet, staticcheck, linters of scripts, import rules, stale generated text
 	@unformatted=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "run gofmt -w on:" $$unformatted; exit 1; fi
 	@$(GO) mod verify >/dev/null && $(GO) mod tidy -diff
 	@$(GO) vet $(QUICK) ./...
 	@$(STATICCHECK) ./...
+	@{ hash shellcheck perl mypy && { hash pyflakes3 || hash pyflakes; }; } 2>/dev/null || $(GO) run ./singlevm/cmd/singlevm install --linters
+	@internal/tree/lint-scripts
 	@$(GO) $(TEST) -count=1 ./internal/tree
 	@lost=$$(for package in cluster cluster/api cluster/client cluster/config ssntp ssntp/certs workloads ccloudvm/{qemu,image,seed,guest}; do \
 	  $(APIDIFF) -incompatible internal/released/testdata/packages/$${package//\//-}.export github.com/ciaocloud/ciao/$$package; done); \
 	if [ -n "$$lost" ]; then echo "users of the public packages would have to change their code:"; echo "$$lost"; exit 1; fi
 
+# For a lane that mostly waits, beside one that mostly computes.
+SIDE_BY_SIDE = --no-print-directory -j2 -o build -o bin/testmachine
+
 .PHONY: test
-test: deps build test-code test-cluster ## Prove the main things in a few minutes; your Docker Engine and clusters are left alone
+test: deps build bin/testmachine ## Prove the main things in a few minutes; your Docker Engine and clusters are left alone
+	@$(MAKE) $(SIDE_BY_SIDE) test-code test-cluster
 	@printf '%s\n' '' \
 	  'Proven: the code of every package; and a real cluster, in which containers, processes and virtual' \
 	  'machines of two tenants worked and nobody reached what is not theirs, and which left nothing behind.' \
@@ -107,7 +113,7 @@ test-cluster: build bin/testmachine ## Set a cluster up, have it prove all that 
 
 .PHONY: test-machine
 test-machine: build bin/testmachine ## Test clusters: whole acceptance suite, several nodes, bad input, killed daemons, full disks, chaos
-	@$(MACHINE) -p 2 -parallel 2 -run '^TestMachine' -skip '$(MAIN)|$(DEBIAN)' ./singlevm ./bat ./cluster/install
+	@$(MACHINE) -short -p 2 -parallel 2 -run '^TestMachine' -skip '$(MAIN)|$(DEBIAN)' ./singlevm ./bat ./cluster/install
 
 # The race detector takes too much memory and time for these.
 .PHONY: test-fuzz
@@ -129,12 +135,19 @@ test-ceph: build bin/testmachine ## Keep disks in a real Ceph cluster, with its 
 CIAO_VM = ^TestDevelopmentVMCiao$$
 # Its image takes longer to build than all else.
 ENGINES = ^TestDevelopmentVMEngines$$
+# It builds anew what the other tests take from the cache.
+TINY = ^TestDevelopmentVMTiny$$
 
 .PHONY: test-vm
-test-vm: build bin/testmachine ## Create development VMs, prove the cluster in one, and one with machines of Debian
+test-vm: build bin/testmachine ## Create development VMs, and use the cluster in one
+	@REQUIRE=all $(GO) $(TEST) -count=1 -p 2 -timeout 60m -run '^TestDevelopmentVM' -skip '$(CIAO_VM)|$(ENGINES)|$(TINY)' ./ccloudvm/{cli,image,instance}
+	@REQUIRE=all $(GO) $(TEST) -short -count=1 -timeout 60m -run '$(CIAO_VM)' ./ccloudvm/cli
+
+.PHONY: test-long
+test-long: build bin/testmachine ## Before a release: more random faults, `verify` with machines of Debian and in a development VM
+	@$(MACHINE) -run '^TestMachine(Chaos|CleanupAfterKill)$$' ./singlevm
 	@$(MACHINE) -run '$(DEBIAN)' ./singlevm
-	@REQUIRE=all $(GO) $(TEST) -count=1 -p 2 -timeout 60m -run '^TestDevelopmentVM' -skip '$(CIAO_VM)|$(ENGINES)' ./ccloudvm/{cli,image,instance}
-	@REQUIRE=all $(GO) $(TEST) -count=1 -timeout 60m -run '$(CIAO_VM)' ./ccloudvm/cli
+	@REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '$(CIAO_VM)|$(TINY)' ./ccloudvm/{cli,image}
 
 .PHONY: test-systems
 test-systems: build bin/testmachine ## Boot clean Debian 12, 13 and unstable with systemd, and do there what README.md says (two hours; SYSTEMS='12|13')

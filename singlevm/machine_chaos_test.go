@@ -81,6 +81,9 @@ func TestMachineChaos(t *testing.T) {
 func chaosSetting(t *testing.T) int {
 	t.Helper()
 	text := os.Getenv("CIAO_CHAOS_ROUNDS")
+	if text == "" && testing.Short() {
+		return 2 * chaosTogether
+	}
 	if text == "" {
 		return chaosRounds
 	}

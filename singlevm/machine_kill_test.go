@@ -88,12 +88,16 @@ func TestMachineCleanupAfterKill(t *testing.T) {
 		what := catastrophes[step%len(catastrophes)]
 		round(fmt.Sprintf("step %d", step), what, func(a *attempt) { a.untilStep(step) })
 	}
-	for i := range killedMoments {
+	moments := killedMoments
+	if testing.Short() {
+		moments = 2 * len(catastrophes)
+	}
+	for i := range moments {
 		what := catastrophes[i%len(catastrophes)]
 		moment := time.Duration(random.Int64N(int64(latestMoment)))
 		round(moment.String(), what, func(*attempt) { <-time.After(moment) })
 	}
-	t.Logf("%d rounds, cleanup took %.2f s on average", setupSteps+1+killedMoments, spent.Seconds()/(setupSteps+1+killedMoments))
+	t.Logf("%d rounds, cleanup took %.2f s on average", setupSteps+1+moments, spent.Seconds()/float64(setupSteps+1+moments))
 }
 
 // seed is the seed of a test's random numbers: a new one each time, or that of the environment, to

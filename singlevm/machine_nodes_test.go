@@ -64,7 +64,7 @@ func TestMachineNodes(t *testing.T) {
 }
 
 // TestMachineProvesDebian has a cluster prove itself with machines of Debian. Emulated they take
-// the processors for minutes, so `make test-vm` runs it by itself.
+// the processors for minutes, so `make test-long` runs it by itself.
 func TestMachineProvesDebian(t *testing.T) {
 	if require.RanOnOwnMachine(t, debianInCache) {
 		return

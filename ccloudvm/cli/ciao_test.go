@@ -33,12 +33,16 @@ func TestDevelopmentVMCiao(t *testing.T) {
 	}
 	timed("create ciao", "create", "ciao")
 	first := p.authority(checkout, "ciao")
-	timed("verify", "run", "ciao", "--", "sudo", "singlevm", "verify")
+	if testing.Short() {
+		timed("a container and a process", "run", "ciao", "--", "sh", "-ec", processAsksContainer)
+	} else {
+		timed("verify", "run", "ciao", "--", "sudo", "singlevm", "verify")
+	}
 	smoke := "^smoke/"
 	if strings.HasPrefix(p.must("ls", "-f", "{{.accelerator}}"), "tcg") {
 		// QEMU 7.2 (Debian 12) emulates virtualisation with faults: while a nested machine boots,
 		// the kernel around it may panic. TestMachineAcceptance starts such machines without
-		// nesting. And verify has just proven the containers of two tenants.
+		// nesting. And containers have just been proven.
 		smoke = "^smoke/(Nodes|Workloads)$"
 	}
 	judged := timed("smoke suite", "run", "ciao", "--", "sudo", "bat", "--run", smoke)
@@ -62,6 +66,13 @@ func TestDevelopmentVMCiao(t *testing.T) {
 		t.Error("two clusters share their certificate authority")
 	}
 }
+
+// processAsksContainer is the least that shows both kinds, their network and its names at work
+// under systemd and control groups of version 2.
+const processAsksContainer = `eval "$(sudo singlevm env)"
+	ciao create instance web --name web --wait
+	ciao create instance process --name bare --wait
+	ciao exec bare -- curl -fsS --noproxy web --retry 20 --retry-all-errors --retry-delay 2 http://web`
 
 // authority asks the cluster of an instance for its nodes, from the host, and returns the
 // certificate of its authority.
