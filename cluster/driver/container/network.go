@@ -275,7 +275,9 @@ func (d *Driver) makeNetwork(ctx context.Context, names ...string) (string, erro
 	defer unlock()
 	var made network.CreateResponse
 	for _, name := range names {
-		if made, err = d.engine.NetworkCreate(ctx, name, options); !cerrdefs.IsInvalidArgument(err) {
+		made, err = d.engine.NetworkCreate(ctx, name, options)
+		// The newest engines answer 403 to a name that they have reserved.
+		if !cerrdefs.IsInvalidArgument(err) && !cerrdefs.IsPermissionDenied(err) {
 			break
 		}
 	}

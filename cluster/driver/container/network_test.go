@@ -68,14 +68,26 @@ func TestNetworkBeforeFirstInstruction(t *testing.T) {
 	}
 	routes := n.instance(t, "ip route; ip -6 route; cat /etc/resolv.conf")
 	got = n.output(t, routes)
-	for _, want := range []string{"default via 172.16.5.1 dev eth0", "default via fdc0:ffee:1200:5::1 dev eth0", "nameserver 172.16.5.1", "search tenant.test"} {
+	resolver, direct := "nameserver 172.16.5.1", !n.reservesNames(t)
+	if !direct {
+		resolver = "ExtServers: [172.16.5.1]" // the engine's resolver asks only the subnet's
+	}
+	for _, want := range []string{"default via 172.16.5.1 dev eth0", "default via fdc0:ffee:1200:5::1 dev eth0", resolver, "search tenant.test"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %q in\n%s", want, got)
 		}
 	}
-	if strings.Contains(got, "127.0.0.11") {
+	if direct && strings.Contains(got, "127.0.0.11") {
 		t.Errorf("names are asked of the engine's resolver and not of the subnet's:\n%s", got)
 	}
+}
+
+// reservesNames says whether the engine refuses the names that keep its resolver away. No engine
+// makes this network, because there can be only one without a driver.
+func (n *node) reservesNames(t *testing.T) bool {
+	_, err := n.engine.NetworkCreate(t.Context(), "container:"+n.config.Cluster,
+		network.CreateOptions{Driver: "null"})
+	return err != nil && strings.Contains(err.Error(), "is reserved")
 }
 
 // TestTenantsWithSameAddresses has two tenants with the same addresses on one node.

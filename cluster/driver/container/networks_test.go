@@ -1,9 +1,18 @@
 package container
 
 import (
+	"bytes"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strconv"
 	"testing"
+
+	"github.com/docker/docker/client"
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // TestNetworksReadFromEngine reads a network that two instances share, as earlier versions made
@@ -62,5 +71,27 @@ func TestNetworksInvalidatedWhileRead(t *testing.T) {
 	n.replace([]string{"there"}, map[string]string{}, now)
 	if id, ok := n.take("a"); !ok || id != "there" {
 		t.Errorf("%q was given, %v", id, ok)
+	}
+}
+
+// The newest engines refuse the preferred name of a network with 403.
+func TestReservedNetworkName(t *testing.T) {
+	require.Root(t) // for the lock of the plugins' directory
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); bytes.Contains(body, []byte(`"container:`)) {
+			http.Error(w, "network name is reserved and cannot be created", http.StatusForbidden)
+			return
+		}
+		io.WriteString(w, `{"Id": "plain"}`)
+	}))
+	defer server.Close()
+	engine, err := client.NewClientWithOpts(client.WithHost("tcp://" + server.Listener.Addr().String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer engine.Close()
+	d := &Driver{engine: engine, config: Config{Cluster: "test", Node: uuid.NewString()}}
+	if id, err := d.makeNetwork(t.Context(), d.networkNames()...); id != "plain" || err != nil {
+		t.Errorf("the network is %q, %v", id, err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -139,7 +140,8 @@ func TestPull(t *testing.T) {
 	unknown := n.instance(t, "")
 	unknown.Spec.Image = host + "/nested/busybox:2"
 	err := n.driver.Create(t.Context(), unknown, nil)
-	if !errors.Is(err, cluster.ErrNotFound) || !strings.Contains(err.Error(), "manifest unknown") {
+	// The engine's own store and containerd's have different words for it.
+	if !errors.Is(err, cluster.ErrNotFound) || !regexp.MustCompile("manifest unknown|failed to resolve").MatchString(err.Error()) {
 		t.Errorf("an image that the registry lacks: %v", err)
 	}
 }
