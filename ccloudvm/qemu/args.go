@@ -55,7 +55,7 @@ func (a *args) monitors(m Machine) {
 	for i, socket := range sockets {
 		id := "qmp" + strconv.Itoa(i)
 		a.add("-chardev", "socket,id="+id+","+socket+",server=on,wait=off")
-		a.add("-mon", "chardev="+id+",mode=control")
+		a.add("-qmp", "chardev:"+id) // QEMU 11.1 warns of -mon
 	}
 }
 
