@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
@@ -140,8 +142,12 @@ func askOften(t *testing.T, operator *client.Client) *asked {
 	a.group.Go(func() {
 		tick := time.NewTicker(50 * time.Millisecond)
 		defer tick.Stop()
+		// Bounded, or a busy machine gets requests faster than it can answer them, for ever.
+		var open errgroup.Group
+		open.SetLimit(8)
+		defer open.Wait()
 		for i := 0; ctx.Err() == nil; i++ {
-			a.group.Go(func() { a.ask(ctx, operator, fmt.Sprint("tenant-", i)) })
+			open.Go(func() error { a.ask(ctx, operator, fmt.Sprint("tenant-", i)); return nil })
 			<-tick.C
 		}
 	})
@@ -189,6 +195,12 @@ func recordThrough(t *testing.T, etcd *etcdtest.Cluster, member int, name string
 	defer state.Close()
 	other, err := controller.New(controller.Config{Store: state})
 	must(t, err)
-	_, err = other.CreateTenant(t.Context(), controller.TenantRequest{Name: name})
-	must(t, err)
+	// A member that has just returned may cause an election, in which a request is lost or late.
+	eventually(t, "etcd answers through the member", func() bool {
+		_, err = other.CreateTenant(t.Context(), controller.TenantRequest{Name: name})
+		return !errors.Is(err, cluster.ErrUnavailable)
+	})
+	if !errors.Is(err, cluster.ErrExists) {
+		must(t, err)
+	}
 }
