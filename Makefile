@@ -19,7 +19,7 @@ TEST := test $(QUICK) -vet=off
 STATICCHECK := $(GO) tool -modfile=internal/tree/tools.mod staticcheck
 APIDIFF := $(GO) tool -modfile=internal/tree/tools.mod apidiff
 # Commands run as root in this environment. All variables are named, because sudo-rs, which newer Ubuntus have, ignores -E.
-SUDO := $(if $(filter 0,$(shell id -u)),,sudo --preserve-env=$(shell compgen -e | paste -sd,),GOFLAGS,CGO_ENABLED,REQUIRE env 'PATH=$(PATH)' 'HOME=$(HOME)')
+SUDO := $(if $(filter 0,$(shell id -u)),,sudo --preserve-env=$(shell compgen -e | paste -sd,),GOFLAGS,GORACE,CGO_ENABLED,REQUIRE env 'PATH=$(PATH)' 'HOME=$(HOME)')
 
 .PHONY: help
 help: ## Show this list
@@ -84,23 +84,27 @@ OWN = $(SUDO) bin/testmachine --caller
 AS_ROOT = $(if $(SUDO),-exec 'env GOCACHE=/tmp/go-build setpriv --reuid=0 --regid=0 --clear-groups --inh-caps=-all')
 CODE = REQUIRE=$${REQUIRE-root,docker,qemu,commands} $(OWN) $(GO) $(TEST) $(AS_ROOT) -shuffle=on -p 6 -timeout 20m
 
+PACKAGES = ./...
 # These begin first, or the others would be done long before them.
 LONGEST = ./cluster/network/kernel ./cluster/driver/vm ./cluster/driver/container ./ssntp ./cluster/simulation ./cluster/store/etcdembed ./cluster/store/etcdstore ./cluster/storage/local
 
 .PHONY: test-code
 test-code: bin/testmachine ## Test every package
-	@$(CODE) $(LONGEST) ./...
+	@$(CODE) $(LONGEST) $(PACKAGES)
 
 # Most tests of these packages are about the kernel or another program. What is concurrent in them
 # is driven by the suites of their contracts.
 ADAPTERS = network/kernel|network/firewall|driver/vm|driver/container|storage/local|store/etcdembed
 CONTRACTS = Conformance$$|Suite|AtOnce|FollowsDocker|DelayOthers
 
+# Without GORACE, each program that a test starts would sleep for a second at its end.
+RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(CODE) -race -p 4
+
 # Most tests wait more than they compute: several packages at a time keep two processors busy.
 .PHONY: test-race
 test-race: bin/testmachine ## Test the packages with the race detector
-	@CGO_ENABLED=1 $(CODE) -race -short $$($(GO) list ./... | grep -vE '/($(ADAPTERS))$$')
-	@CGO_ENABLED=1 $(CODE) -race -run '$(CONTRACTS)' $$($(GO) list ./... | grep -E '/($(ADAPTERS))$$')
+	@$(RACE) -short $$($(GO) list ./... | grep -vE '/($(ADAPTERS))$$')
+	@$(RACE) -run '$(CONTRACTS)' $$($(GO) list ./... | grep -E '/($(ADAPTERS))$$')
 
 # These tests get a machine each, and so run side by side.
 MACHINE = REQUIRE=all $(GO) $(TEST) $(if $(SUDO),-exec "$(SUDO)") -count=1 -timeout 40m
@@ -148,6 +152,11 @@ test-long: build bin/testmachine ## Before a release: more random faults, `verif
 	@$(MACHINE) -run '^TestMachine(Chaos|CleanupAfterKill)$$' ./singlevm
 	@$(MACHINE) -run '$(DEBIAN)' ./singlevm
 	@REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '$(CIAO_VM)|$(TINY)' ./ccloudvm/{cli,image}
+
+.PHONY: test-newest
+test-newest: ## Test drivers and a cluster with the newest Docker Engine and QEMU, which are kept in bin/newest
+	@singlevm/systemtest/newest bin/newest
+	@PATH="$$PWD/bin/newest/bin:$$PATH" $(MAKE) --no-print-directory test-code test-cluster LONGEST= PACKAGES='./cluster/driver/... ./cluster/storage/local ./ccloudvm/...'
 
 .PHONY: test-systems
 test-systems: build bin/testmachine ## Boot clean Debian 12, 13 and unstable with systemd, and do there what README.md says (two hours; SYSTEMS='12|13')
