@@ -154,9 +154,10 @@ test-long: build bin/testmachine ## Before a release: more random faults, `verif
 	@REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '$(CIAO_VM)|$(TINY)' ./ccloudvm/{cli,image}
 
 .PHONY: test-newest
-test-newest: ## Test drivers and a cluster with the newest Docker Engine and QEMU, which are kept in bin/newest
+test-newest: ## Test drivers, a cluster and development VMs with the newest Docker Engine and QEMU, which are kept in bin/newest
 	@singlevm/systemtest/newest bin/newest
 	@PATH="$$PWD/bin/newest/bin:$$PATH" $(MAKE) --no-print-directory test-code test-cluster LONGEST= PACKAGES='./cluster/driver/... ./cluster/storage/local ./ccloudvm/...'
+	@PATH="$$PWD/bin/newest/bin:$$PATH" REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '^TestDevelopmentVM(Debian12|Layer|Verbs|Network)$$' ./ccloudvm/{instance,cli}
 
 .PHONY: test-systems
 test-systems: build bin/testmachine ## Boot clean Debian 12, 13 and unstable with systemd, and do there what README.md says (two hours; SYSTEMS='12|13')

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -25,23 +27,66 @@ func (m *Monitor) Save(ctx context.Context, file *os.File) error {
 	if err := m.Execute(ctx, "migrate-set-parameters", map[string]any{"max-bandwidth": int64(64) << 30}, nil); err != nil {
 		return err
 	}
-	if err := m.executeWith(ctx, file, "getfd", map[string]any{"fdname": stateFD}, nil); err != nil {
+	if m.takesStateFiles(ctx) {
+		return m.moveState(ctx, "migrate", file, nil)
+	}
+	ours, its, err := os.Pipe()
+	if err != nil {
 		return err
 	}
-	if err := m.Execute(ctx, "migrate", map[string]any{"uri": "fd:" + stateFD}, nil); err != nil {
-		return err
-	}
-	return m.awaitState(ctx)
+	return m.pipeState(ctx, "migrate", its, ours, file, ours)
 }
 
 // Restore gives the state that [Monitor.Save] wrote to a machine that was started with
 // [Machine.Incoming] and is otherwise the same. The machine is then paused. A state that does not
 // fit ends QEMU, which says why on its standard error.
 func (m *Monitor) Restore(ctx context.Context, file *os.File) error {
+	if m.takesStateFiles(ctx) {
+		return m.moveState(ctx, "migrate-incoming", file, nil)
+	}
+	its, ours, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	return m.pipeState(ctx, "migrate-incoming", its, ours, ours, file)
+}
+
+// takesStateFiles says whether QEMU takes the descriptor of a plain file for a state. Version 11
+// takes only pipes and sockets.
+func (m *Monitor) takesStateFiles(ctx context.Context) bool {
+	var version struct{ QEMU struct{ Major int } }
+	return m.Execute(ctx, "query-version", nil, &version) == nil && version.QEMU.Major < 10
+}
+
+// pipeState moves a state through a pipe with the ends its and ours, and closes both.
+func (m *Monitor) pipeState(ctx context.Context, command string, its, ours *os.File, to io.Writer, from io.Reader) error {
+	defer its.Close()
+	defer context.AfterFunc(ctx, func() { ours.Close() })()
+	copied := make(chan error, 1)
+	go func() {
+		_, err := io.Copy(to, from)
+		ours.Close()
+		if errors.Is(err, os.ErrClosed) || errors.Is(err, syscall.EPIPE) {
+			err = context.Cause(ctx) // or QEMU has stopped, and tells why
+		}
+		copied <- err
+	}()
+	err := m.moveState(ctx, command, its, its)
+	if err != nil {
+		ours.Close()
+	}
+	return errors.Join(<-copied, err)
+}
+
+// moveState has QEMU write or read a state. handed, if any, is closed once QEMU has the file.
+func (m *Monitor) moveState(ctx context.Context, command string, file *os.File, handed io.Closer) error {
 	if err := m.executeWith(ctx, file, "getfd", map[string]any{"fdname": stateFD}, nil); err != nil {
 		return err
 	}
-	if err := m.Execute(ctx, "migrate-incoming", map[string]any{"uri": "fd:" + stateFD}, nil); err != nil {
+	if handed != nil {
+		handed.Close()
+	}
+	if err := m.Execute(ctx, command, map[string]any{"uri": "fd:" + stateFD}, nil); err != nil {
 		return err
 	}
 	return m.awaitState(ctx)
