@@ -188,6 +188,9 @@ func (p *binary) copying(src string) {
 	if out := p.must("run", "--", "cat", "copied", "tree/file"); out != "from the host\nfrom the host\n" {
 		t.Errorf("copied into the guest: %q", out)
 	}
+	// As for a mount that is copied: the directory is the user's, the one above it root's.
+	p.must("run", "--", "sh", "-c", `sudo install -d -o "$USER" "/srv/$0"`, filepath.Base(src))
+	p.must("copy", "debian-12", "-r", src, "/srv")
 	back := filepath.Join(p.dir, "back")
 	p.must("copy", "-t", "copied", back)
 	if b, err := os.ReadFile(back); err != nil || string(b) != "from the host\n" {

@@ -17,6 +17,7 @@ if [ -e "$d" ] && [ ! -d "$d" ]; then
   [ "$3" != directory ] || fail "$d is there and is no directory"
   if [ ! -f "$d" ] || { [ ! -w "$p" ] && [ -w "$d" ]; }; then content "$3" > "$d"; fi
 fi
+[ -w "$p" ] || [ ! -d "$d" ] || p=$d # a directory of one's own in one of root
 t=$(mktemp -d -- "$p/.copy-XXXXXX")
 trap 'chmod -R u+rwX -- "$t" 2> /dev/null || true; rm -rf -- "$t"' EXIT
 trap 'exit 129' HUP INT TERM
