@@ -70,7 +70,8 @@ test: deps build bin/testmachine ## Prove the main things in a few minutes; your
 	  'nodes, killed daemons, chaos, full disks, development VMs, Ceph and fuzzing; docs/develop/testing.md has the times.'
 
 .PHONY: test-all
-test-all: check test-race test-machine test-vm test-ceph test-fuzz ## Prove what `make test` leaves out
+test-all: check test-race test-machine test-vm ## Prove what `make test` leaves out
+	@$(MAKE) $(SIDE_BY_SIDE) test-ceph test-fuzz
 
 # Tests run on a machine of their own, with a network and a Docker Engine that nobody else uses (internal/testmachine). It has no way
 # out: modules are fetched before.
@@ -96,6 +97,8 @@ test-code: bin/testmachine ## Test every package
 # is driven by the suites of their contracts.
 ADAPTERS = network/kernel|network/firewall|driver/vm|driver/container|storage/local|store/etcdembed
 CONTRACTS = Conformance$$|Suite|AtOnce|FollowsDocker|DelayOthers
+# These compute a lot, and start no goroutine.
+SEQUENTIAL = scheduler/placement|cluster/config|cluster/payload|internal/(released|yamlfile|tree)
 
 # Without GORACE, each program that a test starts would sleep for a second at its end.
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(CODE) -race -p 4
@@ -103,7 +106,7 @@ RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(CODE) -race -p 4
 # Most tests wait more than they compute: several packages at a time keep two processors busy.
 .PHONY: test-race
 test-race: bin/testmachine ## Test the packages with the race detector
-	@$(RACE) -short $$($(GO) list ./... | grep -vE '/($(ADAPTERS))$$')
+	@$(RACE) -short $$($(GO) list ./... | grep -vE '/($(ADAPTERS)|$(SEQUENTIAL))$$')
 	@$(RACE) -run '$(CONTRACTS)' $$($(GO) list ./... | grep -E '/($(ADAPTERS))$$')
 
 # These tests get a machine each, and so run side by side.
