@@ -50,8 +50,9 @@ func (a Accelerator) options(memoryMiB int) (accel, cpu string) {
 		// thread=multi: one host thread per vCPU. tb-size: MiB for translated code; when they are
 		// full, all of it is thrown away and translated again, which with 256 happened every few
 		// seconds while a Docker Engine worked in the guest. la57=off: a guest with 5-level page
-		// tables walks one level more on each emulated miss. fsrm=off goes with erms=off: newer QEMUs
-		// offer it, no real processor has it alone, and Linux 6.1 then hangs before its first word.
+		// tables walks one level more on each emulated miss. fsrm=off goes with erms=off: newer
+		// QEMUs offer it, no real processor has it alone, and Linux 6.1 then hangs before its
+		// first word.
 		accel, cpu = fmt.Sprintf("tcg,thread=multi,tb-size=%d", a.OverheadMiB(memoryMiB)), "max,la57=off,erms=off,fsrm=off,smap=off,pku=off,mpx=off"
 	}
 	if a.CPU != "" {
