@@ -64,7 +64,7 @@ write_files: [{path: /a, content: 1.10, permissions: 0644, append: yes}]
 
 func TestFilesThatAreMisread(t *testing.T) {
 	for _, tt := range []struct{ name, file, want string }{
-		{"a decimal comma", "vm: {cpus: 1,5, mem_mib: 512}\n", "w:1:12: vm.cpus: 1,5: write 1.5"},
+		{"a decimal comma", "vm: {cpus: 1,5, mem_mib: 512}\n", `w:1:12: vm.cpus: must be a whole number, and is "1,5"`},
 		{"a fraction", "vm: {mem_mib: 512.5}\n", `w:1:15: vm.mem_mib: must be a whole number, and is "512.5"`},
 		{"a unit", "vm: {mem_mib: 2G}\n", "w:1:15: vm.mem_mib: 2G: write 2048, the number of MiB"},
 		{"an amount of GiB", "vm: {disk_gib: 20GB}\n", "w:1:16: vm.disk_gib: 20GB: write 20, the number of GiB"},

@@ -173,7 +173,7 @@ func isNull(text string, field reflect.StructField) bool {
 // names reads a mapping whose keys the user chose.
 func (d *decoder) names(n *yaml.Node, path string, into reflect.Value) {
 	all := reflect.MakeMap(into.Type())
-	for _, e := range d.entries(n, path) {
+	for _, e := range d.untyped(n, path) {
 		value := reflect.New(into.Type().Elem()).Elem()
 		d.value(e.value, e.at, join(path, e.key), value, hints{})
 		all.SetMapIndex(reflect.ValueOf(e.key).Convert(into.Type().Key()), value)

@@ -15,7 +15,8 @@ type entry struct {
 	node  *yaml.Node // of the key
 	value *yaml.Node // aliases followed
 	at    Place      // of the value, or of the alias that stands for it
-
+	// the value is a number with a comma, which YAML took for the end of the entry
+	rejoined bool
 }
 
 // entries are those of a mapping with what it merges (https://yaml.org/type/merge.html): its own
@@ -26,12 +27,15 @@ func (d *decoder) entries(mapping *yaml.Node, path string) (all []entry) {
 	for i := 0; i+1 < len(mapping.Content); i += 2 {
 		node, value := mapping.Content[i], mapping.Content[i+1]
 		key := follow(node)
+		rejoined := false
+		for ; i+3 < len(mapping.Content) && continues(mapping, value, i+2); i += 2 {
+			longer := *value
+			longer.Value += "," + mapping.Content[i+2].Value
+			value, rejoined = &longer, true
+		}
 		switch at := placeOf(node); {
 		case key.Kind != yaml.ScalarNode:
 			d.add(at, path, "a key must be text, and here is %s: text that begins with { or [ needs quotes", kindOf(key))
-			continue
-		case decimalComma(mapping, i):
-			d.add(placeOf(mapping.Content[i-1]), join(path, mapping.Content[i-2].Value), "%s,%s: write %[1]s.%[2]s", mapping.Content[i-1].Value, node.Value)
 			continue
 		case key.Style == 0 && strings.HasPrefix(key.Value, "//"):
 			d.add(at, path, commented)
@@ -40,10 +44,11 @@ func (d *decoder) entries(mapping *yaml.Node, path string) (all []entry) {
 			d.add(at, path, "the key %q has a character around it that looks like a space: type the line's indentation again", key.Value)
 			continue
 		}
+		found := entry{key: key.Value, node: node, value: follow(value), at: placeOf(value), rejoined: rejoined}
 		if first, twice := seen[key.Value]; twice {
 			d.problems = append(d.problems, Problem{Place: placeOf(node), Path: join(path, key.Value), Text: "is given twice; first in line %d", Other: first.Line, Lenient: true})
 			if own := slices.IndexFunc(all, func(e entry) bool { return e.key == key.Value }); own >= 0 {
-				all[own].node, all[own].value, all[own].at = node, follow(value), placeOf(value)
+				all[own] = found
 			}
 			continue
 		}
@@ -52,7 +57,7 @@ func (d *decoder) entries(mapping *yaml.Node, path string) (all []entry) {
 			merges = append(merges, value)
 			continue
 		}
-		all = append(all, entry{key: key.Value, node: node, value: follow(value), at: placeOf(value)})
+		all = append(all, found)
 	}
 	for _, merge := range merges {
 		for _, e := range d.merged(merge, path) {
@@ -84,18 +89,26 @@ func (d *decoder) merged(n *yaml.Node, path string) (all []entry) {
 	return all
 }
 
-// decimalComma finds {vcpus: 0,5}, which YAML reads as the keys vcpus and 5.
-func decimalComma(mapping *yaml.Node, i int) bool {
-	if mapping.Style&yaml.FlowStyle == 0 || i < 2 {
-		return false
-	}
-	key, value, before := mapping.Content[i], mapping.Content[i+1], mapping.Content[i-1]
-	return digits(key.Value) && digits(strings.TrimLeft(before.Value, "+-")) && key.Style == 0 && before.Style == 0 && value.Value == "" &&
+// continues says whether the key at i is the rest of the number before it. YAML reads {vcpus: 0,5}
+// as the keys vcpus and 5.
+func continues(mapping, before *yaml.Node, i int) bool {
+	key, value := mapping.Content[i], mapping.Content[i+1]
+	return mapping.Style&yaml.FlowStyle != 0 && before.Kind == yaml.ScalarNode && before.Style == 0 && key.Style == 0 && value.Value == "" &&
+		beginsWithDigit(strings.TrimLeft(before.Value, "+-")) && beginsWithDigit(key.Value) &&
 		key.Line == before.Line && key.Column == before.Column+utf8.RuneCountInString(before.Value)+1
 }
 
-func digits(text string) bool {
-	return text != "" && strings.Trim(text, "0123456789") == ""
+func beginsWithDigit(text string) bool { return text != "" && text[0] >= '0' && text[0] <= '9' }
+
+// untyped are the entries of a mapping in which no key says whether a number or text is meant.
+func (d *decoder) untyped(mapping *yaml.Node, path string) []entry {
+	all := d.entries(mapping, path)
+	for _, e := range all {
+		if e.rejoined {
+			d.add(e.at, join(path, e.key), "%s: a comma ends a value in braces; put quotes around it, or write a number with a point", e.value.Value)
+		}
+	}
+	return all
 }
 
 // hasBlanks says whether a key begins or ends with characters that look like spaces and are none.

@@ -50,7 +50,7 @@ func (d *decoder) any(n *yaml.Node, at Place, path string) any {
 	switch n = follow(n); n.Kind {
 	case yaml.MappingNode:
 		o := &Object{Values: map[string]any{}}
-		for _, e := range d.entries(n, path) {
+		for _, e := range d.untyped(n, path) {
 			o.Set(e.key, d.any(e.value, placeOf(e.node), join(path, e.key)))
 		}
 		return o
