@@ -198,7 +198,7 @@ func (s WorkloadSpec) Validate() error {
 	s.validateVolumes(&problems)
 	s.validatePorts(&problems)
 	s.Requirements.validate(&problems)
-	problems.AddIf(s.Restart != RestartOnNode, "restart", "%q is not a restart policy; use on-node", s.Restart)
+	problems.AddIf(s.Restart != RestartOnNode, "restart", "%q is not a restart policy; use on-node, or on_exit: restart (or restart-on-failure) for an instance that is started again when it ends", s.Restart)
 	if !slices.Contains([]ExitPolicy{StayExited, RestartOnFailure, RestartAlways}, s.OnExit) {
 		problems.Add("on_exit", "%q is not known; use stay, restart-on-failure or restart", s.OnExit)
 	}
