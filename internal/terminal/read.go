@@ -66,6 +66,8 @@ func (p *program) scan(ctx context.Context, args []string) (*line, error) {
 			l.behind, l.split, args = args[1:], true, nil
 		case len(arg) > 1 && arg[0] == '-':
 			args, err = l.flag(args)
+		case l.typeset(arg) != "":
+			err = Usage("%s begins with a dash that is no hyphen: type %s", Quote(arg), l.typeset(arg))
 		case len(l.command().Subcommands) > 0:
 			args, err = l.descend(args)
 		case l.runs(ctx, args):
@@ -225,7 +227,7 @@ func (l *line) ordered() []string {
 			}
 			text := written(flag.Names()[0])
 			if g.hasValue {
-				text += "=" + g.value
+				text += "=" + forLibrary(flag, g.value)
 			}
 			args = append(args, text)
 		}

@@ -136,6 +136,8 @@ func TestWrongLines(t *testing.T) {
 		"list nodes -o":                   "-o needs a value; `tool list nodes --help` shows the flags",
 		"list nodes --force=perhaps":      "--force perhaps: write true or false",
 		"list nodes --tail many":          "--tail many: write a whole number",
+		"list nodes –o json":              "begins with a dash that is no hyphen: type -o",
+		"list nodes —tail=3":              "type --tail",
 		"list nodes x":                    `"x" is one argument too many; use: tool list nodes`,
 		"exec web":                        "COMMAND is missing; use: tool exec INSTANCE COMMAND…",
 		"exec":                            "INSTANCE and COMMAND are missing",

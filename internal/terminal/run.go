@@ -117,7 +117,7 @@ func reword(c *cli.Context, err error, _ bool) error {
 		case *cli.Float64Flag:
 			needs = "write a number such as 1.5"
 		case *cli.DurationFlag:
-			needs = "write a time such as 90s, 5m or 1h30m"
+			needs = "write a time such as 90s, 5m, 1h30m or 7d"
 		case *cli.BoolFlag:
 			needs = "write true or false"
 		}

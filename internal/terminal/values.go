@@ -1,0 +1,43 @@
+package terminal
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+)
+
+var (
+	leadingZeros = regexp.MustCompile(`^([+-]?)0+([0-9]+)$`)
+	days         = regexp.MustCompile(`^([0-9]{1,5})d(.*)$`)
+)
+
+// forLibrary rewrites a flag's value where package flag would not read what people mean: it takes
+// 010 for eight, and knows no days.
+func forLibrary(flag cli.Flag, value string) string {
+	switch flag.(type) {
+	case *cli.IntFlag, *cli.Int64Flag, *cli.UintFlag, *cli.Uint64Flag:
+		return leadingZeros.ReplaceAllString(value, "$1$2")
+	case *cli.DurationFlag:
+		if found := days.FindStringSubmatch(value); found != nil {
+			count, _ := strconv.Atoi(found[1])
+			hours := strconv.Itoa(24*count) + "h" + found[2]
+			if _, err := time.ParseDuration(hours); err == nil {
+				return hours
+			}
+		}
+	}
+	return value
+}
+
+// typeset finds a flag whose hyphens a web page or a word processor has turned into a dash, and
+// returns it as it is typed.
+func (l *line) typeset(word string) (flag string) {
+	name, _, _ := strings.Cut(strings.TrimLeft(word, "-\u2010\u2011\u2013\u2014\u2212"), "=")
+	if strings.HasPrefix(word, name) || l.find(written(name)) == nil {
+		return ""
+	}
+	return written(name)
+}
