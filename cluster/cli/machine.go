@@ -6,7 +6,9 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"time"
+	"unicode"
 
 	"github.com/urfave/cli/v2"
 
@@ -70,11 +72,13 @@ func join() *cli.Command {
 		Action: func(run *cli.Context) error {
 			text := run.Args().Get(1)
 			if text == "-" {
-				line, err := bufio.NewReader(io.LimitReader(run.App.Reader, 1<<10)).ReadString('\n')
-				if err != nil && err != io.EOF {
+				var err error
+				if text, err = readToken(run.App.Reader); err != nil {
 					return err
 				}
-				text = line
+			}
+			if _, err := cluster.ParseJoinToken(run.Args().First()); err == nil {
+				return terminal.Usage("the address of the first machine comes before the token: ciao join HOST TOKEN")
 			}
 			token, err := cluster.ParseJoinToken(text)
 			if err != nil {
@@ -99,14 +103,30 @@ func join() *cli.Command {
 	}
 }
 
+// readToken reads the first line, also of a file that an editor saved with a mark or as UTF-16.
+func readToken(from io.Reader) (string, error) {
+	line, err := bufio.NewReader(io.LimitReader(from, 1<<10)).ReadBytes('\n')
+	if err != nil && err != io.EOF {
+		return "", err
+	}
+	// A token is ASCII, so other bytes are the mark or the upper halves of its letters.
+	return string(slices.DeleteFunc(line, func(b byte) bool { return b == 0 || b > unicode.MaxASCII })), nil
+}
+
 // leave is `ciao leave`.
 func leave() *cli.Command {
 	var machine install.Machine
 	var force bool
 	return &cli.Command{
 		Name: "leave", Usage: "Move everything off this machine, and remove ciao's daemons and files from it", UsageText: "  sudo ciao leave",
-		Flags:  []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "give up what no other machine takes"}, rootFlag(&machine)},
-		Action: func(run *cli.Context) error { return machine.Leave(run.Context, force) },
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "give up what no other machine takes"}, rootFlag(&machine)},
+		Action: func(run *cli.Context) error {
+			err := machine.Leave(run.Context, force)
+			if err == nil {
+				fmt.Fprintln(run.App.ErrWriter, "This machine belongs to no cluster now, and nothing of one is left on it.")
+			}
+			return err
+		},
 	}
 }
 
