@@ -39,7 +39,7 @@ func ParseSSHKey(content string) (line, fingerprint string, err error) {
 	case err != nil:
 		return "", "", fmt.Errorf("%w: that is not a public key; give a file such as ~/.ssh/id_ed25519.pub, which ssh-keygen makes", ErrInvalid)
 	case len(options) > 0:
-		return "", "", fmt.Errorf("%w: the key has options before it; leave them away", ErrInvalid)
+		return "", "", fmt.Errorf("%w: the key has options before it; leave them out", ErrInvalid)
 	case another(rest):
 		return "", "", fmt.Errorf("%w: there is more than one key; give each a name of its own", ErrInvalid)
 	}

@@ -181,7 +181,7 @@ func (s WorkloadSpec) validateVolumes(problems *Problems) {
 func (v VolumeSpec) validate(at string, kind Kind, problems *Problems) {
 	switch {
 	case v.Volume != "" && (v.SizeMiB != 0 || v.Image != "" || v.Ephemeral || v.Storage != ""):
-		problems.Add(at+"volume", "names a volume that exists: leave size_mib, image, storage and ephemeral away")
+		problems.Add(at+"volume", "names a volume that exists: leave size_mib, image, storage and ephemeral out")
 	case v.Volume == "" && v.SizeMiB == 0 && v.Image == "":
 		problems.Add(at+"size_mib", "is missing; or name a volume or an image")
 	case v.SizeMiB < 0 || v.SizeMiB > MaxVolumeMiB:

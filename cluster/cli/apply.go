@@ -86,7 +86,7 @@ func manifestFiles(names []string, in io.Reader) (all config.Manifest, err error
 		}
 		for _, t := range things {
 			if other := from[t]; other != "" {
-				return all, fmt.Errorf("%s: %w: %s %s is in %s, too; leave one of them away", title(name), cluster.ErrInvalid, t.kind, t.name, title(other))
+				return all, fmt.Errorf("%s: %w: %s %s is in %s, too; leave one of them out", title(name), cluster.ErrInvalid, t.kind, t.name, title(other))
 			}
 			from[t] = name
 		}

@@ -107,7 +107,7 @@ func (c *Controller) validateImage(image cluster.Image) error {
 	var problems cluster.Problems
 	problems.AddIf(!cluster.ValidImageName(image.Name), "name", "%q must be 1 to 63 lower-case letters, digits, hyphens and dots, with a letter or digit at both ends", image.Name)
 	problems.AddIf(image.Format != "" && !slices.Contains(cluster.ImageFormats(), image.Format),
-		"format", "%q is not a format of images; use one of %v, or leave it away", image.Format, cluster.ImageFormats())
+		"format", "%q is not a format of images; use one of %v, or leave it out", image.Format, cluster.ImageFormats())
 	problems.AddIf(image.Digest != "" && !cluster.ValidDigest(image.Digest), "digest", "%q is not sha256: and 64 hexadecimal digits in lower case, as sha256sum prints them", image.Digest)
 	problems.AddIf(image.Bytes <= 0, "bytes", "must be the size of the file, which is not empty")
 	switch image.Visibility {

@@ -209,7 +209,7 @@ func (c *Controller) decideStorage(v *cluster.Volume) {
 // checkStorage adds a problem if the cluster does not have the wanted storage.
 func (c *Controller) checkStorage(field string, wanted cluster.Storage, problems *cluster.Problems) {
 	problems.AddIf(wanted == cluster.StorageCeph && c.disks != cluster.StorageCeph,
-		field, "this cluster has no Ceph; leave it away, or set storage.ceph in the cluster file of the controller and of the compute nodes")
+		field, "this cluster has no Ceph; leave it out, or set storage.ceph in the cluster file of the controller and of the compute nodes")
 }
 
 // sharesImage reports whether a shared volume of an instance begins as a copy of a content.

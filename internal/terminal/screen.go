@@ -22,7 +22,7 @@ type Screen struct {
 func OpenScreen(streams Streams, keys bool) (*Screen, error) {
 	out, ok := streams.Out.(*os.File)
 	if !ok || !term.IsTerminal(int(out.Fd())) {
-		return nil, Usage("standard output is not a terminal: leave --tty away")
+		return nil, Usage("standard output is not a terminal: leave --tty out")
 	}
 	s := &Screen{out: out}
 	in, ok := streams.In.(*os.File)
