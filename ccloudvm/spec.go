@@ -1,6 +1,9 @@
 package ccloudvm
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // Spec is the first document of a workload file: which image to boot and which machine to boot it
 // on. A zero field means "not said here": the parent's value, or the default, holds.
@@ -79,7 +82,7 @@ type Port struct {
 	HostIP string `json:"host_ip,omitempty"` // address of the host; empty: the instance's
 }
 
-// Mount shares a directory of the host with the guest, at the same path.
+// Mount shares a directory of the host with the guest.
 type Mount struct {
 	// Tag names the share inside the guest.
 	Tag string `json:"tag"`
@@ -87,11 +90,16 @@ type Mount struct {
 	// mapped-file or passthrough (needs root). Empty: none, the one that works for an ordinary user
 	// and keeps files readable on the host.
 	SecurityModel string `json:"security_model,omitempty"`
-	// Path is the directory, absolute, on the host and in the guest.
+	// Path is the directory, absolute.
 	Path string `json:"path"`
+	// GuestPath is where the guest has it. Empty: at Path.
+	GuestPath string `json:"guest_path,omitempty"`
 	// ReadOnly keeps the guest from changing it.
 	ReadOnly bool `json:"read_only,omitempty"`
 }
+
+// InGuest is where the guest has the directory.
+func (m Mount) InGuest() string { return cmp.Or(m.GuestPath, m.Path) }
 
 // ImageTiny is the image that a workload's images may name.
 const ImageTiny = "tiny"

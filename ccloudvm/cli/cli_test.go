@@ -72,7 +72,7 @@ func TestRefusals(t *testing.T) {
 		{[]string{"create", "debian-12", "--mem", "64"}, exitInvalid, "--mem: vm.mem_mib: must be from 128"},
 		{[]string{"create", "debian-12", "--mem=9999999"}, exitHost, "use a smaller --mem"},
 		{[]string{"create", "debian-12", "--port", "80"}, exitInvalid, "it is HOST-GUEST"},
-		{[]string{"create", "nosuch", "--mount", "src,/src"}, exitInvalid, "it is PATH[,ro] or TAG,SECURITY-MODEL,PATH"},
+		{[]string{"create", "nosuch", "--mount", "src,/src"}, exitInvalid, "it is PATH[:GUEST-PATH][,ro] or TAG,SECURITY-MODEL,PATH"},
 		{[]string{"create", "debian-12", "--drive", "/src"}, exitInvalid, "it is PATH,FORMAT"},
 		{[]string{"create", "debian-12", "--hostip", "everywhere"}, exitInvalid, "--hostip: vm.host_ip: must be an IPv4 address"},
 		{[]string{"create", "debian-12", "--name", "a b"}, exitInvalid, "cannot be an instance's name"},

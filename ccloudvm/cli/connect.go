@@ -39,7 +39,13 @@ A single command is run by ` + "`ccloudvm run vm1 -- COMMAND`.",
 				return err
 			}
 			keys, ok := c.streams.In.(*os.File)
-			return c.inGuest(run.Context, m, name, guest.Command{Stdin: c.streams.In}, ok && terminal.Interactive(keys))
+			shell, interactive := guest.Command{Stdin: c.streams.In}, ok && terminal.Interactive(keys)
+			if interactive { // scripts begin in the home directory, wherever they are called
+				if shell.Dir, err = sharedDir(run.Context, m, name); err != nil {
+					return err
+				}
+			}
+			return c.inGuest(run.Context, m, name, shell, interactive)
 		}),
 	}
 }

@@ -124,6 +124,7 @@ func (c *command) creating(work func(*progress) (ccloudvm.Instance, error)) (str
 	if err != nil {
 		return "", err
 	}
+	c.sayPlaces(made)
 	fmt.Fprintf(c.streams.Err, "\n%s is ready after %s: ccloudvm connect %s\n", made.Name, seconds(time.Since(show.began)), made.Name)
 	return made.Name, nil
 }

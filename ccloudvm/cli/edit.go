@@ -34,6 +34,11 @@ func (c *command) edit() *cli.Command {
 // change edits an instance and says what has to wait.
 func (c *command) change(run *cli.Context, m *instance.Manager, name string, o instance.Overrides, without instance.Removal) error {
 	later, err := m.Edit(run.Context, name, o, without)
+	if err == nil && len(o.Mounts) > 0 {
+		if i, err := m.Get(run.Context, name); err == nil {
+			c.sayPlaces(i)
+		}
+	}
 	if err == nil && len(later) > 0 {
 		c.say("%s runs, and gets this when it starts again: %s. `ccloudvm restart %[1]s` does that now.", name, strings.Join(later, ", "))
 	}
@@ -83,49 +88,39 @@ func (c *command) port() *cli.Command {
 // sharing is the category of what an instance and its host have in common.
 const sharing = "Open ports of an instance, and share directories with it"
 
-func (c *command) mount() *cli.Command {
-	return &cli.Command{
-		Name: "mount", ArgsUsage: "[NAME] PATH…", Usage: "Share directories of the host with an instance", Category: sharing,
-		UsageText: "  ccloudvm mount vm1 ~/src /data,ro", BashComplete: c.completeInstance,
-		Description: "They have the same path in the guest. A running instance has them at once.",
-		Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
-			o := machine{mounts: words}
-			overrides, err := o.overrides(run)
-			if err != nil {
-				return err
-			}
-			return c.change(run, m, name, overrides, instance.Removal{})
-		}),
-	}
-}
-
-func (c *command) unmount() *cli.Command {
-	return &cli.Command{
-		Name: "unmount", Aliases: []string{"umount"}, ArgsUsage: "[NAME] PATH…", Usage: "Share directories with an instance no more", Category: sharing,
-		UsageText: "  ccloudvm unmount vm1 ~/src", BashComplete: c.completeInstance,
-		Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
-			for i, word := range words {
-				words[i] = absolute(word)
-			}
-			return c.change(run, m, name, instance.Overrides{}, instance.Removal{Mounts: words})
-		}),
-	}
-}
-
 // onWords makes the action of a verb with the arguments [NAME] WORD…
 func (c *command) onWords(do func(run *cli.Context, m *instance.Manager, name string, words []string) error) cli.ActionFunc {
 	return c.with(func(run *cli.Context, m *instance.Manager) error {
-		words, name := run.Args().Slice(), ""
 		names, err := m.Names()
 		if err != nil {
 			return err
 		}
-		if len(words) > 1 && slices.Contains(names, words[0]) {
-			name, words = words[0], words[1:]
-		}
+		name, words := named(run.Args().Slice(), names)
 		if name, err = m.Resolve(name); err != nil {
 			return err
 		}
 		return do(run, m, name, words)
 	})
+}
+
+// named finds the instance among the words of a verb. It comes first, or as Multipass has it:
+// PATH NAME, PATH NAME:GUEST-PATH and NAME:GUEST-PATH.
+func named(words, names []string) (name string, rest []string) {
+	if len(words) > 1 && slices.Contains(names, words[0]) {
+		return words[0], words[1:]
+	}
+	if len(words) == 0 || len(words) > 2 {
+		return "", words
+	}
+	name, inGuest, placed := strings.Cut(words[len(words)-1], ":")
+	switch {
+	case !slices.Contains(names, name):
+	case len(words) == 1 && placed:
+		return name, []string{inGuest}
+	case len(words) == 2 && placed:
+		return name, []string{words[0] + ":" + inGuest}
+	case len(words) == 2:
+		return name, words[:1]
+	}
+	return "", words
 }

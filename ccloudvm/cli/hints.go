@@ -21,7 +21,7 @@ var hints = terminal.Hints{
 		"up": "create", "new": "create", "add": "create", "boot": "start", "pause": "suspend", "hibernate": "suspend", "save": "suspend",
 		"halt": "stop", "shutdown": "stop", "down": "stop", "kill": "quit", "poweroff": "quit", "destroy": "delete", "remove": "delete",
 		"ps": "instances", "inspect": "status", "show": "status", "describe": "status",
-		"find": "workloads", "templates": "workloads", "transfer": "copy", "scp": "copy", "push": "copy", "pull": "copy -t",
+		"find": "workloads list", "templates": "workloads list", "transfer": "copy", "scp": "copy", "push": "copy", "pull": "copy -t",
 		"enter": "connect", "attach": "connect", "login": "connect", "console": "logs", "install": "setup", "check": "doctor",
 		"validate": "workloads check", "lint": "workloads check", "explain": "workloads explain",
 	}),

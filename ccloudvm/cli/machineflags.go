@@ -42,7 +42,7 @@ func (m *machine) parts() []cli.Flag {
 		&cli.GenericFlag{Name: "mem", Value: &amount{&m.mem, "M"}, Usage: "`SIZE` of the memory, such as 2G; a number alone is in MiB"},
 		&cli.IntFlag{Name: "cpus", Destination: &m.cpus, Usage: "`NUMBER` of CPUs"},
 		terminal.Repeated(&cli.StringFlag{Name: "port", Usage: "forward port `HOST:GUEST`, such as 8080:80 or 0.0.0.0:8080:80"}, &m.ports),
-		terminal.Repeated(&cli.StringFlag{Name: "mount", Usage: "share the directory `PATH`, such as ~/src, or ~/src,ro to read only"}, &m.mounts),
+		terminal.Repeated(&cli.StringFlag{Name: "mount", Usage: "share the directory `PATH`, such as ~/src, ~/src:/work or ~/src,ro"}, &m.mounts),
 		terminal.Repeated(&cli.StringFlag{Name: "drive", Usage: "attach the disk `PATH,FORMAT`, such as /data/disk.qcow2,qcow2"}, &m.drives),
 		terminal.Repeated(&cli.StringFlag{Name: "network", Usage: "share the network `NAME` with other instances; none leaves all"}, &m.networks),
 		&cli.IntFlag{Name: "qemuport", Destination: &m.qemuPort, Usage: "TCP `PORT` on localhost with the guest's second serial line"},
@@ -106,23 +106,44 @@ func absolute(path string) string {
 	return path
 }
 
-// mount reads PATH, or TAG,SECURITY-MODEL,PATH to say more. A path alone always gets the same tag.
+// mount reads PATH[:GUEST-PATH], or TAG,SECURITY-MODEL,PATH[:GUEST-PATH] to say more. Without a
+// tag, the same paths always get the same one.
 func mount(text string) (m ccloudvm.Mount, err error) {
-	plain, readOnly := strings.CutSuffix(text, ",ro")
-	parts := strings.SplitN(plain, ",", 3)
-	if info, err := os.Stat(absolute(plain)); err == nil && info.IsDir() {
-		parts = []string{plain} // its name may have commas
+	plain := text
+	for suffix, readOnly := range map[string]bool{",ro": true, ":ro": true, ",rw": false, ":rw": false} {
+		if rest, found := strings.CutSuffix(text, suffix); found {
+			plain, m.ReadOnly = rest, readOnly
+		}
 	}
-	m.Path, m.ReadOnly = absolute(parts[len(parts)-1]), readOnly
+	// The name of a directory may have colons and commas.
+	if at := strings.LastIndex(plain, ":/"); at > 0 && !isDirectory(plain) {
+		plain, m.GuestPath = plain[:at], filepath.Clean(plain[at+1:])
+	}
+	parts := strings.SplitN(plain, ",", 3)
+	if isDirectory(plain) {
+		parts = []string{plain}
+	}
+	last := parts[len(parts)-1]
+	if host, inGuest, found := strings.Cut(last, ":"); found && !isDirectory(last) && isDirectory(host) {
+		return m, terminal.Usage("--mount %s: %q is no absolute path; write one such as %s:/work", text, inGuest, host)
+	}
+	if m.Path = absolute(last); m.GuestPath == m.Path {
+		m.GuestPath = ""
+	}
 	switch {
 	case len(parts) == 3:
 		m.Tag, m.SecurityModel = parts[0], parts[1]
 	case len(parts) == 1 && plain != "":
-		m.Tag = fmt.Sprintf(ccloudvm.PathTag+"%08x", crc32.ChecksumIEEE([]byte(m.Path)))
+		m.Tag = fmt.Sprintf(ccloudvm.PathTag+"%08x", crc32.ChecksumIEEE([]byte(m.Path+m.GuestPath)))
 	default:
-		return m, terminal.Usage("--mount %s: it is PATH[,ro] or TAG,SECURITY-MODEL,PATH[,ro], such as ~/src or src,none,/home/me/src", text)
+		return m, terminal.Usage("--mount %s: it is PATH[:GUEST-PATH][,ro] or TAG,SECURITY-MODEL,PATH[,ro], such as ~/src or src,none,/home/me/src", text)
 	}
 	return m, nil
+}
+
+func isDirectory(path string) bool {
+	info, err := os.Stat(absolute(path))
+	return err == nil && info.IsDir()
 }
 
 // port reads HOST-GUEST and what docker and ssh have for it.

@@ -37,4 +37,7 @@ func (p *binary) mountsWhileItRuns(name string) {
 	sees("after a suspension", "abcd")
 	p.must("unmount", name, folders[1])
 	sees("without one of them", "acde")
+	p.must("unmount", name, folders[2])
+	p.must("mount", folders[2], name+":/srv/c")
+	p.must("run", name, "--", "grep", "-q", "c", "/srv/c/file")
 }

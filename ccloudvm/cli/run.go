@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -56,17 +55,8 @@ the calling shell reads, as a loop reads its list, only with -i.`,
 	}
 }
 
-// sharedDir is the working directory, if the guest sees it at the same path.
+// sharedDir is where the guest has the working directory, or "".
 func sharedDir(ctx context.Context, m *instance.Manager, name string) (string, error) {
 	i, err := m.Get(ctx, name)
-	if err != nil {
-		return "", err
-	}
-	dir := m.Caller.WorkDir
-	for _, share := range i.Mounts {
-		if rel, err := filepath.Rel(share.Path, dir); err == nil && filepath.IsLocal(rel) {
-			return dir, nil
-		}
-	}
-	return "", nil
+	return inGuestDirectory(m.Caller.WorkDir, i.Mounts), err
 }

@@ -77,7 +77,13 @@ func ports(i ccloudvm.Instance) string {
 }
 
 func mounts(i ccloudvm.Instance) string {
-	return listed(i.Mounts, func(m ccloudvm.Share) string { return fmt.Sprintf("%s by %s (%s)", m.Path, m.Backend, m.Why) })
+	return listed(i.Mounts, func(m ccloudvm.Share) string {
+		place := m.Path
+		if m.GuestPath != "" {
+			place += " at " + m.GuestPath
+		}
+		return fmt.Sprintf("%s by %s (%s)", place, m.Backend, m.Why)
+	})
 }
 
 func networks(i ccloudvm.Instance) string {

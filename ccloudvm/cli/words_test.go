@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -78,14 +79,37 @@ func TestMount(t *testing.T) {
 		"src,mapped-file,~/a,b,ro": {Tag: "src", SecurityModel: "mapped-file", Path: "/home/me/a,b", ReadOnly: true},
 		"~/src":                    {Tag: "path-55b58d71", Path: "/home/me/src"},
 		"/src/,ro":                 {Tag: "path-46109deb", Path: "/src", ReadOnly: true},
+		"/src:/src:rw":             {Tag: "path-46109deb", Path: "/src"},
+		"~/src:/work/:ro":          {Tag: "path-2861ca27", Path: "/home/me/src", GuestPath: "/work", ReadOnly: true},
+		"src,none,/src:/work":      {Tag: "src", SecurityModel: "none", Path: "/src", GuestPath: "/work"},
 	} {
 		if got, err := mount(text); got != want || err != nil {
 			t.Errorf("%s: %+v, %v, want %+v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", ",ro", "src,/src"} {
+	for _, text := range []string{"", ",ro", "src,/src", "/:work"} {
 		if got, err := mount(text); err == nil {
 			t.Errorf("%q is taken for %+v", text, got)
+		}
+	}
+}
+
+func TestNamed(t *testing.T) {
+	for line, want := range map[string]string{
+		"vm1 /a /b": "vm1 [/a /b]", "/a /b": " [/a /b]", "vm1": " [vm1]", "8080:80": " [8080:80]",
+		"/a vm1": "vm1 [/a]", "/a vm1:/work": "vm1 [/a:/work]", "vm1:/work": "vm1 [/work]",
+	} {
+		if name, rest := named(strings.Fields(line), []string{"vm1"}); fmt.Sprint(name, " ", rest) != want {
+			t.Errorf("%s: %q and %q, want %s", line, name, rest, want)
+		}
+	}
+}
+
+func TestInGuestDirectory(t *testing.T) {
+	shares := []ccloudvm.Share{{Mount: ccloudvm.Mount{Path: "/home/me/src"}}, {Mount: ccloudvm.Mount{Path: "/home/me", GuestPath: "/home/me/Home"}}}
+	for host, want := range map[string]string{"/home/me": "/home/me/Home", "/home/me/a": "/home/me/Home/a", "/home/me/src/a": "/home/me/src/a", "/home/mean": ""} {
+		if got := inGuestDirectory(host, shares); got != want {
+			t.Errorf("%s is %q in the guest, want %q", host, got, want)
 		}
 	}
 }

@@ -21,6 +21,8 @@ import (
 type CopyOptions struct {
 	Recursive bool              // directories are refused without it
 	Progress  func(bytes int64) // called with the sum so far, optional
+	// Name is what an upload is called in a directory that it is put into; empty: as its source.
+	Name string
 }
 
 // ErrIsDirectory says that a directory was to be copied without Recursive.
@@ -119,7 +121,7 @@ func (c *Client) send(ctx context.Context, r io.Reader, source, destination, nam
 	}
 	var stderr tail
 	err = c.Run(ctx, Command{
-		Argv:  []string{"sh", "-c", script, "copy", destination, name, kind},
+		Argv:  []string{"sh", "-c", script, "copy", destination, cmp.Or(o.Name, name), kind},
 		Stdin: &meter{r: r, report: o.Progress}, Stderr: &stderr,
 	})
 	if err != nil {

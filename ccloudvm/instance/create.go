@@ -146,6 +146,9 @@ func (c *creation) read(ctx context.Context) error {
 	}
 	c.request.Overrides.apply(&w.Spec.VM, w.Origins)
 	everywhere(&w.Spec.VM)
+	if w.Spec.VM.Mounts, err = placeMounts(w.Spec.VM.Mounts, c.workspace.User); err != nil {
+		return err
+	}
 	c.workload = w
 	return workload.Check(w.Spec, w.Origins)
 }

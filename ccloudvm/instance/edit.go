@@ -17,7 +17,7 @@ import (
 // Removal is what an instance and its host have in common no more.
 type Removal struct {
 	Ports  []int    // of the host
-	Mounts []string // paths
+	Mounts []string // paths, of the host or of the guest
 }
 
 // Edit changes the machine of an instance. A running one has other ports, other directories and a
@@ -94,12 +94,15 @@ func closePorts(r *Record, closed []int) error {
 // dropMounts takes directories away from a record.
 func dropMounts(r *Record, paths []string) error {
 	for _, path := range paths {
-		at := slices.IndexFunc(r.Spec.VM.Mounts, func(m ccloudvm.Mount) bool { return m.Path == path })
-		if at < 0 {
+		named := func(m ccloudvm.Mount) bool { return m.InGuest() == path }
+		if !slices.ContainsFunc(r.Spec.VM.Mounts, named) {
+			named = func(m ccloudvm.Mount) bool { return m.Path == path }
+		}
+		if !slices.ContainsFunc(r.Spec.VM.Mounts, named) {
 			return &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: fmt.Sprintf("%s is not shared with %s", path, r.Name)}
 		}
-		r.Spec.VM.Mounts = slices.Delete(slices.Clone(r.Spec.VM.Mounts), at, at+1)
-		r.Shares = slices.DeleteFunc(slices.Clone(r.Shares), func(s ccloudvm.Share) bool { return s.Path == path })
+		r.Spec.VM.Mounts = slices.DeleteFunc(slices.Clone(r.Spec.VM.Mounts), named)
+		r.Shares = slices.DeleteFunc(slices.Clone(r.Shares), func(s ccloudvm.Share) bool { return named(s.Mount) })
 	}
 	return nil
 }
@@ -170,6 +173,10 @@ func (m *Manager) grow(ctx context.Context, r *Record, monitor *qemu.Monitor) (g
 func (m *Manager) plan(ctx context.Context, r *Record, o Overrides) error {
 	if !r.Complete {
 		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("the creation of %s was not completed: delete it and create it again", r.Name)}
+	}
+	var err error
+	if o.Mounts, err = placeMounts(o.Mounts, r.User); err != nil {
+		return err
 	}
 	hostIP := r.Spec.VM.HostIP
 	origins := map[string]workload.Position{}

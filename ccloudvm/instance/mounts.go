@@ -87,7 +87,7 @@ func mount(ctx context.Context, client *guest.Client, user string, shares []cclo
 	mounted, synced := templateMounts(shares)
 	var words []string
 	for _, s := range mounted {
-		words = append(words, s.Tag, s.Path, inFstab(s.Path), s.Options)
+		words = append(words, s.Tag, s.InGuest(), inFstab(s.InGuest()), s.Options)
 	}
 	if len(words) > 0 {
 		if _, err := asRoot(ctx, client, "mount.sh", nil, words...); err != nil {
@@ -96,11 +96,12 @@ func mount(ctx context.Context, client *guest.Client, user string, shares []cclo
 	}
 	for _, s := range synced {
 		report.say(PhaseNote, "copying %s into the guest", s.Path)
-		prepare := guest.Command{Argv: []string{"sudo", "sh", "-c", `mkdir -p "$1" && chown "$2" "$1"`, "sh", s.Path, user}}
+		prepare := guest.Command{Argv: []string{"sudo", "sh", "-c", `mkdir -p "$1" && chown "$2" "$1"`, "sh", s.InGuest(), user}}
 		if err := client.Run(ctx, prepare); err != nil {
-			return guestError(err, "cannot make %s in the guest: %v", s.Path, err)
+			return guestError(err, "cannot make %s in the guest: %v", s.InGuest(), err)
 		}
-		if err := client.Upload(ctx, s.Path, path.Dir(s.Path), guest.CopyOptions{Recursive: true}); err != nil {
+		whole := guest.CopyOptions{Recursive: true, Name: path.Base(s.InGuest())}
+		if err := client.Upload(ctx, s.Path, path.Dir(s.InGuest()), whole); err != nil {
 			return guestError(err, "cannot copy %s into the guest: %v", s.Path, err)
 		}
 	}
@@ -120,7 +121,7 @@ func (m *Manager) remount(ctx context.Context, monitor *qemu.Monitor, r *Record,
 	defer client.Close()
 	var gone []string
 	for _, s := range except(had, r.Shares) {
-		gone = append(gone, s.Path, inFstab(s.Path))
+		gone = append(gone, s.InGuest(), inFstab(s.InGuest()))
 	}
 	if len(gone) > 0 {
 		if _, err := asRoot(ctx, client, "unmount.sh", nil, gone...); err != nil {
@@ -142,7 +143,7 @@ func (m *Manager) unshare(ctx context.Context, r *Record) error {
 	mounted, _ := templateMounts(r.Shares)
 	var paths []string
 	for _, s := range mounted {
-		paths = append(paths, s.Path)
+		paths = append(paths, s.InGuest())
 	}
 	if len(paths) == 0 {
 		return nil

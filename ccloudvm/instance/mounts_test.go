@@ -1,6 +1,7 @@
 package instance
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
@@ -21,6 +22,23 @@ func TestSortShares(t *testing.T) {
 		there, late := sortShares([]ccloudvm.Share{{Mount: test.mount, Backend: ccloudvm.Backend9P}}, started)
 		if len(there) != test.there || len(late) != test.late {
 			t.Errorf("%s: there are %v, and %v can be plugged in", name, there, late)
+		}
+	}
+}
+
+func TestPlaceMounts(t *testing.T) {
+	for mount, want := range map[ccloudvm.Mount]string{
+		{Path: "/home/me"}:                    "/home/me/Home",
+		{Path: "/home/me/src"}:                "/home/me/src",
+		{Path: "/etc", GuestPath: "/mnt/etc"}: "/mnt/etc",
+		{Path: "/etc"}:                        "",
+		{Path: "/home"}:                       "",
+		{Path: "/home/me/.ssh"}:               "",
+		{Path: "/src", GuestPath: "/home/me"}: "",
+	} {
+		placed, err := placeMounts([]ccloudvm.Mount{mount}, "me")
+		if want == "" && !errors.Is(err, ccloudvm.ErrInvalid) || want != "" && (err != nil || placed[0].InGuest() != want) {
+			t.Errorf("%+v: %+v, %v; want it at %q", mount, placed, err, want)
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -88,9 +90,36 @@ func checkMounts(mounts []ccloudvm.Mount) error {
 		if err == nil && !info.IsDir() {
 			err = &os.PathError{Op: "share", Path: m.Path, Err: syscall.ENOTDIR}
 		}
+		if err == nil {
+			var directory *os.File
+			if directory, err = os.Open(m.Path); err == nil { // as QEMU will
+				directory.Close()
+			}
+		}
 		if failed, ok := errors.AsType[*os.PathError](err); ok {
 			return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Cause: err, Text: fmt.Sprintf("cannot share %s with an instance: %v", m.Path, failed.Err)}
 		}
 	}
 	return nil
+}
+
+// systemDirectories are those without which a guest does not run, or lets nobody in.
+var systemDirectories = []string{"/bin", "/boot", "/dev", "/etc", "/etc/ssh", "/home", "/lib", "/proc", "/run", "/sbin", "/sys", "/usr", "/usr/bin", "/usr/lib", "/var", "/var/lib"}
+
+// placeMounts keeps mounts from hiding what the guest needs. The user has the same home on both
+// sides, and the guest's holds the key that lets ccloudvm in, so the host's goes below it.
+func placeMounts(mounts []ccloudvm.Mount, user string) ([]ccloudvm.Mount, error) {
+	home := "/home/" + user
+	mounts = slices.Clone(mounts)
+	for i, m := range mounts {
+		switch place := m.InGuest(); {
+		case place == home && m.GuestPath == "":
+			mounts[i].GuestPath = home + "/Home"
+		case place == home || place == home+"/.ssh" || slices.Contains(systemDirectories, place):
+			return nil, &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf(
+				"a mount at %s would hide what the guest needs there: give it another place, as in %s:/mnt/%s (guest_path in a workload)",
+				place, m.Path, strings.TrimPrefix(filepath.Base(m.Path), "."))}
+		}
+	}
+	return mounts, nil
 }

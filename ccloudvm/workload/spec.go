@@ -114,7 +114,8 @@ func (l *level) parseSpec(doc rendered) error {
 	}
 	l.spec = file.Spec
 	for i := range l.spec.VM.Mounts { // as people type them, and as GOPATH may end
-		l.spec.VM.Mounts[i].Path = trimSlash(l.spec.VM.Mounts[i].Path)
+		m := &l.spec.VM.Mounts[i]
+		m.Path, m.GuestPath = trimSlash(m.Path), trimSlash(m.GuestPath)
 	}
 	problems = slices.Concat(problems, l.beyond(problems, len(unknown) > 0))
 	if file.Version == 0 && len(problems) == 0 {

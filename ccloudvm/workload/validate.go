@@ -173,11 +173,16 @@ func (c *checker) mounts(mounts []ccloudvm.Mount) {
 		if m.SecurityModel != "" && !slices.Contains(SecurityModels, m.SecurityModel) {
 			c.fail(path+".security_model", "must be one of %s, and is %q", strings.Join(SecurityModels, ", "), m.SecurityModel)
 		}
-		c.path(path+".path", m.Path, !strings.HasPrefix(m.Tag, ccloudvm.PathTag))
-		if paths[m.Path] {
-			c.fail(path+".path", "%s is mounted twice", m.Path)
+		tagged, place := !strings.HasPrefix(m.Tag, ccloudvm.PathTag), path+".path"
+		c.path(place, m.Path, tagged && m.GuestPath == "")
+		if m.GuestPath != "" {
+			place = path + ".guest_path"
+			c.path(place, m.GuestPath, tagged)
 		}
-		paths[m.Path] = true
+		if paths[m.InGuest()] {
+			c.fail(place, "%s is mounted twice", m.InGuest())
+		}
+		paths[m.InGuest()] = true
 	}
 	once(c, "vm.mounts", mounts, func(m ccloudvm.Mount) string { return "tag " + m.Tag })
 }

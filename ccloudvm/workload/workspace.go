@@ -1,7 +1,6 @@
 package workload
 
 import (
-	"slices"
 	"strings"
 	"unicode"
 
@@ -35,7 +34,7 @@ type Workspace struct {
 	Checkout string
 }
 
-// Mount is a share as a template sees it.
+// Mount is a share as a template sees it: its Path is that in the guest.
 type Mount struct {
 	ccloudvm.Mount
 	Type    string // file system for mount(8)
@@ -54,11 +53,18 @@ func (w Workspace) MountPath(tag string) string {
 	return ""
 }
 
-// forTemplates leaves out the mounts whose paths would break a command. ccloudvm mounts those after
-// the set-up.
+// forTemplates gives mounts the paths that they have in the guest, and leaves out those that would
+// break a command. ccloudvm mounts those after the set-up.
 func (w Workspace) forTemplates() *Workspace {
-	odd := func(m Mount) bool { return needsQuotes(m.Path) }
-	w.Mounts, w.Synced = slices.DeleteFunc(slices.Clone(w.Mounts), odd), slices.DeleteFunc(slices.Clone(w.Synced), odd)
+	inGuest := func(mounts []Mount) (plain []Mount) {
+		for _, m := range mounts {
+			if m.Path = m.InGuest(); !needsQuotes(m.Path) {
+				plain = append(plain, m)
+			}
+		}
+		return plain
+	}
+	w.Mounts, w.Synced = inGuest(w.Mounts), inGuest(w.Synced)
 	return &w
 }
 

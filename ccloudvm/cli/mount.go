@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"path"
+	"path/filepath"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
+)
+
+func (c *command) mount() *cli.Command {
+	return &cli.Command{
+		Name: "mount", ArgsUsage: "[NAME] PATH…", Usage: "Share directories of the host with an instance", Category: sharing,
+		UsageText: "  ccloudvm mount vm1 ~/src /data,ro\n  ccloudvm mount vm1 ~/src:/work", BashComplete: c.completeInstance,
+		Description: "They have the same path in the guest, or the one behind a colon. Your home is ~/Home there.\nA running instance has them at once.",
+		Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
+			o := machine{mounts: words}
+			overrides, err := o.overrides(run)
+			if err != nil {
+				return err
+			}
+			return c.change(run, m, name, overrides, instance.Removal{})
+		}),
+	}
+}
+
+func (c *command) unmount() *cli.Command {
+	return &cli.Command{
+		Name: "unmount", Aliases: []string{"umount"}, ArgsUsage: "[NAME] PATH…", Usage: "Share directories with an instance no more", Category: sharing,
+		UsageText: "  ccloudvm unmount vm1 ~/src", BashComplete: c.completeInstance,
+		Description: "A path is that of the host or that of the guest.",
+		Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
+			for i, word := range words {
+				words[i] = absolute(word)
+				if as, err := mount(word); err == nil { // as it was mounted
+					words[i] = as.InGuest()
+				}
+			}
+			return c.change(run, m, name, instance.Overrides{}, instance.Removal{Mounts: words})
+		}),
+	}
+}
+
+// sayPlaces tells where the guest has the directories that are not at their paths of the host.
+func (c *command) sayPlaces(i ccloudvm.Instance) {
+	for _, share := range i.Mounts {
+		if share.GuestPath != "" {
+			c.say("%s has %s at %s.", i.Name, share.Path, share.GuestPath)
+		}
+	}
+}
+
+// inGuestDirectory is where a guest has a directory of the host, or "". The innermost share counts.
+func inGuestDirectory(directory string, shares []ccloudvm.Share) (found string) {
+	longest := 0
+	for _, share := range shares {
+		if rest, err := filepath.Rel(share.Path, directory); err == nil && filepath.IsLocal(rest) && len(share.Path) > longest {
+			found, longest = path.Join(share.InGuest(), rest), len(share.Path)
+		}
+	}
+	return found
+}
