@@ -7,6 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -36,6 +37,9 @@ func (c *command) change(run *cli.Context, m *instance.Manager, name string, o i
 	later, err := m.Edit(run.Context, name, o, without)
 	if err == nil && len(o.Mounts) > 0 {
 		if i, err := m.Get(run.Context, name); err == nil {
+			i.Mounts = slices.DeleteFunc(i.Mounts, func(s ccloudvm.Share) bool {
+				return !slices.ContainsFunc(o.Mounts, func(added ccloudvm.Mount) bool { return added.Tag == s.Tag })
+			})
 			c.sayPlaces(i)
 		}
 	}

@@ -74,6 +74,9 @@ func (c *creation) fromLayer(ctx context.Context, key string) (origin, error) {
 		c.phases.begin("disk")
 		if err = c.copyLayer(ctx, from); err == nil {
 			c.phases.begin(way.phase)
+			if !fits {
+				c.phases.say(PhaseNote, "it is set up already, but no memory is kept for such CPUs, memory, mounts and networks")
+			}
 			err = way.start(ctx, from)
 		}
 		if err == nil {
@@ -139,7 +142,7 @@ func (c *creation) bootCopy(ctx context.Context, _ *layer) error {
 		return err
 	}
 	c.phases.say(PhaseNote, "%s", run.Accelerator.Reason)
-	return c.enter(ctx, run)
+	return c.awaitSettled(ctx, run)
 }
 
 // wakeLimit is how long a guest may take to answer that goes on from a memory, with hardware

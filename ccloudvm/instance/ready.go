@@ -14,6 +14,11 @@ import (
 // not restart the guest any more, all commands of the workload were run, and the shares are there.
 func (c *creation) enter(ctx context.Context, run Run) error {
 	c.check()
+	return c.awaitSettled(ctx, run)
+}
+
+// awaitSettled does the checks in each boot, until one is the last.
+func (c *creation) awaitSettled(ctx context.Context, run Run) error {
 	for boots := 1; ; boots++ {
 		err := c.settle(ctx, run)
 		if !errors.Is(err, errCut) || boots == maxBoots {
