@@ -226,5 +226,5 @@ func (m *machine) probe() prober {
 	if err != nil {
 		m.Fatal(err)
 	}
-	return prober{s.engine}
+	return prober{s.engine, s.scaled}
 }

@@ -110,7 +110,7 @@ func (s *Setup) newProof() (*proof, error) {
 	if s.config.Full {
 		guest = debianGuest
 	}
-	return &proof{setup: s, guest: guest, probe: prober{s.engine}, operator: operator, blue: operator.ForTenant(proofBlue), green: operator.ForTenant(proofGreen)}, nil
+	return &proof{setup: s, guest: guest, probe: prober{s.engine, s.scaled}, operator: operator, blue: operator.ForTenant(proofBlue), green: operator.ForTenant(proofGreen)}, nil
 }
 
 func (p *proof) close() {
@@ -261,7 +261,7 @@ func (p *proof) outsideIsReached(ctx context.Context) error {
 	for _, call := range outside.calls {
 		// A CNCI that has just come takes some seconds to hear of the underlay's IPv6 and to make
 		// itself an address.
-		line := fmt.Sprintf("for i in 1 2 3 4 5 6 7 8 9 10; do timeout 5 wget -q -O - %s && exit; sleep 1; done; exit 1", call.url)
+		line := fmt.Sprintf("for i in 1 2 3 4 5 6 7 8 9 10; do %s wget -q -O - %s && exit; sleep 1; done; exit 1", p.probe.within(5*time.Second), call.url)
 		seen, err := p.probe.output(ctx, p.blues[0], line)
 		if err != nil {
 			return fmt.Errorf("%w; `singlevm doctor` looks for a firewall that blocks it", err)
@@ -274,7 +274,7 @@ func (p *proof) outsideIsReached(ctx context.Context) error {
 	// too.
 	var closed []probing
 	for _, url := range outside.Own {
-		closed = append(closed, fails("timeout 1 wget -q -O - %s || false", url))
+		closed = append(closed, fails("%s wget -q -O - %s || false", p.probe.within(time.Second), url))
 	}
 	if err := p.probe.judge(ctx, p.blues[0], closed...); err != nil {
 		return fmt.Errorf("an address that this machine got after its setup is open to tenants: %w", err)

@@ -108,7 +108,7 @@ const lease = `printf '#!/bin/sh\n[ "$1" = bound ] && echo $ip; exit 0\n' >/tmp/
 func (p *proof) cnciServes(ctx context.Context) error {
 	from, other := p.blues[0], p.blues[1]
 	return p.probe.judge(ctx, from,
-		works("timeout 2 nslookup %s %s | grep -wF %s", other.Name, subnet(from.Addresses[0]).Addr().Next(), other.Addresses[0]),
+		works("%s nslookup %s %s | grep -wF %s", p.probe.within(2*time.Second), other.Name, subnet(from.Addresses[0]).Addr().Next(), other.Addresses[0]),
 		works("{ %s; } | grep -xF %s", lease, from.Addresses[0]))
 }
 

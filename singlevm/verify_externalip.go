@@ -108,7 +108,7 @@ func (p *proof) serverIsReached(ctx context.Context) ([]external, error) {
 		if err := p.answers(ctx, e); err != nil {
 			return nil, err
 		}
-		reached = append(reached, works("timeout 5 wget -q -O /dev/null http://%s/", e.at()))
+		reached = append(reached, works("%s wget -q -O /dev/null http://%s/", p.probe.within(5*time.Second), e.at()))
 	}
 	return lent, p.probe.judge(ctx, p.greens[0], reached...)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -21,7 +22,16 @@ import (
 const probeTimeout = 30 * time.Second
 
 // prober runs commands in instances' containers, by the engine.
-type prober struct{ engine *client.Client }
+type prober struct {
+	engine *client.Client
+	scaled func(time.Duration) time.Duration // as deadlines are on this machine
+}
+
+// within begins a command that is ended after a time. A container with a tenth of an emulated
+// processor needs seconds to start a program.
+func (p prober) within(limit time.Duration) string {
+	return fmt.Sprintf("timeout %.0f", math.Ceil(p.scaled(limit).Seconds()))
+}
 
 // probing is a line of shell, and whether it should succeed.
 type probing struct {
@@ -88,7 +98,7 @@ func verdict(instance string, checks []probing, output string) error {
 // output runs a line of shell in the instance and returns its output. A status other than 0 is an
 // error.
 func (p prober) output(ctx context.Context, instance api.Instance, line string) (string, error) {
-	return p.outputWithin(ctx, probeTimeout, instance, line)
+	return p.outputWithin(ctx, p.scaled(probeTimeout), instance, line)
 }
 
 // outputWithin is output with a time limit of the caller's.

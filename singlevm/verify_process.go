@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/install"
 )
 
 // processWorkload is the workload of processes that comes with the program.
@@ -40,7 +42,7 @@ func (p *proof) judgeProcess(ctx context.Context, checks ...probing) error {
 
 // judgeByCluster runs checks in an instance of any kind, through `ciao exec`.
 func judgeByCluster(ctx context.Context, as *client.Client, instance api.Instance, checks ...probing) error {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(install.TimeScale())*probeTimeout)
 	defer cancel()
 	var printed bytes.Buffer
 	code, err := as.Exec(ctx, instance.ID, client.Execution{Command: []string{"sh", "-c", script(checks)}, Output: &printed, Errors: &printed})
