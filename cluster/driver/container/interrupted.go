@@ -83,6 +83,9 @@ type observed struct {
 	// last time that this driver stopped the instance; to is zero while it lasts
 	from, to time.Time
 	cut      time.Time // a start that the engine did not answer
+	// the end for which the kernel's log was read, and what that said
+	judged      time.Time
+	outOfMemory bool
 }
 
 // change changes what is known of an instance.

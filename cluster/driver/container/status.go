@@ -95,6 +95,8 @@ func (d *Driver) status(ctx context.Context, found container.InspectResponse) (d
 	status.Interrupted = interrupted
 	if interrupted {
 		status.Reason = "the Docker Engine or the machine went down"
+	} else if !state.OOMKilled && d.lostOutOfMemory(status, found.ID) {
+		status.Reason = outOfMemoryReason
 	}
 	return status, err
 }
@@ -114,7 +116,7 @@ func condition(found container.InspectResponse) driver.Condition {
 func reason(state *container.State) string {
 	switch {
 	case state.OOMKilled:
-		return "out of memory: it needed more than its limit of memory"
+		return outOfMemoryReason
 	case state.Error != "":
 		return state.Error
 	case state.ExitCode > 128 && state.ExitCode < 128+65:
