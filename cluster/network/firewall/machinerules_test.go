@@ -20,7 +20,7 @@ func newGuest(t *testing.T, host *networktest.Host) *networktest.Space {
 	host.IP("link set guest netns " + guest.Pid())
 	give(guest, "guest", "198.51.100.60/24", "fd7a:31c5:90e4::60/64")
 	guest.IP("route add default via " + networktest.HostAddress.String())
-	guest.IP("-6 route add default via " + networktest.HostAddress6.String())
+	guest.IP("-6 route replace default via " + networktest.HostAddress6.String()) // an advertised one may be first
 	return guest
 }
 

@@ -217,7 +217,7 @@ func (t *tenant) instance(number int) *instance {
 	i.IP(fmt.Sprintf("addr add %s/64 dev eth0 nodad", i.address6))
 	i.IP("link set eth0 up")
 	i.IP("route add default via 172.16.0.1")
-	i.IP("-6 route add default via " + t.subnet.Gateway6.String())
+	i.IP("-6 route replace default via " + t.subnet.Gateway6.String())
 	// The bridge forwards for a port a moment after its other end is up.
 	networktest.Eventually(t.t, i.id+" reaches its gateway", func() bool { return i.reaches("172.16.0.1") })
 	return i
