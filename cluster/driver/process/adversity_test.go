@@ -253,7 +253,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		unix.Unmount(n.config.Instances, unix.MNT_DETACH)
 	})
-	instance := n.instance(t, "/bin/sh", "-c", "yes | head -c 20000000; while ! test -e /tmp/go; do sleep 0.05; done; echo late; exit 9")
+	instance := n.instance(t, "/bin/sh", "-c", "yes | head -c 4000000; while ! test -e /tmp/go; do sleep 0.05; done; echo late; exit 9")
 	n.begin(t, instance)
 	output := filepath.Join(n.config.Instances, instance.ID, "process", "output")
 	for deadline := time.Now().Add(drivertest.Patience); ; time.Sleep(10 * time.Millisecond) {
