@@ -149,7 +149,6 @@ func (m *member) boot(t *testing.T, files, wire string) {
 		Suite: m.suite, Packages: installedPackages(m.suite), MemoryMiB: 2500,
 		Change: func(d *qemu.Machine) {
 			sharing(files, m.suite)(d)
-			d.VCPUs = 1 // emulated ones wait for each other where the host has too few
 			d.NICs = append(d.NICs, qemu.NIC{MAC: m.mac(), Wire: &qemu.Wire{Own: own, Peer: peer}})
 		},
 	}), t: t}

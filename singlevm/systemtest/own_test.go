@@ -33,10 +33,7 @@ func ownTests(t *testing.T, suite string) {
 	}
 	m := &machine{Machine: vmtest.Boot(t, vmtest.Options{
 		Suite: suite, Packages: installedPackages(suite), MemoryMiB: 4500,
-		Change: func(d *qemu.Machine) {
-			sharing(directory, suite)(d)
-			d.VCPUs = 1 // two such guests run side by side
-		},
+		Change: sharing(directory, suite),
 	}), t: t}
 	m.run("clone the sources", clone+" && cp -r /mnt/tests .")
 	m.run("make deps", "cd ciao && make -o build deps")

@@ -26,6 +26,7 @@ func TestSystemDebianUnstable(t *testing.T) { system(t, "sid") }
 // system is the first hour of a user, on a clean machine.
 func system(t *testing.T, suite string) {
 	require.Guest(t)
+	t.Parallel()
 	m := &machine{Machine: vmtest.Boot(t, vmtest.Options{
 		Suite: suite, Packages: installedPackages(suite), MemoryMiB: 3500,
 		Change: sharing(checkout(t), suite),
@@ -57,10 +58,14 @@ func system(t *testing.T, suite string) {
 	}
 }
 
-// sharing gives a guest a directory, and takes virtualisation from it where that is no good.
+// sharing gives a guest a directory, and takes virtualisation from it where that is no good. An
+// emulated guest gets one processor, because several wait for each other on a busy host.
 func sharing(directory, suite string) func(*qemu.Machine) {
 	return func(d *qemu.Machine) {
 		d.Shares = []qemu.Share{{Tag: "checkout", Path: directory, ReadOnly: true}}
+		if d.Accelerator.Kind != qemu.KVM {
+			d.VCPUs = 1
+		}
 		if !virtualises(d.Accelerator, suite) {
 			// xlevel keeps the processor's name, by which singlevm sees that it is emulated.
 			d.Accelerator.CPU = "max,la57=off,erms=off,fsrm=off,smap=off,pku=off,mpx=off,svm=off,xlevel=0x80000008"
