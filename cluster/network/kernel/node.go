@@ -130,7 +130,7 @@ func (n *Node) open() (*openedNode, error) {
 			return nil, err
 		}
 	}
-	if own, is := n.opened.place.(*underlay); !is || own.there() {
+	if own, is := n.opened.place.(*underlay); !is || own.complete() {
 		return n.opened, nil
 	}
 	return n.opened, addUnderlay(host, n.opened.namespace, n.config.Parent, network.UnderlayMAC(n.config.Cluster, n.config.Node), n.mark())

@@ -2,6 +2,7 @@ package kernel_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -166,6 +167,24 @@ func manyPorts(count int) network.Node {
 		wanted.Ports = append(wanted.Ports, network.Port{Instance: fmt.Sprint("many-", i), Subnet: "subnet", Kind: network.Veth, MAC: network.MACOf(address).String()})
 	}
 	return wanted
+}
+
+func TestSuccessorBringsTheUnderlayUp(t *testing.T) {
+	m := newHost(t)
+	config := kernel.NodeConfig{Cluster: m.cluster, Node: "node-1", Parent: networktest.Parent, Host: m.host.Path(), Engine: m.engine.Path()}
+	first, successor := kernel.NewNode(config), kernel.NewNode(config)
+	if _, err := first.Apply(t.Context(), manyPorts(0)); err != nil {
+		t.Fatal(err)
+	}
+	node := networktest.OpenSpace(t, first.Namespace())
+	node.IP("addr flush dev " + network.Underlay)
+	node.IP("link set " + network.Underlay + " down")
+	if _, err := successor.Apply(t.Context(), manyPorts(0)); err != nil {
+		t.Error(err)
+	}
+	if err := errors.Join(successor.Remove(t.Context()), first.Remove(t.Context())); err != nil {
+		t.Error(err)
+	}
 }
 
 // A launcher is killed at any moment of its work; its successor goes on from there, and removes

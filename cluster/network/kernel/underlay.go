@@ -235,10 +235,11 @@ func (u *underlay) settle(link netlink.Link, lease dhcp.Lease) error {
 	return network.Unavailable("set the default route", u.links.RouteReplace(route))
 }
 
-// there reports whether the link exists.
-func (u *underlay) there() bool {
-	_, err := u.links.LinkByName(network.Underlay)
-	return err == nil
+// complete reports whether the link exists and is up. A launcher that was killed while it made the
+// link has left it down.
+func (u *underlay) complete() bool {
+	link, err := u.links.LinkByName(network.Underlay)
+	return err == nil && link.Attrs().Flags&net.FlagUp != 0
 }
 
 // releaseUnderlay releases the address of a namespace that is being removed.
