@@ -12,10 +12,6 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 )
 
-// plainCiphers keeps a kernel from loading and testing ciphers for special instructions, which an
-// emulated processor runs no faster than others.
-const plainCiphers = "cryptomgr.notests modprobe.blacklist=aesni_intel,ghash_clmulni_intel,sha1_ssse3,sha256_ssse3,sha512_ssse3,crc32_pclmul,crct10dif_pclmul"
-
 // machine is the virtual machine of a record. sockets is its directory for sockets.
 func machine(r *Record, l Layout, accelerator qemu.Accelerator, sockets string) (qemu.Machine, error) {
 	vm := r.Spec.VM
@@ -35,9 +31,6 @@ func machine(r *Record, l Layout, accelerator qemu.Accelerator, sockets string) 
 	}
 	if m.Boot.Kernel != "" {
 		m.Boot.Append += " " + guest.RebootAfterPanic
-		if accelerator.Kind != qemu.KVM {
-			m.Boot.Append += " " + plainCiphers
-		}
 		if r.MachineID != "" {
 			m.Boot.Append += " systemd.machine_id=" + r.MachineID
 		}
