@@ -5,6 +5,13 @@
 # listens on the host, and a boot must not hang on that.
 hostname: {{yaml .Hostname}}
 bootcmd:
+# In a slow guest, udev may name the channel only when the set-up is over and its messages are lost.
+- |
+  [ -e {{.Channel}} ] || for port in /sys/class/virtio-ports/*; do
+    if read -r name < "$port/name" && [ "/dev/virtio-ports/$name" = {{.Channel}} ]; then
+      mkdir -p /dev/virtio-ports && ln -sfn "../${port##*/}" {{.Channel}}
+    fi
+  done 2> /dev/null || true
 - timeout 5 sh -c 'echo message @cloud-init > {{.Channel}}' || true
 ssh_pwauth: false
 ssh_keys:
