@@ -165,6 +165,9 @@ func (c *Controller) completeImage(ctx context.Context, blobs Blobs, image clust
 	defer c.sweeping.RUnlock()
 	content, refusal := blobs.Complete(ctx, image.ID, image.Digest, image.Format)
 	if refusal != nil && !errors.Is(refusal, cluster.ErrInvalid) {
+		if _, err := c.Image(ctx, Operator, image.ID); errors.Is(err, cluster.ErrNotFound) {
+			return ImageUpload{Image: image}, state.NoSuch("image", image.Name) // deleted meanwhile, with its upload
+		}
 		return ImageUpload{Image: image, Uploaded: image.Bytes}, fmt.Errorf("image %q: %w", image.Name, refusal)
 	}
 	err := c.update(ctx, func(tx store.Tx) error {
@@ -431,10 +434,9 @@ func (c *Controller) SweepImages(ctx context.Context) error {
 	}
 	c.sweeping.Lock()
 	defer c.sweeping.Unlock()
-	ids, digests := map[string]bool{}, map[string]bool{}
+	digests := map[string]bool{}
 	err := c.view(ctx, func(r store.Reader) error {
 		for image := range state.Images.All(r) {
-			ids[image.ID] = image.State == cluster.ImageUploading
 			digests[image.Digest] = true
 		}
 		return nil
@@ -442,7 +444,17 @@ func (c *Controller) SweepImages(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.blobs.Sweep(func(digest string) bool { return digests[digest] }, func(id string) bool { return ids[id] })
+	// No blob appears during a sweep, but uploads do: each is judged after its file was seen.
+	return c.blobs.Sweep(func(digest string) bool { return digests[digest] }, func(id string) bool { return c.mayAwait(ctx, id) })
+}
+
+// mayAwait is false if the store says that no image waits for an upload.
+func (c *Controller) mayAwait(ctx context.Context, id string) bool {
+	awaits, err := read(ctx, c, func(r store.Reader) (bool, error) {
+		image, err := state.Images.Get(r, id)
+		return err == nil && image.State == cluster.ImageUploading, nil
+	})
+	return awaits || err != nil
 }
 
 // meantImage is the uploaded image that a workload names; false if the name means something else.

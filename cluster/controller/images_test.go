@@ -1,0 +1,72 @@
+package controller
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/blob"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+// interrupted lets something happen just before a sweep, or just after a part of an upload.
+type interrupted struct {
+	Blobs
+	beforeSweep, afterAppend func()
+}
+
+func (b *interrupted) Sweep(keepBlob, keepUpload func(string) bool) error {
+	b.beforeSweep()
+	return b.Blobs.Sweep(keepBlob, keepUpload)
+}
+
+func (b *interrupted) Append(id string, offset, limit int64, r io.Reader) (int64, error) {
+	defer b.afterAppend()
+	return b.Blobs.Append(id, offset, limit, r)
+}
+
+func withImages(t *testing.T) (*Controller, *interrupted) {
+	t.Helper()
+	db, err := memstore.New().Open(t.Context(), state.Schema(), nil)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, db.Close()) })
+	files, err := blob.Open(t.TempDir())
+	require.NoError(t, err)
+	blobs := &interrupted{Blobs: files, beforeSweep: func() {}, afterAppend: func() {}}
+	c, err := New(Config{Store: db, Blobs: blobs, MaxImage: 1 << 20})
+	require.NoError(t, err)
+	return c, blobs
+}
+
+func sector() io.Reader { return bytes.NewReader(make([]byte, 512)) }
+
+// Whoever deletes an image or a tenant starts a sweep, while others upload.
+func TestSweepSparesAnUploadThatBeginsMeanwhile(t *testing.T) {
+	c, blobs := withImages(t)
+	blobs.beforeSweep = func() {
+		_, err := c.CreateImage(t.Context(), Operator, ImageRequest{Name: "disk", Bytes: 1024})
+		require.NoError(t, err)
+		_, err = c.UploadImage(t.Context(), Operator, "disk", 0, sector())
+		require.NoError(t, err)
+	}
+	require.NoError(t, c.SweepImages(t.Context()))
+	image, err := c.UploadImage(t.Context(), Operator, "disk", 512, sector())
+	if err != nil || image.State != cluster.ImageActive {
+		t.Errorf("after the rest of its content the image is %+v, %v", image, err)
+	}
+}
+
+func TestImageIsDeletedDuringItsUpload(t *testing.T) {
+	c, blobs := withImages(t)
+	image, err := c.CreateImage(t.Context(), Operator, ImageRequest{Name: "disk", Bytes: 512})
+	require.NoError(t, err)
+	blobs.afterAppend = func() { require.NoError(t, c.DeleteImage(t.Context(), Operator, "disk")) }
+	_, err = c.UploadImage(t.Context(), Operator, "disk", 0, sector())
+	if !errors.Is(err, cluster.ErrNotFound) || blobs.Uploaded(image.ID) != 0 {
+		t.Errorf("%v, and %d bytes are left; want that the image is not found", err, blobs.Uploaded(image.ID))
+	}
+}
