@@ -20,7 +20,7 @@ func (s *session) logs() *cli.Command {
 		UsageText: "  ciao logs web-1 --tail 20\n  ciao logs -f web-1 web-2", BashComplete: s.completeAll(instances),
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Destination: &logs.Follow, Usage: "go on with what they print, until they end or Ctrl-C"},
-			&cli.IntFlag{Name: "tail", Aliases: []string{"n"}, Value: -1, Destination: &logs.Tail, Usage: "only the last `LINES`; -1 is all"},
+			&cli.IntFlag{Name: "tail", Aliases: []string{"n"}, Value: -1, Destination: &logs.Tail, Usage: "only the last `LINES`, or all"},
 		},
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {
 			if args = unique(args); len(args) == 1 {

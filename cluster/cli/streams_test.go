@@ -46,6 +46,9 @@ func TestLogs(t *testing.T) {
 	if out := works(t, "logs", "web", "--follow"); out != "started\nstopped\n" {
 		t.Errorf("after the end: %q", out)
 	}
+	if out := works(t, "logs", "web", "--tail", "all"); out != "started\nstopped\n" {
+		t.Errorf("all lines, as docker asks for them: %q", out)
+	}
 	refuses(t, 3, []string{"logs", "wed"}, "did you mean web")
 	refuses(t, 2, []string{"logs"}, "INSTANCE is missing")
 	refuses(t, 2, []string{"logs", "web", "--tail", "-2"}, "tail")

@@ -3,10 +3,14 @@ package terminal
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"strings"
 
 	"github.com/dustin/go-humanize"
 )
+
+// grouped is how many write thousands. Of so small a unit nobody means thousandths.
+var grouped = regexp.MustCompile(`^[1-9][0-9]{0,2}\.[0-9]{3}[BbKkMm]`)
 
 // Size reads an amount of memory or disk, in bytes. K, M, G and T are powers of 1024, as KiB, MiB,
 // GiB and TiB; kB, MB, GB and TB are powers of 1000. unit is what a number without one has, such as
@@ -24,6 +28,9 @@ func Size(text, unit string) (bytes int64, err error) {
 		given = unit
 	case len(given) == 1 && strings.ContainsAny(given, "kKmMgGtT"):
 		given += "i"
+	}
+	if grouped.MatchString(number + given) {
+		return 0, fmt.Errorf("%q has a point that may group digits; write 1500MiB for fifteen hundred, 1.5GiB for one and a half", text)
 	}
 	amount, err := humanize.ParseBytes(number + given)
 	if err != nil || given == "" || amount == 0 || amount > math.MaxInt64 {

@@ -15,8 +15,11 @@ var (
 )
 
 // forLibrary rewrites a flag's value where package flag would not read what people mean: it takes
-// 010 for eight, and knows no days.
+// 010 for eight, and knows no days. A number whose default of -1 stands for all takes that word.
 func forLibrary(flag cli.Flag, value string) string {
+	if number, ok := flag.(*cli.IntFlag); ok && number.Value == -1 && value == "all" {
+		return "-1"
+	}
 	switch flag.(type) {
 	case *cli.IntFlag, *cli.Int64Flag, *cli.UintFlag, *cli.Uint64Flag:
 		return leadingZeros.ReplaceAllString(value, "$1$2")
