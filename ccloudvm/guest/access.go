@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"golang.org/x/crypto/ssh"
 )
@@ -17,6 +18,8 @@ type Access struct {
 	User    string
 	Key     ssh.Signer
 	HostKey ssh.PublicKey // the only host key that is accepted
+	// how long [Wait] repeats a login that is refused; zero is as long as it waits
+	RefusalLimit time.Duration
 }
 
 // Files are what [Access.WriteFiles] leaves.

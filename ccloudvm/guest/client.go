@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -130,6 +131,7 @@ func Wait(ctx context.Context, a Access) (*Client, error) {
 	patience := []time.Duration{time.Second, time.Second, 2 * time.Second, time.Second, time.Second, 0}
 	patient := 8 * time.Second
 	pause := 50 * time.Millisecond
+	var refused time.Time // for the first time
 	for try := 0; ; try++ {
 		allowed := patience[try%len(patience)]
 		if allowed == 0 {
@@ -141,6 +143,11 @@ func Wait(ctx context.Context, a Access) (*Client, error) {
 		}
 		if errors.Is(err, ErrIdentity) {
 			return nil, err
+		}
+		if errors.Is(err, ErrRefused) && a.RefusalLimit > 0 {
+			if refused = cmp.Or(refused, time.Now()); time.Since(refused) >= a.RefusalLimit {
+				return nil, err
+			}
 		}
 		select {
 		case <-ctx.Done():

@@ -12,8 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/crypto/ssh"
+
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func access(t *testing.T, address string) guest.Access {
@@ -42,6 +45,26 @@ func TestSilentServerHasALimit(t *testing.T) {
 	}
 	if _, err := guest.Wait(ctx, access(t, l.Addr().String())); !errors.Is(err, guest.ErrUnreachable) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Wait = %v, want both what happened last and the end of the context", err)
+	}
+}
+
+func TestRefusalHasALimit(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	a := access(t, l.Addr().String())
+	a.HostKey, a.RefusalLimit = a.Key.PublicKey(), time.Millisecond
+	config := &ssh.ServerConfig{PublicKeyCallback: func(ssh.ConnMetadata, ssh.PublicKey) (*ssh.Permissions, error) { return nil, errors.New("no") }}
+	config.AddHostKey(a.Key)
+	go func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			ssh.NewServerConn(conn, config) // it closes the connection
+		}
+	}()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := guest.Wait(ctx, a); !errors.Is(err, guest.ErrRefused) || ctx.Err() != nil {
+		t.Errorf("Wait = %v, want the refusal before the context ends", err)
 	}
 }
 

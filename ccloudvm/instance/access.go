@@ -52,10 +52,16 @@ func (m *Manager) Enter(ctx context.Context, name string) (*guest.Client, error)
 	return m.dial(ctx, r, stretch(run.Accelerator, sshLimit))
 }
 
+// refusalLimit is how long a guest that had the key already may refuse it.
+const refusalLimit = 10 * time.Second
+
 func (m *Manager) dial(ctx context.Context, r *Record, limit time.Duration) (*guest.Client, error) {
 	access, err := m.access(r)
 	if err != nil {
 		return nil, err
+	}
+	if r.Complete {
+		access.RefusalLimit = refusalLimit
 	}
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -65,6 +71,8 @@ func (m *Manager) dial(ctx context.Context, r *Record, limit time.Duration) (*gu
 		return client, nil
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
+	case errors.Is(err, guest.ErrRefused) && r.Complete:
+		return nil, guestError(err, "%s refuses your key, because its ~%s/.ssh/authorized_keys or the settings of its sshd were changed: restore a snapshot, or create it anew", r.Name, r.User)
 	case errors.Is(err, guest.ErrIdentity) || errors.Is(err, guest.ErrRefused):
 		return nil, guestError(err, "cannot enter %s: %v", r.Name, err)
 	case limited.Err() != nil:
