@@ -21,6 +21,9 @@ func inspect(ctx context.Context, file io.ReaderAt, size int64, wanted cluster.I
 	if _, err := file.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
 		return "", 0, err
 	}
+	if name := foreign(head); name != "" && wanted != cluster.FormatRaw {
+		return "", 0, fmt.Errorf("%w: the file is a disk in the format %s; convert it with `qemu-img convert -O qcow2 FILE disk.qcow2`", cluster.ErrInvalid, name)
+	}
 	format, err = sniff(head)
 	if err != nil {
 		return "", 0, err
@@ -57,6 +60,27 @@ var compressed = []struct {
 	command string
 }{
 	{"\x1f\x8b", "gunzip"}, {"\xfd7zXZ\x00", "unxz"}, {"\x28\xb5\x2f\xfd", "unzstd"}, {"BZh", "bunzip2"},
+	{"PK\x03\x04", "unzip"}, {"7z\xbc\xaf\x27\x1c", "7z x"}, {"\x04\x22\x4d\x18", "unlz4"},
+}
+
+// foreignDisks are the marks of other hypervisors' disks, which would pass for raw ones and never
+// boot. A VHD of fixed size has none at its beginning, and is a raw disk indeed.
+var foreignDisks = []struct {
+	offset      int
+	magic, name string
+}{
+	{0, "KDMV", "VMDK"}, {0, "# Disk DescriptorFile", "VMDK"}, {64, "\x7f\x10\xda\xbe", "VDI"}, {0, "vhdxfile", "VHDX"},
+	{0, "conectix", "VHD"}, {0, "QED\x00", "QED"}, {0, "WithoutFreeSpace", "Parallels"}, {0, "WithouFreSpacExt", "Parallels"},
+}
+
+// foreign names the format of a disk that must be converted; empty for all else.
+func foreign(head []byte) string {
+	for _, disk := range foreignDisks {
+		if len(head) > disk.offset && bytes.HasPrefix(head[disk.offset:], []byte(disk.magic)) {
+			return disk.name
+		}
+	}
+	return ""
 }
 
 func sniff(head []byte) (cluster.ImageFormat, error) {

@@ -9,11 +9,15 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/iotest"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 const upload = "33333333-3333-4333-8333-333333333333"
@@ -147,6 +151,7 @@ func TestCompleteRefusesIncompleteContent(t *testing.T) {
 		{"tar cut in a file", two[:700], "", "", "cut off"},
 		{"tar cut between files", two[:512+1024], "", "", "it has no end"},
 		{"compressed", append([]byte("\x1f\x8b\x08"), make([]byte, 600)...), "", "", "gunzip"},
+		{"zip", append([]byte("PK\x03\x04"), make([]byte, 508)...), "", "", "unzip"},
 		{"text", []byte("<html>404</html>"), "", "", "whole sectors"},
 		{"tar for a disk", archive(t, "a"), cluster.FormatQcow2, "", "is tar and not qcow2"},
 	}
@@ -165,6 +170,22 @@ func TestCompleteRefusesIncompleteContent(t *testing.T) {
 				t.Errorf("it became a blob: %v", err)
 			}
 		})
+	}
+}
+
+func TestDisksOfOtherHypervisorsAreRefused(t *testing.T) {
+	require.Command(t, "qemu-img")
+	for format, name := range map[string]string{"vmdk": "VMDK", "vdi": "VDI", "vhdx": "VHDX", "vpc": "VHD", "qed": "QED", "parallels": "Parallels"} {
+		file := filepath.Join(t.TempDir(), "disk")
+		if said, err := exec.CommandContext(t.Context(), "qemu-img", "create", "-f", format, file, "1M").CombinedOutput(); err != nil {
+			t.Fatalf("make a disk of format %s: %v: %s", format, err, said)
+		}
+		data, err := os.ReadFile(file)
+		require.NoError(t, err)
+		_, _, err = inspect(t.Context(), bytes.NewReader(data), int64(len(data)), "")
+		if !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), name+"; convert it") {
+			t.Errorf("%s: %v, want the way to convert it", format, err)
+		}
 	}
 }
 
