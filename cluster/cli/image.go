@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"crypto/sha512"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 
@@ -33,11 +36,14 @@ writes. Where an upload was interrupted, the same command resumes it.`,
 			&cli.StringFlag{Name: "file", Destination: &file, Usage: "`FILE` with the image"},
 			&cli.StringFlag{Name: "visibility", Destination: &visibility, Usage: "`WHOSE` it is: private (default), or public or internal (operator)"},
 			&cli.StringFlag{Name: "format", Destination: &format, Usage: "`FORMAT` of the file: " + strings.Join(imageFormats(), ", ") + " (default a guess)"},
-			&cli.StringFlag{Name: "digest", Destination: &request.Digest, Usage: "refuse a file that has not this digest: `sha256:HEX`"},
+			&cli.StringFlag{Name: "digest", Destination: &request.Digest, Usage: "refuse a file without this `DIGEST` of sha256sum or sha512sum"},
 		},
 		Action: func(run *cli.Context) error {
 			if file == "" {
 				return terminal.Usage("say which file with --file")
+			}
+			if file == "-" {
+				return terminal.Usage("an image is read twice, so it cannot come from standard input; write it to a file first")
 			}
 			request.Name, request.Visibility, request.Format = run.Args().First(), cluster.Visibility(visibility), cluster.ImageFormat(format)
 			operator := request.Visibility == cluster.Public || request.Visibility == cluster.Internal
@@ -110,16 +116,42 @@ func measure(ctx context.Context, request *api.CreateImage, file *os.File, shown
 		return terminal.Usage("--file %s is not a file", file.Name())
 	}
 	request.Bytes = info.Size()
-	sum := sha256.New()
-	if _, err := io.Copy(sum, shown.of("reading", request.Bytes, 0, readerOf(ctx, file))); err != nil {
+	algorithm, wanted, err := parseDigest(request.Digest)
+	if err != nil {
+		return err
+	}
+	sums := map[string]hash.Hash{"sha256": sha256.New()}
+	var into io.Writer = sums["sha256"]
+	if algorithm == "sha512" {
+		sums[algorithm] = sha512.New()
+		into = io.MultiWriter(into, sums[algorithm])
+	}
+	if _, err := io.Copy(into, shown.of("reading", request.Bytes, 0, readerOf(ctx, file))); err != nil {
 		return fmt.Errorf("read %s: %w", file.Name(), err)
 	}
-	digest := "sha256:" + hex.EncodeToString(sum.Sum(nil))
-	if wanted := cmp.Or(request.Digest, digest); wanted != digest {
-		return fmt.Errorf("%s: %w: its digest is %s and not %s: it was damaged, or it is another file", file.Name(), cluster.ErrInvalid, digest, wanted)
+	if got := hex.EncodeToString(sums[algorithm].Sum(nil)); cmp.Or(wanted, got) != got {
+		return fmt.Errorf("%s: %w: its digest is %s:%s and not %[3]s:%[5]s: it was damaged, or it is another file", file.Name(), cluster.ErrInvalid, algorithm, got, wanted)
 	}
-	request.Digest = digest
+	request.Digest = "sha256:" + hex.EncodeToString(sums["sha256"].Sum(nil))
 	return nil
+}
+
+// writtenDigest is a digest as sites and programs print it: with the algorithm or without, in
+// either case, and perhaps with the file's name behind it.
+var writtenDigest = regexp.MustCompile(`^\s*(?:(?:sha256:)?([0-9a-f]{64})|(?:sha512:)?([0-9a-f]{128}))(?:\s.*)?\s*$`)
+
+// parseDigest reads --digest. Without one, the sum is empty.
+func parseDigest(text string) (algorithm, sum string, err error) {
+	switch found := writtenDigest.FindStringSubmatch(strings.ToLower(text)); {
+	case text == "":
+		return "sha256", "", nil
+	case found == nil:
+		return "", "", terminal.Usage("--digest %q is not what sha256sum or sha512sum prints: 64 or 128 hexadecimal digits", text)
+	case found[1] != "":
+		return "sha256", found[1], nil
+	default:
+		return "sha512", found[2], nil
+	}
 }
 
 // begun is the image of that name if an upload of the same content to it was cut.

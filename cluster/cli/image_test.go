@@ -4,7 +4,9 @@ import (
 	"archive/tar"
 	"bytes"
 	"crypto/sha256"
+	"crypto/sha512"
 	"encoding/hex"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // rootfs is a file with a tar and its digest.
@@ -82,4 +85,21 @@ func TestInterruptedUploadResumes(t *testing.T) {
 	if got := works(t, "create", "image", "root", "--file", file, "-f", "{{.state}} {{.uploaded}}"); got != "active 2048\n" {
 		t.Errorf("went on to %q", got)
 	}
+}
+
+func TestDigestsAsTheyArePrinted(t *testing.T) {
+	start(t)
+	file, digest := rootfs(t)
+	data, err := os.ReadFile(file)
+	require.NoError(t, err)
+	sum, long := strings.TrimPrefix(digest, "sha256:"), fmt.Sprintf("%x", sha512.Sum512(data))
+	for i, typed := range []string{sum, strings.ToUpper(digest), sum + "  root.tar\r\n", long, "sha512:" + long} {
+		if got := works(t, "create", "image", fmt.Sprint("i", i), "--file", file, "--digest", typed, "-f", "{{.digest}}"); got != digest+"\n" {
+			t.Errorf("--digest %q: the image has %q", typed, got)
+		}
+	}
+	for typed, says := range map[string]string{sum[:32]: "64 or 128", "sha512:" + sum: "64 or 128", sum + "0": "64 or 128", sum + sum: "is sha512:" + long + " and not"} {
+		refuses(t, 2, []string{"create", "image", "x", "--file", file, "--digest", typed}, says)
+	}
+	refuses(t, 2, []string{"create", "image", "x", "--file", "-"}, "write it to a file")
 }
