@@ -20,6 +20,9 @@ func (d *Driver) Start(ctx context.Context, id string) error {
 	if err != nil && full(err.Error()) {
 		return fmt.Errorf("start the container of instance %s: %w", id, noRoom(cluster.ErrUnavailable, err))
 	}
+	if missing := missingProgram(err); missing != nil {
+		return missing
+	}
 	if !cerrdefs.IsNotFound(err) {
 		return classify("start the container of instance "+id, err)
 	}

@@ -146,20 +146,22 @@ func TestPull(t *testing.T) {
 	}
 }
 
-// TestUnknownCommand wants the engine's words and a class that says that trying again is no use.
+// TestUnknownCommand wants the program's name and a class that says that trying again is no use.
 func TestUnknownCommand(t *testing.T) {
 	require.Docker(t)
 	n := newNode(t, "")
-	instance := n.instance(t, "")
-	instance.Spec.Command = []string{"/no/such/program"}
-	if err := n.driver.Create(t.Context(), instance, nil); err != nil {
-		t.Fatal(err)
-	}
-	err := n.driver.Start(t.Context(), instance.ID)
-	if !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), "/no/such/program") {
-		t.Errorf("start of an unknown command: %v", err)
-	}
-	if err := n.driver.Delete(t.Context(), instance.ID); err != nil {
-		t.Error(err)
+	for program, says := range map[string]string{"/no/such/program": `no program "/no/such/program"; correct`, "echo hello": "each word"} {
+		instance := n.instance(t, "")
+		instance.Spec.Command = []string{program}
+		if err := n.driver.Create(t.Context(), instance, nil); err != nil {
+			t.Fatal(err)
+		}
+		err := n.driver.Start(t.Context(), instance.ID)
+		if !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), says) {
+			t.Errorf("start of %s: %v, want %q", program, err, says)
+		}
+		if err := n.driver.Delete(t.Context(), instance.ID); err != nil {
+			t.Error(err)
+		}
 	}
 }
