@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"iter"
 	"slices"
 	"strings"
@@ -144,17 +145,39 @@ func (c *Controller) UploadImage(ctx context.Context, scope, ref string, offset 
 	}
 	image := c.progressOf(found)
 	if image.State != cluster.ImageUploading {
-		return image, fmt.Errorf("image %q: %w: its content is complete and never changes; delete it and create it anew", ref, cluster.ErrConflict)
+		return image, completeAlready(ref)
 	}
 	size, err := blobs.Append(image.ID, offset, image.Bytes, content)
 	if err != nil {
-		return image, fmt.Errorf("image %q: %w", ref, err)
+		return c.failedUpload(ctx, blobs, image, err)
 	}
 	image.Uploaded = size
 	if size < image.Bytes {
 		return image, nil
 	}
 	return c.completeImage(ctx, blobs, image.Image)
+}
+
+// failedUpload says why an upload failed. Its file also goes when somebody else deletes or
+// completes the image meanwhile, and what was written since then belongs to nobody.
+func (c *Controller) failedUpload(ctx context.Context, blobs Blobs, image ImageUpload, failure error) (ImageUpload, error) {
+	now, err := c.Image(ctx, Operator, image.ID)
+	switch {
+	case errors.Is(err, cluster.ErrNotFound):
+		failure = state.NoSuch("image", image.Name)
+	case err == nil && now.State == cluster.ImageActive:
+		image, failure = now, completeAlready(image.Name)
+	case errors.Is(failure, fs.ErrNotExist):
+		return image, fmt.Errorf("image %q: %w: another upload of it has just ended; look at the image, and try again", image.Name, cluster.ErrConflict)
+	default:
+		return image, fmt.Errorf("image %q: %w", image.Name, failure)
+	}
+	_ = blobs.Discard(image.ID) // or the next sweep does
+	return image, failure
+}
+
+func completeAlready(name string) error {
+	return fmt.Errorf("image %q: %w: its content is complete and never changes; delete it and create it anew", name, cluster.ErrConflict)
 }
 
 // completeImage finishes even if the uploader leaves, so that the content need not be checked
@@ -165,10 +188,7 @@ func (c *Controller) completeImage(ctx context.Context, blobs Blobs, image clust
 	defer c.sweeping.RUnlock()
 	content, refusal := blobs.Complete(ctx, image.ID, image.Digest, image.Format)
 	if refusal != nil && !errors.Is(refusal, cluster.ErrInvalid) {
-		if _, err := c.Image(ctx, Operator, image.ID); errors.Is(err, cluster.ErrNotFound) {
-			return ImageUpload{Image: image}, state.NoSuch("image", image.Name) // deleted meanwhile, with its upload
-		}
-		return ImageUpload{Image: image, Uploaded: image.Bytes}, fmt.Errorf("image %q: %w", image.Name, refusal)
+		return c.failedUpload(ctx, blobs, ImageUpload{Image: image, Uploaded: image.Bytes}, refusal)
 	}
 	err := c.update(ctx, func(tx store.Tx) error {
 		current, err := state.Images.Get(tx, image.ID)

@@ -70,3 +70,18 @@ func TestImageIsDeletedDuringItsUpload(t *testing.T) {
 		t.Errorf("%v, and %d bytes are left; want that the image is not found", err, blobs.Uploaded(image.ID))
 	}
 }
+
+// A client whose connection broke sends the rest again, while its first request still runs.
+func TestUploadIsCompletedByAnother(t *testing.T) {
+	c, blobs := withImages(t)
+	_, err := c.CreateImage(t.Context(), Operator, ImageRequest{Name: "disk", Bytes: 512})
+	require.NoError(t, err)
+	blobs.afterAppend = func() {
+		blobs.afterAppend = func() {}
+		_, err := c.UploadImage(t.Context(), Operator, "disk", 512, bytes.NewReader(nil))
+		require.NoError(t, err)
+	}
+	if image, err := c.UploadImage(t.Context(), Operator, "disk", 0, sector()); !errors.Is(err, cluster.ErrConflict) || image.State != cluster.ImageActive {
+		t.Errorf("%+v, %v; want an active image and a conflict", image, err)
+	}
+}
