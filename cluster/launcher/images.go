@@ -3,6 +3,7 @@ package launcher
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
@@ -23,19 +24,32 @@ func (j *job) image(ctx context.Context, progress func(step, message string)) (*
 	if wanted == nil {
 		return nil, nil
 	}
-	path, err := j.launcher.fetchImage(ctx, wanted, j.launcher.usesImage, func(message string) { progress("pull", message) })
+	path, err := j.launcher.fetchImage(ctx, wanted, func(message string) { progress("pull", message) })
 	return &driver.Image{ImageContent: wanted.Content, Path: path}, err
 }
 
-func (l *Launcher) fetchImage(ctx context.Context, wanted *payload.Image, inUse func(digest string) bool, progress func(message string)) (path string, err error) {
+func (l *Launcher) fetchImage(ctx context.Context, wanted *payload.Image, progress func(message string)) (path string, err error) {
 	if l.config.Images == nil {
 		return "", fmt.Errorf("image %s: %w: this node fetches no images", wanted.Content.Name, cluster.ErrInvalid)
 	}
-	path, err = l.config.Images.Fetch(ctx, wanted.Content, wanted.Controller, inUse, progress)
+	path, err = l.config.Images.Fetch(ctx, wanted.Content, wanted.Controller, l.usesImage, progress)
 	return path, cluster.Wrap(err, "image %s", wanted.Content.Name)
 }
 
-// usesImage says whether an instance of the node starts from a content, or is about to.
+// keepImage keeps a content in the cache while a volume is made from it.
+func (l *Launcher) keepImage(digest string) (release func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.copied = append(l.copied, digest)
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		at := slices.Index(l.copied, digest)
+		l.copied = slices.Delete(l.copied, at, at+1)
+	}
+}
+
+// usesImage says whether an instance or a volume of the node starts from a content, or is about to.
 func (l *Launcher) usesImage(digest string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -44,7 +58,7 @@ func (l *Launcher) usesImage(digest string) bool {
 			return true
 		}
 	}
-	return false
+	return slices.Contains(l.copied, digest)
 }
 
 // needs notes which image and volumes an instance needs on the node.

@@ -40,6 +40,7 @@ type Launcher struct {
 	mu         sync.Mutex
 	owners     map[string]*owner
 	allocated  cluster.Resources // sum of what owners reported
+	copied     []string          // digests of the images that volumes are being made from, one for each
 	tombstones *tombstones
 	unreadable map[string]bool // directories that are not touched
 	sent       nodeStatus      // the status that the cluster received last

@@ -115,9 +115,8 @@ func (l *Launcher) makeVolume(ctx context.Context, v payload.Volume, progress fu
 func (l *Launcher) fillVolume(ctx context.Context, keeper storage.Driver, v payload.Volume, progress func(message string)) error {
 	origin := storage.Origin{Volume: v.Source}
 	if v.Image != nil {
-		// The cache may remove the file before it is opened. Then the start is retried.
-		inUse := func(digest string) bool { return digest == v.Image.Content.Digest || l.usesImage(digest) }
-		path, err := l.fetchImage(ctx, v.Image, inUse, progress)
+		defer l.keepImage(v.Image.Content.Digest)()
+		path, err := l.fetchImage(ctx, v.Image, progress)
 		if err != nil {
 			return fmt.Errorf("volume %s: %w", v.Name, err)
 		}
