@@ -26,7 +26,7 @@ const MaxTenantSSHKeys = 50
 // ParseSSHKey reads a file with one public key and returns the line with the key and its comment.
 // All errors are ErrInvalid. They never repeat the content, because it may be a secret.
 func ParseSSHKey(content string) (line, fingerprint string, err error) {
-	if strings.Contains(content, "PRIVATE KEY") {
+	if strings.Contains(content, "PRIVATE KEY") || strings.Contains(content, "PuTTY-User-Key-File") {
 		return "", "", fmt.Errorf("%w: that is a private key, which nobody but its owner may ever see; give the public one, of the file with .pub behind its name", ErrInvalid)
 	}
 	if len(content) > maxSSHKey {
@@ -36,6 +36,10 @@ func ParseSSHKey(content string) (line, fingerprint string, err error) {
 	content = strings.TrimPrefix(content, "\ufeff")
 	key, comment, options, rest, err := ssh.ParseAuthorizedKey([]byte(content))
 	switch {
+	case err != nil && strings.Contains(content, "BEGIN SSH2 PUBLIC KEY"):
+		return "", "", fmt.Errorf("%w: the key is in the form that PuTTY saves; `ssh-keygen -i -f FILE` prints it as one line, which is needed", ErrInvalid)
+	case err != nil && strings.Contains(content, "AAAA"): // every key begins so
+		return "", "", fmt.Errorf("%w: the key is cut off or broken into lines; copy it again, as one line that begins with its type, such as ssh-ed25519", ErrInvalid)
 	case err != nil:
 		return "", "", fmt.Errorf("%w: that is not a public key; give a file such as ~/.ssh/id_ed25519.pub, which ssh-keygen makes", ErrInvalid)
 	case len(options) > 0:

@@ -7,7 +7,8 @@ import (
 )
 
 func (s WorkloadSpec) validateContainer(problems *Problems) {
-	problems.AddIf(!validImage(s.Image), "image", "a container needs the reference of an image, such as debian:12")
+	problems.AddIf(s.Image == "", "image", "a container needs the reference of an image, such as debian:12")
+	problems.AddIf(s.Image != "" && !validImage(s.Image), "image", "%q is not the reference of an image, such as debian:12 or registry.example/team/app:1, without blanks and without https:// in front", s.Image)
 	if !slices.Contains([]PullPolicy{PullMissing, PullNever}, s.Pull) {
 		problems.Add("pull", "%q is not a pull policy; use missing or never", s.Pull)
 	}
