@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 )
@@ -177,7 +178,7 @@ func (m *Manager) layerUsers(names []string, layers []layer) (map[string][]strin
 	users := map[string][]string{}
 	for _, name := range names {
 		r, err := m.load(name)
-		if errors.Is(err, fs.ErrNotExist) { // it has no disk yet
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, ccloudvm.ErrNotFound) { // it has no disk yet, or no more
 			continue
 		}
 		if err != nil {

@@ -3,7 +3,11 @@ package instance
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,6 +30,9 @@ func (m *Manager) List(ctx context.Context) ([]ccloudvm.Instance, error) {
 	for i, name := range names {
 		group.Go(func() {
 			r, err := m.load(name)
+			if m.inPassing(name, err) {
+				return
+			}
 			if err != nil {
 				list[i] = ccloudvm.Instance{Name: name, State: ccloudvm.StateFailed, Reason: err.Error(), Directory: m.Layout.Dir(name)}
 				return
@@ -34,7 +41,20 @@ func (m *Manager) List(ctx context.Context) ([]ccloudvm.Instance, error) {
 		})
 	}
 	group.Wait()
-	return list, nil
+	return slices.DeleteFunc(list, func(i ccloudvm.Instance) bool { return i.Name == "" }), nil
+}
+
+// inPassing says whether a record could not be loaded only because a command is about to write it,
+// or has just deleted the instance.
+func (m *Manager) inPassing(name string, err error) bool {
+	if !errors.Is(err, fs.ErrNotExist) {
+		return errors.Is(err, ccloudvm.ErrNotFound)
+	}
+	if held(m.Layout.Dir(name) + lockSuffix) {
+		return true
+	}
+	_, err = os.Stat(m.Layout.Dir(name))
+	return err != nil
 }
 
 // Get describes one instance.

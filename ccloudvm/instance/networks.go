@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -275,28 +276,45 @@ func (m *Manager) pruneNetworks(ctx context.Context, names []string, dryRun bool
 	if dryRun {
 		return list, nil
 	}
+	var pruned []string
 	for _, network := range list {
-		for _, name := range left[network] {
-			if err := m.forgetNetwork(ctx, name, network); err != nil {
-				return nil, err
-			}
+		if unused, err := m.forgetNetwork(ctx, network, left[network]); err != nil {
+			return nil, err
+		} else if unused {
+			pruned = append(pruned, network)
 		}
 	}
-	return list, nil
+	return pruned, nil
 }
 
-// forgetNetwork removes what an instance still has of a network that it has left.
-func (m *Manager) forgetNetwork(ctx context.Context, name, network string) error {
-	held, r, err := m.take(ctx, name, "prune")
-	if err != nil {
-		return err
+// forgetNetwork removes what instances still have of a network that they have left. It does nothing
+// and returns false if one has come back meanwhile, for which it needs no new address.
+func (m *Manager) forgetNetwork(ctx context.Context, network string, names []string) (unused bool, err error) {
+	var records []*Record
+	for _, name := range names {
+		held, r, err := m.take(ctx, name, "prune")
+		if errors.Is(err, ccloudvm.ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return false, err
+		}
+		defer held.release()
+		if slices.Contains(r.Spec.VM.Networks, network) {
+			return false, nil
+		}
+		records = append(records, r)
 	}
-	defer held.release()
-	delete(r.Networks, network)
-	if sockets, err := qemu.SocketDir(m.Layout.Dir(name)); err == nil {
-		os.RemoveAll(m.Layout.networkDir(sockets, network))
+	for _, r := range records {
+		delete(r.Networks, network)
+		if sockets, err := qemu.SocketDir(m.Layout.Dir(r.Name)); err == nil {
+			os.RemoveAll(m.Layout.networkDir(sockets, network))
+		}
+		if err := m.save(r); err != nil {
+			return false, err
+		}
 	}
-	return m.save(r)
+	return true, nil
 }
 
 // standardMAC is the address of the first network device of a QEMU that is told none.

@@ -102,6 +102,10 @@ func TestNetworksOfStoppedInstances(t *testing.T) {
 	if err != nil || !strings.Contains(string(config), r.MAC) || !strings.Contains(string(config), `["10.213.2.3/24", "fd00:10:213:2::3/64"]`) {
 		t.Errorf("the clone is told %v\n%s", err, config)
 	}
+	// as if prune had looked before they came back
+	if unused, err := m.forgetNetwork(t.Context(), "lab", []string{"web", "other"}); unused || err != nil || len(in("web")) != 2 {
+		t.Errorf("a network in use is forgotten: %v, %v, %q", unused, err, in("web"))
+	}
 	edit(workload.NoNetwork)
 	if got := in("web"); len(got) > 0 {
 		t.Errorf("after it left all: %q", got)

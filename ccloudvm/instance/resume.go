@@ -47,6 +47,10 @@ func (m *Manager) Resume(ctx context.Context, name string, report Report) (cclou
 	case r.Request == nil:
 		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " was made by an older ccloudvm, which did not keep what it takes to go on: delete it and create it again"}
 	}
+	// A prune that began before the instance was locked must end first.
+	if err := m.allocate(ctx, func([]string) error { return nil }); err != nil {
+		return ccloudvm.Instance{}, err
+	}
 	r.Request.Keep = true
 	c, err := m.creation(ctx, *r.Request, report)
 	if err != nil {

@@ -3,7 +3,9 @@ package qemu
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -25,7 +27,11 @@ func SocketDir(dir string) (string, error) {
 	}
 	sum := sha256.Sum256([]byte(absolute))
 	path := filepath.Join(base, "ccloudvm-"+strconv.Itoa(os.Getuid()), hex.EncodeToString(sum[:6]))
-	if err := os.MkdirAll(path, 0o700); err != nil {
+	err = os.MkdirAll(path, 0o700)
+	for try := 0; try < 10 && errors.Is(err, fs.ErrNotExist); try++ { // the last other machine took the parent away
+		err = os.MkdirAll(path, 0o700)
+	}
+	if err != nil {
 		return "", fmt.Errorf("making the runtime directory: %w", err)
 	}
 	for _, p := range []string{filepath.Dir(path), path} {
