@@ -40,4 +40,8 @@ func (p *binary) mountsWhileItRuns(name string) {
 	p.must("unmount", name, folders[2])
 	p.must("mount", folders[2], name+":/srv/c")
 	p.must("run", name, "--", "grep", "-q", "c", "/srv/c/file")
+	p.must("unmount", name, folders[2])
+	home := strings.TrimSpace(p.must("run", name, "--", "sh", "-c", "echo $HOME"))
+	p.must("mount", folders[2], name+":"+home+"/go/src/c")
+	p.must("run", name, "--", "mkdir", home+"/go/pkg", home+"/go/src/d") // the way to it is the user's
 }

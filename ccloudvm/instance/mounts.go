@@ -96,7 +96,7 @@ func mount(ctx context.Context, client *guest.Client, user string, shares []cclo
 	}
 	for _, s := range synced {
 		report.say(PhaseNote, "copying %s into the guest", s.Path)
-		prepare := guest.Command{Argv: []string{"sudo", "sh", "-c", `mkdir -p "$1" && chown "$2" "$1"`, "sh", s.InGuest(), user}}
+		prepare := guest.Command{Argv: []string{"sh", "-c", `mkdir -p "$1" 2>/dev/null || sudo mkdir -p "$1" && sudo chown "$2" "$1"`, "sh", s.InGuest(), user}}
 		if err := client.Run(ctx, prepare); err != nil {
 			return guestError(err, "cannot make %s in the guest: %v", s.InGuest(), err)
 		}

@@ -2,9 +2,17 @@
 # the path, the path as fstab writes it, and the options of each.
 set -e
 listed() { while read -r line; do case $line in "$1"*) return; esac; done < "$2"; return 1; }
+# New directories belong to the owner of the one that they are made in: a share at ~/go/src/x must
+# not leave ~/go to root.
+make_way() {
+  first=$1
+  until [ -d "${first%/*}/" ]; do first=${first%/*}; done
+  mkdir -p "$1"
+  chown -R "$(stat -c %u:%g "${first%/*}/")" "$first" 2> /dev/null || true # not within every share
+}
 while [ $# -gt 0 ]; do
   listed "$1 $3 " /etc/fstab || printf '%s\n' "$1 $3 9p $4 0 0" >> /etc/fstab
-  [ -d "$2" ] || mkdir -p "$2"
+  [ -d "$2" ] || make_way "$2"
   tries=0 said= # the kernel takes a moment to find a device that was just plugged in
   until listed "$1 $3 " /proc/mounts || { [ $tries != 0 ] && mountpoint -q "$2"; }; do
     [ $tries = 0 ] || sleep 0.2
