@@ -207,6 +207,8 @@ func TestCloudInitIsChecked(t *testing.T) {
 		for _, test := range []struct{ name, cloudInit, says string }{
 			{"not YAML", "#cloud-config\nruncmd: [\n", "cloud_init: cloud-config, line 2"},
 			{"a key of the wrong type", "#cloud-config\nruncmd: reboot\n", "cloud_init: cloud-config, line 2, column 9: runcmd"},
+			{"a blank in the first line", "# cloud-config\nruncmd: [reboot]\n", "must begin with the line #cloud-config"},
+			{"a comment first", "# ours\n\n#cloud-config\nruncmd: [reboot]\n", "must begin with the line #cloud-config"},
 			{"no first line", "runcmd: [reboot]\n", "cloud_init: must begin with the line #cloud-config"},
 		} {
 			if err := create(test.cloudInit); !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), test.says) {

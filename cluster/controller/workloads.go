@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -69,6 +70,10 @@ func (c *Controller) validateWorkload(workload cluster.Workload) error {
 	return problems.Err()
 }
 
+// missedHeader is #cloud-config with a slip, or below a comment: cloud-init ignores all of such a
+// file. The other kinds of user data begin with #! or ## template.
+var missedHeader = regexp.MustCompile(`^(?i:#( +cloud[-_ ]?|cloud[_ ]?)config\s|#([ \t].*)?\r?\n\s*(#.*\n\s*)*#cloud-config\s)`)
+
 // checkCloudInit finds mistakes that would show only inside the guest.
 func checkCloudInit(userData []byte, problems *cluster.Problems) {
 	switch {
@@ -77,7 +82,7 @@ func checkCloudInit(userData []byte, problems *cluster.Problems) {
 		if err := seed.Validate(userData); err != nil {
 			problems.Add("cloud_init", "%s", err)
 		}
-	case !bytes.HasPrefix(userData, []byte("#")):
+	case !bytes.HasPrefix(userData, []byte("#")), missedHeader.Match(userData):
 		problems.Add("cloud_init", "must begin with the line #cloud-config, or be a script that begins with #!")
 	}
 }
