@@ -46,6 +46,7 @@ func (s *session) createInstance() *cli.Command {
 			if request.Labels, err = parseLabels(labels); err != nil {
 				return nil, err
 			}
+			noteSelectors(streams.Err, labels)
 			if err = addKeys(&request, keys); err != nil {
 				return nil, err
 			}
@@ -182,19 +183,4 @@ func (s *session) createTenant() *cli.Command {
 			return c.CreateTenant(ctx, request)
 		}),
 	})
-}
-
-func parseLabels(texts []string) (map[string]string, error) {
-	if len(texts) == 0 {
-		return nil, nil
-	}
-	labels := make(map[string]string, len(texts))
-	for _, text := range texts {
-		key, value, found := strings.Cut(text, "=")
-		if !found || key == "" {
-			return nil, terminal.Usage("--label is %q; it must be KEY=VALUE", text)
-		}
-		labels[key] = value
-	}
-	return labels, nil
 }

@@ -73,6 +73,7 @@ func (s *session) listInstances() *cli.Command {
 			if len(args) == 1 {
 				filter.Workload = args[0]
 			}
+			noteSelectors(streams.Err, filter.Labels)
 			items, err := s.instances(ctx, c, filter)
 			if err != nil {
 				return err
@@ -131,7 +132,8 @@ func (s *session) listNodes() *cli.Command {
 			&cli.BoolFlag{Name: "network-nodes", Destination: &network, Usage: "only those that run CNCIs"},
 			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "only those that their operator gave the label `KEY=VALUE`; may be repeated"}, &labels),
 		},
-		Action: listed(s, operator, nodeColumns, func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) ([]api.Node, error) {
+		Action: listed(s, operator, nodeColumns, func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) ([]api.Node, error) {
+			noteSelectors(streams.Err, labels)
 			role := ""
 			switch {
 			case compute && network:

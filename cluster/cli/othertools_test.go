@@ -24,7 +24,7 @@ func TestCommandsOfOtherTools(t *testing.T) {
 	}
 	for typed, want := range map[string]string{
 		"stop instnace web": "did you mean instance?", "list pool5": "did you mean pools?", "edit instance web": "`ciao --help` lists what it knows",
-		"list instances --namespace x": "use --tenant", "list instances -q": "use -f '{{.id}}'",
+		"list instances --namespace x": "use --tenant", "list instances -q": "use -f '{{.id}}'", "exec -w /tmp web pwd": "cd DIRECTORY",
 	} {
 		t.Run(typed, func(t *testing.T) { refuses(t, 2, strings.Fields(typed), want) })
 	}

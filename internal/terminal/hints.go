@@ -1,6 +1,7 @@
 package terminal
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -15,7 +16,8 @@ type Hints struct {
 	// the program's name; empty is none. Where it is not sure, a command that is called nearly as
 	// what was typed is proposed first.
 	Command func(words []string) (use string, sure bool)
-	// Flags are flags of other tools and what to use here, all with their hyphens.
+	// Flags are flags of other tools and what to use here, all with their hyphens. A key such as
+	// "exec -w" is for that command alone, and goes first.
 	Flags map[string]string
 }
 
@@ -26,7 +28,7 @@ var destroying = []string{"delete", "remove", "revoke", "quit", "cleanup", "evac
 // unknownFlag names what was meant, if that can be told.
 func (l *line) unknownFlag(name string) error {
 	hint := ""
-	if use := l.program.hints.Flags[name]; use != "" {
+	if use := cmp.Or(l.program.hints.Flags[l.command().Name+" "+name], l.program.hints.Flags[name]); use != "" {
 		hint = "; use " + use
 	} else if near := l.nearFlags(name); len(near) > 0 {
 		hint = "; did you mean " + strings.Join(near, " or ") + "?"

@@ -43,6 +43,9 @@ func (o *Output) Check() error {
 	if !slices.Contains(Formats(), o.Format) {
 		return Usage("%q is not a form of output; use %s", o.Format, strings.Join(Formats(), ", "))
 	}
+	if slices.Contains(Formats(), o.Template) {
+		return Usage("-f takes a template, such as '{{.name}}'; use -o %s", o.Template)
+	}
 	if o.Format == "wide" {
 		o.Format, o.Wide = "table", true
 	}

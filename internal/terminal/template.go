@@ -2,22 +2,34 @@ package terminal
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"text/template"
 )
 
 func (o Output) parse() (*template.Template, error) {
-	parsed, err := template.New("-f").Option("missingkey=error").Funcs(template.FuncMap{"json": toJSON, "join": join}).Parse(o.Template)
+	parsed, err := template.New("-f").Option("missingkey=error").Funcs(template.FuncMap{"json": toJSON, "join": join}).Parse(unescaped(o.Template))
 	if err != nil {
 		return nil, Usage("the template is not one: %w", err)
 	}
 	return parsed, nil
+}
+
+// escapes finds \t and \n, and the actions, whose strings have escapes of their own.
+var escapes = regexp.MustCompile(`(?s)\{\{.*?\}\}|\\[tn]`)
+
+// unescaped has tabs and line ends for \t and \n between the actions, as docker's --format has.
+func unescaped(text string) string {
+	return escapes.ReplaceAllStringFunc(text, func(found string) string {
+		return cmp.Or(map[string]string{`\t`: "\t", `\n`: "\n"}[found], found)
+	})
 }
 
 func toJSON(value any) (string, error) {

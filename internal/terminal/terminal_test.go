@@ -34,6 +34,7 @@ func TestForms(t *testing.T) {
 		{"JSON", Output{Format: "json"}, "{\n  \"items\": [\n    {\n      \"id\": \"a\",\n      \"count\": 123456789,\n      \"tags\": [\n        \"x\",\n        \"y\"\n      ]\n    },\n    {\n      \"id\": \"b\",\n      \"count\": 0,\n      \"tags\": null\n    }\n  ],\n  \"next\": \"\"\n}\n"},
 		{"template over a field without a value", Output{Format: "table", Template: `{{.id}}{{with .note}}: {{.}}{{end}}`}, "a\nb\n"},
 		{"functions of templates", Output{Format: "table", Template: `{{with .tags}}{{join "+" .}}{{end}} {{json .tags}}`}, "x+y [\"x\",\"y\"]\n null\n"},
+		{"escapes of templates", Output{Format: "table", Template: `{{.id}}\t{{"\\t"}}\n`}, "a\t\\t\n\nb\t\\t\n\n"},
 		{"template", Output{Format: "table", Template: `{{.id}}={{.count}}`}, "a=123456789\nb=0\n"},
 		{"yaml", Output{Format: "yaml"}, "items:\n- id: a\n  count: 123456789\n  tags:\n  - x\n  - \"y\"\n- id: b\n  count: 0\n  tags: null\nnext: \"\"\n"},
 	} {

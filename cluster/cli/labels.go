@@ -1,0 +1,37 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+func parseLabels(texts []string) (map[string]string, error) {
+	if len(texts) == 0 {
+		return nil, nil
+	}
+	labels := make(map[string]string, len(texts))
+	for _, text := range texts {
+		key, value, found := strings.Cut(text, "=")
+		if !found || key == "" {
+			return nil, terminal.Usage("--label is %q; it must be KEY=VALUE", text)
+		}
+		labels[key] = value
+	}
+	return labels, nil
+}
+
+// selector is what other tools read as more than one key with its value.
+var selector = regexp.MustCompile(`^[^=]*(!=|==|$)|,[^,=]+=`)
+
+// noteSelectors says how such labels are read here. They are valid, so they are not refused.
+func noteSelectors(w io.Writer, texts []string) {
+	for _, text := range texts {
+		if key, value, _ := strings.Cut(text, "="); selector.MatchString(text) {
+			fmt.Fprintf(w, "warning: --label %q is the one label %q with the value %q; repeat --label KEY=VALUE for several\n", text, key, value)
+		}
+	}
+}
