@@ -29,7 +29,7 @@ func (a *amount) Set(text string) error {
 		*a.into = n
 		return nil
 	}
-	size, err := terminal.Size(strings.TrimRight(text, "iB"), "")
+	size, err := terminal.Size(strings.TrimRight(text, "iIbB"), "")
 	if err != nil {
 		return errors.New("write a size such as 512M, 2G or 1.5G")
 	}

@@ -107,6 +107,11 @@ func into(destination string, sources int) string {
 // is one.
 func inInstance(word string, instances []string) (name, path string, err error) {
 	name, path, ok := strings.Cut(word, ":")
+	if _, host, found := strings.Cut(name, "@"); ok && found && slices.Contains(instances, host) {
+		if _, err := os.Lstat(word); err != nil {
+			return "", "", terminal.Usage("%s: files are copied as the instance's own user; write %s:%s", word, host, path)
+		}
+	}
 	if !ok || instance.CheckName(name) != nil {
 		return "", "", nil
 	}

@@ -57,13 +57,14 @@ func (c *command) port() *cli.Command {
 			{
 				Name: "add", ArgsUsage: "[NAME] PORT…", Usage: "Forward ports of the host, HOST:GUEST or ADDRESS:HOST:GUEST",
 				UsageText: "  ccloudvm port add vm1 8080:80 0.0.0.0:8443:443", BashComplete: c.completeInstance,
-				Description: "A port of the guest has one on the host. A second one replaces the first.",
+				Description: "Several ports of the host may lead to one of the guest. `ccloudvm status` lists them.",
 				Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
 					o := machine{ports: words}
 					overrides, err := o.overrides(run)
 					if err != nil {
 						return err
 					}
+					overrides.KeepPorts = true
 					return c.change(run, m, name, overrides, instance.Removal{})
 				}),
 			},

@@ -116,7 +116,7 @@ func mount(text string) (m ccloudvm.Mount, err error) {
 		}
 	}
 	// The name of a directory may have colons and commas.
-	if at := strings.LastIndex(plain, ":/"); at > 0 && !isDirectory(plain) {
+	if at := max(strings.LastIndex(plain, ":/"), strings.LastIndex(plain, ":~/")); at > 0 && !isDirectory(plain) {
 		plain, m.GuestPath = plain[:at], filepath.Clean(plain[at+1:])
 	}
 	parts := strings.SplitN(plain, ",", 3)

@@ -3,6 +3,7 @@ package cli
 import (
 	"path"
 	"path/filepath"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -34,7 +35,9 @@ func (c *command) unmount() *cli.Command {
 		Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
 			for i, word := range words {
 				words[i] = absolute(word)
-				if as, err := mount(word); err == nil { // as it was mounted
+				if strings.HasPrefix(word, "~/") { // no shell has replaced it: it stood behind NAME:
+					words[i] = path.Clean(word)
+				} else if as, err := mount(word); err == nil { // as it was mounted
 					words[i] = as.InGuest()
 				}
 			}

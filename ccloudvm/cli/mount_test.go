@@ -41,7 +41,7 @@ func (p *binary) mountsWhileItRuns(name string) {
 	p.must("mount", folders[2], name+":/srv/c")
 	p.must("run", name, "--", "grep", "-q", "c", "/srv/c/file")
 	p.must("unmount", name, folders[2])
-	home := strings.TrimSpace(p.must("run", name, "--", "sh", "-c", "echo $HOME"))
-	p.must("mount", folders[2], name+":"+home+"/go/src/c")
-	p.must("run", name, "--", "mkdir", home+"/go/pkg", home+"/go/src/d") // the way to it is the user's
+	p.must("mount", folders[2], name+":~/go/src/c")
+	p.must("run", name, "--", "sh", "-c", "cat ~/go/src/c/file && mkdir ~/go/pkg ~/go/src/d") // the way to it is the user's
+	p.must("unmount", name+":~/go/src/c")
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -50,10 +51,17 @@ the calling shell reads, as a loop reads its list, only with -i.`,
 				}
 			}
 			cmd.Argv, cmd.Stdin = words[behind+1:], c.input(input || tty)
-			return c.inGuest(run.Context, m, name, cmd, tty)
+			err = c.inGuest(run.Context, m, name, cmd, tty)
+			if exitCode(err) == notFound && len(cmd.Argv) == 1 && strings.ContainsAny(cmd.Argv[0], " \t") {
+				fmt.Fprintf(c.streams.Err, "ccloudvm: no shell reads the command; for a whole line write: ccloudvm run %s -- sh -c %s\n", name, guest.Quote(cmd.Argv[0]))
+			}
+			return err
 		}),
 	}
 }
+
+// notFound is the exit code of a shell that lacks a command.
+const notFound = 127
 
 // sharedDir is where the guest has the working directory, or "".
 func sharedDir(ctx context.Context, m *instance.Manager, name string) (string, error) {

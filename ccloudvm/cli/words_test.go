@@ -20,6 +20,7 @@ func TestAmount(t *testing.T) {
 		{"2G", "M", 2048, ""},
 		{"2g", "M", 2048, ""},
 		{"2GB", "M", 2048, ""},
+		{"2gb", "M", 2048, ""},
 		{"2 GiB", "M", 2048, ""},
 		{"512M", "M", 512, ""},
 		{"1.5G", "M", 1536, ""},
@@ -160,6 +161,7 @@ func TestTransfers(t *testing.T) {
 		{"vm1 12:30.log a:b", false, []transfer{in("vm1", "12:30.log", "a:b")}},
 		{"vm1:/a vm2:/b", false, nil},
 		{"f vm3:/tmp", false, nil},
+		{"f root@vm1:/tmp", false, nil},
 		{"f vm1:a .", false, nil},
 		{"a b c d:e", false, nil},
 	}

@@ -137,6 +137,16 @@ func TestEdit(t *testing.T) {
 	if err != nil || after.Spec.VM.CPUs != 3 || after.Spec.VM.DiskGiB != size || len(after.Spec.VM.Ports) != len(before.Spec.VM.Ports)-1 || !strings.Contains(disk(), fmt.Sprintf(`"virtual-size": %d`, size<<30)) {
 		t.Errorf("%+v, %v\n%s", after.Spec.VM, err, disk())
 	}
+	for _, p := range []ccloudvm.Port{{Host: 18082, Guest: 81}, {Host: 18083, Guest: 81}, {Host: 18083, Guest: 81}} {
+		_, err := m.Edit(t.Context(), "web", Overrides{Ports: []ccloudvm.Port{p}, KeepPorts: true}, Removal{})
+		require.NoError(t, err)
+	}
+	if added, err := m.load("web"); err != nil || len(added.Spec.VM.Ports) != len(after.Spec.VM.Ports)+2 {
+		t.Errorf("two ports were added to one of the guest: %+v, %v", added, err)
+	}
+	if _, err := m.Edit(t.Context(), "web", Overrides{MemMiB: 2}, Removal{}); !errors.Is(err, ccloudvm.ErrInvalid) || errors.Is(err, ccloudvm.ErrHost) {
+		t.Errorf("too little memory: %v, want a wrong argument", err)
+	}
 	for text, edit := range map[string]func() ([]string, error){
 		"can only grow":    func() ([]string, error) { return m.Edit(t.Context(), "web", Overrides{DiskGiB: 1}, Removal{}) },
 		"does not lead to": func() ([]string, error) { return m.Edit(t.Context(), "web", Overrides{}, Removal{Ports: []int{1}}) },

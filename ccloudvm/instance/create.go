@@ -46,6 +46,8 @@ type Overrides struct {
 	Drives                          []ccloudvm.Drive
 	Ports                           []ccloudvm.Port
 	HostIP                          string
+	// Ports replace only those with the same two numbers, not all with their port of the guest
+	KeepPorts bool `json:"-"`
 }
 
 // any tells whether there is one.
@@ -65,12 +67,27 @@ func (o Overrides) apply(vm *ccloudvm.VM, origins map[string]workload.Position) 
 	number("qemuport", "qemuport", &vm.QEMUPort, o.QEMUPort)
 	vm.Mounts = workload.MergeMounts(vm.Mounts, o.Mounts)
 	vm.Drives = workload.MergeDrives(vm.Drives, o.Drives)
-	vm.Ports = workload.MergePorts(vm.Ports, o.Ports)
+	vm.Ports = o.ports(vm.Ports)
 	o.networks(vm, origins)
 	if o.HostIP != "" {
 		vm.HostIP = HostIP(o.HostIP)
 		origins["vm.host_ip"] = workload.Position{File: "--hostip"}
 	}
+}
+
+func (o Overrides) ports(had []ccloudvm.Port) []ccloudvm.Port {
+	if !o.KeepPorts {
+		return workload.MergePorts(had, o.Ports)
+	}
+	ports := slices.Clone(had)
+	for _, p := range o.Ports {
+		if at := slices.IndexFunc(had, func(h ccloudvm.Port) bool { return h.Host == p.Host && h.Guest == p.Guest }); at >= 0 {
+			ports[at] = p
+		} else {
+			ports = append(ports, p)
+		}
+	}
+	return ports
 }
 
 // HostIP turns a word such as "localhost" into the host's address.

@@ -94,7 +94,7 @@ func closePorts(r *Record, closed []int) error {
 // dropMounts takes directories away from a record.
 func dropMounts(r *Record, paths []string) error {
 	for _, path := range paths {
-		named := func(m ccloudvm.Mount) bool { return m.InGuest() == path }
+		named := func(m ccloudvm.Mount) bool { return m.InGuest() == inHome(path, r.User) }
 		if !slices.ContainsFunc(r.Spec.VM.Mounts, named) {
 			named = func(m ccloudvm.Mount) bool { return m.Path == path }
 		}

@@ -31,6 +31,8 @@ func TestPlaceMounts(t *testing.T) {
 		{Path: "/home/me"}:                    "/home/me/Home",
 		{Path: "/home/me/src"}:                "/home/me/src",
 		{Path: "/etc", GuestPath: "/mnt/etc"}: "/mnt/etc",
+		{Path: "/src", GuestPath: "~/work"}:   "/home/me/work",
+		{Path: "/src", GuestPath: "~"}:        "",
 		{Path: "/etc"}:                        "",
 		{Path: "/home"}:                       "",
 		{Path: "/home/me/.ssh"}:               "",

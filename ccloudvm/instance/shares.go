@@ -112,6 +112,8 @@ func placeMounts(mounts []ccloudvm.Mount, user string) ([]ccloudvm.Mount, error)
 	home := "/home/" + user
 	mounts = slices.Clone(mounts)
 	for i, m := range mounts {
+		m.GuestPath = inHome(m.GuestPath, user)
+		mounts[i] = m
 		switch place := m.InGuest(); {
 		case place == home && m.GuestPath == "":
 			mounts[i].GuestPath = home + "/Home"
@@ -122,4 +124,12 @@ func placeMounts(mounts []ccloudvm.Mount, user string) ([]ccloudvm.Mount, error)
 		}
 	}
 	return mounts, nil
+}
+
+// inHome writes out the ~ of a path in the guest.
+func inHome(path, user string) string {
+	if path == "~" || strings.HasPrefix(path, "~/") {
+		return "/home/" + user + path[1:]
+	}
+	return path
 }

@@ -163,7 +163,7 @@ func (m *Manager) onDisk(ctx context.Context, name, verb string, work func(r *Re
 	}
 	err = work(r, monitor)
 	var known *ccloudvm.Error
-	if err != nil && !errors.As(err, &known) && ctx.Err() == nil {
+	if err != nil && !errors.As(err, &known) && !errors.Is(err, ccloudvm.ErrInvalid) && ctx.Err() == nil {
 		return hostError("the disk of "+name, err)
 	}
 	return err
