@@ -2,6 +2,7 @@ package terminal
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -41,6 +42,7 @@ func (p *program) help(l *line) error {
 	for _, above := range l.path[:len(l.path)-1] {
 		about.Shared = append(about.Shared, flagEntries(visible(above.Flags))...)
 	}
+	about.Shared = slices.DeleteFunc(about.Shared, func(e entry) bool { return slices.Contains(about.Flags, e) })
 	text, err := templates.Render("terminal/help.txt", about)
 	if err != nil {
 		return err
