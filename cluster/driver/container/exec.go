@@ -21,8 +21,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/pidfd"
 )
 
-// Exec executes a command in the container. If the caller leaves, the command's input ends, and the
-// command is killed if its process is visible from here.
+// Exec executes a command in the container. If the caller leaves, the command is killed if its
+// process is visible from here, and its input ends.
 func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, error) {
 	if err := d.ready(ctx); err != nil {
 		return 0, err
@@ -46,9 +46,8 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 	complaint := &complaint{out: e.Stdout}
 	e.Stdout = complaint
 	if err := d.attend(ctx, made.ID, e, &attached); err != nil {
-		if ctx.Err() != nil {
-			d.endLeft(context.WithoutCancel(ctx), made.ID, e.TTY)
-		}
+		// Before the connection is closed: an engine that cannot write to it calls the command ended.
+		d.endLeft(context.WithoutCancel(ctx), made.ID, e.TTY)
 		return 0, classify(doing, err)
 	}
 	code, err := d.executed(ctx, made.ID, doing)
@@ -62,7 +61,7 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 func (d *Driver) attend(ctx context.Context, execution string, e driver.Execution, attached *types.HijackedResponse) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stop := context.AfterFunc(ctx, attached.Close)
+	stop := context.AfterFunc(ctx, func() { _ = attached.Conn.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 	if e.Stdin != nil {
 		go func() { // it ends with the input, or with the connection

@@ -63,16 +63,18 @@ func execute(s *suite) {
 }
 
 // executionLeft: a command that its caller leaves ends, on a terminal and without, also one that
-// does not look at its input; others and the instance itself go on.
+// does not look at its input or at whether it can write; others and the instance itself go on.
 func executionLeft(s *suite) {
 	executor, ok := s.Driver.(driver.Executor)
 	s.needs(s.Shell && ok, "a shell for commands in its instances")
 	instance := s.instance()
 	s.run(instance)
-	for i, tty := range []bool{false, true} {
+	const silent, talking = "echo begun; exec sleep 98765%d", "trap '' PIPE; while :; do echo begun; done # sleep 98765%d"
+	for i, command := range []string{silent, silent, talking, talking} {
+		tty := i%2 == 1
 		ctx, leave := context.WithCancel(s.ctx)
 		begun := &signalled{text: "begun", seen: make(chan struct{})}
-		e := execution(fmt.Sprintf("echo begun; exec sleep 98765%d", i))
+		e := execution(fmt.Sprintf(command, i))
 		e.TTY, e.Stdout = tty, begun
 		ended := make(chan error, 1)
 		go func() {
