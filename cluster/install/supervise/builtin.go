@@ -89,21 +89,32 @@ func (b *builtin) Apply(ctx context.Context, daemons []Daemon) error {
 		return err
 	}
 	there, err := b.call(ctx, request{Status: true})
-	if err == nil && there.Program != program {
-		_, err = b.call(ctx, request{Leave: true})
-		err = errors.Join(err, errReplaced)
+	if err != nil {
+		err = b.start(ctx)
+	} else if there.Program != program {
+		err = b.replace(ctx)
 	}
 	if err != nil {
-		if err := b.start(ctx); err != nil {
-			return err
-		}
+		return err
 	}
 	_, err = b.call(ctx, request{Apply: daemons})
 	return err
 }
 
-// errReplaced says that the supervisor was asked to make room for a new one.
-var errReplaced = errors.New("the supervisor's program is new")
+// replace has the supervisor leave, and starts its successor when it answers no more. Until then
+// the one could be taken for the other.
+func (b *builtin) replace(ctx context.Context) error {
+	leaving, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	for ask := (request{Leave: true}); ; ask = (request{Status: true}) {
+		if _, err := b.call(leaving, ask); leaving.Err() != nil {
+			return fmt.Errorf("the supervisor of the older program does not leave (%w); %s may say why", context.Cause(leaving), b.config.LogFile("supervisor"))
+		} else if err != nil {
+			return b.start(ctx)
+		}
+		time.Sleep(poll)
+	}
+}
 
 // runningProgram is the kernel's link to this process's program, also after somebody replaced the
 // file (proc(5)).

@@ -2,9 +2,11 @@ package supervise
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -165,6 +167,38 @@ func TestNextSupervisorTakesOver(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// A supervisor that agreed to leave still answers for a moment.
+func TestLeavingSupervisorIsNotTakenForItsSuccessor(t *testing.T) {
+	w := newWorld(t)
+	w.crash()
+	listener, err := net.Listen("unix", w.config.socket())
+	require.NoError(t, err)
+	defer listener.Close()
+	config := w.config
+	config.Program, config.Arguments = "/bin/sleep", []string{"1000"} // the test starts the successor itself
+	applied := make(chan error, 1)
+	go func() { applied <- (&builtin{config}).Apply(t.Context(), []Daemon{sleeper("a")}) }()
+	for range 4 { // the first two ask for its program, and tell it to leave
+		connection, err := listener.Accept()
+		require.NoError(t, err)
+		var in request
+		require.NoError(t, errors.Join(json.NewDecoder(connection).Decode(&in), json.NewEncoder(connection).Encode(answer{Program: "older"}), connection.Close()))
+		if in.Apply != nil {
+			t.Fatal("the one that leaves is given the daemons")
+		}
+	}
+	require.NoError(t, listener.Close())
+	w.eventually("the successor is started", func() error {
+		_, err := os.Stat(config.LogFile("supervisor"))
+		return err
+	})
+	w.serve()
+	require.NoError(t, <-applied)
+	if status := w.status("a"); !status.Running {
+		t.Errorf("the daemon is %+v", status)
+	}
 }
 
 func TestRemoveEndsForgottenProcesses(t *testing.T) {
