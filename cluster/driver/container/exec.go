@@ -46,7 +46,7 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 	complaint := &complaint{out: e.Stdout}
 	e.Stdout = complaint
 	if err := d.attend(ctx, made.ID, e, &attached); err != nil {
-		// Before the connection is closed: an engine that cannot write to it calls the command ended.
+		// Before the connection is closed: an engine that cannot write calls the command ended.
 		d.endLeft(context.WithoutCancel(ctx), made.ID, e.TTY)
 		return 0, classify(doing, err)
 	}
