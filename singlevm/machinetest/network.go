@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/vishvananda/netlink"
@@ -47,11 +48,15 @@ func addresses(context.Context) ([]string, error) {
 	return told, nil
 }
 
-// forwarded are the entries of bridges, without the engine's own, which gets another address
-// whenever the engine starts.
+// learned is an entry that a bridge has made of a frame, and will forget: those that somebody made
+// have a word such as permanent or static behind the bridge's name.
+var learned = regexp.MustCompile(` master \S+ *(stale)?$`)
+
+// forwarded are the lasting entries of bridges, without the engine's own, which gets another
+// address whenever the engine starts.
 func forwarded(ctx context.Context) ([]string, error) {
 	all, err := command("bridge", "fdb", "show")(ctx)
-	return without(all, "master docker0"), err
+	return slices.DeleteFunc(without(all, "master docker0"), learned.MatchString), err
 }
 
 // remaining is how long a route that a router advertised is still good.
