@@ -243,7 +243,8 @@ func TestOtherClustersAreLeftAlone(t *testing.T) {
 		}
 	}()
 	var names []string
-	for deadline := time.Now().Add(time.Minute); len(names) < 3 && time.Now().Before(deadline); time.Sleep(poll) {
+	// A child has its parent's name until it has executed its own program.
+	for deadline := time.Now().Add(time.Minute); (len(names) < 3 || !slices.Contains(names, "sleep")) && time.Now().Before(deadline); time.Sleep(poll) {
 		names = nil
 		for _, p := range marked(cluster) {
 			name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.PID))
