@@ -242,19 +242,19 @@ func TestOtherClustersAreLeftAlone(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	var names []string
 	// A child has its parent's name until it has executed its own program.
-	for deadline := time.Now().Add(time.Minute); (len(names) < 3 || !slices.Contains(names, "sleep")) && time.Now().Before(deadline); time.Sleep(poll) {
-		names = nil
+	(&world{t: t}).eventually("the cluster's processes are found, and no others", func() error {
+		var names []string
 		for _, p := range marked(cluster) {
 			name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.PID))
 			names = append(names, strings.TrimSpace(string(name)))
 		}
-	}
-	slices.Sort(names)
-	if want := []string{"sh", "sleep", "unshare"}; !slices.Equal(names, want) {
-		t.Errorf("the cluster's processes are %q, want %q", names, want)
-	}
+		slices.Sort(names)
+		if want := []string{"sh", "sleep", "unshare"}; !slices.Equal(names, want) {
+			return fmt.Errorf("they are %q, want %q", names, want)
+		}
+		return nil
+	})
 }
 
 func TestBrokenDaemonIsRetriedAndExplained(t *testing.T) {
