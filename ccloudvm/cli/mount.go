@@ -3,6 +3,7 @@ package cli
 import (
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -35,7 +36,7 @@ func (c *command) unmount() *cli.Command {
 		Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
 			for i, word := range words {
 				words[i] = absolute(word)
-				if strings.HasPrefix(word, "~/") { // no shell has replaced it: it stood behind NAME:
+				if slices.Contains(run.Args().Slice(), name+":"+word) && strings.HasPrefix(word, "~/") { // the guest's home
 					words[i] = path.Clean(word)
 				} else if as, err := mount(word); err == nil { // as it was mounted
 					words[i] = as.InGuest()

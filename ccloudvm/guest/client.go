@@ -123,7 +123,7 @@ func explain(ctx context.Context, a Access, err error, stranger bool) error {
 
 // Wait dials until the guest accepts the login. It gives up when ctx ends, with the last error, and
 // at once when something else than the guest answers. It repeats a refused login, because
-// cloud-init starts sshd before it installs the key.
+// cloud-init starts sshd before it installs the key; a.RefusalLimit bounds that.
 func Wait(ctx context.Context, a Access) (*Client, error) {
 	// QEMU's user network accepts connections when the guest has no network yet, and then tries to
 	// reach it for minutes with ever longer pauses, so a new attempt finds the guest sooner than an
