@@ -40,6 +40,35 @@ func Wrap(err error, format string, args ...any) error {
 	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), err)
 }
 
+// A RefError names the resource that an error is about: the one that was not found, or the name
+// that is taken. It may be another resource than the request's, such as a workload's image.
+type RefError struct {
+	Kind string // singular, as in commands: instance, ssh-key, external-ip
+	Ref  string // the name or id
+	Err  error
+}
+
+func (e *RefError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the error with the class.
+func (e *RefError) Unwrap() error { return e.Err }
+
+// About adds the resource that err is about, and leaves its text alone. The noun is written as in a
+// sentence, such as "SSH key".
+func About(noun, ref string, err error) error {
+	return &RefError{Kind: strings.ToLower(strings.ReplaceAll(noun, " ", "-")), Ref: ref, Err: err}
+}
+
+// NotFound returns a [RefError] of class ErrNotFound.
+func NotFound(noun, ref string) error {
+	return About(noun, ref, fmt.Errorf("%s %q: %w", noun, ref, ErrNotFound))
+}
+
+// NameTaken returns a [RefError] of class ErrExists, which ends with the remedy.
+func NameTaken(noun, name, remedy string) error {
+	return About(noun, name, fmt.Errorf("%s name %q: %w: %s", noun, name, ErrExists, remedy))
+}
+
 // DiskFull replaces an error that was caused by a full disk by one that says what to do. It returns
 // other errors unchanged.
 func DiskFull(directory string, err error) error {

@@ -17,6 +17,8 @@ type Problem struct {
 	Status int             `json:"status"`
 	Detail string          `json:"detail" doc:"one sentence that says what to do next"`
 	Code   string          `json:"code" doc:"class of the error" enum:"invalid,not-found,exists,conflict,not-permitted,over-quota,no-capacity,too-large,unavailable,timeout,internal"`
+	Kind   string          `json:"kind,omitempty" doc:"with not-found and exists: the kind of resource, such as instance or ssh-key"`
+	Ref    string          `json:"ref,omitempty" doc:"the name or id that was not found, or is taken"`
 	Errors []ProblemDetail `json:"errors,omitempty" doc:"the fields that are wrong"`
 }
 
@@ -28,12 +30,16 @@ type ProblemDetail struct {
 
 func (p *Problem) Error() string { return cmp.Or(p.Detail, p.Title) }
 
-// Unwrap returns the class in package cluster.
+// Unwrap returns the class in package cluster, inside a [cluster.RefError] if there is a Kind.
 func (p *Problem) Unwrap() error {
 	for _, class := range classes {
-		if class.code == p.Code {
-			return class.err
+		if class.code != p.Code {
+			continue
 		}
+		if p.Kind != "" {
+			return &cluster.RefError{Kind: p.Kind, Ref: p.Ref, Err: class.err}
+		}
+		return class.err
 	}
 	return nil
 }
@@ -68,13 +74,27 @@ func ProblemOf(err error) *Problem {
 	}
 	for _, class := range classes {
 		if errors.Is(err, class.err) {
-			// The code has the class already, so the sentence need not begin with it.
-			detail := strings.TrimPrefix(err.Error(), class.err.Error()+": ")
-			return &Problem{Title: http.StatusText(class.status), Status: class.status, Code: class.code, Detail: detail, Errors: details(err)}
+			return class.problem(err)
 		}
 	}
 	return &Problem{Title: http.StatusText(http.StatusInternalServerError), Status: http.StatusInternalServerError, Code: "internal",
 		Detail: "the controller failed to answer; its log says why (`singlevm logs controller`, or the journal)"}
+}
+
+func (c class) problem(err error) *Problem {
+	problem := &Problem{
+		Title:  http.StatusText(c.status),
+		Status: c.status,
+		Code:   c.code,
+		// The code has the class already, so the sentence need not begin with it.
+		Detail: strings.TrimPrefix(err.Error(), c.err.Error()+": "),
+		Errors: details(err),
+	}
+	var about *cluster.RefError
+	if errors.As(err, &about) && errors.Is(about, c.err) {
+		problem.Kind, problem.Ref = about.Kind, about.Ref
+	}
+	return problem
 }
 
 // CodeOf is the code for a status that does not come from one of our errors.

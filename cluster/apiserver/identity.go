@@ -152,7 +152,7 @@ func (s *Server) scope(ctx context.Context, tenant string) (string, error) {
 			return own, nil
 		}
 	}
-	return "", fmt.Errorf("tenant %q: %w", tenant, cluster.ErrNotFound)
+	return "", cluster.NotFound("tenant", tenant)
 }
 
 // owner is the scope of what must belong to one tenant.

@@ -494,7 +494,7 @@ func resolveImage(r store.Reader, workload cluster.Workload) (*cluster.ImageCont
 	case workload.Spec.BootsFromVolume():
 		return nil, nil
 	case !found && workload.Spec.Kind == cluster.KindVM:
-		return nil, fmt.Errorf("workload %q: %w: there is no image %s; upload it with `ciao create image`", workload.Name, cluster.ErrNotFound, workload.Spec.Image)
+		return nil, cluster.About("image", workload.Spec.Image, fmt.Errorf("workload %q: %w: there is no image %s; upload it with `ciao create image`", workload.Name, cluster.ErrNotFound, workload.Spec.Image))
 	case !found:
 		return nil, nil
 	case image.State != cluster.ImageActive:

@@ -145,7 +145,7 @@ func chooseNames(r store.Reader, batch cluster.Batch, workload cluster.Workload,
 	if stem != "" {
 		batch.Template.Name = stem
 		if name := state.TakenName(r, batch, taken); name != "" {
-			return "", fmt.Errorf("instance name %q: %w: %s", name, cluster.ErrExists, remedy(r, batch.Template.Tenant, name))
+			return "", cluster.NameTaken("instance", name, remedy(r, batch.Template.Tenant, name))
 		}
 		return stem, nil
 	}

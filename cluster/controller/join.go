@@ -141,9 +141,9 @@ const joinsClaim = "joins"
 func enrol(tx store.Tx, id, name string) (again bool, err error) {
 	if other, taken := namesake(tx, id, name); taken {
 		if other.State != cluster.NodeMissing {
-			return false, fmt.Errorf("node %q: %w, and is connected: give this machine another name with --name", name, cluster.ErrExists)
+			return false, cluster.About("node", name, fmt.Errorf("node %q: %w, and is connected: give this machine another name with --name", name, cluster.ErrExists))
 		}
-		return false, fmt.Errorf("node %q: %w, and is not connected: --replace gives it up as lost, with what it has; or give this machine another name with --name", name, cluster.ErrExists)
+		return false, cluster.About("node", name, fmt.Errorf("node %q: %w, and is not connected: --replace gives it up as lost, with what it has; or give this machine another name with --name", name, cluster.ErrExists))
 	}
 	n, err := state.Nodes.Get(tx, id)
 	switch again = err == nil; {

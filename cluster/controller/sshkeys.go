@@ -39,9 +39,9 @@ func fitsBeside(own []cluster.SSHKey, key cluster.SSHKey) error {
 	for _, other := range own {
 		switch {
 		case other.Name == key.Name:
-			return fmt.Errorf("SSH key %q: %w: choose another name, or delete that one first", key.Name, cluster.ErrExists)
+			return cluster.About("SSH key", key.Name, fmt.Errorf("SSH key %q: %w: choose another name, or delete that one first", key.Name, cluster.ErrExists))
 		case other.Fingerprint == key.Fingerprint:
-			return fmt.Errorf("SSH key %q: %w: the same key is kept as %s; use that", key.Name, cluster.ErrExists, other.Name)
+			return cluster.About("SSH key", other.Name, fmt.Errorf("SSH key %q: %w: the same key is kept as %s; use that", key.Name, cluster.ErrExists, other.Name))
 		}
 	}
 	if len(own) >= cluster.MaxTenantSSHKeys {

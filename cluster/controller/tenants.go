@@ -29,7 +29,7 @@ func (c *Controller) CreateTenant(ctx context.Context, request TenantRequest) (c
 	}
 	return tenant, c.update(ctx, func(tx store.Tx) error {
 		if state.Tenants.Has(tx, tenant.ID) {
-			return fmt.Errorf("tenant %s: %w", tenant.ID, cluster.ErrExists)
+			return cluster.About("tenant", tenant.ID, fmt.Errorf("tenant %s: %w", tenant.ID, cluster.ErrExists))
 		}
 		return errors.Join(claimName(tx, state.TenantClaim(tenant.Name), tenant.ID, "tenant", tenant.Name), state.Tenants.Put(tx, tenant), state.Usages.Put(tx, state.UsageRow{Tenant: tenant.ID}))
 	})
@@ -50,7 +50,7 @@ func validateTenant(tenant cluster.Tenant) error {
 func claimName(tx store.Tx, key, owner, what, name string) error {
 	err := state.Claims.Create(tx, state.Claim{Key: key, Owner: owner})
 	if errors.Is(err, store.ErrExists) {
-		return fmt.Errorf("%s name %q: %w: choose another", what, name, cluster.ErrExists)
+		return cluster.NameTaken(what, name, "choose another")
 	}
 	return err
 }

@@ -98,7 +98,7 @@ func newVolume(tx store.Tx, tenant string, request VolumeRequest) (volume cluste
 		volume.Name = fmt.Sprintf("volume-%06x", rand.IntN(1<<24))
 	}
 	for range state.Volumes.By(tx, state.ByName, tenant+"/"+volume.Name) {
-		return volume, fmt.Errorf("volume name %q: %w: choose another", volume.Name, cluster.ErrExists)
+		return volume, cluster.NameTaken("volume", volume.Name, "choose another")
 	}
 	switch {
 	case request.Image != "":

@@ -25,7 +25,5 @@ func Classify(err error) error {
 	return err
 }
 
-// NoSuch says that there is no thing of that name or id.
-func NoSuch(what, ref string) error {
-	return fmt.Errorf("%s %q: %w", what, ref, cluster.ErrNotFound)
-}
+// NoSuch says that no resource has that name or id.
+func NoSuch(what, ref string) error { return cluster.NotFound(what, ref) }
