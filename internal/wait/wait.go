@@ -1,0 +1,17 @@
+// Package wait has the one sleep that a context can interrupt.
+package wait
+
+import (
+	"context"
+	"time"
+)
+
+// Sleep pauses for d and returns nil. If the context ends first, it returns the context's error.
+func Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}
