@@ -14,11 +14,18 @@ const (
 	FeatureEntrypoint     Feature = "entrypoint"
 	FeatureOnExit         Feature = "on_exit"
 	FeatureNewPrivileges  Feature = "new_privileges"
+	FeatureInit           Feature = "init"
+	FeatureStopSignal     Feature = "stop_signal"
+	FeatureContainerUser  Feature = "container_user"
+	FeatureIPv4Only       Feature = "ipv4_only"
 )
 
 // Features are those of this program.
 func Features() []Feature {
-	return []Feature{FeatureMachineTunnels, FeatureEntrypoint, FeatureOnExit, FeatureNewPrivileges}
+	return []Feature{
+		FeatureMachineTunnels, FeatureEntrypoint, FeatureOnExit, FeatureNewPrivileges,
+		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only,
+	}
 }
 
 // Needs are the features without which a node would start the instance wrongly.
@@ -32,6 +39,10 @@ func (i Instance) Needs() (needs []Feature) {
 	if i.Spec.NewPrivileges {
 		needs = append(needs, FeatureNewPrivileges)
 	}
+	if i.Spec.Kind == KindContainer && i.Spec.User != "" {
+		needs = append(needs, FeatureContainerUser)
+	}
+	needs = append(needs, i.Spec.Options.features()...)
 	if i.Subnet != "" {
 		needs = append(needs, FeatureMachineTunnels)
 	}

@@ -101,7 +101,7 @@ type WorkloadSpec struct {
 	// container: replaces the image's command; process: the program
 	Command     []string          `json:"command,omitempty"`
 	Environment map[string]string `json:"environment,omitempty"`
-	// process: a name or UID[:GID]; default nobody
+	// container, process: a name or UID[:GID]; the default is the image's user, or nobody
 	User string `json:"user,omitempty"`
 	// process: working directory; default /
 	Directory    string       `json:"directory,omitempty"`
@@ -120,6 +120,8 @@ type WorkloadSpec struct {
 	// NewPrivileges allows programs of a container, such as sudo, to become another user than its
 	// image's. That needs no permission, because any image may run as root anyway.
 	NewPrivileges bool `json:"new_privileges,omitempty"`
+
+	Options
 }
 
 // Requirements are what an instance needs of a node, and which nodes can run it.
@@ -197,6 +199,7 @@ func (s WorkloadSpec) Validate() error {
 	s.validateCommand(&problems)
 	s.validateVolumes(&problems)
 	s.validatePorts(&problems)
+	s.Options.validate(s.Kind, &problems)
 	s.Requirements.validate(&problems)
 	problems.AddIf(s.Restart != RestartOnNode, "restart", "%q is not a restart policy; use on-node, or on_exit: restart (or restart-on-failure) for an instance that is started again when it ends", s.Restart)
 	if !slices.Contains([]ExitPolicy{StayExited, RestartOnFailure, RestartAlways}, s.OnExit) {

@@ -14,9 +14,14 @@ func (s WorkloadSpec) validateContainer(problems *Problems) {
 	}
 	problems.AddIf(len(s.Entrypoint) > 0 && s.Entrypoint[0] == "" && (len(s.Entrypoint) > 1 || len(s.Command) == 0),
 		"entrypoint", "names no program; name one, or leave entrypoint empty ([]) and name the program in command")
-	problems.AddIf(s.User != "", "user", "is for processes; a container runs as the user of its image")
+	problems.AddIf(s.User != "" && !containerUser.MatchString(s.User), "user", "%q is not a user; write NAME, UID, NAME:GROUP or UID:GID", s.User)
 	problems.AddIf(s.Directory != "", "directory", "is for processes; a container begins in the directory of its image")
 }
+
+// containerUser is USER[:GROUP], each a name in the image or a number.
+var containerUser = regexp.MustCompile(`^` + account + `(:` + account + `)?$`)
+
+const account = `([A-Za-z_][A-Za-z0-9_.-]{0,31}|0|[1-9][0-9]{0,8})`
 
 var imageReference = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._:/@-]{0,254}$`)
 

@@ -51,7 +51,9 @@ func TestValidateNamesEveryField(t *testing.T) {
 		{"arguments without a program", func(s *WorkloadSpec) { s.Entrypoint, s.Command = []string{"", "a"}, []string{"sh"} }, []string{"entrypoint"}},
 		{"zero byte in the entrypoint", func(s *WorkloadSpec) { s.Entrypoint = []string{"a\x00"} }, []string{"entrypoint"}},
 		{"grace", func(s *WorkloadSpec) { s.StopGrace = Duration(time.Hour) }, []string{"stop_grace"}},
-		{"user of a container", func(s *WorkloadSpec) { s.User = "nobody" }, []string{"user"}},
+		{"user of a container", func(s *WorkloadSpec) { s.User = "www-data:adm" }, nil},
+		{"user of a container without its group", func(s *WorkloadSpec) { s.User = "70:" }, []string{"user"}},
+		{"unknown stop signal", func(s *WorkloadSpec) { s.StopSignal = "SIGSTAHP" }, []string{"stop_signal"}},
 		{"directory of a container", func(s *WorkloadSpec) { s.Directory = "/" }, []string{"directory"}},
 		{"all at once", func(s *WorkloadSpec) { s.Image, s.Requirements.Pids, s.StopGrace = "", -1, -1 }, []string{"image", "requirements.pids", "stop_grace"}},
 	}

@@ -14,6 +14,7 @@ func NewWorkload(name string, visibility cluster.Visibility, spec cluster.Worklo
 			Labels: spec.Requirements.Labels, Together: spec.Requirements.Together, Spread: spec.Requirements.Spread,
 		},
 		Ports: PortSpecs(spec.Ports), Volumes: VolumeSpecs(spec.Volumes),
+		Options: spec.Options,
 	}
 }
 

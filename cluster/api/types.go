@@ -107,7 +107,7 @@ type Workload struct {
 	Entrypoint   []string              `json:"entrypoint" nullable:"false" doc:"of a container, instead of its image's"`
 	Command      []string              `json:"command" nullable:"false"`
 	Environment  map[string]string     `json:"environment" nullable:"false"`
-	User         string                `json:"user" doc:"of a process"`
+	User         string                `json:"user" doc:"of a container or a process"`
 	Directory    string                `json:"directory" doc:"in which a process begins"`
 	Requirements Requirements          `json:"requirements"`
 	Ports        []PortSpec            `json:"ports" nullable:"false" doc:"that are reached from outside the tenant's network"`
@@ -120,6 +120,8 @@ type Workload struct {
 	Created      time.Time             `json:"created"`
 
 	NewPrivileges bool `json:"new_privileges" doc:"programs of a container, such as sudo, may become another user"`
+
+	cluster.Options
 }
 
 // Requirements are what an instance needs of a node, and which nodes can run it.
@@ -149,7 +151,7 @@ type CreateWorkload struct {
 	Entrypoint   []string              `json:"entrypoint,omitempty" maxItems:"256" doc:"of a container, instead of its image's, whose command is dropped with it; one empty text is none"`
 	Command      []string              `json:"command,omitempty" maxItems:"256"`
 	Environment  map[string]string     `json:"environment,omitempty" maxProperties:"256"`
-	User         string                `json:"user,omitempty" doc:"of a process: a name or UID[:GID]; nobody is the default"`
+	User         string                `json:"user,omitempty" doc:"a name or UID[:GID]; the default is the image's user for a container, and nobody for a process"`
 	Directory    string                `json:"directory,omitempty" doc:"in which a process begins; / is the default"`
 	Requirements Requirements          `json:"requirements,omitempty"`
 	Ports        []PortSpec            `json:"ports,omitempty" maxItems:"264" doc:"that are reached from outside the tenant's network"`
@@ -161,6 +163,8 @@ type CreateWorkload struct {
 	StopGrace    string                `json:"stop_grace,omitempty" doc:"a duration such as 10s"`
 
 	NewPrivileges bool `json:"new_privileges,omitempty" doc:"programs of a container, such as sudo, may become another user"`
+
+	cluster.Options
 }
 
 // Image is what VMs, containers and processes start from, uploaded to the cluster.

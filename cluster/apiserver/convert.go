@@ -51,6 +51,7 @@ func workloadOf(w cluster.Workload) api.Workload {
 		Entrypoint: list(as.Entrypoint), Command: list(as.Command), Environment: dictionary(as.Environment), User: as.User, Directory: as.Directory,
 		Requirements: as.Requirements, Ports: as.Ports, Volumes: as.Volumes, Privileged: as.Privileged, NewPrivileges: as.NewPrivileges,
 		Restart: as.Restart, OnExit: cmp.Or(as.OnExit, cluster.StayExited), Drain: as.Drain, StopGrace: as.StopGrace, Created: w.Created,
+		Options: w.Spec.Options,
 	}
 }
 
@@ -65,6 +66,7 @@ func specOf(w api.CreateWorkload) (cluster.WorkloadSpec, error) {
 			Labels: w.Requirements.Labels, Together: w.Requirements.Together, Spread: w.Requirements.Spread,
 		},
 		Privileged: w.Privileged, NewPrivileges: w.NewPrivileges, Restart: w.Restart, OnExit: w.OnExit, Drain: w.Drain,
+		Options: w.Options,
 	}
 	for _, p := range w.Ports {
 		spec.Ports = append(spec.Ports, cluster.PortSpec(p))

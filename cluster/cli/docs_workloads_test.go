@@ -22,7 +22,7 @@ func TestDocumentedWorkloads(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows := make(map[string]string)
-	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\| (.*) \\|$").FindAllStringSubmatch(string(page), -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z0-9_.]+)` \\| (.*) \\|$").FindAllStringSubmatch(string(page), -1) {
 		rows[row[1]] = row[2]
 	}
 	const head = "name: x\nkind: container\nimage: a\n"
@@ -58,6 +58,9 @@ func TestDocumentedWorkloads(t *testing.T) {
 		{"on_exit", head + "on_exit: %s\n", "restart-on-failure", "always"},
 		{"entrypoint", head + "entrypoint: [%s]\n", strings.Repeat("a,", 256), strings.Repeat("a,", 257)},
 		{"new_privileges", head + "new_privileges: %s\n", "true", "perhaps"},
+		{"init", head + "init: %s\n", "true", "perhaps"},
+		{"stop_signal", head + "stop_signal: %s\n", "SIGINT", "gently"},
+		{"ipv4_only", head + "ipv4_only: %s\n", "true", "perhaps"},
 		{"stop_grace", head + "stop_grace: %s\n", "10m", "10m1s"},
 	} {
 		row, documented := rows[test.key]
@@ -106,8 +109,9 @@ func TestDocumentedWorkloads(t *testing.T) {
 func keys[T any](prefix string) []string {
 	var names []string
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[T]()) {
-		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		names = append(names, prefix+name)
+		if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); !field.Anonymous {
+			names = append(names, prefix+name)
+		}
 	}
 	return names
 }

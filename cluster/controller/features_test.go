@@ -26,6 +26,10 @@ func TestStartsGoWhereTheyAreKnown(t *testing.T) {
 		cluster.FeatureEntrypoint:    func(s *cluster.WorkloadSpec) { s.Entrypoint = []string{"env"} },
 		cluster.FeatureOnExit:        func(s *cluster.WorkloadSpec) { s.OnExit = cluster.RestartAlways },
 		cluster.FeatureNewPrivileges: func(s *cluster.WorkloadSpec) { s.NewPrivileges = true },
+		cluster.FeatureInit:          func(s *cluster.WorkloadSpec) { s.Init = true },
+		cluster.FeatureStopSignal:    func(s *cluster.WorkloadSpec) { s.StopSignal = "SIGINT" },
+		cluster.FeatureContainerUser: func(s *cluster.WorkloadSpec) { s.User = "70" },
+		cluster.FeatureIPv4Only:      func(s *cluster.WorkloadSpec) { s.IPv4Only = true },
 	} {
 		t.Run(string(feature), func(t *testing.T) {
 			inWorld(t, func(w *world) {

@@ -115,6 +115,8 @@ var migrations = []store.Migration{
 	{Number: 1, Name: "tokens", Apply: func(context.Context, *store.RawTables) error { return nil }},
 	// This number also ends running controllers that would lead without an election.
 	{Number: 2, Name: "offices", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// It only adds fields, which an older program would drop from the rows that it writes.
+	{Number: 3, Name: "options", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.

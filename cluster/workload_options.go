@@ -1,0 +1,34 @@
+package cluster
+
+// Options are the workload keys that have the same form in files, the API, the store and frames.
+// WorkloadSpec, api.Workload and api.CreateWorkload embed them, so a new key is declared only here.
+// The zero value of each key must mean what workloads without it did before.
+type Options struct {
+	Init       bool   `json:"init,omitempty" doc:"container: run an init as PID 1, which forwards signals and reaps orphans; a process always has one"`
+	StopSignal Signal `json:"stop_signal,omitempty" doc:"container, process: the signal that asks it to stop, such as SIGINT; the default is the image's, or SIGTERM"`
+	IPv4Only   bool   `json:"ipv4_only,omitempty" doc:"its instances get no IPv6 address and no AAAA record"`
+}
+
+func (o Options) validate(kind Kind, problems *Problems) {
+	if kind == KindVM {
+		problems.AddIf(o.Init, "init", "is for containers; a virtual machine runs the init of its image")
+		problems.AddIf(o.StopSignal != "", "stop_signal", "is for containers and processes; a virtual machine is stopped by its power button")
+		return
+	}
+	problems.AddIf(o.StopSignal != "" && o.StopSignal.Number() == 0,
+		"stop_signal", "%.40q is not a signal; use a name such as SIGTERM, SIGINT or SIGQUIT", o.StopSignal)
+}
+
+// features lists what a node must know to honour the options.
+func (o Options) features() (needs []Feature) {
+	if o.Init {
+		needs = append(needs, FeatureInit)
+	}
+	if o.StopSignal != "" {
+		needs = append(needs, FeatureStopSignal)
+	}
+	if o.IPv4Only {
+		needs = append(needs, FeatureIPv4Only)
+	}
+	return needs
+}
