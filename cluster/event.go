@@ -32,6 +32,9 @@ type InstanceStatistics struct {
 	MemoryMiB int64   `json:"memory_mib"`
 	DiskMiB   int64   `json:"disk_mib"`
 	Pids      int64   `json:"pids"`
+	// AtPidsLimit means that the process limit has recently refused a fork. It stays on the node,
+	// which reports it as the instance's reason.
+	AtPidsLimit bool `json:"-"`
 }
 
 // NodeStatistics is a sample of what one node uses; -1 is unknown.

@@ -110,8 +110,11 @@ type Status struct {
 	// down. The launcher starts it again, unless it knows that the instance was asked to stop. The
 	// carrier does not know that, because it does not remember who sent the signal.
 	Interrupted bool
-	Started     time.Time
-	Finished    time.Time
+	// Killed means that Stop killed the instance after the grace time. It has to be right only
+	// directly after Stop returns.
+	Killed   bool
+	Started  time.Time
+	Finished time.Time
 }
 
 // RunningIDs lists the instances that run.

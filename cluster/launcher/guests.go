@@ -20,7 +20,7 @@ func (l *Launcher) checkGuests(ctx context.Context) {
 	defer cancel()
 	l.collectHeard(limited, "")
 	for _, o := range l.silentGuests() {
-		o.box.put(event{checkGuest: true})
+		o.box.put(event{recheck: true})
 	}
 }
 
@@ -62,6 +62,7 @@ func (o *owner) noteActive() {
 	switch {
 	case o.machine.state() != cluster.Active:
 		o.since = time.Time{}
+		o.atPidsLimit.Store(false)
 	case o.since.IsZero():
 		o.since = time.Now()
 	}

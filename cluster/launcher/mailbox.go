@@ -23,7 +23,7 @@ type event struct {
 	changed    bool                           // the carrier may have changed
 	engineBack bool                           // the engine answers again
 	heard      bool                           // the guest has asked for its address
-	checkGuest bool                           // the guest may have been silent for too long
+	recheck    bool                           // the reason of an active instance may have changed
 	volumes    map[string]payload.VolumeOrder // changes of volumes, the newest of each
 }
 
@@ -50,7 +50,7 @@ func (b *mailbox) put(m event) {
 	b.rest.changed = b.rest.changed || m.changed
 	b.rest.engineBack = b.rest.engineBack || m.engineBack
 	b.rest.heard = b.rest.heard || m.heard
-	b.rest.checkGuest = b.rest.checkGuest || m.checkGuest
+	b.rest.recheck = b.rest.recheck || m.recheck
 	for _, order := range m.volumes {
 		b.rest.volumes = newest(b.rest.volumes, order)
 	}

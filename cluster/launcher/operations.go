@@ -73,7 +73,7 @@ func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 	case start:
 		err = j.start(ctx)
 	case stop:
-		err = j.driver.Stop(ctx, j.record.ID, j.grace())
+		status, err = j.stop(ctx)
 	case change:
 		err = j.change(ctx)
 	case remove:
@@ -147,6 +147,18 @@ func (j *job) start(ctx context.Context) error {
 	}
 	j.progress(string(start), "")
 	return j.driver.Start(ctx, j.record.ID)
+}
+
+// stop ends the carrier. The status has a reason only if the instance outlasted its grace time.
+func (j *job) stop(ctx context.Context) (driver.Status, error) {
+	if err := j.driver.Stop(ctx, j.record.ID, j.grace()); err != nil {
+		return driver.Status{}, err
+	}
+	status, err := j.driver.Status(ctx, j.record.ID)
+	if err != nil || !status.Killed || j.grace() <= time.Duration(cluster.AtOnce) {
+		return driver.Status{}, nil // it has stopped in any case
+	}
+	return driver.Status{Reason: driver.KilledReason(j.grace())}, nil
 }
 
 func (j *job) progress(step, message string) {

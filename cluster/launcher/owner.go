@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -38,6 +39,8 @@ type owner struct {
 	begun time.Time // the start in progress; zero without one
 	since time.Time // the instance became active; zero while it is not
 	used  []string  // volumes that it may have written to; set by forget
+
+	atPidsLimit atomic.Bool // by the last sample
 
 	reported payload.InstanceReport // guarded by launcher.mu
 	heard    bool                   // as in the record; guarded by launcher.mu
@@ -96,7 +99,7 @@ func (o *owner) read(ctx context.Context) {
 		}
 		o.follow(ctx, w)
 	}
-	if (rest.heard || rest.checkGuest) && !o.machine.gone {
+	if (rest.heard || rest.recheck) && !o.machine.gone {
 		o.record.Heard = o.record.Heard || rest.heard
 		o.act(ctx, action{})
 	}
@@ -176,8 +179,11 @@ func (o *owner) keep() {
 	r.Want, r.Generation, r.Settled, r.Boot, r.Failure, r.Retry = m.want, m.generation, m.settled, m.ran, m.failure, m.retry
 	r.keepRestarts(&m.restarts)
 	r.ExitCode, r.Reason = nil, ""
-	if m.settled == cluster.Exited {
+	switch m.settled {
+	case cluster.Exited:
 		r.ExitCode, r.Reason = m.carrier.ExitCode, m.carrier.Reason
+	case cluster.Stopped:
+		r.Reason = m.killed
 	}
 	if o.orphan || m.gone || sameLasting(*r, o.kept) {
 		return
@@ -215,7 +221,7 @@ func (o *owner) report() payload.InstanceReport {
 	m := &o.machine
 	report := payload.InstanceReport{
 		Instance: o.id, Generation: m.generation, Tenant: o.record.Tenant, Kind: o.record.Kind,
-		State: m.state(), Reason: bounded(cmp.Or(m.reason(), o.guestProblem())), Restarts: m.restarts.count,
+		State: m.state(), Reason: bounded(cmp.Or(m.reason(), o.pidsProblem(), o.guestProblem())), Restarts: m.restarts.count,
 	}
 	switch report.State {
 	case cluster.Failed:

@@ -70,7 +70,10 @@ func (l *Launcher) restoreOne(r record, carried map[cluster.Kind]map[string]driv
 func restored(r record, boot string) machine {
 	m := machine{want: r.Want, generation: r.Generation, settled: r.Settled, boot: boot, ran: r.Boot, failure: r.Failure, retry: r.Retry}
 	m.restarts = r.keptRestarts()
-	if r.Settled == cluster.Exited {
+	switch r.Settled {
+	case cluster.Stopped:
+		m.killed = r.Reason
+	case cluster.Exited:
 		m.carrier = driver.Status{Condition: driver.Ended, Generation: r.Generation, ExitCode: r.ExitCode, Reason: r.Reason}
 	}
 	return m

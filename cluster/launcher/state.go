@@ -1,6 +1,8 @@
 package launcher
 
 import (
+	"cmp"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 )
@@ -64,6 +66,8 @@ func (m *machine) reason() string {
 		return m.failure
 	case cluster.Exited:
 		return m.carrier.Reason
+	case cluster.Stopped:
+		return cmp.Or(m.problem, m.killed)
 	case cluster.Active:
 		if m.carrier.Condition != "" {
 			return m.carrier.Reason

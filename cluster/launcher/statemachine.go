@@ -29,7 +29,7 @@ type outcome struct {
 	generation uint64 // that was wanted when the operation began
 	failed     failure
 	reason     string        // of the failure, for the user
-	status     driver.Status // look
+	status     driver.Status // look, stop
 }
 
 // failure is the class of an operation's error.
@@ -76,6 +76,7 @@ type machine struct {
 	boot    string        // the machine's present boot; see bootOf
 	ran     string        // the boot in which this generation last ran; on disk
 	failure string        // why this generation failed; on disk
+	killed  string        // that the stop of this generation had to kill it; on disk
 	retry   bool          // another node may be able to run it
 	gone    bool
 }
@@ -128,7 +129,7 @@ func (m *machine) setWanted(want cluster.Desired, generation uint64) {
 		m.restarts.count = 0
 	}
 	m.want, m.generation = want, generation
-	m.settled, m.ran, m.failure, m.retry = "", "", "", false
+	m.settled, m.ran, m.failure, m.killed, m.retry = "", "", "", "", false
 	m.attempts, m.setbacks, m.waiting, m.problem, m.lastTry = 0, 0, false, "", ""
 	m.prepared, m.removed, m.detached, m.changes = fresh, false, false, false
 }
@@ -232,6 +233,7 @@ func (m *machine) succeed(o outcome) {
 		m.carrier = driver.Status{Condition: driver.Running, Generation: m.carrier.Generation}
 	case stop:
 		m.carrier = driver.Status{Condition: driver.Ended, Generation: m.carrier.Generation}
+		m.killed = o.status.Reason
 	case remove:
 		m.removed, m.carrier = true, driver.Status{Condition: driver.Absent}
 	case disconnect:

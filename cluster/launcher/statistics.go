@@ -52,10 +52,31 @@ func (l *Launcher) sendStatistics(ctx context.Context) {
 		}
 		sample.Instances = append(sample.Instances, instances...)
 	}
+	l.notePidsLimits(sample.Instances)
 	sample.Instances = sample.Instances[:min(len(sample.Instances), maxSampled)]
 	if err := l.link.send(limited, ssntp.Statistics, ssntp.ID{}, payload.Statistics{Sample: sample}); err != nil {
 		l.logger.Debug("cannot send statistics", "error", err)
 	}
+}
+
+// notePidsLimits tells the owners whose instances have hit their process limit, or have recovered.
+func (l *Launcher) notePidsLimits(samples []cluster.InstanceStatistics) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, sample := range samples {
+		o := l.owners[sample.Instance]
+		if o != nil && o.atPidsLimit.Swap(sample.AtPidsLimit) != sample.AtPidsLimit {
+			o.box.put(event{recheck: true})
+		}
+	}
+}
+
+// pidsProblem is the reason of an active instance that cannot fork; empty otherwise.
+func (o *owner) pidsProblem() string {
+	if !o.atPidsLimit.Load() || o.machine.state() != cluster.Active {
+		return ""
+	}
+	return driver.PidsLimitReason(o.record.Spec.Requirements.Pids)
 }
 
 // maxSampled keeps a sample within one frame of 1 MiB: an instance takes about 100 bytes.

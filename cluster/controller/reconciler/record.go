@@ -185,6 +185,9 @@ func changeEvent(before, i cluster.Instance) cluster.Event {
 		}
 		return state.InstanceEvent(i, cluster.Info, "Started", what+" is active.")
 	case cluster.Stopped:
+		if before.State == cluster.Stopping && i.Reason != "" { // for example, it was killed
+			return state.InstanceEvent(i, cluster.Warning, "Stopped", what+" was stopped: "+i.Reason)
+		}
 		return state.InstanceEvent(i, cluster.Info, "Stopped", what+" was stopped.")
 	case cluster.Exited:
 		return exitEvent(what, i)

@@ -22,7 +22,13 @@ type Usage struct {
 	CPU    time.Duration
 	Memory int64 // bytes, without the file cache that can be dropped at once
 	Pids   int64
+	// RefusedForks counts the forks that the process limit has refused.
+	RefusedForks int64
+	PidsLimit    int64 // 0 without a limit
 }
+
+// full says whether the group has no room for a program that starts another one.
+func (u Usage) full() bool { return u.PidsLimit > 0 && u.Pids >= u.PidsLimit-1 }
 
 // Read reads the first of the named groups that exists.
 func Read(root string, names ...string) (Usage, bool) {
@@ -53,9 +59,16 @@ func usageV2(directory string) (Usage, bool) {
 		return Usage{}, false
 	}
 	pids, _ := number(filepath.Join(directory, "pids.current"))
+	limit, _ := number(filepath.Join(directory, "pids.max"))
 	cpu := key(filepath.Join(directory, "cpu.stat"), "usage_usec")
 	cache := key(filepath.Join(directory, "memory.stat"), "inactive_file")
-	return Usage{CPU: time.Duration(cpu) * time.Microsecond, Memory: max(memory-cache, 0), Pids: pids}, true
+	return Usage{
+		CPU:          time.Duration(cpu) * time.Microsecond,
+		Memory:       max(memory-cache, 0),
+		Pids:         pids,
+		RefusedForks: key(filepath.Join(directory, "pids.events"), "max"),
+		PidsLimit:    limit,
+	}, true
 }
 
 // usageV1 reads each controller's own hierarchy (kernel, admin-guide/cgroup-v1).
@@ -70,8 +83,15 @@ func usageV1(root, name string) (Usage, bool) {
 		return Usage{}, false
 	}
 	pids, _ := number(file("pids", "pids.current"))
+	limit, _ := number(file("pids", "pids.max"))
 	cache := key(file("memory", "memory.stat"), "total_inactive_file")
-	return Usage{CPU: time.Duration(cpu), Memory: max(memory-cache, 0), Pids: pids}, true
+	return Usage{
+		CPU:          time.Duration(cpu),
+		Memory:       max(memory-cache, 0),
+		Pids:         pids,
+		RefusedForks: key(file("pids", "pids.events"), "max"),
+		PidsLimit:    limit,
+	}, true
 }
 
 func number(path string) (int64, bool) {
@@ -106,7 +126,13 @@ type Sample struct {
 type Meter struct {
 	mu   sync.Mutex
 	last map[string]Sample // by instance
+	// the last sample of each instance that showed a newly refused fork
+	refused map[string]Sample
 }
+
+// refusalMemory is how long an instance counts as being at its process limit after a refused fork.
+// It keeps short bursts from raising an event each.
+const refusalMemory = time.Minute
 
 // Compare turns samples, by instance, into statistics. The rate is unknown without an earlier
 // sample, or after a restart. Disk usage is always unknown.
@@ -114,6 +140,7 @@ func (m *Meter) Compare(samples map[string]Sample) []cluster.InstanceStatistics 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	list := make([]cluster.InstanceStatistics, 0, len(samples))
+	refused := map[string]Sample{}
 	for instance, now := range samples {
 		statistics := cluster.InstanceStatistics{
 			Instance: instance, CPU: -1, MemoryMiB: now.Used.Memory >> 20, DiskMiB: -1, Pids: now.Used.Pids,
@@ -122,8 +149,15 @@ func (m *Meter) Compare(samples map[string]Sample) []cluster.InstanceStatistics 
 		if ok && now.At.After(before.At) && now.Used.CPU >= before.Used.CPU {
 			statistics.CPU = (now.Used.CPU - before.Used.CPU).Seconds() / now.At.Sub(before.At).Seconds()
 		}
+		if now.Used.RefusedForks > 0 {
+			last := m.refused[instance]
+			if now.Used.RefusedForks != last.Used.RefusedForks {
+				last = now
+			}
+			refused[instance], statistics.AtPidsLimit = last, now.At.Sub(last.At) < refusalMemory || now.Used.full()
+		}
 		list = append(list, statistics)
 	}
-	m.last = samples
+	m.last, m.refused = samples, refused
 	return list
 }

@@ -2,7 +2,6 @@ package process
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 
 	"golang.org/x/sys/unix"
@@ -73,19 +72,9 @@ func (d *Driver) ending(c carrier, status *driver.Status, state shim.State) {
 		status.Interrupted, status.Reason = true, "the machine shut down"
 		return
 	}
-	status.Reason = reason(*state.Code, c.LastLine)
-	if *state.Code != 0 && !state.Asked && cgroup.OutOfMemory(cgroup.Root, d.Group(c.ID)) {
-		status.Reason = "out of memory: it needed more than its limit of memory"
+	oomKill := !state.Asked && cgroup.OutOfMemory(cgroup.Root, d.Group(c.ID))
+	status.Reason = driver.ExitReason(*state.Code, oomKill)
+	if !oomKill && (*state.Code == 126 || *state.Code == 127) { // the shell's message says more
+		status.Reason += ": " + c.LastLine()
 	}
-}
-
-// reason explains an exit code. Where the code says nothing, the last line of output may.
-func reason(code int, lastLine func() string) string {
-	switch {
-	case code > 128 && code < 128+65:
-		return fmt.Sprintf("ended by signal %d", code-128)
-	case code == 126, code == 127:
-		return fmt.Sprintf("exited with code %d: %s", code, lastLine())
-	}
-	return fmt.Sprintf("exited with code %d", code)
 }

@@ -52,7 +52,7 @@ func (c Carrier) Status(generation uint64) (driver.Status, State, error) {
 	case state.Running:
 		status.Condition = driver.Running
 	case !state.Begun.IsZero():
-		status.Condition = driver.Ended
+		status.Condition, status.Killed = driver.Ended, state.Killed
 	}
 	return status, state, err
 }

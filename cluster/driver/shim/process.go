@@ -133,6 +133,9 @@ func (s Shim) End(ctx context.Context, grace, limit time.Duration) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("%w: end the program of %s: %w", cluster.ErrUnavailable, s.Owner, context.Cause(ctx))
 	}
+	if grace > 0 {
+		s.MarkKilled()
+	}
 	program.signal(syscall.SIGKILL) // the script then records the exit code and ends
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

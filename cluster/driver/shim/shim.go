@@ -31,12 +31,14 @@ var script string
 //	processes  the machine's boot, and the process ids of script and program
 //	exit       the program's exit code; 128 and the signal's number if a signal ended it
 //	stopped    exists if the program was asked to end
+//	killed     exists if it did not end within the grace time
 //	output     what the program printed; output.1 has what came before
 const (
 	lockFile    = "lock"
 	noteFile    = "processes"
 	exitFile    = "exit"
 	stoppedFile = "stopped"
+	killedFile  = "killed"
 	outputFile  = "output"
 )
 
@@ -61,6 +63,7 @@ type Program struct {
 type State struct {
 	Running bool
 	Asked   bool // the program was asked to end
+	Killed  bool // it did not end within the grace time
 	// the script was asked to end as well, as happens when the machine shuts down
 	Down bool
 	// time of the last start; zero when there was none, or when it is just happening
@@ -227,7 +230,7 @@ func (s Shim) State() (State, error) {
 		return state, fmt.Errorf("read the state of %s: %w", s.Owner, err)
 	}
 	state.Begun = begun.ModTime()
-	state.Asked = s.Has(stoppedFile)
+	state.Asked, state.Killed = s.Has(stoppedFile), s.Has(killedFile)
 	if running {
 		return state, nil
 	}
@@ -248,7 +251,7 @@ func (s Shim) State() (State, error) {
 
 // Forget removes the state of the last program.
 func (s Shim) Forget() error {
-	for _, name := range []string{noteFile, exitFile, stoppedFile} {
+	for _, name := range []string{noteFile, exitFile, stoppedFile, killedFile} {
 		if err := os.Remove(s.File(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("tidy up %s: %w", s.Owner, err)
 		}
@@ -260,3 +263,7 @@ func (s Shim) Forget() error {
 func (s Shim) MarkStopped() error {
 	return cluster.Wrap(os.WriteFile(s.File(stoppedFile), nil, 0o600), "note that %s is stopped", s.Owner)
 }
+
+// MarkKilled records that the grace time has passed. The mark only explains the end, so a full disk
+// must not keep the program from being killed.
+func (s Shim) MarkKilled() { _ = os.WriteFile(s.File(killedFile), nil, 0o600) }

@@ -93,7 +93,7 @@ func (e *Engine) endLater(i *instance, b behaviour) {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		if i.status.Condition == driver.Running && i.status.Started.Equal(started) {
-			i.end(b.code, fmt.Sprintf("exited with code %d", b.code))
+			i.end(b.code, driver.ExitReason(b.code, false))
 			e.tell(i.status.ID)
 		}
 	})
@@ -115,9 +115,10 @@ func (d *Driver) Stop(ctx context.Context, id string, grace time.Duration) error
 		}
 		code := 143
 		if b, _ := parse(i.wanted.Spec.Command); b.stubborn {
-			code = 137
+			code = driver.KilledCode
 		}
 		i.end(code, "stopped")
+		i.status.Killed = code == driver.KilledCode
 		return nil
 	})
 }

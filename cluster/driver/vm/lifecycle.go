@@ -153,6 +153,7 @@ func (d *Driver) powerOff(ctx context.Context, c carrier, grace time.Duration) {
 			return
 		}
 	}
+	c.MarkKilled()
 }
 
 func (c carrier) press(ctx context.Context) error {
