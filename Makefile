@@ -14,16 +14,12 @@ export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwa
 QUICK := -toolexec 'env GOGC=400 GOMEMLIMIT=1GiB'
 export CGO_ENABLED := 0
 LDFLAGS := -s -w -X main.version=$(VERSION)
-# What `go test` would vet again, `make check` vets.
-TEST := test $(QUICK) -vet=off
-STATICCHECK := $(GO) tool -modfile=internal/tree/tools.mod staticcheck
-APIDIFF := $(GO) tool -modfile=internal/tree/tools.mod apidiff
 # Commands run as root in this environment. All variables are named, because sudo-rs, which newer Ubuntus have, ignores -E.
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo --preserve-env=$(shell compgen -e | paste -sd,),GOFLAGS,GORACE,CGO_ENABLED,REQUIRE env 'PATH=$(PATH)' 'HOME=$(HOME)')
 
 .PHONY: help
 help: ## Show this list
-	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: deps
 deps: build ## Install the operating system's packages that ciao uses, and start Docker if it does not run
@@ -43,131 +39,7 @@ packages: build ## Make ciao's .deb and .rpm in bin/
 	@for format in deb rpm; do ARCH=$$($(GO) env GOARCH) VERSION=$(PACKAGE_VERSION) \
 	  $(GO) tool -modfile=cluster/install/packaging/tools.mod nfpm package --config cluster/install/packaging/nfpm.yaml --packager $$format --target bin/; done
 
-.PHONY: check
-check: ## Look for faults without running: gofmt, vet, staticcheck, linters of scripts, import rules, stale generated text
-	@unformatted=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go')); \
-	if [ -n "$$unformatted" ]; then echo "run gofmt -w on:" $$unformatted; exit 1; fi
-	@$(GO) mod verify >/dev/null && $(GO) mod tidy -diff
-	@$(GO) vet $(QUICK) ./...
-	@$(STATICCHECK) ./...
-	@{ hash shellcheck perl mypy && { hash pyflakes3 || hash pyflakes; }; } 2>/dev/null || $(GO) run ./singlevm/cmd/singlevm install --linters
-	@internal/tree/lint-scripts
-	@$(GO) $(TEST) -count=1 ./internal/tree
-	@lost=$$(for package in cluster cluster/api cluster/client cluster/config ssntp ssntp/certs workloads ccloudvm/{qemu,image,seed,guest}; do \
-	  $(APIDIFF) -incompatible internal/released/testdata/packages/$${package//\//-}.export github.com/ciaocloud/ciao/$$package; done); \
-	if [ -n "$$lost" ]; then echo "users of the public packages would have to change their code:"; echo "$$lost"; exit 1; fi
-
-# For a lane that mostly waits, beside one that mostly computes.
-SIDE_BY_SIDE = --no-print-directory -j2 -o build -o bin/testmachine
-
-.PHONY: test
-test: deps build bin/testmachine ## Prove the main things in a few minutes; your Docker Engine and clusters are left alone
-	@$(MAKE) $(SIDE_BY_SIDE) test-code test-cluster
-	@printf '%s\n' '' \
-	  'Proven: the code of every package; and a real cluster, in which containers, processes and virtual' \
-	  'machines of two tenants worked and nobody reached what is not theirs, and which left nothing behind.' \
-	  '`make test-all` adds the linters, the race detector, the whole acceptance suite, clusters of several' \
-	  'nodes, killed daemons, chaos, full disks, development VMs, Ceph and fuzzing; docs/develop/testing.md has the times.'
-
-.PHONY: test-all
-test-all: check test-race test-machine test-vm ## Prove what `make test` leaves out
-	@$(MAKE) $(SIDE_BY_SIDE) test-ceph test-fuzz
-
-# Tests run on a machine of their own, with a network and a Docker Engine that nobody else uses (internal/testmachine). It has no way
-# out: modules are fetched before.
-.PHONY: bin/testmachine
-bin/testmachine:
-	@$(GO) build $(QUICK) -o bin/ ./internal/testmachine
-	@$(GO) list -deps -test ./... >/dev/null
-
-# The tests are root's, but go(1) is yours, and so is what it keeps.
-OWN = $(SUDO) bin/testmachine --caller
-AS_ROOT = $(if $(SUDO),-exec 'env GOCACHE=/tmp/go-build setpriv --reuid=0 --regid=0 --clear-groups --inh-caps=-all')
-CODE = REQUIRE=$${REQUIRE-root,docker,qemu,commands} $(OWN) $(GO) $(TEST) $(AS_ROOT) -shuffle=on -p 6 -timeout 20m
-
-PACKAGES = ./...
-# These begin first, or the others would be done long before them.
-LONGEST = ./cluster/network/kernel ./cluster/driver/vm ./cluster/driver/container ./ssntp ./cluster/simulation ./cluster/store/etcdembed ./cluster/store/etcdstore ./cluster/storage/local
-
-.PHONY: test-code
-test-code: bin/testmachine ## Test every package
-	@$(CODE) $(LONGEST) $(PACKAGES)
-
-# Most tests of these packages are about the kernel or another program. What is concurrent in them
-# is driven by the suites of their contracts.
-ADAPTERS = network/kernel|network/firewall|driver/vm|driver/container|storage/local|store/etcdembed
-CONTRACTS = Conformance$$|Suite|AtOnce|FollowsDocker|DelayOthers
-# These compute a lot, and start no goroutine.
-SEQUENTIAL = scheduler/placement|cluster/config|cluster/payload|internal/(released|yamlfile|tree)
-
-# Without GORACE, each program that a test starts would sleep for a second at its end.
-RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(CODE) -race -p 4
-
-# Most tests wait more than they compute: several packages at a time keep two processors busy.
-.PHONY: test-race
-test-race: bin/testmachine ## Test the packages with the race detector
-	@$(RACE) -short $$($(GO) list ./... | grep -vE '/($(ADAPTERS)|$(SEQUENTIAL))$$')
-	@$(RACE) -run '$(CONTRACTS)' $$($(GO) list ./... | grep -E '/($(ADAPTERS))$$')
-
-# These tests get a machine each, and so run side by side.
-MACHINE = REQUIRE=all $(GO) $(TEST) $(if $(SUDO),-exec "$(SUDO)") -count=1 -timeout 40m
-MAIN = ^TestMachineSetupVerifyCleanup$$
-DEBIAN = ^TestMachineProvesDebian$$
-
-.PHONY: test-cluster
-test-cluster: build bin/testmachine ## Set a cluster up, have it prove all that it is for, and remove it without a trace
-	@$(MACHINE) -run '$(MAIN)' ./singlevm
-
-.PHONY: test-machine
-test-machine: build bin/testmachine ## Test clusters: whole acceptance suite, several nodes, bad input, killed daemons, full disks, chaos
-	@$(MACHINE) -short -p 2 -parallel 2 -run '^TestMachine' -skip '$(MAIN)|$(DEBIAN)' ./singlevm ./bat ./cluster/install
-
-# The race detector takes too much memory and time for these.
-.PHONY: test-fuzz
-test-fuzz: ## Hold 10,000 idle ssntp connections, and search for frames that break one, for seconds
-	@CIAO_IDLE_CONNECTIONS=10000 $(GO) $(TEST) -count=1 -run '^TestIdleConnections$$' ./ssntp
-	@FUZZ='^ssntp Fuzz(Decoder|Session)$$' FUZZTIME=3s internal/tree/fuzz
-
-.PHONY: fuzz
-fuzz: ## Search for inputs that break something, FUZZTIME (1m) with each fuzz target
-	@internal/tree/fuzz
-
-.PHONY: test-ceph
-test-ceph: build bin/testmachine ## Keep disks in a real Ceph cluster, with its packages (Debian) installed for that
-	@bin/singlevm install --tests --ceph
-	@REQUIRE=all $(OWN) $(GO) $(TEST) $(AS_ROOT) -count=1 -p 1 -timeout 30m -run Ceph ./cluster/storage/ceph ./cluster/driver/vm
-	@$(MACHINE) -run Ceph ./singlevm
-
-# A whole cluster in a guest wants the processors for itself; the smaller guests run side by side before it.
-CIAO_VM = ^TestDevelopmentVMCiao$$
-# Its image takes longer to build than all else.
-ENGINES = ^TestDevelopmentVMEngines$$
-# It builds anew what the other tests take from the cache.
-TINY = ^TestDevelopmentVMTiny$$
-
-.PHONY: test-vm
-test-vm: build bin/testmachine ## Create development VMs, and use the cluster in one
-	@REQUIRE=all $(GO) $(TEST) -count=1 -p 2 -timeout 60m -run '^TestDevelopmentVM' -skip '$(CIAO_VM)|$(ENGINES)|$(TINY)' ./ccloudvm/{cli,image,instance}
-	@REQUIRE=all $(GO) $(TEST) -short -count=1 -timeout 60m -run '$(CIAO_VM)' ./ccloudvm/cli
-
-.PHONY: test-long
-test-long: build bin/testmachine ## Before a release: more random faults, `verify` with machines of Debian and in a development VM
-	@$(MACHINE) -run '^TestMachine(Chaos|CleanupAfterKill)$$' ./singlevm
-	@$(MACHINE) -run '$(DEBIAN)' ./singlevm
-	@REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '$(CIAO_VM)|$(TINY)' ./ccloudvm/{cli,image}
-
-.PHONY: test-newest
-test-newest: ## Test drivers, a cluster and development VMs with the newest Docker Engine and QEMU, which are kept in bin/newest
-	@singlevm/systemtest/newest bin/newest
-	@PATH="$$PWD/bin/newest/bin:$$PATH" $(MAKE) --no-print-directory test-code test-cluster LONGEST= PACKAGES='./cluster/driver/... ./cluster/storage/local ./ccloudvm/...'
-	@PATH="$$PWD/bin/newest/bin:$$PATH" REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '^TestDevelopmentVM(Debian12|Layer|Verbs|Network)$$' ./ccloudvm/{instance,cli}
-
-.PHONY: test-systems
-test-systems: build bin/testmachine ## Boot clean Debian 12, 13 and unstable with systemd, and do there what README.md says (two hours; SYSTEMS='12|13')
-	@REQUIRE=all $(GO) $(TEST) -v -count=1 -timeout 240m -run '^TestSystem.*($(or $(SYSTEMS),.*))$$' ./singlevm/systemtest
-	@REQUIRE=all $(GO) $(TEST) -v -count=1 -timeout 60m -run '$(ENGINES)' ./ccloudvm/cli
-	@$(MACHINE) -v -run '^TestDevelopmentVMManual$$' ./singlevm
-	@$(MACHINE) -v -run '^TestVersions' ./singlevm/systemtest
+include tests.mk
 
 .PHONY: singlevm
 singlevm: deps build ## Bring a real cluster up on this machine and prove that it works
