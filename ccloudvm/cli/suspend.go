@@ -15,7 +15,7 @@ func (c *command) suspend() *cli.Command {
 	return &cli.Command{
 		Name: "suspend", ArgsUsage: "[NAME…]", Usage: "Put what instances have in memory on the disk, and end them", Category: sleeping,
 		UsageText: "  ccloudvm suspend vm1", BashComplete: c.completeInstance, Flags: []cli.Flag{which.flag()},
-		Description: "`ccloudvm resume` goes on from there, also after a restart of the host. Programs in the guest must have\nleft its shared directories.",
+		Description: "`ccloudvm resume` continues from there, even after the host reboots. No program in the guest may be\nusing a shared directory.",
 		Action: c.onEach(&which, func(run *cli.Context, m *instance.Manager, name string) error {
 			err := m.Suspend(run.Context, name)
 			if err == nil {

@@ -38,7 +38,7 @@ func (s *session) createCertificate() *cli.Command {
 		Name: "certificate", Aliases: []string{"certificates"}, ArgsUsage: "NAME", Usage: "Create a user's certificate and key, in one new file (operator)",
 		UsageText: `  ciao create certificate ann --tenant acme
   ciao create certificate root --operator --file ~/.ciao/root.pem`,
-		Description: "NAME is a label: who may do what follows from the tenant. The file is what CIAO_CLIENT_CERT_FILE names; its user needs the cluster's ca.pem, too.",
+		Description: "NAME is only a label; the tenant decides the permissions. Its user sets CIAO_CLIENT_CERT_FILE to\nthe file, and also needs the cluster's ca.pem.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "operator", Destination: &request.Operator, Usage: "the user may act for all tenants, and for the cluster"},
 			&cli.StringFlag{Name: "file", Destination: &file, Usage: "the new `FILE` (default NAME.pem)"},

@@ -31,7 +31,7 @@ func initialise() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "address", Destination: &first.Address, Usage: "`NAME` or address by which other machines reach this one"},
 			&cli.StringFlag{Name: "name", Destination: &first.Name, Usage: "`NAME` of the cluster (" + install.DefaultName + ")"},
-			&cli.StringFlag{Name: "external", Destination: &first.External, Usage: "`WAY` out of subnets: own addresses, or the machines' shared ones (own if DHCP grants one)"},
+			&cli.StringFlag{Name: "external", Destination: &first.External, Usage: "egress `MODE`: own or shared addresses (own if DHCP grants one)"},
 			&cli.IntFlag{Name: "mtu", Destination: &first.MTU, DefaultText: "the link's", Usage: "`BYTES` of the largest packet between the machines"},
 			rootFlag(&machine),
 		},

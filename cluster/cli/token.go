@@ -17,7 +17,7 @@ func (s *session) createToken() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name: "token", Aliases: []string{"tokens"}, Usage: "Create a token, with which any number of machines can join the cluster (operator)",
 		UsageText:   "  ciao create token --valid-for 1h",
-		Description: "The token is shown this once. Whoever has it can add machines to the cluster, so treat it like a key.",
+		Description: "The token is shown only once. Keep it secret: it lets anyone add machines to the cluster.",
 		Flags:       []cli.Flag{&cli.DurationFlag{Name: "valid-for", Value: 24 * time.Hour, Destination: &validFor, Usage: "let machines join for this `TIME`"}},
 		Action: shown(s, operator, newTokenColumns, func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) (api.Token, error) {
 			if validFor <= 0 { // the API takes 0 for the default
