@@ -21,6 +21,9 @@ func TestAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	has := operations(t, text)
+	if *record {
+		recordAPI(t, has)
+	}
 	for line := range lines(t, "api") {
 		if !has[line] {
 			t.Errorf("the API had %s", line)

@@ -62,8 +62,7 @@ func complete(t *testing.T, command []string, more ...string) []string {
 	return words
 }
 
-// commands are those of the first release with their flags, from lines like `ciao logs: --follow
-// --tail`.
+// commands are the released ones with their flags, from lines like `ciao logs: --follow --tail`.
 func commands(t *testing.T) iter.Seq2[[]string, []string] {
 	return func(yield func(command, flags []string) bool) {
 		for line := range lines(t, "commands") {
@@ -76,6 +75,9 @@ func commands(t *testing.T) iter.Seq2[[]string, []string] {
 }
 
 func TestCommands(t *testing.T) {
+	if *record {
+		recordCommands(t)
+	}
 	for command, flags := range commands(t) {
 		if last := len(command) - 1; last > 0 && !slices.Contains(complete(t, command[:last], ""), command[last]) {
 			t.Errorf("`%s` had the command %s", strings.Join(command[:last], " "), command[last])

@@ -12,16 +12,23 @@ import (
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 )
 
-// TestStore opens a backup of the first release, and compares the answers of the API with those of
-// that time, which testdata/store.json has by path.
+// TestStore opens a backup of each release, and compares the answers of the API with those of that
+// release, which a JSON file has by path.
 func TestStore(t *testing.T) {
-	saved, err := os.Open("testdata/store.backup")
+	t.Run("58271d7", func(t *testing.T) { compareAnswers(t, "testdata/store.backup", "testdata/store.json") })
+	t.Run("2aa68c5", func(t *testing.T) {
+		compareAnswers(t, "../../cluster/controller/testdata/store-2.backup", "testdata/store-2.json")
+	})
+}
+
+func compareAnswers(t *testing.T, backupFile, answersFile string) {
+	saved, err := os.Open(backupFile)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer saved.Close()
 	a := apiservertest.NewFrom(t, saved)
-	text, err := os.ReadFile("testdata/store.json")
+	text, err := os.ReadFile(answersFile)
 	if err != nil {
 		t.Fatal(err)
 	}
