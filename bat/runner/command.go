@@ -16,6 +16,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/bat"
+	"github.com/ciaocloud/ciao/bat/programs"
+	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -76,6 +78,7 @@ type command struct {
 	options   options
 	list      bool
 	sweep     bool
+	build     bool
 	verbose   bool
 	format    string
 	files     map[string]*string // by form of the result
@@ -107,10 +110,14 @@ func (c *command) flags() []cli.Flag {
 		&cli.StringFlag{Name: "outside", Destination: &c.outside, Usage: "`HOST:PORT` beyond the cluster that instances must reach by TCP"},
 		&cli.StringFlag{Name: "singlevm", Value: bat.SinglevmDirectory, Destination: &c.directory, Usage: "`DIRECTORY` of the cluster of singlevm"},
 		&cli.BoolFlag{Name: "sweep", Destination: &c.sweep, Usage: "only remove what killed runs left: tenants and workloads named bat-…"},
+		&cli.BoolFlag{Name: "build-images", Destination: &c.build, Usage: "only build and cache the images of the suite programs, from Debian's packages"},
 	)
 }
 
 func (c *command) run(ctx context.Context) error {
+	if c.build {
+		return c.buildImages(ctx)
+	}
 	c.choice.suites = c.only.Value()
 	chosen, err := c.choice.from(c.suites)
 	if err != nil {
@@ -143,6 +150,17 @@ func (c *command) run(ctx context.Context) error {
 		return c.sweepAll(ctx, cluster)
 	}
 	return c.judge(ctx, cluster, chosen)
+}
+
+// buildImages prints the directory of the images.
+func (c *command) buildImages(ctx context.Context) error {
+	dir, err := programs.Build(ctx, func(p image.Progress) {
+		fmt.Fprintf(c.streams.Err, "%4.0f s: %s\n", p.Elapsed.Seconds(), p.Text)
+	})
+	if err == nil {
+		fmt.Fprintln(c.streams.Out, dir)
+	}
+	return err
 }
 
 func (c *command) connect(ctx context.Context) (*bat.Cluster, error) {

@@ -109,7 +109,7 @@ func (s *Store) build(ctx context.Context, img Image, by recipe, report Report) 
 	if err := os.WriteFile(filepath.Join(work, "image.json"), b, 0o444); err != nil {
 		return Image{}, err
 	}
-	if err := errors.Join(os.Chmod(filepath.Join(work, "disk.qcow2"), 0o444), os.Chmod(work, 0o755)); err != nil {
+	if err := errors.Join(img.In(work).protect(), os.Chmod(work, 0o755)); err != nil {
 		return Image{}, err
 	}
 	if err := os.Rename(work, s.builtDir(img.Digest)); err != nil {
@@ -117,6 +117,14 @@ func (s *Store) build(ctx context.Context, img Image, by recipe, report Report) 
 	}
 	img, _ = s.built(img.Digest)
 	return img, nil
+}
+
+// protect makes a built disk read-only.
+func (i Image) protect() error {
+	if i.Format == formatFiles {
+		return nil
+	}
+	return os.Chmod(i.Disk, 0o444)
 }
 
 // anew makes an empty directory. What a build that was killed left there is removed.

@@ -11,7 +11,7 @@ type Image struct {
 	Name   string `json:"name"`   // such as "debian-12"
 	Digest string `json:"digest"` // of the download or of the recipe, such as "sha512:..."
 	Disk   string `json:"disk"`   // path of the disk
-	Format string `json:"format"` // "qcow2" or "raw"
+	Format string `json:"format"` // "qcow2" or "raw"; "files" for an [Extraction]
 
 	// Kernel, Initrd and Append boot the image directly; they are empty for an image that has a
 	// boot loader.
@@ -27,6 +27,9 @@ type Image struct {
 // In returns a built image whose directory is dir.
 func (i Image) In(dir string) Image {
 	i.Disk = filepath.Join(dir, "disk.qcow2")
+	if i.Format == formatFiles {
+		i.Disk = filepath.Join(dir, formatFiles)
+	}
 	if i.Append != "" {
 		i.Kernel, i.Initrd = filepath.Join(dir, "kernel"), filepath.Join(dir, "initrd")
 	}

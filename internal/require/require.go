@@ -36,7 +36,7 @@ func NoError(t testing.TB, err error) {
 func Root(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		lack(t, "root", "this test changes kernel state and needs root")
+		Lack(t, "root", "this test changes kernel state and needs root")
 	}
 }
 
@@ -48,7 +48,7 @@ func Docker(t testing.TB) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	if out, err := exec.CommandContext(ctx, "docker", "info", "--format", "{{.ServerVersion}}").CombinedOutput(); err != nil {
-		lack(t, "docker", "no Docker Engine answers (start it with `make deps`): "+strings.TrimSpace(string(out)))
+		Lack(t, "docker", "no Docker Engine answers (start it with `make deps`): "+strings.TrimSpace(string(out)))
 	}
 }
 
@@ -71,7 +71,7 @@ func Ceph(t testing.TB) {
 	// It complains of the one or the other: QEMU lists drivers that are not installed, too.
 	out, _ := exec.CommandContext(t.Context(), "qemu-img", "info", "--image-opts", "driver=rbd,pool=none,image=none,conf=/nowhere").CombinedOutput()
 	if bytes.Contains(out, []byte("Unknown")) {
-		lack(t, "ceph", "QEMU has no driver for RBD (`make test-ceph` installs it)")
+		Lack(t, "ceph", "QEMU has no driver for RBD (`make test-ceph` installs it)")
 	}
 }
 
@@ -85,7 +85,7 @@ func programs(t testing.TB, need, advice string, names ...string) {
 	t.Helper()
 	for _, name := range names {
 		if _, err := exec.LookPath(name); err != nil {
-			lack(t, need, name+" is not installed ("+advice+")")
+			Lack(t, need, name+" is not installed ("+advice+")")
 		}
 	}
 }
@@ -156,7 +156,8 @@ func Guest(t testing.TB) {
 	Command(t, "mmdebstrap")
 }
 
-func lack(t testing.TB, need, reason string) {
+// Lack skips a test for want of something, or fails it where REQUIRE names that need.
+func Lack(t testing.TB, need, reason string) {
 	t.Helper()
 	if owned(need) {
 		t.Fatalf("%s is required here: %s", need, reason)
