@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // What a set-up writes also stands on the guest's console, so that it can be shown when the guest
@@ -101,7 +102,7 @@ func (p *provisioning) showTask(ctx context.Context, task string) {
 	for {
 		lines := p.manager.Layout.consoleEnd(p.name)
 		of, whole := ofTask(lines, task)
-		if whole || !p.consoled || !pause(limit, pollEvery) {
+		if whole || !p.consoled || wait.Sleep(limit, pollEvery) != nil {
 			p.show(of)
 			return
 		}

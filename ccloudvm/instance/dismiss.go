@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // socket is the path of one of the instance's sockets.
@@ -41,7 +42,7 @@ func (m *Manager) dismiss(ctx context.Context, name string) {
 		return
 	}
 	syscall.Kill(pid, syscall.SIGKILL)
-	for held(path) && pause(ctx, pollEvery/5) {
+	for held(path) && wait.Sleep(ctx, pollEvery/5) == nil {
 	}
 	// It may have started a QEMU just before its end.
 	m.halt(ctx, name, qemu.Limits{Quit: quitLimit})

@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/templates"
 )
 
@@ -232,7 +233,7 @@ func (c *creation) asItself(ctx context.Context, patience time.Duration) (*guest
 			}
 			client.Close()
 		}
-		if !pause(ctx, pollEvery/2) {
+		if wait.Sleep(ctx, pollEvery/2) != nil {
 			return nil, errors.Join(context.Cause(ctx), err)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Limits of ending a machine.
@@ -135,7 +136,7 @@ func (m *Manager) adopt(ctx context.Context, name string) error {
 			return hostError("the supervisor of "+name+" ended at once (see `ccloudvm logs --supervisor "+name+"`)", orUnknown(err))
 		default:
 		}
-		if !pause(limit, pollEvery/5) {
+		if wait.Sleep(limit, pollEvery/5) != nil {
 			return timeoutError("no supervisor took over %s within %v", name, launchLimit)
 		}
 	}
@@ -222,9 +223,9 @@ func (m *Manager) halt(ctx context.Context, name string, limits qemu.Limits) (qe
 		return how, hostError(name+" cannot be stopped", err)
 	}
 	// The supervisor ends with QEMU. Bound the wait, because it may be stopped or stuck.
-	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), quitLimit)
+	limit, cancel := context.WithTimeout(context.WithoutCancel(ctx), quitLimit)
 	defer cancel()
-	for held(m.Layout.file(name, supervisorLockFile)) && pause(wait, pollEvery/5) {
+	for held(m.Layout.file(name, supervisorLockFile)) && wait.Sleep(limit, pollEvery/5) == nil {
 	}
 	return how, nil
 }

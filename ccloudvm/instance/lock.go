@@ -1,20 +1,21 @@
 package instance
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"strings"
-	"syscall"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/internal/wait"
+
+	"github.com/gofrs/flock"
 )
 
 // lock is a held flock. It ends with the process, however the process ends.
-type lock struct{ file *os.File }
+type lock struct{ file *flock.Flock }
 
 // errLocked says that somebody else holds the lock.
 var errLocked = errors.New("locked")
@@ -23,31 +24,25 @@ var errLocked = errors.New("locked")
 // that are refused.
 func acquire(path, note string) (*lock, error) {
 	for {
-		f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|syscall.O_CLOEXEC, 0o600)
-		if err != nil {
+		f := flock.New(path)
+		switch locked, err := f.TryLock(); {
+		case err != nil:
 			return nil, err
-		}
-		if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-			holder, _ := io.ReadAll(io.LimitReader(f, 200))
-			f.Close()
-			if errors.Is(err, syscall.EWOULDBLOCK) {
-				return nil, fmt.Errorf("%w by %s", errLocked, strings.TrimSpace(string(holder)))
-			}
-			return nil, err
-		}
-		if !sameFile(f, path) { // it was removed by its last holder between our open and our lock
+		case !locked:
+			holder, _ := os.ReadFile(path)
+			return nil, fmt.Errorf("%w by %.200s", errLocked, bytes.TrimSpace(holder))
+		case !sameFile(f, path): // its last holder removed it between our open and our lock
 			f.Close()
 			continue
 		}
 		if note != "" {
-			f.Truncate(0)
-			f.WriteAt([]byte(note), 0)
+			os.WriteFile(path, []byte(note), 0o600)
 		}
 		return &lock{f}, nil
 	}
 }
 
-func sameFile(f *os.File, path string) bool {
+func sameFile(f *flock.Flock, path string) bool {
 	ours, err := f.Stat()
 	if err != nil {
 		return false
@@ -60,39 +55,27 @@ func sameFile(f *os.File, path string) bool {
 func await(ctx context.Context, path, note string, limit time.Duration) (*lock, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
 	for {
 		l, err := acquire(path, note)
-		if !errors.Is(err, errLocked) {
+		if !errors.Is(err, errLocked) || wait.Sleep(ctx, 20*time.Millisecond) != nil {
 			return l, err
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil, err
 		}
 	}
 }
 
 // held tells whether somebody holds the lock at path.
 func held(path string) bool {
-	f, err := os.Open(path)
-	if err != nil {
-		return false
-	}
+	f := flock.New(path, flock.SetFlag(os.O_RDONLY))
 	defer f.Close()
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB); err != nil {
-		return errors.Is(err, syscall.EWOULDBLOCK)
-	}
-	return false
+	free, err := f.TryRLock()
+	return err == nil && !free
 }
 
 func (l *lock) release() { l.file.Close() }
 
 // releaseAndRemove leaves no file. Whoever waits for the removed one notices (sameFile).
 func (l *lock) releaseAndRemove() {
-	os.Remove(l.file.Name())
+	os.Remove(l.file.Path())
 	l.file.Close()
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // The test binary is its own supervisor, and its own command that can be killed, when these
@@ -141,7 +142,7 @@ func eventually(t *testing.T, what string, is func() bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for !is() {
-		if !pause(ctx, 20*time.Millisecond) {
+		if wait.Sleep(ctx, 20*time.Millisecond) != nil {
 			t.Fatalf("not within a minute: %s", what)
 		}
 	}

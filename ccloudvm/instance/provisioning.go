@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Limits of a first boot with hardware virtualisation; emulation gets ten times as much.
@@ -91,7 +92,7 @@ func (p *provisioning) follow(ctx context.Context) error {
 		case waited > whole:
 			return timeoutError("the guest was not ready within %v; its last report was %q", whole, p.said)
 		}
-		if !pause(ctx, pollEvery) {
+		if wait.Sleep(ctx, pollEvery) != nil {
 			return p.interrupted(ctx)
 		}
 	}
@@ -131,7 +132,7 @@ func (p *provisioning) await(ctx context.Context, limit time.Duration, here func
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
-		if p.read(); here() || !pause(ctx, pollEvery) {
+		if p.read(); here() || wait.Sleep(ctx, pollEvery) != nil {
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/templates"
 )
 
@@ -48,7 +49,7 @@ func (c *creation) settle(ctx context.Context, run Run) error {
 	if err == nil {
 		err = c.finish(running, client, run, result)
 	}
-	if errors.Is(err, errCut) && !pause(running, 10*pollEvery) { // a machine that shuts down is noticed soon, too
+	if errors.Is(err, errCut) && wait.Sleep(running, 10*pollEvery) != nil { // a machine that shuts down is noticed soon, too
 		return context.Cause(running)
 	}
 	return err
@@ -96,7 +97,7 @@ func (c *creation) finish(ctx context.Context, client *guest.Client, run Run, re
 func (c *creation) whileRunning(ctx context.Context, id string) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
-		for pause(ctx, pollEvery) {
+		for wait.Sleep(ctx, pollEvery) == nil {
 			run, err := c.Layout.run(c.record.Name)
 			switch {
 			case err != nil || run.ID != id || run.Ended.IsZero():

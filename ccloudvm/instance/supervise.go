@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Supervise starts an instance's QEMU, or finds it running, and watches it until it ends. The
@@ -215,7 +216,7 @@ func (s *supervisor) console(ctx context.Context) {
 		}
 	})
 	group.Go(func() {
-		if waitForLine(ctx, path, finalMessage) && pause(ctx, stretch(s.accelerator(), silence)) && !s.accepted() {
+		if waitForLine(ctx, path, finalMessage) && wait.Sleep(ctx, stretch(s.accelerator(), silence)) == nil && !s.accepted() {
 			broken <- "cloud-init ended without running the workload's commands: it did not accept the cloud-config"
 		}
 	})
@@ -283,7 +284,7 @@ const quitGrace = time.Second
 
 // end ends QEMU after its guest. QEMU stayed (NoShutdown) only to tell the reason.
 func (s *supervisor) end(ctx context.Context, m *qemu.Monitor) {
-	if pause(ctx, quitGrace) {
+	if wait.Sleep(ctx, quitGrace) == nil {
 		if err := m.Quit(ctx); err != nil {
 			s.log.Info("quit", "err", err)
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/seed"
 	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // tinyGuest starts an instance with the tiny image, which boots in seconds and has no cloud-init:
@@ -96,7 +97,7 @@ func hostKey(t *testing.T, r *Record) (line string) {
 		}}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // others may keep the host busy
 	defer cancel()
-	for pause(ctx, pollEvery) {
+	for wait.Sleep(ctx, pollEvery) == nil {
 		conn, err := net.DialTimeout("tcp", r.sshAddress().String(), time.Second)
 		if err != nil {
 			continue

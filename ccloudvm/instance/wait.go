@@ -9,19 +9,8 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
-
-// pause waits. It returns false if ctx ended first.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
 
 // endedBy returns the error of a phase that failed. If its context ended, the error is the
 // context's cause.
@@ -82,7 +71,7 @@ func waitForLine(ctx context.Context, path string, pattern *regexp.Regexp) bool 
 				return true
 			}
 		}
-		if !pause(ctx, 4*pollEvery) {
+		if wait.Sleep(ctx, 4*pollEvery) != nil {
 			return false
 		}
 	}

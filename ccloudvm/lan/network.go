@@ -2,13 +2,12 @@ package lan
 
 import (
 	"context"
-	"errors"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"strconv"
-	"syscall"
 	"time"
+
+	"github.com/gofrs/flock"
 )
 
 // Network is an Ethernet between machines.
@@ -40,16 +39,17 @@ const lookEvery = 250 * time.Millisecond
 func (n Network) Serve(ctx context.Context) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
+	lock := flock.New(filepath.Join(n.Dir, lockName))
+	defer lock.Close()
 	var s *hub
 	for said := ""; ; {
 		if s == nil {
-			lock, err := hold(filepath.Join(n.Dir, lockName))
+			locked, err := lock.TryLock()
 			if err != nil && err.Error() != said {
 				said = err.Error()
 				n.Log.Error("the network cannot be carried", "err", err)
 			}
-			if lock != nil {
-				defer lock.Close()
+			if locked {
 				s = newHub(n)
 				defer s.close()
 			}
@@ -63,21 +63,4 @@ func (n Network) Serve(ctx context.Context) {
 		case <-tick.C:
 		}
 	}
-}
-
-// hold takes the lock at path, or returns nil if somebody has it. It ends with the process.
-func hold(path string) (*os.File, error) {
-	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	err = syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-	if err == nil {
-		return file, nil
-	}
-	file.Close()
-	if errors.Is(err, syscall.EWOULDBLOCK) || errors.Is(err, syscall.EINTR) {
-		return nil, nil
-	}
-	return nil, err
 }

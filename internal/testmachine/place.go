@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/gofrs/flock"
-	"golang.org/x/sys/unix"
 )
 
 // placePattern names the directories that hold machines' files; /tmp may lie in memory.
@@ -54,12 +53,9 @@ func newPlace() (*place, error) {
 // alone keeps others from making and removing places until done is called: one that is not locked
 // yet, or not any more, looks like what a killed machine left.
 func alone() (done func() error, err error) {
-	parent, err := os.Open(filepath.Dir(placePattern))
-	if err != nil {
-		return nil, err
-	}
-	if err := unix.Flock(int(parent.Fd()), unix.LOCK_EX); err != nil {
-		return nil, errors.Join(fmt.Errorf("lock %s: %w", parent.Name(), err), parent.Close())
+	parent := flock.New(filepath.Dir(placePattern), flock.SetFlag(os.O_RDONLY))
+	if err := parent.Lock(); err != nil {
+		return nil, fmt.Errorf("lock %s: %w", parent.Path(), err)
 	}
 	return parent.Close, nil
 }

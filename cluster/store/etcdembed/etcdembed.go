@@ -25,6 +25,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/etcdstore"
+
+	"github.com/gofrs/flock"
 )
 
 // Config of a server.
@@ -61,7 +63,7 @@ var smallSegments = sync.OnceFunc(func() { wal.SegmentSizeBytes = segmentBytes }
 // Server is a running etcd.
 type Server struct {
 	config Config
-	lock   *dirLock
+	lock   *flock.Flock
 	room   *room
 	etcd   *embed.Etcd
 	client *clientv3.Client
@@ -116,7 +118,7 @@ func Start(ctx context.Context, c Config) (*Server, error) {
 }
 
 // own completes the configuration and locks the data directory.
-func (c Config) own() (Config, *dirLock, error) {
+func (c Config) own() (Config, *flock.Flock, error) {
 	if c.QuotaBytes == 0 {
 		c.QuotaBytes = 2 << 30
 	}
