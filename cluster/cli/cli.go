@@ -1,10 +1,10 @@
 // Package cli is the ciao command tree: `ciao VERB NOUN` for people, `ciao run ROLE` for the
 // daemons.
 //
-// Each file is one verb. A command reads its flags, calls the HTTP interface through package
-// client, and writes the result; it knows nothing else of the cluster. The cluster and the caller
-// come from flags or from ciao's environment variables, and are looked at only when a command needs
-// them: help and completion work without any.
+// Each noun is declared once, in a file with its commands; noun.go lists them. A command reads its
+// flags, calls the HTTP interface through package client, and writes the result; it knows nothing
+// else of the cluster. The cluster and the caller come from flags or from ciao's environment
+// variables, and are looked at only when a command needs them: help and completion work without.
 //
 // What is guaranteed: results go to standard output and nothing else does; the exit code tells the
 // class of an error (docs/use/cli.md).

@@ -12,7 +12,7 @@ import (
 )
 
 // complete completes one name for each of the resources, in their order.
-func (s *session) complete(each ...resource) cli.BashCompleteFunc {
+func (s *session) complete(each ...namer) cli.BashCompleteFunc {
 	return func(run *cli.Context) {
 		if given := run.NArg(); given < len(each) {
 			s.offer(run, each[given], nil)
@@ -21,16 +21,16 @@ func (s *session) complete(each ...resource) cli.BashCompleteFunc {
 }
 
 // completeAll completes any number of names, each once.
-func (s *session) completeAll(n resource) cli.BashCompleteFunc {
+func (s *session) completeAll(n namer) cli.BashCompleteFunc {
 	return func(run *cli.Context) { s.offer(run, n, run.Args().Slice()) }
 }
 
 // offer prints the names that the cluster knows, but for those that were given. Without a cluster
 // there are none, and no error disturbs the line.
-func (s *session) offer(run *cli.Context, n resource, given []string) {
-	ctx, cancel := context.WithTimeout(run.Context, lookIn)
+func (s *session) offer(run *cli.Context, n namer, given []string) {
+	ctx, cancel := context.WithTimeout(run.Context, lookupTimeout)
 	defer cancel()
-	c, err := s.client(n.operator)
+	c, err := s.client(n.asOperator())
 	if err != nil {
 		return
 	}
@@ -59,15 +59,18 @@ func (s *session) completeQuota(run *cli.Context) {
 	}
 }
 
-// values complete the values of flags, by their names.
+// values complete the values of flags, by their names. A flag that is named after a noun takes the
+// names of that noun.
 func (s *session) values() map[string]cli.BashCompleteFunc {
-	names := func(n resource) cli.BashCompleteFunc {
-		return func(run *cli.Context) { s.offer(run, n, nil) }
-	}
-	return map[string]cli.BashCompleteFunc{
-		"tenant": names(tenants), "node": names(nodes), "instance": names(instances), "image": names(images), "volume": names(volumes), "ssh-key": names(sshKeys),
-		"state": terminal.Words(storedStates()...), "for": terminal.Words(goalNames()...), "format": terminal.Words(imageFormats()...),
+	values := map[string]cli.BashCompleteFunc{
+		"state":      terminal.Words(storedStates()...),
+		"for":        terminal.Words(goalNames()...),
+		"format":     terminal.Words(imageFormats()...),
 		"storage":    terminal.Words(string(cluster.StorageLocal), string(cluster.StorageCeph)),
 		"visibility": terminal.Words(string(cluster.Private), string(cluster.Public), string(cluster.Internal)),
 	}
+	for _, n := range nouns() {
+		values[n.singular()] = func(run *cli.Context) { s.offer(run, n, nil) }
+	}
+	return values
 }

@@ -2,7 +2,13 @@ package cli
 
 import (
 	"bytes"
-	"context"
+	"encoding/pem"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,28 +20,39 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// flagNouns are the flags whose values are names.
-var flagNouns = map[string]string{
-	"tenant": "tenants", "node": "nodes", "instance": "instances", "image": "images", "volume": "volumes", "ssh-key": "ssh-keys",
-	"workload": "workloads", "pool": "pools",
+// serveNames points the commands at a server whose every list has one item.
+func serveNames(t *testing.T) {
+	t.Helper()
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		name := someName(path.Base(r.URL.Path))
+		fmt.Fprintf(w, `{"items": [{"id": %q, "name": %[1]q, "hostname": %[1]q, "address": "192.0.2.1"}]}`, name)
+	}))
+	t.Cleanup(server.Close)
+	ca := filepath.Join(t.TempDir(), "ca.pem")
+	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	a := apiservertest.New(t)
+	t.Setenv(client.EnvController, server.URL)
+	t.Setenv(client.EnvCA, ca)
+	t.Setenv(client.EnvClientCert, a.Tenant(apiservertest.Blue))
+	t.Setenv(client.EnvAdminCert, a.Operator())
+}
+
+func someName(plural string) string {
+	if plural == externalIPs.plural {
+		return "192.0.2.1"
+	}
+	return "some of the " + plural
 }
 
 // TestEveryNameCompletes goes through all commands. Wherever an argument or a flag takes the name
 // of an existing resource, the tab key must ask the cluster for names.
 func TestEveryNameCompletes(t *testing.T) {
-	a := apiservertest.New(t)
-	t.Setenv(client.EnvController, a.Address)
-	t.Setenv(client.EnvCA, a.CA())
-	t.Setenv(client.EnvClientCert, a.Tenant(apiservertest.Blue))
-	t.Setenv(client.EnvAdminCert, a.Operator())
+	serveNames(t)
 	words := map[string]string{}
-	for _, n := range []*resource{&instances, &workloads, &images, &volumes, &sshKeys, &nodes, &tenants, &pools, &externalIPs, &cncis, &tokens} {
-		words[n.argument] = n.plural
-		before := n.names
-		n.names = func(context.Context, *client.Client) ([]string, error) {
-			return []string{"some of the " + n.plural}, nil
-		}
-		t.Cleanup(func() { n.names = before })
+	for _, n := range nouns() {
+		words[strings.TrimSuffix(n.command(&session{}, "show").ArgsUsage, "…")] = n.singular() + "s"
 	}
 	found := map[string]int{}
 	var walk func(path []string, commands []*cli.Command)
@@ -57,8 +74,8 @@ func TestEveryNameCompletes(t *testing.T) {
 			}
 			for _, flag := range command.Flags {
 				name := flag.Names()[0]
-				if documented, ok := flag.(cli.DocGenerationFlag); ok && documented.TakesValue() && flagNouns[name] != "" {
-					wantsNames(t, append(path, "--"+name), flagNouns[name])
+				if documented, ok := flag.(cli.DocGenerationFlag); ok && documented.TakesValue() && nounOf(name) != nil {
+					wantsNames(t, append(path, "--"+name), name+"s")
 				}
 			}
 		}
@@ -95,7 +112,7 @@ func wantsNames(t *testing.T, words []string, plural string) {
 	t.Helper()
 	var out bytes.Buffer
 	Run(t.Context(), "test", slices.Concat([]string{"__complete"}, words, []string{""}), terminal.Streams{Out: &out, Err: &out})
-	if !strings.Contains(out.String(), "some of the "+plural+"\n") {
+	if !strings.Contains(out.String(), someName(plural)+"\n") {
 		t.Errorf("ciao %s: it completes to %q, want names of %s", strings.Join(words, " "), out.String(), plural)
 	}
 }

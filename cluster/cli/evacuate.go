@@ -43,7 +43,7 @@ func (s *session) evacuate() *cli.Command {
 				} else if stay != nil {
 					fmt.Fprintln(streams.Err, stay)
 				}
-				return terminal.ShowAll(streams.Out, s.output, emptied, nodeColumns)
+				return terminal.ShowAll(streams.Out, s.output, emptied, nodes.showColumns())
 			})
 		}),
 	})
@@ -80,7 +80,7 @@ func (s *session) restore() *cli.Command {
 				}
 				return obeying(ctx, c, node), nil
 			}
-			return each(ctx, c, nodes, args, (*client.Client).Node, restore, showing(s, streams, nodeColumns))
+			return each(ctx, c, nodes, args, (*client.Client).Node, restore, showing(s, streams, nodes.showColumns()))
 		}),
 	})
 }

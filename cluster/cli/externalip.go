@@ -2,7 +2,9 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"net/netip"
+	"strconv"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -13,6 +15,52 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
+var pools = noun[api.Pool]{
+	plural:  "pools",
+	example: "lab",
+	name:    func(p api.Pool) string { return p.Name },
+	columns: "name, free, total, addresses, id",
+	values: map[string]func(api.Pool) string{
+		"free": func(p api.Pool) string {
+			if len(p.Addresses) == 0 { // only operators see these
+				return ""
+			}
+			return strconv.Itoa(p.Free)
+		},
+	},
+	list:             (*client.Client).Pools,
+	listUsage:        "List the pools of external IPs",
+	get:              (*client.Client).Pool,
+	remove:           (*client.Client).DeletePool,
+	removeUsage:      "Delete pools of which no tenant has an address (operator)",
+	removeAsOperator: true,
+}
+
+var externalIPs = noun[api.ExternalIP]{
+	plural:      "external-ips",
+	argument:    "ADDRESS",
+	example:     "198.51.100.17",
+	name:        func(e api.ExternalIP) string { return e.Address.String() },
+	order:       func(a, b api.ExternalIP) int { return a.Address.Compare(b.Address) },
+	columns:     "address, state, instance, internal, pool, tenant, reason",
+	list:        (*client.Client).ExternalIPs,
+	listUsage:   "List the tenant's external IPs",
+	get:         (*client.Client).ExternalIP,
+	remove:      (*client.Client).DeleteExternalIP,
+	removeUsage: "Give external IPs that are attached to nothing back to their pools",
+}
+
+// addressOrPool names what can be attached: one of the tenant's external IPs, or a pool.
+type addressOrPool struct{}
+
+func (addressOrPool) asOperator() bool { return false }
+
+func (addressOrPool) names(ctx context.Context, c *client.Client) ([]string, error) {
+	addresses, err := externalIPs.names(ctx, c)
+	names, err2 := pools.names(ctx, c)
+	return append(addresses, names...), errors.Join(err, err2)
+}
+
 func (s *session) createPool() *cli.Command {
 	var cidrs, addresses []string
 	return s.output.For(&cli.Command{
@@ -22,7 +70,7 @@ func (s *session) createPool() *cli.Command {
 			terminal.Repeated(&cli.StringFlag{Name: "cidr", Usage: "add the range `CIDR`, without its first and last address; may be repeated"}, &cidrs),
 			terminal.Repeated(&cli.StringFlag{Name: "address", Usage: "add a single `ADDRESS`; may be repeated"}, &addresses),
 		},
-		Action: shown(s, operator, poolColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Pool, error) {
+		Action: shown(s, operator, pools.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Pool, error) {
 			if len(cidrs)+len(addresses) == 0 {
 				return api.Pool{}, terminal.Usage("say of which addresses: --cidr 198.51.100.16/28, or --address")
 			}
@@ -44,7 +92,7 @@ func (s *session) changePool(verb, usage string, update func([]string) api.Updat
 	example := "  ciao " + verb + " external-ip lab 198.51.100.32/28 198.51.100.41"
 	return &cli.Command{Name: verb, Usage: usage, UsageText: example, Subcommands: []*cli.Command{s.output.For(&cli.Command{
 		Name: "external-ip", Aliases: []string{"external-ips"}, ArgsUsage: "POOL CIDR|ADDRESS…", Usage: usage, UsageText: example, BashComplete: s.complete(pools),
-		Action: shown(s, operator, poolColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Pool, error) {
+		Action: shown(s, operator, pools.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Pool, error) {
 			changed, err := c.UpdatePool(ctx, args[0], update(args[1:]))
 			return changed, pools.hint(ctx, c, args[0], err)
 		}),
@@ -55,7 +103,7 @@ func (s *session) createExternalIP() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name: "external-ip", Aliases: []string{"external-ips"}, ArgsUsage: "[POOL]", Usage: "Take an address from a pool, to attach it to instances",
 		UsageText: "  ciao create external-ip lab", BashComplete: s.complete(pools),
-		Action: shown(s, user, externalIPColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
+		Action: shown(s, user, externalIPs.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
 			pool := strings.Join(args, "") // one at most
 			created, err := c.CreateExternalIP(ctx, api.CreateExternalIP{Pool: pool})
 			return created, pools.hint(ctx, c, pool, err)
@@ -63,24 +111,17 @@ func (s *session) createExternalIP() *cli.Command {
 	})
 }
 
-func (s *session) attach() *cli.Command {
-	return &cli.Command{
-		Name: "attach", Usage: "Attach external IPs and volumes to instances", UsageText: "  ciao attach volume data db --wait\n  ciao attach external-ip lab web-1",
-		Subcommands: []*cli.Command{s.attachExternalIP(), s.attachVolume()},
-	}
-}
-
 func (s *session) attachExternalIP() *cli.Command {
 	var wait waitFlags
 	return s.output.For(&cli.Command{
 		Name: "external-ip", ArgsUsage: "ADDRESS|POOL INSTANCE", Usage: "Attach an external IP, or a new one of a pool, to an instance",
-		UsageText: "  ciao attach external-ip lab web-1 --wait", BashComplete: s.complete(lendable, instances), Flags: wait.flags(),
-		Action: shown(s, user, externalIPColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
+		UsageText: "  ciao attach external-ip lab web-1 --wait", BashComplete: s.complete(addressOrPool{}, instances), Flags: wait.flags(),
+		Action: shown(s, user, externalIPs.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
 			attached, err := attachTo(ctx, c, args[0], args[1])
 			attached, err = settled(ctx, wait, attached, err, func(ctx context.Context) (api.ExternalIP, error) {
 				return c.AwaitExternalIP(ctx, attached.Address.String(), cluster.ExternalMapped)
 			})
-			return attached, lendable.hint(ctx, c, args[0], err)
+			return attached, pools.hint(ctx, c, args[0], err)
 		}),
 	})
 }
@@ -91,13 +132,6 @@ func attachTo(ctx context.Context, c *client.Client, ref, instance string) (api.
 		return c.AttachExternalIP(ctx, ref, instance)
 	}
 	return c.CreateExternalIP(ctx, api.CreateExternalIP{Pool: ref, Instance: instance})
-}
-
-func (s *session) detach() *cli.Command {
-	return &cli.Command{
-		Name: "detach", Usage: "Detach external IPs and volumes from instances", UsageText: "  ciao detach volume data --wait\n  ciao detach external-ip 198.51.100.17",
-		Subcommands: []*cli.Command{s.detachExternalIP(), s.detachVolume()},
-	}
 }
 
 func (s *session) detachExternalIP() *cli.Command {
@@ -112,7 +146,7 @@ func (s *session) detachExternalIP() *cli.Command {
 					return c.AwaitExternalIP(ctx, detached.Address.String(), cluster.ExternalReserved)
 				})
 			}
-			return each(ctx, c, externalIPs, args, (*client.Client).ExternalIP, detach, showing(s, streams, externalIPColumns))
+			return each(ctx, c, externalIPs, args, (*client.Client).ExternalIP, detach, showing(s, streams, externalIPs.showColumns()))
 		}),
 	})
 }

@@ -23,6 +23,32 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
+var images = noun[api.Image]{
+	plural:  "images",
+	example: "debian-12",
+	name:    func(i api.Image) string { return i.Name },
+	columns: "name, state, format, size, visibility, age, id",
+	details: "name, state, format, size, disk, visibility, tenant, digest, created, id, reason",
+	values: map[string]func(api.Image) string{
+		"size": uploadedOf,
+		"disk": func(i api.Image) string { return size(i.DiskBytes) },
+		"age":  func(i api.Image) string { return age(i.Created) },
+	},
+	list:        (*client.Client).Images,
+	listUsage:   "List the tenant's and the public images",
+	get:         (*client.Client).Image,
+	remove:      (*client.Client).DeleteImage,
+	removeUsage: "Delete images that nothing uses",
+}
+
+// uploadedOf is the size of an image, and how much of it is there while it is not whole.
+func uploadedOf(i api.Image) string {
+	if i.Uploaded < i.Bytes {
+		return size(i.Uploaded) + "/" + size(i.Bytes)
+	}
+	return size(i.Bytes)
+}
+
 func (s *session) createImage() *cli.Command {
 	var request api.CreateImage
 	var file, visibility, format string
@@ -47,7 +73,7 @@ writes. Where an upload was interrupted, the same command resumes it.`,
 			}
 			request.Name, request.Visibility, request.Format = run.Args().First(), cluster.Visibility(visibility), cluster.ImageFormat(format)
 			operator := request.Visibility == cluster.Public || request.Visibility == cluster.Internal
-			return shown(s, operator, imageColumns, func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (api.Image, error) {
+			return shown(s, operator, images.showColumns(), func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (api.Image, error) {
 				if operator {
 					c = c.ForTenant("")
 				}
@@ -73,7 +99,7 @@ func (s *session) updateImage() *cli.Command {
 			&cli.StringFlag{Name: "name", Destination: &update.Name, Usage: "its new `NAME`"},
 			&cli.StringFlag{Name: "former", Destination: &update.Former, Usage: "in the same step, give this `NAME` to the image that has the new name now"},
 		},
-		Action: shown(s, user, imageColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Image, error) {
+		Action: shown(s, user, images.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Image, error) {
 			if update.Name == "" {
 				return api.Image{}, terminal.Usage("nothing to change: use --name")
 			}

@@ -49,10 +49,8 @@ var otherResources = map[string]string{
 // resourceOf is the resource that a word means, in the singular; empty is none.
 func resourceOf(word string) string {
 	word = strings.TrimSuffix(strings.ToLower(word), "s")
-	for _, n := range kinds {
-		if n.singular() == word {
-			return word
-		}
+	if nounOf(word) != nil {
+		return word
 	}
 	return otherResources[word]
 }

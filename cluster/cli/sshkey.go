@@ -17,6 +17,21 @@ import (
 	"github.com/ciaocloud/ciao/internal/textfile"
 )
 
+var sshKeys = noun[api.SSHKey]{
+	plural:      "ssh-keys",
+	argument:    "NAME",
+	example:     "laptop",
+	name:        func(k api.SSHKey) string { return k.Name },
+	columns:     "name, fingerprint, age, id",
+	details:     "name, fingerprint, key, tenant, created, age, id",
+	values:      map[string]func(api.SSHKey) string{"age": func(k api.SSHKey) string { return age(k.Created) }},
+	list:        (*client.Client).SSHKeys,
+	listUsage:   "List the tenant's SSH keys",
+	get:         (*client.Client).SSHKey,
+	remove:      (*client.Client).DeleteSSHKey,
+	removeUsage: "Delete SSH keys; instances that were created with them keep them",
+}
+
 func (s *session) createSSHKey() *cli.Command {
 	var name string
 	var stdin bool
@@ -29,7 +44,7 @@ func (s *session) createSSHKey() *cli.Command {
 			&cli.StringFlag{Name: "file", Destination: &name, Usage: "`FILE` with the public key"},
 			&cli.BoolFlag{Name: "stdin", Destination: &stdin, Usage: "read the public key from standard input"},
 		},
-		Action: shown(s, user, sshKeyColumns, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created api.SSHKey, err error) {
+		Action: shown(s, user, sshKeys.showColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created api.SSHKey, err error) {
 			if name == "" && !stdin && s.templateIsFile() {
 				name, s.output.Template = s.output.Template, ""
 			}
@@ -87,18 +102,36 @@ func addKeys(request *api.CreateInstances, values []string) (err error) {
 	return err
 }
 
-// hintCreate makes the error that something is not found say what is: the workload, or a key.
+// hintCreate adds a hint to a not-found error. A missing key may have been meant as a file.
 func hintCreate(ctx context.Context, c *client.Client, request api.CreateInstances, err error) error {
-	if !errors.Is(err, cluster.ErrNotFound) {
-		return err
-	}
-	for _, name := range request.SSHKeyNames {
-		if strings.Contains(err.Error(), fmt.Sprintf("SSH key %q", name)) {
-			if _, stat := os.Stat(name); stat == nil {
-				return fmt.Errorf("%w; the file of that name is ./%s", err, name)
-			}
-			return sshKeys.hint(ctx, c, name, err)
+	if about, ok := errors.AsType[*cluster.RefError](err); ok && about.Kind == sshKeys.singular() {
+		if _, stat := os.Stat(about.Ref); stat == nil {
+			return fmt.Errorf("%w; the file of that name is ./%s", err, about.Ref)
 		}
 	}
 	return workloads.hint(ctx, c, request.Workload, err)
+}
+
+// readKeys reads the lines of files with public keys.
+func readKeys(files []string) ([]string, error) {
+	var keys []string
+	for _, name := range files {
+		data, err := os.ReadFile(name)
+		if err != nil {
+			return nil, fmt.Errorf("%w: --ssh-key: %w", cluster.ErrInvalid, err)
+		}
+		text, err := textfile.Decode(data)
+		if err != nil {
+			return nil, fmt.Errorf("%w: --ssh-key %s: %w", cluster.ErrInvalid, name, err)
+		}
+		if strings.Contains(text, "PRIVATE KEY") {
+			return nil, fmt.Errorf("%w: --ssh-key %s is a private key; give the public one, %[2]s.pub", cluster.ErrInvalid, name)
+		}
+		for line := range strings.Lines(text) {
+			if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
+				keys = append(keys, line)
+			}
+		}
+	}
+	return keys, nil
 }

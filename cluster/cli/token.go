@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -11,6 +12,25 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
+
+var tokens = noun[api.Token]{
+	plural:      "tokens",
+	example:     "$(ciao list tokens -f '{{.id}}')",
+	operator:    true,
+	name:        func(t api.Token) string { return t.ID },
+	order:       func(a, b api.Token) int { return a.Created.Compare(b.Created) },
+	columns:     "id, valid for, created, expires",
+	values:      map[string]func(api.Token) string{"valid for": func(t api.Token) string { return left(t.Expires) }},
+	list:        (*client.Client).Tokens,
+	listUsage:   "List the tokens with which machines can join the cluster (operator)",
+	get:         (*client.Client).Token,
+	remove:      (*client.Client).DeleteToken,
+	removeUsage: "Delete tokens, by id or text; machines that have joined with them stay (operator)",
+}
+
+var newTokenColumns = terminal.Columns("join with, expires, id", map[string]func(api.Token) string{
+	"join with": func(t api.Token) string { return "sudo ciao join " + cmp.Or(t.Address, "HOST") + " " + t.Token },
+})
 
 func (s *session) createToken() *cli.Command {
 	var validFor time.Duration

@@ -12,6 +12,18 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
+var usageColumns = terminal.Columns("name, vcpus, memory, processes, sampled, id, node", map[string]func(api.InstanceUsage) string{
+	"vcpus":     func(u api.InstanceUsage) string { return cmp.Or(load(u.VCPUsUsed), "?") + "/" + terminal.Text(u.VCPUs) },
+	"memory":    func(u api.InstanceUsage) string { return amount(u.MemoryMiBUsed) + "/" + mib(u.MemoryMiB) },
+	"processes": func(u api.InstanceUsage) string { return amount(u.Pids) },
+	"sampled":   func(u api.InstanceUsage) string { return age(u.Time) },
+})
+
+// ofAll puts the tenant before the columns of things of several tenants.
+func ofAll[T any](columns []column[T]) []column[T] {
+	return append(terminal.Columns[T]("tenant", nil), columns...)
+}
+
 func (s *session) top() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name: "top", Usage: "List what active instances use, the busiest first", UsageText: "  ciao top",

@@ -14,11 +14,28 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-func (s *session) update() *cli.Command {
-	return &cli.Command{
-		Name: "update", Usage: "Change images, tenants and quotas", UsageText: "  ciao update quota acme instances 50\n  ciao update image web-2 --name web",
-		Subcommands: []*cli.Command{s.updateImage(), s.updateQuota(), s.updateTenant()},
-	}
+var quotaColumns = terminal.Columns("name, used, limit", map[string]func(api.QuotaItem) string{
+	"used": func(q api.QuotaItem) string {
+		if q.Each { // there is no sum of which something could be used
+			return ""
+		}
+		return terminal.Text(q.Used)
+	},
+})
+
+func (s *session) listQuotas() *cli.Command {
+	return s.output.For(&cli.Command{
+		Name: "quotas", Aliases: []string{"quota"}, ArgsUsage: "[TENANT]", Usage: "List what a tenant may have, and has", UsageText: "  ciao list quotas",
+		BashComplete: s.complete(tenants),
+		Action: listed(s, user, quotaColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) ([]api.QuotaItem, error) {
+			tenant, err := actingTenant(ctx, c, args)
+			if err != nil {
+				return nil, err
+			}
+			quota, err := c.Quota(ctx, tenant)
+			return quota.Items, tenants.hint(ctx, c, tenant, err)
+		}),
+	})
 }
 
 var quotaNames = []string{
@@ -38,38 +55,6 @@ func (s *session) updateQuota() *cli.Command {
 			})
 			return quota.Items, err
 		}),
-	})
-}
-
-func (s *session) updateTenant() *cli.Command {
-	var name string
-	var bits int
-	var privileged bool
-	return s.output.For(&cli.Command{
-		Name: "tenant", ArgsUsage: "TENANT", Usage: "Change a tenant (operator)", UsageText: "  ciao update tenant acme --name acme-labs", BashComplete: s.complete(tenants),
-		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "name", Destination: &name, Usage: "its new `NAME`"},
-			&cli.IntFlag{Name: "cidr-prefix-size", Destination: &bits, Usage: "prefix `LENGTH` of its new subnets, 16 to 29"},
-			&cli.BoolFlag{Name: "create-privileged-containers", Destination: &privileged, Usage: "allow it privileged containers, or not with =false"},
-		},
-		Action: func(run *cli.Context) error {
-			var update api.UpdateTenant
-			if run.IsSet("name") {
-				update.Name = &name
-			}
-			if run.IsSet("cidr-prefix-size") {
-				update.SubnetBits = &bits
-			}
-			if run.IsSet("create-privileged-containers") {
-				update.PrivilegedContainers = &privileged
-			}
-			if update == (api.UpdateTenant{}) {
-				return terminal.Usage("nothing to change: use --name, --cidr-prefix-size or --create-privileged-containers")
-			}
-			return shown(s, operator, tenantColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Tenant, error) {
-				return updated(ctx, c, tenants, args[0], (*client.Client).Tenant, func(c *client.Client) (api.Tenant, error) { return c.UpdateTenant(ctx, args[0], update) })
-			})(run)
-		},
 	})
 }
 

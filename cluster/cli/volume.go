@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -11,6 +12,27 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
+
+var volumes = noun[api.Volume]{
+	plural:  "volumes",
+	example: "data",
+	name:    func(v api.Volume) string { return cmp.Or(v.Name, v.ID) },
+	order:   byName(func(v api.Volume) string { return v.Name }),
+	columns: "name, state, size, content, instance, target, age, id, reason",
+	details: "name, state, size, content, storage, instance, target, read only, ephemeral, copy of, node, tenant, created, id, reason",
+	values: map[string]func(api.Volume) string{
+		"size":      func(v api.Volume) string { return size(v.SizeMiB << 20) },
+		"read only": func(v api.Volume) string { return yes(v.ReadOnly) },
+		"ephemeral": func(v api.Volume) string { return yes(v.Ephemeral) },
+		"copy of":   func(v api.Volume) string { return v.Image + v.Source },
+		"age":       func(v api.Volume) string { return age(v.Created) },
+	},
+	list:        (*client.Client).Volumes,
+	listUsage:   "List the tenant's volumes",
+	get:         (*client.Client).Volume,
+	remove:      (*client.Client).DeleteVolume,
+	removeUsage: "Delete volumes that are attached to no instance",
+}
 
 func (s *session) createVolume() *cli.Command {
 	var request api.CreateVolume
@@ -26,7 +48,7 @@ func (s *session) createVolume() *cli.Command {
 			&cli.StringFlag{Name: "volume", Destination: &request.Volume, Usage: "copy this `VOLUME`, which must be attached to no instance"},
 			&cli.StringFlag{Name: "storage", Destination: (*string)(&request.Storage), Usage: "keep it in this `STORAGE`: local or ceph (default the cluster's)"},
 		},
-		Action: shown(s, user, volumeColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (created api.Volume, err error) {
+		Action: shown(s, user, volumes.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (created api.Volume, err error) {
 			request.Name = strings.Join(args, "") // one at most
 			if request.SizeMiB, err = parseSize(wanted); err != nil {
 				return created, err
@@ -62,7 +84,7 @@ Containers and processes must not run.`,
 			&cli.StringFlag{Name: "target", Destination: &request.Target, Usage: "containers and processes find it at this absolute `PLACE`"},
 			&cli.BoolFlag{Name: "read-only", Destination: &request.ReadOnly, Usage: "the instance cannot write to it"},
 		}, wait.flags()...),
-		Action: shown(s, user, volumeColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Volume, error) {
+		Action: shown(s, user, volumes.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Volume, error) {
 			request.Instance = args[1]
 			attached, err := c.AttachVolume(ctx, args[0], request)
 			attached, err = settled(ctx, wait, attached, err, func(ctx context.Context) (api.Volume, error) {
@@ -87,7 +109,7 @@ not run.`,
 					return c.AwaitVolume(ctx, detached.ID, cluster.VolumeAvailable)
 				})
 			}
-			return each(ctx, c, volumes, args, (*client.Client).Volume, detach, showing(s, streams, volumeColumns))
+			return each(ctx, c, volumes, args, (*client.Client).Volume, detach, showing(s, streams, volumes.showColumns()))
 		}),
 	})
 }

@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// lookupTimeout bounds the listing of names for completion and hints.
+const lookupTimeout = 2 * time.Second
+
+// hinted is an error that has its hint already.
+type hinted struct{ error }
+
+func (h hinted) Unwrap() error { return h.error }
+
+// hint adds "did you mean", or the command that lists the names, to a not-found error of the API.
+// The error says which resource is missing; older controllers do not, and n and ref count instead.
+func hint(ctx context.Context, c *client.Client, n resource, ref string, err error) error {
+	problem, answered := errors.AsType[*api.Problem](err)
+	if _, done := errors.AsType[hinted](err); done || !answered || !errors.Is(err, cluster.ErrNotFound) {
+		return err
+	}
+	if problem.Kind != "" {
+		n, ref = nounOf(problem.Kind), problem.Ref
+	}
+	if n == nil || ref == "" {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	names, failure := n.names(ctx, c)
+	if failure != nil || problem.Kind == "" && slices.Contains(names, ref) {
+		return err // something else is missing, such as the tenant
+	}
+	if near := terminal.Nearest(ref, names); len(near) > 0 {
+		return hinted{fmt.Errorf("%w; did you mean %s?", err, strings.Join(near, " or "))}
+	}
+	return hinted{fmt.Errorf("%w; `ciao list %ss` shows what there is", err, n.singular())}
+}
+
+// nounOf finds a noun by its singular, and returns nil if there is none.
+func nounOf(singular string) resource {
+	for _, n := range nouns() {
+		if n.singular() == singular {
+			return n.resource
+		}
+	}
+	return nil
+}

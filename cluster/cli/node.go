@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+var nodes = noun[api.Node]{
+	plural:   "nodes",
+	example:  "node-1",
+	operator: true,
+	name:     func(n api.Node) string { return n.Hostname },
+	columns:  "hostname, state, roles, kinds, labels, running, vcpus, memory, disk, load, underlay, seen, id, storages, not reached, reason",
+	values: map[string]func(api.Node) string{
+		"running": func(n api.Node) string { return fmt.Sprintf("%d/%d", n.Running, n.Instances) },
+		"vcpus":   func(n api.Node) string { return allocated(n.VCPUsAllocated, n.VCPUsLimit, n.VCPUs, "") },
+		"memory": func(n api.Node) string {
+			return allocated(float64(n.MemoryMiBAllocated), float64(n.MemoryMiBLimit), float64(n.MemoryMiB), " MiB")
+		},
+		"disk": func(n api.Node) string {
+			return allocated(float64(n.DiskMiBAllocated), float64(n.DiskMiBLimit), float64(n.DiskMiB), " MiB")
+		},
+		"load":        func(n api.Node) string { return load(n.Load) },
+		"seen":        func(n api.Node) string { return age(n.Seen) },
+		"not reached": func(n api.Node) string { return n.Unreached },
+	},
+	list:        func(c *client.Client, ctx context.Context) ([]api.Node, error) { return c.Nodes(ctx, "") },
+	get:         (*client.Client).Node,
+	remove:      (*client.Client).DeleteNode,
+	removeUsage: "Forget nodes that are not connected and have no instances (operator)",
+}
+
+// allocated also says how much there really is where another amount may be promised.
+func allocated(amount, limit, capacity float64, unit string) string {
+	text := terminal.Text(amount) + "/" + terminal.Text(limit) + unit
+	if limit != capacity {
+		text += " (has " + terminal.Text(capacity) + ")"
+	}
+	return text
+}
+
+func (s *session) listNodes() *cli.Command {
+	var compute, network bool
+	var labels []string
+	return s.output.For(&cli.Command{
+		Name: "nodes", Aliases: []string{"node"}, Usage: "List the nodes (operator)", UsageText: "  ciao list nodes --compute-nodes --label zone=a",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "compute-nodes", Destination: &compute, Usage: "only those that run instances"},
+			&cli.BoolFlag{Name: "network-nodes", Destination: &network, Usage: "only those that run CNCIs"},
+			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "only those that their operator gave the label `KEY=VALUE`; may be repeated"}, &labels),
+		},
+		Action: listed(s, operator, nodes.listColumns(), func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) ([]api.Node, error) {
+			noteSelectors(streams.Err, labels)
+			role := ""
+			switch {
+			case compute && network:
+				return nil, terminal.Usage("use --compute-nodes or --network-nodes, not both")
+			case compute:
+				role = string(cluster.Compute)
+			case network:
+				role = string(cluster.Network)
+			}
+			items, err := c.Nodes(ctx, role, labels...)
+			slices.SortStableFunc(items, byName(func(n api.Node) string { return n.Hostname }))
+			return items, err
+		}),
+	})
+}
+
+// nodeID finds the id of a node by its host name, which is the operator's to know.
+func nodeID(ctx context.Context, c *client.Client, ref string) (string, error) {
+	if ref == "" || cluster.ValidID(ref) {
+		return ref, nil
+	}
+	node, err := c.Node(ctx, ref)
+	return node.ID, nodes.hint(ctx, c, ref, err)
+}

@@ -1,0 +1,197 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// nouns lists every noun, in the order of the help, with the commands that are written for it.
+// The noun itself provides list, show and delete, unless they are replaced here.
+func nouns() []entry {
+	return []entry{
+		{instances, verbs{"create": (*session).createInstance, "list": (*session).listInstances, "delete": (*session).deleteInstance}},
+		{workloads, verbs{"create": (*session).createWorkload}},
+		{images, verbs{"create": (*session).createImage, "update": (*session).updateImage}},
+		{volumes, verbs{"create": (*session).createVolume, "attach": (*session).attachVolume, "detach": (*session).detachVolume}},
+		{sshKeys, verbs{"create": (*session).createSSHKey}},
+		{nodes, verbs{"list": (*session).listNodes}},
+		{tenants, verbs{"create": (*session).createTenant, "update": (*session).updateTenant}},
+		{cncis, nil},
+		{pools, verbs{"create": (*session).createPool}},
+		{externalIPs, verbs{"create": (*session).createExternalIP, "attach": (*session).attachExternalIP, "detach": (*session).detachExternalIP}},
+		{tokens, verbs{"create": (*session).createToken}},
+	}
+}
+
+type entry struct {
+	resource
+	own verbs
+}
+
+type verbs map[string]func(*session) *cli.Command
+
+// subcommands returns the verb's command for each noun that has one, followed by others.
+func (s *session) subcommands(verb string, others ...*cli.Command) (commands []*cli.Command) {
+	for _, n := range nouns() {
+		if own := n.own[verb]; own != nil {
+			commands = append(commands, own(s))
+		} else if standard := n.command(s, verb); standard != nil {
+			commands = append(commands, standard)
+		}
+	}
+	return append(commands, others...)
+}
+
+// A namer supplies the values of an argument, for completion and hints.
+type namer interface {
+	names(context.Context, *client.Client) ([]string, error)
+	asOperator() bool // names are read with the operator's certificate if there is one
+}
+
+// resource is a noun without its item type.
+type resource interface {
+	namer
+	singular() string
+	command(s *session, verb string) *cli.Command
+	hint(ctx context.Context, c *client.Client, ref string, err error) error
+}
+
+// noun declares a kind of resource. Its list, show and delete commands, the completion of its
+// names and the hints in not-found errors all follow from this.
+type noun[T any] struct {
+	plural   string // as in commands, such as ssh-keys
+	argument string // in usage lines; the default is the singular in capitals
+	example  string // of a name, for the help
+	operator bool   // read with the operator's certificate if there is one
+
+	name  func(T) string
+	order func(a, b T) int // of lists; the default is by name
+
+	// Columns are titles, divided by commas: JSON field names with spaces for underscores, or keys
+	// of values. They are plain data, and know nothing of terminals.
+	columns string // of lists
+	details string // of show; the default is columns
+	values  map[string]func(T) string
+
+	list      func(*client.Client, context.Context) ([]T, error)
+	listUsage string
+	get       fetch[T]
+
+	remove           func(*client.Client, context.Context, string) error // nil: no delete command
+	removeUsage      string
+	removeAsOperator bool
+}
+
+type column[T any] = terminal.Column[T]
+
+func (n noun[T]) singular() string { return strings.TrimSuffix(n.plural, "s") }
+func (n noun[T]) asOperator() bool { return n.operator }
+
+func (n noun[T]) listColumns() []column[T] { return terminal.Columns(n.columns, n.values) }
+
+func (n noun[T]) showColumns() []column[T] {
+	return terminal.Columns(cmp.Or(n.details, n.columns), n.values)
+}
+
+func (n noun[T]) names(ctx context.Context, c *client.Client) ([]string, error) {
+	items, err := n.list(c, ctx)
+	return namesOf(items, n.name), err
+}
+
+func (n noun[T]) hint(ctx context.Context, c *client.Client, ref string, err error) error {
+	return hint(ctx, c, n, ref, err)
+}
+
+// command returns the standard command of a verb, or nil.
+func (n noun[T]) command(s *session, verb string) *cli.Command {
+	switch {
+	case verb == "list":
+		return n.listCommand(s)
+	case verb == "show":
+		return n.showCommand(s)
+	case verb == "delete" && n.remove != nil:
+		return n.deleteCommand(s)
+	}
+	return nil
+}
+
+func (n noun[T]) listCommand(s *session) *cli.Command {
+	order := n.order
+	if order == nil {
+		order = byName(n.name)
+	}
+	return s.output.For(&cli.Command{
+		Name:      n.plural,
+		Aliases:   []string{n.singular()},
+		Usage:     n.listUsage,
+		UsageText: "  ciao list " + n.plural,
+		Action: listed(s, n.operator, n.listColumns(), func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) ([]T, error) {
+			items, err := n.list(c, ctx)
+			slices.SortStableFunc(items, order)
+			return items, err
+		}),
+	})
+}
+
+func (n noun[T]) showCommand(s *session) *cli.Command {
+	columns := n.showColumns()
+	usage := "Show all about " + strings.ReplaceAll(n.plural, "-", " ")
+	return s.output.For(n.withNames(s, "show", usage, s.as(n.operator, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+		items, problem := found(ctx, c, n, args, n.get)
+		if len(items) == 0 {
+			return problem
+		}
+		return also(terminal.ShowAll(streams.Out, s.output, items, columns), problem)
+	})))
+}
+
+func (n noun[T]) deleteCommand(s *session) *cli.Command {
+	n.operator = n.operator || n.removeAsOperator
+	return n.withNames(s, "delete", n.removeUsage, s.as(n.operator, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) error {
+		if err := allThere(ctx, c, n, args, n.get); err != nil {
+			return err
+		}
+		_, problem := found(ctx, c, n, args, func(c *client.Client, ctx context.Context, name string) (struct{}, error) {
+			return struct{}{}, n.remove(c, ctx, name)
+		})
+		return problem
+	}))
+}
+
+// withNames returns a command whose arguments are one or more names or ids.
+func (n noun[T]) withNames(s *session, verb, usage string, action cli.ActionFunc) *cli.Command {
+	return &cli.Command{
+		Name:         n.singular(),
+		Aliases:      []string{n.plural},
+		ArgsUsage:    cmp.Or(n.argument, strings.ToUpper(n.singular())) + "…",
+		Usage:        usage,
+		UsageText:    "  ciao " + verb + " " + n.singular() + " " + n.example,
+		BashComplete: s.completeAll(n),
+		Action:       action,
+	}
+}
+
+func namesOf[T any](items []T, name func(T) string) []string {
+	names := make([]string, len(items))
+	for i, item := range items {
+		names[i] = name(item)
+	}
+	return names
+}
+
+// byName orders names as people count: web-2 before web-10.
+func byName[T any](name func(T) string) func(a, b T) int {
+	const digits = "0123456789"
+	return func(a, b T) int {
+		one, other := name(a), name(b)
+		stem, stem2 := strings.TrimRight(one, digits), strings.TrimRight(other, digits)
+		return cmp.Or(cmp.Compare(stem, stem2), cmp.Compare(len(one), len(other)), cmp.Compare(one, other))
+	}
+}

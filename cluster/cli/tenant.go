@@ -1,0 +1,90 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+var tenants = noun[api.Tenant]{
+	plural:      "tenants",
+	example:     "blue",
+	operator:    true,
+	name:        func(t api.Tenant) string { return t.Name },
+	columns:     "name, id, subnet bits, privileged containers, created",
+	list:        (*client.Client).Tenants,
+	listUsage:   "List the tenants that you may act for",
+	get:         (*client.Client).Tenant,
+	remove:      (*client.Client).DeleteTenant,
+	removeUsage: "Delete tenants that have no instances, volumes or external IPs (operator)",
+}
+
+func (s *session) createTenant() *cli.Command {
+	var request api.CreateTenant
+	return s.output.For(&cli.Command{
+		Name: "tenant", ArgsUsage: "NAME", Usage: "Create a tenant (operator)", UsageText: "  ciao create tenant acme",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "id", Destination: &request.ID, Usage: "`UUID` that is its id (default a new one)"},
+			&cli.IntFlag{Name: "cidr-prefix-size", Destination: &request.SubnetBits, Usage: "prefix `LENGTH` of its subnets, 16 to 29 (default 24)"},
+			&cli.BoolFlag{Name: "create-privileged-containers", Destination: &request.PrivilegedContainers, Usage: "allow it privileged containers, which can control their node"},
+		},
+		Action: shown(s, operator, tenants.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Tenant, error) {
+			request.Name = args[0]
+			return c.CreateTenant(ctx, request)
+		}),
+	})
+}
+
+func (s *session) updateTenant() *cli.Command {
+	var name string
+	var bits int
+	var privileged bool
+	return s.output.For(&cli.Command{
+		Name: "tenant", ArgsUsage: "TENANT", Usage: "Change a tenant (operator)", UsageText: "  ciao update tenant acme --name acme-labs", BashComplete: s.complete(tenants),
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "name", Destination: &name, Usage: "its new `NAME`"},
+			&cli.IntFlag{Name: "cidr-prefix-size", Destination: &bits, Usage: "prefix `LENGTH` of its new subnets, 16 to 29"},
+			&cli.BoolFlag{Name: "create-privileged-containers", Destination: &privileged, Usage: "allow it privileged containers, or not with =false"},
+		},
+		Action: func(run *cli.Context) error {
+			var update api.UpdateTenant
+			if run.IsSet("name") {
+				update.Name = &name
+			}
+			if run.IsSet("cidr-prefix-size") {
+				update.SubnetBits = &bits
+			}
+			if run.IsSet("create-privileged-containers") {
+				update.PrivilegedContainers = &privileged
+			}
+			if update == (api.UpdateTenant{}) {
+				return terminal.Usage("nothing to change: use --name, --cidr-prefix-size or --create-privileged-containers")
+			}
+			return shown(s, operator, tenants.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Tenant, error) {
+				return updated(ctx, c, tenants, args[0], (*client.Client).Tenant, func(c *client.Client) (api.Tenant, error) { return c.UpdateTenant(ctx, args[0], update) })
+			})(run)
+		},
+	})
+}
+
+// actingTenant is the tenant that was named, or that the client acts for, or the only one there is.
+func actingTenant(ctx context.Context, c *client.Client, args []string) (string, error) {
+	if len(args) == 1 {
+		return args[0], nil
+	}
+	if tenant := c.ActsFor(); tenant != "" {
+		return tenant, nil
+	}
+	known, err := c.Tenants(ctx)
+	if err != nil {
+		return "", err
+	}
+	if len(known) != 1 {
+		return "", terminal.Usage("say which tenant: you may act for %d; `ciao list tenants` shows them", len(known))
+	}
+	return known[0].ID, nil
+}

@@ -1,0 +1,125 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+var workloads = noun[api.Workload]{
+	plural:  "workloads",
+	example: "web",
+	name:    func(w api.Workload) string { return w.Name },
+	columns: "name, kind, visibility, image, vcpus, memory, id, description",
+	details: "id, name, description, tenant, visibility, kind, image, pull, entrypoint, command, user, directory, environment, vcpus, memory, disk, pids, " +
+		"node, hostname, node labels, ports, together, spread, privileged, new privileges, drain, restart, on exit, stop grace, stop signal, init, ipv4 only, created",
+	values: map[string]func(api.Workload) string{
+		"entrypoint":  func(w api.Workload) string { return quoted(w.Entrypoint) },
+		"command":     func(w api.Workload) string { return quoted(w.Command) },
+		"vcpus":       func(w api.Workload) string { return terminal.Text(w.Requirements.VCPUs) },
+		"memory":      func(w api.Workload) string { return mib(w.Requirements.MemoryMiB) },
+		"disk":        func(w api.Workload) string { return mib(w.Requirements.DiskMiB) },
+		"pids":        func(w api.Workload) string { return terminal.Text(w.Requirements.Pids) },
+		"node":        func(w api.Workload) string { return w.Requirements.Node },
+		"hostname":    func(w api.Workload) string { return w.Requirements.Hostname },
+		"node labels": func(w api.Workload) string { return terminal.Text(w.Requirements.Labels) },
+		"together":    func(w api.Workload) string { return w.Requirements.Together },
+		"spread":      func(w api.Workload) string { return w.Requirements.Spread },
+		"ports":       func(w api.Workload) string { return publishes(w.Ports) },
+	},
+	list:        (*client.Client).Workloads,
+	listUsage:   "List the tenant's and the public workloads",
+	get:         (*client.Client).Workload,
+	remove:      (*client.Client).DeleteWorkload,
+	removeUsage: "Delete workloads that no instance uses",
+}
+
+func (s *session) createWorkload() *cli.Command {
+	return s.output.For(&cli.Command{
+		Name: "workload", ArgsUsage: "[FILE…]", Usage: "Create the workloads of YAML files, or of standard input: -",
+		UsageText: `  ciao create workload - <<END
+  name: web
+  kind: container
+  image: busybox
+  command: [httpd, -f]
+  requirements: {vcpus: 0.5, memory_mib: 64}
+  END`,
+		Action: func(run *cli.Context) error {
+			args := run.Args().Slice()
+			if len(args) == 0 && s.templateIsFile() {
+				args, s.output.Template = []string{s.output.Template}, ""
+			}
+			if len(args) == 0 {
+				return terminal.Usage("FILE is missing; use: ciao create workload FILE…")
+			}
+			var files []config.Workload
+			for _, name := range unique(args) {
+				file, err := workloadFiles(name, run.App.Reader)
+				if err != nil {
+					return err
+				}
+				files = append(files, file...)
+			}
+			operator := files[0].Visibility == cluster.Public
+			if slices.ContainsFunc(files, func(w config.Workload) bool { return (w.Visibility == cluster.Public) != operator }) {
+				return fmt.Errorf("%s: %w: operators create public workloads, and tenants private ones: use two commands", strings.Join(args, ", "), cluster.ErrInvalid)
+			}
+			return s.as(operator, func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
+				if operator {
+					c = c.ForTenant("")
+				}
+				created, err := createWorkloads(ctx, c, files)
+				if err != nil {
+					return err
+				}
+				if len(created) > 1 {
+					return terminal.List(streams.Out, s.output, created, workloads.listColumns())
+				}
+				return terminal.Show(streams.Out, s.output, created[0], workloads.showColumns())
+			})(run)
+		},
+	})
+}
+
+// templateIsFile says whether -f was meant as in `ciao apply -f FILE`: a template without {{ shows
+// nothing of a result.
+func (s *session) templateIsFile() bool {
+	return s.output.Template != "" && !strings.Contains(s.output.Template, "{{")
+}
+
+// createWorkloads makes all or, where one cannot be, none: those that were made are deleted again.
+func createWorkloads(ctx context.Context, c *client.Client, files []config.Workload) (created []api.Workload, err error) {
+	for _, file := range files {
+		one, err := c.CreateWorkload(ctx, api.NewWorkload(file.Name, file.Visibility, file.Spec))
+		if err != nil && len(files) > 1 {
+			err = fmt.Errorf("workload %s: %w", file.Name, err)
+			for _, made := range created {
+				if undone := c.DeleteWorkload(ctx, made.ID); undone != nil {
+					err = fmt.Errorf("%w; workload %s was created and stays: %w", err, made.Name, undone)
+				}
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		created = append(created, one)
+	}
+	return created, nil
+}
+
+func workloadFiles(name string, in io.Reader) ([]config.Workload, error) {
+	if name == "-" {
+		return config.ReadWorkloads(title(name), in)
+	}
+	return config.LoadWorkloads(name)
+}
