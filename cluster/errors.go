@@ -101,7 +101,7 @@ func (p *Problems) AddIf(wrong bool, path, format string, args ...any) {
 	}
 }
 
-// Err returns nil without problems, otherwise an error of class ErrInvalid that lists all of them.
+// Err returns nil without problems, otherwise an error of class ErrInvalid that lists them.
 func (p Problems) Err() error {
 	if len(p) == 0 {
 		return nil
@@ -109,10 +109,16 @@ func (p Problems) Err() error {
 	return p
 }
 
+// MaxProblems is how many problems an error lists. It only counts the others.
+const MaxProblems = 20
+
 func (p Problems) Error() string {
-	lines := make([]string, len(p))
-	for i, problem := range p {
-		lines[i] = problem.Error()
+	var lines []string
+	for _, problem := range p[:min(len(p), MaxProblems)] {
+		lines = append(lines, problem.Error())
+	}
+	if len(p) > MaxProblems {
+		lines = append(lines, fmt.Sprintf("and %d more", len(p)-MaxProblems))
 	}
 	return strings.Join(lines, "; ")
 }

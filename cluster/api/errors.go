@@ -120,6 +120,7 @@ func details(err error) []ProblemDetail {
 	if !errors.As(err, &problems) {
 		return nil
 	}
+	problems = problems[:min(len(problems), cluster.MaxProblems)]
 	out := make([]ProblemDetail, len(problems))
 	for i, p := range problems {
 		out[i] = ProblemDetail{Path: p.Path, Problem: p.Problem}

@@ -3,6 +3,7 @@ package apiserver
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"sync"
 
@@ -23,7 +24,8 @@ var useProblems = sync.OnceFunc(func() {
 
 func frameworkProblem(status int, message string, causes []error) *api.Problem {
 	problem := &api.Problem{Title: http.StatusText(status), Status: status, Code: api.CodeOf(status), Detail: message}
-	for _, cause := range causes {
+	shown := causes[:min(len(causes), cluster.MaxProblems)]
+	for _, cause := range shown {
 		var detail *huma.ErrorDetail
 		if errors.As(cause, &detail) {
 			problem.Errors = append(problem.Errors, api.ProblemDetail{Path: detail.Location, Problem: detail.Message})
@@ -31,6 +33,9 @@ func frameworkProblem(status int, message string, causes []error) *api.Problem {
 		} else if cause != nil {
 			problem.Detail += "; " + cause.Error()
 		}
+	}
+	if more := len(causes) - len(shown); more > 0 {
+		problem.Detail += fmt.Sprintf("; and %d more", more)
 	}
 	return problem
 }

@@ -66,7 +66,7 @@ func (s *Server) nodesOnly(next func(w http.ResponseWriter, r *http.Request, nod
 
 // refuse answers who has no right to call at all.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, why error) {
-	s.logger.Info("caller refused", "remote", r.RemoteAddr, "why", why)
+	s.refusals.Do(func() { s.logger.Info("caller refused", "remote", r.RemoteAddr, "why", why) })
 	writeProblem(w, &api.Problem{Title: http.StatusText(http.StatusUnauthorized), Status: http.StatusUnauthorized, Code: "not-permitted", Detail: why.Error()})
 }
 

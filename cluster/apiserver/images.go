@@ -65,6 +65,7 @@ func (s *Server) registerImages(to audiences) {
 	handle(s, to.tenants, upload, s.uploadImage)
 
 	download := operation("download-image", http.MethodGet, "/images/{ref}/content", "Download the content of an image; parts by Range (RFC 9110)", tag)
+	download.Metadata = map[string]any{streamed: true}
 	download.Errors = []int{http.StatusUnauthorized, http.StatusNotFound, http.StatusConflict}
 	download.Responses = map[string]*huma.Response{"200": {Description: "the content", Content: map[string]*huma.MediaType{contentType: {Schema: content}}}}
 	register(s, to.tenants, download, s.downloadImage)

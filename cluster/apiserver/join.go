@@ -58,7 +58,7 @@ func (s *Server) join(ctx context.Context, in *joinCluster) (answer api.Joined, 
 		s.guesses.note(in.from, time.Now())
 	}
 	if err != nil {
-		s.logger.Info("machine refused", "remote", in.from, "name", in.Body.Name, "why", err)
+		s.refusals.Do(func() { s.logger.Info("machine refused", "remote", in.from, "name", in.Body.Name, "why", err) })
 		return answer, err
 	}
 	s.logger.Info("machine joined", "remote", in.from, "name", in.Body.Name, "node", joined.Node, "again", joined.Again)

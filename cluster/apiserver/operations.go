@@ -21,8 +21,10 @@ type audiences struct {
 }
 
 func (s *Server) audiences(a huma.API) audiences {
+	everybody := huma.NewGroup(a)
+	everybody.UseMiddleware(s.limits.limit)
 	return audiences{
-		everybody: a,
+		everybody: everybody,
 		operators: s.within(a, func(ctx context.Context, _ string) (string, error) { return controller.Operator, operator(ctx) }),
 		tenants:   s.within(a, s.scope),
 		owners:    s.within(a, s.owner),
@@ -42,7 +44,7 @@ func (s *Server) within(a huma.API, find func(ctx context.Context, tenant string
 			return
 		}
 		next(huma.WithValue(ctx, scopeKey{}, scope))
-	})
+	}, s.limits.limit)
 	return group
 }
 
@@ -56,7 +58,15 @@ func operation(id, method, path, summary, tag string) huma.Operation {
 	if method == http.MethodPost {
 		status = http.StatusCreated
 	}
-	return huma.Operation{OperationID: id, Method: method, Path: api.Version + path, Summary: summary, Tags: []string{tag}, DefaultStatus: status}
+	return huma.Operation{
+		OperationID:   id,
+		Method:        method,
+		Path:          api.Version + path,
+		Summary:       summary,
+		Tags:          []string{tag},
+		DefaultStatus: status,
+		MaxBodyBytes:  MaxBody,
+	}
 }
 
 // action declares an operation that does something with what exists.

@@ -7,9 +7,9 @@
 //
 // What is guaranteed: nothing is answered to a caller without a valid certificate of the cluster's
 // authority, except to a machine that joins with a token; a tenant sees and changes only its own
-// things; requests are bounded in size and time; every error is a problem details document (RFC
-// 9457). Run returns when every connection is closed, at most a few seconds after its context
-// ended.
+// things; requests are bounded in size and time, and in number for each tenant; every error is a
+// problem details document (RFC 9457). Run returns when every connection is closed, at most a few
+// seconds after its context ended.
 package apiserver
 
 import (
@@ -29,6 +29,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
+	"golang.org/x/time/rate"
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
@@ -73,13 +74,23 @@ type Server struct {
 	running running
 	guesses guesses
 	carried carried // requests that have become WebSockets: the HTTP server does not wait for these
+
+	limits      *limits
+	connections connections
+	refusals    rate.Sometimes // of the log: anybody who reaches the port can be refused
 }
 
 // New makes a server that does nothing until Run.
 func New(config Config) *Server {
 	useProblems()
 	config.JudgeAgain = cmp.Or(config.JudgeAgain, judgeAgain)
-	s := &Server{config: config, logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler))}
+	s := &Server{
+		config:      config,
+		logger:      cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
+		limits:      newLimits(),
+		connections: connections{slots: slots{size: MaxConnections}},
+		refusals:    rate.Sometimes{First: 100, Interval: time.Second},
+	}
 	mux := http.NewServeMux()
 	s.register(s.audiences(humago.New(mux, openAPI(config.Version))))
 	mux.Handle("GET /metrics", s.metrics())
@@ -117,6 +128,7 @@ func (s *Server) Run(ctx context.Context, listener net.Listener) error {
 	server := &http.Server{
 		Handler:           s.handler,
 		BaseContext:       func(net.Listener) context.Context { return streams },
+		ConnState:         s.track,
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       bodyTimeout,
 		IdleTimeout:       idleTimeout,

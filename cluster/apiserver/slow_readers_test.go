@@ -141,24 +141,37 @@ func (h hearing) Read(p []byte) (int, error) {
 // serveTalkative runs a server in the bubble, and returns an operator's client.
 func serveTalkative(t *testing.T, node *talkative, network *memory, http2 bool) *http.Client {
 	t.Helper()
+	_, client := serve(t, node, network, http2)
+	return client("admin")
+}
+
+// serve runs a server in the bubble. It returns a function that makes a new client for a tenant, or
+// without a certificate for "".
+func serve(t *testing.T, node *talkative, network *memory, http2 bool) (*Server, func(tenant string) *http.Client) {
+	t.Helper()
 	authority, err := certs.NewAuthority("test", 0)
 	must(t, err)
 	web, err := authority.Issue(certs.Web("controller"))
-	must(t, err)
-	operator, err := authority.Issue(certs.User("root", "admin"))
 	must(t, err)
 	server := New(Config{Controller: node.Controller, ClientCAs: authority.Pool(), Certificate: func() (tls.Certificate, error) { return *web.TLS(), nil }})
 	ctx, stop := context.WithCancel(t.Context())
 	stopped := make(chan error, 1)
 	go func() { stopped <- server.Run(ctx, network) }()
-	transport := &http.Transport{DialContext: network.dial, ForceAttemptHTTP2: http2,
-		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: authority.Pool(), Certificates: []tls.Certificate{*operator.TLS()}}}
 	t.Cleanup(func() {
 		stop()
-		transport.CloseIdleConnections()
 		must(t, <-stopped)
 	})
-	return &http.Client{Transport: transport}
+	return server, func(tenant string) *http.Client {
+		config := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: authority.Pool()}
+		if tenant != "" {
+			user, err := authority.Issue(certs.User("someone", tenant))
+			must(t, err)
+			config.Certificates = []tls.Certificate{*user.TLS()}
+		}
+		transport := &http.Transport{DialContext: network.dial, ForceAttemptHTTP2: http2, TLSClientConfig: config}
+		t.Cleanup(transport.CloseIdleConnections)
+		return &http.Client{Transport: transport}
+	}
 }
 
 func must(t *testing.T, err error) {

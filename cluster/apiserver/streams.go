@@ -42,6 +42,7 @@ func (s *Server) registerStreams(to audiences) {
 // streaming declares an operation that reaches into an instance.
 func streaming(id, path, summary string) huma.Operation {
 	op := operation(id, http.MethodGet, path, summary, "instances")
+	op.Metadata = map[string]any{streamed: true}
 	op.Errors = []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
 	return op
 }
