@@ -9,8 +9,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 )
 
-func second[T any](_ T, err error) error { return err }
-
 func TestErrorsNameTheirResource(t *testing.T) {
 	a := apiservertest.New(t)
 	ctx := t.Context()
