@@ -119,7 +119,7 @@ func handleTagged[I, O any](s *Server, a huma.API, operation huma.Operation, do 
 }
 
 // handleThing registers an operation that shows what a use case returned.
-func handleThing[I any, T controller.Tagged, O any](s *Server, a huma.API, operation huma.Operation, do func(context.Context, *I) (T, error), show func(T) O) {
+func handleThing[I, T, O any](s *Server, a huma.API, operation huma.Operation, do func(context.Context, *I) (T, error), show func(T) O) {
 	handleTagged(s, a, operation, func(ctx context.Context, input *I) (O, controller.Tag, error) {
 		found, err := do(ctx, input)
 		return show(found), controller.TagOf(found), err

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
@@ -21,7 +19,7 @@ func (w *world) machine() (vm cluster.Instance) {
 	w.t.Helper()
 	w.write(func(tx store.Tx) error {
 		root := activeImage(w.tenant.ID)
-		return errors.Join(state.Claims.Put(tx, state.Claim{Key: imageClaim(root.Tenant, root.Name), Owner: root.ID}), state.Images.Put(tx, root))
+		return errors.Join(state.Claims.Put(tx, state.Claim{Key: state.Images.Claim(root.Tenant, root.Name), Owner: root.ID}), state.Images.Put(tx, root))
 	})
 	_, err := w.c.CreateWorkload(w.ctx, w.tenant.ID, WorkloadRequest{Name: "machine", Spec: cluster.WorkloadSpec{Kind: cluster.KindVM, Image: "root"}.WithDefaults()})
 	if err == nil {
@@ -296,22 +294,6 @@ func TestVolumesOfAMachineThatStopsMeanwhile(t *testing.T) {
 				w.clear()
 			})
 		})
-	}
-}
-
-// TestOrderOfNamedVolumes: those of the workload keep their place among all of its volumes, the
-// first of which a VM may boot from; those of the request come behind.
-func TestOrderOfNamedVolumes(t *testing.T) {
-	got := namedVolumes(
-		[]cluster.VolumeSpec{{SizeMiB: 1}, {Volume: "data", ReadOnly: true}},
-		[]VolumeAttachment{{Volume: "more"}, {Volume: "most"}})
-	want := []VolumeAttachment{
-		{"data", cluster.VolumePlace{Number: 1, ReadOnly: true}},
-		{"more", cluster.VolumePlace{Number: 2}},
-		{"most", cluster.VolumePlace{Number: 3}},
-	}
-	if d := cmp.Diff(want, got); d != "" {
-		t.Errorf("(-want +got):\n%s", d)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 // unfold takes one step with a batch, and reports whether there is more to do.
 func (c *Controller) unfold(ctx context.Context, id string) (more bool, err error) {
 	err = c.update(ctx, func(tx store.Tx) error {
-		more, err = state.Unfold(tx, id, c.sharedPorts)
+		more, err = state.Unfold(tx, id, c.site.SharedPorts)
 		return err
 	})
 	return more, err

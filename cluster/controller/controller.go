@@ -80,8 +80,7 @@ type Controller struct {
 	logger      *slog.Logger
 	meter       *state.Meter
 	overcommit  cluster.Overcommit
-	sharedPorts bool
-	disks       cluster.Storage
+	site        state.Site
 	address     string
 	joinTimeout time.Duration
 	blobs       Blobs
@@ -108,7 +107,7 @@ func New(config Config) (*Controller, error) {
 	}
 	return &Controller{
 		store: config.Store, logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)), meter: cmp.Or(config.Meter, &state.Meter{}),
-		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), sharedPorts: config.SharedPorts, disks: config.Disks, address: config.Address, joinTimeout: cmp.Or(config.JoinTimeout, DefaultJoinTimeout),
+		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), site: state.Site{SharedPorts: config.SharedPorts, Disks: config.Disks}, address: config.Address, joinTimeout: cmp.Or(config.JoinTimeout, DefaultJoinTimeout),
 		blobs: config.Blobs, revocations: config.Revocations, revokedFile: config.RevokedFile, authority: config.Authority, maxImage: cmp.Or(config.MaxImage, DefaultMaxImage),
 		streams: newStreams(), samples: &samples{latest: map[string]cluster.NodeStatistics{}}, refused: map[string]time.Time{},
 	}, nil

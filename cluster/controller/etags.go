@@ -17,13 +17,8 @@ import (
 // ErrChanged if the thing is different now. Without a tag it changes whatever is there.
 type Tag string
 
-// Tagged are the things that have tags.
-type Tagged interface {
-	ImageUpload | ExternalIP | cluster.Tenant | cluster.Quota | cluster.Workload | cluster.Image | cluster.Volume | cluster.SSHKey | cluster.Token | cluster.Instance | cluster.Node | cluster.Pool | cluster.ExternalIP
-}
-
 // TagOf is the tag of a thing as a use case returned it.
-func TagOf[T Tagged](thing T) Tag {
+func TagOf[T any](thing T) Tag {
 	var recorded any = thing
 	switch thing := recorded.(type) {
 	case cluster.Tenant:
@@ -48,7 +43,7 @@ func TagOf[T Tagged](thing T) Tag {
 var ErrChanged = fmt.Errorf("%w: it has changed since you looked at it; look again, and repeat the change if it is still right", cluster.ErrConflict)
 
 // checkMatch refuses the change of a thing that has none of these tags. Without tags it allows any.
-func checkMatch[T Tagged](what, ref string, thing T, match []Tag) error {
+func checkMatch[T any](what, ref string, thing T, match []Tag) error {
 	if len(match) == 0 || slices.Contains(match, TagOf(thing)) {
 		return nil
 	}

@@ -48,9 +48,6 @@ func (c *Controller) CreateExternalIP(ctx context.Context, tenantID string, requ
 		if row.Address, err = freeAddress(tx, pool); err != nil {
 			return err
 		}
-		if err := charge(tx, tenantID, cluster.Usage{ExternalIPs: 1}); err != nil {
-			return err
-		}
 		pool.Lent++
 		if request.Instance != "" {
 			if err := attach(tx, tenantID, request.Instance, &row); err != nil {
@@ -58,7 +55,7 @@ func (c *Controller) CreateExternalIP(ctx context.Context, tenantID string, requ
 			}
 		}
 		created = describeExternalIP(tx, row)
-		return errors.Join(state.ExternalIPs.Create(tx, row), state.Pools.Put(tx, pool))
+		return errors.Join(state.ExternalIPs.Add(tx, row), state.Pools.Put(tx, pool))
 	})
 	c.noteRefusal(ctx, tenantID, err)
 	return created, err
@@ -188,14 +185,14 @@ func (c *Controller) DeleteExternalIP(ctx context.Context, scope, ref string, ma
 			return err
 		}
 		pool.Lent--
-		return errors.Join(state.GiveBack(tx, row.Tenant, cluster.Usage{ExternalIPs: 1}), state.Pools.Put(tx, pool), state.ExternalIPs.Delete(tx, row.Address.String()))
+		return errors.Join(state.Pools.Put(tx, pool), state.ExternalIPs.Remove(tx, row))
 	})
 }
 
 // ExternalIPs lists the external IPs of a scope, in order of addresses as text.
 func (c *Controller) ExternalIPs(ctx context.Context, scope string, p Page) ([]ExternalIP, string, error) {
 	return listed(ctx, c, p, func(e ExternalIP) string { return e.Address.String() }, func(r store.Reader) (list []ExternalIP) {
-		for row := range scoped(r, state.ExternalIPs, scope) {
+		for row := range state.ExternalIPs.List(r, scope) {
 			list = append(list, describeExternalIP(r, row))
 		}
 		return list
@@ -220,11 +217,7 @@ func findExternalIP(r store.Reader, scope, ref string, match ...Tag) (cluster.Ex
 	if err != nil {
 		return cluster.ExternalIP{}, fmt.Errorf("external IP %q: %w: name it by its address", ref, cluster.ErrInvalid)
 	}
-	row, err := state.ExternalIPs.Get(r, address.String())
-	if err != nil || scope != Operator && row.Tenant != scope {
-		return cluster.ExternalIP{}, state.NoSuch("external IP", ref)
-	}
-	return row, checkMatch("external IP", ref, row, match)
+	return findOwn(r, state.ExternalIPs, scope, address.String(), match...)
 }
 
 func (c *Controller) changeExternalIP(ctx context.Context, scope, ref string, match []Tag, change func(store.Tx, *cluster.ExternalIP) error) (changed ExternalIP, err error) {

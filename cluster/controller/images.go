@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"iter"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -45,8 +44,6 @@ type ImageUpload struct {
 	Uploaded int64
 }
 
-func imageClaim(owner, name string) string { return "image/" + owner + "/" + name }
-
 // imageStore returns where contents are kept, or says that this cluster keeps none.
 func (c *Controller) imageStore() (Blobs, error) {
 	if c.blobs == nil {
@@ -79,12 +76,7 @@ func (c *Controller) CreateImage(ctx context.Context, scope string, request Imag
 		if err := giveUpRefused(tx, scope, image.Name); err != nil {
 			return err
 		}
-		if scope != Operator {
-			if err := charge(tx, scope, cluster.Usage{Images: 1}); err != nil {
-				return err
-			}
-		}
-		return nameImage(tx, image)
+		return state.Images.Add(tx, image)
 	})
 	c.noteRefusal(ctx, scope, err)
 	return ImageUpload{Image: image}, err
@@ -93,7 +85,7 @@ func (c *Controller) CreateImage(ctx context.Context, scope string, request Imag
 // giveUpRefused removes the image of a name if its content was refused, because whoever creates it
 // again has the right file now.
 func giveUpRefused(tx store.Tx, owner, name string) error {
-	held, err := state.Claims.Get(tx, imageClaim(owner, name))
+	held, err := state.Claims.Get(tx, state.Images.Claim(owner, name))
 	if err != nil {
 		return nil // the name is free
 	}
@@ -101,7 +93,7 @@ func giveUpRefused(tx store.Tx, owner, name string) error {
 	if err != nil || image.State != cluster.ImageUploading || image.Reason == "" {
 		return nil
 	}
-	return removeImage(tx, image)
+	return state.Images.Remove(tx, image)
 }
 
 func (c *Controller) validateImage(image cluster.Image) error {
@@ -139,7 +131,7 @@ func (c *Controller) UploadImage(ctx context.Context, scope, ref string, offset 
 	if err != nil {
 		return ImageUpload{}, err
 	}
-	found, err := read(ctx, c, func(r store.Reader) (cluster.Image, error) { return ownImage(r, scope, ref) })
+	found, err := read(ctx, c, func(r store.Reader) (cluster.Image, error) { return findOwn(r, state.Images, scope, ref) })
 	if err != nil {
 		return ImageUpload{}, err
 	}
@@ -210,35 +202,20 @@ func (c *Controller) completeImage(ctx context.Context, blobs Blobs, image clust
 	return ImageUpload{Image: image, Uploaded: content.Bytes}, err
 }
 
-// ownImage finds an image that a caller may change.
-func ownImage(r store.Reader, scope, ref string, match ...Tag) (cluster.Image, error) {
-	image, err := findImage(r, scope, ref, match...)
-	if err == nil && scope != Operator && image.Tenant != scope {
-		err = fmt.Errorf("image %q: %w: it is public; only an operator changes it", ref, cluster.ErrPermission)
-	}
-	return image, err
-}
-
 // Images lists a tenant's own and all public images; the operator sees all.
 func (c *Controller) Images(ctx context.Context, scope string, p Page) ([]ImageUpload, string, error) {
 	return listed(ctx, c, p, func(i ImageUpload) string { return i.ID }, func(r store.Reader) (list []ImageUpload) {
-		for image := range state.Images.All(r) {
-			if mayRead(scope, image) {
-				list = append(list, c.progressOf(image))
-			}
+		for image := range state.Images.List(r, scope) {
+			list = append(list, c.progressOf(image))
 		}
 		return list
 	})
 }
 
-func mayRead(scope string, image cluster.Image) bool {
-	return scope == Operator || image.Tenant == scope || image.Visibility == cluster.Public
-}
-
 // Image looks an image up by id or name; a tenant's own goes before a public one of the same name.
 func (c *Controller) Image(ctx context.Context, scope, ref string) (ImageUpload, error) {
 	return read(ctx, c, func(r store.Reader) (ImageUpload, error) {
-		image, err := findImage(r, scope, ref)
+		image, err := state.Images.Find(r, scope, ref)
 		return c.progressOf(image), err
 	})
 }
@@ -249,18 +226,6 @@ func (c *Controller) progressOf(image cluster.Image) ImageUpload {
 		upload.Uploaded = c.blobs.Uploaded(image.ID)
 	}
 	return upload
-}
-
-func findImage(r store.Reader, scope, ref string, match ...Tag) (cluster.Image, error) {
-	id, err := meant(r, scope, ref, "image", imageClaim)
-	if err != nil {
-		return cluster.Image{}, err
-	}
-	image, err := state.Images.Get(r, id)
-	if err != nil || !mayRead(scope, image) {
-		return cluster.Image{}, state.NoSuch("image", ref)
-	}
-	return image, checkMatch("image", ref, image, match)
 }
 
 // OpenImage opens the content of an active image for reading.
@@ -320,26 +285,31 @@ func (c *Controller) RenameImage(ctx context.Context, scope, ref, name, former s
 	}
 	var renamed cluster.Image
 	err := c.update(ctx, func(tx store.Tx) (err error) {
-		if renamed, err = ownImage(tx, scope, ref, match...); err != nil || renamed.Name == name {
+		if renamed, err = findOwn(tx, state.Images, scope, ref, match...); err != nil || renamed.Name == name {
 			return err
 		}
-		if err := errors.Join(unnamedImage(tx, renamed), state.Claims.Delete(tx, imageClaim(renamed.Tenant, renamed.Name))); err != nil {
+		if err := unnamedImage(tx, renamed); err != nil {
+			return err
+		}
+		next := renamed
+		renamed.Name = "" // the holder may get its name
+		if err := state.Images.Update(tx, renamed); err != nil {
 			return err
 		}
 		if former != "" {
-			if err := renameHolder(tx, renamed, name, former); err != nil {
+			if err := renameHolder(tx, next, name, former); err != nil {
 				return err
 			}
 		}
 		renamed.Name = name
-		return nameImage(tx, renamed)
+		return state.Images.Update(tx, renamed)
 	})
 	return c.progressOf(renamed), err
 }
 
 // renameHolder renames the image that holds a name which another one is to get, if there is one.
 func renameHolder(tx store.Tx, next cluster.Image, name, former string) error {
-	holder, err := state.Claims.Get(tx, imageClaim(next.Tenant, name))
+	holder, err := state.Claims.Get(tx, state.Images.Claim(next.Tenant, name))
 	if err != nil {
 		return nil // it is free
 	}
@@ -352,36 +322,23 @@ func renameHolder(tx store.Tx, next cluster.Image, name, former string) error {
 			next.Name, cluster.ErrConflict, next.State, cmp.Or(string(next.Format), "of no known format"), next.Visibility, old.Format, old.Visibility)
 	}
 	old.Name = former
-	return errors.Join(state.Claims.Delete(tx, imageClaim(old.Tenant, name)), nameImage(tx, old))
-}
-
-// nameImage claims the name of an image that has none, and stores the image.
-func nameImage(tx store.Tx, image cluster.Image) error {
-	return errors.Join(claimName(tx, imageClaim(image.Tenant, image.Name), image.ID, "image", image.Name), state.Images.Put(tx, image))
+	return state.Images.Update(tx, old)
 }
 
 // DeleteImage deletes an image that nothing uses (else ErrConflict), and its content if no other
 // image has the same.
 func (c *Controller) DeleteImage(ctx context.Context, scope, ref string, match ...Tag) error {
 	err := c.update(ctx, func(tx store.Tx) error {
-		image, err := ownImage(tx, scope, ref, match...)
+		image, err := findOwn(tx, state.Images, scope, ref, match...)
 		if err != nil {
 			return err
 		}
-		return errors.Join(unusedImage(tx, image), removeImage(tx, image))
+		return errors.Join(unusedImage(tx, image), state.Images.Remove(tx, image))
 	})
 	if err != nil {
 		return err
 	}
 	return c.SweepImages(ctx)
-}
-
-func removeImage(tx store.Tx, image cluster.Image) error {
-	var given error
-	if image.Tenant != Operator {
-		given = state.GiveBack(tx, image.Tenant, cluster.Usage{Images: 1})
-	}
-	return errors.Join(given, state.Claims.Delete(tx, imageClaim(image.Tenant, image.Name)), state.Images.Delete(tx, image.ID))
 }
 
 // unusedImage refuses an image that an instance, a workload or a new volume starts from, and names
@@ -407,7 +364,7 @@ func unusedImage(r store.Reader, image cluster.Image) error {
 func unnamedImage(r store.Reader, image cluster.Image) error {
 	for workload := range state.Workloads.All(r) {
 		for _, name := range imagesOf(workload.Spec) {
-			if meant, found := meantImage(r, workload.Tenant, name); found && meant.ID == image.ID {
+			if meant, found := state.MeantImage(r, workload.Tenant, name); found && meant.ID == image.ID {
 				return usedImage(image, "workload", workload.Name)
 			}
 		}
@@ -475,44 +432,4 @@ func (c *Controller) mayAwait(ctx context.Context, id string) bool {
 		return err == nil && image.State == cluster.ImageUploading, nil
 	})
 	return awaits || err != nil
-}
-
-// meantImage is the uploaded image that a workload names; false if the name means something else.
-func meantImage(r store.Reader, owner, name string) (cluster.Image, bool) {
-	if !cluster.ValidImageName(name) {
-		return cluster.Image{}, false
-	}
-	image, err := findImage(r, owner, name)
-	return image, err == nil
-}
-
-// resolveImage is the content that instances of a workload start from; nil when the workload names
-// no uploaded image but something that nodes find themselves.
-func resolveImage(r store.Reader, workload cluster.Workload) (*cluster.ImageContent, error) {
-	image, found := meantImage(r, workload.Tenant, workload.Spec.Image)
-	switch {
-	case workload.Spec.BootsFromVolume():
-		return nil, nil
-	case !found && workload.Spec.Kind == cluster.KindVM:
-		return nil, cluster.About("image", workload.Spec.Image, fmt.Errorf("workload %q: %w: there is no image %s; upload it with `ciao create image`", workload.Name, cluster.ErrNotFound, workload.Spec.Image))
-	case !found:
-		return nil, nil
-	case image.State != cluster.ImageActive:
-		return nil, fmt.Errorf("workload %q: %w: the content of image %s is not complete; upload the rest of it", workload.Name, cluster.ErrConflict, image.Name)
-	case !image.Format.Suits(workload.Spec.Kind):
-		return nil, fmt.Errorf("workload %q: %w: image %s is %s, from which no %s starts; use one that is %s",
-			workload.Name, cluster.ErrInvalid, image.Name, image.Format, workload.Spec.Kind, suitable(workload.Spec.Kind))
-	}
-	content := image.Content()
-	return &content, nil
-}
-
-func suitable(kind cluster.Kind) string {
-	var formats []string
-	for _, format := range cluster.ImageFormats() {
-		if format.Suits(kind) {
-			formats = append(formats, string(format))
-		}
-	}
-	return strings.Join(formats, " or ")
 }

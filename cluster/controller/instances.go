@@ -25,8 +25,8 @@ func (c *Controller) Instances(ctx context.Context, scope string, filter Instanc
 // visible yields the instances of a scope, without CNCIs.
 func visible(r store.Reader, scope string) iter.Seq[cluster.Instance] {
 	return func(yield func(cluster.Instance) bool) {
-		for instance := range scoped(r, state.Instances, scope) {
-			if !instance.IsCNCI() && !yield(instance) {
+		for instance := range state.Instances.List(r, scope) {
+			if !yield(instance) {
 				return
 			}
 		}
@@ -62,17 +62,12 @@ func (c *Controller) Instance(ctx context.Context, scope, ref string) (cluster.I
 
 // findInstance also returns the batch that the instance is still in, if it is.
 func findInstance(r store.Reader, scope, ref string) (cluster.Instance, string, error) {
-	if cluster.ValidID(ref) {
-		if instance, err := state.Instances.Get(r, ref); err == nil && !instance.IsCNCI() && (scope == Operator || scope == instance.Tenant) {
-			return instance, "", nil
-		}
-	} else if instance, err := named(r, state.Instances, "instance", scope, ref); !errors.Is(err, cluster.ErrNotFound) {
+	if instance, err := state.Instances.Find(r, scope, ref); !errors.Is(err, cluster.ErrNotFound) {
 		return instance, "", err
 	}
-	for batch := range state.Batches.All(r) {
+	for batch := range scoped(r, state.Batches, scope) {
 		for i := batch.Unfolded; i < batch.Count; i++ {
-			mine := scope == Operator || scope == batch.Template.Tenant
-			if mine && (batch.InstanceName(i) == ref || batch.InstanceID(i) == ref) {
+			if batch.InstanceName(i) == ref || batch.InstanceID(i) == ref {
 				instance, _ := batch.Instance(i)
 				return instance, batch.ID, nil
 			}

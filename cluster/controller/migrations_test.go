@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/netip"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -192,31 +193,11 @@ func restored(t *testing.T, name string) (*memstore.Memory, map[string][]byte) {
 // lost when it writes the row again.
 func checkStored(t *testing.T, r store.Reader, rows map[string][]byte) {
 	t.Helper()
-	read := map[string]any{}
-	take(read, r, state.Tenants, func(v cluster.Tenant) string { return v.ID })
-	take(read, r, state.Usages, func(v state.UsageRow) string { return v.Tenant })
-	take(read, r, state.Claims, func(v state.Claim) string { return v.Key })
-	take(read, r, state.Workloads, func(v cluster.Workload) string { return v.ID })
-	take(read, r, state.Instances, func(v cluster.Instance) string { return v.ID })
-	take(read, r, state.Batches, func(v cluster.Batch) string { return v.ID })
-	take(read, r, state.Subnets, func(v cluster.Subnet) string { return v.ID })
-	take(read, r, state.Nodes, func(v cluster.Node) string { return v.ID })
-	take(read, r, state.Events, func(v cluster.Event) string { return v.ID })
-	take(read, r, state.OwnRanges, func(v state.RangeRow) string { return v.Name })
-	take(read, r, state.Images, func(v cluster.Image) string { return v.ID })
-	take(read, r, state.SSHKeys, func(v cluster.SSHKey) string { return v.ID })
-	take(read, r, state.Tokens, func(v cluster.Token) string { return v.ID })
-	take(read, r, state.Offices, func(v state.Office) string { return v.Key })
-	take(read, r, state.Volumes, func(v cluster.Volume) string { return v.ID })
-	take(read, r, state.Pools, func(v cluster.Pool) string { return v.ID })
-	take(read, r, state.ExternalIPs, func(v cluster.ExternalIP) string { return v.Address.String() })
-	take(read, r, state.RevocationLists, func(v state.RevocationsRow) string { return v.Key })
-	take(read, r, state.Restorations, func(v state.Restoration) string { return v.Key })
 	for _, path := range slices.Sorted(maps.Keys(rows)) {
 		if strings.HasPrefix(path, "_/") {
 			continue
 		}
-		again, err := json.Marshal(read[path])
+		again, err := json.Marshal(rowAt(r, path))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -252,10 +233,16 @@ func losses(at string, stored, read any) (lost []string) {
 	return lost
 }
 
-func take[T any](read map[string]any, r store.Reader, table *store.Table[T], key func(T) string) {
-	for v := range table.All(r) {
-		read[table.Name()+"/"+key(v)] = v
+// rowAt is the row at a path of the store as its table decodes it; nil if there is no such table.
+func rowAt(r store.Reader, path string) any {
+	name, key, _ := strings.Cut(path, "/")
+	for _, table := range state.Schema().Tables {
+		if table.Name() == name {
+			get := reflect.ValueOf(table).MethodByName("Get")
+			return get.Call([]reflect.Value{reflect.ValueOf(r), reflect.ValueOf(key)})[0].Interface()
+		}
 	}
+	return nil
 }
 
 func generic(t *testing.T, data []byte) (v any) {

@@ -36,7 +36,7 @@ func (c *Controller) CreatePool(ctx context.Context, name string, prefixes []net
 		return pool, fmt.Errorf("pool %q: %w: its name must be 1 to 63 lower-case letters, digits and hyphens", name, cluster.ErrInvalid)
 	}
 	err := c.update(ctx, func(tx store.Tx) (err error) {
-		if err := claimName(tx, poolClaim(name), pool.ID, "pool", name); err != nil {
+		if err := state.ClaimName(tx, poolClaim(name), pool.ID, "pool", name); err != nil {
 			return err
 		}
 		if pool.Prefixes, err = grown(tx, pool.ID, nil, prefixes); err != nil {

@@ -2,11 +2,9 @@ package controller
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/quota"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -42,20 +40,4 @@ func (c *Controller) UpdateQuota(ctx context.Context, ref string, update map[str
 	}
 	_, usage, err := c.Quota(ctx, Operator, tenant.ID)
 	return tenant.Quota, usage, err
-}
-
-// charge counts something new against a tenant's quota.
-func charge(tx store.Tx, tenantID string, more cluster.Usage) error {
-	tenant, err := findTenant(tx, tenantID, tenantID)
-	if err != nil {
-		return err
-	}
-	usage, err := state.Usages.Get(tx, tenantID)
-	if err != nil {
-		return state.NoSuch("tenant", tenantID)
-	}
-	if usage.Usage, err = quota.Add(tenant.Quota, usage.Usage, more); err != nil {
-		return fmt.Errorf("tenant %s: %w", tenant.Name, err)
-	}
-	return state.Usages.Put(tx, usage)
 }

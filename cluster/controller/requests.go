@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -16,7 +15,7 @@ import (
 
 // Operator is the scope that sees everything. Any other scope is the id of a tenant, which sees
 // only its own things.
-const Operator = ""
+const Operator = state.Operator
 
 // Page is a part of a list in order of ids. A list also returns the After of its next page, which
 // is empty at the end.
@@ -130,8 +129,14 @@ func Paged[T any](all []T, p Page, id func(T) string) (items []T, next string) {
 	return all, next
 }
 
+// indexed is a table, or the table of a noun.
+type indexed[T any] interface {
+	All(store.Reader) iter.Seq[T]
+	By(r store.Reader, index, value string) iter.Seq[T]
+}
+
 // scoped yields the rows of a table that belong to a scope.
-func scoped[T any](r store.Reader, table *store.Table[T], scope string) iter.Seq[T] {
+func scoped[T any](r store.Reader, table indexed[T], scope string) iter.Seq[T] {
 	if scope == Operator {
 		return table.All(r)
 	}
@@ -144,55 +149,6 @@ func listed[T any](ctx context.Context, c *Controller, p Page, id func(T) string
 	slices.SortFunc(list, func(a, b T) int { return strings.Compare(id(a), id(b)) })
 	list, next = Paged(list, p, id)
 	return list, next, err
-}
-
-// named returns the one thing in a scope that has a name, by an index that has it with and without
-// its tenant.
-func named[T any](r store.Reader, table *store.Table[T], what, scope, name string) (one T, err error) {
-	key := name
-	if scope != Operator {
-		key = scope + "/" + name
-	}
-	switch found := slices.Collect(table.By(r, state.ByName, key)); len(found) {
-	case 0:
-		return one, state.NoSuch(what, name)
-	case 1:
-		return found[0], nil
-	}
-	return one, fmt.Errorf("%s %q: %w: several tenants have one of that name; give its id", what, name, cluster.ErrConflict)
-}
-
-// owned looks up what belongs to a tenant, by id or name, and refuses what has none of the tags. It
-// reads the row by its id, which protects it in a transaction.
-func owned[T Tagged](r store.Reader, table *store.Table[T], what, scope, ref string, match []Tag, key func(T) (id, tenant string)) (thing T, err error) {
-	id := ref
-	if !cluster.ValidID(ref) {
-		if thing, err = named(r, table, what, scope, ref); err != nil {
-			return thing, err
-		}
-		id, _ = key(thing)
-	}
-	thing, err = table.Get(r, id)
-	if _, tenant := key(thing); err != nil || scope != Operator && tenant != scope {
-		return thing, state.NoSuch(what, ref)
-	}
-	return thing, checkMatch(what, ref, thing, match)
-}
-
-// meant returns the id of what a scope calls by an id or a name. Its own thing goes before a public
-// one. claim makes the key of a name.
-func meant(r store.Reader, scope, ref, what string, claim func(owner, name string) string) (id string, err error) {
-	if cluster.ValidID(ref) {
-		return ref, nil
-	}
-	named, err := state.Claims.Get(r, claim(scope, ref))
-	if err != nil {
-		named, err = state.Claims.Get(r, claim("", ref))
-	}
-	if err != nil {
-		return "", state.NoSuch(what, ref)
-	}
-	return named.Owner, nil
 }
 
 // checkName adds a problem if the name is not valid.

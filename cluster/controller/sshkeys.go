@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,7 +30,10 @@ func (c *Controller) CreateSSHKey(ctx context.Context, tenant, name, content str
 	}
 	return key, c.update(ctx, func(tx store.Tx) error {
 		own := slices.Collect(state.SSHKeys.By(tx, state.ByTenant, tenant))
-		return errors.Join(state.SerializeTenant(tx, tenant), fitsBeside(own, key), state.SSHKeys.Create(tx, key))
+		if err := fitsBeside(own, key); err != nil {
+			return err
+		}
+		return state.SSHKeys.Add(tx, key)
 	})
 }
 
@@ -44,35 +46,22 @@ func fitsBeside(own []cluster.SSHKey, key cluster.SSHKey) error {
 			return cluster.About("SSH key", other.Name, fmt.Errorf("SSH key %q: %w: the same key is kept as %s; use that", key.Name, cluster.ErrExists, other.Name))
 		}
 	}
-	if len(own) >= cluster.MaxTenantSSHKeys {
-		return fmt.Errorf("%w: a tenant keeps at most %d SSH keys; delete one that nobody uses any more", cluster.ErrOverQuota, cluster.MaxTenantSSHKeys)
-	}
 	return nil
 }
 
 // SSHKeys lists the keys of a scope.
 func (c *Controller) SSHKeys(ctx context.Context, scope string, p Page) ([]cluster.SSHKey, string, error) {
-	return listed(ctx, c, p, func(k cluster.SSHKey) string { return k.ID }, func(r store.Reader) []cluster.SSHKey { return slices.Collect(scoped(r, state.SSHKeys, scope)) })
+	return Of(c, state.SSHKeys).List(ctx, scope, p)
 }
 
 // SSHKey looks a key up by id or name.
 func (c *Controller) SSHKey(ctx context.Context, scope, ref string) (cluster.SSHKey, error) {
-	return read(ctx, c, func(r store.Reader) (cluster.SSHKey, error) { return findSSHKey(r, scope, ref) })
+	return Of(c, state.SSHKeys).Get(ctx, scope, ref)
 }
 
 // DeleteSSHKey forgets a key. Instances that were created with it keep it.
 func (c *Controller) DeleteSSHKey(ctx context.Context, scope, ref string, match ...Tag) error {
-	return c.update(ctx, func(tx store.Tx) error {
-		key, err := findSSHKey(tx, scope, ref, match...)
-		if err != nil {
-			return err
-		}
-		return state.SSHKeys.Delete(tx, key.ID)
-	})
-}
-
-func findSSHKey(r store.Reader, scope, ref string, match ...Tag) (cluster.SSHKey, error) {
-	return owned(r, state.SSHKeys, "SSH key", scope, ref, match, func(k cluster.SSHKey) (id, tenant string) { return k.ID, k.Tenant })
+	return Of(c, state.SSHKeys).Delete(ctx, scope, ref, match...)
 }
 
 // keysFor are the keys that a request adds to those of the workload, each once: given ones, and
@@ -80,7 +69,7 @@ func findSSHKey(r store.Reader, scope, ref string, match ...Tag) (cluster.SSHKey
 func keysFor(r store.Reader, tenant string, request InstanceRequest) ([]string, error) {
 	keys := slices.Clone(request.SSHKeys)
 	for _, ref := range request.SSHKeyNames {
-		key, err := findSSHKey(r, tenant, ref)
+		key, err := state.SSHKeys.Find(r, tenant, ref)
 		if err != nil {
 			return nil, err
 		}

@@ -24,7 +24,7 @@ func TestKeptKeysReachTheInstance(t *testing.T) {
 		other := w.addTenant("blue")
 		w.write(func(tx store.Tx) error {
 			root := activeImage(w.tenant.ID)
-			return errors.Join(state.Claims.Put(tx, state.Claim{Key: imageClaim(root.Tenant, root.Name), Owner: root.ID}), state.Images.Put(tx, root))
+			return errors.Join(state.Claims.Put(tx, state.Claim{Key: state.Images.Claim(root.Tenant, root.Name), Owner: root.ID}), state.Images.Put(tx, root))
 		})
 		_, err := w.c.CreateWorkload(w.ctx, w.tenant.ID, WorkloadRequest{Name: "machine", Spec: cluster.WorkloadSpec{
 			Kind: cluster.KindVM, Image: "root", SSHKeys: []string{workloadsKey},

@@ -31,7 +31,7 @@ func (c *Controller) CreateTenant(ctx context.Context, request TenantRequest) (c
 		if state.Tenants.Has(tx, tenant.ID) {
 			return cluster.About("tenant", tenant.ID, fmt.Errorf("tenant %s: %w", tenant.ID, cluster.ErrExists))
 		}
-		return errors.Join(claimName(tx, state.TenantClaim(tenant.Name), tenant.ID, "tenant", tenant.Name), state.Tenants.Put(tx, tenant), state.Usages.Put(tx, state.UsageRow{Tenant: tenant.ID}))
+		return errors.Join(state.ClaimName(tx, state.TenantClaim(tenant.Name), tenant.ID, "tenant", tenant.Name), state.Tenants.Put(tx, tenant), state.Usages.Put(tx, state.UsageRow{Tenant: tenant.ID}))
 	})
 }
 
@@ -44,15 +44,6 @@ func validateTenant(tenant cluster.Tenant) error {
 		problems.AddIf(*limit < cluster.Unlimited, "quota."+name, "must be a whole number from 0, or unlimited")
 	}
 	return problems.Err()
-}
-
-// claimName takes a name for owner.
-func claimName(tx store.Tx, key, owner, what, name string) error {
-	err := state.Claims.Create(tx, state.Claim{Key: key, Owner: owner})
-	if errors.Is(err, store.ErrExists) {
-		return cluster.NameTaken(what, name, "choose another")
-	}
-	return err
 }
 
 // Tenants lists all tenants.
@@ -96,7 +87,7 @@ func (c *Controller) UpdateTenant(ctx context.Context, ref string, update Tenant
 		}
 		former := tenant.Name
 		tenant.Name = *update.Name
-		return errors.Join(state.Claims.Delete(tx, state.TenantClaim(former)), claimName(tx, state.TenantClaim(tenant.Name), tenant.ID, "tenant", tenant.Name))
+		return errors.Join(state.Claims.Delete(tx, state.TenantClaim(former)), state.ClaimName(tx, state.TenantClaim(tenant.Name), tenant.ID, "tenant", tenant.Name))
 	})
 }
 
@@ -113,11 +104,8 @@ func (c *Controller) changeTenant(ctx context.Context, ref string, match []Tag, 
 	return tenant, err
 }
 
-// removalsPerTransaction leaves room for the claim of each name.
-const removalsPerTransaction = 50
-
-// DeleteTenant removes a tenant that has neither instances nor volumes nor external IPs (else
-// ErrConflict), with its workloads, images and SSH keys. Its subnets and CNCIs follow.
+// DeleteTenant deletes a tenant with its rows of every noun, or refuses with ErrConflict while it
+// has some of a noun that blocks this, such as volumes. Its subnets and CNCIs follow.
 func (c *Controller) DeleteTenant(ctx context.Context, ref string, match ...Tag) error {
 	for {
 		more := false
@@ -126,7 +114,7 @@ func (c *Controller) DeleteTenant(ctx context.Context, ref string, match ...Tag)
 			if err != nil {
 				return err
 			}
-			more, err = deleteTenant(tx, tenant)
+			more, err = state.DeleteTenant(tx, tenant)
 			return err
 		})
 		if err != nil {
@@ -137,43 +125,4 @@ func (c *Controller) DeleteTenant(ctx context.Context, ref string, match ...Tag)
 		}
 	}
 	return c.SweepImages(ctx)
-}
-
-// deleteTenant removes as much of a tenant as one transaction holds, and says whether there is
-// more.
-func deleteTenant(tx store.Tx, tenant cluster.Tenant) (more bool, err error) {
-	usage, err := state.Usages.Get(tx, tenant.ID)
-	if err != nil {
-		return false, err
-	}
-	for _, held := range []struct {
-		count int64
-		what  string
-	}{{usage.Usage.Instances, "instances"}, {usage.Usage.Volumes, "volumes"}, {usage.Usage.ExternalIPs, "external IPs"}} {
-		if held.count > 0 {
-			return false, fmt.Errorf("tenant %s: %w: it has %d %s; delete them first and wait until they are gone", tenant.Name, cluster.ErrConflict, held.count, held.what)
-		}
-	}
-	var removals []func() error
-	for workload := range state.Workloads.By(tx, state.ByTenant, tenant.ID) {
-		removals = append(removals, func() error { return removeWorkload(tx, workload) })
-	}
-	for image := range state.Images.By(tx, state.ByTenant, tenant.ID) {
-		removals = append(removals, func() error { return removeImage(tx, image) })
-	}
-	for key := range state.SSHKeys.By(tx, state.ByTenant, tenant.ID) {
-		removals = append(removals, func() error { return state.SSHKeys.Delete(tx, key.ID) })
-	}
-	for i, remove := range removals {
-		if i == removalsPerTransaction {
-			return true, nil
-		}
-		if err := remove(); err != nil {
-			return false, err
-		}
-	}
-	return false, errors.Join(
-		state.Usages.Delete(tx, tenant.ID),
-		state.Claims.Delete(tx, state.TenantClaim(tenant.Name)),
-		state.Tenants.Delete(tx, tenant.ID))
 }

@@ -48,9 +48,10 @@ func (c *Controller) CreateToken(ctx context.Context, validFor time.Duration) (t
 
 // forgetTokens removes tokens that had expired by then, as many as one transaction holds.
 func forgetTokens(tx store.Tx, then time.Time) error {
+	const most = 50
 	var old []string
 	for token := range state.Tokens.All(tx) {
-		if token.Expires.Before(then) && len(old) < removalsPerTransaction {
+		if token.Expires.Before(then) && len(old) < most {
 			old = append(old, token.ID)
 		}
 	}

@@ -3,10 +3,8 @@ package controller
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -18,22 +16,18 @@ import (
 
 // Volumes lists the volumes of a scope.
 func (c *Controller) Volumes(ctx context.Context, scope string, p Page) ([]cluster.Volume, string, error) {
-	return listed(ctx, c, p, func(v cluster.Volume) string { return v.ID }, func(r store.Reader) []cluster.Volume { return slices.Collect(scoped(r, state.Volumes, scope)) })
+	return Of(c, state.Volumes).List(ctx, scope, p)
 }
 
 // Volume looks a volume up by id or name.
 func (c *Controller) Volume(ctx context.Context, scope, ref string) (cluster.Volume, error) {
-	return read(ctx, c, func(r store.Reader) (cluster.Volume, error) { return findVolume(r, scope, ref) })
-}
-
-func findVolume(r store.Reader, scope, ref string, match ...Tag) (cluster.Volume, error) {
-	return owned(r, state.Volumes, "volume", scope, ref, match, func(v cluster.Volume) (id, tenant string) { return v.ID, v.Tenant })
+	return Of(c, state.Volumes).Get(ctx, scope, ref)
 }
 
 // changeVolume changes one volume.
 func (c *Controller) changeVolume(ctx context.Context, scope, ref string, match []Tag, change func(store.Tx, *cluster.Volume) error) (volume cluster.Volume, err error) {
 	err = c.afterDeletions(ctx, scope, func(tx store.Tx) error {
-		if volume, err = findVolume(tx, scope, ref, match...); err != nil {
+		if volume, err = findOwn(tx, state.Volumes, scope, ref, match...); err != nil {
 			return err
 		}
 		if err := change(tx, &volume); err != nil {
@@ -63,8 +57,8 @@ func (c *Controller) CreateVolume(ctx context.Context, tenant string, request Vo
 		if volume, err = newVolume(tx, tenant, request); err != nil {
 			return err
 		}
-		c.decideStorage(&volume)
-		return errors.Join(reserveVolumes(tx, tenant, []cluster.Volume{volume}, 1), state.Volumes.Create(tx, volume))
+		c.site.DecideStorage(&volume)
+		return state.Volumes.Add(tx, volume)
 	})
 	c.noteRefusal(ctx, tenant, err)
 	return volume, err
@@ -97,41 +91,19 @@ func newVolume(tx store.Tx, tenant string, request VolumeRequest) (volume cluste
 	if volume.Name == "" {
 		volume.Name = fmt.Sprintf("volume-%06x", rand.IntN(1<<24))
 	}
-	for range state.Volumes.By(tx, state.ByName, tenant+"/"+volume.Name) {
-		return volume, cluster.NameTaken("volume", volume.Name, "choose another")
-	}
 	switch {
 	case request.Image != "":
-		return volume, beginAsImage(tx, &volume, tenant, request.Image)
+		return volume, state.BeginAsImage(tx, &volume, tenant, request.Image)
 	case request.Volume != "":
 		return volume, beginAsVolume(tx, &volume, request.Volume)
 	}
 	return volume, nil
 }
 
-// beginAsImage makes a volume a copy of an image that the scope may see.
-func beginAsImage(r store.Reader, volume *cluster.Volume, scope, ref string) error {
-	image, err := findImage(r, scope, ref)
-	switch {
-	case err != nil:
-		return err
-	case image.State != cluster.ImageActive:
-		return fmt.Errorf("image %q: %w: its content is not complete; upload the rest of it", ref, cluster.ErrConflict)
-	case image.Format.VolumeContent() == "":
-		return fmt.Errorf("image %q: %w: a volume cannot begin as a copy of %s; use qcow2, raw or tar", ref, cluster.ErrInvalid, image.Format)
-	}
-	content := image.Content()
-	volume.Image, volume.Content = &content, image.Format.VolumeContent()
-	if !volume.Storage.Keeps(volume.Content) {
-		return fmt.Errorf("image %q: %w: as a volume it is a %s, and %s keeps disks of VMs", ref, cluster.ErrInvalid, volume.Content, volume.Storage)
-	}
-	return enlarge(volume, mebibytes(max(image.DiskBytes, image.Bytes)), "image "+image.Name)
-}
-
 // beginAsVolume makes a volume a copy of another one. If that has no data yet, the copy begins in
 // the same way.
 func beginAsVolume(tx store.Tx, volume *cluster.Volume, ref string) error {
-	source, err := findVolume(tx, volume.Tenant, ref)
+	source, err := findOwn(tx, state.Volumes, volume.Tenant, ref)
 	if err != nil {
 		return err
 	}
@@ -150,28 +122,7 @@ func beginAsVolume(tx store.Tx, volume *cluster.Volume, ref string) error {
 		}
 		volume.Source, volume.Image, volume.Node, volume.State = source.ID, nil, source.Node, cluster.VolumeCreating
 	}
-	return enlarge(volume, source.SizeMiB, "volume "+ref)
-}
-
-// enlarge gives a volume at least the size of what it is a copy of.
-func enlarge(volume *cluster.Volume, least int64, of string) error {
-	if volume.SizeMiB == 0 {
-		volume.SizeMiB = least
-	}
-	if volume.SizeMiB < least {
-		return fmt.Errorf("%w: %s has %d MiB; a volume that begins as a copy of it needs at least as much", cluster.ErrInvalid, of, least)
-	}
-	return nil
-}
-
-func mebibytes(bytes int64) int64 { return max(1, (bytes+1<<20-1)>>20) }
-
-// reserveVolumes counts n times the volumes against the tenant's quota.
-func reserveVolumes(tx store.Tx, tenantID string, all []cluster.Volume, n int) error {
-	if len(all) == 0 {
-		return nil
-	}
-	return charge(tx, tenantID, state.VolumesUsage(all, n))
+	return state.Enlarge(volume, source.SizeMiB, "volume "+ref)
 }
 
 // DeleteVolume deletes a volume that is not attached. It stays in the list as deleting until its
@@ -199,16 +150,9 @@ func copying(r store.Reader, id string) bool {
 	return false
 }
 
-// decideStorage chooses where a new disk is kept. Directories are always on nodes.
-func (c *Controller) decideStorage(v *cluster.Volume) {
-	if v.Storage == "" && v.Content == cluster.ContentDisk && v.Node == "" && !v.Made && c.disks == cluster.StorageCeph {
-		v.Storage = c.disks
-	}
-}
-
 // checkStorage adds a problem if the cluster does not have the wanted storage.
 func (c *Controller) checkStorage(field string, wanted cluster.Storage, problems *cluster.Problems) {
-	problems.AddIf(wanted == cluster.StorageCeph && c.disks != cluster.StorageCeph,
+	problems.AddIf(wanted == cluster.StorageCeph && c.site.Disks != cluster.StorageCeph,
 		field, "this cluster has no Ceph; leave it out, or set storage.ceph in the cluster file of the controller and of the compute nodes")
 }
 

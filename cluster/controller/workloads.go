@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -29,14 +28,7 @@ func (c *Controller) CreateWorkload(ctx context.Context, scope string, request W
 	if err := c.validateWorkload(workload); err != nil {
 		return workload, err
 	}
-	return workload, c.update(ctx, func(tx store.Tx) error {
-		if scope != Operator {
-			if err := state.SerializeTenant(tx, scope); err != nil {
-				return err
-			}
-		}
-		return errors.Join(claimName(tx, state.WorkloadClaim(scope, workload.Name), workload.ID, "workload", workload.Name), state.Workloads.Create(tx, workload))
-	})
+	return workload, Of(c, state.Workloads).Add(ctx, workload)
 }
 
 // ownVisibility is that of what a scope makes, unless it asks for another.
@@ -89,56 +81,30 @@ func checkCloudInit(userData []byte, problems *cluster.Problems) {
 
 // Workloads lists a tenant's own and all public workloads; the operator sees all.
 func (c *Controller) Workloads(ctx context.Context, scope string, p Page) ([]cluster.Workload, string, error) {
-	return listed(ctx, c, p, func(w cluster.Workload) string { return w.ID }, func(r store.Reader) []cluster.Workload {
-		own := slices.Collect(scoped(r, state.Workloads, scope))
-		if scope != Operator {
-			own = slices.AppendSeq(own, state.Workloads.By(r, state.ByTenant, state.OwnerKey("")))
-		}
-		return own
-	})
+	return Of(c, state.Workloads).List(ctx, scope, p)
 }
 
 // WorkloadName is the name of a workload, or its id when it is gone.
 func (c *Controller) WorkloadName(id string) string {
-	workload, _ := state.Workloads.Get(c.store.Latest(), id)
-	return cmp.Or(workload.Name, id)
+	return state.WorkloadName(c.store.Latest(), id)
 }
 
 // Workload looks a workload up by id or name; a tenant's own goes before a public one of the same
 // name.
 func (c *Controller) Workload(ctx context.Context, scope, ref string) (cluster.Workload, error) {
-	return read(ctx, c, func(r store.Reader) (cluster.Workload, error) { return findWorkload(r, scope, ref) })
-}
-
-func findWorkload(r store.Reader, scope, ref string, match ...Tag) (cluster.Workload, error) {
-	id, err := meant(r, scope, ref, "workload", state.WorkloadClaim)
-	if err != nil {
-		return cluster.Workload{}, err
-	}
-	workload, err := state.Workloads.Get(r, id)
-	if err != nil || scope != Operator && workload.Tenant != "" && workload.Tenant != scope {
-		return cluster.Workload{}, state.NoSuch("workload", ref)
-	}
-	return workload, checkMatch("workload", ref, workload, match)
+	return Of(c, state.Workloads).Get(ctx, scope, ref)
 }
 
 // DeleteWorkload deletes a workload without instances, else ErrConflict. An instance that is being
 // created at the same moment has its own copy of the recipe.
 func (c *Controller) DeleteWorkload(ctx context.Context, scope, ref string, match ...Tag) error {
 	return c.afterDeletions(ctx, scope, func(tx store.Tx) error {
-		workload, err := findWorkload(tx, scope, ref, match...)
+		workload, err := findOwn(tx, state.Workloads, scope, ref, match...)
 		if err != nil {
 			return err
 		}
-		if scope != Operator && workload.Tenant != scope {
-			return fmt.Errorf("workload %q: %w: it is public; only an operator deletes it", ref, cluster.ErrPermission)
-		}
-		return errors.Join(unused(tx, workload), removeWorkload(tx, workload))
+		return errors.Join(unused(tx, workload), state.Workloads.Remove(tx, workload))
 	})
-}
-
-func removeWorkload(tx store.Tx, workload cluster.Workload) error {
-	return errors.Join(state.Claims.Delete(tx, state.WorkloadClaim(workload.Tenant, workload.Name)), state.Workloads.Delete(tx, workload.ID))
 }
 
 // unused refuses a workload with instances, and names some.

@@ -90,13 +90,13 @@ func exceededBy(quota cluster.Quota, usage, asked cluster.Usage) (exceeded []Exc
 			exceeded = append(exceeded, Exceeded{name, limit, fmt.Sprint(used), fmt.Sprint(asked)})
 		}
 	}
-	check("instances", quota.Instances, asked.Instances == 0 || quota.Instances.Allows(after.Instances), usage.Instances, asked.Instances)
-	check("vcpus", quota.VCPUs, asked.CPU == 0 || allowsCPU(quota.VCPUs, after.CPU), usage.CPU, asked.CPU)
-	check("memory_mib", quota.MemoryMiB, asked.MemoryMiB == 0 || quota.MemoryMiB.Allows(after.MemoryMiB), usage.MemoryMiB, asked.MemoryMiB)
-	check("external_ips", quota.ExternalIPs, asked.ExternalIPs == 0 || quota.ExternalIPs.Allows(after.ExternalIPs), usage.ExternalIPs, asked.ExternalIPs)
-	check("images", quota.Images, asked.Images == 0 || quota.Images.Allows(after.Images), usage.Images, asked.Images)
-	check("volumes", quota.Volumes, asked.Volumes == 0 || quota.Volumes.Allows(after.Volumes), usage.Volumes, asked.Volumes)
-	check("disk_mib", quota.DiskMiB, asked.DiskMiB == 0 || quota.DiskMiB.Allows(after.DiskMiB), usage.DiskMiB, asked.DiskMiB)
+	check("instances", quota.Instances, asked.Instances <= 0 || quota.Instances.Allows(after.Instances), usage.Instances, asked.Instances)
+	check("vcpus", quota.VCPUs, asked.CPU <= 0 || allowsCPU(quota.VCPUs, after.CPU), usage.CPU, asked.CPU)
+	check("memory_mib", quota.MemoryMiB, asked.MemoryMiB <= 0 || quota.MemoryMiB.Allows(after.MemoryMiB), usage.MemoryMiB, asked.MemoryMiB)
+	check("external_ips", quota.ExternalIPs, asked.ExternalIPs <= 0 || quota.ExternalIPs.Allows(after.ExternalIPs), usage.ExternalIPs, asked.ExternalIPs)
+	check("images", quota.Images, asked.Images <= 0 || quota.Images.Allows(after.Images), usage.Images, asked.Images)
+	check("volumes", quota.Volumes, asked.Volumes <= 0 || quota.Volumes.Allows(after.Volumes), usage.Volumes, asked.Volumes)
+	check("disk_mib", quota.DiskMiB, asked.DiskMiB <= 0 || quota.DiskMiB.Allows(after.DiskMiB), usage.DiskMiB, asked.DiskMiB)
 	return exceeded
 }
 

@@ -11,6 +11,7 @@ import (
 type row struct {
 	key      string
 	value    any
+	size     int64 // as stored
 	revision Revision
 	indexed  [][]string
 }
@@ -31,8 +32,10 @@ func entryLess(a, b entry) bool {
 // tableImage is a table with its indexes at one revision. Once published it is only read and
 // cloned.
 type tableImage struct {
+	def     *tableDef
 	rows    *btree.Map[string, *row]
 	indexes []*btree.BTreeG[entry]
+	tallies []*btree.Map[string, Tally] // by index; nil for one that keeps no totals
 }
 
 // degree is small, because a commit copies the nodes on the way to a row, in the table and in each
@@ -43,8 +46,12 @@ const degree = 8
 var first = new(row)
 
 func newTableImage(d *tableDef) *tableImage {
-	t := &tableImage{rows: btree.NewMap[string, *row](degree)}
-	for range d.indexes {
+	t := &tableImage{def: d, rows: btree.NewMap[string, *row](degree)}
+	t.tallies = make([]*btree.Map[string, Tally], len(d.indexes))
+	for i, ix := range d.indexes {
+		if ix.weigh != nil {
+			t.tallies[i] = btree.NewMap[string, Tally](degree)
+		}
 		t.indexes = append(t.indexes, btree.NewBTreeGOptions(entryLess, btree.Options{Degree: degree, NoLocks: true}))
 	}
 	return t
@@ -53,9 +60,17 @@ func newTableImage(d *tableDef) *tableImage {
 // clone makes a copy in constant time. It writes to the source's ownership mark, so callers clone a
 // shared image under the engine's lock. Readers never look at the mark.
 func (t *tableImage) clone() *tableImage {
-	c := &tableImage{rows: t.rows.Copy(), indexes: make([]*btree.BTreeG[entry], len(t.indexes))}
+	c := &tableImage{
+		def:     t.def,
+		rows:    t.rows.Copy(),
+		indexes: make([]*btree.BTreeG[entry], len(t.indexes)),
+		tallies: make([]*btree.Map[string, Tally], len(t.indexes)),
+	}
 	for i, ix := range t.indexes {
 		c.indexes[i] = ix.Copy()
+		if t.tallies[i] != nil {
+			c.tallies[i] = t.tallies[i].Copy()
+		}
 	}
 	return c
 }
@@ -85,6 +100,7 @@ func (t *tableImage) set(key string, r *row) (before *row) {
 		before, _ = t.rows.Set(key, r)
 	}
 	if before != nil {
+		t.count(before, -1)
 		for i, values := range before.indexed {
 			for _, v := range values {
 				// an entry that stays is replaced in its place
@@ -95,6 +111,7 @@ func (t *tableImage) set(key string, r *row) (before *row) {
 		}
 	}
 	if r != nil {
+		t.count(r, 1)
 		for i, values := range r.indexed {
 			for _, v := range values {
 				t.indexes[i].Set(entry{v, r})
@@ -102,6 +119,24 @@ func (t *tableImage) set(key string, r *row) (before *row) {
 		}
 	}
 	return before
+}
+
+// count adds a row to the totals of its index values, or subtracts it if sign is -1.
+func (t *tableImage) count(r *row, sign int) {
+	for i, tallies := range t.tallies {
+		if tallies == nil {
+			continue
+		}
+		weight := t.def.indexes[i].weigh(r.value, r.size).Times(sign)
+		for _, value := range r.indexed[i] {
+			total, _ := tallies.Get(value)
+			if total = total.Plus(weight); total == (Tally{}) {
+				tallies.Delete(value)
+			} else {
+				tallies.Set(value, total)
+			}
+		}
+	}
 }
 
 // image is all tables at one revision.

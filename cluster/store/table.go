@@ -27,7 +27,19 @@ type Table[T any] struct {
 type Index[T any] struct {
 	Name string
 	Keys func(T) []string
+	// Weigh, if set, keeps a running total for each value of the index: see [Table.Tally]. It
+	// returns what a row adds, given the row and its stored size in bytes.
+	Weigh func(row T, size int64) Tally
 }
+
+// Tally is a number of rows and their bytes.
+type Tally struct{ Rows, Bytes int64 }
+
+// Plus returns the sum of two tallies.
+func (t Tally) Plus(other Tally) Tally { return Tally{t.Rows + other.Rows, t.Bytes + other.Bytes} }
+
+// Times returns n times the tally.
+func (t Tally) Times(n int) Tally { return Tally{t.Rows * int64(n), t.Bytes * int64(n)} }
 
 // tableDef is a table without its type, for the engine.
 type tableDef struct {
@@ -38,8 +50,9 @@ type tableDef struct {
 }
 
 type indexDef struct {
-	name string
-	keys func(any) []string
+	name  string
+	keys  func(any) []string
+	weigh func(any, int64) Tally // nil if the index keeps no totals
 }
 
 // AnyTable is a *Table of any row type, for the list in [Schema].
@@ -67,7 +80,11 @@ func NewTable[T any](name string, key func(T) string, indexes ...Index[T]) *Tabl
 		},
 	}
 	for _, ix := range indexes {
-		def.indexes = append(def.indexes, indexDef{ix.Name, func(v any) []string { return ix.Keys(v.(T)) }})
+		index := indexDef{name: ix.Name, keys: func(v any) []string { return ix.Keys(v.(T)) }}
+		if ix.Weigh != nil {
+			index.weigh = func(v any, size int64) Tally { return ix.Weigh(v.(T), size) }
+		}
+		def.indexes = append(def.indexes, index)
 	}
 	return &Table[T]{def}
 }
@@ -119,6 +136,17 @@ func (t *Table[T]) By(r Reader, index, value string) iter.Seq[T] {
 	}
 }
 
+// Tally returns the total weight of the rows with a value in an index, without reading them. It is
+// zero for an index without Weigh. Like By, it protects no row.
+func (t *Table[T]) Tally(r Reader, index, value string) Tally {
+	tallies := r.scan(t.def).tallies[t.def.index(index)]
+	if tallies == nil {
+		return Tally{}
+	}
+	total, _ := tallies.Get(value)
+	return total
+}
+
 // Len is the number of rows.
 func (t *Table[T]) Len(r Reader) int { return r.scan(t.def).rows.Len() }
 
@@ -167,7 +195,7 @@ func (d *tableDef) row(key string, b []byte) (*row, error) {
 	if k := d.key(v); k != key {
 		return nil, fmt.Errorf("%s %q: the row read back from JSON has another key, %q", d.name, key, k)
 	}
-	made := &row{key: key, value: v}
+	made := &row{key: key, value: v, size: int64(len(b))}
 	for _, ix := range d.indexes {
 		made.indexed = append(made.indexed, ix.keys(v))
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/quota"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -129,12 +128,11 @@ func removeInstance(tx store.Tx, i cluster.Instance) error {
 		return state.RemoveCNCI(tx, i)
 	}
 	return errors.Join(
-		state.GiveBack(tx, i.Tenant, quota.Of(i.Spec.Requirements.Resources(), 1)),
 		state.ReleaseAddress(tx, i),
 		state.ReleasePorts(tx, i),
 		detachAll(tx, i.ID),
 		leaveVolumes(tx, i),
-		state.Instances.Delete(tx, i.ID),
+		state.Instances.Remove(tx, i),
 		state.PutEvent(tx, state.InstanceEvent(i, cluster.Info, "Deleted", "Instance "+i.Name+" was deleted.")))
 }
 

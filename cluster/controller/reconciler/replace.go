@@ -122,7 +122,7 @@ func successor(tx store.Tx, old cluster.Instance, sharedPorts bool, now time.Tim
 	if usage.Usage, err = quota.Reserve(tenant.Quota, usage.Usage, old.Spec.Requirements.Resources(), 1); err != nil {
 		return next, usage, nil, err
 	}
-	if segments, err = state.ReserveAddresses(tx, tenant, 1, now); err != nil {
+	if segments, err = state.ReserveAddresses(tx, tenant, 1, old.Subnet, now); err != nil {
 		return next, usage, nil, err
 	}
 	// in the same subnet it takes over the ports of the old one

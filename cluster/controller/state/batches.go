@@ -66,3 +66,20 @@ func createVolumes(tx store.Tx, batch cluster.Batch, i int) error {
 	}
 	return nil
 }
+
+// foldedInstances weighs a batch as the instances that are still in it. Each will have its own copy
+// of the template.
+func foldedInstances(batch cluster.Batch, size int64) store.Tally {
+	return store.Tally{Rows: 1, Bytes: size}.Times(batch.Count - batch.Unfolded)
+}
+
+// foldedVolumes are the volumes that a tenant's batches have yet to create.
+func foldedVolumes(r store.Reader, tenant string) (total store.Tally) {
+	for batch := range Batches.By(r, ByTenant, tenant) {
+		for v := range batch.VolumesOf(0) {
+			row, _ := json.Marshal(v) // it was read from JSON
+			total = total.Plus(store.Tally{Rows: 1, Bytes: int64(len(row))}.Times(batch.Count - batch.Unfolded))
+		}
+	}
+	return total
+}

@@ -1,7 +1,5 @@
 package state
 
-import "github.com/ciaocloud/ciao/cluster/store"
-
 // Keys of the table Offices.
 const (
 	Leader    = "controller" // the controller that leads
@@ -19,4 +17,4 @@ type Office struct {
 }
 
 // Offices has rows only where controllers can share the store.
-var Offices = store.NewTable("offices", func(o Office) string { return o.Key })
+var Offices = table("offices", func(o Office) string { return o.Key })

@@ -22,7 +22,7 @@ type Restoration struct {
 const lastRestoration = "last"
 
 // Restorations has one row, or none.
-var Restorations = store.NewTable("restorations", func(r Restoration) string { return r.Key })
+var Restorations = table("restorations", func(r Restoration) string { return r.Key })
 
 // MarkRestored adds a Restoration to the rows of a backup, in order of their paths. of is when the
 // backup was made.

@@ -37,14 +37,18 @@ func RemoveCNCI(tx store.Tx, cnci cluster.Instance) error {
 // new, its key.
 const maxSubnetsPerRequest = 55
 
-// ReserveAddresses takes n host numbers from the subnets of a tenant, the oldest first, and from
-// new ones when those are full. The same transaction must write the usage row of the tenant.
-func ReserveAddresses(tx store.Tx, tenant cluster.Tenant, n int, now time.Time) (segments []cluster.BatchSegment, err error) {
+// ReserveAddresses takes n host numbers from the subnets of a tenant: the preferred one first, then
+// the oldest, and new ones when all are full. The same transaction must write the usage row of the
+// tenant.
+func ReserveAddresses(tx store.Tx, tenant cluster.Tenant, n int, preferred string, now time.Time) (segments []cluster.BatchSegment, err error) {
 	within, err := ownRange6(tx)
 	if err != nil {
 		return nil, err
 	}
 	own := slices.SortedFunc(Subnets.By(tx, ByTenant, tenant.ID), func(a, b cluster.Subnet) int { return a.Prefix.Addr().Compare(b.Prefix.Addr()) })
+	if at := slices.IndexFunc(own, func(s cluster.Subnet) bool { return s.ID == preferred }); at > 0 {
+		own = slices.Concat(own[at:at+1], own[:at], own[at+1:])
+	}
 	touched := 0
 	take := func(subnet cluster.Subnet) error {
 		taken, after := ipam.Allocate(subnet.Prefix, subnet.Allocated, n)

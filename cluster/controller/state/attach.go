@@ -1,0 +1,137 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Attachment is an existing volume that a new instance has.
+type Attachment struct {
+	Volume string // name or id
+	Place  cluster.VolumePlace
+}
+
+// AttachVolume attaches a volume to an instance. The transaction has read both rows by key, which
+// protects them.
+func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, place cluster.VolumePlace) error {
+	var problems cluster.Problems
+	place.Check("", i.Kind, &problems)
+	own := slices.Collect(Volumes.By(tx, ByInstance, i.ID))
+	for _, other := range own {
+		problems.AddIf(other.Place.Target != "" && other.Place.Target == place.Target, "target", "%q is where instance %s finds volume %s", place.Target, i.Name, VolumeName(other))
+		place.Number = max(place.Number, other.Place.Number+1)
+	}
+	if err := problems.Err(); err != nil {
+		return err
+	}
+	needed := cluster.ContentFor(i.Kind)
+	switch {
+	case v.State == cluster.VolumeAttached || v.State == cluster.VolumeAttaching:
+		return fmt.Errorf("%w: instance %s has it; detach it first", cluster.ErrConflict, InstanceName(tx, v.Instance))
+	case v.State != cluster.VolumeAvailable:
+		return fmt.Errorf("%w: it is %s", cluster.ErrConflict, v.State)
+	case v.Content != "" && v.Content != needed:
+		return fmt.Errorf("%w: it is a %s, and a %s needs a %s; create another volume for it", cluster.ErrInvalid, v.Content, i.Kind, needed)
+	case !v.Storage.Keeps(needed):
+		return fmt.Errorf("%w: it is kept in storage %s, which keeps disks of VMs, and a %s needs a %s; create another volume for it", cluster.ErrInvalid, v.Storage, i.Kind, needed)
+	case v.Node != "" && i.Node != "" && v.Node != i.Node:
+		return fmt.Errorf("%w: it is on node %s, and instance %s belongs to node %s; create an instance that has it from the beginning (`ciao create instance … --volume`)",
+			cluster.ErrConflict, v.Node, i.Name, i.Node)
+	case len(own) >= cluster.MaxVolumesPerInstance:
+		return fmt.Errorf("%w: instance %s has %d volumes, which is the most", cluster.ErrConflict, i.Name, len(own))
+	}
+	v.State, v.Instance, v.Place, v.Content, v.Reason = cluster.VolumeAttached, i.ID, place, needed, ""
+	s.DecideStorage(v)
+	switch {
+	case v.Shared():
+		v.Token = NextToken(*v)
+	case i.Node != "":
+		v.Node = i.Node
+	}
+	return nil
+}
+
+// namedVolumes are the existing volumes of a new instance, in order: those of the workload, then
+// those of the request.
+func namedVolumes(own []cluster.VolumeSpec, requested []Attachment) (named []Attachment) {
+	for k, spec := range own {
+		if spec.Volume != "" {
+			named = append(named, Attachment{spec.Volume, cluster.VolumePlace{Number: k, Target: spec.Target, ReadOnly: spec.ReadOnly}})
+		}
+	}
+	for k, one := range requested {
+		one.Place.Number = len(own) + k
+		named = append(named, one)
+	}
+	return named
+}
+
+// attachVolumes attaches existing volumes to the one instance of a batch.
+func (t Template) attachVolumes(tx store.Tx, batch cluster.Batch) error {
+	if len(t.attached) > 0 && batch.Count > 1 {
+		return fmt.Errorf("%w: a volume is one instance's at a time; create one instance, or volumes that are made with each", cluster.ErrInvalid)
+	}
+	instance, _ := batch.Instance(0)
+	node := instance.Spec.Requirements.Node
+	for _, one := range t.attached {
+		v, err := Volumes.Find(tx, instance.Tenant, one.Volume)
+		if err != nil {
+			return err
+		}
+		if err := t.site.AttachVolume(tx, &v, instance, one.Place); err != nil {
+			return fmt.Errorf("volume %q: %w", one.Volume, err)
+		}
+		if node != "" && v.Node != "" && v.Node != node {
+			return fmt.Errorf("volume %q: %w: it is on node %s, and what else the instance needs is on %s", one.Volume, cluster.ErrConflict, v.Node, node)
+		}
+		if v.Node != "" {
+			node = v.Node
+		}
+		if err := errors.Join(PutEvent(tx, HandoverEvent(v, instance, true)), Volumes.Put(tx, v)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// volumesOf are the volumes that are created with each instance of a workload: what is the same for
+// all instances.
+func (s Site) volumesOf(r store.Reader, workload cluster.Workload, tenant string) (made []cluster.Volume, err error) {
+	kind := workload.Spec.Kind
+	for k, spec := range workload.Spec.Volumes {
+		if spec.Volume != "" {
+			continue
+		}
+		v := cluster.Volume{
+			Tenant:    tenant,
+			State:     cluster.VolumeAttached,
+			Content:   cluster.ContentFor(kind),
+			SizeMiB:   spec.SizeMiB,
+			Storage:   spec.Storage,
+			Ephemeral: spec.Ephemeral,
+			Place:     cluster.VolumePlace{Number: k, Target: spec.Target, ReadOnly: spec.ReadOnly},
+		}
+		if spec.Image != "" {
+			if err := BeginAsImage(r, &v, workload.Tenant, spec.Image); err != nil {
+				return nil, err
+			}
+			if needed := cluster.ContentFor(kind); v.Content != needed {
+				return nil, fmt.Errorf("image %q: %w: as a volume it is a %s, and a %s needs a %s", spec.Image, cluster.ErrInvalid, v.Content, kind, needed)
+			}
+		}
+		s.DecideStorage(&v)
+		made = append(made, v)
+	}
+	return made, nil
+}
+
+// DecideStorage chooses where a new disk is kept. Directories are always on nodes.
+func (s Site) DecideStorage(v *cluster.Volume) {
+	if v.Storage == "" && v.Content == cluster.ContentDisk && v.Node == "" && !v.Made && s.Disks == cluster.StorageCeph {
+		v.Storage = s.Disks
+	}
+}

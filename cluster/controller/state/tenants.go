@@ -1,0 +1,73 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// removalsPerTransaction leaves room for the claim of each name.
+const removalsPerTransaction = 50
+
+// DeleteTenant deletes as much of a tenant as one transaction holds, and reports whether there is
+// more. ErrConflict: it has rows of a noun that blocks its deletion, and nothing is deleted.
+func DeleteTenant(tx store.Tx, tenant cluster.Tenant) (more bool, err error) {
+	// whoever adds a row meanwhile writes the usage row too
+	if err := SerializeTenant(tx, tenant.ID); err != nil {
+		return false, err
+	}
+	for _, noun := range nouns {
+		if err := noun.blocks(tx, tenant); err != nil {
+			return false, err
+		}
+	}
+	room := removalsPerTransaction
+	for _, noun := range nouns {
+		removed, err := noun.removeSome(tx, tenant.ID, room)
+		if err != nil {
+			return false, err
+		}
+		if room -= removed; room == 0 {
+			return true, nil
+		}
+	}
+	return false, errors.Join(
+		Usages.Delete(tx, tenant.ID),
+		Claims.Delete(tx, TenantClaim(tenant.Name)),
+		Tenants.Delete(tx, tenant.ID))
+}
+
+func (o *Owned[T]) blocks(r store.Reader, tenant cluster.Tenant) error {
+	held := o.Held(r, tenant.ID).Rows
+	if o.noun.Cascade != BlockTenant || held == 0 {
+		return nil
+	}
+	return fmt.Errorf("tenant %s: %w: it has %d %ss; delete them first and wait until they are gone",
+		tenant.Name, cluster.ErrConflict, held, o.noun.Word)
+}
+
+func (o *Owned[T]) removeSome(tx store.Tx, tenant string, most int) (removed int, err error) {
+	if o.noun.Cascade != DeleteWithTenant {
+		return 0, nil
+	}
+	for row := range o.By(tx, ByTenant, tenant) {
+		if err := o.Remove(tx, row); err != nil {
+			return 0, err
+		}
+		if removed++; removed == most {
+			break
+		}
+	}
+	return removed, nil
+}
+
+// ClaimName takes a name for the row with the id owner. ErrExists: another row has it.
+func ClaimName(tx store.Tx, key, owner, what, name string) error {
+	err := Claims.Create(tx, Claim{Key: key, Owner: owner})
+	if errors.Is(err, store.ErrExists) {
+		return cluster.NameTaken(what, name, "choose another")
+	}
+	return err
+}
