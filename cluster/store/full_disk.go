@@ -16,6 +16,20 @@ func (db *DB) Full() error {
 	return nil
 }
 
+// Sized is a backend that knows how much of its quota is in use.
+type Sized interface {
+	// Size is the bytes in use, history included, and the quota.
+	Size() (used, quota int64)
+}
+
+// Size is the bytes that the store uses and its quota; both are zero if the backend does not know.
+func (db *DB) Size() (used, quota int64) {
+	if sized, ok := db.backend.(Sized); ok {
+		return sized.Size()
+	}
+	return 0, 0
+}
+
 type makesRoom struct{}
 
 // MakingRoom marks a context's transactions as ones that delete something, or that follow from a

@@ -21,6 +21,9 @@ const (
 	// MaxRowBytes of a row as JSON.
 	MaxRowBytes = 1 << 20
 
+	// DefaultQuotaBytes bounds the database of an embedded etcd, history included.
+	DefaultQuotaBytes = 2 << 30
+
 	// operationBytes is more than etcd's encoding adds to an operation, and requestBytes more than
 	// it adds to a request.
 	operationBytes = 64

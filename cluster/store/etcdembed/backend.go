@@ -1,6 +1,7 @@
 package etcdembed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,13 @@ func (b *Backend) Commit(ctx context.Context, c store.RawTx) (store.Revision, er
 	if err := b.server.room.check(store.MakesRoom(ctx)); err != nil {
 		return 0, err
 	}
+	if err := b.server.tight(); err != nil {
+		b.server.maintainNow()
+		if !store.MakesRoom(ctx) {
+			return 0, err
+		}
+	}
+	b.server.count(c)
 	if err := b.server.allocate(); err != nil {
 		return 0, err
 	}
@@ -41,7 +49,10 @@ func (b *Backend) Commit(ctx context.Context, c store.RawTx) (store.Revision, er
 }
 
 // Full implements store.Housed.
-func (b *Backend) Full() error { return b.server.room.full() }
+func (b *Backend) Full() error { return cmp.Or(b.server.room.full(), b.server.tight()) }
+
+// Size implements store.Sized.
+func (b *Backend) Size() (used, quota int64) { return b.server.size() }
 
 // Current implements store.Backend.
 func (b *Backend) Current(ctx context.Context) (store.Revision, error) {

@@ -33,7 +33,7 @@ import (
 type Config struct {
 	// Dir is the data directory, which belongs to this server alone. It is made with mode 0700.
 	Dir string
-	// QuotaBytes bounds the size of the database; zero means 2 GiB.
+	// QuotaBytes bounds the size of the database; zero means store.DefaultQuotaBytes.
 	QuotaBytes int64
 	// ReserveBytes is how much disk space must stay free. With less, writes are refused. Zero means
 	// 64 MiB.
@@ -76,6 +76,8 @@ type Server struct {
 
 	broken    atomic.Pointer[error] // the first failure, also while the server is being closed
 	allocated atomic.Int64          // size of the database's file; see allocate
+	written   atomic.Int64          // bytes committed since the revision marked
+	marked    atomic.Int64          // see tidy
 }
 
 // Open starts a server and opens the store on it. Closing the store closes the server.
@@ -120,7 +122,7 @@ func Start(ctx context.Context, c Config) (*Server, error) {
 // own completes the configuration and locks the data directory.
 func (c Config) own() (Config, *flock.Flock, error) {
 	if c.QuotaBytes == 0 {
-		c.QuotaBytes = 2 << 30
+		c.QuotaBytes = store.DefaultQuotaBytes
 	}
 	if c.ReserveBytes == 0 {
 		c.ReserveBytes = 64 << 20

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -23,30 +23,75 @@ func putCounter(ctx context.Context, db *store.DB, c counter) error {
 	return err
 }
 
-// TestQuota overwrites rows until their history fills the quota; the server then makes room by
-// itself.
-func TestQuota(t *testing.T) {
-	s := start(t, etcdembed.Config{Dir: quickDirectory(t), QuotaBytes: 40 << 20})
-	db := openOn(t, s)
-	fill := strings.Repeat("x", 500_000)
-	full, again := false, false
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for n := 0; !again; n++ {
-		switch err := putCounter(ctx, db, counter{fmt.Sprint(n % 4), n, fill}); {
-		case err == nil:
-			again = full
-		case errors.Is(err, store.ErrUnavailable) && ctx.Err() == nil:
-			if !full {
-				t.Logf("after %d writes: %v", n, err)
-			}
-			full = true
-		default:
-			t.Fatalf("after %d writes: %v", n, err)
+// recovers waits until the store takes an ordinary write.
+func recovers(t *testing.T, s *etcdembed.Server, db *store.DB) {
+	t.Helper()
+	var err error
+	for range 10 {
+		_ = s.Tidy() // it fails if it meets the server's own maintenance
+		if err = putCounter(t.Context(), db, counter{ID: "again"}); err == nil {
+			return
 		}
 	}
-	_, _, size := s.Sizes()
-	t.Logf("database has %d bytes", size)
+	t.Fatalf("the store stays full: %v", err)
+}
+
+// TestQuota fills the quota with history, past the store's own checks, until etcd raises its alarm.
+// The server then makes room.
+func TestQuota(t *testing.T) {
+	s := start(t, etcdembed.Config{Dir: quickDirectory(t), QuotaBytes: 20 << 20})
+	db := openOn(t, s)
+	fill := strings.Repeat("x", 500_000)
+	for {
+		_, err := s.Client().Put(t.Context(), "other", fill)
+		if errors.Is(err, rpctypes.ErrNoSpace) {
+			break
+		}
+		if err := errors.Join(err, s.Move()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	recovers(t, s, db)
+}
+
+func TestRewritesDoNotFillTheQuota(t *testing.T) {
+	s := start(t, etcdembed.Config{Dir: quickDirectory(t), QuotaBytes: 20 << 20})
+	db := openOn(t, s)
+	fill := strings.Repeat("x", 250_000)
+	for n := range 160 {
+		if err := errors.Join(putCounter(t.Context(), db, counter{"large", n, fill}), s.Move()); err != nil {
+			t.Fatalf("after %d writes: %v", n, err)
+		}
+		_ = s.Tidy() // as in recovers
+		if used, quota := db.Size(); used > quota/2 {
+			t.Fatalf("after %d writes, %d of %d bytes are in use", n, used, quota)
+		}
+	}
+}
+
+func TestFullStoreSaysSoAndDeletes(t *testing.T) {
+	s := start(t, etcdembed.Config{Dir: quickDirectory(t), QuotaBytes: 20 << 20})
+	db := openOn(t, s)
+	fill := strings.Repeat("x", 100_000)
+	rows := 0
+	for ; db.Full() == nil; rows++ {
+		if err := errors.Join(putCounter(t.Context(), db, counter{fmt.Sprint(rows), 0, fill}), s.Move()); err != nil {
+			t.Fatalf("after %d rows: %v", rows, err)
+		}
+	}
+	if err := putCounter(t.Context(), db, counter{ID: "more"}); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "store is full") {
+		t.Errorf("a write to the full store: %v", err)
+	}
+	_, err := db.Update(store.MakingRoom(t.Context()), func(tx store.Tx) (err error) {
+		for n := range rows / 2 {
+			err = errors.Join(err, counters.Delete(tx, fmt.Sprint(n)))
+		}
+		return errors.Join(err, counters.Put(tx, counter{ID: "usage"}))
+	})
+	if err != nil {
+		t.Fatalf("a write that makes room: %v", err)
+	}
+	recovers(t, s, db)
 }
 
 func openOn(t *testing.T, s *etcdembed.Server) *store.DB {

@@ -19,6 +19,9 @@ const (
 	// calm is the shortest time between two rounds, because a full database asks for one with every
 	// refused write.
 	calm = time.Second
+	// historyShare bounds the history in bytes: it is compacted whenever this part of the quota has
+	// been written. Otherwise a few thousand rewrites of one large row would fill the database.
+	historyShare = 8
 )
 
 // maintainNow asks for maintenance without waiting for it.
@@ -69,6 +72,14 @@ func (s *Server) tidy() error {
 	switch {
 	case full && revision > first:
 		err = s.compact(revision)
+	case !full && s.tight() != nil:
+		err = s.squeeze()
+	case s.written.Load() > s.config.QuotaBytes/historyShare:
+		// The latest share stays, because a backup in progress reads an old revision.
+		s.written.Store(0)
+		if marked := s.marked.Swap(revision); marked > max(first, 0) {
+			err = s.compact(marked)
+		}
 	case revision-first > 2*keepRevisions:
 		err = s.compact(revision - keepRevisions)
 	}
