@@ -56,6 +56,10 @@ type Node struct {
 	Addresses []netip.Addr `json:"addresses,omitempty"`
 	// an operator wants it empty: its instances move away, and nothing new comes
 	Evacuated bool `json:"evacuated,omitempty"`
+	// it is evacuated because its machine asked to leave, and not by an operator
+	Leaving bool `json:"leaving,omitempty"`
+	// this store has not yet seen its whole inventory
+	Unchecked bool `json:"unchecked,omitempty"`
 	// all that are placed on it, without CNCIs
 	Instances int `json:"instances"`
 	Running   int `json:"running"` // those that are active

@@ -116,25 +116,27 @@ const (
 	VolumeDetaching VolumeState = "detaching" // its node is detaching it from a running instance
 	VolumeDeleting  VolumeState = "deleting"  // being deleted
 	VolumeFailed    VolumeState = "failed"    // it could not be made; Reason says why
+	VolumeLost      VolumeState = "lost"      // its node was marked as lost, or has left
 	// the node does not have the volume; never stored
 	VolumeGone VolumeState = "gone"
 )
 
 // VolumeStates lists all states in the order of a volume's life.
 func VolumeStates() []VolumeState {
-	return []VolumeState{VolumeCreating, VolumeAvailable, VolumeAttaching, VolumeAttached, VolumeDetaching, VolumeDeleting, VolumeFailed, VolumeGone}
+	return []VolumeState{VolumeCreating, VolumeAvailable, VolumeAttaching, VolumeAttached, VolumeDetaching, VolumeDeleting, VolumeFailed, VolumeLost, VolumeGone}
 }
 
 // volumeTransitions says which state may follow which. docs/use/volumes.md shows the table, and a
 // test compares the two.
 var volumeTransitions = map[VolumeState][]VolumeState{
-	VolumeCreating:  {VolumeAvailable, VolumeFailed, VolumeDeleting},
-	VolumeAvailable: {VolumeAttaching, VolumeAttached, VolumeDeleting},
-	VolumeAttaching: {VolumeAttached, VolumeDetaching, VolumeAvailable, VolumeDeleting},
-	VolumeAttached:  {VolumeDetaching, VolumeAvailable, VolumeDeleting},
-	VolumeDetaching: {VolumeAvailable, VolumeAttached, VolumeDeleting},
+	VolumeCreating:  {VolumeAvailable, VolumeFailed, VolumeDeleting, VolumeLost},
+	VolumeAvailable: {VolumeAttaching, VolumeAttached, VolumeDeleting, VolumeLost},
+	VolumeAttaching: {VolumeAttached, VolumeDetaching, VolumeAvailable, VolumeDeleting, VolumeLost},
+	VolumeAttached:  {VolumeDetaching, VolumeAvailable, VolumeDeleting, VolumeLost},
+	VolumeDetaching: {VolumeAvailable, VolumeAttached, VolumeDeleting, VolumeLost},
 	VolumeDeleting:  {VolumeGone},
 	VolumeFailed:    {VolumeDeleting},
+	VolumeLost:      {VolumeAvailable, VolumeAttached, VolumeDeleting},
 }
 
 // May says whether a volume may go from state s to next. It may always stay in s.

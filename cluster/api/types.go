@@ -218,7 +218,7 @@ type Volume struct {
 	ID        string                `json:"id" doc:"UUID"`
 	Name      string                `json:"name" doc:"empty for one that was made with its instance"`
 	Tenant    string                `json:"tenant" doc:"id of its owner"`
-	State     cluster.VolumeState   `json:"state" doc:"creating, available, attaching, attached, detaching, deleting or failed"`
+	State     cluster.VolumeState   `json:"state" doc:"creating, available, attaching, attached, detaching, deleting, failed or lost"`
 	Content   cluster.VolumeContent `json:"content" doc:"disk (VMs) or filesystem (containers, processes); empty until its first instance decides"`
 	Storage   cluster.Storage       `json:"storage" doc:"what keeps it: local (its node) or ceph (all nodes reach it); empty until its first instance decides, when it was left to the cluster"`
 	SizeMiB   int64                 `json:"size_mib"`
@@ -361,7 +361,7 @@ type CreateToken struct {
 const JoinPath = Version + "/join"
 
 // SelfPath is where a machine with the certificate of a node asks how the cluster sees it (GET, the
-// answer is a [Node]), and leaves the cluster (DELETE, repeated until the answer has no content).
+// answer is a [Self]), and leaves the cluster (DELETE, repeated until the answer has no content).
 const SelfPath = Version + "/self"
 
 // WitnessPath is where a node asks for a Witness.

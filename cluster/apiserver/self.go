@@ -10,11 +10,15 @@ import (
 // showSelf tells a machine how the cluster sees it.
 func (s *Server) showSelf(w http.ResponseWriter, r *http.Request, node string) {
 	found, err := s.config.Controller.PresentNode(r.Context(), node)
+	var data []string
+	if err == nil {
+		data, err = s.config.Controller.LocalData(r.Context(), node)
+	}
 	if err != nil {
 		writeProblem(w, api.ProblemOf(err))
 		return
 	}
-	writeJSON(w, s.nodeOf(found))
+	writeJSON(w, api.Self{Node: s.nodeOf(found), LocalData: list(data)})
 }
 
 // leaveSelf takes a machine out of the cluster, a step at each call. The last one revokes the

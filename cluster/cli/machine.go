@@ -103,13 +103,13 @@ func join() *cli.Command {
 	}
 }
 
-// readToken reads the first line, also of a file that an editor saved with a mark or as UTF-16.
+// readToken reads the first line, also of a file that an editor saved with a BOM or as UTF-16.
 func readToken(from io.Reader) (string, error) {
 	line, err := bufio.NewReader(io.LimitReader(from, 1<<10)).ReadBytes('\n')
 	if err != nil && err != io.EOF {
 		return "", err
 	}
-	// A token is ASCII, so other bytes are the mark or the upper halves of its letters.
+	// A token is ASCII, so other bytes are the BOM and UTF-16 zero bytes.
 	return string(slices.DeleteFunc(line, func(b byte) bool { return b == 0 || b > unicode.MaxASCII })), nil
 }
 
@@ -119,10 +119,14 @@ func leave() *cli.Command {
 	var force bool
 	return &cli.Command{
 		Name: "leave", Usage: "Move everything off this machine, and remove ciao's daemons and files from it", UsageText: "  sudo ciao leave",
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "give up what no other machine takes"}, rootFlag(&machine)},
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "delete the volumes, disks and images on it, and leave a cluster that does not answer"}, rootFlag(&machine)},
 		Action: func(run *cli.Context) error {
-			err := machine.Leave(run.Context, force)
-			if err == nil {
+			backup, err := machine.Leave(run.Context, force)
+			switch {
+			case err != nil:
+			case backup != "":
+				fmt.Fprintf(run.App.ErrWriter, "This machine belongs to no cluster now. The cluster's tenants and workloads are saved in %s.\n", backup)
+			default:
 				fmt.Fprintln(run.App.ErrWriter, "This machine belongs to no cluster now, and nothing of one is left on it.")
 			}
 			return err

@@ -58,11 +58,10 @@ func changeable(tx store.Tx, tenant, ref string) (cluster.Instance, error) {
 // its node detaches it, and meanwhile the volume is detaching.
 func (c *Controller) DetachVolume(ctx context.Context, scope, ref string, match ...Tag) (cluster.Volume, error) {
 	return c.changeVolume(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) error {
-		switch v.State {
-		case cluster.VolumeAttached, cluster.VolumeAttaching:
-		case cluster.VolumeDetaching:
+		switch {
+		case v.State == cluster.VolumeDetaching:
 			return fmt.Errorf("%w: it is being detached; wait until that is done", cluster.ErrConflict)
-		default:
+		case v.Instance == "":
 			return fmt.Errorf("%w: no instance has it", cluster.ErrConflict)
 		}
 		i, err := changeable(tx, v.Tenant, v.Instance)

@@ -15,12 +15,12 @@ import (
 
 // EvacuateNode empties a node and keeps it empty until RestoreNode. The call only records that.
 // Running instances are stopped and started on other nodes: they keep id, name and addresses, and
-// lose what they wrote. An instance that no other node suits stays until one does; Node.Staying
-// lists it. ErrConflict: no other node is ready to take over.
+// lose what they wrote outside volumes. Stopped VMs stay with their disks, and so does an instance
+// that no other node suits; Node.Staying lists them. ErrConflict: no other node is ready.
 //
-// lost says that the node will not come back with what it had, so its instances are started
-// elsewhere although nobody knows that they have stopped. It is refused for a connected node. If
-// the node comes back after all, it is told to delete what it still has.
+// lost marks a disconnected node as lost: its instances are started elsewhere although nobody knows
+// that they have stopped, and its volumes become lost. If the node returns, it deletes its copies
+// of those instances, and its volumes can be used again.
 func (c *Controller) EvacuateNode(ctx context.Context, ref string, lost bool, match ...Tag) (node cluster.Node, err error) {
 	node, err = c.changeNode(ctx, ref, match, func(tx store.Tx, n *cluster.Node) (event cluster.Event, err error) {
 		switch {
@@ -28,17 +28,24 @@ func (c *Controller) EvacuateNode(ctx context.Context, ref string, lost bool, ma
 			return event, fmt.Errorf("%w: it is connected; evacuate it without --lost, so that its instances are stopped there first", cluster.ErrConflict)
 		case !lost && n.State == cluster.NodeMissing:
 			return event, fmt.Errorf("%w: it is not connected, so nobody can stop its instances; if it is gone for good, evacuate it with --lost", cluster.ErrConflict)
-		case !lost && occupied(tx, n.ID) && !substitute(tx, *n):
-			return event, fmt.Errorf("%w: no other node is ready to take its instances; add or restore one first", cluster.ErrConflict)
-		case n.Evacuated:
+		case !lost:
+			if err := needSubstitute(tx, *n); err != nil {
+				return event, err
+			}
+		}
+		already := n.Evacuated && !n.Leaving
+		n.Evacuated, n.Leaving = true, false
+		switch {
+		case lost && (occupied(tx, n.ID) || len(state.LocalVolumes(tx, n.ID)) > 0):
+			return nodeEvent(*n, cluster.Warning, "NodeEvacuated", "is marked as lost, with the data on it."), nil
+		case already:
 			return event, nil
 		}
-		n.Evacuated = true
-		message := "Node " + state.NodeName(*n) + " is being evacuated."
-		if stay := c.staying(tx, *n); len(stay) > 0 && !lost {
-			message += fmt.Sprintf(" No other node will do for %d of its instances: they stay.", len(stay))
+		event = nodeEvent(*n, cluster.Info, "NodeEvacuated", "is being evacuated.")
+		if stay := c.staying(tx, *n); len(stay) > 0 {
+			event.Message += fmt.Sprintf(" No other node will do for %d of its instances: they stay.", len(stay))
 		}
-		return cluster.Event{Severity: cluster.Info, Reason: "NodeEvacuated", Message: message}, nil
+		return event, nil
 	})
 	if err == nil && lost {
 		err = c.abandon(ctx, node.ID)
@@ -48,17 +55,25 @@ func (c *Controller) EvacuateNode(ctx context.Context, ref string, lost bool, ma
 
 // RestoreNode lets an evacuated node take instances again. Nothing moves back by itself.
 func (c *Controller) RestoreNode(ctx context.Context, ref string, match ...Tag) (cluster.Node, error) {
-	return c.changeNode(ctx, ref, match, func(_ store.Tx, n *cluster.Node) (event cluster.Event, err error) {
-		if !n.Evacuated {
-			return event, nil
-		}
-		n.Evacuated = false
-		return cluster.Event{Severity: cluster.Info, Reason: "NodeRestored", Message: "Node " + state.NodeName(*n) + " takes instances again."}, nil
-	})
+	return c.changeNode(ctx, ref, match, func(_ store.Tx, n *cluster.Node) (cluster.Event, error) { return restoreNode(n), nil })
 }
 
-// DeleteNode deletes a node that is not connected and has nothing. If it connects again, it is
-// listed again.
+// restoreNode ends an evacuation. The event is empty if there was none.
+func restoreNode(n *cluster.Node) cluster.Event {
+	if !n.Evacuated {
+		return cluster.Event{}
+	}
+	n.Evacuated, n.Leaving = false, false
+	return nodeEvent(*n, cluster.Info, "NodeRestored", "takes instances again.")
+}
+
+// nodeEvent is an event whose message has the node as its subject.
+func nodeEvent(n cluster.Node, severity cluster.Severity, reason, predicate string) cluster.Event {
+	return cluster.Event{Severity: severity, Node: n.ID, Reason: reason, Message: "Node " + state.NodeName(n) + " " + predicate}
+}
+
+// DeleteNode deletes a disconnected node that has no instances, and no volumes but lost ones. If it
+// connects again, it is listed again.
 func (c *Controller) DeleteNode(ctx context.Context, ref string, match ...Tag) error {
 	return c.update(ctx, func(tx store.Tx) error {
 		n, err := findNode(tx, ref, match...)
@@ -71,8 +86,10 @@ func (c *Controller) DeleteNode(ctx context.Context, ref string, match ...Tag) e
 		case occupied(tx, n.ID):
 			return fmt.Errorf("node %q: %w: instances or CNCIs are recorded on it; `ciao evacuate --lost %s` takes them from it", ref, cluster.ErrConflict, ref)
 		}
-		event := cluster.Event{Severity: cluster.Info, Node: n.ID, Reason: "NodeDeleted", Message: "Node " + state.NodeName(n) + " was deleted."}
-		return errors.Join(state.PutEvent(tx, event), state.Nodes.Delete(tx, n.ID))
+		if err := cluster.WouldLose(state.LocalVolumes(tx, n.ID)); err != nil {
+			return fmt.Errorf("node %q: %w; `ciao evacuate --lost %s` gives it up", ref, err, ref)
+		}
+		return errors.Join(state.PutEvent(tx, nodeEvent(n, cluster.Info, "NodeDeleted", "was deleted.")), state.Nodes.Delete(tx, n.ID))
 	})
 }
 
@@ -91,7 +108,6 @@ func (c *Controller) changeNode(ctx context.Context, ref string, match []Tag, ch
 		if event.Reason == "" {
 			return nil
 		}
-		event.Node = n.ID
 		return errors.Join(state.PutEvent(tx, event), state.Nodes.Put(tx, n))
 	})
 	return changed, err
@@ -105,44 +121,44 @@ func occupied(r store.Reader, node string) bool {
 	return false
 }
 
-// substitute reports whether another node has the roles of this one.
-func substitute(r store.Reader, leaving cluster.Node) bool {
+// needSubstitute returns an error if a node has instances, and no ready node has all of its roles.
+func needSubstitute(r store.Reader, leaving cluster.Node) error {
+	if !occupied(r, leaving.ID) {
+		return nil
+	}
 	for n := range state.Nodes.All(r) {
 		if n.ID == leaving.ID || n.Evacuated || n.State != cluster.NodeReady {
 			continue
 		}
 		if !slices.ContainsFunc(leaving.Roles, func(role cluster.NodeRole) bool { return !slices.Contains(n.Roles, role) }) {
-			return true
+			return nil
 		}
 	}
-	return false
+	return fmt.Errorf("%w: no other node is ready to take its instances; add or restore one first", cluster.ErrConflict)
 }
 
-// abandonsPerTransaction keeps each transaction within the store's limits, because the row of an
-// instance has several indexes.
-const abandonsPerTransaction = 50
+// abandonsPerTransaction keeps each transaction within the store's limits.
+const abandonsPerTransaction = 30
 
-// abandon takes all instances from a lost node, some at a time, and stops if the node comes back.
-// By then the node has reported what it has, and nobody would tell it to delete what is taken from
-// it later.
+// abandon takes all instances and volumes from a lost node, some at a time, and stops if the node
+// comes back. By then the node has reported what it has, and nobody would tell it to delete what is
+// taken from it later.
 func (c *Controller) abandon(ctx context.Context, node string) error {
 	for more := true; more; {
 		err := c.update(ctx, func(tx store.Tx) error {
-			more = false
-			if n, err := state.Nodes.Get(tx, node); err == nil && n.State != cluster.NodeMissing {
+			n, err := findNode(tx, node)
+			if err != nil {
+				return err
+			}
+			name := state.NodeName(n)
+			if n.State != cluster.NodeMissing {
 				return fmt.Errorf("node %q: %w: it has come back meanwhile; evacuate it without --lost, so that what it still has is stopped there first",
-					node, cluster.ErrConflict)
+					name, cluster.ErrConflict)
 			}
-			var chosen []cluster.Instance
-			for i := range state.Instances.By(tx, state.ByNode, node) {
-				if len(chosen) == abandonsPerTransaction {
-					more = true
-					break
-				}
-				chosen = append(chosen, i)
-			}
-			for _, i := range chosen {
-				if err := abandonInstance(tx, i, time.Now().UTC()); err != nil {
+			steps := abandonSteps(tx, node, name)
+			more = len(steps) > abandonsPerTransaction
+			for _, step := range steps[:min(len(steps), abandonsPerTransaction)] {
+				if err := step(); err != nil {
 					return err
 				}
 			}
@@ -155,34 +171,54 @@ func (c *Controller) abandon(ctx context.Context, node string) error {
 	return nil
 }
 
+// abandonSteps are the changes that are left to make for a lost node: up to one more than a
+// transaction takes. Volumes come first, so that instances are not placed by unused ones.
+func abandonSteps(tx store.Tx, node, name string) (steps []func() error) {
+	for v := range state.Volumes.By(tx, state.ByNode, node) {
+		switch {
+		case len(steps) > abandonsPerTransaction:
+			return steps
+		case state.Losable(v):
+			steps = append(steps, func() error { return state.LoseVolume(tx, v, name) })
+		case !v.Stays() && v.State == cluster.VolumeAttached: // never used, so any node can create it
+			v.Node = ""
+			steps = append(steps, func() error { return state.Volumes.Put(tx, v) })
+		}
+	}
+	for i := range state.Instances.By(tx, state.ByNode, node) {
+		if len(steps) > abandonsPerTransaction {
+			break
+		}
+		steps = append(steps, func() error { return abandonInstance(tx, i, name) })
+	}
+	return steps
+}
+
 // abandonInstance takes an instance from a lost node. Its new generation outdates whatever the node
 // may still report. Subnets get new CNCIs, because the agent of a lost one may still run, and two
 // agents must not share an identity.
-func abandonInstance(tx store.Tx, i cluster.Instance, now time.Time) error {
+func abandonInstance(tx store.Tx, i cluster.Instance, node string) error {
 	if i.IsCNCI() {
 		return state.RemoveCNCI(tx, i)
 	}
-	node := i.Node
+	reason, now := "node "+node+" was lost", time.Now().UTC()
+	event := state.DiscardEvent(i, reason)
 	state.LeaveNode(&i)
 	switch {
 	case state.Ended(i.State) || i.State == cluster.Deleting:
 	case i.Desired == cluster.WantActive && state.BoundVolume(tx, i.ID) != "":
-		state.Enter(&i, cluster.Failed, "node "+node+" was lost, and volume "+state.BoundVolume(tx, i.ID)+" with it", now)
+		state.Enter(&i, cluster.Failed, reason+", and volume "+state.BoundVolume(tx, i.ID)+" with it", now)
 	case i.Desired == cluster.WantActive:
 		i.Generation++
-		state.Enter(&i, cluster.Pending, "node "+node+" was lost", now)
+		state.Enter(&i, cluster.Pending, reason, now)
 	default:
-		state.Enter(&i, cluster.Stopped, "node "+node+" was lost", now)
+		state.Enter(&i, cluster.Stopped, reason, now)
 	}
-	return state.Instances.Put(tx, i)
+	return errors.Join(state.PutEvent(tx, event), state.Instances.Put(tx, i))
 }
 
-// staying lists the instances that stay on an evacuated node because no other node suits them, in
-// order of ids.
+// staying lists the instances that an evacuation leaves on a node, in order of ids.
 func (c *Controller) staying(r store.Reader, n cluster.Node) (list []cluster.Stay) {
-	if !n.Evacuated {
-		return nil
-	}
 	for i := range state.Instances.By(r, state.ByNode, n.ID) {
 		if i.Desired == cluster.WantDeleted {
 			continue

@@ -70,6 +70,9 @@ func (c *Controller) changeInstance(ctx context.Context, scope, ref string, matc
 // startAlone starts an instance, elsewhere if its node got another instance of a group that must be
 // spread.
 func startAlone(r store.Reader, i *cluster.Instance, now time.Time) error {
+	if err := state.CheckDiskStays(r, *i); err != nil {
+		return err
+	}
 	if i.State != cluster.Failed || !state.Crowded(r, *i, i.Node) {
 		return wantActive(i, now)
 	}

@@ -146,6 +146,12 @@ func enrol(tx store.Tx, id, name string) (again bool, err error) {
 		return false, cluster.About("node", name, fmt.Errorf("node %q: %w, and is not connected: --replace gives it up as lost, with what it has; or give this machine another name with --name", name, cluster.ErrExists))
 	}
 	n, err := state.Nodes.Get(tx, id)
+	if n.Leaving { // an interrupted `ciao leave` is called off
+		event := restoreNode(&n)
+		if err := errors.Join(state.PutEvent(tx, event), state.Nodes.Put(tx, n)); err != nil {
+			return false, err
+		}
+	}
 	switch again = err == nil; {
 	case again && (n.Hostname == name || n.State != cluster.NodeMissing): // a connected one says its name itself
 		return again, nil

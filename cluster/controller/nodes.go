@@ -85,7 +85,10 @@ func (c *Controller) counted(r store.Reader, node cluster.Node) cluster.Node {
 			node.Running++
 		}
 	}
-	node.Staying, node.Limit = c.staying(r, node), c.overcommit.Of(node.Capacity)
+	node.Staying, node.Limit = nil, c.overcommit.Of(node.Capacity)
+	if node.Evacuated {
+		node.Staying = c.staying(r, node)
+	}
 	if sample, _ := c.samples.node(node.ID); sample.Time.After(node.Seen) {
 		node.Seen = sample.Time
 	}

@@ -56,7 +56,7 @@ func TestStraysOfANodeThatReturns(t *testing.T) {
 		w.fake.disconnect(node)
 		w.until("its node is missing", func() bool { n, err := w.c.Node(w.ctx, node); return err == nil && n.State == cluster.NodeMissing })
 		w.evacuate(node, true)
-		w.detach("data", cluster.VolumeAvailable)
+		w.detach("data", cluster.VolumeLost)
 		if _, err := w.c.DeleteVolume(w.ctx, w.tenant.ID, "data"); err != nil {
 			t.Fatal(err)
 		}

@@ -130,7 +130,7 @@ func beginAsVolume(tx store.Tx, volume *cluster.Volume, ref string) error {
 func (c *Controller) DeleteVolume(ctx context.Context, scope, ref string, match ...Tag) (cluster.Volume, error) {
 	return c.changeVolume(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) error {
 		switch {
-		case v.State == cluster.VolumeAttached || v.State.Changing():
+		case v.Instance != "":
 			return fmt.Errorf("%w: instance %s has it; detach it first", cluster.ErrConflict, state.InstanceName(tx, v.Instance))
 		case copying(tx, v.ID):
 			return fmt.Errorf("%w: another volume is being made as a copy of it; wait until that is done", cluster.ErrConflict)

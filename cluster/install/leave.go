@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 	"github.com/ciaocloud/ciao/internal/statefile"
@@ -20,45 +19,93 @@ import (
 // As long as they answer, what they say counts.
 const leaving = "leaving"
 
-// Leave takes this machine out of its cluster and removes all that ciao has made on it. Its
-// instances go to other nodes first. The first machine can leave when it is the only one, and the
-// cluster ends with it. force gives up what is left: instances, or a cluster that does not answer.
+// Leave takes this machine out of its cluster and removes all that ciao has made on it. Its running
+// containers and processes go to other nodes first. It refuses to delete other user data, and then
+// changes nothing. force gives that up, and also leaves a cluster that does not answer.
+//
+// The first machine can leave when it is the only one, and the cluster ends with it. Without force,
+// a store with tenants or workloads is saved first; backup is the name of that file.
 //
 // It may be repeated after whatever went wrong. On a machine that belongs to no cluster it removes
 // what is left.
-func (m Machine) Leave(ctx context.Context, force bool) error {
+func (m Machine) Leave(ctx context.Context, force bool) (backup string, err error) {
 	if os.Geteuid() != 0 {
-		return fmt.Errorf("%w: this changes daemons and networks of the machine: run it as root (`sudo ciao leave`)", cluster.ErrPermission)
+		return "", fmt.Errorf("%w: this changes daemons and networks of the machine: run it as root (`sudo ciao leave`)", cluster.ErrPermission)
 	}
 	settings, err := config.Load(m.ClusterFile())
 	if errors.Is(err, fs.ErrNotExist) {
-		if !exists(m.pki().Directory) {
-			return errNoMember
-		}
-		return m.removeFiles() // an interrupted one came as far
+		return "", m.removeLeftovers(force)
 	}
 	if err != nil {
-		return err
+		return "", err
 	}
 	unlock, err := m.lock(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer unlock()
 	first := exists(m.pki().CAKeyFile())
-	if !force {
-		if first {
-			err = m.last(ctx)
-		} else if m.Joined() {
-			err = m.member().HandOver(ctx, false)
-		}
+	switch {
+	case force:
+	case first:
+		backup, err = m.endCluster(ctx, settings)
+	default:
+		err = m.handOver(ctx, settings)
 	}
 	if exists(m.state(leaving)) && (errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrPermission)) {
 		err = nil // an interrupted attempt has heard that nothing is in the way
 	}
 	if err != nil {
-		return fmt.Errorf("%w; --force leaves all the same", err)
+		return "", overridable(err)
 	}
+	return backup, m.dismantle(ctx, settings, !first && m.Joined(), force)
+}
+
+// overridable adds the remedy to a refusal.
+func overridable(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w; --force leaves all the same", err)
+}
+
+// removeLeftovers cleans a machine without a cluster file. An interrupted Leave may have removed
+// that file; if somebody else did, user data may still be there.
+func (m Machine) removeLeftovers(force bool) error {
+	if !exists(m.pki().Directory) {
+		return errNoMember
+	}
+	if !force && !exists(m.state(leaving)) {
+		var settings config.Cluster
+		settings.Launcher.Directory, settings.Controller.Directory = m.state("launcher"), m.state("controller")
+		if err := refuseLocalData(settings, nil); err != nil {
+			return overridable(err)
+		}
+	}
+	return m.removeFiles()
+}
+
+// handOver moves this node's instances to other nodes, unless user data would be lost. The
+// controller knows that data by name; where it cannot tell, the machine's own files do.
+func (m Machine) handOver(ctx context.Context, settings config.Cluster) error {
+	if !m.Joined() {
+		return refuseLocalData(settings, nil)
+	}
+	self, err := m.member().self(ctx)
+	if errors.Is(err, cluster.ErrNotFound) { // the node was deleted
+		err = nil
+	}
+	if self.LocalData == nil {
+		err = refuseLocalData(settings, err)
+	}
+	if err != nil {
+		return err
+	}
+	return m.member().HandOver(ctx, false)
+}
+
+// dismantle stops the daemons and removes everything. With tell, the cluster deletes the node.
+func (m Machine) dismantle(ctx context.Context, settings config.Cluster, tell, force bool) error {
 	if err := statefile.Write(m.state(leaving), nil, true); err != nil {
 		return err
 	}
@@ -69,7 +116,7 @@ func (m Machine) Leave(ctx context.Context, force bool) error {
 	if err := supervise.New(supervision).Remove(ctx); err != nil {
 		return err
 	}
-	if !first && m.Joined() {
+	if tell {
 		if err := m.member().Forget(ctx, force); err != nil && !force {
 			return err
 		}
@@ -78,38 +125,6 @@ func (m Machine) Leave(ctx context.Context, force bool) error {
 		return err
 	}
 	return m.removeFiles()
-}
-
-// last refuses to end a cluster that has other machines or instances.
-func (m Machine) last(ctx context.Context) error {
-	how, found := m.Operator()
-	if !found {
-		return nil // an interrupted one is made no more
-	}
-	operator, err := client.New(how)
-	if err != nil {
-		return err
-	}
-	defer operator.Close()
-	id, err := m.member().ID()
-	if err != nil {
-		return err
-	}
-	nodes, err := operator.Nodes(ctx, "")
-	if err != nil {
-		return err
-	}
-	instances := 0
-	for _, node := range nodes {
-		if node.ID != id {
-			return fmt.Errorf("%w: %s belongs to this cluster, which ends with this machine: `ciao leave` there first", cluster.ErrConflict, node.Hostname)
-		}
-		instances += node.Instances
-	}
-	if instances > 0 {
-		return fmt.Errorf("%w: the cluster ends with this machine, and it has %d instances: delete them first", cluster.ErrConflict, instances)
-	}
-	return nil
 }
 
 // removeRemains removes what the launcher has made outside its directory.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/install"
@@ -120,4 +121,67 @@ func (c computer) hasReady(ctx context.Context, ids map[string]string) {
 	c.t.Helper()
 	now := time.Now() // the store remembers them as ready for a while, whatever they are
 	machinetest.Eventually(c.t, "the nodes are those that they were", settleLimit, func() bool { return maps.Equal(ids, c.nodes(ctx, cluster.NodeReady, now)) })
+}
+
+// TestMachineLeaveKeepsData: a machine with user data only leaves with --force, whether or not its
+// controller answers, and the last one saves the store.
+func TestMachineLeaveKeepsData(t *testing.T) {
+	if require.RanOnOwnMachine(t) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), commandLimit)
+	defer cancel()
+	machines := computers(t, 2)
+	t.Cleanup(func() { tellFailure(t, machines) })
+	first, second := machines[0], machines[1]
+	said := strings.Fields(first.once(ctx, "init", "--external", "shared"))
+	second.once(ctx, "join", first.address, said[slices.Index(said, "join")+2], "--name", second.name)
+	nodes := first.nodes(ctx, cluster.NodeReady, time.Time{})
+	how, _ := first.Operator()
+	operator, err := client.New(how)
+	require.NoError(t, err)
+	defer operator.Close()
+	w := api.CreateWorkload{Name: "sleeper", Visibility: cluster.Public}
+	w.Kind, w.Command = cluster.KindProcess, []string{"sleep", "infinity"}
+	w.Requirements.VCPUs, w.Requirements.MemoryMiB, w.Requirements.Hostname = 0.1, 32, second.name
+	w.Volumes = []api.VolumeSpec{{SizeMiB: 1, Target: "/data"}}
+	_, err = operator.CreateWorkload(ctx, w)
+	require.NoError(t, err)
+	_, err = operator.CreateTenant(ctx, api.CreateTenant{Name: "blue"})
+	require.NoError(t, err)
+	blue := operator.ForTenant("blue")
+	active(ctx, t, blue, 1)
+	_, err = blue.DeleteInstances(ctx, client.InstanceFilter{})
+	require.NoError(t, err)
+	var volume api.Volume
+	becomes := func(state cluster.VolumeState) {
+		machinetest.Eventually(t, "the volume is "+string(state), settleLimit, func() bool {
+			all, err := blue.Volumes(ctx)
+			if err == nil {
+				volume = all[0]
+			}
+			return volume.State == state
+		})
+	}
+	becomes(cluster.VolumeAvailable)
+
+	second.refuses(ctx, "would be lost: volume "+volume.ID+" of tenant blue", "leave")
+	first.hasReady(ctx, nodes)
+	first.losesPower()
+	second.refuses(ctx, "would be lost: volume "+volume.ID, "leave")
+	first.refuses(ctx, "would be lost: the cluster's store", "leave")
+	first.once(ctx, "init")
+	first.hasReady(ctx, nodes)
+
+	second.once(ctx, "leave", "--force")
+	becomes(cluster.VolumeLost)
+	_, err = blue.CreateVolume(ctx, api.CreateVolume{Name: "new", SizeMiB: 1})
+	require.NoError(t, err)
+	first.refuses(ctx, "would be lost: volume new of tenant blue;", "leave")
+	_, err = blue.DeleteVolume(ctx, "new")
+	require.NoError(t, err)
+	first.once(ctx, "leave")
+	if saved, _ := filepath.Glob(filepath.Join(first.Root, "var/backups/*.backup")); len(saved) != 1 {
+		t.Errorf("the store was saved to %q, want one file", saved)
+	}
 }

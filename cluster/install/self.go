@@ -28,8 +28,8 @@ const (
 // ready. The error is the last reason why it was not.
 func (m Member) Await(ctx context.Context) (node api.Node, err error) {
 	var cut cutOff
-	err = m.poll(ctx, http.MethodGet, "", readyLimit, func(now api.Node, _ bool, err error) (bool, error) {
-		switch node = now; {
+	err = m.poll(ctx, http.MethodGet, "", readyLimit, func(now api.Self, _ bool, err error) (bool, error) {
+		switch node = now.Node; {
 		case errors.Is(err, cluster.ErrNotFound):
 			return false, errors.New("the node is not connected yet")
 		case err != nil:
@@ -44,10 +44,20 @@ func (m Member) Await(ctx context.Context) (node api.Node, err error) {
 	return node, err
 }
 
-// HandOver has the instances of the member's node go to other nodes, and waits for that. An
-// instance that no other node takes is an error at once, unless the caller is patient.
+// self asks once how the cluster sees the member's node.
+func (m Member) self(ctx context.Context) (self api.Self, err error) {
+	err = m.poll(ctx, http.MethodGet, "", readyLimit, func(now api.Self, _ bool, err error) (bool, error) {
+		self = now
+		return true, err
+	})
+	return self, err
+}
+
+// HandOver moves the instances of the member's node to other nodes, and waits for that. User data
+// that would be lost is an error at once. So is an instance that no other node takes, unless the
+// caller is patient.
 func (m Member) HandOver(ctx context.Context, patient bool) error {
-	return m.poll(ctx, http.MethodDelete, "", emptyLimit, func(node api.Node, gone bool, err error) (bool, error) {
+	return m.poll(ctx, http.MethodDelete, "", emptyLimit, func(node api.Self, gone bool, err error) (bool, error) {
 		switch {
 		case gone || err != nil || node.Instances == 0 && node.MemoryMiBAllocated == 0:
 			return true, err
@@ -61,7 +71,7 @@ func (m Member) HandOver(ctx context.Context, patient bool) error {
 // Forget has the cluster forget the member's node, whose launcher has ended, and revoke its
 // certificate. A cluster that refuses the certificate has done so. lost gives up what the node has.
 func (m Member) Forget(ctx context.Context, lost bool) error {
-	return m.poll(ctx, http.MethodDelete, "?lost="+strconv.FormatBool(lost), forgetLimit, func(_ api.Node, gone bool, err error) (bool, error) {
+	return m.poll(ctx, http.MethodDelete, "?lost="+strconv.FormatBool(lost), forgetLimit, func(_ api.Self, gone bool, err error) (bool, error) {
 		if gone || errors.Is(err, cluster.ErrPermission) || errors.Is(err, cluster.ErrNotFound) {
 			return true, nil
 		}
@@ -71,7 +81,7 @@ func (m Member) Forget(ctx context.Context, lost bool) error {
 
 // poll repeats a request about the member's node, on one connection, until judge is done with the
 // answer or the time is up. It returns the last error of judge that says more than that.
-func (m Member) poll(ctx context.Context, method, query string, limit time.Duration, judge func(node api.Node, gone bool, err error) (done bool, problem error)) (problem error) {
+func (m Member) poll(ctx context.Context, method, query string, limit time.Duration, judge func(node api.Self, gone bool, err error) (done bool, problem error)) (problem error) {
 	settings, err := config.Load(m.ClusterFile())
 	if err != nil {
 		return err
@@ -89,7 +99,7 @@ func (m Member) poll(ctx context.Context, method, query string, limit time.Durat
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(settings.TimeScale*float64(limit)))
 	defer cancel()
 	for {
-		var node api.Node
+		var node api.Self
 		gone, err := call(ctx, transport, method, apiAddress(settings), api.SelfPath+query, nil, &node)
 		done, err := judge(node, gone, err)
 		if err == nil || problem == nil || ctx.Err() == nil {

@@ -8,9 +8,11 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-	"syscall"
 	"time"
+
+	"github.com/gofrs/flock"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/payload"
@@ -108,6 +110,9 @@ func (r records) read(id string) (record, error) {
 		return record{}, fs.ErrNotExist
 	}
 	one, err := statefile.ReadJSON[record](filepath.Join(r.path(id), recordFile))
+	if errors.Is(err, fs.ErrNotExist) && r.hasFiles(id) {
+		return one, fmt.Errorf("%w: it has files, but no %s", cluster.ErrInvalid, recordFile)
+	}
 	if err != nil {
 		return one, err
 	}
@@ -118,6 +123,13 @@ func (r records) read(id string) (record, error) {
 		one.Boot = unknownBoot
 	}
 	return one, nil
+}
+
+// hasFiles reports whether an instance's directory has more than an unfinished record. The record
+// is written first, so such a directory has lost it, and may hold a disk.
+func (r records) hasFiles(id string) bool {
+	entries, _ := os.ReadDir(r.path(id)) // a missing directory has none
+	return slices.ContainsFunc(entries, func(entry fs.DirEntry) bool { return !strings.HasPrefix(entry.Name(), recordFile) })
 }
 
 // writtenBefore says whether a record is older than a time.
@@ -150,12 +162,12 @@ func lockDirectory(directory string) (release func() error, err error) {
 	if err := os.MkdirAll(directory, 0o700); err != nil {
 		return nil, fmt.Errorf("make the launcher's directory: %w", err)
 	}
-	file, err := os.OpenFile(filepath.Join(directory, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
+	lock := flock.New(filepath.Join(directory, "lock"))
+	switch locked, err := lock.TryLock(); {
+	case err != nil:
 		return nil, fmt.Errorf("lock the launcher's directory: %w", err)
+	case !locked:
+		return nil, fmt.Errorf("%w: another launcher runs on %s; stop it first", cluster.ErrConflict, directory)
 	}
-	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		return nil, errors.Join(fmt.Errorf("%w: another launcher runs on %s; stop it first", cluster.ErrConflict, directory), file.Close())
-	}
-	return file.Close, nil
+	return lock.Unlock, nil
 }

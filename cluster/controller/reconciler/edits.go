@@ -119,7 +119,11 @@ func (r *Reconciler) editInstance(id string, change func(*cluster.Instance) bool
 
 // putInstance stores a changed instance, with an event if its state is worth one.
 func putInstance(tx store.Tx, before, after cluster.Instance) error {
-	return errors.Join(state.PutEvent(tx, changeEvent(before, after)), state.Instances.Put(tx, after))
+	var discarded cluster.Event
+	if after.Node == "" {
+		discarded = state.DiscardEvent(before, "it has left its node")
+	}
+	return errors.Join(state.PutEvent(tx, changeEvent(before, after)), state.PutEvent(tx, discarded), state.Instances.Put(tx, after))
 }
 
 // removeInstance removes an instance that no node has, and gives back what was reserved for it.

@@ -32,6 +32,7 @@ func (r *Reconciler) inventory(node string, body payload.Inventory, came time.Ti
 		}
 	}
 	known.parts = nil
+	r.checked(node)
 	r.spoke(node, reports)
 	r.answers(node, reports)
 	r.missingFrom(node, reports, came)

@@ -190,8 +190,9 @@ func (r *Reconciler) tendNode(node string) {
 	r.deadlines.set(subject{ofMaintenance, node}, again)
 }
 
-// editNode changes the row of a node, or creates it. change also returns an event, without a reason
-// if there is none; its severity is a warning unless it says otherwise.
+// editNode changes the row of a node. Only a node that is connected gets a new row, so a deleted
+// one stays deleted. change also returns an event, without a reason if there is none; its severity
+// is a warning unless it says otherwise.
 func (r *Reconciler) editNode(id string, change func(*cluster.Node) (cluster.Event, bool)) {
 	r.edits = append(r.edits, edit{cost: 2, apply: func(tx store.Tx) (func(), error) {
 		n, err := state.Nodes.Get(tx, id)
@@ -199,7 +200,7 @@ func (r *Reconciler) editNode(id string, change func(*cluster.Node) (cluster.Eve
 			n = cluster.Node{ID: id, State: cluster.NodeMissing}
 		}
 		event, ok := change(&n)
-		if !ok {
+		if !ok || err != nil && n.State == cluster.NodeMissing {
 			return nil, nil
 		}
 		n.Seen = time.Now().UTC()
@@ -218,7 +219,7 @@ func (r *Reconciler) nodeArrived(id string, said cluster.NodeState, status paylo
 		if said == "" { // it has not reported yet
 			n.Roles = status.Roles
 		} else {
-			n.State = said
+			n.State, n.Unchecked = said, unchecked(*n)
 			n.Hostname, n.Version = state.Clip(status.Hostname), state.Clip(status.Version)
 			n.Roles, n.Kinds, n.Capacity, n.Underlay = status.Roles, status.Kinds, status.Capacity, status.Underlay
 			n.Labels, n.Features = cluster.BoundedLabels(status.Labels), status.Features

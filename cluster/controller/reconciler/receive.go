@@ -172,6 +172,11 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 			if report.State == cluster.Gone || restored && r.stillInBatch(tx, report.Instance) {
 				return nil, nil
 			}
+			if report.Kind != cluster.KindCNCI {
+				if err := distrustStore(tx, node); err != nil {
+					return nil, err
+				}
+			}
 			return r.hold(tx, node, report)
 		}
 		if report.State == cluster.Gone {

@@ -26,14 +26,20 @@ const maxStrays = store.MaxOperations / 2
 func (r *Reconciler) inspectVolumes(node string, ids []string) {
 	var unknown []string
 	for _, id := range ids {
-		if cluster.ValidID(id) && !state.Volumes.Has(r.store.Latest(), id) && len(unknown) < maxStrays {
+		switch v, err := state.Volumes.Get(r.store.Latest(), id); {
+		case err == nil && v.State == cluster.VolumeLost && v.Node == node:
+			r.recoverVolume(id)
+		case err != nil && cluster.ValidID(id) && len(unknown) < maxStrays:
 			unknown = append(unknown, id)
 		}
 	}
 	if unknown == nil {
 		return
 	}
-	r.edits = append(r.edits, edit{cost: len(unknown) + 2, apply: func(tx store.Tx) (func(), error) {
+	r.edits = append(r.edits, edit{cost: len(unknown) + 4, apply: func(tx store.Tx) (func(), error) {
+		if err := distrustStore(tx, node); err != nil {
+			return nil, err
+		}
 		if state.Restored(tx) {
 			return r.leaveStrays(tx, node)
 		}

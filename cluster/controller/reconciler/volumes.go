@@ -29,6 +29,11 @@ func (r *Reconciler) observeVolumes(batch store.Commit) {
 			r.volumes[row.Key] = true
 		}
 	}
+	for row := range state.Nodes.Changes(batch) {
+		if row.Deleted || row.New.Evacuated && row.New.State == cluster.NodeMissing {
+			r.resumeVolumes(r.store.Latest(), row.Key) // deletions need not wait for it any more
+		}
+	}
 }
 
 func unfinished(v cluster.Volume) bool {
@@ -37,6 +42,9 @@ func unfinished(v cluster.Volume) bool {
 
 // resumeVolumes repeats the orders that a node, or every node if it is empty, may have missed.
 func (r *Reconciler) resumeVolumes(view store.Reader, node string) {
+	if node == "" {
+		r.loseOrphanedVolumes(view)
+	}
 	for _, unfinished := range []cluster.VolumeState{cluster.VolumeCreating, cluster.VolumeAttaching, cluster.VolumeDetaching, cluster.VolumeDeleting} {
 		for v := range state.Volumes.By(view, state.ByState, string(unfinished)) {
 			if node == "" || node == v.Node || v.Shared() {
@@ -54,6 +62,10 @@ func (r *Reconciler) tendVolumes(view store.Reader, now time.Time) {
 		if err != nil || !unfinished(v) {
 			continue
 		}
+		if v.State == cluster.VolumeDeleting && !v.Shared() && (v.Node == "" || lostForGood(view, v.Node)) {
+			r.removeVolume(id)
+			continue
+		}
 		order := payload.VolumeOrder{Volume: r.volumeOf(v), Delete: v.State == cluster.VolumeDeleting}
 		node := v.Node
 		switch {
@@ -67,8 +79,6 @@ func (r *Reconciler) tendVolumes(view store.Reader, now time.Time) {
 		_, unreachable := r.silence(node)
 		unreachable = unreachable || v.Shared() && node == ""
 		switch due := r.ordered[id].Add(r.timing.Answer); {
-		case v.State == cluster.VolumeDeleting && !v.Shared() && (v.Node == "" || lostForGood(view, v.Node)):
-			r.removeVolume(id)
 		case !r.linked || unreachable:
 			r.explainWaiting(v, node)
 		case now.Before(due):
@@ -80,12 +90,6 @@ func (r *Reconciler) tendVolumes(view store.Reader, now time.Time) {
 		}
 	}
 	clear(r.volumes)
-}
-
-// lostForGood reports whether an operator has evacuated a missing node, or deleted it.
-func lostForGood(view store.Reader, node string) bool {
-	n, err := state.Nodes.Get(view, node)
-	return err != nil || n.Evacuated && n.State == cluster.NodeMissing
 }
 
 // explainWaiting records why a volume waits.

@@ -23,6 +23,9 @@ func NodeName(n cluster.Node) string { return cmp.Or(n.Hostname, n.ID) }
 // node; empty when another node suits them. It ignores what is free on the other nodes, because an
 // instance may wait for room.
 func NoOtherNode(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) string {
+	if KeepsDisk(i) {
+		return "it is a stopped VM, and its disk is on this node"
+	}
 	movers := moversWith(r, i)
 	refused, order := map[string]int{}, []string(nil)
 	for n := range Nodes.All(r) {

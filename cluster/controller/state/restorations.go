@@ -51,6 +51,22 @@ func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.S
 // Restored reports whether the store is a restored one that is not settled.
 func Restored(r store.Reader) bool { return Restorations.Has(r, lastRestoration) }
 
+// Unsettle treats the store like a restored one, because a node that is new to it has user data
+// that it does not know.
+func Unsettle(tx store.Tx, node string) error {
+	if Restored(tx) {
+		return nil
+	}
+	event := cluster.Event{
+		Severity: cluster.Warning,
+		Node:     node,
+		Reason:   "StoreUnsettled",
+		Message: "Node " + node + " is new to the store, but has instances or volumes. They are kept: " +
+			"restore a backup that knows them, or delete them with `ciao store settle`.",
+	}
+	return errors.Join(Restorations.Put(tx, Restoration{Key: lastRestoration, Time: time.Now().UTC()}), PutEvent(tx, event))
+}
+
 // Settle removes the Restoration; false when there is none.
 func Settle(tx store.Tx) (bool, error) {
 	if !Restored(tx) {

@@ -9,9 +9,12 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// DetachVolume takes a volume from its instance.
+// DetachVolume takes a volume from its instance. A lost volume stays lost.
 func DetachVolume(v *cluster.Volume) {
-	v.State, v.Instance, v.Place = cluster.VolumeAvailable, "", cluster.VolumePlace{}
+	v.Instance, v.Place = "", cluster.VolumePlace{}
+	if v.State != cluster.VolumeLost {
+		v.State = cluster.VolumeAvailable
+	}
 }
 
 // BoundVolume names a volume of an instance that has data on its node, and so keeps the instance

@@ -203,8 +203,11 @@ func (d *Driver) Delete(_ context.Context, id string) error {
 }
 
 // List implements storage.Driver.
-func (d *Driver) List(context.Context) (ids []string, err error) {
-	entries, err := os.ReadDir(d.directory)
+func (d *Driver) List(context.Context) ([]string, error) { return IDs(d.directory) }
+
+// IDs lists the volumes in a directory, which a Driver may have open.
+func IDs(directory string) (ids []string, err error) {
+	entries, err := os.ReadDir(directory)
 	if err != nil {
 		return nil, fmt.Errorf("list the volumes of the node: %w", err)
 	}

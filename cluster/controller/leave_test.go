@@ -1,0 +1,234 @@
+package controller
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+func (w *world) untilNode(id string, state cluster.NodeState) {
+	w.t.Helper()
+	w.until("node "+string(state), func() bool {
+		n, err := w.c.Node(w.ctx, id)
+		return err == nil && n.State == state
+	})
+}
+
+func (w *world) stopAndWait(name string) {
+	w.t.Helper()
+	_, err := w.c.StopInstance(w.ctx, w.tenant.ID, name)
+	require.NoError(w.t, err)
+	w.until(name+" stopped", func() bool { return w.instance(name).State == cluster.Stopped })
+}
+
+// unattachedVolume leaves the volume "data" on the first node, and no instance.
+func (w *world) unattachedVolume() cluster.Volume {
+	w.t.Helper()
+	w.machine()
+	w.attach("data", "vm", cluster.VolumeAttaching)
+	w.untilVolume("data", cluster.VolumeAttached)
+	_, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "vm")
+	require.NoError(w.t, err)
+	return w.untilVolume("data", cluster.VolumeAvailable)
+}
+
+func TestLeaveRefusesToLoseData(t *testing.T) {
+	for want, prepare := range map[string]func(*world){
+		"volume data of tenant red":               func(w *world) { w.unattachedVolume() },
+		"the disk of active VM vm of tenant red":  func(w *world) { w.machine() },
+		"the disk of stopped VM vm of tenant red": func(w *world) { w.machine(); w.stopAndWait("vm") },
+		"the files of stopped container db of tenant red": func(w *world) {
+			w.create(1, "db")
+			w.untilState(cluster.Active, 1)
+			w.stopAndWait("db")
+		},
+		"whatever the node keeps until `ciao store settle`": func(w *world) { w.restore(w.backUp()) },
+	} {
+		t.Run(want, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				node := w.fake.order[0]
+				prepare(w)
+				w.untilNode(w.fake.addNode(2), cluster.NodeReady)
+				refused := func() {
+					t.Helper()
+					_, gone, err := w.c.Leave(w.ctx, node, false)
+					if gone || !errors.Is(err, cluster.ErrConflict) || !strings.HasSuffix(err.Error(), "would be lost: "+want) {
+						t.Errorf("gone: %v, %v", gone, err)
+					}
+					if n, err := w.c.Node(w.ctx, node); err != nil || n.Evacuated {
+						t.Errorf("after the refusal, the node is %+v, %v", n, err)
+					}
+				}
+				refused()
+				w.fake.disconnect(node)
+				w.untilNode(node, cluster.NodeMissing)
+				refused()
+			})
+		})
+	}
+}
+
+// A leave that is refused midway, or called off by a join, undoes its own evacuation only.
+func TestLeaveIsUndone(t *testing.T) {
+	inWorld(t, func(w *world) {
+		node := w.fake.order[0]
+		w.untilNode(node, cluster.NodeReady)
+		leave := func(refused, evacuated bool) {
+			t.Helper()
+			if n, _, err := w.c.Leave(w.ctx, node, false); (err != nil) != refused || n.Evacuated != evacuated {
+				t.Fatalf("evacuated: %v, %v", n.Evacuated, err)
+			}
+		}
+		leave(false, true)
+		w.untilNode(node, cluster.NodeMaintenance)
+		w.write(func(tx store.Tx) error {
+			_, err := enrol(tx, node, "node")
+			return err
+		})
+		w.untilNode(node, cluster.NodeReady)
+
+		leave(false, true)
+		v := w.volume("data")
+		v.Node, v.Made = node, true
+		w.write(func(tx store.Tx) error { return state.Volumes.Put(tx, v) })
+		leave(true, false)
+		w.evacuate(node, false)
+		leave(true, true)
+	})
+}
+
+func TestLeaveWaitsForANodeThatSuits(t *testing.T) {
+	inWorld(t, func(w *world) {
+		node, spec := w.fake.order[0], containerSpec()
+		spec.Requirements.Node = node
+		_, err := w.c.CreateWorkload(w.ctx, Operator, WorkloadRequest{Name: "pinned", Spec: spec})
+		require.NoError(t, err)
+		_, err = w.c.CreateInstances(w.ctx, w.tenant.ID, InstanceRequest{Workload: "pinned", Count: 1})
+		require.NoError(t, err)
+		w.untilState(cluster.Active, 1)
+		w.untilNode(w.fake.addNode(2), cluster.NodeReady)
+		if n, _, err := w.c.Leave(w.ctx, node, false); err != nil || n.Evacuated || len(n.Staying) != 1 {
+			t.Errorf("the node is %+v, %v", n, err)
+		}
+	})
+}
+
+func TestVolumesOfANodeThatLeftAreLost(t *testing.T) {
+	for name, remove := range map[string]func(w *world, node string){
+		"by force": func(w *world, node string) {
+			if err := w.c.DeleteNode(w.ctx, node); !errors.Is(err, cluster.ErrConflict) {
+				w.t.Errorf("deleting a node with a volume: %v", err)
+			}
+			_, _, err := w.c.Leave(w.ctx, node, true)
+			require.NoError(w.t, err)
+		},
+		"under an earlier release": func(w *world, node string) {
+			w.write(func(tx store.Tx) error { return state.Nodes.Delete(tx, node) })
+			w.restart()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				node := w.unattachedVolume().Node
+				w.untilNode(w.fake.addNode(2), cluster.NodeReady)
+				w.fake.disconnect(node)
+				w.untilNode(node, cluster.NodeMissing)
+				remove(w, node)
+				if v := w.untilVolume("data", cluster.VolumeLost); v.Reason == "" || w.hasEvent("VolumeLost") != 1 {
+					t.Errorf("the volume is %+v, with %d events", v, w.hasEvent("VolumeLost"))
+				}
+				_, err := w.c.DeleteVolume(w.ctx, w.tenant.ID, "data")
+				require.NoError(t, err)
+				w.until("the volume gone", func() bool { return w.countVolumes() == 0 })
+				w.restart()
+				time.Sleep(time.Hour)
+				if n, err := w.c.Node(w.ctx, node); !errors.Is(err, cluster.ErrNotFound) {
+					t.Errorf("the deleted node is back: %+v, %v", n, err)
+				}
+			})
+		})
+	}
+}
+
+func TestLostVolumeReturnsWithItsNode(t *testing.T) {
+	inWorld(t, func(w *world) {
+		v := w.unattachedVolume()
+		w.keep(v.Node, v.ID)
+		w.fake.disconnect(v.Node)
+		w.untilNode(v.Node, cluster.NodeMissing)
+		w.evacuate(v.Node, true)
+		w.untilVolume("data", cluster.VolumeLost)
+		w.fake.reconnect(v.Node)
+		w.untilVolume("data", cluster.VolumeAvailable)
+	})
+}
+
+// An evacuation tells tenants what it discards, and leaves a stopped VM with its disk.
+func TestEvacuationKeepsStoppedVMs(t *testing.T) {
+	inWorld(t, func(w *world) {
+		node := w.machine().Node
+		w.stopAndWait("vm")
+		w.create(1, "web")
+		w.untilState(cluster.Active, 1)
+		w.untilNode(w.fake.addNode(2), cluster.NodeReady)
+		w.evacuate(node, false)
+		time.Sleep(time.Hour)
+		if left := w.heldBy(node); len(left) != 1 || left[0].Name != "vm" || w.hasEvent("DataDiscarded") != 1 {
+			t.Errorf("the node has %+v, with %d events", left, w.hasEvent("DataDiscarded"))
+		}
+		if _, err := w.c.StartInstance(w.ctx, w.tenant.ID, "vm"); !errors.Is(err, cluster.ErrConflict) {
+			t.Errorf("starting it during the maintenance: %v", err)
+		}
+		_, err := w.c.RestoreNode(w.ctx, node)
+		require.NoError(t, err)
+		_, err = w.c.StartInstance(w.ctx, w.tenant.ID, "vm")
+		require.NoError(t, err)
+		w.untilState(cluster.Active, 2)
+		if now := w.instance("vm").Node; now != node {
+			t.Errorf("the VM has moved to %s", now)
+		}
+	})
+}
+
+// A controller whose store was wiped must not have the nodes delete everything.
+func TestEmptyStoreKeepsWhatNodesHave(t *testing.T) {
+	for name, prepare := range map[string]func(w *world) (kept func() bool){
+		"instance": func(w *world) func() bool {
+			id := w.create(1, "db")[0].ID
+			w.untilState(cluster.Active, 1)
+			return func() bool { return len(w.copiesOf(id)) == 1 }
+		},
+		"volume": func(w *world) func() bool {
+			node, id := w.fake.order[0], uuid.NewString()
+			w.untilNode(node, cluster.NodeReady)
+			w.keep(node, id)
+			return func() bool { return slices.Contains(w.kept(node), id) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				kept := prepare(w)
+				w.halt()
+				w.memory = memstore.New()
+				w.open(w.memory.Backend())
+				w.lead()
+				time.Sleep(time.Hour)
+				if !kept() || w.hasEvent("StoreUnsettled") != 1 {
+					t.Errorf("kept: %v, with %d events", kept(), w.hasEvent("StoreUnsettled"))
+				}
+				w.settle()
+				w.until("it is deleted", func() bool { return !kept() })
+			})
+		})
+	}
+}
