@@ -38,7 +38,7 @@ func (p *program) complete(ctx context.Context, args []string, withHelp bool) er
 		if !withHelp {
 			word, _, _ = strings.Cut(word, "\t")
 		}
-		fmt.Fprintln(p.app.Writer, word)
+		fmt.Fprintln(p.app.Writer, escape(word))
 	}
 	end := ":4"
 	if files {

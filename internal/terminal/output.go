@@ -1,7 +1,7 @@
 package terminal
 
 import (
-	"bytes"
+	"bufio"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -58,29 +58,52 @@ func (o *Output) Check() error {
 func List[T any](w io.Writer, o Output, items []T, columns []Column[T]) error {
 	switch {
 	case o.Template != "":
-		for _, item := range items {
-			if err := o.execute(w, item); err != nil {
-				return err
-			}
-		}
-		return nil
+		return execute(w, o, items...)
+	case o.Format == "yaml" && len(items) > 0:
+		return listYAML(w, items)
 	case o.Format != "table":
-		if items == nil {
-			items = []T{}
-		}
-		return o.encode(w, struct {
-			Items []T    `json:"items"`
-			Next  string `json:"next"`
-		}{Items: items})
+		return o.encode(w, pageOf(items...))
 	}
 	return rows(w, items, columns, Interactive(w))
+}
+
+// listPage is a list as the HTTP interface has it.
+type listPage[T any] struct {
+	Items []T    `json:"items"`
+	Next  string `json:"next"`
+}
+
+func pageOf[T any](items ...T) listPage[T] {
+	if items == nil {
+		items = []T{}
+	}
+	return listPage[T]{Items: items}
+}
+
+// listYAML writes one item at a time, because the YAML library needs a hundred times the size of
+// its output in memory. Each item is encoded as a page of its own, which indents it correctly.
+func listYAML[T any](w io.Writer, items []T) error {
+	const head, tail = "items:\n", "next: \"\"\n"
+	out := bufio.NewWriter(w)
+	out.WriteString(head)
+	for _, item := range items {
+		text, err := Output{Format: "yaml"}.marshal(pageOf(item))
+		if err != nil {
+			return err
+		}
+		if _, err := out.WriteString(strings.TrimSuffix(strings.TrimPrefix(text, head), tail)); err != nil {
+			return err
+		}
+	}
+	out.WriteString(tail)
+	return out.Flush()
 }
 
 // Show writes one item, as a table one field a line.
 func Show[T any](w io.Writer, o Output, item T, columns []Column[T]) error {
 	switch {
 	case o.Template != "":
-		return o.execute(w, item)
+		return execute(w, o, item)
 	case o.Format != "table":
 		return o.encode(w, item)
 	}
@@ -108,20 +131,28 @@ func ShowAll[T any](w io.Writer, o Output, items []T, columns []Column[T]) error
 }
 
 func (o Output) encode(w io.Writer, value any) error {
-	var data bytes.Buffer
+	text, err := o.marshal(value)
+	if err == nil {
+		_, err = io.WriteString(w, text)
+	}
+	return err
+}
+
+// marshal returns a value as JSON or YAML.
+func (o Output) marshal(value any) (string, error) {
+	var data strings.Builder
 	encoder := json.NewEncoder(&data)
-	encoder.SetEscapeHTML(false) // a terminal is no page: & stays readable
+	encoder.SetEscapeHTML(false) // & stays readable
 	encoder.SetIndent("", "  ")
 	if err := encoder.Encode(value); err != nil {
-		return fmt.Errorf("write the result: %w", err)
+		return "", fmt.Errorf("write the result: %w", err)
 	}
-	text := data.Bytes()
-	if o.Format == "yaml" {
-		var err error
-		if text, err = yamlfile.FromJSON(text); err != nil {
-			return fmt.Errorf("write the result: %w", err)
-		}
+	if o.Format != "yaml" {
+		return escape(data.String()), nil
 	}
-	_, err := w.Write(text)
-	return err
+	text, err := yamlfile.FromJSON([]byte(data.String()))
+	if err != nil {
+		return "", fmt.Errorf("write the result: %w", err)
+	}
+	return string(text), nil
 }

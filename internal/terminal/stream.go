@@ -26,11 +26,11 @@ func NewStream[T any](out io.Writer, form Output, columns []Column[T]) *Stream[T
 func (s *Stream[T]) Write(item T) error {
 	switch {
 	case s.form.Template != "":
-		return s.form.execute(s.out, item)
+		return execute(s.out, s.form, item)
 	case s.form.Format == "json":
 		data, err := json.Marshal(item)
 		if err == nil {
-			_, err = fmt.Fprintf(s.out, "%s\n", data)
+			_, err = fmt.Fprintf(s.out, "%s\n", escape(string(data)))
 		}
 		return err
 	case s.form.Format == "yaml":

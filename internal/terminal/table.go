@@ -47,20 +47,10 @@ func fields[T any](w io.Writer, item T, columns []Column[T]) error {
 }
 
 func cell[T any](column Column[T], item T) string {
-	if text := printable(column.Value(item)); text != "" {
+	if text := Printable(column.Value(item)); text != "" {
 		return text
 	}
 	return "-"
-}
-
-// printable makes text safe for a terminal: what comes from elsewhere must not move the cursor.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if r < ' ' || r >= 0x7f && r < 0xa0 {
-			return ' '
-		}
-		return r
-	}, text)
 }
 
 func shorten(text string) string {

@@ -12,14 +12,53 @@ import (
 	"slices"
 	"strings"
 	"text/template"
+	"text/template/parse"
 )
 
 func (o Output) parse() (*template.Template, error) {
-	parsed, err := template.New("-f").Option("missingkey=error").Funcs(template.FuncMap{"json": toJSON, "join": join}).Parse(unescaped(o.Template))
+	parsed, err := template.New("-f").Option("missingkey=error").Funcs(template.FuncMap{"json": toJSON, "join": join, escaper: escapeValue}).Parse(unescaped(o.Template))
 	if err != nil {
 		return nil, Usage("the template is not one: %w", err)
 	}
+	for _, t := range parsed.Templates() {
+		escapeActions(t.Root)
+	}
 	return parsed, nil
+}
+
+const escaper = "_escape"
+
+// escapeActions pipes what each action prints through escapeValue. The template's own text and
+// string constants stay as they are, so that it can have colours.
+func escapeActions(list *parse.ListNode) {
+	if list == nil {
+		return
+	}
+	for _, node := range list.Nodes {
+		var branch parse.BranchNode
+		switch n := node.(type) {
+		case *parse.IfNode:
+			branch = n.BranchNode
+		case *parse.RangeNode:
+			branch = n.BranchNode
+		case *parse.WithNode:
+			branch = n.BranchNode
+		case *parse.ActionNode:
+			last := n.Pipe.Cmds[len(n.Pipe.Cmds)-1]
+			if len(n.Pipe.Decl) == 0 && last.Args[0].Type() != parse.NodeString {
+				n.Pipe.Cmds = append(n.Pipe.Cmds, &parse.CommandNode{NodeType: parse.NodeCommand, Args: []parse.Node{parse.NewIdentifier(escaper)}})
+			}
+		}
+		escapeActions(branch.List)
+		escapeActions(branch.ElseList)
+	}
+}
+
+func escapeValue(value any) any {
+	if value == nil {
+		return nil // prints as <no value>
+	}
+	return escape(fmt.Sprint(value))
 }
 
 // escapes finds \t and \n, and the actions, whose strings have escapes of their own.
@@ -45,24 +84,28 @@ func join(separator string, values []any) string {
 	return strings.Join(texts, separator)
 }
 
-// execute applies the template to the item as the HTTP interface shows it, so that the names are
+// execute applies the template to each item as the HTTP interface shows it, so that the names are
 // the documented ones.
-func (o Output) execute(w io.Writer, item any) error {
+func execute[T any](w io.Writer, o Output, items ...T) error {
 	parsed, err := o.parse()
 	if err != nil {
 		return err
 	}
-	fields, err := fieldsOf(item)
-	if err != nil {
-		return fmt.Errorf("write the result: %w", err)
+	for _, item := range items {
+		fields, err := fieldsOf(item)
+		if err != nil {
+			return fmt.Errorf("write the result: %w", err)
+		}
+		var line strings.Builder
+		if err := parsed.Execute(&line, fields); err != nil {
+			_, problem, _ := strings.Cut(err.Error(), `executing "-f" `)
+			return Usage("the template does not fit: %s; the fields are %s", problem, strings.Join(slices.Sorted(maps.Keys(fields)), " "))
+		}
+		if _, err := fmt.Fprintln(w, line.String()); err != nil {
+			return err
+		}
 	}
-	var line strings.Builder
-	if err := parsed.Execute(&line, fields); err != nil {
-		_, problem, _ := strings.Cut(err.Error(), `executing "-f" `)
-		return Usage("the template does not fit: %s; the fields are %s", problem, strings.Join(slices.Sorted(maps.Keys(fields)), " "))
-	}
-	_, err = fmt.Fprintln(w, line.String())
-	return err
+	return nil
 }
 
 // fieldsOf is an item, a struct, as its JSON. Fields that JSON leaves out when they are empty are

@@ -3,7 +3,8 @@
 //
 // What is guaranteed: JSON, YAML and templates see the same values under the same names as the HTTP
 // interface gives them, and these names are stable; a table is for people and may change. Nothing
-// is written to standard output but results.
+// is written to standard output but results. Control and bidirectional characters in them are
+// escaped in every form, and in errors.
 //
 // A program is a [cli.App] of urfave/cli, with a function for each command, and [Run] runs it:
 //
@@ -73,7 +74,7 @@ func Interactive(w io.Writer) bool {
 func message(err error) string {
 	lines := strings.Split(err.Error(), "\n")
 	for i, line := range lines {
-		lines[i] = printable(line)
+		lines[i] = Printable(line)
 	}
 	return strings.Join(lines, "\n  ")
 }

@@ -55,7 +55,7 @@ func TestTablesDoNotMoveTheCursor(t *testing.T) {
 	if err := Show(&out, Output{Format: "table"}, thing{ID: "b\x1b[2J\n"}, thingColumns); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := out.String(), "id    b [2J \ntags  -\n"; got != want {
+	if got, want := out.String(), "id    b\\u001b[2J \ntags  -\n"; got != want {
 		t.Errorf("output = %q, want %q", got, want)
 	}
 }
@@ -130,7 +130,7 @@ func TestErrorsAreSafe(t *testing.T) {
 	if code := Run(t.Context(), app, nil, Streams{Out: &problems, Err: &problems}, func(error) int { return 7 }); code != 7 {
 		t.Errorf("exit code %d", code)
 	}
-	if got, want := problems.String(), "tool: two\n  lines  [2J\n"; got != want {
+	if got, want := problems.String(), "tool: two\n  lines \\u001b[2J\n"; got != want {
 		t.Errorf("said %q, want %q", got, want)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -26,6 +27,8 @@ func (e *Error) Error() string {
 }
 
 const mark = "\ufeff"
+
+var innerMarks = regexp.MustCompile("\n" + mark + "+")
 
 // Decode returns the text of a file. The error is an *Error.
 func Decode(data []byte) (string, error) {
@@ -46,8 +49,8 @@ func Decode(data []byte) (string, error) {
 	if strings.Contains(text, "\r") {
 		text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
 	}
-	for strings.Contains(text, "\n"+mark) { // files that were put together keep their marks
-		text = strings.ReplaceAll(text, "\n"+mark, "\n")
+	if strings.Contains(text, mark) { // concatenated files keep their marks
+		text = innerMarks.ReplaceAllLiteralString(text, "\n")
 	}
 	return text, nil
 }

@@ -17,11 +17,12 @@ import (
 // are accepted and not looked at, such as those that programs write and people cannot change.
 type Ignored struct{}
 
-// decoder reads one document. It goes on after a problem, so that all of them are reported.
+// decoder reads one document. It goes on after a problem, so that several are reported at once.
 type decoder struct {
-	problems Problems
-	places   Places
-	root     reflect.Type
+	report
+	places Places
+	slips  map[*yaml.Node]slip
+	root   reflect.Type
 }
 
 // Decode reads the document into a struct and says where each value was written. The keys are the
@@ -34,9 +35,9 @@ type decoder struct {
 // The error is of type [Problems]; with one, the struct is filled in part and must not be used.
 func (d Document) Decode(into any) (Places, error) {
 	target := reflect.ValueOf(into).Elem()
-	decoder := &decoder{places: Places{}, root: target.Type()}
+	decoder := &decoder{places: Places{}, slips: d.slips, root: target.Type()}
 	decoder.value(d.root, placeOf(d.root), "", target, hints{})
-	return decoder.places, decoder.problems.err()
+	return decoder.places, decoder.err()
 }
 
 // Text is the text behind a key at the top of the document, and empty where there is none.
@@ -76,7 +77,7 @@ func (d Document) EndBlocks() {
 func (d Document) Items(key string) (items []Document) {
 	if list := d.find(key); list != nil && list.Kind == yaml.SequenceNode {
 		for _, item := range list.Content {
-			items = append(items, Document{follow(item)})
+			items = append(items, Document{follow(item), d.slips})
 		}
 	}
 	return items
@@ -84,10 +85,6 @@ func (d Document) Items(key string) (items []Document) {
 
 // Place is where the document begins.
 func (d Document) Place() Place { return placeOf(d.root) }
-
-func (d *decoder) add(at Place, path, format string, args ...any) {
-	d.problems.add(at, path, format, args...)
-}
 
 // hints are what a field's tag says about wrong values.
 type hints struct {
@@ -97,6 +94,9 @@ type hints struct {
 
 // value reads a node whose aliases were followed; at is where it, or its alias, was written.
 func (d *decoder) value(n *yaml.Node, at Place, path string, into reflect.Value, hint hints) {
+	if d.stopped() {
+		return
+	}
 	want := hint.want
 	d.places[path] = at
 	if !d.tag(n, at, path) {
@@ -108,8 +108,12 @@ func (d *decoder) value(n *yaml.Node, at Place, path string, into reflect.Value,
 	}
 	switch into.Kind() {
 	case reflect.Struct:
-		if into.Type() != reflect.TypeFor[Ignored]() && d.is(n, yaml.MappingNode, at, path, want, "a mapping of "+list(keysOf(into.Type()))) {
+		switch {
+		case into.Type() == reflect.TypeFor[Ignored]():
+		case n.Kind == yaml.MappingNode:
 			d.fields(n, path, into)
+		default:
+			d.is(n, yaml.MappingNode, at, path, want, "a mapping of "+list(keysOf(into.Type())))
 		}
 	case reflect.Map:
 		if d.is(n, yaml.MappingNode, at, path, want, "a mapping, such as {name: text}") {
@@ -125,13 +129,20 @@ func (d *decoder) value(n *yaml.Node, at Place, path string, into reflect.Value,
 		}
 		items := reflect.MakeSlice(into.Type(), len(n.Content), len(n.Content))
 		for i, item := range n.Content {
-			d.value(follow(item), placeOf(item), fmt.Sprintf("%s[%d]", path, i), items.Index(i), each)
+			d.element(follow(item), placeOf(item), fmt.Sprintf("%s[%d]", path, i), items.Index(i), each)
 		}
 		into.Set(items)
 	default:
 		if d.is(n, yaml.ScalarNode, at, path, want, "text") {
 			d.scalar(n, at, path, into, want)
 		}
+	}
+}
+
+// element reads an item of a list, or the value of a key that the user chose.
+func (d *decoder) element(n *yaml.Node, at Place, path string, into reflect.Value, hint hints) {
+	if !d.slipped(n, at, path, noColon, bareAnchor, bareTag, bareComment, bareBlock) {
+		d.value(n, at, path, into, hint)
 	}
 }
 
@@ -158,7 +169,9 @@ func (d *decoder) fields(n *yaml.Node, path string, into reflect.Value) {
 		switch {
 		case !known && path == "" && strings.HasPrefix(e.key, "x-"):
 		case !known:
-			d.problems = append(d.problems, Problem{Place: placeOf(e.node), Text: d.unknown(e, path, into.Type()), Lenient: true})
+			d.addLenient(func() Problem { return Problem{Place: placeOf(e.node), Text: d.unknown(e, path, into.Type())} })
+		case d.slipped(e.value, e.at, join(path, e.key), noColon):
+		case field.Type.Kind() == reflect.String && d.slipped(e.value, e.at, join(path, e.key), bareAnchor, bareTag, bareComment):
 		case e.value.Kind == yaml.ScalarNode && e.value.Style == 0 && isNull(e.value.Value, field):
 		default:
 			d.value(e.value, e.at, join(path, e.key), into.FieldByIndex(field.Index), hints{field.Tag.Get("want"), field.Tag.Get("like")})
@@ -175,7 +188,7 @@ func (d *decoder) names(n *yaml.Node, path string, into reflect.Value) {
 	all := reflect.MakeMap(into.Type())
 	for _, e := range d.untyped(n, path) {
 		value := reflect.New(into.Type().Elem()).Elem()
-		d.value(e.value, e.at, join(path, e.key), value, hints{})
+		d.element(e.value, e.at, join(path, e.key), value, hints{})
 		all.SetMapIndex(reflect.ValueOf(e.key).Convert(into.Type().Key()), value)
 	}
 	into.Set(all)

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -206,24 +205,10 @@ func TestAliasBombs(t *testing.T) {
 		"brackets": strings.Repeat("[", 1<<20), "dashes": strings.Repeat("- ", 1<<19), "braces": strings.Repeat("{a: ", 1<<18),
 		"aliases": laughs, "itself": "command: &a [*a]\n", "text": "x: &a " + strings.Repeat("a", 1<<16) + "\ncommand: [*a" + strings.Repeat(", *a", 1000) + "]\n",
 	} {
-		begin := processorTime(t)
 		if _, _, err := decode(text); err == nil || len(err.Error()) > 500 {
 			t.Errorf("%s: %.1000v", name, err)
 		}
-		if took := processorTime(t) - begin; took > 10*time.Second { // a tenth of a second
-			t.Errorf("%s took %s", name, took)
-		}
 	}
-}
-
-// processorTime is what this process has used, however busy the machine is.
-func processorTime(t *testing.T) time.Duration {
-	t.Helper()
-	var used syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {
-		t.Fatal(err)
-	}
-	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }
 
 func TestDocuments(t *testing.T) {

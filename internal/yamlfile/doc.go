@@ -9,7 +9,9 @@
 //   - A number is read exactly or refused. A whole number is never rounded from another one.
 //   - Whatever is not understood is a problem with its line and column and, where it can be told,
 //     the right form: unknown, misplaced and repeated keys, values of another type, unknown tags.
-//   - All problems are reported at once. With a problem nothing of the document is to be used.
+//   - An empty value that nobody wrote, such as that of `PASSWORD: &x7Kq`, is a problem.
+//   - Up to [MaxProblems] are reported at once. With a problem, nothing of the document is to be
+//     used.
 //   - Merge keys (<<) mean what YAML says: the mapping's own keys win. Top-level keys that begin
 //     with x- are ignored, so that anchors can be kept there.
 //   - Nesting, and what aliases stand for, is bounded before anything is read.

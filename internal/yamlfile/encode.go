@@ -8,6 +8,7 @@ import (
 	"io"
 	"regexp"
 	"strings"
+	"unicode"
 
 	"go.yaml.in/yaml/v4"
 )
@@ -33,7 +34,21 @@ func Annotated(data []byte, comment func(path string) string) ([]byte, error) {
 		annotate(root, "", comment)
 	}
 	text, err := yaml.Dump(root, yaml.WithLineWidth(-1), yaml.WithQuotePreference(yaml.QuoteDouble))
-	return []byte(restore.Replace(string(text))), err
+	return []byte(escapeBidi(restore.Replace(string(text)))), err
+}
+
+// escapeBidi escapes the characters that reorder text on a terminal. The library escapes only
+// control characters, and textNode has put both kinds in double quotes.
+func escapeBidi(text string) string {
+	var escaped strings.Builder
+	for _, r := range text {
+		if unicode.Is(unicode.Bidi_Control, r) {
+			fmt.Fprintf(&escaped, `\u%04X`, r)
+		} else {
+			escaped.WriteRune(r)
+		}
+	}
+	return escaped.String()
 }
 
 func nodeOf(decoder *json.Decoder) (*yaml.Node, error) {
@@ -83,7 +98,7 @@ func annotate(n *yaml.Node, path string, comment func(path string) string) {
 }
 
 // ambiguous is text that some reader takes for something else, or cannot show.
-var ambiguous = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|true|false|null|~|=|<<)$|^[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?$|[\x{7f}-\x{a0}\x{2028}\x{2029}\x{feff}]|\r|[ \t]\n|^\n|^[ \t]`)
+var ambiguous = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|true|false|null|~|=|<<)$|^[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?$|[\x{7f}-\x{a0}\x{2028}\x{2029}\x{feff}\x{61c}\x{200e}\x{200f}\x{202a}-\x{202e}\x{2066}-\x{2069}]|\r|[ \t]\n|^\n|^[ \t]`)
 
 func textNode(text string) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
@@ -93,23 +108,28 @@ func textNode(text string) *yaml.Node {
 	return n
 }
 
-// hideWide gives characters such as 🦊 another form while the text is written: the writer would
-// write their numbers.
+// hideWide replaces characters such as 🦊 by private-use ones while the text is written, because the
+// library would escape them.
 func hideWide(data []byte) (hidden []byte, restore *strings.Replacer) {
-	var there, back []string
-	next := '\ue000' // nobody's characters
+	const firstPrivate, lastPrivate = '\ue000', '\uf8ff'
+	present := map[rune]bool{}
+	var wide []rune
 	for _, r := range string(data) {
-		if r <= 0xffff || strings.Contains(strings.Join(there, ""), string(r)) {
-			continue
+		if r >= firstPrivate && !present[r] {
+			if present[r] = true; r > 0xffff {
+				wide = append(wide, r)
+			}
 		}
-		for bytes.ContainsRune(data, next) {
-			next++
-		}
-		if next > '\uf8ff' {
-			break
-		}
-		there, back = append(there, string(r), string(next)), append(back, string(next), string(r))
-		next++
 	}
-	return []byte(strings.NewReplacer(there...).Replace(string(data))), strings.NewReplacer(back...)
+	var there, back []string
+	for next := firstPrivate; next <= lastPrivate && len(wide) > 0; next++ {
+		if !present[next] {
+			there, back = append(there, string(wide[0]), string(next)), append(back, string(next), string(wide[0]))
+			wide = wide[1:]
+		}
+	}
+	if there != nil {
+		data = []byte(strings.NewReplacer(there...).Replace(string(data)))
+	}
+	return data, strings.NewReplacer(back...)
 }

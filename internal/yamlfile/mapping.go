@@ -2,7 +2,6 @@ package yamlfile
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -22,9 +21,29 @@ type entry struct {
 // entries are those of a mapping with what it merges (https://yaml.org/type/merge.html): its own
 // keys win over merged ones, and earlier merged ones over later.
 func (d *decoder) entries(mapping *yaml.Node, path string) (all []entry) {
-	seen := map[string]Place{}
-	var merges []*yaml.Node
-	for i := 0; i+1 < len(mapping.Content); i += 2 {
+	taken := map[string]bool{}
+	var collect func(mapping *yaml.Node)
+	collect = func(mapping *yaml.Node) {
+		own, merges := d.ownEntries(mapping, path)
+		for _, e := range own {
+			if !taken[e.key] {
+				taken[e.key] = true
+				all = append(all, e)
+			}
+		}
+		for _, other := range merges {
+			collect(other)
+		}
+	}
+	collect(mapping)
+	return all
+}
+
+// ownEntries returns what is written in the mapping itself, and the mappings that it merges.
+func (d *decoder) ownEntries(mapping *yaml.Node, path string) (own []entry, merges []*yaml.Node) {
+	type occurrence struct{ line, index int } // the index in own; -1 for <<
+	seen := map[string]occurrence{}
+	for i := 0; i+1 < len(mapping.Content) && !d.stopped(); i += 2 {
 		node, value := mapping.Content[i], mapping.Content[i+1]
 		key := follow(node)
 		rejoined := false
@@ -33,67 +52,74 @@ func (d *decoder) entries(mapping *yaml.Node, path string) (all []entry) {
 			longer.Value += "," + mapping.Content[i+2].Value
 			value, rejoined = &longer, true
 		}
-		switch at := placeOf(node); {
-		case key.Kind != yaml.ScalarNode:
-			d.add(at, path, "a key must be text, and here is %s: text that begins with { or [ needs quotes", kindOf(key))
-			continue
-		case key.Style == 0 && strings.HasPrefix(key.Value, "//"):
-			d.add(at, path, commented)
-			continue
-		case key.Style == 0 && hasBlanks(key.Value):
-			d.add(at, path, "the key %q has a character around it that looks like a space: type the line's indentation again", key.Value)
+		if !d.validKey(key, placeOf(node), path) {
 			continue
 		}
 		found := entry{key: key.Value, node: node, value: follow(value), at: placeOf(value), rejoined: rejoined}
-		if first, twice := seen[key.Value]; twice {
-			d.problems = append(d.problems, Problem{Place: placeOf(node), Path: join(path, key.Value), Text: "is given twice; first in line %d", Other: first.Line, Lenient: true})
-			if own := slices.IndexFunc(all, func(e entry) bool { return e.key == key.Value }); own >= 0 {
-				all[own] = found
-			}
-			continue
+		if d.slips[value] == noColon {
+			found.at = placeOf(node)
 		}
-		seen[key.Value] = placeOf(node)
-		if key.Value == "<<" && key.Style == 0 {
-			merges = append(merges, value)
-			continue
-		}
-		all = append(all, found)
-	}
-	for _, merge := range merges {
-		for _, e := range d.merged(merge, path) {
-			if _, own := seen[e.key]; !own {
-				seen[e.key] = placeOf(e.node)
-				all = append(all, e)
+		switch first, twice := seen[key.Value]; {
+		case twice:
+			d.addLenient(func() Problem {
+				return Problem{Place: placeOf(node), Path: join(path, key.Value), Text: "is given twice; first in line %d", Other: first.line}
+			})
+			if first.index >= 0 {
+				own[first.index] = found
 			}
+		case key.Value == "<<" && key.Style == 0:
+			seen[key.Value] = occurrence{node.Line, -1}
+			merges = d.merged(value, path)
+		default:
+			seen[key.Value] = occurrence{node.Line, len(own)}
+			own = append(own, found)
 		}
 	}
-	return all
+	return own, merges
 }
 
-// merged are the entries of a mapping that << names, or of a list of them.
-func (d *decoder) merged(n *yaml.Node, path string) (all []entry) {
+func (d *decoder) validKey(key *yaml.Node, at Place, path string) bool {
+	switch {
+	case key.Kind != yaml.ScalarNode:
+		d.add(at, path, "a key must be text, and here is %s: text that begins with { or [ needs quotes", kindOf(key))
+	case key.Style == 0 && strings.HasPrefix(key.Value, "//"):
+		d.add(at, path, commented)
+	case key.Style == 0 && hasBlanks(key.Value):
+		d.add(at, path, "the key %q has a character around it that looks like a space: type the line's indentation again", key.Value)
+	default:
+		return true
+	}
+	return false
+}
+
+// merged returns the mapping that << names, or those of a list.
+func (d *decoder) merged(n *yaml.Node, path string) (mappings []*yaml.Node) {
 	switch from := follow(n); from.Kind {
 	case yaml.MappingNode:
-		return d.entries(from, path)
+		return []*yaml.Node{from}
 	case yaml.SequenceNode:
 		for _, item := range from.Content {
 			if follow(item).Kind != yaml.MappingNode {
 				d.add(placeOf(item), path, "<< merges mappings, and here is %s", kindOf(follow(item)))
 				continue
 			}
-			all = append(all, d.entries(follow(item), path)...)
+			mappings = append(mappings, follow(item))
 		}
 	default:
 		d.add(placeOf(n), path, "<< merges a mapping, such as <<: *name, and here is %s", kindOf(from))
 	}
-	return all
+	return mappings
 }
+
+// maxNumber is the length from which a value is no longer taken for a number with commas.
+const maxNumber = 64
 
 // continues says whether the key at i is the rest of the number before it. YAML reads {vcpus: 0,5}
 // as the keys vcpus and 5.
 func continues(mapping, before *yaml.Node, i int) bool {
 	key, value := mapping.Content[i], mapping.Content[i+1]
 	return mapping.Style&yaml.FlowStyle != 0 && before.Kind == yaml.ScalarNode && before.Style == 0 && key.Style == 0 && value.Value == "" &&
+		len(before.Value) < maxNumber &&
 		beginsWithDigit(strings.TrimLeft(before.Value, "+-")) && beginsWithDigit(key.Value) &&
 		key.Line == before.Line && key.Column == before.Column+utf8.RuneCountInString(before.Value)+1
 }

@@ -17,6 +17,9 @@ func Nearest(name string, candidates []string) []string {
 	}
 	var near []scored
 	for _, candidate := range candidates {
+		if len(name) > 2*len(candidate)+2 {
+			continue // too far by length alone, and costly to compare
+		}
 		d := distance(strings.ToLower(name), strings.ToLower(candidate))
 		if strings.HasPrefix(candidate, name) && name != "" {
 			d = min(d, 1)

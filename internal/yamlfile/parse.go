@@ -14,15 +14,14 @@ import (
 	"go.yaml.in/yaml/v4/plugin/loaderlimits"
 )
 
-// Bounds of a document. Aliases count as what they stand for.
-const (
-	maxDepth  = 100
-	maxValues = 200_000
-	maxBytes  = 8 << 20
-)
-
 // Document is one YAML document.
-type Document struct{ root *yaml.Node }
+type Document struct {
+	root  *yaml.Node
+	slips map[*yaml.Node]slip
+}
+
+// Root is the document's node, for callers that apply rules of their own.
+func (d Document) Root() *yaml.Node { return d.root }
 
 // Parse splits a text into its documents; those without content are left out. The error is of type
 // [Problems].
@@ -34,13 +33,18 @@ func Parse(text string) ([]Document, error) {
 			Text:  fmt.Sprintf(`a control character; between double quotes it is written as \x%02x`, text[at]),
 		}}
 	}
+	if err := checkDirectives(text); err != nil {
+		return nil, err
+	}
 	text = joinPairs(text)
 	hidden, restore := hideBreaks(version.ReplaceAllString(text, "%YAML 1.1"))
-	loader, err := yaml.NewLoader(strings.NewReader(hidden), yaml.WithPlugin(loaderlimits.New(loaderlimits.DepthValue(maxDepth))))
+	loader, err := yaml.NewLoader(strings.NewReader(hidden), yaml.WithPlugin(loaderlimits.New(loaderlimits.DepthValue(MaxDepth))))
 	if err != nil {
 		return nil, err // an option is wrong: a slip of the program
 	}
 	var documents []Document
+	var total size
+	source := sourceOf(hidden)
 	for {
 		var node yaml.Node
 		if err := loader.Load(&node); errors.Is(err, io.EOF) {
@@ -55,13 +59,13 @@ func Parse(text string) ([]Document, error) {
 		if problem := noMapping(root); problem != nil {
 			return nil, problem
 		}
-		if problem := (&measure{}).add(root, 0); problem != "" {
+		if problem := total.addDocument(root); problem != "" {
 			return nil, Problems{{Place: placeOf(root), Text: problem}}
 		}
 		if restore != nil {
 			each(root, func(n *yaml.Node) { n.Value = restore.Replace(n.Value) })
 		}
-		documents = append(documents, Document{root})
+		documents = append(documents, Document{root, source.slips(root)})
 	}
 }
 
@@ -130,27 +134,4 @@ func each(n *yaml.Node, visit func(*yaml.Node)) {
 	for _, child := range n.Content {
 		each(child, visit)
 	}
-}
-
-// measure counts what a document has with its aliases followed. It gives up at the bounds, so that
-// a small file that stands for a huge one, or for itself, costs nothing.
-type measure struct{ values, bytes int }
-
-func (m *measure) add(n *yaml.Node, depth int) (problem string) {
-	m.values++
-	m.bytes += len(n.Value)
-	switch {
-	case depth > maxDepth:
-		return fmt.Sprintf("nested deeper than %d levels, or an alias is part of what it stands for", maxDepth)
-	case m.values > maxValues || m.bytes > maxBytes:
-		return fmt.Sprintf("with its aliases written out this has more than %d values or %d MiB", maxValues, maxBytes>>20)
-	case n.Kind == yaml.AliasNode:
-		return m.add(n.Alias, depth+1)
-	}
-	for _, child := range n.Content {
-		if problem := m.add(child, depth+1); problem != "" {
-			return problem
-		}
-	}
-	return ""
 }

@@ -54,12 +54,35 @@ func (p Problem) Message() string {
 
 func (p Problem) String() string {
 	if p.Path == "" {
-		return p.Place.String() + ": " + p.Message()
+		return p.Place.String() + ": " + Clip(p.Message())
 	}
-	return p.Place.String() + ": " + p.Path + ": " + p.Message()
+	return p.Place.String() + ": " + Clip(p.Path+": "+p.Message())
 }
 
-// Problems is everything that is wrong with a document, in the order of its lines.
+// maxMessage bounds the text of one problem, in bytes.
+const maxMessage = 1000
+
+// Clip removes the middle of a message that quotes a huge key or value. The remedy at its end
+// stays.
+func Clip(message string) string {
+	if len(message) <= maxMessage {
+		return message
+	}
+	return strings.ToValidUTF8(message[:maxMessage/2]+"…"+message[len(message)-maxMessage/2:], "")
+}
+
+// MaxProblems is how many problems of a file are reported. Readers stop at the next one.
+const MaxProblems = 20
+
+// List joins the first MaxProblems messages, and says so if there are more.
+func List(messages []string) string {
+	if len(messages) <= MaxProblems {
+		return strings.Join(messages, "; ")
+	}
+	return fmt.Sprintf("%s; stopped after %d problems, and there are more", strings.Join(messages[:MaxProblems], "; "), MaxProblems)
+}
+
+// Problems is what is wrong with a document, in the order of its lines.
 type Problems []Problem
 
 func (p Problems) Error() string {
@@ -67,23 +90,53 @@ func (p Problems) Error() string {
 	for i, problem := range p {
 		lines[i] = problem.String()
 	}
-	return strings.Join(lines, "; ")
+	return List(lines)
 }
 
-func (p *Problems) add(at Place, path, format string, args ...any) {
-	*p = append(*p, Problem{Place: at, Path: path, Text: fmt.Sprintf(format, args...)})
+// report collects the problems of a document. Lenient ones are counted separately, because a caller
+// may accept them and then needs all the rest.
+type report struct {
+	problems        Problems
+	strict, lenient int
 }
 
-// err is p in the order of the lines, or nil without problems.
-func (p Problems) err() error {
-	if len(p) == 0 {
+// stopped says that there are too many problems to go on.
+func (r *report) stopped() bool { return r.strict > MaxProblems }
+
+func (r *report) add(at Place, path, format string, args ...any) {
+	if !r.stopped() && r.record(Problem{Place: at, Path: path, Text: fmt.Sprintf(format, args...)}) {
+		r.strict++
+	}
+}
+
+// addLenient calls describe only while there is room, because suggestions are costly.
+func (r *report) addLenient(describe func() Problem) {
+	if r.lenient > MaxProblems {
+		return
+	}
+	problem := describe()
+	if problem.Lenient = true; r.record(problem) {
+		r.lenient++
+	}
+}
+
+// record leaves out the problems that an alias repeats.
+func (r *report) record(p Problem) bool {
+	p.Path, p.Text = Clip(p.Path), Clip(p.Text)
+	if slices.ContainsFunc(r.problems, func(o Problem) bool { return o.Place == p.Place && o.Text == p.Text }) {
+		return false
+	}
+	r.problems = append(r.problems, p)
+	return true
+}
+
+// err returns the problems in the order of their lines, or nil.
+func (r *report) err() error {
+	if len(r.problems) == 0 {
 		return nil
 	}
-	slices.SortStableFunc(p, func(a, b Problem) int {
+	slices.SortStableFunc(r.problems, func(a, b Problem) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
 	})
-	// an alias repeats those of what it stands for
-	return slices.CompactFunc(p, func(a, b Problem) bool {
-		return a.Place == b.Place && a.Text == b.Text
-	})
+	return r.problems
 }

@@ -112,7 +112,7 @@ func inWords(failed *yaml.LoadError, lines []string) string {
 		{"expected comment or line break", "text that begins with | or > needs quotes, or begins in the next line"},
 		{"incompatible YAML", "this is a later version of YAML than 1.2"},
 		{"found a tab character", "a tab is no indentation in YAML: use spaces"},
-		{"exceeded max depth", fmt.Sprintf("nested deeper than %d levels", maxDepth)},
+		{"exceeded max depth", fmt.Sprintf("nested deeper than %d levels", MaxDepth)},
 		{"mapping values are not allowed", "a colon with a space behind it is not expected here: put quotes around text that has one, and check the indentation"},
 		{"could not find expected ':'", "a key needs a colon and a space behind it"},
 		{"did not find expected key", "this line does not fit the ones above it: check the indentation, and quotes that are not closed"},

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // keyOf is the key of a struct's field, or empty for a field that no file has.
@@ -18,14 +19,22 @@ func keyOf(field reflect.StructField) string {
 	return key
 }
 
+// fieldsByKey caches a map[string]reflect.StructField for each struct type.
+var fieldsByKey sync.Map
+
 func fieldOf(t reflect.Type, key string) (reflect.StructField, bool) {
-	for _, field := range reflect.VisibleFields(t) {
-		own := keyOf(field)
-		if own != "" && own == key || field.Type == reflect.TypeFor[Ignored]() && slices.Contains(strings.Fields(own), key) {
-			return field, true
+	cached, ok := fieldsByKey.Load(t)
+	if !ok {
+		fields := map[string]reflect.StructField{}
+		for _, field := range slices.Backward(reflect.VisibleFields(t)) { // the first one wins
+			for key := range strings.FieldsSeq(keyOf(field)) { // an Ignored field has several
+				fields[key] = field
+			}
 		}
+		cached, _ = fieldsByKey.LoadOrStore(t, fields)
 	}
-	return reflect.StructField{}, false
+	field, known := cached.(map[string]reflect.StructField)[key]
+	return field, known
 }
 
 // Keys are those that a person may write at the top of a file that is decoded into such a value.
@@ -48,11 +57,15 @@ func list(keys []string) string { return strings.Join(keys, ", ") }
 func (d *decoder) unknown(e entry, path string, t reflect.Type) string {
 	here, elsewhere := keysOf(t), map[string]string{}
 	collect(d.root, "", elsewhere)
-	what := fmt.Sprintf("%q is not a key of %s", e.key, cmp.Or(path, "this file"))
+	what := fmt.Sprintf("%.100q is not a key of %s", e.key, cmp.Or(path, "this file"))
 	if key, _, glued := strings.Cut(e.key, ":"); glued && slices.Contains(here, key) {
 		return what + ": a key needs a colon and a space behind it"
 	}
-	same := func(name string) bool { return squeezed(name) == squeezed(e.key) }
+	if d.slips[e.value] == noColon {
+		return what + ": a comma ends a value in braces, so put quotes around text that has one"
+	}
+	written := squeezed(e.key)
+	same := func(name string) bool { return squeezed(name) == written }
 	if i := slices.IndexFunc(here, same); i >= 0 {
 		return what + ": write " + here[i]
 	}
@@ -97,6 +110,6 @@ func collect(t reflect.Type, path string, places map[string]string) {
 }
 
 // squeezed is a key without what people vary: readOnly, read-only and Read_Only are one.
-func squeezed(key string) string {
-	return strings.NewReplacer("_", "", "-", "", " ", "").Replace(strings.ToLower(key))
-}
+func squeezed(key string) string { return separators.Replace(strings.ToLower(key)) }
+
+var separators = strings.NewReplacer("_", "", "-", "", " ", "")

@@ -40,17 +40,27 @@ type Plain struct {
 // []byte (of !!binary, where it is no text), []any and *[Object]. The places are those of the keys,
 // and of the items of lists.
 func (d Document) Values() (any, Places, error) {
-	decoder := &decoder{places: Places{}}
+	decoder := &decoder{places: Places{}, slips: d.slips}
 	value := decoder.any(d.root, placeOf(d.root), "")
-	return value, decoder.places, decoder.problems.err()
+	return value, decoder.places, decoder.err()
 }
 
 func (d *decoder) any(n *yaml.Node, at Place, path string) any {
+	if d.stopped() {
+		return nil
+	}
 	d.places[path] = at
+	// Null is a value here, so only what cannot have been meant as one is refused.
+	d.slipped(follow(n), at, path, bareAnchor, bareTag)
 	switch n = follow(n); n.Kind {
 	case yaml.MappingNode:
 		o := &Object{Values: map[string]any{}}
+		valued := false // unlike a set, {a, b}
 		for _, e := range d.untyped(n, path) {
+			if valued && n.Style&yaml.FlowStyle != 0 {
+				d.slipped(e.value, e.at, join(path, e.key), noColon)
+			}
+			valued = d.slips[e.value] != noColon
 			o.Set(e.key, d.any(e.value, placeOf(e.node), join(path, e.key)))
 		}
 		return o

@@ -1,0 +1,39 @@
+package terminal
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Printable makes text from elsewhere safe for one line of a terminal. Tabs and line ends become
+// spaces; other control characters, and those that reorder text, are written as \uXXXX.
+func Printable(text string) string { return escape(toSpaces.Replace(text)) }
+
+var toSpaces = strings.NewReplacer("\t", " ", "\n", " ", "\r", " ")
+
+// escape writes the characters that a terminal would act on as \uXXXX, except tabs and line ends
+// (LF and CR LF). JSON keeps its value, because these can only be inside its strings.
+func escape(text string) string {
+	// Invalid UTF-8 comes as RuneError: an 8-bit terminal takes the byte 0x9b for CSI.
+	if !strings.ContainsFunc(text, func(r rune) bool { return r == utf8.RuneError || acts(r) }) {
+		return text
+	}
+	var escaped strings.Builder
+	for i, r := range text {
+		if acts(r) && !strings.HasPrefix(text[i:], "\r\n") {
+			fmt.Fprintf(&escaped, `\u%04x`, r)
+		} else {
+			escaped.WriteRune(r)
+		}
+	}
+	return escaped.String()
+}
+
+func acts(r rune) bool {
+	if r <= unicode.MaxLatin1 {
+		return unicode.IsControl(r) && r != '\t' && r != '\n'
+	}
+	return unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+}
