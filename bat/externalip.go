@@ -48,3 +48,8 @@ func (n *Tenant) ExternalIPIn(ctx context.Context, lent api.ExternalIP, state cl
 	n.t.Need(err, "wait until %s is %s", lent.Address, state)
 	return now
 }
+
+// ReleaseExternalIPs returns all external IPs of a tenant without instances to their pools.
+func (n *Tenant) ReleaseExternalIPs(ctx context.Context) {
+	n.t.Need(releaseExternalIPs(ctx, n.API), "release external IPs")
+}

@@ -32,14 +32,14 @@ func Refused(name, command string) Step { return Step{name, "refused " + command
 //	link, own, gateway              its link, its address, the address of its CNCI
 //	within N COMMAND                COMMAND works at the latest after N tries, one a second; more
 //	                                of them where time limits are stretched
-//	refused COMMAND                 COMMAND does not work
+//	refused COMMAND                 COMMAND can be run, and does not work
 //	reaches HOST PORT               something listens there on TCP
 //	resolves NAME SERVER ADDRESS    the DNS server says so
 const prelude = `link=$(ls /sys/class/net | grep -v '^lo$' | head -n 1)
 own=$(ip -4 addr show "$link" | sed -n 's/.*inet \([0-9.]*\).*/\1/p')
 gateway=$(ip -4 route | sed -n 's/^default via \([0-9.]*\).*/\1/p')
 within() { n=$(($1 * patience)); shift; while :; do "$@" >/dev/null 2>&1 && return 0; n=$((n-1)); [ $n -gt 0 ] || return 1; sleep 1; done; }
-refused() { ! "$@"; }
+refused() { "$@"; case $? in 0 | 126 | 127) return 1 ;; esac; }
 reaches() { timeout 8 nc -w 3 "$1" "$2" </dev/null >/dev/null 2>&1; c=$?; [ $c = 0 ] || [ $c = 143 ]; }
 resolves() { nslookup "$1" "$2" 2>/dev/null | tail -n +3 | grep -qF "$3"; }
 `
@@ -52,10 +52,16 @@ const firstCode = 10
 // ten seconds each.
 const ProbeTime = 60 * time.Second
 
+// ProbeVCPUs is the processor limit of instances that run commands. At the limit of a sleeper,
+// they would be throttled most of the time.
+const ProbeVCPUs = 0.5
+
 // Probe runs the steps in a container of the tenant, one after the other, and fails the test with
 // the name of the first that fails.
 func (n *Tenant) Probe(ctx context.Context, steps ...Step) {
-	n.ProbeIn(ctx, n.t.Cluster.Container(n.t.Name("probe"), ""), steps...)
+	workload := n.t.Cluster.Container(n.t.Name("probe"), "")
+	workload.Requirements.VCPUs = ProbeVCPUs
+	n.ProbeIn(ctx, workload, steps...)
 }
 
 // ProbeIn is Probe in an instance of any kind made after workload, whose command, or user data, is
@@ -84,18 +90,26 @@ func (n *Tenant) Try(ctx context.Context, workload api.CreateWorkload, steps ...
 	if problem := verdict(ended, steps); problem != "" {
 		return problem
 	}
-	for _, step := range steps {
-		n.t.Logf("seen from inside: %s", step.Name)
-	}
+	n.t.passed(steps)
 	return ""
+}
+
+func (t *T) passed(steps []Step) {
+	for _, step := range steps {
+		t.Logf("seen from inside: %s", step.Name)
+	}
+}
+
+// preamble is the prelude, with its waits stretched by scale.
+func preamble(scale float64) string {
+	return fmt.Sprintf("patience=%d\n", int(max(1, math.Ceil(scale)))) + prelude
 }
 
 // script is a shell script that runs the steps and ends with the code of the first that failed.
 // What waits does so for as much longer as scale says.
 func script(steps []Step, scale float64) string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "patience=%d\n", int(max(1, math.Ceil(scale))))
-	text.WriteString(prelude)
+	text.WriteString(preamble(scale))
 	for i, step := range steps {
 		fmt.Fprintf(&text, "( %s\n) || exit %d\n", step.Script, firstCode+i)
 	}
@@ -128,14 +142,20 @@ func guestCode(console string) *int {
 
 // verdict says what is wrong with a probe that ended, or nothing.
 func verdict(ended api.Instance, steps []Step) string {
-	switch {
-	case ended.State != cluster.Exited || ended.ExitCode == nil:
+	if ended.State != cluster.Exited || ended.ExitCode == nil {
 		return fmt.Sprintf("the probe is %s without an exit code: %s", ended.State, ended.Reason)
-	case *ended.ExitCode == 0:
-		return ""
-	case *ended.ExitCode >= firstCode && *ended.ExitCode < firstCode+len(steps):
-		step := steps[*ended.ExitCode-firstCode]
-		return fmt.Sprintf("seen from inside: not so: %s (`%s` in instance %s)", step.Name, step.Script, ended.Name)
 	}
-	return fmt.Sprintf("the probe ended with exit code %d, which is none of its steps' (%s)", *ended.ExitCode, ended.Reason)
+	return blame(*ended.ExitCode, steps, ended)
+}
+
+// blame names the step that an exit code stands for; code 0 gives "".
+func blame(code int, steps []Step, in api.Instance) string {
+	switch {
+	case code == 0:
+		return ""
+	case code >= firstCode && code < firstCode+len(steps):
+		step := steps[code-firstCode]
+		return fmt.Sprintf("seen from inside: not so: %s (`%s` in instance %s)", step.Name, step.Script, in.Name)
+	}
+	return fmt.Sprintf("the probe ended with exit code %d, which is none of its steps' (%s)", code, in.Reason)
 }

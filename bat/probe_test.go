@@ -20,23 +20,27 @@ func TestProbeNamesTheFailedStep(t *testing.T) {
 		{"all well", []Step{{"a", "true"}, Works("b", "[ 1 = 1 ]"), Refused("c", "false"), {"d", "! grep -q x </dev/null"}}, ""},
 		{"the second", []Step{{"a", "true"}, {"b", "x=1; [ $x = 2 ]"}, {"c", "true"}}, "not so: b"},
 		{"what should be refused", []Step{Refused("a", "true")}, "not so: a"},
+		{"a missing command refuses nothing", []Step{Refused("a", "no-such-command")}, "not so: a"},
+		{"two failures", []Step{{"a", "true"}, {"b", "false"}, {"c", "false"}}, "not so: b"},
 		{"a step that exits", []Step{{"a", "exit 1"}, {"b", "true"}}, "not so: a"},
 		{"a syntax error", []Step{{"a", "if"}}, "none of its steps'"},
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			code := 0
-			err := exec.CommandContext(t.Context(), "sh", "-c", script(test.steps, 1)).Run()
-			var exit *exec.ExitError
-			if errors.As(err, &exit) {
-				code = exit.ExitCode()
-			} else if err != nil {
-				t.Fatal(err)
-			}
-			got := verdict(api.Instance{Name: "probe", State: cluster.Exited, ExitCode: &code}, test.steps)
-			if (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
-				t.Errorf("verdict = %q (exit code %d), want %q", got, code, test.want)
-			}
-		})
+		for order, text := range map[string]string{"in turn": script(test.steps, 1), "at once": preamble(1) + concurrent(test.steps)} {
+			t.Run(test.name+" "+order, func(t *testing.T) {
+				code := 0
+				err := exec.CommandContext(t.Context(), "sh", "-c", text).Run()
+				var exit *exec.ExitError
+				if errors.As(err, &exit) {
+					code = exit.ExitCode()
+				} else if err != nil {
+					t.Fatal(err)
+				}
+				got := verdict(api.Instance{Name: "probe", State: cluster.Exited, ExitCode: &code}, test.steps)
+				if (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
+					t.Errorf("verdict = %q (exit code %d), want %q", got, code, test.want)
+				}
+			})
+		}
 	}
 }
 

@@ -26,6 +26,7 @@ type T struct {
 	over     bool // what a hung test says after its end is not heard
 	status   Status
 	reason   string
+	cause    error
 	log      []string
 	cleanups []func(context.Context)
 	tenants  []string // ids, for what is shown of a failure
@@ -50,17 +51,18 @@ func (t *T) note(text string) {
 
 // Errorf fails the test, which goes on. What goes wrong after an interrupt says nothing about the
 // cluster.
-func (t *T) Errorf(format string, args ...any) {
+func (t *T) Errorf(format string, args ...any) { t.fail(nil, fmt.Sprintf(format, args...)) }
+
+func (t *T) fail(cause error, text string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	text := fmt.Sprintf(format, args...)
 	t.note("FAILED: " + text)
 	switch {
 	case t.over || t.status == Failed || t.status == NotRun:
 	case t.interrupted():
 		t.status, t.reason = NotRun, "interrupted"
 	default:
-		t.status, t.reason = Failed, text
+		t.status, t.reason, t.cause = Failed, text, cause
 	}
 }
 
@@ -84,7 +86,8 @@ func (t *T) Skipf(format string, args ...any) {
 // Need ends the test as failed if err is one; doing says what was being done.
 func (t *T) Need(err error, doing string, args ...any) {
 	if err != nil {
-		t.Fatalf("%s: %v", fmt.Sprintf(doing, args...), err)
+		t.fail(err, fmt.Sprintf("%s: %v", fmt.Sprintf(doing, args...), err))
+		runtime.Goexit()
 	}
 }
 
@@ -131,5 +134,5 @@ func (t *T) finish() Outcome {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.over = true
-	return Outcome{Status: t.status, Reason: t.reason, Took: time.Since(t.started), Log: t.log}
+	return Outcome{Status: t.status, Reason: t.reason, Cause: t.cause, Took: time.Since(t.started), Log: t.log}
 }

@@ -287,3 +287,13 @@ func (n *Tenant) Usage(ctx context.Context) map[string]float64 {
 	}
 	return used
 }
+
+// UsesNothing fails the test if any instance, volume or external IP counts towards a quota.
+func (n *Tenant) UsesNothing(ctx context.Context, when string) {
+	used := n.Usage(ctx)
+	for _, name := range []string{api.QuotaInstances, api.QuotaVCPUs, api.QuotaMemoryMiB, api.QuotaDiskMiB, api.QuotaVolumes, api.QuotaExternalIPs} {
+		if used[name] != 0 {
+			n.t.Errorf("%s: %g of the quota %s are used, expected none", when, used[name], name)
+		}
+	}
+}

@@ -51,6 +51,7 @@ type Outcome struct {
 	Test      Test
 	Status    Status
 	Reason    string // the first failure, or why it was skipped or not run
+	Cause     error  // of the first failure, if that was an error or a timeout
 	Took      time.Duration
 	Log       []string
 	Artefacts []Artefact

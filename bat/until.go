@@ -2,11 +2,15 @@ package bat
 
 import (
 	"context"
-
+	"fmt"
+	"runtime"
+	"slices"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Until looks whenever something in the cluster changes until look is content, and ends the test
@@ -25,7 +29,7 @@ func (t *T) Until(ctx context.Context, limit time.Duration, what string, look fu
 			saw = now
 		}
 	}
-	t.Fatalf("%s: not within %s; last seen: %s", what, t.Cluster.Scale(limit), saw)
+	t.timedOut(what, limit, saw)
 }
 
 // Poll is Until for what the cluster does not tell of: look looks ten times a second.
@@ -40,12 +44,15 @@ func (t *T) Poll(ctx context.Context, limit time.Duration, what string, look fun
 		if ctx.Err() == nil {
 			saw = now
 		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatalf("%s: not within %s; last seen: %s", what, t.Cluster.Scale(limit), saw)
+		if wait.Sleep(ctx, 100*time.Millisecond) != nil {
+			t.timedOut(what, limit, saw)
 		}
 	}
+}
+
+func (t *T) timedOut(what string, limit time.Duration, saw string) {
+	t.fail(cluster.ErrTimeout, fmt.Sprintf("%s: not within %s; last seen: %s", what, t.Cluster.Scale(limit), saw))
+	runtime.Goexit()
 }
 
 // Event waits until the tenant's events have one with the reason and returns it.
@@ -67,4 +74,35 @@ func (n *Tenant) Event(ctx context.Context, reason string) api.Event {
 		return false, saw
 	})
 	return found
+}
+
+// Reasons counts the tenant's events by reason.
+func (n *Tenant) Reasons(ctx context.Context, filter client.EventFilter) map[string]int {
+	events, err := n.API.Events(ctx, filter)
+	n.t.Need(err, "list events")
+	count := map[string]int{}
+	for _, event := range events {
+		count[event.Reason]++
+	}
+	return count
+}
+
+// OrphanedCNCIsGone waits until the CNCIs of deleted tenants are gone.
+func (t *T) OrphanedCNCIsGone(ctx context.Context) {
+	t.Until(ctx, SettleTime, "the CNCIs of removed tenants are gone", func(ctx context.Context) (bool, string) {
+		tenants, err := t.Cluster.Operator.Tenants(ctx)
+		if err != nil {
+			return false, err.Error()
+		}
+		cncis, err := t.Cluster.Operator.CNCIs(ctx)
+		if err != nil {
+			return false, err.Error()
+		}
+		for _, cnci := range cncis {
+			if !slices.ContainsFunc(tenants, func(t api.Tenant) bool { return t.ID == cnci.Tenant }) {
+				return false, "CNCI " + cnci.ID + " is " + string(cnci.State)
+			}
+		}
+		return true, ""
+	})
 }

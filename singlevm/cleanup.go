@@ -14,6 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ciaocloud/ciao/bat/outside"
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/cluster/driver/container/netplugin"
@@ -160,8 +161,8 @@ func removeSockets(context.Context) error {
 func (s *Setup) removeNamespaces(ctx context.Context) error {
 	problems := []error{s.eachNode(func(id string, n node) error { return s.remains(id, n).Networks(ctx) })}
 	names, err := filepath.Glob(netns.Path("ciao-" + ClusterName + "-*"))
-	problems = append(problems, err)
-	for _, name := range names { // of a node whose certificate is gone
+	problems = append(problems, err, outside.Remove()) // which a killed verify leaves
+	for _, name := range names {                       // of a node whose certificate is gone
 		problems = append(problems, netns.Remove(strings.TrimPrefix(name, netns.Directory+"/")))
 	}
 	return errors.Join(problems...)

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 	"github.com/ciaocloud/ciao/cluster/network/firewall"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Timing of the gateway. It repairs at once what the kernel reports, at most every repairPause. It
@@ -60,7 +61,7 @@ func (s *Setup) Gateway(ctx context.Context, log *slog.Logger) error {
 			return nil
 		case <-look.C:
 		case <-changed:
-			if !sleep(ctx, repairPause-time.Since(repaired)) {
+			if wait.Sleep(ctx, repairPause-time.Since(repaired)) != nil {
 				return nil
 			}
 			repaired = time.Time{}

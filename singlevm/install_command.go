@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 	"github.com/ciaocloud/ciao/internal/packages"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // engineStart is how long the Docker Engine may take to answer for the first time.
@@ -64,7 +65,7 @@ func startEngine(ctx context.Context, installer packages.Installer) error {
 	ctx, cancel := context.WithTimeout(ctx, engineStart)
 	defer cancel()
 	for !engineAnswers(ctx) {
-		if !sleep(ctx, 200*time.Millisecond) {
+		if wait.Sleep(ctx, 200*time.Millisecond) != nil {
 			return fmt.Errorf("%w: the Docker Engine does not answer after %v: %s says why", cluster.ErrUnavailable, engineStart, log)
 		}
 	}

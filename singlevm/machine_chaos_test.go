@@ -435,15 +435,18 @@ func (c *chaos) reachable() {
 		if len(instances) < 2 {
 			continue
 		}
-		var checks []probing
+		script := "true"
 		for _, other := range instances[1:] {
-			checks = append(checks, works("ping -c 1 -W 2 %s", other.Name))
+			script += " && ping -c 1 -W 2 " + other.Name
 		}
 		var last error
 		for ctx.Err() == nil {
-			if last = judgeByCluster(ctx, as, instances[0], checks...); last == nil {
+			var printed strings.Builder
+			code, err := as.Exec(ctx, instances[0].ID, client.Execution{Command: []string{"sh", "-c", script}, Output: &printed, Errors: &printed})
+			if last = nil; err == nil && code == 0 {
 				break
 			}
+			last = fmt.Errorf("exit code %d, %v: %s", code, err, &printed)
 		}
 		c.check("instances of "+tenant+" reach one another", last)
 	}

@@ -74,7 +74,7 @@ func (f *fiftyContainers) round(order []string, random *rand.Rand) {
 	defer cancel()
 	began := time.Now()
 	var err error
-	if f.asked, err = f.blue.CreateInstances(ctx, api.CreateInstances{Workload: probeImage, Count: fifty, Name: "fifty"}); err != nil {
+	if f.asked, err = f.blue.CreateInstances(ctx, api.CreateInstances{Workload: busyboxWorkload, Count: fifty, Name: "fifty"}); err != nil {
 		t.Fatalf("ask for %d containers: %v", fifty, err)
 	}
 	for i, name := range order {

@@ -153,7 +153,7 @@ func (a *attempt) live(ctx context.Context, told io.Reader) {
 	}
 	defer blue.Close()
 	// as far as it comes
-	_, _ = blue.CreateInstances(ctx, api.CreateInstances{Workload: probeImage, Count: 5, Name: "killed"})
+	_, _ = blue.CreateInstances(ctx, api.CreateInstances{Workload: busyboxWorkload, Count: 5, Name: "killed"})
 	<-ctx.Done()
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -244,19 +245,13 @@ func (m *machine) nodeState(ctx context.Context, number int, wanted cluster.Node
 // CNCI may be on a broken node.
 func (m *machine) reach(ctx context.Context, instances []api.Instance, wanted bool) {
 	m.Helper()
-	var checks []probing
 	for _, other := range instances[1:] {
-		if wanted {
-			checks = append(checks, works("ping -c 1 -W 2 %s", other.Addresses[0]))
-		} else {
-			checks = append(checks, fails("ping -c 1 -W 2 %s", other.Addresses[0]))
-		}
+		// ping exits with 1 when nothing answers
+		script := fmt.Sprintf("ping -c 1 -W 2 %s; [ $? = %d ]", other.Addresses[0], map[bool]int{true: 0, false: 1}[wanted])
+		machinetest.Eventually(m, fmt.Sprintf("%s reaches %s: %t", instances[0].Name, other.Name, wanted), commandLimit, func() bool {
+			return execute(ctx, instances[0], "sh", "-c", script) == nil
+		})
 	}
-	var last error
-	machinetest.Eventually(m, fmt.Sprintf("%s reaches the others: %t", instances[0].Name, wanted), commandLimit, func() bool {
-		last = m.probe().judge(ctx, instances[0], checks...)
-		return last == nil
-	})
 }
 
 // mends heals a node, on which nothing was started again.
@@ -267,4 +262,24 @@ func (m *machine) mends(ctx context.Context, c *client.Client, number int, insta
 	m.nodeState(ctx, number, cluster.NodeReady)
 	m.unchanged(ctx, c, instances, carriers)
 	m.reach(ctx, instances, true)
+}
+
+// webPort is where the servers of these tests answer.
+const webPort = 80
+
+// answersHTTP asks for a page once.
+func answersHTTP(ctx context.Context, at string) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at+"/", nil)
+	if err != nil {
+		return err
+	}
+	transport := &http.Transport{DisableKeepAlives: true} // without the machine's proxies
+	answer, err := transport.RoundTrip(request)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(io.Discard, answer.Body)
+	return errors.Join(err, answer.Body.Close())
 }

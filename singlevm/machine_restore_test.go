@@ -72,7 +72,7 @@ func TestMachineRestoredBackup(t *testing.T) {
 // named makes instances of a name that run.
 func (m *machine) named(ctx context.Context, c *client.Client, name string, count int) []api.Instance {
 	m.Helper()
-	made, err := c.CreateInstances(ctx, api.CreateInstances{Workload: probeImage, Count: count, Name: name})
+	made, err := c.CreateInstances(ctx, api.CreateInstances{Workload: busyboxWorkload, Count: count, Name: name})
 	if err != nil {
 		m.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func (m *machine) withVolume(ctx context.Context, c *client.Client, name string)
 	v, err := c.CreateVolume(ctx, api.CreateVolume{Name: name, SizeMiB: 1})
 	var made []api.Instance
 	if err == nil {
-		made, err = c.CreateInstances(ctx, api.CreateInstances{Workload: probeImage, Name: name, Volumes: []api.InstanceVolume{{Volume: v.ID, Target: "/data"}}})
+		made, err = c.CreateInstances(ctx, api.CreateInstances{Workload: busyboxWorkload, Name: name, Volumes: []api.InstanceVolume{{Volume: v.ID, Target: "/data"}}})
 	}
 	if err != nil {
 		m.Fatal(err)

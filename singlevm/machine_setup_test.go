@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ciaocloud/ciao/bat/outside"
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
@@ -133,19 +134,18 @@ func TestMachineOutsideAfterEngineRestart(t *testing.T) {
 	defer cancel()
 	m.must("setup")
 	made := m.create(ctx, m.user("blue"), 1)
-	away, err := newOutside()
+	away, err := outside.New()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer away.close()
+	defer away.Close()
 	reaches := func() bool {
-		_, err := m.probe().output(ctx, made[0], "timeout 3 wget -q -O - "+away.calls[0].url)
-		return err == nil
+		return execute(ctx, made[0], "sh", "-c", "timeout 3 wget -q -O - "+away.Ways[0].URL()) == nil
 	}
 	machinetest.Eventually(t, "the outside is reached", commandLimit, reaches)
 	machinetest.KillEngine(t)()
 	machinetest.Eventually(t, "the outside is reached after the engine was started again", commandLimit, reaches)
-	away.close()
+	require.NoError(t, away.Close())
 	m.cleanup()
 	m.restored("a restart of the engine and cleanup")
 }
@@ -216,15 +216,11 @@ func (m *machine) unchanged(ctx context.Context, c *client.Client, instances []a
 func (m *machine) resolves(ctx context.Context, instances []api.Instance) {
 	m.Helper()
 	machinetest.Eventually(m, "instances find each other by name", commandLimit, func() bool {
-		return m.probe().judge(ctx, instances[0], works("ping -c 1 -W 2 %s", instances[1].Name)) == nil
+		return execute(ctx, instances[0], "ping", "-c", "1", "-W", "2", instances[1].Name) == nil
 	})
 }
 
-func (m *machine) probe() prober {
-	m.Helper()
-	s, err := New(Config{Programs: m.programs})
-	if err != nil {
-		m.Fatal(err)
-	}
-	return prober{s.engine, s.scaled}
+// execute runs a command in a container through the engine, whatever state the cluster is in.
+func execute(ctx context.Context, in api.Instance, command ...string) error {
+	return exec.CommandContext(ctx, "docker", append([]string{"exec", container.Name(in.Node, in.ID)}, command...)...).Run()
 }

@@ -199,7 +199,7 @@ func (m *machine) configure(daemon, setting string) {
 // create asks for containers and waits until they run.
 func (m *machine) create(ctx context.Context, c *client.Client, count int) []api.Instance {
 	m.Helper()
-	made, err := c.CreateInstances(ctx, api.CreateInstances{Workload: probeImage, Count: count, Name: "machine"})
+	made, err := c.CreateInstances(ctx, api.CreateInstances{Workload: busyboxWorkload, Count: count, Name: "machine"})
 	if err == nil {
 		made, err = c.Wait(ctx, made, client.Active, nil)
 	}

@@ -107,8 +107,8 @@ func (v *volumesUnderKills) files(ctx context.Context) {
 	v.Helper()
 	v.upload("site", "controller", archived(v))
 	v.make(ctx, api.CreateVolume{Name: "files", Image: "site"}, "")
-	v.newInstance(ctx, probeImage, "launcher", api.InstanceVolume{Volume: "files", Target: "/files"})
-	v.delete(ctx, probeImage, "controller")
+	v.newInstance(ctx, busyboxWorkload, "launcher", api.InstanceVolume{Volume: "files", Target: "/files"})
+	v.delete(ctx, busyboxWorkload, "controller")
 	v.becomes(ctx, "files", cluster.VolumeAvailable)
 	v.make(ctx, api.CreateVolume{Name: "files-copy", Volume: "files"}, "launcher")
 	for _, name := range []string{"files", "files-copy"} {

@@ -22,6 +22,11 @@ const markLeftOut = "-"
 func (p *progress) step(name string, do func() error) error {
 	start := time.Now()
 	err := do()
+	return p.done(name, time.Since(start), err)
+}
+
+// done prints the line of a step that has ended.
+func (p *progress) done(name string, took time.Duration, err error) error {
 	mark := "✓"
 	switch {
 	case errors.Is(err, errLeftOut):
@@ -29,7 +34,7 @@ func (p *progress) step(name string, do func() error) error {
 	case err != nil:
 		mark = "✗"
 	}
-	fmt.Fprintf(p.out, "%s %-58s %6.2f s\n", mark, name, time.Since(start).Seconds())
+	fmt.Fprintf(p.out, "%s %-58s %6.2f s\n", mark, name, took.Seconds())
 	return err
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 	"github.com/ciaocloud/ciao/cluster/network/firewall"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Config says where the cluster is made, and from what.
@@ -229,19 +230,9 @@ func until(ctx context.Context, pause time.Duration, try func() error) (problem 
 		if err == nil || problem == nil || ctx.Err() == nil {
 			problem = err
 		}
-		if err == nil || !sleep(ctx, pause) {
+		if err == nil || wait.Sleep(ctx, pause) != nil {
 			return problem
 		}
-	}
-}
-
-// sleep returns false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver/container/localimage"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // busyboxImage is the image of the workloads that come with the program.
@@ -207,7 +208,7 @@ func (s *Setup) removeImage(ctx context.Context) error {
 		if err == nil || !exists(s.layout.importing()) || time.Now().After(patience) {
 			return nil
 		}
-		if !sleep(ctx, 50*time.Millisecond) {
+		if wait.Sleep(ctx, 50*time.Millisecond) != nil {
 			return ctx.Err()
 		}
 	}

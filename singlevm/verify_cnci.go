@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
+	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/ciaocloud/ciao/bat"
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
@@ -22,60 +25,109 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
 
-// returnLimit is how long a CNCI may take to serve again. Its agent restarts at once, and knows
-// from its disk what to do.
-const returnLimit = 90 * time.Second
+// recoveryLimit is how long a CNCI may take to notice a fault, or to recover from it.
+const recoveryLimit = 90 * time.Second
 
-// cnciReturns ends everything that runs in blue's CNCI and drops its rules, as a restart of
-// a machine would. The CNCI must serve again by itself.
-func (p *proof) cnciReturns(ctx context.Context) error {
-	one, err := p.cnci(ctx)
-	if err != nil {
-		return err
-	}
-	if err := p.killCNCI(ctx, one); err != nil {
-		return err
-	}
-	ways := []func(context.Context) error{p.cnciServes}
-	for _, e := range p.lent {
-		ways = append(ways, func(ctx context.Context) error { return p.answers(ctx, e) })
-	}
-	if len(p.machines) > 0 {
-		ways = append(ways, func(ctx context.Context) error { return p.loginFromOutside(ctx, p.machines[1]) })
-	}
-	err = forEach(ctx, ways, func(ctx context.Context, way func(context.Context) error) error {
-		return p.until(ctx, returnLimit, way)
+// cnciFaults breaks a tenant's CNCI in ways that only the host can.
+type cnciFaults struct {
+	setup  *Setup
+	t      *bat.T
+	tenant *bat.Tenant
+	server api.Instance
+	place  netip.AddrPort // the server's external IP and port
+}
+
+// connects reports whether the server takes a connection at its external IP within a second.
+func (f cnciFaults) connects(ctx context.Context) bool {
+	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", f.place.String())
+	return err == nil && conn.Close() == nil
+}
+
+// await waits until the external IP is in a state, with words in its reason, and until the server
+// is reached there.
+func (f cnciFaults) await(ctx context.Context, state cluster.ExternalIPState, words string) {
+	what := fmt.Sprintf("%s is %s (%q)", f.place.Addr(), state, words)
+	reachable := state == cluster.ExternalMapped || state == cluster.ExternalUnmapping
+	f.t.Poll(ctx, recoveryLimit, what, func(ctx context.Context) (bool, string) {
+		found, err := f.tenant.API.ExternalIP(ctx, f.place.Addr().String())
+		there := err == nil && found.State == state && strings.Contains(found.Reason, words)
+		return there && (!reachable || f.connects(ctx)), fmt.Sprintf("%s (%q), %v", found.State, found.Reason, err)
 	})
-	if err != nil {
-		return fmt.Errorf("blue's CNCI was killed, and does not serve as before: %w", err)
-	}
-	return nil
 }
 
-// cnci is the CNCI of blue's subnet.
-func (p *proof) cnci(ctx context.Context) (api.CNCI, error) {
-	all, err := p.blue.CNCIs(ctx)
-	if err == nil && len(all) != 1 {
-		err = fmt.Errorf("%w: blue has %d CNCIs, not one", cluster.ErrConflict, len(all))
+// detachFails keeps the CNCI's agent from writing its state, so that the external IP cannot be
+// detached. The cluster must say so, and detach it by itself once the agent can write again.
+func (f cnciFaults) detachFails(ctx context.Context) {
+	one := f.tenant.CNCI(ctx)
+	nodes, err := f.setup.identified()
+	f.t.Need(err, "list the nodes")
+	n, known := nodes[one.Node]
+	if !known {
+		f.t.Fatalf("the CNCI is on node %s, which is not on this machine", one.Node)
 	}
-	if err != nil {
-		return api.CNCI{}, err
+	// If the test ends early, it is removed with the CNCI.
+	obstacle := filepath.Join(launcher.InstancesDirectory(n.directory()), one.ID, "concentrator", cnci.NextStateFile)
+	f.t.Poll(ctx, recoveryLimit, "a directory takes the place of the agent's next state file", func(context.Context) (bool, string) {
+		err := os.Mkdir(obstacle, 0o700) // fails while the agent writes
+		return err == nil, fmt.Sprint(err)
+	})
+	f.t.Cleanup(func(context.Context) { _ = os.Remove(obstacle) }) // usually it is gone
+	_, err = f.tenant.API.DetachExternalIP(ctx, f.place.Addr().String())
+	f.t.Need(err, "detach %s", f.place.Addr())
+	f.await(ctx, cluster.ExternalUnmapping, cnci.NextStateFile)
+	f.t.Need(os.Remove(obstacle), "let the agent write again")
+	f.await(ctx, cluster.ExternalReserved, "")
+	if f.connects(ctx) {
+		f.t.Fatalf("%s is detached and still answers", f.place)
 	}
-	return all[0], nil
 }
 
-// killCNCI freezes what runs in a CNCI, drops the CNCI's rules, and then kills, so that
-// nothing makes the rules again.
-func (p *proof) killCNCI(ctx context.Context, one api.CNCI) error {
+// addressInUse attaches the external IP while the host uses it on the underlay. The cluster must
+// leave it alone, say so, and take it when it is free.
+func (f cnciFaults) addressInUse(ctx context.Context) {
+	giveBack, err := takeAddress(f.place.Addr())
+	f.t.Need(err, "use the external IP on the host")
+	func() {
+		defer func() { f.t.Need(giveBack(), "free the external IP") }()
+		_, err = f.tenant.API.AttachExternalIP(ctx, f.place.Addr().String(), f.server.ID)
+		f.t.Need(err, "attach %s", f.place.Addr())
+		f.await(ctx, cluster.ExternalFailed, "in use on the underlay")
+	}()
+	f.await(ctx, cluster.ExternalMapped, "")
+}
+
+// takeAddress gives this machine's link on the underlay another address, until it is given back.
+func takeAddress(address netip.Addr) (giveBack func() error, err error) {
+	host, err := netlink.LinkByName(underlayHost)
+	if err != nil {
+		return nil, fmt.Errorf("find %s: %w", underlayHost, err)
+	}
+	own, err := netlink.ParseAddr(address.String() + "/32")
+	if err == nil {
+		err = netlink.AddrReplace(host, own)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("give %s the address %s: %w", underlayHost, address, err)
+	}
+	return func() error {
+		if err := netlink.AddrDel(host, own); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
+			return fmt.Errorf("take %s from %s: %w", address, underlayHost, err)
+		}
+		return nil
+	}, nil
+}
+
+// kill ends all processes of the CNCI and drops its rules, as a reboot would. It freezes them
+// first, so that they cannot restore the rules.
+func (f cnciFaults) kill(ctx context.Context) {
+	one := f.tenant.CNCI(ctx)
 	spaces := spacesOf(one.Node)
-	if err := spaces.Signal(one.ID, unix.SIGSTOP); err != nil {
-		return err
-	}
+	f.t.Need(spaces.Signal(one.ID, unix.SIGSTOP), "freeze the CNCI")
 	err := dropRules(spaces.Path(one.ID))
-	if err == nil && p.answers(ctx, p.lent[0]) == nil {
-		err = fmt.Errorf("%w: %s answers, although the CNCI has no rules any more", cluster.ErrConflict, p.lent[0].address)
+	if err == nil && f.connects(ctx) {
+		err = fmt.Errorf("%w: %s answers, although the CNCI has no rules", cluster.ErrConflict, f.place)
 	}
-	return errors.Join(err, spaces.Signal(one.ID, unix.SIGKILL))
+	f.t.Need(errors.Join(err, spaces.Signal(one.ID, unix.SIGKILL)), "kill the CNCI")
 }
 
 // dropRules removes the tables of a CNCI, which must have some.
@@ -101,82 +153,14 @@ func dropRules(path string) error {
 	})
 }
 
-// lease has a container ask for an address, and print what it is lent: its own is not changed.
-const lease = `printf '#!/bin/sh\n[ "$1" = bound ] && echo $ip; exit 0\n' >/tmp/lease && chmod +x /tmp/lease && udhcpc -f -n -q -t 3 -T 1 -i eth0 -s /tmp/lease 2>/dev/null`
-
-// cnciServes asks the CNCI for a name and for the address of a container.
-func (p *proof) cnciServes(ctx context.Context) error {
-	from, other := p.blues[0], p.blues[1]
-	return p.probe.judge(ctx, from,
-		works("%s nslookup %s %s | grep -wF %s", p.probe.within(2*time.Second), other.Name, subnet(from.Addresses[0]).Addr().Next(), other.Addresses[0]),
-		works("{ %s; } | grep -xF %s", lease, from.Addresses[0]))
-}
-
-// detachFails breaks the disk of the agent of blue's CNCI. Then an external IP cannot be detached:
-// the cluster must say so, and the instance stays reachable. When the disk works again, the cluster
-// must detach the address by itself.
-func (p *proof) detachFails(ctx context.Context, e external) error {
-	one, err := p.cnci(ctx)
-	if err != nil {
-		return err
-	}
-	clear, err := p.obstruct(ctx, one)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(p.detachIsToldToFail(ctx, e), clear()); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, p.setup.scaled(returnLimit))
-	defer cancel()
-	_, err = p.blue.AwaitExternalIP(ctx, e.address.String(), cluster.ExternalReserved)
-	return err
-}
-
-func (p *proof) detachIsToldToFail(ctx context.Context, e external) error {
-	if _, err := p.blue.DetachExternalIP(ctx, e.address.String()); err != nil {
-		return err
-	}
-	err := p.until(ctx, returnLimit, func(ctx context.Context) error {
-		count, err := reasons(ctx, p.blue, client.EventFilter{})
-		if err == nil && count["UnmappingFailed"] != 1 {
-			err = fmt.Errorf("%w: %s cannot be detached, and %d events tell of it, not one", cluster.ErrConflict, e.address, count["UnmappingFailed"])
+// checkEvents expects one event for each failure, and none because the CNCI was killed.
+func (f cnciFaults) checkEvents(ctx context.Context) {
+	attached, err := f.tenant.API.ExternalIPs(ctx)
+	f.t.Need(err, "list external IPs")
+	count := f.tenant.Reasons(ctx, client.EventFilter{})
+	for reason, want := range map[string]int{"Mapped": len(attached) + 1, "Unmapped": 1, "MappingFailed": 1, "UnmappingFailed": 1} {
+		if count[reason] != want {
+			f.t.Errorf("there are %d events %s, expected %d", count[reason], reason, want)
 		}
-		return err
-	})
-	if err != nil {
-		return err
 	}
-	found, err := p.blue.ExternalIP(ctx, e.address.String())
-	if err != nil {
-		return err
-	}
-	if found.State != cluster.ExternalUnmapping || !strings.Contains(found.Reason, cnci.NextStateFile) {
-		return fmt.Errorf("%w: %s cannot be detached, and is %s: %q", cluster.ErrConflict, e.address, found.State, found.Reason)
-	}
-	return p.answers(ctx, e)
-}
-
-// obstruct puts a directory in the place of the agent's state file, until it is cleared. It goes
-// with the CNCI in any case.
-func (p *proof) obstruct(ctx context.Context, one api.CNCI) (clear func() error, err error) {
-	nodes, err := p.setup.identified()
-	if err != nil {
-		return nil, err
-	}
-	n, known := nodes[one.Node]
-	if !known {
-		return nil, fmt.Errorf("%w: blue's CNCI is on node %s, which is not of this machine", cluster.ErrNotFound, one.Node)
-	}
-	obstacle := filepath.Join(launcher.InstancesDirectory(n.directory()), one.ID, "concentrator", cnci.NextStateFile)
-	put := func(context.Context) error { return os.Mkdir(obstacle, 0o700) }
-	if err := p.until(ctx, returnLimit, put); err != nil { // it waits for a write that is under way
-		return nil, fmt.Errorf("obstruct the agent of CNCI %s: %w", one.ID, err)
-	}
-	return func() error {
-		if err := os.Remove(obstacle); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("clear the way of the agent of CNCI %s: %w", one.ID, err)
-		}
-		return nil
-	}, nil
 }

@@ -44,6 +44,27 @@ func (s *Setup) makeDebian(ctx context.Context) error {
 	return err
 }
 
+// provideDebian gives the cluster the image and the workload debian-12, unless it has them.
+func (s *Setup) provideDebian(ctx context.Context, operator *client.Client) error {
+	found, err := operator.Image(ctx, debianImage)
+	if err == nil && found.State == cluster.ImageActive {
+		if _, err = operator.Workload(ctx, debianImage); err == nil {
+			return nil
+		}
+	}
+	if err != nil && !errors.Is(err, cluster.ErrNotFound) {
+		return err
+	}
+	if err := s.makeDebian(ctx); err != nil {
+		return err
+	}
+	s.progress.say("  uploading the image")
+	if _, err := s.layout.upload(ctx, operator, debianImage, s.disks[debianImage]); err != nil {
+		return err
+	}
+	return s.makeWorkloads(ctx, operator)
+}
+
 // makeDisk makes an image and reports its progress.
 func (s *Setup) makeDisk(ctx context.Context, name string, by func(*image.Store, image.Report) (image.Image, error)) error {
 	store, err := image.Open("")

@@ -35,15 +35,26 @@ type Server struct {
 	Ways []Way    // that the machine's kernel can use
 	Own  []string // URLs where the machine itself serves the same, at its end of the link
 
-	name, link string
-	http       *http.Server
-	space      *os.File
+	http  *http.Server
+	space *os.File
 }
 
-// New makes a server in a namespace with a name, and the machine's link to it. It replaces the link
-// of one that was killed.
-func New(name, link string, ways []Way) (*Server, error) {
-	s := &Server{name: name, link: link, http: &http.Server{ReadHeaderTimeout: 5 * time.Second, Handler: http.HandlerFunc(answer)}}
+// The names of what New makes.
+const (
+	namespace = "bat-outside"
+	link      = "batoutside"
+)
+
+// ways are a part of TEST-NET-3 (RFC 5737), and one of IPv6's range for documentation (RFC 3849).
+var ways = []Way{
+	{Machine: netip.MustParsePrefix("203.0.113.129/30"), Server: netip.MustParsePrefix("203.0.113.130/30")},
+	{Machine: netip.MustParsePrefix("2001:db8:cb00:71ff::1/64"), Server: netip.MustParsePrefix("2001:db8:cb00:71ff::2/64")},
+}
+
+// New makes the server, and the machine's link to it. A machine has one at a time: New replaces
+// what a killed program left.
+func New() (*Server, error) {
+	s := &Server{http: &http.Server{ReadHeaderTimeout: 5 * time.Second, Handler: http.HandlerFunc(answer)}}
 	_, err := os.Stat("/proc/sys/net/ipv6")
 	for _, way := range ways {
 		if err == nil || way.Server.Addr().Is4() {
@@ -66,14 +77,14 @@ func answer(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) make() (err error) {
-	if err := removeLink(s.link); err != nil {
+	if err := Remove(); err != nil {
 		return err
 	}
-	if s.space, err = netns.Make(s.name, func(*os.File) error { return nil }); err != nil {
+	if s.space, err = netns.Make(namespace, func(*os.File) error { return nil }); err != nil {
 		return err
 	}
 	attributes := netlink.NewLinkAttrs()
-	attributes.Name = s.link
+	attributes.Name = link
 	near := &netlink.Veth{LinkAttrs: attributes, PeerName: "eth0", PeerNamespace: netlink.NsFd(int(s.space.Fd()))}
 	if err := netlink.LinkAdd(near); err != nil {
 		return err
@@ -148,7 +159,16 @@ func (s *Server) Close() error {
 	if s.space != nil {
 		err = errors.Join(err, s.space.Close())
 	}
-	return errors.Join(err, removeLink(s.link), netns.Remove(s.name))
+	return errors.Join(err, Remove())
+}
+
+// Remove removes the namespace and the link of a server, if there are any.
+func Remove() error {
+	err := removeLink(link)
+	if _, missing := os.Stat(netns.Path(namespace)); missing == nil {
+		err = errors.Join(err, netns.Remove(namespace))
+	}
+	return err
 }
 
 func removeLink(name string) error {

@@ -202,3 +202,19 @@ func withNotRun(outcomes []bat.Outcome, tests []entry) []bat.Outcome {
 	}
 	return all
 }
+
+// Run runs the tests whose SUITE/NAME matches a pattern, for a program that reports by itself: it
+// calls ended for each, never concurrently. All run at once, except those that must run alone.
+func Run(ctx context.Context, judged *bat.Cluster, suites []bat.Suite, pattern string, ended func(bat.Outcome)) error {
+	tests, err := choice{pattern: pattern}.from(suites)
+	if err != nil {
+		return err
+	}
+	run(ctx, judged, tests, options{limit: bat.DefaultTimeout, scale: judged.TimeScale, parallel: len(tests) + 1}, callback(ended))
+	return nil
+}
+
+type callback func(bat.Outcome)
+
+func (callback) began(entry)           {}
+func (c callback) ended(o bat.Outcome) { c(o) }

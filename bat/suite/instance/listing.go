@@ -166,7 +166,7 @@ func twenty(ctx context.Context, t *bat.T) {
 func counts(ctx context.Context, t *bat.T) {
 	tenant := t.Tenant(ctx)
 	tenant.Sleepers(ctx, "first") // its CNCI counts, too, and is there before
-	others(ctx, t)
+	t.OrphanedCNCIsGone(ctx)      // they hold memory of their nodes
 	before := t.ReadyNode(ctx)
 	workload := t.Sleeper("here")
 	workload.Requirements.Node = before.ID
@@ -188,25 +188,4 @@ func counts(ctx context.Context, t *bat.T) {
 	await("after a stop", 3, 2, 3*each)
 	tenant.Delete(ctx, created...)
 	await("after the delete", 0, 0, 0)
-}
-
-// others waits until the CNCIs of tenants that tests before have removed are gone, too: they hold
-// memory of their nodes.
-func others(ctx context.Context, t *bat.T) {
-	t.Until(ctx, bat.SettleTime, "the CNCIs of removed tenants are gone", func(ctx context.Context) (bool, string) {
-		tenants, err := t.Cluster.Operator.Tenants(ctx)
-		if err != nil {
-			return false, err.Error()
-		}
-		cncis, err := t.Cluster.Operator.CNCIs(ctx)
-		if err != nil {
-			return false, err.Error()
-		}
-		for _, cnci := range cncis {
-			if !slices.ContainsFunc(tenants, func(t api.Tenant) bool { return t.ID == cnci.Tenant }) {
-				return false, "CNCI " + cnci.ID + " is " + string(cnci.State)
-			}
-		}
-		return true, ""
-	})
 }

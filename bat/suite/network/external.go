@@ -50,12 +50,7 @@ func externalIPOf(ctx context.Context, t *bat.T, family func(netip.Addr) bool) {
 	t.Need(err, "detach %s", lent.Address)
 	blue.ExternalIPIn(ctx, lent, cluster.ExternalReserved)
 	green.Probe(ctx, bat.Step{Name: "detached, it is not reached", Script: fmt.Sprintf("! reaches %s %d && ! ping -c 1 -W 1 %s", lent.Address, webPort, lent.Address)})
-	all, err := blue.API.Events(ctx, client.EventFilter{})
-	t.Need(err, "list events")
-	events := map[string]int{}
-	for _, event := range all {
-		events[event.Reason]++
-	}
+	events := blue.Reasons(ctx, client.EventFilter{})
 	if events["Mapped"] != 1 || events["Unmapped"] != 1 {
 		t.Errorf("%d events Mapped and %d Unmapped, expected one of each", events["Mapped"], events["Unmapped"])
 	}

@@ -5,6 +5,7 @@ package network
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/ciaocloud/ciao/bat"
 	"github.com/ciaocloud/ciao/cluster"
@@ -20,6 +21,15 @@ func Suite() bat.Suite {
 			Description: "A container looks at its link, address and route, and pings its gateway and its neighbour by address as its first actions; then by name, and asks for the neighbour's MAC.",
 			Expected:    "One link with the listed address; both answer at once; the name answers; the MAC is the listed one.",
 			Run:         neighbours,
+		},
+		{
+			Name:        "Kinds",
+			Summary:     "Containers, processes and VMs of a tenant share one network, and no other tenant's.",
+			Description: "Starts two containers, a process and two VMs, and more instances of a second tenant. Each kind pings the others and an address that only the second tenant uses. Attaches external IPs. On the cluster's own machine, logs in to the VMs and connects to a published port. Deletes all.",
+			Expected:    "The tenants have the same IPv4 addresses and different IPv6 addresses; only a tenant's own instances answer it; the process is not root; ports, external IPs and logins lead to their instances; each instance leaves one event Deleted, and nothing counts towards a quota.",
+			Timeout:     6 * time.Minute,
+			Kind:        cluster.KindVM,
+			Run:         everyKind,
 		},
 		{
 			Name:        "IPv6",
@@ -46,7 +56,7 @@ func Suite() bat.Suite {
 			Name:        "Outside",
 			Summary:     "Instances reach the outside, behind their CNCI's address.",
 			Description: "Connects to --outside HOST:PORT; without it, where the cluster is on this machine, fetches 4 MiB by IPv4 and by IPv6 from a server in a namespace beyond the machine that has no way back to tenants' addresses.",
-			Expected:    "Connected; every byte arrives; the server sees the machine's address. Where the underlay has no IPv6, nobody comes by that.",
+			Expected:    "Connected; every byte arrives; the server sees the machine's address, where the machine itself does not answer. Where the underlay has no IPv6, nobody comes by that.",
 			Run:         reachesOutside,
 		},
 		{

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/netip"
 	"os"
 	"strings"
 
@@ -25,14 +24,7 @@ func reachesOutside(ctx context.Context, t *bat.T) {
 	t.Tenant(ctx).Probe(ctx, bat.Step{Name: t.Cluster.Outside + " is reached", Script: fmt.Sprintf("within 5 reaches '%s' '%s'", host, port)})
 }
 
-// far are the ways to the place beyond the machine: a part of TEST-NET-3 (RFC 5737), and one of
-// IPv6's range for documentation (RFC 3849).
-var far = []outside.Way{
-	{Machine: netip.MustParsePrefix("203.0.113.129/30"), Server: netip.MustParsePrefix("203.0.113.130/30")},
-	{Machine: netip.MustParsePrefix("2001:db8:cb00:71ff::1/64"), Server: netip.MustParsePrefix("2001:db8:cb00:71ff::2/64")},
-}
-
-// farSize is how much an instance fetches from there.
+// farSize is how much an instance fetches from outside.
 const farSize = 4 << 20
 
 // fromOutside has an instance fetch from a server beyond this machine, by each family that the
@@ -42,8 +34,7 @@ func fromOutside(ctx context.Context, t *bat.T) {
 		t.Skipf("no destination outside is known: name one with --outside HOST:PORT (as root on the cluster's own machine one is made)")
 	}
 	_, own6 := underlay6(ctx, t)
-	space := t.Name("outside")
-	server, err := outside.New(space, "bat"+space[len(space)-8:], far) // names of links have at most 15 bytes
+	server, err := outside.New()
 	t.Need(err, "make a place outside")
 	t.Cleanup(func(context.Context) {
 		if err := server.Close(); err != nil {
@@ -61,6 +52,10 @@ func fromOutside(ctx context.Context, t *bat.T) {
 			bat.Works(fmt.Sprintf("%s outside is reached", address), fmt.Sprintf("reaches %s 80", address)),
 			bat.Step{Name: "the server there sees the machine's address", Script: fmt.Sprintf(`[ "$(timeout 10 wget -q -O - %s)" = %s ]`, way.URL(), way.Machine.Addr())},
 			bat.Step{Name: "4 MiB arrive", Script: fmt.Sprintf(`[ "$(timeout 30 wget -q -O - %s%d | wc -c)" = %[2]d ]`, way.URL(), farSize)})
+	}
+	// The machine has had its end of the link for a moment only, and serves there, too.
+	for _, url := range server.Own {
+		steps = append(steps, bat.Refused("the machine's new address is closed: "+url, "timeout $patience wget -q -O /dev/null "+url))
 	}
 	t.Tenant(ctx).Probe(ctx, steps...)
 }

@@ -111,11 +111,7 @@ func refusal(ctx context.Context, t *bat.T) {
 		if left := tenant.List(ctx); len(left) != 0 {
 			t.Errorf("%s: %d instances are left of a refused request", name, len(left))
 		}
-		for what, used := range tenant.Usage(ctx) {
-			if used != 0 {
-				t.Errorf("%s: %g of %s are used after a refused request", name, used, what)
-			}
-		}
+		tenant.UsesNothing(ctx, "after a request beyond the quota of "+name)
 		tenant.Limit(ctx, name, "unlimited")
 	}
 	tenant.Event(ctx, "QuotaRefused")

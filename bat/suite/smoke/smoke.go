@@ -98,9 +98,5 @@ func twoTenants(ctx context.Context, t *bat.T) {
 	if left := blue.List(ctx); len(left) != 0 {
 		t.Errorf("%d instances are left after all were deleted", len(left))
 	}
-	for name, used := range blue.Usage(ctx) {
-		if used != 0 {
-			t.Errorf("%g of %s are still counted as used after all was deleted", used, name)
-		}
-	}
+	blue.UsesNothing(ctx, "after all was deleted")
 }

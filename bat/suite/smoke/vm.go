@@ -2,7 +2,6 @@ package smoke
 
 import (
 	"context"
-	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"net"
@@ -10,9 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
-
-	"golang.org/x/crypto/ssh"
 
 	"github.com/ciaocloud/ciao/bat"
 	"github.com/ciaocloud/ciao/cluster"
@@ -31,11 +27,11 @@ func machine(ctx context.Context, t *bat.T) {
 		t.Skipf("no node runs virtual machines, or there is no public workload whose image they could have")
 	}
 	tenant := t.Tenant(ctx)
-	kept, given, stranger := newKey(t), newKey(t), newKey(t)
-	_, err := tenant.API.CreateSSHKey(ctx, api.CreateSSHKey{Name: "kept", Key: line(kept)})
+	kept, given, stranger := t.Key("root"), t.Key("root"), t.Key("root")
+	_, err := tenant.API.CreateSSHKey(ctx, api.CreateSSHKey{Name: "kept", Key: kept.Public()})
 	t.Need(err, "keep a key")
 	recipe := t.Cluster.SleeperOf(cluster.KindVM, "guest")
-	recipe.SSHKeys = []string{line(given)}
+	recipe.SSHKeys = []string{given.Public()}
 	recipe.Ports = []api.PortSpec{{Port: sshPort}, {Port: sshPort, Address: cluster.AtExternalIP, Published: freePort}}
 	tenant.Workload(ctx, recipe)
 	t.Ciao(ctx, tenant.ID, "create", "instance", "guest", "--name", "guest", "--ssh-key", "kept", "--wait").Works(t, "create a machine with a kept key")
@@ -53,12 +49,10 @@ func machine(ctx context.Context, t *bat.T) {
 	guest = tenant.Get(ctx, guest.ID)
 	all := places(t, guest, lent)
 	for _, place := range all {
-		if said := letsIn(ctx, t, place, "the kept key", kept); said != guest.Name {
-			t.Errorf("at %s it says that it is %q, not %s", place, said, guest.Name)
-		}
+		t.Login(ctx, kept, place, guest)
 	}
-	letsIn(ctx, t, all[0], "the workload's key", given)
-	if _, err := login(ctx, all[0], stranger); !refusedKey(err) {
+	t.Login(ctx, given, all[0], guest)
+	if _, err := stranger.Run(ctx, all[0], "hostname"); !refusedKey(err) {
 		t.Errorf("a key that nobody was given ends with %v, expected to be refused", err)
 	}
 	console(ctx, t, tenant, guest)
@@ -108,59 +102,6 @@ func places(t *bat.T, guest api.Instance, lent netip.Addr) []string {
 		t.Errorf("the machine is reached at %v, expected %d places", all, want)
 	}
 	return all
-}
-
-func newKey(t *bat.T) ssh.Signer {
-	_, private, err := ed25519.GenerateKey(nil)
-	t.Need(err, "make a key")
-	key, err := ssh.NewSignerFromKey(private)
-	t.Need(err, "make a key")
-	return key
-}
-
-func line(key ssh.Signer) string {
-	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key.PublicKey())))
-}
-
-// letsIn logs in as soon as the guest's SSH server is up, and returns the name that the machine has
-// for itself.
-func letsIn(ctx context.Context, t *bat.T, place, name string, key ssh.Signer) (said string) {
-	t.Until(ctx, bat.LaunchTime, name+" is let in at "+place, func(ctx context.Context) (bool, string) {
-		var err error
-		if said, err = login(ctx, place, key); err == nil {
-			return true, ""
-		}
-		return false, err.Error()
-	})
-	return said
-}
-
-// loginTime is the limit of one login to an emulated machine.
-const loginTime = 30 * time.Second
-
-// login asks a machine for its name.
-func login(ctx context.Context, place string, key ssh.Signer) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, loginTime)
-	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", place)
-	if err != nil {
-		return "", err
-	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	connection, channels, requests, err := ssh.NewClientConn(conn, place, &ssh.ClientConfig{
-		User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(key)},
-		HostKeyCallback: ssh.InsecureIgnoreHostKey(), // the machine has just made its key
-	})
-	if err != nil {
-		return "", err
-	}
-	session, err := ssh.NewClient(connection, channels, requests).NewSession()
-	if err != nil {
-		return "", err
-	}
-	said, err := session.Output("hostname")
-	return strings.TrimSpace(string(said)), err
 }
 
 // refusedKey says whether a server answered, and did not let the key in.
