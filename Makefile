@@ -47,7 +47,7 @@ singlevm: deps build ## Bring a real cluster up on this machine and prove that i
 	@$(SUDO) bin/singlevm verify
 
 .PHONY: bat
-bat: build ## Run the acceptance suite against the cluster that singlevm set up
+bat: build test-images ## Run the acceptance suite against the cluster that singlevm set up
 	@$(SUDO) bin/bat
 
 .PHONY: ciao-vm

@@ -27,10 +27,10 @@ record-release: ## Add the commands, routes and Go names of this commit to what 
 	@for package in $(PUBLIC); do $(APIDIFF) -w $(EXPORT); done
 
 # For a lane that mostly waits, beside one that mostly computes.
-SIDE_BY_SIDE = --no-print-directory -j2 -o build -o bin/testmachine
+SIDE_BY_SIDE = --no-print-directory -j2 -o build -o bin/testmachine -o test-images
 
 .PHONY: test
-test: deps build bin/testmachine ## Prove the main things in a few minutes; your Docker Engine and clusters are left alone
+test: deps build bin/testmachine test-images ## Prove the main things in a few minutes; your Docker Engine and clusters are left alone
 	@$(MAKE) $(SIDE_BY_SIDE) test-code test-cluster
 	@printf '%s\n' '' \
 	  'Proven: the code of every package; and a real cluster, in which containers, processes and virtual' \
@@ -39,7 +39,7 @@ test: deps build bin/testmachine ## Prove the main things in a few minutes; your
 	  'nodes, killed daemons, chaos, full disks, development VMs, Ceph and fuzzing; docs/develop/testing.md has the times.'
 
 .PHONY: test-all
-test-all: check test-race test-machine test-vm ## Prove what `make test` leaves out
+test-all: check test-race test-bat test-machine test-vm ## Prove what `make test` leaves out
 	@$(MAKE) $(SIDE_BY_SIDE) test-ceph test-fuzz
 
 # Tests run on a machine of their own, with a network and a Docker Engine that nobody else uses (internal/testmachine). It has no way
@@ -48,6 +48,11 @@ test-all: check test-race test-machine test-vm ## Prove what `make test` leaves 
 bin/testmachine:
 	@$(GO) build $(QUICK) -o bin/ ./internal/testmachine
 	@$(GO) list -deps -test ./... >/dev/null
+
+# A test machine has no network, so the images of real programs are built into the cache first.
+.PHONY: test-images
+test-images: build
+	@bin/bat --build-images >/dev/null
 
 # The tests are root's, but go(1) is yours, and so is what it keeps.
 OWN = $(SUDO) bin/testmachine --caller
@@ -59,7 +64,7 @@ PACKAGES = ./...
 LONGEST = ./cluster/network/kernel ./cluster/driver/vm ./cluster/driver/container ./ssntp ./cluster/simulation ./cluster/store/etcdembed ./cluster/store/etcdstore ./cluster/storage/local
 
 .PHONY: test-code
-test-code: bin/testmachine ## Test every package
+test-code: bin/testmachine test-images ## Test every package
 	@$(CODE) $(LONGEST) $(PACKAGES)
 
 # Most tests of these packages are about the kernel or another program. What is concurrent in them
@@ -74,7 +79,7 @@ RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(CODE) -race -p 4
 
 # Most tests wait more than they compute: several packages at a time keep two processors busy.
 .PHONY: test-race
-test-race: bin/testmachine ## Test the packages with the race detector
+test-race: bin/testmachine test-images ## Test the packages with the race detector
 	@$(RACE) -short $$($(GO) list ./... | grep -vE '/($(ADAPTERS)|$(SEQUENTIAL))$$')
 	@$(RACE) -run '$(CONTRACTS)' $$($(GO) list ./... | grep -E '/($(ADAPTERS))$$')
 
@@ -87,9 +92,13 @@ DEBIAN = ^TestMachineProvesDebian$$
 test-cluster: build bin/testmachine ## Set a cluster up, have it prove all that it is for, and remove it without a trace
 	@$(MACHINE) -run '$(MAIN)' ./singlevm
 
+.PHONY: test-bat
+test-bat: build bin/testmachine test-images ## Run the whole acceptance suite on a cluster of three nodes
+	@$(MACHINE) -run '^TestMachineAcceptance$$' ./bat
+
 .PHONY: test-machine
-test-machine: build bin/testmachine ## Test clusters: whole acceptance suite, several nodes, bad input, killed daemons, full disks, chaos
-	@$(MACHINE) -short -p 2 -parallel 2 -run '^TestMachine' -skip '$(MAIN)|$(DEBIAN)' ./singlevm ./bat ./cluster/install
+test-machine: build bin/testmachine test-images ## Test clusters: several nodes, bad input, killed daemons, full disks, chaos
+	@$(MACHINE) -short -p 2 -parallel 2 -run '^TestMachine' -skip '$(MAIN)|$(DEBIAN)' ./singlevm ./cluster/install
 
 # The race detector takes too much memory and time for these.
 .PHONY: test-fuzz
