@@ -27,12 +27,15 @@ func (d *Driver) Clean(ctx context.Context) error {
 	}
 	errs := make([]error, len(found))
 	d.each(len(found), func(i int) {
-		errs[i] = d.remove(ctx, found[i].Labels[LabelInstance], found[i].ID, found[i].State == container.StateRunning)
+		errs[i] = d.remove(ctx, found[i].Labels[LabelInstance], found[i].ID, found[i].State == container.StateRunning, withVolumes)
 	})
 	if err := errors.Join(errs...); err != nil {
 		return classify("remove the containers of this node", err)
 	}
 	if err := d.endNetworks(ctx); err != nil {
+		return err
+	}
+	if err := d.forgetAllKept(ctx); err != nil {
 		return err
 	}
 	if err := d.dropAll(ctx); err != nil {

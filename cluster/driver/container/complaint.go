@@ -2,12 +2,8 @@ package container
 
 import (
 	"bytes"
-	"fmt"
 	"io"
-	"regexp"
 	"strings"
-
-	"github.com/ciaocloud/ciao/cluster"
 )
 
 // complaint is the output of a command. If a command cannot begin, the engine writes the reason
@@ -57,23 +53,4 @@ func (c *complaint) judge(code int, errors io.Writer) (int, error) {
 	}
 	_, err := io.WriteString(errors, text+"\n")
 	return code, err
-}
-
-// notThere is runc's complaint about a container's program, at the end of the engine's long one.
-var notThere = regexp.MustCompile(`exec: (".*"): (?:executable file not found|stat .*: no such file)`)
-
-// missingProgram says in a user's words that a container's program is missing; nil for any other
-// result of a start.
-func missingProgram(err error) error {
-	if err == nil {
-		return nil
-	}
-	found := notThere.FindStringSubmatch(err.Error())
-	switch {
-	case found == nil:
-		return nil
-	case strings.Contains(found[1], " "):
-		return fmt.Errorf("%w: its image has no program %s; write each word of the command as an item of its own, or begin it with sh, -c", cluster.ErrInvalid, found[1])
-	}
-	return fmt.Errorf("%w: its image has no program %s; correct the workload's command or entrypoint", cluster.ErrInvalid, found[1])
 }

@@ -1,7 +1,6 @@
 package container
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,10 +12,11 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Create makes the container, or brings an existing one to the wanted generation, for which it
-// stops an older generation. With image and network in place that is a single call of the engine.
+// stops an older generation.
 func (d *Driver) Create(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
 	if err := check(instance); err != nil {
 		return err
@@ -24,52 +24,86 @@ func (d *Driver) Create(ctx context.Context, instance driver.Instance, progress 
 	if progress == nil {
 		progress = func(string, string) {}
 	}
-	network, err := d.network(ctx, instance.ID)
-	if err != nil {
-		return err
+	err := d.create(ctx, instance, progress)
+	if errors.Is(err, cluster.ErrNoCapacity) && d.holdsData(ctx, instance) {
+		// ErrNoCapacity would send the instance to another node, without its files.
+		return fmt.Errorf("%w: %w", cluster.ErrUnavailable, err)
 	}
-	progress("create", "making the container")
-	from, err := d.imageOf(ctx, instance)
-	if err != nil {
-		return err
+	return err
+}
+
+// holdsData says whether the engine may have files that the instance wrote.
+func (d *Driver) holdsData(ctx context.Context, instance driver.Instance) bool {
+	if instance.Generation == 1 {
+		return false
+	}
+	found, known, err := d.inspect(ctx, instance.ID)
+	if err != nil || known && !isProbe(found) {
+		return true
+	}
+	from, err := d.keptSource(ctx, instance.ID)
+	return err != nil || from.isKept
+}
+
+func (d *Driver) create(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
+	doing := "create the container of instance " + instance.Name
+	if err := d.awaitPending(ctx, instance.ID); err != nil {
+		return classify(doing, err)
 	}
 	for {
-		err := d.fill(ctx, instance, from, progress)
-		if err == nil {
-			err = d.make(ctx, instance, from, network)
+		network, err := d.network(ctx, instance.ID)
+		if err != nil {
+			return err
 		}
-		switch {
-		case cerrdefs.IsNotFound(err):
-			if err := d.fetch(ctx, instance, progress); err != nil {
-				return fmt.Errorf("image %s: %w", instance.Spec.Image, err)
-			}
-		case cerrdefs.IsConflict(err):
-			known, err := d.adopt(ctx, instance, network)
-			if errors.Is(err, errRemade) {
-				return d.Create(ctx, instance, progress)
-			}
-			if known || err != nil {
-				return err
-			}
-			// The engine is still creating or removing the container with that name.
-			if err := driver.Pause(ctx, 50*time.Millisecond); err != nil {
-				return classify("wait for the name of the container of instance "+instance.Name, err)
-			}
-		default:
-			return classify("create the container of instance "+instance.Name, err)
+		progress("create", "making the container")
+		if adopted, err := d.adopt(ctx, instance, network); adopted || err != nil {
+			return err
+		}
+		from, err := d.sourceOf(ctx, instance, progress)
+		if err != nil {
+			return err
+		}
+		// After a conflict the engine is still creating or removing a container with that name. An
+		// image that is not found was removed with another instance a moment ago.
+		err = d.make(ctx, instance, from, network, progress)
+		if !cerrdefs.IsConflict(err) && !cerrdefs.IsNotFound(err) {
+			return classify(doing, err)
+		}
+		if waited := wait.Sleep(ctx, 50*time.Millisecond); waited != nil {
+			return classify(doing, errors.Join(err, waited))
 		}
 	}
 }
 
 // make has the engine create the instance's container.
-func (d *Driver) make(ctx context.Context, instance driver.Instance, from, on string) error {
+func (d *Driver) make(ctx context.Context, instance driver.Instance, from source, on string, progress func(step, message string)) error {
+	reference, mounts, err := d.prepare(ctx, instance, from, progress)
+	if err != nil {
+		return err
+	}
+	if reference != from.reference || from.isKept {
+		if err := d.dropSuperseded(ctx, instance.ID); err != nil {
+			return err
+		}
+	}
+	host := hostConfig(instance, on)
+	host.Mounts = mounts
 	networks := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{on: endpoint(instance, "")}}
-	return d.request(ctx, instance.ID, d.engineConfig(instance, from), hostConfig(instance, on), networks)
+	return d.request(ctx, instance.ID, d.engineConfig(instance, reference), host, networks)
 }
 
-// request sends a create to the engine. The engine finishes it even if the caller leaves, and shows
-// the container only then. So the call continues without its caller, and a Delete waits for it.
+// request sends a create to the engine.
 func (d *Driver) request(ctx context.Context, id string, config *container.Config, host *container.HostConfig, networks *network.NetworkingConfig) error {
+	return d.complete(ctx, id, slowCall, func(ctx context.Context) error {
+		_, err := d.engine.ContainerCreate(ctx, config, host, networks, nil, d.name(id))
+		return err
+	})
+}
+
+// complete makes a call that creates a container or an image. The engine finishes such a call even
+// if the caller leaves, and shows the result only then. So the call continues without its caller,
+// and the instance's next Create or Delete waits for it.
+func (d *Driver) complete(ctx context.Context, id string, limit time.Duration, call func(context.Context) error) error {
 	leave, err := d.enter(ctx)
 	if err != nil {
 		return err
@@ -80,12 +114,19 @@ func (d *Driver) request(ctx context.Context, id string, config *container.Confi
 		defer leave()
 		defer close(answered)
 		defer d.creating.CompareAndDelete(id, answered)
-		call, cancel := context.WithTimeout(d.life, slowCall)
+		ctx, cancel := context.WithTimeout(d.life, limit)
 		defer cancel()
-		_, err := d.engine.ContainerCreate(call, config, host, networks, nil, d.name(id))
-		result <- err
+		result <- call(ctx)
 	})
 	return await(ctx, result)
+}
+
+// awaitPending waits for the instance's call whose caller left.
+func (d *Driver) awaitPending(ctx context.Context, id string) error {
+	if answered, open := d.creating.Load(id); open {
+		return await(ctx, answered.(chan error))
+	}
+	return nil
 }
 
 // await returns the result of a call that may outlive its caller, or that the caller left.
@@ -98,33 +139,61 @@ func await(ctx context.Context, result <-chan error) error {
 	}
 }
 
-// adopt keeps the existing container with the instance's name, unless the engine does not show it
-// yet or any more.
-func (d *Driver) adopt(ctx context.Context, instance driver.Instance, on string) (known bool, err error) {
+// adopt brings the instance's existing container to the wanted generation. If it returns false, a
+// new container is needed: there was none, or the old one could not be used and was removed.
+func (d *Driver) adopt(ctx context.Context, instance driver.Instance, on string) (adopted bool, err error) {
 	found, known, err := d.inspect(ctx, instance.ID)
-	if err != nil || !known || found.State.Status == container.StateRemoving {
+	if err != nil || !known {
 		return false, err
 	}
-	if !d.owns(found.Config.Labels) {
-		return true, fmt.Errorf("instance %s: a container named %s exists that does not belong to this node; remove it: %w", instance.Name, d.name(instance.ID), cluster.ErrExists)
+	doing := "replace the container of instance " + instance.Name
+	switch generation := generationOf(found); {
+	case !d.owns(found.Config.Labels):
+		return false, fmt.Errorf("instance %s: a container named %s exists that does not belong to this node; remove it: %w", instance.Name, d.name(instance.ID), cluster.ErrExists)
+	case isProbe(found):
+		return false, classify(doing, d.remove(ctx, instance.ID, found.ID, false, withVolumes))
+	case found.State.Dead || found.State.Status == container.StateRemoving:
+		// Its removal was interrupted, and had begun only after it was saved.
+		return false, classify(doing, d.remove(ctx, instance.ID, found.ID, false, keepVolumes))
+	case generation > instance.Generation:
+		return false, fmt.Errorf("instance %s: its container is of generation %d, newer than %d: %w", instance.Name, generation, instance.Generation, cluster.ErrConflict)
 	}
 	// an earlier launcher's create may have finished only now
 	if string(found.HostConfig.NetworkMode) != on {
 		if on, err = d.networkAgain(ctx, instance.ID, found); err != nil {
-			return true, err
+			return false, err
 		}
 	}
-	switch generation := generationOf(found); {
-	case generation == instance.Generation && (found.State.Running || hasEndpoint(found)):
+	if generationOf(found) == instance.Generation && (found.State.Running || hasEndpoint(found)) {
 		return true, nil
-	case generation > instance.Generation:
-		return true, fmt.Errorf("instance %s: its container is of generation %d, newer than %d: %w", instance.Name, generation, instance.Generation, cluster.ErrConflict)
+	}
+	if found.State.Running {
+		if found, err = d.stopped(ctx, instance); err != nil {
+			return false, err
+		}
+	}
+	if !sameVolumes(found, instance) {
+		return false, d.retire(ctx, instance, found)
 	}
 	return true, d.renew(ctx, instance, found, on)
 }
 
-// errRemade means that the container was removed to be made again.
-var errRemade = errors.New("the container has other volumes")
+// stopped stops the instance's container and looks at it again.
+func (d *Driver) stopped(ctx context.Context, instance driver.Instance) (container.InspectResponse, error) {
+	if err := d.Stop(ctx, instance.ID, time.Duration(instance.Spec.StopGrace)); err != nil {
+		return container.InspectResponse{}, err
+	}
+	return d.existing(ctx, instance.ID)
+}
+
+// existing inspects a container that was there a moment ago.
+func (d *Driver) existing(ctx context.Context, id string) (container.InspectResponse, error) {
+	found, known, err := d.inspect(ctx, id)
+	if err == nil && !known {
+		err = fmt.Errorf("the container of instance %s was removed in the meantime: %w", id, cluster.ErrUnavailable)
+	}
+	return found, err
+}
 
 // hasEndpoint says whether a container still has its original endpoint. An engine that is killed
 // during a start may save only half of it, and then every start fails.
@@ -144,22 +213,6 @@ func hasEndpoint(found container.InspectResponse) bool {
 // which carries the generation.
 func (d *Driver) renew(ctx context.Context, instance driver.Instance, found container.InspectResponse, on string) error {
 	doing := "bring the container of instance " + instance.Name + " to its new generation"
-	if found.State.Running {
-		if err := d.Stop(ctx, instance.ID, time.Duration(instance.Spec.StopGrace)); err != nil {
-			return err
-		}
-		stopped, known, err := d.inspect(ctx, instance.ID)
-		if err != nil {
-			return err
-		}
-		if !known {
-			return fmt.Errorf("%s: it was removed in the meantime: %w", doing, cluster.ErrUnavailable)
-		}
-		found = stopped
-	}
-	if !sameVolumes(found, instance) {
-		return cmp.Or(d.remake(ctx, instance, found), errRemade)
-	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
 	for name := range found.NetworkSettings.Networks {

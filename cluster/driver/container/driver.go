@@ -46,14 +46,15 @@ type Driver struct {
 	end   context.CancelFunc
 	owned sync.WaitGroup
 
-	creating sync.Map // creates that the engine has not answered: a chan error by instance, closed by the answer
-	leaving  sync.Map // containers being removed: ids by instance
-	pulls    sync.Map // a *pull by the reference of its image
-	tails    sync.Map // unfinished lines of running containers: a *tail by instance
-	networks networks
-	meter    cgroup.Meter
-	seen     observedEnds
-	room     room
+	creating   sync.Map // creates that the engine has not answered: a chan error by instance, closed by the answer
+	leaving    sync.Map // containers being removed: ids by instance
+	discarding sync.Map // anonymous volumes of containers being deleted: an []ownVolume by instance
+	pulls      sync.Map // a *pull by the reference of its image
+	tails      sync.Map // unfinished lines of running containers: a *tail by instance
+	networks   networks
+	meter      cgroup.Meter
+	seen       observedEnds
+	room       room
 }
 
 // New makes the driver of a node. It does not call the engine.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -18,7 +19,7 @@ func classify(doing string, err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, context.Canceled), errors.Is(err, cluster.ErrUnavailable):
+	case errors.Is(err, context.Canceled), classified(err):
 		return fmt.Errorf("%s: %w", doing, err)
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%s: the Docker Engine did not answer in time: %w: %w", doing, cluster.ErrUnavailable, err)
@@ -29,6 +30,10 @@ func classify(doing string, err error) error {
 		return fmt.Errorf("%s: %w", doing, noRoom(cluster.ErrNoCapacity, err))
 	}
 	return fmt.Errorf("%s: %w: %w", doing, class(err), err)
+}
+
+func classified(err error) bool {
+	return slices.ContainsFunc(cluster.Classes(), func(class error) bool { return errors.Is(err, class) })
 }
 
 // full recognises a full disk by the kernel's message, which the engine reports as an internal

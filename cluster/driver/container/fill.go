@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -19,48 +20,38 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 )
 
-// fill copies into the empty volumes of a new container what the image has at their targets,
-// because the engine does that for its own volumes only. It reads the image from a container
-// without volumes. If the launcher dies in between, that container counts as an older generation.
-func (d *Driver) fill(ctx context.Context, instance driver.Instance, from string, progress func(step, message string)) error {
-	var volumes []driver.Volume
+// emptyVolumes are the instance's writable volumes without any content.
+func emptyVolumes(instance driver.Instance) (volumes []driver.Volume, err error) {
 	for _, v := range instance.Volumes {
 		empty, err := prefill.Empty(v.Place.Directory)
 		if err != nil {
-			return fmt.Errorf("volume %s: %w: %w", v.Name, cluster.ErrUnavailable, err)
+			return nil, fmt.Errorf("volume %s: %w: %w", v.Name, cluster.ErrUnavailable, err)
 		}
 		if empty && !v.ReadOnly {
 			volumes = append(volumes, v)
 		}
 	}
+	return volumes, nil
+}
+
+// fill copies what a probe has at the targets of empty volumes into them, and lets the container's
+// user write there. The engine does that only for its own volumes.
+func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, volumes []driver.Volume, progress func(step, message string)) error {
 	if len(volumes) == 0 {
 		return nil
 	}
-	notCreated := instance
-	notCreated.Generation, notCreated.Volumes = 0, nil
-	err := d.request(ctx, instance.ID, d.engineConfig(notCreated, from), &container.HostConfig{NetworkMode: "none"}, nil)
-	if cerrdefs.IsConflict(err) {
-		return nil // it already exists
-	}
+	as, err := d.userOf(ctx, probe)
 	if err != nil {
 		return err
 	}
-	found, known, err := d.inspect(ctx, instance.ID)
-	if err != nil || !known {
-		return err
-	}
-	as, err := d.userOf(ctx, found)
 	for _, v := range volumes {
-		if err != nil {
-			break
-		}
 		progress("volume", "filling volume "+v.Name)
-		err = prefill.Fill(v.Place.Directory, as, func(into string) (bool, error) { return d.extract(ctx, found.ID, v.Target, into) })
+		err := prefill.Fill(v.Place.Directory, as, func(into string) (bool, error) { return d.extract(ctx, probe.ID, v.Target, into) })
 		if err != nil {
-			err = fmt.Errorf("volume %s: %w", v.Name, err)
+			return fmt.Errorf("volume %s: %w", v.Name, err)
 		}
 	}
-	return errors.Join(err, d.remove(context.WithoutCancel(ctx), instance.ID, found.ID, false))
+	return nil
 }
 
 // userOf is the user of a container, by the files of its image.
@@ -75,7 +66,7 @@ func (d *Driver) userOf(ctx context.Context, found container.InspectResponse) (p
 	}
 	as, err := user.GetExecUser(found.Config.User, nil, bytes.NewReader(users), bytes.NewReader(groups))
 	if err != nil {
-		return prefill.User{}, fmt.Errorf("%w: the image's user %s: %w", cluster.ErrInvalid, found.Config.User, err)
+		return prefill.User{}, unknownUser(found.Config.User)
 	}
 	return prefill.User{UID: as.Uid, GID: as.Gid, Groups: as.Sgids}, nil
 }
@@ -84,7 +75,7 @@ func (d *Driver) userOf(ctx context.Context, found container.InspectResponse) (p
 func (d *Driver) content(ctx context.Context, id, path string) (io.ReadCloser, os.FileMode, error) {
 	for {
 		content, about, err := d.engine.CopyFromContainer(ctx, id, path)
-		if cerrdefs.IsNotFound(err) {
+		if cerrdefs.IsNotFound(err) || err != nil && strings.HasSuffix(err.Error(), "not a directory") {
 			return nil, 0, nil
 		}
 		if err != nil {

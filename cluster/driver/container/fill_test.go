@@ -29,7 +29,7 @@ func emptyVolume(t *testing.T, target string) driver.Volume {
 // commit makes an image of what an instance has left.
 func (n *node) commit(t *testing.T, instance driver.Instance, reference string, changes ...string) {
 	t.Helper()
-	options := container.CommitOptions{Reference: reference, Changes: changes}
+	options := container.CommitOptions{Reference: reference, Changes: append(changes, "LABEL "+ours.LabelInstance+`=""`)}
 	if _, err := n.engine.ContainerCommit(t.Context(), ours.Name(n.config.Node, instance.ID), options); err != nil {
 		t.Fatal(err)
 	}

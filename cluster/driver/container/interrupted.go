@@ -14,11 +14,11 @@ import (
 // start, the next engine finds the container running and reports that it started then, which is
 // before that engine accepts calls.
 func (d *Driver) interrupted(ctx context.Context, status driver.Status, outOfMemory bool) (bool, error) {
-	if outOfMemory {
-		return false, nil
-	}
-	if d.seen.killed(status) || d.seen.cutOff(status) {
+	if d.seen.killed(status) {
 		return true, nil
+	}
+	if outOfMemory || d.seen.cutOff(status) {
+		return !outOfMemory, nil
 	}
 	engine, restored, err := d.engineStarted(ctx)
 	if err != nil || engine.IsZero() || status.Started.After(restored.Add(-slack)) {
@@ -174,4 +174,10 @@ func (s *observedEnds) broken() time.Time {
 // killed says whether somebody else killed this run.
 func (s *observedEnds) killed(status driver.Status) bool {
 	return s.of(status.ID).kill.After(status.Started)
+}
+
+// stopped says whether this driver was stopping this run when it ended.
+func (s *observedEnds) stopped(status driver.Status) bool {
+	from := s.of(status.ID).from
+	return from.After(status.Started) && status.Finished.After(from)
 }

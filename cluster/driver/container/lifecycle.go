@@ -20,8 +20,8 @@ func (d *Driver) Start(ctx context.Context, id string) error {
 	if err != nil && full(err.Error()) {
 		return fmt.Errorf("start the container of instance %s: %w", id, noRoom(cluster.ErrUnavailable, err))
 	}
-	if missing := missingProgram(err); missing != nil {
-		return missing
+	if refusal := explainStart(err); refusal != nil {
+		return refusal
 	}
 	if !cerrdefs.IsNotFound(err) {
 		return classify("start the container of instance "+id, err)
@@ -76,8 +76,8 @@ func (d *Driver) start(ctx context.Context, id string) error {
 	return d.engine.ContainerStart(ctx, d.name(id), container.StartOptions{})
 }
 
-// Stop sends the image's stop signal (default SIGTERM), and SIGKILL after the grace time, rounded
-// up to seconds.
+// Stop sends the workload's stop signal, or the image's, or SIGTERM. SIGKILL follows after the
+// grace time, rounded up to seconds.
 func (d *Driver) Stop(ctx context.Context, id string, grace time.Duration) error {
 	if err := d.ready(ctx); err != nil {
 		return err
@@ -93,35 +93,40 @@ func (d *Driver) Stop(ctx context.Context, id string, grace time.Duration) error
 	return classify("stop the container of instance "+id, err)
 }
 
-// Delete kills and removes the container with its disk and anonymous volumes, and its uploaded
+// Delete kills and removes the container with its files and anonymous volumes, and its uploaded
 // image if no other container needs it. The network is kept for the next container.
 func (d *Driver) Delete(ctx context.Context, id string) error {
 	doing := "delete the container of instance " + id
-	if answered, open := d.creating.Load(id); open {
-		if err := await(ctx, answered.(chan error)); err != nil {
-			return classify(doing, err)
-		}
+	if err := d.awaitPending(ctx, id); err != nil {
+		return classify(doing, err)
 	}
 	found, known, err := d.inspect(ctx, id)
 	if err != nil {
 		return err
 	}
 	if known && d.owns(found.Config.Labels) {
-		if err := d.remove(ctx, id, found.ID, found.State.Running); err != nil {
+		d.discarding.Store(id, ownVolumes(found, nil))
+		if err := d.remove(ctx, id, found.ID, found.State.Running, withVolumes); err != nil {
 			return classify(doing, err)
 		}
-		if err := d.drop(ctx, found.Config.Image); err != nil {
-			return err
-		}
-	}
-	// it may have been removed to be made again
-	if !known || found.Config.Image == d.keptImage(id) {
-		if err := d.forgetKept(ctx, id); err != nil {
-			return err
+		if found.Config.Image != d.keptImage(id) {
+			if err := d.drop(ctx, found.Config.Image); err != nil {
+				return err
+			}
 		}
 	}
 	if err := d.endLost(ctx, id); err != nil {
 		return classify(doing, err)
+	}
+	// An engine that is killed during a removal may forget the container and keep its volumes.
+	if volumes, left := d.discarding.Load(id); left {
+		if err := d.removeVolumes(ctx, volumes.([]ownVolume)); err != nil {
+			return err
+		}
+		d.discarding.Delete(id)
+	}
+	if err := d.forgetKept(ctx, id); err != nil {
+		return err
 	}
 	return d.releaseNetwork(ctx, id)
 }
@@ -140,8 +145,16 @@ func (d *Driver) endLost(ctx context.Context, instance string) error {
 	return nil
 }
 
+// removal says what becomes of the anonymous volumes that the engine made for a container.
+type removal bool
+
+const (
+	keepVolumes removal = false
+	withVolumes removal = true
+)
+
 // remove returns when the container is gone, whoever removes it. After an error, call endLost.
-func (d *Driver) remove(ctx context.Context, instance, containerID string, running bool) error {
+func (d *Driver) remove(ctx context.Context, instance, containerID string, running bool, how removal) error {
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
 	if !running {
@@ -151,7 +164,7 @@ func (d *Driver) remove(ctx context.Context, instance, containerID string, runni
 	}
 	d.leaving.Store(instance, containerID)
 	for {
-		err := d.engine.ContainerRemove(ctx, containerID, container.RemoveOptions{Force: true, RemoveVolumes: true})
+		err := d.engine.ContainerRemove(ctx, containerID, container.RemoveOptions{Force: true, RemoveVolumes: bool(how)})
 		switch {
 		case err == nil:
 			d.leaving.Delete(instance)

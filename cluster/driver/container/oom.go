@@ -11,17 +11,12 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
-const (
-	outOfMemoryReason = "out of memory: it needed more than its limit of memory"
-	killedCode        = 128 + int(unix.SIGKILL)
-)
-
 // lostOutOfMemory says whether the kernel killed an ended container for its memory, though the
 // engine does not say so. Under systemd the engine loses that event now and then, because the
 // control group goes first (https://github.com/containerd/containerd/issues/8893). The kernel's log
 // is read once for each end.
 func (d *Driver) lostOutOfMemory(status driver.Status, container string) bool {
-	if *status.ExitCode != killedCode {
+	if *status.ExitCode != driver.KilledCode {
 		return false
 	}
 	known := d.seen.of(status.ID)

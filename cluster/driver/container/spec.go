@@ -67,6 +67,8 @@ func (d *Driver) engineConfig(instance driver.Instance, from string) *container.
 		Entrypoint:  spec.Entrypoint,
 		Cmd:         spec.Command,
 		Env:         environment(spec.Environment),
+		User:        spec.User,
+		StopSignal:  stopSignal(spec.StopSignal),
 		StopTimeout: &grace, // for the engine's own shutdown
 		Healthcheck: &container.HealthConfig{Test: []string{"NONE"}},
 		Labels: map[string]string{
@@ -88,7 +90,6 @@ func hostConfig(instance driver.Instance, networkID string) *container.HostConfi
 		NetworkMode: container.NetworkMode(networkID),
 		Privileged:  spec.Privileged,
 		SecurityOpt: []string{"no-new-privileges"},
-		Mounts:      mounts(instance),
 		LogConfig: container.LogConfig{
 			Type:   "json-file",
 			Config: map[string]string{"max-size": logFileSize, "max-file": logFiles},
@@ -99,6 +100,9 @@ func hostConfig(instance driver.Instance, networkID string) *container.HostConfi
 			NanoCPUs:   int64(spec.Requirements.VCPUs) * 1e6,
 			PidsLimit:  &pids,
 		},
+	}
+	if spec.Init { // otherwise the engine's default applies
+		host.Init = &spec.Init
 	}
 	if spec.Privileged || spec.NewPrivileges {
 		host.SecurityOpt = nil
@@ -145,6 +149,14 @@ func place(n driver.Network, family func(netip.Addr) bool) driver.Place {
 func hasIPv6() bool {
 	_, err := os.Stat("/proc/sys/net/ipv6")
 	return err == nil
+}
+
+// stopSignal is the signal's number, which every engine understands; empty for the image's.
+func stopSignal(signal cluster.Signal) string {
+	if signal == "" {
+		return ""
+	}
+	return strconv.Itoa(signal.Number())
 }
 
 func environment(variables map[string]string) []string {

@@ -90,13 +90,16 @@ func (d *Driver) status(ctx context.Context, found container.InspectResponse) (d
 		return status, nil
 	}
 	code := state.ExitCode
-	status.ExitCode, status.Reason = &code, reason(state)
-	interrupted, err := d.interrupted(ctx, status, state.OOMKilled)
-	status.Interrupted = interrupted
-	if interrupted {
+	status.ExitCode = &code
+	status.Killed = code == driver.KilledCode && d.seen.stopped(status)
+	interrupted, err := d.interrupted(ctx, status, state.OOMKilled && code == driver.KilledCode)
+	switch status.Interrupted = interrupted; {
+	case interrupted:
 		status.Reason = "the Docker Engine or the machine went down"
-	} else if !state.OOMKilled && d.lostOutOfMemory(status, found.ID) {
-		status.Reason = outOfMemoryReason
+	case state.Error != "" && !state.OOMKilled:
+		status.Reason = state.Error
+	default:
+		status.Reason = driver.ExitReason(code, state.OOMKilled || d.lostOutOfMemory(status, found.ID))
 	}
 	return status, err
 }
@@ -111,18 +114,6 @@ func condition(found container.InspectResponse) driver.Condition {
 		return driver.Created
 	}
 	return driver.Ended
-}
-
-func reason(state *container.State) string {
-	switch {
-	case state.OOMKilled:
-		return outOfMemoryReason
-	case state.Error != "":
-		return state.Error
-	case state.ExitCode > 128 && state.ExitCode < 128+65:
-		return "ended by signal " + strconv.Itoa(state.ExitCode-128)
-	}
-	return "exited with code " + strconv.Itoa(state.ExitCode)
 }
 
 // generationOf reads the generation from the endpoint. A container without one is of its first

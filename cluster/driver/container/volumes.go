@@ -2,13 +2,15 @@ package container
 
 import (
 	"context"
-	"fmt"
+	"crypto/sha256"
+	"encoding/hex"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -18,73 +20,127 @@ import (
 // Stores implements driver.Storer. A container finds a volume's files in a directory.
 func (d *Driver) Stores(content cluster.VolumeContent) bool { return content == cluster.ContentFiles }
 
-// mounts are the instance's volumes in the engine's form. A missing volume is an error and is not
-// created.
-func mounts(instance driver.Instance) (all []mount.Mount) {
+// ownVolume is an anonymous volume that the engine made for a VOLUME of the image. To the user it
+// is a directory of the container's root: it lives as long as the instance, and an attached volume
+// at or above its path covers it.
+type ownVolume struct {
+	Name   string `json:"name"`
+	Target string `json:"target"`
+	// Beside has the fingerprints of the volumes that were attached when it was made. They never
+	// cover it: earlier releases let the engine mount it inside one of them, and the data is here.
+	Beside []string `json:"beside,omitempty"`
+}
+
+// anonymousName matches the random names of anonymous volumes, which nobody can guess.
+var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// ownVolumes adds a container's anonymous volumes to those that are recorded.
+func ownVolumes(found container.InspectResponse, recorded []ownVolume) []ownVolume {
+	all := slices.Clone(recorded)
+	for _, m := range found.Mounts {
+		if m.Type != mount.TypeVolume || slices.ContainsFunc(all, func(v ownVolume) bool { return v.Name == m.Name }) {
+			continue
+		}
+		own := ownVolume{Name: m.Name, Target: absolute(m.Destination)}
+		for _, attached := range attachedTo(found) {
+			own.Beside = append(own.Beside, fingerprint(attached))
+		}
+		// A record of the same path belongs to a container that somebody else removed.
+		all = append(slices.DeleteFunc(all, func(v ownVolume) bool { return v.Target == own.Target }), own)
+	}
+	return all
+}
+
+// absolute is the path at which a container sees a VOLUME, which may be written as "data/".
+func absolute(name string) string { return path.Join("/", name) }
+
+// fingerprint identifies an attached volume together with its target.
+func fingerprint(m mount.Mount) string {
+	sum := sha256.Sum256([]byte(m.Source + "\x00" + m.Target))
+	return hex.EncodeToString(sum[:8])
+}
+
+// layout is how a new container's volumes are arranged.
+type layout struct {
+	mounts []mount.Mount // the engine mounts outer ones first
+	// VOLUME paths that must be dropped from the image, because the engine would mount a new
+	// anonymous volume there, on top of the user's data
+	unwanted []string
+}
+
+// arrange combines attached volumes, own volumes and the image's VOLUME paths. resolve follows
+// symbolic links.
+func arrange(attached []mount.Mount, from source, resolve func(string) string) layout {
+	covered := func(name string, except []string) bool {
+		return slices.ContainsFunc(attached, func(m mount.Mount) bool {
+			return strings.HasPrefix(resolve(name)+"/", resolve(m.Target)+"/") && !slices.Contains(except, fingerprint(m))
+		})
+	}
+	result := layout{mounts: slices.Clone(attached)}
+	for _, own := range from.kept.Volumes {
+		if !covered(own.Target, own.Beside) {
+			result.mounts = append(result.mounts, own.mount())
+		}
+	}
+	for _, name := range from.declared {
+		// The engine skips a VOLUME only for a mount with literally the same path.
+		if slices.ContainsFunc(result.mounts, func(m mount.Mount) bool { return m.Target == path.Clean(name) }) {
+			continue
+		}
+		owned := slices.ContainsFunc(from.kept.Volumes, func(v ownVolume) bool { return v.Target == absolute(name) })
+		if owned || covered(absolute(name), nil) {
+			result.unwanted = append(result.unwanted, name)
+		}
+	}
+	return result
+}
+
+// mount forbids the copy from the image, which would refill a directory that the user emptied.
+func (v ownVolume) mount() mount.Mount {
+	return mount.Mount{Type: mount.TypeVolume, Source: v.Name, Target: v.Target, VolumeOptions: &mount.VolumeOptions{NoCopy: true}}
+}
+
+// binds are the instance's attached volumes. The engine does not create a missing directory.
+func binds(instance driver.Instance) (all []mount.Mount) {
 	for _, v := range instance.Volumes {
 		all = append(all, mount.Mount{
-			Type: mount.TypeBind, Source: v.Place.Directory, Target: v.Target, ReadOnly: v.ReadOnly,
+			Type:        mount.TypeBind,
+			Source:      v.Place.Directory,
+			Target:      v.Target,
+			ReadOnly:    v.ReadOnly,
 			BindOptions: &mount.BindOptions{Propagation: mount.PropagationRPrivate},
 		})
 	}
 	return all
 }
 
+// attachedTo returns the volumes that are attached to a container.
+func attachedTo(found container.InspectResponse) []mount.Mount {
+	return slices.DeleteFunc(slices.Clone(found.HostConfig.Mounts), func(m mount.Mount) bool { return m.Type != mount.TypeBind })
+}
+
 // sameVolumes says whether a container has its instance's volumes.
 func sameVolumes(found container.InspectResponse, instance driver.Instance) bool {
-	key := func(m mount.Mount) string { return fmt.Sprint(m.Source, "\x00", m.Target, "\x00", m.ReadOnly) }
-	keys := func(all []mount.Mount) (keys []string) {
-		for _, m := range all {
-			keys = append(keys, key(m))
-		}
-		slices.Sort(keys)
-		return keys
-	}
-	return slices.Equal(keys(found.HostConfig.Mounts), keys(mounts(instance)))
+	has, wanted := attachedTo(found), binds(instance)
+	return len(has) == len(wanted) && !slices.ContainsFunc(wanted, func(w mount.Mount) bool {
+		return !slices.ContainsFunc(has, func(m mount.Mount) bool {
+			return m.Source == w.Source && m.Target == w.Target && m.ReadOnly == w.ReadOnly
+		})
+	})
 }
 
-// The engine cannot change the volumes of a container. So the container is made again from an image
-// of what it wrote. That image belongs to the instance and is deleted with it.
-
-func (d *Driver) keptRepository() string { return "ciao-kept/" + d.config.Cluster }
-
-func (d *Driver) keptImage(id string) string { return d.keptRepository() + ":" + id }
-
-// imageOf is the image that the instance's container is made from.
-func (d *Driver) imageOf(ctx context.Context, instance driver.Instance) (string, error) {
-	if instance.Generation == 1 {
-		return d.reference(instance), nil // it was never made again
-	}
-	ctx, cancel := context.WithTimeout(ctx, quickCall)
-	defer cancel()
-	_, err := d.engine.ImageInspect(ctx, d.keptImage(instance.ID))
-	if cerrdefs.IsNotFound(err) {
-		return d.reference(instance), nil
-	}
-	return d.keptImage(instance.ID), classify("look for what the container wrote", err)
-}
-
-// remake removes an ended container so that it can be made again with other volumes. It first saves
-// what the container wrote, so that no crash loses it.
-func (d *Driver) remake(ctx context.Context, instance driver.Instance, found container.InspectResponse) error {
-	doing := "give other volumes to the container of instance " + instance.Name
+// removeVolumes removes the own volumes of a deleted instance, except those that an operator has
+// mounted in another container.
+func (d *Driver) removeVolumes(ctx context.Context, volumes []ownVolume) error {
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
-	if found.State.StartedAt != "" && !strings.HasPrefix(found.State.StartedAt, "0001") {
-		if _, err := d.engine.ContainerCommit(ctx, found.ID, container.CommitOptions{Reference: d.keptImage(instance.ID)}); err != nil {
-			return classify(doing, err)
+	for _, v := range volumes {
+		err := d.engine.VolumeRemove(ctx, v.Name, false)
+		if cerrdefs.IsConflict(err) {
+			d.log.Warn("a volume of a deleted container is still in use and stays", "volume", v.Name, "error", err)
+		} else if err != nil && !cerrdefs.IsNotFound(err) {
+			return classify("remove the container's volume at "+v.Target, err)
 		}
 	}
-	return classify(doing, d.remove(ctx, instance.ID, found.ID, false))
-}
-
-// forgetKept removes what was saved of a deleted instance.
-func (d *Driver) forgetKept(ctx context.Context, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, slowCall)
-	defer cancel()
-	_, err := d.engine.ImageRemove(ctx, d.keptImage(id), image.RemoveOptions{Force: true, PruneChildren: true})
-	if cerrdefs.IsNotFound(err) {
-		return nil
-	}
-	return classify("remove what was kept of the container of instance "+id, err)
+	return nil
 }

@@ -1,0 +1,193 @@
+package container
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/image"
+	"golang.org/x/sys/unix"
+
+	"github.com/ciaocloud/ciao/cluster/driver"
+)
+
+// The engine cannot change the mounts of a container, so the driver replaces the container
+// (docs/adr/0022). One call saves the old one as the instance's kept image: its root file system,
+// and a label that names its anonymous volumes. Only then is it removed, without those volumes. At
+// every moment either the container or the kept image has the newest data.
+
+// labelKept is the label of a kept image that holds its keptRecord, as JSON.
+const labelKept = "ciao.kept"
+
+// maxLayers is the depth at which a kept image is flattened. The engine allows 125 layers, and each
+// layer retains the files that later ones replaced.
+const maxLayers = 32
+
+// keptRecord lists what an instance owns in the engine beside its container and its kept image.
+type keptRecord struct {
+	Image   string      `json:"image,omitempty"` // the engine's name of the workload's image
+	Volumes []ownVolume `json:"volumes,omitempty"`
+}
+
+func (d *Driver) keptRepository() string { return "ciao-kept/" + d.config.Cluster }
+
+func (d *Driver) keptImage(id string) string { return d.keptRepository() + ":" + id }
+
+// keptSource reads the instance's kept image. The result is zero if there is none, or if it belongs
+// to another node that shares the engine.
+func (d *Driver) keptSource(ctx context.Context, id string) (source, error) {
+	found, err := d.inspectImage(ctx, d.keptImage(id))
+	if cerrdefs.IsNotFound(err) || err == nil && (found.Config == nil || !d.owns(found.Config.Labels)) {
+		return source{}, nil
+	}
+	if err != nil {
+		return source{}, classify("look up the saved files of instance "+id, err)
+	}
+	return source{
+		reference: d.keptImage(id),
+		declared:  declaredBy(found),
+		kept:      parseRecord(found.Config.Labels[labelKept]),
+		isKept:    true,
+	}, nil
+}
+
+// parseRecord distrusts its input. Earlier releases did not set the label, so their kept images
+// inherit whatever the tenant's image has there.
+func parseRecord(label string) (record keptRecord) {
+	if json.Unmarshal([]byte(label), &record) != nil {
+		return keptRecord{}
+	}
+	record.Volumes = slices.DeleteFunc(record.Volumes, func(v ownVolume) bool { return !anonymousName.MatchString(v.Name) })
+	return record
+}
+
+// keptConfig is a container's configuration with a record, for its kept image.
+func keptConfig(found container.InspectResponse, record keptRecord) *container.Config {
+	label, _ := json.Marshal(record) // it holds only strings
+	config := *found.Config
+	config.Labels = maps.Clone(config.Labels)
+	config.Labels[labelKept] = string(label)
+	return &config
+}
+
+// retire saves an ended container as the kept image, and then removes it.
+func (d *Driver) retire(ctx context.Context, instance driver.Instance, found container.InspectResponse) error {
+	doing := "change the volumes of instance " + instance.Name
+	// An engine that was killed during a start does not know that the container runs.
+	if _, err := d.endOrphan(ctx, found.ID); err != nil {
+		return classify(doing, err)
+	}
+	if err := d.keep(ctx, instance, found); err != nil {
+		return classify(doing, err)
+	}
+	if err := d.syncEngine(ctx); err != nil {
+		return classify(doing, err)
+	}
+	return classify(doing, d.remove(ctx, instance.ID, found.ID, false, keepVolumes))
+}
+
+func (d *Driver) keep(ctx context.Context, instance driver.Instance, found container.InspectResponse) error {
+	earlier, err := d.keptSource(ctx, instance.ID)
+	if err != nil {
+		return err
+	}
+	parent, err := d.inspectImage(ctx, found.Image)
+	if err != nil && !cerrdefs.IsNotFound(err) {
+		return err
+	}
+	config := keptConfig(found, keptRecord{Image: d.reference(instance), Volumes: ownVolumes(found, earlier.kept.Volumes)})
+	// containerd's store lets an operator remove a container's image; a commit needs it.
+	if err != nil || len(parent.RootFS.Layers) >= maxLayers {
+		return d.flatten(ctx, instance, found, config)
+	}
+	return d.complete(ctx, instance.ID, loadCall, func(ctx context.Context) error {
+		_, err := d.engine.ContainerCommit(ctx, found.ID, container.CommitOptions{Reference: d.keptImage(instance.ID), Config: config})
+		return err
+	})
+}
+
+// syncEngine flushes the engine's file systems. The engine does not sync a new layer, so a power
+// failure could otherwise keep the container's removal and lose the copy of its files.
+func (d *Driver) syncEngine(ctx context.Context) error {
+	directories := d.directories(ctx)
+	result := make(chan error, 1)
+	go func() { // syncfs(2) cannot be cancelled
+		var errs error
+		for _, name := range directories {
+			if directory, err := os.Open(name); err == nil { // else it is in another namespace
+				errs = errors.Join(errs, os.NewSyscallError("sync "+name, unix.Syncfs(int(directory.Fd()))), directory.Close())
+			}
+		}
+		result <- errs
+	}()
+	return await(ctx, result)
+}
+
+// dropSuperseded removes the instance's earlier kept images that nothing builds on.
+func (d *Driver) dropSuperseded(ctx context.Context, id string) error {
+	doing := "remove outdated copies of the files of instance " + id
+	ctx, cancel := context.WithTimeout(ctx, slowCall)
+	defer cancel()
+	filter := d.mine()
+	filter.Add("label", LabelInstance+"="+id)
+	filter.Add("dangling", "true")
+	found, err := d.engine.ImageList(ctx, image.ListOptions{Filters: filter})
+	if err != nil {
+		return classify(doing, err)
+	}
+	for _, one := range found {
+		_, err := d.engine.ImageRemove(ctx, one.ID, image.RemoveOptions{PruneChildren: true})
+		if err != nil && !cerrdefs.IsNotFound(err) && !cerrdefs.IsConflict(err) {
+			return classify(doing, err)
+		}
+	}
+	return nil
+}
+
+// forgetKept removes what was kept of a deleted instance. The image goes last, because it lists the
+// rest.
+func (d *Driver) forgetKept(ctx context.Context, id string) error {
+	from, err := d.keptSource(ctx, id)
+	if err != nil || !from.isKept {
+		return err
+	}
+	if err := d.removeVolumes(ctx, from.kept.Volumes); err != nil {
+		return err
+	}
+	if err := d.dropSuperseded(ctx, id); err != nil {
+		return err
+	}
+	if err := d.drop(ctx, from.kept.Image); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, slowCall)
+	defer cancel()
+	_, err = d.engine.ImageRemove(ctx, from.reference, image.RemoveOptions{Force: true, PruneChildren: true})
+	if cerrdefs.IsNotFound(err) {
+		return nil
+	}
+	return classify("remove the saved files of instance "+id, err)
+}
+
+// forgetAllKept removes what was kept of every instance of this node.
+func (d *Driver) forgetAllKept(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, slowCall)
+	defer cancel()
+	found, err := d.engine.ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("reference", d.keptRepository()))})
+	if err != nil {
+		return classify("list the saved files of instances", err)
+	}
+	for _, one := range found {
+		if err := d.forgetKept(ctx, one.Labels[LabelInstance]); err != nil {
+			return fmt.Errorf("image %s: %w", one.ID, err)
+		}
+	}
+	return nil
+}
