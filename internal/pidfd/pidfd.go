@@ -1,14 +1,14 @@
 // Package pidfd signals processes and waits for their ends, also those of other parents. A
 // descriptor (pidfd_open(2)) keeps naming the same process when its id is reused. Start reading at
-// [Open].
+// [ID] and [Open].
 package pidfd
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -22,12 +22,15 @@ type Process struct {
 
 // Open opens a process. One that does not exist is os.ErrProcessDone. The caller closes it.
 func Open(pid int) (*Process, error) {
-	fd, err := unix.PidfdOpen(pid, unix.PIDFD_NONBLOCK)
+	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {
 		return nil, os.ErrProcessDone
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open process %d: %w", pid, err)
+	}
+	if err := unix.SetNonblock(fd, true); err != nil { // PIDFD_NONBLOCK needs Linux 5.10
+		return nil, errors.Join(err, unix.Close(fd))
 	}
 	return &Process{pid, os.NewFile(uintptr(fd), "pidfd")}, nil
 }
@@ -80,13 +83,9 @@ func (p *Process) End(ctx context.Context, signal unix.Signal, within time.Durat
 // Begun is when a process started, in clock ticks since the boot (proc(5), stat, field 22); empty
 // if it has ended. Together with its id it names a process.
 func Begun(pid int) string {
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	stat, err := Lookup(pid)
 	if err != nil {
 		return ""
 	}
-	fields := bytes.Fields(data[bytes.LastIndexByte(data, ')')+1:]) // begins with field 3
-	if len(fields) < 20 {
-		return ""
-	}
-	return string(fields[19])
+	return strconv.FormatUint(stat.Start, 10)
 }

@@ -110,7 +110,9 @@ func stubborn(s *suite) {
 	if waited := time.Since(begun); waited < time.Second {
 		s.Errorf("killed after %s, before its grace of 1s was over", waited)
 	}
-	s.is(instance, driver.Ended)
+	if status := s.is(instance, driver.Ended); !status.Killed {
+		s.Errorf("it outlasted its grace time, but it is %+v", status)
+	}
 }
 
 func deleteRunning(s *suite) {

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
-	"path"
 	"strconv"
 	"strings"
 
@@ -13,20 +11,35 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
 // searchPath is where commands are looked up, unless the workload's environment says otherwise.
 const searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// resolve finds the process's user and checks its command and directory, because an error says more
-// than a later exit code.
-func (d *Driver) resolve(ctx context.Context, c carrier, instance driver.Instance) (description, error) {
-	described := description{Instance: instance}
-	v := view{root: c.File("root"), shared: d.shared(instance.Spec), volumes: instance.Volumes}
+// prepare makes the root directory and the volumes ready for an instance, and records it. It checks
+// the command and its directory, because an error says more than a later exit code. before is the
+// earlier description, if there is one. The process does not run.
+func (d *Driver) prepare(ctx context.Context, c carrier, instance driver.Instance, before *description) (description, error) {
+	described := description{Instance: instance, Layout: layout}
 	spec := instance.Spec
-	err := described.identify(v)
+	v := view{root: c.File("root"), shared: d.shared(spec)}
+	var err error
+	if before != nil && spec.Image != "" {
+		described.TmpOnDisk = before.TmpOnDisk || before.Layout == 0
+		if before.Layout == 0 {
+			err = renewRun(ctx, c, described)
+		}
+	}
 	if err == nil {
-		err = fillVolumes(ctx, v.root, described)
+		err = described.identify(v.with(instance.Volumes))
+	}
+	if err == nil && spec.Image == "" {
+		err = furnish(v, described)
+	}
+	if err == nil {
+		v, err = arrangeVolumes(ctx, v, described)
+		described.Mounted = v.volumes
 	}
 	if err == nil {
 		err = v.directory(spec.Directory)
@@ -34,10 +47,10 @@ func (d *Driver) resolve(ctx context.Context, c carrier, instance driver.Instanc
 	if err == nil {
 		err = v.command(spec.Command[0], spec.Directory, cmp.Or(spec.Environment["PATH"], searchPath))
 	}
-	if err == nil && spec.Image == "" { // the empty root belongs to the user
-		err = os.Chown(v.root, int(described.UID), int(described.GID))
+	if err != nil {
+		return described, fmt.Errorf("instance %s: %w", instance.Name, err)
 	}
-	return described, cluster.Wrap(err, "instance %s", instance.Name)
+	return described, statefile.WriteJSON(c.File("carrier.json"), described, false)
 }
 
 // identify looks up the user in the process's own /etc/passwd and /etc/group.
@@ -60,23 +73,4 @@ func (d *description) identify(v view) error {
 		d.Home = "/"
 	}
 	return nil
-}
-
-// shared are the node's paths that a process sees.
-func (d *Driver) shared(spec cluster.WorkloadSpec) []string {
-	if spec.Image != "" {
-		return nil
-	}
-	var shared []string
-	for _, name := range append(append(append([]string{}, programs...), files...), d.config.Paths...) {
-		info, err := os.Lstat(name)
-		if err != nil {
-			continue
-		}
-		if info.Mode()&os.ModeSymlink != 0 && path.Dir(name) == "/" {
-			continue // a link into /usr, which the root directory has as well
-		}
-		shared = append(shared, name)
-	}
-	return shared
 }

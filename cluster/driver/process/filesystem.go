@@ -19,15 +19,26 @@ type view struct {
 	volumes []driver.Volume
 }
 
+// with is the view with more volumes mounted.
+func (v view) with(volumes []driver.Volume) view {
+	v.volumes = slices.Concat(v.volumes, volumes)
+	return v
+}
+
+// within says whether a path is a directory or lies below it.
+func within(name, directory string) bool {
+	return name == directory || strings.HasPrefix(name, directory+"/")
+}
+
 // outside is the node's path of a file that the process sees under a path without links.
 func (v view) outside(inside string) string {
 	for _, volume := range slices.Backward(v.volumes) { // the last one mounted hides the others
-		if rest, below := strings.CutPrefix(inside, volume.Target); below && (rest == "" || rest[0] == '/') {
-			return volume.Place.Directory + rest
+		if within(inside, volume.Target) {
+			return volume.Place.Directory + inside[len(volume.Target):]
 		}
 	}
 	for _, shared := range v.shared {
-		if inside == shared || strings.HasPrefix(inside, shared+"/") {
+		if within(inside, shared) {
 			return inside
 		}
 	}
@@ -36,14 +47,15 @@ func (v view) outside(inside string) string {
 
 // leads says whether a directory only exists because something is mounted below it.
 func (v view) leads(inside string) bool {
-	return slices.ContainsFunc(v.shared, func(shared string) bool { return strings.HasPrefix(shared, inside+"/") })
+	return slices.ContainsFunc(v.shared, func(shared string) bool { return within(shared, inside) }) ||
+		slices.ContainsFunc(v.volumes, func(volume driver.Volume) bool { return within(volume.Target, inside) })
 }
 
 // look looks at a path whose directories are no links.
 func (v view) look(inside string) (os.FileInfo, error) {
 	info, err := os.Lstat(v.outside(inside))
 	if missing(err) && v.leads(inside) {
-		return os.Lstat(inside)
+		return os.Lstat(v.root)
 	}
 	return info, err
 }
@@ -53,9 +65,15 @@ const maxLinks = 40
 
 // find follows a path and its links as the process would. real is the path on the node.
 func (v view) find(name string) (real string, info os.FileInfo, err error) {
-	links, at := 0, "/"
+	at, info, err := v.resolve(name)
+	return v.outside(at), info, err
+}
+
+// resolve returns a path without links, as the process sees it, also if its end is missing.
+func (v view) resolve(name string) (inside string, info os.FileInfo, err error) {
+	links, at, rest := 0, "/", strings.Split(path.Clean(name), "/")
 	info, err = os.Lstat(v.outside(at))
-	for rest := strings.Split(path.Clean(name), "/"); len(rest) > 0 && err == nil; {
+	for len(rest) > 0 && err == nil {
 		next := path.Join(at, rest[0])
 		rest = rest[1:]
 		if info, err = v.look(next); err != nil || info.Mode()&os.ModeSymlink == 0 {
@@ -71,7 +89,7 @@ func (v view) find(name string) (real string, info os.FileInfo, err error) {
 		}
 		rest = append(strings.Split(target, "/"), rest...)
 	}
-	return v.outside(at), info, err
+	return path.Join(at, path.Join(rest...)), info, err
 }
 
 // file is the node's path of a regular file; empty when there is none. An image may have anything

@@ -11,7 +11,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
-	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
 // killWait is how long killed processes may take to disappear.
@@ -60,7 +59,9 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 	if err == nil && before.Generation == instance.Generation {
 		return nil
 	}
+	var earlier *description
 	if err == nil {
+		earlier = &before
 		if err := d.end(ctx, c, 0); err != nil {
 			return err
 		}
@@ -74,11 +75,8 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 	if err := d.makeRoot(ctx, c, instance, progress); err != nil {
 		return err
 	}
-	described, err := d.resolve(ctx, c, instance)
-	if err != nil {
-		return err
-	}
-	return statefile.WriteJSON(c.File("carrier.json"), described, false)
+	_, err = d.prepare(ctx, c, instance, earlier)
+	return err
 }
 
 // Start implements driver.Driver.
@@ -110,6 +108,11 @@ func (d *Driver) start(ctx context.Context, c carrier) error {
 	defer d.Changed(c.ID)
 	if err := d.clear(ctx, c); err != nil {
 		return err
+	}
+	if described.Layout < layout {
+		if described, err = d.prepare(ctx, c, described.Instance, &described); err != nil {
+			return err
+		}
 	}
 	if err := d.launch(ctx, c, described, turn); err != nil {
 		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.Scaled(killWait))
@@ -164,7 +167,11 @@ func (d *Driver) Stop(ctx context.Context, id string, grace time.Duration) error
 // end ends the process, also one whose shim was killed. The control group stays, because it knows
 // whether memory ran out.
 func (d *Driver) end(ctx context.Context, c carrier, grace time.Duration) error {
-	if err := c.End(ctx, grace, d.Scaled(killWait)); err != nil {
+	var ask func()
+	if described, err := c.describe(); err == nil && described.Spec.StopSignal != "" {
+		ask = func() { d.signal(ctx, c, described.Spec.StopSignal) }
+	}
+	if err := c.EndBy(ctx, ask, grace, d.Scaled(killWait)); err != nil {
 		return err
 	}
 	limited, cancel := context.WithTimeout(ctx, d.Scaled(killWait))

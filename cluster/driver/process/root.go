@@ -13,18 +13,6 @@ import (
 	"github.com/ciaocloud/ciao/internal/child"
 )
 
-// programs are the places where a node has its programs and libraries: directories, or links into
-// /usr.
-var programs = []string{"/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32"}
-
-// files are what programs need of /etc. None is secret, and none tells what the node is for.
-var files = []string{
-	"/etc/alternatives", "/etc/ca-certificates", "/etc/ca-certificates.conf", "/etc/debian_version", "/etc/group", "/etc/host.conf",
-	"/etc/ld.so.cache", "/etc/ld.so.conf", "/etc/ld.so.conf.d", "/etc/localtime", "/etc/mime.types", "/etc/nsswitch.conf", "/etc/os-release",
-	"/etc/passwd", "/etc/pki/tls/certs", "/etc/protocols", "/etc/services", "/etc/shells", "/etc/ssl/certs", "/etc/ssl/openssl.cnf",
-	"/etc/terminfo", "/etc/timezone",
-}
-
 // places are the directories of an empty root.
 var places = []string{"/dev", "/etc", "/home", "/opt", "/proc", "/run", "/sys", "/tmp", "/var/tmp"}
 

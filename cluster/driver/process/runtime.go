@@ -4,12 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
+	"strconv"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -111,17 +110,33 @@ func complaint(log string) (words string) {
 	return words
 }
 
+// signal sends a signal to the init, which forwards it to the command. The running runtime would
+// not forward all: it keeps SIGWINCH, which stops Apache, for itself.
+func (d *Driver) signal(ctx context.Context, c carrier, signal cluster.Signal) {
+	if running, err := c.Running(); err == nil && !running {
+		return
+	}
+	if err := d.call(ctx, c, "kill", c.ID, strconv.Itoa(signal.Number())); err != nil {
+		d.Logger.Warn("cannot send the stop signal", "instance", c.ID, "error", err)
+	}
+}
+
+// call runs a short command of the runtime.
+func (d *Driver) call(ctx context.Context, c carrier, command ...string) error {
+	limited, cancel := context.WithTimeout(ctx, d.Scaled(killWait))
+	defer cancel()
+	arguments := append(d.options(c, c.File(runtimeLog)), command...)
+	words, err := exec.CommandContext(limited, arguments[0], arguments[1:]...).CombinedOutput()
+	return cluster.Wrap(err, "%s", bytes.TrimSpace(words))
+}
+
 // forget makes the runtime end and remove what is left of the last run.
 func (d *Driver) forget(ctx context.Context, c carrier) error {
 	if !c.Has("state/" + c.ID) {
 		return nil
 	}
-	limited, cancel := context.WithTimeout(ctx, d.Scaled(killWait))
-	defer cancel()
-	arguments := append(d.options(c, c.File(runtimeLog)), "delete", "--force", c.ID)
-	words, err := exec.CommandContext(limited, arguments[0], arguments[1:]...).CombinedOutput()
-	if err != nil {
-		d.Logger.Warn("the runtime cannot delete a process; removing the runtime's state directly", "instance", c.ID, "error", errors.Join(err, errors.New(strings.TrimSpace(string(words)))))
+	if err := d.call(ctx, c, "delete", "--force", c.ID); err != nil {
+		d.Logger.Warn("the runtime cannot delete a process; removing the runtime's state directly", "instance", c.ID, "error", err)
 	}
 	// the control group is removed next, with all its processes
 	return os.RemoveAll(c.File("state"))

@@ -5,10 +5,12 @@ import (
 	"maps"
 	"os"
 	"path"
+	"runtime"
 	"slices"
 	"strings"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
@@ -17,6 +19,9 @@ import (
 const (
 	initPath  = "/dev/init" // path of the init inside the process's root
 	cpuPeriod = 100_000     // microseconds
+
+	maxOpenFiles = 1 << 20
+	minShm       = 64 << 20 // bytes of /dev/shm, as in a container
 )
 
 // privileges are the capabilities of a privileged process: the same as the Docker Engine gives
@@ -45,6 +50,7 @@ func (d *Driver) spec(c carrier, described description, home string) (*specs.Spe
 				{Type: specs.NetworkNamespace, Path: netns.Path(d.Group(c.ID))},
 				{Type: specs.MountNamespace}, {Type: specs.PIDNamespace}, {Type: specs.IPCNamespace}, {Type: specs.UTSNamespace}, {Type: specs.CgroupNamespace},
 			},
+			Seccomp: withoutKeyrings(),
 			MaskedPaths: []string{
 				"/proc/acpi", "/proc/asound", "/proc/interrupts", "/proc/kcore", "/proc/keys", "/proc/latency_stats", "/proc/sched_debug",
 				"/proc/scsi", "/proc/timer_list", "/proc/timer_stats", "/sys/firmware", "/sys/devices/virtual/powercap",
@@ -63,13 +69,42 @@ func (d *Driver) process(described description) *specs.Process {
 		Cwd:             described.Spec.Directory,
 		Capabilities:    &specs.LinuxCapabilities{},
 		NoNewPrivileges: true,
-		Rlimits:         []specs.POSIXRlimit{{Type: "RLIMIT_CORE"}},
+		Rlimits:         rlimits(),
 	}
 	if described.Spec.Privileged {
 		process.NoNewPrivileges = false
 		process.Capabilities = &specs.LinuxCapabilities{Bounding: privileges, Effective: privileges, Permitted: privileges}
 	}
 	return process
+}
+
+// rlimits turn core dumps off, and allow as many open files as the launcher may have. Otherwise the
+// process would inherit a soft limit of 1,024 on many nodes, where a container does not.
+func rlimits() []specs.POSIXRlimit {
+	limits := []specs.POSIXRlimit{{Type: "RLIMIT_CORE"}}
+	var files unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &files) == nil {
+		most := min(files.Max, maxOpenFiles)
+		limits = append(limits, specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: most, Hard: most})
+	}
+	return limits
+}
+
+// withoutKeyrings filters out the kernel's keyrings, as the Docker Engine does. They belong to a
+// user id, which the processes of several tenants may share (user-keyring(7)).
+func withoutKeyrings() *specs.LinuxSeccomp {
+	errno := uint(unix.ENOSYS)
+	return &specs.LinuxSeccomp{
+		DefaultAction: specs.ActAllow,
+		// a program of an architecture that is not listed would be killed
+		Architectures: map[string][]specs.Arch{
+			"amd64": {specs.ArchX86_64, specs.ArchX86, specs.ArchX32},
+			"arm64": {specs.ArchAARCH64, specs.ArchARM},
+		}[runtime.GOARCH],
+		Syscalls: []specs.LinuxSyscall{
+			{Names: []string{"add_key", "keyctl", "request_key"}, Action: specs.ActErrno, ErrnoRet: &errno},
+		},
+	}
 }
 
 func environment(described description) []string {
@@ -96,38 +131,38 @@ func resources(described description) *specs.LinuxResources {
 	}
 }
 
-// mounts are the kernel's own file systems, the process's private ones, the node's shared paths,
-// and the volumes.
+// mounts are, in this order, the kernel's own file systems, the process's private ones, the node's
+// shared paths, the volumes, and the files that describe its network.
 func (d *Driver) mounts(c carrier, described description) ([]specs.Mount, error) {
 	hidden := []string{"nosuid", "noexec", "nodev"}
-	// half of the instance's memory; the kernel's default is half of the machine's
-	half := fmt.Sprintf("size=%dk", described.Spec.Requirements.MemoryMiB<<9)
+	shm := fmt.Sprintf("size=%d", max(minShm, tmpfsSize(described.Spec.Requirements)))
 	mounts := []specs.Mount{
 		{Destination: "/proc", Type: "proc", Source: "proc", Options: hidden},
 		{Destination: "/dev", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "strictatime", "mode=755", "size=64k"}},
-		{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620"}},
-		{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: append([]string{"mode=1777", half}, hidden...)},
+		{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"}},
+		{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: append([]string{"mode=1777", shm}, hidden...)},
 		{Destination: "/dev/mqueue", Type: "mqueue", Source: "mqueue", Options: hidden},
 		{Destination: "/sys", Type: "sysfs", Source: "sysfs", Options: append([]string{"ro"}, hidden...)},
 		{Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup", Options: append([]string{"ro", "relatime"}, hidden...)},
 		readable(d.init, initPath),
 	}
-	if described.Spec.Image == "" {
-		mounts = append(mounts,
-			specs.Mount{Destination: "/tmp", Type: "tmpfs", Source: "tmp", Options: []string{"nosuid", "nodev", half}},
-			specs.Mount{Destination: "/run", Type: "tmpfs", Source: "run", Options: []string{"nosuid", "nodev", half}})
+	inMemory, err := tmpfsMounts(c.File("root"), described)
+	if err != nil {
+		return nil, fmt.Errorf("prepare /run and /tmp of instance %s: %w", c.ID, err)
 	}
+	mounts = append(mounts, inMemory...)
 	for _, shared := range d.shared(described.Spec) {
 		mounts = append(mounts, readable(shared, shared))
+	}
+	for _, v := range described.Mounted {
+		mounts = append(mounts, bound(v))
 	}
 	for name, content := range map[string]string{"resolv.conf": resolver(described), "hosts": hosts(described), "hostname": described.Name + "\n"} {
 		if err := os.WriteFile(c.File(name), []byte(content), 0o644); err != nil {
 			return nil, fmt.Errorf("write %s of instance %s: %w", name, c.ID, err)
 		}
-		mounts = append(mounts, readable(c.File(name), "/etc/"+name))
-	}
-	for _, v := range described.Volumes {
-		mounts = append(mounts, bound(v))
+		// root may edit them until the next start, as in a container
+		mounts = append(mounts, specs.Mount{Destination: "/etc/" + name, Type: "bind", Source: c.File(name), Options: []string{"bind", "nosuid", "nodev"}})
 	}
 	return mounts, nil
 }
@@ -151,7 +186,7 @@ func resolver(described description) string {
 
 // hosts is hosts(5).
 func hosts(described description) string {
-	text := "127.0.0.1\tlocalhost\n::1\tlocalhost\n"
+	text := "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n"
 	names := described.Name
 	if described.Network.Domain != "" {
 		names = described.Name + "." + described.Network.Domain + " " + described.Name

@@ -31,6 +31,23 @@ type description struct {
 	GID    uint32   `json:"gid"`
 	Groups []uint32 `json:"groups,omitempty"`
 	Home   string   `json:"home"`
+	// Mounted are the volumes in mount order, with the links in their targets resolved.
+	Mounted []driver.Volume `json:"mounted,omitempty"`
+	Layout  int             `json:"layout,omitempty"`
+	// TmpOnDisk keeps what a process with an image stored in /tmp under layout 0.
+	TmpOnDisk bool `json:"tmp_on_disk,omitempty"`
+}
+
+// layout is the version of how a root directory is prepared. Under 0, an image's /run and /tmp were
+// on disk, and volumes were mounted in the order of the workload.
+const layout = 1
+
+// mounted are the volumes as the process has them.
+func (d description) mounted() []driver.Volume {
+	if d.Layout == 0 {
+		return d.Volumes
+	}
+	return d.Mounted
 }
 
 func (d *Driver) carrier(id string) carrier { return carrier{d.Carrier(id)} }

@@ -1,9 +1,13 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
+	"slices"
+	"strings"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
@@ -25,28 +29,79 @@ func bound(v driver.Volume) specs.Mount {
 	return specs.Mount{Destination: v.Target, Type: "bind", Source: v.Place.Directory, Options: []string{"bind", "rprivate", "nosuid", "nodev", access}}
 }
 
-// fillVolumes copies what the image has at a volume's target into an empty volume, and makes the
-// volume writable for the process's user.
-func fillVolumes(ctx context.Context, root string, described description) error {
+// arrangeVolumes mounts the volumes into a view, outer ones first, and fills those that are empty.
+// A link in the image or in a volume can nest targets that look unrelated, so each target is
+// resolved with the volumes before it in place.
+func arrangeVolumes(ctx context.Context, v view, described description) (view, error) {
+	for left := slices.Clone(described.Volumes); len(left) > 0; {
+		next, target := 0, ""
+		for i, volume := range left {
+			resolved, _, _ := v.resolve(volume.Target) // a missing target is made at the start
+			resolved = cmp.Or(resolved, volume.Target)
+			if i == 0 || strings.Count(resolved, "/") < strings.Count(target, "/") {
+				next, target = i, resolved
+			}
+		}
+		volume := left[next]
+		left = slices.Delete(left, next, next+1)
+		err := v.admits(volume, target)
+		volume.Target = target
+		if err == nil && !volume.ReadOnly {
+			err = fill(ctx, v, volume, described)
+		}
+		if err != nil {
+			return v, fmt.Errorf("volume %s: %w", volume.Name, err)
+		}
+		v = v.with([]driver.Volume{volume})
+	}
+	return v, nil
+}
+
+// admits checks that a volume can be mounted at its resolved target without hiding another one.
+func (v view) admits(volume driver.Volume, target string) error {
+	if target == "/" || within(target, "/proc") || within(target, "/sys") || within(target, "/dev") {
+		return fmt.Errorf("%w: %s is a link to %s; choose another target", cluster.ErrInvalid, volume.Target, target)
+	}
+	var outer driver.Volume
+	for _, other := range v.volumes {
+		if within(other.Target, target) {
+			return fmt.Errorf("%w: %s leads to %s and would hide volume %s; choose another target", cluster.ErrInvalid, volume.Target, target, other.Name)
+		}
+		if within(target, other.Target) {
+			outer = other
+		}
+	}
+	if _, _, err := v.find(target); outer.ReadOnly && missing(err) {
+		return fmt.Errorf("%w: the read-only volume %s has no directory %s to mount it on; create it there, or choose another target", cluster.ErrInvalid, outer.Name, target)
+	}
+	return nil
+}
+
+// fill copies into an empty volume what it is about to cover, so that a new volume hides no file:
+// from the outer volume if that has anything there, otherwise from the root directory. The node's
+// own files are not copied. The volume becomes writable for the process's user.
+func fill(ctx context.Context, v view, volume driver.Volume, described description) error {
 	as := prefill.User{UID: int(described.UID), GID: int(described.GID)}
 	for _, group := range described.Groups {
 		as.Groups = append(as.Groups, int(group))
 	}
-	image := view{root: root}
-	for _, v := range described.Volumes {
-		if v.ReadOnly {
-			continue
+	return prefill.Fill(volume.Place.Directory, as, func(into string) (found bool, err error) {
+		from := view{root: v.root, volumes: v.volumes}.directoryAt(volume.Target)
+		if empty, _ := prefill.Empty(from); empty {
+			from = view{root: v.root}.directoryAt(volume.Target)
 		}
-		err := prefill.Fill(v.Place.Directory, as, func(into string) (found bool, err error) {
-			from, info, err := image.find(v.Target)
-			if err != nil || !info.IsDir() || described.Spec.Image == "" {
-				return false, nil // the start reports whatever is in the way
-			}
-			return true, prefill.Run(ctx, exec.CommandContext(ctx, "cp", "-dRT", "--preserve=mode,ownership,timestamps,links", from, into))
-		})
-		if err != nil {
-			return fmt.Errorf("volume %s: %w", v.Name, err)
+		if from == "" {
+			return false, nil // the start reports whatever is in the way
 		}
+		return true, prefill.Run(ctx, exec.CommandContext(ctx, "cp", "-dRT", "--preserve=mode,ownership,timestamps,links", from, into))
+	})
+}
+
+// directoryAt is the node's path of a directory; empty when there is none.
+func (v view) directoryAt(name string) string {
+	real, _, err := v.find(name)
+	if info, failed := os.Lstat(real); err != nil || failed != nil || !info.IsDir() {
+		return ""
 	}
-	return nil
+	return real
 }

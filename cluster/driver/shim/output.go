@@ -145,10 +145,37 @@ func (r *reader) more(w io.Writer) error {
 			next.close()
 			return err
 		}
+		if err := r.skipped(next, w); err != nil {
+			next.close()
+			return err
+		}
 	}
 	r.close()
 	r.file = next.file
 	_, err = io.Copy(w, r.file)
+	return err
+}
+
+// Missed is the line that stands for output that a slow follower did not get.
+const Missed = "[ciao: some output is missing here: it was rotated away before it could be shown]\n"
+
+// skipped passes on what lies between the open file and the next one, if the output was rotated
+// more than once meanwhile. Only the last of those files is left, and nothing tells whether it was
+// the only one.
+func (r *reader) skipped(next *reader, w io.Writer) error {
+	file, err := os.Open(r.shim.File(outputFile + ".1"))
+	if err != nil {
+		return nil // it was never rotated
+	}
+	defer file.Close()
+	between := &reader{r.shim, file}
+	if r.same(between) {
+		return nil
+	}
+	if _, err := io.WriteString(w, "\n"+Missed); err != nil || next.same(between) {
+		return err
+	}
+	_, err = io.Copy(w, file)
 	return err
 }
 

@@ -33,3 +33,31 @@ func TestOutputIsBounded(t *testing.T) {
 		t.Errorf("last line is %q", last)
 	}
 }
+
+func TestFollowerIsToldOfMissedOutput(t *testing.T) {
+	s := Shim{Directory: t.TempDir(), Owner: "i"}
+	rotate := func(text string) {
+		_ = os.Rename(s.File(outputFile), s.File(outputFile+".1")) // at first there is none
+		if err := os.WriteFile(s.File(outputFile), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	rotate("a")
+	follower, err := s.openOutput()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer follower.close()
+	var got bytes.Buffer
+	for _, files := range []string{"b", "cde"} {
+		for _, text := range files {
+			rotate(string(text))
+		}
+		if err := follower.more(&got); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want := "ab\n" + Missed + "de"; got.String() != want {
+		t.Errorf("the follower got %q, want %q", got.String(), want)
+	}
+}

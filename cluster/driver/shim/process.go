@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -14,24 +13,14 @@ import (
 	"github.com/ciaocloud/ciao/internal/pidfd"
 )
 
-// process is a recorded process.
-type process struct {
-	pid   int
-	begun string // clock ticks since boot
-}
-
-// processes reads the recorded script and program; none after a reboot.
-func (s Shim) processes() (script, program process) {
-	data, err := os.ReadFile(s.File(noteFile))
-	if err != nil {
-		return script, program
-	}
-	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+// processes reads the recorded script and program.
+func (s Shim) processes() (script, program pidfd.ID) {
+	data, _ := os.ReadFile(s.File(noteFile))
 	lines := strings.Split(string(data), "\n")
-	if len(lines) < 3 || lines[0] != strings.TrimSpace(string(boot)) {
+	if len(lines) < 3 {
 		return script, program
 	}
-	return parseProcess(lines[1]), parseProcess(lines[2])
+	return parseProcess(lines[0], lines[1]), parseProcess(lines[0], lines[2])
 }
 
 // recordEvery is how often the record of a script that is starting is looked for.
@@ -56,51 +45,20 @@ func (s Shim) awaitRecord(ctx context.Context) error {
 	return nil
 }
 
-func parseProcess(line string) process {
-	pid, begun, _ := strings.Cut(line, " ")
-	number, err := strconv.Atoi(pid)
-	if err != nil || number <= 1 || begun == "" {
-		return process{}
+// parseProcess reads "PID START". A program that had already ended has no start time.
+func parseProcess(boot, line string) pidfd.ID {
+	id := pidfd.ID{Boot: boot}
+	if _, err := fmt.Sscan(line, &id.PID, &id.Start); err != nil || id.PID <= 1 || boot == "" {
+		return pidfd.ID{}
 	}
-	return process{number, begun}
-}
-
-// open opens the process, or returns an error if it has ended.
-func (p process) open() (*pidfd.Process, error) {
-	if p.pid == 0 {
-		return nil, os.ErrProcessDone
-	}
-	found, err := pidfd.Open(p.pid)
-	if err == nil && pidfd.Begun(p.pid) != p.begun {
-		found.Close()
-		return nil, os.ErrProcessDone
-	}
-	return found, err
-}
-
-// signal sends a signal if the process is still the recorded one.
-func (p process) signal(signal syscall.Signal) {
-	if found, err := p.open(); err == nil {
-		found.Signal(signal)
-		found.Close()
-	}
-}
-
-// wait returns nil when the process has ended.
-func (p process) wait(ctx context.Context) error {
-	found, err := p.open()
-	if err != nil {
-		return nil // it has ended
-	}
-	defer found.Close()
-	return found.Wait(ctx)
+	return id
 }
 
 // Kill kills script and program without waiting.
 func (s Shim) Kill() {
 	script, program := s.processes()
-	script.signal(syscall.SIGKILL) // first, because it would record how the program ended
-	program.signal(syscall.SIGKILL)
+	script.Signal(syscall.SIGKILL) // first, because it would record how the program ended
+	program.Signal(syscall.SIGKILL)
 }
 
 // Wait waits until the script, and so the program, has ended.
@@ -109,12 +67,17 @@ func (s Shim) Wait(ctx context.Context) error {
 		return err
 	}
 	script, _ := s.processes()
-	return script.wait(ctx)
+	return script.Wait(ctx)
 }
 
 // End asks the program to end, kills it after the grace time, and waits for it and its script.
 // limit bounds how long a killed program may take to end. The caller must not hold the turn.
 func (s Shim) End(ctx context.Context, grace, limit time.Duration) error {
+	return s.EndBy(ctx, nil, grace, limit)
+}
+
+// EndBy is End with another way to ask than SIGTERM, unless ask is nil.
+func (s Shim) EndBy(ctx context.Context, ask func(), grace, limit time.Duration) error {
 	recording, done := context.WithTimeout(ctx, limit)
 	defer done()
 	if err := s.awaitRecord(recording); err != nil {
@@ -122,9 +85,13 @@ func (s Shim) End(ctx context.Context, grace, limit time.Duration) error {
 	}
 	script, program := s.processes()
 	if grace > 0 {
-		program.signal(syscall.SIGTERM)
+		if ask != nil {
+			ask()
+		} else {
+			program.Signal(syscall.SIGTERM)
+		}
 		polite, cancel := context.WithTimeout(ctx, grace)
-		err := script.wait(polite)
+		err := script.Wait(polite)
 		cancel()
 		if err == nil {
 			return nil
@@ -136,11 +103,11 @@ func (s Shim) End(ctx context.Context, grace, limit time.Duration) error {
 	if grace > 0 {
 		s.MarkKilled()
 	}
-	program.signal(syscall.SIGKILL) // the script then records the exit code and ends
+	program.Signal(syscall.SIGKILL) // the script then records the exit code and ends
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	if err := errors.Join(program.wait(limited), script.wait(limited)); err != nil {
-		script.signal(syscall.SIGKILL)
+	if err := errors.Join(program.Wait(limited), script.Wait(limited)); err != nil {
+		script.Signal(syscall.SIGKILL)
 		return fmt.Errorf("%w: the program of %s does not end, although it was killed: %w", cluster.ErrUnavailable, s.Owner, err)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/pidfd"
 )
 
 // upkeepEvery is the interval of a watch's upkeep.
@@ -18,7 +19,7 @@ type endWatch struct {
 	ctx     context.Context // of the watch
 	list    func(ctx context.Context) ([]driver.Status, error)
 	changes chan string
-	awaited map[string]process // by instance
+	awaited map[string]pidfd.ID // by instance
 	group   sync.WaitGroup
 }
 
@@ -27,7 +28,7 @@ type endWatch struct {
 // List. upkeep is called every minute with the running instances; it may be nil.
 func (c *Carriers) Watch(ctx context.Context, list func(context.Context) ([]driver.Status, error), upkeep func(ctx context.Context, running []string)) <-chan string {
 	out := make(chan string)
-	watch := &endWatch{Carriers: c, ctx: ctx, list: list, changes: make(chan string, 64), awaited: map[string]process{}}
+	watch := &endWatch{Carriers: c, ctx: ctx, list: list, changes: make(chan string, 64), awaited: map[string]pidfd.ID{}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.watchers == nil {
@@ -101,7 +102,7 @@ func (w *endWatch) look(id string) {
 		return
 	}
 	script, _ := carrier.processes()
-	if script.pid == 0 {
+	if script.PID == 0 {
 		delete(w.awaited, id)
 		return
 	}
@@ -110,7 +111,7 @@ func (w *endWatch) look(id string) {
 	}
 	w.awaited[id] = script
 	w.group.Go(func() {
-		if script.wait(w.ctx) == nil {
+		if script.Wait(w.ctx) == nil {
 			w.Changed(id)
 		}
 	})
