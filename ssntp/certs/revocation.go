@@ -25,8 +25,8 @@ const pemRevocations = "X509 CRL"
 // ErrRevoked: the certificate is on the list of its authority.
 var ErrRevoked = errors.New("it is revoked")
 
-// Revoke adds serial numbers to the authority's list (RFC 5280) in a PEM file, which it makes if
-// necessary. It replaces the file in one step, and waits for others who do that.
+// Revoke adds serial numbers to the authority's list (RFC 5280) in a PEM file, which it creates if
+// necessary. It replaces the file atomically, and waits for other writers.
 func (a *Authority) Revoke(file string, serials ...*big.Int) error {
 	unlock, err := lockList(file)
 	if err != nil {
@@ -34,30 +34,49 @@ func (a *Authority) Revoke(file string, serials ...*big.Int) error {
 	}
 	defer unlock()
 	old, err := loadRevocations(file, a.Certificate)
-	if errors.Is(err, fs.ErrNotExist) {
-		old = &x509.RevocationList{Number: new(big.Int)}
-	} else if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	now := time.Now()
 	list := &x509.RevocationList{
-		Number:     new(big.Int).Add(old.Number, big.NewInt(1)),
-		ThisUpdate: now, NextUpdate: a.Certificate.NotAfter, // valid until it is replaced
-		RevokedCertificateEntries: old.RevokedCertificateEntries,
+		Number:     big.NewInt(1),
+		ThisUpdate: now,
+		NextUpdate: a.Certificate.NotAfter, // valid until it is replaced
 	}
-	known := serialsOf(old)
-	for _, serial := range serials {
+	known := make(map[string]bool)
+	add := func(serial *big.Int, revoked time.Time) {
 		if !known[serial.String()] {
 			known[serial.String()] = true
-			entry := x509.RevocationListEntry{SerialNumber: serial, RevocationTime: now}
+			entry := x509.RevocationListEntry{SerialNumber: serial, RevocationTime: revoked}
 			list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, entry)
 		}
+	}
+	if len(old) > 0 {
+		list.Number.Add(list.Number, old[0].Number)
+	}
+	for _, fork := range old {
+		for _, entry := range fork.RevokedCertificateEntries {
+			add(entry.SerialNumber, entry.RevocationTime)
+		}
+	}
+	for _, serial := range serials {
+		add(serial, now)
 	}
 	der, err := x509.CreateRevocationList(rand.Reader, list, a.Certificate, a.key)
 	if err != nil {
 		return fmt.Errorf("certs: sign a list of revoked certificates: %w", err)
 	}
 	return writeFile(file, encodePEM(pemRevocations, der), 0o644)
+}
+
+// MergeRevocations replaces forked lists in a file with one that supersedes them all. Lists fork
+// when two machines revoke before either has heard of the other's list. It does nothing if the file
+// is missing or has one list.
+func (a *Authority) MergeRevocations(file string) error {
+	if b, _ := os.ReadFile(file); len(revocationBlocks(b)) < 2 {
+		return nil // Revocations reports an unreadable file
+	}
+	return a.Revoke(file)
 }
 
 // RevokeNode revokes every certificate with a node's id, also those whose serial numbers nobody
@@ -83,36 +102,6 @@ func lockList(file string) (unlock func(), err error) {
 	return func() { _ = lock.Unlock() }, nil // the lock goes with the process in any case
 }
 
-func loadRevocations(file string, authority *x509.Certificate) (*x509.RevocationList, error) {
-	b, err := os.ReadFile(file)
-	if err != nil {
-		return nil, fmt.Errorf("certs: read revoked certificates: %w", err)
-	}
-	return parseRevocations(file, b, authority)
-}
-
-func parseRevocations(file string, b []byte, authority *x509.Certificate) (*x509.RevocationList, error) {
-	list, err := x509.ParseRevocationList(derOf(b, pemRevocations))
-	if err != nil {
-		return nil, fmt.Errorf("certs: %s is not a list of revoked certificates: %w", file, err)
-	}
-	if err := list.CheckSignatureFrom(authority); err != nil {
-		return nil, fmt.Errorf("certs: the list in %s is not of the authority %q: %w", file, authority.Subject.CommonName, err)
-	}
-	if list.Number == nil {
-		list.Number = new(big.Int)
-	}
-	return list, nil
-}
-
-func serialsOf(list *x509.RevocationList) map[string]bool {
-	serials := make(map[string]bool)
-	for _, entry := range list.RevokedCertificateEntries {
-		serials[entry.SerialNumber.String()] = true
-	}
-	return serials
-}
-
 // Revocations is an authority's list of revoked certificates, in a file that may be replaced. Its
 // methods may be called from any goroutine.
 type Revocations struct {
@@ -124,7 +113,7 @@ type Revocations struct {
 	// of the file that was read last, even if it was unusable; nil if there was none
 	seen    fs.FileInfo
 	revoked map[string]bool
-	list    *x509.RevocationList // in force; nil if there is none
+	lists   forks // in force
 }
 
 // WatchRevocations reads a list. As long as there is no file, nothing is revoked. An unreadable
@@ -144,14 +133,14 @@ func (r *Revocations) Check(certificate *x509.Certificate) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.tryRefresh()
-	if r.lists(certificate) && bytes.Equal(certificate.RawIssuer, r.authority.RawSubject) {
+	if r.has(certificate) && bytes.Equal(certificate.RawIssuer, r.authority.RawSubject) {
 		return fmt.Errorf("%w (%s, serial %x)", ErrRevoked, certificate.Subject.CommonName, certificate.SerialNumber)
 	}
 	return nil
 }
 
-// lists says whether the list has a certificate, or its node.
-func (r *Revocations) lists(certificate *x509.Certificate) bool {
+// has says whether the list has a certificate, or its node.
+func (r *Revocations) has(certificate *x509.Certificate) bool {
 	if r.revoked[certificate.SerialNumber.String()] {
 		return true
 	}
@@ -177,25 +166,25 @@ func (r *Revocations) refresh() error {
 	if err != nil {
 		return fmt.Errorf("certs: read revoked certificates: %w", err)
 	}
-	list, err := loadRevocations(r.file, r.authority)
+	lists, err := loadRevocations(r.file, r.authority)
 	if err != nil {
 		return err
 	}
-	r.enforce(list)
+	r.enforce(lists)
 	return nil
 }
 
-func (r *Revocations) enforce(list *x509.RevocationList) { r.list, r.revoked = list, serialsOf(list) }
+func (r *Revocations) enforce(lists forks) { r.lists, r.revoked = lists, serialsOf(lists...) }
 
 // List is the present list in DER (RFC 5280), for Take on other machines; nil if there is none.
 func (r *Revocations) List() []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.tryRefresh()
-	if r.list == nil {
+	if len(r.lists) == 0 {
 		return nil
 	}
-	return r.list.Raw
+	return r.lists[0].Raw
 }
 
 // Newer says whether the present list should replace another one (DER), because it is newer, or
@@ -204,18 +193,19 @@ func (r *Revocations) Newer(than []byte) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.tryRefresh()
-	if r.list == nil {
+	if len(r.lists) == 0 {
 		return false
 	}
-	other, err := parseRevocations("the other list", encodePEM(pemRevocations, than), r.authority)
-	return err != nil || r.list.Number.Cmp(other.Number) > 0
+	other, err := parseRevocations("the other list", than, r.authority)
+	return err != nil || r.lists[0].Number.Cmp(other.Number) > 0
 }
 
 // Take puts a list from another machine into force, and into the file. Only the authority can make
-// one, and a list older than the present one changes nothing. If the file cannot be written, the
-// list is in force until this process ends.
+// one. Nothing that was revoked becomes valid again: a list that lacks present entries is kept
+// beside the present one, until [Authority.MergeRevocations] joins them. If the file cannot be
+// written, the list is in force until this process ends.
 func (r *Revocations) Take(der []byte) error {
-	list, err := parseRevocations("what was received", encodePEM(pemRevocations, der), r.authority)
+	list, err := parseRevocations("what was received", der, r.authority)
 	if err != nil {
 		return err
 	}
@@ -228,29 +218,36 @@ func (r *Revocations) Take(der []byte) error {
 	return nil
 }
 
-// adopt puts a list into force if it is newer than the present one.
+// adopt puts a list into force, unless a present one supersedes it.
 func (r *Revocations) adopt(list *x509.RevocationList) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.tryRefresh()
-	if r.list != nil && list.Number.Cmp(r.list.Number) <= 0 {
-		return false
+	lists, changed := r.lists.with(list)
+	if changed {
+		r.enforce(lists)
 	}
-	r.enforce(list)
-	return true
+	return changed
 }
 
-// keep writes a list to the file, unless somebody has written a newer one there meanwhile.
+// keep adds a list to the file, which others may have written meanwhile.
 func (r *Revocations) keep(list *x509.RevocationList) error {
 	unlock, err := lockList(r.file)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	if there, err := loadRevocations(r.file, r.authority); err == nil && there.Number.Cmp(list.Number) >= 0 {
+	there, err := loadRevocations(r.file, r.authority)
+	if err != nil { // a missing or unusable file is replaced with what is in force
+		r.mu.Lock()
+		there = r.lists
+		r.mu.Unlock()
+	}
+	lists, changed := there.with(list)
+	if err == nil && !changed {
 		return nil
 	}
-	return writeFile(r.file, encodePEM(pemRevocations, list.Raw), 0o644)
+	return writeFile(r.file, lists.encode(), 0o644)
 }
 
 func (r *Revocations) tryRefresh() {

@@ -172,3 +172,38 @@ func TestReceivedListIsTaken(t *testing.T) {
 		t.Errorf("a list that cannot be kept is not in force: %v", err)
 	}
 }
+
+// TestForkedListsStayInForce has a machine without the key receive lists that two controllers made
+// independently.
+func TestForkedListsStayInForce(t *testing.T) {
+	authority := newAuthority(t)
+	watch := func(file string) *certs.Revocations {
+		t.Helper()
+		list, err := certs.WatchRevocations(file, authority.Certificate, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return list
+	}
+	file := filepath.Join(t.TempDir(), "revoked.pem")
+	receiver := watch(file)
+	var revoked []*certs.Pair
+	for _, number := range []int{2, 2, 3, 1} { // equal, higher and lower than the present one
+		source := filepath.Join(t.TempDir(), "revoked.pem")
+		for range number {
+			pair := issued(t, authority)
+			revoked = append(revoked, pair)
+			if err := authority.Revoke(source, pair.Certificate.SerialNumber); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := receiver.Take(watch(source).List()); err != nil {
+			t.Fatal(err)
+		}
+		for i, pair := range revoked {
+			if receiver.Check(pair.Certificate) == nil || watch(file).Check(pair.Certificate) == nil {
+				t.Errorf("after a list numbered %d, certificate %d is valid", number, i)
+			}
+		}
+	}
+}
