@@ -18,13 +18,14 @@ const (
 	FeatureStopSignal     Feature = "stop_signal"
 	FeatureContainerUser  Feature = "container_user"
 	FeatureIPv4Only       Feature = "ipv4_only"
+	FeatureOCIArchive     Feature = "oci_archive"
 )
 
 // Features are those of this program.
 func Features() []Feature {
 	return []Feature{
 		FeatureMachineTunnels, FeatureEntrypoint, FeatureOnExit, FeatureNewPrivileges,
-		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only,
+		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only, FeatureOCIArchive,
 	}
 }
 
@@ -43,6 +44,9 @@ func (i Instance) Needs() (needs []Feature) {
 		needs = append(needs, FeatureContainerUser)
 	}
 	needs = append(needs, i.Spec.Options.features()...)
+	if i.Image != nil && i.Image.Format == FormatOCIArchive {
+		needs = append(needs, FeatureOCIArchive)
+	}
 	if i.Subnet != "" {
 		needs = append(needs, FeatureMachineTunnels)
 	}

@@ -18,11 +18,16 @@ type Image struct {
 	Bytes  int64       `json:"bytes"` // of the content
 	// size of the disk in the image, as a VM sees it
 	DiskBytes int64 `json:"disk_bytes,omitempty"`
+	// what an archive unpacks to on a node; 0 for disks, and for uploads of earlier releases
+	UnpackedBytes int64 `json:"unpacked_bytes,omitempty"`
 	// sha256:HEX of the content; before it is active, the expected one, if any
 	Digest  string    `json:"digest,omitempty"`
 	Reason  string    `json:"reason,omitempty"` // why the last upload was refused
 	Created time.Time `json:"created"`
 }
+
+// Footprint is how many bytes the image counts against its tenant's quota.
+func (i Image) Footprint() int64 { return max(i.Bytes, i.UnpackedBytes) }
 
 // Internal makes an image the cluster's own. Tenants do not see it.
 const Internal Visibility = "internal"
@@ -46,11 +51,12 @@ const (
 	FormatRaw           ImageFormat = "raw"            // a disk for VMs, byte by byte
 	FormatTar           ImageFormat = "tar"            // a file system for containers and processes
 	FormatDockerArchive ImageFormat = "docker-archive" // what docker save writes, for containers
+	FormatOCIArchive    ImageFormat = "oci-archive"    // an OCI image layout in a tar, for containers
 )
 
 // ImageFormats lists all formats.
 func ImageFormats() []ImageFormat {
-	return []ImageFormat{FormatQcow2, FormatRaw, FormatTar, FormatDockerArchive}
+	return []ImageFormat{FormatQcow2, FormatRaw, FormatTar, FormatDockerArchive, FormatOCIArchive}
 }
 
 // Suits says whether instances of a kind can start from the format.
@@ -59,7 +65,7 @@ func (f ImageFormat) Suits(kind Kind) bool {
 	case KindVM:
 		return f == FormatQcow2 || f == FormatRaw
 	case KindContainer:
-		return f == FormatTar || f == FormatDockerArchive
+		return f == FormatTar || f == FormatDockerArchive || f == FormatOCIArchive
 	case KindProcess:
 		return f == FormatTar
 	}

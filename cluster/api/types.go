@@ -174,7 +174,7 @@ type Image struct {
 	Tenant     string              `json:"tenant" doc:"its owner; empty for a public or internal image"`
 	Visibility cluster.Visibility  `json:"visibility" doc:"private, public, or internal: the cluster's own"`
 	State      cluster.ImageState  `json:"state" doc:"uploading until all of its content is there and right, then active"`
-	Format     cluster.ImageFormat `json:"format" doc:"qcow2 or raw (disks of VMs), tar (a file system), docker-archive; empty before it is known"`
+	Format     cluster.ImageFormat `json:"format" doc:"qcow2 or raw (disks of VMs), tar (a file system), docker-archive or oci-archive (container images); empty before it is known"`
 	Bytes      int64               `json:"bytes" doc:"of its content"`
 	Uploaded   int64               `json:"uploaded" doc:"bytes that are there: an upload goes on from here"`
 	DiskBytes  int64               `json:"disk_bytes" doc:"of the disk that it holds, as a VM sees it; 0 if it holds none"`

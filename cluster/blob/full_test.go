@@ -52,10 +52,10 @@ func TestFullDisk(t *testing.T) {
 			if n, err := s.Append(upload, c.begin, size, bytes.NewReader(data[c.begin:])); err != nil || n != size {
 				t.Fatalf("when there is room: %d bytes, %v", n, err)
 			}
-			if _, err := s.Complete(t.Context(), upload, digestOf(data), cluster.FormatTar); err != nil {
+			if _, err := complete(t.Context(), s, digestOf(data), cluster.FormatTar); err != nil {
 				t.Error(err)
 			}
-			if err := s.Sweep(func(string) bool { return false }, func(string) bool { return false }); err != nil {
+			if err := s.Sweep(t.Context(), keeping()); err != nil {
 				t.Error(err)
 			}
 		})

@@ -7,115 +7,118 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/imagearchive"
 )
 
-const sector = 512
+const (
+	sector    = 512
+	headBytes = 4 * sector // enough for every signature
+)
 
-// inspect finds out the format of a content and checks that it is complete. A wanted format must
-// match.
-func inspect(ctx context.Context, file io.ReaderAt, size int64, wanted cluster.ImageFormat) (format cluster.ImageFormat, disk int64, err error) {
-	head := make([]byte, min(size, sector))
+// inspect finds the format and sizes of an upload, and checks that instances can start from it.
+// image has what the uploader announced, and limit bounds what an archive unpacks to.
+func inspect(ctx context.Context, file io.ReaderAt, image cluster.Image, limit int64) (cluster.Image, error) {
+	head := make([]byte, min(image.Bytes, headBytes))
 	if _, err := file.ReadAt(head, 0); err != nil && !errors.Is(err, io.EOF) {
+		return image, err
+	}
+	wanted := image.Format
+	if command := imagearchive.Decompressor(head); command != "" {
+		return image, fmt.Errorf("%w: the file is compressed; unpack it with %s first", cluster.ErrInvalid, command)
+	}
+	var err error
+	switch {
+	case bytes.HasPrefix(head, []byte(qcow2Magic)):
+		image.Format = cluster.FormatQcow2
+	case wanted == cluster.FormatRaw: // a disk may begin with anything
+	case isTar(head):
+		image.Format, image.UnpackedBytes, err = inspectTar(ctx, file, image.Bytes, limit, wanted)
+	default:
+		image.Format, err = cluster.FormatRaw, foreign(head)
+	}
+	switch {
+	case err != nil:
+	case wanted != "" && wanted != image.Format:
+		err = fmt.Errorf("%w: the content is %s and not %s", cluster.ErrInvalid, image.Format, wanted)
+	case image.Format == cluster.FormatQcow2:
+		image.DiskBytes, err = inspectQcow2(ctx, file, image.Bytes)
+	case image.Format == cluster.FormatRaw:
+		image.DiskBytes = image.Bytes
+		if image.Bytes == 0 || image.Bytes%sector != 0 {
+			err = fmt.Errorf("%w: the content is not a qcow2 file or a tar archive, and not a raw disk either: a disk has whole sectors of %d bytes, and this has %d bytes (is it cut off?)", cluster.ErrInvalid, sector, image.Bytes)
+		}
+	}
+	return image, err
+}
+
+const (
+	convertDisk = "; convert it with `qemu-img convert -O qcow2 FILE disk.qcow2`"
+	packFiles   = "tar -C d --numeric-owner -cf image.tar .`"
+)
+
+// foreignFiles are the signatures of files that would pass for raw disks and never boot. A VHD of
+// fixed size has none at its beginning, and is a raw disk indeed.
+var foreignFiles = []struct {
+	offset    int
+	magic, is string
+}{
+	{0, "KDMV", "a disk in the format VMDK" + convertDisk},
+	{0, "# Disk DescriptorFile", "a disk in the format VMDK" + convertDisk},
+	{64, "\x7f\x10\xda\xbe", "a disk in the format VDI" + convertDisk},
+	{0, "vhdxfile", "a disk in the format VHDX" + convertDisk},
+	{0, "conectix", "a disk in the format VHD" + convertDisk},
+	{0, "QED\x00", "a disk in the format QED" + convertDisk},
+	{0, "WithoutFreeSpace", "a disk in the format Parallels" + convertDisk},
+	{0, "WithouFreSpacExt", "a disk in the format Parallels" + convertDisk},
+	{0, "hsqs", "a SquashFS file system; convert it as root with `unsquashfs -d d FILE && " + packFiles},
+	{1024, "\xe2\xe1\xf5\xe0", "an EROFS file system; convert it as root with `fsck.erofs --extract=d FILE && " + packFiles},
+	{0, "07070", "a cpio archive; convert it as root with `mkdir d && cpio -idm -D d <FILE && " + packFiles},
+	{32, "SIF_MAGIC", "an image of Apptainer; convert it as root with `apptainer build --sandbox d FILE && " + packFiles},
+	{0, "\x7fELF", "a program; pack it with `tar -cf image.tar FILE`"},
+}
+
+// foreign refuses a file that must be converted.
+func foreign(head []byte) error {
+	for _, f := range foreignFiles {
+		if len(head) > f.offset && bytes.HasPrefix(head[f.offset:], []byte(f.magic)) {
+			return fmt.Errorf("%w: the file is %s", cluster.ErrInvalid, f.is)
+		}
+	}
+	return nil
+}
+
+// isTar also recognises the V7 format, which has no signature, by the checksum of its first header.
+func isTar(head []byte) bool {
+	_, err := tar.NewReader(bytes.NewReader(head)).Next()
+	return err == nil || len(head) >= sector && string(head[257:262]) == "ustar"
+}
+
+// inspectTar tells a container image from a file system. An uploader who asks for FormatTar gets
+// the files as they are, whatever their layout, because they may be meant for a volume.
+func inspectTar(ctx context.Context, file io.ReaderAt, size, limit int64, wanted cluster.ImageFormat) (format cluster.ImageFormat, unpacked int64, err error) {
+	if err := ended(io.NewSectionReader(file, 0, size)); err != nil {
 		return "", 0, err
 	}
-	if name := foreign(head); name != "" && wanted != cluster.FormatRaw {
-		return "", 0, fmt.Errorf("%w: the file is a disk in the format %s; convert it with `qemu-img convert -O qcow2 FILE disk.qcow2`", cluster.ErrInvalid, name)
-	}
-	format, err = sniff(head)
-	if err != nil {
-		return "", 0, err
-	}
-	if format == cluster.FormatTar {
-		if format, err = inspectTar(ctx, io.NewSectionReader(file, 0, size)); err != nil {
+	if wanted != cluster.FormatTar {
+		image, err := imagearchive.Open(ctx, file, size)
+		if err == nil {
+			unpacked, err = image.Check(ctx, limit)
+			if wanted == cluster.FormatOCIArchive { // docker save writes both layouts in one
+				return wanted, unpacked, err
+			}
+			return image.Format, unpacked, err
+		}
+		if !errors.Is(err, imagearchive.ErrNoImage) {
 			return "", 0, err
 		}
 	}
-	if wanted == cluster.FormatRaw && (format == cluster.FormatTar || format == cluster.FormatDockerArchive) {
-		format = cluster.FormatRaw
+	files, err := imagearchive.ReadFileSystem(ctx, file, size, limit)
+	if err == nil && wanted != cluster.FormatTar {
+		err = files.CheckRoot()
 	}
-	if wanted != "" && wanted != format && !(wanted == cluster.FormatTar && format == cluster.FormatDockerArchive) {
-		return "", 0, fmt.Errorf("%w: the content is %s and not %s", cluster.ErrInvalid, format, wanted)
-	}
-	if wanted != "" {
-		format = wanted
-	}
-	switch format {
-	case cluster.FormatQcow2:
-		disk, err = inspectQcow2(ctx, file, size)
-	case cluster.FormatRaw:
-		disk = size
-		if size == 0 || size%sector != 0 {
-			err = fmt.Errorf("%w: the content is not a qcow2, tar or docker-archive file, and not a raw disk either: a disk has whole sectors of %d bytes, and this has %d bytes (is it cut off?)", cluster.ErrInvalid, sector, size)
-		}
-	}
-	return format, disk, err
-}
-
-// compressed has the first bytes of compressed files, which have to be unpacked first.
-var compressed = []struct {
-	magic   string
-	command string
-}{
-	{"\x1f\x8b", "gunzip"}, {"\xfd7zXZ\x00", "unxz"}, {"\x28\xb5\x2f\xfd", "unzstd"}, {"BZh", "bunzip2"},
-	{"PK\x03\x04", "unzip"}, {"7z\xbc\xaf\x27\x1c", "7z x"}, {"\x04\x22\x4d\x18", "unlz4"},
-}
-
-// foreignDisks are the marks of other hypervisors' disks, which would pass for raw ones and never
-// boot. A VHD of fixed size has none at its beginning, and is a raw disk indeed.
-var foreignDisks = []struct {
-	offset      int
-	magic, name string
-}{
-	{0, "KDMV", "VMDK"}, {0, "# Disk DescriptorFile", "VMDK"}, {64, "\x7f\x10\xda\xbe", "VDI"}, {0, "vhdxfile", "VHDX"},
-	{0, "conectix", "VHD"}, {0, "QED\x00", "QED"}, {0, "WithoutFreeSpace", "Parallels"}, {0, "WithouFreSpacExt", "Parallels"},
-}
-
-// foreign names the format of a disk that must be converted; empty for all else.
-func foreign(head []byte) string {
-	for _, disk := range foreignDisks {
-		if len(head) > disk.offset && bytes.HasPrefix(head[disk.offset:], []byte(disk.magic)) {
-			return disk.name
-		}
-	}
-	return ""
-}
-
-func sniff(head []byte) (cluster.ImageFormat, error) {
-	for _, c := range compressed {
-		if bytes.HasPrefix(head, []byte(c.magic)) {
-			return "", fmt.Errorf("%w: the file is compressed; unpack it with %s first", cluster.ErrInvalid, c.command)
-		}
-	}
-	switch {
-	case bytes.HasPrefix(head, []byte(qcow2Magic)):
-		return cluster.FormatQcow2, nil
-	case len(head) == sector && string(head[257:262]) == "ustar":
-		return cluster.FormatTar, nil
-	}
-	return cluster.FormatRaw, nil
-}
-
-// inspectTar reads all headers of an archive. An archive with a manifest.json at its top comes from
-// docker save.
-func inspectTar(ctx context.Context, r io.ReadSeeker) (cluster.ImageFormat, error) {
-	format := cluster.FormatTar
-	archive := tar.NewReader(r) // it skips the files' contents
-	for {
-		header, err := archive.Next()
-		switch {
-		case errors.Is(err, io.EOF):
-			return format, ended(r)
-		case err != nil:
-			return "", fmt.Errorf("%w: the archive is damaged or cut off (%w); make it again", cluster.ErrInvalid, err)
-		case ctx.Err() != nil:
-			return "", context.Cause(ctx)
-		case slices.Contains([]string{"manifest.json", "./manifest.json"}, header.Name):
-			format = cluster.FormatDockerArchive
-		}
-	}
+	return cluster.FormatTar, files.Unpacked, err
 }
 
 // ended checks for the blocks of zeros at the end of an archive, because it may have been cut off

@@ -41,7 +41,7 @@ func child(directory, file string) error {
 		have := s.Uploaded(upload)
 		end := min(int64(len(data)), have+1+rand.Int64N(int64(len(data))))
 		if _, err = s.Append(upload, have, int64(len(data)), bytes.NewReader(data[have:end])); err == nil && end == int64(len(data)) {
-			_, err = s.Complete(context.Background(), upload, digestOf(data), cluster.FormatTar)
+			_, err = complete(context.Background(), s, digestOf(data), cluster.FormatTar)
 		}
 	}
 	return err
@@ -100,10 +100,10 @@ func goOn(t *testing.T, directory string, data []byte) (midway bool) {
 	if _, err := s.Append(upload, have, int64(len(data)), bytes.NewReader(data[have:])); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Complete(t.Context(), upload, digestOf(data), cluster.FormatTar); err != nil {
+	if _, err := complete(t.Context(), s, digestOf(data), cluster.FormatTar); err != nil {
 		t.Error(err)
 	}
-	if err := s.Sweep(func(string) bool { return false }, func(string) bool { return false }); err != nil {
+	if err := s.Sweep(t.Context(), keeping()); err != nil {
 		t.Error(err)
 	}
 	for _, part := range []string{"blobs", "uploads"} {

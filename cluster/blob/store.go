@@ -1,6 +1,7 @@
 package blob
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -14,32 +15,43 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
+
+	"github.com/gofrs/flock"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
-// Store is a directory of blobs. It may be used from many goroutines.
+// Store is a directory of blobs. Many goroutines may use it, and several processes may share the
+// directory if its file system supports flock(2).
 //
 // An upload is a file that only grows at its end, so an interrupted one can continue. Complete
 // checks all of it, and one rename makes it a blob. On a full disk a call returns
 // cluster.ErrNoCapacity and removes what it wrote.
 //
 //	blobs/HEX      contents, mode 0400
-//	uploads/ID     unfinished uploads, mode 0600
+//	uploads/ID     unfinished uploads, mode 0600; locked by whoever works on one
+//	lock           shared while blobs are added, exclusive during a sweep
 type Store struct {
 	// Reserve is how many bytes uploads leave free on the disk. Set it before you use the store.
 	Reserve int64
 
 	directory string
-	busy      sync.Map // uploads that somebody is appending to
-	sums      sync.Map // a sum by upload, of those that this process has seen from their beginning
+	checks    chan struct{} // bounds concurrent checks, which take memory for decompression
+	turns     sync.Map      // a *sync.Mutex by tenant, so that one tenant cannot take all checks
+	sums      sync.Map      // a sum by upload, of those that this process has seen from their beginning
 }
 
-// sum is the digest of the first bytes of an upload.
+const (
+	parallelChecks = 4
+	lockTimeout    = time.Minute // the directory's lock is held for a transaction or a sweep
+)
+
+// sum is the digest of an upload as this process last left it.
 type sum struct {
 	hash.Hash
-	size int64
+	of fs.FileInfo
 }
 
 // Open returns the store in a directory, which it makes if necessary.
@@ -49,7 +61,11 @@ func Open(directory string) (*Store, error) {
 			return nil, fmt.Errorf("make the directory of images: %w", err)
 		}
 	}
-	return &Store{directory: directory}, nil
+	// now, because a sweep must work on a full disk
+	if err := os.WriteFile(filepath.Join(directory, "lock"), nil, 0o600); err != nil {
+		return nil, fmt.Errorf("make the directory of images: %w", err)
+	}
+	return &Store{directory: directory, checks: make(chan struct{}, parallelChecks)}, nil
 }
 
 // Uploaded is how many bytes of an upload have arrived.
@@ -70,13 +86,17 @@ func (s *Store) Free() (int64, error) {
 	return max(0, int64(stat.Bavail)*stat.Bsize-s.Reserve), nil
 }
 
-// sparing writes to a file as long as the disk has more free space than must stay.
+// sparing writes to a file as long as the disk has more free space than must stay, and the file
+// has not been deleted, after which no quota would count it.
 type sparing struct {
 	*os.File
 	store *Store
 }
 
 func (w sparing) Write(data []byte) (int, error) {
+	if _, err := os.Stat(w.Name()); err != nil {
+		return 0, err
+	}
 	if free, err := w.store.Free(); err != nil || free < int64(len(data)) {
 		return 0, errors.Join(err, syscall.ENOSPC)
 	}
@@ -88,12 +108,12 @@ func (w sparing) Write(data []byte) (int, error) {
 // others need the space. ErrConflict means that another Append is in progress, or that offset is
 // not the end.
 func (s *Store) Append(id string, offset, limit int64, r io.Reader) (size int64, err error) {
-	leave, err := s.enter(id)
+	leave, err := s.enter(id, os.O_CREATE)
 	if err != nil {
 		return 0, err
 	}
 	defer leave()
-	file, err := os.OpenFile(s.upload(id), os.O_CREATE|os.O_RDWR, 0o600)
+	file, err := os.OpenFile(s.upload(id), os.O_RDWR, 0)
 	if err != nil {
 		return 0, fmt.Errorf("open the upload: %w", s.full(err))
 	}
@@ -106,7 +126,7 @@ func (s *Store) Append(id string, offset, limit int64, r io.Reader) (size int64,
 		return size, fmt.Errorf("%w: %d bytes of the content have arrived; continue from there", cluster.ErrConflict, size)
 	}
 	content := io.LimitReader(r, limit-size)
-	running := s.sumOf(id, size)
+	running := s.sumOf(id, file)
 	if running != nil {
 		content = io.TeeReader(content, running)
 	}
@@ -118,11 +138,17 @@ func (s *Store) Append(id string, offset, limit int64, r io.Reader) (size int64,
 	if err != nil { // more may have been digested than written
 		return size, err
 	}
-	s.sums.Store(id, sum{running, size})
 	if more, _ := r.Read(make([]byte, 1)); more > 0 {
 		return size, fmt.Errorf("%w: the content is longer than the announced %d bytes", cluster.ErrInvalid, limit)
 	}
-	return size, s.full(file.Sync())
+	if err := file.Sync(); err != nil {
+		return size, s.full(err)
+	}
+	info, err := file.Stat()
+	if err == nil {
+		s.sums.Store(id, sum{running, info})
+	}
+	return size, err
 }
 
 // giveBack cuts an upload back to its earlier size.
@@ -133,69 +159,87 @@ func (s *Store) giveBack(file *os.File, size int64, err error) error {
 	return errors.Join(s.full(err), file.Truncate(size))
 }
 
-// Complete checks a complete upload and makes it a blob. Empty want and format allow any digest and
-// format. On ErrInvalid the content is wrong, and the upload is discarded.
-func (s *Store) Complete(ctx context.Context, id, want string, format cluster.ImageFormat) (cluster.ImageContent, error) {
-	leave, err := s.enter(id)
+// Complete checks the complete upload of an image and makes it a blob. If the image has a digest
+// or a format, the content must match, and an archive may unpack to limit bytes. On ErrInvalid the
+// content is wrong, and the upload is discarded.
+//
+// Complete calls record with what it found, and returns its error. No sweep runs from before the
+// blob appears until record has returned.
+func (s *Store) Complete(ctx context.Context, image cluster.Image, limit int64, record func(cluster.Image) error) error {
+	leave, err := s.enter(image.ID, 0)
 	if err != nil {
-		return cluster.ImageContent{}, err
+		return err
 	}
 	defer leave()
-	content, err := s.check(ctx, id, want, format)
-	if errors.Is(err, cluster.ErrInvalid) {
-		return content, errors.Join(err, os.Remove(s.upload(id)))
-	}
+	upload := s.upload(image.ID)
+	file, err := os.Open(upload)
 	if err != nil {
-		return content, err
-	}
-	if err := os.Rename(s.upload(id), s.blob(content.Digest)); err != nil {
-		return content, fmt.Errorf("store the content: %w", err)
-	}
-	// Only after the rename, because a read-only upload could not be continued.
-	return content, errors.Join(os.Chmod(s.blob(content.Digest), 0o400), statefile.SyncDirectory(filepath.Join(s.directory, "blobs")))
-}
-
-func (s *Store) check(ctx context.Context, id, want string, format cluster.ImageFormat) (cluster.ImageContent, error) {
-	file, err := os.Open(s.upload(id))
-	if err != nil {
-		return cluster.ImageContent{}, fmt.Errorf("open the upload: %w", err)
+		return fmt.Errorf("open the upload: %w", err)
 	}
 	defer file.Close()
-	digest, size, err := s.digest(ctx, id, file)
+	image, err = s.check(ctx, file, image, limit)
+	if errors.Is(err, cluster.ErrInvalid) {
+		return errors.Join(err, os.Remove(upload))
+	}
 	if err != nil {
-		return cluster.ImageContent{}, err
+		return err
 	}
-	content := cluster.ImageContent{ID: id, Digest: digest, Bytes: size}
-	if want != "" && content.Digest != want {
-		return content, fmt.Errorf("%w: the digest is %s and not %s; the file was damaged on the way, or is another one; upload it again", cluster.ErrInvalid, content.Digest, want)
+	unlock, err := s.lock(ctx, (*flock.Flock).TryRLockContext)
+	if err != nil {
+		return err
 	}
-	content.Format, content.DiskBytes, err = inspect(ctx, file, size, format)
-	return content, err
+	defer unlock()
+	if err = named(file, upload); err == nil {
+		err = os.Rename(upload, s.blob(image.Digest))
+	}
+	if err != nil {
+		return fmt.Errorf("store the content: %w", err)
+	}
+	// Only after the rename, because a read-only upload could not be continued.
+	if err := errors.Join(file.Chmod(0o400), statefile.SyncDirectory(filepath.Join(s.directory, "blobs"))); err != nil {
+		return err
+	}
+	return record(image)
 }
 
-// digest only reads the upload if this process did not digest it as it arrived.
-func (s *Store) digest(ctx context.Context, id string, file *os.File) (digest string, size int64, err error) {
-	info, err := file.Stat()
-	if err != nil {
-		return "", 0, err
-	}
-	known := s.sumOf(id, info.Size())
+func (s *Store) check(ctx context.Context, file *os.File, image cluster.Image, limit int64) (cluster.Image, error) {
+	known := s.sumOf(image.ID, file)
 	if known == nil {
 		known = sha256.New()
 		if _, err := io.Copy(known, reading{ctx, file}); err != nil {
-			return "", 0, err
+			return image, err
 		}
 	}
-	return "sha256:" + hex.EncodeToString(known.Sum(nil)), info.Size(), nil
+	digest := "sha256:" + hex.EncodeToString(known.Sum(nil))
+	if image.Digest != "" && digest != image.Digest {
+		return image, fmt.Errorf("%w: the digest is %s and not %s; the file was damaged on the way, or is another one; upload it again", cluster.ErrInvalid, digest, image.Digest)
+	}
+	info, err := file.Stat()
+	if err != nil {
+		return image, err
+	}
+	image.Digest, image.Bytes = digest, info.Size()
+	turn, _ := s.turns.LoadOrStore(image.Tenant, new(sync.Mutex))
+	turn.(*sync.Mutex).Lock()
+	defer turn.(*sync.Mutex).Unlock()
+	select {
+	case s.checks <- struct{}{}:
+		defer func() { <-s.checks }()
+		return inspect(ctx, file, image, limit)
+	case <-ctx.Done():
+		return image, context.Cause(ctx)
+	}
 }
 
-// sumOf takes the digest of the first size bytes of an upload, if this process has seen them.
-func (s *Store) sumOf(id string, size int64) hash.Hash {
+// sumOf takes the running digest of an upload; nil unless this process wrote all of it.
+func (s *Store) sumOf(id string, file *os.File) hash.Hash {
 	found, _ := s.sums.LoadAndDelete(id)
-	switch known, _ := found.(sum); {
-	case size == 0:
+	known, seen := found.(sum)
+	switch now, err := file.Stat(); {
+	case err != nil:
+	case now.Size() == 0:
 		return sha256.New()
-	case known.size == size:
+	case seen && os.SameFile(now, known.of) && now.Size() == known.of.Size() && now.ModTime().Equal(known.of.ModTime()):
 		return known.Hash
 	}
 	return nil
@@ -203,12 +247,12 @@ func (s *Store) sumOf(id string, size int64) hash.Hash {
 
 // Discard deletes an upload.
 func (s *Store) Discard(id string) error {
-	leave, err := s.enter(id)
+	leave, err := s.enter(id, os.O_CREATE)
 	if err != nil {
 		return err
 	}
 	defer leave()
-	s.sumOf(id, 0)
+	s.sums.Delete(id)
 	return os.RemoveAll(s.upload(id))
 }
 
@@ -224,36 +268,82 @@ func (s *Store) Open(digest string) (io.ReadSeekCloser, error) {
 	return file, err
 }
 
-// Sweep removes every blob and upload that is not in use.
-func (s *Store) Sweep(keepBlob, keepUpload func(string) bool) error {
-	return errors.Join(
-		s.sweep("blobs", func(name string) bool { return keepBlob("sha256:" + name) }),
-		s.sweep("uploads", keepUpload))
-}
-
-func (s *Store) sweep(part string, keep func(name string) bool) error {
-	entries, err := os.ReadDir(filepath.Join(s.directory, part))
+// Sweep removes every blob and upload that is not in use. It calls inUse once, after it has listed
+// the files and while no blob can be added. inUse returns the digests and the ids of uploads to
+// keep.
+func (s *Store) Sweep(ctx context.Context, inUse func() (map[string]bool, error)) error {
+	unlock, err := s.lock(ctx, (*flock.Flock).TryLockContext)
 	if err != nil {
+		return err
+	}
+	defer unlock()
+	blobs, err := os.ReadDir(filepath.Join(s.directory, "blobs"))
+	uploads, failed := os.ReadDir(filepath.Join(s.directory, "uploads"))
+	if err := errors.Join(err, failed); err != nil {
 		return fmt.Errorf("list the contents of deleted images: %w", err)
 	}
+	keep, err := inUse()
+	if err != nil {
+		return err
+	}
 	var problems []error
-	for _, entry := range entries {
-		if !keep(entry.Name()) {
-			problems = append(problems, os.RemoveAll(filepath.Join(s.directory, part, entry.Name())))
+	for _, entry := range blobs {
+		if !keep["sha256:"+entry.Name()] {
+			problems = append(problems, os.RemoveAll(s.blob(entry.Name())))
+		}
+	}
+	for _, entry := range uploads {
+		if id := entry.Name(); !keep[id] {
+			s.sums.Delete(id)
+			_ = os.Truncate(s.upload(id), 0) // frees the space even if a request holds the file open
+			problems = append(problems, os.RemoveAll(s.upload(id)))
 		}
 	}
 	return errors.Join(problems...)
 }
 
-// enter lets one caller at a time work on an upload.
-func (s *Store) enter(id string) (leave func(), err error) {
+// lock takes the directory's lock, shared or exclusive.
+func (s *Store) lock(ctx context.Context, take func(*flock.Flock, context.Context, time.Duration) (bool, error)) (unlock func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+	defer cancel()
+	lock := flock.New(filepath.Join(s.directory, "lock"), flock.SetFlag(os.O_CREATE|os.O_RDWR)) // NFS needs O_RDWR
+	if _, err := take(lock, ctx, 10*time.Millisecond); err != nil {
+		return nil, fmt.Errorf("%w: lock the directory of images %s: %w", cluster.ErrUnavailable, s.directory, err)
+	}
+	return func() { _ = lock.Unlock() }, nil // closing the file releases it in any case
+}
+
+// enter lets one caller at a time, of any process, work on an upload. flag is os.O_CREATE or 0.
+func (s *Store) enter(id string, flag int) (leave func(), err error) {
 	if !cluster.ValidID(id) {
 		return nil, fmt.Errorf("upload %q: %w: it is not an id", id, cluster.ErrInvalid)
 	}
-	if _, busy := s.busy.LoadOrStore(id, true); busy {
+	lock := flock.New(s.upload(id), flock.SetFlag(flag|os.O_RDWR))
+	locked, err := lock.TryLock()
+	if err == nil && !locked {
 		return nil, fmt.Errorf("%w: somebody is already uploading it; wait until that has ended", cluster.ErrConflict)
 	}
-	return func() { s.busy.Delete(id) }, nil
+	leave = func() { _ = lock.Unlock() }
+	if err == nil {
+		err = named(lock, s.upload(id)) // the previous holder may have completed it
+	}
+	if err != nil {
+		leave()
+		return nil, fmt.Errorf("open the upload: %w", s.full(err))
+	}
+	return leave, nil
+}
+
+// named returns fs.ErrNotExist unless an open file still has a name.
+func named(file interface{ Stat() (fs.FileInfo, error) }, name string) error {
+	open, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	if now, err := os.Stat(name); err != nil || !os.SameFile(open, now) {
+		return cmp.Or(err, fs.ErrNotExist)
+	}
+	return nil
 }
 
 func (s *Store) upload(id string) string { return filepath.Join(s.directory, "uploads", id) }

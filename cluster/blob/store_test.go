@@ -15,8 +15,10 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/imagearchive/archivetest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -41,6 +43,24 @@ func appendAll(t *testing.T, s *Store, data []byte) {
 	if _, err := s.Append(upload, 0, int64(len(data)), bytes.NewReader(data)); err != nil {
 		t.Fatal(err)
 	}
+}
+
+const limit = 64 << 20
+
+func complete(ctx context.Context, s *Store, digest string, format cluster.ImageFormat) (found cluster.Image, err error) {
+	err = s.Complete(ctx, cluster.Image{ID: upload, Digest: digest, Format: format}, limit, func(image cluster.Image) error {
+		found = image
+		return nil
+	})
+	return found, err
+}
+
+func keeping(names ...string) func() (map[string]bool, error) {
+	keep := map[string]bool{}
+	for _, name := range names {
+		keep[name] = true
+	}
+	return func() (map[string]bool, error) { return keep, nil }
 }
 
 // archive is a tar with the given files.
@@ -84,6 +104,8 @@ func qcow2(change func(disk []byte)) []byte {
 }
 
 func TestCompleteDetectsFormat(t *testing.T) {
+	image := archivetest.Image{Layers: [][]byte{archive(t, "bin/sh")}}
+	saved := archivetest.Docker(t, image)
 	tests := []struct {
 		name   string
 		data   []byte
@@ -94,20 +116,22 @@ func TestCompleteDetectsFormat(t *testing.T) {
 		{"qcow2", qcow2(nil), "", cluster.FormatQcow2, 1 << 20},
 		{"raw", make([]byte, 4096), "", cluster.FormatRaw, 4096},
 		{"tar", archive(t, "bin/sh", "etc/passwd"), "", cluster.FormatTar, 0},
-		{"docker save", archive(t, "a/layer.tar", "manifest.json"), "", cluster.FormatDockerArchive, 0},
-		{"docker save as a file system", archive(t, "a/layer.tar", "manifest.json"), cluster.FormatTar, cluster.FormatTar, 0},
+		{"docker save", saved, "", cluster.FormatDockerArchive, 0},
+		{"OCI archive", archivetest.OCI(t, image), "", cluster.FormatOCIArchive, 0},
+		{"Incus layout for a volume", archive(t, "metadata.yaml", "rootfs/a"), cluster.FormatTar, cluster.FormatTar, 0},
+		{"docker save as a file system", saved, cluster.FormatTar, cluster.FormatTar, 0},
 		{"a disk that looks like a tar", archive(t, "a"), cluster.FormatRaw, cluster.FormatRaw, int64(len(archive(t, "a")))},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			s := open(t)
 			appendAll(t, s, test.data)
-			got, err := s.Complete(t.Context(), upload, digestOf(test.data), test.format)
+			got, err := complete(t.Context(), s, digestOf(test.data), test.format)
 			if err != nil {
 				t.Fatal(err)
 			}
 			want := cluster.ImageContent{ID: upload, Digest: digestOf(test.data), Format: test.want, Bytes: int64(len(test.data)), DiskBytes: test.disk}
-			if got != want {
+			if got.Content() != want {
 				t.Errorf("found %+v, want %+v", got, want)
 			}
 			content, err := s.Open(got.Digest)
@@ -152,6 +176,13 @@ func TestCompleteRefusesIncompleteContent(t *testing.T) {
 		{"tar cut between files", two[:512+1024], "", "", "it has no end"},
 		{"compressed", append([]byte("\x1f\x8b\x08"), make([]byte, 600)...), "", "", "gunzip"},
 		{"zip", append([]byte("PK\x03\x04"), make([]byte, 508)...), "", "", "unzip"},
+		{"xz", []byte("\xfd7zXZ\x00\x00\x04"), "", "", "unxz"},
+		{"bzip2", []byte("BZh91AY&SY"), "", "", "bunzip2"},
+		{"pzstd", []byte("\x50\x2a\x4d\x18\x04\x00\x00\x00"), "", "", "unzstd"},
+		{"squashfs", append([]byte("hsqs"), make([]byte, 4092)...), "", "", "`unsquashfs "},
+		{"cpio", append([]byte("070701"), make([]byte, 506)...), "", "", "cpio -idm"},
+		{"Incus layout", archive(t, "metadata.yaml", "rootfs/a"), "", "", "tar -C d/rootfs "},
+		{"another architecture", archivetest.OCI(t, archivetest.Image{Architecture: "s390x", Layers: [][]byte{two}}), "", "", "--override-arch"},
 		{"text", []byte("<html>404</html>"), "", "", "whole sectors"},
 		{"tar for a disk", archive(t, "a"), cluster.FormatQcow2, "", "is tar and not qcow2"},
 	}
@@ -159,7 +190,7 @@ func TestCompleteRefusesIncompleteContent(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			s := open(t)
 			appendAll(t, s, test.data)
-			_, err := s.Complete(t.Context(), upload, test.digest, test.format)
+			_, err := complete(t.Context(), s, test.digest, test.format)
 			if !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), test.says) {
 				t.Errorf("refused with %v, want %q", err, test.says)
 			}
@@ -182,7 +213,7 @@ func TestDisksOfOtherHypervisorsAreRefused(t *testing.T) {
 		}
 		data, err := os.ReadFile(file)
 		require.NoError(t, err)
-		_, _, err = inspect(t.Context(), bytes.NewReader(data), int64(len(data)), "")
+		_, err = inspect(t.Context(), bytes.NewReader(data), cluster.Image{Bytes: int64(len(data))}, limit)
 		if !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), name+"; convert it") {
 			t.Errorf("%s: %v, want the way to convert it", format, err)
 		}
@@ -213,7 +244,7 @@ func TestUploadResumes(t *testing.T) {
 		if n, err := s.Append(upload, 1000, size, bytes.NewReader(data[1000:])); err != nil || n != size {
 			t.Fatalf("%d bytes and %v", n, err)
 		}
-		if _, err := s.Complete(t.Context(), upload, digestOf(data), ""); err != nil {
+		if _, err := complete(t.Context(), s, digestOf(data), ""); err != nil {
 			t.Error(err)
 		}
 	}
@@ -236,8 +267,11 @@ func TestOneUploadAtATime(t *testing.T) {
 		done <- err
 	}()
 	w.Write(make([]byte, 512)) // it has begun
-	if _, err := s.Append(upload, 512, 1024, bytes.NewReader(nil)); !errors.Is(err, cluster.ErrConflict) {
-		t.Errorf("a second upload: %v, want a conflict", err)
+	w.Write(nil)               // returns when the first part is in the file
+	other, err := Open(s.directory)
+	require.NoError(t, err)
+	if _, err := other.Append(upload, 512, 1024, bytes.NewReader(nil)); !errors.Is(err, cluster.ErrConflict) {
+		t.Errorf("a second upload, through another controller: %v, want a conflict", err)
 	}
 	if err := s.Discard(upload); !errors.Is(err, cluster.ErrConflict) {
 		t.Errorf("discarded under the upload: %v", err)
@@ -256,7 +290,7 @@ func TestSweepKeepsWhatIsNeeded(t *testing.T) {
 	kept, lost := make([]byte, 512), make([]byte, 1024)
 	for _, data := range [][]byte{kept, lost} {
 		appendAll(t, s, data)
-		if _, err := s.Complete(t.Context(), upload, "", ""); err != nil {
+		if _, err := complete(t.Context(), s, "", ""); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -265,7 +299,7 @@ func TestSweepKeepsWhatIsNeeded(t *testing.T) {
 	if _, err := s.Append(other, 0, 100, strings.NewReader("another")); err != nil {
 		t.Fatal(err)
 	}
-	err := s.Sweep(func(digest string) bool { return digest == digestOf(kept) }, func(id string) bool { return id == other })
+	err := s.Sweep(t.Context(), keeping(digestOf(kept), other))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -282,12 +316,56 @@ func TestSweepKeepsWhatIsNeeded(t *testing.T) {
 	}
 }
 
+// TestSweepWaitsForAnotherController sweeps between the moment at which a blob appears and the
+// commit of the row that names it.
+func TestSweepWaitsForAnotherController(t *testing.T) {
+	s := open(t)
+	other, err := Open(s.directory)
+	require.NoError(t, err)
+	appendAll(t, s, make([]byte, 512))
+	require.NoError(t, s.Complete(t.Context(), cluster.Image{ID: upload}, limit, func(image cluster.Image) error {
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		if err := other.Sweep(ctx, keeping()); !errors.Is(err, cluster.ErrUnavailable) {
+			t.Errorf("the sweep did not wait: %v", err)
+		}
+		_, err := os.Stat(s.blob(image.Digest))
+		return err
+	}))
+}
+
+// No quota counts the upload of a deleted image, so it must neither keep nor take space.
+func TestSweptUploadEnds(t *testing.T) {
+	s := open(t)
+	r, w := io.Pipe()
+	done := make(chan error)
+	go func() {
+		_, err := s.Append(upload, 0, 4096, r)
+		r.Close()
+		done <- err
+	}()
+	w.Write(make([]byte, 512))
+	w.Write(nil) // returns when the first part is in the file
+	held, err := os.Open(s.upload(upload))
+	require.NoError(t, err)
+	defer held.Close()
+	require.NoError(t, s.Sweep(t.Context(), keeping()))
+	w.Write(make([]byte, 512))
+	w.Close()
+	if err := <-done; !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the upload went on: %v", err)
+	}
+	if info, err := held.Stat(); err != nil || info.Size() != 0 {
+		t.Errorf("the file still has its content: %v", err)
+	}
+}
+
 func TestCompleteEndsWithItsContext(t *testing.T) {
 	s := open(t)
 	appendAll(t, s, archive(t, "one"))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := s.Complete(ctx, upload, "", ""); !errors.Is(err, context.Canceled) {
+	if _, err := complete(ctx, s, "", ""); !errors.Is(err, context.Canceled) {
 		t.Errorf("%v, want its end", err)
 	}
 	if s.Uploaded(upload) == 0 {
@@ -313,7 +391,8 @@ func FuzzInspect(f *testing.F) {
 	f.Add(qcow2(nil)[:4096])
 	f.Add([]byte("ustar"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		format, disk, err := inspect(t.Context(), bytes.NewReader(data), int64(len(data)), "")
+		found, err := inspect(t.Context(), bytes.NewReader(data), cluster.Image{Bytes: int64(len(data))}, limit)
+		format, disk := found.Format, found.DiskBytes
 		if err != nil {
 			if !errors.Is(err, cluster.ErrInvalid) && !errors.Is(err, io.EOF) {
 				t.Errorf("refused with an error of no class: %v", err)
@@ -334,7 +413,7 @@ func TestManyNamesOfOneTableAreRefused(t *testing.T) {
 			binary.BigEndian.PutUint64(disk[3<<16+8*i:], 4<<16)
 		}
 	}))
-	if _, err := s.Complete(t.Context(), upload, "", ""); !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), "more tables") {
+	if _, err := complete(t.Context(), s, "", ""); !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), "more tables") {
 		t.Errorf("%v, want a refusal", err)
 	}
 }

@@ -53,15 +53,15 @@ func (s *session) createImage() *cli.Command {
 	var request api.CreateImage
 	var file, visibility, format string
 	return s.output.For(&cli.Command{
-		Name: "image", ArgsUsage: "NAME", Usage: "Upload an image: a disk of VMs, a file system, or what docker save writes",
+		Name: "image", ArgsUsage: "NAME", Usage: "Upload an image: a disk of VMs, a file system, or a container image",
 		UsageText: `  ciao create image debian --file debian-12.qcow2 --digest sha256:9f0c…
   docker save web:1 > web.tar && ciao create image web --file web.tar`,
-		Description: `VMs take a qcow2 or raw disk; containers and processes a tar of a file system, or what docker save
-writes. Where an upload was interrupted, the same command resumes it.`,
+		Description: `VMs take a qcow2 or raw disk, and processes a tar of a file system. Containers take such a tar, an
+OCI archive, or what docker save writes. The same command resumes an interrupted upload.`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "file", Destination: &file, Usage: "`FILE` with the image"},
 			&cli.StringFlag{Name: "visibility", Destination: &visibility, Usage: "`WHOSE` it is: private (default), or public or internal (operator)"},
-			&cli.StringFlag{Name: "format", Destination: &format, Usage: "`FORMAT` of the file: " + strings.Join(imageFormats(), ", ") + " (default a guess)"},
+			&cli.StringFlag{Name: "format", Destination: &format, Usage: "`FORMAT` of the file: " + strings.Join(imageFormats(), ", ")},
 			&cli.StringFlag{Name: "digest", Destination: &request.Digest, Usage: "refuse a file without this `DIGEST` of sha256sum or sha512sum"},
 		},
 		Action: func(run *cli.Context) error {

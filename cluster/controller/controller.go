@@ -89,7 +89,6 @@ type Controller struct {
 	present     sync.Map // by the id of a node that has reported: whether it has just said that it is full
 	authority   *certs.Authority
 	maxImage    int64
-	sweeping    sync.RWMutex // held for writing while contents of images are removed
 
 	streams  *streams
 	samples  *samples

@@ -23,10 +23,10 @@ type Blobs interface {
 	Uploaded(id string) int64
 	Free() (int64, error)
 	Append(id string, offset, limit int64, r io.Reader) (size int64, err error)
-	Complete(ctx context.Context, id, want string, format cluster.ImageFormat) (cluster.ImageContent, error)
+	Complete(ctx context.Context, image cluster.Image, limit int64, record func(cluster.Image) error) error
 	Discard(id string) error
 	Open(digest string) (io.ReadSeekCloser, error)
-	Sweep(keepBlob, keepUpload func(string) bool) error
+	Sweep(ctx context.Context, inUse func() (map[string]bool, error)) error
 }
 
 // ImageRequest is an image to be created; its content is uploaded afterwards.
@@ -72,28 +72,32 @@ func (c *Controller) CreateImage(ctx context.Context, scope string, request Imag
 	if free, err := blobs.Free(); err != nil || free < image.Bytes {
 		return ImageUpload{}, errors.Join(err, fmt.Errorf("image %q: %w: it has %d MiB, for which the controller's disk has no room; have room made there", image.Name, cluster.ErrNoCapacity, image.Bytes>>20))
 	}
-	err = c.update(ctx, func(tx store.Tx) error {
-		if err := giveUpRefused(tx, scope, image.Name); err != nil {
+	replaced := false
+	err = c.update(ctx, func(tx store.Tx) (err error) {
+		if replaced, err = giveUpRefused(tx, scope, image.Name); err != nil {
 			return err
 		}
 		return state.Images.Add(tx, image)
 	})
 	c.noteRefusal(ctx, scope, err)
+	if replaced && err == nil { // its upload may have begun again
+		c.trySweep(ctx)
+	}
 	return ImageUpload{Image: image}, err
 }
 
 // giveUpRefused removes the image of a name if its content was refused, because whoever creates it
 // again has the right file now.
-func giveUpRefused(tx store.Tx, owner, name string) error {
+func giveUpRefused(tx store.Tx, owner, name string) (removed bool, err error) {
 	held, err := state.Claims.Get(tx, state.Images.Claim(owner, name))
 	if err != nil {
-		return nil // the name is free
+		return false, nil // the name is free
 	}
 	image, err := state.Images.Get(tx, held.Owner)
 	if err != nil || image.State != cluster.ImageUploading || image.Reason == "" {
-		return nil
+		return false, nil
 	}
-	return state.Images.Remove(tx, image)
+	return true, state.Images.Remove(tx, image)
 }
 
 func (c *Controller) validateImage(image cluster.Image) error {
@@ -176,30 +180,39 @@ func completeAlready(name string) error {
 // twice.
 func (c *Controller) completeImage(ctx context.Context, blobs Blobs, image cluster.Image) (ImageUpload, error) {
 	ctx = context.WithoutCancel(ctx)
-	c.sweeping.RLock() // nothing else keeps the content before the row names it
-	defer c.sweeping.RUnlock()
-	content, refusal := blobs.Complete(ctx, image.ID, image.Digest, image.Format)
-	if refusal != nil && !errors.Is(refusal, cluster.ErrInvalid) {
-		return c.failedUpload(ctx, blobs, ImageUpload{Image: image, Uploaded: image.Bytes}, refusal)
+	change := func(apply func(*cluster.Image)) error {
+		var current cluster.Image
+		err := c.update(ctx, func(tx store.Tx) (err error) {
+			if current, err = state.Images.Get(tx, image.ID); err != nil {
+				return state.NoSuch("image", image.Name) // deleted meanwhile
+			}
+			apply(&current)
+			return state.Images.Put(tx, current)
+		})
+		if err == nil {
+			image = current
+		}
+		return err
 	}
-	err := c.update(ctx, func(tx store.Tx) error {
-		current, err := state.Images.Get(tx, image.ID)
-		if err != nil {
-			return state.NoSuch("image", image.Name) // deleted meanwhile
-		}
-		if refusal != nil {
-			current.Reason = state.Clip(refusal.Error())
-		} else {
-			current.State, current.Reason = cluster.ImageActive, ""
-			current.Digest, current.Format, current.DiskBytes = content.Digest, content.Format, content.DiskBytes
-		}
-		image = current
-		return state.Images.Put(tx, current)
+	stored := false
+	err := blobs.Complete(ctx, image, c.maxImage, func(found cluster.Image) error {
+		stored = true
+		return change(func(i *cluster.Image) {
+			i.State, i.Reason = cluster.ImageActive, ""
+			i.Digest, i.Format, i.DiskBytes, i.UnpackedBytes = found.Digest, found.Format, found.DiskBytes, found.UnpackedBytes
+		})
 	})
-	if err == nil && refusal != nil {
-		err = fmt.Errorf("image %q: %w", image.Name, refusal)
+	if err == nil {
+		return ImageUpload{Image: image, Uploaded: image.Bytes}, nil
 	}
-	return ImageUpload{Image: image, Uploaded: content.Bytes}, err
+	if stored && !errors.Is(err, cluster.ErrUnavailable) { // else the commit may still happen
+		c.trySweep(ctx)
+	}
+	if !errors.Is(err, cluster.ErrInvalid) && !errors.Is(err, cluster.ErrOverQuota) {
+		return c.failedUpload(ctx, blobs, c.progressOf(image), err)
+	}
+	failed := change(func(i *cluster.Image) { i.Reason = state.Clip(err.Error()) })
+	return ImageUpload{Image: image}, cmp.Or(failed, fmt.Errorf("image %q: %w", image.Name, err))
 }
 
 // Images lists a tenant's own and all public images; the operator sees all.
@@ -409,27 +422,25 @@ func (c *Controller) SweepImages(ctx context.Context) error {
 	if c.blobs == nil {
 		return nil
 	}
-	c.sweeping.Lock()
-	defer c.sweeping.Unlock()
-	digests := map[string]bool{}
-	err := c.view(ctx, func(r store.Reader) error {
-		for image := range state.Images.All(r) {
-			digests[image.Digest] = true
+	return c.blobs.Sweep(ctx, func() (map[string]bool, error) {
+		// Another controller that shares the directory may have committed an image just now.
+		if err := c.store.Sync(ctx); err != nil {
+			return nil, err
 		}
-		return nil
+		return read(ctx, c, func(r store.Reader) (map[string]bool, error) {
+			inUse := map[string]bool{}
+			for image := range state.Images.All(r) {
+				inUse[image.Digest] = true
+				inUse[image.ID] = image.State == cluster.ImageUploading
+			}
+			return inUse, nil
+		})
 	})
-	if err != nil {
-		return err
-	}
-	// No blob appears during a sweep, but uploads do: each is judged after its file was seen.
-	return c.blobs.Sweep(func(digest string) bool { return digests[digest] }, func(id string) bool { return c.mayAwait(ctx, id) })
 }
 
-// mayAwait is false if the store says that no image waits for an upload.
-func (c *Controller) mayAwait(ctx context.Context, id string) bool {
-	awaits, err := read(ctx, c, func(r store.Reader) (bool, error) {
-		image, err := state.Images.Get(r, id)
-		return err == nil && image.State == cluster.ImageUploading, nil
-	})
-	return awaits || err != nil
+// trySweep sweeps after a request that has its own result. What stays goes with the next sweep.
+func (c *Controller) trySweep(ctx context.Context) {
+	if err := c.SweepImages(ctx); err != nil {
+		c.logger.Warn("cannot remove the contents of deleted images", "error", err)
+	}
 }

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/blob"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -19,9 +21,9 @@ type interrupted struct {
 	beforeSweep, afterAppend func()
 }
 
-func (b *interrupted) Sweep(keepBlob, keepUpload func(string) bool) error {
+func (b *interrupted) Sweep(ctx context.Context, inUse func() (map[string]bool, error)) error {
 	b.beforeSweep()
-	return b.Blobs.Sweep(keepBlob, keepUpload)
+	return b.Blobs.Sweep(ctx, inUse)
 }
 
 func (b *interrupted) Append(id string, offset, limit int64, r io.Reader) (int64, error) {
@@ -57,6 +59,54 @@ func TestSweepSparesAnUploadThatBeginsMeanwhile(t *testing.T) {
 	image, err := c.UploadImage(t.Context(), Operator, "disk", 512, sector())
 	if err != nil || image.State != cluster.ImageActive {
 		t.Errorf("after the rest of its content the image is %+v, %v", image, err)
+	}
+}
+
+// lagging is the store of a controller that sees the commits of others only when it asks.
+type lagging struct {
+	store.Store
+	seen store.Reader
+}
+
+func (l *lagging) View(_ context.Context, fn func(store.Reader) error) error { return fn(l.seen) }
+
+func (l *lagging) Sync(context.Context) error {
+	l.seen = l.Latest()
+	return nil
+}
+
+func TestSweepSparesTheImagesOfAnotherController(t *testing.T) {
+	c, blobs := withImages(t)
+	other, err := New(Config{Store: &lagging{c.store, c.store.Latest()}, Blobs: blobs})
+	require.NoError(t, err)
+	for name, size := range map[string]int64{"whole": 512, "half": 1024} {
+		_, err = c.CreateImage(t.Context(), Operator, ImageRequest{Name: name, Bytes: size})
+		require.NoError(t, err)
+		_, err = c.UploadImage(t.Context(), Operator, name, 0, sector())
+		require.NoError(t, err)
+	}
+	require.NoError(t, other.SweepImages(t.Context()))
+	_, content, err := c.OpenImage(t.Context(), Operator, "whole")
+	require.NoError(t, err)
+	content.Close()
+	_, err = c.UploadImage(t.Context(), Operator, "half", 512, sector())
+	require.NoError(t, err)
+}
+
+func TestReplacedImageLeavesNoUpload(t *testing.T) {
+	c, blobs := withImages(t)
+	request := ImageRequest{Name: "disk", Bytes: 513}
+	first, err := c.CreateImage(t.Context(), Operator, request)
+	require.NoError(t, err)
+	if _, err := c.UploadImage(t.Context(), Operator, "disk", 0, bytes.NewReader(make([]byte, 513))); !errors.Is(err, cluster.ErrInvalid) {
+		t.Fatalf("%v, want a refusal", err)
+	}
+	_, err = c.UploadImage(t.Context(), Operator, "disk", 0, sector())
+	require.NoError(t, err)
+	_, err = c.CreateImage(t.Context(), Operator, request)
+	require.NoError(t, err)
+	if left := blobs.Uploaded(first.ID); left != 0 {
+		t.Errorf("%d bytes are left that no image counts", left)
 	}
 }
 

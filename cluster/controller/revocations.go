@@ -17,7 +17,8 @@ const revocationsInterval = time.Second
 const newestRevocations = "newest"
 
 // ShareRevocations keeps the list of revoked certificates of this controller and the one in the
-// store the same, until ctx ends. The newer one counts. Every controller runs it.
+// store the same, until ctx ends. Lists that controllers made independently are merged. Every
+// controller runs it.
 func (c *Controller) ShareRevocations(ctx context.Context) error {
 	if c.revocations == nil {
 		<-ctx.Done()
@@ -41,6 +42,11 @@ func (c *Controller) ShareRevocations(ctx context.Context) error {
 }
 
 func (c *Controller) shareRevocations(ctx context.Context) (stored []byte, err error) {
+	if c.authority != nil && c.revokedFile != "" {
+		if err := c.authority.MergeRevocations(c.revokedFile); err != nil {
+			return nil, err
+		}
+	}
 	stored, err = read(ctx, c, func(r store.Reader) ([]byte, error) { return storedRevocations(r), nil })
 	if err != nil || bytes.Equal(stored, c.revocations.List()) {
 		return stored, err

@@ -31,6 +31,9 @@ type Store interface {
 	// A later View or Update in this process sees the writes. Other processes see them soon after.
 	Update(ctx context.Context, fn func(Tx) error) (Revision, error)
 
+	// Sync waits until everything that any process committed before the call is visible here.
+	Sync(ctx context.Context) error
+
 	// Watch sends the transactions committed after opts.After, in order, until ctx ends or the
 	// store closes. Then it closes the channel. A slow watcher does not delay the store.
 	Watch(ctx context.Context, opts WatchOptions) <-chan Commit

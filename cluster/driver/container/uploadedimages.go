@@ -1,15 +1,11 @@
 package container
 
 import (
-	"archive/tar"
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path"
 	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -18,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/imagearchive"
 )
 
 // reference is the engine's name of the instance's image. An uploaded image is named by its digest,
@@ -43,10 +40,22 @@ func (d *Driver) load(uploaded driver.Image, reference string, tell func(string)
 	tell("loading the image into the engine")
 	ctx, cancel := context.WithTimeout(d.life, loadCall)
 	defer cancel()
-	if uploaded.Format == cluster.FormatTar {
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	archive, err := imagearchive.Open(ctx, file, info.Size())
+	// Earlier releases took OCI archives for file systems.
+	if uploaded.Format == cluster.FormatTar && (err != nil || archive.Format != cluster.FormatOCIArchive) {
 		return d.importTar(ctx, file, reference)
 	}
-	return d.loadArchive(ctx, file, reference)
+	if errors.Is(err, imagearchive.ErrNoImage) {
+		return fmt.Errorf("%w: %w; upload it again", cluster.ErrInvalid, err)
+	}
+	if err != nil {
+		return err
+	}
+	return d.loadArchive(ctx, archive, reference)
 }
 
 // importTar imports and labels an image. Nodes that share an engine may import the same content
@@ -62,72 +71,26 @@ func (d *Driver) importTar(ctx context.Context, file io.Reader, reference string
 	return unusable(err)
 }
 
-// loadArchive loads an archive of docker save under our own name, because its names could be those
+// loadArchive loads an image under our own name, because the names in its archive could be those
 // of other tenants' images.
-func (d *Driver) loadArchive(ctx context.Context, file io.Reader, reference string) error {
-	renamed, writing := io.Pipe()
+func (d *Driver) loadArchive(ctx context.Context, archive *imagearchive.Image, reference string) error {
+	converted, writing := io.Pipe()
 	done := make(chan error, 1)
 	go func() {
-		err := rename(file, writing, reference)
+		err := archive.WriteDocker(ctx, writing, reference)
 		writing.CloseWithError(err)
 		done <- err
 	}()
-	answer, err := d.engine.ImageLoad(ctx, renamed)
+	answer, err := d.engine.ImageLoad(ctx, converted)
 	if err == nil {
 		err = readPull(answer.Body, func(string) {})
 		answer.Body.Close()
 	}
-	renamed.Close() // an engine that refuses the archive does not read to the end
-	if renaming := <-done; renaming != nil && !errors.Is(renaming, io.ErrClosedPipe) {
-		return renaming
+	converted.Close() // an engine that refuses the archive does not read to the end
+	if converting := <-done; errors.Is(converting, cluster.ErrInvalid) {
+		return converting
 	}
 	return unusable(err)
-}
-
-// maxManifest bounds the manifest of an archive, which is read into memory.
-const maxManifest = 1 << 20
-
-// rename copies an archive of docker save and gives its one image another name.
-func rename(from io.Reader, to io.Writer, reference string) error {
-	in, out := tar.NewReader(from), tar.NewWriter(to)
-	for {
-		header, err := in.Next()
-		if errors.Is(err, io.EOF) {
-			return out.Close()
-		}
-		if err != nil {
-			return err
-		}
-		var content io.Reader = in
-		switch path.Clean(header.Name) {
-		case "repositories", "index.json", "oci-layout": // they name the image as well
-			continue
-		case "manifest.json":
-			renamed, err := renameManifest(in, reference)
-			if err != nil {
-				return err
-			}
-			header.Size, content = int64(len(renamed)), bytes.NewReader(renamed)
-		}
-		if err := out.WriteHeader(header); err != nil {
-			return err
-		}
-		if _, err := io.Copy(out, content); err != nil {
-			return err
-		}
-	}
-}
-
-func renameManifest(from io.Reader, reference string) ([]byte, error) {
-	var images []map[string]any
-	if err := json.NewDecoder(io.LimitReader(from, maxManifest)).Decode(&images); err != nil {
-		return nil, fmt.Errorf("%w: the archive's manifest.json does not come from docker save: %w", cluster.ErrInvalid, err)
-	}
-	if len(images) != 1 {
-		return nil, fmt.Errorf("%w: the archive holds %d images; save a single one", cluster.ErrInvalid, len(images))
-	}
-	images[0]["RepoTags"] = []string{reference}
-	return json.Marshal(images)
 }
 
 // unusable tells an image that the engine cannot use from an engine that does not work.

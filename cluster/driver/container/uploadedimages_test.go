@@ -3,7 +3,6 @@ package container_test
 import (
 	"archive/tar"
 	"bytes"
-	"encoding/json"
 	"errors"
 	"io"
 	"os"
@@ -18,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/container"
+	"github.com/ciaocloud/ciao/cluster/imagearchive/archivetest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -98,6 +98,9 @@ func TestUploadedImagesRun(t *testing.T) {
 	for format, data := range map[cluster.ImageFormat][]byte{
 		cluster.FormatTar:           files,
 		cluster.FormatDockerArchive: saved(t, n, files, "ciao-test/victim:1"),
+		cluster.FormatOCIArchive: archivetest.OCI(t,
+			archivetest.Image{Architecture: "s390x", Layers: [][]byte{archivetest.Files{}.Tar(t)}},
+			archivetest.Image{Compression: "zstd", Layers: [][]byte{files}}),
 	} {
 		t.Run(string(format), func(t *testing.T) {
 			instance := n.instance(t, untilStopped)
@@ -189,21 +192,21 @@ func TestUploadedImagesThatCannotBeUsed(t *testing.T) {
 	require.Docker(t)
 	require.Root(t)
 	n := newNode(t, "")
-	two, _ := json.Marshal([]map[string]any{{"Config": "a"}, {"Config": "b"}})
-	lost, _ := json.Marshal([]map[string]any{{"Config": "nowhere.json", "Layers": []string{"nowhere"}}})
-	for name, test := range map[string]struct{ manifest, says string }{
-		"several images": {string(two), "holds 2 images"},
-		"no manifest":    {"{}", "does not come from docker save"},
-		"lost layers":    {string(lost), "the engine cannot use the image"},
+	theirs, err := n.engine.ImageInspect(t.Context(), busybox)
+	require.NoError(t, err)
+	for name, test := range map[string]struct {
+		archive []byte
+		says    string
+	}{
+		"no manifest": {archivetest.Files{"manifest.json": []byte("{}")}.Tar(t), "neither an OCI archive"},
+		"the digest of a layer that the engine has": {
+			archivetest.Docker(t, archivetest.Image{Layers: [][]byte{archivetest.Files{}.Tar(t)}, DiffIDs: theirs.RootFS.Layers}),
+			"does not have the digest",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var archive bytes.Buffer
-			w := tar.NewWriter(&archive)
-			w.WriteHeader(&tar.Header{Name: "manifest.json", Mode: 0o644, Size: int64(len(test.manifest))})
-			io.WriteString(w, test.manifest)
-			w.Close()
 			instance := n.instance(t, untilStopped)
-			instance.Image = uploaded(t, cluster.FormatDockerArchive, archive.Bytes())
+			instance.Image = uploaded(t, cluster.FormatDockerArchive, test.archive)
 			err := n.driver.Create(t.Context(), instance, nil)
 			if !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), test.says) {
 				t.Errorf("%v, want it refused, saying %q", err, test.says)
