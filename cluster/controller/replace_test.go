@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 // service has count instances of a workload that starts elsewhere first run on the first of two
@@ -117,12 +119,12 @@ func TestStartFirstWithoutQuotaStopsFirst(t *testing.T) {
 }
 
 // onlyTenants has the starts of tenants' instances answered by a state.
-func onlyTenants(state cluster.State, reason string) func(string, payload.Start) (cluster.State, string, bool) {
+func onlyTenants(answer cluster.State, reason string) func(string, payload.Start) (cluster.State, string, bool) {
 	return func(_ string, s payload.Start) (cluster.State, string, bool) {
 		if s.Kind == cluster.KindCNCI {
 			return "", "", false
 		}
-		return state, reason, false
+		return answer, reason, false
 	}
 }
 
@@ -191,4 +193,114 @@ func TestLostNodeWhileItIsReplaced(t *testing.T) {
 			})
 		})
 	}
+}
+
+// startFirstVM runs a VM with drain: start-first and an uploaded image on the first of two nodes of
+// a cluster with Ceph. starts returns the last start that a node was sent for a VM.
+func (w *world) startFirstVM(volumes ...cluster.VolumeSpec) (first, second string, starts func(node string) payload.Start) {
+	w.t.Helper()
+	w.disks = cluster.StorageCeph
+	w.restart()
+	sent := map[string]payload.Start{}
+	w.fake.with(func() {
+		w.fake.onStart = func(node string, s payload.Start) (cluster.State, string, bool) {
+			if s.Kind == cluster.KindVM {
+				sent[node] = s
+			}
+			return "", "", false
+		}
+	})
+	w.write(func(tx store.Tx) error { return state.Images.Add(tx, activeImage(w.tenant.ID)) })
+	spec := cluster.WorkloadSpec{Kind: cluster.KindVM, Image: "root", Drain: cluster.StartFirst, Volumes: volumes}
+	if _, err := w.c.CreateWorkload(w.ctx, w.tenant.ID, WorkloadRequest{Name: "machine", Spec: spec}); err != nil {
+		w.t.Fatal(err)
+	}
+	w.createOf("machine", "vm", 1)
+	w.untilState(cluster.Active, 1)
+	first, second = w.fake.order[0], w.fake.addNode(2)
+	w.until("the second is ready", func() bool { n, _ := w.c.Node(w.ctx, second); return n.State == cluster.NodeReady })
+	return first, second, func(node string) (s payload.Start) {
+		w.fake.with(func() { s = sent[node] })
+		return s
+	}
+}
+
+func TestReplacementStartsFromTheUploadedImage(t *testing.T) {
+	inWorld(t, func(w *world) {
+		first, second, starts := w.startFirstVM()
+		w.evacuate(first, false)
+		w.served(1, "it is replaced", func() bool { return w.replaced(1, second) })
+		if got, want := starts(second), starts(first); got.Name != "vm-r1" || got.Image == nil || *got.Image != *want.Image {
+			t.Errorf("%s starts from %+v, its original from %+v", got.Name, got.Image, want.Image)
+		}
+	})
+}
+
+// An instance with a volume is never replaced: it moves itself, and its data with it.
+func TestStartFirstKeepsVolumes(t *testing.T) {
+	attach := func(w *world) {
+		w.volume("data")
+		w.attach("data", "vm", cluster.VolumeAttaching)
+		w.untilVolume("data", cluster.VolumeAttached)
+	}
+	for name, c := range map[string]struct {
+		own            []cluster.VolumeSpec
+		before, during func(*world)
+	}{
+		"of the workload":                       {own: []cluster.VolumeSpec{{SizeMiB: 8}}},
+		"ephemeral":                             {own: []cluster.VolumeSpec{{SizeMiB: 8, Ephemeral: true}}},
+		"attached later":                        {before: attach},
+		"attached while the replacement starts": {during: attach},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				first, second, starts := w.startFirstVM(c.own...)
+				original := w.instance("vm")
+				if c.before != nil {
+					c.before(w)
+				}
+				if c.during != nil {
+					w.fake.with(func() {
+						record := w.fake.onStart
+						w.fake.onStart = func(node string, s payload.Start) (cluster.State, string, bool) {
+							if s.Name == "vm-r1" {
+								return cluster.Starting, "", false
+							}
+							return record(node, s)
+						}
+					})
+				}
+				w.evacuate(first, false)
+				if c.during != nil {
+					w.until("the replacement is starting", func() bool { return w.count(cluster.Starting) == 1 })
+					c.during(w)
+				}
+				w.until("it has moved", func() bool { return w.replaced(1, second) })
+				v, start := w.onlyVolume(), starts(second)
+				if start.Instance != original.ID || len(start.Volumes) != 1 || start.Volumes[0].ID != v.ID || !start.Volumes[0].Made {
+					t.Errorf("%s starts with %+v, want %s with volume %s", start.Name, start.Volumes, original.Name, v.ID)
+				}
+				if v.State != cluster.VolumeAttached || !w.told("NotReplaced") {
+					t.Errorf("the volume is %s; an event says why it stopped first: %t", v.State, w.told("NotReplaced"))
+				}
+			})
+		})
+	}
+}
+
+// The replacement takes the only other node, which then no longer suits the original.
+func TestReplacementOfASpreadInstanceTakesOver(t *testing.T) {
+	inWorld(t, func(w *world) {
+		spec := containerSpec()
+		spec.Drain, spec.Requirements.Spread = cluster.StartFirst, "front"
+		if _, err := w.c.CreateWorkload(w.ctx, Operator, WorkloadRequest{Name: "front", Spec: spec}); err != nil {
+			t.Fatal(err)
+		}
+		w.createOf("front", "s", 1)
+		w.untilState(cluster.Active, 1)
+		first, second := w.fake.order[0], w.fake.addNode(2)
+		w.until("the second is ready", func() bool { n, _ := w.c.Node(w.ctx, second); return n.State == cluster.NodeReady })
+		w.evacuate(first, false)
+		w.served(1, "it is replaced", func() bool { return w.replaced(1, second) })
+	})
 }

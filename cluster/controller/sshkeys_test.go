@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -24,7 +23,7 @@ func TestKeptKeysReachTheInstance(t *testing.T) {
 		other := w.addTenant("blue")
 		w.write(func(tx store.Tx) error {
 			root := activeImage(w.tenant.ID)
-			return errors.Join(state.Claims.Put(tx, state.Claim{Key: state.Images.Claim(root.Tenant, root.Name), Owner: root.ID}), state.Images.Put(tx, root))
+			return state.Images.Add(tx, root)
 		})
 		_, err := w.c.CreateWorkload(w.ctx, w.tenant.ID, WorkloadRequest{Name: "machine", Spec: cluster.WorkloadSpec{
 			Kind: cluster.KindVM, Image: "root", SSHKeys: []string{workloadsKey},

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"errors"
 	"strings"
 	"testing"
 
@@ -270,7 +269,7 @@ func TestStorageIsChosen(t *testing.T) {
 		w.write(func(tx store.Tx) error {
 			files := activeImage(w.tenant.ID)
 			files.Name, files.Format = "files", cluster.FormatTar
-			return errors.Join(state.Claims.Put(tx, state.Claim{Key: state.Images.Claim(files.Tenant, files.Name), Owner: files.ID}), state.Images.Put(tx, files))
+			return state.Images.Add(tx, files)
 		})
 		w.volume("any")
 		if _, err := w.c.AttachVolume(w.ctx, w.tenant.ID, "any", "box", cluster.VolumePlace{Target: "/any"}); err != nil {

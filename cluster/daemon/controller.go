@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/blob"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -123,6 +124,11 @@ func (e Environment) halves(db store.Store, authority *certs.Authority, logger *
 			Queue: time.Duration(e.Config.Controller.Queue), CNCIIdle: time.Duration(e.Config.Controller.CNCIIdle),
 		},
 	}}
+	both.env = loop.Env{
+		Logger:     logger,
+		Site:       state.Site{SharedPorts: e.sharesPorts(), Disks: e.Config.Storage.Disks()},
+		Overcommit: e.overcommit(),
+	}
 	return both, nil
 }
 

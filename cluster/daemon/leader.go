@@ -6,15 +6,34 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/ciaocloud/ciao/cluster/controller/office"
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/election"
+	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
+	"github.com/ciaocloud/ciao/cluster/controller/replacement"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
-// leadership runs a reconciler while this controller leads, and passes it what the link brings.
-// Each term has a new one, because what the last one remembers is out of date.
+// loops are the control loops that the leader runs beside the reconciler.
+var loops = []loop.Func{
+	replacement.Run,
+}
+
+// RunLoops runs all control loops until ctx ends or one of them fails.
+func RunLoops(ctx context.Context, env loop.Env) error {
+	env.Overcommit = cmp.Or(env.Overcommit, cluster.DefaultOvercommit())
+	var parts []part
+	for _, run := range loops {
+		parts = append(parts, func(ctx context.Context) error { return run(ctx, env) })
+	}
+	return together(ctx, parts...)
+}
+
+// leadership runs the loops and a reconciler while this controller leads, and passes the reconciler
+// what the link brings. Each term starts them anew, because what they remember is out of date.
 type leadership struct {
+	env     loop.Env
 	config  reconciler.Config
 	present atomic.Pointer[reconciler.Reconciler] // nil while the controller stands by
 
@@ -24,16 +43,16 @@ type leadership struct {
 	told bool
 }
 
-// lead runs the reconciler whenever it is this controller's turn. An embedded store has a lock in
-// place of an election.
+// lead runs a term whenever it is this controller's turn. An embedded store has a lock in place of
+// an election.
 func (e Environment) lead(ctx context.Context, l *leadership, db *store.DB, link reconciler.Link) error {
 	if !e.external() {
 		return l.run(ctx, l.config, link)
 	}
-	election := office.Office{
+	candidate := election.Election{
 		Store: db, Name: cmp.Or(e.Config.Controller.Address, e.Config.Controller.Listen), Scale: e.Config.TimeScale, Logger: l.config.Logger,
 	}
-	return election.Run(ctx, func(ctx context.Context, term *office.Term) error {
+	return candidate.Run(ctx, func(ctx context.Context, term *election.Term) error {
 		config := l.config
 		config.Store, config.Leads = term, term.Confirm
 		return l.run(ctx, config, link)
@@ -52,7 +71,11 @@ func (l *leadership) run(ctx context.Context, config reconciler.Config, link rec
 	l.present.Store(r)
 	l.mu.Unlock()
 	defer l.present.Store(nil)
-	return r.Run(ctx, link)
+	env := l.env
+	env.Store = config.Store
+	return together(ctx,
+		func(ctx context.Context) error { return r.Run(ctx, link) },
+		func(ctx context.Context) error { return RunLoops(ctx, env) })
 }
 
 // Connected implements ssntp.Handler.

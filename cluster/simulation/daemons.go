@@ -13,13 +13,17 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/apiserver"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/daemon"
 	"github.com/ciaocloud/ciao/cluster/scheduler"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/backup"
@@ -109,15 +113,25 @@ func (s *simulation) startController(ctx context.Context) (err error) {
 type halves struct {
 	*controller.Controller
 	*reconciler.Reconciler
+	env loop.Env
 }
 
 func newHalves(db store.Store, authority *certs.Authority, logger *slog.Logger, timing reconciler.Timing) (both halves, err error) {
 	meter := &state.Meter{}
+	both.env = loop.Env{Store: db, Logger: logger}
 	if both.Controller, err = controller.New(controller.Config{Store: db, Authority: authority, Logger: logger, Meter: meter}); err != nil {
 		return both, err
 	}
 	both.Reconciler, err = reconciler.New(reconciler.Config{Store: db, Authority: authority, Logger: logger, Meter: meter, Timing: timing})
 	return both, err
+}
+
+// Run runs the reconciler and the control loops.
+func (h halves) Run(ctx context.Context, link reconciler.Link) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return h.Reconciler.Run(ctx, link) })
+	group.Go(func() error { return daemon.RunLoops(ctx, h.env) })
+	return group.Wait()
 }
 
 // Receive gives each half its frames.

@@ -23,11 +23,8 @@ const (
 	inquire                // ask its node for its inventory
 	// the same, because the node has been silent about a command for too long
 	question
-	mark    // record a state or a reason
-	revive  // start an ended CNCI again
-	replace // start a replacement elsewhere
-	retire  // let its replacement take over
-	dismiss // delete it, because it is not needed: a retired one that has stopped, or a replacement
+	mark   // record a state or a reason
+	revive // start an ended CNCI again
 )
 
 // operands are those of the actions that are commands.
@@ -53,11 +50,9 @@ type memory struct {
 	refusedAt time.Time
 	permanent bool     // no node could ever take it
 	avoid     []string // nodes that refused it
-	// why no replacement can be started beside it; empty: none was tried, or one can
-	alone    string
-	stays    bool // it stays on a node that is being evacuated
-	awaits   bool // it waits for others of its group before it asks for a node
-	revivals int  // starts of a CNCI since it was last active
+	stays     bool     // it stays on a node that is being evacuated
+	awaits    bool     // it waits for others of its group before it asks for a node
+	revivals  int      // starts of a CNCI since it was last active
 }
 
 // command is the latest one that was sent for an instance.
@@ -96,7 +91,7 @@ type surroundings struct {
 	asked       time.Time     // when its node was last asked for its inventory
 	asks        int           // questions in a row without an answer
 	leaving     bool          // its node is being evacuated and takes nothing new
-	next        succession    // its replacement, if any
+	succeeded   bool          // its replacement is active
 	stays       bool          // no other node suits it
 	company     company       // the others that it must share a node with
 	ready       bool          // its subnet's CNCI serves it and its node
@@ -110,11 +105,8 @@ const unansweredTries = 3
 // decide says what an instance needs next. It is pure. When it rests, it says until when.
 func decide(i cluster.Instance, m memory, s surroundings, t Timing, now time.Time) decision {
 	d := decider{i, m, s, t, now}
-	switch {
-	case s.next.unneeded && i.Desired != cluster.WantDeleted, i.Retired && i.Desired == cluster.WantStopped && state.Ended(i.State):
-		return decision{action: dismiss}
-	case i.State == cluster.Pending && i.Node == "" && s.next.found && s.next.state == cluster.Active:
-		return decision{action: retire} // its node was lost after the replacement had come up
+	if s.succeeded && i.State == cluster.Pending && i.Node == "" {
+		return decision{} // its node was lost, and its replacement is about to take over
 	}
 	if s.leaving && !s.stays {
 		if next, leaves := d.leave(); leaves {
@@ -316,10 +308,7 @@ func (d decider) leave() (next decision, leaves bool) {
 	case cluster.Scheduled, cluster.Starting:
 		return d.mark(cluster.Pending, reason), wanted
 	case cluster.Active:
-		if replaceable(d.i) {
-			return d.replaceFirst(), true
-		}
-		return d.mark(cluster.Stopping, reason), wanted
+		return d.mark(cluster.Stopping, reason), wanted && !state.StartsFirst(d.i)
 	case cluster.Stopped, cluster.Exited, cluster.Failed:
 		return d.tell(withdraw, "give it up"), d.i.Node != ""
 	}

@@ -68,7 +68,9 @@ func (r *Reconciler) surroundings(view store.Reader, i cluster.Instance) surroun
 	if known := r.nodes[i.Node]; known != nil {
 		s.asked, s.asks = known.asked, known.asks
 	}
-	s.next = r.successionOf(view, i)
+	if next, ok := state.Successor(view, i); ok {
+		s.succeeded = next.State == cluster.Active
+	}
 	s.company = r.companyOf(view, i)
 	s.leaving = i.Node != "" && r.node(i.Node).leaving()
 	if s.leaving {
@@ -94,12 +96,6 @@ func (r *Reconciler) perform(view store.Reader, i cluster.Instance, m *memory, d
 	case revive:
 		m.revivals++
 		r.editUnchanged(i, func(i *cluster.Instance) { state.Restart(i, now.UTC()) })
-	case replace:
-		r.replaceInstance(i)
-	case retire:
-		r.retireInstance(view, i)
-	case dismiss:
-		r.editUnchanged(i, func(i *cluster.Instance) { state.WantDeleted(i, now.UTC()) })
 	case forget:
 		r.forget(i.ID)
 	default:

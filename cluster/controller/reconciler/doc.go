@@ -17,8 +17,6 @@
 //   - A node is recorded only where it breaks no group: instances that must be together have one
 //     node, those that must be spread have different ones, but for failed ones. What an evacuation
 //     finds no other node for goes on running where it is.
-//   - Of an instance that starts elsewhere first and its replacement, one is always there, and in
-//     the end only one.
 //   - No step depends on a message having arrived. Every command is repeated until a report shows
 //     its effect, and after a restart everything goes on from the store. A node that does not
 //     answer is asked for its inventory first, because a busy node must not be sent everything

@@ -24,28 +24,6 @@ func detachAll(tx store.Tx, instance string) (err error) {
 	return err
 }
 
-// inheritCost is how many rows change for each external IP that a replacement inherits.
-const inheritCost = 1
-
-// inheritExternalIPs gives the external IPs of an instance to its replacement. In the same subnet
-// the CNCI changes the mapping in one step. Another subnet has another CNCI, and two must not map
-// one address: so the external IP stays unmapping until the first CNCI has let it go, with the new
-// instance already recorded (state.MovesOn).
-func inheritExternalIPs(tx store.Tx, old, next cluster.Instance) (err error) {
-	for row := range state.ExternalIPs.By(tx, state.ByInstance, old.ID) {
-		if !row.Attached() {
-			continue // its tenant has detached it
-		}
-		row.Instance, row.State, row.Reason = next.ID, cluster.ExternalMapping, ""
-		if row.Subnet != next.Subnet {
-			row.State = cluster.ExternalUnmapping
-		}
-		err = errors.Join(err, state.ExternalIPs.Put(tx, row))
-	}
-	// so that an attach at the same time sees that the instance is retired
-	return errors.Join(err, state.SerializeTenant(tx, old.Tenant))
-}
-
 // observeExternalIP keeps what the CNCI of a subnet must map.
 func (r *Reconciler) observeExternalIP(before, e cluster.ExternalIP, deleted bool) {
 	if n := r.networks[before.Subnet]; n != nil && (deleted || before.Subnet != e.Subnet) {

@@ -125,12 +125,12 @@ func (r *Reconciler) observeInstance(before, i cluster.Instance, deleted bool) {
 		}
 		r.roomier = true
 		r.wakeGroup(cluster.Instance{}, before)
-		r.wakePair(before)
+		r.wakeOriginal(before)
 		return
 	}
 	r.dirty[i.ID] = true
 	r.wakeGroup(before, i)
-	r.wakePair(i)
+	r.wakeOriginal(i)
 	if m := r.memories[i.ID]; m != nil {
 		m.settle(i)
 	}
@@ -146,12 +146,10 @@ func (r *Reconciler) observeInstance(before, i cluster.Instance, deleted bool) {
 	}
 }
 
-// wakePair has the replacement of an instance decided, and the instance that it replaces.
-func (r *Reconciler) wakePair(i cluster.Instance) {
-	for _, other := range []string{i.Replaces, i.Replacement} {
-		if other != "" {
-			r.dirty[other] = true
-		}
+// wakeOriginal has the instance decided that a changed one replaces.
+func (r *Reconciler) wakeOriginal(i cluster.Instance) {
+	if i.Replaces != "" {
+		r.dirty[i.Replaces] = true
 	}
 }
 

@@ -84,7 +84,7 @@ func New(config Config) (*Reconciler, error) {
 }
 
 // Run drives the instances over the link until ctx ends, and then returns nil, or until the store
-// fails. Call it once. Only one reconciler of a cluster may run at a time: see package office.
+// fails. Call it once. Only one reconciler of a cluster may run at a time: see package election.
 func (r *Reconciler) Run(ctx context.Context, link Link) error {
 	defer r.box.close()
 	r.meter.Count(func(n *state.Counters) { n.Leading = true })

@@ -152,7 +152,7 @@ func (t Template) reserveNetwork(tx store.Tx, tenant cluster.Tenant, now time.Ti
 	if t.original != nil {
 		preferred = t.original.Subnet
 	}
-	segments, err := ReserveAddresses(tx, tenant, t.Count, preferred, now)
+	segments, err := reserveAddresses(tx, tenant, t.Count, preferred, now)
 	if err != nil || t.original != nil && segments[0].Subnet == preferred {
 		return segments, err
 	}

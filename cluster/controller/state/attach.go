@@ -30,6 +30,8 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 	}
 	needed := cluster.ContentFor(i.Kind)
 	switch {
+	case i.Retired:
+		return fmt.Errorf("%w: instance %s is about to be deleted; attach it to %s, which has taken over", cluster.ErrConflict, i.Name, InstanceName(tx, i.Replacement))
 	case v.State == cluster.VolumeAttached || v.State == cluster.VolumeAttaching:
 		return fmt.Errorf("%w: instance %s has it; detach it first", cluster.ErrConflict, InstanceName(tx, v.Instance))
 	case v.State != cluster.VolumeAvailable:
@@ -51,6 +53,9 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 		v.Token = NextToken(*v)
 	case i.Node != "":
 		v.Node = i.Node
+	}
+	if i.Replacement != "" {
+		return SerializeTenant(tx, i.Tenant) // so that the replacement cannot take over without seeing it
 	}
 	return nil
 }

@@ -62,7 +62,8 @@ var (
 	OwnRanges = table("ranges", func(r RangeRow) string { return r.Name })
 
 	Nodes = table("nodes", func(n cluster.Node) string { return n.ID },
-		store.Index[cluster.Node]{Name: ByName, Keys: func(n cluster.Node) []string { return known(ShortHost(n.Hostname)) }})
+		store.Index[cluster.Node]{Name: ByName, Keys: func(n cluster.Node) []string { return known(ShortHost(n.Hostname)) }},
+		evacuated)
 
 	Pools = table("pools", func(p cluster.Pool) string { return p.ID })
 

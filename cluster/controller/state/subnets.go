@@ -37,10 +37,10 @@ func RemoveCNCI(tx store.Tx, cnci cluster.Instance) error {
 // new, its key.
 const maxSubnetsPerRequest = 55
 
-// ReserveAddresses takes n host numbers from the subnets of a tenant: the preferred one first, then
+// reserveAddresses takes n host numbers from the subnets of a tenant: the preferred one first, then
 // the oldest, and new ones when all are full. The same transaction must write the usage row of the
 // tenant.
-func ReserveAddresses(tx store.Tx, tenant cluster.Tenant, n int, preferred string, now time.Time) (segments []cluster.BatchSegment, err error) {
+func reserveAddresses(tx store.Tx, tenant cluster.Tenant, n int, preferred string, now time.Time) (segments []cluster.BatchSegment, err error) {
 	within, err := ownRange6(tx)
 	if err != nil {
 		return nil, err

@@ -1,5 +1,5 @@
-// Package office lets one of the controllers that share a store lead. Start reading at
-// [Office.Run].
+// Package election lets one of the controllers that share a store lead. Start reading at
+// [Election.Run].
 //
 // A controller that does not lead writes a candidacy, which the leader removes. Whoever sees the
 // same candidacy for four seconds takes over. A leader steps down when it has not made sure for
@@ -9,7 +9,7 @@
 //
 // Whatever clocks do, and however long a leader was frozen: once another has taken over, no
 // transaction of the former [Term] is committed, and its [Term.Confirm] fails.
-package office
+package election
 
 import (
 	"cmp"
@@ -39,55 +39,55 @@ type Store interface {
 	Sync(ctx context.Context) error
 }
 
-// Office is one controller's part in the election.
-type Office struct {
+// Election is one controller's part in the election.
+type Election struct {
 	Store  Store
 	Name   string  // of this controller, for people; not empty
 	Scale  float64 // multiplies all times; 0 is 1
 	Logger *slog.Logger
 }
 
-func (o Office) scaled(d time.Duration) time.Duration {
-	return time.Duration(cmp.Or(o.Scale, 1) * float64(d))
+func (e Election) scaled(d time.Duration) time.Duration {
+	return time.Duration(cmp.Or(e.Scale, 1) * float64(d))
 }
 
 // Run calls lead for each term of this controller, with a context that ends with the term. It
 // returns when ctx ends or lead fails.
-func (o Office) Run(ctx context.Context, lead func(context.Context, *Term) error) error {
+func (e Election) Run(ctx context.Context, lead func(context.Context, *Term) error) error {
 	for {
-		row, since, won := o.campaign(ctx)
+		row, since, won := e.campaign(ctx)
 		if !won {
 			return nil
 		}
-		o.Logger.Info("this controller leads", "term", row.Term)
-		err := o.serve(ctx, row, since, lead)
-		o.resign(ctx, row)
+		e.Logger.Info("this controller leads", "term", row.Term)
+		err := e.serve(ctx, row, since, lead)
+		e.resign(ctx, row)
 		if err != nil || ctx.Err() != nil {
 			return err
 		}
-		o.Logger.Warn("this controller leads no more: it did not reach the store in time", "term", row.Term)
+		e.Logger.Warn("this controller leads no more: it did not reach the store in time", "term", row.Term)
 	}
 }
 
 // campaign returns this controller's row once it has won, and a time before that was written.
-func (o Office) campaign(ctx context.Context) (row state.Office, since time.Time, won bool) {
+func (e Election) campaign(ctx context.Context) (row state.Office, since time.Time, won bool) {
 	var candidacy, leader state.Office
 	var seen time.Time // when the candidacy was first seen
-	for ok := true; ok; ok = o.pause(ctx) {
-		view := o.Store.Latest()
+	for ok := true; ok; ok = e.pause(ctx) {
+		view := e.Store.Latest()
 		if now := rowOf(view, state.Candidate); now != candidacy {
 			candidacy, seen = now, time.Now()
 		}
 		if now := rowOf(view, state.Leader); now != leader && now.Holder != "" {
 			leader = now
-			o.Logger.Info("this controller stands by", "leader", leader.Holder, "term", leader.Term)
+			e.Logger.Info("this controller stands by", "leader", leader.Holder, "term", leader.Term)
 		}
 		var overdue string
-		if since = time.Now(); since.Sub(seen) >= o.scaled(patience) {
+		if since = time.Now(); since.Sub(seen) >= e.scaled(patience) {
 			overdue = candidacy.Ticket
 		}
-		err := o.attempt(ctx, func(tx store.Tx) (err error) {
-			row, err = o.stand(tx, overdue)
+		err := e.attempt(ctx, func(tx store.Tx) (err error) {
+			row, err = e.stand(tx, overdue)
 			return err
 		})
 		if err == nil && row.Key == state.Leader {
@@ -97,11 +97,11 @@ func (o Office) campaign(ctx context.Context) (row state.Office, since time.Time
 	return row, since, false
 }
 
-// stand takes the office if it is vacant or the candidacy has the overdue ticket. Otherwise it sees
+// stand takes the lead if nobody has it or the candidacy has the overdue ticket. Otherwise it sees
 // to it that there is a candidacy. It returns the row that it wrote.
-func (o Office) stand(tx store.Tx, overdue string) (state.Office, error) {
+func (e Election) stand(tx store.Tx, overdue string) (state.Office, error) {
 	leader, candidacy := rowOf(tx, state.Leader), rowOf(tx, state.Candidate)
-	row := state.Office{Key: state.Candidate, Holder: o.Name, Ticket: rand.Text()}
+	row := state.Office{Key: state.Candidate, Holder: e.Name, Ticket: rand.Text()}
 	switch {
 	case leader.Holder == "", overdue != "" && candidacy.Ticket == overdue:
 		row.Key, row.Term = state.Leader, leader.Term+1
@@ -112,19 +112,19 @@ func (o Office) stand(tx store.Tx, overdue string) (state.Office, error) {
 	return state.Office{}, nil
 }
 
-// serve runs lead, and keeps the office meanwhile.
-func (o Office) serve(ctx context.Context, row state.Office, since time.Time, lead func(context.Context, *Term) error) error {
+// serve runs lead, and keeps the lead meanwhile.
+func (e Election) serve(ctx context.Context, row state.Office, since time.Time, lead func(context.Context, *Term) error) error {
 	var keeper sync.WaitGroup
 	defer keeper.Wait()
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	term := &Term{Store: o.Store, office: o, row: row, end: end}
+	term := &Term{Store: e.Store, election: e, row: row, end: end}
 	keeper.Go(func() {
-		expiry := time.AfterFunc(o.scaled(tenure)-time.Since(since), end)
+		expiry := time.AfterFunc(e.scaled(tenure)-time.Since(since), end)
 		defer expiry.Stop()
-		for o.pause(ctx) {
-			if begun := time.Now(); o.attempt(ctx, term.fenced(dismiss)) == nil {
-				expiry.Reset(o.scaled(tenure) - time.Since(begun))
+		for e.pause(ctx) {
+			if begun := time.Now(); e.attempt(ctx, term.fenced(dismiss)) == nil {
+				expiry.Reset(e.scaled(tenure) - time.Since(begun))
 			}
 		}
 	})
@@ -132,8 +132,8 @@ func (o Office) serve(ctx context.Context, row state.Office, since time.Time, le
 }
 
 // resign spares the next leader its wait, which is all that a failure costs.
-func (o Office) resign(ctx context.Context, row state.Office) {
-	_ = o.attempt(context.WithoutCancel(ctx), func(tx store.Tx) error {
+func (e Election) resign(ctx context.Context, row state.Office) {
+	_ = e.attempt(context.WithoutCancel(ctx), func(tx store.Tx) error {
 		if rowOf(tx, state.Leader) != row {
 			return nil
 		}
@@ -143,24 +143,24 @@ func (o Office) resign(ctx context.Context, row state.Office) {
 
 // attempt runs a transaction on the newest rows. Without Sync, one that writes nothing would
 // succeed on old ones.
-func (o Office) attempt(ctx context.Context, fn func(store.Tx) error) error {
-	limited, cancel := context.WithTimeout(ctx, o.scaled(attemptLimit))
+func (e Election) attempt(ctx context.Context, fn func(store.Tx) error) error {
+	limited, cancel := context.WithTimeout(ctx, e.scaled(attemptLimit))
 	defer cancel()
-	err := o.Store.Sync(limited)
+	err := e.Store.Sync(limited)
 	if err == nil {
-		_, err = o.Store.Update(store.MakingRoom(limited), fn)
+		_, err = e.Store.Update(store.MakingRoom(limited), fn)
 	}
 	if err != nil && ctx.Err() == nil {
-		o.Logger.Warn("cannot ask the store who leads; check etcd, or raise time_scale if it is slow", "error", err)
+		e.Logger.Warn("cannot ask the store who leads; check etcd, or raise time_scale if it is slow", "error", err)
 	}
 	return err
 }
 
 // pause waits for the next look; false if ctx has ended.
-func (o Office) pause(ctx context.Context) bool {
+func (e Election) pause(ctx context.Context) bool {
 	select {
 	case <-ctx.Done():
-	case <-time.After(o.scaled(interval)):
+	case <-time.After(e.scaled(interval)):
 	}
 	return ctx.Err() == nil
 }

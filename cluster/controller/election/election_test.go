@@ -1,4 +1,4 @@
-package office
+package election
 
 import (
 	"context"
@@ -47,7 +47,7 @@ func enter(t *testing.T, memory *memstore.Memory, scale float64, leads func(int3
 	r.db, r.stop = db, stop
 	var running sync.WaitGroup
 	running.Go(func() {
-		err := Office{Store: db, Name: "same", Scale: scale, Logger: log}.Run(ctx, func(ctx context.Context, term *Term) error {
+		err := Election{Store: db, Name: "same", Scale: scale, Logger: log}.Run(ctx, func(ctx context.Context, term *Term) error {
 			r.term.Store(term)
 			leads(1)
 			<-ctx.Done()
@@ -87,7 +87,7 @@ func TestTermsNeverOverlap(t *testing.T) {
 		settled := rowOf(all[0].db.Latest(), state.Leader)
 		pass(time.Minute)
 		if now := rowOf(all[0].db.Latest(), state.Leader); leaders.Load() != 1 || now != settled || now.Term < 10 {
-			t.Errorf("%d lead; the office went from %+v to %+v without a fault", leaders.Load(), settled, now)
+			t.Errorf("%d lead; the lead went from %+v to %+v without a fault", leaders.Load(), settled, now)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package office
+package election
 
 import (
 	"context"
@@ -13,9 +13,9 @@ var errDeposed = fmt.Errorf("another controller has taken over: %w", store.ErrUn
 // Term is the store as a leader has it: it takes transactions until another leader has taken over.
 type Term struct {
 	store.Store
-	office Office
-	row    state.Office
-	end    context.CancelFunc
+	election Election
+	row      state.Office
+	end      context.CancelFunc
 }
 
 // Update implements store.Store. The transaction has one more operation.
@@ -37,8 +37,8 @@ func (t *Term) fenced(fn func(store.Tx) error) func(store.Tx) error {
 // Confirm reports whether nobody had taken over when it was called. So what was decided before it
 // was decided by the leader. It asks the store until that answers or ctx, the term's, ends.
 func (t *Term) Confirm(ctx context.Context) bool {
-	for t.office.attempt(ctx, t.fenced(func(store.Tx) error { return nil })) != nil {
-		if !t.office.pause(ctx) {
+	for t.election.attempt(ctx, t.fenced(func(store.Tx) error { return nil })) != nil {
+		if !t.election.pause(ctx) {
 			return false
 		}
 	}

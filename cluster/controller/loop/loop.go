@@ -1,0 +1,70 @@
+// Package loop is what the controller's control loops share. A loop is a package with a pure plan
+// and a Run of type [Func]. It reads and writes the tables of package state, and talks to other
+// loops only through them. The leader starts every loop anew for each term, so a loop must be able
+// to continue from the store alone.
+package loop
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Env is what a loop works with. Store and Logger are required.
+type Env struct {
+	Store      store.Store // refuses transactions once the term is over
+	Logger     *slog.Logger
+	Site       state.Site
+	Overcommit cluster.Overcommit
+}
+
+// Func runs a loop. It returns nil when ctx ends; an error ends the controller.
+type Func func(ctx context.Context, env Env) error
+
+// Round does what the store calls for. It returns when it is due again even if nothing changes, or
+// the zero time.
+type Round func(ctx context.Context) (due time.Time, err error)
+
+// retryAfter is the pause after a round that failed.
+const retryAfter = time.Second
+
+// Follow runs a round at once, after each change of the tables, and when it is due. Changes that
+// arrive together cause one round. A round that fails is logged and repeated after a pause. Follow
+// returns nil when ctx ends, and an error if the store closes.
+func Follow(ctx context.Context, env Env, round Round, tables ...store.AnyTable) error {
+	// a round reads the newest rows, so a resync can stand for any number of commits
+	options := store.WatchOptions{Buffer: 1}
+	for _, table := range tables {
+		options.Tables = append(options.Tables, table.Name())
+	}
+	commits := env.Store.Watch(ctx, options)
+	var alarm <-chan time.Time
+	for wake := commits; ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-alarm:
+		case _, open := <-wake:
+			if !open && ctx.Err() == nil {
+				return fmt.Errorf("controller: %w: the store has closed", cluster.ErrUnavailable)
+			}
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		due, err := round(ctx)
+		wake, alarm = commits, nil
+		switch {
+		case err != nil && ctx.Err() == nil:
+			env.Logger.Warn("a control loop failed; retrying", slog.Any("error", err))
+			wake, alarm = nil, time.After(retryAfter)
+		case !due.IsZero():
+			alarm = time.After(time.Until(due))
+		}
+	}
+}

@@ -1,0 +1,204 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/store/memstore"
+)
+
+// fixture is a store with two tenants.
+type fixture struct {
+	*testing.T
+	*store.DB
+	red, blue cluster.Tenant
+}
+
+func newFixture(t *testing.T) *fixture {
+	db, err := memstore.Open(t.Context(), Schema(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { db.Close() })
+	f := &fixture{T: t, DB: db}
+	for name, tenant := range map[string]*cluster.Tenant{"red": &f.red, "blue": &f.blue} {
+		*tenant = cluster.Tenant{ID: uuid.NewString(), Name: name, SubnetBits: cluster.MaxSubnetBits, Quota: cluster.NoQuota()}
+		f.must(func(tx store.Tx) error {
+			return errors.Join(
+				ClaimName(tx, TenantClaim(name), tenant.ID, "tenant", name),
+				Tenants.Put(tx, *tenant),
+				Usages.Put(tx, UsageRow{Tenant: tenant.ID}))
+		})
+	}
+	return f
+}
+
+func (f *fixture) try(change func(store.Tx) error) error {
+	_, err := f.Update(f.Context(), change)
+	return err
+}
+
+func (f *fixture) must(change func(store.Tx) error) {
+	f.Helper()
+	if err := f.try(change); err != nil {
+		f.Fatal(err)
+	}
+}
+
+func (f *fixture) refused(what string, class error, change func(store.Tx) error) {
+	f.Helper()
+	if err := f.try(change); !errors.Is(err, class) {
+		f.Errorf("%s: got %v, want %v", what, err, class)
+	}
+}
+
+func workloadOf(tenant string, size int) cluster.Workload {
+	id := uuid.NewString()
+	spec := cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: "busybox", Description: strings.Repeat("x", size)}
+	return cluster.Workload{ID: id, Name: "w" + id, Tenant: tenant, Spec: spec.WithDefaults()}
+}
+
+func adding[T any](noun *Owned[T], row T) func(store.Tx) error {
+	return func(tx store.Tx) error { return noun.Add(tx, row) }
+}
+
+func updating[T any](noun *Owned[T], row T) func(store.Tx) error {
+	return func(tx store.Tx) error { return noun.Update(tx, row) }
+}
+
+// A table with rows of tenants that is no noun would be neither bounded nor deleted with them.
+func TestRowsOfTenantsAreNouns(t *testing.T) {
+	exceptions := map[string]string{
+		Usages.Name():  "DeleteTenant deletes it",
+		Subnets.Name(): "the reconciler removes them after their CNCIs",
+		Events.Name():  "they expire",
+	}
+	for _, table := range Schema().Tables {
+		row := reflect.ValueOf(table).MethodByName("Get").Type().Out(0)
+		_, owned := row.FieldByName("Tenant")
+		noun := slices.ContainsFunc(Nouns(), func(n AnyOwned) bool { return n.Name() == table.Name() })
+		if owned && !noun && exceptions[table.Name()] == "" {
+			t.Errorf("table %s has rows of tenants: declare it with own", table.Name())
+		}
+	}
+}
+
+func TestBoundInBytesRefusesOnlyGrowth(t *testing.T) {
+	f := newFixture(t)
+	const size = 1_000_000
+	var kept []cluster.Workload
+	for len(kept) < 2100 {
+		w := workloadOf(f.red.ID, size)
+		if err := f.try(adding(Workloads, w)); errors.Is(err, cluster.ErrOverQuota) {
+			break
+		} else if err != nil || len(kept) == 100 {
+			t.Fatalf("after %d workloads of 1 MB: %v", len(kept), err)
+		}
+		kept = append(kept, w)
+	}
+	f.must(adding(Workloads, workloadOf(f.blue.ID, size)))
+	f.must(adding(Workloads, workloadOf(Operator, size)))
+
+	// as stored by a release without bounds
+	older := []cluster.Workload{workloadOf(f.red.ID, size), workloadOf(f.red.ID, size)}
+	for _, w := range older {
+		f.must(func(tx store.Tx) error {
+			return errors.Join(ClaimName(tx, Workloads.Claim(w.Tenant, w.Name), w.ID, "workload", w.Name), Workloads.Put(tx, w))
+		})
+	}
+	w := kept[0]
+	f.must(updating(Workloads, w))
+	w.Spec.Description = w.Spec.Description[:size-10]
+	f.must(updating(Workloads, w))
+	w.Spec.Description += "x"
+	f.refused("a larger row", cluster.ErrOverQuota, updating(Workloads, w))
+	f.refused("a small new row", cluster.ErrOverQuota, adding(Workloads, workloadOf(f.red.ID, 0)))
+	for _, w := range append(older, kept[1]) {
+		f.must(func(tx store.Tx) error { return Workloads.Remove(tx, w) })
+	}
+	f.must(adding(Workloads, workloadOf(f.red.ID, size)))
+}
+
+func TestBoundInNumberHoldsUnderConcurrency(t *testing.T) {
+	f := newFixture(t)
+	var writers sync.WaitGroup
+	for n := range 2 * cluster.MaxTenantSSHKeys {
+		writers.Go(func() {
+			err := f.try(adding(SSHKeys, cluster.SSHKey{ID: uuid.NewString(), Tenant: f.red.ID, Name: fmt.Sprint("k", n)}))
+			if err != nil && !errors.Is(err, cluster.ErrOverQuota) {
+				t.Error(err)
+			}
+		})
+	}
+	writers.Wait()
+	if got := SSHKeys.Len(f.Latest()); got != cluster.MaxTenantSSHKeys {
+		t.Errorf("%d keys were stored, want %d", got, cluster.MaxTenantSSHKeys)
+	}
+}
+
+func TestUpdateKeepsNamesAndQuota(t *testing.T) {
+	f := newFixture(t)
+	one := cluster.Volume{ID: uuid.NewString(), Tenant: f.red.ID, Name: "one", SizeMiB: 100}
+	f.must(adding(Volumes, one))
+	f.must(adding(Volumes, cluster.Volume{ID: uuid.NewString(), Tenant: f.red.ID, Name: "two", SizeMiB: 100}))
+	f.red.Quota.DiskMiB = 10
+	f.must(func(tx store.Tx) error { return Tenants.Put(tx, f.red) })
+
+	changed := func(change func(*cluster.Volume)) func(store.Tx) error {
+		v := one
+		change(&v)
+		return updating(Volumes, v)
+	}
+	f.refused("a taken name", cluster.ErrExists, changed(func(v *cluster.Volume) { v.Name = "two" }))
+	f.refused("another owner", cluster.ErrNotFound, changed(func(v *cluster.Volume) { v.Tenant = f.blue.ID }))
+	f.refused("growth beyond the quota", cluster.ErrOverQuota, changed(func(v *cluster.Volume) { v.SizeMiB++ }))
+	f.must(changed(func(v *cluster.Volume) { v.Name, v.SizeMiB = "three", 40 }))
+	if row, _ := Usages.Get(f.Latest(), f.red.ID); row.Usage != (cluster.Usage{Volumes: 2, DiskMiB: 140}) {
+		t.Errorf("usage is %+v", row.Usage)
+	}
+}
+
+func TestDeleteTenantLeavesNoRowOfIt(t *testing.T) {
+	f := newFixture(t)
+	for range 2*removalsPerTransaction + 1 {
+		f.must(adding(Workloads, workloadOf(f.red.ID, 0)))
+	}
+	volume := cluster.Volume{ID: uuid.NewString(), Tenant: f.red.ID}
+	f.must(adding(Volumes, volume))
+	f.must(adding(Images, cluster.Image{ID: uuid.NewString(), Tenant: f.red.ID, Name: "root"}))
+	f.must(adding(SSHKeys, cluster.SSHKey{ID: uuid.NewString(), Tenant: f.red.ID, Name: "key"}))
+	f.must(adding(Workloads, workloadOf(f.blue.ID, 0)))
+	more := true
+	step := func(tx store.Tx) (err error) {
+		more, err = DeleteTenant(tx, f.red)
+		return err
+	}
+	f.refused("a tenant with a volume", cluster.ErrConflict, step)
+	f.must(func(tx store.Tx) error { return Volumes.Remove(tx, volume) })
+	for more = true; more; {
+		f.must(step)
+	}
+
+	snapshot, err := f.Snapshot(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for row, err := range snapshot.Rows {
+		if err != nil || strings.Contains(row.Path+string(row.Value), f.red.ID) {
+			t.Errorf("row %s is left: %v", row.Path, err)
+		}
+	}
+	if Workloads.Len(f.Latest()) != 1 {
+		t.Error("the other tenant's workload is gone")
+	}
+	f.refused("a row of a deleted tenant", cluster.ErrNotFound, adding(Workloads, workloadOf(f.red.ID, 0)))
+}
