@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/pidfd"
 )
 
 // Prober chooses the accelerator by trial.
@@ -145,7 +147,7 @@ func (p Prober) key(device *os.File) (string, error) {
 	}
 	modules, _ := filepath.Glob("/sys/module/kvm*")
 	h := sha256.New()
-	fmt.Fprintln(h, bootID(), path, info.Size(), info.ModTime().UnixNano(), p.As, opened.Mode(), owners(opened), modules, trialGuest())
+	fmt.Fprintln(h, pidfd.BootID(), path, info.Size(), info.ModTime().UnixNano(), p.As, opened.Mode(), owners(opened), modules, trialGuest())
 	return hex.EncodeToString(h.Sum(nil)[:8]), nil
 }
 

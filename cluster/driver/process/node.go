@@ -19,9 +19,9 @@ import (
 // /usr.
 var programs = []string{"/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32"}
 
-// nodeSettings are patterns of the node's own settings in /etc that programs need. They are shared as
-// they are, so none may be a place for secrets. World-readable is not enough: pip.conf, npmrc and
-// gitconfig are, and often hold credentials.
+// nodeSettings are patterns of the node's own settings in /etc that programs need. They are shared
+// as they are, so none may be a place for secrets. World-readable is not enough: pip.conf, npmrc
+// and gitconfig are, and often hold credentials.
 var nodeSettings = []string{
 	// C library, shell, dynamic linker
 	"alternatives", "debian_version", "gai.conf", "group", "host.conf", "ld.so.cache", "ld.so.conf",

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/gofrs/flock"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
@@ -102,6 +104,7 @@ func (s Shim) Take() (*Turn, error) {
 	return &Turn{s, lock}, nil
 }
 
+// lock returns the locked file, which the script inherits. Package flock does not expose its file.
 func (s Shim) lock() (*os.File, error) {
 	lock, err := os.OpenFile(s.File(lockFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -125,19 +128,13 @@ func (s Shim) lock() (*os.File, error) {
 // Running says whether the program's script lives. It takes a shared lock, so that two callers do
 // not take each other for a script.
 func (s Shim) Running() (bool, error) {
-	lock, err := os.OpenFile(s.File(lockFile), os.O_RDONLY, 0)
+	lock := flock.New(s.File(lockFile), flock.SetFlag(os.O_RDONLY))
+	defer lock.Close()
+	free, err := lock.TryRLock()
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	if err != nil {
-		return false, fmt.Errorf("ask whether %s runs: %w", s.Owner, err)
-	}
-	defer lock.Close()
-	err = syscall.Flock(int(lock.Fd()), syscall.LOCK_SH|syscall.LOCK_NB)
-	if err != nil && !errors.Is(err, syscall.EWOULDBLOCK) {
-		return false, fmt.Errorf("ask whether %s runs: %w", s.Owner, err)
-	}
-	return err != nil, nil
+	return err == nil && !free, cluster.Wrap(err, "ask whether %s runs", s.Owner)
 }
 
 // Close gives up the turn. After a start it does nothing, because the script has the turn.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/ciaocloud/ciao/internal/pidfd"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -24,7 +25,8 @@ type builtin struct{ config Config }
 
 // Timing of a conversation with the supervisor.
 const (
-	startTimeout = time.Minute // of a process that does not end: the machine may be very busy
+	poll         = 5 * time.Millisecond // between looks at the supervisor's socket or lock
+	startTimeout = time.Minute          // of a process that does not end: the machine may be very busy
 	lockTimeout  = 3 * time.Second
 	callTimeout  = 30 * time.Second
 	endGrace     = 3 * time.Second
@@ -142,7 +144,7 @@ func (b *builtin) Status(ctx context.Context) ([]Status, error) {
 	status := make([]Status, len(daemons))
 	for i, d := range daemons {
 		status[i] = Status{Name: d.Name, Problem: "nothing supervises it: run `singlevm setup` again"}
-		if p, err := statefile.ReadJSON[process](b.config.pidFile(d.Name)); err == nil && p.alive() {
+		if p, err := statefile.ReadJSON[pidfd.ID](b.config.pidFile(d.Name)); err == nil && p.Alive() {
 			status[i].Running, status[i].PID = true, p.PID
 		}
 	}

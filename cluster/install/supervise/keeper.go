@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ciaocloud/ciao/internal/pidfd"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -79,14 +80,14 @@ func (k *keeper) run(ctx context.Context) {
 
 // take takes over the daemon of an earlier supervisor if it is the wanted one. Otherwise it starts
 // the daemon.
-func (k *keeper) take() (process, <-chan error, error) {
-	if left, err := statefile.ReadJSON[pidRecord](k.config.pidFile(k.daemon.Name)); err == nil && left.alive() {
+func (k *keeper) take() (pidfd.ID, <-chan error, error) {
+	if left, err := statefile.ReadJSON[pidRecord](k.config.pidFile(k.daemon.Name)); err == nil && left.Alive() {
 		if same(left.Daemon, k.daemon) {
 			k.log.Info("daemon taken over", "pid", left.PID)
-			return left.process, watch(left.process), nil
+			return left.ID, watch(left.ID), nil
 		}
-		if err := left.end(context.Background(), endGrace); err != nil {
-			return process{}, nil, err
+		if err := terminate(context.Background(), left.ID, endGrace); err != nil {
+			return pidfd.ID{}, nil, err
 		}
 	}
 	return k.spawn()
@@ -94,14 +95,14 @@ func (k *keeper) take() (process, <-chan error, error) {
 
 // pidRecord is what a pid file holds.
 type pidRecord struct {
-	process
+	pidfd.ID
 	Daemon Daemon `json:"daemon"`
 }
 
-func (k *keeper) spawn() (process, <-chan error, error) {
+func (k *keeper) spawn() (pidfd.ID, <-chan error, error) {
 	command, err := k.config.start(k.daemon.Name, k.daemon.Command...)
 	if err != nil {
-		return process{}, nil, err
+		return pidfd.ID{}, nil, err
 	}
 	p, _ := lookup(command.Process.Pid)
 	if err := writeJSON(k.config.pidFile(k.daemon.Name), pidRecord{p, k.daemon}); err != nil {
@@ -119,10 +120,10 @@ func (k *keeper) spawn() (process, <-chan error, error) {
 }
 
 // watch waits for the end of a process that is not our child.
-func watch(p process) <-chan error {
+func watch(p pidfd.ID) <-chan error {
 	ended := make(chan error, 1)
 	go func() { // it ends with the process
-		for p.sleep(); p.alive(); {
+		for p.Wait(context.Background()) != nil { // for example, no descriptor is free
 			time.Sleep(watchPeriod)
 		}
 		ended <- errors.New("it ended")
@@ -131,7 +132,7 @@ func watch(p process) <-chan error {
 }
 
 // attend waits until the daemon ends, or ends it when that is wanted.
-func (k *keeper) attend(ctx context.Context, p process, ended <-chan error) error {
+func (k *keeper) attend(ctx context.Context, p pidfd.ID, ended <-chan error) error {
 	logs := time.NewTicker(logPeriod)
 	defer logs.Stop()
 	for {
@@ -145,7 +146,7 @@ func (k *keeper) attend(ctx context.Context, p process, ended <-chan error) erro
 				k.log.Warn("its log cannot be kept short", "error", err)
 			}
 		case <-k.stop:
-			if err := p.end(context.Background(), endGrace); err != nil {
+			if err := terminate(context.Background(), p, endGrace); err != nil {
 				k.log.Error("daemon does not end", "error", err)
 			}
 			if err := os.RemoveAll(k.config.pidFile(k.daemon.Name)); err != nil {

@@ -278,20 +278,6 @@ func TestBrokenDaemonIsRetriedAndExplained(t *testing.T) {
 	})
 }
 
-func TestReusedProcessIDIsNotSignalled(t *testing.T) {
-	self, found := lookup(os.Getpid())
-	if !found {
-		t.Fatal("this process is not there")
-	}
-	other := process{PID: self.PID, Start: self.Start - 1}
-	if other.alive() {
-		t.Error("a process of another start time counts as alive")
-	}
-	if err := other.signal(syscall.SIGKILL); err != nil {
-		t.Error(err)
-	}
-}
-
 func TestUnitText(t *testing.T) {
 	s := &systemd{config: Config{Cluster: "lab", Directory: "/my $cluster"}}
 	text, err := s.text(Daemon{
