@@ -35,6 +35,7 @@ func TestDerive(t *testing.T) {
 		{"disk full", facts{record: done, alive: true, supervised: true, status: qemu.IOError, run: Run{Warning: "full"}}, ccloudvm.StateUnresponsive, "full"},
 		{"disk too full for notes", facts{record: done, alive: true, supervised: true, status: qemu.IOError}, ccloudvm.StateUnresponsive, "make room"},
 		{"panicked", facts{record: done, alive: true, supervised: true, status: qemu.Panicked}, ccloudvm.StateFailed, "panicked"},
+		{"internal error", facts{record: done, alive: true, supervised: true, status: qemu.InternalError}, ccloudvm.StateFailed, "internal error"},
 		{"off, not yet gone", facts{record: done, alive: true, status: qemu.Off}, ccloudvm.StateStopped, "shut down"},
 		{"stopped", facts{record: done, run: Run{Started: time.Unix(1, 0), Ended: time.Unix(2, 0), How: "the guest shut down"}}, ccloudvm.StateStopped, "the guest shut down"},
 		{"both killed", facts{record: done, run: started}, ccloudvm.StateFailed, "killed"},

@@ -157,7 +157,7 @@ func (c *creation) wake(ctx context.Context, from *layer) error {
 	if err := os.Link(c.Layout.layer(from.name, memoryFile), c.Layout.file(r.Name, memoryFile)); err != nil {
 		return hostError("cannot use the memory", err)
 	}
-	s := suspension{Machine: memory.Machine, Accelerator: memory.Accelerator, VM: r.Spec.VM, Shares: r.Shares, At: time.Now(), Woken: true}
+	s := suspension{Machine: memory.Machine, Accelerator: memory.Accelerator, VM: r.Spec.VM, Shares: r.Shares, At: time.Now(), Woken: true, VGA: true}
 	if err := writeJSON(c.Layout.file(r.Name, suspendedFile), s); err != nil {
 		return hostError("cannot use the memory", err)
 	}

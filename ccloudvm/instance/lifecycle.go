@@ -87,14 +87,14 @@ func (m *Manager) boot(ctx context.Context, r *Record, report Report) error {
 	return m.share(ctx, client, r, report)
 }
 
-// clearAway ends a QEMU whose guest shut down without a supervisor. It returns whether the guest
-// still runs.
+// clearAway ends a QEMU whose guest shut down or crashed without a supervisor. It returns whether
+// the guest still runs.
 func (m *Manager) clearAway(ctx context.Context, name string) (running bool, err error) {
 	p, running := m.process(name)
 	if !running {
 		return false, nil
 	}
-	if status, err := m.askStatus(ctx, name, commandSocket); err != nil || status != qemu.Off {
+	if status, err := m.askStatus(ctx, name, commandSocket); err != nil || status != qemu.Off && !status.Crashed() {
 		return true, nil
 	}
 	if _, err := p.Stop(ctx, m.socket(name, commandSocket), qemu.Limits{Quit: quitLimit}); err != nil {

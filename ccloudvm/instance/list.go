@@ -132,6 +132,8 @@ func derive(f facts) (ccloudvm.State, string) {
 		return ccloudvm.StateUnresponsive, "QEMU does not answer: `ccloudvm quit` ends it"
 	case f.alive && f.status == qemu.Off:
 		return ccloudvm.StateStopped, shutDown
+	case f.alive && f.status == qemu.InternalError:
+		return ccloudvm.StateFailed, internalError
 	case f.alive && (f.status == qemu.IOError || f.run.Warning != ""):
 		// a disk that is full has no room for the supervisor's notes either
 		return ccloudvm.StateUnresponsive, cmp.Or(f.run.Warning, diskTrouble(qemu.BlockIOError{NoSpace: true}))

@@ -68,6 +68,8 @@ type Run struct {
 	// what QEMU was started with; the record may say by now what the next start is to have
 	VM     *ccloudvm.VM     `json:"vm,omitempty"`
 	Shares []ccloudvm.Share `json:"shares,omitempty"`
+	// it has a VGA device if it boots by firmware; earlier releases gave it none
+	VGA bool `json:"vga,omitempty"`
 	// its guest went on from the memory of a layer, and has not booted since
 	Woken   bool   `json:"woken,omitempty"`
 	Failure string `json:"failure,omitempty"` // QEMU did not start

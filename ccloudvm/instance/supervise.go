@@ -96,13 +96,14 @@ func (s *supervisor) start(ctx context.Context) (qemu.Process, error) {
 	if err != nil {
 		return p, err
 	}
-	s.noteStart(accelerator, false)
+	s.noteStart(accelerator, false, true)
 	return p, nil
 }
 
-func (s *supervisor) noteStart(accelerator qemu.Accelerator, woken bool) {
+func (s *supervisor) noteStart(accelerator qemu.Accelerator, woken, vga bool) {
 	s.note(func(r *Run) {
 		r.Started, r.Accelerator, r.VM, r.Shares, r.Woken = time.Now(), accelerator, &s.record.Spec.VM, s.record.Shares, woken
+		r.VGA = vga
 	})
 }
 
@@ -118,7 +119,7 @@ func (s *supervisor) resume(ctx context.Context, saved suspension) (qemu.Process
 	if err != nil {
 		return p, fmt.Errorf("%s cannot go on from where it was suspended: %w; `ccloudvm quit %[1]s` drops what it had in memory, and `start` then boots it", s.record.Name, err)
 	}
-	s.noteStart(saved.Accelerator, saved.Woken)
+	s.noteStart(saved.Accelerator, saved.Woken, saved.VGA)
 	return p, nil
 }
 
@@ -130,7 +131,7 @@ func (s *supervisor) boot(ctx context.Context, accelerator qemu.Accelerator, sav
 	}
 	m.Disks[0].Path = s.layout.firstDisk(s.record)
 	if saved != nil {
-		m.Type, m.Incoming, m.FormerNetwork = saved.Machine, true, saved.Woken
+		m.Type, m.Incoming, m.FormerNetwork, m.NoVGA = saved.Machine, true, saved.Woken, !saved.VGA
 	}
 	if err := s.openNetworks(); err != nil {
 		return qemu.Process{}, err
@@ -259,7 +260,12 @@ func (s *supervisor) monitor(ctx context.Context) string {
 	for {
 		select {
 		case <-again.C:
-			runs.renew(ctx, m)
+			// QEMU has no event for this but STOP.
+			if runs.renew(ctx, m) == qemu.InternalError && how == "" {
+				how = internalError
+				s.note(func(r *Run) { r.Broken = internalError })
+				s.end(ctx, m)
+			}
 			again.Reset(vouchEvery)
 		case <-ctx.Done():
 			return how
@@ -295,6 +301,8 @@ func (s *supervisor) end(ctx context.Context, m *qemu.Monitor) {
 const shutDown = "the guest shut down"
 
 const panicked = "the guest's kernel panicked; `ccloudvm logs` shows its last words, `ccloudvm start` boots it anew"
+
+const internalError = "the guest crashed: QEMU reported an internal error; `ccloudvm start` boots it again"
 
 // event handles one event of QEMU. It returns how the guest ended if the event says so.
 func (s *supervisor) event(e qemu.Event) string {

@@ -22,6 +22,7 @@ type suspension struct {
 	At     time.Time        `json:"at"`
 	// the memory is, or once was, that of another instance (qemu.Machine.FormerNetwork)
 	Woken bool `json:"woken,omitempty"`
+	VGA   bool `json:"vga,omitempty"` // as in Run
 }
 
 func (l Layout) suspension(name string) (s suspension, suspended bool) {
@@ -93,7 +94,7 @@ func (m *Manager) saveMemory(ctx context.Context, r *Record) error {
 	if err != nil {
 		return err
 	}
-	s.Accelerator, s.Woken = run.Accelerator, run.Woken
+	s.Accelerator, s.Woken, s.VGA = run.Accelerator, run.Woken, run.VGA
 	file, err := os.OpenFile(m.Layout.file(r.Name, memoryFile), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
 		return err

@@ -20,12 +20,14 @@ type voucher struct {
 	held *lock
 }
 
-// renew asks QEMU, and does not vouch for it meanwhile.
-func (v *voucher) renew(ctx context.Context, monitor *qemu.Monitor) {
+// renew asks QEMU, and does not vouch for it meanwhile. It returns the answer, if any.
+func (v *voucher) renew(ctx context.Context, monitor *qemu.Monitor) qemu.Status {
 	v.withdraw()
-	if status, err := monitor.Status(ctx); err == nil && status == qemu.Running {
+	status, err := monitor.Status(ctx)
+	if err == nil && status == qemu.Running {
 		v.held, _ = acquire(v.path, "") // without it, lists ask for themselves
 	}
+	return status
 }
 
 func (v *voucher) withdraw() {

@@ -108,7 +108,14 @@ func (a *args) base(m Machine) {
 	}
 }
 
+// vga is for boot loaders that hang without a display, such as GRUB's gfxterm. Its slot is out of
+// the way, so that other devices keep their addresses, after which guests name network interfaces.
+const vga = "VGA,addr=0x1e"
+
 func (a *args) boot(m Machine) {
+	if m.Boot.Kernel == "" && !m.NoVGA {
+		a.add("-device", vga)
+	}
 	switch b := m.Boot; {
 	case b.Kernel != "":
 		a.add("-kernel", b.Kernel)

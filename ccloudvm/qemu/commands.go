@@ -18,7 +18,12 @@ const (
 	Panicked Status = "guest-panicked"
 	IOError  Status = "io-error" // paused after a disk error
 	PreStart Status = "prelaunch"
+	// InternalError is a guest that KVM cannot run any further. It cannot continue.
+	InternalError Status = "internal-error"
 )
+
+// Crashed says whether the guest is halted for good although QEMU still runs.
+func (s Status) Crashed() bool { return s == Panicked || s == InternalError }
 
 // Status asks for the run state.
 func (m *Monitor) Status(ctx context.Context) (Status, error) {

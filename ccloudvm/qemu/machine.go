@@ -51,6 +51,10 @@ type Machine struct {
 	// writable file must be open for reading and writing, a read-only one for reading only.
 	FDs []int
 
+	// NoVGA leaves out the VGA device that a guest gets when it boots by firmware. It is for a
+	// saved state that was made without one.
+	NoVGA bool
+
 	// Balloon lets the host ask the guest for memory back, and know how much it uses.
 	Balloon bool
 

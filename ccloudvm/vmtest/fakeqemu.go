@@ -2,6 +2,7 @@ package vmtest
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -22,6 +23,8 @@ type FakeQEMU struct {
 	Storm      int  // events sent ahead of every reply
 	Deaf       bool // does not react to the power button
 	Garbage    bool // sends a broken line and a stranger's reply ahead of its banner and every reply
+	// State is the run state that it reports; empty is "running".
+	State string
 
 	mu       sync.Mutex
 	received chan string
@@ -123,7 +126,7 @@ func (f *FakeQEMU) answer(c net.Conn, command string, id json.RawMessage) bool {
 	reply := "{}"
 	switch command {
 	case "query-status":
-		reply = `{"status": "running", "running": true}`
+		reply = fmt.Sprintf(`{"status": %q, "running": %t}`, cmp.Or(f.State, "running"), f.State == "")
 		if f.isOff() {
 			reply = `{"status": "shutdown", "running": false}`
 		}

@@ -3,6 +3,7 @@ package vm
 import (
 	"context"
 	"errors"
+	"os"
 	"sync"
 	"syscall"
 	"time"
@@ -76,8 +77,9 @@ func (d *Driver) greet(ctx context.Context, c carrier) (monitor *qemu.Monitor, e
 
 // follow asks for the machine's status until the connection ends.
 func (d *Driver) follow(ctx context.Context, c carrier, monitor *qemu.Monitor) {
-	for ctx.Err() == nil {
-		err := d.ask(ctx, c, monitor)
+	for continued := false; ctx.Err() == nil; {
+		var err error
+		continued, err = d.ask(ctx, c, monitor, continued)
 		if errors.Is(err, qemu.ErrUnresponsive) {
 			d.setProblem(c.ID, unresponsive)
 		} else if err != nil {
@@ -87,21 +89,31 @@ func (d *Driver) follow(ctx context.Context, c carrier, monitor *qemu.Monitor) {
 	}
 }
 
-// ask asks once. A guest that was halted by a full disk continues when there is space.
-func (d *Driver) ask(ctx context.Context, c carrier, monitor *qemu.Monitor) error {
+// ask asks once. It ends the QEMU of a crashed guest. A guest that was halted by an I/O error is
+// not restarted, which would lose its pending writes: it continues when there is space. again says
+// that the last call continued it.
+func (d *Driver) ask(ctx context.Context, c carrier, monitor *qemu.Monitor, again bool) (continued bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, d.Scaled(attendWait))
 	defer cancel()
 	status, err := monitor.Status(ctx)
 	switch {
 	case err != nil:
+	case status.Crashed():
+		d.setProblem(c.ID, "the guest has crashed: QEMU is in the state "+string(status))
+		if err = os.WriteFile(c.File(string(status)), nil, 0o600); err == nil {
+			err = monitor.Quit(ctx)
+		}
 	case status != qemu.IOError:
 		d.setProblem(c.ID, "")
 	case room(c.Directory) < resumeRoom:
 		d.setProblem(c.ID, "the node's disk is full: the guest is halted and continues when there is space; free some space at "+d.config.Instances)
 	default:
-		err = monitor.Continue(ctx)
+		if again {
+			d.setProblem(c.ID, "a write to one of its volumes fails: the guest is halted and continues when it succeeds; check that the volume's storage has space")
+		}
+		return true, monitor.Continue(ctx)
 	}
-	return err
+	return false, err
 }
 
 // pause waits until it is time to ask again, or until over is closed.

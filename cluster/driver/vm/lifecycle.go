@@ -56,6 +56,11 @@ func (d *Driver) start(ctx context.Context, c carrier) error {
 }
 
 func (d *Driver) spawn(ctx context.Context, c carrier, described description, accelerator qemu.Accelerator, turn *shim.Turn) error {
+	for _, crash := range []qemu.Status{qemu.InternalError, qemu.Panicked} {
+		if err := os.RemoveAll(c.File(string(crash))); err != nil {
+			return err
+		}
+	}
 	var tap *os.File
 	if described.Port != "" {
 		var err error

@@ -49,7 +49,7 @@ func (h *handed) close() {
 // open opens the machine's files and describes the machine to QEMU by their descriptors.
 func (c carrier) open(described description, accelerator qemu.Accelerator, tap *os.File, h *handed) (qemu.Machine, error) {
 	m := qemu.Machine{
-		Name: described.Name, UUID: c.ID, Accelerator: accelerator, VCPUs: int((described.VCPUs + cluster.VCPU - 1) / cluster.VCPU),
+		Name: described.Name, UUID: c.ID, Accelerator: accelerator, VCPUs: described.threads(),
 		MemoryMiB: int(described.MemoryMiB), DiskPorts: cluster.MaxVolumesPerInstance, Balloon: true, PanicExit: true, FDs: []int{logFile},
 	}
 	var errs []error
@@ -133,10 +133,14 @@ func (c carrier) short(name string, f func(path string) error) error {
 	return f(filepath.Join("/proc/self/fd", strconv.Itoa(int(directory.Fd())), name))
 }
 
-// What QEMU needs in addition to the guest's memory: for itself with its translated code, and for
-// each disk in Ceph, of which it is a client of its own.
+// What QEMU needs in addition to the guest's memory: for itself with its video memory, for each
+// vCPU, and for each disk in Ceph, of which it is a client of its own.
 const (
-	ownMemoryMiB    = 192
+	ownMemoryMiB  = 192 + 16
+	vcpuMemoryMiB = 8
+	// QEMU's page tables, KVM's, and KVM's reverse map each take up to 1/512 of the guest's memory
+	// (8 bytes for a page of 4 KiB). This leaves as much again to spare.
+	pageTableShare  = 128
 	clientMemoryMiB = 128
 	clientPids      = 64
 )
@@ -144,6 +148,7 @@ const (
 // limits are those of QEMU's control group.
 func limits(accelerator qemu.Accelerator, described description) cgroup.Limits {
 	overhead := int64(accelerator.OverheadMiB(int(described.MemoryMiB)))
+	overhead += described.MemoryMiB/pageTableShare + int64(described.threads())*vcpuMemoryMiB
 	limits := cgroup.Limits{CPU: described.VCPUs, MemoryMiB: described.MemoryMiB + ownMemoryMiB + overhead, Pids: described.Pids}
 	for _, v := range described.Volumes {
 		if v.Place.RBD != (storage.RBD{}) {

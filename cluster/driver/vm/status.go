@@ -21,6 +21,7 @@ import (
 //	disk.qcow2    its disk, an overlay on base; a machine that boots from a volume has neither
 //	seed.iso      its NoCloud seed
 //	vars.fd       its UEFI variables
+//	internal-error, guest-panicked  exists if the last QEMU was ended in that run state
 //	qmp, attend, console  sockets of the QEMU that was started last
 //
 // It also has the files of QEMU's shim.
@@ -41,6 +42,9 @@ type description struct {
 	MAC     string          `json:"mac,omitempty"`
 	Volumes []driver.Volume `json:"volumes,omitempty"`
 }
+
+// threads is how many processors the guest sees.
+func (d description) threads() int { return int((d.VCPUs + cluster.VCPU - 1) / cluster.VCPU) }
 
 // boots says whether the machine boots from a volume, which then cannot be detached.
 func (d description) boots(volume string) bool {
@@ -75,9 +79,19 @@ func (c carrier) status() (driver.Status, error) {
 	status, state, err := c.Status(described.Generation)
 	if status.Condition == driver.Ended {
 		ending(&status, state, c.LastLine())
+		failed := 1 // QEMU was told to quit, so its own exit code is 0
+		switch {
+		case c.Has(string(qemu.InternalError)):
+			status.ExitCode, status.Interrupted = &failed, !state.Asked
+			status.Reason = "QEMU reported an internal error; `ciao logs` shows its last output"
+		case c.Has(string(qemu.Panicked)):
+			status.ExitCode, status.Reason = &failed, panicked
+		}
 	}
 	return status, err
 }
+
+const panicked = "the guest's kernel panicked; `ciao logs` shows its last output"
 
 // ending fills in how QEMU ended, which says what became of the guest.
 func ending(status *driver.Status, state shim.State, last string) {
@@ -98,7 +112,7 @@ func ending(status *driver.Status, state shim.State, last string) {
 	case strings.HasPrefix(last, qemu.Binary+": "):
 		status.Reason = "QEMU failed: " + strings.TrimPrefix(last, qemu.Binary+": ")
 	default:
-		status.Reason = "the guest's kernel panicked; `ciao logs` shows its last output"
+		status.Reason = panicked
 	}
 }
 

@@ -1,0 +1,66 @@
+package instance
+
+import (
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+// bareSupervisor supervises a machine that boots an empty disk by firmware.
+func bareSupervisor(t *testing.T) *supervisor {
+	r := &Record{Name: "vm", Complete: true}
+	r.Spec.VM.CPUs, r.Spec.VM.MemMiB = 1, 32
+	s := &supervisor{layout: Layout{State: t.TempDir()}, record: r, log: slog.New(slog.DiscardHandler), sockets: t.TempDir()}
+	require.NoError(t, os.MkdirAll(s.layout.Dir("vm"), 0o700))
+	return s
+}
+
+func TestSupervisorEndsAGuestWithAnInternalError(t *testing.T) {
+	s, fake := bareSupervisor(t), &vmtest.FakeQEMU{State: string(qemu.InternalError)}
+	require.NoError(t, os.Symlink(fake.Listen(t), filepath.Join(s.sockets, superviseSocket)))
+	if how := s.monitor(t.Context()); how != internalError {
+		t.Errorf("it ended with %q", how)
+	}
+	fake.Await(t, "quit")
+}
+
+// A guest that an earlier release suspended has no VGA device, and must not get one on resuming.
+func TestResumeKeepsTheDevicesOfTheSuspension(t *testing.T) {
+	require.QEMU(t)
+	ctx, s := t.Context(), bareSupervisor(t)
+	require.NoError(t, exec.Command("qemu-img", "create", "-f", "qcow2", s.layout.file("vm", diskFile), "1M").Run())
+	require.NoError(t, os.WriteFile(s.layout.file("vm", seedFile), make([]byte, 2048), 0o600))
+	for _, vga := range []bool{false, true} {
+		m, err := machine(s.record, s.layout, qemu.Accelerator{}, s.sockets)
+		require.NoError(t, err)
+		m.NoVGA = !vga
+		first, err := qemu.Start(ctx, qemu.Launch{Machine: m, Dir: s.layout.Dir("vm")})
+		require.NoError(t, err)
+		defer first.Kill()
+		monitor, err := qemu.Dial(ctx, filepath.Join(s.sockets, commandSocket))
+		require.NoError(t, err)
+		defer monitor.Close()
+		memory, err := os.Create(s.layout.file("vm", memoryFile))
+		require.NoError(t, err)
+		defer memory.Close()
+		require.NoError(t, monitor.Save(ctx, memory))
+		require.NoError(t, first.Kill())
+		require.NoError(t, first.Wait(ctx))
+
+		second, err := s.resume(ctx, suspension{VM: s.record.Spec.VM, VGA: vga})
+		require.NoError(t, err)
+		require.NoError(t, second.Kill())
+		require.NoError(t, second.Wait(ctx))
+		command, err := os.ReadFile(s.layout.file("vm", "qemu.command"))
+		if err != nil || strings.Contains(string(command), "-device VGA") != vga || s.run.VGA != vga {
+			t.Errorf("suspended with VGA %t, it is noted as %t and runs as %s (%v)", vga, s.run.VGA, command, err)
+		}
+	}
+}
