@@ -178,7 +178,7 @@ func TestMachineLeaveKeepsData(t *testing.T) {
 	_, err = blue.CreateVolume(ctx, api.CreateVolume{Name: "new", SizeMiB: 1})
 	require.NoError(t, err)
 	first.refuses(ctx, "would be lost: volume new of tenant blue;", "leave")
-	_, err = blue.DeleteVolume(ctx, "new")
+	err = blue.DeleteVolume(ctx, "new")
 	require.NoError(t, err)
 	first.once(ctx, "leave")
 	if saved, _ := filepath.Glob(filepath.Join(first.Root, "var/backups/*.backup")); len(saved) != 1 {
