@@ -89,7 +89,7 @@ func (b Batch) instance(i int, segment BatchSegment, host uint32) Instance {
 	instance.Subnet = segment.Subnet
 	instance.MAC = HardwareAddress(address)
 	instance.Addresses = []netip.Addr{address}
-	if segment.Prefix6.IsValid() {
+	if segment.Prefix6.IsValid() && !instance.Spec.IPv4Only {
 		instance.Addresses = append(instance.Addresses, HostAddress(segment.Prefix6, host))
 	}
 	return instance

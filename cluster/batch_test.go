@@ -80,3 +80,11 @@ func TestHostNumbers(t *testing.T) {
 		}
 	}
 }
+
+func TestBatchIPv4Only(t *testing.T) {
+	batch := testBatch()
+	batch.Template.Spec.IPv4Only = true
+	if i, _ := batch.Instance(2); fmt.Sprint(i.Addresses) != "[172.16.1.2]" {
+		t.Errorf("its addresses are %v", i.Addresses)
+	}
+}

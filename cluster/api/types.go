@@ -421,6 +421,7 @@ type SharedNetwork struct {
 	External string   `json:"external,omitempty"`
 	MTU      int      `json:"mtu,omitempty"`
 	Blocked  []string `json:"blocked" nullable:"false"`
+	Allowed  []string `json:"allowed,omitempty"`
 }
 
 // SharedStorage is the part storage of SharedSettings.

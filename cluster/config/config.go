@@ -152,6 +152,8 @@ type Network struct {
 	Open []string `yaml:"open,omitempty"`
 	// destinations that tenants must not reach, in addition to the underlay
 	Blocked []string `yaml:"blocked"`
+	// private ranges that tenants may reach although Underlay is a point-to-point link
+	Allowed []string `yaml:"allowed,omitempty"`
 	// the node has an address of its own, and the launcher connects from the node's namespace, so
 	// that nodes on one machine meet only on the underlay
 	Isolated bool `yaml:"isolated"`
@@ -377,9 +379,14 @@ func (c *Cluster) validateAddresses(problems *cluster.Problems) {
 		problems.AddIf(err != nil || number[0] == '0' || protocol != "tcp" && protocol != "udp",
 			fmt.Sprintf("network.open[%d]", i), "%q is not a port with its protocol, such as 8890/udp", port)
 	}
-	for i, prefix := range c.Network.Blocked {
+	checkPrefixes("network.blocked", c.Network.Blocked, problems)
+	checkPrefixes("network.allowed", c.Network.Allowed, problems)
+}
+
+func checkPrefixes(key string, prefixes []string, problems *cluster.Problems) {
+	for i, prefix := range prefixes {
 		if _, err := netip.ParsePrefix(prefix); err != nil {
-			problems.Add(fmt.Sprintf("network.blocked[%d]", i), "%q is not a prefix, such as 10.0.0.0/8", prefix)
+			problems.Add(fmt.Sprintf("%s[%d]", key, i), "%q is not a prefix, such as 10.0.0.0/8", prefix)
 		}
 	}
 }

@@ -26,7 +26,11 @@ func runCNCI(ctx context.Context, e Environment) error {
 	if _, err := e.identity(own.Certificate, own.Key, ssntp.RoleCNCIAgent); err != nil {
 		return err
 	}
-	blocked, err := e.blocked()
+	blocked, err := parsePrefixes("network.blocked", e.Config.Network.Blocked)
+	if err != nil {
+		return err
+	}
+	allowed, err := parsePrefixes("network.allowed", e.Config.Network.Allowed)
 	if err != nil {
 		return err
 	}
@@ -42,7 +46,7 @@ func runCNCI(ctx context.Context, e Environment) error {
 		}
 		defer home.Close()
 		settings.Dial = func(ctx context.Context, address string) (net.Conn, error) { return netns.Dial(ctx, home, address) }
-		machine := &kernel.SharedAddress{Machine: fmt.Sprintf("/proc/self/fd/%d", home.Fd()), Link: e.Config.Network.Underlay}
+		machine := &kernel.SharedAddress{Machine: fmt.Sprintf("/proc/self/fd/%d", home.Fd()), Link: e.Config.Network.Underlay, Allowed: allowed}
 		if address, err := netip.ParsePrefix(e.Config.Network.Address); err == nil {
 			machine.Address = address.Addr()
 		}
@@ -77,13 +81,13 @@ func openHome() (*os.File, error) {
 	return home, cluster.Wrap(err, "the launcher's network namespace")
 }
 
-// blocked are destinations that tenants must not reach, beside the underlay itself.
-func (e Environment) blocked() ([]netip.Prefix, error) {
-	prefixes := make([]netip.Prefix, len(e.Config.Network.Blocked))
-	for i, text := range e.Config.Network.Blocked {
+// parsePrefixes parses the value of a key of the cluster file.
+func parsePrefixes(key string, texts []string) ([]netip.Prefix, error) {
+	prefixes := make([]netip.Prefix, len(texts))
+	for i, text := range texts {
 		prefix, err := netip.ParsePrefix(text)
 		if err != nil {
-			return nil, fmt.Errorf("network.blocked: %w", err)
+			return nil, fmt.Errorf("%s: %w", key, err)
 		}
 		prefixes[i] = prefix
 	}

@@ -174,7 +174,12 @@ func (e Environment) shared() api.SharedSettings {
 			Addresses: c.Scheduler.Addresses, CPURatio: c.Scheduler.CPURatio, MemoryRatio: c.Scheduler.MemoryRatio, DiskRatio: c.Scheduler.DiskRatio,
 		},
 		Controller: api.SharedController{Address: c.Controller.Address},
-		Network:    api.SharedNetwork{External: c.Network.External, MTU: c.Network.MTU, Blocked: append([]string{}, c.Network.Blocked...)}, // a list, also where it is empty
-		Storage:    api.SharedStorage{Ceph: api.SharedCeph(c.Storage.Ceph)},
+		Network: api.SharedNetwork{
+			External: c.Network.External,
+			MTU:      c.Network.MTU,
+			Blocked:  append([]string{}, c.Network.Blocked...), // a list, also where it is empty
+			Allowed:  c.Network.Allowed,
+		},
+		Storage: api.SharedStorage{Ceph: api.SharedCeph(c.Storage.Ceph)},
 	}
 }

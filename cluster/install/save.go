@@ -75,6 +75,9 @@ func (m *Membership) saveSettings(file, first string) error {
 	own := map[string]any{
 		"api_version": config.Version, "launcher": map[string]string{"hostname": m.enrollment.Name}, "pki": map[string]string{"directory": m.enrollment.PKI.Directory},
 	}
+	if had, err := config.Parse(file, present); err == nil && len(had.Network.Allowed) > 0 {
+		own["network"] = map[string]any{"allowed": []string{}} // the cluster omits an empty list
+	}
 	for _, settings := range []any{own, m.Settings} {
 		data, err := json.Marshal(settings)
 		if err != nil {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -185,6 +187,9 @@ func (j *job) instance() driver.Instance {
 		instance.Network = driver.Network{
 			Subnet: r.Subnet, Prefix: paths.Prefix, Gateway: paths.Gateway, Prefix6: paths.Prefix6, Gateway6: paths.Gateway6, Domain: paths.Domain,
 			MAC: r.MAC, Addresses: r.Addresses, Port: network.EngineEnd(r.ID), MTU: facts.MTU,
+		}
+		if !slices.ContainsFunc(r.Addresses, netip.Addr.Is6) {
+			instance.Network.Prefix6, instance.Network.Gateway6 = netip.Prefix{}, netip.Addr{}
 		}
 		if r.Kind == cluster.KindVM {
 			instance.Network.Port = network.NodeEnd(r.ID)

@@ -64,11 +64,13 @@ func portsTable(allowed allowed) Table {
 			{Name: "addresses6", Type: "ifname . ether_addr . ipv6_addr", Elements: allowed.addresses6},
 			{Name: "configured", Type: "ifname", Elements: allowed.configured},
 			{Name: HeardSet, Type: "ifname", Noted: true, Elements: map[string]bool{}},
+			{Name: "ipv4only", Type: "ifname", Elements: allowed.ipv4Only},
 			{Name: "senders", Type: "ifname . ether_addr", Elements: allowed.senders},
 		},
 		Chains: []Chain{
 			{Name: "forward", Type: "filter", Hook: "forward", Priority: priorityBridgeFilter, Policy: "accept", Rules: []Rule{
 				{"advertisement", `icmpv6 type nd-router-advert oifname @configured drop`},
+				{"advertisement", `icmpv6 type nd-router-advert oifname @ipv4only drop`},
 			}},
 			{Name: "input", Type: "filter", Hook: "input", Priority: priorityBridgeFilter, Policy: "drop"},
 			{Name: "prerouting", Type: "filter", Hook: "prerouting", Priority: priorityBridgeFilter, Policy: "drop", Rules: slices.Concat([]Rule{
@@ -106,11 +108,12 @@ func InstancesAt(links []string, ports []Port) (instances []string) {
 
 // allowed are the addresses that ports may send from, as elements of sets. It also lists the ports
 // whose carriers configure all addresses and routes themselves: if their kernel heard of a router
-// first, it would make a route that collides with the carrier's.
-type allowed struct{ senders, addresses, addresses6, configured map[string]bool }
+// first, it would make a route that collides with the carrier's. Guests without an IPv6 address
+// hear of no router either, or they would wait for DHCPv6.
+type allowed struct{ senders, addresses, addresses6, configured, ipv4Only map[string]bool }
 
 func newAllowed() allowed {
-	return allowed{map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}}
+	return allowed{map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}}
 }
 
 func (a allowed) add(port Port) {
@@ -118,6 +121,8 @@ func (a allowed) add(port Port) {
 	a.senders[sender] = true
 	if port.Kind == Veth {
 		a.configured[quoted(NodeEnd(port.Instance))] = true
+	} else if !slices.ContainsFunc(port.Addresses, netip.Addr.Is6) {
+		a.ipv4Only[quoted(NodeEnd(port.Instance))] = true
 	}
 	for _, address := range port.Addresses {
 		if address.Is4() {

@@ -87,6 +87,11 @@ func configure(n driver.Network, fresh bool) error {
 			return err
 		}
 	}
+	if ipv6() && !n.Gateway6.IsValid() { // not even a link-local address
+		if err := os.WriteFile("/proc/sys/net/ipv6/conf/"+portName+"/disable_ipv6", []byte("1"), 0); err != nil {
+			return err
+		}
+	}
 	if err := netlink.LinkSetUp(link); err != nil {
 		return err
 	}

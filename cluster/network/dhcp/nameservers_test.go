@@ -1,10 +1,10 @@
 package dhcp
 
 import (
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 )
 
@@ -19,16 +19,21 @@ func TestNameServers(t *testing.T) {
 	}
 	direct := file("direct", "search lab\nnameserver 192.0.2.1\nnameserver fd00::1\nnameserver 192.0.2.2\n")
 	stub, behind := file("stub", "nameserver 127.0.0.53\n"), file("behind", "nameserver 192.0.2.3\n")
+	own := file("own", "nameserver 192.0.2.9\nnameserver ::1\n")
+	missing := filepath.Join(directory, "missing")
 	for _, c := range []struct {
 		files []string
-		want  []netip.Addr
+		want  string // servers, and those behind the relay
 	}{
-		{[]string{direct, behind}, []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}},
-		{[]string{stub, behind}, []netip.Addr{netip.MustParseAddr("192.0.2.3")}},
-		{[]string{stub, filepath.Join(directory, "missing")}, nil},
+		{[]string{direct, behind}, "[192.0.2.1 192.0.2.2] []"},
+		{[]string{stub, behind}, "[192.0.2.3] []"},
+		{[]string{stub, missing}, "[127.0.0.53] [127.0.0.53]"},
+		{[]string{own, missing}, "[127.0.0.53] [192.0.2.9 ::1]"},
+		{[]string{missing, missing}, "[127.0.0.53] [127.0.0.1]"},
 	} {
-		if got := nameServers(c.files); !slices.Equal(got, c.want) || got == nil {
-			t.Errorf("%v name %v, want %v", c.files, got, c.want)
+		reachable := func(a netip.Addr) bool { return a.String() != "192.0.2.9" }
+		if got := fmt.Sprint(NameServers(c.files, reachable)); got != c.want {
+			t.Errorf("%v name %s, want %s", c.files, got, c.want)
 		}
 	}
 }

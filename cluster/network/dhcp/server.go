@@ -196,6 +196,19 @@ func (s *Server) start(ctx context.Context) error {
 	return nil
 }
 
+// maxLog bounds dnsmasq's log, which is in memory. Each DHCP request that it refuses adds a line.
+const maxLog = 1 << 20
+
+// TrimLog empties dnsmasq's log if it has grown too large.
+func (s *Server) TrimLog() {
+	path := filepath.Join(s.directory, logFile)
+	if info, err := os.Stat(path); err == nil && info.Size() > maxLog {
+		if err := os.Truncate(path, 0); err != nil {
+			s.log.Warn("cannot truncate dnsmasq's log", "err", err)
+		}
+	}
+}
+
 func (s *Server) serving(ctx context.Context, p *process, pidPath string) error {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()

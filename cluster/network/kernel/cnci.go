@@ -40,6 +40,10 @@ type SharedAddress struct {
 	Machine string     // path of the machine's namespace
 	Link    string     // the machine's link to the underlay
 	Address netip.Addr // one of several; invalid is the first
+	// private ranges that stay open although Link is point-to-point
+	Allowed []netip.Prefix
+	// files that name the machine's DNS servers; nil is dhcp.ResolvFiles
+	ResolvFiles []string
 }
 
 // CNCI is the network of one CNCI, managed from inside its namespace.
@@ -185,7 +189,9 @@ func (c *CNCI) apply(ctx context.Context, wanted network.CNCI) (facts network.CN
 	c.opened.prefixes6 = prefixes6
 	servers := c.opened.underlay.lease.Servers
 	if c.opened.shared != nil {
-		servers = dhcp.NameServers()
+		if servers, err = c.opened.shared.nameServers(c.opened.namespace); err != nil {
+			c.config.Log.Warn("outside names do not resolve; retrying", "err", err)
+		}
 		if facts.Unpublished, err = c.opened.shared.ports.apply(wanted.MachinePorts(), prefix.Addr()); err != nil {
 			return facts, err
 		}
@@ -343,6 +349,7 @@ func (c *CNCI) renew(ctx context.Context) (changed bool) {
 		return false
 	}
 	c.announceMore()
+	c.dhcp.TrimLog()
 	if c.opened.shared != nil {
 		return c.opened.shared.address.keep(ctx) || c.reconnected()
 	}
@@ -386,6 +393,7 @@ func (c *CNCI) Remove(ctx context.Context) error {
 	}
 	if c.opened.shared != nil {
 		_, err = c.opened.shared.ports.apply(nil, wayOutGateway)
+		c.opened.shared.stopRelay()
 		c.opened.shared.machine.close()
 	}
 	c.opened.space.close()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 
 	"github.com/vishvananda/netlink"
@@ -28,6 +29,8 @@ type machineAddress struct {
 	link   string
 	wanted netip.Addr   // one of several; invalid is the first
 	last   netip.Prefix // that ready has returned
+	// the link leads to one router, as with a /32 in Google Cloud, PPP or WireGuard
+	pointToPoint bool
 }
 
 func (m *machineAddress) ready(context.Context) (netip.Prefix, int, error) {
@@ -57,6 +60,7 @@ func (m *machineAddress) look() (netip.Prefix, int, error) {
 	}
 	for _, address := range addresses {
 		if prefix := prefixOf(address); !m.wanted.IsValid() || prefix.Addr() == m.wanted {
+			m.pointToPoint = prefix.Bits() >= 30 || link.Attrs().Flags&net.FlagPointToPoint != 0
 			return prefix, link.Attrs().MTU, nil
 		}
 	}

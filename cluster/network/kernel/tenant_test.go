@@ -17,6 +17,9 @@ import (
 
 // machine is a host with one node and its CNCIs; other nodes may be beside it.
 type machine struct {
+	allowed     []netip.Prefix // network.allowed
+	resolvFiles []string
+
 	t       testing.TB
 	name    string
 	host    *networktest.Host
@@ -179,7 +182,7 @@ func (t *tenant) instances() (all []network.Neighbour) {
 func (t *tenant) agent() *kernel.CNCI {
 	config := kernel.CNCIConfig{Cluster: t.cluster, Instance: "cnci-" + t.name, Namespace: t.gateway.Path(), Log: slog.New(slog.NewTextHandler(t.t.Output(), nil))}
 	if t.own {
-		config.Shared = &kernel.SharedAddress{Machine: t.host.Path(), Link: t.parent()}
+		config.Shared = &kernel.SharedAddress{Machine: t.host.Path(), Link: t.parent(), Allowed: t.allowed, ResolvFiles: t.resolvFiles}
 	}
 	if t.lent {
 		config.Home, config.Shared = config.Shared, nil

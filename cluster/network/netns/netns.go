@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 
+	"github.com/gofrs/flock"
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -170,14 +171,11 @@ func place(f func() error) error {
 	if err := os.MkdirAll(Directory, 0o755); err != nil {
 		return fmt.Errorf("make the directory for namespaces: %w", err)
 	}
-	directory, err := os.Open(Directory)
-	if err != nil {
-		return fmt.Errorf("open the directory for namespaces: %w", err)
-	}
-	defer directory.Close() // this also releases the lock
-	if err := unix.Flock(int(directory.Fd()), unix.LOCK_EX); err != nil {
+	lock := flock.New(Directory, flock.SetFlag(os.O_RDONLY))
+	if err := lock.Lock(); err != nil {
 		return fmt.Errorf("lock the directory for namespaces: %w", err)
 	}
+	defer lock.Close()
 	return f()
 }
 
