@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/daemon"
 	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -121,7 +122,10 @@ func leave() *cli.Command {
 		Name: "leave", Usage: "Move everything off this machine, and remove ciao's daemons and files from it", UsageText: "  sudo ciao leave",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "delete the volumes, disks and images on it, and leave a cluster that does not answer"}, rootFlag(&machine)},
 		Action: func(run *cli.Context) error {
-			backup, err := machine.Leave(run.Context, force)
+			backup, err := machine.Leave(run.Context, force, func(file string, write func(io.Writer) error) error {
+				_, err := daemon.SaveBackup(file, write)
+				return err
+			})
 			switch {
 			case err != nil:
 			case backup != "":

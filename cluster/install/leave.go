@@ -28,7 +28,7 @@ const leaving = "leaving"
 //
 // It may be repeated after whatever went wrong. On a machine that belongs to no cluster it removes
 // what is left.
-func (m Machine) Leave(ctx context.Context, force bool) (backup string, err error) {
+func (m Machine) Leave(ctx context.Context, force bool, save SaveBackup) (backup string, err error) {
 	if os.Geteuid() != 0 {
 		return "", fmt.Errorf("%w: this changes daemons and networks of the machine: run it as root (`sudo ciao leave`)", cluster.ErrPermission)
 	}
@@ -48,7 +48,7 @@ func (m Machine) Leave(ctx context.Context, force bool) (backup string, err erro
 	switch {
 	case force:
 	case first:
-		backup, err = m.endCluster(ctx, settings)
+		backup, err = m.endCluster(ctx, settings, save)
 	default:
 		err = m.handOver(ctx, settings)
 	}

@@ -16,10 +16,12 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/daemon"
 	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 )
+
+// SaveBackup stores what write writes as a new, verified backup file.
+type SaveBackup func(file string, write func(io.Writer) error) error
 
 // refuseLocalData returns an error that lists the user data in this machine's files, if there is
 // any. cause is why the controller cannot list it, or nil; the error includes it.
@@ -49,7 +51,7 @@ func refuseLocalData(settings config.Cluster, cause error) error {
 
 // endCluster refuses to end a cluster that has other machines or user data. If tenants or workloads
 // are left, it saves the store and returns the name of the backup.
-func (m Machine) endCluster(ctx context.Context, settings config.Cluster) (backup string, err error) {
+func (m Machine) endCluster(ctx context.Context, settings config.Cluster, save SaveBackup) (backup string, err error) {
 	how, found := m.Operator()
 	if !found {
 		if exists(m.state(leaving)) {
@@ -67,7 +69,7 @@ func (m Machine) endCluster(ctx context.Context, settings config.Cluster) (backu
 	} else if err != nil {
 		return "", refuseLocalData(settings, err)
 	}
-	return m.saveStore(ctx, operator, settings.Name)
+	return m.saveStore(ctx, operator, settings.Name, save)
 }
 
 // last returns an error unless this machine is the only one of a cluster without instances, volumes
@@ -140,7 +142,7 @@ func clusterData(ctx context.Context, operator *client.Client) (items []string, 
 }
 
 // saveStore saves a store that has tenants or workloads, and returns the name of the backup.
-func (m Machine) saveStore(ctx context.Context, operator *client.Client, name string) (string, error) {
+func (m Machine) saveStore(ctx context.Context, operator *client.Client, name string, save SaveBackup) (string, error) {
 	tenants, err := operator.Tenants(ctx)
 	if err != nil {
 		return "", err
@@ -153,6 +155,6 @@ func (m Machine) saveStore(ctx context.Context, operator *client.Client, name st
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return "", err
 	}
-	_, err = daemon.SaveBackup(file, func(w io.Writer) error { return operator.Snapshot(ctx, w) })
+	err = save(file, func(w io.Writer) error { return operator.Snapshot(ctx, w) })
 	return file, cluster.Wrap(err, "save the store")
 }
