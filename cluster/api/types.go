@@ -284,6 +284,7 @@ type UpdateTenant struct {
 type Quota struct {
 	Tenant string      `json:"tenant"`
 	Items  []QuotaItem `json:"items" nullable:"false"`
+	Stored []QuotaItem `json:"stored,omitempty" doc:"bounds on what the tenant stores, in number (stored_workloads) and MiB (stored_workloads_mib); they are changed like the items"`
 }
 
 // Names of quotas.

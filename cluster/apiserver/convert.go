@@ -93,8 +93,11 @@ func tenantOf(t cluster.Tenant) api.Tenant {
 	return api.Tenant{ID: t.ID, Name: t.Name, SubnetBits: t.SubnetBits, PrivilegedContainers: t.Permissions.PrivilegedContainers, Created: t.Created}
 }
 
-func quotaOf(tenant string, quota cluster.Quota, used cluster.Usage) api.Quota {
-	return api.Quota{Tenant: tenant, Items: []api.QuotaItem{
+func quotaOf(tenant string, quota cluster.Quota, used cluster.Usage, bounds []controller.Allowance) api.Quota {
+	stored := each(bounds, func(a controller.Allowance) api.QuotaItem {
+		return api.QuotaItem{Name: a.Name, Limit: a.Limit.String(), Used: float64(a.Used)}
+	})
+	return api.Quota{Tenant: tenant, Stored: stored, Items: []api.QuotaItem{
 		{Name: api.QuotaInstances, Limit: quota.Instances.String(), Used: float64(used.Instances)},
 		{Name: api.QuotaVCPUs, Limit: quota.VCPUs.String(), Used: vcpus(used.CPU)},
 		{Name: api.QuotaMemoryMiB, Limit: quota.MemoryMiB.String(), Used: float64(used.MemoryMiB)},

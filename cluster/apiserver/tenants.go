@@ -3,7 +3,6 @@ package apiserver
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 
@@ -82,7 +81,11 @@ func (s *Server) getQuota(ctx context.Context, in *struct{ Named }) (api.Quota, 
 		return api.Quota{}, "", err
 	}
 	quota, used, err := s.config.Controller.Quota(ctx, scope, scope)
-	return quotaOf(in.Ref, quota, used), controller.TagOf(quota), err
+	if err != nil {
+		return api.Quota{}, "", err
+	}
+	bounds, err := s.config.Controller.Allowances(ctx, scope, scope)
+	return quotaOf(in.Ref, quota, used, bounds), controller.TagOf(quota), err
 }
 
 func (s *Server) updateQuota(ctx context.Context, in *updateQuota) (api.Quota, controller.Tag, error) {
@@ -91,16 +94,20 @@ func (s *Server) updateQuota(ctx context.Context, in *updateQuota) (api.Quota, c
 		return api.Quota{}, "", err
 	}
 	quota, used, err := s.config.Controller.UpdateQuota(ctx, in.Ref, limits, in.match()...)
-	return quotaOf(in.Ref, quota, used), controller.TagOf(quota), err
+	if err != nil {
+		return api.Quota{}, "", err
+	}
+	bounds, err := s.config.Controller.Allowances(ctx, controller.Operator, in.Ref)
+	return quotaOf(in.Ref, quota, used, bounds), controller.TagOf(quota), err
 }
 
 func limitsOf(texts map[string]string) (map[string]cluster.Limit, error) {
 	var problems cluster.Problems
-	limits, known := map[string]cluster.Limit{}, new(cluster.Quota).Limits()
+	limits, known := map[string]cluster.Limit{}, controller.QuotaNames()
 	for name, text := range texts {
 		var limit cluster.Limit
-		if known[name] == nil {
-			problems.Add("limits."+name, "is not a quota; the quotas are %v", slices.Sorted(maps.Keys(known)))
+		if !slices.Contains(known, name) {
+			problems.Add("limits."+name, "is not a quota; the quotas are %v", known)
 		} else if err := limit.UnmarshalText([]byte(text)); err != nil {
 			problems.Add("limits."+name, "%s", err)
 		}

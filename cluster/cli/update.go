@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -24,8 +25,10 @@ var quotaColumns = terminal.Columns("name, used, limit", map[string]func(api.Quo
 })
 
 func (s *session) listQuotas() *cli.Command {
+	var all bool
 	return s.output.For(&cli.Command{
 		Name: "quotas", Aliases: []string{"quota"}, ArgsUsage: "[TENANT]", Usage: "List what a tenant may have, and has", UsageText: "  ciao list quotas",
+		Flags:        []cli.Flag{&cli.BoolFlag{Name: "all", Destination: &all, Usage: "also the bounds on what it stores"}},
 		BashComplete: s.complete(tenants),
 		Action: listed(s, user, quotaColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) ([]api.QuotaItem, error) {
 			tenant, err := actingTenant(ctx, c, args)
@@ -33,6 +36,9 @@ func (s *session) listQuotas() *cli.Command {
 				return nil, err
 			}
 			quota, err := c.Quota(ctx, tenant)
+			if all {
+				quota.Items = append(quota.Items, quota.Stored...)
+			}
 			return quota.Items, tenants.hint(ctx, c, tenant, err)
 		}),
 	})
@@ -47,13 +53,14 @@ func (s *session) updateQuota() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name: "quota", ArgsUsage: "TENANT NAME VALUE|unlimited", Usage: "Change what a tenant may have (operator)",
 		UsageText:    "  ciao update quota acme instances 50",
-		Description:  "NAME is one of " + strings.Join(quotaNames[:7], ", ") + ",\n" + strings.Join(quotaNames[7:], ", ") + ".",
+		Description:  "NAME is one of " + strings.Join(quotaNames[:7], ", ") + ",\n" + strings.Join(quotaNames[7:], ", ") + ",\nor another that `ciao list quotas --all` shows.",
 		BashComplete: s.completeQuota,
 		Action: listed(s, operator, quotaColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) ([]api.QuotaItem, error) {
 			quota, err := updated(ctx, c, tenants, args[0], (*client.Client).Quota, func(c *client.Client) (api.Quota, error) {
 				return c.UpdateQuota(ctx, args[0], api.UpdateQuota{Limits: map[string]string{args[1]: args[2]}})
 			})
-			return quota.Items, err
+			others := func(bound api.QuotaItem) bool { return bound.Name != args[1] }
+			return append(quota.Items, slices.DeleteFunc(quota.Stored, others)...), err
 		}),
 	})
 }

@@ -2,6 +2,8 @@ package controller
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -22,18 +24,42 @@ func (c *Controller) Quota(ctx context.Context, scope, ref string) (limits clust
 	return limits, usage, err
 }
 
-// UpdateQuota changes limits, by the names that cluster.Quota.Limits has for them. A limit below
-// what is in use takes nothing away, but refuses more.
+// Allowance is a bound on what a tenant stores of one noun.
+type Allowance = state.Allowance
+
+// Allowances lists the bounds on what a tenant stores.
+func (c *Controller) Allowances(ctx context.Context, scope, ref string) ([]Allowance, error) {
+	return read(ctx, c, func(r store.Reader) ([]Allowance, error) {
+		tenant, err := findTenant(r, scope, ref)
+		return state.Allowances(r, tenant.ID), err
+	})
+}
+
+// QuotaNames lists the names that UpdateQuota takes, sorted.
+func QuotaNames() []string {
+	names := slices.Collect(maps.Keys(new(cluster.Quota).Limits()))
+	for _, bound := range state.DefaultAllowances() {
+		names = append(names, bound.Name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// UpdateQuota changes limits and bounds by their QuotaNames. A limit below what is in use takes
+// nothing away, but refuses more.
 func (c *Controller) UpdateQuota(ctx context.Context, ref string, update map[string]cluster.Limit, match ...Tag) (cluster.Quota, cluster.Usage, error) {
-	tenant, err := c.changeTenant(ctx, ref, nil, func(_ store.Tx, tenant *cluster.Tenant) error {
+	tenant, err := c.changeTenant(ctx, ref, nil, func(tx store.Tx, tenant *cluster.Tenant) error {
 		if err := checkMatch("quota of tenant", ref, tenant.Quota, match); err != nil {
 			return err
 		}
-		limits := tenant.Quota.Limits()
-		for name, limit := range update {
-			*limits[name] = limit
+		bounds := maps.Clone(update)
+		for name, limit := range tenant.Quota.Limits() {
+			if changed, found := update[name]; found {
+				*limit = changed
+				delete(bounds, name)
+			}
 		}
-		return nil
+		return state.SetAllowances(tx, tenant.ID, bounds)
 	})
 	if err != nil {
 		return cluster.Quota{}, cluster.Usage{}, err

@@ -64,10 +64,16 @@ type WatchOptions struct {
 	// Tables are the names of the wanted tables; none means all. Transactions without a wanted
 	// table are left out.
 	Tables []string
+	// Owners, if there are any, select the rows that have or had one of these values in their
+	// table's index [ByOwner]. Changes of other rows do not even wake the watcher.
+	Owners []string
 	// Buffer is how many commits wait for a slow watcher before one Resync replaces them; zero
-	// means 1024.
+	// means 1024. Their bytes are bounded, too.
 	Buffer int
 }
+
+// ByOwner is the name of the index that WatchOptions.Owners refers to.
+const ByOwner = "tenant"
 
 // Commit is one committed transaction as a watcher sees it, or a Resync.
 type Commit struct {

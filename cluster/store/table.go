@@ -147,6 +147,16 @@ func (t *Table[T]) Tally(r Reader, index, value string) Tally {
 	return total
 }
 
+// Tallies yields each value of an index that has rows, with its total. It yields nothing for an
+// index without Weigh.
+func (t *Table[T]) Tallies(r Reader, index string) iter.Seq2[string, Tally] {
+	return func(yield func(string, Tally) bool) {
+		if tallies := r.scan(t.def).tallies[t.def.index(index)]; tallies != nil {
+			tallies.Scan(yield)
+		}
+	}
+}
+
 // Len is the number of rows.
 func (t *Table[T]) Len(r Reader) int { return r.scan(t.def).rows.Len() }
 

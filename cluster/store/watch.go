@@ -5,35 +5,58 @@ import (
 	"slices"
 )
 
+// Commits keep old rows in memory, so wherever they wait they are bounded in bytes.
+const (
+	retainedBytes = 64 << 20 // in the history, and for a watcher of all rows
+	ownerBytes    = 8 << 20  // for a watcher of some owners, of which there can be many
+)
+
+// size is the stored bytes of the rows before and after a transaction.
+func (b Commit) size() (size int64) {
+	for _, c := range b.Changes {
+		for _, r := range [...]*row{c.before, c.after} {
+			if r != nil {
+				size += r.size
+			}
+		}
+	}
+	return size
+}
+
 // history holds the newest transactions, complete after base.
 type history struct {
 	base    Revision
 	batches []Commit
+	size    int64
 }
 
-func (h *history) reset(base Revision) { h.base, h.batches = base, nil }
+func (h *history) reset(base Revision) { *h = history{base: base} }
 
 func (h *history) add(b Commit) {
-	if len(h.batches) >= 2*historySize {
-		cut := len(h.batches) - historySize
-		h.base = h.batches[cut-1].Revision
-		h.batches = slices.Clone(h.batches[cut:])
+	if len(h.batches) >= 2*historySize || h.size > retainedBytes {
+		older := h.batches[:(len(h.batches)+1)/2]
+		for _, dropped := range older {
+			h.base, h.size = dropped.Revision, h.size-dropped.size()
+		}
+		h.batches = slices.Clone(h.batches[len(older):])
 	}
-	h.batches = append(h.batches, b)
+	h.batches, h.size = append(h.batches, b), h.size+b.size()
 }
 
 // watcher is one call of Watch. The DB's mutex guards its queue.
 type watcher struct {
 	after  Revision
 	tables []string
+	owners []string
 	limit  int
 	queue  []Commit
+	size   int64 // of the queue
 	wake   chan struct{}
 }
 
 // Watch implements Store.
 func (db *DB) Watch(ctx context.Context, opts WatchOptions) <-chan Commit {
-	w := &watcher{after: opts.After, tables: opts.Tables, limit: opts.Buffer, wake: make(chan struct{}, 1)}
+	w := &watcher{after: opts.After, tables: opts.Tables, owners: opts.Owners, limit: opts.Buffer, wake: make(chan struct{}, 1)}
 	if w.limit <= 0 {
 		w.limit = 1024
 	}
@@ -48,7 +71,7 @@ func (db *DB) Watch(ctx context.Context, opts WatchOptions) <-chan Commit {
 		w.resync(db.current.Load().revision)
 	} else {
 		for _, b := range db.history.batches {
-			w.add(b)
+			w.add(db, b)
 		}
 	}
 	w.signal()
@@ -91,30 +114,57 @@ func (w *watcher) take(db *DB) []Commit {
 	db.mu.Lock()
 	defer db.mu.Unlock()
 	taken := w.queue
-	w.queue = nil
+	w.queue, w.size = nil, 0
 	return taken
 }
 
-func (w *watcher) add(b Commit) {
+func (w *watcher) add(db *DB, b Commit) {
 	if b.Revision <= w.after {
 		return
 	}
-	if len(w.tables) > 0 {
-		wanted := func(c Change) bool { return slices.Contains(w.tables, c.Table) }
+	if len(w.tables) > 0 || len(w.owners) > 0 {
+		wanted := func(c Change) bool { return w.wants(db, c) }
 		if !slices.ContainsFunc(b.Changes, wanted) {
 			return
 		}
 		b.Changes = slices.DeleteFunc(slices.Clone(b.Changes), func(c Change) bool { return !wanted(c) })
 	}
-	if len(w.queue) >= w.limit {
+	if len(w.queue) >= w.limit || w.size > retainedBytes || len(w.owners) > 0 && w.size > ownerBytes {
 		w.resync(b.Revision)
 		return
 	}
-	w.queue = append(w.queue, b)
+	w.queue, w.size = append(w.queue, b), w.size+b.size()
+}
+
+func (w *watcher) wants(db *DB, c Change) bool {
+	if len(w.tables) > 0 && !slices.Contains(w.tables, c.Table) {
+		return false
+	}
+	return len(w.owners) == 0 || w.follows(db.owners(c, nil))
+}
+
+func (w *watcher) follows(owners []string) bool {
+	return slices.ContainsFunc(owners, func(owner string) bool { return slices.Contains(w.owners, owner) })
+}
+
+// owners adds those of a change to a list that has each owner once.
+func (db *DB) owners(c Change, list []string) []string {
+	n := slices.IndexFunc(db.names[c.Table].indexes, func(ix indexDef) bool { return ix.name == ByOwner })
+	for _, r := range [...]*row{c.before, c.after} {
+		if n < 0 || r == nil {
+			continue
+		}
+		for _, owner := range r.indexed[n] {
+			if !slices.Contains(list, owner) {
+				list = append(list, owner)
+			}
+		}
+	}
+	return list
 }
 
 func (w *watcher) resync(revision Revision) {
-	w.queue = []Commit{{Revision: revision, Resync: true}}
+	w.queue, w.size = []Commit{{Revision: revision, Resync: true}}, 0
 }
 
 func (w *watcher) signal() {
@@ -127,8 +177,14 @@ func (w *watcher) signal() {
 // announce queues a transaction for the watchers, who get it when the image with it is published.
 func (db *DB) announce(b Commit) {
 	db.history.add(b)
+	var owners []string
+	for _, c := range b.Changes {
+		owners = db.owners(c, owners)
+	}
 	for w := range db.watchers {
-		w.add(b)
+		if len(w.owners) == 0 || w.follows(owners) {
+			w.add(db, b)
+		}
 	}
 }
 

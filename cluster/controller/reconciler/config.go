@@ -41,7 +41,7 @@ type Config struct {
 	SharedPorts bool
 	// Domain is the DNS domain of tenants' instances; empty is DefaultDomain.
 	Domain string
-	// MaxEvents is how many events are kept; 0 is DefaultMaxEvents.
+	// MaxEvents is how many events are kept of each owner; 0 is DefaultMaxEvents.
 	MaxEvents int
 	// Address is where nodes reach this controller's API, host:port: they fetch images there.
 	Address string

@@ -219,7 +219,8 @@ func (r *Reconciler) act(ctx context.Context) error {
 	if err := r.commit(ctx); err != nil {
 		return err
 	}
-	return r.trim(ctx)
+	r.trim(ctx)
+	return nil
 }
 
 // look reads the store. It fails only if the store has closed.
@@ -288,26 +289,12 @@ func (r *Reconciler) unfoldOnce(ctx context.Context) error {
 	return nil
 }
 
-// trim removes the oldest events beyond the limit.
-func (r *Reconciler) trim(ctx context.Context) error {
-	excess := false
-	keep := r.maxEvents
-	if err := r.look(ctx, func(view store.Reader) { excess = state.Events.Len(view) > keep+min(keep/10+1, 1000) }); err != nil || !excess {
-		return err
-	}
-	for {
-		n := 0
-		_, err := r.store.Update(ctx, func(tx store.Tx) (err error) {
-			n, err = state.DropEvents(tx, keep)
-			return err
-		})
-		if err != nil {
-			r.log.Warn("cannot remove old events", slog.Any("error", err))
-			return nil
-		}
-		if n == 0 {
-			return nil
-		}
+// trim removes the oldest events beyond the limits.
+func (r *Reconciler) trim(ctx context.Context) {
+	keep := state.DefaultRetention()
+	keep.Each.Rows = int64(r.maxEvents)
+	if err := state.TrimEvents(ctx, r.store, keep); err != nil && ctx.Err() == nil {
+		r.log.Warn("cannot remove old events", slog.Any("error", err))
 	}
 }
 

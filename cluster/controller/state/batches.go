@@ -68,9 +68,11 @@ func createVolumes(tx store.Tx, batch cluster.Batch, i int) error {
 }
 
 // foldedInstances weighs a batch as the instances that are still in it. Each will have its own copy
-// of the template.
-func foldedInstances(batch cluster.Batch, size int64) store.Tally {
-	return store.Tally{Rows: 1, Bytes: size}.Times(batch.Count - batch.Unfolded)
+// of the template, but not of the batch's list of subnets.
+func foldedInstances(batch cluster.Batch, _ int64) store.Tally {
+	first, _ := batch.Instance(0)
+	row, _ := json.Marshal(first) // it was read from JSON
+	return store.Tally{Rows: 1, Bytes: int64(len(row))}.Times(batch.Count - batch.Unfolded)
 }
 
 // foldedVolumes are the volumes that a tenant's batches have yet to create.

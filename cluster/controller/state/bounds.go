@@ -1,25 +1,88 @@
 package state
 
 import (
+	"context"
+	"encoding/json"
 	"fmt"
+	"maps"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Bound is the most that one tenant may store of a noun, whatever its quota. All tenants share the
-// store and the controller's memory and disk.
+// Bound is the most that one tenant may store of a noun by default, whatever its quota. All tenants
+// share the store and the controller's memory and disk. Bytes is a whole number of MiB.
 type Bound store.Tally
 
 // Bounds of the nouns.
 var (
 	workloadBound   = Bound{Rows: 1000, Bytes: 16 << 20}
-	imageBound      = Bound{Rows: 1000, Bytes: 256 << 30} // bytes of their contents
+	imageBound      = Bound{Rows: 1000, Bytes: 128 << 30} // bytes of their contents
 	sshKeyBound     = Bound{Rows: cluster.MaxTenantSSHKeys, Bytes: 1 << 20}
-	volumeBound     = Bound{Rows: 50_000, Bytes: 64 << 20}
-	externalIPBound = Bound{Rows: 10_000, Bytes: 16 << 20}
+	volumeBound     = Bound{Rows: 50_000, Bytes: 32 << 20}
+	externalIPBound = Bound{Rows: 10_000, Bytes: 8 << 20}
 	instanceBound   = Bound{Rows: 100_000, Bytes: 128 << 20}
 )
+
+// Allowance is one half of a bound, rows or MiB, as it applies to one tenant.
+type Allowance struct {
+	Name    string // by which an operator changes it: stored_ssh_keys, stored_ssh_keys_mib
+	Word    string // the noun
+	Default cluster.Limit
+	Limit   cluster.Limit
+	Used    int64 // MiB are rounded up
+}
+
+// Allowances lists the bounds of all nouns for a tenant. Without such a tenant they are the
+// defaults.
+func Allowances(r store.Reader, tenant string) (all []Allowance) {
+	row, _ := Usages.Get(r, tenant)
+	for _, noun := range nouns {
+		rows, size := noun.allowances(row, noun.Held(r, tenant))
+		all = append(all, rows, size)
+	}
+	return all
+}
+
+// DefaultAllowances lists the bounds of all nouns for a new tenant.
+func DefaultAllowances() (all []Allowance) {
+	for _, noun := range nouns {
+		rows, size := noun.allowances(UsageRow{}, store.Tally{})
+		all = append(all, rows, size)
+	}
+	return all
+}
+
+func (o *Owned[T]) allowances(row UsageRow, held store.Tally) (rows, size Allowance) {
+	one := func(name string, standard, used int64) Allowance {
+		limit, changed := row.Bounds[name]
+		if !changed {
+			limit = cluster.Limit(standard)
+		}
+		return Allowance{Name: name, Word: o.noun.Word, Default: cluster.Limit(standard), Limit: limit, Used: used}
+	}
+	name := "stored_" + strings.ReplaceAll(o.noun.Table, "-", "_")
+	return one(name, o.noun.Bound.Rows, held.Rows), one(name+"_mib", o.noun.Bound.Bytes>>20, (held.Bytes+1<<20-1)>>20)
+}
+
+// SetAllowances changes bounds of a tenant, by the names of [Allowances].
+func SetAllowances(tx store.Tx, tenant string, limits map[string]cluster.Limit) error {
+	row, err := Usages.Get(tx, tenant)
+	if err != nil || len(limits) == 0 {
+		return err
+	}
+	return Usages.Put(tx, row.with(limits))
+}
+
+// with copies the map, because readers share the stored row.
+func (u UsageRow) with(limits map[string]cluster.Limit) UsageRow {
+	merged := map[string]cluster.Limit{}
+	maps.Copy(merged, u.Bounds)
+	maps.Copy(merged, limits)
+	u.Bounds = merged
+	return u
+}
 
 // Held is what a tenant stores of the noun. It reads running totals, not rows.
 func (o *Owned[T]) Held(r store.Reader, tenant string) store.Tally {
@@ -34,14 +97,67 @@ func (o *Owned[T]) Held(r store.Reader, tenant string) store.Tally {
 // held at first. A tenant that is above the bound already may still keep, change and delete what it
 // has. The transaction must write the tenant's usage row.
 func (o *Owned[T]) checkGrowth(tx store.Tx, tenant string, before store.Tally) error {
-	now, bound := o.Held(tx, tenant), o.noun.Bound
-	switch {
-	case now.Rows > bound.Rows && now.Rows > before.Rows:
-		return fmt.Errorf("%w: a tenant keeps at most %d %ss, and this would make %d; delete some that you do not need",
-			cluster.ErrOverQuota, bound.Rows, o.noun.Word, now.Rows)
-	case now.Bytes > bound.Bytes && now.Bytes > before.Bytes:
-		return fmt.Errorf("%w: a tenant's %ss take at most %d MiB, and this would make %d MiB; delete some that you do not need",
-			cluster.ErrOverQuota, o.noun.Word, bound.Bytes>>20, mebibytes(now.Bytes))
+	row, err := Usages.Get(tx, tenant)
+	if err != nil {
+		return NoSuch("tenant", tenant)
+	}
+	now := o.Held(tx, tenant)
+	switch rows, size := o.allowances(row, now); {
+	case now.Rows > before.Rows && !rows.Limit.Allows(rows.Used):
+		return rows.refuse("a tenant keeps at most %s %ss, and this would make %d", rows.Limit, rows.Word, rows.Used)
+	case now.Bytes > before.Bytes && !size.Limit.Allows(size.Used):
+		return size.refuse("a tenant's %ss take at most %s MiB, and this would make %d MiB", size.Word, size.Limit, size.Used)
 	}
 	return nil
+}
+
+func (a Allowance) refuse(format string, args ...any) error {
+	return fmt.Errorf("%w: %s; delete what you do not need, or ask an operator to raise the quota %s",
+		cluster.ErrOverQuota, fmt.Sprintf(format, args...), a.Name)
+}
+
+// raiseBounds is the migration for stores that had no bounds. A tenant that holds more than half of
+// a default gets twice what it holds, so that it can still replace and add to what it has.
+func raiseBounds(_ context.Context, stored *store.RawTables) error {
+	held := make([]map[string]store.Tally, len(nouns))
+	for i, noun := range nouns {
+		held[i] = noun.heldIn(stored)
+	}
+	for tenant, text := range stored.All(Usages.Name()) {
+		var row UsageRow
+		if err := json.Unmarshal(text, &row); err != nil {
+			return fmt.Errorf("usage of tenant %s: %w", tenant, err)
+		}
+		raised := map[string]cluster.Limit{}
+		for i, noun := range nouns {
+			rows, size := noun.allowances(row, held[i][tenant])
+			for _, a := range []Allowance{rows, size} {
+				if a.Used > 1 && !a.Limit.Allows(2*a.Used) { // 1 MiB is any size, rounded up
+					raised[a.Name] = cluster.Limit(2 * a.Used)
+				}
+			}
+		}
+		if len(raised) == 0 {
+			continue
+		}
+		text, err := json.Marshal(row.with(raised))
+		if err != nil {
+			return err
+		}
+		stored.Put(Usages.Name(), tenant, text)
+	}
+	return nil
+}
+
+// heldIn totals the rows of a migration by tenant. Opening the store reports unreadable ones.
+func (o *Owned[T]) heldIn(stored *store.RawTables) map[string]store.Tally {
+	held := map[string]store.Tally{}
+	for _, text := range stored.All(o.noun.Table) {
+		var row T
+		if json.Unmarshal(text, &row) == nil {
+			tenant := o.Meta(row).Tenant
+			held[tenant] = held[tenant].Plus(o.noun.weigh(row, int64(len(text))))
+		}
+	}
+	return held
 }

@@ -49,9 +49,6 @@ func InstanceEvent(i cluster.Instance, severity cluster.Severity, reason, messag
 	return cluster.Event{Severity: severity, Tenant: i.Tenant, Node: i.Node, Instance: i.ID, Reason: reason, Message: message}
 }
 
-// eventsPerTransaction is how many events are removed at a time.
-const eventsPerTransaction = 120
-
 // DropEvents removes the oldest events down to keep, as many as one transaction holds, and returns
 // how many.
 func DropEvents(tx store.Tx, keep int) (count int, err error) {

@@ -21,25 +21,54 @@ const (
 
 func blockClaim(first uint16) string { return "ports/" + strconv.Itoa(int(first)) }
 
-// DrawPorts gives an instance a block of numbers, if it needs one and one is left. Without one, its
-// ports are not published.
+// MaxPortBlocks is how many blocks one tenant can get. It gets one more only while it has fewer than
+// portShare times as many as are free, so that it cannot take all.
+const (
+	MaxPortBlocks = (portBlocks*portShare + portShare) / (portShare + 1)
+	portShare     = 4
+)
+
+// portHolders counts the instances that have a block: by block, by tenant and in all.
+var portHolders = store.Index[cluster.Instance]{
+	Name: "port-blocks",
+	Keys: func(i cluster.Instance) []string {
+		if i.FirstPort == 0 {
+			return nil
+		}
+		return []string{blockClaim(i.FirstPort), i.Tenant, everyTenant}
+	},
+	Weigh: func(cluster.Instance, int64) store.Tally { return store.Tally{Rows: 1} },
+}
+
+const everyTenant = "*"
+
+// hasShare reports whether a tenant has all the blocks that it may have.
+func hasShare(r store.Reader, tenant string) bool {
+	held := func(by string) int64 { return Instances.Tally(r, portHolders.Name, by).Rows }
+	return held(tenant) >= portShare*(portBlocks-held(everyTenant))
+}
+
+// DrawPorts gives an instance a block of numbers, if it needs one and one is left for its tenant.
+// Without one, its ports are not published.
 func DrawPorts(tx store.Tx, i *cluster.Instance) error {
 	needed := i.Kind == cluster.KindVM
 	for _, port := range i.Spec.Ports {
 		needed = needed || port.Chosen()
 	}
-	if !needed {
+	if !needed || i.Replaces == "" && hasShare(tx, i.Tenant) {
 		return nil
 	}
-	const attempts = 32 // with half of all blocks taken, one instance in 4 billion gets none
-	for range attempts {
-		first := uint16(firstBlockPort + rand.IntN(portBlocks)*portBlock)
-		err := Claims.Create(tx, Claim{Key: blockClaim(first), Owner: i.ID})
-		if errors.Is(err, store.ErrExists) {
+	start := rand.IntN(portBlocks)
+	for n := range portBlocks {
+		first := uint16(firstBlockPort + (start+n)%portBlocks*portBlock)
+		// Reading the claim of each block that is taken would overflow the transaction.
+		if Instances.Tally(tx, portHolders.Name, blockClaim(first)).Rows > 0 {
 			continue
 		}
-		i.FirstPort = first
-		return err
+		if err := Claims.Create(tx, Claim{Key: blockClaim(first), Owner: i.ID}); !errors.Is(err, store.ErrExists) {
+			i.FirstPort = first
+			return err
+		}
 	}
 	return nil
 }

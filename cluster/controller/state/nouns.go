@@ -22,6 +22,7 @@ var Instances = own(Noun[cluster.Instance]{
 		index(ByState, func(i cluster.Instance) string { return string(i.State) }),
 		{Name: ByGroup, Keys: groupsOf},
 		inReplacement,
+		portHolders,
 	},
 	Usage:    func(i cluster.Instance) cluster.Usage { return quota.Of(i.Spec.Requirements.Resources(), 1) },
 	Reserved: func(r store.Reader, tenant string) store.Tally { return Batches.Tally(r, ByTenant, tenant) },

@@ -76,6 +76,8 @@ type AnyOwned interface {
 	Kind() string
 	Held(r store.Reader, tenant string) store.Tally
 	Seen(commit store.Commit, scope string) iter.Seq[Seen]
+	allowances(row UsageRow, held store.Tally) (rows, size Allowance)
+	heldIn(stored *store.RawTables) map[string]store.Tally
 	blocks(r store.Reader, tenant cluster.Tenant) error
 	removeSome(tx store.Tx, tenant string, most int) (removed int, err error)
 }

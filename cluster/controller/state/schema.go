@@ -11,7 +11,7 @@ import (
 
 // Indexes of the tables.
 const (
-	ByTenant   = "tenant"
+	ByTenant   = store.ByOwner
 	ByNode     = "node"
 	bySubnet   = "subnet"
 	ByWorkload = "workload"
@@ -27,6 +27,8 @@ const (
 type UsageRow struct {
 	Tenant string        `json:"tenant"`
 	Usage  cluster.Usage `json:"usage"`
+	// the bounds that differ from the defaults, by the names of Allowances
+	Bounds map[string]cluster.Limit `json:"bounds,omitempty"`
 }
 
 // Claim makes a name or number unique. Its key says which, and Owner who has it.
@@ -71,8 +73,7 @@ var (
 
 	Tokens = table("tokens", func(t cluster.Token) string { return t.ID })
 
-	Events = table("events", func(e cluster.Event) string { return e.ID },
-		store.Index[cluster.Event]{Name: ByTenant, Keys: func(e cluster.Event) []string { return known(e.Tenant) }})
+	Events = table("events", func(e cluster.Event) string { return e.ID }, eventsByOwner)
 )
 
 // migrations are the changes of what released programs have stored (docs/develop/formats.md).
@@ -81,8 +82,8 @@ var migrations = []store.Migration{
 	{Number: 1, Name: "tokens", Apply: func(context.Context, *store.RawTables) error { return nil }},
 	// This number also ends running controllers that would lead without an election.
 	{Number: 2, Name: "offices", Apply: func(context.Context, *store.RawTables) error { return nil }},
-	// It only adds fields, which an older program would drop from the rows that it writes.
-	{Number: 3, Name: "options", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// It also adds fields, which an older program would drop from the rows that it writes.
+	{Number: 3, Name: "options", Apply: raiseBounds},
 }
 
 // Schema is what a store for a controller must be opened with.

@@ -1,0 +1,50 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/store/memstore"
+)
+
+func TestOneTenantCannotTakeAllPorts(t *testing.T) {
+	db, err := memstore.Open(t.Context(), Schema(), slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	// draw creates 50 instances, and returns how many of them got ports.
+	draw := func(like cluster.Instance) (got int) {
+		_, err := db.Update(t.Context(), func(tx store.Tx) (err error) {
+			for range 50 {
+				i := like
+				i.ID, i.Kind = fmt.Sprint(Instances.Len(tx)), cluster.KindVM
+				if err = errors.Join(err, DrawPorts(tx, &i), Instances.Create(tx, i)); i.FirstPort != 0 {
+					got++
+				}
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return got
+	}
+	greedy := 0
+	for range portBlocks / 50 {
+		greedy += draw(cluster.Instance{Tenant: "green"})
+	}
+	if greedy != MaxPortBlocks {
+		t.Errorf("one tenant got %d blocks, want %d", greedy, MaxPortBlocks)
+	}
+	if got := draw(cluster.Instance{Tenant: "blue"}); got != 50 {
+		t.Errorf("%d of another tenant's 50 instances got ports", got)
+	}
+	if got := draw(cluster.Instance{Tenant: "green", Replaces: "1"}); got != 50 {
+		t.Errorf("%d of 50 replacements got ports", got)
+	}
+}
