@@ -1,9 +1,13 @@
 package process
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
+	"io"
+	"math"
+	"os"
 	"strconv"
 	"strings"
 
@@ -55,9 +59,14 @@ func (d *Driver) prepare(ctx context.Context, c carrier, instance driver.Instanc
 
 // identify looks up the user in the process's own /etc/passwd and /etc/group.
 func (d *description) identify(v view) error {
-	found, err := user.GetExecUserPath(d.Spec.User, nil, v.file("/etc/passwd"), v.file("/etc/group"))
+	found, err := user.GetExecUser(d.Spec.User, nil, v.accounts("/etc/passwd"), v.accounts("/etc/group"))
 	if err != nil {
 		return fmt.Errorf("%w: there is no user %s; use one of /etc/passwd, or a number", cluster.ErrInvalid, d.Spec.User)
+	}
+	for _, id := range append([]int{found.Uid, found.Gid}, found.Sgids...) {
+		if id < 0 || id > math.MaxInt32 { // 2^32 would wrap around to root
+			return fmt.Errorf("%w: user %s has the id %d, which is out of range; correct /etc/passwd or /etc/group", cluster.ErrInvalid, d.Spec.User, id)
+		}
 	}
 	if found.Uid == 0 && !d.Spec.Privileged {
 		return fmt.Errorf("%w: user %s is root; only a privileged process runs as root", cluster.ErrPermission, d.Spec.User)
@@ -73,4 +82,19 @@ func (d *description) identify(v view) error {
 		d.Home = "/"
 	}
 	return nil
+}
+
+// maxAccounts bounds how much of a file of users or groups is read into the launcher's memory.
+const maxAccounts = 1 << 20
+
+// accounts reads the beginning of a file of users or groups. A missing one is empty.
+func (v view) accounts(name string) io.Reader {
+	var content bytes.Buffer
+	if file, err := os.Open(v.file(name)); err == nil {
+		defer file.Close()
+		if size, _ := content.ReadFrom(io.LimitReader(file, maxAccounts)); size == maxAccounts {
+			content.Truncate(bytes.LastIndexByte(content.Bytes(), '\n') + 1) // half an id is another id
+		}
+	}
+	return &content
 }

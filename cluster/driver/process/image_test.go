@@ -120,12 +120,14 @@ func TestBadImages(t *testing.T) {
 		user  string
 		words string
 	}{
-		"no archive":      {&driver.Image{ImageContent: cluster.ImageContent{Name: "tools", Format: cluster.FormatTar}, Path: text}, "1", "cannot unpack image"},
-		"a disk":          {&driver.Image{ImageContent: cluster.ImageContent{Name: "tools", Format: cluster.FormatRaw}, Path: text}, "1", "needs a tar archive"},
-		"a file as /etc":  {image(t, map[string]string{"etc": "x"}), "1", "does not hold a root directory"},
-		"a pipe of users": {pipe(t, "etc/passwd"), "nobody", "there is no user nobody"},
-		"a way out":       {image(t, map[string]string{"proc": "-> /tmp"}), "1", "escapes"},
-		"the node's user": {image(t, map[string]string{"etc/passwd": "-> /../../../../../../etc/passwd", "bin/sh": "x"}), "nobody", "there is no user nobody"},
+		"no archive":       {&driver.Image{ImageContent: cluster.ImageContent{Name: "tools", Format: cluster.FormatTar}, Path: text}, "1", "cannot unpack image"},
+		"a disk":           {&driver.Image{ImageContent: cluster.ImageContent{Name: "tools", Format: cluster.FormatRaw}, Path: text}, "1", "needs a tar archive"},
+		"a file as /etc":   {image(t, map[string]string{"etc": "x"}), "1", "does not hold a root directory"},
+		"a pipe of users":  {pipe(t, "etc/passwd"), "nobody", "there is no user nobody"},
+		"a uid that wraps": {image(t, map[string]string{"etc/passwd": "app:x:4294967296:1::/:"}), "app", "out of range"},
+		"endless users":    {image(t, map[string]string{"etc/passwd": strings.Repeat("a:x:1:1::/:\n", 1<<17) + "app:x:2:2::/:"}), "app", "there is no user app"},
+		"a way out":        {image(t, map[string]string{"proc": "-> /tmp"}), "1", "escapes"},
+		"the node's user":  {image(t, map[string]string{"etc/passwd": "-> /../../../../../../etc/passwd", "bin/sh": "x"}), "nobody", "there is no user nobody"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			instance := n.instance(t, "/bin/sh")

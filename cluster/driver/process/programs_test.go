@@ -59,18 +59,24 @@ func TestRunAndTmpBeginAsInTheImage(t *testing.T) {
 		echo 1 >/run/db/pid; echo 1 >/tmp/lock`)
 	require.NoError(t, n.driver.Create(t.Context(), instance, nil))
 	require.NoError(t, os.Chown(filepath.Join(instance.Directory, "process/root/run/db"), 70, 70))
+	require.NoError(t, unix.Chmod(filepath.Join(instance.Directory, "process/root/run/db"), 0o1775))
 	for range 2 {
-		n.runs(t, instance, "tmpfs 8192\ntmpfs 8192\n755 70\n1777 0\n/run/db:\nsocket.d\n\n/tmp:\n")
+		n.runs(t, instance, "tmpfs 8192\ntmpfs 8192\n1775 70\n1777 0\n/run/db:\nsocket.d\n\n/tmp:\n")
 	}
 }
 
 // What cannot be in memory stays on disk and does not keep the process from starting.
-func TestLargeOrLinkedDirectoriesStayOnDisk(t *testing.T) {
+func TestUncopyableDirectoriesStayOnDisk(t *testing.T) {
 	n := newNode(t)
 	files := map[string]string{"tmp/big": strings.Repeat("x", 9<<20), "run": "-> /var/run", "var/run/x": "x"}
 	instance := n.scripted(t, files, "stat -c %s /tmp/big /run/x")
 	instance.Spec.Requirements.MemoryMiB = 16
 	n.runs(t, instance, "9437184\n1\n")
+
+	instance = n.scripted(t, map[string]string{"run/x": ""}, "stat -c %F /run/initctl")
+	require.NoError(t, n.driver.Create(t.Context(), instance, nil))
+	require.NoError(t, unix.Mkfifo(filepath.Join(instance.Directory, "process/root/run/initctl"), 0o600))
+	n.runs(t, instance, "fifo\n")
 }
 
 // An instance of an earlier release loses its stale /run, and keeps every file in sight.
@@ -137,4 +143,15 @@ func TestNoKeyrings(t *testing.T) {
 	n := newNode(t)
 	script := fmt.Sprintf(`syscall(%d, 0, -4, 1); print $!+0`, unix.SYS_KEYCTL) // get the user's keyring
 	n.runs(t, n.instance(t, "perl", "-e", script), strconv.Itoa(int(unix.ENOSYS)))
+}
+
+// Debian's Java reads its settings through links into /etc.
+func TestProgramsOfTheNode(t *testing.T) {
+	n := newNode(t)
+	script := `[ ! -e /etc/debian_version ] || [ -s /etc/debconf.conf ] || echo no packaged defaults
+		if command -v keytool >/dev/null; then keytool -list -cacerts -storepass changeit >/dev/null; fi
+		for f in machine-id fstab environment pip.conf ssh/sshd_config ssl/private; do [ ! -e /etc/$f ] || echo sees $f; done`
+	instance := n.instance(t, "/bin/sh", "-c", script)
+	instance.Spec.Requirements.MemoryMiB = 256
+	n.runs(t, instance, "")
 }

@@ -20,7 +20,7 @@ func tmpfsSize(r cluster.Requirements) int64 { return r.MemoryMiB << 20 / 2 }
 
 // tmpfsMounts puts /run and /tmp in memory. At each start the runtime fills them from the
 // directories that they cover, which the process cannot change. A directory stays on disk if it is
-// a link, or if its content would take more than half of the tmpfs.
+// a link, if its content would take more than half of the tmpfs, or if the runtime cannot copy it.
 func tmpfsMounts(root string, described description) ([]specs.Mount, error) {
 	var mounts []specs.Mount
 	size := tmpfsSize(described.Spec.Requirements)
@@ -53,7 +53,8 @@ func tmpfsMounts(root string, described description) ([]specs.Mount, error) {
 	return mounts, nil
 }
 
-// fits says whether a copy of a directory takes at most so many bytes of a tmpfs.
+// fits says whether the runtime can copy a directory into so many bytes of a tmpfs. runc fails on
+// named pipes and sockets.
 func fits(directory string, room int64) bool {
 	err := filepath.WalkDir(directory, func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -62,6 +63,9 @@ func fits(directory string, room int64) bool {
 		info, err := entry.Info()
 		if err != nil {
 			return err
+		}
+		if info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0 {
+			return errors.ErrUnsupported
 		}
 		if room -= info.Size() + int64(os.Getpagesize()); room < 0 {
 			return syscall.ENOSPC
