@@ -47,3 +47,12 @@ func concurrent(steps []Step) string {
 	}
 	return text.String() + "exit ${failed:-0}\n"
 }
+
+// Log returns the end of an instance's log, or why it cannot be read.
+func (n *Tenant) Log(ctx context.Context, instance api.Instance) string {
+	var text strings.Builder
+	if err := n.API.Logs(ctx, instance.ID, client.Logs{Tail: 20}, &text); err != nil {
+		return err.Error()
+	}
+	return text.String()
+}

@@ -110,47 +110,6 @@ func (t *T) Failing(name string) (failing api.CreateWorkload, words string) {
 	return failing, failing.Command[0]
 }
 
-// Nodes lists the nodes with a role; empty is any.
-func (t *T) Nodes(ctx context.Context, role cluster.NodeRole) []api.Node {
-	nodes, err := t.Cluster.Operator.Nodes(ctx, string(role))
-	t.Need(err, "list nodes")
-	return nodes
-}
-
-// ReadyNode is one that can take instances.
-func (t *T) ReadyNode(ctx context.Context) api.Node {
-	nodes := t.Nodes(ctx, cluster.Compute)
-	i := slices.IndexFunc(nodes, func(n api.Node) bool { return n.State == cluster.NodeReady })
-	if i < 0 {
-		t.Fatalf("no compute node is ready")
-	}
-	return nodes[i]
-}
-
-// Kinds says which kinds of instances the cluster's nodes run.
-func (t *T) Kinds(ctx context.Context) []cluster.Kind {
-	var kinds []cluster.Kind
-	for _, node := range t.Nodes(ctx, cluster.Compute) {
-		kinds = append(kinds, node.Kinds...)
-	}
-	if t.Cluster.machineImage == "" {
-		kinds = slices.DeleteFunc(kinds, func(k cluster.Kind) bool { return k == cluster.KindVM })
-	}
-	slices.Sort(kinds)
-	return slices.Compact(kinds)
-}
-
-// needKind skips the test where no node runs instances of its kind. Containers are needed by all
-// tests.
-func (t *T) needKind(ctx context.Context) {
-	if t.Kind == cluster.KindContainer {
-		return
-	}
-	if !slices.Contains(t.Kinds(ctx), t.Kind) {
-		t.Skipf("no node runs instances of kind %s, or there is no workload %s, whose image the tests of virtual machines use", t.Kind, tinyWorkload)
-	}
-}
-
 // Workload creates a workload of the tenant.
 func (n *Tenant) Workload(ctx context.Context, request api.CreateWorkload) api.Workload {
 	created, err := n.API.CreateWorkload(ctx, request)

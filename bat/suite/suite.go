@@ -8,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/bat/suite/instance"
 	"github.com/ciaocloud/ciao/bat/suite/network"
 	"github.com/ciaocloud/ciao/bat/suite/nodes"
+	"github.com/ciaocloud/ciao/bat/suite/programs"
 	"github.com/ciaocloud/ciao/bat/suite/quota"
 	"github.com/ciaocloud/ciao/bat/suite/recovery"
 	"github.com/ciaocloud/ciao/bat/suite/smoke"
@@ -22,6 +23,7 @@ import (
 func All() []bat.Suite {
 	return []bat.Suite{
 		smoke.Suite(), api.Suite(), tenant.Suite(), workload.Suite(), instance.Suite(), instance.SuiteOf(cluster.KindProcess),
-		instance.SuiteOf(cluster.KindVM), quota.Suite(), image.Suite(), volume.Suite(), network.Suite(), network.Isolation(), recovery.Suite(), nodes.Suite(),
+		instance.SuiteOf(cluster.KindVM), quota.Suite(), image.Suite(), volume.Suite(),
+		programs.Suite(), network.Suite(), network.Isolation(), recovery.Suite(), nodes.Suite(),
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // cnciMoves has the node of a tenant's CNCI evacuated, while its instance stays where it is.
 func cnciMoves(ctx context.Context, t *bat.T) {
-	usable := ready(ctx, t, 2)
+	usable := t.NeedNodes(ctx, 2)
 	tenant, other := t.Tenant(ctx), t.Tenant(ctx)
 	server := t.Cluster.Container("server", "exec httpd -f -h /tmp")
 	server.Requirements.Node = usable[0].ID

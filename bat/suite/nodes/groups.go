@@ -13,7 +13,7 @@ import (
 )
 
 func together(ctx context.Context, t *bat.T) {
-	ready(ctx, t, 2)
+	t.NeedNodes(ctx, 2)
 	tenant := t.Tenant(ctx)
 	watchGroups(ctx, t, tenant)
 	workload := t.Cluster.Sleeper("member")
@@ -87,7 +87,7 @@ func groupsHold(ctx context.Context, tenant *bat.Tenant, needs map[string]api.Re
 }
 
 func lostGroups(ctx context.Context, t *bat.T) {
-	usable := ready(ctx, t, 3)
+	usable := t.NeedNodes(ctx, 3)
 	t.Daemons(ctx) // or the test is skipped
 	if !slices.Contains(t.Kinds(ctx), cluster.KindProcess) {
 		t.Skipf("no node runs processes, whose copies can be counted here")
@@ -101,9 +101,9 @@ func lostGroups(ctx context.Context, t *bat.T) {
 		t.Fatalf("a group that is spread over %d nodes has nothing on %s", len(usable), left)
 	}
 	lone, stay := spread[there], slices.Delete(slices.Clone(spread), there, there+1)
-	restored(t, left)
+	t.RestoreAtEnd(left)
 	heal := broken(ctx, t, "partition", number(ctx, t, left))
-	state(ctx, t, left, cluster.NodeMissing, missingTime)
+	t.NodeIn(ctx, left, cluster.NodeMissing, missingTime)
 	_, err := t.Cluster.Operator.EvacuateNode(ctx, left, true)
 	t.Need(err, "evacuate the lost node")
 	moved(ctx, t, tenant, crew, left)
@@ -116,7 +116,7 @@ func lostGroups(ctx context.Context, t *bat.T) {
 		t.Errorf("%s went to %s, and only %s had none of its group", now.Name, now.Node, stay[0].Node)
 	}
 	heal(ctx)
-	state(ctx, t, left, cluster.NodeMaintenance, missingTime)
+	t.NodeIn(ctx, left, cluster.NodeMaintenance, missingTime)
 	oneCopy(ctx, t, append(append(crew, lone), stay[1:]...))
 	for _, then := range stay[1:] {
 		if now := tenant.Get(ctx, then.ID); now.State != cluster.Active || now.Generation != then.Generation || now.Node != then.Node {

@@ -108,16 +108,6 @@ func Suite() bat.Suite {
 	}}
 }
 
-// ready are the nodes that can take instances; the test is skipped when there are fewer than
-// wanted.
-func ready(ctx context.Context, t *bat.T, wanted int) []api.Node {
-	usable := slices.DeleteFunc(t.Nodes(ctx, ""), func(n api.Node) bool { return n.State != cluster.NodeReady || len(n.Roles) < 2 })
-	if len(usable) < wanted {
-		t.Skipf("%d nodes are ready, and this needs %d: `singlevm setup --nodes 3` makes them", len(usable), wanted)
-	}
-	return usable
-}
-
 // pinned starts an instance that waits on a node.
 func pinned(ctx context.Context, t *bat.T, tenant *bat.Tenant, node api.Node, name string) api.Instance {
 	workload := t.Cluster.Sleeper(name)
@@ -126,7 +116,7 @@ func pinned(ctx context.Context, t *bat.T, tenant *bat.Tenant, node api.Node, na
 }
 
 func straight(ctx context.Context, t *bat.T) {
-	usable := ready(ctx, t, 2)
+	usable := t.NeedNodes(ctx, 2)
 	tenant := t.Tenant(ctx)
 	there := pinned(ctx, t, tenant, usable[0], "there")
 	prober := t.Cluster.Container("prober", "")
@@ -138,12 +128,12 @@ func straight(ctx context.Context, t *bat.T) {
 }
 
 func evacuate(ctx context.Context, t *bat.T) {
-	ready(ctx, t, 2)
+	t.NeedNodes(ctx, 2)
 	tenant := t.Tenant(ctx)
 	created := tenant.ManySleepers(ctx, "mover", 4)
 	tenant.Stop(ctx, created[3])
 	leaving := created[0].Node
-	restored(t, leaving)
+	t.RestoreAtEnd(leaving)
 	t.Ciao(ctx, "", "evacuate", leaving, "--wait").Works(t, "evacuate a node")
 	isEmpty(ctx, t, leaving) // --wait has waited for it
 	moved(ctx, t, tenant, created[:3], leaving)
@@ -162,7 +152,7 @@ func evacuate(ctx context.Context, t *bat.T) {
 }
 
 func startFirst(ctx context.Context, t *bat.T) {
-	usable := ready(ctx, t, 2)
+	usable := t.NeedNodes(ctx, 2)
 	tenant := t.Tenant(ctx)
 	server := t.Cluster.Container("server", "mkdir -p /www && echo ciao > /www/file && exec httpd -f -h /www")
 	server.Drain, server.StopGrace = cluster.StartFirst, "2s"
@@ -206,10 +196,10 @@ done`, address, after))
 }
 
 func stays(ctx context.Context, t *bat.T) {
-	node := ready(ctx, t, 2)[0]
+	node := t.NeedNodes(ctx, 2)[0]
 	tenant := t.Tenant(ctx)
 	anchor := pinned(ctx, t, tenant, node, "anchor")
-	restored(t, node.ID)
+	t.RestoreAtEnd(node.ID)
 	t.Ciao(ctx, tenant.ID, "evacuate", node.ID, "--wait").Refuses(t, "a node that something stays on", 4, "anchor of tenant "+tenant.ID+" stays: no other node will do")
 	if now := tenant.Get(ctx, anchor.ID); now.State != cluster.Active || now.Generation != anchor.Generation {
 		t.Errorf("what stays is %s in generation %d, expected active in %d", now.State, now.Generation, anchor.Generation)
@@ -219,34 +209,11 @@ func stays(ctx context.Context, t *bat.T) {
 	}
 }
 
-// restored has a node take instances again when the test ends, and waits until it does.
-func restored(t *bat.T, node string) {
-	if t.Cluster.Ciao == "" {
-		t.Skipf("there is no ciao program beside this one or on PATH, and without it nothing would restore the node")
-	}
-	t.Cleanup(func(ctx context.Context) {
-		if said := t.Ciao(ctx, "", "restore", node); said.Code != 0 {
-			t.Errorf("ciao restore %s ended with %d: %s", node, said.Code, said.Err)
-		}
-		state(ctx, t, node, cluster.NodeReady, moveTime)
-	})
-}
-
 // emptied evacuates a node, which takes instances again when the test ends.
 func emptied(ctx context.Context, t *bat.T, node string) {
-	restored(t, node)
+	t.RestoreAtEnd(node)
 	_, err := t.Cluster.Operator.EvacuateNode(ctx, node, false)
 	t.Need(err, "evacuate node %s", node)
-}
-
-func state(ctx context.Context, t *bat.T, node string, wanted cluster.NodeState, limit time.Duration) {
-	t.Until(ctx, limit, fmt.Sprintf("node %s is %s", node, wanted), func(ctx context.Context) (bool, string) {
-		now, err := t.Cluster.Operator.Node(ctx, node)
-		if err != nil {
-			return false, err.Error()
-		}
-		return now.State == wanted, string(now.State)
-	})
 }
 
 // empty waits until nothing is recorded on a node, CNCIs included.
@@ -286,7 +253,7 @@ func moved(ctx context.Context, t *bat.T, tenant *bat.Tenant, before []api.Insta
 }
 
 func refusals(ctx context.Context, t *bat.T) {
-	node := ready(ctx, t, 1)[0]
+	node := t.NeedNodes(ctx, 1)[0]
 	tenant := t.Tenant(ctx)
 	t.Ciao(ctx, tenant.ID, "evacuate", "nobody").Refuses(t, "evacuate of an unknown node", 3, "nobody")
 	t.Ciao(ctx, tenant.ID, "restore", "nobody").Refuses(t, "restore of an unknown node", 3, "nobody")
@@ -331,16 +298,16 @@ func broken(ctx context.Context, t *bat.T, fault, node string) (heal func(contex
 }
 
 func partition(ctx context.Context, t *bat.T) {
-	usable := ready(ctx, t, 2)
+	usable := t.NeedNodes(ctx, 2)
 	t.Daemons(ctx) // or the test is skipped
 	tenant := t.Tenant(ctx)
 	pinned(ctx, t, tenant, usable[0], "anchor") // its CNCI has been placed when the node is cut off
 	there := pinned(ctx, t, tenant, usable[1], "there")
 	heal := broken(ctx, t, "partition", number(ctx, t, usable[1].ID))
-	state(ctx, t, usable[1].ID, cluster.NodeMissing, missingTime)
+	t.NodeIn(ctx, usable[1].ID, cluster.NodeMissing, missingTime)
 	tenant.Await(ctx, []api.Instance{there}, missingTime, bat.In(cluster.Missing))
 	heal(ctx)
-	state(ctx, t, usable[1].ID, cluster.NodeReady, missingTime)
+	t.NodeIn(ctx, usable[1].ID, cluster.NodeReady, missingTime)
 	now := tenant.Active(ctx, []api.Instance{there})[0]
 	if now.Generation != there.Generation || now.Node != there.Node {
 		t.Errorf("it was generation %d on %s and is generation %d on %s", there.Generation, there.Node, now.Generation, now.Node)
@@ -349,7 +316,7 @@ func partition(ctx context.Context, t *bat.T) {
 }
 
 func lost(ctx context.Context, t *bat.T) {
-	ready(ctx, t, 2)
+	t.NeedNodes(ctx, 2)
 	t.Daemons(ctx) // or the test is skipped
 	tenant := t.Tenant(ctx)
 	created := tenant.ManySleepers(ctx, "survivor", 3)
@@ -357,15 +324,15 @@ func lost(ctx context.Context, t *bat.T) {
 	if home := tenant.CNCI(ctx).Node; slices.ContainsFunc(created, func(i api.Instance) bool { return i.Node == home }) {
 		left = home
 	}
-	restored(t, left)
+	t.RestoreAtEnd(left)
 	heal := broken(ctx, t, "stop", number(ctx, t, left))
-	state(ctx, t, left, cluster.NodeMissing, missingTime)
+	t.NodeIn(ctx, left, cluster.NodeMissing, missingTime)
 	t.Ciao(ctx, tenant.ID, "evacuate", left).Refuses(t, "a silent node is not evacuated as if it answered", 4, "--lost")
 	t.Ciao(ctx, "", "evacuate", "--lost", left, "--wait").Works(t, "evacuate a lost node")
 	isEmpty(ctx, t, left) // as far as is recorded
 	moved(ctx, t, tenant, created, left)
 	heal(ctx)
-	state(ctx, t, left, cluster.NodeMaintenance, missingTime)
+	t.NodeIn(ctx, left, cluster.NodeMaintenance, missingTime)
 	empty(ctx, t, left)
 	for _, then := range created {
 		if now := tenant.Get(ctx, then.ID); now.State != cluster.Active || now.Node == left {
