@@ -5,40 +5,77 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ciaocloud/ciao/bat/suite"
 	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/templates"
 )
 
-// Limits guard against what never ends. A whole run takes three to five minutes on two idle cores,
-// and several times that where other tests and emulated guests share them, so bat's own limits are
-// stretched, too.
+// The limits only guard against hangs: other tests and emulated guests may share the processors.
 const (
 	setupTime = 10 * time.Minute
 	runTime   = 35 * time.Minute
 	timeScale = "5"
 )
 
-// TestMachineAcceptance sets a cluster of three nodes up on this machine, has bat judge it, and
-// removes it.
+// TestMachineAcceptance runs the whole of bat on clusters of three nodes. The suites whose tests
+// run one at a time mostly wait, so they get clusters of their own and overlap with the rest.
 func TestMachineAcceptance(t *testing.T) {
-	if require.RanOnOwnMachine(t) {
-		return
+	var rest []string
+	for _, s := range suite.All() {
+		if !slices.Contains([]string{"nodes", "recovery", "programs"}, s.Name) {
+			rest = append(rest, s.Name)
+		}
 	}
-	require.Machine(t)
+	for _, part := range []struct {
+		name       string
+		suites     string
+		controller string // settings that shorten what the tests wait for
+	}{
+		{"Rest", strings.Join(rest, ","), "cnci_idle: 5s"},
+		{"Nodes", "nodes", "node_grace: 2s"},
+		{"RecoveryAndPrograms", "recovery,programs", ""},
+	} {
+		t.Run(part.name, func(t *testing.T) {
+			if !require.RanOnOwnMachine(t) {
+				configure(t, part.controller)
+				judge(t, part.suites)
+			}
+		})
+	}
+}
+
+// configure overrides singlevm's template of the cluster file with a setting of the controller.
+func configure(t *testing.T, setting string) {
+	const name = "singlevm/cluster.yaml"
+	text, err := templates.Original(name)
+	require.NoError(t, err)
+	idle := regexp.MustCompile(`cnci_idle: .*`)
+	if !idle.MatchString(text) {
+		t.Fatalf("%s no longer sets cnci_idle", name)
+	}
+	folder := t.TempDir()
+	require.NoError(t, os.Mkdir(filepath.Join(folder, filepath.Dir(name)), 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(folder, name), []byte(idle.ReplaceAllLiteralString(text, setting)), 0o644))
+	t.Setenv(templates.Variable, folder)
+}
+
+// judge sets a cluster up, runs suites against it, and removes it.
+func judge(t *testing.T, suites string) {
 	require.Docker(t)
 	programs, err := filepath.Abs("../bin")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
 		call(context.WithoutCancel(t.Context()), t, setupTime, filepath.Join(programs, "singlevm"), "cleanup")
 	})
 	call(t.Context(), t, setupTime, filepath.Join(programs, "singlevm"), "setup", "--nodes", "3")
 	result := filepath.Join(t.TempDir(), "result.tap")
-	call(t.Context(), t, runTime, filepath.Join(programs, "bat"), "--time-scale", timeScale, "--tap", result)
+	call(t.Context(), t, runTime, filepath.Join(programs, "bat"), "--suite", suites, "--parallel", "8", "--time-scale", timeScale, "--tap", result)
 	for name, reason := range skips(t, result) {
 		if !maySkip[name] {
 			t.Errorf("%s was skipped, where nothing that it needs should be missing: %s", name, reason)

@@ -28,7 +28,6 @@ func Suite() bat.Suite {
 			Summary:     "Every public workload can be started.",
 			Description: "Creates one instance of each public workload; deletes all.",
 			Expected:    "Each becomes active.",
-			Alone:       true,
 			Run:         allWorkloads,
 		},
 		{

@@ -18,7 +18,9 @@ func allWorkloads(ctx context.Context, t *bat.T) {
 	t.Need(err, "list workloads")
 	var created []api.Instance
 	for _, workload := range workloads {
-		created = append(created, tenant.Create(ctx, api.CreateInstances{Workload: workload.ID})...)
+		if !strings.HasPrefix(workload.Name, bat.Prefix) { // not those of other tests
+			created = append(created, tenant.Create(ctx, api.CreateInstances{Workload: workload.ID})...)
+		}
 	}
 	if len(created) == 0 {
 		t.Skipf("the cluster has no public workloads")
