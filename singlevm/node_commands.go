@@ -72,7 +72,7 @@ func (c *commands) nodeRemove() *cli.Command {
 	remove := func(s *Setup, ctx context.Context, number int) error { return s.RemoveNode(ctx, number, force) }
 	command := c.onNode("remove", "Take a node away for good, after all that it has went to others", remove, "is gone")
 	command.Flags = []cli.Flag{
-		&cli.BoolFlag{Name: "force", Destination: &force, Usage: "pull its plug first: what it has starts elsewhere, as that of a lost node"},
+		&cli.BoolFlag{Name: "force", Destination: &force, Usage: "power it off first, and delete its volumes and disks, as if it were lost"},
 	}
 	return command
 }

@@ -99,6 +99,15 @@ func (c *cloud) empty() {
 	}
 }
 
+// deleteImages deletes the uploaded images, with which the last machine refuses to leave.
+func (c *cloud) deleteImages() {
+	c.t.Helper()
+	for _, tenant := range []string{"blue", "green"} {
+		c.try(tenant+" deletes its workloads", as(tenant)+"delete workload web free vm")
+	}
+	c.try("delete the images", "sudo ciao delete image box linux")
+}
+
 // instance is one of a tenant's.
 type instance struct {
 	tenant, name, kind string

@@ -101,6 +101,7 @@ func TestSystemJoin(t *testing.T) {
 	}
 	c.probe("on the last machine")
 	c.empty()
+	c.deleteImages()
 	first.leave()
 	sideBySide(t, "compare", all, func(m *member) {
 		if diff := cmp.Diff(m.before, m.look()); diff != "" {
