@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ciaocloud/ciao/bat/programs"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -23,6 +24,9 @@ func ownTests(t *testing.T, suite string) {
 	require.Guest(t)
 	t.Parallel()
 	directory := checkout(t)
+	images, err := programs.Build(t.Context(), nil) // for the tests of the drivers
+	require.NoError(t, err)
+	handOver(t, filepath.Dir(images), directory)
 	packages := systemPackages(t)
 	for _, name := range append(packages, "singlevm") {
 		build := exec.CommandContext(t.Context(), "go", "test", "-c", "-ldflags=-s -w", "-o", filepath.Join(directory, "tests", program(name)), "./"+name)

@@ -99,7 +99,12 @@ func tiny(t *testing.T, directory string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	from := filepath.Dir(made.Disk)
+	handOver(t, filepath.Dir(made.Disk), directory)
+}
+
+// handOver copies a built image to where [provide] takes it from.
+func handOver(t *testing.T, from, directory string) {
+	t.Helper()
 	if err := os.CopyFS(filepath.Join(directory, "tiny", filepath.Base(from)), os.DirFS(from)); err != nil {
 		t.Fatal(err)
 	}
