@@ -125,6 +125,7 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 		}
 		d.discarding.Delete(id)
 	}
+	d.tails.Delete(id)
 	if err := d.forgetKept(ctx, id); err != nil {
 		return err
 	}

@@ -5,24 +5,32 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strconv"
-	"sync"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/pkg/stdcopy"
+	"github.com/docker/docker/api/types/versions"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/shim"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
+// A follower polls the log, because the engine's own follow mode silently skips the files that were
+// rotated away while its reader was slow.
 const (
-	// how long the engine may take to send what it has, before an unfinished line is shown
-	followPace = 50 * time.Millisecond
-	beginPace  = time.Second // how long the engine may take to send the kept output
+	followPace = 50 * time.Millisecond // between polls while there is output
+	idlePace   = time.Second           // between polls otherwise; output ends this pause
 )
+
+// logConfig selects the engine's local driver, which keeps bytes as they are; json-file replaces
+// invalid UTF-8. The engine reads each container's log with the driver that it was created with.
+func logConfig() container.LogConfig {
+	return container.LogConfig{
+		Type:   "local",
+		Config: map[string]string{"max-size": logFileSize, "max-file": logFiles, "compress": "false"},
+	}
+}
 
 // Logs writes what the container printed on both streams, in the order in which the engine received
 // it, including unfinished lines.
@@ -41,179 +49,172 @@ func (d *Driver) logs(ctx context.Context, id string, lines int, follow bool, w 
 	if err := d.ready(ctx); err != nil {
 		return err
 	}
-	tail := d.tailOf(id)
-	before, _ := tail.now()
-	kept, pieces, err := d.kept(ctx, id, lines)
+	f := &follower{driver: d, id: id}
+	running, err := f.look(ctx)
 	if err != nil {
 		return err
 	}
-	if follow {
-		return d.followLogs(ctx, id, lines, pieces, tail, w)
+	before, _ := f.tail.now()
+	count := 0
+	if lines >= 0 {
+		count = lines + 2 // the first line may be incomplete, and so may the last
 	}
-	after, _ := tail.now()
-	for i, stream := range after {
-		// otherwise the engine has kept more, and the unfinished line is outdated
-		if stream.kept == before[i].kept {
-			kept = append(kept, stream.text...)
-		}
-	}
-	_, err = w.Write(shim.LastLines(kept, lines))
-	return err
-}
-
-// kept reads the last lines from the engine. The engine counts each piece of a long line as a line;
-// pieces is how many to ask for, negative for all.
-func (d *Driver) kept(ctx context.Context, id string, lines int) (text []byte, pieces int, err error) {
-	for pieces = lines + 1; ; pieces *= 8 {
-		if lines < 0 {
-			pieces = -1
-		}
-		read := &counted{}
-		if err := d.readLogs(ctx, id, pieces, false, read, read); err != nil {
-			return nil, 0, err
-		}
-		if pieces < 0 || read.pieces < pieces || bytes.Count(read.Bytes(), []byte("\n")) > lines {
-			return read.Bytes(), min(pieces, read.pieces), nil
-		}
-	}
-}
-
-// counted is text, and the number of pieces in which it came.
-type counted struct {
-	bytes.Buffer
-	pieces int
-}
-
-func (c *counted) Write(data []byte) (int, error) {
-	c.pieces++
-	return c.Buffer.Write(data)
-}
-
-func (d *Driver) readLogs(ctx context.Context, id string, pieces int, follow bool, out, errs io.Writer) error {
-	last := "all"
-	if pieces >= 0 {
-		last = strconv.Itoa(pieces)
-	}
-	stream, err := d.engine.ContainerLogs(ctx, d.name(id), container.LogsOptions{ShowStdout: true, ShowStderr: true, Tail: last, Follow: follow})
+	records, err := f.read(ctx, count, func(records []record) bool { return countLines(records) >= count })
 	if err != nil {
 		return err
 	}
-	defer stream.Close()
-	_, err = stdcopy.StdCopy(out, errs, stream)
-	return err
-}
-
-// followLogs writes the last lines and then new output.
-func (d *Driver) followLogs(ctx context.Context, id string, lines, pieces int, tail *tail, w io.Writer) error {
-	shown := &screen{to: w, lines: lines, first: pieces}
-	if pieces <= 0 {
-		shown.begin()
+	after, _ := f.tail.now()
+	text := f.screen.add(records, after)
+	if !follow {
+		text = append(text, f.screen.unfinished(before, after)...)
 	}
-	defer time.AfterFunc(beginPace, func() { shown.begin() }).Stop()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var hinting sync.WaitGroup
-	defer hinting.Wait()
-	defer cancel()
-	if tail != nil {
-		hinting.Go(func() { shown.hint(ctx, tail) })
+	if _, err := w.Write(shim.LastLines(text, lines)); err != nil || !follow {
+		return err
 	}
-	err := d.readLogs(ctx, id, pieces, true, screenEnd{shown, 0}, screenEnd{shown, 1})
-	if flushed := shown.begin(); err == nil {
-		err = flushed
+	f.at = endOf(records)
+	for running && err == nil {
+		running, err = f.poll(ctx, w)
+	}
+	if cerrdefs.IsNotFound(err) || cerrdefs.IsConflict(err) {
+		return nil // the container is being removed
 	}
 	return err
 }
 
-// screen shows the engine's output, and before it arrives the unfinished lines that the engine
-// holds back.
-type screen struct {
-	to    io.Writer
-	lines int // of the kept output
-
-	mu    sync.Mutex
-	first int       // pieces of kept output still to come
-	kept  []byte    // the kept output so far
-	begun bool      // the kept output was shown
-	early [2][]byte // what was shown of each stream's unfinished line
-	err   error
+// follower reads one container's log for one user.
+type follower struct {
+	driver *Driver
+	id     string
+	tail   *tail
+	at     position
+	screen screen
+	fresh  int // records that the last poll found
 }
 
-// screenEnd receives one stream of the engine's output.
-type screenEnd struct {
-	*screen
-	stream int
+// look says whether the container runs. If it does not, its log is complete.
+func (f *follower) look(ctx context.Context) (running bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, quickCall)
+	defer cancel()
+	found, err := f.driver.engine.ContainerInspect(ctx, f.driver.name(f.id))
+	if err != nil {
+		return false, err
+	}
+	// API 1.42 is Docker 23.
+	f.screen.lacksNewlines = found.HostConfig.LogConfig.Type == "local" && versions.LessThan(f.driver.engine.ClientVersion(), "1.42")
+	if f.tail = f.driver.tailOf(f.id); !found.State.Running {
+		f.tail.awaitEnd(ctx)
+	}
+	return found.State.Running, nil
 }
 
-func (s screenEnd) Write(data []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.begun {
-		s.kept = append(s.kept, data...)
-		if s.first--; s.first == 0 {
-			s.show()
+// read returns the end of the log. It asks for more records until it has enough, or all. A count of
+// 0 asks for all at once.
+func (f *follower) read(ctx context.Context, count int, enough func([]record) bool) ([]record, error) {
+	for ; ; count *= 8 {
+		records, err := f.driver.lastRecords(ctx, f.id, count)
+		if err != nil || count <= 0 || len(records) < count || enough(records) {
+			return records, err
 		}
-		return len(data), s.err
-	}
-	rest, early := data, s.early[s.stream]
-	switch {
-	case bytes.HasPrefix(data, early):
-		rest, s.early[s.stream] = data[len(early):], nil
-	case bytes.HasPrefix(early, data): // it is a piece of a long line
-		rest, s.early[s.stream] = nil, early[len(data):]
-	default:
-		rest, s.early[s.stream] = append([]byte("\n"), data...), nil
-	}
-	s.print(rest)
-	return len(data), s.err
-}
-
-// begin shows the kept output, once.
-func (s *screen) begin() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.show()
-	return s.err
-}
-
-func (s *screen) show() {
-	if !s.begun {
-		s.begun = true
-		s.print(shim.LastLines(s.kept, s.lines))
-		s.kept = nil
 	}
 }
 
-func (s *screen) print(text []byte) {
-	if s.err == nil && len(text) > 0 {
-		_, s.err = s.to.Write(text)
+// poll writes new output, and waits until there may be more.
+func (f *follower) poll(ctx context.Context, w io.Writer) (running bool, err error) {
+	before, _ := f.tail.now()
+	if err := wait.Sleep(ctx, followPace); err != nil {
+		return false, err
 	}
-}
-
-// hint shows unfinished lines until ctx ends.
-func (s *screen) hint(ctx context.Context, tail *tail) {
-	for {
-		before, changed := tail.now()
-		if driver.Pause(ctx, followPace) != nil {
-			return
+	if running, err = f.look(ctx); err != nil {
+		return false, err
+	}
+	records, err := f.read(ctx, 2*f.fresh+f.at.pieces+16, f.at.within)
+	if err != nil {
+		return false, err
+	}
+	after, changed := f.tail.now()
+	var text []byte
+	next, found := f.at.next(records)
+	if !found {
+		text = f.screen.missed()
+	}
+	text = append(text, f.screen.add(records[next:], after)...)
+	f.at = endOf(records)
+	f.fresh = len(records) - next
+	quiet := running && f.fresh == 0 && before[0].kept == after[0].kept && before[1].kept == after[1].kept
+	if quiet {
+		text = append(text, f.screen.unfinished(before, after)...)
+	}
+	if len(text) > 0 {
+		if _, err := w.Write(text); err != nil {
+			return false, err
 		}
-		now, _ := tail.now()
-		s.mu.Lock()
-		for i, stream := range now {
-			if s.begun && stream.kept == before[i].kept && len(stream.text) > len(s.early[i]) && bytes.HasPrefix(stream.text, s.early[i]) {
-				s.print(stream.text[len(s.early[i]):])
-				s.early[i] = stream.text
-			}
-		}
-		waiting := !s.begun
-		s.mu.Unlock()
-		if waiting {
-			continue
-		}
+	}
+	if quiet {
 		select {
 		case <-changed:
+		case <-time.After(idlePace):
 		case <-ctx.Done():
-			return
 		}
 	}
+	return running, nil
+}
+
+// screen turns records into text. It also shows unfinished lines, which the engine holds back, and
+// does not repeat them when their records arrive.
+type screen struct {
+	// Before Docker 23 the local driver drops the newline of a line that it has split.
+	lacksNewlines bool
+
+	last    [2]record // of each stream
+	early   [2][]byte // what was shown of each stream's unfinished line
+	midLine bool
+}
+
+// add returns the text of records. heard is what the attachment has of the same streams.
+func (s *screen) add(records []record, heard [2]unfinished) (text []byte) {
+	for _, r := range records {
+		previous, early := s.last[r.stream], s.early[r.stream]
+		split := previous.time == r.time && !previous.endsLine()
+		// The last line of a run looks the same if it really has no newline.
+		unterminated := heard[r.stream].ended && r.text != "" && r.text == string(heard[r.stream].text)
+		if s.lacksNewlines && split && r.endsLine() && !unterminated {
+			r.text += "\n"
+		}
+		s.last[r.stream], s.early[r.stream] = r, nil
+		rest, continues := bytes.CutPrefix([]byte(r.text), early)
+		if !continues {
+			text = append(text, '\n')
+		}
+		text = append(text, rest...)
+	}
+	return s.shown(text)
+}
+
+// unfinished returns what is new of the unfinished lines. It leaves a line out unless it directly
+// follows the last record, because the attachment may be ahead of the log or behind it.
+func (s *screen) unfinished(before, now [2]unfinished) (text []byte) {
+	for i, stream := range now {
+		follows := stream.kept == 0 || s.last[i] == record{} || s.last[i].text == string(stream.last)
+		rest, continues := bytes.CutPrefix(stream.text, s.early[i])
+		if follows && continues && stream.kept == before[i].kept && !stream.ended {
+			text, s.early[i] = append(text, rest...), stream.text
+		}
+	}
+	return s.shown(text)
+}
+
+// missed returns the notice of a gap, on a line of its own.
+func (s *screen) missed() (text []byte) {
+	if s.midLine {
+		text = []byte("\n")
+	}
+	s.early = [2][]byte{}
+	return s.shown(append(text, shim.Missed...))
+}
+
+func (s *screen) shown(text []byte) []byte {
+	if len(text) > 0 {
+		s.midLine = text[len(text)-1] != '\n'
+	}
+	return text
 }

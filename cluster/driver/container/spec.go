@@ -90,10 +90,7 @@ func hostConfig(instance driver.Instance, networkID string) *container.HostConfi
 		NetworkMode: container.NetworkMode(networkID),
 		Privileged:  spec.Privileged,
 		SecurityOpt: []string{"no-new-privileges"},
-		LogConfig: container.LogConfig{
-			Type:   "json-file",
-			Config: map[string]string{"max-size": logFileSize, "max-file": logFiles},
-		},
+		LogConfig:   logConfig(),
 		Resources: container.Resources{
 			Memory:     memory,
 			MemorySwap: memory, // memory and swap together, so there is no swap

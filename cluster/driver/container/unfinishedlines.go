@@ -15,35 +15,48 @@ import (
 // remembers the unfinished line of each stream. A line that began without a launcher is shown when
 // it ends.
 
-const (
-	// the engine splits longer lines into pieces of this size (daemon/logger/copier.go)
-	pieceBytes = 16 << 10
-	attachWait = time.Second // how long a start waits for the engine to attach
-)
+// attachWait is how long the engine may take to begin or end an attachment.
+const attachWait = time.Second
 
 // tail holds the unfinished lines of one container.
 type tail struct {
 	mu      sync.Mutex
 	out     [2]unfinished // standard output and standard error
 	changed chan struct{} // closed and replaced when there is more
+	done    chan struct{} // closed when the run has ended
 }
 
 // unfinished is the output of one stream that the engine holds back.
 type unfinished struct {
-	text []byte
-	kept int // how often the engine received something to keep
+	text    []byte
+	last    []byte // the line or piece before it
+	kept    int    // changes whenever the engine has another record
+	partway bool   // the attachment may have missed the beginning of the line
+	ended   bool   // the run is over, so the engine has logged text as it is
 }
 
 func (u *unfinished) add(data []byte) {
-	if end := bytes.LastIndexByte(data, '\n'); end >= 0 {
-		u.text, data = nil, data[end+1:]
-		u.kept++
+	for part := range bytes.Lines(data) {
+		whole := part[len(part)-1] == '\n'
+		if u.partway {
+			u.partway = !whole
+			continue
+		}
+		u.text = append(u.text, part...)
+		for len(u.text) > pieceBytes || len(u.text) == pieceBytes && !whole {
+			u.keep(pieceBytes)
+		}
+		if whole {
+			u.keep(len(u.text))
+		}
 	}
-	u.text = append(u.text, data...)
-	if whole := len(u.text) / pieceBytes * pieceBytes; whole > 0 {
-		u.text = bytes.Clone(u.text[whole:])
-		u.kept++
-	}
+}
+
+// keep notes that the engine logs the first n bytes of the text.
+func (u *unfinished) keep(n int) {
+	u.last = append(u.last[:0], u.text[:n]...)
+	u.text = append(u.text[:0], u.text[n:]...)
+	u.kept++
 }
 
 // heard receives one stream of a container.
@@ -70,12 +83,40 @@ func (t *tail) now() (out [2]unfinished, changed <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i, stream := range t.out {
-		out[i] = unfinished{bytes.Clone(stream.text), stream.kept}
+		stream.text, stream.last = bytes.Clone(stream.text), bytes.Clone(stream.last)
+		out[i] = stream
 	}
 	return out, t.changed
 }
 
-// tailOf is nil for a container that does not run.
+// end marks the end of the run, and says whether that was in the middle of a long line.
+func (t *tail) end() (midLine bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := range t.out {
+		stream := &t.out[i]
+		stream.ended = true
+		midLine = midLine || len(stream.text) > 0 && !(record{text: string(stream.last)}).endsLine()
+	}
+	close(t.done)
+	close(t.changed)
+	t.changed = make(chan struct{})
+	return midLine
+}
+
+// awaitEnd waits until the output of a run that has ended has arrived.
+func (t *tail) awaitEnd(ctx context.Context) {
+	if t == nil {
+		return
+	}
+	select {
+	case <-t.done:
+	case <-time.After(attachWait):
+	case <-ctx.Done():
+	}
+}
+
+// tailOf is nil for a container that does not run, unless it ended in the middle of a long line.
 func (d *Driver) tailOf(id string) *tail {
 	found, _ := d.tails.Load(id)
 	known, _ := found.(*tail)
@@ -84,14 +125,22 @@ func (d *Driver) tailOf(id string) *tail {
 
 // listen attaches to a run of a container and returns when it receives all output. It does not wait
 // for an engine that does not answer; then the beginning of a line may be missed.
-func (d *Driver) listen(ctx context.Context, id string) {
-	tail := &tail{changed: make(chan struct{})}
+func (d *Driver) listen(ctx context.Context, id string) { d.attach(ctx, id, false) }
+
+// attach is listen for a container that may be running already.
+func (d *Driver) attach(ctx context.Context, id string, running bool) {
+	tail := &tail{changed: make(chan struct{}), done: make(chan struct{})}
+	tail.out[0].partway, tail.out[1].partway = running, running
 	d.tails.Store(id, tail)
 	ctx, cancel := context.WithTimeout(ctx, attachWait)
 	defer cancel()
 	attached := make(chan struct{})
 	go func() { // the client cannot cancel an attachment that a frozen engine does not answer
-		defer d.tails.CompareAndDelete(id, tail)
+		defer func() {
+			if !tail.end() { // else screen.add needs it until the next start or the deletion
+				d.tails.CompareAndDelete(id, tail)
+			}
+		}()
 		stream, err := d.engine.ContainerAttach(d.life, d.name(id), container.AttachOptions{Stream: true, Stdout: true, Stderr: true})
 		close(attached)
 		if err != nil {
@@ -115,8 +164,9 @@ func (d *Driver) listenAll(ctx context.Context) {
 		return // the next event stream tries again
 	}
 	for _, one := range found {
-		if id := one.Labels[LabelInstance]; one.State == container.StateRunning && d.tailOf(id) == nil {
-			d.listen(ctx, id)
+		id := one.Labels[LabelInstance]
+		if heard, changed := d.tailOf(id).now(); one.State == container.StateRunning && (changed == nil || heard[0].ended) {
+			d.attach(ctx, id, true)
 		}
 	}
 }

@@ -1,0 +1,101 @@
+package container
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/pkg/stdcopy"
+)
+
+// pieceBytes is the size at which the engine splits long lines (daemon/logger/copier.go).
+const pieceBytes = 16 << 10
+
+// record is an entry of the engine's log: a line, or a piece of a long line. All pieces of a line
+// have the same time.
+type record struct {
+	stream int // 0 is stdout, 1 is stderr
+	time   string
+	text   string
+}
+
+// endsLine is false for all but the last piece of a long line.
+func (r record) endsLine() bool { return len(r.text) < pieceBytes || strings.HasSuffix(r.text, "\n") }
+
+func countLines(records []record) (lines int) {
+	for _, r := range records {
+		if r.endsLine() {
+			lines++
+		}
+	}
+	return lines
+}
+
+// lastRecords reads the last records of a container's log; all of them if count is not positive.
+func (d *Driver) lastRecords(ctx context.Context, id string, count int) (records []record, err error) {
+	ctx, cancel := context.WithTimeout(ctx, quickCall)
+	defer cancel()
+	options := container.LogsOptions{ShowStdout: true, ShowStderr: true, Timestamps: true, Tail: "all"}
+	if count > 0 {
+		options.Tail = strconv.Itoa(count)
+	}
+	stream, err := d.engine.ContainerLogs(ctx, d.name(id), options)
+	if err != nil {
+		return nil, err
+	}
+	defer stream.Close()
+	_, err = stdcopy.StdCopy(recorder{&records, 0}, recorder{&records, 1}, stream)
+	return records, err
+}
+
+// recorder collects the records of one stream. Each Write is one record.
+type recorder struct {
+	records *[]record
+	stream  int
+}
+
+func (r recorder) Write(data []byte) (int, error) {
+	time, text, _ := strings.Cut(string(data), " ")
+	*r.records = append(*r.records, record{r.stream, time, text})
+	return len(data), nil
+}
+
+// position is a place in a log. The engine has no offsets, and the pieces of a long line may be
+// identical, so it counts from the last end of a line.
+type position struct {
+	line   record // the last record that ends a line; zero if the log has none
+	pieces int    // records after it
+	last   record
+}
+
+// endOf is the position after the records.
+func endOf(records []record) (p position) {
+	for _, r := range records {
+		p.last = r
+		if p.pieces++; r.endsLine() {
+			p.line, p.pieces = r, 0
+		}
+	}
+	return p
+}
+
+// within says whether the position can be found in the last records of a log.
+func (p position) within(records []record) bool { return slices.Contains(records, p.line) }
+
+// next is the index of the first record after the position. records must be the whole log unless
+// the position is within them. found is false if the position has been rotated away.
+func (p position) next(records []record) (index int, found bool) {
+	index = slices.Index(records, p.line) + 1 + p.pieces
+	if p.last == (record{}) || index > 0 && index <= len(records) && records[index-1] == p.last {
+		return index, true
+	}
+	// Only the beginning of a line is gone, which is longer than a log file.
+	for i, r := range slices.Backward(records) {
+		if r == p.last {
+			return i + 1, true
+		}
+	}
+	return 0, false
+}
