@@ -43,6 +43,7 @@ type Image struct {
 	Format cluster.ImageFormat // FormatDockerArchive or FormatOCIArchive
 
 	config   []byte
+	settings []byte // the part of config with the defaults for containers
 	platform oci.Platform
 	layers   []layer
 }
@@ -174,7 +175,8 @@ func (m members) decode(name string, into any) error {
 func (m members) image(format cluster.ImageFormat, configName string, layerNames []string) (*Image, error) {
 	var config struct {
 		oci.Platform
-		RootFS oci.RootFS `json:"rootfs"`
+		RootFS   oci.RootFS      `json:"rootfs"`
+		Settings json.RawMessage `json:"config"`
 	}
 	if err := m.decode(configName, &config); err != nil {
 		return nil, err
@@ -187,7 +189,7 @@ func (m members) image(format cluster.ImageFormat, configName string, layerNames
 	if err != nil {
 		return nil, err
 	}
-	image := &Image{Format: format, config: text, platform: config.Platform}
+	image := &Image{Format: format, config: text, settings: config.Settings, platform: config.Platform}
 	for i, name := range layerNames {
 		content := m.find(name)
 		if content == nil {

@@ -35,6 +35,9 @@ func (i *Image) Check(ctx context.Context, limit int64) (unpacked int64, err err
 	if len(i.layers) > MaxLayers {
 		return 0, invalid("the image has %d layers, and %d is the most; flatten it with `docker export $(docker create IMAGE) -o image.tar`", len(i.layers), MaxLayers)
 	}
+	if err := CheckSettings(i.settings); err != nil {
+		return 0, err
+	}
 	total := &tally{limit: limit}
 	for _, l := range i.layers {
 		if _, err := l.verify(ctx, total); err != nil {

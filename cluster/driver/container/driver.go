@@ -51,6 +51,7 @@ type Driver struct {
 	discarding sync.Map // anonymous volumes of containers being deleted: an []ownVolume by instance
 	pulls      sync.Map // a *pull by the reference of its image
 	tails      sync.Map // unfinished lines of running containers: a *tail by instance
+	retries    retries
 	networks   networks
 	meter      cgroup.Meter
 	seen       observedEnds

@@ -190,8 +190,8 @@ func (n *node) harness() drivertest.Harness {
 		// the first process of a container has no default action for SIGTERM
 		Stubborn:     []string{"sleep", "1000"},
 		MissingImage: "127.0.0.1:1/nobody/has-this:1",
-		// no registry answers there, which the engine takes for its last word
-		MissingError: cluster.ErrNotFound,
+		// no registry answers there
+		MissingError: cluster.ErrUnavailable,
 		Shell:        true,
 		// of these, all but Console have a test on an engine of its own
 		Skips: []string{"Interrupt", "Freeze", "VolumesAfterCrash", "Console"},

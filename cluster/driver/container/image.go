@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/client"
 
@@ -36,6 +35,10 @@ func (d *Driver) fetch(ctx context.Context, instance driver.Instance, progress f
 		get = func(reference string, tell func(string)) error { return d.load(*instance.Image, reference, tell) }
 	} else if instance.Spec.Pull == cluster.PullNever {
 		return fmt.Errorf("the node's engine does not have it, and the workload forbids pulling (pull: never): %w", cluster.ErrNotFound)
+	} else if reserved(reference) { // a pull would replace another tenant's image
+		return fmt.Errorf("the node's engine does not have it, and ciao pulls nothing from this repository: %w", cluster.ErrNotFound)
+	} else if err := d.retries.await(ctx, reference, progress); err != nil {
+		return err
 	}
 	found, joined := d.pulls.LoadOrStore(reference, &pull{done: make(chan struct{})})
 	running := found.(*pull)
@@ -79,12 +82,27 @@ func (p *pull) tell(message string) {
 	}
 }
 
-// pull pulls an image. It gives up when the registry sends nothing for pullSilence.
+// pull makes one attempt to pull an image. If a later one may succeed, the error is
+// cluster.ErrUnavailable, for which the launcher retries, and fetch delays that attempt.
 func (d *Driver) pull(reference string, tell func(string)) error {
+	asked := d.retryAfter(reference)
+	err := fmt.Errorf("the registry asks for a pause of %s", asked)
+	if asked == 0 {
+		err = d.pullNow(reference, tell)
+	}
+	if err == nil || engineFailed(err) {
+		d.retries.forget(reference)
+		return classify("pull", err)
+	}
+	return d.retries.failed(reference, err, asked)
+}
+
+// pullNow gives up when the registry sends nothing for pullSilence.
+func (d *Driver) pullNow(reference string, tell func(string)) error {
 	ctx, cancel := context.WithCancelCause(d.life)
 	defer cancel(nil)
 	silence := time.AfterFunc(pullSilence, func() {
-		cancel(fmt.Errorf("the registry sent nothing for %s: %w", pullSilence, cluster.ErrUnavailable))
+		cancel(fmt.Errorf("the registry sent nothing for %s", pullSilence))
 	})
 	defer silence.Stop()
 	stream, err := d.engine.ImagePull(ctx, reference, image.PullOptions{})
@@ -93,12 +111,9 @@ func (d *Driver) pull(reference string, tell func(string)) error {
 		err = readPull(stream, func(message string) { silence.Reset(pullSilence); tell(message) })
 	}
 	if cause := context.Cause(ctx); err != nil && cause != nil {
-		return fmt.Errorf("pull: %w", cause)
+		return cause
 	}
-	if refused(err) && !full(err.Error()) {
-		return fmt.Errorf("pull: %w: %w", cluster.ErrNotFound, err)
-	}
-	return classify("pull", err)
+	return err
 }
 
 // readPull reads the engine's JSON messages to the end, reports the progress of all layers
@@ -140,14 +155,8 @@ type refusal string
 
 func (r refusal) Error() string { return string(r) }
 
-// refused tells a pull that failed for good, because the registry lacks the image or cannot be
-// asked, from one that broke with the engine. Retrying the first would only keep the user waiting.
-func refused(err error) bool {
-	// the engine is shutting down
-	if err == nil || strings.Contains(err.Error(), "context canceled") {
-		return false
-	}
-	var words refusal
-	return errors.As(err, &words) || !client.IsErrConnectionFailed(err) &&
-		(cerrdefs.IsInternal(err) || cerrdefs.IsNotFound(err) || cerrdefs.IsUnauthorized(err) || cerrdefs.IsPermissionDenied(err))
+// engineFailed says whether a pull failed because of the engine, and not the registry or the image.
+func engineFailed(err error) bool {
+	return client.IsErrConnectionFailed(err) || errors.Is(err, io.ErrUnexpectedEOF) || full(err.Error()) ||
+		strings.Contains(err.Error(), "context canceled") // the engine is shutting down
 }

@@ -14,10 +14,10 @@ func TestReadPull(t *testing.T) {
 {"errorDetail":{"message":"manifest unknown"},"error":"manifest unknown"}`
 	var told []string
 	err := readPull(strings.NewReader(stream), func(message string) { told = append(told, message) })
-	if !refused(err) {
+	if err == nil || engineFailed(err) {
 		t.Errorf("error is %v", err)
 	}
-	if broken := readPull(strings.NewReader(stream[:100]), func(string) {}); broken == nil || refused(broken) {
+	if broken := readPull(strings.NewReader(stream[:100]), func(string) {}); broken == nil || !engineFailed(broken) {
 		t.Errorf("a stream that broke off is %v, which is no refusal", broken)
 	}
 	if diff := cmp.Diff([]string{"1 Pulling from x", "downloading, 1 of 2 MiB", "downloading, 1 of 5 MiB"}, told); diff != "" {

@@ -9,6 +9,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -32,6 +33,7 @@ type registry struct {
 	blobs  map[string][]byte
 	layer  string
 	pulls  atomic.Int32
+	fault  atomic.Pointer[http.HandlerFunc] // answers in place of the registry
 }
 
 const manifestType = "application/vnd.docker.distribution.manifest.v2+json"
@@ -55,6 +57,8 @@ func newRegistry(t *testing.T) *registry {
 	mux.HandleFunc("GET /v2/", func(w http.ResponseWriter, q *http.Request) {
 		switch name := q.URL.Path[strings.LastIndex(q.URL.Path, "/")+1:]; {
 		case name == "": // the version check
+		case r.fault.Load() != nil:
+			(*r.fault.Load())(w, q)
 		case name == "1" || name == digest:
 			w.Header().Set("Content-Type", manifestType)
 			w.Header().Set("Docker-Content-Digest", digest)
@@ -143,6 +147,59 @@ func TestPull(t *testing.T) {
 	// The engine's own store and containerd's have different words for it.
 	if !errors.Is(err, cluster.ErrNotFound) || !regexp.MustCompile("manifest unknown|failed to resolve").MatchString(err.Error()) {
 		t.Errorf("an image that the registry lacks: %v", err)
+	}
+}
+
+// TestPullOutlastsAnOutage has a registry fail in each way, and then recover.
+func TestPullOutlastsAnOutage(t *testing.T) {
+	require.Docker(t)
+	answer := func(status int, retryAfter, body string) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Retry-After", retryAfter)
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(status)
+			io.WriteString(w, body)
+		}
+	}
+	r, n := newRegistry(t), newNode(t, "")
+	afterLogin := func(w http.ResponseWriter, q *http.Request) {
+		switch {
+		case q.URL.Path == "/v2/token" && q.FormValue("scope") == "repository:a:pull":
+			io.WriteString(w, `{"token":"anonymous"}`)
+		case q.Header.Get("Authorization") == "Bearer anonymous":
+			answer(429, "1800", "")(w, q)
+		default:
+			w.Header().Set("WWW-Authenticate", `Bearer realm="`+r.server.URL+`/v2/token",scope="repository:a:pull"`)
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	}
+	for name, test := range map[string]struct {
+		fault http.HandlerFunc
+		pause string
+	}{
+		"limit":    {answer(429, "", `{"errors":[{"code":"TOOMANYREQUESTS","message":"slow down"}]}`), "1s"},
+		"bare-429": {answer(429, "", ""), "1s"},
+		"500":      {answer(500, "", "backend not found"), "1s"},
+		"502":      {answer(502, "soon", "<html>"), "1s"},
+		"hang-up":  {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, "1s"},
+		"later":    {answer(503, "600", ""), "10m0s"},
+		"token":    {afterLogin, "30m0s"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			instance := n.instance(t, "")
+			instance.Spec.Image, instance.Spec.Command = strings.TrimPrefix(r.server.URL, "http://")+"/"+name+":1", nil
+			r.fault.Store(&test.fault)
+			err := n.driver.Create(t.Context(), instance, nil)
+			if !errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrNotFound) || !strings.HasSuffix(err.Error(), "retrying in "+test.pause) {
+				t.Fatalf("%v, want a retry in %s", err, test.pause)
+			}
+			if r.fault.Store(nil); name == "500" {
+				require.NoError(t, n.driver.Create(t.Context(), instance, nil))
+				require.NoError(t, n.driver.Delete(t.Context(), instance.ID))
+				_, err := n.engine.ImageRemove(t.Context(), instance.Spec.Image, image.RemoveOptions{})
+				require.NoError(t, err)
+			}
+		})
 	}
 }
 

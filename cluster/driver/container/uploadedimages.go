@@ -116,7 +116,7 @@ func (d *Driver) drop(ctx context.Context, reference string) error {
 
 // ownReference says whether only this cluster uses this name.
 func (d *Driver) ownReference(reference string) bool {
-	return strings.HasPrefix(reference, d.repository()+":") || strings.HasPrefix(reference, d.keptRepository()+":")
+	return strings.HasPrefix(reference, d.repository()+":")
 }
 
 func (d *Driver) removeImage(ctx context.Context, which string) error {
@@ -149,7 +149,7 @@ func (d *Driver) dropUnnamed(ctx context.Context, label string) error {
 // dropAll removes all uploaded images of the cluster that no container uses.
 func (d *Driver) dropAll(ctx context.Context) error {
 	found, err := d.engine.ImageList(ctx, image.ListOptions{
-		Filters: filters.NewArgs(filters.Arg("reference", d.repository()), filters.Arg("reference", d.keptRepository())),
+		Filters: filters.NewArgs(filters.Arg("reference", d.repository())),
 	})
 	if err != nil {
 		return classify("list the cluster's own images", err)

@@ -25,6 +25,7 @@ type Image struct {
 	Compression  string   // of the layers: gzip, zstd or none
 	DiffIDs      []string // what the configuration claims; default: the truth
 	Names        []string // RepoTags, for Docker
+	Label        string   // the value of a label
 }
 
 // Files are the members of a tar archive, by name.
@@ -105,7 +106,7 @@ func (i Image) config(t testing.TB) []byte {
 	return encode(t, object{
 		"os":           "linux",
 		"architecture": cmp.Or(i.Architecture, runtime.GOARCH),
-		"config":       object{},
+		"config":       object{"Labels": object{"test": i.Label}},
 		"rootfs":       object{"type": "layers", "diff_ids": ids},
 	})
 }
