@@ -1,6 +1,7 @@
 package api
 
 import (
+	"encoding/json"
 	"net/netip"
 	"time"
 
@@ -487,15 +488,24 @@ type Deleted struct {
 
 // Types of changes at /v1/watch.
 const (
-	ChangeInstance = "instance"
-	ChangeNode     = "node"
-	ChangeCNCI     = "cnci"
-	ChangeEvent    = "event"
-	ChangeProgress = "progress" // of a start; never stored
-	ChangeResync   = "resync"   // the client missed changes and has to list everything again
+	ChangeInstance   = "instance"
+	ChangeNode       = "node"
+	ChangeCNCI       = "cnci"
+	ChangeEvent      = "event"
+	ChangeWorkload   = "workload"
+	ChangeImage      = "image"
+	ChangeVolume     = "volume"
+	ChangeSSHKey     = "ssh-key"
+	ChangeExternalIP = "external-ip"
+	ChangeTenant     = "tenant"
+	ChangePool       = "pool"
+	ChangeToken      = "token"
+	ChangeProgress   = "progress" // of a start; never stored
+	ChangeResync     = "resync"   // the client missed changes and has to list everything again
 )
 
 // Change is a change of something that the caller may see. After a deletion it only has the id.
+// Later versions add types, so a watcher skips those that it does not know.
 type Change struct {
 	Type     string    `json:"type"`
 	Deleted  bool      `json:"deleted,omitempty"`
@@ -505,6 +515,8 @@ type Change struct {
 	CNCI     *CNCI     `json:"cnci,omitempty"`
 	Event    *Event    `json:"event,omitempty"`
 	Progress *Progress `json:"progress,omitempty"`
+	// Object is the resource of every other type: a Volume for ChangeVolume, and so on.
+	Object *json.RawMessage `json:"object,omitempty" doc:"the resource of every other type, as GET returns it"`
 }
 
 // Progress is how far an instance's start has come. The change's id names the instance.

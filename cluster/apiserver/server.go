@@ -72,6 +72,7 @@ type Server struct {
 	handler http.Handler
 	logger  *slog.Logger
 	running running
+	shows   map[controller.ChangeKind]func(any) any // for /watch; written only by New
 	guesses guesses
 	carried carried // requests that have become WebSockets: the HTTP server does not wait for these
 

@@ -6,15 +6,14 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
 func (s *Server) registerSSHKeys(to audiences) {
 	const tag = "ssh-keys"
-	cases := s.config.Controller
 	handle(s, to.owners, operation("create-ssh-key", http.MethodPost, "/ssh-keys", "Keep a public key, for virtual machines that are created with it", tag), s.createSSHKey)
-	handle(s, to.tenants, operation("list-ssh-keys", http.MethodGet, "/ssh-keys", "List the tenant's SSH keys", tag), listing(cases.SSHKeys, sshKeyOf))
-	handleThing(s, to.tenants, operation("get-ssh-key", http.MethodGet, "/ssh-keys/{ref}", "Show an SSH key", tag), finding(cases.SSHKey), sshKeyOf)
-	handleEmpty(s, to.tenants, operation("delete-ssh-key", http.MethodDelete, "/ssh-keys/{ref}", "Forget an SSH key; instances that were created with it keep it", tag), deleting(cases.DeleteSSHKey))
+	serveNoun(s, to, controller.Of(s.config.Controller, state.SSHKeys), sshKeyOf)
 }
 
 func (s *Server) createSSHKey(ctx context.Context, in *creation[api.CreateSSHKey]) (api.SSHKey, error) {

@@ -7,6 +7,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
 type attachVolume struct {
@@ -20,8 +21,7 @@ func (s *Server) registerVolumes(to audiences) {
 	const tag = "volumes"
 	cases := s.config.Controller
 	handle(s, to.owners, operation("create-volume", http.MethodPost, "/volumes", "Create a volume: empty, or a copy of an image or a volume", tag), s.createVolume)
-	handle(s, to.tenants, operation("list-volumes", http.MethodGet, "/volumes", "List the tenant's volumes", tag), listing(cases.Volumes, volumeOf))
-	handleThing(s, to.tenants, operation("get-volume", http.MethodGet, "/volumes/{ref}", "Show a volume", tag), finding(cases.Volume), volumeOf)
+	serveReads(s, to, controller.Of(cases, state.Volumes), volumeOf)
 	handleThing(s, to.tenants, action("attach-volume", "/volumes/{ref}/attach", "Give a volume to a VM, or to another instance that does not run; a running VM gets it while the volume is attaching", tag), s.attachVolume, volumeOf)
 	handleThing(s, to.tenants, action("detach-volume", "/volumes/{ref}/detach", "Take a volume from its instance: a VM, or one that does not run; a running VM gives it back while the volume is detaching", tag), changing(cases.DetachVolume), volumeOf)
 	handleThing(s, to.tenants, operation("delete-volume", http.MethodDelete, "/volumes/{ref}", "Delete a volume that no instance has", tag), changing(cases.DeleteVolume), volumeOf)

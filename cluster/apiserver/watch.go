@@ -2,9 +2,11 @@ package apiserver
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"time"
 
+	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/sse"
 
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -17,10 +19,24 @@ const keepAlive = 10 * time.Second
 
 type watch struct {
 	ForTenant
-	Type []string `query:"type" enum:"instance,node,cnci,event,progress" doc:"only these types of changes"`
+	Type []changeType `query:"type" doc:"only these types of changes; none is all that the caller may see"`
+}
+
+type changeType controller.ChangeKind
+
+// Schema implements huma.SchemaProvider.
+func (changeType) Schema(huma.Registry) *huma.Schema {
+	kinds := each(controller.ChangeKinds(), func(kind controller.ChangeKind) any { return string(kind) })
+	return &huma.Schema{Type: huma.TypeString, Enum: kinds}
 }
 
 func (s *Server) registerWatch(to audiences) {
+	// the kinds whose routes are not those of serveReads
+	watchAs(s, api.ChangeImage, imageOf)
+	watchAs(s, api.ChangeExternalIP, externalIPOf)
+	watchAs(s, api.ChangeTenant, tenantOf)
+	watchAs(s, api.ChangePool, wholePool)
+	watchAs(s, api.ChangeToken, tokenOf)
 	op := operation("watch", http.MethodGet, "/watch", "Follow changes; begins with a resync, after which a list is current", "watch")
 	sse.Register(to.tenants, op, map[string]any{"change": api.Change{}, "alive": api.Alive{}}, s.watch)
 }
@@ -28,7 +44,8 @@ func (s *Server) registerWatch(to audiences) {
 func (s *Server) watch(ctx context.Context, in *watch, send sse.Sender) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	changes := s.config.Controller.Watch(ctx, scopeOf(ctx), s.watched(ctx, in.Type)...)
+	kinds := each(in.Type, func(t changeType) controller.ChangeKind { return controller.ChangeKind(t) })
+	changes := s.config.Controller.Watch(ctx, scopeOf(ctx), kinds...)
 	alive := time.NewTicker(keepAlive)
 	defer alive.Stop()
 	for {
@@ -50,20 +67,6 @@ func (s *Server) watch(ctx context.Context, in *watch, send sse.Sender) {
 	}
 }
 
-// watched are the kinds that the caller asked for and may see: nodes are the operator's.
-func (s *Server) watched(ctx context.Context, types []string) []controller.ChangeKind {
-	if len(types) == 0 {
-		types = []string{api.ChangeInstance, api.ChangeNode, api.ChangeCNCI, api.ChangeEvent, api.ChangeProgress}
-	}
-	kinds := []controller.ChangeKind{controller.ChangeResync}
-	for _, name := range types {
-		if name != api.ChangeNode || callerOf(ctx).admin {
-			kinds = append(kinds, controller.ChangeKind(name))
-		}
-	}
-	return kinds
-}
-
 func (s *Server) changeOf(change controller.Change) api.Change {
 	out := api.Change{Type: string(change.Kind), ID: change.ID, Deleted: change.Deleted, Event: change.Event}
 	if change.Instance != nil {
@@ -80,6 +83,11 @@ func (s *Server) changeOf(change controller.Change) api.Change {
 	}
 	if p := change.Progress; p != nil {
 		out.Progress = &api.Progress{Step: p.Step, Percent: p.Percent, Message: p.Message}
+	}
+	if show := s.shows[change.Kind]; show != nil && change.Object != nil {
+		if text, err := json.Marshal(show(change.Object)); err == nil { // API types always encode
+			out.Object = (*json.RawMessage)(&text)
+		}
 	}
 	return out
 }

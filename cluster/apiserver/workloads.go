@@ -8,14 +8,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
 func (s *Server) registerWorkloads(to audiences) {
 	const tag = "workloads"
 	cases := s.config.Controller
 	handle(s, to.everybody, operation("create-workload", http.MethodPost, "/workloads", "Create a workload: the recipe of instances", tag), s.createWorkload)
-	handle(s, to.tenants, operation("list-workloads", http.MethodGet, "/workloads", "List the tenant's and the public workloads", tag), listing(cases.Workloads, workloadOf))
-	handleThing(s, to.tenants, operation("get-workload", http.MethodGet, "/workloads/{ref}", "Show a workload", tag), finding(cases.Workload), workloadOf)
+	serveReads(s, to, controller.Of(cases, state.Workloads), workloadOf)
 	handleEmpty(s, to.tenants, operation("delete-workload", http.MethodDelete, "/workloads/{ref}", "Delete a workload that no instance uses", tag), deleting(cases.DeleteWorkload))
 }
 

@@ -33,7 +33,8 @@ func (c *Controller) afterDeletions(ctx context.Context, scope string, change fu
 	}
 	waiting, cancel := context.WithTimeout(ctx, leavingWait)
 	defer cancel()
-	for commit := range c.store.Watch(waiting, store.WatchOptions{Tables: []string{state.Instances.Name(), state.Volumes.Name()}}) {
+	options := store.WatchOptions{Tables: []string{state.Instances.Name(), state.Volumes.Name()}, Owners: state.Owners(scope)}
+	for commit := range c.store.Watch(waiting, options) {
 		if !commit.Resync && !anyLeft(commit, scope) {
 			continue
 		}

@@ -146,7 +146,7 @@ func (c *Controller) passOn(node string, body payload.Progress) {
 	instance, err := state.Instances.Get(c.store.Latest(), body.Instance)
 	if err == nil && instance.Node == node && !instance.IsCNCI() {
 		body.Step, body.Message = state.Clip(body.Step), state.Clip(body.Message)
-		c.progress.publish(Change{Kind: ChangeProgress, ID: instance.ID, Instance: &instance, Progress: &body})
+		c.progress.publish(instance.Tenant, Change{Kind: ChangeProgress, ID: instance.ID, Progress: &body})
 	}
 }
 

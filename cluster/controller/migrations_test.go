@@ -53,7 +53,12 @@ func makeStore(t *testing.T) {
 		<-w.done
 		w.create(2, "later") // stays a batch: nobody unfolds it
 		if _, err := w.db.Update(w.ctx, func(tx store.Tx) error {
-			return errors.Join(putSamples(tx, w.tenant.ID), state.Volumes.Put(tx, madeVolumeRow(w.tenant.ID)), state.SSHKeys.Put(tx, keptKeyRow(w.tenant.ID)), state.Tokens.Put(tx, tokenRow()),
+			for _, put := range sampleRows {
+				if err := put(tx, w.tenant.ID); err != nil {
+					return err
+				}
+			}
+			return errors.Join(state.Volumes.Put(tx, madeVolumeRow(w.tenant.ID)), state.SSHKeys.Put(tx, keptKeyRow(w.tenant.ID)), state.Tokens.Put(tx, tokenRow()),
 				state.Offices.Put(tx, state.Office{Key: state.Leader, Holder: "192.0.2.1:8889", Ticket: "first", Term: 1}),
 				state.RevocationLists.Put(tx, state.RevocationsRow{Key: newestRevocations, List: []byte("not looked at")}))
 		}); err != nil {
@@ -74,6 +79,10 @@ func makeStore(t *testing.T) {
 		w.db.Close()
 	})
 }
+
+// sampleRows each add rows for the tenant to the backup of the present schema. The tests of a new
+// table append theirs.
+var sampleRows = []func(tx store.Tx, tenant string) error{putSamples}
 
 // putSamples adds rows of what nobody made.
 func putSamples(tx store.Tx, tenant string) error {

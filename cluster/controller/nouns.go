@@ -17,6 +17,15 @@ type Resources[T any] struct {
 // Of returns the use cases of a noun.
 func Of[T any](c *Controller, noun *state.Owned[T]) Resources[T] { return Resources[T]{c, noun} }
 
+// Word is the noun's singular for messages: "SSH key".
+func (s Resources[T]) Word() string { return s.noun.Word() }
+
+// Kind is the noun's singular for programs: "ssh-key".
+func (s Resources[T]) Kind() string { return s.noun.Kind() }
+
+// Plural is the noun's plural for programs: "ssh-keys".
+func (s Resources[T]) Plural() string { return s.noun.Name() }
+
 // List returns one page of what a scope may read, in order of ids.
 func (s Resources[T]) List(ctx context.Context, scope string, p Page) ([]T, string, error) {
 	id := func(row T) string { return s.noun.Meta(row).ID }

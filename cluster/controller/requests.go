@@ -9,7 +9,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -84,31 +83,6 @@ type EventFilter struct {
 type CNCI struct {
 	cluster.Instance
 	Network cluster.Subnet
-}
-
-// ChangeKind says what a Change is about.
-type ChangeKind string
-
-// Kinds of changes.
-const (
-	ChangeInstance ChangeKind = "instance"
-	ChangeNode     ChangeKind = "node"
-	ChangeCNCI     ChangeKind = "cnci"
-	ChangeEvent    ChangeKind = "event"
-	ChangeProgress ChangeKind = "progress" // of a start; never stored
-	ChangeResync   ChangeKind = "resync"   // changes were missed, or the watch begins: list again
-)
-
-// Change is one change that the watcher may see. A deleted thing has only its id.
-type Change struct {
-	Kind     ChangeKind
-	ID       string
-	Deleted  bool
-	Instance *cluster.Instance
-	Node     *cluster.Node
-	CNCI     *CNCI
-	Event    *cluster.Event
-	Progress *payload.Progress
 }
 
 // Paged returns one page of a list that is in order of ids; next is empty at the end.

@@ -49,21 +49,6 @@ func fitsBeside(own []cluster.SSHKey, key cluster.SSHKey) error {
 	return nil
 }
 
-// SSHKeys lists the keys of a scope.
-func (c *Controller) SSHKeys(ctx context.Context, scope string, p Page) ([]cluster.SSHKey, string, error) {
-	return Of(c, state.SSHKeys).List(ctx, scope, p)
-}
-
-// SSHKey looks a key up by id or name.
-func (c *Controller) SSHKey(ctx context.Context, scope, ref string) (cluster.SSHKey, error) {
-	return Of(c, state.SSHKeys).Get(ctx, scope, ref)
-}
-
-// DeleteSSHKey forgets a key. Instances that were created with it keep it.
-func (c *Controller) DeleteSSHKey(ctx context.Context, scope, ref string, match ...Tag) error {
-	return Of(c, state.SSHKeys).Delete(ctx, scope, ref, match...)
-}
-
 // keysFor are the keys that a request adds to those of the workload, each once: given ones, and
 // ones that the tenant keeps.
 func keysFor(r store.Reader, tenant string, request InstanceRequest) ([]string, error) {

@@ -107,21 +107,23 @@ func (c *Controller) changeTenant(ctx context.Context, ref string, match []Tag, 
 // DeleteTenant deletes a tenant with its rows of every noun, or refuses with ErrConflict while it
 // has some of a noun that blocks this, such as volumes. Its subnets and CNCIs follow.
 func (c *Controller) DeleteTenant(ctx context.Context, ref string, match ...Tag) error {
-	for {
-		more := false
+	var event cluster.Event
+	for more, begun := true, false; more; begun = true {
 		err := c.afterDeletions(ctx, Operator, func(tx store.Tx) error {
 			tenant, err := findTenant(tx, Operator, ref, match...)
 			if err != nil {
 				return err
 			}
-			more, err = state.DeleteTenant(tx, tenant)
-			return err
+			if !begun {
+				event = state.TenantDeletedEvent(tx, tenant)
+			}
+			if more, err = state.DeleteTenant(tx, tenant); err != nil || more {
+				return err
+			}
+			return state.PutEvent(tx, event)
 		})
 		if err != nil {
 			return err
-		}
-		if !more {
-			break
 		}
 	}
 	return c.SweepImages(ctx)

@@ -6,23 +6,91 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
+
+// ChangeKind says what a Change is about: one of the constants, or the Kind of a noun.
+type ChangeKind string
+
+// Kinds of changes that are not a noun's, and that of instances.
+const (
+	ChangeInstance ChangeKind = "instance"
+	ChangeNode     ChangeKind = "node"
+	ChangeCNCI     ChangeKind = "cnci"
+	ChangeEvent    ChangeKind = "event"
+	ChangeTenant   ChangeKind = "tenant"
+	ChangePool     ChangeKind = "pool"
+	ChangeToken    ChangeKind = "token"
+	ChangeProgress ChangeKind = "progress" // of a start; never stored
+	ChangeResync   ChangeKind = "resync"   // changes were missed, or the watch begins: list again
+)
+
+// Change is one change that the watcher may see. A deleted thing has only its id.
+type Change struct {
+	Kind     ChangeKind
+	ID       string
+	Deleted  bool
+	Instance *cluster.Instance
+	Node     *cluster.Node
+	CNCI     *CNCI
+	Event    *cluster.Event
+	Progress *payload.Progress
+	// Object is the resource of any other kind, as the use case that looks it up returns it.
+	Object any
+}
+
+// source turns the commits of one table into the changes of one kind that a scope may see.
+type source struct {
+	kind    ChangeKind
+	table   store.AnyTable
+	changes func(c *Controller, commit store.Commit, scope string) []Change
+}
+
+// sources has one entry for each kind that is stored.
+func sources() []source {
+	all := []source{
+		{ChangeInstance, state.Instances, instanceChanges},
+		{ChangeCNCI, state.Instances, cnciChanges},
+		{ChangeNode, state.Nodes, nodeChanges},
+		clusterSource(ChangeTenant, state.Tenants, func(scope, id string) bool { return scope == id }),
+		// the row of a pool changes with what any tenant takes from it
+		clusterSource(ChangePool, state.Pools, nil),
+		clusterSource(ChangeToken, state.Tokens, nil),
+	}
+	for _, noun := range state.Nouns() {
+		if noun != state.AnyOwned(state.Instances) {
+			all = append(all, nounSource(noun))
+		}
+	}
+	return append(all, source{ChangeEvent, state.Events, eventChanges})
+}
+
+// ChangeKinds lists the kinds that a watcher can ask for.
+func ChangeKinds() (kinds []ChangeKind) {
+	for _, s := range sources() {
+		kinds = append(kinds, s.kind)
+	}
+	return append(kinds, ChangeProgress)
+}
 
 // Watch sends the changes of some kinds (none: all) that a scope may see, until ctx ends or the
 // store closes; then it closes the channel. It begins with a resync, and sends another one if
 // changes were missed. The reader then lists everything again, and may see changes after it that
 // the list had already.
 func (c *Controller) Watch(ctx context.Context, scope string, kinds ...ChangeKind) <-chan Change {
-	wanted := func(kind ChangeKind) bool {
-		return len(kinds) == 0 || kind == ChangeResync || slices.Contains(kinds, kind)
+	wanted := func(kind ChangeKind) bool { return len(kinds) == 0 || slices.Contains(kinds, kind) }
+	chosen := slices.DeleteFunc(sources(), func(s source) bool { return !wanted(s.kind) })
+	options := store.WatchOptions{Owners: state.Owners(scope)}
+	for _, s := range chosen {
+		options.Tables = append(options.Tables, s.table.Name())
 	}
 	var progress <-chan Change
 	cancel := func() {}
 	if wanted(ChangeProgress) {
-		progress, cancel = c.progress.subscribe()
+		progress, cancel = c.progress.subscribe(scope)
 	}
-	commits := c.store.Watch(ctx, store.WatchOptions{Tables: []string{state.Instances.Name(), state.Nodes.Name(), state.Events.Name()}})
+	commits := c.store.Watch(ctx, options)
 	out := make(chan Change, 64)
 	go func() {
 		defer close(out)
@@ -34,18 +102,13 @@ func (c *Controller) Watch(ctx context.Context, scope string, kinds ...ChangeKin
 				if !ok {
 					return
 				}
-				changes = c.changesOf(commit, scope)
+				changes = c.changesOf(commit, scope, chosen)
 			case change := <-progress:
-				if scope == Operator || scope == change.Instance.Tenant {
-					changes = []Change{{Kind: change.Kind, ID: change.ID, Progress: change.Progress}}
-				}
+				changes = []Change{change}
 			case <-ctx.Done():
 				return
 			}
 			for _, change := range changes {
-				if !wanted(change.Kind) {
-					continue
-				}
 				select {
 				case out <- change:
 				case <-ctx.Done():
@@ -58,42 +121,102 @@ func (c *Controller) Watch(ctx context.Context, scope string, kinds ...ChangeKin
 }
 
 // changesOf are the changes of one transaction that a scope may see.
-func (c *Controller) changesOf(commit store.Commit, scope string) (changes []Change) {
+func (c *Controller) changesOf(commit store.Commit, scope string, chosen []source) (changes []Change) {
 	if commit.Resync {
 		return []Change{{Kind: ChangeResync}}
 	}
-	r := c.store.Latest()
-	sees := func(tenant string) bool { return scope == Operator || scope == tenant }
-	for row := range state.Instances.Changes(commit) {
-		if sees(row.Old.Tenant) || sees(row.New.Tenant) {
-			changes = append(changes, instanceChange(r, row))
-		}
-	}
-	for row := range state.Nodes.Changes(commit) {
-		if scope == Operator {
-			node := c.counted(r, row.New)
-			changes = append(changes, Change{Kind: ChangeNode, ID: row.Key, Node: &node})
-		}
-	}
-	for row := range state.Events.Changes(commit) {
-		if row.Created && sees(row.New.Tenant) {
-			changes = append(changes, Change{Kind: ChangeEvent, ID: row.Key, Event: &row.New})
+	for _, s := range chosen {
+		for _, change := range s.changes(c, commit, scope) {
+			change.Kind = s.kind
+			changes = append(changes, change)
 		}
 	}
 	return changes
 }
 
-func instanceChange(r store.Reader, row store.RowChange[cluster.Instance]) Change {
-	change := Change{Kind: ChangeInstance, ID: row.Key, Deleted: row.Deleted}
-	switch {
-	case row.Old.IsCNCI() || row.New.IsCNCI():
-		change.Kind = ChangeCNCI
+func nounSource(noun state.AnyOwned) source {
+	return source{ChangeKind(noun.Kind()), noun, func(c *Controller, commit store.Commit, scope string) (changes []Change) {
+		for seen := range noun.Seen(commit, scope) {
+			changes = append(changes, Change{ID: seen.ID, Deleted: seen.Row == nil, Object: c.described(seen.Row)})
+		}
+		return changes
+	}}
+}
+
+// described adds to a row what its noun's use cases add.
+func (c *Controller) described(row any) any {
+	switch row := row.(type) {
+	case cluster.Image:
+		return c.progressOf(row)
+	case cluster.ExternalIP:
+		return describeExternalIP(c.store.Latest(), row)
+	}
+	return row
+}
+
+// clusterSource is that of a table which no tenant owns. Only the operator sees its rows, unless
+// sees allows a tenant one.
+func clusterSource[T any](kind ChangeKind, table *store.Table[T], sees func(scope, key string) bool) source {
+	return source{kind, table, func(_ *Controller, commit store.Commit, scope string) (changes []Change) {
+		for row := range table.Changes(commit) {
+			if scope != Operator && (sees == nil || !sees(scope, row.Key)) {
+				continue
+			}
+			change := Change{ID: row.Key, Deleted: row.Deleted}
+			if !row.Deleted {
+				change.Object = row.New
+			}
+			changes = append(changes, change)
+		}
+		return changes
+	}}
+}
+
+func instanceChanges(_ *Controller, commit store.Commit, scope string) (changes []Change) {
+	for seen := range state.Instances.Seen(commit, scope) {
+		change := Change{ID: seen.ID, Deleted: seen.Row == nil}
+		if instance, ok := seen.Row.(cluster.Instance); ok {
+			change.Instance = &instance
+		}
+		changes = append(changes, change)
+	}
+	return changes
+}
+
+func cnciChanges(c *Controller, commit store.Commit, scope string) (changes []Change) {
+	r := c.store.Latest()
+	sees := func(i cluster.Instance) bool { return i.IsCNCI() && (scope == Operator || scope == i.Tenant) }
+	for row := range state.Instances.Changes(commit) {
+		if !sees(row.Old) && !sees(row.New) {
+			continue
+		}
+		change := Change{ID: row.Key, Deleted: row.Deleted}
 		subnet, _ := state.Subnets.Get(r, row.New.Subnet)
 		if cnci, ok := cnciOf(r, subnet); ok {
 			change.CNCI = &cnci
 		}
-	case !row.Deleted:
-		change.Instance = &row.New
+		changes = append(changes, change)
 	}
-	return change
+	return changes
+}
+
+// nodeChanges always have a Node, which is empty after a deletion: released watchers rely on it.
+func nodeChanges(c *Controller, commit store.Commit, scope string) (changes []Change) {
+	if scope != Operator {
+		return nil
+	}
+	for row := range state.Nodes.Changes(commit) {
+		node := c.counted(c.store.Latest(), row.New)
+		changes = append(changes, Change{ID: row.Key, Deleted: row.Deleted, Node: &node})
+	}
+	return changes
+}
+
+func eventChanges(_ *Controller, commit store.Commit, scope string) (changes []Change) {
+	for row := range state.Events.Changes(commit) {
+		if row.Created && (scope == Operator || scope == row.New.Tenant) {
+			changes = append(changes, Change{ID: row.Key, Event: &row.New})
+		}
+	}
+	return changes
 }

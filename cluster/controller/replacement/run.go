@@ -162,6 +162,7 @@ func nextName(r store.Reader, original cluster.Instance) string {
 // handOver makes the replacement the one that counts. The original is stopped, or deleted at once
 // if its node was lost.
 func handOver(tx store.Tx, original, next cluster.Instance) error {
+	discarded := state.DiscardEvent(original, "its replacement has taken over")
 	next.Replaces, original.Retired = "", true
 	reason, now := "instance "+next.Name+" has taken over", time.Now().UTC()
 	if original.Node == "" {
@@ -178,7 +179,8 @@ func handOver(tx store.Tx, original, next cluster.Instance) error {
 		inheritExternalIPs(tx, original, next),
 		state.Instances.Put(tx, next),
 		state.Instances.Put(tx, original),
-		state.PutEvent(tx, state.InstanceEvent(next, cluster.Info, "Replaced", message)))
+		state.PutEvent(tx, state.InstanceEvent(next, cluster.Info, "Replaced", message)),
+		state.PutEvent(tx, discarded))
 }
 
 // inheritExternalIPs gives the external IPs of an instance to its replacement. In the same subnet

@@ -73,6 +73,7 @@ type Owned[T any] struct {
 // AnyOwned is an *Owned of any row type.
 type AnyOwned interface {
 	store.AnyTable
+	Word() string
 	Kind() string
 	Held(r store.Reader, tenant string) store.Tally
 	Seen(commit store.Commit, scope string) iter.Seq[Seen]
@@ -105,6 +106,15 @@ func own[T any](noun Noun[T]) *Owned[T] {
 
 // ownerKey is an owner's value in the index ByTenant.
 func ownerKey(tenant string) string { return cmp.Or(tenant, "public") }
+
+// Owners are the values of the index ByTenant whose rows a scope may see, for a watch of the store.
+// Nil is all.
+func Owners(scope string) []string {
+	if scope == Operator {
+		return nil
+	}
+	return []string{scope, ownerKey(Operator)}
+}
 
 func (n Noun[T]) ownerKeys(row T) []string { return []string{ownerKey(n.Meta(row).Tenant)} }
 

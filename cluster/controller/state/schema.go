@@ -49,7 +49,8 @@ func TenantClaim(name string) string { return "tenant/" + name }
 // The tables that are not those of nouns.
 var (
 	Tenants = table("tenants", func(t cluster.Tenant) string { return t.ID },
-		store.Index[cluster.Tenant]{Name: ByName, Keys: func(t cluster.Tenant) []string { return []string{t.Name} }})
+		store.Index[cluster.Tenant]{Name: ByName, Keys: func(t cluster.Tenant) []string { return []string{t.Name} }},
+		index(ByTenant, func(t cluster.Tenant) string { return t.ID }))
 
 	Usages = table("usage", func(u UsageRow) string { return u.Tenant })
 
