@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -51,7 +52,12 @@ func (d *Driver) launch(ctx context.Context, c carrier, described description, t
 	if err := d.connect(c.ID, described.Network); err != nil {
 		return fmt.Errorf("instance %s: %w", c.ID, err)
 	}
-	run := append(d.options(c, c.File(runtimeLog)), "run", "--keep", "--bundle", c.Directory, "--pid-file", c.File("up"), c.ID)
+	run := slices.Concat(
+		// The runtime's umask applies to the directories that it copies into /run and /tmp. The
+		// command gets 022 in any case.
+		[]string{"/bin/sh", "-c", `umask 0; exec "$@"`, "sh"},
+		d.options(c, c.File(runtimeLog)),
+		[]string{"run", "--keep", "--bundle", c.Directory, "--pid-file", c.File("up"), c.ID})
 	err = turn.Start(ctx, shim.Program{Arguments: run, Limit: maxOutput})
 	if err != nil {
 		return err
