@@ -24,28 +24,6 @@ func (d *Driver) Create(ctx context.Context, instance driver.Instance, progress 
 	if progress == nil {
 		progress = func(string, string) {}
 	}
-	err := d.create(ctx, instance, progress)
-	if errors.Is(err, cluster.ErrNoCapacity) && d.holdsData(ctx, instance) {
-		// ErrNoCapacity would send the instance to another node, without its files.
-		return fmt.Errorf("%w: %w", cluster.ErrUnavailable, err)
-	}
-	return err
-}
-
-// holdsData says whether the engine may have files that the instance wrote.
-func (d *Driver) holdsData(ctx context.Context, instance driver.Instance) bool {
-	if instance.Generation == 1 {
-		return false
-	}
-	found, known, err := d.inspect(ctx, instance.ID)
-	if err != nil || known && !isProbe(found) {
-		return true
-	}
-	from, err := d.keptSource(ctx, instance.ID)
-	return err != nil || from.isKept
-}
-
-func (d *Driver) create(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
 	doing := "create the container of instance " + instance.Name
 	if err := d.awaitPending(ctx, instance.ID); err != nil {
 		return classify(doing, err)

@@ -9,10 +9,13 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
+	"syscall"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
 	"github.com/moby/sys/user"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -34,9 +37,9 @@ func emptyVolumes(instance driver.Instance) (volumes []driver.Volume, err error)
 	return volumes, nil
 }
 
-// fill copies what a probe has at the targets of empty volumes into them, and lets the container's
-// user write there. The engine does that only for its own volumes.
-func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, volumes []driver.Volume, progress func(step, message string)) error {
+// fill copies into empty volumes what they are about to cover, so that a new volume hides no file,
+// and lets the container's user write there. The engine does that only for its own volumes.
+func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, volumes []driver.Volume, mounts mountPlan, progress func(step, message string)) error {
 	if len(volumes) == 0 {
 		return nil
 	}
@@ -44,14 +47,48 @@ func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, volu
 	if err != nil {
 		return err
 	}
+	// An inner volume is filled from the outer one, so that comes first.
+	slices.SortFunc(volumes, func(a, b driver.Volume) int {
+		return strings.Compare(mounts.resolve(a.Target), mounts.resolve(b.Target))
+	})
 	for _, v := range volumes {
 		progress("volume", "filling volume "+v.Name)
-		err := prefill.Fill(v.Place.Directory, as, func(into string) (bool, error) { return d.extract(ctx, probe.ID, v.Target, into) })
+		err := prefill.Fill(v.Place.Directory, as, func(into string) (bool, error) {
+			if found, err := copyFromOuter(ctx, mounts, v.Target, into); found {
+				return true, err
+			}
+			return d.extract(ctx, probe.ID, v.Target, into)
+		})
 		if err != nil {
 			return fmt.Errorf("volume %s: %w", v.Name, err)
 		}
 	}
 	return nil
+}
+
+// copyFromOuter copies what an outer attached volume has at a target, if it has anything. It follows
+// no link out of that volume.
+func copyFromOuter(ctx context.Context, mounts mountPlan, target, into string) (found bool, err error) {
+	outer, inside := mounts.beneath(target)
+	if outer.Type != mount.TypeBind {
+		return false, nil
+	}
+	root, err := os.OpenRoot(outer.Source)
+	if err != nil {
+		return true, err
+	}
+	defer root.Close()
+	directory, err := root.OpenFile(inside, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return false, nil
+	}
+	defer directory.Close()
+	if _, err := directory.Readdirnames(1); err == io.EOF {
+		return false, nil
+	}
+	command := exec.CommandContext(ctx, "cp", "-dRT", "--preserve=mode,ownership,timestamps,links", "/proc/self/fd/3/.", into)
+	command.ExtraFiles = []*os.File{directory}
+	return true, prefill.Run(ctx, command)
 }
 
 // userOf is the user of a container, by the files of its image.

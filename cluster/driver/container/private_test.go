@@ -41,7 +41,7 @@ func newPrivateEngine(t *testing.T) *privateEngine {
 	if err := os.Mkdir(data, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := unix.Mount("tmpfs", data, "tmpfs", 0, "size=512m,mode=0700"); err != nil {
+	if err := unix.Mount("tmpfs", data, "tmpfs", 0, "size=1g,mode=0700"); err != nil {
 		t.Fatalf("mount a place for the private engine's data: %v", err)
 	}
 	e := &privateEngine{directory: directory, host: "unix://" + directory + "/d.sock", bridge: makeBridge(t)}

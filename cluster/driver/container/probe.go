@@ -42,29 +42,33 @@ func (d *Driver) prepare(ctx context.Context, instance driver.Instance, from sou
 		// Volumes that were mounted by name stay.
 		err = errors.Join(err, d.remove(context.WithoutCancel(ctx), instance.ID, probe.ID, false, withVolumes))
 	}()
-	if err := d.fill(ctx, probe, empty, progress); err != nil {
-		return "", nil, err
-	}
 	links := links{
 		driver:      d,
 		container:   probe.ID,
 		known:       map[string]string{"/": "/"},
 		directories: map[string]bool{"/": true},
 	}
-	wanted := arrange(attached, from, func(name string) string { return links.resolve(ctx, name) })
-	if links.err != nil || len(wanted.unwanted) == 0 {
-		return from.reference, wanted.mounts, links.err
+	plan := mountPlan{attached, from, func(name string) string { return links.resolve(ctx, name) }}
+	mounts, unwanted := plan.mounts(), plan.unwanted()
+	for _, m := range mounts { // so that fill never acts on a failed look-up
+		plan.resolve(m.Target)
 	}
-	progress("create", "copying the image without its VOLUME "+absolute(wanted.unwanted[0]))
+	if links.err != nil {
+		return "", nil, links.err
+	}
+	if err := d.fill(ctx, probe, empty, plan, progress); err != nil || len(unwanted) == 0 {
+		return from.reference, mounts, err
+	}
+	progress("create", "copying the image without its VOLUME "+absolute(unwanted[0]))
 	config := keptConfig(probe, keptRecord{Image: d.reference(instance), Volumes: from.kept.Volumes})
 	config.Volumes = maps.Clone(config.Volumes)
-	for _, name := range wanted.unwanted {
+	for _, name := range unwanted {
 		delete(config.Volumes, name)
 	}
 	if err := d.flatten(ctx, instance, probe, config); err != nil {
 		return "", nil, err
 	}
-	return d.keptImage(instance.ID), wanted.mounts, d.syncEngine(ctx)
+	return d.keptImage(instance.ID), mounts, d.syncEngine(ctx)
 }
 
 func (d *Driver) makeProbe(ctx context.Context, instance driver.Instance, from source) (container.InspectResponse, error) {

@@ -60,39 +60,60 @@ func fingerprint(m mount.Mount) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// layout is how a new container's volumes are arranged.
-type layout struct {
-	mounts []mount.Mount // the engine mounts outer ones first
-	// VOLUME paths that must be dropped from the image, because the engine would mount a new
-	// anonymous volume there, on top of the user's data
-	unwanted []string
+// mountPlan combines attached volumes, own volumes and the image's VOLUME paths for a new
+// container.
+type mountPlan struct {
+	attached []mount.Mount
+	from     source
+	resolve  func(path string) string // follows symbolic links
 }
 
-// arrange combines attached volumes, own volumes and the image's VOLUME paths. resolve follows
-// symbolic links.
-func arrange(attached []mount.Mount, from source, resolve func(string) string) layout {
-	covered := func(name string, except []string) bool {
-		return slices.ContainsFunc(attached, func(m mount.Mount) bool {
-			return strings.HasPrefix(resolve(name)+"/", resolve(m.Target)+"/") && !slices.Contains(except, fingerprint(m))
-		})
-	}
-	result := layout{mounts: slices.Clone(attached)}
-	for _, own := range from.kept.Volumes {
-		if !covered(own.Target, own.Beside) {
-			result.mounts = append(result.mounts, own.mount())
+// covers says whether a mount is at or above a path.
+func (p mountPlan) covers(m mount.Mount, name string) bool {
+	return strings.HasPrefix(p.resolve(name)+"/", p.resolve(m.Target)+"/")
+}
+
+// mounts are the attached volumes, and the own volumes that they do not cover. The engine mounts
+// outer ones first.
+func (p mountPlan) mounts() []mount.Mount {
+	all := slices.Clone(p.attached)
+	for _, own := range p.from.kept.Volumes {
+		covers := func(m mount.Mount) bool {
+			return p.covers(m, own.Target) && !slices.Contains(own.Beside, fingerprint(m))
+		}
+		if !slices.ContainsFunc(p.attached, covers) {
+			all = append(all, own.mount())
 		}
 	}
-	for _, name := range from.declared {
+	return all
+}
+
+// unwanted are the VOLUME paths that must be dropped from the image, because the engine would mount
+// a new anonymous volume there, on top of the user's data.
+func (p mountPlan) unwanted() (names []string) {
+	mounts := p.mounts()
+	for _, name := range p.from.declared {
 		// The engine skips a VOLUME only for a mount with literally the same path.
-		if slices.ContainsFunc(result.mounts, func(m mount.Mount) bool { return m.Target == path.Clean(name) }) {
-			continue
-		}
-		owned := slices.ContainsFunc(from.kept.Volumes, func(v ownVolume) bool { return v.Target == absolute(name) })
-		if owned || covered(absolute(name), nil) {
-			result.unwanted = append(result.unwanted, name)
+		skipped := slices.ContainsFunc(mounts, func(m mount.Mount) bool { return m.Target == path.Clean(name) })
+		owned := slices.ContainsFunc(p.from.kept.Volumes, func(v ownVolume) bool { return v.Target == absolute(name) })
+		covered := slices.ContainsFunc(p.attached, func(m mount.Mount) bool { return p.covers(m, absolute(name)) })
+		if !skipped && (owned || covered) {
+			names = append(names, name)
 		}
 	}
-	return result
+	return names
+}
+
+// beneath returns the mount that the container would see at the target of an attached volume
+// without that volume, and the relative path in it. The mount is zero for the root.
+func (p mountPlan) beneath(target string) (outer mount.Mount, inside string) {
+	p.attached = slices.DeleteFunc(slices.Clone(p.attached), func(m mount.Mount) bool { return m.Target == target })
+	for _, m := range p.mounts() {
+		if p.covers(m, target) && (outer.Target == "" || p.covers(outer, m.Target)) {
+			outer, inside = m, "."+strings.TrimPrefix(p.resolve(target), p.resolve(m.Target))
+		}
+	}
+	return outer, inside
 }
 
 // mount forbids the copy from the image, which would refill a directory that the user emptied.

@@ -237,6 +237,12 @@ func TestImageVolume(t *testing.T) {
 		wantFile(t, inner, "a", "1\n2\n")
 		wantFile(t, outer, "b", "3\n")
 	})
+	t.Run("an empty volume inside an attached one", func(t *testing.T) {
+		c, outer, escape := n.changing(t, declared), emptyVolume(t, "/srv"), emptyVolume(t, "/srv/escape/ssl")
+		c.with(outer).want("echo 1 >/srv/db/rows; ln -s /etc /srv/escape", "")
+		c.with(emptyVolume(t, "/srv/db"), escape, outer).want("cat /srv/db/rows; stat -c %u:%g:%a /srv/db; ls /etc/ssl", "1 472:10:750")
+		c.delete()
+	})
 	t.Run("declared in odd ways", func(t *testing.T) {
 		c := n.changing(t, n.image(t, declaring("relative", "/slash/", "/slash/inner", "/a b:c"), 0))
 		const files = `/relative/f /slash/f /slash/inner/f "/a b:c/f"`
@@ -272,6 +278,10 @@ func TestImageVolumeOfEarlierRelease(t *testing.T) {
 	c.with(outer, emptyVolume(t, "/other")).want("cat /srv/db/rows", "1")
 	c.with().want("cat /srv/db/rows", "1")
 	c.with(outer).want("cat /srv/db/rows", "1")
+	require.NoError(t, os.WriteFile(filepath.Join(outer.Place.Directory, "db", "hidden"), nil, 0o644))
+	inner := emptyVolume(t, "/srv/db")
+	c.with(outer, inner)
+	wantFile(t, inner, "rows", "1\n")
 	c.delete()
 }
 
