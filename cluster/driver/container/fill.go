@@ -66,8 +66,8 @@ func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, volu
 	return nil
 }
 
-// copyFromOuter copies what an outer attached volume has at a target, if it has anything. It follows
-// no link out of that volume.
+// copyFromOuter copies what an outer attached volume has at a target, if it has anything. It
+// follows no link out of that volume.
 func copyFromOuter(ctx context.Context, mounts mountPlan, target, into string) (found bool, err error) {
 	outer, inside := mounts.beneath(target)
 	if outer.Type != mount.TypeBind {
