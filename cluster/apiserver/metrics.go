@@ -10,7 +10,7 @@ import (
 
 // metrics serves what the controller counted, in the format of Prometheus, to operators.
 func (s *Server) metrics() http.Handler {
-	handler := metrics.Handler(s.reportCounters, s.reportHoldings)
+	handler := metrics.Handler(s.reportCounters, s.reportStore, s.reportHoldings)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := operator(r.Context()); err != nil {
 			writeProblem(w, api.ProblemOf(err))
@@ -37,6 +37,16 @@ func (s *Server) reportCounters(r metrics.Report) {
 			report(float64(n), operand)
 		}
 	}
+}
+
+// reportStore reports how full the store is.
+func (s *Server) reportStore(r metrics.Report) {
+	var used, quota int64
+	if s.config.StoreSize != nil {
+		used, quota = s.config.StoreSize()
+	}
+	r.Gauge("ciao_controller_store_bytes", "Bytes in use in the embedded store, history included.")(float64(used))
+	r.Gauge("ciao_controller_store_quota_bytes", "Quota of the embedded store; 0 with an external etcd.")(float64(quota))
 }
 
 // reportNodes reports how each node is and what it has.

@@ -47,7 +47,7 @@ const (
 )
 
 // Config is what a server is made of; every field is required but Admit, JudgeAgain, Version,
-// Logger and Settings.
+// Logger, Settings, Full and StoreSize.
 type Config struct {
 	Controller *controller.Controller
 	Snapshot   Snapshot
@@ -61,9 +61,10 @@ type Config struct {
 	Version    string // of the program, for the OpenAPI document
 	Logger     *slog.Logger
 	Settings   api.SharedSettings // for machines that join
-	// says why the cluster takes nothing new for want of room on the controller's disk; nil does
-	// not know
+	// says why the cluster takes nothing new: the store or its disk is full; nil does not know
 	Full func() error
+	// is store.DB.Size; nil does not know
+	StoreSize func() (used, quota int64)
 }
 
 // Server answers the API.

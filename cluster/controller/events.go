@@ -62,7 +62,7 @@ func (c *Controller) noteRefusal(ctx context.Context, tenant string, refusal err
 	if silent {
 		return
 	}
-	event := cluster.Event{Severity: cluster.Warning, Tenant: tenant, Reason: "QuotaRefused", Message: "A request for instances was refused: " + refusal.Error()}
+	event := cluster.Event{Severity: cluster.Warning, Tenant: tenant, Reason: "QuotaRefused", Message: "A request was refused: " + refusal.Error()}
 	if err := c.update(ctx, func(tx store.Tx) error { return state.PutEvent(tx, event) }); err != nil {
 		c.logger.Warn("cannot record an event", slog.String("reason", event.Reason), slog.Any("error", err))
 	}

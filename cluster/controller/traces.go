@@ -16,7 +16,7 @@ import (
 
 // How many traces are kept. Nodes report them, and one that lies must not push out those of others.
 // So each instance has a share, and each node has one for instances that do not exist: they may be
-// gone, or made up.
+// gone, or made up. Beyond the total, the tenant or node with the most traces loses its oldest.
 const (
 	keptTraces     = 4096 // of all instances
 	keptOfInstance = 64   // of an instance, from its own node
@@ -28,32 +28,51 @@ type traces struct {
 	mu     sync.Mutex
 	kept   list.List                  // of keptTrace, oldest first
 	shares map[string][]*list.Element // of kept, oldest first, by instance or node
+	owned  map[string]int             // how many of kept each tenant or node has
 }
 
 type keptTrace struct {
+	owner string
 	share string
 	trace payload.Trace
 }
 
 // put adds a trace to a share that holds at most so many.
-func (t *traces) put(share string, most int, one payload.Trace) {
+func (t *traces) put(owner, share string, most int, one payload.Trace) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.shares == nil {
-		t.shares = map[string][]*list.Element{}
+		t.shares, t.owned = map[string][]*list.Element{}, map[string]int{}
 	}
 	switch own := t.shares[share]; {
 	case len(own) >= most:
 		t.forget(own[0])
 	case t.kept.Len() >= keptTraces:
-		t.forget(t.kept.Front())
+		t.forget(t.oldestOfLargest())
 	}
-	t.shares[share] = append(t.shares[share], t.kept.PushBack(keptTrace{share, one}))
+	t.shares[share] = append(t.shares[share], t.kept.PushBack(keptTrace{owner, share, one}))
+	t.owned[owner]++
+}
+
+// oldestOfLargest is the oldest trace of an owner with the most. t.mu is held.
+func (t *traces) oldestOfLargest() *list.Element {
+	most := 0
+	for _, n := range t.owned {
+		most = max(most, n)
+	}
+	oldest := t.kept.Front()
+	for t.owned[oldest.Value.(keptTrace).owner] < most {
+		oldest = oldest.Next()
+	}
+	return oldest
 }
 
 // forget removes the oldest trace of a share. t.mu is held.
 func (t *traces) forget(oldest *list.Element) {
-	share := oldest.Value.(keptTrace).share
+	owner, share := oldest.Value.(keptTrace).owner, oldest.Value.(keptTrace).share
+	if t.owned[owner]--; t.owned[owner] == 0 {
+		delete(t.owned, owner)
+	}
 	if t.shares[share] = t.shares[share][1:]; len(t.shares[share]) == 0 {
 		delete(t.shares, share)
 	}
@@ -83,9 +102,9 @@ func (c *Controller) keepTraces(source ssntp.ID, reported []payload.Trace) {
 		instance, err := state.Instances.Get(c.store.Latest(), one.Instance())
 		switch {
 		case err != nil || instance.Node == "":
-			c.traces.put("node "+node, keptOfNode, one)
+			c.traces.put(node, "node "+node, keptOfNode, one)
 		case instance.Node == node: // other nodes report their own
-			c.traces.put(instance.ID, keptOfInstance, one)
+			c.traces.put(instance.Tenant, instance.ID, keptOfInstance, one)
 		}
 	}
 }

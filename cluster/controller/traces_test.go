@@ -71,7 +71,7 @@ func TestOldTracesAreForgotten(t *testing.T) {
 	var kept traces
 	node, one := ssntp.NewID().String(), ssntp.NewID().String()
 	for generation := range uint64(keptOfInstance + 3) {
-		kept.put(one, keptOfInstance, wayTo(t, node, one, generation))
+		kept.put("green", one, keptOfInstance, wayTo(t, node, one, generation))
 	}
 	found := kept.of(one)
 	if len(found) != keptOfInstance || found[0].Generation() != 3 || found[len(found)-1].Generation() != keptOfInstance+2 {
@@ -79,11 +79,24 @@ func TestOldTracesAreForgotten(t *testing.T) {
 	}
 	for range keptTraces - 1 {
 		other := ssntp.NewID().String()
-		kept.put(other, keptOfInstance, wayTo(t, node, other, 1))
+		kept.put("green", other, keptOfInstance, wayTo(t, node, other, 1))
 	}
 	found = kept.of(one)
 	if kept.kept.Len() != keptTraces || len(found) != 1 || found[0].Generation() != keptOfInstance+2 || len(kept.shares) != keptTraces {
 		t.Errorf("%d are kept in %d shares, and of the first instance %+v", kept.kept.Len(), len(kept.shares), found)
+	}
+}
+
+func TestTracesOfOtherTenantsAreKept(t *testing.T) {
+	var kept traces
+	node, one := ssntp.NewID().String(), ssntp.NewID().String()
+	kept.put("blue", one, keptOfInstance, wayTo(t, node, one, 1))
+	for range keptTraces + 1 {
+		other := ssntp.NewID().String()
+		kept.put("green", other, keptOfInstance, wayTo(t, node, other, 1))
+	}
+	if kept.kept.Len() != keptTraces || len(kept.of(one)) != 1 {
+		t.Errorf("%d are kept, %d of them of the quiet tenant", kept.kept.Len(), len(kept.of(one)))
 	}
 }
 

@@ -96,7 +96,7 @@ func alive(ctx context.Context, db *store.DB) error {
 const uploadReserve = 96 << 20
 
 // halves makes both halves of the controller.
-func (e Environment) halves(db store.Store, authority *certs.Authority, logger *slog.Logger) (both halves, err error) {
+func (e Environment) halves(db *store.DB, authority *certs.Authority, logger *slog.Logger) (both halves, err error) {
 	address, meter := e.Config.Controller.Address, &state.Meter{}
 	if address == "" {
 		logger.Warn("no logs, no commands and no uploaded images: controller.listen names no host, so set controller.address in the cluster file to where nodes reach this controller")
@@ -125,6 +125,7 @@ func (e Environment) halves(db store.Store, authority *certs.Authority, logger *
 		},
 	}}
 	both.env = loop.Env{
+		StoreSize:  db.Size,
 		Logger:     logger,
 		Site:       state.Site{SharedPorts: e.sharesPorts(), Disks: e.Config.Storage.Disks()},
 		Overcommit: e.overcommit(),
@@ -158,7 +159,7 @@ func (e Environment) apiServer(service *controller.Controller, db *store.DB, aut
 		return nil, err
 	}
 	return apiserver.New(apiserver.Config{
-		Controller: service, Certificate: certificate(source), ClientCAs: clients, Admit: revoked.Check, Version: e.Version, Logger: logger, Full: db.Full, Settings: e.shared(),
+		Controller: service, Certificate: certificate(source), ClientCAs: clients, Admit: revoked.Check, Version: e.Version, Logger: logger, Full: db.Full, StoreSize: db.Size, Settings: e.shared(),
 		Snapshot: func(ctx context.Context) (func(io.Writer) error, error) {
 			return backup.Begin(ctx, e.Config.Name, db)
 		},

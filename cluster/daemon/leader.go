@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/replacement"
+	"github.com/ciaocloud/ciao/cluster/controller/storeguard"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/ssntp"
 )
@@ -18,6 +19,7 @@ import (
 // loops are the control loops that the leader runs beside the reconciler.
 var loops = []loop.Func{
 	replacement.Run,
+	storeguard.Run,
 }
 
 // RunLoops runs all control loops until ctx ends or one of them fails.

@@ -17,6 +17,11 @@ groups:
     for: 10m
     labels: {severity: warning}
     annotations: {summary: "a transaction takes {{ $value | humanizeDuration }}: look at the disk of the store"}
+  - alert: CiaoStoreFills
+    expr: ciao_controller_store_bytes / ciao_controller_store_quota_bytes > 0.75
+    for: 5m
+    labels: {severity: warning}
+    annotations: {summary: "{{ $value | humanizePercentage }} of the store is in use"}
   - alert: CiaoSendErrors
     expr: rate(ciao_controller_send_errors_total[5m]) > 0
     for: 5m

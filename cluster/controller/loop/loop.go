@@ -21,6 +21,8 @@ type Env struct {
 	Logger     *slog.Logger
 	Site       state.Site
 	Overcommit cluster.Overcommit
+	// StoreSize is store.DB.Size; nil does not know.
+	StoreSize func() (used, quota int64)
 }
 
 // Func runs a loop. It returns nil when ctx ends; an error ends the controller.
