@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/goccy/go-yaml"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/ciaocloud/ciao/bat"
 )
@@ -40,10 +40,10 @@ func writeTAP(w io.Writer, outcomes []bat.Outcome) error {
 		if o.Status != bat.Failed {
 			continue
 		}
-		block, err := yaml.Marshal(diagnostic{
+		block, err := yaml.Dump(diagnostic{
 			Message: clean(o.Reason), Severity: "fail", Seconds: o.Took.Seconds(), Promised: o.Test.Summary, Expected: o.Test.Expected,
 			Log: clean(strings.Join(o.Log, "\n")),
-		})
+		}, yaml.WithLineWidth(-1), yaml.WithQuotePreference(yaml.QuoteDouble))
 		if err != nil {
 			return fmt.Errorf("write TAP: %w", err)
 		}

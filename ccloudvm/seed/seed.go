@@ -16,9 +16,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/goccy/go-yaml"
 	"github.com/google/renameio/v2"
 	"github.com/kdomanski/iso9660"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/ciaocloud/ciao/templates"
 )
@@ -64,7 +64,7 @@ type Interface struct {
 // Deprecated: set the Interface of the [Seed], for which users can replace the template.
 func DHCP(name, mac string) []byte {
 	// strings always encode
-	text, _ := yaml.Marshal(map[string]any{"version": 2, "ethernets": map[string]any{
+	text, _ := yaml.Dump(map[string]any{"version": 2, "ethernets": map[string]any{
 		name: map[string]any{"match": map[string]any{"macaddress": mac}, "set-name": name, "dhcp4": true},
 	}})
 	return text

@@ -103,6 +103,9 @@ func TestValidate(t *testing.T) {
 		{"upgrade is text", "#cloud-config\npackage_upgrade: maybe\n", "package_upgrade must be true or false"},
 		{"file without path", "#cloud-config\nwrite_files:\n- content: x\n", "write_files[0] has no path"},
 		{"twice", "#cloud-config\nruncmd: []\nruncmd: []\n", "line 3"},
+		{"an empty second document", "#cloud-config\na: 1\n---\n", "line 3, column 1: a second document"},
+		{"a template that was not filled in", "#cloud-config\nhostname: a\nx: {{ b }}\n", "a key must be text"},
+		{"what only PyYAML accepts", "#cloud-config\r\n---\r\nruncmd:\r\n- [wget, -O, -, \"\\ud83e\\udd8a\"]#get\r\n", ""},
 		{"two documents", "#cloud-config\na: 1\n---\nb: 2\n", "a second document"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

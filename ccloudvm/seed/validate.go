@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml"
-	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
 // Problem is one thing wrong with cloud-config, at a place in it.
@@ -29,6 +31,22 @@ func (p *Problem) Error() string {
 func IsCloudConfig(userData []byte) bool {
 	first, _, _ := bytes.Cut(userData, []byte("\n"))
 	return strings.TrimRight(string(first), " \t\r") == "#cloud-config"
+}
+
+// missedHeader is #cloud-config with a typo, or below a comment: cloud-init ignores all of such a
+// file. The other kinds of user data begin with #! or ## template.
+var missedHeader = regexp.MustCompile(`^(?i:#( +cloud[-_ ]?|cloud[_ ]?)config\s|#([ \t].*)?\r?\n\s*(#.*\n\s*)*#cloud-config\s)`)
+
+// ValidateUserData finds mistakes in user data of any kind that would show only inside the guest.
+func ValidateUserData(userData []byte) error {
+	switch {
+	case len(userData) == 0:
+	case IsCloudConfig(userData):
+		return Validate(userData)
+	case !bytes.HasPrefix(userData, []byte("#")), missedHeader.Match(userData):
+		return errors.New("must begin with the line #cloud-config, or be a script that begins with #!")
+	}
+	return nil
 }
 
 // shape is a set of node kinds.
@@ -68,137 +86,154 @@ func shapes() map[string]shape {
 }
 
 // Validate checks cloud-config: it must be YAML, a mapping, and the well-known keys must have their
-// types. The error joins every [*Problem] found.
+// types. The error joins the first twenty of type [*Problem].
 func Validate(cloudConfig []byte) error {
-	file, err := parser.ParseBytes(cloudConfig, 0)
-	if err != nil {
-		return syntax(err)
+	source := lineEnds.Replace(string(cloudConfig))
+	documents, err := parse(source)
+	if problems, ok := errors.AsType[yamlfile.Problems](err); ok {
+		return &Problem{Line: problems[0].Line, Column: problems[0].Column, Text: problems[0].Message()}
 	}
-	if len(file.Docs) == 0 || file.Docs[0].Body == nil {
-		return nil // nothing but comments: an empty configuration
+	var c checker
+	switch {
+	case err != nil:
+		return fmt.Errorf("cloud-config: %w", err)
+	case len(documents) == 0: // nothing but comments
+	case len(documents) > 1:
+		c.add(documents[1].Root(), "", secondDocument)
+	case documents[0].Root().Kind != yaml.MappingNode:
+		c.add(documents[0].Root(), "", "must be a mapping of keys to values")
+	default:
+		c.emptyDocuments(source, documents[0].Root())
+		c.keys(documents[0].Root())
+		c.types(documents[0].Root())
 	}
-	if len(file.Docs) > 1 {
-		return at(file.Docs[1].Body, "", "a second document begins; cloud-config has one")
-	}
-	root, ok := file.Docs[0].Body.(ast.MapNode)
-	if !ok {
-		return at(file.Docs[0].Body, "", "must be a mapping of keys to values")
-	}
-	if err := decodes(cloudConfig); err != nil {
-		return err
-	}
-	return check(root)
+	return errors.Join(c.problems...)
 }
 
-// decodes finds what only decoding finds, such as keys given twice.
-func decodes(b []byte) error {
-	var v map[string]any
-	if err := yaml.Unmarshal(b, &v); err != nil {
-		return syntax(err)
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
+// cloud-init reads with PyYAML, which accepts three things that YAML forbids: a bare dash in a flow
+// collection, as in [wget, -O, -], escaped surrogates, and a comment without a space before it.
+var (
+	bareDash     = regexp.MustCompile(`-([,\]}])`)
+	surrogate    = regexp.MustCompile(`\\u[dD]`)
+	gluedComment = regexp.MustCompile(`(["'\[\]{},])#`)
+)
+
+// parse accepts what cloud-init does. The documents have the right shape, but some text is changed.
+func parse(source string) ([]yamlfile.Document, error) {
+	source = surrogate.ReplaceAllString(bareDash.ReplaceAllString(source, "_$1"), `\u0`)
+	documents, err := yamlfile.Parse(source)
+	if err != nil && gluedComment.MatchString(source) {
+		if spaced, again := yamlfile.Parse(gluedComment.ReplaceAllString(source, "$1 #")); again == nil {
+			return spaced, nil
+		}
 	}
-	return nil
+	return documents, err
 }
 
-func check(root ast.MapNode) error {
-	var errs []error
+const secondDocument = "a second document begins; cloud-config has one"
+
+type checker struct{ problems []error }
+
+func (c *checker) add(n *yaml.Node, field, text string) {
+	if len(c.problems) < yamlfile.MaxProblems {
+		c.problems = append(c.problems, &Problem{Line: n.Line, Column: n.Column, Field: field, Text: text})
+	}
+}
+
+// emptyDocuments reports a line --- after the content: cloud-init refuses even an empty document.
+func (c *checker) emptyDocuments(source string, root *yaml.Node) {
+	for i, line := range strings.Split(source, "\n") {
+		if i >= root.Line && strings.HasPrefix(line+" ", "--- ") {
+			c.add(&yaml.Node{Line: i + 1, Column: 1}, "", secondDocument)
+		}
+	}
+}
+
+// keys reports keys that are not text, and those of which cloud-init would silently keep the last.
+func (c *checker) keys(n *yaml.Node) {
+	lines := map[string]int{}
+	for i, child := range n.Content {
+		c.keys(child)
+		if n.Kind != yaml.MappingNode || i%2 == 1 || child.Kind == yaml.AliasNode {
+			continue
+		}
+		if child.Kind != yaml.ScalarNode {
+			c.add(child, "", "a key must be text: put quotes around text that begins with { or [")
+		} else if first, twice := lines[child.Value]; twice {
+			c.add(child, "", fmt.Sprintf("the key %.100q is given twice; first in line %d", child.Value, first))
+		} else {
+			lines[child.Value] = child.Line
+		}
+	}
+}
+
+func (c *checker) types(root *yaml.Node) {
 	known := shapes()
-	for i := root.MapRange(); i.Next(); {
-		key, value := i.Key().String(), i.Value()
-		want, ok := known[key]
-		if !ok || kind(value) == 0 {
-			continue
-		}
-		if kind(value)&want == 0 {
-			errs = append(errs, at(value, key, "must be "+want.String()))
-			continue
-		}
-		switch key {
-		case "runcmd", "bootcmd":
-			errs = append(errs, checkCommands(key, value)...)
-		case "write_files":
-			errs = append(errs, checkFiles(value)...)
+	for pair := range slices.Chunk(root.Content, 2) {
+		key, value := pair[0].Value, pair[1]
+		switch want := known[key]; {
+		case want == 0 || kind(value) == 0 || pair[0].Style != 0: // quoted keys come from programs
+		case kind(value)&want == 0:
+			c.add(value, key, "must be "+want.String())
+		case key == "runcmd" || key == "bootcmd":
+			c.commands(key, value)
+		case key == "write_files":
+			c.files(value)
 		}
 	}
-	return errors.Join(errs...)
 }
 
-// checkCommands refuses what cloud-init's shellify refuses, which would drop all commands: an item
-// that is neither a line of shell nor a list of words.
-func checkCommands(key string, n ast.Node) (errs []error) {
-	for i, item := range items(n) {
+// commands refuses what cloud-init's shellify refuses, which would drop all commands: an item that
+// is neither a line of shell nor a list of words.
+func (c *checker) commands(key string, n *yaml.Node) {
+	for i, item := range n.Content {
 		field := fmt.Sprintf("%s[%d]", key, i)
 		switch k := kind(item); {
-		case k&(text|list) == 0 && item.Type() != ast.NullType:
-			errs = append(errs, at(item, field, "must be a line of shell or a list of words (quote it if it contains a colon followed by a space)"))
+		case k&(text|list) == 0 && (item.Kind != yaml.ScalarNode || item.ShortTag() != "!!null"):
+			c.add(item, field, "must be a line of shell or a list of words (quote it if it contains a colon followed by a space)")
 		case k == list:
-			for j, word := range items(item) {
+			for j, word := range item.Content {
 				if kind(word)&(text|flag) == 0 {
-					errs = append(errs, at(word, fmt.Sprintf("%s[%d]", field, j), "must be text"))
+					c.add(word, fmt.Sprintf("%s[%d]", field, j), "must be text")
 				}
 			}
 		}
 	}
-	return errs
 }
 
-func checkFiles(n ast.Node) (errs []error) {
-	for i, item := range items(n) {
+func (c *checker) files(n *yaml.Node) {
+	for i, item := range n.Content {
 		field := fmt.Sprintf("write_files[%d]", i)
-		m, ok := item.(ast.MapNode)
-		if !ok {
-			errs = append(errs, at(item, field, "must be a mapping"))
+		if item.Kind != yaml.MappingNode {
+			c.add(item, field, "must be a mapping")
 			continue
 		}
 		found := false
-		for j := m.MapRange(); j.Next(); {
-			found = found || j.Key().String() == "path"
+		for pair := range slices.Chunk(item.Content, 2) {
+			found = found || pair[0].Value == "path"
 		}
 		if !found {
-			errs = append(errs, at(item, field, "has no path"))
+			c.add(item, field, "has no path")
 		}
 	}
-	return errs
 }
 
-func items(n ast.Node) []ast.Node {
-	if s, ok := n.(*ast.SequenceNode); ok {
-		return s.Values
-	}
-	return nil
-}
-
-// kind returns the shape of a node; 0 for null and for what cannot be told without resolving it
-// (aliases).
-func kind(n ast.Node) shape {
-	switch n.Type() {
-	case ast.StringType, ast.LiteralType, ast.IntegerType, ast.FloatType:
-		return text
-	case ast.BoolType:
-		return flag
-	case ast.SequenceType:
+// kind returns the shape of a node. It is 0 for null, and for nodes with an anchor, a tag or an
+// alias, which are left to cloud-init.
+func kind(n *yaml.Node) shape {
+	switch {
+	case n.Anchor != "" || n.Style&yaml.TaggedStyle != 0 || n.Kind == yaml.AliasNode:
+		return 0
+	case n.Kind == yaml.SequenceNode:
 		return list
-	case ast.MappingType, ast.MappingValueType:
+	case n.Kind == yaml.MappingNode:
 		return mapping
+	case n.ShortTag() == "!!null":
+		return 0
+	case n.ShortTag() == "!!bool":
+		return flag
 	}
-	return 0
-}
-
-func at(n ast.Node, field, text string) error {
-	p := &Problem{Line: 1, Column: 1, Field: field, Text: text}
-	if n != nil && n.GetToken() != nil && n.GetToken().Position != nil {
-		p.Line, p.Column = n.GetToken().Position.Line, n.GetToken().Position.Column
-	}
-	return p
-}
-
-func syntax(err error) error {
-	var e yaml.Error
-	if !errors.As(err, &e) {
-		return fmt.Errorf("cloud-config: %w", err)
-	}
-	p := &Problem{Line: 1, Column: 1, Text: e.GetMessage()}
-	if t := e.GetToken(); t != nil && t.Position != nil {
-		p.Line, p.Column = t.Position.Line, t.Position.Column
-	}
-	return p
+	return text
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
@@ -145,7 +145,7 @@ func access(t *testing.T, iso string) guest.Access {
 		"users": []any{map[string]any{"name": "dev", "shell": "/bin/bash", "sudo": "ALL=(ALL) NOPASSWD:ALL",
 			"ssh_authorized_keys": []any{user.PublicLine}}},
 	}
-	text, err := yaml.Marshal(all)
+	text, err := yaml.Dump(all)
 	if err != nil {
 		t.Fatal(err)
 	}
