@@ -171,7 +171,10 @@ const (
 )
 
 func (s WorkloadSpec) validateVolumes(problems *Problems) {
-	problems.AddIf(len(s.Volumes) > MaxVolumesPerInstance, "volumes", "must be at most %d", MaxVolumesPerInstance)
+	if len(s.Volumes) > MaxVolumesPerInstance {
+		problems.Add("volumes", "must be at most %d", MaxVolumesPerInstance)
+		return
+	}
 	for i, v := range s.Volumes {
 		v.validate(fmt.Sprintf("volumes[%d].", i), s.Kind, problems)
 		if slices.ContainsFunc(s.Volumes[:i], func(o VolumeSpec) bool { return o.Target != "" && o.Target == v.Target }) {
@@ -189,6 +192,9 @@ func (v VolumeSpec) validate(at string, kind Kind, problems *Problems) {
 	case v.SizeMiB < 0 || v.SizeMiB > MaxVolumeMiB:
 		problems.Add(at+"size_mib", "must be from 1 to %d", MaxVolumeMiB)
 	}
+	const maxRef = 64 // characters of a name or id in the API
+	problems.AddIf(len(v.Volume) > maxRef, at+"volume", "is too long for the name or id of a volume")
+	problems.AddIf(len(v.Image) > maxRef, at+"image", "is too long for the name or id of an image")
 	v.Storage.Check(at+"storage", problems)
 	problems.AddIf(!v.Storage.Keeps(ContentFor(kind)), at+"storage", "%s keeps disks of VMs; a %s's volumes are on its node", v.Storage, kind)
 	VolumePlace{Target: v.Target, ReadOnly: v.ReadOnly}.Check(at, kind, problems)

@@ -161,7 +161,9 @@ const (
 	MaxMemoryMiB     = 16 << 20
 	MaxDiskMiB       = 1 << 30
 	MaxStopGrace     = Duration(10 * time.Minute)
-	maxHostname      = 253 // hostname(7)
+	MaxDescription   = 1024 // characters
+	MaxEnvironment   = 256  // variables
+	maxHostname      = 253  // hostname(7)
 	maxArguments     = 256
 	maxArgumentBytes = 32 << 10
 )
@@ -195,6 +197,7 @@ func (s WorkloadSpec) WithDefaults() WorkloadSpec {
 // ErrInvalid.
 func (s WorkloadSpec) Validate() error {
 	var problems Problems
+	problems.AddIf(utf8.RuneCountInString(s.Description) > MaxDescription, "description", "must be at most %d characters", MaxDescription)
 	s.validateKind(&problems)
 	s.validateCommand(&problems)
 	s.validateVolumes(&problems)
@@ -235,6 +238,10 @@ func (s WorkloadSpec) validateKind(problems *Problems) {
 
 func (s WorkloadSpec) validateCommand(problems *Problems) {
 	bytes := validateArguments("command", s.Command, problems) + validateArguments("entrypoint", s.Entrypoint, problems)
+	if len(s.Environment) > MaxEnvironment {
+		problems.Add("environment", "must have at most %d variables", MaxEnvironment)
+		return
+	}
 	for name, value := range s.Environment {
 		problems.AddIf(!environmentName.MatchString(name), "environment."+name, "is not the name of an environment variable")
 		bytes += len(name) + len(value)

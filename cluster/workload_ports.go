@@ -84,6 +84,10 @@ func (p PortSpec) Meets(o PortSpec) bool {
 const wayOut = "an external IP leads to all ports of its instance (`ciao attach external-ip`)"
 
 func (s WorkloadSpec) validatePorts(problems *Problems) {
+	if len(s.Ports) > MaxPorts+MaxNamedPorts { // comparing them all would take quadratic time
+		problems.Add("ports", "must be at most %d; %s", MaxPorts+MaxNamedPorts, wayOut)
+		return
+	}
 	chosen, named, others := 0, 0, 0
 	for i, p := range s.Ports {
 		at := fmt.Sprintf("ports[%d].", i)

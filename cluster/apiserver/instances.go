@@ -34,6 +34,7 @@ func (s *Server) registerInstances(to audiences) {
 	const tag = "instances"
 	cases := s.config.Controller
 	handle(s, to.owners, operation("create-instances", http.MethodPost, "/instances", "Create instances of a workload, all or none", tag), s.createInstances)
+	s.registerDryRun(to)
 	handle(s, to.tenants, operation("list-instances", http.MethodGet, "/instances", "List instances", tag), s.listInstances)
 	// owners: "all" must never mean everybody's by omission
 	handle(s, to.owners, operation("delete-instances", http.MethodDelete, "/instances", "Delete all chosen instances", tag), s.deleteInstances)
@@ -51,11 +52,20 @@ func (s *Server) listTraces(ctx context.Context, in *ofTenant) (api.List[api.Tra
 }
 
 func (s *Server) createInstances(ctx context.Context, in *creation[api.CreateInstances]) (api.List[api.Instance], error) {
-	created, err := s.config.Controller.CreateInstances(ctx, scopeOf(ctx), controller.InstanceRequest{
-		Workload: in.Body.Workload, Count: in.Body.Count, Name: in.Body.Name, Labels: in.Body.Labels, SSHKeys: in.Body.SSHKeys, SSHKeyNames: in.Body.SSHKeyNames,
-		Volumes: each(in.Body.Volumes, attachmentOf),
-	})
+	created, err := s.config.Controller.CreateInstances(ctx, scopeOf(ctx), instanceRequestOf(in.Body))
 	return api.List[api.Instance]{Items: each(created, s.instanceOf)}, err
+}
+
+func instanceRequestOf(body api.CreateInstances) controller.InstanceRequest {
+	return controller.InstanceRequest{
+		Workload:    body.Workload,
+		Count:       body.Count,
+		Name:        body.Name,
+		Labels:      body.Labels,
+		SSHKeys:     body.SSHKeys,
+		SSHKeyNames: body.SSHKeyNames,
+		Volumes:     each(body.Volumes, attachmentOf),
+	}
 }
 
 func (s *Server) listInstances(ctx context.Context, in *listInstances) (api.List[api.Instance], error) {

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -44,7 +42,7 @@ func (s *session) apply() *cli.Command {
   END`,
 		Flags: append(wait.flags(),
 			terminal.Repeated(&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "read this `FILE`, or - for standard input; may be repeated"}, &names),
-			&cli.BoolFlag{Name: "dry-run", Destination: &dry, Usage: "change nothing: say what is missing"},
+			&cli.BoolFlag{Name: "dry-run", Destination: &dry, Usage: "run every check and say what is missing, but change nothing"},
 			s.output.FormatFlag()),
 		Before: func(*cli.Context) error { return s.output.Check() },
 		Action: func(run *cli.Context) error {
@@ -53,53 +51,31 @@ func (s *session) apply() *cli.Command {
 			if len(names) == 0 || slices.Contains(names, "") {
 				return terminal.Usage("say which file: -f FILE, or -f - for standard input")
 			}
-			manifest, err := manifestFiles(unique(names), run.App.Reader)
+			files, err := interruptible(run.Context, func() (*config.Files, error) { return readManifests(unique(names), run.App.Reader) })
 			if err != nil {
 				return err
 			}
 			return s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
-				return s.applyManifest(ctx, c, manifest, dry, wait, streams)
+				return s.applyManifest(ctx, c, files, dry, wait, streams)
 			})(run)
 		},
 	}
 }
 
-// titles are those of workloads: a public and a private one may have the same name.
-var titles = map[cluster.Visibility]string{cluster.Private: "workload", cluster.Public: "public workload"}
-
-// manifestFiles makes one manifest of several files, in their order.
-func manifestFiles(names []string, in io.Reader) (all config.Manifest, err error) {
-	from := map[thing]string{}
+// readManifests makes one manifest of several files, in their order.
+func readManifests(names []string, in io.Reader) (files *config.Files, err error) {
+	files = &config.Files{}
 	for _, name := range names {
-		m, err := manifestFile(name, in)
+		if name == "-" {
+			err = files.Read(title(name), in)
+		} else {
+			err = files.Load(name)
+		}
 		if err != nil {
-			return all, err
+			return nil, err
 		}
-		var things []thing
-		for _, w := range m.Workloads {
-			things = append(things, thing{titles[w.Visibility], w.Name})
-		}
-		for _, i := range m.Instances {
-			for _, one := range i.Names() {
-				things = append(things, thing{"instance", one})
-			}
-		}
-		for _, t := range things {
-			if other := from[t]; other != "" {
-				return all, fmt.Errorf("%s: %w: %s %s is in %s, too; leave one of them out", title(name), cluster.ErrInvalid, t.kind, t.name, title(other))
-			}
-			from[t] = name
-		}
-		all.Workloads, all.Instances = append(all.Workloads, m.Workloads...), append(all.Instances, m.Instances...)
 	}
-	return all, nil
-}
-
-func manifestFile(name string, in io.Reader) (config.Manifest, error) {
-	if name == "-" {
-		return config.ReadManifest(title(name), in)
-	}
-	return config.LoadManifest(name)
+	return files, nil
 }
 
 // title is what a file is called in messages.
@@ -110,9 +86,8 @@ func title(name string) string {
 	return name
 }
 
-// applyManifest looks at everything before it changes anything: a file that contradicts what is
-// there changes nothing.
-func (s *session) applyManifest(ctx context.Context, c *client.Client, m config.Manifest, dry bool, wait waitFlags, streams terminal.Streams) error {
+// applyManifest runs every check before it changes anything.
+func (s *session) applyManifest(ctx context.Context, c *client.Client, files *config.Files, dry bool, wait waitFlags, streams terminal.Streams) error {
 	tenant, err := actingTenant(ctx, c, nil) // what others have is not to be compared with
 	if err != nil {
 		return err
@@ -126,8 +101,11 @@ func (s *session) applyManifest(ctx context.Context, c *client.Client, m config.
 	if err != nil {
 		return err
 	}
-	p, err := planOf(m, workloads, instances)
+	p, err := planOf(files, workloads, instances)
 	if err != nil {
+		return err
+	}
+	if err := p.check(ctx, c, streams.Err); err != nil {
 		return err
 	}
 	if !dry {
@@ -143,64 +121,27 @@ func (s *session) applyManifest(ctx context.Context, c *client.Client, m config.
 	return terminal.List(streams.Out, terminal.Output{Format: s.output.Format}, p.results(dry), appliedColumns)
 }
 
-// plan is what a manifest needs of what is there.
-type plan struct {
-	manifest  config.Manifest
-	workloads []api.CreateWorkload  // that are missing
-	requests  []api.CreateInstances // that make the missing instances
-	recipes   map[string]string     // ids of the workloads that were compared or created, by name
-	missing   map[thing]bool
-	names     []string // of the instances, in the order of the file
-	there     []api.Instance
-	created   []api.Instance
-}
-
-type thing struct{ kind, name string }
-
-func planOf(m config.Manifest, workloads []api.Workload, instances []api.Instance) (*plan, error) {
-	p := &plan{manifest: m, recipes: map[string]string{}, missing: map[thing]bool{}}
-	var contradictions []string
-	for _, wanted := range m.Workloads {
-		request := api.NewWorkload(wanted.Name, wanted.Visibility, wanted.Spec)
-		at := slices.IndexFunc(workloads, func(w api.Workload) bool { return w.Name == wanted.Name && w.Visibility == wanted.Visibility })
-		switch {
-		case at >= 0:
-			if fields := differences(request, workloads[at]); fields != nil {
-				contradictions = append(contradictions, fmt.Sprintf("workload %s is there with another %s: a workload does not change, so give this one another name",
-					wanted.Name, strings.Join(fields, ", ")))
-			}
-			// which has the name for its tenant
-			if p.recipes[wanted.Name] == "" || wanted.Visibility == cluster.Private {
-				p.recipes[wanted.Name] = workloads[at].ID
-			}
-		case wanted.Visibility == cluster.Public:
-			contradictions = append(contradictions, fmt.Sprintf("the public workload %s is not there: an operator makes it with `ciao create workload`", wanted.Name))
-		default:
-			p.workloads = append(p.workloads, request)
-			p.missing[thing{"workload", wanted.Name}] = true
-		}
-	}
-	for n, wanted := range m.Instances {
-		contradictions = append(contradictions, p.planInstances(wanted, family(wanted, instances, namedByOthers(m.Instances, n)))...)
-	}
-	if contradictions != nil {
-		return nil, fmt.Errorf("%w: nothing was changed: %s", cluster.ErrConflict, strings.Join(contradictions, "; "))
-	}
-	return p, nil
-}
-
+// carryOut fails only if the cluster has changed since the check, or cannot be reached.
 func (p *plan) carryOut(ctx context.Context, c *client.Client) error {
-	for _, request := range p.workloads {
-		created, err := c.CreateWorkload(ctx, request)
-		if err != nil {
-			return fmt.Errorf("create workload %s: %w", request.Name, overtaken(err, cluster.ErrExists))
+	failed := func(err error, workloads int) error {
+		if workloads+len(p.created) == 0 {
+			return err
 		}
-		p.recipes[request.Name] = created.ID
+		return fmt.Errorf("%w; %s and %s were created before and stay", err, plural(workloads, "workload"), plural(len(p.created), "instance"))
 	}
-	for _, request := range p.requests {
-		created, err := p.createInstances(ctx, c, request)
+	for n, w := range p.workloads {
+		created, err := c.CreateWorkload(ctx, w.request)
 		if err != nil {
-			return fmt.Errorf("create instances of %s: %w", request.Workload, overtaken(err, cluster.ErrExists))
+			err = fmt.Errorf("create workload %s: %w", w.request.Name, overtaken(err, cluster.ErrExists))
+			return failed(p.files.InWorkload(w.entry, "", err), n)
+		}
+		p.recipes[w.request.Name] = created.ID
+	}
+	for _, r := range p.requests {
+		created, err := p.createInstances(ctx, c, r.request)
+		if err != nil {
+			err = fmt.Errorf("create instances of %s: %w", r.request.Workload, overtaken(err, cluster.ErrExists))
+			return failed(p.files.InInstances(r.entry, "", err), len(p.workloads))
 		}
 		p.created = append(p.created, created...)
 	}
@@ -237,7 +178,7 @@ func (p *plan) results(dry bool) (list []applied) {
 		}
 		list = append(list, applied{kind, name, result})
 	}
-	for _, w := range p.manifest.Workloads {
+	for _, w := range p.files.Workloads {
 		if w.Visibility == cluster.Public {
 			list = append(list, applied{"workload", w.Name, "unchanged"})
 			continue
@@ -248,33 +189,4 @@ func (p *plan) results(dry bool) (list []applied) {
 		add("instance", name)
 	}
 	return list
-}
-
-// differences names the fields, as files have them, in which a workload is not as it is wanted: all
-// that a request can say is compared, but for what it was found by.
-func differences(wanted api.CreateWorkload, have api.Workload) (fields []string) {
-	return differing("", reflect.ValueOf(wanted), reflect.ValueOf(have))
-}
-
-// foundBy are the fields by which a workload is found.
-var foundBy = []string{"Name", "Visibility"}
-
-func differing(at string, wanted, have reflect.Value) (fields []string) {
-	for i := range wanted.NumField() {
-		field := wanted.Type().Field(i)
-		if at == "" && slices.Contains(foundBy, field.Name) {
-			continue
-		}
-		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		w, h := wanted.Field(i), have.FieldByName(field.Name)
-		switch kind := w.Kind(); {
-		case kind == reflect.Struct:
-			fields = append(fields, differing(at+name+".", w, h)...)
-		case (kind == reflect.Slice || kind == reflect.Map) && w.Len() == 0 && h.Len() == 0:
-			// nil and empty are the same
-		case !reflect.DeepEqual(w.Interface(), h.Interface()):
-			fields = append(fields, at+name)
-		}
-	}
-	return fields
 }

@@ -14,7 +14,9 @@ import (
 func leaves(at string, v reflect.Value, yield func(name string, field reflect.Value)) {
 	for i := range v.NumField() {
 		name, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("json"), ",")
-		if field := v.Field(i); field.Kind() == reflect.Struct {
+		if field := v.Field(i); v.Type().Field(i).Anonymous {
+			leaves(at, field, yield)
+		} else if field.Kind() == reflect.Struct {
 			leaves(at+name+".", field, yield)
 		} else {
 			yield(at+name, field)

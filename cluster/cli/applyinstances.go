@@ -20,68 +20,84 @@ var numberedName = regexp.MustCompile(`^(-([1-9][0-9]{0,4}))?(?:-r([0-9]{1,6}))?
 
 // placed is an instance with its number among those of an entry of a manifest.
 type placed struct {
-	api.Instance
+	*api.Instance
+	suffix    string // the number as it is in the name; empty for the bare name
 	number    int
 	successor int
 }
 
-// family finds the instances that an entry of a manifest is about, by number. An entry of one
-// instance gives it the entry's name, and an entry of several gives them NAME-1, NAME-2, …. So that
-// another count never adds instances beside those that are there, NAME counts as number 1. What
-// others name in the file is theirs. During an evacuation two instances may stand for one: it is
-// the one that has taken over, or is yet to be taken over from.
-func family(wanted config.Instances, instances []api.Instance, others map[string]bool) []placed {
+// families index the existing instances by the names of the entries that they may belong to.
+type families struct {
+	byStem map[string][]placed
+	entry  map[string]int // that has each name
+}
+
+func familiesOf(entries []config.Instances, instances []api.Instance) families {
+	f := families{byStem: map[string][]placed{}, entry: map[string]int{}}
+	for n, wanted := range entries {
+		for _, name := range wanted.Names() {
+			f.entry[name] = n
+		}
+	}
+	for i := range instances {
+		name := instances[i].Name
+		for end := len(name); end > 0; end = strings.LastIndexByte(name[:end], '-') {
+			parts := numberedName.FindStringSubmatch(name[end:])
+			if parts == nil {
+				break
+			}
+			number, _ := strconv.Atoi(parts[2]) // digits, or nothing
+			successor, _ := strconv.Atoi(parts[3])
+			f.byStem[name[:end]] = append(f.byStem[name[:end]], placed{&instances[i], parts[1], max(1, number), successor})
+		}
+	}
+	return f
+}
+
+// of returns the instances of an entry, by number. An entry of one instance gives it the entry's
+// name, and an entry of several gives them NAME-1, NAME-2, …. NAME counts as number 1, so that
+// another count never adds instances beside existing ones. Names of other entries are theirs.
+// During an evacuation two instances may stand for one; the one in service counts.
+func (f families) of(entry int, stem string) []placed {
 	found := map[string]placed{}
-	for _, instance := range instances {
-		rest, named := strings.CutPrefix(instance.Name, wanted.Name)
-		parts := numberedName.FindStringSubmatch(rest)
-		if !named || parts == nil || others[instance.Name] || instance.Replaces != "" {
+	for _, i := range f.byStem[stem] {
+		if owner, named := f.entry[i.Name]; named && owner != entry || i.Replaces != "" {
 			continue
 		}
-		number, _ := strconv.Atoi(parts[2]) // digits, or nothing
-		successor, _ := strconv.Atoi(parts[3])
-		if before, there := found[parts[1]]; !there || before.successor < successor {
-			found[parts[1]] = placed{instance, max(1, number), successor}
+		if before, there := found[i.suffix]; !there || before.successor < i.successor {
+			found[i.suffix] = i
 		}
 	}
 	return slices.SortedFunc(maps.Values(found), func(a, b placed) int { return cmp.Or(a.number-b.number, cmp.Compare(a.Name, b.Name)) })
 }
 
-// namedByOthers are the names of all entries but one.
-func namedByOthers(entries []config.Instances, entry int) map[string]bool {
-	names := map[string]bool{}
-	for n, other := range entries {
-		if n != entry {
-			for _, name := range other.Names() {
-				names[name] = true
-			}
-		}
-	}
-	return names
-}
-
 // planInstances finds out how many instances of an entry are missing. It asks for all at once if
 // none is there, so that all or none are made, and else for each that is missing.
-func (p *plan) planInstances(wanted config.Instances, there []placed) (contradictions []string) {
+func (p *plan) planInstances(entry int, all families) {
+	wanted := p.files.Instances[entry]
 	var names []string
+	var different []*api.Instance
 	numbers := map[int][]string{}
-	for _, i := range there {
+	for _, i := range all.of(entry, wanted.Name) {
 		if i.State != cluster.Deleting && i.Workload == wanted.Workload && maps.Equal(i.Labels, wanted.Labels) {
 			names = append(names, i.Name)
 			numbers[i.number] = append(numbers[i.number], i.Name)
-			p.there = append(p.there, i.Instance)
-		} else if slices.Contains(wanted.Names(), i.Name) {
-			contradictions = append(contradictions, contradiction(i.Instance))
+			p.there = append(p.there, *i.Instance)
+		} else if _, named := all.entry[i.Name]; named {
+			different = append(different, i.Instance)
 		}
+	}
+	if len(different) > 0 {
+		p.problems = append(p.problems, p.files.InInstances(entry, "", contradiction(different)))
 	}
 	missing := wanted.Count - len(names)
 	if missing < 0 {
-		return append(contradictions, fmt.Sprintf("there are %d instances of %s, and the file wants %d: apply deletes nothing; delete what you do not need (`ciao delete instance %s`), or write count: %d",
-			len(names), wanted.Name, wanted.Count, strings.Join(names[wanted.Count:], " "), len(names)))
+		p.problems = append(p.problems, p.files.InInstances(entry, "count", surplus(wanted, names)))
+		return
 	}
 	request := api.CreateInstances{Workload: wanted.Workload, Name: wanted.Name, Count: wanted.Count, Labels: wanted.Labels}
 	if len(names) == 0 {
-		p.requests = append(p.requests, request)
+		p.requests = append(p.requests, planned[api.CreateInstances]{entry, request})
 	}
 	for n, name := range wanted.Names() {
 		if missing == 0 {
@@ -95,20 +111,33 @@ func (p *plan) planInstances(wanted config.Instances, there []placed) (contradic
 		p.missing[thing{"instance", name}] = true
 		if len(names) > 0 {
 			request.Name, request.Count = name, 1
-			p.requests = append(p.requests, request)
+			p.requests = append(p.requests, planned[api.CreateInstances]{entry, request})
 		}
 	}
 	for _, number := range slices.Sorted(maps.Keys(numbers)) {
 		p.names = append(p.names, numbers[number]...)
 	}
-	return contradictions
 }
 
-// contradiction says why an instance that has a name of the file is not the one that the file
-// wants.
-func contradiction(i api.Instance) string {
-	if i.State == cluster.Deleting {
-		return fmt.Sprintf("instance %s is being deleted: apply the file again when it is gone (`ciao delete instance %s --wait`)", i.Name, i.Name)
+// contradiction says why instances that have names of an entry are not those that it wants.
+func contradiction(different []*api.Instance) error {
+	i, more := different[0], ""
+	if len(different) > 1 {
+		more = fmt.Sprintf(" (%d more of this entry differ, too)", len(different)-1)
 	}
-	return fmt.Sprintf("instance %s is there with another workload or other labels: delete it first", i.Name)
+	if i.State == cluster.Deleting {
+		return conflict("instance %s is being deleted: apply the file again when it is gone (`ciao delete instance %s --wait`)%s", i.Name, i.Name, more)
+	}
+	return conflict("instance %s is there with another workload or other labels: delete it first%s", i.Name, more)
+}
+
+// surplus says which instances exceed the count of their entry.
+func surplus(wanted config.Instances, names []string) error {
+	const shown = 10
+	extra := names[wanted.Count:]
+	if len(extra) > shown {
+		extra = append(extra[:shown:shown], "…", extra[len(extra)-1])
+	}
+	return conflict("there are %d instances of %s, and the file wants %d: apply deletes nothing; delete what you do not need (`ciao delete instance %s`), or write count: %d",
+		len(names), wanted.Name, wanted.Count, strings.Join(extra, " "), len(names))
 }

@@ -166,6 +166,24 @@ func (s *session) as(operator bool, do action) cli.ActionFunc {
 func (s *session) user(do action) cli.ActionFunc     { return s.as(false, do) }
 func (s *session) operator(do action) cli.ActionFunc { return s.as(true, do) }
 
+// interruptible returns when read does, or when ctx ends. Opening and reading a file cannot be
+// cancelled, and a pipe may never end, so read is then left to the end of the process.
+func interruptible[T any](ctx context.Context, read func() (T, error)) (T, error) {
+	var result, none T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		result, err = read()
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return result, err
+	case <-ctx.Done():
+		return none, ctx.Err()
+	}
+}
+
 // work is what a command does for its result.
 type work[T any] func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (T, error)
 

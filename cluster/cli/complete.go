@@ -42,7 +42,7 @@ func (s *session) offer(run *cli.Context, n namer, given []string) {
 	slices.SortFunc(names, byName(func(name string) string { return name }))
 	for _, name := range names {
 		if !slices.Contains(given, name) {
-			fmt.Fprintln(run.App.Writer, name)
+			fmt.Fprintln(run.App.Writer, terminal.Printable(name))
 		}
 	}
 }

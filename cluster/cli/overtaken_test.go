@@ -36,7 +36,7 @@ func intervene(t *testing.T, a *apiservertest.API, change func()) {
 	proxy.Transport = transport
 	var once sync.Once
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet {
+		if r.Method != http.MethodGet && !strings.HasSuffix(r.URL.Path, "/dry-runs") {
 			once.Do(change)
 		}
 		proxy.ServeHTTP(w, r)

@@ -11,16 +11,50 @@ import (
 	"github.com/ciaocloud/ciao/cluster/config"
 )
 
+var onlyWeb = []api.Workload{{Name: "web"}}
+
+func filesOf(entries ...config.Instances) *config.Files {
+	return &config.Files{Manifest: config.Manifest{Instances: entries}}
+}
+
+// Planning allocates in proportion to the entries and the instances, also where it refuses.
+func TestPlanIsLinear(t *testing.T) {
+	const n = 2000
+	var entries []config.Instances
+	var there []api.Instance
+	for i := range n {
+		name := fmt.Sprintf("web-%d", i+1)
+		entries = append(entries, config.Instances{Name: name, Workload: "web", Count: 1})
+		there = append(there, api.Instance{Name: name, Workload: "web"})
+	}
+	for name, test := range map[string]struct {
+		files   *config.Files
+		refused string
+	}{
+		"many entries":    {filesOf(entries...), ""},
+		"a changed label": {filesOf(config.Instances{Name: "web", Workload: "web", Count: n, Labels: map[string]string{"a": "b"}}), "1999 more of this entry"},
+		"a lower count":   {filesOf(config.Instances{Name: "web", Workload: "web", Count: 2}), "web-12 … web-2000`"},
+	} {
+		var err error
+		if allocations := testing.AllocsPerRun(1, func() { _, err = planOf(test.files, onlyWeb, there) }); allocations > 50*n {
+			t.Errorf("%s: %g allocations", name, allocations)
+		}
+		if said := fmt.Sprint(err); (err != nil) != (test.refused != "") || !strings.Contains(said, test.refused) || len(said) > 500 {
+			t.Errorf("%s: %.600s", name, said)
+		}
+	}
+}
+
 // TestPlanIgnoresInstancesBeingDeleted checks that a file is refused while one of its instances is
 // being deleted.
 func TestPlanIgnoresInstancesBeingDeleted(t *testing.T) {
-	manifest := config.Manifest{Instances: []config.Instances{{Name: "back", Workload: "web", Count: 1}}}
+	manifest := filesOf(config.Instances{Name: "back", Workload: "web", Count: 1})
 	there := api.Instance{Name: "back", Workload: "web", State: cluster.Stopped}
-	if _, err := planOf(manifest, nil, []api.Instance{there}); err != nil {
+	if _, err := planOf(manifest, onlyWeb, []api.Instance{there}); err != nil {
 		t.Fatal(err)
 	}
 	there.State = cluster.Deleting
-	_, err := planOf(manifest, nil, []api.Instance{there})
+	_, err := planOf(manifest, onlyWeb, []api.Instance{there})
 	if !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), "instance back is being deleted") {
 		t.Errorf("%v, want a conflict", err)
 	}
@@ -49,7 +83,7 @@ func TestPlanOfAnotherCount(t *testing.T) {
 		"what another entry asks for": {"front-2", 1, "front", "front*1", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			manifest := config.Manifest{Instances: []config.Instances{{Name: "front", Workload: "web", Count: test.count}}}
+			manifest := filesOf(config.Instances{Name: "front", Workload: "web", Count: test.count})
 			if strings.Contains(name, "another entry") {
 				manifest.Instances = append(manifest.Instances, config.Instances{Name: "front-2", Workload: "web", Count: 1})
 				test.wanted += " front-2"
@@ -58,7 +92,7 @@ func TestPlanOfAnotherCount(t *testing.T) {
 			for _, name := range strings.Fields(test.there) {
 				there = append(there, api.Instance{Name: name, Workload: "web", State: cluster.Active})
 			}
-			p, err := planOf(manifest, nil, there)
+			p, err := planOf(manifest, onlyWeb, there)
 			if test.refused != "" {
 				if !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), test.refused) {
 					t.Errorf("%v, want a refusal with %q", err, test.refused)
@@ -69,8 +103,8 @@ func TestPlanOfAnotherCount(t *testing.T) {
 				t.Fatal(err)
 			}
 			var made []string
-			for _, request := range p.requests {
-				made = append(made, fmt.Sprintf("%s*%d", request.Name, request.Count))
+			for _, r := range p.requests {
+				made = append(made, fmt.Sprintf("%s*%d", r.request.Name, r.request.Count))
 			}
 			if got := strings.Join(p.names, " "); got != test.wanted || strings.Join(made, " ") != test.made {
 				t.Errorf("names %s, requests %v; want %s, %s", got, made, test.wanted, test.made)

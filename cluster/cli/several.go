@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -40,8 +39,10 @@ func allThere[T any](ctx context.Context, c *client.Client, n resource, names []
 // unique are the names without those that were given before.
 func unique(names []string) []string {
 	var list []string
+	seen := map[string]bool{}
 	for _, name := range names {
-		if !slices.Contains(list, name) {
+		if !seen[name] {
+			seen[name] = true
 			list = append(list, name)
 		}
 	}

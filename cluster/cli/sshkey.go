@@ -48,7 +48,7 @@ func (s *session) createSSHKey() *cli.Command {
 			if name == "" && !stdin && s.templateIsFile() {
 				name, s.output.Template = s.output.Template, ""
 			}
-			content, err := readKey(name, stdin, streams.In)
+			content, err := interruptible(ctx, func() (string, error) { return readKey(name, stdin, streams.In) })
 			if err != nil {
 				return created, err
 			}

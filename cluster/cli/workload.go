@@ -64,7 +64,7 @@ func (s *session) createWorkload() *cli.Command {
 			}
 			var files []config.Workload
 			for _, name := range unique(args) {
-				file, err := workloadFiles(name, run.App.Reader)
+				file, err := interruptible(run.Context, func() ([]config.Workload, error) { return workloadFiles(name, run.App.Reader) })
 				if err != nil {
 					return err
 				}

@@ -33,8 +33,8 @@ const (
 	APIPort   = 8889
 )
 
-// maxFile bounds what is read of any file, in bytes.
-const maxFile = 1 << 20
+// MaxFile bounds what is read of any file, in bytes.
+const MaxFile = 1 << 20
 
 // Cluster is the cluster file.
 type Cluster struct {
@@ -475,17 +475,17 @@ func load[T any](name string, parse func(name string, data []byte) (T, error)) (
 	return readAll(name, file, parse)
 }
 
-// readAll reads a document to its end, but at most maxFile bytes, because a device has no end, and
+// readAll reads a document to its end, but at most MaxFile bytes, because a device has no end, and
 // parses it.
 func readAll[T any](name string, r io.Reader, parse func(name string, data []byte) (T, error)) (parsed T, err error) {
-	data, err := io.ReadAll(io.LimitReader(r, maxFile+1))
+	data, err := io.ReadAll(io.LimitReader(r, MaxFile+1))
 	switch {
 	case errors.Is(err, syscall.EISDIR):
 		return parsed, fmt.Errorf("%s: %w: it is a folder; name a file", name, cluster.ErrInvalid)
 	case err != nil:
 		return parsed, err
-	case len(data) > maxFile:
-		return parsed, fmt.Errorf("%s: %w: a file of this kind has at most %d bytes", name, cluster.ErrTooLarge, maxFile)
+	case len(data) > MaxFile:
+		return parsed, fmt.Errorf("%s: %w: a file of this kind has at most %d bytes", name, cluster.ErrTooLarge, MaxFile)
 	}
 	return parse(name, data)
 }

@@ -205,7 +205,7 @@ func TestManifests(t *testing.T) {
 
 func TestLoadBoundsTheFile(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "huge.yaml")
-	if err := os.WriteFile(name, make([]byte, maxFile+1), 0o600); err != nil {
+	if err := os.WriteFile(name, make([]byte, MaxFile+1), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Load(name); !errors.Is(err, cluster.ErrTooLarge) {

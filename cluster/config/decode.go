@@ -63,14 +63,14 @@ func locate(name string, places yamlfile.Places, err error) error {
 	if !errors.As(err, &problems) {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	lines := make([]string, len(problems))
-	for i, problem := range problems {
-		lines[i] = problem.Error()
-		if at, found := places.Of(problem.Path); found {
-			lines[i] = at.String() + ": " + problem.Error()
+	lines := make([]string, min(len(problems), yamlfile.MaxProblems+1))
+	for i := range lines {
+		lines[i] = yamlfile.Clip(problems[i].Error())
+		if at, found := places.Of(problems[i].Path); found {
+			lines[i] = at.String() + ": " + lines[i]
 		}
 	}
-	return invalid(name, errors.New(strings.Join(lines, "; ")))
+	return invalid(name, errors.New(yamlfile.List(lines)))
 }
 
 // keepZeros restores zeros that the file has and that defaults replaced. So 0 means 0, or is

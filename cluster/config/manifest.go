@@ -65,64 +65,58 @@ func ReadManifest(name string, r io.Reader) (Manifest, error) {
 // documents. Each is a manifest, a workload, instances, or the output of `ciao show` or `ciao
 // list`.
 func ParseManifest(name string, data []byte) (Manifest, error) {
-	r, err := read(name, data, isWorkload)
-	if err != nil {
-		return Manifest{}, err
-	}
-	return r.Manifest, r.err(name)
+	return new(Files).parse(name, data)
 }
 
 // ParseWorkloads reads the workloads of a file in any form that ParseManifest reads. There must be
 // at least one.
 func ParseWorkloads(name string, data []byte) ([]Workload, error) {
-	r, err := read(name, data, func(document yamlfile.Document) bool { return !isManifest(document) })
+	r, err := new(Files).read(name, data, func(document yamlfile.Document) bool { return !isManifest(document) })
 	if err != nil {
 		return nil, err
 	}
 	for n := range r.Instances {
-		r.instances[n].add(&r.problems, "", "instances are made by `ciao apply -f FILE`, together with the workloads")
+		r.add(r.instances[n], "", "instances are made by `ciao apply -f FILE`, together with the workloads")
 	}
 	if len(r.Workloads)+len(r.Instances) == 0 {
 		return nil, invalid(name, errors.New("the file has no workload"))
 	}
-	return r.Workloads, r.err(name)
+	return r.Workloads, r.err()
 }
 
-// reading is a file that is being read, with the positions of its parts.
+// reading is a file that is being added to Files.
 type reading struct {
-	Manifest
-	workloads, instances []part
-	problems             yamlfile.Problems
+	*Files
+	name     string
+	problems yamlfile.Problems
 }
 
-// part is the position of a workload or of instances in a file.
-type part struct {
-	places yamlfile.Places // of the document
-	path   string          // in it, such as workloads[0]
+// stopped says that there are too many problems to go on.
+func (r *reading) stopped() bool { return len(r.problems) > yamlfile.MaxProblems }
+
+func (r *reading) add(in part, path, text string) {
+	if !r.stopped() {
+		r.problems = append(r.problems, in.problem(path, text))
+	}
 }
 
-func (p part) add(problems *yamlfile.Problems, path, text string) {
-	path = strings.Trim(p.path+"."+path, ".")
-	at, _ := p.places.Of(path)
-	*problems = append(*problems, yamlfile.Problem{Place: at, Path: path, Text: text})
-}
-
-// err returns all problems of the file.
-func (r *reading) err(name string) error {
+// err returns the problems of the file.
+func (r *reading) err() error {
 	if len(r.problems) == 0 {
 		return nil
 	}
-	return invalid(name, r.problems)
+	return invalid(r.name, r.problems)
 }
 
 // read reads all documents of a file. It leaves problems with their values in the result, so that
 // the caller reports them together with others.
-func read(name string, data []byte, workload func(yamlfile.Document) bool) (*reading, error) {
+func (f *Files) read(name string, data []byte, workload func(yamlfile.Document) bool) (*reading, error) {
 	documents, err := parse(name, data)
 	if err != nil {
 		return nil, err
 	}
-	r := &reading{}
+	r := &reading{Files: f, name: name}
+	workloads, instances := len(f.Workloads), len(f.Instances) // of earlier files
 	for _, document := range documents {
 		if others := writtenFor(document); others != "" {
 			return nil, invalid(name, fmt.Errorf("%s: this is a file for %s; `ciao create workload --help` and `ciao apply --help` show what ciao reads", document.Place(), others))
@@ -130,9 +124,17 @@ func read(name string, data []byte, workload func(yamlfile.Document) bool) (*rea
 		r.document(document, workload)
 	}
 	if len(r.problems) > 0 {
-		return nil, r.err(name)
+		return nil, r.err()
 	}
-	r.validate()
+	if f.workloadFiles == nil {
+		f.workloadFiles, f.instanceFiles = map[workloadKey]string{}, map[string]string{}
+	}
+	for n := workloads; n < len(f.Workloads) && !r.stopped(); n++ {
+		r.validateWorkload(f.Workloads[n], f.workloads[n])
+	}
+	for n := instances; n < len(f.Instances) && !r.stopped(); n++ {
+		r.validateInstances(f.Instances[n], f.instances[n])
+	}
 	return r, nil
 }
 
@@ -164,6 +166,7 @@ func isInstances(document yamlfile.Document) bool {
 // whether it is a workload.
 func (r *reading) document(document yamlfile.Document, workload func(yamlfile.Document) bool) {
 	switch {
+	case r.stopped():
 	case document.Has("items"):
 		r.decode(document, &shownList{})
 		for _, item := range document.Items("items") {
@@ -172,23 +175,26 @@ func (r *reading) document(document yamlfile.Document, workload func(yamlfile.Do
 	case document.Has("workload_id"):
 		var file shownInstance
 		places := r.decode(document, &file)
-		r.some(file.Instances, part{places, ""})
+		r.some(file.Instances, part{r.name, places, ""})
 	case isInstances(document):
 		var file Instances
 		places := r.decode(document, &file)
-		r.some(file, part{places, ""})
+		r.some(file, part{r.name, places, ""})
 	case workload(document):
 		var file workloadFile
 		places := r.decode(document, &file)
-		r.workload(file, part{places, ""})
+		r.workload(file, part{r.name, places, ""})
 	default:
 		var file manifestFile
 		places := r.decode(document, &file)
+		if len(r.problems) > 0 {
+			return
+		}
 		for i, w := range file.Workloads {
-			r.workload(w, part{places, fmt.Sprintf("workloads[%d]", i)})
+			r.workload(w, part{r.name, places, fmt.Sprintf("workloads[%d]", i)})
 		}
 		for i, some := range file.Instances {
-			r.some(some, part{places, fmt.Sprintf("instances[%d]", i)})
+			r.some(some, part{r.name, places, fmt.Sprintf("instances[%d]", i)})
 		}
 	}
 }
@@ -214,47 +220,53 @@ func (r *reading) workload(file workloadFile, in part) {
 	r.workloads = append(r.workloads, in)
 }
 
-func (r *reading) validate() {
-	type title struct {
-		name       string
-		visibility cluster.Visibility
+func (r *reading) validateWorkload(w Workload, in part) {
+	problems, _ := w.validate().(cluster.Problems)
+	for _, p := range problems {
+		r.add(in, p.Path, p.Problem)
 	}
-	workloads := map[title]bool{}
-	for n, w := range r.Workloads {
-		own, _ := w.validate().(cluster.Problems)
-		for _, p := range own {
-			r.workloads[n].add(&r.problems, p.Path, p.Problem)
-		}
-		if workloads[title{w.Name, w.Visibility}] {
-			r.workloads[n].add(&r.problems, "name", fmt.Sprintf("%q is the name of another one in this file", w.Name))
-		}
-		workloads[title{w.Name, w.Visibility}] = true
+	key := workloadKey{w.Name, w.Visibility}
+	switch other, taken := r.workloadFiles[key]; {
+	case taken && other == r.name:
+		r.add(in, "name", fmt.Sprintf("%q is the name of another one in this file", w.Name))
+	case taken:
+		r.add(in, "name", fmt.Sprintf("workload %s is in %s, too; leave one of them out", w.Name, other))
 	}
-	names := map[string]bool{}
-	for n, i := range r.Instances {
-		var own cluster.Problems
-		i.validate(names, &own)
-		for _, p := range own {
-			r.instances[n].add(&r.problems, p.Path, p.Problem)
-		}
+	r.workloadFiles[key] = r.name
+}
+
+func (r *reading) validateInstances(i Instances, in part) {
+	var problems cluster.Problems
+	problems.AddIf(i.Workload == "", "workload", "is missing; name a workload of this file, or one that exists")
+	problems.AddLabels("labels", i.Labels)
+	switch {
+	case i.Count < 1 || i.Count > cluster.MaxBatch:
+		problems.Add("count", "must be from 1 to %d", cluster.MaxBatch)
+	case len(r.instanceFiles)+i.Count > MaxFileInstances:
+		problems.Add("count", "this makes more than %d instances in all; apply fewer at a time", MaxFileInstances)
+	default:
+		r.claimNames(i, &problems)
+	}
+	for _, p := range problems {
+		r.add(in, p.Path, p.Problem)
 	}
 }
 
-func (i Instances) validate(taken map[string]bool, problems *cluster.Problems) {
-	problems.AddIf(i.Workload == "", "workload", "is missing; name a workload of this file, or one that exists")
-	if i.Count < 1 || i.Count > cluster.MaxBatch {
-		problems.Add("count", "must be from 1 to %d", cluster.MaxBatch)
-		return
-	}
-	for _, name := range i.Names() {
-		switch {
+func (r *reading) claimNames(i Instances, problems *cluster.Problems) {
+	batch := cluster.Batch{Count: i.Count, Template: cluster.Instance{Name: i.Name}}
+	for n := range i.Count {
+		name := batch.InstanceName(n)
+		switch other, taken := r.instanceFiles[name]; {
 		case !cluster.ValidName(name):
 			problems.Add("name", "%q is not a name; use lower-case letters, digits and hyphens, 63 at most", name)
-			return
-		case taken[name]:
+		case taken && other == r.name:
 			problems.Add("name", "%q is the name of another instance in this file", name)
-			return
+		case taken:
+			problems.Add("name", "instance %s is in %s, too; leave one of them out", name, other)
+		default:
+			r.instanceFiles[name] = r.name
+			continue
 		}
-		taken[name] = true
+		return
 	}
 }

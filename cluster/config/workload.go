@@ -5,7 +5,9 @@ import (
 	"io"
 	"reflect"
 	"slices"
+	"strings"
 
+	"github.com/ciaocloud/ciao/ccloudvm/seed"
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
@@ -122,6 +124,11 @@ func (w Workload) validate() error {
 	problems.AddIf(w.Visibility != cluster.Public && w.Visibility != cluster.Private, "visibility", "%q is not a visibility; use private or public", w.Visibility)
 	if err, ok := w.Spec.Validate().(cluster.Problems); ok {
 		problems = append(problems, err...)
+	}
+	if len(w.Spec.CloudInit) <= cluster.MaxCloudInit {
+		if err := seed.ValidateUserData([]byte(w.Spec.CloudInit)); err != nil {
+			problems.Add("cloud_init", "%s", strings.ReplaceAll(err.Error(), "\n", "; "))
+		}
 	}
 	return problems.Err()
 }

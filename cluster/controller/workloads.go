@@ -1,12 +1,10 @@
 package controller
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
@@ -20,15 +18,21 @@ import (
 
 // CreateWorkload adds a recipe. ErrPermission: a tenant may not make public ones.
 func (c *Controller) CreateWorkload(ctx context.Context, scope string, request WorkloadRequest) (cluster.Workload, error) {
+	workload, err := c.newWorkload(scope, request)
+	if err != nil {
+		return workload, err
+	}
+	return workload, Of(c, state.Workloads).Add(ctx, workload)
+}
+
+// newWorkload validates a request and returns the row for it.
+func (c *Controller) newWorkload(scope string, request WorkloadRequest) (cluster.Workload, error) {
 	workload := cluster.Workload{
 		ID: uuid.NewString(), Name: request.Name, Tenant: scope, Visibility: request.Visibility,
 		Spec: request.Spec.WithDefaults(), Created: time.Now().UTC(),
 	}
 	workload.Visibility = cmp.Or(workload.Visibility, ownVisibility(scope))
-	if err := c.validateWorkload(workload); err != nil {
-		return workload, err
-	}
-	return workload, Of(c, state.Workloads).Add(ctx, workload)
+	return workload, c.validateWorkload(workload)
 }
 
 // ownVisibility is that of what a scope makes, unless it asks for another.
@@ -55,28 +59,13 @@ func (c *Controller) validateWorkload(workload cluster.Workload) error {
 	if err := workload.Spec.Validate(); errors.As(err, &more) {
 		problems = append(problems, more...)
 	}
-	checkCloudInit([]byte(workload.Spec.CloudInit), &problems)
+	if err := seed.ValidateUserData([]byte(workload.Spec.CloudInit)); err != nil {
+		problems.Add("cloud_init", "%s", err)
+	}
 	for k, v := range workload.Spec.Volumes {
 		c.checkStorage(fmt.Sprintf("volumes[%d].storage", k), v.Storage, &problems)
 	}
 	return problems.Err()
-}
-
-// missedHeader is #cloud-config with a slip, or below a comment: cloud-init ignores all of such a
-// file. The other kinds of user data begin with #! or ## template.
-var missedHeader = regexp.MustCompile(`^(?i:#( +cloud[-_ ]?|cloud[_ ]?)config\s|#([ \t].*)?\r?\n\s*(#.*\n\s*)*#cloud-config\s)`)
-
-// checkCloudInit finds mistakes that would show only inside the guest.
-func checkCloudInit(userData []byte, problems *cluster.Problems) {
-	switch {
-	case len(userData) == 0:
-	case seed.IsCloudConfig(userData):
-		if err := seed.Validate(userData); err != nil {
-			problems.Add("cloud_init", "%s", err)
-		}
-	case !bytes.HasPrefix(userData, []byte("#")), missedHeader.Match(userData):
-		problems.Add("cloud_init", "must begin with the line #cloud-config, or be a script that begins with #!")
-	}
 }
 
 // Workloads lists a tenant's own and all public workloads; the operator sees all.

@@ -108,7 +108,7 @@ type counter struct{ bytes int }
 
 func (c *counter) Write(p []byte) (int, error) { c.bytes += len(p); return len(p), nil }
 
-// The memory of a list in YAML does not grow with the list, because items leave as they are encoded.
+// A list in YAML needs the memory of one item, because each is written when it is encoded.
 func TestListInYAMLIsStreamed(t *testing.T) {
 	var out counter
 	var beforeLast int

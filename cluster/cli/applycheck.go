@@ -1,0 +1,74 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/config"
+)
+
+// check has the controller try the plan without storing it. That finds what depends on the cluster:
+// quotas, permissions, images, volumes and ports.
+func (p *plan) check(ctx context.Context, c *client.Client, warnings io.Writer) error {
+	var trial api.DryRun
+	for _, w := range p.workloads {
+		trial.Workloads = append(trial.Workloads, w.request)
+	}
+	requests := combined(p.requests)
+	for _, r := range requests {
+		trial.Instances = append(trial.Instances, r.request)
+	}
+	if len(trial.Workloads)+len(trial.Instances) == 0 {
+		return nil
+	}
+	refusals, err := c.DryRun(ctx, trial)
+	switch {
+	case errors.Is(err, cluster.ErrNotFound): // the route: the tenant was there a moment ago
+		fmt.Fprintln(warnings, "warning: the controller is too old to check quotas, images, volumes and ports in advance")
+		return nil
+	case errors.Is(err, cluster.ErrTooLarge):
+		fmt.Fprintln(warnings, "warning: the files are too large to check quotas, images, volumes and ports in advance")
+		return nil
+	case err != nil:
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	var problems config.Errors
+	for _, refusal := range refusals {
+		problem, n := &refusal.Problem, refusal.Index
+		key := ""
+		if len(problem.Errors) > 0 {
+			key = problem.Errors[0].Path
+		}
+		switch {
+		case refusal.List == api.DryRunWorkloads && n >= 0 && n < len(p.workloads):
+			problems = append(problems, p.files.InWorkload(p.workloads[n].entry, key, overtaken(problem, cluster.ErrExists)))
+		case refusal.List == api.DryRunInstances && n >= 0 && n < len(requests):
+			problems = append(problems, p.files.InInstances(requests[n].entry, key, workloads.hint(ctx, c, "", problem)))
+		default:
+			problems = append(problems, problem)
+		}
+	}
+	return unchanged(problems)
+}
+
+// maxCombined instances fit into the subnets that one request may use, however small they are.
+const maxCombined = 200
+
+// combined joins the requests that fill the gaps of one entry, which keeps the dry run small. The
+// joined request has no name, because the plan has checked the names.
+func combined(requests []planned[api.CreateInstances]) (joined []planned[api.CreateInstances]) {
+	for _, r := range requests {
+		if last := len(joined) - 1; last >= 0 && joined[last].entry == r.entry && joined[last].request.Count < maxCombined {
+			joined[last].request.Name = ""
+			joined[last].request.Count += r.request.Count
+		} else {
+			joined = append(joined, r)
+		}
+	}
+	return joined
+}

@@ -1,0 +1,130 @@
+package cli
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// plan is what must be created so that everything in the files exists.
+type plan struct {
+	files     *config.Files
+	workloads []planned[api.CreateWorkload]
+	requests  []planned[api.CreateInstances]
+	recipes   map[string]string // ids of the workloads that were compared or created, by name
+	missing   map[thing]bool
+	names     []string // of the instances, in the order of the files
+	there     []api.Instance
+	created   []api.Instance
+	problems  config.Errors
+}
+
+// planned is a request, with the index of its entry in the manifest.
+type planned[T any] struct {
+	entry   int
+	request T
+}
+
+type thing struct{ kind, name string }
+
+// planOf compares the files with what exists, in time linear in both.
+func planOf(files *config.Files, workloads []api.Workload, instances []api.Instance) (*plan, error) {
+	p := &plan{files: files, recipes: map[string]string{}, missing: map[thing]bool{}}
+	known := p.planWorkloads(workloads)
+	families := familiesOf(files.Instances, instances)
+	for n, wanted := range files.Instances {
+		if p.problems.Full() {
+			break
+		}
+		if known[wanted.Workload] {
+			p.planInstances(n, families)
+		} else {
+			p.problems = append(p.problems, files.InInstances(n, "workload", noWorkload(wanted.Workload, known)))
+		}
+	}
+	return p, unchanged(p.problems)
+}
+
+// unchanged is the error of an apply that was refused before its first change, or nil.
+func unchanged(problems config.Errors) error {
+	if len(problems) == 0 {
+		return nil
+	}
+	return fmt.Errorf("nothing was changed: %w", problems)
+}
+
+func conflict(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", cluster.ErrConflict, fmt.Sprintf(format, args...))
+}
+
+func noWorkload(ref string, known map[string]bool) error {
+	err := cluster.NotFound("workload", ref)
+	if near := terminal.Nearest(ref, slices.Collect(maps.Keys(known))); len(near) > 0 {
+		return fmt.Errorf("%w; did you mean %s?", err, strings.Join(near, " or "))
+	}
+	return fmt.Errorf("%w; name one of the file, or one that `ciao list workloads` shows", err)
+}
+
+// planWorkloads returns the names and ids by which instances can refer to a workload.
+func (p *plan) planWorkloads(workloads []api.Workload) (known map[string]bool) {
+	known = map[string]bool{}
+	existing := map[thing]api.Workload{}
+	for _, w := range workloads {
+		existing[thing{string(w.Visibility), w.Name}] = w
+		known[w.Name], known[w.ID] = true, true
+	}
+	for n, wanted := range p.files.Workloads {
+		known[wanted.Name] = true
+		request := api.NewWorkload(wanted.Name, wanted.Visibility, wanted.Spec)
+		switch have, exists := existing[thing{string(wanted.Visibility), wanted.Name}]; {
+		case exists:
+			if fields := differences(request, have); fields != nil {
+				p.problems = append(p.problems, p.files.InWorkload(n, fields[0], conflict(
+					"workload %s is there with another %s: a workload does not change, so give this one another name", wanted.Name, strings.Join(fields, ", "))))
+			}
+			// the tenant's own workload hides a public one
+			if p.recipes[wanted.Name] == "" || wanted.Visibility == cluster.Private {
+				p.recipes[wanted.Name] = have.ID
+			}
+		case wanted.Visibility == cluster.Public:
+			p.problems = append(p.problems, p.files.InWorkload(n, "visibility", conflict(
+				"the public workload %s is not there: an operator makes it with `ciao create workload`", wanted.Name)))
+		default:
+			p.workloads = append(p.workloads, planned[api.CreateWorkload]{n, request})
+			p.missing[thing{"workload", wanted.Name}] = true
+			delete(p.recipes, wanted.Name)
+		}
+	}
+	return known
+}
+
+// differences names the keys in which a workload differs from the request, apart from name and
+// visibility.
+func differences(wanted api.CreateWorkload, have api.Workload) (fields []string) {
+	wanted.Name, wanted.Visibility = have.Name, have.Visibility
+	return differing("", reflect.ValueOf(wanted), reflect.ValueOf(have))
+}
+
+func differing(at string, wanted, have reflect.Value) (fields []string) {
+	for _, field := range reflect.VisibleFields(wanted.Type()) {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		w, h := wanted.FieldByIndex(field.Index), have.FieldByName(field.Name)
+		switch kind := w.Kind(); {
+		case field.Anonymous: // its fields follow
+		case kind == reflect.Struct:
+			fields = append(fields, differing(at+name+".", w, h)...)
+		case (kind == reflect.Slice || kind == reflect.Map) && w.Len() == 0 && h.Len() == 0:
+			// nil and empty are the same
+		case !reflect.DeepEqual(w.Interface(), h.Interface()):
+			fields = append(fields, at+name)
+		}
+	}
+	return fields
+}

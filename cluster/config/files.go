@@ -1,0 +1,93 @@
+package config
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/yamlfile"
+)
+
+// MaxFileInstances bounds the instances of the manifests that are read together.
+const MaxFileInstances = 250_000
+
+// Files is the manifest that several files make together. It knows where each part was written, so
+// that later checks can name file and line. The zero value is empty; after an error it is unusable.
+type Files struct {
+	Manifest
+	workloads, instances []part
+
+	// the file that has each name
+	workloadFiles map[workloadKey]string
+	instanceFiles map[string]string
+}
+
+// workloadKey identifies a workload: a public and a private one may have the same name.
+type workloadKey struct {
+	name       string
+	visibility cluster.Visibility
+}
+
+// part is the position of a workload or of instances in a file.
+type part struct {
+	file   string
+	places yamlfile.Places // of the document
+	path   string          // in it, such as workloads[0]
+}
+
+func (p part) problem(path, text string) yamlfile.Problem {
+	path = strings.Trim(p.path+"."+path, ".")
+	at, _ := p.places.Of(path)
+	return yamlfile.Problem{Place: at, Path: path, Text: text}
+}
+
+// Load adds a file, in any form that [ParseManifest] reads.
+func (f *Files) Load(name string) error {
+	_, err := load(name, f.parse)
+	return err
+}
+
+// Read adds a stream; name is used in messages.
+func (f *Files) Read(name string, r io.Reader) error {
+	_, err := readAll(name, r, f.parse)
+	return err
+}
+
+func (f *Files) parse(name string, data []byte) (Manifest, error) {
+	r, err := f.read(name, data, isWorkload)
+	if err != nil {
+		return Manifest{}, err
+	}
+	return f.Manifest, r.err()
+}
+
+// InWorkload prefixes err with the file and line of a key of Workloads[n]. The key may be empty.
+func (f *Files) InWorkload(n int, key string, err error) error { return in(f.workloads, n, key, err) }
+
+// InInstances prefixes err with the file and line of a key of Instances[n]. The key may be empty.
+func (f *Files) InInstances(n int, key string, err error) error { return in(f.instances, n, key, err) }
+
+func in(parts []part, n int, key string, err error) error {
+	if n >= len(parts) {
+		return err // it was not read from a file
+	}
+	return fmt.Errorf("%s: %s: %w", parts[n].file, parts[n].problem(key, "").Place, err)
+}
+
+// Errors are the problems of files that were found after reading. They have the class of the first.
+type Errors []error
+
+// Full says that no further error would be shown.
+func (e Errors) Full() bool { return len(e) > yamlfile.MaxProblems }
+
+func (e Errors) Error() string {
+	messages := make([]string, len(e))
+	for i, err := range e {
+		messages[i] = yamlfile.Clip(err.Error())
+	}
+	return yamlfile.List(messages)
+}
+
+// Unwrap returns the first error.
+func (e Errors) Unwrap() []error { return e[:min(len(e), 1)] }

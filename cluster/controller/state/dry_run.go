@@ -1,0 +1,47 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// A DryRun admits many requests of one tenant in a transaction that will not be committed. [Admit]
+// reads all of the tenant's batches, so each batch is removed again and only counted. That keeps
+// the work linear, but names that two requests share are not found.
+type DryRun struct {
+	Tx                 store.Tx
+	instances, volumes store.Tally // of the removed batches
+}
+
+// Admit returns the error that [Admit] would, after the earlier requests.
+func (d *DryRun) Admit(t Template) error {
+	tenant := t.Instance.Tenant
+	instances, volumes := Instances.Held(d.Tx, tenant), Volumes.Held(d.Tx, tenant)
+	batch, err := Admit(d.Tx, t)
+	if err != nil {
+		return err
+	}
+	err = cmp.Or(
+		Instances.reserving(d.instances).checkGrowth(d.Tx, tenant, instances.Plus(d.instances)),
+		Volumes.reserving(d.volumes).checkGrowth(d.Tx, tenant, volumes.Plus(d.volumes)))
+	if err != nil || slices.ContainsFunc(batch.Template.Spec.Ports, cluster.PortSpec.Named) {
+		return err // a batch with named ports must stay to hold them
+	}
+	d.instances = d.instances.Plus(growth(instances, Instances.Held(d.Tx, tenant)))
+	d.volumes = d.volumes.Plus(growth(volumes, Volumes.Held(d.Tx, tenant)))
+	return Batches.Delete(d.Tx, batch.ID)
+}
+
+// reserving returns a copy of the noun of which every tenant holds that much more.
+func (o *Owned[T]) reserving(more store.Tally) *Owned[T] {
+	copied := *o
+	copied.noun.Reserved = func(r store.Reader, tenant string) store.Tally { return o.noun.Reserved(r, tenant).Plus(more) }
+	return &copied
+}
+
+func growth(before, after store.Tally) store.Tally {
+	return store.Tally{Rows: after.Rows - before.Rows, Bytes: after.Bytes - before.Bytes}
+}
