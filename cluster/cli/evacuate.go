@@ -19,9 +19,9 @@ func (s *session) evacuate() *cli.Command {
 	var lost bool
 	var wait waitFlags
 	return s.output.For(&cli.Command{
-		Name: "evacuate", ArgsUsage: "NODE…", Usage: "Move everything off nodes, and place nothing there until `ciao restore` (operator)",
+		Name: "evacuate", ArgsUsage: "NODE…", Usage: "Restart instances on other nodes, without the files outside their volumes; `ciao restore` ends it (operator)",
 		UsageText: "  ciao evacuate node-1 --wait", BashComplete: s.completeAll(nodes),
-		Flags: append(wait.flags(), &cli.BoolFlag{Name: "lost", Destination: &lost, Usage: "the node is gone for good: start its instances elsewhere without its word"}),
+		Flags: append(wait.flags(), &cli.BoolFlag{Name: "lost", Destination: &lost, Usage: "mark a disconnected node as lost, with its volumes, and start its instances elsewhere"}),
 		Action: s.operator(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			var stay error
 			empty := func(c *client.Client, ctx context.Context, name string) (api.Node, error) {

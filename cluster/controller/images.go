@@ -346,7 +346,8 @@ func (c *Controller) DeleteImage(ctx context.Context, scope, ref string, match .
 		if err != nil {
 			return err
 		}
-		return errors.Join(unusedImage(tx, image), state.Images.Remove(tx, image))
+		event := cluster.Event{Severity: cluster.Info, Tenant: image.Tenant, Reason: "ImageDeleted", Message: "Image " + image.Name + " was deleted."}
+		return errors.Join(unusedImage(tx, image), state.Images.Remove(tx, image), state.PutEvent(tx, event))
 	})
 	if err != nil {
 		return err

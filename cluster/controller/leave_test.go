@@ -232,3 +232,16 @@ func TestEmptyStoreKeepsWhatNodesHave(t *testing.T) {
 		})
 	}
 }
+
+func TestDeletionsLeaveEvents(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.unattachedVolume()
+		require.NoError(t, w.c.DeleteWorkload(w.ctx, w.tenant.ID, "machine"))
+		require.NoError(t, w.c.DeleteImage(w.ctx, w.tenant.ID, "root"))
+		for _, reason := range []string{"Deleted", "WorkloadDeleted", "ImageDeleted"} {
+			if n := w.hasEvent(reason); n != 1 {
+				t.Errorf("%d events %s", n, reason)
+			}
+		}
+	})
+}

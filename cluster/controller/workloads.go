@@ -92,7 +92,8 @@ func (c *Controller) DeleteWorkload(ctx context.Context, scope, ref string, matc
 		if err != nil {
 			return err
 		}
-		return errors.Join(unused(tx, workload), state.Workloads.Remove(tx, workload))
+		event := cluster.Event{Severity: cluster.Info, Tenant: workload.Tenant, Reason: "WorkloadDeleted", Message: "Workload " + workload.Name + " was deleted."}
+		return errors.Join(unused(tx, workload), state.Workloads.Remove(tx, workload), state.PutEvent(tx, event))
 	})
 }
 

@@ -10,8 +10,8 @@ import (
 )
 
 // LocalData lists, for people, the instances in a launcher's directory whose data no other node can
-// replace: stopped ones, VMs with a root disk, and those whose record cannot be read. It only reads,
-// so the launcher may be running.
+// replace: stopped ones, VMs with a root disk, and those whose record cannot be read. It only
+// reads, so the launcher may be running.
 func LocalData(directory string) (items []string, err error) {
 	all := records{InstancesDirectory(directory)}
 	entries, err := os.ReadDir(all.directory)

@@ -29,6 +29,11 @@ func (l *Launcher) restore(ctx context.Context) error {
 			return fmt.Errorf("list the carriers of kind %s: %w", kind, err)
 		}
 	}
+	if len(kept)+len(l.unreadable) == 0 {
+		if err := l.checkNothingRan(carried[cluster.KindContainer]); err != nil {
+			return err
+		}
+	}
 	l.mu.Lock()
 	for _, r := range kept {
 		l.restoreOne(r, carried)
@@ -40,6 +45,18 @@ func (l *Launcher) restore(ctx context.Context) error {
 		}
 	}
 	l.logger.Info("instances found on the node", "records", len(kept))
+	return nil
+}
+
+// checkNothingRan is for a launcher without any record. If the engine has containers that have run,
+// the records are lost or not mounted, and the containers must not be removed as leftovers.
+func (l *Launcher) checkNothingRan(containers map[string]driver.Status) error {
+	for id, status := range containers {
+		if status.Condition == driver.Running || status.Condition == driver.Ended {
+			return fmt.Errorf("%w: %s is empty, but the engine has containers of this node, such as that of instance %s: "+
+				"mount or restore the directory, or remove them with `docker rm -f`", cluster.ErrConflict, l.records.directory, id)
+		}
+	}
 	return nil
 }
 
