@@ -39,7 +39,7 @@ func (d *Driver) prepare(ctx context.Context, c carrier, instance driver.Instanc
 		err = described.identify(v.with(instance.Volumes))
 	}
 	if err == nil && spec.Image == "" {
-		err = furnish(v, described)
+		err = d.furnish(v, described)
 	}
 	if err == nil {
 		v, err = arrangeVolumes(ctx, v, described)

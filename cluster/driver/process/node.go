@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
@@ -57,7 +59,7 @@ func (d *Driver) shared(spec cluster.WorkloadSpec) []string {
 
 // furnish adds what the node's programs expect to the root directory of a process without an image.
 // It replaces nothing.
-func furnish(v view, described description) error {
+func (d *Driver) furnish(v view, described description) error {
 	root, err := os.OpenRoot(v.root)
 	if err != nil {
 		return err
@@ -70,7 +72,7 @@ func furnish(v view, described description) error {
 			problems = append(problems, err)
 		}
 	}
-	for name, file := range packagedDefaults("/") {
+	for name, file := range d.defaults.get() {
 		if v.outside(name) == v.root+name {
 			note(addFile(root, name[1:], file))
 		}
@@ -96,12 +98,13 @@ func addFile(root *os.Root, name string, file packaged) error {
 	if _, err := root.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := root.MkdirAll(path.Dir(name), 0o755); err != nil {
-		return err
-	}
 	unfinished := name + ".ciao-new"
-	_ = root.Remove(unfinished) // left by a crash; O_EXCL reports what matters
-	out, err := root.OpenFile(unfinished, os.O_WRONLY|os.O_CREATE|os.O_EXCL, file.mode)
+	const flags = os.O_WRONLY | os.O_CREATE | os.O_EXCL
+	out, err := root.OpenFile(unfinished, flags, file.mode)
+	if err != nil { // its directory is missing, or a crash left it; the retry reports what matters
+		_, _ = root.MkdirAll(path.Dir(name), 0o755), root.Remove(unfinished)
+		out, err = root.OpenFile(unfinished, flags, file.mode)
+	}
 	if err != nil {
 		return err
 	}
@@ -113,16 +116,38 @@ func addFile(root *os.Root, name string, file packaged) error {
 }
 
 // administration matches the parts of /etc that run the machine, and that no process needs.
+// Leaving them out makes creating a process faster.
 var administration = []string{
-	"X11", "apparmor.d", "apt", "ciao", "cron*", "dpkg", "grub.d", "init.d", "initramfs-tools", "kernel",
-	"logrotate.d", "pam.d", "skel", "sudo*", "sysctl*", "systemd", "udev",
+	"PackageKit", "X11", "adduser.conf", "apparmor*", "apt", "bash_completion*", "ciao", "containerd",
+	"containers", "cron*", "dbus-1", "deluser.conf", "dhcp", "dpkg", "e2scrub.conf", "environment.d",
+	"grub.d", "init.d", "initramfs-tools", "issue*", "kernel", "logcheck", "logrotate*", "modprobe.d",
+	"network", "nftables.conf", "pam.*", "qemu*", "security", "selinux", "sensors*", "skel", "sudo*",
+	"sysctl*", "systemd", "udev", "update-motd.d", "xdg",
+}
+
+const dpkgStatus = "/var/lib/dpkg/status"
+
+// defaultsCache keeps the node's packaged defaults until a package changes.
+type defaultsCache struct {
+	mu    sync.Mutex
+	of    time.Time
+	files map[string]packaged
+}
+
+func (c *defaultsCache) get() map[string]packaged {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if info, err := os.Stat(dpkgStatus); err == nil && !info.ModTime().Equal(c.of) {
+		c.of, c.files = info.ModTime(), packagedDefaults("/")
+	}
+	return c.files
 }
 
 // packagedDefaults reads the world-readable files of /etc that are still as their packages shipped
 // them, by path. They hold nothing of this node. dpkg records their checksums in the field
 // Conffiles (dpkg-query(1)); a node without dpkg has none.
 func packagedDefaults(node string) map[string]packaged {
-	status, _ := os.ReadFile(filepath.Join(node, "var/lib/dpkg/status"))
+	status, _ := os.ReadFile(filepath.Join(node, dpkgStatus))
 	files := map[string]packaged{}
 	for line := range strings.Lines(string(status)) {
 		if !strings.HasPrefix(line, " /etc/") {

@@ -32,6 +32,7 @@ type Driver struct {
 	shim.Carriers
 	config        Config
 	runtime, init string // programs
+	defaults      defaultsCache
 }
 
 var (
