@@ -44,7 +44,8 @@ func (i Instance) Needs() (needs []Feature) {
 		needs = append(needs, FeatureContainerUser)
 	}
 	needs = append(needs, i.Spec.Options.features()...)
-	if i.Image != nil && i.Image.Format == FormatOCIArchive {
+	// With OCI archives, processes also learned to start from those of docker save.
+	if i.Image != nil && (i.Image.Format == FormatOCIArchive || i.Image.Format == FormatDockerArchive && i.Spec.Kind == KindProcess) {
 		needs = append(needs, FeatureOCIArchive)
 	}
 	if i.Subnet != "" {

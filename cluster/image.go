@@ -50,8 +50,8 @@ const (
 	FormatQcow2         ImageFormat = "qcow2"          // a disk for VMs
 	FormatRaw           ImageFormat = "raw"            // a disk for VMs, byte by byte
 	FormatTar           ImageFormat = "tar"            // a file system for containers and processes
-	FormatDockerArchive ImageFormat = "docker-archive" // what docker save writes, for containers
-	FormatOCIArchive    ImageFormat = "oci-archive"    // an OCI image layout in a tar, for containers
+	FormatDockerArchive ImageFormat = "docker-archive" // what docker save writes
+	FormatOCIArchive    ImageFormat = "oci-archive"    // an OCI image layout in a tar
 )
 
 // ImageFormats lists all formats.
@@ -64,10 +64,8 @@ func (f ImageFormat) Suits(kind Kind) bool {
 	switch kind {
 	case KindVM:
 		return f == FormatQcow2 || f == FormatRaw
-	case KindContainer:
+	case KindContainer, KindProcess:
 		return f == FormatTar || f == FormatDockerArchive || f == FormatOCIArchive
-	case KindProcess:
-		return f == FormatTar
 	}
 	return false
 }

@@ -56,8 +56,8 @@ func (s *session) createImage() *cli.Command {
 		Name: "image", ArgsUsage: "NAME", Usage: "Upload an image: a disk of VMs, a file system, or a container image",
 		UsageText: `  ciao create image debian --file debian-12.qcow2 --digest sha256:9f0c…
   docker save web:1 > web.tar && ciao create image web --file web.tar`,
-		Description: `VMs take a qcow2 or raw disk, and processes a tar of a file system. Containers take such a tar, an
-OCI archive, or what docker save writes. The same command resumes an interrupted upload.`,
+		Description: `VMs take a qcow2 or raw disk. Containers and processes take a tar of a file system, an OCI
+archive, or what docker save writes. The same command resumes an interrupted upload.`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "file", Destination: &file, Usage: "`FILE` with the image"},
 			&cli.StringFlag{Name: "visibility", Destination: &visibility, Usage: "`WHOSE` it is: private (default), or public or internal (operator)"},
@@ -192,8 +192,11 @@ func begun(ctx context.Context, c *client.Client, request api.CreateImage, exist
 // uploadAttempts is how often an upload that was cut goes on by itself.
 const uploadAttempts = 5
 
+// checkPolls is for how many seconds an upload waits while the controller checks a large archive.
+const checkPolls = 3600
+
 func uploadRest(ctx context.Context, c *client.Client, image api.Image, file *os.File, shown *progress) (api.Image, error) {
-	for attempt := 1; ; attempt++ {
+	for attempt, checking := 1, 0; ; attempt++ {
 		if _, err := file.Seek(image.Uploaded, io.SeekStart); err != nil {
 			return image, err
 		}
@@ -201,7 +204,9 @@ func uploadRest(ctx context.Context, c *client.Client, image api.Image, file *os
 		if err == nil && uploaded.State == cluster.ImageActive {
 			return uploaded, nil
 		}
-		if err != nil && !errors.Is(err, cluster.ErrUnavailable) && !errors.Is(err, cluster.ErrTimeout) || attempt == uploadAttempts {
+		if errors.Is(err, cluster.ErrConflict) && image.Uploaded == image.Bytes && checking < checkPolls {
+			attempt, checking = 1, checking+1 // the controller is still checking the content
+		} else if err != nil && !errors.Is(err, cluster.ErrUnavailable) && !errors.Is(err, cluster.ErrTimeout) || attempt == uploadAttempts {
 			return image, also(err, ctx.Err())
 		}
 		if err := sleep(ctx, time.Duration(attempt)*time.Second); err != nil {
@@ -212,6 +217,9 @@ func uploadRest(ctx context.Context, c *client.Client, image api.Image, file *os
 		}
 		if image.State == cluster.ImageActive { // the answer alone was lost
 			return image, nil
+		}
+		if checking > 0 && image.Reason != "" && image.Uploaded == 0 {
+			return image, fmt.Errorf("image %q: %w: %s", image.Name, cluster.ErrInvalid, strings.TrimPrefix(image.Reason, cluster.ErrInvalid.Error()+": "))
 		}
 	}
 }

@@ -210,6 +210,7 @@ func FuzzArchive(f *testing.F) {
 		}
 		if err == nil && image != nil {
 			require.NoError(t, image.WriteDocker(t.Context(), io.Discard, "ours:1"))
+			image.WriteFiles(t.Context(), io.Discard) // it must not panic
 		}
 	})
 }

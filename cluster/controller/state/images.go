@@ -31,19 +31,11 @@ func resolveImage(r store.Reader, workload cluster.Workload) (*cluster.ImageCont
 	case image.State != cluster.ImageActive:
 		return nil, fmt.Errorf("workload %q: %w: the content of image %s is not complete; upload the rest of it", workload.Name, cluster.ErrConflict, image.Name)
 	case !image.Format.Suits(workload.Spec.Kind):
-		return nil, fmt.Errorf("workload %q: %w: image %s is %s, from which no %s starts; use one that is %s%s",
-			workload.Name, cluster.ErrInvalid, image.Name, image.Format, workload.Spec.Kind, suitable(workload.Spec.Kind), conversion(image.Format, workload.Spec.Kind))
+		return nil, fmt.Errorf("workload %q: %w: image %s is %s, from which no %s starts; use one that is %s",
+			workload.Name, cluster.ErrInvalid, image.Name, image.Format, workload.Spec.Kind, suitable(workload.Spec.Kind))
 	}
 	content := image.Content()
 	return &content, nil
-}
-
-// conversion says how a container image becomes one for processes.
-func conversion(format cluster.ImageFormat, kind cluster.Kind) string {
-	if kind != cluster.KindProcess || !format.Suits(cluster.KindContainer) {
-		return ""
-	}
-	return fmt.Sprintf("; `podman export $(podman create %s:FILE sh) -o image.tar` converts it", format)
 }
 
 func suitable(kind cluster.Kind) string {

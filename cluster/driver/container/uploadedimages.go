@@ -40,20 +40,12 @@ func (d *Driver) load(uploaded driver.Image, reference string, tell func(string)
 	tell("loading the image into the engine")
 	ctx, cancel := context.WithTimeout(d.life, loadCall)
 	defer cancel()
-	info, err := file.Stat()
+	archive, err := imagearchive.OpenUpload(ctx, file, uploaded.Format)
 	if err != nil {
 		return err
 	}
-	archive, err := imagearchive.Open(ctx, file, info.Size())
-	// Earlier releases took OCI archives for file systems.
-	if uploaded.Format == cluster.FormatTar && (err != nil || archive.Format != cluster.FormatOCIArchive) {
+	if archive == nil {
 		return d.importTar(ctx, file, reference)
-	}
-	if errors.Is(err, imagearchive.ErrNoImage) {
-		return fmt.Errorf("%w: %w; upload it again", cluster.ErrInvalid, err)
-	}
-	if err != nil {
-		return err
 	}
 	return d.loadArchive(ctx, archive, reference)
 }
@@ -74,23 +66,15 @@ func (d *Driver) importTar(ctx context.Context, file io.Reader, reference string
 // loadArchive loads an image under our own name, because the names in its archive could be those
 // of other tenants' images.
 func (d *Driver) loadArchive(ctx context.Context, archive *imagearchive.Image, reference string) error {
-	converted, writing := io.Pipe()
-	done := make(chan error, 1)
-	go func() {
-		err := archive.WriteDocker(ctx, writing, reference)
-		writing.CloseWithError(err)
-		done <- err
-	}()
-	answer, err := d.engine.ImageLoad(ctx, converted)
-	if err == nil {
-		err = readPull(answer.Body, func(string) {})
-		answer.Body.Close()
-	}
-	converted.Close() // an engine that refuses the archive does not read to the end
-	if converting := <-done; errors.Is(converting, cluster.ErrInvalid) {
-		return converting
-	}
-	return unusable(err)
+	write := func(w io.Writer) error { return archive.WriteDocker(ctx, w, reference) }
+	return imagearchive.Pipe(write, func(converted io.Reader) error {
+		answer, err := d.engine.ImageLoad(ctx, converted)
+		if err == nil {
+			defer answer.Body.Close()
+			err = readPull(answer.Body, func(string) {})
+		}
+		return unusable(err)
+	})
 }
 
 // unusable tells an image that the engine cannot use from an engine that does not work.

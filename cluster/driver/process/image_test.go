@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/imagearchive/archivetest"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -80,6 +81,25 @@ func TestImage(t *testing.T) {
 	want := "ls: /usr: No such file or directory\nls: /etc/os-release: No such file or directory\nof the image\n1234\ntenant.test 172.16.5.1\n"
 	if got := n.said(t, instance.ID); got != want {
 		t.Errorf("it said %q, want %q", got, want)
+	}
+}
+
+func TestContainerImage(t *testing.T) {
+	require.Command(t, "busybox")
+	busybox, err := os.ReadFile("/bin/busybox")
+	require.NoError(t, err)
+	n := newNode(t)
+	instance := n.instance(t, "/bin/sh", "-c", "echo /srv/*")
+	instance.Spec.Image, instance.Spec.User, instance.Image = "tools", "1234", image(t, nil)
+	instance.Image.Format = cluster.FormatOCIArchive
+	require.NoError(t, os.WriteFile(instance.Image.Path, archivetest.OCI(t, archivetest.Image{Compression: "gzip", Layers: [][]byte{
+		archivetest.Files{"bin/sh": busybox, "srv/deleted": nil, "srv/kept": nil}.Tar(t),
+		archivetest.Files{"srv/.wh.deleted": nil, "srv/new": nil}.Tar(t),
+	}}), 0o644))
+	n.begin(t, instance)
+	n.becomes(t, instance.ID, driver.Ended)
+	if got := n.said(t, instance.ID); got != "/srv/kept /srv/new\n" {
+		t.Errorf("it said %q", got)
 	}
 }
 

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/imagearchive"
 	"github.com/ciaocloud/ciao/internal/child"
 )
 
@@ -71,11 +73,28 @@ func unpack(ctx context.Context, image driver.Image, root string) error {
 	if !image.Format.Suits(cluster.KindProcess) {
 		return fmt.Errorf("%w: image %s is of format %s; a process needs a tar archive", cluster.ErrInvalid, image.Name, image.Format)
 	}
-	command := exec.CommandContext(ctx, "tar", "--extract", "--preserve-permissions", "--numeric-owner", "--file", image.Path, "--directory", root)
-	defer child.Tie(command)()
+	file, err := os.Open(image.Path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	layered, err := imagearchive.OpenUpload(ctx, file, image.Format)
+	if err != nil {
+		return fmt.Errorf("image %s: %w", image.Name, err)
+	}
 	var words strings.Builder
-	command.Stderr = &words
-	if err := command.Run(); err != nil {
+	extract := func(archive io.Reader) error {
+		command := exec.CommandContext(ctx, "tar", "--extract", "--preserve-permissions", "--numeric-owner", "--file", "-", "--directory", root)
+		defer child.Tie(command)()
+		command.Stdin, command.Stderr = archive, &words
+		return command.Run()
+	}
+	if layered == nil {
+		err = extract(file)
+	} else {
+		err = imagearchive.Pipe(func(w io.Writer) error { return layered.WriteFiles(ctx, w) }, extract)
+	}
+	if err != nil {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
