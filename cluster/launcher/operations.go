@@ -112,14 +112,15 @@ func (j *job) connect(ctx context.Context) error {
 }
 
 // create waits for a free slot. It gives the slot to another instance while it downloads an image
-// or waits for a certificate, because that does not use this node's processors.
+// or waits for a certificate, because that does not use this node's processors, and while it copies
+// files for a volume, because a tenant decides how long that takes.
 func (j *job) create(ctx context.Context) error {
 	if err := j.owner.acquire(ctx); err != nil {
 		return err
 	}
 	tell := func(step, message string) {
 		j.progress(step, message)
-		if step == "pull" || step == "certificate" {
+		if step == "pull" || step == "certificate" || step == "volume" {
 			j.owner.release()
 		} else if err := j.owner.acquire(ctx); err != nil {
 			j.launcher.logger.Debug("start cancelled while it waited for a free slot", "instance", j.record.ID, "error", err)

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Clean deletes every container and network of this node, and what killed engines left of
@@ -71,7 +71,7 @@ func (d *Driver) forestall(ctx context.Context, image, id string) error {
 		if !cerrdefs.IsConflict(err) {
 			return err
 		}
-		if waited := driver.Pause(ctx, 20*time.Millisecond); waited != nil {
+		if waited := wait.Sleep(ctx, 20*time.Millisecond); waited != nil {
 			return fmt.Errorf("instance %s: %w", id, errors.Join(err, waited))
 		}
 	}

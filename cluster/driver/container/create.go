@@ -34,7 +34,7 @@ func (d *Driver) Create(ctx context.Context, instance driver.Instance, progress 
 			return err
 		}
 		progress("create", "making the container")
-		if adopted, err := d.adopt(ctx, instance, network); adopted || err != nil {
+		if adopted, err := d.adopt(ctx, instance, network, progress); adopted || err != nil {
 			return err
 		}
 		from, err := d.sourceOf(ctx, instance, progress)
@@ -64,6 +64,9 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 			return err
 		}
 	}
+	if len(mounts) > 0 || from.isKept {
+		progress("create", "making the container")
+	}
 	host := hostConfig(instance, on)
 	host.Mounts = mounts
 	networks := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{on: endpoint(instance, "")}}
@@ -72,7 +75,7 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 
 // request sends a create to the engine.
 func (d *Driver) request(ctx context.Context, id string, config *container.Config, host *container.HostConfig, networks *network.NetworkingConfig) error {
-	return d.complete(ctx, id, slowCall, func(ctx context.Context) error {
+	return d.complete(ctx, id, d.gate, slowCall, func(ctx context.Context) error {
 		_, err := d.engine.ContainerCreate(ctx, config, host, networks, nil, d.name(id))
 		return err
 	})
@@ -81,8 +84,8 @@ func (d *Driver) request(ctx context.Context, id string, config *container.Confi
 // complete makes a call that creates a container or an image. The engine finishes such a call even
 // if the caller leaves, and shows the result only then. So the call continues without its caller,
 // and the instance's next Create or Delete waits for it.
-func (d *Driver) complete(ctx context.Context, id string, limit time.Duration, call func(context.Context) error) error {
-	leave, err := d.enter(ctx)
+func (d *Driver) complete(ctx context.Context, id string, through gate, limit time.Duration, call func(context.Context) error) error {
+	leave, err := through.enter(ctx)
 	if err != nil {
 		return err
 	}
@@ -119,7 +122,7 @@ func await(ctx context.Context, result <-chan error) error {
 
 // adopt brings the instance's existing container to the wanted generation. If it returns false, a
 // new container is needed: there was none, or the old one could not be used and was removed.
-func (d *Driver) adopt(ctx context.Context, instance driver.Instance, on string) (adopted bool, err error) {
+func (d *Driver) adopt(ctx context.Context, instance driver.Instance, on string, progress func(step, message string)) (adopted bool, err error) {
 	found, known, err := d.inspect(ctx, instance.ID)
 	if err != nil || !known {
 		return false, err
@@ -151,6 +154,7 @@ func (d *Driver) adopt(ctx context.Context, instance driver.Instance, on string)
 		}
 	}
 	if !sameVolumes(found, instance) {
+		progress("volume", "saving the container's files")
 		return false, d.retire(ctx, instance, found)
 	}
 	return true, d.renew(ctx, instance, found, on)

@@ -40,7 +40,8 @@ type Driver struct {
 	engine *client.Client
 	agree  sync.Once
 	agreed atomic.Bool
-	gate   chan struct{} // bounds the calls that create or start a container
+	gate   gate // for calls that create or start a container
+	copies gate // for calls that copy a container's files, so that they never delay a start
 
 	life  context.Context // ends at Close; bounds calls that outlive their callers
 	end   context.CancelFunc
@@ -69,7 +70,8 @@ func New(config Config) (*Driver, error) {
 	}
 	d := &Driver{config: config, log: cmp.Or(config.Log, slog.New(slog.DiscardHandler)), engine: engine, networks: newNetworks()}
 	d.config.Parallel = cmp.Or(config.Parallel, DefaultParallel)
-	d.gate = make(chan struct{}, d.config.Parallel)
+	d.gate = make(gate, d.config.Parallel)
+	d.copies = make(gate, max(1, d.config.Parallel/2))
 	d.life, d.end = context.WithCancel(context.Background())
 	return d, nil
 }
@@ -109,11 +111,13 @@ func (d *Driver) Close() error {
 	return d.engine.Close()
 }
 
-// enter waits for permission to create or start a container.
-func (d *Driver) enter(ctx context.Context) (leave func(), err error) {
+// gate bounds the number of parallel calls.
+type gate chan struct{}
+
+func (g gate) enter(ctx context.Context) (leave func(), err error) {
 	select {
-	case d.gate <- struct{}{}:
-		return func() { <-d.gate }, nil
+	case g <- struct{}{}:
+		return func() { <-g }, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

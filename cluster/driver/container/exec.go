@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/internal/pidfd"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Exec executes a command in the container. If the caller leaves, the command is killed if its
@@ -115,7 +116,7 @@ func (d *Driver) executed(ctx context.Context, execution, doing string) (int, er
 		if !result.Running {
 			return result.ExitCode, nil
 		}
-		if err := driver.Pause(ctx, again); err != nil {
+		if err := wait.Sleep(ctx, again); err != nil {
 			return 0, classify(doing, err)
 		}
 	}
@@ -176,7 +177,7 @@ func (d *Driver) processOf(ctx context.Context, execution string) (*pidfd.Proces
 		case now.Pid > 0 || time.Since(begun) > leaveWait:
 			return nil, nil
 		}
-		if err := driver.Pause(ctx, leaveLook); err != nil {
+		if err := wait.Sleep(ctx, leaveLook); err != nil {
 			return nil, err
 		}
 	}

@@ -23,7 +23,7 @@ import (
 // given configuration. A commit can neither drop layers nor drop a VOLUME, and an import takes its
 // configuration only as Dockerfile lines. So flatten loads an archive in the format of docker save.
 func (d *Driver) flatten(ctx context.Context, instance driver.Instance, found container.InspectResponse, config *container.Config) error {
-	return d.complete(ctx, instance.ID, loadCall, func(ctx context.Context) error {
+	return d.complete(ctx, instance.ID, d.copies, loadCall, func(ctx context.Context) error {
 		// The archive names the layer's size and digest before its content.
 		spool, err := os.CreateTemp(instance.Directory, "layer-")
 		if err != nil {

@@ -107,7 +107,7 @@ func (d *Driver) keep(ctx context.Context, instance driver.Instance, found conta
 	if err != nil || len(parent.RootFS.Layers) >= maxLayers {
 		return d.flatten(ctx, instance, found, config)
 	}
-	return d.complete(ctx, instance.ID, loadCall, func(ctx context.Context) error {
+	return d.complete(ctx, instance.ID, d.copies, loadCall, func(ctx context.Context) error {
 		_, err := d.engine.ContainerCommit(ctx, found.ID, container.CommitOptions{Reference: d.keptImage(instance.ID), Config: config})
 		return err
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Start starts the instance's container. If the container's network was removed, it gets another
@@ -47,7 +47,7 @@ func (d *Driver) start(ctx context.Context, id string) error {
 	if err := d.ready(ctx); err != nil {
 		return err
 	}
-	leave, err := d.enter(ctx)
+	leave, err := d.gate.enter(ctx)
 	if err != nil {
 		return err
 	}
@@ -82,11 +82,11 @@ func (d *Driver) Stop(ctx context.Context, id string, grace time.Duration) error
 	if err := d.ready(ctx); err != nil {
 		return err
 	}
-	wait := seconds(grace)
+	timeout := seconds(grace)
 	ctx, cancel := context.WithTimeout(ctx, grace+slowCall)
 	defer cancel()
 	defer d.seen.asked(id)()
-	err := d.engine.ContainerStop(ctx, d.name(id), container.StopOptions{Timeout: &wait})
+	err := d.engine.ContainerStop(ctx, d.name(id), container.StopOptions{Timeout: &timeout})
 	if cerrdefs.IsNotFound(err) {
 		return nil
 	}
@@ -175,7 +175,7 @@ func (d *Driver) remove(ctx context.Context, instance, containerID string, runni
 		case !cerrdefs.IsConflict(err):
 			return err
 		}
-		if waited := driver.Pause(ctx, 50*time.Millisecond); waited != nil {
+		if waited := wait.Sleep(ctx, 50*time.Millisecond); waited != nil {
 			return errors.Join(err, waited)
 		}
 	}

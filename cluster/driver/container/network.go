@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/container/netplugin"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // spareNetworks is how many unused networks are kept, because the engine takes about 30 ms to make
@@ -320,7 +320,7 @@ func lockDirectory(ctx context.Context, directory string) (unlock func(), err er
 		if err = unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB); err == nil {
 			return func() { unix.Close(fd) }, nil
 		}
-		if failed := driver.Pause(ctx, lockAgain); failed != nil {
+		if failed := wait.Sleep(ctx, lockAgain); failed != nil {
 			unix.Close(fd)
 			return nil, fmt.Errorf("wait for other nodes to make their networks: %w: %w", cluster.ErrUnavailable, failed)
 		}

@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
 	"github.com/ciaocloud/ciao/internal/pidfd"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // An engine that is killed while it starts a container may leave the container's processes running.
@@ -60,7 +60,7 @@ func (d *Driver) endOrphan(ctx context.Context, containerID string) (was bool, e
 		if alone > patience {
 			endBundles(left.bundles)
 		}
-		if err := driver.Pause(ctx, 10*time.Millisecond); err != nil {
+		if err := wait.Sleep(ctx, 10*time.Millisecond); err != nil {
 			return true, fmt.Errorf("an earlier Docker Engine left %s of container %s, which cannot be removed: %w", left, containerID, err)
 		}
 		if left, err = remainsOf(containerID); err != nil {
@@ -113,7 +113,7 @@ func lastingRemains(ctx context.Context, containerID string) (remains, error) {
 	if err != nil || len(left.shims) == 0 || len(left.groups)+len(left.bundles) > 0 {
 		return left, err
 	}
-	if err := driver.Pause(ctx, shimEnd); err != nil {
+	if err := wait.Sleep(ctx, shimEnd); err != nil {
 		return remains{}, err
 	}
 	return remainsOf(containerID)

@@ -59,7 +59,7 @@ func (d *Driver) prepare(ctx context.Context, instance driver.Instance, from sou
 	if err := d.fill(ctx, probe, empty, plan, progress); err != nil || len(unwanted) == 0 {
 		return from.reference, mounts, err
 	}
-	progress("create", "copying the image without its VOLUME "+absolute(unwanted[0]))
+	progress("volume", "copying the image without its VOLUME "+absolute(unwanted[0]))
 	config := keptConfig(probe, keptRecord{Image: d.reference(instance), Volumes: from.kept.Volumes})
 	config.Volumes = maps.Clone(config.Volumes)
 	for _, name := range unwanted {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/events"
 
-	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Delays between attempts to reach the engine.
@@ -73,7 +73,7 @@ func (d *Driver) follow(ctx context.Context, changed chan<- string) {
 			send(ctx, changed, "")
 		}
 		d.log.Debug("the Docker Engine's event stream ended; reconnecting", "error", err, "retry", retry)
-		if driver.Pause(ctx, retry) != nil {
+		if wait.Sleep(ctx, retry) != nil {
 			return
 		}
 		retry = min(2*retry, lastRetry)
