@@ -187,7 +187,7 @@ func (c *Controller) completeImage(ctx context.Context, blobs Blobs, image clust
 				return state.NoSuch("image", image.Name) // deleted meanwhile
 			}
 			apply(&current)
-			return state.Images.Put(tx, current)
+			return state.Images.Update(tx, current)
 		})
 		if err == nil {
 			image = current
@@ -431,8 +431,11 @@ func (c *Controller) SweepImages(ctx context.Context) error {
 		return read(ctx, c, func(r store.Reader) (map[string]bool, error) {
 			inUse := map[string]bool{}
 			for image := range state.Images.All(r) {
-				inUse[image.Digest] = true
-				inUse[image.ID] = image.State == cluster.ImageUploading
+				if image.State == cluster.ImageUploading {
+					inUse[image.ID] = true
+				} else {
+					inUse[image.Digest] = true
+				}
 			}
 			return inUse, nil
 		})

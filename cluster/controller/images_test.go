@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/blob"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/imagearchive/archivetest"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -107,6 +108,35 @@ func TestReplacedImageLeavesNoUpload(t *testing.T) {
 	require.NoError(t, err)
 	if left := blobs.Uploaded(first.ID); left != 0 {
 		t.Errorf("%d bytes are left that no image counts", left)
+	}
+}
+
+func TestArchiveCountsUnpacked(t *testing.T) {
+	c, blobs := withImages(t)
+	tenant, err := c.CreateTenant(t.Context(), TenantRequest{Name: "blue"})
+	require.NoError(t, err)
+	require.NoError(t, c.update(t.Context(), func(tx store.Tx) error {
+		return state.SetAllowances(tx, tenant.ID, map[string]cluster.Limit{"stored_images_mib": 1})
+	}))
+	upload := func(name string) (digest string, err error) {
+		layer := archivetest.Files{name: make([]byte, 700<<10)}.Tar(t)
+		data := archivetest.OCI(t, archivetest.Image{Layers: [][]byte{layer}, Compression: "gzip"})
+		_, err = c.CreateImage(t.Context(), tenant.ID, ImageRequest{Name: name, Bytes: int64(len(data)), Digest: archivetest.Digest(data)})
+		require.NoError(t, err)
+		_, err = c.UploadImage(t.Context(), tenant.ID, name, 0, bytes.NewReader(data))
+		return archivetest.Digest(data), err
+	}
+	_, err = upload("first")
+	require.NoError(t, err)
+	digest, err := upload("second")
+	if !errors.Is(err, cluster.ErrOverQuota) {
+		t.Errorf("%v, want it over the quota", err)
+	}
+	if image, err := c.Image(t.Context(), tenant.ID, "second"); err != nil || image.State != cluster.ImageUploading || image.Reason == "" {
+		t.Errorf("%+v, %v; want it refused", image, err)
+	}
+	if _, err := blobs.Open(digest); !errors.Is(err, cluster.ErrNotFound) {
+		t.Errorf("its content was kept: %v", err)
 	}
 }
 

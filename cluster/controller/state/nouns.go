@@ -85,7 +85,7 @@ var Images = own(Noun[cluster.Image]{
 	Cascade: DeleteWithTenant,
 	Shared:  true,
 	Usage:   func(cluster.Image) cluster.Usage { return cluster.Usage{Images: 1} },
-	Size:    func(i cluster.Image) int64 { return i.Bytes },
+	Size:    cluster.Image.Footprint,
 })
 
 // SSHKeys are copied into the instances that are created with them.
