@@ -362,3 +362,17 @@ func TestFormerNodesAreRevoked(t *testing.T) {
 		})
 	}
 }
+
+// A range that the cluster no longer opens is closed by the next join, although the cluster then
+// sends no list at all.
+func TestJoinClosesRangesAgain(t *testing.T) {
+	m := newMachine(t, apiservertest.New(t))
+	member := m.joins()
+	for _, allowed := range [][]string{{"10.9.0.0/16"}, nil} {
+		member.Settings.Network.Allowed = allowed
+		require.NoError(t, member.Save(m.clusterFile(), underlay))
+		if c, err := config.Load(m.clusterFile()); err != nil || len(c.Network.Allowed) != len(allowed) {
+			t.Errorf("network.allowed is %v, want %v: %v", c.Network.Allowed, allowed, err)
+		}
+	}
+}

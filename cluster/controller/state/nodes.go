@@ -24,7 +24,7 @@ func NodeName(n cluster.Node) string { return cmp.Or(n.Hostname, n.ID) }
 // instance may wait for room.
 func NoOtherNode(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) string {
 	if KeepsDisk(i) {
-		return "it is a stopped VM, and its disk is on this node"
+		return "it is a stopped VM, which keeps its disk here until the node is restored"
 	}
 	movers := moversWith(r, i)
 	refused, order := map[string]int{}, []string(nil)

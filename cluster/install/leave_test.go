@@ -1,0 +1,29 @@
+package install_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/install"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+// A missing cluster file does not mean that an earlier leave has found nothing to lose.
+func TestLeaveWithoutClusterFile(t *testing.T) {
+	require.Root(t)
+	m := install.Machine{Root: t.TempDir()}
+	volume := filepath.Join(m.Root, "var/lib/ciao/launcher/volumes", uuid.NewString())
+	require.NoError(t, errors.Join(os.MkdirAll(volume, 0o700), os.MkdirAll(filepath.Join(m.Root, "etc/ciao/pki"), 0o700)))
+	for _, force := range []bool{false, true} {
+		_, err := m.Leave(t.Context(), force, nil)
+		_, gone := os.Stat(volume)
+		if errors.Is(err, cluster.ErrConflict) == force || (gone != nil) != force {
+			t.Errorf("with force %t: %v; the volume: %v", force, err, gone)
+		}
+	}
+}
