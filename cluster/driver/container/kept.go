@@ -6,16 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/image"
-	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 )
 
 // The engine cannot change the mounts of a container, so the driver replaces the container
@@ -121,8 +120,8 @@ func (d *Driver) syncEngine(ctx context.Context) error {
 	go func() { // syncfs(2) cannot be cancelled
 		var errs error
 		for _, name := range directories {
-			if directory, err := os.Open(name); err == nil { // else it is in another namespace
-				errs = errors.Join(errs, os.NewSyscallError("sync "+name, unix.Syncfs(int(directory.Fd()))), directory.Close())
+			if exists(name) { // else it is in another mount namespace
+				errs = errors.Join(errs, prefill.Flush(name))
 			}
 		}
 		result <- errs

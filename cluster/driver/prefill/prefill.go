@@ -67,12 +67,26 @@ func Fill(volume string, user User, copying func(into string) (found bool, err e
 	if err := admit(into, user); err != nil {
 		return err
 	}
+	if err := Flush(into); err != nil {
+		return err
+	}
 	// os.Rename replaces no directory; the kernel replaces an empty one
 	err = unix.Rename(into, volume)
 	if errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EEXIST) {
 		return nil // somebody has written to it in the meantime
 	}
 	return err
+}
+
+// Flush syncs the file system of a directory, so that copied files survive a power failure. A
+// database assumes that the files it finds are on disk.
+func Flush(directory string) error {
+	file, err := os.Open(directory)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return os.NewSyscallError("sync "+directory, unix.Syncfs(int(file.Fd())))
 }
 
 // removeUnfinished removes what an interrupted Fill left. A program that still copies into it
