@@ -29,6 +29,10 @@ func unknownKeys(config *cloudConfig) (misspelt, others Problems) {
 		if slices.Contains(configKeys, key) || strings.HasPrefix(key, "x-") {
 			continue
 		}
+		if len(misspelt)+len(others) == yamlfile.MaxProblems {
+			others.add(config.at[key], key, "stopped after %d unknown keys, and there are more", yamlfile.MaxProblems)
+			break
+		}
 		// package is short for many
 		alike := slices.DeleteFunc(slices.Clone(configKeys), func(known string) bool { return len(known) > len(key)+4 })
 		near := yamlfile.Nearest(strings.ReplaceAll(key, "-", "_"), alike)

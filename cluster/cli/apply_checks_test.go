@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -81,4 +82,42 @@ func TestReadingIsInterruptible(t *testing.T) {
 		}
 		writer.Close()
 	}
+}
+
+// The dry run removes each batch again to stay linear, and must still count it.
+func TestApplyChecksTheStoredInstances(t *testing.T) {
+	start(t)
+	works(t, "update", "quota", "blue", "stored_instances", "2")
+	name := file(t, "instances:\n- {name: a, workload: busybox}\n- {name: b, workload: busybox}\n- {name: c, workload: busybox}\n")
+	refuses(t, 6, []string{"apply", "-f", name}, "nothing was changed", "line 4", "this would make 3")
+}
+
+// A controller of an earlier release has no dry runs.
+func TestApplyToAnOlderController(t *testing.T) {
+	a := start(t)
+	proxied(t, a, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if strings.HasSuffix(r.URL.Path, "/dry-runs") {
+			next = http.NotFoundHandler()
+		}
+		next.ServeHTTP(w, r)
+	})
+	s := ciao(t, "apply", "-f", file(t, "instances: [{name: a, workload: busybox}]"))
+	if s.code != 0 || !strings.Contains(s.err, "warning: the controller is too old") || !strings.Contains(s.out, "created") {
+		t.Errorf("%+v", s)
+	}
+}
+
+// A tenant that has no watch left can still wait.
+func TestWaitWithoutAWatch(t *testing.T) {
+	a := start(t)
+	works(t, "create", "instance", "busybox", "--name", "a")
+	works(t, "stop", "instance", "a")
+	proxied(t, a, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if strings.HasSuffix(r.URL.Path, "/watch") {
+			http.Error(w, `{"code": "over-quota"}`, http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+	works(t, "wait", "instance", "a", "--for", "stopped")
 }

@@ -41,7 +41,7 @@ func (s *session) evacuate() *cli.Command {
 				if stay != nil && wait.wait {
 					return stay
 				} else if stay != nil {
-					fmt.Fprintln(streams.Err, stay)
+					fmt.Fprintln(streams.Err, terminal.Printable(stay.Error()))
 				}
 				return terminal.ShowAll(streams.Out, s.output, emptied, nodes.showColumns())
 			})

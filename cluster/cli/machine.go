@@ -37,7 +37,7 @@ func initialise() *cli.Command {
 			rootFlag(&machine),
 		},
 		Action: func(run *cli.Context) error {
-			first.Tell = func(sentence string) { fmt.Fprintln(run.App.Writer, sentence) }
+			first.Tell = func(sentence string) { fmt.Fprintln(run.App.Writer, terminal.Printable(sentence)) }
 			address, token, err := machine.Init(run.Context, first)
 			if err != nil {
 				return err

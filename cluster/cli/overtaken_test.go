@@ -22,6 +22,18 @@ import (
 // last look of a command and its first change.
 func intervene(t *testing.T, a *apiservertest.API, change func()) {
 	t.Helper()
+	var once sync.Once
+	proxied(t, a, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if r.Method != http.MethodGet && !strings.HasSuffix(r.URL.Path, "/dry-runs") {
+			once.Do(change)
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// proxied has commands reach the API through a handler.
+func proxied(t *testing.T, a *apiservertest.API, handle func(w http.ResponseWriter, r *http.Request, next http.Handler)) {
+	t.Helper()
 	operator := a.Operator()
 	pair, err := tls.LoadX509KeyPair(operator, operator)
 	if err != nil {
@@ -34,13 +46,7 @@ func intervene(t *testing.T, a *apiservertest.API, change func()) {
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: a.Authority.Pool(), Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS13}}
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: a.Address})
 	proxy.Transport = transport
-	var once sync.Once
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodGet && !strings.HasSuffix(r.URL.Path, "/dry-runs") {
-			once.Do(change)
-		}
-		proxy.ServeHTTP(w, r)
-	}))
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handle(w, r, proxy) }))
 	server.TLS = &tls.Config{Certificates: []tls.Certificate{*own.TLS()}, MinVersion: tls.VersionTLS13}
 	server.StartTLS()
 	t.Cleanup(func() {

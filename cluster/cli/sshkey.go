@@ -112,11 +112,21 @@ func hintCreate(ctx context.Context, c *client.Client, request api.CreateInstanc
 	return workloads.hint(ctx, c, request.Workload, err)
 }
 
+// readStart reads at most limit bytes of a file, because a device has no end.
+func readStart(name string, limit int64) ([]byte, error) {
+	file, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return io.ReadAll(io.LimitReader(file, limit))
+}
+
 // readKeys reads the lines of files with public keys.
 func readKeys(files []string) ([]string, error) {
 	var keys []string
 	for _, name := range files {
-		data, err := os.ReadFile(name)
+		data, err := readStart(name, cluster.MaxSSHKeys*maxKeyFile)
 		if err != nil {
 			return nil, fmt.Errorf("%w: --ssh-key: %w", cluster.ErrInvalid, err)
 		}

@@ -80,6 +80,11 @@ type waiting struct {
 func (w *waiting) run(ctx context.Context) error {
 	for len(w.open) > 0 {
 		err := w.follow(ctx)
+		if errors.Is(err, cluster.ErrOverQuota) { // the tenant has no watch left, so poll
+			if err = w.list(ctx); err == nil && len(w.open) > 0 {
+				wait(ctx, reconnectTo)
+			}
+		}
 		if ctx.Err() != nil && len(w.open) > 0 {
 			return w.late(ctx)
 		}

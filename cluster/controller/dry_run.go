@@ -12,8 +12,12 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// dryRunTimeout bounds the work that one dry run can cause.
-const dryRunTimeout = 25 * time.Second
+// Bounds of the work that one dry run can cause.
+const (
+	maxDryRunRequests  = 50_000
+	maxDryRunInstances = 250_000
+	dryRunTimeout      = 25 * time.Second
+)
 
 // A Refusal is a request of a dry run that would fail.
 type Refusal struct {
@@ -28,6 +32,13 @@ var errDiscard = errors.New("discard the transaction")
 // DryRun returns the refusals that CreateWorkload and then CreateInstances would give for these
 // requests, at most one more than cluster.MaxProblems. It stores nothing.
 func (c *Controller) DryRun(ctx context.Context, tenant string, workloads []WorkloadRequest, instances []InstanceRequest) ([]Refusal, error) {
+	count := 0
+	for _, request := range instances {
+		count += min(max(request.Count, 1), cluster.MaxBatch)
+	}
+	if len(workloads)+len(instances) > maxDryRunRequests || count > maxDryRunInstances {
+		return nil, fmt.Errorf("%w: a dry run has at most %d requests for %d instances; send fewer at a time", cluster.ErrTooLarge, maxDryRunRequests, maxDryRunInstances)
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, dryRunTimeout,
 		fmt.Errorf("%w: the requests could not be checked in %s; send fewer at a time", cluster.ErrTooLarge, dryRunTimeout))
 	defer cancel()

@@ -59,8 +59,10 @@ func (c *Controller) validateWorkload(workload cluster.Workload) error {
 	if err := workload.Spec.Validate(); errors.As(err, &more) {
 		problems = append(problems, more...)
 	}
-	if err := seed.ValidateUserData([]byte(workload.Spec.CloudInit)); err != nil {
-		problems.Add("cloud_init", "%s", err)
+	if len(workload.Spec.CloudInit) <= cluster.MaxCloudInit { // more is refused above
+		if err := seed.ValidateUserData([]byte(workload.Spec.CloudInit)); err != nil {
+			problems.Add("cloud_init", "%s", err)
+		}
 	}
 	for k, v := range workload.Spec.Volumes {
 		c.checkStorage(fmt.Sprintf("volumes[%d].storage", k), v.Storage, &problems)
