@@ -110,7 +110,7 @@ func (c *command) flags() []cli.Flag {
 		&cli.StringFlag{Name: "outside", Destination: &c.outside, Usage: "`HOST:PORT` beyond the cluster that instances must reach by TCP"},
 		&cli.StringFlag{Name: "singlevm", Value: bat.SinglevmDirectory, Destination: &c.directory, Usage: "`DIRECTORY` of the cluster of singlevm"},
 		&cli.BoolFlag{Name: "sweep", Destination: &c.sweep, Usage: "only remove what killed runs left: tenants and workloads named bat-…"},
-		&cli.BoolFlag{Name: "build-images", Destination: &c.build, Usage: "only build and cache the images of the suite programs, from Debian's packages"},
+		&cli.BoolFlag{Name: "build-images", Destination: &c.build, Usage: "only build the images of the suite programs, from Debian's packages"},
 	)
 }
 
