@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
@@ -84,6 +85,27 @@ func TestInterruptedUploadResumes(t *testing.T) {
 	}
 	if got := works(t, "create", "image", "root", "--file", file, "-f", "{{.state}} {{.uploaded}}"); got != "active 2048\n" {
 		t.Errorf("went on to %q", got)
+	}
+}
+
+// The controller still works on an earlier request, which has sent everything.
+func TestUploadWaitsForTheCheck(t *testing.T) {
+	a := start(t)
+	file, digest := rootfs(t)
+	data, err := os.ReadFile(file)
+	require.NoError(t, err)
+	blue := a.Client(a.Tenant(apiservertest.Blue))
+	_, err = blue.CreateImage(t.Context(), api.CreateImage{Name: "root", Bytes: int64(len(data)), Digest: digest})
+	require.NoError(t, err)
+	end, ending := io.Pipe()
+	go blue.UploadImage(t.Context(), "root", 0, io.MultiReader(bytes.NewReader(data), end))
+	for image := (api.Image{}); image.Uploaded < int64(len(data)); {
+		image, err = blue.Image(t.Context(), "root")
+		require.NoError(t, err)
+	}
+	time.AfterFunc(500*time.Millisecond, func() { ending.Close() })
+	if got := works(t, "create", "image", "root", "--file", file, "-f", "{{.state}}"); got != "active\n" {
+		t.Errorf("it ended with %q", got)
 	}
 }
 
