@@ -298,7 +298,7 @@ func (r *Reconciler) volumeOf(v cluster.Volume) payload.Volume {
 // removeVolume removes a volume that no node has, and gives back its quota.
 func removeVolume(tx store.Tx, v cluster.Volume) error {
 	event := cluster.Event{Severity: cluster.Info, Tenant: v.Tenant, Node: v.Node, Reason: "VolumeDeleted", Message: "Volume " + state.VolumeName(v) + " was deleted."}
-	return errors.Join(state.GiveBack(tx, v.Tenant, state.VolumesUsage([]cluster.Volume{v}, 1)), state.Volumes.Delete(tx, v.ID), state.PutEvent(tx, event))
+	return errors.Join(state.Volumes.Remove(tx, v), state.PutEvent(tx, event))
 }
 
 // leaveVolumes detaches the volumes of an instance that is gone, and deletes the ephemeral ones. A
