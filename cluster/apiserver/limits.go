@@ -24,9 +24,12 @@ const (
 	MaxLargeRequests = 64
 	LargeBody        = 64 << 10
 	// MaxReads bounds GET requests, whose answers are built in memory. Further ones wait for up to
-	// readWait.
+	// maxWait.
 	MaxReads = 8
-	readWait = 30 * time.Second
+	// MaxBulkRequests bounds operations that take a body of more than MaxBody, such as dry runs.
+	// Further ones wait like reads.
+	MaxBulkRequests = 2
+	maxWait         = 30 * time.Second
 )
 
 // MaxBody is the most bytes of a request's JSON body.
@@ -50,8 +53,10 @@ func (s *slots) try(key string) (release func()) {
 	return s.take(key, func(free *semaphore.Weighted) bool { return free.TryAcquire(1) })
 }
 
-// wait is like try, but waits in order of arrival until ctx ends.
+// wait is like try, but waits in order of arrival for up to maxWait.
 func (s *slots) wait(ctx context.Context, key string) (release func()) {
+	ctx, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
 	return s.take(key, func(free *semaphore.Weighted) bool { return free.Acquire(ctx, 1) == nil })
 }
 
@@ -85,7 +90,7 @@ func (s *slots) count(key string, change int) *semaphore.Weighted {
 }
 
 // limits count what each tenant has open.
-type limits struct{ requests, watches, large, reads slots }
+type limits struct{ requests, watches, large, reads, bulk slots }
 
 func newLimits() *limits {
 	return &limits{
@@ -93,6 +98,7 @@ func newLimits() *limits {
 		watches:  slots{size: MaxWatches},
 		large:    slots{size: MaxLargeRequests},
 		reads:    slots{size: MaxReads},
+		bulk:     slots{size: MaxBulkRequests},
 	}
 }
 
@@ -135,9 +141,9 @@ func (l *limits) admit(ctx huma.Context, r *http.Request, tenant string) (releas
 	case op.OperationID == "watch":
 		return l.watches.try(tenant), api.ProblemOf(errWatches)
 	case op.Method == http.MethodGet && op.Metadata[streamed] == nil:
-		waiting, cancel := context.WithTimeout(ctx.Context(), readWait)
-		defer cancel()
-		return l.reads.wait(waiting, tenant), tooMany(MaxReads, "unread answers")
+		return l.reads.wait(ctx.Context(), tenant), tooMany(MaxReads, "unread answers")
+	case op.MaxBodyBytes > MaxBody:
+		return l.bulk.wait(ctx.Context(), tenant), tooMany(MaxBulkRequests, "dry runs")
 	case op.Method != http.MethodGet && (r.ContentLength > LargeBody || r.ContentLength < 0):
 		return l.large.try(tenant), tooMany(MaxLargeRequests, "large requests")
 	}

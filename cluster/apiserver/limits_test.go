@@ -73,6 +73,7 @@ func TestRequestsAreBoundedPerTenant(t *testing.T) {
 		"any":             {requests, http.MethodDelete, "/v1/volumes/v", ""},
 		"without a scope": {requests, http.MethodGet, "/v1/tenants", ""},
 		"reads":           {func(l *limits) *slots { return &l.reads }, http.MethodGet, "/v1/workloads", ""},
+		"bulk":            {func(l *limits) *slots { return &l.bulk }, http.MethodPost, "/v1/dry-runs", "{}"},
 		"large":           {func(l *limits) *slots { return &l.large }, http.MethodPost, "/v1/workloads", large},
 	} {
 		t.Run(name, func(t *testing.T) {

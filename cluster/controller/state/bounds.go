@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -34,23 +35,23 @@ type Allowance struct {
 	Used    int64 // MiB are rounded up
 }
 
-// Allowances lists the bounds of all nouns for a tenant. Without such a tenant they are the
-// defaults.
-func Allowances(r store.Reader, tenant string) (all []Allowance) {
-	row, _ := Usages.Get(r, tenant)
-	for _, noun := range nouns {
-		rows, size := noun.allowances(row, noun.Held(r, tenant))
-		all = append(all, rows, size)
-	}
-	return all
+// Allowances lists the bounds of all nouns for a tenant, by name.
+func Allowances(r store.Reader, tenant string) []Allowance {
+	row, _ := Usages.Get(r, tenant) // without one, the defaults hold
+	return listAllowances(row, func(noun AnyOwned) store.Tally { return noun.Held(r, tenant) })
 }
 
-// DefaultAllowances lists the bounds of all nouns for a new tenant.
-func DefaultAllowances() (all []Allowance) {
+// DefaultAllowances lists the bounds of all nouns for a new tenant, by name.
+func DefaultAllowances() []Allowance {
+	return listAllowances(UsageRow{}, func(AnyOwned) store.Tally { return store.Tally{} })
+}
+
+func listAllowances(row UsageRow, held func(AnyOwned) store.Tally) (all []Allowance) {
 	for _, noun := range nouns {
-		rows, size := noun.allowances(UsageRow{}, store.Tally{})
+		rows, size := noun.allowances(row, held(noun))
 		all = append(all, rows, size)
 	}
+	slices.SortFunc(all, func(a, b Allowance) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 
@@ -119,9 +120,9 @@ func (a Allowance) refuse(format string, args ...any) error {
 // raiseBounds is the migration for stores that had no bounds. A tenant that holds more than half of
 // a default gets twice what it holds, so that it can still replace and add to what it has.
 func raiseBounds(_ context.Context, stored *store.RawTables) error {
-	held := make([]map[string]store.Tally, len(nouns))
-	for i, noun := range nouns {
-		held[i] = noun.heldIn(stored)
+	held := map[AnyOwned]map[string]store.Tally{}
+	for _, noun := range nouns {
+		held[noun] = noun.heldIn(stored)
 	}
 	for tenant, text := range stored.All(Usages.Name()) {
 		var row UsageRow
@@ -129,12 +130,9 @@ func raiseBounds(_ context.Context, stored *store.RawTables) error {
 			return fmt.Errorf("usage of tenant %s: %w", tenant, err)
 		}
 		raised := map[string]cluster.Limit{}
-		for i, noun := range nouns {
-			rows, size := noun.allowances(row, held[i][tenant])
-			for _, a := range []Allowance{rows, size} {
-				if a.Used > 1 && !a.Limit.Allows(2*a.Used) { // 1 MiB is any size, rounded up
-					raised[a.Name] = cluster.Limit(2 * a.Used)
-				}
+		for _, a := range listAllowances(row, func(noun AnyOwned) store.Tally { return held[noun][tenant] }) {
+			if a.Used > 1 && !a.Limit.Allows(2*a.Used) { // 1 MiB is any size, rounded up
+				raised[a.Name] = cluster.Limit(2 * a.Used)
 			}
 		}
 		if len(raised) == 0 {

@@ -21,8 +21,8 @@ const (
 
 func blockClaim(first uint16) string { return "ports/" + strconv.Itoa(int(first)) }
 
-// MaxPortBlocks is how many blocks one tenant can get. It gets one more only while it has fewer than
-// portShare times as many as are free, so that it cannot take all.
+// MaxPortBlocks is how many blocks one tenant can get. It gets one more only while it has fewer
+// than portShare times as many as are free, so that it cannot take all.
 const (
 	MaxPortBlocks = (portBlocks*portShare + portShare) / (portShare + 1)
 	portShare     = 4
