@@ -1,0 +1,173 @@
+package cluster_test
+
+import (
+	"flag"
+	"fmt"
+	"go/ast"
+	"go/constant"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/dustin/go-humanize"
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+)
+
+const limitsPage = "../docs/use/limits.md"
+
+var renewLimits = flag.Bool("renew-limits", false, "write the table of "+limitsPage)
+
+// constants reads the constants of the tree's packages from their source, so that the table can
+// show unexported ones.
+type constants struct {
+	t      *testing.T
+	scopes map[string]*types.Scope // by directory
+}
+
+// value is that of a name such as driver/vm.maxOutput, relative to this directory.
+func (c constants) value(name string) constant.Value {
+	c.t.Helper()
+	dot := strings.LastIndex(name, ".")
+	directory := filepath.Clean(name[:dot])
+	if c.scopes[directory] == nil {
+		c.scopes[directory] = c.load(directory)
+	}
+	found, ok := c.scopes[directory].Lookup(name[dot+1:]).(*types.Const)
+	if !ok || found.Val().Kind() == constant.Unknown {
+		c.t.Fatalf("%s is not a constant, or it depends on another package", name)
+	}
+	return found.Val()
+}
+
+func (c constants) load(directory string) *types.Scope {
+	names, _ := filepath.Glob(filepath.Join(directory, "*.go")) // the pattern is valid
+	positions := token.NewFileSet()
+	var files []*ast.File
+	for _, name := range names {
+		if strings.HasSuffix(name, "_test.go") {
+			continue
+		}
+		file, err := parser.ParseFile(positions, name, nil, parser.SkipObjectResolution)
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		files = append(files, file)
+	}
+	// Without an importer there are errors, which leave the package's own constants intact.
+	config := types.Config{IgnoreFuncBodies: true, Error: func(error) {}}
+	checked, _ := config.Check(directory, positions, files, nil)
+	return checked.Scope()
+}
+
+func (c constants) number(name string) int64 {
+	n, _ := constant.Int64Val(constant.ToInt(c.value(name)))
+	return n
+}
+
+func bytesText(n int64) string { return strings.Replace(humanize.IBytes(uint64(n)), ".0 ", " ", 1) }
+
+// limitsTable is the table of the page.
+func limitsTable(c constants) string {
+	var table strings.Builder
+	table.WriteString("| of | what | at most | changed by |\n|---|---|---|---|\n")
+	of := ""
+	row := func(what, limit string, setting ...string) {
+		fmt.Fprintf(&table, "| %s | %s | %s | %s |\n", of, what, limit, strings.Join(setting, ", "))
+		of = ""
+	}
+	count := func(name string) string { return humanize.Comma(c.number(name)) }
+	size := func(name string) string { return bytesText(c.number(name)) }
+
+	of = "a file"
+	row("size", size("config.MaxFile"))
+	row("nesting", count("../internal/yamlfile.MaxDepth")+" levels")
+	row("values in a document, aliases expanded", count("../internal/yamlfile.MaxValues"))
+	row("instances in the files of one `apply`", count("config.MaxFileInstances"))
+
+	of = "a workload"
+	row("description", count(".MaxDescription")+" characters")
+	row("environment variables", count(".MaxEnvironment"))
+	row("`command` and `entrypoint`, each", count(".maxArguments")+" arguments, "+size(".maxArgumentBytes"))
+	row("both, with the environment", bytesText(2*c.number(".maxArgumentBytes")))
+	row("`cloud_init`", size(".MaxCloudInit"))
+	row("SSH keys", count(".MaxSSHKeys")+" of "+size(".maxSSHKey"))
+	row("published ports with a named number", count(".MaxNamedPorts"))
+	row("other published ports", count(".MaxPorts")+", "+count(".MaxChosenPorts")+" of them at the CNCI")
+
+	of = "an instance"
+	row("labels", fmt.Sprintf("%s, with keys of %s and values of %s bytes", count(".MaxLabels"), count(".MaxLabelKey"), count(".MaxLabelValue")))
+	row("vCPUs", count(".MaxVCPUs")+"; a VM "+humanize.Comma(c.number(".maxVMVCPUs")/c.number(".VCPU")))
+	row("memory", bytesText(c.number(".MaxMemoryMiB")<<20))
+	row("volumes", count(".MaxVolumesPerInstance")+" of "+bytesText(c.number(".MaxVolumeMiB")<<20))
+	row("external IPs", count(".MaxExternalIPsPerInstance"))
+	text := func(name string) string { return constant.StringVal(c.value(name)) }
+	row("log of a container", text("driver/container.logFiles")+" files of "+strings.Replace(text("driver/container.logFileSize"), "m", " MB", 1))
+	row("log of a process", "2 files of "+size("driver/process.maxOutput"))
+	row("log of a VM", "2 files of "+size("driver/vm.maxOutput"))
+
+	of = "an image"
+	row("size", size("controller.DefaultMaxImage"), "`controller.max_image_mib`")
+	row("layers of an archive", count("imagearchive.MaxLayers"))
+	row("`VOLUME`s", count("imagearchive.MaxVolumes"))
+	row("labels, environment and other settings", size("imagearchive.MaxSettingsBytes"))
+
+	of = "a request"
+	row("instances", count(".MaxBatch"))
+	row("new and existing subnets that they are spread over", count("controller/state.maxSubnetsPerRequest"))
+	row("JSON body", size("apiserver.MaxBody")+"; of a dry run "+size("api.MaxDryRunBytes"))
+	row("command of `ciao exec`", size("controller.maxCommand"))
+	row("problems that an error lists", count(".MaxProblems"))
+
+	of = "what a tenant stores"
+	bounds := state.DefaultAllowances()
+	for i := 0; i < len(bounds); i += 2 {
+		rows, mib := bounds[i], bounds[i+1]
+		row(rows.Word+"s", humanize.Comma(int64(rows.Default))+", "+bytesText(int64(mib.Default)<<20), "`"+rows.Name+"`", "`"+mib.Name+"`")
+	}
+	events := state.DefaultRetention()
+	row("events; as many for each node, and for the cluster", humanize.Comma(events.Each.Rows)+", "+bytesText(events.Each.Bytes))
+	row("instances with chosen ports or SSH, with `external: shared`", humanize.Comma(state.MaxPortBlocks))
+
+	of = "what a tenant has open at one controller"
+	row("logs, commands and consoles", count("controller.MaxStreams"))
+	row("watches (`--wait`, `--follow` of events, `/v1/watch`)", count("apiserver.MaxWatches"))
+	row("requests", count("apiserver.MaxRequests"))
+	row("requests with a body of more than "+size("apiserver.LargeBody"), count("apiserver.MaxLargeRequests"))
+	row("GET requests other than streams, watches and downloads; further ones wait", count("apiserver.MaxReads"))
+	row("dry runs, which `apply` makes first; further ones wait", count("apiserver.MaxBulkRequests"))
+	row("connections", count("apiserver.MaxConnections"))
+
+	of = "the cluster"
+	row("the embedded store", size("store.DefaultQuotaBytes"), "an external etcd")
+	row("one record in the store", size("store.MaxRowBytes"))
+	row("events", humanize.Comma(events.Total.Rows)+", "+bytesText(events.Total.Bytes))
+	row("traces", count("controller.keptTraces"))
+	return table.String()
+}
+
+func TestLimitsPage(t *testing.T) {
+	const begin, end = "<!-- limits: generated by TestLimitsPage -->\n", "<!-- /limits -->"
+	page, err := os.ReadFile(limitsPage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, rest, _ := strings.Cut(string(page), begin)
+	written, after, found := strings.Cut(rest, end)
+	if !found {
+		t.Fatalf("%s lacks the comments around the table", limitsPage)
+	}
+	table := limitsTable(constants{t, map[string]*types.Scope{}})
+	if *renewLimits {
+		if err := os.WriteFile(limitsPage, []byte(before+begin+table+end+after), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if diff := cmp.Diff(table, written); diff != "" {
+		t.Errorf("go test ./cluster -run TestLimitsPage -renew-limits (-code +page): %s", diff)
+	}
+}
