@@ -277,11 +277,12 @@ func TestStartFirstKeepsVolumes(t *testing.T) {
 				}
 				w.until("it has moved", func() bool { return w.replaced(1, second) })
 				v, start := w.onlyVolume(), starts(second)
-				if start.Instance != original.ID || len(start.Volumes) != 1 || start.Volumes[0].ID != v.ID || !start.Volumes[0].Made {
+				// the VM may stop before its node has created a volume that is being attached
+				if start.Instance != original.ID || len(start.Volumes) != 1 || start.Volumes[0].ID != v.ID || !start.Volumes[0].Made && c.during == nil {
 					t.Errorf("%s starts with %+v, want %s with volume %s", start.Name, start.Volumes, original.Name, v.ID)
 				}
-				if v.State != cluster.VolumeAttached || !w.told("NotReplaced") {
-					t.Errorf("the volume is %s; an event says why it stopped first: %t", v.State, w.told("NotReplaced"))
+				if v = w.untilVolume(v.ID, cluster.VolumeAttached); !v.Made || !w.told("NotReplaced") {
+					t.Errorf("the volume is made: %t; an event says why it stopped first: %t", v.Made, w.told("NotReplaced"))
 				}
 			})
 		})
