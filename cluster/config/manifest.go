@@ -87,12 +87,15 @@ func ParseWorkloads(name string, data []byte) ([]Workload, error) {
 // reading is a file that is being added to Files.
 type reading struct {
 	*Files
-	name     string
-	problems yamlfile.Problems
+	name      string
+	malformed yamlfile.Problems // of keys and types; values are not judged after one
+	problems  yamlfile.Problems // of values
 }
 
 // stopped says that there are too many problems to go on.
-func (r *reading) stopped() bool { return len(r.problems) > yamlfile.MaxProblems }
+func (r *reading) stopped() bool {
+	return max(len(r.malformed), len(r.problems)) > yamlfile.MaxProblems
+}
 
 func (r *reading) add(in part, path, text string) {
 	if !r.stopped() {
@@ -116,24 +119,17 @@ func (f *Files) read(name string, data []byte, workload func(yamlfile.Document) 
 		return nil, err
 	}
 	r := &reading{Files: f, name: name}
-	workloads, instances := len(f.Workloads), len(f.Instances) // of earlier files
+	if f.workloadFiles == nil {
+		f.workloadFiles, f.instanceFiles = map[workloadKey]string{}, map[string]string{}
+	}
 	for _, document := range documents {
 		if others := writtenFor(document); others != "" {
 			return nil, invalid(name, fmt.Errorf("%s: this is a file for %s; `ciao create workload --help` and `ciao apply --help` show what ciao reads", document.Place(), others))
 		}
 		r.document(document, workload)
 	}
-	if len(r.problems) > 0 {
-		return nil, r.err()
-	}
-	if f.workloadFiles == nil {
-		f.workloadFiles, f.instanceFiles = map[workloadKey]string{}, map[string]string{}
-	}
-	for n := workloads; n < len(f.Workloads) && !r.stopped(); n++ {
-		r.validateWorkload(f.Workloads[n], f.workloads[n])
-	}
-	for n := instances; n < len(f.Instances) && !r.stopped(); n++ {
-		r.validateInstances(f.Instances[n], f.instances[n])
+	if len(r.malformed) > 0 {
+		return nil, invalid(name, r.malformed)
 	}
 	return r, nil
 }
@@ -187,9 +183,6 @@ func (r *reading) document(document yamlfile.Document, workload func(yamlfile.Do
 	default:
 		var file manifestFile
 		places := r.decode(document, &file)
-		if len(r.problems) > 0 {
-			return
-		}
 		for i, w := range file.Workloads {
 			r.workload(w, part{r.name, places, fmt.Sprintf("workloads[%d]", i)})
 		}
@@ -203,21 +196,29 @@ func (r *reading) decode(document yamlfile.Document, into any) yamlfile.Places {
 	places, err := document.Decode(into)
 	var found yamlfile.Problems
 	if errors.As(err, &found) {
-		r.problems = append(r.problems, found...)
+		r.malformed = append(r.malformed, found...)
 	}
 	return places
 }
 
 func (r *reading) some(instances Instances, in part) {
+	if len(r.malformed) > 0 || r.stopped() {
+		return
+	}
 	if _, written := in.places[strings.TrimPrefix(in.path+".count", ".")]; !written {
 		instances.Count = 1
 	}
 	r.Instances, r.instances = append(r.Instances, instances), append(r.instances, in)
+	r.validateInstances(instances, in)
 }
 
 func (r *reading) workload(file workloadFile, in part) {
-	r.Workloads = append(r.Workloads, file.workload(strings.TrimPrefix(in.path+".", "."), in.places))
-	r.workloads = append(r.workloads, in)
+	if len(r.malformed) > 0 || r.stopped() {
+		return
+	}
+	w := file.workload(strings.TrimPrefix(in.path+".", "."), in.places)
+	r.Workloads, r.workloads = append(r.Workloads, w), append(r.workloads, in)
+	r.validateWorkload(w, in)
 }
 
 func (r *reading) validateWorkload(w Workload, in part) {

@@ -1,6 +1,9 @@
 package store
 
-import "errors"
+import (
+	"errors"
+	"slices"
+)
 
 // rowID names a row of a DB.
 type rowID struct {
@@ -13,11 +16,12 @@ func (id rowID) path() string { return path(id.table.name, id.key) }
 // transaction is one attempt of an Update: a snapshot, the revisions of the rows that it depends
 // on, and its writes.
 type transaction struct {
-	db     *DB
-	base   *image
-	seen   map[rowID]Revision
-	writes []write
-	at     map[rowID]int // position in writes
+	db      *DB
+	base    *image
+	seen    map[rowID]Revision
+	writes  []write
+	at      map[rowID]int // position in writes
+	written []*tableDef
 	// tables that it wrote to and then read as a whole, as it sees them
 	own  map[*tableDef]*tableImage
 	over bool
@@ -55,20 +59,16 @@ func (tx *transaction) scan(d *tableDef) *tableImage {
 		return own.clone()
 	}
 	base := tx.base.tables[tx.db.number(d)]
-	var own *tableImage
-	for _, w := range tx.writes {
-		if w.table != d {
-			continue
-		}
-		if own == nil {
-			tx.db.mu.Lock()
-			own = base.clone()
-			tx.db.mu.Unlock()
-		}
-		own.set(w.key, w.row)
-	}
-	if own == nil {
+	if !slices.Contains(tx.written, d) {
 		return base
+	}
+	tx.db.mu.Lock()
+	own := base.clone()
+	tx.db.mu.Unlock()
+	for _, w := range tx.writes {
+		if w.table == d {
+			own.set(w.key, w.row)
+		}
 	}
 	tx.own[d] = own
 	return own.clone()
@@ -77,6 +77,9 @@ func (tx *transaction) scan(d *tableDef) *tableImage {
 // last returns the row with the greatest key. It does not copy the table, because a log reads its
 // last row before every write.
 func (tx *transaction) last(d *tableDef) *row {
+	if len(tx.writes) > MaxOperations { // a dry run, for which the loop would be quadratic
+		return tx.scan(d).last()
+	}
 	last := tx.base.tables[tx.db.number(d)].last()
 	for _, w := range tx.writes {
 		switch {
@@ -103,6 +106,9 @@ func (tx *transaction) write(d *tableDef, key string, r *row, raw []byte) error 
 	if i, ok := tx.at[id]; ok {
 		tx.writes[i] = w
 		return nil
+	}
+	if !slices.Contains(tx.written, d) {
+		tx.written = append(tx.written, d)
 	}
 	tx.at[id] = len(tx.writes)
 	tx.writes = append(tx.writes, w)
