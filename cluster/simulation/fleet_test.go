@@ -36,14 +36,14 @@ type fleet struct {
 	rows    *memstore.Memory
 	history *chaostest.History
 
-	hub       *daemon       // the scheduler
+	hub       *process      // the scheduler
 	address   atomic.Value  // its, a string
 	leader    ssntp.ID      // the controller's identity
 	wire      *wire         // the controller's
 	machines  []*machine    // network nodes first
 	mu        sync.Mutex    // guards present
 	present   *presence     // nil while the controller is dead
-	steering  *daemon       // the controller
+	steering  *process      // the controller
 	tolerance time.Duration // how long everything may take to be as wanted
 }
 
@@ -54,22 +54,22 @@ type presence struct {
 	backend *mortal
 }
 
-// daemon is a part that runs.
-type daemon struct {
+// process is a daemon that runs.
+type process struct {
 	cancel context.CancelFunc
 	group  errgroup.Group
 }
 
-func startDaemon(ctx context.Context, parts ...func(context.Context) error) *daemon {
+func startDaemon(ctx context.Context, parts ...func(context.Context) error) *process {
 	ctx, cancel := context.WithCancel(ctx)
-	d := &daemon{cancel: cancel}
+	d := &process{cancel: cancel}
 	for _, run := range parts {
 		d.group.Go(func() error { return run(ctx) })
 	}
 	return d
 }
 
-func (d *daemon) end() error {
+func (d *process) end() error {
 	d.cancel()
 	return d.group.Wait()
 }
@@ -102,7 +102,7 @@ type machine struct {
 	engine   *simulate.Engine
 	driver   driver.Driver
 	agents   *cncis // of a network node
-	launcher *daemon
+	launcher *process
 }
 
 func (m *machine) String() string { return fmt.Sprintf("node-%d", m.number) }
