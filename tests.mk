@@ -94,7 +94,7 @@ test-cluster: build bin/testmachine ## Set a cluster up, have it prove all that 
 
 .PHONY: test-bat
 test-bat: build bin/testmachine test-images ## Run the whole acceptance suite on a cluster of three nodes
-	@$(MACHINE) -run '^TestMachineAcceptance$$' ./bat
+	@$(MACHINE) -parallel 3 -run '^TestMachineAcceptance$$' ./bat
 
 .PHONY: test-machine
 test-machine: build bin/testmachine test-images ## Test clusters: several nodes, bad input, killed daemons, full disks, chaos

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 func (s *session) evacuate() *cli.Command {
@@ -94,7 +95,7 @@ func obeying(ctx context.Context, c *client.Client, node api.Node) api.Node {
 	ctx, cancel := context.WithTimeout(ctx, obeyIn)
 	defer cancel()
 	for node.State != cluster.NodeMissing && node.Evacuated != (node.State == cluster.NodeMaintenance) {
-		if sleep(ctx, lookAgain) != nil {
+		if wait.Sleep(ctx, lookAgain) != nil {
 			break
 		}
 		if now, err := c.Node(ctx, node.ID); err == nil {
@@ -126,7 +127,7 @@ func (w *waitFlags) untilEmpty(ctx context.Context, c *client.Client, streams te
 		if err == nil && line.due() {
 			line.draw("waiting for %s to leave %s", plural(node.Instances, "instance"), node.Hostname)
 		}
-		if sleep(ctx, lookAgain) != nil {
+		if wait.Sleep(ctx, lookAgain) != nil {
 			return api.Node{}, fmt.Errorf("%w: node %s is not empty yet; `ciao list events` tells more", cluster.ErrTimeout, id)
 		}
 	}

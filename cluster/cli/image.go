@@ -21,6 +21,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 var images = noun[api.Image]{
@@ -209,8 +210,8 @@ func uploadRest(ctx context.Context, c *client.Client, image api.Image, file *os
 		} else if err != nil && !errors.Is(err, cluster.ErrUnavailable) && !errors.Is(err, cluster.ErrTimeout) || attempt == uploadAttempts {
 			return image, also(err, ctx.Err())
 		}
-		if err := sleep(ctx, time.Duration(attempt)*time.Second); err != nil {
-			return image, err
+		if wait.Sleep(ctx, time.Duration(attempt)*time.Second) != nil {
+			return image, context.Cause(ctx)
 		}
 		if now, err := c.Image(ctx, image.ID); err == nil {
 			image = now
@@ -221,15 +222,6 @@ func uploadRest(ctx context.Context, c *client.Client, image api.Image, file *os
 		if checking > 0 && image.Reason != "" && image.Uploaded == 0 {
 			return image, fmt.Errorf("image %q: %w: %s", image.Name, cluster.ErrInvalid, strings.TrimPrefix(image.Reason, cluster.ErrInvalid.Error()+": "))
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }
 

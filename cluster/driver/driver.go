@@ -254,19 +254,6 @@ type Execution struct {
 	Stderr io.Writer
 }
 
-// Pause waits, or returns why ctx ended.
-func Pause(ctx context.Context, length time.Duration) error {
-	if length <= 0 {
-		return ctx.Err()
-	}
-	select {
-	case <-time.After(length):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // Classify gives an error a class of package cluster, which tells the launcher whether a retry or
 // another node can help. What a driver touches belongs to its node. So an error without a class
 // becomes cluster.ErrNoCapacity if a disk is full, otherwise cluster.ErrUnavailable.

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // write is one decoded row of a transaction; a nil row deletes.
@@ -38,7 +40,7 @@ func (db *DB) follow() {
 			return
 		}
 		db.log.Warn("store: lost the backend's log; retrying", "error", err, "in", delay)
-		pause(db.ctx, delay)
+		wait.Sleep(db.ctx, jitter(delay))
 		delay = min(2*delay, 5*time.Second)
 	}
 }
@@ -207,10 +209,7 @@ func (db *DB) awaitAll(ctx context.Context, revision Revision) error {
 	}
 }
 
-// pause waits about d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d/2 + rand.N(d/2+1)):
-	case <-ctx.Done():
-	}
+// jitter returns a random duration from d/2 to d.
+func jitter(d time.Duration) time.Duration {
+	return d/2 + rand.N(d/2+1)
 }

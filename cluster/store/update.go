@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 func isConflict(err error) bool { return errors.Is(err, ErrConflict) }
@@ -71,6 +73,6 @@ func (db *DB) commit(ctx context.Context, tx *transaction, c RawTx) (Revision, e
 // backOff delays processes that keep losing to each other by random times.
 func (db *DB) backOff(ctx context.Context, lost int) {
 	if lost > 2 {
-		pause(ctx, min(time.Millisecond<<min(lost-2, 8), 50*time.Millisecond))
+		wait.Sleep(ctx, jitter(min(time.Millisecond<<min(lost-2, 8), 50*time.Millisecond)))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -13,11 +14,10 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/network"
-	"golang.org/x/sys/unix"
+	"github.com/gofrs/flock"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver/container/netplugin"
-	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // spareNetworks is how many unused networks are kept, because the engine takes about 30 ms to make
@@ -309,22 +309,11 @@ func (d *Driver) reconnect(ctx context.Context, found container.InspectResponse,
 // engine changes its firewall rules without a lock of its own. If the directory does not exist, the
 // engine is on another machine.
 func lockDirectory(ctx context.Context, directory string) (unlock func(), err error) {
-	fd, err := unix.Open(directory, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if errors.Is(err, unix.ENOENT) {
-		return func() {}, nil
+	lock := flock.New(directory, flock.SetFlag(os.O_RDONLY))
+	if _, err := lock.TryLockContext(ctx, lockAgain); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("wait for other nodes to create their networks: %w: %w", cluster.ErrUnavailable, err)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("open %s: %w: %w", directory, cluster.ErrUnavailable, err)
-	}
-	for {
-		if err = unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB); err == nil {
-			return func() { unix.Close(fd) }, nil
-		}
-		if failed := wait.Sleep(ctx, lockAgain); failed != nil {
-			unix.Close(fd)
-			return nil, fmt.Errorf("wait for other nodes to make their networks: %w: %w", cluster.ErrUnavailable, failed)
-		}
-	}
+	return func() { lock.Close() }, nil
 }
 
 // lockAgain is how often the lock is tried while another driver has it.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 var (
@@ -102,7 +103,7 @@ func (e *Engine) endLater(i *instance, b behaviour) {
 // Stop takes its time, and the grace time too when the command ignores it.
 func (d *Driver) Stop(ctx context.Context, id string, grace time.Duration) error {
 	if d.ignoresStop(id) {
-		if err := driver.Pause(ctx, grace); err != nil {
+		if err := wait.Sleep(ctx, grace); err != nil {
 			return unanswered("stop instance "+id, err)
 		}
 	}
@@ -202,7 +203,7 @@ func (d *Driver) Statistics(ctx context.Context, ids []string) ([]cluster.Instan
 // is not there.
 func (d *Driver) step(ctx context.Context, id string, step Step, do func(*Engine, *instance) error) error {
 	doing := fmt.Sprintf("%s instance %s", step, id)
-	if err := driver.Pause(ctx, d.engine.takes(id, step)); err != nil {
+	if err := wait.Sleep(ctx, d.engine.takes(id, step)); err != nil {
 		return unanswered(doing, err)
 	}
 	if err := d.engine.answer(ctx); err != nil {

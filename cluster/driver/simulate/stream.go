@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Logs writes one line for each thing that has happened to the instance, and with follow waits for
@@ -33,7 +34,7 @@ func (d *Driver) Logs(ctx context.Context, id string, lines int, follow bool, w 
 		if !follow || status.Condition != driver.Running {
 			return nil
 		}
-		if err := driver.Pause(ctx, lookAgain); err != nil {
+		if err := wait.Sleep(ctx, lookAgain); err != nil {
 			return unanswered("logs of instance "+id, err)
 		}
 	}
@@ -114,7 +115,7 @@ func (d *Driver) Console(ctx context.Context, id string, seat driver.Seat) error
 		}
 	}()
 	for status.Condition == driver.Running {
-		if driver.Pause(ctx, lookAgain) != nil {
+		if wait.Sleep(ctx, lookAgain) != nil {
 			return context.Cause(ctx)
 		}
 		if status, err = d.Status(ctx, id); err != nil {
