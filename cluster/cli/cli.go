@@ -14,6 +14,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"slices"
@@ -180,7 +181,7 @@ func interruptible[T any](ctx context.Context, read func() (T, error)) (T, error
 	case err := <-done:
 		return result, err
 	case <-ctx.Done():
-		return none, ctx.Err()
+		return none, fmt.Errorf("interrupted while reading; nothing was changed: %w", ctx.Err())
 	}
 }
 
