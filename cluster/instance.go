@@ -24,6 +24,8 @@ type Instance struct {
 	Node       string `json:"node,omitempty"`
 	// it has run on Node, where the restart policy on-node keeps it
 	Bound bool `json:"bound,omitempty"`
+	// container: what Node last reported
+	ImageVolumes ImageVolumes `json:"image_volumes,omitempty"`
 	// id of the instance that it will replace
 	Replaces string `json:"replaces,omitempty"`
 	// id of the instance that will replace it
@@ -49,6 +51,16 @@ type Instance struct {
 	// cnci: its address on the underlay, as its agent reported it
 	Underlay netip.Addr `json:"underlay,omitzero"`
 }
+
+// ImageVolumes says whether a container has anonymous volumes on its node for the VOLUME
+// directories of its image. Empty is unknown: nodes of earlier releases do not report it.
+type ImageVolumes string
+
+// The known values of ImageVolumes.
+const (
+	NoImageVolumes  ImageVolumes = "none"
+	HasImageVolumes ImageVolumes = "some"
+)
 
 // Refusal says why a node could not start an instance, which was then tried on another one.
 type Refusal struct {

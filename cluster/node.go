@@ -56,6 +56,8 @@ type Node struct {
 	Addresses []netip.Addr `json:"addresses,omitempty"`
 	// an operator wants it empty: its instances move away, and nothing new comes
 	Evacuated bool `json:"evacuated,omitempty"`
+	// the evacuation also moves instances with local data, which they lose
+	DiscardData bool `json:"discard_data,omitempty"`
 	// it is evacuated because its machine asked to leave, and not by an operator
 	Leaving bool `json:"leaving,omitempty"`
 	// this store has not yet seen its whole inventory
@@ -71,7 +73,8 @@ type Node struct {
 // Reaches says whether the node's instances reach a storage.
 func (n Node) Reaches(s Storage) bool { return s != StorageCeph || slices.Contains(n.Storages, s) }
 
-// Stay is an instance that stays on an evacuated node, because no other node can run it.
+// Stay is an instance that stays on an evacuated node, because it has local data or no other node
+// can run it.
 type Stay struct {
 	Instance string `json:"instance"` // id
 	Name     string `json:"name"`

@@ -84,7 +84,7 @@ func TestCephOnTwoNodes(t *testing.T) {
 	m.guestSays(ctx, blue, first, "volume says <>", "volume-was-written")
 	m.attachedLate(ctx, blue, c, first)
 
-	if _, err := operator.EvacuateNode(ctx, first.Node, false); err != nil {
+	if _, err := operator.EvacuateNodeDiscardingData(ctx, first.Node); err != nil {
 		t.Fatal(err)
 	}
 	second := m.movedFrom(ctx, blue, first)

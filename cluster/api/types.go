@@ -337,11 +337,12 @@ type Node struct {
 	DiskMiBAllocated   int64              `json:"disk_mib_allocated"`
 	Load               float64            `json:"load" doc:"one-minute load average; -1 is unknown"`
 	Evacuated          bool               `json:"evacuated" doc:"an operator wants it empty"`
+	DiscardData        bool               `json:"discard_data,omitempty" doc:"its evacuation also moves instances with local data, which is deleted"`
 	Instances          int                `json:"instances" doc:"tenants' instances that are placed on it"`
 	Running            int                `json:"running" doc:"those that are active"`
 	Underlay           []netip.Addr       `json:"underlay" nullable:"false"`
 	Version            string             `json:"version"`
-	Staying            []cluster.Stay     `json:"staying" nullable:"false" doc:"what does not leave the evacuated node, because no other node will do for it"`
+	Staying            []cluster.Stay     `json:"staying" nullable:"false" doc:"what does not leave the evacuated node, because it has local data or no other node will do for it"`
 	Seen               time.Time          `json:"seen" doc:"when it was last heard of"`
 }
 

@@ -19,7 +19,8 @@ type listNodes struct {
 type evacuateNode struct {
 	Named
 	Matching
-	Lost bool `query:"lost" doc:"it is gone for good: start its instances elsewhere although it cannot say that they do not run"`
+	Lost        bool `query:"lost" doc:"it is gone for good: start its instances elsewhere although it cannot say that they do not run"`
+	DiscardData bool `query:"discard_data" doc:"also move instances with local data, and delete it: root disks of VMs, VOLUME directories of containers"`
 }
 
 func (s *Server) registerNodes(to audiences) {
@@ -28,9 +29,9 @@ func (s *Server) registerNodes(to audiences) {
 	handle(s, to.operators, operation("list-nodes", http.MethodGet, "/nodes", "List the nodes (operator)", tag), s.listNodes)
 	handleThing(s, to.operators, operation("get-node", http.MethodGet, "/nodes/{ref}", "Show a node (operator)", tag),
 		func(ctx context.Context, in *struct{ Named }) (cluster.Node, error) { return cases.Node(ctx, in.Ref) }, s.nodeOf)
-	handleThing(s, to.operators, action("evacuate-node", "/nodes/{ref}/evacuate", "Move everything off a node, and nothing new onto it (operator)", tag),
+	handleThing(s, to.operators, action("evacuate-node", "/nodes/{ref}/evacuate", "Move instances off a node, and nothing new onto it (operator)", tag),
 		func(ctx context.Context, in *evacuateNode) (cluster.Node, error) {
-			return cases.EvacuateNode(ctx, in.Ref, in.Lost, in.match()...)
+			return cases.Evacuate(ctx, in.Ref, controller.Evacuation{Lost: in.Lost, DiscardData: in.DiscardData}, in.match()...)
 		}, s.nodeOf)
 	handleThing(s, to.operators, action("restore-node", "/nodes/{ref}/restore", "Let an evacuated node take instances again (operator)", tag),
 		func(ctx context.Context, in *changeOfCluster) (cluster.Node, error) {

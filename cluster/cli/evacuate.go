@@ -17,16 +17,22 @@ import (
 )
 
 func (s *session) evacuate() *cli.Command {
-	var lost bool
+	var lost, discard bool
 	var wait waitFlags
 	return s.output.For(&cli.Command{
-		Name: "evacuate", ArgsUsage: "NODE…", Usage: "Restart instances on other nodes, without the files outside their volumes; `ciao restore` ends it (operator)",
+		Name: "evacuate", ArgsUsage: "NODE…", Usage: "Restart instances on other nodes, except those with local data; `ciao restore` ends it (operator)",
 		UsageText: "  ciao evacuate node-1 --wait", BashComplete: s.completeAll(nodes),
-		Flags: append(wait.flags(), &cli.BoolFlag{Name: "lost", Destination: &lost, Usage: "mark a disconnected node as lost, with its volumes, and start its instances elsewhere"}),
+		Flags: append(wait.flags(),
+			&cli.BoolFlag{Name: "discard-data", Destination: &discard, Usage: "also move instances with local data, and delete it: VM root disks, VOLUME directories"},
+			&cli.BoolFlag{Name: "lost", Destination: &lost, Usage: "mark a disconnected node as lost, with its volumes, and start its instances elsewhere"}),
 		Action: s.operator(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			var stay error
-			empty := func(c *client.Client, ctx context.Context, name string) (api.Node, error) {
-				node, err := c.EvacuateNode(ctx, name, lost)
+			empty := func(c *client.Client, ctx context.Context, name string) (node api.Node, err error) {
+				if discard && !lost { // a lost node's data is given up in any case
+					node, err = c.EvacuateNodeDiscardingData(ctx, name)
+				} else {
+					node, err = c.EvacuateNode(ctx, name, lost)
+				}
 				switch {
 				case err != nil:
 					return node, err

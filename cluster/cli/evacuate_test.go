@@ -11,6 +11,9 @@ func TestEvacuateWaitsForTheNodeState(t *testing.T) {
 	become(t, apiservertest.NewCluster(t))
 	node := works(t, "list", "nodes", "-f", "{{.hostname}}")
 	node = node[:len(node)-1]
+	if got := works(t, "evacuate", node, "--discard-data", "-f", "{{.discard_data}}"); got != "true\n" {
+		t.Errorf("discard_data is %s", got)
+	}
 	for range 3 {
 		if state := works(t, "evacuate", node, "-f", "{{.state}} {{.evacuated}}"); state != "maintenance true\n" {
 			t.Errorf("an evacuated node is %s", state)

@@ -141,13 +141,20 @@ func (c *Client) Node(ctx context.Context, ref string) (api.Node, error) {
 	return get[api.Node](ctx, c, "nodes/"+url.PathEscape(ref), nil)
 }
 
-// EvacuateNode moves everything off a node and nothing new onto it; lost says that the node is gone
-// for good.
+// EvacuateNode moves instances off a node and nothing new onto it. Those with local data stay. lost
+// says that the node is gone for good.
 func (c *Client) EvacuateNode(ctx context.Context, ref string, lost bool) (api.Node, error) {
 	query := url.Values{}
 	if lost {
 		query.Set("lost", "true")
 	}
+	return exchange[api.Node](ctx, c, http.MethodPost, "nodes/"+url.PathEscape(ref)+"/evacuate", query, nil)
+}
+
+// EvacuateNodeDiscardingData is EvacuateNode that also moves instances with local data, and deletes
+// that data: the root disks of VMs and the VOLUME directories of containers.
+func (c *Client) EvacuateNodeDiscardingData(ctx context.Context, ref string) (api.Node, error) {
+	query := url.Values{"discard_data": {"true"}}
 	return exchange[api.Node](ctx, c, http.MethodPost, "nodes/"+url.PathEscape(ref)+"/evacuate", query, nil)
 }
 

@@ -15,13 +15,27 @@ import (
 
 // EvacuateNode empties a node and keeps it empty until RestoreNode. The call only records that.
 // Running instances are stopped and started on other nodes: they keep id, name and addresses, and
-// lose what they wrote outside volumes. Stopped VMs stay with their disks, and so does an instance
-// that no other node suits; Node.Staying lists them. ErrConflict: no other node is ready.
+// lose their root file systems. Instances with local data (a VM's root disk, a container's VOLUME)
+// stay, and so do those that no other node suits; Node.Staying lists them. ErrConflict: no other
+// node is ready.
 //
 // lost marks a disconnected node as lost: its instances are started elsewhere although nobody knows
 // that they have stopped, and its volumes become lost. If the node returns, it deletes its copies
 // of those instances, and its volumes can be used again.
-func (c *Controller) EvacuateNode(ctx context.Context, ref string, lost bool, match ...Tag) (node cluster.Node, err error) {
+func (c *Controller) EvacuateNode(ctx context.Context, ref string, lost bool, match ...Tag) (cluster.Node, error) {
+	return c.Evacuate(ctx, ref, Evacuation{Lost: lost}, match...)
+}
+
+// Evacuation has the options of Evacuate.
+type Evacuation struct {
+	Lost bool // see EvacuateNode
+	// DiscardData also moves instances with local data, which is deleted. It holds until RestoreNode.
+	DiscardData bool
+}
+
+// Evacuate is EvacuateNode with all options.
+func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, match ...Tag) (node cluster.Node, err error) {
+	lost := how.Lost
 	node, err = c.changeNode(ctx, ref, match, func(tx store.Tx, n *cluster.Node) (event cluster.Event, err error) {
 		switch {
 		case lost && n.State != cluster.NodeMissing:
@@ -33,8 +47,8 @@ func (c *Controller) EvacuateNode(ctx context.Context, ref string, lost bool, ma
 				return event, err
 			}
 		}
-		already := n.Evacuated && !n.Leaving
-		n.Evacuated, n.Leaving = true, false
+		already := n.Evacuated && !n.Leaving && (n.DiscardData || !how.DiscardData)
+		n.Evacuated, n.Leaving, n.DiscardData = true, false, n.DiscardData || how.DiscardData
 		switch {
 		case lost && (occupied(tx, n.ID) || len(state.LocalVolumes(tx, n.ID)) > 0):
 			return nodeEvent(*n, cluster.Warning, "NodeEvacuated", "is marked as lost, with the data on it."), nil
@@ -42,8 +56,15 @@ func (c *Controller) EvacuateNode(ctx context.Context, ref string, lost bool, ma
 			return event, nil
 		}
 		event = nodeEvent(*n, cluster.Info, "NodeEvacuated", "is being evacuated.")
+		if n.DiscardData {
+			event = nodeEvent(*n, cluster.Warning, "NodeEvacuated", "is being evacuated, and the local data of its instances is discarded.")
+		}
+		// staying reads the node's row
+		if err := state.Nodes.Put(tx, *n); err != nil {
+			return event, err
+		}
 		if stay := c.staying(tx, *n); len(stay) > 0 {
-			event.Message += fmt.Sprintf(" No other node will do for %d of its instances: they stay.", len(stay))
+			event.Message += fmt.Sprintf(" %d of its instances cannot move: they stay.", len(stay))
 		}
 		return event, nil
 	})
@@ -63,7 +84,7 @@ func restoreNode(n *cluster.Node) cluster.Event {
 	if !n.Evacuated {
 		return cluster.Event{}
 	}
-	n.Evacuated, n.Leaving = false, false
+	n.Evacuated, n.Leaving, n.DiscardData = false, false, false
 	return nodeEvent(*n, cluster.Info, "NodeRestored", "takes instances again.")
 }
 
@@ -104,11 +125,11 @@ func (c *Controller) changeNode(ctx context.Context, ref string, match []Tag, ch
 		if err != nil {
 			return fmt.Errorf("node %q: %w", ref, err)
 		}
-		changed = c.counted(tx, n)
-		if event.Reason == "" {
-			return nil
+		if event.Reason != "" {
+			err = errors.Join(state.PutEvent(tx, event), state.Nodes.Put(tx, n))
 		}
-		return errors.Join(state.PutEvent(tx, event), state.Nodes.Put(tx, n))
+		changed = c.counted(tx, n)
+		return err
 	})
 	return changed, err
 }

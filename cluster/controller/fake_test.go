@@ -336,6 +336,9 @@ func (f *fakeCluster) start(node *fakeNode, s payload.Start) {
 	i = &fakeInstance{want: cluster.WantActive, InstanceReport: payload.InstanceReport{
 		Instance: s.Instance, Generation: s.Generation, Tenant: s.Tenant, Kind: s.Kind, State: cluster.Starting,
 	}}
+	if s.Kind == cluster.KindContainer {
+		i.ImageVolumes = cluster.NoImageVolumes
+	}
 	node.instances[s.Instance] = i
 	maps.DeleteFunc(node.volumes, func(_, instance string) bool { return instance == s.Instance })
 	for _, v := range s.Volumes {

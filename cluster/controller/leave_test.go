@@ -52,6 +52,11 @@ func TestLeaveRefusesToLoseData(t *testing.T) {
 			w.untilState(cluster.Active, 1)
 			w.stopAndWait("db")
 		},
+		"the VOLUME data of active container db of tenant red": func(w *world) {
+			w.create(1, "db")
+			w.untilState(cluster.Active, 1)
+			w.reportImageVolumes("db", cluster.HasImageVolumes)
+		},
 		"whatever the node keeps until `ciao store settle`": func(w *world) { w.restore(w.backUp()) },
 	} {
 		t.Run(want, func(t *testing.T) {
@@ -173,7 +178,7 @@ func TestLostVolumeReturnsWithItsNode(t *testing.T) {
 	})
 }
 
-// An evacuation tells tenants what it discards, and leaves a stopped VM with its disk.
+// An evacuation tells tenants what it discards, and leaves a stopped VM, which starts in place.
 func TestEvacuationKeepsStoppedVMs(t *testing.T) {
 	inWorld(t, func(w *world) {
 		node := w.machine().Node
@@ -186,12 +191,7 @@ func TestEvacuationKeepsStoppedVMs(t *testing.T) {
 		if left := w.heldBy(node); len(left) != 1 || left[0].Name != "vm" || w.hasEvent("DataDiscarded") != 1 {
 			t.Errorf("the node has %+v, with %d events", left, w.hasEvent("DataDiscarded"))
 		}
-		if _, err := w.c.StartInstance(w.ctx, w.tenant.ID, "vm"); !errors.Is(err, cluster.ErrConflict) {
-			t.Errorf("starting it during the maintenance: %v", err)
-		}
-		_, err := w.c.RestoreNode(w.ctx, node)
-		require.NoError(t, err)
-		_, err = w.c.StartInstance(w.ctx, w.tenant.ID, "vm")
+		_, err := w.c.StartInstance(w.ctx, w.tenant.ID, "vm")
 		require.NoError(t, err)
 		w.untilState(cluster.Active, 2)
 		if now := w.instance("vm").Node; now != node {

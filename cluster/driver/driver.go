@@ -112,9 +112,12 @@ type Status struct {
 	Interrupted bool
 	// Killed means that Stop killed the instance after the grace time. It has to be right only
 	// directly after Stop returns.
-	Killed   bool
-	Started  time.Time
-	Finished time.Time
+	Killed bool
+	// ImageVolumes means that a container has an anonymous volume for a VOLUME of its image, mounted
+	// or covered. An empty one counts, because the container may write to it at any time.
+	ImageVolumes bool
+	Started      time.Time
+	Finished     time.Time
 }
 
 // RunningIDs lists the instances that run.

@@ -7,11 +7,24 @@ import (
 	"os"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
+// imageVolumesOf reads a carrier's status. Without a carrier it returns the fallback, because the
+// volumes may outlive their container.
+func imageVolumesOf(status driver.Status, fallback cluster.ImageVolumes) cluster.ImageVolumes {
+	switch {
+	case status.Condition == "" || status.Condition == driver.Absent:
+		return fallback
+	case status.ImageVolumes:
+		return cluster.HasImageVolumes
+	}
+	return cluster.NoImageVolumes
+}
+
 // LocalData lists, for people, the instances in a launcher's directory whose data no other node can
-// replace: stopped ones, VMs with a root disk, and those whose record cannot be read. It only
-// reads, so the launcher may be running.
+// replace: stopped ones, VMs with a root disk, containers that may have a VOLUME, and those whose
+// record cannot be read. It only reads, so the launcher may be running.
 func LocalData(directory string) (items []string, err error) {
 	all := records{InstancesDirectory(directory)}
 	entries, err := os.ReadDir(all.directory)
@@ -30,6 +43,8 @@ func LocalData(directory string) (items []string, err error) {
 			items = append(items, "the disk of VM "+r.Name)
 		case !runs:
 			items = append(items, fmt.Sprintf("the files of stopped %s %s", r.Kind, r.Name))
+		case r.Kind == cluster.KindContainer && r.ImageVolumes != cluster.NoImageVolumes && r.Spec.Drain != cluster.StartFirst:
+			items = append(items, "the VOLUME data of container "+r.Name)
 		}
 	}
 	return items, nil

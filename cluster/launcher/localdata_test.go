@@ -16,7 +16,8 @@ func TestLocalData(t *testing.T) {
 	directory := t.TempDir()
 	all := records{InstancesDirectory(directory)}
 	for _, r := range []record{
-		{ID: "a", Name: "web", Kind: cluster.KindContainer, Want: cluster.WantActive},
+		{ID: "a", Name: "web", Kind: cluster.KindContainer, Want: cluster.WantActive, ImageVolumes: cluster.NoImageVolumes},
+		{ID: "a2", Name: "pg", Kind: cluster.KindContainer, Want: cluster.WantActive, ImageVolumes: cluster.HasImageVolumes},
 		{ID: "b", Name: "db", Kind: cluster.KindContainer, Want: cluster.WantStopped},
 		{ID: "c", Name: "job", Kind: cluster.KindProcess, Want: cluster.WantActive, Settled: cluster.Exited},
 		{ID: "d", Name: "pet", Kind: cluster.KindVM, Want: cluster.WantActive},
@@ -31,7 +32,13 @@ func TestLocalData(t *testing.T) {
 	}
 	got, err := LocalData(directory)
 	require.NoError(t, err)
-	want := []string{"the files of stopped container db", "the files of stopped process job", "the disk of VM pet", "the files in " + all.path("f")}
+	want := []string{
+		"the VOLUME data of container pg",
+		"the files of stopped container db",
+		"the files of stopped process job",
+		"the disk of VM pet",
+		"the files in " + all.path("f"),
+	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}

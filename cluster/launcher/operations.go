@@ -71,7 +71,10 @@ func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 	case connect:
 		return status, j.connect(ctx)
 	case create:
-		err = j.create(ctx)
+		if err = j.create(ctx); err == nil && j.record.Kind == cluster.KindContainer {
+			// Its volumes are reported before it runs. After an error they are unknown until a look.
+			status, _ = j.driver.Status(ctx, j.record.ID)
+		}
 	case start:
 		err = j.start(ctx)
 	case stop:

@@ -178,6 +178,9 @@ func (o *owner) keep() {
 	durable := r.Want != m.want || r.Generation != m.generation
 	r.Want, r.Generation, r.Settled, r.Boot, r.Failure, r.Retry = m.want, m.generation, m.settled, m.ran, m.failure, m.retry
 	r.keepRestarts(&m.restarts)
+	if r.Kind == cluster.KindContainer {
+		r.ImageVolumes = m.imageVolumes
+	}
 	r.ExitCode, r.Reason = nil, ""
 	switch m.settled {
 	case cluster.Exited:
@@ -198,7 +201,7 @@ func (o *owner) keep() {
 func sameLasting(a, b record) bool {
 	return a.Want == b.Want && a.Generation == b.Generation && a.Grace == b.Grace && a.Settled == b.Settled && a.Boot == b.Boot &&
 		a.Failure == b.Failure && a.Retry == b.Retry && a.Heard == b.Heard && a.Reason == b.Reason &&
-		a.Restarts == b.Restarts && a.Again.Equal(b.Again)
+		a.Restarts == b.Restarts && a.Again.Equal(b.Again) && a.ImageVolumes == b.ImageVolumes
 }
 
 // port is the instance's port in its network.
@@ -222,6 +225,9 @@ func (o *owner) report() payload.InstanceReport {
 	report := payload.InstanceReport{
 		Instance: o.id, Generation: m.generation, Tenant: o.record.Tenant, Kind: o.record.Kind,
 		State: m.state(), Reason: bounded(cmp.Or(m.reason(), o.pidsProblem(), o.guestProblem())), Restarts: m.restarts.count,
+	}
+	if report.Kind == cluster.KindContainer && report.State != cluster.Gone {
+		report.ImageVolumes = m.imageVolumes
 	}
 	switch report.State {
 	case cluster.Failed:

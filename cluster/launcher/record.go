@@ -39,6 +39,9 @@ type record struct {
 	MAC       string                  `json:"mac,omitempty"`
 	Addresses []netip.Addr            `json:"addresses,omitempty"`
 
+	// of a container, when its driver was last asked
+	ImageVolumes cluster.ImageVolumes `json:"image_volumes,omitempty"`
+
 	// the guest has asked for its address in this generation
 	Heard   bool          `json:"heard,omitempty"`
 	Settled cluster.State `json:"settled,omitempty"`

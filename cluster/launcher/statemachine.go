@@ -29,7 +29,7 @@ type outcome struct {
 	generation uint64 // that was wanted when the operation began
 	failed     failure
 	reason     string        // of the failure, for the user
-	status     driver.Status // look, stop
+	status     driver.Status // look, create, stop
 }
 
 // failure is the class of an operation's error.
@@ -71,6 +71,8 @@ type machine struct {
 	prepared progress      // how far the present start has come
 	removed  bool          // the carrier was removed after it was last wanted
 	detached bool          // so was the port
+
+	imageVolumes cluster.ImageVolumes // of the last carrier that was seen; on disk
 
 	settled cluster.State // last lasting state of this generation; on disk
 	boot    string        // the machine's present boot; see bootOf
@@ -226,7 +228,7 @@ func (m *machine) succeed(o outcome) {
 	case connect:
 		m.prepared = connected
 	case create:
-		m.prepared = created
+		m.prepared, m.imageVolumes = created, imageVolumesOf(o.status, "")
 		m.carrier = driver.Status{Condition: driver.Created, Generation: o.generation}
 	case start:
 		m.attempts, m.prepared = 0, fresh
@@ -254,7 +256,7 @@ func (m *machine) observe(status driver.Status) {
 	if m.wentDown(status) {
 		status.Interrupted, status.Reason = true, "the machine went down"
 	}
-	m.carrier = status
+	m.carrier, m.imageVolumes = status, imageVolumesOf(status, m.imageVolumes)
 	if status.Generation > m.generation {
 		m.generation = status.Generation // created just before the launcher was killed
 	}

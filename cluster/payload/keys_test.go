@@ -63,6 +63,9 @@ func wireKeys(t *testing.T) map[string]string {
 				tag = reflect.StructTag(strings.Trim(field.Tag.Value, "`"))
 			}
 			key, _, _ := strings.Cut(cmp.Or(tag.Get("cbor"), tag.Get("json")), ",")
+			if key == "-" { // not encoded
+				continue
+			}
 			kind := types.ExprString(field.Type)
 			for _, id := range field.Names {
 				at := name + "." + cmp.Or(key, id.Name)

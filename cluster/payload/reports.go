@@ -98,6 +98,8 @@ type InstanceReport struct {
 	Volumes []string `cbor:"11,keyasint,omitempty"`
 	// how often the node has restarted it by itself in this generation
 	Restarts int `cbor:"12,keyasint,omitempty"`
+	// of a container; empty if the node does not know
+	ImageVolumes cluster.ImageVolumes `cbor:"13,keyasint,omitempty"`
 }
 
 // VolumeReport is the state of one volume, in the body of VolumeState (agent → controllers).

@@ -23,7 +23,7 @@ type Hints struct {
 
 // destroying are commands and flags that are never proposed: who follows a proposal without a
 // second look must lose nothing.
-var destroying = []string{"delete", "remove", "revoke", "quit", "cleanup", "evacuate", "freeze", "partition", "force", "all", "lost", "restore", "prune"}
+var destroying = []string{"delete", "remove", "revoke", "quit", "cleanup", "evacuate", "freeze", "partition", "force", "all", "lost", "discard-data", "restore", "prune"}
 
 // unknownFlag names what was meant, if that can be told.
 func (l *line) unknownFlag(name string) error {

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/bat"
+	"github.com/ciaocloud/ciao/bat/programs"
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
@@ -36,13 +38,17 @@ func evacuation(ctx context.Context, t *bat.T) {
 
 	first := servers[0].instance.Node
 	t.RestoreAtEnd(first)
-	t.Ciao(ctx, "", "evacuate", first, "--wait").Works(t, "evacuate their node")
+	if slices.Contains(available, cluster.KindContainer) {
+		keepsImageVolumes(ctx, t, servers, first)
+	}
+	t.Ciao(ctx, "", "evacuate", first, "--discard-data", "--wait").Works(t, "evacuate their node")
 	t.Ciao(ctx, "", "restore", first).Works(t, "restore the node")
 	each(func(s *server) {
 		now := tenant.Active(ctx, []api.Instance{s.instance})[0]
 		if now.Node == first || !slices.Equal(now.Addresses, s.instance.Addresses) {
 			t.Errorf("%s was at %v on %s, and is at %v on %s", now.Name, s.instance.Addresses, first, now.Addresses, now.Node)
 		}
+		s.keys = nil // discarded
 		s.await(ctx, "serves on the next node", s.ready)
 		s.stop(ctx)
 		s.attach(ctx, s.Data)
@@ -61,4 +67,18 @@ func evacuation(ctx context.Context, t *bat.T) {
 		}
 		s.check(ctx, "on an evacuated node")
 	})
+}
+
+// keepsImageVolumes checks that a plain evacuation leaves PostgreSQL's container, which has its
+// rows in the image's VOLUME, running on its node.
+func keepsImageVolumes(ctx context.Context, t *bat.T, servers []*server, node string) {
+	db := servers[slices.IndexFunc(servers, func(s *server) bool {
+		return s.Program == programs.PostgreSQL && s.instance.Kind == cluster.KindContainer
+	})]
+	db.check(ctx, "in its VOLUME")
+	t.Ciao(ctx, "", "evacuate", node, "--wait").Refuses(t, "a node with VOLUME data", 4, "--discard-data")
+	if now := db.tenant.Get(ctx, db.instance.ID); now.Node != node || now.Generation != db.instance.Generation {
+		t.Errorf("an instance with VOLUME data was %+v, and is %+v", db.instance, now)
+	}
+	db.check(ctx, "after a plain evacuation")
 }

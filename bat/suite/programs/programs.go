@@ -35,9 +35,9 @@ func Suite() bat.Suite {
 	}
 	suite.Tests = append(suite.Tests, bat.Test{
 		Name:        "Evacuation",
-		Summary:     "Real programs leave an evacuated node, unless their data is on a volume there.",
-		Description: "Starts each program as a container and as a process on one node, and evacuates it. Then gives each a volume for its data, stores a value, and evacuates their new node.",
-		Expected:    "Without a volume they serve on another node at the same addresses. With one they stay, exit code 4, and serve their values without a restart.",
+		Summary:     "Real programs leave an evacuated node, unless their data is in a volume or a VOLUME there.",
+		Description: "Starts each program as a container and as a process on one node, and evacuates it without and with --discard-data. Then gives each a volume for its data, stores a value, and evacuates their new node.",
+		Expected:    "PostgreSQL's container stays with its rows until the flag is given. Then all serve on another node at the same addresses. With a volume they stay, exit code 4, and serve their values without a restart.",
 		Timeout:     testTime,
 		Alone:       true,
 		Run:         evacuation,

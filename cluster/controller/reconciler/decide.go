@@ -92,7 +92,7 @@ type surroundings struct {
 	asks        int           // questions in a row without an answer
 	leaving     bool          // its node is being evacuated and takes nothing new
 	succeeded   bool          // its replacement is active
-	stays       bool          // no other node suits it
+	stays       bool          // it has local data, or no other node suits it
 	company     company       // the others that it must share a node with
 	ready       bool          // its subnet's CNCI serves it and its node
 	obstacle    string        // why it is not ready

@@ -136,7 +136,8 @@ func (m *memory) sent(r *Reconciler, a action, i cluster.Instance, now time.Time
 // unchanged reports whether a decision made for then still suits now.
 func unchanged(then, now cluster.Instance) bool {
 	return then.State == now.State && then.Desired == now.Desired && then.Generation == now.Generation && then.Node == now.Node &&
-		then.Retired == now.Retired && then.Replaces == now.Replaces
+		then.Retired == now.Retired && then.Replaces == now.Replaces &&
+		(now.ImageVolumes != cluster.HasImageVolumes || then.ImageVolumes == now.ImageVolumes)
 }
 
 // editUnchanged changes an instance if it is still as it was when that was decided.

@@ -59,8 +59,15 @@ func record(i cluster.Instance, node string, report payload.InstanceReport, leav
 		return i, nothing
 	}
 	next, ok := reported(i, report)
+	if !gone {
+		i.ImageVolumes = report.ImageVolumes
+	}
 	if !ok || !i.State.May(next) {
-		return before, nothing
+		if before.ImageVolumes == i.ImageVolumes {
+			return before, nothing
+		}
+		before.ImageVolumes = i.ImageVolumes
+		return before, changed
 	}
 	state.Enter(&i, next, state.Clip(report.Reason), now)
 	i.ExitCode, i.Restarts = nil, report.Restarts
@@ -154,7 +161,8 @@ func same(a, b cluster.Instance) bool {
 		return *c
 	}
 	return a.State == b.State && a.Reason == b.Reason && a.Bound == b.Bound && a.Node == b.Node &&
-		a.Generation == b.Generation && a.Restarts == b.Restarts && code(a.ExitCode) == code(b.ExitCode)
+		a.Generation == b.Generation && a.Restarts == b.Restarts && code(a.ExitCode) == code(b.ExitCode) &&
+		a.ImageVolumes == b.ImageVolumes
 }
 
 // changeEvent is the event of a changed instance; none, without a reason, when the change is not

@@ -114,6 +114,7 @@ func (t Template) batch(now time.Time) cluster.Batch {
 	i.ID, i.Subnet, i.MAC, i.Addresses, i.FirstPort = "", "", "", nil, 0
 	i.Desired, i.State, i.Generation = cluster.WantActive, cluster.Pending, 1
 	i.Node, i.Bound, i.Underlay, i.Explanation = "", false, netip.Addr{}, ""
+	i.ImageVolumes = ""
 	i.Reason, i.Refusals, i.ExitCode, i.Restarts = "", nil, nil, 0
 	i.Replaces, i.Replacement, i.Retired = "", "", false
 	i.Created, i.Changed = now, now

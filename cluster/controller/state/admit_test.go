@@ -95,7 +95,7 @@ func TestReplacementEqualsItsOriginal(t *testing.T) {
 	identity := []string{"ID", "Name", "MAC", "Addresses", "FirstPort", "Created", "Replaces"}
 	status := []string{
 		"Desired", "State", "Changed", "Generation", "Node", "Bound", "Underlay", "Replacement", "Retired",
-		"Reason", "Refusals", "ExitCode", "Restarts", "Explanation",
+		"Reason", "Refusals", "ExitCode", "Restarts", "Explanation", "ImageVolumes",
 	}
 	f := newFixture(t)
 	f.red.Permissions.PrivilegedContainers = true

@@ -15,36 +15,68 @@ func HasLocalFiles(i cluster.Instance) bool {
 	return i.Node != "" && i.Bound && !i.IsCNCI() && !i.Spec.BootsFromVolume() && i.Desired != cluster.WantDeleted
 }
 
-// KeepsDisk reports whether an instance is a stopped VM with a root disk on its node. An evacuation
-// leaves it there.
-func KeepsDisk(i cluster.Instance) bool {
-	return i.Kind == cluster.KindVM && Ended(i.State) && HasLocalFiles(i) && !i.Retired
+// localData names what an instance has on its node beside scratch space: a VM's root disk, or a
+// container's VOLUME data. It is empty if there is none, or if `drain: start-first` declares the
+// instance replaceable. A stopped VM cannot be replaced.
+func localData(i cluster.Instance) string {
+	if i.State == cluster.Starting && i.ImageVolumes == cluster.HasImageVolumes {
+		i.Bound = true // it may be running already
+	}
+	replaceable := i.Spec.Drain == cluster.StartFirst
+	switch {
+	case !HasLocalFiles(i) || i.Retired:
+	case i.Kind == cluster.KindVM && (!replaceable || !wantedRunning(i)):
+		return "disk"
+	case i.Kind != cluster.KindContainer || replaceable:
+	case i.ImageVolumes == cluster.HasImageVolumes:
+		return "VOLUME data"
+	case i.ImageVolumes != cluster.NoImageVolumes:
+		return "VOLUME data (if any: the node has not reported it)"
+	}
+	return ""
 }
 
-// CheckDiskStays refuses to start a stopped VM on an evacuated node, which it would leave without
-// its disk.
+func wantedRunning(i cluster.Instance) bool {
+	return i.Desired == cluster.WantActive && !Ended(i.State)
+}
+
+// keptData is the local data for which an instance stays when its node is evacuated; empty if it
+// may leave. An instance that has already begun to leave is not held back.
+func keptData(r store.Reader, i cluster.Instance) string {
+	if i.State == cluster.Pending || i.State == cluster.Stopping && i.Desired == cluster.WantActive {
+		return ""
+	}
+	if n, err := Nodes.Get(r, i.Node); err == nil && n.DiscardData {
+		return ""
+	}
+	return localData(i)
+}
+
+// CheckDiskStays refuses to start a stopped VM with `drain: start-first` on an evacuated node,
+// which it would then leave without its disk. Other instances with local data start in place.
 func CheckDiskStays(r store.Reader, i cluster.Instance) error {
-	if n, err := Nodes.Get(r, i.Node); err != nil || !n.Evacuated || !KeepsDisk(i) || BoundVolume(r, i.ID) != "" {
+	if i.Spec.Drain != cluster.StartFirst || !Ended(i.State) || keptData(r, i) == "" {
+		return nil
+	}
+	if n, err := Nodes.Get(r, i.Node); err != nil || !n.Evacuated || BoundVolume(r, i.ID) != "" {
 		return nil
 	}
 	return fmt.Errorf("%w: its disk is on a node in maintenance; start it when an operator has restored that node", cluster.ErrConflict)
 }
 
-// LocalData lists the user data that would be lost with a node, sorted: its volumes, and the root
-// disks and files of instances. It omits instances that are meant to be restarted from their image:
-// running containers and processes, and running VMs with `drain: start-first`.
+// LocalData lists the user data that would be lost with a node, sorted: its volumes, the local data
+// of instances, and the files of stopped ones.
 func LocalData(r store.Reader, node string) []string {
 	items := LocalVolumes(r, node)
 	for i := range Instances.By(r, ByNode, node) {
-		if !HasLocalFiles(i) || i.Retired {
-			continue
+		what, kind := localData(i), string(i.Kind)
+		if i.Kind == cluster.KindVM {
+			kind = "VM"
+		} else if HasLocalFiles(i) && !i.Retired && !wantedRunning(i) {
+			what = "files"
 		}
-		runs := i.Desired == cluster.WantActive && !Ended(i.State)
-		switch {
-		case i.Kind == cluster.KindVM && (!runs || i.Spec.Drain != cluster.StartFirst):
-			items = append(items, fmt.Sprintf("the disk of %s VM %s of tenant %s", i.State, i.Name, tenantName(r, i.Tenant)))
-		case !runs:
-			items = append(items, fmt.Sprintf("the files of %s %s %s of tenant %s", i.State, i.Kind, i.Name, tenantName(r, i.Tenant)))
+		if what != "" {
+			items = append(items, fmt.Sprintf("the %s of %s %s %s of tenant %s", what, i.State, kind, i.Name, tenantName(r, i.Tenant)))
 		}
 	}
 	slices.Sort(items)

@@ -20,13 +20,17 @@ func ShortHost(name string) string {
 func NodeName(n cluster.Node) string { return cmp.Or(n.Hostname, n.ID) }
 
 // NoOtherNode says why an instance, with those that it must share a node with, cannot leave its
-// node; empty when another node suits them. It ignores what is free on the other nodes, because an
-// instance may wait for room.
+// node; empty when they keep no local data and another node suits them. It ignores what is free on
+// the other nodes, because an instance may wait for room.
 func NoOtherNode(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) string {
-	if KeepsDisk(i) {
-		return "it is a stopped VM, which keeps its disk here until the node is restored"
-	}
 	movers := moversWith(r, i)
+	for _, mover := range movers {
+		data := keptData(r, mover)
+		// The flag does not help an instance with a local volume.
+		if data != "" && BoundVolume(r, mover.ID) == "" {
+			return fmt.Sprintf("the %s of %s is on this node; `ciao evacuate --discard-data` moves it and deletes that data", data, mover.Name)
+		}
+	}
 	refused, order := map[string]int{}, []string(nil)
 	for n := range Nodes.All(r) {
 		if n.ID == i.Node {

@@ -1,0 +1,33 @@
+package container_test
+
+import (
+	"testing"
+
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+func TestStatusReportsImageVolumes(t *testing.T) {
+	require.Docker(t)
+	n := newNode(t, "")
+	image := n.image(t, declaring("/srv/db"), 2)
+	check := func(c *changing, when string, want bool) {
+		t.Helper()
+		status, err := n.driver.Status(t.Context(), c.instance.ID)
+		require.NoError(t, err)
+		if status.ImageVolumes != want {
+			t.Errorf("%s: ImageVolumes is %t", when, status.ImageVolumes)
+		}
+	}
+
+	c := n.changing(t, n.image(t, declaring(), 2)).with()
+	check(c, "without a VOLUME", false)
+	c.delete()
+	c = n.changing(t, image).with()
+	check(c, "mounted", true)
+	check(c.with(emptyVolume(t, "/srv/db")), "covered", true)
+	c.delete()
+	c = n.changing(t, image)
+	check(c.with(emptyVolume(t, "/srv/db")), "replaced from the first start", false)
+	check(c.with(), "after the detach", true)
+	c.delete()
+}
