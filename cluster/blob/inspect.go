@@ -3,6 +3,7 @@ package blob
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,7 +119,14 @@ func inspectTar(ctx context.Context, file io.ReaderAt, size, limit int64, wanted
 	if err == nil && wanted != cluster.FormatTar {
 		err = files.CheckRoot()
 	}
-	return cluster.FormatTar, files.Unpacked, err
+	if err == nil && wanted == cluster.FormatTar {
+		// Nodes unpack the layers of an OCI archive in any case (imagearchive.OpenUpload).
+		if image, failed := imagearchive.Open(ctx, file, size); failed == nil && image.Format == cluster.FormatOCIArchive {
+			unpacked, err = image.Check(ctx, limit)
+		}
+		err = cmp.Or(context.Cause(ctx), err)
+	}
+	return cluster.FormatTar, max(files.Unpacked, unpacked), err
 }
 
 // ended checks for the blocks of zeros at the end of an archive, because it may have been cut off

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -152,6 +153,8 @@ func TestCompleteRefusesIncompleteContent(t *testing.T) {
 		return func(d []byte) { binary.BigEndian.PutUint64(d[at:], value) }
 	}
 	two := archive(t, "one", "two")
+	zeros := archivetest.Files{"zeros": make([]byte, 1<<20)}.Tar(t)
+	bomb := archivetest.OCI(t, archivetest.Image{Compression: "gzip", Layers: slices.Repeat([][]byte{zeros}, limit>>20+1)})
 	tests := []struct {
 		name   string
 		data   []byte
@@ -183,6 +186,7 @@ func TestCompleteRefusesIncompleteContent(t *testing.T) {
 		{"cpio", append([]byte("070701"), make([]byte, 506)...), "", "", "cpio -idm"},
 		{"Incus layout", archive(t, "metadata.yaml", "rootfs/a"), "", "", "tar -C d/rootfs "},
 		{"another architecture", archivetest.OCI(t, archivetest.Image{Architecture: "s390x", Layers: [][]byte{two}}), "", "", "--override-arch"},
+		{"compressed layers beyond the limit, announced as tar", bomb, cluster.FormatTar, "", "unpacks to more than 64 MiB"},
 		{"text", []byte("<html>404</html>"), "", "", "whole sectors"},
 		{"tar for a disk", archive(t, "a"), cluster.FormatQcow2, "", "is tar and not qcow2"},
 	}
