@@ -120,7 +120,8 @@ func (d *Driver) dropUnnamed(ctx context.Context, label string) error {
 		return classify("list the cluster's own images", err)
 	}
 	for _, one := range found {
-		if !d.ownReference(one.Labels[LabelUploaded]) {
+		// A kept image inherits the label, and has no name while the engine makes it.
+		if !d.ownReference(one.Labels[LabelUploaded]) || one.Labels[LabelInstance] != "" {
 			continue
 		}
 		if err := d.removeImage(ctx, one.ID); err != nil {

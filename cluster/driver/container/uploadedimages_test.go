@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	cerrdefs "github.com/containerd/errdefs"
+	engine "github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/image"
 
@@ -167,6 +168,37 @@ func TestUploadedImageImportedTwice(t *testing.T) {
 	left, err := n.engine.ImageList(t.Context(), image.ListOptions{Filters: label})
 	if err != nil || len(left) != len(before) {
 		t.Errorf("%d images are left, %v", len(left)-len(before), err)
+	}
+}
+
+// The engine names a committed image only after it has made it. In between the image looks like an
+// uploaded one that lost its name, because it inherits the label.
+func TestDeleteSparesAnotherInstancesUnnamedKeptImage(t *testing.T) {
+	require.Docker(t)
+	require.Root(t)
+	n := newNode(t, "")
+	content := uploaded(t, cluster.FormatTar, exported(t, n))
+	saving, deleted := n.instance(t, untilStopped), n.instance(t, untilStopped)
+	for _, instance := range []driver.Instance{saving, deleted} {
+		instance.Spec.Image, instance.Image = "mine", content
+		if err := n.driver.Create(t.Context(), instance, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	label := filters.NewArgs(filters.Arg("label", container.LabelInstance+"="+saving.ID))
+	found, err := n.engine.ContainerList(t.Context(), engine.ListOptions{All: true, Filters: label})
+	if err != nil || len(found) != 1 {
+		t.Fatal(found, err)
+	}
+	kept, err := n.engine.ContainerCommit(t.Context(), found[0].ID, engine.CommitOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := n.driver.Delete(t.Context(), deleted.ID); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.engine.ImageRemove(t.Context(), kept.ID, image.RemoveOptions{}); err != nil {
+		t.Errorf("the saved files of the other instance are gone: %v", err)
 	}
 }
 
