@@ -29,6 +29,9 @@ func (s *Server) track(conn net.Conn, state http.ConnState) {
 			release = s.connections.try(key)
 		}
 		if release == nil {
+			if secure, ok := conn.(*tls.Conn); ok {
+				conn = secure.NetConn() // the closing alert of TLS would wait for the peer
+			}
 			_ = conn.Close() // the peer finds out
 			return
 		}
