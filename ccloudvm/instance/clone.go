@@ -193,7 +193,7 @@ func (m *Manager) Rename(ctx context.Context, name, to string) error {
 		withoutPrograms(r)
 		// A failure from here on leaves an instance with the new name whose next start mends the
 		// rest.
-		return errors.Join(m.save(r), m.writeAccess(r), writeSeed(m.Layout, r, hostnameIn(userData, to)))
+		return errors.Join(m.save(r), m.writeAccess(r), rewriteSeed(m.Layout, r, hostnameIn(userData, to)))
 	})
 }
 

@@ -44,6 +44,10 @@ type Seed struct {
 	// knows. Without any, the machine gets the template seed/user-data.yaml.
 	UserData []byte
 
+	// Accepted says that UserData was validated when it was stored, perhaps by an earlier release
+	// with other rules. [Write] does not validate it again.
+	Accepted bool
+
 	// Interface asks for an address by DHCP, as the template seed/network-config.yaml says. Without
 	// one, cloud-init asks on the first network device.
 	Interface Interface
@@ -112,7 +116,7 @@ func (s Seed) check() error {
 		return errors.New("the seed has no instance id")
 	case len(s.UserData) > maxUserData:
 		return fmt.Errorf("user data has %d bytes, at most %d are allowed", len(s.UserData), maxUserData)
-	case IsCloudConfig(s.UserData):
+	case IsCloudConfig(s.UserData) && !s.Accepted:
 		return Validate(s.UserData)
 	}
 	return nil

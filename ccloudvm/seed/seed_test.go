@@ -62,6 +62,17 @@ ethernets:
 	}
 }
 
+func TestWriteKeepsWhatAnEarlierReleaseAccepted(t *testing.T) {
+	for _, text := range []string{"runcmd: [[sh:, x]]", "write_files: [{path:y}]", "hostname: caf\xe9"} {
+		for _, accepted := range []bool{false, true} {
+			s := seed.Seed{InstanceID: "i", UserData: []byte("#cloud-config\n" + text + "\n"), Accepted: accepted}
+			if err := seed.Write(filepath.Join(t.TempDir(), "seed.iso"), s); (err == nil) != accepted {
+				t.Errorf("%q with Accepted = %t: %v", text, accepted, err)
+			}
+		}
+	}
+}
+
 func TestWriteRefusesAndLeavesNothing(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -155,7 +155,11 @@ func findUEFI() (qemu.UEFI, error) {
 
 func seedOf(instance driver.Instance) seed.Seed {
 	return seed.Seed{
-		InstanceID: instance.ID, Hostname: instance.Name, PublicKeys: instance.Spec.SSHKeys,
-		UserData: []byte(instance.Spec.CloudInit), Interface: seed.Interface{Name: "eth0", MAC: instance.Network.MAC},
+		InstanceID: instance.ID,
+		Hostname:   instance.Name,
+		PublicKeys: instance.Spec.SSHKeys,
+		UserData:   []byte(instance.Spec.CloudInit),
+		Accepted:   instance.Spec.CloudInit != "", // by the controller; the template is not
+		Interface:  seed.Interface{Name: "eth0", MAC: instance.Network.MAC},
 	}
 }
