@@ -213,6 +213,7 @@ func Parse(name string, data []byte) (Cluster, error) {
 	if err := checkVersion(name, document); err != nil {
 		return Cluster{}, err
 	}
+	document.AllowComments() // a value that is commented out means the default
 	var c Cluster
 	places, err := document.Decode(&c)
 	if err != nil {

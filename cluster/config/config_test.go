@@ -36,6 +36,13 @@ func TestMinimalClusterFileGetsDefaults(t *testing.T) {
 	}
 }
 
+func TestValueThatIsCommentedOutMeansTheDefault(t *testing.T) {
+	c, err := Parse("cluster.yaml", []byte(minimal+"log_level: #debug\ncontroller:\n  listen: #:9000\n"))
+	if err != nil || c.LogLevel != "info" || c.Controller.Listen != ":8889" {
+		t.Errorf("log_level = %q, listen = %q, %v", c.LogLevel, c.Controller.Listen, err)
+	}
+}
+
 func TestControllersAddressIsWhereItListens(t *testing.T) {
 	for listen, want := range map[string]string{
 		"": "", "listen: ':8889'": "", "listen: 0.0.0.0:8889": "", "listen: '[::]:8889'": "",

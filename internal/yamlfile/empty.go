@@ -2,6 +2,7 @@ package yamlfile
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"go.yaml.in/yaml/v4"
@@ -33,6 +34,12 @@ func (s slip) explain(value *yaml.Node) string {
 		return "is empty, because # begins a comment: put quotes around text that begins with #" + empty
 	}
 	return "is empty, because | and > begin a block of lines: put quotes around text that begins with one" + empty
+}
+
+// AllowComments makes `key: #text` a key without a value, as YAML has it. It is for files in which
+// no text begins with #.
+func (d Document) AllowComments() {
+	maps.DeleteFunc(d.slips, func(_ *yaml.Node, cause slip) bool { return cause == bareComment })
 }
 
 // source is the text of a file, addressed by the places of its nodes.
