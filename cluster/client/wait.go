@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Reached says whether an instance is where the waiter wants it; an error ends the wait. gone is
@@ -82,7 +83,7 @@ func (w *waiting) run(ctx context.Context) error {
 		err := w.follow(ctx)
 		if errors.Is(err, cluster.ErrOverQuota) { // the tenant has no watch left, so poll
 			if err = w.list(ctx); err == nil && len(w.open) > 0 {
-				wait(ctx, reconnectTo)
+				wait.Sleep(ctx, reconnectTo)
 			}
 		}
 		if ctx.Err() != nil && len(w.open) > 0 {
@@ -92,7 +93,7 @@ func (w *waiting) run(ctx context.Context) error {
 			return err
 		}
 		if err != nil {
-			wait(ctx, reconnect)
+			wait.Sleep(ctx, reconnect)
 		}
 	}
 	return nil

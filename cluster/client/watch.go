@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Timing of a watch. The server says at least every ten seconds that it lives.
@@ -51,7 +52,7 @@ func (c *Client) Watch(ctx context.Context, types ...string) iter.Seq2[api.Chang
 			if time.Since(began) > reconnectTo {
 				pause = reconnect
 			}
-			wait(ctx, pause)
+			wait.Sleep(ctx, pause)
 			pause = min(2*pause, reconnectTo)
 		}
 	}
@@ -60,14 +61,6 @@ func (c *Client) Watch(ctx context.Context, types ...string) iter.Seq2[api.Chang
 // passing says whether an error may be gone the next time.
 func passing(err error) bool {
 	return errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrTimeout)
-}
-
-// wait waits for a while, or for the end of ctx.
-func wait(ctx context.Context, pause time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(pause):
-	}
 }
 
 // watchOnce reads one connection to its end, which is an error; more is false when the reader left.
