@@ -104,6 +104,30 @@ func TestCrashWhileVolumesChange(t *testing.T) {
 	}
 }
 
+// The engine does not protect a container from removal while it exports it.
+func TestCancelledCreateLeavesTheProbeToItsCopy(t *testing.T) {
+	require.Docker(t)
+	require.Root(t)
+	n := newNode(t, "")
+	c := n.changing(t, n.image(t, declaring("/srv/db"), 0))
+	c.with().want("echo 1 | tee /rows /srv/db/rows", "1")
+	require.NoError(t, n.driver.Stop(t.Context(), c.instance.ID, 0))
+	c.instance.Generation, c.instance.Volumes = 2, []driver.Volume{emptyVolume(t, "/srv")}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	err := n.driver.Create(ctx, c.instance, func(_, message string) {
+		if strings.HasPrefix(message, "copying the image") {
+			cancel()
+		}
+	})
+	if err == nil {
+		t.Fatal("the create was not cancelled")
+	}
+	c.inspect() // fails without a container
+	c.start().want("cat /rows /srv/db/rows", "1 1")
+	c.delete()
+}
+
 // markDead leaves a container as an engine does that is killed when it has begun to remove it.
 func markDead(t *testing.T, engine *privateEngine, instance string) {
 	t.Helper()

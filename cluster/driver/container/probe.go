@@ -38,7 +38,13 @@ func (d *Driver) prepare(ctx context.Context, instance driver.Instance, from sou
 	if err != nil {
 		return "", nil, err
 	}
+	copying := false
 	defer func() {
+		// A copy outlives its caller. Without the probe it could miss files and still replace the
+		// kept image, so the next Create or Delete removes the probe.
+		if copying && err != nil && ctx.Err() != nil {
+			return
+		}
 		// Volumes that were mounted by name stay.
 		err = errors.Join(err, d.remove(context.WithoutCancel(ctx), instance.ID, probe.ID, false, withVolumes))
 	}()
@@ -65,6 +71,7 @@ func (d *Driver) prepare(ctx context.Context, instance driver.Instance, from sou
 	for _, name := range unwanted {
 		delete(config.Volumes, name)
 	}
+	copying = true
 	if err := d.flatten(ctx, instance, probe, config); err != nil {
 		return "", nil, err
 	}
