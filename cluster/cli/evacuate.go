@@ -23,8 +23,8 @@ func (s *session) evacuate() *cli.Command {
 		Name: "evacuate", ArgsUsage: "NODE…", Usage: "Restart instances on other nodes, except those with local data; `ciao restore` ends it (operator)",
 		UsageText: "  ciao evacuate node-1 --wait", BashComplete: s.completeAll(nodes),
 		Flags: append(wait.flags(),
-			&cli.BoolFlag{Name: "discard-data", Destination: &discard, Usage: "also move instances with local data, and delete it: VM root disks, VOLUME directories"},
-			&cli.BoolFlag{Name: "lost", Destination: &lost, Usage: "mark a disconnected node as lost, with its volumes, and start its instances elsewhere"}),
+			&cli.BoolFlag{Name: "discard-data", Destination: &discard, Usage: "also move VMs and containers with local data, and delete that data"},
+			&cli.BoolFlag{Name: "lost", Destination: &lost, Usage: "give up a disconnected node and its data; start its instances elsewhere"}),
 		Action: s.operator(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			var stay error
 			empty := func(c *client.Client, ctx context.Context, name string) (node api.Node, err error) {

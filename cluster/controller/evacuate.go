@@ -29,7 +29,7 @@ func (c *Controller) EvacuateNode(ctx context.Context, ref string, lost bool, ma
 // Evacuation has the options of Evacuate.
 type Evacuation struct {
 	Lost bool // see EvacuateNode
-	// DiscardData also moves instances with local data, which is deleted. It holds until RestoreNode.
+	// DiscardData also moves instances with local data, and deletes it, until RestoreNode.
 	DiscardData bool
 }
 

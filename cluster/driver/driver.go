@@ -113,8 +113,8 @@ type Status struct {
 	// Killed means that Stop killed the instance after the grace time. It has to be right only
 	// directly after Stop returns.
 	Killed bool
-	// ImageVolumes means that a container has an anonymous volume for a VOLUME of its image, mounted
-	// or covered. An empty one counts, because the container may write to it at any time.
+	// ImageVolumes means that a container has an anonymous volume for a VOLUME of its image,
+	// mounted or covered. An empty one counts, because the container may write to it at any time.
 	ImageVolumes bool
 	Started      time.Time
 	Finished     time.Time

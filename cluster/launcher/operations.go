@@ -72,7 +72,7 @@ func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 		return status, j.connect(ctx)
 	case create:
 		if err = j.create(ctx); err == nil && j.record.Kind == cluster.KindContainer {
-			// Its volumes are reported before it runs. After an error they are unknown until a look.
+			// Its volumes are reported before it runs. An error leaves them unknown.
 			status, _ = j.driver.Status(ctx, j.record.ID)
 		}
 	case start:
