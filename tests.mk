@@ -99,6 +99,7 @@ test-bat: build bin/testmachine test-images ## Run the whole acceptance suite on
 .PHONY: test-machine
 test-machine: build bin/testmachine test-images ## Test clusters: several nodes, bad input, killed daemons, full disks, chaos
 	@$(MACHINE) -short -p 2 -parallel 2 -run '^TestMachine' -skip '$(MAIN)|$(DEBIAN)' ./singlevm ./cluster/install
+	@REQUIRE=all $(OWN) $(GO) $(TEST) $(AS_ROOT) -count=1 -timeout 20m -run '^Test(PostgreSQLKeepsEveryRow|CrashWhileVolumesChange)$$' ./cluster/driver/container
 
 # The race detector takes too much memory and time for these.
 .PHONY: test-fuzz
