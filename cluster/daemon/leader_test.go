@@ -84,7 +84,7 @@ controller: {directory: %q, listen: %q, store: {endpoints: %s, ca: %q, certifica
 }
 
 // witness is a node that reports instances of which no controller knows. Every controller hears of
-// them, and whoever acts as the leader orders them deleted.
+// them, and whoever acts as the leader orders them stopped.
 type witness struct {
 	t    *testing.T
 	link *ssntp.Client
@@ -97,8 +97,8 @@ func (*witness) Connected(context.Context, ssntp.Identity, bool) {}
 func (*witness) Disconnected(context.Context, error)             {}
 
 func (w *witness) Receive(_ context.Context, f ssntp.Frame) {
-	order, err := payload.Decode[payload.Delete](f.Payload)
-	if f.Operand != ssntp.Delete || err != nil {
+	order, err := payload.Decode[payload.Stop](f.Payload)
+	if f.Operand != ssntp.Stop || err != nil {
 		return
 	}
 	w.mu.Lock()

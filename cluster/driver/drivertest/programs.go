@@ -42,7 +42,7 @@ func surroundings(s *suite) {
 		"terminals":          `: </dev/ptmx && grep -q "/dev/pts .*gid=5" /proc/mounts`,
 		"devices":            `head -c 1 /dev/urandom /dev/random /dev/zero >/dev/null`,
 		"open files":         `[ $(ulimit -n) -gt 1024 ] || [ $(ulimit -n) = $(ulimit -Hn) ]`,
-		"no ignored signals": `grep -q "^SigIgn:.0*$" /proc/self/status`,
+		"no ignored signals": `grep -q "^SigIgn:.*[08]0000000$" /proc/self/status`, // 1 to 31: make(1) ignores 32
 		"no blocked signals": `grep -q "^SigBlk:.0*$" /proc/self/status`,
 		"low ports":          `[ $(cat /proc/sys/net/ipv4/ip_unprivileged_port_start) = 0 ]`,
 		"ping":               `grep -q "^0.2147483647" /proc/sys/net/ipv4/ping_group_range`,
