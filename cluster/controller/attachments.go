@@ -75,9 +75,21 @@ func (c *Controller) DetachVolume(ctx context.Context, scope, ref string, match 
 			state.BeginHandover(v, cluster.VolumeDetaching)
 			return nil
 		}
+		if awaitsCopy(*v, i) {
+			return fmt.Errorf("%w: it is still empty, and gets its copy of %s when instance %s starts or is deleted; start the instance once first",
+				cluster.ErrConflict, v.Place.Target, i.Name)
+		}
 		state.DetachVolume(v)
 		return state.PutEvent(tx, state.HandoverEvent(*v, i, false))
 	})
+}
+
+// awaitsCopy reports whether a new, empty volume has yet to get the files that it covers. Detached
+// now, it would pass for a copy of them. After a failed start it can be detached, because it may be
+// the cause.
+func awaitsCopy(v cluster.Volume, i cluster.Instance) bool {
+	return v.State == cluster.VolumeAttached && !v.Made && v.Image == nil && state.KeepsCoveredFiles(v) &&
+		state.HasLocalFiles(i) && i.State != cluster.Failed
 }
 
 // bootVolume is the id of the volume that an instance boots from; empty when it has a disk of its

@@ -47,6 +47,9 @@ func (o *owner) begin(ctx context.Context, op operation) {
 	if op == stop {
 		limit += j.grace()
 	}
+	if op == remove && len(j.record.Fill) > 0 {
+		limit += o.launcher.config.scaled(deadlines[create])
+	}
 	cause := fmt.Errorf("%w: the step %q did not finish within %s", cluster.ErrTimeout, op, limit)
 	limited, cancel := context.WithTimeoutCause(ctx, limit, cause)
 	o.cancel = cancel
@@ -85,6 +88,8 @@ func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 		if j.record.Kind == cluster.KindCNCI {
 			// a pass of the node's network would make the port again, and so the CNCI's namespace
 			err = j.launcher.fabric.disconnect(ctx, j.record.ID)
+		} else {
+			err = j.fillVolumes(ctx)
 		}
 		if err == nil {
 			err = j.driver.Delete(ctx, j.record.ID)

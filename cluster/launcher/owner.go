@@ -124,6 +124,8 @@ func (o *owner) follow(ctx context.Context, w command) {
 		refused = o.accept(w.start)
 	case w.want == cluster.WantStopped:
 		o.record.Grace = cluster.Duration(w.grace)
+	case w.want == cluster.WantDeleted && !o.orphan:
+		o.noteLastVolumes(w.last)
 	}
 	if refused != nil {
 		o.act(ctx, o.machine.refuse(w.generation, refused.reason, refused.retry))

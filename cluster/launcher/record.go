@@ -33,6 +33,8 @@ type record struct {
 	Privileged bool                 `json:"privileged,omitempty"`
 	Image      *payload.Image       `json:"image,omitempty"`
 	Volumes    []payload.Volume     `json:"volumes,omitempty"`
+	// the volumes to create the carrier with once more before it is deleted; see fillVolumes
+	Fill []payload.Volume `json:"fill,omitempty"`
 	// how the last change of each volume ended, in this generation
 	Changed   map[string]changeResult `json:"changed,omitempty"`
 	Subnet    string                  `json:"subnet,omitempty"`

@@ -120,6 +120,9 @@ type Stop struct {
 type Delete struct {
 	Instance   string `cbor:"1,keyasint"`
 	Generation uint64 `cbor:"2,keyasint"`
+	// The instance's volumes, if it has run and one of them outlives it. Those that it has never
+	// started with are filled first, if they are empty.
+	Volumes []Volume `cbor:"10,keyasint,omitempty"`
 }
 
 // Configure is the wanted state of the receiver's networks: the one subnet of a CNCI (controller →

@@ -113,7 +113,7 @@ func (r *Reconciler) command(view store.Reader, i cluster.Instance, m *memory, a
 	case stop:
 		r.order(ssntp.Stop, i.Node, payload.Stop{Instance: i.ID, Generation: i.Generation, Grace: i.Spec.StopGrace})
 	case withdraw:
-		r.order(ssntp.Delete, i.Node, payload.Delete{Instance: i.ID, Generation: i.Generation})
+		r.order(ssntp.Delete, i.Node, r.deleteOf(view, i))
 	case inquire:
 		r.order(ssntp.RequestInventory, i.Node, nil)
 	case question:

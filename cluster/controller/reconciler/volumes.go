@@ -285,6 +285,23 @@ func (r *Reconciler) volumesOn(view store.Reader, instance string) (all []payloa
 	return all
 }
 
+// deleteOf is the command that removes an instance from its node. The node hears of a volume that
+// was attached to a stopped instance only with the next command, and this one is its last chance to
+// copy the covered files. An instance that only moves takes its volumes along instead.
+func (r *Reconciler) deleteOf(view store.Reader, i cluster.Instance) payload.Delete {
+	command := payload.Delete{Instance: i.ID, Generation: i.Generation}
+	if i.Desired != cluster.WantDeleted || !i.Bound {
+		return command
+	}
+	for v := range state.Volumes.By(view, state.ByInstance, i.ID) {
+		if state.KeepsCoveredFiles(v) {
+			command.Volumes = r.volumesOn(view, i.ID)
+			break
+		}
+	}
+	return command
+}
+
 func (r *Reconciler) volumeOf(v cluster.Volume) payload.Volume {
 	body := payload.Volume{
 		ID: v.ID, Name: state.VolumeName(v), Storage: v.Storage, Token: v.Token, Content: v.Content, SizeMiB: v.SizeMiB, Source: v.Source, Made: v.Made, Target: v.Place.Target, ReadOnly: v.Place.ReadOnly,

@@ -17,6 +17,12 @@ func DetachVolume(v *cluster.Volume) {
 	}
 }
 
+// KeepsCoveredFiles reports whether an attached volume, if it is empty, gets a copy of the files at
+// its target that outlives the instance.
+func KeepsCoveredFiles(v cluster.Volume) bool {
+	return v.Content == cluster.ContentFiles && !v.Place.ReadOnly && !v.Ephemeral
+}
+
 // BoundVolume names a volume of an instance that has data on its node, and so keeps the instance
 // there; empty when there is none.
 func BoundVolume(r store.Reader, instance string) string {
