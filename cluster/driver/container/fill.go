@@ -23,14 +23,27 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 )
 
-// emptyVolumes are the instance's writable volumes without any content.
-func emptyVolumes(instance driver.Instance) (volumes []driver.Volume, err error) {
+// filledIn returns the fingerprints of a container's writable volumes. They were filled before it
+// was created, so one that is empty now was emptied by its user.
+func filledIn(found container.InspectResponse) (filled []string) {
+	for _, m := range attachedTo(found) {
+		if !m.ReadOnly {
+			filled = append(filled, fingerprint(m))
+		}
+	}
+	return filled
+}
+
+// emptyVolumes are the instance's writable volumes without any content, except those that were
+// filled for its previous container.
+func emptyVolumes(instance driver.Instance, filled []string) (volumes []driver.Volume, err error) {
 	for _, v := range instance.Volumes {
 		empty, err := prefill.Empty(v.Place.Directory)
 		if err != nil {
 			return nil, fmt.Errorf("volume %s: %w: %w", v.Name, cluster.ErrUnavailable, err)
 		}
-		if empty && !v.ReadOnly {
+		had := slices.Contains(filled, fingerprint(mount.Mount{Source: v.Place.Directory, Target: v.Target}))
+		if empty && !v.ReadOnly && !had {
 			volumes = append(volumes, v)
 		}
 	}

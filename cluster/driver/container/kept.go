@@ -33,6 +33,8 @@ const maxLayers = 32
 type keptRecord struct {
 	Image   string      `json:"image,omitempty"` // the engine's name of the workload's image
 	Volumes []ownVolume `json:"volumes,omitempty"`
+	// fingerprints of the saved container's writable volumes, which are not filled again
+	Filled []string `json:"filled,omitempty"`
 }
 
 func (d *Driver) keptRepository() string { return "ciao-kept/" + d.config.Cluster }
@@ -101,7 +103,11 @@ func (d *Driver) keep(ctx context.Context, instance driver.Instance, found conta
 	if err != nil && !cerrdefs.IsNotFound(err) {
 		return err
 	}
-	config := keptConfig(found, keptRecord{Image: d.reference(instance), Volumes: ownVolumes(found, earlier.kept.Volumes)})
+	config := keptConfig(found, keptRecord{
+		Image:   d.reference(instance),
+		Volumes: ownVolumes(found, earlier.kept.Volumes),
+		Filled:  filledIn(found),
+	})
 	// containerd's store lets an operator remove a container's image; a commit needs it.
 	if err != nil || len(parent.RootFS.Layers) >= maxLayers {
 		return d.flatten(ctx, instance, found, config)

@@ -27,7 +27,7 @@ func isProbe(found container.InspectResponse) bool {
 // container.
 func (d *Driver) prepare(ctx context.Context, instance driver.Instance, from source, progress func(step, message string)) (reference string, mounts []mount.Mount, err error) {
 	attached := binds(instance)
-	empty, err := emptyVolumes(instance)
+	empty, err := emptyVolumes(instance, from.kept.Filled)
 	if err != nil {
 		return "", nil, err
 	}
@@ -66,7 +66,7 @@ func (d *Driver) prepare(ctx context.Context, instance driver.Instance, from sou
 		return from.reference, mounts, err
 	}
 	progress("volume", "copying the image without its VOLUME "+absolute(unwanted[0]))
-	config := keptConfig(probe, keptRecord{Image: d.reference(instance), Volumes: from.kept.Volumes})
+	config := keptConfig(probe, keptRecord{Image: d.reference(instance), Volumes: from.kept.Volumes, Filled: from.kept.Filled})
 	config.Volumes = maps.Clone(config.Volumes)
 	for _, name := range unwanted {
 		delete(config.Volumes, name)

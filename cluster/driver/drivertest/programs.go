@@ -2,6 +2,8 @@ package drivertest
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -117,12 +119,30 @@ func nestedVolumes(s *suite) {
 	s.wantNote(innermost, "uploads/a/b\n")
 }
 
-// volumeOverFiles: an empty volume begins with what the instance wrote at its target before.
+// volumeOverFiles: an empty volume begins with what the instance wrote at its target before. It is
+// filled once per attachment, and by Create, so that a Delete may follow without a Start.
 func volumeOverFiles(s *suite) {
-	instance := s.instance()
-	s.output(instance, "mkdir -p /data; echo row >>/data/note")
+	instance := shell(s.instance(), "mkdir -p /data; echo row >>/data/note")
+	with := func(volumes ...driver.Volume) driver.Instance {
+		instance.Generation++
+		instance.Volumes = volumes
+		return instance
+	}
+	run := func(instance driver.Instance) {
+		s.run(instance)
+		s.becomes(instance, driver.Ended)
+	}
 	v := s.files("/data")
-	instance.Generation, instance.Volumes = 2, []driver.Volume{v}
-	s.output(instance, "mkdir -p /data; echo row >>/data/note")
+	empty := func() { s.must("empty the volume", os.Remove(filepath.Join(v.Place.Directory, "note"))) }
+	run(instance)
+	run(with(v))
+	s.wantNote(v, "row\nrow\n")
+	empty()
+	run(with(v, s.files("/other")))
+	s.wantNote(v, "row\n")
+	empty()
+	run(with())
+	s.must("create", s.Driver.Create(s.ctx, with(v), nil))
+	s.must("delete", s.Driver.Delete(s.ctx, instance.ID))
 	s.wantNote(v, "row\nrow\n")
 }

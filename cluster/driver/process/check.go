@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -35,14 +36,16 @@ func (d *Driver) prepare(ctx context.Context, c carrier, instance driver.Instanc
 			err = renewRun(ctx, c, described)
 		}
 	}
+	unfilled := toFill(before)
 	if err == nil {
-		err = described.identify(v.with(instance.Volumes))
+		// A volume that is about to be filled will have the files that it covers.
+		err = described.identify(v.with(slices.DeleteFunc(slices.Clone(instance.Volumes), unfilled)))
 	}
 	if err == nil && spec.Image == "" {
 		err = d.furnish(v, described)
 	}
 	if err == nil {
-		v, err = arrangeVolumes(ctx, v, described)
+		v, err = arrangeVolumes(ctx, v, described, unfilled)
 		described.Mounted = v.volumes
 	}
 	if err == nil {

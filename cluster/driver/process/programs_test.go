@@ -129,6 +129,13 @@ func TestVolumesNestedByLinks(t *testing.T) {
 	}
 }
 
+func TestUserUnderANewVolume(t *testing.T) {
+	n := newNode(t)
+	instance := n.scripted(t, map[string]string{"etc/passwd": "app:x:77:77::/:\n"}, "cat /etc/passwd")
+	instance.Spec.User, instance.Volumes = "app", []driver.Volume{volume(t, "/etc")}
+	n.runs(t, instance, "app:x:77:77::/:\n")
+}
+
 // A process can begin in a volume whose parent directories do not exist yet.
 func TestDirectoryInANewVolume(t *testing.T) {
 	n := newNode(t)

@@ -29,10 +29,30 @@ func bound(v driver.Volume) specs.Mount {
 	return specs.Mount{Destination: v.Target, Type: "bind", Source: v.Place.Directory, Options: []string{"bind", "rprivate", "nosuid", "nodev", access}}
 }
 
-// arrangeVolumes mounts the volumes into a view, outer ones first, and fills those that are empty.
+// toFill returns a test for the volumes that get a copy of what they cover: empty, writable ones
+// that the earlier description does not have. If it has one, its user has emptied it.
+func toFill(before *description) func(driver.Volume) bool {
+	var filled []driver.Volume
+	// Under layout 0 an outer volume could hide an inner one, and has its data then.
+	if before != nil && (before.Layout > 0 || len(before.Volumes) == 1) {
+		filled = before.Volumes
+	}
+	return func(v driver.Volume) bool {
+		same := func(had driver.Volume) bool {
+			return had.Place.Directory == v.Place.Directory && had.Target == v.Target && !had.ReadOnly
+		}
+		if v.ReadOnly || slices.ContainsFunc(filled, same) {
+			return false
+		}
+		empty, _ := prefill.Empty(v.Place.Directory) // after an error it is true, and fill reports it
+		return empty
+	}
+}
+
+// arrangeVolumes mounts the volumes into a view, outer ones first, and fills the unfilled ones.
 // A link in the image or in a volume can nest targets that look unrelated, so each target is
 // resolved with the volumes before it in place.
-func arrangeVolumes(ctx context.Context, v view, described description) (view, error) {
+func arrangeVolumes(ctx context.Context, v view, described description, unfilled func(driver.Volume) bool) (view, error) {
 	for left := slices.Clone(described.Volumes); len(left) > 0; {
 		next, target := 0, ""
 		for i, volume := range left {
@@ -45,8 +65,9 @@ func arrangeVolumes(ctx context.Context, v view, described description) (view, e
 		volume := left[next]
 		left = slices.Delete(left, next, next+1)
 		err := v.admits(volume, target)
+		wanted := unfilled(volume)
 		volume.Target = target
-		if err == nil && !volume.ReadOnly {
+		if err == nil && wanted {
 			err = fill(ctx, v, volume, described)
 		}
 		if err != nil {
