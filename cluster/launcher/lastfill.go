@@ -15,10 +15,10 @@ import (
 // instance that got a volume while it was stopped, and is deleted without another start, is
 // therefore created once more, so that its files are in the volume before they are deleted.
 
-// filledFile, in an instance's directory, says that the copy is done and the removal may have begun.
+// filledFile, in an instance's directory, says that the copy is done; the removal may have begun.
 const filledFile = "filled"
 
-// noteLastVolumes records the volumes of a Delete, unless the instance has started with all of them.
+// noteLastVolumes records the volumes of a Delete, unless the instance started with all of them.
 func (o *owner) noteLastVolumes(volumes []payload.Volume) {
 	if len(volumes) == 0 {
 		return
