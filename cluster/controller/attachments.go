@@ -75,21 +75,20 @@ func (c *Controller) DetachVolume(ctx context.Context, scope, ref string, match 
 			state.BeginHandover(v, cluster.VolumeDetaching)
 			return nil
 		}
-		if awaitsCopy(*v, i) {
-			return fmt.Errorf("%w: it is still empty, and gets its copy of %s when instance %s starts or is deleted; start the instance once first",
-				cluster.ErrConflict, v.Place.Target, i.Name)
-		}
+		empty, target := awaitsCopy(*v, i), v.Place.Target
 		state.DetachVolume(v)
-		return state.PutEvent(tx, state.HandoverEvent(*v, i, false))
+		event := state.HandoverEvent(*v, i, false)
+		if empty {
+			event.Severity = cluster.Warning
+			event.Message += " It is still empty, because the instance did not start with it; the files in " + target + " stay in the instance."
+		}
+		return state.PutEvent(tx, event)
 	})
 }
 
-// awaitsCopy reports whether a new, empty volume has yet to get the files that it covers. Detached
-// now, it would pass for a copy of them. After a failed start it can be detached, because it may be
-// the cause.
+// awaitsCopy reports whether a new, empty volume has yet to get a copy of the files that it covers.
 func awaitsCopy(v cluster.Volume, i cluster.Instance) bool {
-	return v.State == cluster.VolumeAttached && !v.Made && v.Image == nil && state.KeepsCoveredFiles(v) &&
-		state.HasLocalFiles(i) && i.State != cluster.Failed
+	return v.State == cluster.VolumeAttached && !v.Made && v.Image == nil && state.KeepsCoveredFiles(v) && state.HasLocalFiles(i)
 }
 
 // bootVolume is the id of the volume that an instance boots from; empty when it has a disk of its

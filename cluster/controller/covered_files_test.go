@@ -1,15 +1,18 @@
 package controller
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
-// A new volume of a stopped container does not leave it without the copy of what it covers: a
-// detach is refused, and the node gets the volume with the Delete.
+// A new volume of a stopped container does not silently miss the copy of what it covers: a detach
+// warns, and the node gets the volume with the Delete.
 func TestNewVolumeOfAStoppedContainer(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.create(1, "box")
@@ -18,7 +21,7 @@ func TestNewVolumeOfAStoppedContainer(t *testing.T) {
 			w.t.Fatal(err)
 		}
 		w.untilState(cluster.Stopped, 1)
-		for name, readOnly := range map[string]bool{"data": false, "shown": true} {
+		for name, readOnly := range map[string]bool{"data": false, "shown": true, "early": false} {
 			w.volume(name)
 			place := cluster.VolumePlace{Target: "/" + name, ReadOnly: readOnly}
 			if _, err := w.c.AttachVolume(w.ctx, w.tenant.ID, name, "box", place); err != nil {
@@ -26,7 +29,19 @@ func TestNewVolumeOfAStoppedContainer(t *testing.T) {
 			}
 		}
 		w.detach("shown", cluster.VolumeAvailable)
-		w.refused("detach before the copy", second(w.c.DetachVolume(w.ctx, w.tenant.ID, "data")), cluster.ErrConflict, "start the instance once")
+		w.detach("early", cluster.VolumeAvailable)
+		var warnings []string
+		w.db.View(w.ctx, func(r store.Reader) error {
+			for event := range state.Events.All(r) {
+				if event.Reason == "VolumeDetached" && event.Severity == cluster.Warning {
+					warnings = append(warnings, event.Message)
+				}
+			}
+			return nil
+		})
+		if len(warnings) != 1 || !strings.Contains(warnings[0], "the files in /early stay in the instance") {
+			w.t.Errorf("the warnings are %q", warnings)
+		}
 
 		box := w.instance("box")
 		var sent []payload.Volume
