@@ -44,7 +44,7 @@ func ValidateUserData(userData []byte) error {
 	case IsCloudConfig(userData):
 		return Validate(userData)
 	case !bytes.HasPrefix(userData, []byte("#")), missedHeader.Match(userData):
-		return errors.New("must begin with the line #cloud-config, or be a script that begins with #!")
+		return errors.New("must begin with the line #cloud-config, or with #! for a script")
 	}
 	return nil
 }

@@ -320,7 +320,7 @@ func TestVolumesOfAnInstanceThatRanUnreported(t *testing.T) {
 					}
 				})
 				made, err := w.c.CreateInstances(w.ctx, w.tenant.ID, InstanceRequest{
-					Workload: "web", Name: "writer", Count: 1, Volumes: []VolumeAttachment{{"data", cluster.VolumePlace{Target: "/data"}}},
+					Workload: "web", Name: "writer", Count: 1, Volumes: []VolumeAttachment{{Volume: "data", Place: cluster.VolumePlace{Target: "/data"}}},
 				})
 				if err != nil {
 					t.Fatal(err)
