@@ -75,7 +75,7 @@ func (c *Controller) DetachVolume(ctx context.Context, scope, ref string, match 
 			state.BeginHandover(v, cluster.VolumeDetaching)
 			return nil
 		}
-		empty, target := awaitsCopy(*v, i), v.Place.Target
+		empty, target := state.AwaitsCopy(*v, i), v.Place.Target
 		state.DetachVolume(v)
 		event := state.HandoverEvent(*v, i, false)
 		if empty {
@@ -84,11 +84,6 @@ func (c *Controller) DetachVolume(ctx context.Context, scope, ref string, match 
 		}
 		return state.PutEvent(tx, event)
 	})
-}
-
-// awaitsCopy reports whether a new, empty volume has yet to get a copy of the files that it covers.
-func awaitsCopy(v cluster.Volume, i cluster.Instance) bool {
-	return v.State == cluster.VolumeAttached && !v.Made && v.Image == nil && state.KeepsCoveredFiles(v) && state.HasLocalFiles(i)
 }
 
 // bootVolume is the id of the volume that an instance boots from; empty when it has a disk of its

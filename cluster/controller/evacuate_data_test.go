@@ -48,6 +48,14 @@ func TestEvacuationDiscardsLocalDataOnlyOnRequest(t *testing.T) {
 			w.stopAndWait("db")
 			w.reportImageVolumes("db", cluster.HasImageVolumes)
 		},
+		"stopped container with a volume that awaits its copy": func(w *world) {
+			w.containers(containerSpec(), "db")
+			w.stopAndWait("db")
+			w.reportImageVolumes("db", cluster.NoImageVolumes)
+			w.volume("data")
+			_, err := w.c.AttachVolume(w.ctx, w.tenant.ID, "data", "db", cluster.VolumePlace{Target: "/data"})
+			require.NoError(w.t, err)
+		},
 		"container on a node of an earlier release": func(w *world) {
 			w.containers(containerSpec(), "db")
 			w.reportImageVolumes("db", "")

@@ -49,13 +49,18 @@ func keptData(r store.Reader, i cluster.Instance) string {
 	if n, err := Nodes.Get(r, i.Node); err == nil && n.DiscardData {
 		return ""
 	}
+	for v := range Volumes.By(r, ByInstance, i.ID) {
+		if AwaitsCopy(v, i) {
+			return "data for the new volume " + VolumeName(v)
+		}
+	}
 	return localData(i)
 }
 
 // CheckDiskStays refuses to start a stopped VM with `drain: start-first` on an evacuated node,
 // which it would then leave without its disk. Other instances with local data start in place.
 func CheckDiskStays(r store.Reader, i cluster.Instance) error {
-	if i.Spec.Drain != cluster.StartFirst || !Ended(i.State) || keptData(r, i) == "" {
+	if i.Kind != cluster.KindVM || i.Spec.Drain != cluster.StartFirst || !Ended(i.State) || keptData(r, i) == "" {
 		return nil
 	}
 	if n, err := Nodes.Get(r, i.Node); err != nil || !n.Evacuated || BoundVolume(r, i.ID) != "" {

@@ -23,6 +23,12 @@ func KeepsCoveredFiles(v cluster.Volume) bool {
 	return v.Content == cluster.ContentFiles && !v.Place.ReadOnly && !v.Ephemeral
 }
 
+// AwaitsCopy reports whether a new, empty volume has yet to get a copy of the files that it covers
+// in its instance.
+func AwaitsCopy(v cluster.Volume, i cluster.Instance) bool {
+	return v.State == cluster.VolumeAttached && !v.Made && v.Image == nil && KeepsCoveredFiles(v) && HasLocalFiles(i)
+}
+
 // BoundVolume names a volume of an instance that has data on its node, and so keeps the instance
 // there; empty when there is none.
 func BoundVolume(r store.Reader, instance string) string {
