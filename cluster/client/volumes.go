@@ -47,6 +47,8 @@ func (c *Client) AwaitVolume(ctx context.Context, ref string, state cluster.Volu
 		switch {
 		case err != nil || found.State == state:
 			return found, err
+		case state == cluster.VolumeAvailable && found.State == cluster.VolumeLost && found.Instance == "":
+			return found, nil // a lost volume stays lost when it is detached
 		case !found.State.Changing():
 			return found, fmt.Errorf("volume %s: %w: it is %s: %s", ref, cluster.ErrConflict, found.State, cmp.Or(found.Reason, "somebody else changed that"))
 		}
