@@ -39,7 +39,7 @@ test: deps build bin/testmachine test-images ## Prove the main things in a few m
 	  'nodes, killed daemons, chaos, full disks, development VMs, Ceph and fuzzing; docs/develop/testing.md has the times.'
 
 .PHONY: test-all
-test-all: check test-race test-bat test-machine test-vm ## Prove what `make test` leaves out
+test-all: check test-race test-bat test-race-rest test-machine test-vm ## Prove what `make test` leaves out
 	@$(MAKE) $(SIDE_BY_SIDE) test-ceph test-fuzz
 
 # Tests run on a machine of their own, with a network and a Docker Engine that nobody else uses (internal/testmachine). It has no way
@@ -67,6 +67,8 @@ LONGEST = ./cluster/network/kernel ./cluster/driver/vm ./cluster/driver/containe
 test-code: bin/testmachine test-images ## Test every package
 	@$(CODE) $(LONGEST) $(PACKAGES)
 
+# Their goroutines share state: the control plane, and what carries its frames.
+CONCURRENT = ssntp|cluster/(apiserver|client|cnci|controller(/.*)?|daemon|imagecache|launcher|scheduler|simulation|store(/etcdstore|/memstore)?|stream)
 # Most tests of these packages are about the kernel or another program. What is concurrent in them
 # is driven by the suites of their contracts.
 ADAPTERS = network/kernel|network/firewall|driver/vm|driver/container|storage/local|store/etcdembed
@@ -79,8 +81,12 @@ RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(CODE) -race -p 4
 
 # Most tests wait more than they compute: several packages at a time keep two processors busy.
 .PHONY: test-race
-test-race: bin/testmachine test-images ## Test the packages with the race detector
-	@$(RACE) -short $$($(GO) list ./... | grep -vE '/($(ADAPTERS)|$(SEQUENTIAL))$$')
+test-race: bin/testmachine ## Test the concurrent packages with the race detector
+	@$(RACE) -short $$($(GO) list ./... | grep -E '/($(CONCURRENT))$$')
+
+.PHONY: test-race-rest
+test-race-rest: bin/testmachine test-images ## Test the other packages with the race detector
+	@$(RACE) -short $$($(GO) list ./... | grep -vE '/($(CONCURRENT)|$(ADAPTERS)|$(SEQUENTIAL))$$')
 	@$(RACE) -run '$(CONTRACTS)' $$($(GO) list ./... | grep -E '/($(ADAPTERS))$$')
 
 # These tests get a machine each, and so run side by side.
