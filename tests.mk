@@ -35,8 +35,8 @@ test: deps build bin/testmachine test-images ## Prove the main things in a few m
 	@printf '%s\n' '' \
 	  'Proven: the code of every package; and a real cluster, in which containers, processes and virtual' \
 	  'machines of two tenants worked and nobody reached what is not theirs, and which left nothing behind.' \
-	  '`make test-all` adds the linters, the race detector, the whole acceptance suite, clusters of several' \
-	  'nodes, killed daemons, chaos, full disks, development VMs, Ceph and fuzzing; docs/develop/testing.md has the times.'
+	  'Before you push, `.ci/run` adds the linters, the race detector and the whole acceptance suite.' \
+	  '`make test-all` also has killed daemons, chaos, full disks, development VMs, Ceph and fuzzing.'
 
 .PHONY: test-all
 test-all: check test-race test-bat test-race-rest test-machine test-vm ## Prove what `make test` leaves out

@@ -212,7 +212,7 @@ func (p VolumePlace) Check(at string, kind Kind, problems *Problems) {
 	case p.Target == "":
 		problems.Add(at+"target", "is missing: the absolute path at which the %s finds it", kind)
 	case !targetPath.MatchString(p.Target) || !targetPath.MatchString(path.Clean(p.Target)):
-		problems.Add(at+"target", "%q is not an absolute path such as /data, without colons and commas", p.Target)
+		problems.Add(at+"target", "%q is not an absolute path below /, such as /data, without colons and commas", p.Target)
 	case path.Clean(p.Target) != p.Target:
 		problems.Add(at+"target", "%q is an absolute path, but not in its shortest form; write %s", p.Target, path.Clean(p.Target))
 	case slices.ContainsFunc([]string{"/proc", "/sys", "/dev"}, func(own string) bool { return p.Target == own || strings.HasPrefix(p.Target, own+"/") }):
