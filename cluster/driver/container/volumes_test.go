@@ -191,6 +191,7 @@ func wantFile(t *testing.T, v driver.Volume, name, want string) {
 
 // A VOLUME behaves like any other directory of the root, wherever volumes are attached.
 func TestImageVolume(t *testing.T) {
+	t.Parallel() // it mostly waits for the engine
 	require.Docker(t)
 	n := newNode(t, "")
 	declared := n.image(t, declaring("/srv/db"), 0)
@@ -288,6 +289,7 @@ func TestImageVolumeOfEarlierRelease(t *testing.T) {
 // Layers do not pile up, and a container at the engine's limit of 125 can still change. Flattening
 // keeps files, their metadata and the image's settings.
 func TestAnyNumberOfVolumeChanges(t *testing.T) {
+	t.Parallel() // it mostly waits for the engine
 	require.Docker(t)
 	n := newNode(t, "")
 	config := declaring("/srv/db")
