@@ -297,6 +297,11 @@ func (c *chaos) unsettled(l *chaostest.Ledger) error {
 			problems = append(problems, fmt.Errorf("%s is %s, wanted %s, generation %d, node %q: %s", i.Name, i.State, i.Desired, i.Generation, i.Node, i.Reason))
 		}
 	}
+	for _, v := range l.Volumes {
+		if v.State == cluster.VolumeDeleting { // an ephemeral volume goes after its instance
+			problems = append(problems, fmt.Errorf("volume %s is still being deleted: %s", v.ID, v.Reason))
+		}
+	}
 	return errors.Join(append(problems, c.carriers(l), c.concentrators(l))...)
 }
 
