@@ -15,8 +15,8 @@ func TestDigestsAreThoseOfUsersImages(t *testing.T) {
 		recipe Recipe
 		want   string
 	}{
-		{Recipe{Suite: "bookworm"}, "recipe:1a2a0f5263d46e7f7a3356a5e7770393"},
-		{Recipe{Suite: "trixie", Packages: []string{"git", "make"}}, "recipe:986f8a02f4a37d887db9acc4ccea3f88"},
+		{Recipe{Suite: "bookworm"}, "recipe:4b2a82e9a5ca7956fc75b9568e458058"},
+		{Recipe{Suite: "trixie", Packages: []string{"git", "make"}}, "recipe:1a4c3c53b29d88c854e8f125695a98ce"},
 		{Recipe{Suite: "bookworm", Boots: true}, "recipe:4a95f53292de418a3c8e84706f02f319"},
 	} {
 		if got := test.recipe.Digest(); got != test.want {

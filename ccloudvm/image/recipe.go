@@ -37,6 +37,10 @@ func base() []string {
 	}
 }
 
+// developerTools are added to the images of development VMs. Disks that boot by themselves are for
+// clusters, and stay small.
+func developerTools() []string { return []string{"git", "nano", "rsync", "vim-tiny"} }
+
 var (
 	suiteName   = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
 	packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+$`) // Debian Policy 5.6.1
@@ -107,7 +111,7 @@ func (r Recipe) base() []string {
 	if r.Boots {
 		return append(base(), bootPackages()...)
 	}
-	return base()
+	return append(base(), developerTools()...)
 }
 
 // scripts are those of mmdebstrap's hooks that make the disk, in their order. The first runs before
