@@ -169,6 +169,9 @@ func (c *Client) Close() error {
 	return err
 }
 
+// Wait blocks until the connection ends, and returns an [ErrLost] that says why.
+func (c *Client) Wait() error { return c.lost(fmt.Errorf("%w: %w", ErrLost, c.ssh.Wait())) }
+
 // keepAlive closes the connection when the guest has not answered for DeadAfter. That ends
 // everything that waits for it.
 func (c *Client) keepAlive() {

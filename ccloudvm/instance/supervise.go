@@ -29,7 +29,9 @@ func Supervise(ctx context.Context, layout Layout, prober qemu.Prober, name, id 
 	if err := readJSON(layout.file(name, recordFile), &record); err != nil {
 		return err
 	}
-	s := &supervisor{layout: layout, record: &record, prober: prober, log: log, run: Run{ID: id}, resumed: make(chan struct{}, 1)}
+	s := &supervisor{layout: layout, record: &record, prober: prober, log: log, run: Run{ID: id}}
+	s.resumed, s.reset = make(chan struct{}, 1), make(chan struct{}, 1)
+	s.live.set(&record)
 	if old, err := layout.run(name); err == nil && id == "" {
 		s.run = old // adopting a QEMU whose supervisor died
 	}
@@ -44,11 +46,13 @@ func Supervise(ctx context.Context, layout Layout, prober qemu.Prober, name, id 
 // supervisor is one run of one instance.
 type supervisor struct {
 	layout  Layout
-	record  *Record
+	record  *Record    // what QEMU was started with
+	live    liveRecord // with later edits
 	prober  qemu.Prober
 	log     *slog.Logger
 	sockets string
-	resumed chan struct{} // gets something when the guest goes on after a pause
+	resumed chan struct{} // signalled when the guest continues after a pause
+	reset   chan struct{} // signalled when the guest reboots
 
 	mu  sync.Mutex
 	run Run
@@ -145,6 +149,8 @@ func (s *supervisor) watch(ctx context.Context, p qemu.Process) error {
 	var group sync.WaitGroup
 	group.Go(func() { s.reports(ctx) })
 	group.Go(func() { s.keepTime(ctx) })
+	group.Go(func() { s.followRecord(ctx) })
+	group.Go(func() { s.serveGuest(ctx, s.services()) })
 	group.Go(func() { s.serveNetworks(ctx) })
 	if !s.record.Complete {
 		group.Go(func() { s.console(ctx) })
@@ -315,18 +321,25 @@ func (s *supervisor) event(e qemu.Event) string {
 	case qemu.GuestPanicked:
 		s.note(func(r *Run) { r.Broken = panicked })
 		return panicked
+	case qemu.Reset:
+		signal(s.reset)
 	case qemu.BlockIOError:
 		s.note(func(r *Run) { r.Warning = diskTrouble(e) })
 	case qemu.Other:
 		if e.Name == "RESUME" {
 			s.note(func(r *Run) { r.Warning = "" })
-			select {
-			case s.resumed <- struct{}{}:
-			default: // its clock is being set already
-			}
+			signal(s.resumed)
 		}
 	}
 	return ""
+}
+
+// signal wakes the receiver of a buffered channel, unless a wake-up is already pending.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }
 
 func diskTrouble(e qemu.BlockIOError) string {
