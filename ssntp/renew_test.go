@@ -31,26 +31,18 @@ func (r *rotating) replace(ca *ssntptest.CA) { r.current.Store(ca.Certificate(r.
 
 func (r *rotating) source() (*tls.Certificate, error) { return r.current.Load(), nil }
 
-// admitted remembers the latest certificate that each peer has shown.
-type admitted struct {
-	mu     sync.Mutex
-	latest map[ssntp.ID]*x509.Certificate
-}
+// admitted remembers every certificate that a peer has shown. The last call of Admit does not tell
+// which one is in use: a periodic recheck of the old connection can follow the new handshake.
+type admitted struct{ certificates sync.Map }
 
-func (a *admitted) admit(peer ssntp.Identity, certificate *x509.Certificate) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.latest == nil {
-		a.latest = make(map[ssntp.ID]*x509.Certificate)
-	}
-	a.latest[peer.ID] = certificate
+func (a *admitted) admit(_ ssntp.Identity, certificate *x509.Certificate) error {
+	a.certificates.Store(string(certificate.Raw), true)
 	return nil
 }
 
 func (a *admitted) shows(r *rotating) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.latest[r.id] != nil && a.latest[r.id].Equal(r.current.Load().Leaf)
+	_, shown := a.certificates.Load(string(r.current.Load().Leaf.Raw))
+	return shown
 }
 
 // TestRotationUnderTraffic replaces all certificates ten times while frames flow both ways. Each
