@@ -92,14 +92,14 @@ func (d *Driver) start(ctx context.Context, c carrier) error {
 	if err != nil {
 		return err
 	}
-	turn, err := c.Take()
+	turn, err := c.Take(ctx)
 	// it runs, or a launcher that was killed had just begun to start it
 	if err == nil && turn == nil {
 		if d.awaitUp(ctx, c) == nil {
 			d.Changed(c.ID)
 			return nil
 		}
-		turn, err = c.Take()
+		turn, err = c.Take(ctx)
 	}
 	if err != nil || turn == nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"strings"
 	"time"
 )
 
@@ -41,15 +42,17 @@ func (s Shim) tail(most int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(file, most))
 }
 
-// LastLine is the last line that the program printed.
-func (s Shim) LastLine() string {
-	data, err := s.tail(512)
+// Last returns up to n last lines of what the program printed.
+func (s Shim) Last(n int) []string {
+	data, err := s.tail(int64(n) * 512)
 	if err != nil {
-		return ""
+		return nil
 	}
-	data = bytes.TrimSpace(data)
-	return string(data[bytes.LastIndexByte(data, '\n')+1:])
+	return strings.Split(string(LastLines(bytes.TrimSpace(data), n)), "\n")
 }
+
+// LastLine is the last line that the program printed.
+func (s Shim) LastLine() string { return strings.Join(s.Last(1), "") }
 
 // followEvery is how often a follower looks for new output.
 const followEvery = 50 * time.Millisecond

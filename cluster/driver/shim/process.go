@@ -61,7 +61,7 @@ func (s Shim) Kill() {
 	program.Signal(syscall.SIGKILL)
 }
 
-// Wait waits until the script, and so the program, has ended.
+// Wait waits until the script has ended. Unless the script was killed, so has the program.
 func (s Shim) Wait(ctx context.Context) error {
 	if err := s.awaitRecord(ctx); err != nil {
 		return err
@@ -103,6 +103,12 @@ func (s Shim) EndBy(ctx context.Context, ask func(), grace, limit time.Duration)
 	if grace > 0 {
 		s.MarkKilled()
 	}
+	return s.kill(ctx, limit)
+}
+
+// kill kills the program, and waits for it and its script.
+func (s Shim) kill(ctx context.Context, limit time.Duration) error {
+	script, program := s.processes()
 	program.Signal(syscall.SIGKILL) // the script then records the exit code and ends
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

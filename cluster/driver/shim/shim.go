@@ -89,16 +89,22 @@ func (s Shim) Has(name string) bool {
 	return err == nil
 }
 
+// orphanWait is how long a killed program without a script may take to exit.
+const orphanWait = time.Minute
+
 // Take takes the turn to start the program; nil without an error means that the program runs. Take
-// kills a program whose script is gone and removes the last program's state. The caller closes the
+// ends a program whose script is gone and removes the last program's state. The caller closes the
 // turn.
-func (s Shim) Take() (*Turn, error) {
+func (s Shim) Take(ctx context.Context) (*Turn, error) {
 	lock, err := s.lock()
 	if err != nil || lock == nil {
 		return nil, err
 	}
-	s.Kill()
-	if err := s.Forget(); err != nil {
+	// Until a killed program has exited, it holds its file locks, ports and devices.
+	if err = s.kill(ctx, orphanWait); err == nil {
+		err = s.Forget()
+	}
+	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	return &Turn{s, lock}, nil

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gofrs/flock"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver/shim"
 )
@@ -21,7 +23,7 @@ const patience = 2 * time.Minute
 
 func start(t *testing.T, s shim.Shim, limit int, script string) {
 	t.Helper()
-	turn, err := s.Take()
+	turn, err := s.Take(t.Context())
 	if err != nil || turn == nil {
 		t.Fatalf("the turn is %v, %v", turn, err)
 	}
@@ -82,7 +84,7 @@ func TestStates(t *testing.T) {
 // While the program runs, nobody else can take the turn. A closed turn can be taken again.
 func TestOneProgramAtATime(t *testing.T) {
 	s := shim.Shim{Directory: t.TempDir(), Owner: "the test's"}
-	turn, err := s.Take()
+	turn, err := s.Take(t.Context())
 	if err != nil || turn == nil {
 		t.Fatal(turn, err)
 	}
@@ -90,7 +92,7 @@ func TestOneProgramAtATime(t *testing.T) {
 		t.Error(err)
 	}
 	start(t, s, 0, "sleep 1000")
-	if second, err := s.Take(); second != nil || err != nil {
+	if second, err := s.Take(t.Context()); second != nil || err != nil {
 		t.Errorf("a second turn is %v, %v", second, err)
 	}
 	if err := s.MarkStopped(); err != nil {
@@ -104,11 +106,31 @@ func TestOneProgramAtATime(t *testing.T) {
 	}
 }
 
+// A program whose script was killed must have released its files before its successor starts.
+func TestTakeWaitsForAnOrphan(t *testing.T) {
+	s := shim.Shim{Directory: t.TempDir(), Owner: "the test's"}
+	start(t, s, 0, "exec 9>disk; flock 9; until [ -e go ]; do sleep 0.01; done; kill -9 $PPID; exec sleep 1000")
+	if err := os.WriteFile(s.File("go"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ends(t, s)
+	turn, err := s.Take(t.Context())
+	if err != nil || turn == nil {
+		t.Fatal(turn, err)
+	}
+	defer turn.Close()
+	disk := flock.New(s.File("disk"))
+	defer disk.Close()
+	if free, err := disk.TryLock(); !free {
+		t.Errorf("the orphan still holds its lock: %v", err)
+	}
+}
+
 // A launcher that is killed during a start leaves a script that has not recorded its processes yet.
 // The next launcher must not take its program for ended.
 func TestEndOfAProgramThatIsStarting(t *testing.T) {
 	s := shim.Shim{Directory: t.TempDir(), Owner: "the test's"}
-	turn, err := s.Take()
+	turn, err := s.Take(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,3 +32,13 @@ func TestEnding(t *testing.T) {
 		}
 	}
 }
+
+// QEMU prints hints on further lines. They must not make its error look like a panic of the guest.
+func TestErrorWithHint(t *testing.T) {
+	var status driver.Status
+	failed := 1
+	ending(&status, shim.State{Code: &failed}, "booting\nqemu-system-x86_64: Failed to get lock\nIs another process using it?")
+	if want := "QEMU failed: Failed to get lock; Is another process using it?"; status.Reason != want {
+		t.Errorf("reason %q, want %q", status.Reason, want)
+	}
+}

@@ -43,7 +43,7 @@ func (d *Driver) start(ctx context.Context, c carrier) error {
 	if err != nil {
 		return err
 	}
-	turn, err := c.Take()
+	turn, err := c.Take(ctx)
 	if err != nil || turn == nil {
 		return err
 	}

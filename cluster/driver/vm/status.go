@@ -78,7 +78,7 @@ func (c carrier) status() (driver.Status, error) {
 	}
 	status, state, err := c.Status(described.Generation)
 	if status.Condition == driver.Ended {
-		ending(&status, state, c.LastLine())
+		ending(&status, state, strings.Join(c.Last(errorLines), "\n"))
 		failed := 1 // QEMU was told to quit, so its own exit code is 0
 		switch {
 		case c.Has(string(qemu.InternalError)):
@@ -93,8 +93,13 @@ func (c carrier) status() (driver.Status, error) {
 
 const panicked = "the guest's kernel panicked; `ciao logs` shows its last output"
 
-// ending fills in how QEMU ended, which says what became of the guest.
-func ending(status *driver.Status, state shim.State, last string) {
+// errorLines is how many lines an error of QEMU takes at most: a message, and hints below it.
+const errorLines = 3
+
+// ending derives what became of the guest from how QEMU exited, and from the end of its output.
+func ending(status *driver.Status, state shim.State, output string) {
+	last := output[strings.LastIndexByte(output, '\n')+1:]
+	message := strings.LastIndex(output, qemu.Binary+": ")
 	status.Finished, status.ExitCode = state.Ended, state.Code
 	if status.Finished.IsZero() {
 		status.Finished = state.Begun
@@ -109,8 +114,8 @@ func ending(status *driver.Status, state shim.State, last string) {
 		status.Reason = "the guest shut down"
 	case *state.Code > 128:
 		status.Interrupted, status.Reason = !state.Asked, "QEMU was killed by signal "+signal(*state.Code-128)
-	case strings.HasPrefix(last, qemu.Binary+": "):
-		status.Reason = "QEMU failed: " + strings.TrimPrefix(last, qemu.Binary+": ")
+	case message >= 0:
+		status.Reason = "QEMU failed: " + strings.ReplaceAll(output[message+len(qemu.Binary+": "):], "\n", "; ")
 	default:
 		status.Reason = panicked
 	}
