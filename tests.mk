@@ -132,7 +132,7 @@ TINY = ^TestDevelopmentVMTiny$$
 
 .PHONY: test-vm
 test-vm: build bin/testmachine ## Create development VMs, and use the cluster in one
-	@REQUIRE=all $(GO) $(TEST) -count=1 -p 2 -timeout 60m -run '^TestDevelopmentVM' -skip '$(CIAO_VM)|$(ENGINES)|$(TINY)' ./ccloudvm/{cli,image,instance}
+	@REQUIRE=all $(GO) $(TEST) -count=1 -p 2 -timeout 60m -run '^TestDevelopmentVM' -skip '$(CIAO_VM)|$(ENGINES)|$(TINY)' ./ccloudvm/{cli,create,image,instance}
 	@REQUIRE=all $(GO) $(TEST) -short -count=1 -timeout 60m -run '$(CIAO_VM)' ./ccloudvm/cli
 
 .PHONY: test-long
@@ -145,7 +145,7 @@ test-long: build bin/testmachine ## Before a release: more random faults, `verif
 test-newest: ## Test drivers, a cluster and development VMs with the newest Docker Engine and QEMU, which are kept in bin/newest
 	@singlevm/systemtest/newest bin/newest
 	@PATH="$$PWD/bin/newest/bin:$$PATH" $(MAKE) --no-print-directory test-code test-cluster LONGEST= PACKAGES='./cluster/driver/... ./cluster/storage/local ./ccloudvm/...'
-	@PATH="$$PWD/bin/newest/bin:$$PATH" REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '^TestDevelopmentVM(Debian12|Layer|Verbs|Network)$$' ./ccloudvm/{instance,cli}
+	@PATH="$$PWD/bin/newest/bin:$$PATH" REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '^TestDevelopmentVM(Debian12|Layer|Verbs|Network)$$' ./ccloudvm/{create,instance,cli}
 
 .PHONY: test-systems
 test-systems: build bin/testmachine ## Boot clean Debian 12, 13 and unstable with systemd, and do there what README.md says (two hours; SYSTEMS='12|13')

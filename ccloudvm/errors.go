@@ -1,6 +1,9 @@
 package ccloudvm
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 // The classes of errors. Every error that leaves this tree wraps exactly one of them or is an
 // unexpected failure; the command turns the class into its exit code. Ask with errors.Is.
@@ -40,4 +43,19 @@ func (e *Error) Unwrap() []error {
 		return []error{e.Class}
 	}
 	return []error{e.Class, e.Cause}
+}
+
+// HostError returns an [ErrHost] that says what failed, and why.
+func HostError(what string, err error) error {
+	return &Error{Class: ErrHost, Text: what + ": " + err.Error(), Cause: err}
+}
+
+// GuestError returns an [ErrGuest]. The cause may be nil.
+func GuestError(cause error, format string, args ...any) error {
+	return &Error{Class: ErrGuest, Text: fmt.Sprintf(format, args...), Cause: cause}
+}
+
+// TimeoutError returns an [ErrTimeout].
+func TimeoutError(format string, args ...any) error {
+	return &Error{Class: ErrTimeout, Text: fmt.Sprintf(format, args...)}
 }

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ciaocloud/ciao/ccloudvm/create"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -21,7 +22,7 @@ func (c *command) createSeveral(ctx context.Context, m *instance.Manager, req in
 	if count < 1 || count > maxCount {
 		return terminal.Usage("--count %d: it is a number from 1 to %d", count, maxCount)
 	}
-	requests, err := m.Several(ctx, req, count)
+	requests, err := create.Several(ctx, m, req, count)
 	if err != nil {
 		return err
 	}
@@ -33,7 +34,7 @@ func (c *command) createSeveral(ctx context.Context, m *instance.Manager, req in
 	group.SetLimit(runtime.NumCPU())
 	for i, one := range requests[1:] {
 		group.Go(func() error {
-			if _, err := m.Create(ctx, one, nil); err != nil {
+			if _, err := create.Instance(ctx, m, one, nil); err != nil {
 				errs[i+1] = fmt.Errorf("%s: %w", one.Name, err)
 				return nil
 			}

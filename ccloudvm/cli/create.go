@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/create"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -99,7 +100,7 @@ func (c *command) goOn(run *cli.Context, m *instance.Manager, name string, o *ma
 	}
 	ctx, cancel := o.limit(run.Context)
 	defer cancel()
-	_, err = c.creating(func(show *progress) (ccloudvm.Instance, error) { return m.Resume(ctx, name, show.event) })
+	_, err = c.creating(func(show *progress) (ccloudvm.Instance, error) { return create.Resume(ctx, m, name, show.event) })
 	if err == nil {
 		fmt.Fprintln(c.streams.Out, name)
 	}
@@ -112,7 +113,7 @@ func (c *command) made(ctx context.Context, m *instance.Manager, req instance.Cr
 		if inspect := req.Inspect; inspect != nil {
 			req.Inspect = func(userData []byte) { show.aside(func() { inspect(userData) }) }
 		}
-		return m.Create(ctx, req, show.event)
+		return create.Instance(ctx, m, req, show.event)
 	})
 }
 

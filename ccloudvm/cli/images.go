@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/create"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -84,10 +85,10 @@ func (c *command) importImage() *cli.Command {
 func (c *command) fetch(run *cli.Context, store *image.Store, request image.Request) error {
 	show := newProgress(c.streams.Err)
 	show.event(instance.Event{Kind: instance.PhaseBegins, Text: "image", Time: time.Now()})
-	got, err := store.Ensure(run.Context, request, func(p image.Progress) { show.event(instance.ImageEvent(p)) })
+	got, err := store.Ensure(run.Context, request, func(p image.Progress) { show.event(create.ImageEvent(p)) })
 	show.close(err)
 	if err != nil {
-		return instance.ImageError(err)
+		return create.ImageError(err)
 	}
 	if request.Source.URL == "" {
 		fmt.Fprintf(c.streams.Out, "base_image: %s\n", request.Name)

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/create"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -84,7 +85,7 @@ func (c *command) checkWorkload() *cli.Command {
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			var wrong []error
 			for _, name := range run.Args().Slice() {
-				plan, err := m.Plan(run.Context, instance.CreateRequest{Workload: name})
+				plan, err := create.Preview(run.Context, m, instance.CreateRequest{Workload: name})
 				if err != nil && !errors.Is(err, ccloudvm.ErrHost) { // which is not the file's fault
 					wrong = append(wrong, err)
 					continue
@@ -112,7 +113,7 @@ func (c *command) explainWorkload() *cli.Command {
 			if req.CloudInit, err = c.cloudInit(run, m, config); err != nil {
 				return err
 			}
-			plan, err := m.Plan(run.Context, req)
+			plan, err := create.Preview(run.Context, m, req)
 			if err != nil {
 				return err
 			}
@@ -133,7 +134,7 @@ func (c *command) explainWorkload() *cli.Command {
 }
 
 // explained writes a plan as a workload file.
-func explained(out io.Writer, plan instance.Plan) error {
+func explained(out io.Writer, plan create.Plan) error {
 	text, err := plan.Text()
 	if err != nil {
 		return err

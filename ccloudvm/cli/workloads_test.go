@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/create"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -41,7 +41,7 @@ func TestWorkloadFiles(t *testing.T) {
 	if strings.Contains(out, "secret") {
 		t.Errorf("explain shows a password:\n%s", out)
 	}
-	var plan instance.Plan
+	var plan create.Plan
 	if _, out, errs := call("workloads", "explain", mine, "-o", "json"); json.Unmarshal([]byte(out), &plan) != nil || plan.Spec.VM.CPUs != 2 ||
 		!strings.HasPrefix(plan.Origins["spec.vm.cpus"], mine+":") || len(plan.QEMU) < 10 {
 		t.Errorf("explain -o json: %s%s", out, errs)

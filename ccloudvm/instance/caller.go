@@ -8,6 +8,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"strings"
 	"time"
 
@@ -62,8 +63,8 @@ func (c Caller) login() (name string, uid, gid int) {
 	return name, c.UID, c.GID
 }
 
-// workspace is what templates may know before the machine is chosen.
-func (c Caller) workspace(ctx context.Context) workload.Workspace {
+// Workspace is what templates may know before the machine is chosen.
+func (c Caller) Workspace(ctx context.Context) workload.Workspace {
 	ws := workload.Workspace{Home: c.Home, GoPath: c.goPath(), Checkout: c.checkout()}
 	ws.User, ws.UID, ws.GID = c.login()
 	ws.GitUserName, ws.GitEmail = c.git(ctx, "user.name"), c.git(ctx, "user.email")
@@ -138,4 +139,12 @@ func searchDomains(path string) []string {
 		}
 	}
 	return domains
+}
+
+// release is the version that `go install` made this program of; "" for one of a checkout.
+func release() string {
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Sum != "" {
+		return info.Main.Version
+	}
+	return ""
 }

@@ -6,15 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 )
@@ -70,78 +66,47 @@ func (m *Manager) Clone(ctx context.Context, from, name string) (ccloudvm.Instan
 	if err := m.still(ctx, original, "clone"); err != nil {
 		return ccloudvm.Instance{}, err
 	}
-	c := &creation{Manager: m}
-	if err := c.copyRecord(ctx, original, name); err != nil {
+	d, err := m.reserve(ctx, cloneRecord(original, name), original.Name, "clone")
+	if err != nil {
 		return ccloudvm.Instance{}, err
 	}
-	defer c.lock.release()
-	if err := c.copyMachine(ctx, from); err != nil {
-		return ccloudvm.Instance{}, c.undo(err)
+	defer d.Close()
+	if err := d.copyMachine(ctx, from); err != nil {
+		return ccloudvm.Instance{}, d.Discard(err)
 	}
-	return m.Get(ctx, c.record.Name)
+	return m.Get(ctx, d.Record.Name)
 }
 
-// copyRecord reserves a name and an address for a clone.
-func (c *creation) copyRecord(ctx context.Context, original *Record, name string) error {
+// cloneRecord is the record of a clone, without what only one instance can have.
+func cloneRecord(original *Record, name string) *Record {
 	r := *original
-	r.UUID, r.Created, r.Complete, r.Phases = uuid.NewString(), time.Now(), false, nil
-	r.MAC, r.MachineID = hardwareAddress(r.UUID), machineID(r.UUID)
+	r.Name, r.Complete, r.Phases, r.Networks = name, false, nil, nil
 	r.Due = len(r.Spec.PerInstance) > 0
 	r.Spec.VM.HostIP, r.Spec.VM.QEMUPort = "", 0
 	withoutPrograms(&r)
 	r.Spec.VM.Ports = slices.DeleteFunc(slices.Clone(r.Spec.VM.Ports), func(p ccloudvm.Port) bool { return p.HostIP != "" })
-	return c.allocate(ctx, func(names []string) (err error) {
-		if r.Name, err = chooseName(name, original.Name, names); err != nil {
-			return err
-		}
-		var taken []netip.Addr
-		for _, name := range names {
-			if other, err := c.Manager.load(name); err == nil {
-				taken = append(taken, other.Address)
-			}
-		}
-		if r.Address, err = chooseAddress(c.Caller.UID, taken, r.Spec.VM.Ports); err != nil {
-			return err
-		}
-		r.Networks = nil
-		if err := c.attach(&r, names); err != nil {
-			return err
-		}
-		if c.lock, err = c.hold(ctx, r.Name, "clone"); err != nil {
-			return err
-		}
-		c.record = &r
-		if err := os.Mkdir(c.Layout.Dir(r.Name), 0o700); err != nil {
-			c.lock.releaseAndRemove()
-			return hostError("cannot make the instance's directory", err)
-		}
-		if err := c.save(c.record); err != nil { // others choose their addresses by it
-			return c.undo(err)
-		}
-		return nil
-	})
+	return &r
 }
 
 // copyMachine makes the disk, the seed and the keys of a clone.
-func (c *creation) copyMachine(ctx context.Context, from string) error {
-	r := c.record
+func (d *Draft) copyMachine(ctx context.Context, from string) error {
+	r := d.Record
 	// What lies in the layer or the base image stays there, and snapshots are left out.
-	below, format := c.Layout.below(r)
+	below, format := d.m.Layout.below(r)
 	if _, err := qemuImg(ctx, "convert", "-f", "qcow2", "-O", "qcow2", "-B", below, "-F", format, "-o", "lazy_refcounts=on", "--",
-		c.Layout.file(from, diskFile), c.Layout.file(r.Name, diskFile)); err != nil {
+		d.m.Layout.file(from, diskFile), d.m.Layout.file(r.Name, diskFile)); err != nil {
 		return hostError("cannot copy the disk", err)
 	}
 	if r.Spec.BIOS != "" {
-		if err := copyFile(c.Layout.file(from, biosFile), c.Layout.file(r.Name, biosFile)); err != nil {
+		if err := copyFile(d.m.Layout.file(from, biosFile), d.m.Layout.file(r.Name, biosFile)); err != nil {
 			return hostError("cannot copy the firmware", err)
 		}
 	}
-	c.workspace = c.Caller.workspace(ctx)
-	if err := c.identify(); err != nil {
+	if _, err := d.Identify(d.m.Caller.Workspace(ctx)); err != nil {
 		return err
 	}
 	r.Complete = true
-	return c.save(r)
+	return d.Save()
 }
 
 func copyFile(from, to string) error {
@@ -172,7 +137,7 @@ func (m *Manager) Rename(ctx context.Context, name, to string) error {
 		if err := CheckName(to); err != nil {
 			return err
 		}
-		if _, err := chooseName(to, name, names); err != nil {
+		if _, err := ChooseName(to, name, names); err != nil {
 			return err
 		}
 		theirs, err := m.hold(ctx, to, "rename")
@@ -202,4 +167,11 @@ var hostnameKey = regexp.MustCompile(`(?m)^(  "hostname": |hostname: ).*?(,?)$`)
 // hostnameIn changes the host name in user data that ccloudvm wrote.
 func hostnameIn(userData []byte, name string) []byte {
 	return hostnameKey.ReplaceAll(userData, []byte(`${1}"`+name+`"${2}`))
+}
+
+// withoutPrograms takes the mount away that lies in the instance's own folder, for when that gets
+// another name: the guest has had copies since its set-up.
+func withoutPrograms(r *Record) {
+	r.Spec.VM.Mounts = slices.DeleteFunc(slices.Clone(r.Spec.VM.Mounts), func(m ccloudvm.Mount) bool { return m.Tag == ccloudvm.ProgramsTag })
+	r.Shares = slices.DeleteFunc(slices.Clone(r.Shares), func(s ccloudvm.Share) bool { return s.Tag == ccloudvm.ProgramsTag })
 }

@@ -2,7 +2,6 @@ package instance
 
 import (
 	"errors"
-	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -71,9 +70,9 @@ func TestChooseName(t *testing.T) {
 		{strings.Repeat("x", 64), "ciao", "", ccloudvm.ErrInvalid},
 	}
 	for _, tt := range tests {
-		got, err := chooseName(tt.asked, tt.ref, taken)
+		got, err := ChooseName(tt.asked, tt.ref, taken)
 		if got != tt.want || !errors.Is(err, tt.class) {
-			t.Errorf("chooseName(%q, %q) = %q, %v; want %q, %v", tt.asked, tt.ref, got, err, tt.want, tt.class)
+			t.Errorf("ChooseName(%q, %q) = %q, %v; want %q, %v", tt.asked, tt.ref, got, err, tt.want, tt.class)
 		}
 	}
 }
@@ -166,7 +165,7 @@ func TestLock(t *testing.T) {
 
 func TestTail(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log")
-	tl := tail{path: path}
+	tl := Tail{Path: path}
 	write := func(text string) {
 		f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 		if err != nil {
@@ -179,7 +178,7 @@ func TestTail(t *testing.T) {
 	}
 	read := func() string {
 		var all string
-		for _, line := range tl.lines() {
+		for _, line := range tl.Lines() {
 			all += string(line)
 		}
 		return all
@@ -196,18 +195,5 @@ func TestTail(t *testing.T) {
 	got = append(got, read())
 	if diff := cmp.Diff([]string{"", "a\n", "", "bc\n", "new\n"}, got); diff != "" {
 		t.Errorf("what was read (-want +got):\n%s", diff)
-	}
-}
-
-func TestFailures(t *testing.T) {
-	for result, want := range map[string]string{
-		`{"v1": {"datasource": "DataSourceNoCloud", "errors": []}}`: "[] <nil>",
-		`{"v1": {"errors": ["('scripts_user', RuntimeError())"]}}`:  "[('scripts_user', RuntimeError())] <nil>",
-		`not JSON`: "[] cloud-init left a result that cannot be read: invalid character 'o' in literal null (expecting 'u')",
-	} {
-		failed, err := failures([]byte(result))
-		if got := fmt.Sprint(failed, " ", err); got != want {
-			t.Errorf("%s: %s, want %s", result, got, want)
-		}
 	}
 }

@@ -36,3 +36,9 @@ func qemuImg(ctx context.Context, args ...string) ([]byte, error) {
 	}
 	return nil, fmt.Errorf("qemu-img %s: %w", args[0], err)
 }
+
+// overlay makes an empty disk on top of another one, without a look at that: it may be in use.
+func overlay(ctx context.Context, below, path string, gib int) error {
+	_, err := qemuImg(ctx, "create", "-q", "-u", "-f", "qcow2", "-F", "qcow2", "-b", below, "-o", "lazy_refcounts=on", "--", path, fmt.Sprintf("%dG", gib))
+	return err
+}

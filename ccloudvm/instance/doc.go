@@ -1,4 +1,5 @@
-// Package instance makes development VMs and keeps them: create, start, stop, quit, delete, list.
+// Package instance keeps development VMs: start, stop, edit, clone, delete, list. Package create
+// makes new ones, through a [Draft].
 //
 // There is no daemon. Each running instance has a supervisor, a process that outlives the command
 // which started it. It starts QEMU, owns the first QMP monitor, drains the guest's progress channel

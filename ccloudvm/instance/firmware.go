@@ -18,9 +18,9 @@ const (
 	biosLimit = 5 * time.Minute
 )
 
-// bios copies the workload's firmware into the instance.
-func (c *creation) bios(ctx context.Context) error {
-	from := c.record.Spec.BIOS
+// copyFirmware copies the workload's firmware into the instance.
+func (d *Draft) copyFirmware(ctx context.Context) error {
+	from := d.Record.Spec.BIOS
 	if from == "" {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (c *creation) bios(ctx context.Context) error {
 	if err != nil {
 		return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("cannot read the firmware %s: %v", from, err), Cause: err}
 	}
-	if err := writeFile(c.Layout.file(c.record.Name, biosFile), b); err != nil {
+	if err := writeFile(d.file(biosFile), b); err != nil {
 		return hostError("cannot copy the firmware", err)
 	}
 	return nil

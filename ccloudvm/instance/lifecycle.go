@@ -58,7 +58,7 @@ func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Re
 		err = m.perInstance(ctx, r, report)
 	}
 	if err != nil {
-		return ccloudvm.Instance{}, endedBy(ctx, err, phase)
+		return ccloudvm.Instance{}, EndedBy(ctx, err, phase)
 	}
 	return m.Get(ctx, name)
 }

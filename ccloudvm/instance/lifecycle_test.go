@@ -1,17 +1,21 @@
 package instance
 
 import (
+	"context"
 	"errors"
-	"net/netip"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -19,21 +23,7 @@ import (
 // hangs and a supervisor that dies.
 func TestLifecycle(t *testing.T) {
 	m := testManager(t)
-	create := self(createVariable, m.Layout.State+" vm")
-	if err := create.Start(); err != nil {
-		t.Fatal(err)
-	}
-	qemuPID, supervisorPID := running(t, m, "vm")
-	create.Process.Kill()
-	create.Wait()
-	r, err := m.load("vm")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.Complete = true
-	if err := m.save(r); err != nil {
-		t.Fatal(err)
-	}
+	qemuPID, supervisorPID := emptyGuest(t, m, "vm")
 	state := func(want ccloudvm.State, reason string) {
 		t.Helper()
 		i, err := m.Get(t.Context(), "vm")
@@ -45,7 +35,7 @@ func TestLifecycle(t *testing.T) {
 	if _, err := m.Start(t.Context(), "vm", Overrides{}, nil); !errors.Is(err, ccloudvm.ErrState) {
 		t.Errorf("start of a running instance = %v", err)
 	}
-	if _, err := m.Create(t.Context(), CreateRequest{Workload: "nothing", Name: "vm"}, nil); !errors.Is(err, ccloudvm.ErrExists) {
+	if _, err := m.Reserve(t.Context(), &Record{Name: "vm"}); !errors.Is(err, ccloudvm.ErrExists) {
 		t.Errorf("create with a taken name = %v", err)
 	}
 
@@ -98,47 +88,6 @@ func TestLifecycle(t *testing.T) {
 	nothingLeft(t, m, "vm", qemuPID)
 }
 
-// TestParallelCreates shows that names and addresses are never given twice, and that a broken
-// record hides no other instance.
-func TestParallelCreates(t *testing.T) {
-	m := testManager(t)
-	const n = 20
-	var group sync.WaitGroup
-	for range n {
-		group.Go(func() {
-			c := &creation{Manager: m, request: CreateRequest{Workload: "nothing"}}
-			if err := c.load(t.Context()); err != nil {
-				t.Error(err)
-				return
-			}
-			if err := c.reserve(t.Context()); err != nil {
-				t.Error(err)
-				return
-			}
-			c.lock.release()
-		})
-	}
-	group.Wait()
-	list, err := m.List(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	addresses := map[netip.Addr]bool{}
-	for _, i := range list {
-		addresses[i.Address] = true
-	}
-	if len(list) != n || len(addresses) != n {
-		t.Errorf("%d instances with %d addresses, want %d of each", len(list), len(addresses), n)
-	}
-	if err := os.WriteFile(m.Layout.file("nothing", recordFile), []byte("{"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	list, err = m.List(t.Context())
-	if err != nil || len(list) != n || list[0].State != ccloudvm.StateFailed || !strings.Contains(list[0].Reason, "delete the instance") {
-		t.Errorf("with a broken record: %d instances, first %+v, %v", len(list), list[0], err)
-	}
-}
-
 func TestResolve(t *testing.T) {
 	m := newManager(t.TempDir())
 	resolve := func(name string) (string, error) { return m.Resolve(name) }
@@ -160,4 +109,50 @@ func TestResolve(t *testing.T) {
 			t.Errorf("resolve(%q) = %v; want %q", name, err, want)
 		}
 	}
+}
+
+// TestDiskOfTheHostFillsUp: a guest waits for room, and goes on when there is some.
+func TestDiskOfTheHostFillsUp(t *testing.T) {
+	require.Root(t)
+	m := testManager(t)
+	state := m.Layout.State
+	if err := syscall.Mount("tmpfs", state, "tmpfs", 0, "size=8m"); err != nil {
+		t.Skip("no file system can be mounted here: " + err.Error())
+	}
+	t.Cleanup(func() {
+		if err := m.Delete(context.Background(), "vm"); err != nil {
+			t.Error(err)
+		}
+		syscall.Unmount(state, syscall.MNT_DETACH)
+	})
+	r := &Record{Name: "vm", UUID: uuid.NewString(), Complete: true, Accelerator: "tcg", Created: time.Now(),
+		Spec: ccloudvm.Spec{VM: ccloudvm.VM{MemMiB: 128, CPUs: 1, DiskGiB: 1}}}
+	sector, disk := filepath.Join(t.TempDir(), "sector"), m.Layout.file("vm", diskFile)
+	vmtest.BootSector(t, sector, "", vmtest.Fills)
+	if err := errors.Join(os.MkdirAll(m.Layout.Dir("vm"), 0o700), m.save(r)); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.CommandContext(t.Context(), "qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", sector, disk, "32M").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if err := writeFile(m.Layout.file("vm", seedFile), make([]byte, 2048)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.launch(t.Context(), "vm"); err != nil {
+		t.Fatal(err)
+	}
+	is := func(state ccloudvm.State, reason string) func() bool {
+		return func() bool {
+			i, err := m.Get(t.Context(), "vm")
+			return err == nil && i.State == state && strings.Contains(i.Reason, reason)
+		}
+	}
+	eventually(t, "the guest waits for room", is(ccloudvm.StateUnresponsive, "make room"))
+	if err := syscall.Mount("tmpfs", state, "tmpfs", syscall.MS_REMOUNT, "size=100m"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.Start(t.Context(), "vm", Overrides{}, nil); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the guest has come to its end", is(ccloudvm.StateStopped, "shut down"))
 }

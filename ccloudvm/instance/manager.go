@@ -78,14 +78,4 @@ func (r Report) task(name string, work func() error) error {
 	return nil
 }
 
-func hostError(what string, err error) error {
-	return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: what + ": " + err.Error(), Cause: err}
-}
-
-func guestError(cause error, format string, args ...any) error {
-	return &ccloudvm.Error{Class: ccloudvm.ErrGuest, Text: fmt.Sprintf(format, args...), Cause: cause}
-}
-
-func timeoutError(format string, args ...any) error {
-	return &ccloudvm.Error{Class: ccloudvm.ErrTimeout, Text: fmt.Sprintf(format, args...)}
-}
+var hostError, guestError, timeoutError = ccloudvm.HostError, ccloudvm.GuestError, ccloudvm.TimeoutError

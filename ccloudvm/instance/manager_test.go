@@ -13,22 +13,20 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/fstest"
 	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// The test binary is its own supervisor, and its own command that can be killed, when these
-// variables are set.
-const (
-	superviseVariable = "CCLOUDVM_TEST_SUPERVISE" // STATE NAME ID
-	createVariable    = "CCLOUDVM_TEST_CREATE"    // STATE NAME
-)
+// superviseVariable makes the test binary a supervisor: STATE NAME ID.
+const superviseVariable = "CCLOUDVM_TEST_SUPERVISE"
+
+var self, gone, eventually = vmtest.Self, vmtest.Gone, vmtest.Eventually
 
 func TestMain(m *testing.M) {
 	if words := strings.Fields(os.Getenv(superviseVariable)); len(words) > 0 {
@@ -39,58 +37,17 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
-	if words := strings.Fields(os.Getenv(createVariable)); len(words) > 0 {
-		manager := newManager(words[0])
-		_, err := manager.Create(context.Background(), CreateRequest{Workload: "nothing", Name: words[1], Accelerator: "tcg"}, nil)
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
 	os.Exit(m.Run())
-}
-
-// emptyDisks gives every instance a disk with nothing on it: a guest that never answers, on a real
-// QEMU.
-type emptyDisks struct{ dir string }
-
-func (e emptyDisks) Ensure(ctx context.Context, _ image.Request, _ image.Report) (image.Image, error) {
-	path := filepath.Join(e.dir, "empty.qcow2")
-	if _, err := os.Stat(path); err == nil {
-		return image.Image{Name: "empty", Disk: path, Format: "qcow2"}, nil
-	}
-	temporary := fmt.Sprintf("%s-%d-%p", path, os.Getpid(), &e)
-	if out, err := exec.CommandContext(ctx, "qemu-img", "create", "-q", "-f", "qcow2", temporary, "64M").CombinedOutput(); err != nil {
-		return image.Image{}, fmt.Errorf("%w: %s", err, out)
-	}
-	return image.Image{Name: "empty", Disk: path, Format: "qcow2"}, os.Rename(temporary, path)
-}
-
-func (e emptyDisks) Fetch(ctx context.Context, _ image.Source, r image.Report) (image.Image, error) {
-	return e.Ensure(ctx, image.Request{}, r)
-}
-
-func (e emptyDisks) Tiny(ctx context.Context, r image.Report) (image.Image, error) {
-	return e.Ensure(ctx, image.Request{}, r)
 }
 
 func newManager(state string) *Manager {
 	return &Manager{
-		Layout: Layout{State: state, Cache: filepath.Join(state, "cache")},
-		Workloads: workload.Finder{Embedded: fstest.MapFS{
-			"nothing.yaml": {Data: []byte("vm: {mem_mib: 128}\n")},
-			"broken.yaml":  {Data: []byte("---\nvm: {mem_mib: 128}\n...\n---\nusers: []\nruncmd:\n - echo a: b\n")},
-			"huge.yaml":    {Data: []byte("vm: {mem_mib: 16000000}\n")},
-		}},
+		Layout:    Layout{State: state, Cache: filepath.Join(state, "cache")},
 		Caller:    Caller{User: "me", UID: 1000, GID: 1000, Home: state, Getenv: func(string) string { return "" }, WorkDir: state, Program: state},
-		Images:    emptyDisks{state},
+		Images:    vmtest.EmptyDisks{Dir: state},
 		Supervise: func(name, id string) *exec.Cmd { return self(superviseVariable, state+" "+name+" "+id) },
 		Log:       slog.New(slog.DiscardHandler),
 	}
-}
-
-func self(variable, value string) *exec.Cmd {
-	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), variable+"="+value)
-	return cmd
 }
 
 func testManager(t *testing.T) *Manager {
@@ -132,22 +89,6 @@ func nothingLeft(t *testing.T, m *Manager, name string, pids ...int) {
 	}
 }
 
-func gone(pid int) bool {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	return err != nil || strings.Contains(string(b), ") Z ")
-}
-
-func eventually(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for !is() {
-		if wait.Sleep(ctx, 20*time.Millisecond) != nil {
-			t.Fatalf("not within a minute: %s", what)
-		}
-	}
-}
-
 // running waits until the instance's QEMU runs and returns the pids of QEMU and its supervisor.
 func running(t *testing.T, m *Manager, name string) (qemuPID, supervisorPID int) {
 	t.Helper()
@@ -175,4 +116,22 @@ func newListener(t *testing.T, addr netip.Addr) (netip.AddrPort, error) {
 	}
 	t.Cleanup(func() { l.Close() })
 	return netip.ParseAddrPort(l.Addr().String())
+}
+
+// emptyGuest runs a complete instance whose disk is empty, and returns the pids of QEMU and its
+// supervisor.
+func emptyGuest(t *testing.T, m *Manager, name string) (qemuPID, supervisorPID int) {
+	t.Helper()
+	base, err := m.Images.Ensure(t.Context(), image.Request{}, nil)
+	require.NoError(t, err)
+	vm := ccloudvm.VM{MemMiB: 128, CPUs: 1, DiskGiB: 1, Ports: []ccloudvm.Port{{Host: ccloudvm.DefaultSSHHostPort, Guest: ccloudvm.SSHPort}}}
+	d, err := m.Reserve(t.Context(), &Record{Name: name, User: "me", Image: base, Accelerator: "tcg", Complete: true, Spec: ccloudvm.Spec{VM: vm}})
+	require.NoError(t, err)
+	defer d.Close()
+	require.NoError(t, d.MakeDisk(t.Context()))
+	_, err = d.Identify(workload.Workspace{})
+	require.NoError(t, err)
+	_, err = d.Launch(t.Context())
+	require.NoError(t, err)
+	return running(t, m, name)
 }

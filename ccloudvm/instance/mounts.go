@@ -90,7 +90,7 @@ func mount(ctx context.Context, client *guest.Client, user string, shares []cclo
 		words = append(words, s.Tag, s.InGuest(), inFstab(s.InGuest()), s.Options)
 	}
 	if len(words) > 0 {
-		if _, err := asRoot(ctx, client, "mount.sh", nil, words...); err != nil {
+		if _, err := AsRoot(ctx, client, "mount.sh", nil, words...); err != nil {
 			return guestError(err, "cannot mount a directory of the host in the guest: %v", err)
 		}
 	}
@@ -124,7 +124,7 @@ func (m *Manager) remount(ctx context.Context, monitor *qemu.Monitor, r *Record,
 		gone = append(gone, s.InGuest(), inFstab(s.InGuest()))
 	}
 	if len(gone) > 0 {
-		if _, err := asRoot(ctx, client, "unmount.sh", nil, gone...); err != nil {
+		if _, err := AsRoot(ctx, client, "unmount.sh", nil, gone...); err != nil {
 			return false, &ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: fmt.Sprintf("%s does not let go of it: %v", r.Name, err)}
 		}
 	}
@@ -153,7 +153,7 @@ func (m *Manager) unshare(ctx context.Context, r *Record) error {
 		return err
 	}
 	defer client.Close()
-	if _, err := asRoot(ctx, client, "unshare.sh", nil, paths...); err != nil {
+	if _, err := AsRoot(ctx, client, "unshare.sh", nil, paths...); err != nil {
 		return errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: fmt.Sprintf(
 			"%s cannot be suspended while a program in it uses a shared directory: %v", r.Name, err)}, m.share(ctx, client, r, nil))
 	}

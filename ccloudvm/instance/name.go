@@ -81,9 +81,9 @@ func (m *Manager) notFound(name string) error {
 
 var notInName = regexp.MustCompile(`[^A-Za-z0-9]+`)
 
-// chooseName returns the requested name if it is free. Without one it numbers the workload's name:
+// ChooseName returns the requested name if it is free. Without one it numbers the workload's name:
 // ciao, ciao-2, ciao-3, …
-func chooseName(asked, ref string, taken []string) (string, error) {
+func ChooseName(asked, ref string, taken []string) (string, error) {
 	if asked != "" {
 		if err := CheckName(asked); err != nil {
 			return "", err

@@ -2,6 +2,7 @@ package instance
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,6 +17,11 @@ import (
 // minFreeMiB is the free disk space that a start needs. With less, QEMU would pause the guest in
 // the middle of its set-up.
 const minFreeMiB = 1024
+
+// Check refuses a machine that cannot run on this host.
+func (m *Manager) Check(vm ccloudvm.VM) error {
+	return errors.Join(checkDrives(vm.Drives), checkMounts(vm.Mounts), m.checkHost(vm))
+}
 
 // checkHost refuses a machine that this host has no room for.
 func (m *Manager) checkHost(vm ccloudvm.VM) error {

@@ -82,6 +82,19 @@ type Run struct {
 	How      string    `json:"how,omitempty"`  // how it went
 }
 
+// The guest reports the phases of its first boot as messages that begin with PhaseMark.
+// ProvisioningPhase is the one in which the workload's commands run.
+const (
+	PhaseMark         = "@"
+	ProvisioningPhase = "provisioning"
+)
+
+// Stretch scales a limit that suits hardware virtualisation to the run's accelerator.
+func (r Run) Stretch(limit time.Duration) time.Duration { return stretch(r.Accelerator, limit) }
+
+// ShutDown reports whether the guest powered itself off.
+func (r Run) ShutDown() bool { return r.How == shutDown }
+
 // asStarted is the record of the machine that runs, or ran last.
 func (l Layout) asStarted(r *Record) *Record {
 	run, err := l.run(r.Name)

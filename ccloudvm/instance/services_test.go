@@ -10,14 +10,15 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestServicesFollowTheGuest(t *testing.T) {
 	s := bareSupervisor(t)
-	g := newFakeGuest(t, s.layout, "vm")
-	at := netip.MustParseAddrPort(g.listener.Addr().String())
-	r := Record{Name: "vm", User: "me", HostKey: g.host.PublicLine, Address: at.Addr()}
+	g := vmtest.NewFakeGuest(t, s.layout.Dir("vm"))
+	at := netip.MustParseAddrPort(g.Listener.Addr().String())
+	r := Record{Name: "vm", User: "me", HostKey: g.Host.PublicLine, Address: at.Addr()}
 	r.Spec.VM.Ports = []ccloudvm.Port{{Host: int(at.Port()), Guest: ccloudvm.SSHPort}}
 	s.reset = make(chan struct{}, 1)
 	s.live.set(&r)

@@ -189,7 +189,7 @@ func (s *supervisor) reports(ctx context.Context) {
 			if err := encoder.Encode(r); err != nil {
 				s.log.Error("a report of the guest is lost", "err", err)
 			}
-			if r.Word == guest.Finished || r.Word == guest.Message && r.Text == phaseMark+provisioningPhase {
+			if r.Word == guest.Finished || r.Word == guest.Message && r.Text == PhaseMark+ProvisioningPhase {
 				s.note(func(run *Run) { run.Accepted = r.At })
 			}
 		})

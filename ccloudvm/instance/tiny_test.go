@@ -13,15 +13,14 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"golang.org/x/crypto/ssh"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/seed"
+	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
 	"github.com/ciaocloud/ciao/internal/require"
-	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // tinyGuest starts an instance with the tiny image, which boots in seconds and has no cloud-init:
@@ -42,7 +41,7 @@ func startTiny(t *testing.T, m *Manager, r *Record) {
 	})
 	_, err := m.launch(t.Context(), r.Name)
 	require.NoError(t, err)
-	r.HostKey = hostKey(t, r)
+	r.HostKey = vmtest.HostKey(t, r.sshAddress())
 	require.NoError(t, m.save(r))
 }
 
@@ -79,55 +78,11 @@ func tinyDisk(t *testing.T, m *Manager, name string, networks ...string) *Record
 	must(image.Overlay(t.Context(), r.Image, m.Layout.file(name, diskFile), 1<<30))
 	key, err := guest.EnsureKey(m.Layout.KeyFile(), "ccloudvm")
 	must(err)
-	config := "#cloud-config\nssh_authorized_keys: ['" + strings.TrimSpace(key.PublicLine) + "']\n" +
-		"write_files:\n- {path: /usr/bin/sudo, permissions: '0755', content: \"#!/bin/sh\\n[ \\\"$1\\\" != -n ] || shift\\nexec \\\"$@\\\"\\n\"}\n"
+	config := vmtest.TinyUserData(key.PublicLine)
 	must(seed.Write(m.Layout.file(name, seedFile), seed.Seed{InstanceID: r.UUID, Hostname: name, UserData: []byte(config),
 		NetworkConfig: network}))
 	must(m.save(r))
 	return r
-}
-
-// hostKey is the key that the guest has made for itself.
-func hostKey(t *testing.T, r *Record) (line string) {
-	t.Helper()
-	config := &ssh.ClientConfig{User: "nobody", HostKeyAlgorithms: []string{ssh.KeyAlgoED25519}, Timeout: time.Second,
-		HostKeyCallback: func(_ string, _ net.Addr, key ssh.PublicKey) error {
-			line = string(ssh.MarshalAuthorizedKey(key))
-			return nil
-		}}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // others may keep the host busy
-	defer cancel()
-	for wait.Sleep(ctx, pollEvery) == nil {
-		conn, err := net.DialTimeout("tcp", r.sshAddress().String(), time.Second)
-		if err != nil {
-			continue
-		}
-		conn.SetDeadline(time.Now().Add(20 * time.Second))
-		ssh.NewClientConn(conn, "", config) // which refuses nobody
-		conn.Close()
-		if line != "" {
-			return line
-		}
-	}
-	t.Fatal("the guest's SSH server does not answer")
-	return ""
-}
-
-// inside runs a shell script in the guest and returns what it prints.
-func inside(t *testing.T, m *Manager, name, script string) string {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
-	defer cancel()
-	client, err := m.Enter(ctx, name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	var out bytes.Buffer
-	if err := client.Run(ctx, guest.Command{Argv: []string{"sh", "-c", script}, Stdout: &out, Stderr: &out}); err != nil {
-		t.Fatalf("%s: %v: %s", script, err, &out)
-	}
-	return strings.TrimSpace(out.String())
 }
 
 // paused stops a guest and lets it go on, as a full disk of the host does.
@@ -231,4 +186,21 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 	if got := inside(t, m, "vm", "cat /root/file; grep -c processor /proc/cpuinfo"); got != "before\n2" {
 		t.Errorf("after the snapshot was restored: %q", got)
 	}
+}
+
+// inside runs a shell script in the guest and returns what it prints.
+func inside(t *testing.T, m *Manager, name, script string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	client, err := m.Enter(ctx, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	var out bytes.Buffer
+	if err := client.Run(ctx, guest.Command{Argv: []string{"sh", "-c", script}, Stdout: &out, Stderr: &out}); err != nil {
+		t.Fatalf("%s: %v: %s", script, err, &out)
+	}
+	return strings.TrimSpace(out.String())
 }

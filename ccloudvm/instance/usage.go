@@ -44,14 +44,14 @@ func (m *Manager) Disk(store *image.Store) ([]Usage, error) {
 			}
 		}
 	}
-	layers := m.Layout.layers()
+	layers := m.Layout.Layers().List()
 	needed, err := m.layerUsers(names, layers)
 	if err != nil {
 		return nil, err
 	}
 	for _, l := range layers {
-		dir := m.Layout.layer(l.name)
-		list = append(list, Usage{What: "layer", Name: cmp.Or(l.Workload, "half-made"), Bytes: image.DiskUsage(dir), UsedBy: append([]string{}, needed[l.name]...), Path: dir, layer: l.name})
+		dir := m.Layout.Layers().Path(l.Name)
+		list = append(list, Usage{What: "layer", Name: cmp.Or(l.Workload, "half-made"), Bytes: image.DiskUsage(dir), UsedBy: append([]string{}, needed[l.Name]...), Path: dir, layer: l.Name})
 	}
 	images, err := store.List()
 	if err != nil {
@@ -90,7 +90,7 @@ func (m *Manager) Prune(ctx context.Context, store *image.Store, all, dryRun boo
 			case u.What == "image":
 				err = store.Remove(u.image)
 			case u.What == "layer":
-				err = m.Layout.removeLayer(u.layer)
+				err = m.Layout.Layers().Remove(u.layer)
 			default:
 				err = os.RemoveAll(u.Path)
 			}

@@ -1,0 +1,140 @@
+package create
+
+import (
+	"context"
+	"io"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/internal/wait"
+)
+
+// What a set-up writes also stands on the guest's console, so that it can be shown when the guest
+// cannot be entered.
+
+const (
+	maxConsole = 256 << 10       // how much of a console's end is looked at
+	maxShown   = 20              // lines
+	consoleLag = 5 * time.Second // how late the console may be, with hardware virtualisation
+)
+
+// consoleLine is a line of a service on the console: when and who, and what it said.
+var consoleLine = regexp.MustCompile(`^(?:\[ *[0-9.]+\] )?(?:([A-Za-z][\w.-]*)\[[0-9]+\]: )?(.*)$`)
+
+// said is a line of the console.
+type said struct{ who, text string }
+
+// consoleEnd are the last lines of a guest's console.
+func consoleEnd(path string) (lines []said) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err == nil && info.Size() > maxConsole {
+		f.Seek(-maxConsole, io.SeekEnd)
+	}
+	text, err := io.ReadAll(io.LimitReader(f, maxConsole))
+	if err != nil {
+		return nil
+	}
+	for line := range strings.Lines(string(text)) {
+		parts := consoleLine.FindStringSubmatch(plainLine(line))
+		if parts != nil && strings.TrimSpace(parts[2]) != "" {
+			lines = append(lines, said{parts[1], parts[2]})
+		}
+	}
+	return lines
+}
+
+var terminalCode = regexp.MustCompile("\x1b\\[[0-9;?]*[a-zA-Z]")
+
+// plainLine is a line of a guest without what could drive the user's terminal.
+func plainLine(line string) string {
+	return strings.Map(func(r rune) rune {
+		if r == '\t' {
+			return ' '
+		}
+		if !unicode.IsPrint(r) {
+			return -1
+		}
+		return r
+	}, terminalCode.ReplaceAllString(line, ""))
+}
+
+// ofTask are the lines that a failed task wrote. The reports of its beginning and its end stand
+// around them; whole says that both are there.
+func ofTask(lines []said, task string) (of []said, whole bool) {
+	word := func(line said) guest.Report {
+		r, _ := guest.ParseReport(line.text)
+		return r
+	}
+	begin := -1
+	for i, line := range lines {
+		if r := word(line); r.Word == guest.Task && r.Text == task {
+			begin = i
+		}
+	}
+	if begin < 0 {
+		return nil, false
+	}
+	for _, line := range lines[begin+1:] {
+		if line.who != lines[begin].who {
+			continue
+		}
+		if word(line).Word == guest.Fail {
+			return of, true
+		}
+		of = append(of, line)
+	}
+	return of, false
+}
+
+// showTask shows the end of what a failed task wrote, as soon as it is on the console.
+func (p *provisioning) showTask(ctx context.Context, task string) {
+	limit, cancel := context.WithTimeout(ctx, p.run.Stretch(consoleLag))
+	defer cancel()
+	for {
+		lines := consoleEnd(p.console.Path)
+		of, whole := ofTask(lines, task)
+		if whole || !p.consoled || wait.Sleep(limit, pollEvery) != nil {
+			p.show(of)
+			return
+		}
+	}
+}
+
+// complaint finds lines of cloud-init and of package managers about what failed.
+var complaint = regexp.MustCompile(`^(?:E|Err|Error|ERROR): |\[(?:WARNING|ERROR|CRITICAL)\]`)
+
+// complaints are what cloud-init complained of, or else all lines. That a cloud-config has keys
+// which are not in cloud-init's schema hinders nothing.
+func complaints(lines []said) []said {
+	found := slices.DeleteFunc(slices.Clone(lines), func(line said) bool {
+		return !complaint.MatchString(line.text) || strings.Contains(line.text, "schema.py[WARNING]")
+	})
+	if len(found) == 0 {
+		return lines
+	}
+	return found
+}
+
+// showComplaints shows why a guest did not get ready, as far as its console says so.
+func (p *provisioning) showComplaints() {
+	p.show(complaints(consoleEnd(p.console.Path)))
+}
+
+func (p *provisioning) show(lines []said) {
+	p.shown = true
+	var text []string
+	for _, line := range lines[max(0, len(lines)-maxShown):] {
+		text = append(text, line.text)
+	}
+	p.say(instance.LogTail, strings.Join(text, "\n"), time.Now())
+}

@@ -1,0 +1,43 @@
+package create
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
+)
+
+// Several makes a request for each of count instances, NAME-1 and so on, out of one for all. It
+// refuses what cannot be for all of them before any work.
+func Several(ctx context.Context, m *instance.Manager, req instance.CreateRequest, count int) ([]instance.CreateRequest, error) {
+	names, err := m.Names()
+	if err != nil {
+		return nil, err
+	}
+	base, err := instance.ChooseName(req.Name, req.Workload, nil)
+	if err != nil {
+		return nil, err
+	}
+	list := make([]instance.CreateRequest, count)
+	for i := range list {
+		list[i] = req
+		if list[i].Name, err = instance.ChooseName(fmt.Sprintf("%s-%d", base, i+1), req.Workload, names); err != nil {
+			return nil, err
+		}
+	}
+	plan, err := Preview(ctx, m, req)
+	if err != nil {
+		return nil, err
+	}
+	vm := plan.Spec.VM
+	if vm.HostIP != "" || vm.QEMUPort != 0 || slices.ContainsFunc(vm.Ports, func(p ccloudvm.Port) bool { return p.HostIP != "" }) {
+		return nil, &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: "only one instance can have a port at an address that you choose: leave the address out, and each has its own"}
+	}
+	if total, available := instance.HostMemory(); available > 0 && vm.MemMiB*count > available {
+		return nil, &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf(
+			"%d instances need %d MiB of memory and this host has %d MiB free (of %d): use a smaller --mem or --count", count, vm.MemMiB*count, available, total)}
+	}
+	return list, nil
+}

@@ -1,0 +1,167 @@
+// Package create makes new instances. It reads and checks a workload, gets the base image, follows
+// the set-up in the guest and caches the result as a layer, from which later instances start. It
+// reaches the machine only through an [instance.Draft].
+package create
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/workload"
+)
+
+// Instance makes an instance and returns when its workload is set up. Unless req.Keep is set, a
+// failure or the end of ctx leaves nothing.
+func Instance(ctx context.Context, m *instance.Manager, req instance.CreateRequest, report instance.Report) (ccloudvm.Instance, error) {
+	c, err := newCreation(ctx, m, req, report)
+	if err != nil {
+		return ccloudvm.Instance{}, err
+	}
+	if err := c.reserve(ctx); err != nil {
+		return ccloudvm.Instance{}, err
+	}
+	defer c.draft.Close()
+	c.guest = newProvisioning(c.record.Name, c.draft, c.phases.pass)
+	return c.done(ctx, c.make(ctx))
+}
+
+// newCreation reads a request and refuses what cannot work, before anything is made.
+func newCreation(ctx context.Context, m *instance.Manager, req instance.CreateRequest, report instance.Report) (*creation, error) {
+	c := &creation{Manager: m, request: req, phases: phases{report: report}}
+	c.workspace = m.Caller.Workspace(ctx)
+	c.workspace.PackageUpgrade = req.PackageUpgrade
+	if err := errors.Join(c.proxies(), c.load(ctx)); err != nil {
+		return nil, err
+	}
+	for _, warning := range c.workload.Warnings {
+		c.phases.say(instance.Message, "warning: %s", warning)
+	}
+	return c, nil
+}
+
+// done ends a creation that went well, or not.
+func (c *creation) done(ctx context.Context, err error) (ccloudvm.Instance, error) {
+	if err != nil {
+		if !c.guest.shown && (errors.Is(err, ccloudvm.ErrGuest) || errors.Is(err, ccloudvm.ErrTimeout)) {
+			c.guest.showComplaints()
+		}
+		return ccloudvm.Instance{}, c.undo(instance.EndedBy(ctx, err, c.phases.current()))
+	}
+	return c.Get(ctx, c.record.Name)
+}
+
+// creation is one create under way.
+type creation struct {
+	*instance.Manager
+	request   instance.CreateRequest
+	workload  *workload.Workload
+	workspace workload.Workspace
+	record    *instance.Record
+	host      guest.Key
+	phases    phases
+	draft     *instance.Draft
+	cache     *downloads    // which the guest uses meanwhile
+	guest     *provisioning // how far it came
+	resumed   bool          // and it goes on from there
+}
+
+// read reads the workload with what the request changes of it.
+func (c *creation) read(ctx context.Context) error {
+	w, err := workload.Load(ctx, c.Workloads, c.request.Workload, c.workspace)
+	if err != nil {
+		return err
+	}
+	for _, config := range c.request.CloudInit {
+		if err := w.Add(config, c.workspace); err != nil {
+			return err
+		}
+	}
+	if err := c.request.Overrides.Apply(w, c.workspace.User); err != nil {
+		return err
+	}
+	c.workload = w
+	return workload.Check(w.Spec, w.Origins)
+}
+
+// load reads the workload, and refuses what cannot work here before making anything.
+func (c *creation) load(ctx context.Context) error {
+	if err := c.read(ctx); err != nil {
+		return err
+	}
+	w := c.workload
+	return errors.Join(c.Check(w.Spec.VM), c.checkPrograms(), c.dryRun(), c.checkNested(ctx))
+}
+
+// dryRun renders the cloud-config with stand-ins for what is not known yet, so that a broken one is
+// refused before any work.
+func (c *creation) dryRun() error {
+	example, err := c.Example("name", c.workload.Spec)
+	if err != nil {
+		return err
+	}
+	ws := c.workspace
+	example.Describe(&ws)
+	ws.PublicKey, ws.Packages = "ssh-ed25519 AAAA", c.workload.Spec.Packages
+	for _, mount := range c.workload.Spec.VM.Mounts {
+		ws.Mounts = append(ws.Mounts, instance.TemplateMount(mount))
+	}
+	_, err = render(c.workload, ws, guest.Key{}, "token")
+	return err
+}
+
+// checkNested refuses a workload that needs virtualisation in the guest where the guest would not
+// get it. Emulation offers it always.
+func (c *creation) checkNested(ctx context.Context) error {
+	if !c.workload.Spec.NeedsNestedVM {
+		return nil
+	}
+	a, err := c.Prober.Choose(ctx, c.request.Accelerator)
+	if err != nil {
+		return ccloudvm.HostError("cannot choose an accelerator", err)
+	}
+	if a.Kind != qemu.KVM {
+		return nil
+	}
+	for _, module := range []string{"kvm_intel", "kvm_amd"} {
+		b, err := os.ReadFile(filepath.Join("/sys/module", module, "parameters/nested"))
+		if flag := strings.TrimSpace(string(b)); err == nil && (flag == "Y" || flag == "1") {
+			return nil
+		}
+	}
+	return &ccloudvm.Error{Class: ccloudvm.ErrHost,
+		Text: "the workload needs nested virtualisation, which is off here: load kvm_intel or kvm_amd with nested=1, or use --accel tcg"}
+}
+
+// reserve takes the instance's name, lock and addresses.
+func (c *creation) reserve(ctx context.Context) (err error) {
+	c.record = &instance.Record{
+		Name:          c.request.Name,
+		Workload:      c.request.Workload,
+		Request:       c.again(),
+		Spec:          c.workload.Spec,
+		User:          c.workspace.User,
+		SearchDomains: c.Caller.SearchDomains,
+		Accelerator:   c.request.Accelerator,
+	}
+	c.draft, err = c.Reserve(ctx, c.record)
+	return err
+}
+
+// undo removes what was made, within its own deadline, or says what was kept.
+func (c *creation) undo(cause error) error {
+	name := c.record.Name
+	if c.request.Keep {
+		c.phases.end(true)
+		c.record.Failure, c.record.Phases = strings.Split(cause.Error(), "\n")[0], c.phases.list
+		return errors.Join(fmt.Errorf("%w\nThe instance was kept: see `ccloudvm logs %s`, go on with `ccloudvm create --resume %[2]s` or remove it with `ccloudvm delete %[2]s`", cause, name), c.draft.Save())
+	}
+	return c.draft.Discard(cause)
+}

@@ -1,0 +1,100 @@
+package create
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/layer"
+)
+
+// keepLayer makes a layer of an instance whose set-up has succeeded, while it runs: that takes no
+// room but that of the memory. Where it does not work, as on a full disk, there is no layer. An
+// error says that the guest does not go on.
+func (c *creation) keepLayer(ctx context.Context, key string) error {
+	r := c.record
+	if !c.draft.Sealable() || key == "" || copied(r.Shares) {
+		return nil
+	}
+	// Of several that are created at once the first makes the layer.
+	unlock, err := c.Layout.Layers().Lock(key)
+	if err != nil {
+		return nil
+	}
+	defer unlock()
+	below := r.Layer
+	l, err := c.beginLayer(ctx, key)
+	if l == nil && err == nil {
+		return nil
+	}
+	if err == nil {
+		var lost error
+		if lost, err = c.draft.Seal(ctx, l); lost != nil {
+			return ccloudvm.HostError("the guest does not go on after its disk was kept", lost)
+		}
+	}
+	if err != nil {
+		r.Layer = below
+		if saved := c.draft.Save(); saved != nil {
+			return saved
+		}
+		if l != nil {
+			err = errors.Join(err, c.Layout.Layers().Remove(l.Name))
+		}
+		return c.withoutLayer(ctx, err)
+	}
+	l.Ready, l.Used = true, time.Now()
+	return c.withoutLayer(ctx, errors.Join(
+		os.Chmod(c.Layout.Layers().Path(l.Name, layer.DiskFile), 0o400), c.Layout.Layers().Save(l), c.SweepLayers(ctx)))
+}
+
+// withoutLayer says why nothing was kept. That is an error only when the creation is to end.
+func (c *creation) withoutLayer(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if err != nil {
+		c.Log.Debug("no layer was kept", "instance", c.record.Name, "err", err)
+	}
+	return nil
+}
+
+// beginLayer notes what is about to be made, and that the instance needs it. It returns nil if
+// there is one already.
+func (c *creation) beginLayer(ctx context.Context, key string) (*layer.Layer, error) {
+	r := c.record
+	run, err := c.draft.Run()
+	if err != nil {
+		return nil, err
+	}
+	shape, err := c.draft.Shape(run.Accelerator)
+	if err != nil {
+		return nil, err
+	}
+	l := &layer.Layer{
+		Version: layer.Version, Key: key, Workload: r.Workload, Below: r.Layer, Image: r.Image, DiskGiB: r.Spec.VM.DiskGiB, Created: time.Now(),
+		Name: key + "-" + strings.ReplaceAll(r.UUID, "-", "")[:8],
+	}
+	if l.ImageFile, err = layer.StateOf(r.Image.Disk); err != nil {
+		return nil, err
+	}
+	if c.draft.RoomForMemory() && shape != "" {
+		l.Memory = &layer.Memory{Shape: shape, Accelerator: run.Accelerator, HostKey: r.HostKey}
+	}
+	err = c.WithLayers(ctx, func(layer.Store) error {
+		there := layer.Choose(c.Layout.Layers().Usable(), key, shape, r.Spec.VM.DiskGiB)
+		if there != nil && !c.request.Fresh && (l.Memory == nil || there.Fits(shape, r.Spec.VM.DiskGiB)) {
+			l = nil
+			return nil
+		}
+		if err := os.Mkdir(c.Layout.Layers().Path(l.Name), 0o700); err != nil {
+			return err
+		}
+		r.Layer = l.Name
+		return errors.Join(c.Layout.Layers().Save(l), c.draft.Save())
+	})
+	return l, err
+}

@@ -1,0 +1,78 @@
+package create
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/layer"
+	"github.com/ciaocloud/ciao/ccloudvm/workload"
+	"github.com/ciaocloud/ciao/templates"
+)
+
+// layerKey is the digest of all that decides what the disk holds after the set-up. It is empty for
+// an instance that nobody else could be like.
+func (c *creation) layerKey() (string, error) {
+	r := c.record
+	if len(r.Spec.VM.Drives) > 0 { // a set-up may have worked on them
+		return "", nil
+	}
+	config, err := c.configFor(r.UUID)
+	if err != nil {
+		return "", err
+	}
+	if other, err := c.configFor(uuid.NewString()); err != nil || other != config {
+		return "", err
+	}
+	every := []string{c.workspace.User, c.workspace.PublicKey}
+	for _, name := range []string{"cloud-config.yaml", "cloud-config-end.yaml"} {
+		text, err := templates.Read("ccloudvm/" + name)
+		if err != nil {
+			return "", err
+		}
+		every = append(every, text)
+	}
+	files := map[string]layer.FileState{r.Image.Disk: {}}
+	for _, name := range r.Spec.Programs {
+		files[c.program(name)] = layer.FileState{}
+	}
+	for path := range files {
+		if files[path], err = layer.StateOf(path); err != nil {
+			return "", err
+		}
+	}
+	return layer.Digest(layer.Version, config, every, c.workspace.UID, r.Image.Digest, files, r.Spec.Packages, r.Spec.BIOS)
+}
+
+// configFor is the workload's cloud-config for an instance with that UUID.
+func (c *creation) configFor(id string) (string, error) {
+	r := c.record
+	var err error
+	if c.workspace.PublicKey, err = c.PublicKey(); err != nil {
+		return "", err
+	}
+	ws := c.workspace
+	r.Describe(&ws)
+	ws.UUID, ws.Mounts, ws.Synced = id, nil, nil
+	ws.Packages = wantsPackages(r.Spec, r.Image.Packages)
+	for _, m := range r.Spec.VM.Mounts {
+		if strings.HasPrefix(m.Tag, ccloudvm.PathTag) {
+			continue
+		}
+		if below, err := filepath.Rel(c.Layout.Dir(r.Name), m.Path); err == nil && !strings.HasPrefix(below, "..") {
+			m.Path = filepath.Join("/instance", below)
+		}
+		ws.Mounts = append(ws.Mounts, instance.TemplateMount(m))
+	}
+	config, err := c.workload.CloudConfig(ws, workload.Source{}, workload.Source{})
+	return string(config), err
+}
+
+// copied tells whether the guest has a copy of one of its shares, which others would not have.
+func copied(shares []ccloudvm.Share) bool {
+	return slices.ContainsFunc(shares, func(s ccloudvm.Share) bool { return s.Backend == ccloudvm.BackendSync })
+}

@@ -1,0 +1,200 @@
+package create
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"path/filepath"
+	"time"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/image"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/workload"
+)
+
+// make does the work, phase by phase. A guest that has come to the workload's commands is kept as
+// it is when its creation is resumed; what came before them is done anew.
+func (c *creation) make(ctx context.Context) (err error) {
+	if c.cache, err = serveDownloads(filepath.Join(c.Layout.Cache, "downloads"), http.DefaultClient); err != nil {
+		return err
+	}
+	defer c.cache.close()
+	if !c.guest.begun {
+		c.phases.begin("image")
+		if err := c.image(ctx); err != nil {
+			return err
+		}
+	}
+	if err := c.layered(ctx, c.setUp); err != nil {
+		return err
+	}
+	c.phases.end(false)
+	c.record.Complete, c.record.Failure, c.record.Request, c.record.Phases = true, "", nil, c.phases.list
+	return c.draft.Save()
+}
+
+// setUp has the guest do all that its workload says, or what is still to be done of it.
+func (c *creation) setUp(ctx context.Context) (err error) {
+	if c.guest.begun {
+		err = c.goOn(ctx)
+	} else {
+		c.phases.begin("disk")
+		err = c.prepare(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	for boots := 1; ; boots++ {
+		err = c.boot(ctx)
+		if !errors.Is(err, errOff) || boots == maxBoots {
+			return err
+		}
+		c.phases.say(instance.PhaseNote, "%v: it is started again", err)
+	}
+}
+
+// maxBoots bounds how often a guest is started that shuts down at the end of its set-up.
+const maxBoots = 3
+
+// boot starts the guest and returns when it is set up and can be used.
+func (c *creation) boot(ctx context.Context) error {
+	if !c.draft.Running() {
+		c.phases.begin("boot")
+		run, err := c.draft.Launch(ctx)
+		if err != nil {
+			return err
+		}
+		c.phases.say(instance.PhaseNote, "%s", run.Accelerator.Reason)
+		c.guest.run = run
+		if err := c.guest.follow(ctx); err != nil {
+			return err
+		}
+	}
+	return c.enter(ctx, c.guest.run)
+}
+
+// image gets the base image.
+func (c *creation) image(ctx context.Context) error {
+	request := imageRequest(c.record.Spec, c.request.ImagePolicy)
+	base, err := c.Images.Ensure(ctx, request, func(p image.Progress) { c.phases.say(instance.PhaseNote, "%s", describe(p)) })
+	if err != nil {
+		return ImageError(err)
+	}
+	c.record.Image = base
+	return errors.Join(c.programs(ctx), c.images(ctx))
+}
+
+// imageRequest asks for the base image of a spec.
+func imageRequest(spec ccloudvm.Spec, policy image.Policy) image.Request {
+	request := image.Request{Name: spec.BaseImage, Packages: spec.Packages, Policy: policy}
+	if spec.BaseImageURL != "" {
+		request.Source = image.Source{URL: spec.BaseImageURL, Digest: spec.BaseImageDigest}
+		if ccloudvm.IsDigestList(spec.BaseImageDigest) {
+			request.Source.Digest, request.Source.SumsURL = "", spec.BaseImageDigest
+		}
+	}
+	return request
+}
+
+// images makes the images that the guest's own machines need. If that fails here, the guest makes
+// them itself or does without.
+func (c *creation) images(ctx context.Context) error {
+	for _, name := range c.record.Spec.Images {
+		made, err := c.Images.Tiny(ctx, func(p image.Progress) { c.phases.say(instance.PhaseNote, "%s: %s", name, describe(p)) })
+		if err := context.Cause(ctx); err != nil {
+			return err
+		}
+		if err != nil {
+			c.phases.say(instance.PhaseNote, "%s: not made here: %v", name, err)
+			continue
+		}
+		vm := &c.record.Spec.VM
+		vm.Mounts = workload.MergeMounts(vm.Mounts, []ccloudvm.Mount{{Tag: ccloudvm.ImageTag(name), Path: filepath.Dir(made.Disk), ReadOnly: true}})
+	}
+	return nil
+}
+
+// ImageEvent is an image's progress as a note.
+func ImageEvent(p image.Progress) instance.Event {
+	return instance.Event{Kind: instance.PhaseNote, Text: describe(p), Time: time.Now()}
+}
+
+// describe puts an image's progress into words.
+func describe(p image.Progress) string {
+	text := p.Phase
+	if p.Text != "" {
+		text += ": " + p.Text
+	}
+	if p.Total > 0 {
+		text += fmt.Sprintf(" %d of %d MiB", p.Done>>20, p.Total>>20)
+	} else if p.Done > 0 {
+		text += fmt.Sprintf(" %d MiB", p.Done>>20)
+	}
+	return text
+}
+
+// ImageError is a failure to get an image, with its class.
+func ImageError(err error) error {
+	class := ccloudvm.ErrHost
+	if errors.Is(err, image.ErrUnknown) {
+		class = ccloudvm.ErrNotFound
+	}
+	if errors.Is(err, image.ErrDigest) || errors.Is(err, image.ErrUnsafe) || errors.Is(err, image.ErrNoImage) {
+		class = ccloudvm.ErrInvalid
+	}
+	return &ccloudvm.Error{Class: class, Text: "there is no base image: " + err.Error(), Cause: err}
+}
+
+// prepare makes everything that QEMU boots.
+func (c *creation) prepare(ctx context.Context) (err error) {
+	if err := c.draft.MakeDisk(ctx); err != nil {
+		return err
+	}
+	c.ChooseShares(ctx, c.record)
+	if c.host, err = c.draft.NewHostKey(); err != nil {
+		return err
+	}
+	return c.seed()
+}
+
+// proxies takes the caller's proxies into the workspace.
+func (c *creation) proxies(never ...string) error {
+	p, err := workload.ProxyFromEnvironment(c.Caller.Getenv, never...)
+	c.workspace.HTTPProxy, c.workspace.HTTPSProxy, c.workspace.NoProxy = p.HTTP, p.HTTPS, p.No
+	return err
+}
+
+// describe completes what templates see with what is known of the instance.
+func (c *creation) describe() error {
+	ws, r := &c.workspace, c.record
+	r.Describe(ws)
+	if err := c.proxies(r.Name, ws.HostIP); err != nil {
+		return err
+	}
+	ws.Packages = wantsPackages(r.Spec, r.Image.Packages)
+	ws.HTTPServerPort = int(netip.MustParseAddrPort(c.cache.listener.Addr().String()).Port())
+	var err error
+	if ws.PublicKey, err = c.PublicKey(); err != nil {
+		return err
+	}
+	c.guest.commands, err = c.workload.Commands(*ws)
+	return err
+}
+
+// seed renders and writes the guest's first instructions.
+func (c *creation) seed() error {
+	if err := c.describe(); err != nil {
+		return err
+	}
+	userData, err := render(c.workload, c.workspace, c.host, c.cache.token)
+	if err != nil {
+		return err
+	}
+	if c.request.Inspect != nil {
+		c.request.Inspect(userData)
+	}
+	return c.draft.WriteSeed(userData)
+}

@@ -1,0 +1,61 @@
+package create
+
+import (
+	"context"
+	"errors"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/image"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/workload"
+)
+
+// Plan is what [Instance] would make.
+type Plan struct {
+	workload.Explanation
+	// QEMU is the command line that the instance would have, as far as it is known: a base image
+	// that is not here yet may bring a kernel of its own.
+	QEMU []string `json:"qemu"`
+
+	Warnings workload.Problems `json:"-"`
+}
+
+// holder is an image store that tells which images it has.
+type holder interface {
+	Held(r image.Request) (image.Image, bool)
+}
+
+// Preview reads, merges and checks a workload as [Instance] does, and makes nothing.
+func Preview(ctx context.Context, m *instance.Manager, req instance.CreateRequest) (Plan, error) {
+	c := &creation{Manager: m, request: req, workspace: m.Caller.Workspace(ctx)}
+	c.workspace.PackageUpgrade = req.PackageUpgrade
+	if err := errors.Join(c.proxies(), c.read(ctx)); err != nil {
+		return Plan{}, err
+	}
+	if err := c.dryRun(); err != nil {
+		return Plan{}, err
+	}
+	name, err := instance.ChooseName(req.Name, req.Workload, nil)
+	if err != nil {
+		return Plan{}, err
+	}
+	c.workspace.Hostname = name
+	plan := Plan{Warnings: c.workload.Warnings}
+	if plan.Explanation, err = c.workload.Explain(c.workspace); err != nil {
+		return Plan{}, err
+	}
+	r, err := m.Example(name, c.workload.Spec)
+	if err != nil {
+		return Plan{}, err
+	}
+	if store, ok := m.Images.(holder); ok {
+		r.Image, _ = store.Held(imageRequest(r.Spec, req.ImagePolicy))
+	}
+	m.ChooseShares(ctx, r)
+	accelerator, err := m.Prober.Choose(ctx, req.Accelerator)
+	if err != nil {
+		return plan, ccloudvm.HostError("cannot choose an accelerator", err)
+	}
+	plan.QEMU, err = m.CommandLine(r, accelerator)
+	return plan, err
+}

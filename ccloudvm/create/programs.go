@@ -1,0 +1,69 @@
+package create
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/workload"
+)
+
+// checkPrograms refuses a workload whose programs are not here, before any work.
+func (c *creation) checkPrograms() error {
+	var missing []string
+	for _, name := range c.workload.Spec.Programs {
+		if !regular(c.program(name)) && c.source(name) == "" {
+			missing = append(missing, name)
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf(
+		"the workload needs the programs %s, which are not beside ccloudvm in %s: put them there (`go install github.com/ciaocloud/ciao/{cluster,singlevm,bat}/cmd/...@latest` makes those of ciao), or call ccloudvm in a checkout of ciao",
+		strings.Join(missing, ", "), filepath.Dir(c.Caller.Program))}
+}
+
+// programs gives the guest copies of the workload's programs: the folder itself may hold anything.
+func (c *creation) programs(ctx context.Context) error {
+	names := c.record.Spec.Programs
+	if len(names) == 0 {
+		return nil
+	}
+	folder := filepath.Join(c.Layout.Dir(c.record.Name), ccloudvm.ProgramsTag)
+	if err := os.MkdirAll(folder, 0o755); err != nil {
+		return ccloudvm.HostError("cannot make the folder of the guest's programs", err)
+	}
+	for _, name := range names {
+		if err := c.install(ctx, name); err != nil {
+			return err
+		}
+		if err := copyProgram(c.program(name), filepath.Join(folder, name)); err != nil {
+			return ccloudvm.HostError("cannot copy a program for the guest", err)
+		}
+	}
+	vm := &c.record.Spec.VM
+	vm.Mounts = workload.MergeMounts(vm.Mounts, []ccloudvm.Mount{{Tag: ccloudvm.ProgramsTag, Path: folder, ReadOnly: true}})
+	return nil
+}
+
+func copyProgram(from, to string) error {
+	source, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	copied, err := os.OpenFile(to, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o755)
+	if err != nil {
+		return err
+	}
+	defer copied.Close()
+	if _, err := io.Copy(copied, source); err != nil {
+		return err
+	}
+	return copied.Close()
+}

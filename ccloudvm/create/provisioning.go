@@ -1,0 +1,322 @@
+package create
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/internal/wait"
+)
+
+// Limits of a first boot with hardware virtualisation; emulation gets ten times as much.
+const (
+	bootLimit      = 90 * time.Second // until cloud-init reports
+	provisionLimit = 6 * time.Minute  // from there to the end of the workload's commands
+	sshLimit       = 20 * time.Second // until the guest lets us in once it is set up
+)
+
+// pollEvery is the interval at which files that other processes write are read.
+const pollEvery = 100 * time.Millisecond
+
+// The guest reports the phases of its first boot as messages that begin with a mark, besides the
+// workload's own tasks. The templates of the cloud-config send them.
+const (
+	phaseMark         = instance.PhaseMark
+	cloudInitPhase    = "cloud-init"
+	provisioningPhase = instance.ProvisioningPhase
+	checksPhase       = "checks"
+	stepMark          = "step "
+)
+
+// machine is what provisioning observes of an [instance.Draft].
+type machine interface {
+	Logs() (events, console string)
+	Run() (instance.Run, error)
+	Supervised() bool
+}
+
+// provisioning follows the set-up of a guest, through all of its boots.
+type provisioning struct {
+	machine  machine
+	name     string
+	run      instance.Run
+	report   instance.Report
+	commands []string // the workload's
+
+	events  instance.Tail
+	console instance.Tail
+	started time.Time
+	said    string // the guest's newest report
+	phase   string // of the guest
+	// the guest has reported since this start of its machine
+	booted bool
+	// cloud-init writes on the console
+	consoled bool
+
+	begun   bool // the workload's commands
+	through bool // they came to their end
+	step    int  // the one that began last
+	task    string
+	tasks   map[string]bool // those that began, and whether they succeeded
+	failed  string          // the task that ended the set-up
+	shown   bool            // the log that says why
+}
+
+func newProvisioning(name string, m machine, report instance.Report) *provisioning {
+	p := &provisioning{machine: m, name: name, report: report, tasks: map[string]bool{}}
+	p.events.Path, p.console.Path = m.Logs()
+	return p
+}
+
+// recall learns from the reports of an earlier try how far it came.
+func (p *provisioning) recall() {
+	report := p.report
+	p.report = nil
+	for before := int64(-1); before != p.events.Offset+p.console.Offset; {
+		before = p.events.Offset + p.console.Offset
+		p.read()
+	}
+	p.report, p.failed, p.task, p.phase = report, "", "", ""
+}
+
+// errOff says that the guest shut down during or after the workload's commands. Some set-ups end
+// that way.
+var errOff = errors.New("the guest shut down at the end of its set-up")
+
+// follow passes on the guest's reports until the workload's commands have ended, or until the guest
+// cannot get ready any more.
+func (p *provisioning) follow(ctx context.Context) error {
+	p.booted = false
+	p.started = time.Now()
+	boot, whole := p.run.Stretch(bootLimit), p.run.Stretch(bootLimit+provisionLimit)
+	for {
+		if p.read() {
+			return p.verdict(ctx)
+		}
+		if err := p.lost(); err != nil {
+			return err
+		}
+		waited := time.Since(p.started)
+		switch {
+		case !p.booted && waited > boot:
+			return ccloudvm.TimeoutError("the guest did not answer within %v after its start: look at `ccloudvm logs %s` (create it with --keep to have them)", boot, p.name)
+		case waited > whole:
+			return ccloudvm.TimeoutError("the guest was not ready within %v; its last report was %q", whole, p.said)
+		}
+		if wait.Sleep(ctx, pollEvery) != nil {
+			return p.interrupted(ctx)
+		}
+	}
+}
+
+func (p *provisioning) interrupted(ctx context.Context) error {
+	cause := context.Cause(ctx)
+	if errors.Is(cause, context.DeadlineExceeded) {
+		if p.said == "" {
+			return ccloudvm.TimeoutError("the guest did not answer within the time of --timeout: allow more")
+		}
+		return ccloudvm.TimeoutError("the guest was not ready within the time of --timeout: allow more; its last report was %q", p.said)
+	}
+	return cause
+}
+
+// during passes on the guest's reports while work in it goes on.
+func (p *provisioning) during(work func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- work() }()
+	tick := time.NewTicker(pollEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case err := <-done:
+			p.read()
+			return err
+		case <-tick.C:
+			p.read()
+		}
+	}
+}
+
+// await waits for the report of what has happened already. There may be none: commands may end by
+// an exit.
+func (p *provisioning) await(ctx context.Context, limit time.Duration, here func() bool) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		if p.read(); here() || wait.Sleep(ctx, pollEvery) != nil {
+			return
+		}
+	}
+}
+
+// Reports of what a command did in the guest come by another way than the command's end.
+const (
+	successLag = 2 * time.Second
+	failureLag = 15 * time.Second // without the report nobody knows which task it was
+)
+
+// cut tells whether commands of the workload may be left to be run.
+func (p *provisioning) cut() bool { return p.begun && (!p.through || p.hasFailed()) }
+
+// hasFailed tells whether a task failed or was cut off.
+func (p *provisioning) hasFailed() bool {
+	for _, succeeded := range p.tasks {
+		if !succeeded {
+			return true
+		}
+	}
+	return false
+}
+
+// read takes in new reports and tells whether the guest has said its last word.
+func (p *provisioning) read() (over bool) {
+	for _, line := range p.console.Lines() {
+		if stage := stageLine.FindSubmatch(line); stage != nil {
+			p.consoled = true
+			p.stage(string(stage[1]))
+		}
+	}
+	for _, line := range p.events.Lines() {
+		var r guest.Report
+		if len(line) == 0 || json.Unmarshal(line, &r) != nil {
+			continue
+		}
+		p.booted = true
+		over = p.pass(r) || over
+	}
+	return over
+}
+
+func (p *provisioning) say(kind instance.EventKind, text string, at time.Time) {
+	if p.report != nil && text != "" {
+		p.report(instance.Event{Kind: kind, Text: text, Time: at})
+	}
+}
+
+// pass takes in a report and tells whether it is the last one.
+func (p *provisioning) pass(r guest.Report) (last bool) {
+	text, ours := strings.CutPrefix(r.Text, phaseMark)
+	if r.Text != "" && !ours {
+		p.said = r.Text
+	}
+	switch r.Word {
+	case guest.Task:
+		p.task, p.tasks[r.Text] = r.Text, false
+		p.say(instance.TaskBegins, p.task, r.At)
+	case guest.OK:
+		p.tasks[p.task] = true
+		p.say(instance.TaskSucceeded, p.task, r.At)
+		p.task = ""
+	case guest.Fail:
+		p.failed = cmp.Or(p.failed, p.task, "without a name")
+		p.say(instance.TaskFailed, p.task, r.At)
+		return true
+	case guest.Message:
+		if !ours {
+			p.say(instance.Message, text, r.At)
+			return false
+		}
+		return p.advance(text, r.At)
+	case guest.Finished:
+		return true
+	}
+	return false
+}
+
+// advance takes in a report of ours: a phase, or the number of a command.
+func (p *provisioning) advance(text string, at time.Time) (last bool) {
+	if number, found := strings.CutPrefix(text, stepMark); found {
+		if n, err := strconv.Atoi(number); err == nil {
+			p.step = n
+			if n < len(p.commands) && p.task == "" {
+				p.say(instance.PhaseNote, brief(p.commands[n]), at)
+			}
+		}
+		return false
+	}
+	if text == checksPhase {
+		p.through = true
+		return true
+	}
+	if text == provisioningPhase {
+		p.begun, p.through = true, false
+	}
+	p.enter(text, at)
+	return false
+}
+
+// enter begins a phase of the guest, unless it is under way.
+func (p *provisioning) enter(phase string, at time.Time) {
+	if p.phase != phase {
+		p.phase = phase
+		p.say(instance.PhaseBegins, phase, at)
+	}
+}
+
+// stageLine is what cloud-init writes on the console when one of its stages begins.
+var stageLine = regexp.MustCompile(`Cloud-init v\. \S+ running '([a-z:-]+)'`)
+
+// stage takes in that a stage of cloud-init begins. The console may be late.
+func (p *provisioning) stage(name string) {
+	if name == "init-local" {
+		p.enter(cloudInitPhase, time.Now())
+	}
+	if p.phase == cloudInitPhase {
+		p.say(instance.TaskBegins, map[string]string{
+			"init-local": "local stage", "init": "network stage", "modules:config": "config stage", "modules:final": "final stage",
+		}[name], time.Now())
+	}
+}
+
+// password is what a command may hold in a URL.
+var password = regexp.MustCompile(`://[^/@\s]+@`)
+
+// brief is a command as a note. What only speaks to the host is none.
+func brief(command string) string {
+	if told.MatchString(command) {
+		return ""
+	}
+	line, rest, _ := strings.Cut(strings.TrimSpace(password.ReplaceAllString(command, "://")), "\n")
+	if runes := []rune(line); len(runes) > 60 || rest != "" {
+		line = string(runes[:min(len(runes), 60)]) + " …"
+	}
+	return line
+}
+
+// verdict is the result of a set-up that the guest calls over.
+func (p *provisioning) verdict(ctx context.Context) error {
+	if p.failed == "" {
+		return nil
+	}
+	p.showTask(ctx, p.failed)
+	return ccloudvm.GuestError(nil, "a task of the workload failed: %s", p.failed)
+}
+
+// lost returns why the guest will never get ready, or nil while it still may.
+func (p *provisioning) lost() error {
+	run, err := p.machine.Run()
+	if err != nil || run.ID != p.run.ID {
+		return nil
+	}
+	switch {
+	case run.Broken != "":
+		return ccloudvm.GuestError(nil, "%s: look at `ccloudvm logs %s` (create it with --keep to have them)", run.Broken, p.name)
+	case p.begun && run.ShutDown():
+		return errOff
+	case !run.Ended.IsZero():
+		return ccloudvm.GuestError(nil, "the guest ended before it was ready: %s", run.How)
+	case run.Warning != "":
+		return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: run.Warning}
+	case !p.machine.Supervised():
+		return ccloudvm.GuestError(nil, "the supervisor of %s was killed", p.name)
+	}
+	return nil
+}

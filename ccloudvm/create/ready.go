@@ -1,0 +1,111 @@
+package create
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/internal/wait"
+	"github.com/ciaocloud/ciao/templates"
+)
+
+// enter proves that the instance can be used: SSH answers, cloud-init ended without errors and does
+// not restart the guest any more, all commands of the workload were run, and the shares are there.
+func (c *creation) enter(ctx context.Context, run instance.Run) error {
+	c.check()
+	return c.awaitSettled(ctx, run)
+}
+
+// awaitSettled does the checks in each boot, until one is the last.
+func (c *creation) awaitSettled(ctx context.Context, run instance.Run) error {
+	for boots := 1; ; boots++ {
+		err := c.settle(ctx, run)
+		if !errors.Is(err, instance.ErrCut) || boots == maxBoots {
+			return err
+		}
+		c.phases.begin("restart")
+	}
+}
+
+// check begins the phase of the checks, behind which the guest may report one of its own again.
+func (c *creation) check() {
+	c.guest.phase = ""
+	c.phases.begin(checksPhase)
+}
+
+// settle does the checks once.
+func (c *creation) settle(ctx context.Context, run instance.Run) error {
+	running, stop := c.whileRunning(ctx, run.ID)
+	defer stop()
+	client, result, err := c.cloudInitEnded(running, run)
+	if client != nil {
+		defer client.Close()
+	}
+	if err == nil {
+		err = c.finish(running, client, run, result)
+	}
+	if errors.Is(err, instance.ErrCut) && wait.Sleep(running, 10*pollEvery) != nil { // a machine that shuts down is noticed soon, too
+		return context.Cause(running)
+	}
+	return err
+}
+
+// cloudInitEnded connects to the guest when cloud-init is through with this boot, and returns its
+// result.
+func (c *creation) cloudInitEnded(ctx context.Context, run instance.Run) (*guest.Client, []byte, error) {
+	limit := run.Stretch(bootLimit + sshLimit) // from the end of one boot to that of the next
+	if c.resumed {
+		limit += run.Stretch(provisionLimit) // it may still be at the commands
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, ccloudvm.TimeoutError(
+		"cloud-init did not end, or the guest did not come back, within %v after the workload's commands", limit))
+	defer cancel()
+	client, err := c.draft.Dial(ctx, limit)
+	if err != nil {
+		return nil, nil, err
+	}
+	script, err := templates.Read("ccloudvm/settle.sh")
+	if err != nil {
+		return client, nil, err
+	}
+	var result bytes.Buffer
+	err = c.guest.during(func() error { return client.Run(ctx, guest.Command{Script: script, Stdout: &result}) })
+	if err != nil && ctx.Err() == nil {
+		err = fmt.Errorf("%w: %w", instance.ErrCut, err)
+	}
+	return client, result.Bytes(), err
+}
+
+// finish does what is still to be done in a guest whose cloud-init has ended.
+func (c *creation) finish(ctx context.Context, client *guest.Client, run instance.Run, result []byte) error {
+	if err := c.modules(ctx, client, result); err != nil {
+		return err
+	}
+	if err := c.rest(ctx, client, run); err != nil {
+		return err
+	}
+	return c.draft.Share(ctx, client, c.phases.pass)
+}
+
+// whileRunning returns a context that ends with a run of the guest. Its cause says how the run
+// ended.
+func (c *creation) whileRunning(ctx context.Context, id string) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	go func() {
+		for wait.Sleep(ctx, pollEvery) == nil {
+			run, err := c.draft.Run()
+			switch {
+			case err != nil || run.ID != id || run.Ended.IsZero():
+			case run.ShutDown():
+				cancel(errOff)
+			default:
+				cancel(ccloudvm.GuestError(nil, "the guest ended after it was set up: %s", run.How))
+			}
+		}
+	}()
+	return ctx, func() { cancel(nil) }
+}

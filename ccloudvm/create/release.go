@@ -1,0 +1,62 @@
+package create
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
+)
+
+// Who has installed ccloudvm alone by `go install` gets ciao's other programs the same way.
+
+// installLimit ends an installation that hangs. It takes minutes.
+const installLimit = 30 * time.Minute
+
+// source is what `go install` makes a program of, or "" if it cannot.
+func (c *creation) source(program string) string {
+	top := map[string]string{"ciao": "cluster", "singlevm": "singlevm", "bat": "bat"}[program]
+	if _, err := exec.LookPath("go"); err != nil || top == "" || c.Caller.Release == "" {
+		return ""
+	}
+	return fmt.Sprintf("github.com/ciaocloud/ciao/%s/cmd/%s@%s", top, program, c.Caller.Release)
+}
+
+// program is where one of a workload's programs is, or will be after install.
+func (c *creation) program(name string) string {
+	beside := filepath.Join(filepath.Dir(c.Caller.Program), name)
+	if regular(beside) || c.Caller.Release == "" {
+		return beside
+	}
+	return filepath.Join(c.Layout.Cache, "downloads", "programs-"+c.Caller.Release, name)
+}
+
+func regular(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
+// install builds a program unless it is there. It is static, because the guest has other libraries.
+func (c *creation) install(ctx context.Context, name string) error {
+	path, source := c.program(name), c.source(name)
+	if regular(path) {
+		return nil
+	}
+	c.phases.say(instance.PhaseNote, "go install %s", source)
+	ctx, cancel := context.WithTimeout(ctx, installLimit)
+	defer cancel()
+	work := path + "." + c.record.Name // nobody finds half a program
+	defer os.RemoveAll(work)
+	command := exec.CommandContext(ctx, "go", "install", "-ldflags=-s -w", source)
+	command.Env, command.WaitDelay = append(os.Environ(), "GOBIN="+work, "CGO_ENABLED=0"), time.Second
+	if said, err := command.CombinedOutput(); err != nil {
+		lines := strings.Split(strings.TrimSpace(string(said)), "\n")
+		return ccloudvm.HostError("`go install "+source+"` failed", fmt.Errorf("%w: %s; a program %s beside ccloudvm is taken instead", err, lines[len(lines)-1], name))
+	}
+	return os.Rename(filepath.Join(work, name), path)
+}

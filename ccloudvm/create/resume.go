@@ -1,0 +1,92 @@
+package create
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
+)
+
+// again is the request with which a creation can be resumed from anywhere.
+func (c *creation) again() *instance.CreateRequest {
+	request := c.request
+	if file := c.workload.Origin(); !strings.Contains(file, "://") && !strings.HasPrefix(file, "embedded:") {
+		if full, err := filepath.Abs(file); err == nil {
+			request.Workload = full
+		}
+	}
+	return &request
+}
+
+// Resume goes on with the creation of an instance that failed and was kept, or was interrupted, and
+// returns when the workload is set up. It reads the workload again. What succeeded is not done
+// again. A failure leaves the instance as it is, so that it can be tried again.
+func Resume(ctx context.Context, m *instance.Manager, name string, report instance.Report) (ccloudvm.Instance, error) {
+	draft, err := m.Reopen(ctx, name)
+	if err != nil {
+		return ccloudvm.Instance{}, err
+	}
+	defer draft.Close()
+	r := draft.Record
+	switch {
+	case r.Complete:
+		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " was set up to its end: there is nothing to resume"}
+	case r.Request == nil:
+		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " was made by an older ccloudvm, which did not keep what it takes to go on: delete it and create it again"}
+	}
+	r.Request.Keep = true
+	c, err := newCreation(ctx, m, *r.Request, report)
+	if err != nil {
+		return ccloudvm.Instance{}, err
+	}
+	c.record, c.draft, c.phases.list = r, draft, r.Phases
+	c.guest = newProvisioning(name, draft, c.phases.pass)
+	c.guest.recall()
+	r.Failure = ""
+	err = draft.Save()
+	if err == nil && !c.guest.begun {
+		err = c.startOver(ctx)
+	}
+	if err == nil {
+		err = c.make(ctx)
+	}
+	return c.done(ctx, err)
+}
+
+// startOver removes a guest that did not come to the workload's commands.
+func (c *creation) startOver(ctx context.Context) error {
+	if err := c.draft.Abort(ctx); err != nil {
+		return err
+	}
+	return errors.Join(removeLog(&c.guest.events), removeLog(&c.guest.console), c.draft.Respecify(ctx, c.workload.Spec))
+}
+
+// removeLog removes a log of an earlier attempt, whose errors would be taken for new ones.
+func removeLog(log *instance.Tail) error {
+	log.Offset = 0
+	if err := os.Remove(log.Path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return ccloudvm.HostError("cannot remove the log of an earlier attempt", err)
+	}
+	return nil
+}
+
+// goOn finds out what it takes to go on in a guest that came to the workload's commands.
+func (c *creation) goOn(ctx context.Context) error {
+	c.resumed = true
+	if err := c.describe(); err != nil {
+		return err
+	}
+	running, err := c.draft.Reattach(ctx)
+	if err != nil {
+		return err
+	}
+	if !running {
+		return removeLog(&c.guest.console)
+	}
+	c.guest.run, err = c.draft.Run()
+	return err
+}

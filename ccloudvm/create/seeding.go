@@ -1,0 +1,40 @@
+package create
+
+import (
+	"slices"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/workload"
+	"github.com/ciaocloud/ciao/templates"
+)
+
+// cloudConfig is what the templates of every instance's cloud-config see.
+type cloudConfig struct {
+	workload.Workspace
+	HostKey    guest.Key
+	Token      string // of the download cache
+	Channel    string
+	GetCommand string
+}
+
+// render is the instance's user data: the workload's cloud-config between what every instance has,
+// whatever its workload says.
+func render(w *workload.Workload, ws workload.Workspace, host guest.Key, token string) ([]byte, error) {
+	data := cloudConfig{ws, host, token, workload.ChannelPath, workload.GetCommand}
+	var every [2]workload.Source
+	for i, name := range []string{"ccloudvm/cloud-config.yaml", "ccloudvm/cloud-config-end.yaml"} {
+		text, err := templates.Render(name, data)
+		if err != nil {
+			return nil, err
+		}
+		every[i] = workload.Source{Origin: name, Text: []byte(text)}
+	}
+	w.Step = stepper
+	return w.CloudConfig(ws, every[0], every[1])
+}
+
+// wantsPackages are the packages of a spec that its image does not have.
+func wantsPackages(spec ccloudvm.Spec, have []string) []string {
+	return slices.DeleteFunc(slices.Clone(spec.Packages), func(name string) bool { return slices.Contains(have, name) })
+}

@@ -1,0 +1,51 @@
+package instance
+
+import (
+	"context"
+	"net/netip"
+	"path/filepath"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/ccloudvm/workload"
+)
+
+// ChooseShares decides how each of a record's mounts is presented to the guest.
+func (m *Manager) ChooseShares(ctx context.Context, r *Record) {
+	r.Shares = chooseShares(ctx, r.Spec.VM.Mounts, r.Image, m.Caller.UID == 0)
+}
+
+// Describe fills in what templates see of the instance.
+func (r *Record) Describe(ws *workload.Workspace) {
+	ws.Hostname, ws.UUID = r.Name, r.UUID
+	if r.Address.IsLoopback() {
+		ws.HostIP = r.Address.String()
+	}
+	ws.Mounts, ws.Synced = templateMounts(r.Shares)
+	ws.Networks = r.networks()
+}
+
+// TemplateMount returns a mount as templates see it when the guest mounts it.
+func TemplateMount(m ccloudvm.Mount) workload.Mount { return ninePMount(m) }
+
+// Example returns a record with placeholders for what only [Manager.Reserve] decides.
+func (m *Manager) Example(name string, spec ccloudvm.Spec) (*Record, error) {
+	r := &Record{Name: name, Spec: spec, UUID: uuid.Nil.String(), Address: netip.MustParseAddr("127.0.0.2"), SearchDomains: m.Caller.SearchDomains}
+	names, err := m.Names()
+	if err != nil {
+		return nil, err
+	}
+	return r, m.attach(r, names)
+}
+
+// CommandLine returns the QEMU command that would run a record's machine.
+func (m *Manager) CommandLine(r *Record, accelerator qemu.Accelerator) ([]string, error) {
+	vm, err := machine(r, m.Layout, accelerator, filepath.Join(m.Layout.Dir(r.Name), "run"))
+	if err != nil {
+		return nil, err
+	}
+	arguments, err := vm.Args()
+	return append([]string{qemu.Binary}, arguments...), err
+}

@@ -1,0 +1,205 @@
+package instance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/image"
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+)
+
+// A Draft is an instance that is being created. It holds the instance's lock until Close, and is
+// all that package create may do to an instance.
+type Draft struct {
+	// Record may be changed; Save stores it.
+	Record *Record
+
+	m    *Manager
+	lock *lock
+}
+
+// Reserve stores the record of a new instance. It takes the name, the lock and the addresses in one
+// step, so that parallel creations never choose the same. An empty name is derived from the
+// workload's.
+func (m *Manager) Reserve(ctx context.Context, r *Record) (*Draft, error) {
+	r.SharePorts = sharePorts
+	return m.reserve(ctx, r, r.Workload, "create")
+}
+
+func (m *Manager) reserve(ctx context.Context, r *Record, namesake, verb string) (*Draft, error) {
+	if err := m.Layout.prepare(); err != nil {
+		return nil, hostError("cannot make the state directory", err)
+	}
+	d := &Draft{Record: r, m: m}
+	r.UUID, r.Created = uuid.NewString(), time.Now()
+	return d, m.allocate(ctx, func(names []string) (err error) {
+		if r.Name, err = ChooseName(r.Name, namesake, names); err != nil {
+			return err
+		}
+		if r.Address, err = m.address(r.Spec.VM, names); err != nil {
+			return err
+		}
+		if err := m.attach(r, names); err != nil {
+			return err
+		}
+		if d.lock, err = m.hold(ctx, r.Name, verb); err != nil {
+			return err
+		}
+		if err := os.Mkdir(m.Layout.Dir(r.Name), 0o700); err != nil {
+			d.lock.releaseAndRemove()
+			return hostError("cannot make the instance's directory", err)
+		}
+		if err := d.Save(); err != nil {
+			return d.Discard(err)
+		}
+		return nil
+	})
+}
+
+func (m *Manager) address(vm ccloudvm.VM, names []string) (netip.Addr, error) {
+	if err := checkAddress(netip.Addr{}, serialPort(vm)); err != nil {
+		return netip.Addr{}, err
+	}
+	if vm.HostIP != "" && vm.HostIP != allAddresses {
+		addr := netip.MustParseAddr(vm.HostIP) // checked by workload.Check
+		return addr, checkAddress(addr, vm.Ports)
+	}
+	elsewhere := slices.DeleteFunc(slices.Clone(vm.Ports), func(p ccloudvm.Port) bool { return p.HostIP == "" })
+	if err := checkAddress(netip.Addr{}, elsewhere); err != nil {
+		return netip.Addr{}, err
+	}
+	var taken []netip.Addr
+	for _, name := range names {
+		if r, err := m.load(name); err == nil {
+			taken = append(taken, r.Address)
+		}
+	}
+	return chooseAddress(m.Caller.UID, taken, vm.Ports)
+}
+
+// Reopen locks an existing instance, to resume its creation.
+func (m *Manager) Reopen(ctx context.Context, name string) (*Draft, error) {
+	held, r, err := m.take(ctx, name, "create")
+	if err != nil {
+		return nil, err
+	}
+	// A prune that began before the instance was locked must end first.
+	if err := m.allocate(ctx, func([]string) error { return nil }); err != nil {
+		held.release()
+		return nil, err
+	}
+	return &Draft{Record: r, m: m, lock: held}, nil
+}
+
+// Save stores the record.
+func (d *Draft) Save() error { return d.m.save(d.Record) }
+
+// Close releases the lock.
+func (d *Draft) Close() { d.lock.release() }
+
+// Discard removes the instance, within a deadline of its own. It returns cause, along with any
+// failure to remove it.
+func (d *Draft) Discard(cause error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), destroyLimit)
+	defer cancel()
+	if err := d.m.destroy(ctx, d.Record.Name, d.lock); err != nil {
+		return fmt.Errorf("%w\n%s could not be removed: %w", cause, d.Record.Name, err)
+	}
+	return cause
+}
+
+func (d *Draft) file(name string) string { return d.m.Layout.file(d.Record.Name, name) }
+
+// MakeDisk creates an empty overlay on the record's layer or image, and copies the firmware.
+func (d *Draft) MakeDisk(ctx context.Context) (err error) {
+	r := d.Record
+	if below, _ := d.m.Layout.below(r); r.Layer != "" {
+		err = overlay(ctx, below, d.file(diskFile), r.Spec.VM.DiskGiB)
+	} else {
+		err = image.Overlay(ctx, r.Image, d.file(diskFile), int64(r.Spec.VM.DiskGiB)<<30)
+	}
+	if err != nil {
+		return hostError("cannot make the disk", err)
+	}
+	return d.copyFirmware(ctx)
+}
+
+// WriteSeed writes the NoCloud seed with this user data.
+func (d *Draft) WriteSeed(userData []byte) error { return writeSeed(d.m.Layout, d.Record, userData) }
+
+// Launch starts the machine and returns when QEMU runs.
+func (d *Draft) Launch(ctx context.Context) (Run, error) { return d.m.launch(ctx, d.Record.Name) }
+
+// Reattach reports whether the machine still runs. If so, it is unpaused and has a supervisor.
+func (d *Draft) Reattach(ctx context.Context) (running bool, err error) {
+	if running, err = d.m.clearAway(ctx, d.Record.Name); err != nil || !running {
+		return false, err
+	}
+	if _, err := d.m.resume(ctx, d.Record); err != nil && !errors.Is(err, ccloudvm.ErrState) {
+		return true, err
+	}
+	return true, nil
+}
+
+// Running reports whether QEMU runs.
+func (d *Draft) Running() bool {
+	_, running := d.m.process(d.Record.Name)
+	return running
+}
+
+// Run returns the supervisor's notes about the latest run.
+func (d *Draft) Run() (Run, error) { return d.m.Layout.run(d.Record.Name) }
+
+// Supervised reports whether the supervisor is alive.
+func (d *Draft) Supervised() bool { return held(d.file(supervisorLockFile)) }
+
+// Logs returns the paths of the guest's progress reports, one JSON object a line, and its console.
+func (d *Draft) Logs() (events, console string) { return d.file(eventsFile), d.file(consoleFile) }
+
+// Abort kills the machine and drops its saved RAM.
+func (d *Draft) Abort(ctx context.Context) error {
+	name := d.Record.Name
+	if _, err := d.m.halt(ctx, name, qemu.Limits{Quit: quitLimit}); err != nil {
+		return err
+	}
+	d.m.dismiss(ctx, name)
+	if err := d.m.Layout.forget(name); err != nil {
+		return hostError("cannot remove the saved RAM of "+name, err)
+	}
+	return nil
+}
+
+// Respecify replaces the spec of a machine that is off, and forgets what its disk was made from.
+func (d *Draft) Respecify(ctx context.Context, spec ccloudvm.Spec) error {
+	r := d.Record
+	r.Spec, r.Layer, r.MAC, r.MachineID = spec, "", "", ""
+	return d.m.allocate(ctx, func(names []string) error { return d.m.attach(r, names) })
+}
+
+// Access returns what SSH needs to reach the guest.
+func (d *Draft) Access() (guest.Access, error) { return d.m.access(d.Record) }
+
+// Dial logs in to the guest, retrying for up to limit.
+func (d *Draft) Dial(ctx context.Context, limit time.Duration) (*guest.Client, error) {
+	return d.m.dial(ctx, d.Record, limit)
+}
+
+// Share mounts the instance's shares in the guest, or copies them into it.
+func (d *Draft) Share(ctx context.Context, client *guest.Client, report Report) error {
+	return d.m.share(ctx, client, d.Record, report)
+}
+
+// PerInstance runs the workload's per-instance commands.
+func (d *Draft) PerInstance(ctx context.Context, report Report) error {
+	d.Record.Due = len(d.Record.Spec.PerInstance) > 0
+	return d.m.perInstance(ctx, d.Record, report)
+}

@@ -1,0 +1,121 @@
+package instance
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/layer"
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+)
+
+// Layers is the store of cached set-ups.
+func (l Layout) Layers() layer.Store { return layer.Store{Dir: filepath.Join(l.State, "layers")} }
+
+// below is what the disk of an instance lies on.
+func (l Layout) below(r *Record) (path, format string) {
+	if r.Layer != "" {
+		return l.Layers().Path(r.Layer, layer.DiskFile), "qcow2"
+	}
+	return r.Image.Disk, r.Image.Format
+}
+
+// layerUsers are the instances that need each layer, directly or below another one.
+func (m *Manager) layerUsers(names []string, layers []layer.Layer) (map[string][]string, error) {
+	below := map[string]string{}
+	for _, l := range layers {
+		below[l.Name] = l.Below
+	}
+	users := map[string][]string{}
+	for _, name := range names {
+		r, err := m.load(name)
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, ccloudvm.ErrNotFound) { // it has no disk yet, or no more
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("which layers are needed is not known: %w", err)
+		}
+		for at := r.Layer; at != ""; at = below[at] {
+			users[at] = append(users[at], name)
+		}
+	}
+	return users, nil
+}
+
+// WithLayers runs work while no other process chooses, adds or removes a layer.
+func (m *Manager) WithLayers(ctx context.Context, work func(layer.Store) error) error {
+	return m.allocate(ctx, func([]string) error { return work(m.Layout.Layers()) })
+}
+
+// SweepLayers removes the layers that are no longer worth keeping.
+func (m *Manager) SweepLayers(ctx context.Context) error {
+	return m.allocate(ctx, func(names []string) error {
+		store := m.Layout.Layers()
+		users, err := m.layerUsers(names, store.List())
+		if err != nil {
+			return err
+		}
+		return store.Sweep(users)
+	})
+}
+
+// Shape is a digest of what a guest sees of its machine, and of what carries it: its memory fits
+// only the same. It is empty for a machine whose memory is not kept: other machines in its network
+// would know the guest of the first.
+func (d *Draft) Shape(accelerator qemu.Accelerator) (string, error) {
+	r := d.Record
+	same := *r
+	same.Name, same.UUID, same.MAC, same.MachineID, same.SearchDomains = "vm", uuid.Nil.String(), "", "", nil
+	same.Spec.VM.Ports = nil
+	same.Shares = slices.Clone(r.Shares)
+	for i := range same.Shares {
+		same.Shares[i].Path = "/"
+	}
+	accelerator.Reason = ""
+	machine, err := machine(&same, Layout{State: "/"}, accelerator, "/run")
+	if err != nil || len(machine.NICs) != 1 {
+		return "", err
+	}
+	arguments, err := machine.Args()
+	if err != nil {
+		return "", err
+	}
+	binary, err := exec.LookPath(qemu.Binary)
+	if err != nil {
+		return "", err
+	}
+	version, err := layer.StateOf(binary)
+	if err != nil {
+		return "", err
+	}
+	var processor []string
+	if accelerator.Kind == qemu.KVM {
+		processor = processorOf("/proc/cpuinfo")
+	}
+	return layer.Digest(arguments, version, processor)
+}
+
+// processorOf is what a guest that is not emulated sees of the host's processor.
+func processorOf(path string) (lines []string) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	for scanner := bufio.NewScanner(f); scanner.Scan() && scanner.Text() != ""; {
+		if name, _, _ := strings.Cut(scanner.Text(), "\t"); slices.Contains([]string{"model name", "stepping", "microcode", "flags"}, name) {
+			lines = append(lines, scanner.Text())
+		}
+	}
+	return lines
+}

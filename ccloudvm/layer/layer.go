@@ -1,0 +1,255 @@
+// Package layer stores the cached results of set-ups, from which later instances start. It knows
+// nothing of instances: its callers serialize changes and say which layers are in use.
+package layer
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gofrs/flock"
+
+	"github.com/ciaocloud/ciao/ccloudvm/image"
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/internal/statefile"
+)
+
+// A layer is what an instance's disk held when its workload was set up. Others of that workload
+// start from there, each with an identity of its own. Below Layout.State:
+//
+//	layers/KEY.lock            held while one is made
+//	layers/KEY-ID/layer.json   what it is (layer)
+//	              disk.qcow2   never changes again: disks of instances lie on top of it
+//	              memory       of the guest at that moment, if that was kept
+//
+// Nobody uses a layer that is not ready, so that whoever makes one can be killed at any time. What
+// a killed one left is removed when the next layer is made, and by prune.
+type Layer struct {
+	Version  int    `json:"version"`
+	Key      string `json:"key"`      // digest of all that went into it
+	Workload string `json:"workload"` // what people call it
+	Ready    bool   `json:"ready"`
+	// Below is the layer that it lies on; empty: it lies on the image.
+	Below     string      `json:"below,omitempty"`
+	Image     image.Image `json:"image"`
+	ImageFile FileState   `json:"image_file"`
+	DiskGiB   int         `json:"disk_gib"`
+	Memory    *Memory     `json:"memory,omitempty"`
+	Created   time.Time   `json:"created"`
+	Used      time.Time   `json:"used"` // when the last instance began on it
+
+	Name string `json:"-"` // of its directory
+}
+
+// Memory says which machine a layer's memory belongs to, and how its guest is entered.
+type Memory struct {
+	Shape       string           `json:"shape"` // digest of what the guest sees of its machine
+	Machine     string           `json:"machine"`
+	Accelerator qemu.Accelerator `json:"accelerator"`
+	HostKey     string           `json:"host_key"`
+	Bytes       int64            `json:"bytes"`
+}
+
+// Version is part of every key: layers of another version are never used.
+const Version = 1
+
+// idleLayers is how many layers are kept that no instance needs.
+const idleLayers = 5
+
+// FileState tells whether a file is still the one that it was.
+type FileState struct {
+	Bytes   int64     `json:"bytes"`
+	Changed time.Time `json:"changed"`
+}
+
+// StateOf returns the size and modification time of a file.
+func StateOf(path string) (FileState, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return FileState{}, err
+	}
+	return FileState{info.Size(), info.ModTime().UTC()}, nil
+}
+
+// Store is a directory of layers.
+type Store struct{ Dir string }
+
+// The files of a layer.
+const (
+	DiskFile   = "disk.qcow2"
+	MemoryFile = "memory"
+	layerFile  = "layer.json"
+)
+
+// Path returns the path of a layer's directory, or of a file in it.
+func (s Store) Path(name string, file ...string) string {
+	return filepath.Join(append([]string{s.Dir, name}, file...)...)
+}
+
+// Lock takes the right to make the layer of a key, or fails at once.
+func (s Store) Lock(key string) (unlock func(), err error) {
+	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
+		return nil, err
+	}
+	file := flock.New(s.Path(key + ".lock"))
+	if locked, err := file.TryLock(); !locked {
+		return nil, cmp.Or(err, errors.New("another process is making this layer"))
+	}
+	return func() {
+		os.Remove(file.Path())
+		file.Close()
+	}, nil
+}
+
+// List returns all layers, also those that are not ready.
+func (s Store) List() []Layer {
+	entries, _ := os.ReadDir(s.Path("")) // there may be none yet
+	var list []Layer
+	for _, e := range entries {
+		if !e.IsDir() {
+			continue
+		}
+		one, err := statefile.ReadJSON[Layer](s.Path(e.Name(), layerFile))
+		one.Name = e.Name()
+		if err != nil || strings.HasPrefix(e.Name(), ".") {
+			one.Ready = false
+		}
+		list = append(list, one)
+	}
+	return list
+}
+
+// Save writes a layer's description.
+func (s Store) Save(one *Layer) error {
+	return statefile.WriteJSON(s.Path(one.Name, layerFile), one, true)
+}
+
+// Remove takes a layer away at once, so that nobody finds a half of it.
+func (s Store) Remove(name string) error {
+	gone := s.Path("." + strings.TrimPrefix(name, "."))
+	if err := os.Rename(s.Path(name), gone); err != nil && name != filepath.Base(gone) {
+		return err
+	}
+	return os.RemoveAll(gone)
+}
+
+// Usable are those that an instance could start from now.
+func (s Store) Usable() []Layer {
+	var list []Layer
+	for _, one := range s.List() {
+		if one.Ready && s.whole(one) {
+			list = append(list, s.withoutDamage(one))
+		}
+	}
+	return list
+}
+
+// withoutDamage drops a memory that was not written as a whole, as after a crash of the host.
+func (s Store) withoutDamage(one Layer) Layer {
+	if one.Memory != nil {
+		if now, err := StateOf(s.Path(one.Name, MemoryFile)); err != nil || now.Bytes != one.Memory.Bytes {
+			one.Memory = nil
+		}
+	}
+	return one
+}
+
+// whole tells whether a layer and what it lies on are there, unchanged. An image that was made anew
+// is another one, though it has the same name.
+func (s Store) whole(one Layer) bool {
+	for _, name := range []string{one.Name, one.Below} {
+		if _, err := os.Stat(s.Path(name, DiskFile)); name != "" && err != nil {
+			return false
+		}
+	}
+	now, err := StateOf(one.Image.Disk)
+	return err == nil && now == one.ImageFile
+}
+
+// Choose returns the best layer for an instance, or nil: one with a memory of the same shape,
+// and of several the newest.
+func Choose(layers []Layer, key, shape string, diskGiB int) (best *Layer) {
+	for i := range layers {
+		l := &layers[i]
+		if !l.Ready || l.Key != key || l.DiskGiB > diskGiB {
+			continue
+		}
+		if fits := l.Fits(shape, diskGiB); best == nil || fits && !best.Fits(shape, diskGiB) ||
+			fits == best.Fits(shape, diskGiB) && l.Created.After(best.Created) {
+			best = l
+		}
+	}
+	return best
+}
+
+// Fits tells whether a guest can go on from the layer's memory.
+func (l *Layer) Fits(shape string, diskGiB int) bool {
+	return l.Memory != nil && shape != "" && l.Memory.Shape == shape && l.DiskGiB == diskGiB
+}
+
+// superfluous are the layers that can go when a new one was made. Of those that no instance needs
+// they are the ones that are not ready, that have a successor, or that were not used for longest.
+func superfluous(layers []Layer, users map[string][]string, keep int) (names []string) {
+	kept := map[string]bool{}
+	byName := map[string]Layer{}
+	for _, l := range layers {
+		byName[l.Name] = l
+	}
+	hold := func(l Layer) {
+		for at, found := l, true; found && !kept[at.Name]; at, found = byName[at.Below] {
+			kept[at.Name] = true
+		}
+	}
+	lastFirst := slices.SortedFunc(slices.Values(layers), func(a, b Layer) int { return b.Used.Compare(a.Used) })
+	type place struct{ key, shape string }
+	taken := map[place]bool{}
+	idle := 0
+	for _, l := range lastFirst {
+		at := place{key: l.Key}
+		if l.Memory != nil {
+			at.shape = l.Memory.Shape
+		}
+		switch {
+		case len(users[l.Name]) > 0:
+			hold(l)
+		case !l.Ready || taken[at] || idle == keep:
+			continue
+		default:
+			idle++
+			hold(l)
+		}
+		taken[at] = taken[at] || l.Ready
+	}
+	for _, l := range layers {
+		if !kept[l.Name] {
+			names = append(names, l.Name)
+		}
+	}
+	return names
+}
+
+// Digest returns a short hash of values that can be encoded as JSON.
+func Digest(parts ...any) (string, error) {
+	text, err := json.Marshal(parts)
+	if err != nil {
+		return "", err
+	}
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:16]), nil
+}
+
+// Sweep removes the layers that are no longer worth keeping. users lists the instances that need
+// each layer.
+func (s Store) Sweep(users map[string][]string) (err error) {
+	for _, name := range superfluous(s.List(), users, idleLayers) {
+		err = errors.Join(err, s.Remove(name))
+	}
+	return err
+}

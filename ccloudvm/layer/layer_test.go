@@ -1,0 +1,59 @@
+package layer
+
+import (
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// aLayer is one that was made, and used last, n seconds after others.
+func aLayer(name, key string, n int64, memory string) Layer {
+	l := Layer{Name: name, Key: key, Ready: true, DiskGiB: 10, Created: time.Unix(n, 0), Used: time.Unix(n, 0)}
+	if memory != "" {
+		l.Memory = &Memory{Shape: memory}
+	}
+	return l
+}
+
+func TestChooseLayer(t *testing.T) {
+	halfMade := aLayer("half", "a", 9, "small")
+	halfMade.Ready = false
+	layers := []Layer{aLayer("old", "a", 1, ""), aLayer("memory", "a", 2, "small"), aLayer("new", "a", 3, "large"), aLayer("other", "b", 4, "small"), halfMade}
+	for _, tt := range []struct {
+		key, shape string
+		disk       int
+		want       string
+	}{
+		{"a", "small", 10, "memory"},
+		{"a", "small", 20, "new"}, // its guest would not notice that the disk is larger
+		{"a", "tiny", 10, "new"},
+		{"a", "", 10, "new"},
+		{"a", "small", 5, ""},
+		{"c", "small", 10, ""},
+	} {
+		got := ""
+		if l := Choose(layers, tt.key, tt.shape, tt.disk); l != nil {
+			got = l.Name
+		}
+		if got != tt.want {
+			t.Errorf("for %s, %s, %d GiB: %q, want %q", tt.key, tt.shape, tt.disk, got, tt.want)
+		}
+	}
+}
+
+func TestSuperfluous(t *testing.T) {
+	on := func(below string, l Layer) Layer { l.Below = below; return l }
+	halfMade, making := aLayer("half", "h", 1, ""), aLayer("making", "m", 1, "")
+	halfMade.Ready, making.Ready = false, false
+	layers := []Layer{
+		aLayer("root", "a", 1, "small"), on("root", aLayer("leaf", "a", 9, "large")), // the upper needs the lower
+		aLayer("before", "b", 2, ""), aLayer("after", "b", 8, ""),
+		aLayer("used", "b", 1, ""), halfMade, making,
+		aLayer("long-ago", "c", 3, ""), aLayer("lately", "d", 7, ""),
+	}
+	got := superfluous(layers, map[string][]string{"used": {"vm"}, "making": {"vm2"}}, 3)
+	if diff := cmp.Diff([]string{"before", "half", "long-ago"}, got); diff != "" {
+		t.Errorf("to remove (-want +got):\n%s", diff)
+	}
+}
