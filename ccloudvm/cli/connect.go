@@ -15,17 +15,20 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// standard is the workload of an instance that is made for somebody who asked for a shell.
+// standard is the workload that connect offers to create.
 const standard = "debian-12"
 
 func (c *command) connect() *cli.Command {
+	var s session
 	return &cli.Command{
 		Name: "connect", Aliases: []string{"shell", "ssh"}, ArgsUsage: "[NAME]", Usage: "Open a shell in an instance",
 		UsageText: `  ccloudvm connect vm1
   ccloudvm connect < script.sh`,
-		Description: `At a terminal it offers to start an instance that is stopped, and to create one where there is none.
-A single command is run by ` + "`ccloudvm run vm1 -- COMMAND`.",
+		Description: `Inside a mounted directory the shell starts in the same directory of the guest. On a terminal,
+connect offers to start a stopped instance, or to create one if there is none. To run a single
+command, use ` + "`ccloudvm run vm1 -- COMMAND`.",
 		BashComplete: c.completeInstance,
+		Flags:        []cli.Flag{agentFlag(&s.agent)},
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			name := run.Args().First()
 			if terminal.Attended(c.streams) {
@@ -39,29 +42,27 @@ A single command is run by ` + "`ccloudvm run vm1 -- COMMAND`.",
 				return err
 			}
 			keys, ok := c.streams.In.(*os.File)
-			shell, interactive := guest.Command{Stdin: c.streams.In}, ok && terminal.Interactive(keys)
-			if interactive { // scripts begin in the home directory, wherever they are called
-				if shell.Dir, err = sharedDir(run.Context, m, name); err != nil {
-					return err
-				}
+			s.tty = ok && terminal.Interactive(keys)
+			dir, err := sharedDir(run.Context, m, name)
+			if err != nil {
+				return err
 			}
-			return c.inGuest(run.Context, m, name, shell, interactive)
+			return c.inGuest(run.Context, m, name, guest.Command{Dir: dir, Stdin: c.streams.In}, s)
 		}),
 	}
 }
 
-// offer proposes to make or start what is missing before somebody can enter it, and returns the
-// instance's name, if it was made.
+// offer asks whether to create or start an instance, if needed, and returns the name to connect to.
 func (c *command) offer(ctx context.Context, m *instance.Manager, name string) (string, error) {
 	if names, err := m.Names(); err == nil && len(names) == 0 && name == "" {
-		if !c.agreed(ctx, "There is no instance yet. Create one of "+standard+"? It takes a minute or two.") {
+		if !c.agreed(ctx, "There are no instances yet. Create one from "+standard+"? It takes a minute or two.") {
 			return name, nil
 		}
 		return c.made(ctx, m, instance.CreateRequest{Workload: standard, Accelerator: "auto"})
 	}
 	resolved, err := m.Resolve(name)
 	if err != nil {
-		return name, nil // which is told without a question
+		return name, nil // the caller reports the error
 	}
 	i, err := m.Get(ctx, resolved)
 	off := i.State == ccloudvm.StateStopped || i.State == ccloudvm.StateSuspended
@@ -73,7 +74,7 @@ func (c *command) offer(ctx context.Context, m *instance.Manager, name string) (
 	})
 }
 
-// agreed asks a question whose answer is yes for who only presses the return key.
+// agreed asks a yes/no question. The default is yes.
 func (c *command) agreed(ctx context.Context, question string) bool {
 	fmt.Fprint(c.streams.Err, question, " [Y/n] ")
 	answer := make(chan string, 1)

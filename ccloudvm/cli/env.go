@@ -55,7 +55,7 @@ with the instance, for you alone.`,
 			}
 			var said bytes.Buffer
 			command := guest.Command{Argv: []string{"sh", "-c", script, "env", tenant}, Stdout: &said}
-			if err := c.inGuest(run.Context, m, name, command, false); err != nil {
+			if err := c.inGuest(run.Context, m, name, command, session{}); err != nil {
 				return err
 			}
 			text, err := clusterVariables(controller, filepath.Join(machine.Directory, tenant+"-"), said.String())

@@ -38,6 +38,9 @@ func overSSH(args []string) string {
 		return ""
 	}
 	command := args[2:]
+	if command[0] == "-A" || strings.HasPrefix(command[0], "--forward-agent") {
+		return "" // the parser reports anything that follows
+	}
 	if command[0] == "--" {
 		command = command[1:]
 	}

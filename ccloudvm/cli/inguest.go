@@ -8,21 +8,52 @@ import (
 	"os"
 	"time"
 
+	"github.com/urfave/cli/v2"
+
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// inGuest runs a command in a guest as if it ran here. Its output may go elsewhere.
-func (c *command) inGuest(ctx context.Context, m *instance.Manager, name string, cmd guest.Command, interactive bool) error {
+// session says how a command in a guest is attached to the caller.
+type session struct {
+	tty   bool // allocate a pseudo-terminal
+	agent bool // forward the SSH agent
+}
+
+// agentFlag is --forward-agent.
+func agentFlag(on *bool) cli.Flag {
+	return &cli.BoolFlag{Name: "forward-agent", Aliases: []string{"A"}, Destination: on, Usage: "let the guest use your SSH agent"}
+}
+
+// forwardAgent forwards the agent that SSH_AUTH_SOCK names.
+func forwardAgent(client *guest.Client) error {
+	err := errors.New("SSH_AUTH_SOCK is not set")
+	if socket := os.Getenv("SSH_AUTH_SOCK"); socket != "" {
+		err = client.ForwardAgent(socket)
+	}
+	if err != nil {
+		return &ccloudvm.Error{Class: ccloudvm.ErrHost, Cause: err,
+			Text: "no SSH agent to forward (" + err.Error() + "): start one with `eval \"$(ssh-agent)\"; ssh-add`"}
+	}
+	return nil
+}
+
+// inGuest runs a command in a guest, attached to the caller's streams unless cmd.Stdout is set.
+func (c *command) inGuest(ctx context.Context, m *instance.Manager, name string, cmd guest.Command, s session) error {
 	client, err := m.Enter(ctx, name)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	cmd.Stdout, cmd.Stderr = cmp.Or[io.Writer](cmd.Stdout, c.streams.Out), c.streams.Err
-	if interactive {
+	if s.agent {
+		if err := forwardAgent(client); err != nil {
+			return err
+		}
+	}
+	if s.tty {
 		restore, err := c.handOver(ctx, &cmd)
 		if err != nil {
 			return err
@@ -40,11 +71,10 @@ func (c *command) inGuest(ctx context.Context, m *instance.Manager, name string,
 	return err
 }
 
-// endLimit is how long after the connection to a guest its QEMU may be seen to end.
+// endLimit is how long to wait for QEMU to exit after the connection to its guest is lost.
 const endLimit = 3 * time.Second
 
-// whyLost says why a guest whose connection was lost is not there any more, or "" when it is, or
-// there is nothing to say.
+// whyLost returns why the guest stopped, if that is how the connection was lost, or "".
 func whyLost(ctx context.Context, m *instance.Manager, name string, err error) string {
 	if !errors.Is(err, guest.ErrLost) {
 		return ""
@@ -64,8 +94,8 @@ func whyLost(ctx context.Context, m *instance.Manager, name string, err error) s
 	}
 }
 
-// handOver hands the terminal over to the guest: every key, and its size, also when that changes.
-// Without a terminal here the guest's has the usual size.
+// handOver puts the terminal in raw mode and forwards its size. Without a local terminal, the guest
+// gets one of 80x24.
 func (c *command) handOver(ctx context.Context, cmd *guest.Command) (restore func(), err error) {
 	cmd.Terminal = &guest.Terminal{Type: os.Getenv("TERM"), Window: guest.Window{Columns: 80, Rows: 24}}
 	keys, ok := c.streams.In.(*os.File)

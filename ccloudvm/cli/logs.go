@@ -29,7 +29,7 @@ func (c *command) logs() *cli.Command {
 			switch {
 			case cloudInit:
 				cmd := guest.Command{Argv: []string{"sudo", "cat", "/var/log/cloud-init-output.log"}}
-				return c.inGuest(run.Context, m, name, cmd, false)
+				return c.inGuest(run.Context, m, name, cmd, session{})
 			case supervisor:
 				return c.cat(m.Layout.SupervisorLog(name), name)
 			default:

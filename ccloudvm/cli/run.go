@@ -14,34 +14,37 @@ import (
 )
 
 func (c *command) run() *cli.Command {
-	var input, tty bool
+	var input bool
+	var s session
 	var env []string
-	cmd := guest.Command{Env: map[string]string{}}
+	cmd := guest.Command{Login: true, Env: map[string]string{}}
 	return &cli.Command{
 		Name: "run", Aliases: []string{"exec"}, ArgsUsage: "[NAME] -- COMMAND…", Usage: "Run a command in an instance",
 		UsageText: `  ccloudvm run -- df -h /                # in the only instance
   ccloudvm run -it vm1 -- top`,
-		Description: `Each argument reaches the command exactly as it is. Inside a shared directory it runs in the same
-directory of the guest, otherwise in the user's home. It gets the standard input; a pipe from which
-the calling shell reads, as a loop reads its list, only with -i.`,
+		Description: `Arguments reach the command unchanged. It gets the environment of your login shell in the guest.
+Inside a mounted directory it starts in the same directory of the guest, otherwise in your home.
+Standard input is passed on, except for a pipe that the calling shell is reading, as in a
+"while read" loop: use -i for that.`,
 		BashComplete: c.completeInstance,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "interactive", Aliases: []string{"i"}, Destination: &input, Usage: "pass the standard input on in any case"},
-			&cli.BoolFlag{Name: "tty", Aliases: []string{"t"}, Destination: &tty, Usage: "give the command a terminal"},
-			&cli.StringFlag{Name: "workdir", Aliases: []string{"w"}, Destination: &cmd.Dir, Usage: "run it in this `FOLDER` of the guest"},
+			&cli.BoolFlag{Name: "interactive", Aliases: []string{"i"}, Destination: &input, Usage: "always pass on standard input"},
+			&cli.BoolFlag{Name: "tty", Aliases: []string{"t"}, Destination: &s.tty, Usage: "allocate a terminal"},
+			&cli.StringFlag{Name: "workdir", Aliases: []string{"w"}, Destination: &cmd.Dir, Usage: "run in this `DIRECTORY` of the guest"},
 			terminal.Repeated(&cli.StringFlag{Name: "env", Aliases: []string{"e"}, Usage: "set the variable `NAME=VALUE`"}, &env),
+			agentFlag(&s.agent),
 		},
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			for _, pair := range env {
 				key, value, ok := strings.Cut(pair, "=")
 				if !ok || key == "" {
-					return terminal.Usage("--env %s: it is NAME=VALUE", pair)
+					return terminal.Usage("--env %s: expected NAME=VALUE", pair)
 				}
 				cmd.Env[key] = value
 			}
 			words := run.Args().Slice()
-			behind := slices.Index(words, "--")
-			name, err := m.Resolve(strings.Join(words[:behind], ""))
+			dashes := slices.Index(words, "--")
+			name, err := m.Resolve(strings.Join(words[:dashes], ""))
 			if err != nil {
 				return err
 			}
@@ -50,20 +53,20 @@ the calling shell reads, as a loop reads its list, only with -i.`,
 					return err
 				}
 			}
-			cmd.Argv, cmd.Stdin = words[behind+1:], c.input(input || tty)
-			err = c.inGuest(run.Context, m, name, cmd, tty)
+			cmd.Argv, cmd.Stdin = words[dashes+1:], c.input(input || s.tty)
+			err = c.inGuest(run.Context, m, name, cmd, s)
 			if exitCode(err) == notFound && len(cmd.Argv) == 1 && strings.ContainsAny(cmd.Argv[0], " \t") {
-				fmt.Fprintf(c.streams.Err, "ccloudvm: no shell reads the command; for a whole line write: ccloudvm run %s -- sh -c %s\n", name, guest.Quote(cmd.Argv[0]))
+				fmt.Fprintf(c.streams.Err, "ccloudvm: the command is not run by a shell; to run a shell command line, use: ccloudvm run %s -- sh -c %s\n", name, guest.Quote(cmd.Argv[0]))
 			}
 			return err
 		}),
 	}
 }
 
-// notFound is the exit code of a shell that lacks a command.
+// notFound is a shell's exit code for "command not found".
 const notFound = 127
 
-// sharedDir is where the guest has the working directory, or "".
+// sharedDir returns the guest's path for the working directory, or "" if that is not mounted.
 func sharedDir(ctx context.Context, m *instance.Manager, name string) (string, error) {
 	i, err := m.Get(ctx, name)
 	return inGuestDirectory(m.Caller.WorkDir, i.Mounts), err

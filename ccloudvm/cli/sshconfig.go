@@ -10,14 +10,16 @@ import (
 )
 
 func (c *command) sshConfig() *cli.Command {
+	var agent bool
 	return &cli.Command{
-		Name: "ssh-config", ArgsUsage: "[NAME…]", Usage: "Print how ssh, scp, rsync and editors reach instances", Category: reaching,
+		Name: "ssh-config", ArgsUsage: "[NAME…]", Usage: "Print the SSH configuration for ssh, scp, rsync and editors", Category: reaching,
 		UsageText: "  ccloudvm ssh-config vm1 > config; ssh -F config vm1",
-		Description: `With this line at the top of ~/.ssh/config, "ssh vm1" works for every instance, whenever it was
-created, and so do scp, rsync, and editors that work over SSH:
+		Description: `Put this line at the top of ~/.ssh/config to make "ssh vm1" work for all present and future
+instances. scp, rsync and editors that use SSH then work too:
 
   Include ~/.local/share/ccloudvm/instances/*/ssh.config`,
 		BashComplete: c.completeInstance,
+		Flags:        []cli.Flag{agentFlag(&agent)},
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			which := several{all: run.NArg() == 0}
 			names, err := which.names(run, m)
@@ -33,6 +35,9 @@ created, and so do scp, rsync, and editors that work over SSH:
 					return err
 				}
 				fmt.Fprintf(c.streams.Out, "%s", text)
+				if agent {
+					fmt.Fprintln(c.streams.Out, "  ForwardAgent yes")
+				}
 			}
 			return nil
 		}),

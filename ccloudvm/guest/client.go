@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -43,6 +45,8 @@ type Client struct {
 	stop chan struct{}
 	once sync.Once
 	wait sync.WaitGroup
+
+	agent atomic.Bool // ForwardAgent was called
 
 	mu   sync.Mutex
 	dead error
@@ -120,6 +124,9 @@ func explain(ctx context.Context, a Access, err error, stranger bool) error {
 	}
 	return unreachable(ctx, a, err)
 }
+
+// isAuthFailure recognizes a refused login, for which x/crypto/ssh has no client-side error type.
+func isAuthFailure(err error) bool { return strings.Contains(err.Error(), "unable to authenticate") }
 
 // Wait dials until the guest accepts the login. It gives up when ctx ends, with the last error, and
 // at once when something else than the guest answers. It repeats a refused login, because

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"golang.org/x/crypto/ssh"
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
@@ -74,18 +73,6 @@ func TestWaitGivesUpWithTheCause(t *testing.T) {
 	cancel(broken)
 	if _, err := guest.Wait(ctx, access(t, "127.0.0.1:1")); !errors.Is(err, broken) {
 		t.Errorf("Wait = %v, want %v", err, broken)
-	}
-}
-
-func TestQuoteSurvivesAShell(t *testing.T) {
-	words := []string{"plain", "", "two words", "it's", `"$HOME" \ $(id) ` + "`id`", "a\nb", "*", "~", "-n", "é😀", "a;b&c|d<e>f"}
-	out, err := exec.Command("sh", "-c", "printf '%s\\0' "+guest.Quote(words...)).Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	got := strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00")
-	if d := cmp.Diff(words, got); d != "" {
-		t.Errorf("words (-want +got):\n%s", d)
 	}
 }
 

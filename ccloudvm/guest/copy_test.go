@@ -25,6 +25,12 @@ import (
 // home: a guest without a machine.
 func dialHere(t *testing.T, home string) *guest.Client {
 	t.Helper()
+	return dialShell(t, home, "sh")
+}
+
+// dialShell is dialHere for a user with that login shell.
+func dialShell(t *testing.T, home, shell string) *guest.Client {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +56,7 @@ func dialHere(t *testing.T, home string) *guest.Client {
 		go ssh.DiscardRequests(requests)
 		for c := range channels {
 			if channel, requests, err := c.Accept(); err == nil {
-				go serve(channel, requests, home)
+				go serve(channel, requests, home, shell)
 			}
 		}
 	}()
@@ -62,7 +68,7 @@ func dialHere(t *testing.T, home string) *guest.Client {
 	return c
 }
 
-func serve(channel ssh.Channel, requests <-chan *ssh.Request, home string) {
+func serve(channel ssh.Channel, requests <-chan *ssh.Request, home, shell string) {
 	defer channel.Close()
 	for r := range requests {
 		r.Reply(r.Type == "exec", nil)
@@ -71,8 +77,7 @@ func serve(channel ssh.Channel, requests <-chan *ssh.Request, home string) {
 		}
 		var line struct{ Text string }
 		ssh.Unmarshal(r.Payload, &line)
-		cmd := exec.Command("sh", "-c", line.Text)
-		cmd.Dir, cmd.Env = home, append(os.Environ(), "HOME="+home)
+		cmd := shellCommand(home, shell, line.Text)
 		cmd.Stdout, cmd.Stderr = channel, channel.Stderr()
 		if stdin, err := cmd.StdinPipe(); err == nil { // which is not waited for
 			go func() { io.Copy(stdin, channel); stdin.Close() }()

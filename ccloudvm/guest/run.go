@@ -1,20 +1,21 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"sync"
 
 	"golang.org/x/crypto/ssh"
+	"golang.org/x/crypto/ssh/agent"
 )
 
 // Window is the size of a terminal in characters.
 type Window struct{ Columns, Rows int }
 
-// Terminal asks for a pseudo-terminal.
+// Terminal requests a pseudo-terminal.
 type Terminal struct {
 	Type   string // such as "xterm-256color"; "" means "xterm"
 	Window Window
@@ -23,12 +24,15 @@ type Terminal struct {
 
 // Command is a program to run in the guest.
 type Command struct {
-	// Argv is the program and its arguments. They reach the program exactly as they are, whatever
-	// characters they have. No Argv runs the user's login shell.
+	// Argv is the program and its arguments, which reach it unchanged. Anything that the login
+	// shell's startup files print goes to Stderr. Without Argv or Script, the login shell runs.
 	Argv []string
 
-	// Script is run by the login shell instead of Argv.
+	// Script is run by the login shell, which need not be a POSIX shell, if Argv is empty.
 	Script string
+
+	// Login gives Argv the environment of a login shell, as ~/.profile sets it. Env overrides that.
+	Login bool
 
 	Dir string            // working directory, default the user's home
 	Env map[string]string // added to the environment
@@ -39,7 +43,7 @@ type Command struct {
 	Terminal *Terminal // with a terminal, the guest merges both outputs into Stdout
 }
 
-// ExitError says that the program ran and ended with another status than 0.
+// ExitError reports that the program exited with a non-zero status.
 type ExitError struct {
 	Code   int    // for a signal, 128 plus its number where that is known, as shells do
 	Signal string // such as "KILL", or ""
@@ -47,23 +51,27 @@ type ExitError struct {
 
 func (e *ExitError) Error() string {
 	if e.Signal != "" {
-		return "the command was ended by SIG" + e.Signal
+		return "the command was killed by SIG" + e.Signal
 	}
-	return fmt.Sprintf("the command ended with status %d", e.Code)
+	return fmt.Sprintf("the command exited with status %d", e.Code)
 }
 
-// Run runs a command to its end. The error is nil for status 0, an [*ExitError] for any other, and
-// something else when the command did not run or its end was not seen. When ctx ends, the command
-// gets SIGTERM and its connection is closed.
+// Run runs a command and waits for it. It returns nil for status 0, an [*ExitError] for any other
+// status, and another error if the command did not start or its status was not received. When ctx
+// is done, the command gets SIGTERM and its session is closed.
 //
 // Run returns when the command has ended, even if Stdin then still waits for input.
 func (c *Client) Run(ctx context.Context, cmd Command) error {
+	line, err := cmd.line()
+	if err != nil {
+		return err
+	}
 	session, err := c.session(ctx)
 	if err != nil {
 		return err
 	}
 	defer session.Close()
-	session.Stdout, session.Stderr = outputs(cmd.Stdout, cmd.Stderr)
+	session.Stdout, session.Stderr = cmd.outputs()
 	input, err := session.StdinPipe()
 	if err != nil {
 		return c.lost(err)
@@ -71,7 +79,12 @@ func (c *Client) Run(ctx context.Context, cmd Command) error {
 	if err := terminal(session, cmd.Terminal); err != nil {
 		return c.lost(err)
 	}
-	if line := cmd.line(); line == "" {
+	if c.agent.Load() {
+		if err := agent.RequestAgentForwarding(session); err != nil {
+			return c.lost(fmt.Errorf("the guest refused agent forwarding; check AllowAgentForwarding in its sshd_config: %w", err))
+		}
+	}
+	if line == "" {
 		err = session.Shell()
 	} else {
 		err = session.Start(line)
@@ -85,28 +98,32 @@ func (c *Client) Run(ctx context.Context, cmd Command) error {
 	return c.await(ctx, session, cmd.Terminal, ended)
 }
 
-// outputs makes it safe to give one writer for both: they are written from two goroutines.
-func outputs(stdout, stderr io.Writer) (io.Writer, io.Writer) {
-	if stdout == nil || stdout != stderr {
-		return stdout, stderr
+// outputs returns the writers for the session, which writes to them from two goroutines.
+func (cmd Command) outputs() (stdout, stderr io.Writer) {
+	stdout = cmp.Or(cmd.Stdout, io.Discard)
+	stderr = &lockedWriter{w: cmp.Or(cmd.Stderr, io.Discard)}
+	if cmd.Stdout == cmd.Stderr {
+		stdout = stderr
 	}
-	shared := &oneByOne{w: stdout}
-	return shared, shared
+	if len(cmd.Argv) > 0 {
+		stdout = &afterMarker{out: stdout, noise: stderr}
+	}
+	return stdout, stderr
 }
 
-// oneByOne lets one goroutine write at a time.
-type oneByOne struct {
+// lockedWriter serializes writes.
+type lockedWriter struct {
 	mu sync.Mutex
 	w  io.Writer
 }
 
-func (o *oneByOne) Write(b []byte) (int, error) {
+func (o *lockedWriter) Write(b []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.w.Write(b)
 }
 
-// feed copies stdin by hand: ssh.Session would wait for it after the program's end. The program
+// feed copies stdin, which ssh.Session would wait for even after the program exits. The program
 // must have been started, because Dropbear hangs up on input that comes earlier.
 func feed(pipe io.WriteCloser, stdin io.Reader) {
 	if stdin != nil {
@@ -145,12 +162,12 @@ func (c *Client) outcome(err error) error {
 	}
 	var missing *ssh.ExitMissingError
 	if errors.As(err, &missing) {
-		return c.lost(fmt.Errorf("%w: the command's end was not seen", ErrLost))
+		return c.lost(fmt.Errorf("%w: no exit status was received", ErrLost))
 	}
 	return c.lost(err)
 }
 
-// session opens a session; on a dead connection that would wait for ever.
+// session opens a session; NewSession alone would block forever on a dead connection.
 func (c *Client) session(ctx context.Context) (*ssh.Session, error) {
 	type result struct {
 		session *ssh.Session
@@ -186,43 +203,4 @@ func terminal(session *ssh.Session, t *Terminal) error {
 		kind = "xterm"
 	}
 	return session.RequestPty(kind, t.Window.Rows, t.Window.Columns, ssh.TerminalModes{})
-}
-
-// line is the shell line that runs the command; "" means the login shell itself.
-func (cmd Command) line() string {
-	body := cmd.Script
-	if len(cmd.Argv) > 0 {
-		body = Quote(cmd.Argv...)
-		if len(cmd.Env) > 0 {
-			body = "exec env " + environment(cmd.Env) + body
-		} else {
-			body = "exec " + body
-		}
-	} else if body != "" && len(cmd.Env) > 0 {
-		body = "export " + environment(cmd.Env) + "; " + body
-	}
-	if cmd.Dir == "" {
-		return body
-	}
-	if body == "" {
-		body = `exec "$SHELL" -l`
-	}
-	return "cd -- " + Quote(cmd.Dir) + " && { " + body + "\n}"
-}
-
-// Quote makes one shell line of words, which the shell splits into exactly these words again.
-func Quote(words ...string) string {
-	quoted := make([]string, len(words))
-	for i, w := range words {
-		quoted[i] = quote(w)
-	}
-	return strings.Join(quoted, " ")
-}
-
-func quote(w string) string {
-	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:,+@%"
-	if w != "" && strings.Trim(w, safe) == "" {
-		return w
-	}
-	return "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
 }
