@@ -210,7 +210,7 @@ func (c *creation) asItself(ctx context.Context, patience time.Duration) (*guest
 		client, err := guest.Wait(ctx, access)
 		if err == nil {
 			limited, cancel := context.WithTimeout(ctx, patience)
-			err = client.Run(limited, guest.Command{Script: "until [ -e /run/awake ]; do sleep 0.1; done"})
+			err = client.Run(limited, guest.Command{Argv: []string{"sh", "-c", "until [ -e /run/awake ]; do sleep 0.1; done"}})
 			cancel()
 			if err == nil {
 				return client, nil
