@@ -1,4 +1,4 @@
-# A service that goes on while its node is emptied: another copy is active elsewhere before it stops
+# A service that stays up during an evacuation: its replacement starts before it is stopped
 # (`drain: start-first`). It needs two nodes: `singlevm setup --nodes 2`.
 #
 #   ciao apply -f examples/always-on.yaml --wait

@@ -1,10 +1,10 @@
-# A batch job: four containers that each count the primes of their own range, and end.
+# A batch job: four containers that each count the primes in one range, and exit.
 #
 #   ciao apply -f examples/batch-job.yaml --wait
 #   ciao wait instance part-1 part-2 part-3 part-4 --for succeeded
 #   ciao logs part-1                               # → 303 primes below 2000
 #
-# `ciao wait` ends with 4 if one of them fails. Ended instances count towards the quota until they
+# `ciao wait` exits with 4 if one of them fails. Exited instances count towards the quota until they
 # are deleted:
 #
 #   ciao delete instance part-1 part-2 part-3 part-4 --wait

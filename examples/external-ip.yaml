@@ -1,4 +1,4 @@
-# A web server with an address of its own on the outside. The address is the tenant's, and can be
+# A web server with an external IP. The address belongs to the tenant, and can be
 # attached to another instance later.
 #
 #   ciao apply -f examples/external-ip.yaml --wait
@@ -7,7 +7,7 @@
 #   ciao detach external-ip "$address" --wait
 #   ciao delete external-ip "$address"
 #
-# `lab` is a pool of addresses; `ciao list pools` names yours.
+# `lab` is a pool of addresses; `ciao list pools` shows yours.
 workloads:
 - name: front
   kind: container
@@ -15,7 +15,7 @@ workloads:
   command: [sh, -c, "mkdir /www && echo served by $(hostname) > /www/index.html && exec httpd -f -h /www -p 8000"]
   requirements: {vcpus: 0.1, memory_mib: 16}
   ports:
-  - {port: 8000, address: external-ip, published: 80}   # the address's port 80 leads to port 8000
+  - {port: 8000, address: external-ip, published: 80}   # forwards port 80 of the address to port 8000
   stop_grace: 1s
 
 instances:

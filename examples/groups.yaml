@@ -1,4 +1,4 @@
-# Where instances run: the two copies of a service are on different nodes (`spread`), and each cache
+# Placement: the two copies of a service are on different nodes (`spread`), and each cache
 # is on the node of its application (`together`). It needs two nodes: `singlevm setup --nodes 2`.
 #
 #   ciao apply -f examples/groups.yaml --wait
@@ -6,7 +6,7 @@
 #   ciao list instances --label tier=service -f '{{.node}}' | sort -u | wc -l     # → 2
 #   ciao list instances --label pair=one -f '{{.node}}' | sort -u | wc -l         # → 1
 #
-# Labels of instances are for you to choose by; `requirements.labels` chooses among nodes by theirs
+# Instance labels are for filtering. `requirements.labels` selects nodes by their own labels
 # (`launcher.labels` of the cluster file).
 x-waiting: &waiting
   kind: container

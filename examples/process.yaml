@@ -1,5 +1,5 @@
-# A process of the node, without an image: it sees the node's programs, read-only, and has a user, a
-# root directory and a network port of its own.
+# A process without an image. It sees the node's programs, read-only, and has its own user, root
+# directory and network interface.
 #
 #   ciao apply -f examples/process.yaml --wait
 #   ciao logs clock                                # → It is

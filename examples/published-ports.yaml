@@ -1,5 +1,5 @@
-# A web server that is reached from outside its network, by ports of its CNCI's address: 8080, which
-# the file names and one instance of the network can have, and one that ciao chooses.
+# A web server with two ports published on the address of its CNCI (the tenant's router): the fixed
+# port 8080, which only one instance per subnet can use, and a free port that ciao chooses.
 #
 #   ciao apply -f examples/published-ports.yaml --wait
 #   ciao show instance shop -f '{{range .ports}}http://{{.host}}:{{.published}} {{end}}'   # → :8080

@@ -1,5 +1,5 @@
-# What a tenant may hold. The operator lets tenant blue have two instances; a file with three is
-# refused whole, with exit code 6, and nothing is made.
+# Quotas. The operator limits tenant blue to two instances. A file with three is refused with exit
+# code 6, and nothing is created.
 #
 #   ciao update quota blue instances 2
 #   ciao apply -f examples/quota.yaml --wait || [ $? = 6 ]

@@ -1,5 +1,5 @@
-# What happens when an instance ends by itself (`on_exit`): a server is always started again, a job
-# only when it failed. This job fails once and then succeeds; this server crashes every few seconds.
+# Restart policies (`on_exit`): a server is always restarted when it exits, and a job is restarted
+# only if it failed. This job fails once and then succeeds; this server crashes every few seconds.
 #
 #   ciao apply -f examples/restarts.yaml
 #   ciao wait instance job --for succeeded
@@ -7,7 +7,7 @@
 #   ciao list events --instance server             # → is started again
 #   ciao stop instance server --wait
 #
-# Pauses between restarts grow from 1 s to a minute, and `ciao stop instance` ends them.
+# The delay between restarts grows from 1 s to a minute. `ciao stop instance` stops the restarts.
 workloads:
 - name: job
   kind: container

@@ -1,5 +1,5 @@
-# A virtual machine that cloud-init sets up at its first boot: a file, a command, and a user whom
-# your SSH key lets in.
+# A VM that cloud-init configures at its first boot: it writes a file, runs a command, and creates a
+# user with your SSH key.
 #
 #   ssh-keygen -q -t ed25519 -N '' -f ./key
 #   ciao apply -f examples/vm-cloud-init.yaml
@@ -7,7 +7,7 @@
 #   ciao logs guest-1                              # → hello from guest-1
 #   ciao show instance guest-1 -f '{{with .ssh}}ssh -i key -p {{.port}} {{.user}}@{{.host}}{{end}}'
 #
-# `tiny` is a small Debian that `singlevm setup` provides. For all of Debian 12 write `image:
+# `tiny` is a small Debian that `singlevm setup` provides. For a full Debian 12, set `image:
 # debian-12` (`singlevm setup --full`) and `memory_mib: 512`; it can install `packages`, too.
 workloads:
 - name: guest

@@ -1,5 +1,4 @@
-# Storage that is made with an instance: `scratch` goes with it, and `results` stays when it is
-# deleted.
+# Volumes that are created with an instance: `scratch` is deleted with it, and `results` is kept.
 #
 #   ciao apply -f examples/volumes.yaml --wait
 #   ciao wait instance render --for succeeded

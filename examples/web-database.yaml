@@ -1,5 +1,5 @@
 # A web service in two containers, with a database whose files are on a volume. The database is
-# reached by its name, in this tenant's network only; the web service from outside, too.
+# reachable by name inside the tenant's network only. The web service is also published.
 #
 #   ciao create volume notes --size 1GiB
 #   ciao apply -f examples/web-database.yaml --wait
