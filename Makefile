@@ -30,6 +30,14 @@ build: ## Build bin/ciao, bin/singlevm, bin/bat and bin/ccloudvm (static)
 	@mkdir -p bin
 	@$(GO) build $(QUICK) -ldflags '$(LDFLAGS)' -o bin/ $(PROGRAMS)
 
+# GOOS/GOARCH of the client binaries. The tag leaves the daemons out on Linux, as on other systems.
+CLIENTS = darwin/arm64 darwin/amd64 windows/amd64 windows/arm64 linux/arm64 linux/amd64
+BUILD_CLIENT = GOOS=$${target%/*} GOARCH=$${target\#*/} $(GO) build $(QUICK) -tags clientonly -ldflags '$(LDFLAGS)'
+
+.PHONY: clients
+clients: ## Build the ciao client for macOS, Windows and Linux in bin/clients/OS-ARCH/
+	@for target in $(CLIENTS); do $(BUILD_CLIENT) -o bin/clients/$${target/\//-}/ ./cluster/cmd/ciao; done
+
 # A version that begins with a digit and grows, for package managers.
 PACKAGE_VERSION = $(or $(patsubst v%,%,$(shell git describe --tags --exact-match 2>/dev/null)),0.0.$(shell git show -s --format=%ct)+$(shell git rev-parse --short HEAD))
 

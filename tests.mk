@@ -13,6 +13,7 @@ check: ## Look for faults without running: gofmt, vet, staticcheck, linters of s
 	if [ -n "$$unformatted" ]; then echo "run gofmt -w on:" $$unformatted; exit 1; fi
 	@$(GO) mod verify >/dev/null && $(GO) mod tidy -diff
 	@$(GO) vet $(QUICK) ./...
+	@for target in darwin/arm64 windows/amd64 linux/arm64; do $(BUILD_CLIENT) -o /dev/null ./cluster/cmd/ciao; done
 	@$(STATICCHECK) ./...
 	@{ hash shellcheck perl mypy && { hash pyflakes3 || hash pyflakes; }; } 2>/dev/null || $(GO) run ./singlevm/cmd/singlevm install --linters
 	@internal/tree/lint-scripts
@@ -137,6 +138,7 @@ test-vm: build bin/testmachine ## Create development VMs, and use the cluster in
 
 .PHONY: test-long
 test-long: build bin/testmachine ## Before a release: more random faults, `verify` with machines of Debian and in a development VM
+	@GOARCH=arm64 $(GO) build $(QUICK) -o /dev/null ./cluster/cmd/ciao
 	@$(MACHINE) -run '^TestMachine(Chaos|CleanupAfterKill)$$' ./singlevm
 	@$(MACHINE) -run '$(DEBIAN)' ./singlevm
 	@REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '$(CIAO_VM)|$(TINY)' ./ccloudvm/{cli,image}

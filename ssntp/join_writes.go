@@ -24,15 +24,7 @@ type gatherer struct {
 
 func newGatherer(conn net.Conn) *gatherer {
 	g := &gatherer{Conn: conn}
-	if c, ok := conn.(syscall.Conn); ok {
-		if direct, err := c.SyscallConn(); err == nil {
-			g.direct = direct
-			g.try = func(fd uintptr) bool {
-				g.sent, g.failed = syscall.Write(int(fd), *g.buffer)
-				return true
-			}
-		}
-	}
+	g.useSocket()
 	return g
 }
 
@@ -55,18 +47,6 @@ func (g *gatherer) Read(b []byte) (int, error) {
 		return g.visit.read(g.Conn, b)
 	}
 	return g.Conn.Read(b)
-}
-
-// unread says whether data has arrived that nobody has read.
-func (g *gatherer) unread() (some bool) {
-	if g.direct == nil {
-		return false
-	}
-	err := g.direct.Control(func(fd uintptr) { // Read would wait for another reader
-		n, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
-		some = err == nil && n > 0
-	})
-	return some && err == nil
 }
 
 // Write implements [net.Conn].

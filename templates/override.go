@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"github.com/ciaocloud/ciao/internal/textfile"
 )
@@ -55,16 +54,4 @@ func own(name string) (text, path string, err error) {
 		return "", path, fmt.Errorf("%s, %w", path, err)
 	}
 	return text, path, nil
-}
-
-// trusted refuses what somebody else can change: programs run what is written in templates, some of
-// them as root.
-func trusted(path string, info os.FileInfo) error {
-	if owner := info.Sys().(*syscall.Stat_t).Uid; owner != 0 && int(owner) != os.Geteuid() {
-		return fmt.Errorf("%s belongs to user %d: make it yours with `chown`", path, owner)
-	}
-	if info.Mode().Perm()&0o022 != 0 {
-		return fmt.Errorf("others may write to %s: run `chmod go-w %[1]s`", path)
-	}
-	return nil
 }

@@ -13,13 +13,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"strings"
 
-	"github.com/google/renameio/v2"
 	"github.com/kdomanski/iso9660"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/templates"
 )
 
@@ -85,8 +84,8 @@ func Write(path string, s Seed) error {
 	if err := encode(&image, files); err != nil {
 		return fmt.Errorf("make the seed %s: %w", path, err)
 	}
-	if err := renameio.WriteFile(path, image.Bytes(), 0o600, renameio.WithTempDir(filepath.Dir(path))); err != nil {
-		return fmt.Errorf("write the seed: %w", err)
+	if err := statefile.Write(path, image.Bytes(), false); err != nil {
+		return fmt.Errorf("seed: %w", err)
 	}
 	return nil
 }

@@ -23,7 +23,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -135,7 +134,7 @@ func (s *session) client(operator bool) (*client.Client, error) {
 	config.Operator = operator || s.admin
 	// root of a cluster's first machine needs no variables
 	if config.Controller == "" && config.Certificate == "" {
-		if local, found := (install.Machine{}).Operator(); found {
+		if local, found := localOperator(); found {
 			local.Tenant, local.Operator = config.Tenant, config.Operator
 			config = local
 		}

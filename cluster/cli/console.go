@@ -50,7 +50,7 @@ func sit(ctx context.Context, c *client.Client, instance string, console client.
 		return err
 	}
 	defer screen.Close()
-	console.Input = terminal.Leaving(streams.In)
+	console.Input = terminal.Leaving(screen.Keys)
 	console.Joined = func() {
 		fmt.Fprintf(streams.Err, "at the console of %s; Enter shows a prompt, Ctrl-] leaves\r\n", instance)
 	}

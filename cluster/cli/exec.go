@@ -58,6 +58,9 @@ func execute(ctx context.Context, c *client.Client, instance string, e client.Ex
 		return 0, err
 	}
 	defer screen.Close()
+	if e.Input != nil {
+		e.Input = screen.Keys
+	}
 	sizes := make(chan cluster.TerminalSize)
 	ctx, cancel := context.WithCancel(ctx)
 	followed := make(chan struct{})

@@ -1,3 +1,5 @@
+//go:build linux && !clientonly
+
 package cli
 
 import (
@@ -13,7 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/daemon"
+	"github.com/ciaocloud/ciao/cluster/backupfile"
 	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -123,7 +125,7 @@ func leave() *cli.Command {
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "delete the volumes, disks and images on it, and leave a cluster that does not answer"}, rootFlag(&machine)},
 		Action: func(run *cli.Context) error {
 			backup, err := machine.Leave(run.Context, force, func(file string, write func(io.Writer) error) error {
-				_, err := daemon.SaveBackup(file, write)
+				_, err := backupfile.Save(file, write)
 				return err
 			})
 			switch {

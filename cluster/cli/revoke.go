@@ -4,8 +4,6 @@ import (
 	"fmt"
 
 	"github.com/urfave/cli/v2"
-
-	"github.com/ciaocloud/ciao/cluster/daemon"
 )
 
 // revoke works on the files of the machine that has the cluster's authority, and asks no
@@ -19,14 +17,11 @@ func revoke() *cli.Command {
 			Name: "certificate", Aliases: []string{"certificates"}, ArgsUsage: "FILE|SERIAL…", UsageText: example,
 			Usage: "Revoke certificates of users and daemons, on the machine with the cluster's authority",
 			Action: func(run *cli.Context) error {
-				cluster, err := loadCluster(file)
+				list, err := revokeLocally(file, run.Args().Slice())
 				if err != nil {
 					return err
 				}
-				if err := daemon.Revoke(cluster.PKI, run.Args().Slice()); err != nil {
-					return err
-				}
-				fmt.Fprintf(run.App.ErrWriter, "%s revoked in %s; a controller that has this file tells the scheduler and the nodes within seconds\n", plural(run.NArg(), "certificate"), cluster.PKI.Revoked)
+				fmt.Fprintf(run.App.ErrWriter, "%s revoked in %s; a controller that has this file tells the scheduler and the nodes within seconds\n", plural(run.NArg(), "certificate"), list)
 				return nil
 			},
 		}},

@@ -1,20 +1,17 @@
+//go:build linux && !clientonly
+
 package cli
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/daemon"
 )
-
-// DefaultConfig is where daemons look for the cluster file.
-const DefaultConfig = "/etc/ciao/cluster.yaml"
 
 // run runs a daemon in the foreground until it is told to end; something else supervises it.
 func run(version string) *cli.Command {
@@ -34,13 +31,6 @@ func run(version string) *cli.Command {
 	}
 	group.Subcommands = append(group.Subcommands, runMachine())
 	return group
-}
-
-// EnvConfig names the cluster file, where it is not the default.
-const EnvConfig = "CIAO_CONFIG"
-
-func configFlag(file *string) cli.Flag {
-	return &cli.StringFlag{Name: "config", Value: cmp.Or(os.Getenv(EnvConfig), DefaultConfig), Destination: file, Usage: "the cluster `FILE` (" + EnvConfig + ")"}
 }
 
 // loadCluster reads the cluster file of commands that work on the machine they run on.

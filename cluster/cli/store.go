@@ -8,28 +8,40 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster/backupfile"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/daemon"
+	"github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// savedStore says what a backup or a store holds.
+// savedStore summarizes a backup or a store.
 type savedStore struct {
-	Name     string    `json:"name"` // of the file, or where the store is
+	Name     string    `json:"name"` // the file, or the location of the store
 	Cluster  string    `json:"cluster"`
 	Time     time.Time `json:"time"`
 	Rows     int       `json:"rows"`
 	Schema   int       `json:"schema"`
 	Revision int64     `json:"revision"`
 	Format   int       `json:"format"`
-	Keys     bool      `json:"keys"` // it has the key of the cluster's authority
+	Keys     bool      `json:"keys"` // includes the CA key
 }
 
 var savedStoreColumns = terminal.Columns[savedStore]("name, cluster, time, rows, schema, revision, format, keys", nil)
 
-// store works on the cluster's state as a whole. A running controller is asked for it; without one
-// the store itself is opened, as the cluster file says, on the controller's machine and as its
-// user.
+// backupWriter writes a complete backup.
+type backupWriter = func(io.Writer) error
+
+// localStore is the store and the CA on the controller's machine: a daemon.Environment.
+type localStore interface {
+	StoreName() string
+	AddAuthority(backupWriter) backupWriter
+	BackupStore(ctx context.Context, name string, wrap func(backupWriter) backupWriter) (backup.Summary, error)
+	CheckStore(ctx context.Context) (backup.Summary, error)
+	RestoreStore(ctx context.Context, name string, may backupfile.Restoring) (found backup.Summary, kept string, err error)
+}
+
+// store groups the commands for the cluster's state as a whole. They ask a running controller, or
+// open the store directly on the controller's machine.
 func (s *session) store() *cli.Command {
 	return &cli.Command{
 		Name: "store", Usage: "Back up, check and restore the cluster's state (operator)", UsageText: "  ciao store backup /var/backups/ciao-$(date +%F).backup",
@@ -41,38 +53,32 @@ func (s *session) backupStore() *cli.Command {
 	var stopped, keys bool
 	var config string
 	return s.output.For(&cli.Command{
-		Name: "backup", ArgsUsage: "FILE", Usage: "Save all that the controller knows to a new file, and check that",
+		Name: "backup", ArgsUsage: "FILE", Usage: "Save the cluster's state to a new file, and verify it",
 		UsageText: "  ciao store backup /var/backups/ciao-$(date +%F).backup",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "stopped", Destination: &stopped, Usage: "the controller is stopped: read the store itself"},
-			&cli.BoolFlag{Name: "keys", Destination: &keys, Usage: "add the key of the cluster's authority, on the controller's machine"},
+			&cli.BoolFlag{Name: "stopped", Destination: &stopped, Usage: "read the store directly; the controller must be stopped"},
+			&cli.BoolFlag{Name: "keys", Destination: &keys, Usage: "include the CA key (on the controller's machine only)"},
 			configFlag(&config),
 		},
-		Action: func(run *cli.Context) error {
+		Action: func(run *cli.Context) (err error) {
 			name := run.Args().First()
+			var local localStore
+			if stopped || keys {
+				if local, err = openLocalStore(run, config); err != nil {
+					return err
+				}
+			}
+			wrap := func(write backupWriter) backupWriter { return write }
+			if keys {
+				wrap = local.AddAuthority
+			}
 			if stopped {
-				return s.onStore(run, config, func(e daemon.Environment) error {
-					more := e.AddAuthority
-					if !keys {
-						more = nil
-					}
-					found, err := e.BackupStore(run.Context, name, more)
-					return s.showStore(run, name, found, err)
-				})
+				found, err := local.BackupStore(run.Context, name, wrap)
+				return s.showStore(run, name, found, err)
 			}
 			return s.operator(func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) error {
-				save := func(e daemon.Environment) error {
-					write := func(w io.Writer) error { return c.Snapshot(ctx, w) }
-					if keys {
-						write = e.AddAuthority(write)
-					}
-					found, err := daemon.SaveBackup(name, write)
-					return s.showStore(run, name, found, err)
-				}
-				if keys {
-					return s.onStore(run, config, save)
-				}
-				return save(daemon.Environment{})
+				found, err := backupfile.Save(name, wrap(func(w io.Writer) error { return c.Snapshot(ctx, w) }))
+				return s.showStore(run, name, found, err)
 			})(run)
 		},
 	})
@@ -81,75 +87,74 @@ func (s *session) backupStore() *cli.Command {
 func (s *session) checkStore() *cli.Command {
 	var config string
 	return s.output.For(&cli.Command{
-		Name: "check", ArgsUsage: "[FILE]", Usage: "Prove that a backup, or the store of a stopped controller, can be used",
+		Name: "check", ArgsUsage: "[FILE]", Usage: "Verify a backup, or the store of a stopped controller",
 		UsageText: "  ciao store check /var/backups/ciao-2026-12-24.backup", Flags: []cli.Flag{configFlag(&config)},
 		Action: func(run *cli.Context) error {
 			if name := run.Args().First(); name != "" {
-				found, err := daemon.CheckBackup(run.Context, name)
+				found, err := backupfile.Check(run.Context, name)
 				return s.showStore(run, name, found, err)
 			}
-			return s.onStore(run, config, func(e daemon.Environment) error {
-				found, err := e.CheckStore(run.Context)
-				return s.showStore(run, e.StoreName(), found, err)
-			})
+			local, err := openLocalStore(run, config)
+			if err != nil {
+				return err
+			}
+			found, err := local.CheckStore(run.Context)
+			return s.showStore(run, local.StoreName(), found, err)
 		},
 	})
 }
 
 func (s *session) restoreStore() *cli.Command {
-	var may daemon.Restoring
+	var may backupfile.Restoring
 	var config string
 	return s.output.For(&cli.Command{
-		Name: "restore", ArgsUsage: "FILE", Usage: "Replace the store of a stopped controller by a backup, wholly or not at all",
+		Name: "restore", ArgsUsage: "FILE", Usage: "Atomically replace the store of a stopped controller with a backup",
 		UsageText: "  ciao store restore /var/backups/ciao-2026-12-24.backup",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "force", Destination: &may.Replace, Usage: "replace what the store has"},
-			&cli.BoolFlag{Name: "other-cluster", Destination: &may.OtherCluster, Usage: "take the backup of a cluster of another name"},
+			&cli.BoolFlag{Name: "force", Destination: &may.Replace, Usage: "replace a store that is not empty"},
+			&cli.BoolFlag{Name: "other-cluster", Destination: &may.OtherCluster, Usage: "accept the backup of a cluster with a different name"},
 			configFlag(&config),
 		},
 		Action: func(run *cli.Context) error {
-			return s.onStore(run, config, func(e daemon.Environment) error {
-				name := run.Args().First()
-				found, kept, err := e.RestoreStore(run.Context, name, may)
-				if kept != "" {
-					fmt.Fprintf(run.App.ErrWriter, "what it held is kept in %s\n", kept)
-				}
-				if err == nil {
-					fmt.Fprintf(run.App.ErrWriter, "restored to %s; start the controller, see `ciao list events --admin`, and end with `ciao store settle`\n", e.StoreName())
-				}
-				return s.showStore(run, name, found, err)
-			})
+			local, err := openLocalStore(run, config)
+			if err != nil {
+				return err
+			}
+			name := run.Args().First()
+			found, kept, err := local.RestoreStore(run.Context, name, may)
+			if kept != "" {
+				fmt.Fprintf(run.App.ErrWriter, "the previous state is kept in %s\n", kept)
+			}
+			if err == nil {
+				fmt.Fprintf(run.App.ErrWriter, "restored to %s; start the controller, review `ciao list events --admin`, then run `ciao store settle`\n", local.StoreName())
+			}
+			return s.showStore(run, name, found, err)
 		},
 	})
 }
 
 func (s *session) settleStore() *cli.Command {
 	return &cli.Command{
-		Name: "settle", Usage: "After a restore, have nodes delete what the restored store does not know", UsageText: "  ciao store settle",
+		Name: "settle", Usage: "After a restore, delete from the nodes what is not in the restored store", UsageText: "  ciao store settle",
 		Action: s.operator(func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) error {
 			return c.SettleStore(ctx)
 		}),
 	}
 }
 
-// onStore does what the controller's machine is needed for.
-func (s *session) onStore(run *cli.Context, file string, do func(daemon.Environment) error) error {
-	cluster, err := loadCluster(file)
-	if err != nil {
-		return err
-	}
-	// that the disk is slow, for one, is nothing to warn of who waits for the command
-	cluster.LogLevel = "error"
-	return do(daemon.Environment{Config: cluster, Log: run.App.ErrWriter})
-}
-
-// showStore shows what was found, if nothing went wrong.
-func (s *session) showStore(run *cli.Context, name string, found daemon.Saved, err error) error {
+// showStore prints the summary, unless err is set.
+func (s *session) showStore(run *cli.Context, name string, found backup.Summary, err error) error {
 	if err != nil {
 		return err
 	}
 	return terminal.Show(run.App.Writer, s.output, savedStore{
-		Name: name, Cluster: found.Cluster, Time: found.Time, Rows: found.Rows, Schema: found.Schema, Revision: int64(found.Revision), Format: found.Format,
-		Keys: found.Authority != nil,
+		Name:     name,
+		Cluster:  found.Cluster,
+		Time:     found.Time,
+		Rows:     found.Rows,
+		Schema:   found.Schema,
+		Revision: int64(found.Revision),
+		Format:   found.Format,
+		Keys:     found.Authority != nil,
 	}, savedStoreColumns)
 }

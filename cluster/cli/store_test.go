@@ -61,7 +61,7 @@ func TestBackupOfARunningController(t *testing.T) {
 	if found["cluster"] != "test" || found["format"] != 1.0 || found["rows"] != float64(strings.Count(rowLines(t, name), "\n")) {
 		t.Errorf("it holds %v", found)
 	}
-	refuses(t, 4, []string{"store", "backup", name}, "is there already", "name a new file")
+	refuses(t, 4, []string{"store", "backup", name}, "choose a new file name")
 	refuses(t, 3, []string{"store", "backup", "/no/such/folder/b"}, "/no/such/folder")
 	refuses(t, 4, []string{"store", "settle"}, "has not been restored")
 	t.Setenv(client.EnvAdminCert, "")

@@ -5,117 +5,23 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"iter"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/backupfile"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
 	"github.com/ciaocloud/ciao/cluster/store/etcdstore"
-	"github.com/ciaocloud/ciao/cluster/store/memstore"
-	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
 // Saved says what a backup or a store holds.
 type Saved = backup.Summary
-
-// SaveBackup makes a new file of what write writes, which must be a whole backup. The file is
-// readable by its owner only; after a failure or a crash there is none of that name.
-func SaveBackup(name string, write func(io.Writer) error) (Saved, error) {
-	var found Saved
-	if _, err := os.Lstat(name); err == nil {
-		return found, exists(name)
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return found, err
-	}
-	file, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".*") // with mode 0600
-	if err != nil {
-		return found, fmt.Errorf("nothing can be written to the folder of %s: make it, or name a file elsewhere: %w", name, err)
-	}
-	if err = write(file); err == nil {
-		err = file.Sync()
-	}
-	if err == nil {
-		_, err = file.Seek(0, io.SeekStart)
-	}
-	if err == nil {
-		found, err = backup.Check(file)
-	}
-	if err = errors.Join(err, file.Close()); err == nil {
-		err = publish(file.Name(), name)
-	}
-	if err != nil {
-		return found, errors.Join(err, os.Remove(file.Name()))
-	}
-	return found, statefile.SyncDirectory(filepath.Dir(name))
-}
-
-// publish gives a file its name, unless another has got that meanwhile. Some file systems cannot
-// rename so, and all of those can link (renameat2(2)).
-func publish(temporary, name string) error {
-	err := unix.Renameat2(unix.AT_FDCWD, temporary, unix.AT_FDCWD, name, unix.RENAME_NOREPLACE)
-	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOSYS) {
-		if err = os.Link(temporary, name); err == nil {
-			return os.Remove(temporary)
-		}
-	}
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, fs.ErrExist):
-		return exists(name)
-	}
-	return fmt.Errorf("name the backup %s: %w", name, err)
-}
-
-func exists(name string) error {
-	return fmt.Errorf("%s is there already: name a new file: %w", name, cluster.ErrExists)
-}
-
-// CheckBackup reads a backup to its end, and proves in memory that this program can restore it.
-func CheckBackup(ctx context.Context, name string) (Saved, error) {
-	file, err := os.Open(name)
-	if err != nil {
-		return Saved{}, err
-	}
-	defer file.Close()
-	return checkBackup(ctx, name, file)
-}
-
-func checkBackup(ctx context.Context, name string, r io.Reader) (Saved, error) {
-	b, err := backup.NewReader(r)
-	if err != nil {
-		return Saved{}, fmt.Errorf("%s: %w", name, err)
-	}
-	rows, err := usable(ctx, b.Rows())
-	if err != nil {
-		return Saved{}, fmt.Errorf("%s: %w", name, err)
-	}
-	return Saved{Header: b.Header, Rows: rows}, nil
-}
-
-// usable proves that a controller of this version can work with rows.
-func usable(ctx context.Context, rows iter.Seq2[store.RawRow, error]) (int, error) {
-	memory := memstore.New()
-	count, err := store.Replace(ctx, memory.Backend(), rows, false)
-	if err != nil {
-		return 0, err
-	}
-	db, err := memory.Open(ctx, state.Schema(), slog.New(slog.DiscardHandler))
-	if err != nil {
-		return 0, fmt.Errorf("this program cannot use it: %w: %w", err, cluster.ErrInvalid)
-	}
-	return count, db.Close()
-}
 
 // StoreName says where the state is kept, for people.
 func (e Environment) StoreName() string {
@@ -156,7 +62,7 @@ func (e Environment) CheckStore(ctx context.Context) (found Saved, err error) {
 		defer writing.Wait()
 		defer reader.Close()
 		writing.Go(func() { writer.CloseWithError(write(writer)) })
-		found, err = checkBackup(ctx, e.StoreName(), reader)
+		found, err = backupfile.CheckReader(ctx, e.StoreName(), reader)
 		return err
 	})
 	return found, err
@@ -169,7 +75,7 @@ func (e Environment) BackupStore(ctx context.Context, name string, more func(wri
 		if more != nil {
 			write = more(write)
 		}
-		found, err = SaveBackup(name, write)
+		found, err = backupfile.Save(name, write)
 		return err
 	})
 	return found, err
@@ -187,22 +93,16 @@ func (e Environment) read(ctx context.Context, use func(write func(io.Writer) er
 	return errors.Join(err, b.Close())
 }
 
-// Restoring says what a restore may do.
-type Restoring struct {
-	Replace      bool // what the store holds, and another authority
-	OtherCluster bool // take the backup of a cluster of another name
-}
-
 // RestoreStore makes a backup all that the store holds, wholly or not at all, with a mark that the
 // controller heeds. No controller may run. What the store held is kept in the file or folder of the
 // returned name; empty if there was nothing.
-func (e Environment) RestoreStore(ctx context.Context, name string, may Restoring) (found Saved, kept string, err error) {
+func (e Environment) RestoreStore(ctx context.Context, name string, may backupfile.Restoring) (found Saved, kept string, err error) {
 	file, err := os.Open(name)
 	if err != nil {
 		return found, "", err
 	}
 	defer file.Close()
-	found, err = checkBackup(ctx, name, file)
+	found, err = backupfile.CheckReader(ctx, name, file)
 	if err != nil {
 		return found, "", err
 	}
@@ -262,7 +162,7 @@ func (e Environment) keep(what string, write func(io.Writer) error) (name string
 		return "", fmt.Errorf("keep what the store holds: %w", err)
 	}
 	name = filepath.Join(directory, what+"-"+time.Now().UTC().Format("20060102T150405.000000")+".backup")
-	if _, err := SaveBackup(name, write); err != nil {
+	if _, err := backupfile.Save(name, write); err != nil {
 		return "", fmt.Errorf("keep what the store holds: %w", err)
 	}
 	return name, nil

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/backupfile"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/store/etcdtest"
 )
@@ -40,15 +41,15 @@ func TestBackupOfAnEtcdCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	e.Config.Controller.Directory = filepath.Join(t.TempDir(), "controller")
-	if _, kept, err := e.RestoreStore(t.Context(), name, Restoring{}); !errors.Is(err, cluster.ErrExists) || kept != "" {
+	if _, kept, err := e.RestoreStore(t.Context(), name, backupfile.Restoring{}); !errors.Is(err, cluster.ErrExists) || kept != "" {
 		t.Fatalf("over a store with rows: %v, kept in %q", err, kept)
 	}
-	_, kept, err := e.RestoreStore(t.Context(), name, Restoring{Replace: true})
+	_, kept, err := e.RestoreStore(t.Context(), name, backupfile.Restoring{Replace: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	// green, too
-	if replaced, err := CheckBackup(t.Context(), kept); err != nil || replaced.Rows <= saved.Rows {
+	if replaced, err := backupfile.Check(t.Context(), kept); err != nil || replaced.Rows <= saved.Rows {
 		t.Errorf("kept is %+v, %v", replaced, err)
 	}
 	<-state.Done()
@@ -64,7 +65,7 @@ func TestBackupReplacesNothing(t *testing.T) {
 	e := onEtcd(source)
 	e.Log = io.Discard
 	name := filepath.Join(t.TempDir(), "b")
-	_, err := SaveBackup(name, func(w io.Writer) error {
+	_, err := backupfile.Save(name, func(w io.Writer) error {
 		if err := os.WriteFile(name, []byte("mine"), 0o600); err != nil {
 			return err
 		}
@@ -83,7 +84,7 @@ func TestBackupReplacesNothing(t *testing.T) {
 func TestHalfABackupIsNoFile(t *testing.T) {
 	directory, broken := t.TempDir(), errors.New("broken")
 	for _, fails := range []error{broken, nil} {
-		_, err := SaveBackup(filepath.Join(directory, "b"), func(w io.Writer) error {
+		_, err := backupfile.Save(filepath.Join(directory, "b"), func(w io.Writer) error {
 			_, err := io.WriteString(w, `{"ciao_store_backup":1}`+"\n")
 			return errors.Join(err, fails)
 		})
@@ -97,11 +98,11 @@ func TestHalfABackupIsNoFile(t *testing.T) {
 }
 
 func TestBackupIntoNoFolder(t *testing.T) {
-	_, err := SaveBackup(filepath.Join(t.TempDir(), "none", "b"), func(io.Writer) error {
+	_, err := backupfile.Save(filepath.Join(t.TempDir(), "none", "b"), func(io.Writer) error {
 		t.Error("the store was read for nothing")
 		return nil
 	})
-	if !errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), "make it, or name a file elsewhere") {
+	if !errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), "create it, or choose another path") {
 		t.Errorf("%v", err)
 	}
 }

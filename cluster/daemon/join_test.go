@@ -13,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/backupfile"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/driver"
@@ -181,7 +182,7 @@ func (n node) launch(t *testing.T) *atomic.Int32 {
 func TestStoreIsKeptBeforeItIsMigrated(t *testing.T) {
 	var e Environment
 	e.Config.Name, e.Config.TimeScale, e.Config.Controller.Directory, e.Log = "lab", 1, t.TempDir(), new(safeBuffer)
-	if _, _, err := e.RestoreStore(t.Context(), "../controller/testdata/store-0.backup", Restoring{}); err != nil {
+	if _, _, err := e.RestoreStore(t.Context(), "../controller/testdata/store-0.backup", backupfile.Restoring{}); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 { // the second time there is nothing to migrate
@@ -193,7 +194,7 @@ func TestStoreIsKeptBeforeItIsMigrated(t *testing.T) {
 	if err != nil || len(kept) != 1 {
 		t.Fatalf("kept are %v, %v", kept, err)
 	}
-	if found, err := CheckBackup(t.Context(), kept[0]); err != nil || found.Schema != 0 || found.Rows < 10 {
+	if found, err := backupfile.Check(t.Context(), kept[0]); err != nil || found.Schema != 0 || found.Rows < 10 {
 		t.Errorf("it has %+v, %v", found, err)
 	}
 }

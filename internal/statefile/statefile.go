@@ -28,7 +28,7 @@ func Write(name string, data []byte, durable bool) error {
 }
 
 func write(name string, data []byte) error {
-	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	file, err := openPrivate(name, os.O_TRUNC)
 	if err != nil {
 		return err
 	}
@@ -37,14 +37,9 @@ func write(name string, data []byte) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-// SyncDirectory makes a rename in a directory survive a power loss.
-func SyncDirectory(name string) error {
-	directory, err := os.Open(name)
-	if err != nil {
-		return err
-	}
-	return errors.Join(directory.Sync(), directory.Close())
-}
+// CreatePrivate creates a file that only its owner can read and write. If the file exists, the error
+// is fs.ErrExist.
+func CreatePrivate(name string) (*os.File, error) { return openPrivate(name, os.O_EXCL) }
 
 // WriteJSON is Write of a value in JSON.
 func WriteJSON(name string, value any, durable bool) error {

@@ -62,6 +62,8 @@ func (p *program) scan(ctx context.Context, args []string) (*line, error) {
 	for len(args) > 0 {
 		var err error
 		switch arg := args[0]; {
+		case l.command().SkipFlagParsing:
+			l.behind, l.split, args = args, true, nil
 		case arg == "--":
 			l.behind, l.split, args = args[1:], true, nil
 		case len(arg) > 1 && arg[0] == '-':

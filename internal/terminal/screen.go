@@ -3,48 +3,49 @@ package terminal
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
-	"os/signal"
-	"syscall"
 
 	"golang.org/x/term"
 )
 
-// Screen is the terminal of this process while something elsewhere uses it.
+// Screen is the local terminal while a remote command or console uses it.
 type Screen struct {
-	out   *os.File
-	in    *os.File
-	state *term.State
+	// Keys is the input to forward. Read it instead of Streams.In.
+	Keys io.Reader
+
+	out     *os.File
+	restore func()
 }
 
-// OpenScreen takes the terminal that the streams write to; with keys every key is passed on as it
-// is, Ctrl-C too, until Close.
+// OpenScreen takes over the terminal of the streams. With keys, it is in raw mode until Close, so
+// every key is forwarded, including Ctrl-C.
 func OpenScreen(streams Streams, keys bool) (*Screen, error) {
-	out, ok := streams.Out.(*os.File)
-	if !ok || !term.IsTerminal(int(out.Fd())) {
+	if !Interactive(streams.Out) {
 		return nil, Usage("standard output is not a terminal: leave --tty out")
 	}
-	s := &Screen{out: out}
+	s := &Screen{Keys: streams.In, out: streams.Out.(*os.File), restore: func() {}}
 	in, ok := streams.In.(*os.File)
 	if !keys || !ok || !term.IsTerminal(int(in.Fd())) {
 		return s, nil
 	}
 	state, err := term.MakeRaw(int(in.Fd()))
 	if err != nil {
-		return nil, fmt.Errorf("pass the terminal's keys on: %w", err)
+		return nil, fmt.Errorf("put the terminal into raw mode: %w", err)
 	}
-	s.in, s.state = in, state
+	restoreOutput := rawOutput(s.out)
+	s.Keys = rawKeys(in)
+	s.restore = func() {
+		restoreOutput()
+		_ = term.Restore(int(in.Fd()), state) // fails only if the terminal is gone
+	}
 	return s, nil
 }
 
-// Close gives the keys back.
-func (s *Screen) Close() {
-	if s.state != nil {
-		_ = term.Restore(int(s.in.Fd()), s.state) // a terminal that went away needs no keys
-	}
-}
+// Close restores the terminal's mode.
+func (s *Screen) Close() { s.restore() }
 
-// Size is the present one, in characters; zero is not known.
+// Size returns the current size in characters, or zero if it is unknown.
 func (s *Screen) Size() (width, height int) {
 	width, height, err := term.GetSize(int(s.out.Fd()))
 	if err != nil {
@@ -53,17 +54,19 @@ func (s *Screen) Size() (width, height int) {
 	return width, height
 }
 
-// Follow calls changed with the present size, which may be a new one since somebody asked for it,
-// and with each new one until ctx ends.
+// Follow calls changed with the current size, and then with each new size until ctx ends.
 func (s *Screen) Follow(ctx context.Context, changed func(width, height int)) {
-	resized := make(chan os.Signal, 1)
-	signal.Notify(resized, syscall.SIGWINCH)
-	defer signal.Stop(resized)
-	changed(s.Size())
+	resized, stop := resizes()
+	defer stop()
+	width, height := s.Size()
+	changed(width, height)
 	for {
 		select {
 		case <-resized:
-			changed(s.Size())
+			if w, h := s.Size(); w != width || h != height {
+				width, height = w, h
+				changed(width, height)
+			}
 		case <-ctx.Done():
 			return
 		}

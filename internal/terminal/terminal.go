@@ -37,6 +37,7 @@
 //     so for fixed words. Flags take theirs from [Hints]. Files are offered as well where the
 //     name of an argument or of a flag's value has FILE, FOLDER, DIRECTORY, PATH or SOURCE in it.
 //   - A command with Subcommands and no Action shows its help.
+//   - With SkipFlagParsing, everything after the command's name is an argument.
 //
 // Of flags, the long name comes first, the short one is an alias, and Usage has the name of the
 // value in backquotes. A flag that takes one value is refused when it is given twice; use
@@ -61,7 +62,11 @@ type Streams struct {
 }
 
 // Standard are the streams of the process.
-func Standard() Streams { return Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr} }
+func Standard() Streams {
+	enableEscapes(os.Stdout)
+	enableEscapes(os.Stderr)
+	return Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
+}
 
 // Interactive says whether people read what is written to w.
 func Interactive(w io.Writer) bool {

@@ -57,6 +57,20 @@ func TestProgramsStayLight(t *testing.T) {
 	}
 }
 
+// TestClientHasNoDaemons checks the client's imports on each system, without compiling it.
+func TestClientHasNoDaemons(t *testing.T) {
+	banned := regexp.MustCompile(`go\.etcd\.io/|/docker/|/moby/|/grpc|netlink|/cluster/(daemon|install|simulation)$`)
+	for _, system := range []string{"darwin", "windows", "linux"} {
+		t.Setenv("GOOS", system)
+		for _, path := range goList(t, "{{.ImportPath}}", "-tags=clientonly", "-deps", "./cluster/cmd/ciao") {
+			if banned.MatchString(path) {
+				t.Errorf("the client for %s links %s: see cluster/cli/host.go", system, path)
+				break
+			}
+		}
+	}
+}
+
 var tableRow = regexp.MustCompile("^\\| `([^`|]+)` \\|(.*)\\|$")
 
 func importRules(t *testing.T) []rule {

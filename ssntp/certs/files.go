@@ -9,9 +9,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
-
-	"github.com/google/renameio/v2"
 )
 
 const (
@@ -170,8 +167,7 @@ func derOf(b []byte, kind string) []byte {
 
 // writeFile replaces a file in one step. After a crash there is the old or the new one.
 func writeFile(name string, content []byte, mode fs.FileMode) error {
-	err := renameio.WriteFile(name, content, mode, renameio.WithTempDir(filepath.Dir(name)), renameio.WithStaticPermissions(mode))
-	if err != nil {
+	if err := replace(name, content, mode); err != nil {
 		return fmt.Errorf("certs: write %s: %w", name, err)
 	}
 	return nil

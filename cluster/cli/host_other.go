@@ -1,0 +1,42 @@
+//go:build !linux || clientonly
+
+package cli
+
+import (
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+func localOperator() (client.Config, bool) { return client.Config{}, false }
+
+func revokeLocally(string, []string) (string, error) {
+	return "", needsLinux("`ciao revoke`")
+}
+
+func openLocalStore(*cli.Context, string) (localStore, error) {
+	return nil, needsLinux("direct access to the store or the CA key")
+}
+
+func initialise() *cli.Command       { return linuxOnly("init") }
+func join() *cli.Command             { return linuxOnly("join") }
+func leave() *cli.Command            { return linuxOnly("leave") }
+func simulate() *cli.Command         { return linuxOnly("simulate") }
+func run(string) *cli.Command        { return linuxOnly("run") }
+func (*session) ssntp() *cli.Command { return linuxOnly("ssntp") }
+
+// linuxOnly stands in for a command that needs the daemons. It refuses all arguments alike.
+func linuxOnly(name string) *cli.Command {
+	return &cli.Command{
+		Name:            name,
+		ArgsUsage:       "[ARGUMENT…]",
+		Hidden:          true,
+		SkipFlagParsing: true,
+		Action:          func(*cli.Context) error { return needsLinux("`ciao " + name + "`") },
+	}
+}
+
+func needsLinux(what string) error {
+	return terminal.Usage("%s needs Linux and the full ciao, and this is only the client: run it on a machine of the cluster", what)
+}
