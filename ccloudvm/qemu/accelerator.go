@@ -20,6 +20,10 @@ type Accelerator struct {
 
 	// Reason says in one sentence why this accelerator was chosen, for users to read.
 	Reason string `json:"reason,omitempty"`
+
+	// Provisional means that TCG was chosen because the KVM trial timed out. Do not cache the
+	// choice: the next trial may succeed.
+	Provisional bool `json:"-"`
 }
 
 // TimeScale is the factor by which limits meant for hardware virtualisation should be stretched.

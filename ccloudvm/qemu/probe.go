@@ -1,6 +1,7 @@
 package qemu
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -19,36 +20,35 @@ import (
 	"github.com/ciaocloud/ciao/internal/pidfd"
 )
 
-// Prober chooses the accelerator by trial.
+// Prober chooses the accelerator by running a trial guest.
 type Prober struct {
-	CacheDir string // where the result is kept; "" keeps none
+	CacheDir string // where the result is cached; "" disables the cache
 	Binary   string // "" means [Binary]
 	Device   string // "" means /dev/kvm
 
-	// As is put before QEMU's command line, such as setpriv(1) with its options: machines that run
-	// as another user, who may not open the device, are not helped by a trial that may.
+	// As is a prefix for QEMU's command line, such as setpriv(1) with its options. The trial must
+	// run as the same user as the VMs, because that user may be unable to open the device.
 	As []string
 }
 
-// trialLimit is how long the tiny guest may take. Where KVM works it takes 0.2 s; a guest that
-// hangs in the firmware never ends, and on a KVM that emulates every instruction itself it took 16
-// s.
+// trialLimit bounds the first trial. It takes 0.2 s where KVM works, and 16 s on a KVM that
+// emulates every instruction. A guest that hangs in the firmware never finishes.
 const trialLimit = 3 * time.Second
 
-// Where the machine is itself emulated QEMU alone takes seconds to begin. A trial that is late may
-// therefore take patience times as long as the tiny guest takes when it is emulated, which always
-// works and may take emulationLimit.
+// A trial that timed out is compared with an emulated one, which shows how slow the host is.
 const (
-	patience       = 3
 	emulationLimit = time.Minute
+	patience       = 4                      // the retry may take this many times as long
+	slower         = 2                      // KVM is useless if it needs this many times the CPU time
+	leastCPU       = 250 * time.Millisecond // less CPU time than this proves nothing
 )
 
-// ErrNoKVM says that hardware virtualisation was asked for and does not work.
+// ErrNoKVM means that KVM was requested and does not work.
 var ErrNoKVM = errors.New("KVM does not work here")
 
-// Choose returns the accelerator for want: "kvm", "tcg", or "auto" (also for ""), which is KVM
-// where a guest really runs on it and TCG elsewhere. The result of the trial is kept for as long as
-// the machine is up with the same QEMU and KVM modules.
+// Choose returns the accelerator for want: "kvm", "tcg", or "auto" (also for ""), which is KVM if a
+// guest runs on it and TCG otherwise. The result is cached until the host reboots or QEMU or the
+// KVM modules change. A time-out is retried and never cached: see [Accelerator.Provisional].
 func (p Prober) Choose(ctx context.Context, want string) (Accelerator, error) {
 	switch want {
 	case "tcg":
@@ -57,65 +57,67 @@ func (p Prober) Choose(ctx context.Context, want string) (Accelerator, error) {
 	default:
 		return Accelerator{}, fmt.Errorf("unknown accelerator %q: use auto, kvm or tcg", want)
 	}
-	failure, err := p.kvm(ctx)
+	result, err := p.kvm(ctx)
 	switch {
 	case err != nil:
 		return Accelerator{}, err
-	case failure == "":
+	case result.Failure == "":
 		return Accelerator{Kind: KVM, Reason: "KVM is used: a trial guest ran on it."}, nil
 	case want == "kvm":
-		return Accelerator{}, fmt.Errorf("%w: %s", ErrNoKVM, failure)
+		return Accelerator{}, fmt.Errorf("%w: %s", ErrNoKVM, result.Failure)
 	}
-	return Accelerator{Kind: TCG, Reason: "Emulation (TCG) is used, about ten times slower than KVM: " + failure + "."}, nil
+	return Accelerator{
+		Kind:        TCG,
+		Reason:      "Emulation (TCG) is used, about ten times slower than KVM: " + result.Failure + ".",
+		Provisional: result.timedOut,
+	}, nil
 }
 
-// kvm returns why KVM cannot be used, or "".
-func (p Prober) kvm(ctx context.Context) (string, error) {
-	device := p.Device
-	if device == "" {
-		device = "/dev/kvm"
-	}
-	// not cached: users repair permissions while the machine is up
+// kvm finds out whether KVM can be used.
+func (p Prober) kvm(ctx context.Context) (trialResult, error) {
+	device := cmp.Or(p.Device, "/dev/kvm")
+	// Not cached: users fix permissions without rebooting.
 	f, err := os.OpenFile(device, os.O_RDWR, 0)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return device + " is missing (switch on virtualisation in the firmware setup, and load the module kvm_intel or kvm_amd)", nil
+		return trialResult{Failure: device + " is missing (enable virtualisation in the firmware setup, and load the module kvm_intel or kvm_amd)"}, nil
 	case errors.Is(err, fs.ErrPermission):
-		return "you may not open " + device + " (run `sudo usermod -aG kvm $USER` and log in again)", nil
+		return trialResult{Failure: "you may not open " + device + " (run `sudo usermod -aG kvm $USER` and log in again)"}, nil
 	case err != nil:
-		return fmt.Sprintf("%s does not open (%v)", device, err), nil
+		return trialResult{Failure: fmt.Sprintf("cannot open %s (%v)", device, err)}, nil
 	}
 	key, err := p.key(f)
 	if err := errors.Join(err, f.Close()); err != nil {
-		return "", err
+		return trialResult{}, err
 	}
-	if failure, ok := p.recall(key); ok {
-		return failure, nil
+	if result, ok := p.recall(key); ok {
+		return result, nil
 	}
-	failure, err := p.tries(ctx)
-	if err != nil {
-		return "", err
+	result, err := p.tries(ctx)
+	if err == nil && !result.timedOut {
+		p.remember(key, result)
 	}
-	p.remember(key, failure)
-	return failure, nil
+	return result, err
 }
 
-// tries gives the guest more time where everything is slow.
-func (p Prober) tries(ctx context.Context) (failure string, err error) {
-	failure, late, err := p.trial(ctx, Accelerator{Kind: KVM}, trialLimit)
-	if !late || err != nil {
-		return failure, err
+// tries runs the trial, and retries it after a time-out. A busy host or a cold disk makes QEMU
+// wait, which says nothing about KVM. A guest that uses more CPU time than emulation needs does.
+func (p Prober) tries(ctx context.Context) (trialResult, error) {
+	first, err := p.trial(ctx, Accelerator{Kind: KVM}, trialLimit)
+	if !first.timedOut || err != nil {
+		return first, err
 	}
 	begun := time.Now()
-	if emulated, _, err := p.trial(ctx, Accelerator{Kind: TCG}, emulationLimit); emulated != "" || err != nil {
-		return failure, err
+	emulated, err := p.trial(ctx, Accelerator{Kind: TCG}, emulationLimit)
+	if err != nil {
+		return first, err
 	}
-	limit := patience * time.Since(begun).Round(time.Second)
-	if limit <= trialLimit {
-		return failure, nil
+	limit := min(max(trialLimit/2, patience*time.Since(begun)), emulationLimit)
+	second, err := p.trial(ctx, Accelerator{Kind: KVM}, limit.Round(100*time.Millisecond))
+	if second.timedOut && emulated.Failure == "" && min(first.cpu, second.cpu) > max(leastCPU, slower*emulated.cpu) {
+		return trialResult{Failure: "KVM on this host runs a trial guest more slowly than emulation does"}, nil
 	}
-	failure, _, err = p.trial(ctx, Accelerator{Kind: KVM}, limit)
-	return failure, err
+	return second, err
 }
 
 func (p Prober) binary() (string, error) {
@@ -130,8 +132,8 @@ func (p Prober) binary() (string, error) {
 	return path, nil
 }
 
-// key names everything that the trial's result depends on: this boot, this QEMU and its user, who
-// may open the device, these KVM modules.
+// key is a digest of what the result depends on: the boot, QEMU and its user, the device's
+// permissions and the KVM modules.
 func (p Prober) key(device *os.File) (string, error) {
 	path, err := p.binary()
 	if err != nil {
@@ -159,29 +161,32 @@ func owners(file fs.FileInfo) string {
 }
 
 type trialResult struct {
-	Failure string `json:"failure"` // "" means that the guest ran
+	Failure string `json:"failure"` // why KVM cannot be used; "" means that the guest ran
+
+	timedOut bool
+	cpu      time.Duration // used by QEMU
 }
 
 func (p Prober) path(key string) string { return filepath.Join(p.CacheDir, "kvm-trial-"+key+".json") }
 
-func (p Prober) recall(key string) (string, bool) {
+func (p Prober) recall(key string) (r trialResult, ok bool) {
 	if p.CacheDir == "" {
-		return "", false
+		return r, false
 	}
 	b, err := os.ReadFile(p.path(key))
-	var r trialResult
 	if err != nil || json.Unmarshal(b, &r) != nil {
-		return "", false
+		return r, false
 	}
-	return r.Failure, true
+	// Earlier releases cached time-outs.
+	return r, !strings.Contains(r.Failure, "did not come to its end")
 }
 
-// remember keeps a result. A cache that cannot be written costs the next start a trial, no more.
-func (p Prober) remember(key, failure string) {
+// remember caches a result. If that fails, the next start only repeats the trial.
+func (p Prober) remember(key string, r trialResult) {
 	if p.CacheDir == "" {
 		return
 	}
-	b, err := json.Marshal(trialResult{failure})
+	b, err := json.Marshal(r)
 	if err != nil || os.MkdirAll(p.CacheDir, 0o700) != nil {
 		return
 	}
@@ -191,28 +196,27 @@ func (p Prober) remember(key, failure string) {
 	}
 }
 
-// trial runs the tiny guest with the arguments that real machines get, and returns why it did not
-// reach its exit, or "", and whether that is for want of time.
-func (p Prober) trial(ctx context.Context, a Accelerator, limit time.Duration) (failure string, late bool, err error) {
+// trial runs the trial guest with the arguments that real VMs get.
+func (p Prober) trial(ctx context.Context, a Accelerator, limit time.Duration) (result trialResult, err error) {
 	binary, err := p.binary()
 	if err != nil {
-		return "", false, err
+		return result, err
 	}
 	kernel, err := os.CreateTemp("", "ccloudvm-trial-*")
 	if err != nil {
-		return "", false, err
+		return result, err
 	}
 	defer kernel.Close()
-	err = os.Remove(kernel.Name()) // at once: nothing is left of a trial that is killed
+	err = os.Remove(kernel.Name()) // now, so that a killed trial leaves no file
 	_, failed := kernel.Write(trialGuest())
 	if err := errors.Join(err, failed, kernel.Chmod(0o644)); err != nil {
-		return "", false, err
+		return result, err
 	}
-	// By its descriptor: it has no name, and another user may not get to the directory.
+	// Passed by descriptor: the file is unlinked, and another user may not reach its directory.
 	machine := Machine{Name: "trial", Accelerator: a, VCPUs: 1, MemoryMiB: 64, Boot: Boot{Kernel: "/proc/self/fd/3"}}
 	args, err := machine.Args()
 	if err != nil {
-		return "", false, err
+		return result, err
 	}
 	args = append(args, "-device", "isa-debug-exit,iobase=0xf4,iosize=0x04", "-no-reboot")
 	run, cancel := context.WithTimeout(ctx, limit)
@@ -222,14 +226,18 @@ func (p Prober) trial(ctx context.Context, a Accelerator, limit time.Duration) (
 	cmd.ExtraFiles = []*os.File{kernel}
 	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
+	if state := cmd.ProcessState; state != nil {
+		result.cpu = state.UserTime() + state.SystemTime()
+	}
 	switch {
 	case ctx.Err() != nil:
-		return "", false, context.Cause(ctx)
+		return result, context.Cause(ctx)
 	case run.Err() != nil:
-		return fmt.Sprintf("a trial guest on it did not come to its end within %v", limit), true, nil
+		result.Failure, result.timedOut = fmt.Sprintf("a trial guest on KVM timed out after %v (the next start tries again)", limit), true
+		return result, nil
 	}
-	failure, err = verdict(cmd, string(out), err)
-	return failure, false, err
+	result.Failure, err = verdict(cmd, string(out), err)
+	return result, err
 }
 
 func verdict(cmd *exec.Cmd, out string, err error) (string, error) {
@@ -258,7 +266,7 @@ func lastLine(out string) string {
 		}
 	}
 	if first, _, ok := strings.Cut(out, "\n"); ok && strings.Contains(first, "error:") {
-		last = first // what follows is where in its source it gave up
+		last = first // the rest is an assertion from its source
 	}
 	if _, words, ok := strings.Cut(last, ": "); ok {
 		last = strings.TrimPrefix(words, "error: ")

@@ -12,9 +12,9 @@ import (
 
 func TestTrialGuestReachesItsExitUnderEmulation(t *testing.T) {
 	require.QEMU(t)
-	failure, _, err := Prober{}.trial(t.Context(), Accelerator{Kind: TCG}, emulationLimit)
-	if err != nil || failure != "" {
-		t.Fatalf("trial under TCG = %q, %v; want the guest to run", failure, err)
+	result, err := Prober{}.trial(t.Context(), Accelerator{Kind: TCG}, emulationLimit)
+	if err != nil || result.Failure != "" {
+		t.Fatalf("trial under TCG = %q, %v; want the guest to run", result.Failure, err)
 	}
 }
 
@@ -28,6 +28,9 @@ func TestChooseAgreesWithATrialOfTheRealThing(t *testing.T) {
 	t.Log(a.Reason)
 	if a.Kind == "" || a.Reason == "" {
 		t.Fatalf("Choose = %+v, want a kind and a reason", a)
+	}
+	if a.Provisional {
+		return // the host is too busy for a result
 	}
 	again, err := Prober{CacheDir: dir}.Choose(t.Context(), "auto")
 	if err != nil || again != a {
@@ -49,8 +52,8 @@ func TestTrialAsAnotherUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	nobody := Prober{Device: device, As: []string{"setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"}}
-	if failure, _, err := nobody.trial(t.Context(), Accelerator{Kind: TCG}, emulationLimit); err != nil || failure != "" {
-		t.Errorf("emulated, as nobody: %q, %v", failure, err)
+	if result, err := nobody.trial(t.Context(), Accelerator{Kind: TCG}, emulationLimit); err != nil || result.Failure != "" {
+		t.Errorf("emulated, as nobody: %q, %v", result.Failure, err)
 	}
 	nobody.Binary = filepath.Join(directory, "qemu")
 	if err := os.WriteFile(nobody.Binary, []byte("#!/bin/sh\n: <>"+device+" || exit 1\nexit 85\n"), 0o755); err != nil {
@@ -64,6 +67,22 @@ func TestTrialAsAnotherUser(t *testing.T) {
 	}
 	if a, err := nobody.Choose(t.Context(), "auto"); err != nil || a.Kind != KVM {
 		t.Errorf("a device that everybody may open: %+v, %v", a, err)
+	}
+}
+
+func TestTimeOutIsNotCached(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	p := Prober{CacheDir: dir, Device: filepath.Join(dir, "kvm"), Binary: filepath.Join(dir, "qemu")}
+	require.NoError(t, os.WriteFile(p.Device, nil, 0o600))
+	require.NoError(t, os.WriteFile(p.Binary, []byte(`#!/bin/sh
+case "$*" in *"accel kvm"*) [ -e "$0.idle" ] || exec sleep 60 ;; esac; exit 85`), 0o755))
+	if a, err := p.Choose(t.Context(), "auto"); err != nil || a.Kind != TCG || !a.Provisional {
+		t.Errorf("on a busy host: %+v, %v", a, err)
+	}
+	require.NoError(t, os.WriteFile(p.Binary+".idle", nil, 0o600))
+	if a, err := p.Choose(t.Context(), "auto"); err != nil || a.Kind != KVM {
+		t.Errorf("afterwards: %+v, %v", a, err)
 	}
 }
 
@@ -89,7 +108,7 @@ func TestChoose(t *testing.T) {
 		{"guest ran", "auto", Prober{Device: device, Binary: script("exit 85")}, KVM, "a trial guest ran"},
 		{"guest ran, demanded", "kvm", Prober{Device: device, Binary: script("exit 85")}, KVM, "a trial guest ran"},
 		{"aborts", "auto", Prober{Device: device, Binary: script("echo 'qemu: error: failed to set MSR 0x10a' >&2; kill -ABRT $$")}, TCG, "failed to set MSR 0x10a"},
-		{"hangs", "auto", Prober{Device: device, Binary: script(`case "$*" in *"accel kvm"*) exec sleep 60 ;; esac; exit 85`)}, TCG, "did not come to its end within"},
+		{"slow once", "auto", Prober{Device: device, Binary: script(`mkdir "$0.ran" && exec sleep 60; exit 85`)}, KVM, "a trial guest ran"},
 		{"aborts, demanded", "kvm", Prober{Device: device, Binary: script("kill -ABRT $$")}, "", "KVM does not work here"},
 		{"emulation demanded", "tcg", Prober{Binary: "/nonexistent"}, TCG, "was asked for"},
 		{"unknown", "xen", Prober{}, "", `unknown accelerator "xen"`},

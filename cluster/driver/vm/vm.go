@@ -127,7 +127,7 @@ func (d *Driver) Accelerator(ctx context.Context) (string, error) {
 func (d *Driver) choose(ctx context.Context) (qemu.Accelerator, error) {
 	d.trial.Lock()
 	defer d.trial.Unlock()
-	if d.accelerator.Kind != "" {
+	if d.accelerator.Kind != "" && !d.accelerator.Provisional {
 		return d.accelerator, nil
 	}
 	chosen, err := qemu.Prober{CacheDir: d.config.Cache, As: as(firstUser-1, qemu.KVM)}.Choose(ctx, d.config.Accelerator)
