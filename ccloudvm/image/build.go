@@ -183,6 +183,8 @@ func buildArgs(r Recipe, mode, out string) ([]string, error) {
 	for _, o := range excluded() {
 		args = append(args, "--dpkgopt="+o)
 	}
+	sources := hostSources(r.Suite)
+	args = append(args, sourcesHook(sources)...)
 	for i, script := range scripts {
 		args = append(args, []string{"--essential-hook=", "--customize-hook="}[min(i, 1)]+script)
 	}
@@ -190,7 +192,7 @@ func buildArgs(r Recipe, mode, out string) ([]string, error) {
 		args = append(args, handOut(mode, "--customize-hook=", "ccloudvm."+inside, filepath.Join(out, name)))
 	}
 	args = append(args, r.Suite, "-")
-	return append(args, hostSources(r.Suite)...), nil
+	return append(args, sources...), nil
 }
 
 // commonArgs are those of every build; the scripts clean up themselves, before they write the disk.

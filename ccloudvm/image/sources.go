@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"net/netip"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,8 +14,8 @@ import (
 	"time"
 )
 
-// hostSources are this machine's own apt sources for a Debian suite and its updates, as one-line
-// entries. An empty result lets mmdebstrap use Debian's public mirrors.
+// hostSources returns the host's apt sources for a Debian suite and its updates, as one-line
+// entries. With an empty result mmdebstrap uses Debian's public mirrors.
 func hostSources(suite string) []string {
 	var all []string
 	files, _ := filepath.Glob("/etc/apt/sources.list.d/*")
@@ -30,12 +32,12 @@ func hostSources(suite string) []string {
 		}
 	}
 	if !slices.ContainsFunc(all, func(e string) bool { return strings.Contains(e, " "+suite+" ") }) {
-		return nil // only updates of it are no base
+		return nil // updates alone cannot bootstrap a system
 	}
 	return all
 }
 
-// wanted are the suites that belong to one Debian release.
+// wanted reports whether name is one of the suites of a Debian release.
 func wanted(name, suite string) bool {
 	return name == suite || name == suite+"-updates" || name == suite+"-security"
 }
@@ -95,12 +97,74 @@ func stanzas(b []byte, suite string) (entries []string) {
 	return entries
 }
 
-// entryFor names no key: mmdebstrap finds Debian's archive keys itself, and a path of this machine
-// would mean nothing in the image.
-func entryFor(uri, suite string) string { return "deb " + uri + " " + suite + " main" }
+// entryFor omits signed-by: mmdebstrap finds Debian's archive keys itself, and a path on the host
+// means nothing in the image.
+func entryFor(uri, suite string) string {
+	// With file:, apt leaves packages where they are, out of reach of dpkg in the chroot.
+	if path, local := strings.CutPrefix(uri, "file:"); local {
+		uri = "copy:" + path
+	}
+	return "deb " + uri + " " + suite + " main"
+}
 
-// aptProxy is this machine's proxy for apt, for the environment of a build, when the environment
-// has none. It does not get into the image: guests have proxies of their own.
+// guestSources translates the entries of hostSources into entries that work in a guest. A source
+// that only the host can use is replaced by a mirror from its mirror list, or else by Debian's.
+func guestSources(host []string) (entries []string) {
+	for _, entry := range host {
+		fields := strings.Fields(entry)
+		uri, suite := fields[1], fields[2]
+		candidates := []string{uri}
+		if list, ok := strings.CutPrefix(uri, "mirror+file:"); ok {
+			candidates = mirrors(list)
+		}
+		if i := slices.IndexFunc(candidates, reachable); i >= 0 {
+			uri = candidates[i]
+		} else if uri = "http://deb.debian.org/debian"; strings.HasSuffix(suite, "-security") {
+			uri += "-security"
+		}
+		if entry = entryFor(uri, suite); !slices.Contains(entries, entry) {
+			entries = append(entries, entry)
+		}
+	}
+	return entries
+}
+
+// mirrors returns the URIs in a list for apt-transport-mirror(1).
+func mirrors(path string) (uris []string) {
+	b, _ := os.ReadFile(path) // an unreadable list has no mirrors
+	for line := range strings.Lines(string(b)) {
+		if fields := strings.Fields(line); len(fields) > 0 && !strings.HasPrefix(fields[0], "#") {
+			uris = append(uris, fields[0])
+		}
+	}
+	return uris
+}
+
+// reachable reports whether a guest's apt can use a URI without extra transports or the host's
+// files and loopback addresses.
+func reachable(uri string) bool {
+	u, err := url.Parse(uri)
+	if err != nil || !slices.Contains([]string{"http", "https", "mirror", "mirror+http", "mirror+https"}, u.Scheme) {
+		return false
+	}
+	if addr, err := netip.ParseAddr(u.Hostname()); err == nil {
+		return !addr.IsLoopback() && !addr.IsUnspecified()
+	}
+	return !strings.HasSuffix("."+strings.ToLower(u.Hostname()), ".localhost")
+}
+
+// sourcesHook returns the mmdebstrap hook that gives the image its guestSources, if they differ
+// from the sources that it is built from.
+func sourcesHook(host []string) []string {
+	guest := guestSources(host)
+	if slices.Equal(guest, host) {
+		return nil
+	}
+	return []string{`--customize-hook=printf '%s\n' ` + quoted(strings.Join(guest, "\n")) + ` > "$1/etc/apt/sources.list"`}
+}
+
+// aptProxy returns the host's apt proxy as a variable for the build, unless the environment has
+// one. It stays out of the image: guests get their own proxy settings.
 func aptProxy(ctx context.Context) []string {
 	if os.Getenv("http_proxy") != "" {
 		return nil

@@ -1,10 +1,15 @@
 package image
 
 import (
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestSourcesOfTheHost(t *testing.T) {
@@ -40,6 +45,32 @@ Components: main
 		"deb http://b/debian bookworm-updates main", "deb http://c/security bookworm-security main"}
 	if d := cmp.Diff(want, deb822); d != "" {
 		t.Errorf("deb822 style (-want +got):\n%s", d)
+	}
+}
+
+func TestGuestGetsSourcesThatItCanUse(t *testing.T) {
+	root := t.TempDir()
+	list, sources := filepath.Join(root, "debian.list"), filepath.Join(root, "etc/apt/sources.list")
+	require.NoError(t, os.WriteFile(list, []byte("# http://old\nfile:/srv/debian\nhttps://near/it's\tpriority:1\n"), 0o600))
+	require.NoError(t, os.MkdirAll(filepath.Dir(sources), 0o700))
+	hook := sourcesHook([]string{
+		entryFor("mirror+file://"+list, "trixie"),
+		entryFor("mirror+file:/nowhere", "trixie-security"),
+		entryFor("file:/srv/debian", "trixie-updates"),
+		entryFor("http://localhost:3142/debian", "trixie-updates"),
+		entryFor("http://[::1]/debian", "trixie-updates"),
+		entryFor("tor+http://onion/debian", "trixie-updates"),
+		entryFor("http://other/debian", "trixie"),
+	})
+	require.NoError(t, exec.Command("sh", "-c", strings.TrimPrefix(hook[0], "--customize-hook="), "hook", root).Run())
+	got, err := os.ReadFile(sources)
+	require.NoError(t, err)
+	if d := cmp.Diff(`deb https://near/it's trixie main
+deb http://deb.debian.org/debian-security trixie-security main
+deb http://deb.debian.org/debian trixie-updates main
+deb http://other/debian trixie main
+`, string(got)); d != "" {
+		t.Errorf("sources.list (-want +got):\n%s", d)
 	}
 }
 
