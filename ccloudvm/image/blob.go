@@ -64,9 +64,19 @@ func (s *Store) have(text string) (Image, bool) {
 	return Image{Digest: d.String(), Disk: path, Format: format, Origin: Downloaded}, true
 }
 
-// adopt verifies a complete download and makes it a blob. It deletes a wrong one, so that the next
-// attempt starts over.
-func (s *Store) adopt(ctx context.Context, partial, want string, opaque bool) (string, error) {
+// usable is have for a source. It ignores a disk that an earlier release stored unconverted.
+func (s *Store) usable(src Source, digest string) (Image, bool) {
+	img, ok := s.have(digest)
+	if ok && !src.Opaque {
+		format, _, err := identify(img.Disk)
+		ok = err == nil && format.native()
+	}
+	return img, ok
+}
+
+// adopt verifies a complete download, converts it if necessary, and stores it under the digest of
+// what was downloaded. It deletes a bad download, so that the next attempt starts over.
+func (s *Store) adopt(ctx context.Context, partial, want string, opaque bool, report Report) (string, error) {
 	d := digest{algorithm: "sha256"}
 	if want != "" {
 		var err error
@@ -86,16 +96,13 @@ func (s *Store) adopt(ctx context.Context, partial, want string, opaque bool) (s
 	got := hex.EncodeToString(h.Sum(nil))
 	if d.hex != "" && got != d.hex {
 		os.Remove(partial)
-		return "", fmt.Errorf("%w: published is %s, received was %s (a proxy may have changed it, or it was replaced meanwhile: try again)",
+		return "", fmt.Errorf("%w: expected %s, received %s (a proxy changed the file, or it was just replaced: try again)",
 			ErrDigest, d.hex, got)
 	}
 	d.hex = got
+	os.Remove(partial + ".tag") // a converted file must never be resumed
 	if !opaque {
-		info, err := Inspect(ctx, partial)
-		if size, _ := f.Seek(0, io.SeekEnd); err == nil && info.Format == "raw" && size%sector != 0 {
-			err = fmt.Errorf("%w, but something else, such as a page of a proxy", ErrNoImage)
-		}
-		if err != nil {
+		if err := convert(ctx, partial, report); err != nil {
 			os.Remove(partial)
 			return "", err
 		}
@@ -103,11 +110,10 @@ func (s *Store) adopt(ctx context.Context, partial, want string, opaque bool) (s
 	if err := os.Chmod(partial, 0o444); err != nil {
 		return "", err
 	}
-	os.Remove(partial + ".tag")
 	return d.String(), os.Rename(partial, s.blob(d))
 }
 
-// sector is what a raw image has a whole number of.
+// sector is the unit of a raw image's size.
 const sector = 512
 
 // sniff tells qcow2 from raw by the magic number at the beginning.

@@ -89,9 +89,13 @@ func Overlay(ctx context.Context, base Image, path string, bytes int64) error {
 	return err
 }
 
-// tool runs qemu-img.
+// tool runs a qemu-img command that moves no data.
 func tool(ctx context.Context, args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, toolLimit)
+	return toolWithin(ctx, toolLimit, args...)
+}
+
+func toolWithin(ctx context.Context, limit time.Duration, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "qemu-img", args...)
 	defer child.Tie(cmd)()

@@ -16,7 +16,7 @@
 //
 // On disk, below [Store.Dir]:
 //
-//	blobs/sha512-HEX         verified downloads, mode 0444
+//	blobs/sha512-HEX         verified downloads, mode 0444; disks are converted to qcow2 or raw
 //	built/DIGEST/            disk.qcow2, kernel, initrd, image.json
 //	index/HEX.json           which blob an URL gave
 //	partial/                 downloads and builds under way

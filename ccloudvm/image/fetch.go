@@ -31,21 +31,21 @@ type Source struct {
 	Digest  string
 	SumsURL string
 
-	// Opaque says that the content is no disk, or one that others have looked at: it is not looked
-	// into. Digest is needed then.
+	// Opaque stores the content as it is, without inspecting or converting it. It requires Digest.
 	Opaque bool
 }
 
 // sumsLimit bounds the wait for a list of digests, so that an unreachable site is noticed soon.
 const sumsLimit = 15 * time.Second
 
-// Fetch returns the image at a source, downloading it when the store does not have it. A disk is
+// Fetch returns the image at a source, downloading it when the store does not have it. A compressed
+// or archived disk is unpacked, VMDK, VDI, VHD and VHDX are converted to qcow2, and the result is
 // checked by [Inspect].
 func (s *Store) Fetch(ctx context.Context, src Source, report Report) (Image, error) {
 	if _, err := parseDigest(src.Digest); src.Digest != "" && err != nil {
 		return Image{}, err
 	}
-	if img, ok := s.have(src.Digest); ok {
+	if img, ok := s.usable(src, src.Digest); ok {
 		return named(img, src), nil
 	}
 	u, err := url.Parse(src.URL)
@@ -75,20 +75,21 @@ func (s *Store) fetch(ctx context.Context, src Source, u *url.URL, report Report
 		}
 	}
 	if want == "" {
-		if img, ok := s.remembered(src.URL); ok {
+		last, _ := s.remembered(src.URL)
+		if img, ok := s.usable(src, last.Digest); ok {
 			return img, nil
 		}
 	}
-	if img, ok := s.have(want); ok {
+	if img, ok := s.usable(src, want); ok {
 		return img, s.remember(src.URL, want)
 	}
 	partial := s.path("partial", key(src.URL))
 	if err := s.transfer(ctx, u, partial, report); err != nil {
 		return Image{}, s.giveBack(partial, err)
 	}
-	digest, err := s.adopt(ctx, partial, want, src.Opaque && want != "")
+	digest, err := s.adopt(ctx, partial, want, src.Opaque && want != "", report)
 	if err != nil {
-		return Image{}, fmt.Errorf("%s: %w", src.URL, err)
+		return Image{}, fmt.Errorf("%s: %w", src.URL, s.giveBack(partial, err))
 	}
 	img, ok := s.have(digest)
 	if !ok {

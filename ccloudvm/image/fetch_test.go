@@ -182,7 +182,7 @@ func TestFetchRefuses(t *testing.T) {
 		text   string
 	}{
 		{"wrong digest", image.Source{URL: web.URL + "/disk.img", Digest: "sha256:" + strings.Repeat("0", 64)}, image.ErrDigest, "try again"},
-		{"a page in its place", image.Source{URL: page.URL + "/disk.img"}, image.ErrNoImage, "a page of a proxy"},
+		{"a page in its place", image.Source{URL: page.URL + "/disk.img"}, image.ErrNoImage, "error page"},
 		{"malformed digest", image.Source{URL: web.URL + "/disk.img", Digest: "md5:00"}, nil, `digest "md5:00"`},
 		{"not as listed", image.Source{URL: web.URL + "/disk.img", SumsURL: web.URL + "/wrong/SHA256SUMS"}, image.ErrDigest, "try again"},
 		{"not listed", image.Source{URL: web.URL + "/absent.img", SumsURL: web.URL + "/SHA512SUMS"}, image.ErrDigest, "does not list"},

@@ -75,8 +75,8 @@ var (
 	// ErrUnsafe says that a disk image names other files and is refused.
 	ErrUnsafe = errors.New("the disk image is not self-contained")
 
-	// ErrNoImage says that a file is no disk image at all.
-	ErrNoImage = errors.New("this is no disk image")
+	// ErrNoImage means that a file is not a disk image, or cannot be converted into one.
+	ErrNoImage = errors.New("not a usable disk image")
 
 	// ErrTools says that a program needed on this machine is missing.
 	ErrTools = errors.New("a program is missing")
