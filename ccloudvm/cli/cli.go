@@ -78,6 +78,7 @@ func (c *command) with(do func(run *cli.Context, m *instance.Manager) error) cli
 		if err != nil {
 			return err
 		}
+		m.Migrate(run.Context)
 		return do(run, m)
 	}
 }

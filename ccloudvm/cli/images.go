@@ -16,26 +16,26 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// keeping is the category of the verbs about room on the disk.
-const keeping = "See what takes room, get images, and remove what nothing needs"
+// keeping is the category of the commands about images and disk space.
+const keeping = "Manage images and disk space"
 
 func (c *command) image() *cli.Command {
 	return &cli.Command{
-		Name: "image", Aliases: []string{"images"}, Usage: "Get, list and remove the images that instances start from", Category: keeping,
+		Name: "image", Aliases: []string{"images"}, Usage: "Manage base images", Category: keeping,
 		UsageText: "  ccloudvm image list\n  ccloudvm image pull debian-12",
 		Subcommands: []*cli.Command{
 			c.listImages(),
-			c.getImage("pull", "Download an image, so that `create` need not", image.DownloadOnly),
-			c.getImage("build", "Make an image on this machine from Debian packages", image.BuildOnly),
+			c.getImage("pull", "Download an image in advance", image.DownloadOnly),
+			c.getImage("build", "Build an image from Debian packages", image.BuildOnly),
 			c.importImage(),
-			c.prune("prune", "Remove the images that no instance needs", false),
+			c.prune("prune", "Remove unused images and layers", false),
 		},
 	}
 }
 
 func (c *command) listImages() *cli.Command {
 	return c.output.For(&cli.Command{
-		Name: "list", Aliases: []string{"ls"}, Usage: "List the images on this machine, and the layers on top of them", UsageText: "  ccloudvm image list",
+		Name: "list", Aliases: []string{"ls"}, Usage: "List images and layers", UsageText: "  ccloudvm image list",
 		Action: c.with(func(_ *cli.Context, m *instance.Manager) error {
 			list, err := c.usage(m, func(u instance.Usage) bool { return u.What == "image" || u.What == "layer" })
 			if err != nil {
@@ -50,7 +50,7 @@ func (c *command) listImages() *cli.Command {
 func (c *command) getImage(name, usage string, policy image.Policy) *cli.Command {
 	example := "ccloudvm image " + name + " debian-12"
 	return &cli.Command{
-		Name: name, ArgsUsage: "IMAGE", Usage: strings.ReplaceAll(usage, "`", ""), UsageText: "  " + example, BashComplete: completeImage,
+		Name: name, ArgsUsage: "IMAGE", Usage: usage, UsageText: "  " + example, BashComplete: completeImage,
 		Action: c.withStore(func(run *cli.Context, store *image.Store) error {
 			request := image.Request{Name: run.Args().First(), Policy: policy}
 			if strings.Contains(request.Name, "://") {
@@ -69,19 +69,23 @@ func completeImage(run *cli.Context) {
 
 func (c *command) importImage() *cli.Command {
 	return &cli.Command{
-		Name: "import", ArgsUsage: "FILE", Usage: "Take a disk image of your own, qcow2 or raw, into the store", UsageText: "  ccloudvm image import disk.qcow2",
-		Description: "It prints what a workload says to start from it.",
+		Name: "import", ArgsUsage: "FILE", Usage: "Import a disk image", UsageText: "  ccloudvm image import disk.qcow2",
+		Description: "FILE is qcow2, raw, VMDK, VDI, VHD or VHDX, or an OVA or tar archive with one disk. It may be\ncompressed with gzip, bzip2, xz or zstd. The command prints the workload keys that select the image.",
 		Action: c.withStore(func(run *cli.Context, store *image.Store) error {
 			path := absolute(run.Args().First())
 			if _, err := os.Stat(path); err != nil {
 				return &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: err.Error(), Cause: err}
 			}
-			return c.fetch(run, store, image.Request{Source: image.Source{URL: "file://" + path}})
+			source := "file://" + strings.NewReplacer("%", "%25", "#", "%23", "?", "%3F").Replace(path)
+			if err := store.Forget(source); err != nil { // the file may have changed since its last import
+				return err
+			}
+			return c.fetch(run, store, image.Request{Source: image.Source{URL: source}})
 		}),
 	}
 }
 
-// fetch gets an image, shows how that goes, and prints how a workload names it.
+// fetch gets an image with progress output, and prints the workload keys that select it.
 func (c *command) fetch(run *cli.Context, store *image.Store, request image.Request) error {
 	show := newProgress(c.streams.Err)
 	show.event(instance.Event{Kind: instance.PhaseBegins, Text: "image", Time: time.Now()})
@@ -99,18 +103,18 @@ func (c *command) fetch(run *cli.Context, store *image.Store, request image.Requ
 }
 
 func (c *command) withStore(do func(run *cli.Context, store *image.Store) error) cli.ActionFunc {
-	return func(run *cli.Context) error {
+	return c.with(func(run *cli.Context, _ *instance.Manager) error {
 		store, err := image.Open("")
 		if err != nil {
 			return err
 		}
 		return do(run, store)
-	}
+	})
 }
 
 func (c *command) du() *cli.Command {
 	return c.output.For(&cli.Command{
-		Name: "du", Aliases: []string{"df"}, Usage: "Show what takes room on the disk", UsageText: "  ccloudvm du", Category: keeping,
+		Name: "du", Aliases: []string{"df"}, Usage: "Show disk usage", UsageText: "  ccloudvm du", Category: keeping,
 		Action: c.with(func(_ *cli.Context, m *instance.Manager) error {
 			list, err := c.usage(m, func(instance.Usage) bool { return true })
 			if err != nil {
@@ -143,30 +147,33 @@ func (c *command) usage(m *instance.Manager, wanted func(instance.Usage) bool) (
 	return list, err
 }
 
-// prune is a verb of its own, and one for images alone.
-func (c *command) prune(name, usage string, all bool) *cli.Command {
-	var dryRun bool
+// prune is `ccloudvm prune` with downloads, and `ccloudvm image prune` without.
+func (c *command) prune(name, usage string, downloads bool) *cli.Command {
+	o := instance.PruneOptions{Downloads: downloads}
 	example := "ccloudvm prune --dry-run"
-	if !all {
+	if !downloads {
 		example = "ccloudvm image prune --dry-run"
 	}
 	return &cli.Command{
 		Name: name, Usage: usage, UsageText: "  " + example, Category: keeping,
-		Description: "Instances stay, whatever state they are in. What is removed is downloaded or made again when it is\nneeded, except images that were imported.",
-		Flags:       []cli.Flag{&cli.BoolFlag{Name: "dry-run", Destination: &dryRun, Usage: "only say what would be removed"}},
+		Description: "Instances and everything they need are kept. What is removed is downloaded or built again when it\nis needed, except imported images.",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "dry-run", Destination: &o.DryRun, Usage: "only list what would be removed"},
+			&cli.BoolFlag{Name: "all", Destination: &o.AllImages, Usage: "also remove the images that bat and singlevm built"},
+		},
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			store, err := image.Open("")
 			if err != nil {
 				return err
 			}
-			removed, err := m.Prune(run.Context, store, all, dryRun)
+			removed, err := m.Prune(run.Context, store, o)
 			var sum uint64
 			for _, u := range removed {
 				sum += uint64(u.Bytes)
 				c.say("%s %s: %s", u.What, u.Name, humanize.IBytes(uint64(u.Bytes)))
 			}
 			verb := "removed"
-			if dryRun {
+			if o.DryRun {
 				verb = "to remove"
 			}
 			c.say("%s %s", humanize.IBytes(sum), verb)

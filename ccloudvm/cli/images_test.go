@@ -55,13 +55,25 @@ func TestImages(t *testing.T) {
 		t.Errorf("du: %q", out)
 	}
 	must("delete", "vm")
+	programs := filepath.Join(dir, ".cache/ccloudvm/images/built/0123")
+	require.NoError(t, os.Mkdir(programs, 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(programs, "image.json"), []byte(`{"name": "programs", "format": "files", "origin": "built"}`), 0o600))
 	must("image", "prune", "--dry-run")
 	if _, err := os.Stat(blob); err != nil {
 		t.Errorf("a dry run: %v", err)
 	}
 	must("image", "prune")
+	if out := must("image", "ls", "-f", "{{.name}}"); out != "programs\n" {
+		t.Errorf("prune must keep only the images of bat: %q", out)
+	}
+	must("prune", "--all")
 	if out := must("image", "ls", "-f", "{{.name}}"); out != "" {
 		t.Errorf("after prune: %q", out)
+	}
+	must("image", "import", disk)
+	require.NoError(t, exec.Command("qemu-img", "resize", "-q", disk, "2M").Run())
+	if out := must("image", "import", disk); strings.Contains(out, digest) {
+		t.Errorf("a file that has changed is not imported again: %s", out)
 	}
 	if code, _, errs := call("image", "import", "nowhere.qcow2"); code != exitNotFound || !strings.Contains(errs, "no such file") {
 		t.Errorf("import of nothing: exit code %d, %s", code, errs)

@@ -47,11 +47,6 @@ func (c *command) restart() *cli.Command {
 			again := func(report instance.Report) (ccloudvm.Instance, error) {
 				return m.Start(run.Context, name, instance.Overrides{}, report)
 			}
-			if i, err := m.Get(run.Context, name); err == nil && i.State == ccloudvm.StateSuspended { // only who is awake shuts down
-				if err := c.watch(&which, name, again); err != nil {
-					return err
-				}
-			}
 			if err := c.shutDown(run.Context, m, name, run.IsSet("timeout"), limit); err != nil {
 				return err
 			}

@@ -187,12 +187,12 @@ func unusedLayersGo(ctx context.Context, t *testing.T, m *instance.Manager) {
 	names, err := m.Names()
 	require.NoError(t, err)
 	for _, name := range names {
-		if removed, err := m.Prune(ctx, store, false, false); err != nil || len(removed) > 0 {
+		if removed, err := m.Prune(ctx, store, instance.PruneOptions{}); err != nil || len(removed) > 0 {
 			t.Errorf("prune while %s needs a layer: %v, %v", name, removed, err)
 		}
 		require.NoError(t, m.Delete(ctx, name))
 	}
-	if removed, err := m.Prune(ctx, store, false, false); err != nil || len(removed) != 1 || removed[0].What != "layer" {
+	if removed, err := m.Prune(ctx, store, instance.PruneOptions{}); err != nil || len(removed) != 1 || removed[0].What != "layer" {
 		t.Errorf("prune when nobody needs the layer: %v, %v", removed, err)
 	}
 	if left, _ := filepath.Glob(m.Layout.Layers().Path("*")); len(left) > 0 {

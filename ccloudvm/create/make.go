@@ -83,7 +83,9 @@ func (c *creation) image(ctx context.Context) error {
 	if err != nil {
 		return ImageError(err)
 	}
-	c.record.Image = base
+	if err := c.draft.UseImage(ctx, base); err != nil {
+		return err
+	}
 	return errors.Join(c.programs(ctx), c.images(ctx))
 }
 
@@ -111,8 +113,9 @@ func (c *creation) images(ctx context.Context) error {
 			c.phases.say(instance.PhaseNote, "%s: not made here: %v", name, err)
 			continue
 		}
-		vm := &c.record.Spec.VM
-		vm.Mounts = workload.MergeMounts(vm.Mounts, []ccloudvm.Mount{{Tag: ccloudvm.ImageTag(name), Path: filepath.Dir(made.Disk), ReadOnly: true}})
+		if err := c.draft.MountImage(ctx, name, made); err != nil {
+			return err
+		}
 	}
 	return nil
 }

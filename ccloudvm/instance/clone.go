@@ -32,7 +32,7 @@ func (m *Manager) still(ctx context.Context, r *Record, verb string) error {
 		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is running: stop it with `ccloudvm stop %[1]s`, then %s it", r.Name, verb)}
 	}
 	if _, suspended := m.Layout.suspension(r.Name); suspended {
-		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is suspended: resume and stop it, then %s it", r.Name, verb)}
+		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is suspended: stop it with `ccloudvm stop %[1]s`, then %s it", r.Name, verb)}
 	}
 	if !r.Complete {
 		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("the creation of %s was not completed: delete it and create it again", r.Name)}
@@ -66,6 +66,9 @@ func (m *Manager) Clone(ctx context.Context, from, name string) (ccloudvm.Instan
 	if err := m.still(ctx, original, "clone"); err != nil {
 		return ccloudvm.Instance{}, err
 	}
+	if err := m.checkDisk(ctx, original); err != nil {
+		return ccloudvm.Instance{}, err
+	}
 	d, err := m.reserve(ctx, cloneRecord(original, name), original.Name, "clone")
 	if err != nil {
 		return ccloudvm.Instance{}, err
@@ -81,7 +84,7 @@ func (m *Manager) Clone(ctx context.Context, from, name string) (ccloudvm.Instan
 func cloneRecord(original *Record, name string) *Record {
 	r := *original
 	r.Name, r.Complete, r.Phases, r.Networks = name, false, nil, nil
-	r.Due = len(r.Spec.PerInstance) > 0
+	r.Due, r.Snapshots = len(r.Spec.PerInstance) > 0, nil
 	r.Spec.VM.HostIP, r.Spec.VM.QEMUPort = "", 0
 	withoutPrograms(&r)
 	r.Spec.VM.Ports = slices.DeleteFunc(slices.Clone(r.Spec.VM.Ports), func(p ccloudvm.Port) bool { return p.HostIP != "" })
@@ -93,7 +96,7 @@ func (d *Draft) copyMachine(ctx context.Context, from string) error {
 	r := d.Record
 	// What lies in the layer or the base image stays there, and snapshots are left out.
 	below, format := d.m.Layout.below(r)
-	if _, err := qemuImg(ctx, "convert", "-f", "qcow2", "-O", "qcow2", "-B", below, "-F", format, "-o", "lazy_refcounts=on", "--",
+	if _, err := qemuImg(ctx, "convert", "-t", "writeback", "-f", "qcow2", "-O", "qcow2", "-B", below, "-F", format, "-o", "lazy_refcounts=on", "--",
 		d.m.Layout.file(from, diskFile), d.m.Layout.file(r.Name, diskFile)); err != nil {
 		return hostError("cannot copy the disk", err)
 	}

@@ -2,10 +2,13 @@ package instance
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/ciaocloud/ciao/internal/child"
@@ -14,15 +17,54 @@ import (
 // diskLimit bounds work on a disk that may copy all of it.
 const diskLimit = time.Hour
 
-// diskNode is what QEMU calls an instance's own disk.
+// diskNode is QEMU's block node name for an instance's own disk.
 const diskNode = "disk0"
 
-// qemuImg works on the disk of an instance whose lock is held.
+// diskInfo is what qemu-img reports about an instance's disk.
+type diskInfo struct {
+	Bytes     int64 `json:"virtual-size"`
+	Snapshots []struct {
+		ID, Name string
+		Seconds  int64 `json:"date-sec"`
+	}
+}
+
+// gib is the disk's size, rounded up.
+func (i diskInfo) gib() int { return int((i.Bytes + 1<<30 - 1) >> 30) }
+
+// diskInfo describes an instance's disk, also while QEMU has it open.
+func (m *Manager) diskInfo(ctx context.Context, name string) (info diskInfo, err error) {
+	out, err := qemuImg(ctx, "info", "-U", "--output=json", "-f", "qcow2", "--", m.Layout.file(name, diskFile))
+	if err != nil {
+		return info, hostError("cannot read the disk of "+name, err)
+	}
+	return info, json.Unmarshal(out, &info)
+}
+
+// changeDisk runs a qemu-img command on the disk of an instance that is not running. Neither ^C nor
+// the end of this process interrupts it: a half-restored snapshot would be a corrupt disk.
+func (m *Manager) changeDisk(ctx context.Context, r *Record, command []string, operands ...string) error {
+	if err := m.checkDisk(ctx, r); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), diskLimit)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "qemu-img", slices.Concat(command, []string{"--", m.Layout.file(r.Name, diskFile)}, operands)...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	_, err := qemuImgOutput(ctx, cmd)
+	return err
+}
+
+// qemuImg runs qemu-img and returns its output.
 func qemuImg(ctx context.Context, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, diskLimit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "qemu-img", args...)
 	defer child.Tie(cmd)()
+	return qemuImgOutput(ctx, cmd)
+}
+
+func qemuImgOutput(ctx context.Context, cmd *exec.Cmd) ([]byte, error) {
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -34,10 +76,10 @@ func qemuImg(ctx context.Context, args ...string) ([]byte, error) {
 	case stderr.Len() > 0:
 		return nil, errors.New(strings.TrimPrefix(strings.TrimSpace(stderr.String()), "qemu-img: "))
 	}
-	return nil, fmt.Errorf("qemu-img %s: %w", args[0], err)
+	return nil, fmt.Errorf("qemu-img %s: %w", cmd.Args[1], err)
 }
 
-// overlay makes an empty disk on top of another one, without a look at that: it may be in use.
+// overlay creates an empty overlay without opening its backing file, which may be in use.
 func overlay(ctx context.Context, below, path string, gib int) error {
 	_, err := qemuImg(ctx, "create", "-q", "-u", "-f", "qcow2", "-F", "qcow2", "-b", below, "-o", "lazy_refcounts=on", "--", path, fmt.Sprintf("%dG", gib))
 	return err

@@ -125,7 +125,7 @@ func (d *Draft) MakeDisk(ctx context.Context) (err error) {
 	if below, _ := d.m.Layout.below(r); r.Layer != "" {
 		err = overlay(ctx, below, d.file(diskFile), r.Spec.VM.DiskGiB)
 	} else {
-		err = image.Overlay(ctx, r.Image, d.file(diskFile), int64(r.Spec.VM.DiskGiB)<<30)
+		err = image.Overlay(ctx, d.m.Layout.image(r), d.file(diskFile), int64(r.Spec.VM.DiskGiB)<<30)
 	}
 	if err != nil {
 		return hostError("cannot make the disk", err)

@@ -8,10 +8,8 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
-	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
-	"github.com/ciaocloud/ciao/templates"
 )
 
 // Removal is what an instance and its host have in common no more.
@@ -26,6 +24,10 @@ func (m *Manager) Edit(ctx context.Context, name string, o Overrides, without Re
 	err = m.onDisk(ctx, name, "edit", func(r *Record, monitor *qemu.Monitor) error {
 		if _, suspended := m.Layout.suspension(name); suspended {
 			return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is suspended, and only the same machine can go on: resume it first"}
+		}
+		// An instance that cannot be migrated can still be edited, except for its disk.
+		if err := m.migrate(ctx, r); err != nil && o.DiskGiB != 0 {
+			return err
 		}
 		before, had := r.Spec.VM, r.Shares
 		before.Ports = slices.Clone(before.Ports)
@@ -46,13 +48,9 @@ func (m *Manager) Edit(ctx context.Context, name string, o Overrides, without Re
 		if err := checkAddress(r.Address, opened); err != nil {
 			return err
 		}
-		if after.DiskGiB > before.DiskGiB {
-			grown, err := m.grow(ctx, r, monitor)
-			if err != nil {
+		if o.DiskGiB != 0 { // also with the current size, to retry a file system that did not grow
+			if err := m.grow(ctx, r, monitor); err != nil {
 				return err
-			}
-			if !grown {
-				later = append(later, "a larger file system")
 			}
 		}
 		if monitor != nil {
@@ -143,29 +141,6 @@ func forward(ctx context.Context, monitor *qemu.Monitor, r *Record, opened, clos
 		return err
 	}
 	return run(monitor.AddForward, monitor.RemoveForward, opened)
-}
-
-// grow gives a disk the size of its record. grown is false where the guest's file system follows
-// only at its next boot.
-func (m *Manager) grow(ctx context.Context, r *Record, monitor *qemu.Monitor) (grown bool, err error) {
-	bytes := int64(r.Spec.VM.DiskGiB) << 30
-	if monitor == nil {
-		_, err := qemuImg(ctx, "resize", "-q", "-f", "qcow2", "--", m.Layout.file(r.Name, diskFile), fmt.Sprint(bytes))
-		return true, err
-	}
-	if err := monitor.Resize(ctx, diskNode, bytes); err != nil {
-		return false, err
-	}
-	script, err := templates.Read("ccloudvm/grow.sh")
-	if err != nil {
-		return false, err
-	}
-	client, err := m.dial(ctx, r, destroyLimit)
-	if err != nil {
-		return false, nil // it boots, and does so by itself
-	}
-	defer client.Close()
-	return client.Run(ctx, guest.Command{Argv: []string{"sudo", "-n", "sh", "-c", script}}) == nil, nil
 }
 
 // plan applies overrides to a record and refuses what cannot work. It saves nothing but the

@@ -18,6 +18,13 @@ const launchLimit = 60 * time.Second
 
 // launch starts the supervisor of an instance and returns when QEMU runs.
 func (m *Manager) launch(ctx context.Context, name string) (Run, error) {
+	r, err := m.load(name)
+	if err == nil {
+		err = m.checkDisk(ctx, r)
+	}
+	if err != nil {
+		return Run{}, err
+	}
 	id := uuid.NewString()
 	gone, err := m.supervise(name, id)
 	if err != nil {

@@ -22,12 +22,12 @@ import (
 // Layers is the store of cached set-ups.
 func (l Layout) Layers() layer.Store { return layer.Store{Dir: filepath.Join(l.State, "layers")} }
 
-// below is what the disk of an instance lies on.
+// below returns the backing file of an instance's disk.
 func (l Layout) below(r *Record) (path, format string) {
 	if r.Layer != "" {
 		return l.Layers().Path(r.Layer, layer.DiskFile), "qcow2"
 	}
-	return r.Image.Disk, r.Image.Format
+	return l.image(r).Disk, r.Image.Format
 }
 
 // layerUsers are the instances that need each layer, directly or below another one.

@@ -9,6 +9,7 @@ import (
 //
 //	id_ed25519, id_ed25519.pub   the key that opens every instance of the user
 //	lock                         held while a name and an address are chosen
+//	bases/                       the images that instances depend on (package base)
 //	layers/                      what workloads left for their next instances (layer)
 //	instances/NAME.lock          held by the command that works on NAME; holds its pid and verb
 //	instances/NAME/              mode 0700
@@ -28,7 +29,7 @@ import (
 //	    qemu.*                   package qemu's notes about the process
 //
 // Sockets have short paths of their own (qemu.SocketDir), and those of networks lie beside them
-// (networkDir). Images lie in the cache (package image), as does the accelerator's probe.
+// (networkDir). Layout.Cache holds nothing that an existing instance needs.
 const (
 	keyFile            = "id_ed25519"
 	allocationLock     = "lock"

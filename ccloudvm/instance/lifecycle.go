@@ -41,6 +41,9 @@ func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Re
 	} else if running {
 		return m.resume(ctx, r)
 	}
+	if err := m.migrate(ctx, r); err != nil {
+		return ccloudvm.Instance{}, err
+	}
 	phase := "boot"
 	if _, suspended := m.Layout.suspension(name); suspended {
 		if phase = "resume"; o.any() {
@@ -109,6 +112,10 @@ func (m *Manager) resume(ctx context.Context, r *Record) (ccloudvm.Instance, err
 	supervised := held(m.Layout.file(r.Name, supervisorLockFile))
 	switch {
 	case err == nil && (status == qemu.Paused || status == qemu.IOError):
+		// Memory from an interrupted suspend no longer matches the disk once the guest runs.
+		if err := m.Layout.forget(r.Name); err != nil {
+			return ccloudvm.Instance{}, hostError("cannot remove the saved memory", err)
+		}
 		if err := m.proceed(ctx, r.Name); err != nil {
 			return ccloudvm.Instance{}, err
 		}
@@ -179,9 +186,25 @@ func (m *Manager) change(ctx context.Context, r *Record, o Overrides) error {
 }
 
 // Stop presses the guest's power button, and ends it by force after limit. It returns which of the
-// two worked.
+// two worked. A suspended guest is resumed first, so that it shuts down cleanly.
 func (m *Manager) Stop(ctx context.Context, name string, limit time.Duration) (qemu.How, error) {
-	return m.end(ctx, name, "stop", qemu.Limits{Powerdown: limit, Quit: quitLimit})
+	held, r, err := m.take(ctx, name, "stop")
+	if err != nil {
+		return "", err
+	}
+	defer held.release()
+	_ = m.migrate(ctx, r) // QEMU may hold the last copy of the image; start reports a failure
+	defer m.finishMigration(ctx, r)
+	if _, suspended := m.Layout.suspension(name); suspended {
+		// An interrupted suspend leaves a paused QEMU behind.
+		if _, err := m.halt(ctx, name, qemu.Limits{Quit: quitLimit}); err != nil {
+			return "", err
+		}
+		if _, err := m.launch(ctx, name); err != nil {
+			return "", err
+		}
+	}
+	return m.halt(ctx, name, qemu.Limits{Powerdown: limit, Quit: quitLimit})
 }
 
 // StopLimit returns how long an instance's guest may take to shut down.
@@ -190,26 +213,18 @@ func (m *Manager) StopLimit(name string) time.Duration {
 	return stretch(run.Accelerator, stopLimit)
 }
 
-// Quit ends QEMU at once, as if the power were cut. A suspended guest loses its memory.
+// Quit ends QEMU at once, as if the power were cut. A suspended guest loses its saved memory.
 func (m *Manager) Quit(ctx context.Context, name string) (qemu.How, error) {
-	how, err := m.end(ctx, name, "quit", qemu.Limits{Quit: quitLimit})
-	if _, suspended := m.Layout.suspension(name); err != nil || !suspended {
-		return how, err
-	}
-	return "what it had in memory is gone", m.Layout.forget(name)
-}
-
-func (m *Manager) end(ctx context.Context, name, verb string, limits qemu.Limits) (qemu.How, error) {
-	held, err := m.hold(ctx, name, verb)
+	held, _, err := m.take(ctx, name, "quit")
 	if err != nil {
 		return "", err
 	}
 	defer held.release()
-	if _, err := m.load(name); err != nil {
-		held.releaseAndRemove()
-		return "", err
+	how, err := m.halt(ctx, name, qemu.Limits{Quit: quitLimit})
+	if _, suspended := m.Layout.suspension(name); err != nil || !suspended {
+		return how, err
 	}
-	return m.halt(ctx, name, limits)
+	return "its saved memory was discarded", m.Layout.forget(name)
 }
 
 // halt ends the machine and waits until its supervisor has noted that.
@@ -248,6 +263,9 @@ func (m *Manager) Delete(ctx context.Context, name string) error {
 	if err := m.destroy(ctx, name, held); err != nil {
 		held.release()
 		return err
+	}
+	if err := m.sweepBases(ctx); err != nil {
+		m.Log.Debug("unused base images were not removed", "err", err)
 	}
 	return nil
 }

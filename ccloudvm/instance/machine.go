@@ -17,7 +17,7 @@ func machine(r *Record, l Layout, accelerator qemu.Accelerator, sockets string) 
 	vm := r.Spec.VM
 	m := qemu.Machine{
 		Name: r.Name, UUID: r.UUID, Accelerator: accelerator, VCPUs: vm.CPUs, MemoryMiB: vm.MemMiB,
-		Boot:     qemu.Boot{Kernel: r.Image.Kernel, Initrd: r.Image.Initrd, Append: r.Image.Append},
+		Boot:     qemu.Boot{Kernel: l.image(r).Kernel, Initrd: l.image(r).Initrd, Append: r.Image.Append},
 		Disks:    []qemu.Disk{{Path: l.file(r.Name, diskFile), Format: "qcow2"}},
 		Seed:     l.file(r.Name, seedFile),
 		Channels: []qemu.Channel{{Name: guest.ProgressPort, Socket: filepath.Join(sockets, progressSocket)}},

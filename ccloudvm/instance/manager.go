@@ -34,6 +34,7 @@ type Images interface {
 	Ensure(ctx context.Context, r image.Request, report image.Report) (image.Image, error)
 	Fetch(ctx context.Context, src image.Source, report image.Report) (image.Image, error)
 	Tiny(ctx context.Context, report image.Report) (image.Image, error)
+	List() ([]image.Stored, error)
 }
 
 // EventKind is the kind of an Event.

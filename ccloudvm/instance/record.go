@@ -17,18 +17,17 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 )
 
-// recordVersion is the format of Record. 1: the first one; 2: with a layer, without which a program
-// that does not know it would take half of the disk for all of it.
-const recordVersion = 2
+// recordVersion is the format of Record. Version 2 added Layer and version 3 added Base. A program
+// that does not know them would delete or replace the disk's backing files.
+const recordVersion = 3
 
-// Record is what was asked for and decided when an instance was made; start may change the
-// machine's sizes.
+// Record is the stored configuration of an instance.
 type Record struct {
 	Version  int           `json:"version"`
 	Name     string        `json:"name"`
 	Workload string        `json:"workload"` // what create was asked for
 	Spec     ccloudvm.Spec `json:"spec"`
-	Image    image.Image   `json:"image"`
+	Image    image.Image   `json:"image"` // where it was in the cache: see Base
 	UUID     string        `json:"uuid"`
 	Address  netip.Addr    `json:"address"`
 	User     string        `json:"user"` // the login in the guest
@@ -43,10 +42,14 @@ type Record struct {
 	SharePorts int `json:"share_ports,omitempty"`
 	// its address in each network that it is in, or was
 	Networks map[string]netip.Addr `json:"networks,omitempty"`
-	// the layer that its disk lies on; empty: it lies on the image
+	// the ID of its image in the base store; empty until an older instance is migrated
+	Base string `json:"base,omitempty"`
+	// the layer that backs its disk; empty if the base does
 	Layer string `json:"layer,omitempty"`
 	// it has not run yet what each instance runs for itself (ccloudvm.Spec.PerInstance)
 	Due bool `json:"due,omitempty"`
+	// by snapshot name, what is restored along with the disk
+	Snapshots map[string]snapshotSettings `json:"snapshots,omitempty"`
 	// of the host's resolver, when the instance was made
 	SearchDomains []string `json:"search_domains,omitempty"`
 	// auto, kvm or tcg, as asked for
@@ -108,7 +111,7 @@ func (l Layout) asStarted(r *Record) *Record {
 func (r *Record) with(vm ccloudvm.VM, shares []ccloudvm.Share) *Record {
 	other := *r
 	vm.Ports = r.Spec.VM.Ports
-	other.Spec.VM, other.Shares = vm, shares
+	other.Spec.VM, other.Shares = vm, r.withImagePaths(shares)
 	return &other
 }
 
@@ -151,9 +154,13 @@ func (m *Manager) load(name string) (*Record, error) {
 }
 
 func (m *Manager) save(r *Record) error {
-	r.Version = 1
-	if r.Layer != "" {
+	switch {
+	case r.Base != "":
 		r.Version = recordVersion
+	case r.Layer != "":
+		r.Version = 2
+	default:
+		r.Version = 1
 	}
 	if err := writeJSON(m.Layout.file(r.Name, recordFile), r); err != nil {
 		return hostError("the record of "+r.Name+" cannot be written", err)

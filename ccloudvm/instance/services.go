@@ -23,7 +23,9 @@ type service struct {
 
 // services lists what runs on the connection.
 func (s *supervisor) services() []service {
-	return []service{}
+	return []service{
+		{"trim", s.trim},
+	}
 }
 
 const (

@@ -2,7 +2,6 @@ package instance
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,30 +14,27 @@ import (
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
-// Snapshot is what an instance's disk held at a time. It lies in the disk's own file and takes the
-// space of what changes afterwards.
+// Snapshot is an internal qcow2 snapshot of an instance's disk.
 type Snapshot struct {
 	Name    string    `json:"name"`
 	Created time.Time `json:"created"`
 }
 
-// Snapshots are those of an instance, the oldest first.
+// snapshotSettings are the parts of a record that are restored with a snapshot. Ports, mounts,
+// drives and networks are not among them: they refer to the host as it is now.
+type snapshotSettings struct {
+	CPUs   int  `json:"cpus"`
+	MemMiB int  `json:"mem_mib"`
+	Due    bool `json:"due,omitempty"`
+}
+
+// Snapshots lists the snapshots of an instance, oldest first.
 func (m *Manager) Snapshots(ctx context.Context, name string) ([]Snapshot, error) {
 	if _, err := m.load(name); err != nil {
 		return nil, err
 	}
-	// -U: while QEMU has the disk, too
-	out, err := qemuImg(ctx, "info", "-U", "--output=json", "-f", "qcow2", "--", m.Layout.file(name, diskFile))
+	info, err := m.diskInfo(ctx, name)
 	if err != nil {
-		return nil, hostError("cannot read the disk of "+name, err)
-	}
-	var info struct {
-		Snapshots []struct {
-			Name    string
-			Seconds int64 `json:"date-sec"`
-		}
-	}
-	if err := json.Unmarshal(out, &info); err != nil {
 		return nil, err
 	}
 	list := []Snapshot{}
@@ -48,8 +44,8 @@ func (m *Manager) Snapshots(ctx context.Context, name string) ([]Snapshot, error
 	return list, nil
 }
 
-// TakeSnapshot keeps what the disk holds now, under a name, or one that is made up. The instance
-// may run: then what its programs have not written yet is missing, as after a power failure.
+// TakeSnapshot creates a snapshot and returns its name, which is generated if snapshot is empty. A
+// snapshot of a running instance is crash-consistent.
 func (m *Manager) TakeSnapshot(ctx context.Context, name, snapshot string) (string, error) {
 	err := m.onDisk(ctx, name, "snapshot create", func(r *Record, monitor *qemu.Monitor) error {
 		list, err := m.Snapshots(ctx, name)
@@ -65,14 +61,21 @@ func (m *Manager) TakeSnapshot(ctx context.Context, name, snapshot string) (stri
 			}
 		}
 		if taken(snapshot) {
-			return &ccloudvm.Error{Class: ccloudvm.ErrExists, Text: fmt.Sprintf("%s has a snapshot %s already", name, snapshot)}
+			return &ccloudvm.Error{Class: ccloudvm.ErrExists, Text: fmt.Sprintf("%s already has a snapshot named %s", name, snapshot)}
 		}
 		if err := CheckName(snapshot); err != nil {
-			return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("%q cannot be a snapshot's name: use up to 63 letters, digits and dashes", snapshot)}
+			return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("invalid snapshot name %q: use up to 63 letters, digits and dashes", snapshot)}
+		}
+		// Saved first: settings without a snapshot do no harm.
+		if r.Snapshots == nil {
+			r.Snapshots = map[string]snapshotSettings{}
+		}
+		r.Snapshots[snapshot] = snapshotSettings{CPUs: r.Spec.VM.CPUs, MemMiB: r.Spec.VM.MemMiB, Due: r.Due}
+		if err := m.save(r); err != nil {
+			return err
 		}
 		if monitor == nil {
-			_, err := qemuImg(ctx, "snapshot", "-c", snapshot, m.Layout.file(name, diskFile))
-			return err
+			return m.changeDisk(ctx, r, []string{"snapshot", "-c", snapshot})
 		}
 		if err := m.flush(ctx, r); err != nil {
 			return err
@@ -82,68 +85,90 @@ func (m *Manager) TakeSnapshot(ctx context.Context, name, snapshot string) (stri
 	return snapshot, err
 }
 
-// flush has the guest write down what it keeps in memory for its disk.
+// flush makes the guest write its page cache to the disk.
 func (m *Manager) flush(ctx context.Context, r *Record) error {
 	client, err := m.dial(ctx, r, destroyLimit)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, stateLimit(r.Spec.VM.MemMiB))
+	defer cancel()
 	return client.Run(ctx, guest.Command{Argv: []string{"sync"}})
 }
 
-// RestoreSnapshot gives the disk of a stopped instance what it held then. What it holds now is
-// lost.
+// RestoreSnapshot returns a stopped instance to a snapshot: the disk's content and size, the CPUs
+// and the memory size. The disk's current content is lost.
 func (m *Manager) RestoreSnapshot(ctx context.Context, name, snapshot string) error {
-	return m.onDisk(ctx, name, "snapshot restore", func(_ *Record, monitor *qemu.Monitor) error {
-		if _, suspended := m.Layout.suspension(name); suspended {
-			return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is suspended, and its memory belongs to the disk as it is: `ccloudvm quit %[1]s` drops the memory", name)}
-		}
-		if monitor != nil {
-			return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s runs on the disk as it is: stop it with `ccloudvm stop %[1]s`, then restore the snapshot", name)}
-		}
-		if err := m.hasSnapshot(ctx, name, snapshot); err != nil {
+	return m.onDisk(ctx, name, "snapshot restore", func(r *Record, monitor *qemu.Monitor) error {
+		id, err := m.snapshotID(ctx, name, snapshot)
+		if err != nil {
 			return err
 		}
-		_, err := qemuImg(ctx, "snapshot", "-a", snapshot, m.Layout.file(name, diskFile))
-		return err
+		if _, suspended := m.Layout.suspension(name); suspended || monitor != nil {
+			state := ccloudvm.StateRunning
+			if suspended {
+				state = ccloudvm.StateSuspended
+			}
+			return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is %s: stop it with `ccloudvm stop %[1]s`, then restore the snapshot", name, state)}
+		}
+		// -a looks for an ID first and then for a name, and a name may be another snapshot's ID.
+		if err := m.changeDisk(ctx, r, []string{"snapshot", "-a", id}); err != nil {
+			return err
+		}
+		info, err := m.diskInfo(context.WithoutCancel(ctx), name)
+		if err != nil {
+			return err
+		}
+		r.Spec.VM.DiskGiB = info.gib()
+		if then, ok := r.Snapshots[snapshot]; ok { // earlier releases saved none
+			r.Spec.VM.CPUs, r.Spec.VM.MemMiB, r.Due = then.CPUs, then.MemMiB, then.Due
+		}
+		return m.save(r)
 	})
 }
 
-// DeleteSnapshot removes a snapshot. The disk stays as it is.
+// DeleteSnapshot deletes a snapshot without changing the disk's current content.
 func (m *Manager) DeleteSnapshot(ctx context.Context, name, snapshot string) error {
-	return m.onDisk(ctx, name, "snapshot delete", func(_ *Record, monitor *qemu.Monitor) error {
-		if err := m.hasSnapshot(ctx, name, snapshot); err != nil {
+	return m.onDisk(ctx, name, "snapshot delete", func(r *Record, monitor *qemu.Monitor) error {
+		_, err := m.snapshotID(ctx, name, snapshot)
+		if err != nil {
 			return err
 		}
 		if monitor != nil {
-			return monitor.DropSnapshot(ctx, diskNode, snapshot)
+			err = monitor.DropSnapshot(ctx, diskNode, snapshot)
+		} else { // unlike -a, -d takes only names
+			err = m.changeDisk(ctx, r, []string{"snapshot", "-d", snapshot})
 		}
-		_, err := qemuImg(ctx, "snapshot", "-d", snapshot, m.Layout.file(name, diskFile))
-		return err
+		if err != nil {
+			return err
+		}
+		delete(r.Snapshots, snapshot)
+		return m.save(r)
 	})
 }
 
-func (m *Manager) hasSnapshot(ctx context.Context, name, snapshot string) error {
-	list, err := m.Snapshots(ctx, name)
+// snapshotID returns QEMU's ID of the named snapshot.
+func (m *Manager) snapshotID(ctx context.Context, name, snapshot string) (string, error) {
+	info, err := m.diskInfo(ctx, name)
 	if err != nil {
-		return err
+		return "", err
 	}
 	var names []string
-	for _, s := range list {
+	for _, s := range info.Snapshots {
+		if s.Name == snapshot {
+			return s.ID, nil
+		}
 		names = append(names, s.Name)
-	}
-	if slices.Contains(names, snapshot) {
-		return nil
 	}
 	text := fmt.Sprintf("%s has no snapshot %q", name, snapshot)
 	if near := yamlfile.Nearest(snapshot, names); len(near) > 0 {
 		text += ": did you mean " + near[0] + "?"
 	}
-	return &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: text}
+	return "", &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: text}
 }
 
-// onDisk works on the disk of an instance: by its QEMU's monitor, or by itself where there is none.
+// onDisk calls work with the instance locked. monitor is nil if the instance is not running.
 func (m *Manager) onDisk(ctx context.Context, name, verb string, work func(r *Record, monitor *qemu.Monitor) error) error {
 	held, r, err := m.take(ctx, name, verb)
 	if err != nil {
@@ -157,14 +182,14 @@ func (m *Manager) onDisk(ctx context.Context, name, verb string, work func(r *Re
 	var monitor *qemu.Monitor
 	if running {
 		if monitor, err = qemu.Dial(ctx, m.socket(name, commandSocket)); err != nil {
-			return hostError("QEMU does not answer", err)
+			return hostError("QEMU is not responding", err)
 		}
 		defer monitor.Close()
 	}
 	err = work(r, monitor)
 	var known *ccloudvm.Error
 	if err != nil && !errors.As(err, &known) && !errors.Is(err, ccloudvm.ErrInvalid) && ctx.Err() == nil {
-		return hostError("the disk of "+name, err)
+		return hostError("cannot change "+name, err)
 	}
 	return err
 }

@@ -43,6 +43,9 @@ func (l Layout) forget(name string) error {
 // stateLimit is how long a guest's memory may take to get to the disk, or back: 20 MiB/s.
 func stateLimit(mib int) time.Duration { return time.Minute + time.Duration(mib)*50*time.Millisecond }
 
+// flushLimit bounds the sync before a guest is suspended.
+const flushLimit = 10 * time.Second
+
 // Suspend writes a running guest's memory to the disk and ends its QEMU. Start goes on from there.
 func (m *Manager) Suspend(ctx context.Context, name string) error {
 	held, r, err := m.take(ctx, name, "suspend")
@@ -63,6 +66,13 @@ func (m *Manager) Suspend(ctx context.Context, name string) error {
 	}
 	if err := m.unshare(ctx, r); err != nil {
 		return err
+	}
+	if status == qemu.Running {
+		// For snapshots of the suspended instance, and in case its memory is discarded. The memory
+		// holds the same data, so a guest that does not answer is suspended all the same.
+		limited, cancel := context.WithTimeout(ctx, flushLimit)
+		_ = m.flush(limited, r)
+		cancel()
 	}
 	if err := m.saveMemory(ctx, started); err != nil {
 		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), destroyLimit)

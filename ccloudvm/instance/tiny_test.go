@@ -117,9 +117,13 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 		}
 	}
 
-	later, err := m.Edit(ctx, "vm", Overrides{CPUs: 2, DiskGiB: 2, Ports: []ccloudvm.Port{{Host: 18080, Guest: 80}}}, Removal{})
+	// The tiny guest has no findmnt.
+	if _, err := m.Edit(ctx, "vm", Overrides{DiskGiB: 2}, Removal{}); !errors.Is(err, ccloudvm.ErrGuest) || !strings.Contains(err.Error(), "findmnt") {
+		t.Errorf("a file system that cannot grow: %v", err)
+	}
+	later, err := m.Edit(ctx, "vm", Overrides{CPUs: 2, Ports: []ccloudvm.Port{{Host: 18080, Guest: 80}}}, Removal{})
 	must(err)
-	if !slices.Equal(later, []string{"a larger file system", "CPUs"}) { // the tiny guest has no findmnt
+	if !slices.Equal(later, []string{"CPUs"}) {
 		t.Errorf("an edit while it runs leaves %q for later", later)
 	}
 	if got := inside(t, m, "vm", "cat /sys/block/vda/size"); got != "4194304" {
@@ -144,6 +148,9 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 	inside(t, m, "vm", "echo before > /root/file")
 	first, err := m.TakeSnapshot(ctx, "vm", "")
 	must(err)
+	_, err = m.TakeSnapshot(ctx, "vm", "1") // QEMU's ID of the first
+	must(err)
+	must(m.DeleteSnapshot(ctx, "vm", "1"))
 	if err := m.RestoreSnapshot(ctx, "vm", first); !errors.Is(err, ccloudvm.ErrState) {
 		t.Errorf("restore while it runs: %v", err)
 	}
@@ -186,6 +193,12 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 	if got := inside(t, m, "vm", "cat /root/file; grep -c processor /proc/cpuinfo"); got != "before\n2" {
 		t.Errorf("after the snapshot was restored: %q", got)
 	}
+
+	must(m.Suspend(ctx, "vm"))
+	if how, err := m.Stop(ctx, "vm", 5*time.Minute); err != nil || how != qemu.PowerOff {
+		t.Errorf("stop of a suspended guest: %s, %v", how, err)
+	}
+	state(ccloudvm.StateStopped)
 }
 
 // inside runs a shell script in the guest and returns what it prints.

@@ -45,6 +45,9 @@ func (e EmptyDisks) Tiny(ctx context.Context, r image.Report) (image.Image, erro
 	return e.Ensure(ctx, image.Request{}, r)
 }
 
+// List returns no images.
+func (EmptyDisks) List() ([]image.Stored, error) { return nil, nil }
+
 // Self returns a command that runs the test binary with a variable set.
 func Self(variable, value string) *exec.Cmd {
 	cmd := exec.Command(os.Args[0])

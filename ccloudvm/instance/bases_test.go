@@ -1,0 +1,152 @@
+package instance
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/image"
+	"github.com/ciaocloud/ciao/ccloudvm/layer"
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+// shell runs a script with arguments.
+func shell(t *testing.T, script string, args ...string) {
+	t.Helper()
+	if out, err := exec.Command("sh", append([]string{"-ec", script, "sh"}, args...)...).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", script, err, out)
+	}
+}
+
+// legacy is an instance as 2aa68c5 left it: its disk is backed by a layer, and that by a built
+// image in the cache.
+type legacy struct {
+	*Manager
+	t     *testing.T
+	store *image.Store
+	image image.Image
+}
+
+func newLegacy(t *testing.T, cache string) legacy {
+	l := legacy{Manager: stoppedInstance(t), t: t}
+	l.store = &image.Store{Dir: filepath.Join(cache, "images")}
+	l.Images = l.store
+	l.image = image.Image{Name: "debian-12", Digest: "recipe:1a2a", Format: "qcow2", Append: "quiet", Origin: image.Built}.In(filepath.Join(l.store.Dir, "built/1a2a"))
+	l.build("first")
+	r, err := l.load("web")
+	require.NoError(t, err)
+	r.Image, r.Layer, r.Spec.VM.Drives = l.image, "set-up", nil
+	require.NoError(t, l.save(r))
+	// The guest has written the superblock, which copies it into the layer.
+	shell(t, `mkdir -p "${2%/*}"; qemu-img create -q -f qcow2 -F qcow2 -b "$1" "$2"; qemu-io -c 'write 0 512' "$2"
+		qemu-img create -q -f qcow2 -F qcow2 -b "$2" "$3"; qemu-img convert "$3" "$4"`,
+		l.image.Disk, l.Layout.Layers().Path(r.Layer, layer.DiskFile), l.Layout.file("web", diskFile), filepath.Join(l.Layout.State, "content"))
+	return l
+}
+
+// build puts an image into the cache. The seed stands for the randomness of mke2fs.
+func (l legacy) build(seed string) {
+	_, err := image.Open(l.store.Dir)
+	require.NoError(l.t, err)
+	shell(l.t, `rm -rf "$1"; mkdir "$1"; cd "$1"; yes "$2" | head -c 1M > raw; echo "$2" | tee kernel > initrd
+		printf '\123\357' | dd of=raw bs=1 seek=1080 conv=notrunc; qemu-img convert -O qcow2 raw disk.qcow2; rm raw
+		echo '{"name": "debian-bookworm", "format": "qcow2", "append": "quiet", "origin": "built"}' > image.json`, filepath.Dir(l.image.Disk), seed)
+}
+
+func (l legacy) clearCache() { require.NoError(l.t, os.RemoveAll(l.store.Dir)) }
+
+func (l legacy) base() image.Image {
+	r, err := l.load("web")
+	require.NoError(l.t, err)
+	return l.Layout.image(r)
+}
+
+// intact checks that a clone, which reads the whole chain, has the original content.
+func (l legacy) intact() {
+	l.t.Helper()
+	made, err := l.Clone(l.t.Context(), "web", "")
+	require.NoError(l.t, err)
+	shell(l.t, `qemu-img compare "$1" "$2"`, l.Layout.file(made.Name, diskFile), filepath.Join(l.Layout.State, "content"))
+}
+
+func (l legacy) refuses(text string) {
+	l.t.Helper()
+	_, err := l.TakeSnapshot(l.t.Context(), "web", "")
+	_, launching := l.launch(l.t.Context(), "web")
+	for _, err := range []error{err, launching} {
+		if !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), text) {
+			l.t.Errorf("got %v, want %q", err, text)
+		}
+	}
+}
+
+func TestMigratedInstanceOutlivesTheCache(t *testing.T) {
+	t.Parallel()
+	other, err := os.MkdirTemp("/dev/shm", "ccloudvm-")
+	require.NoError(t, err)
+	t.Cleanup(func() { os.RemoveAll(other) })
+	// A hard link shares the row of the cached image, and a copy has its own.
+	for cache, rows := range map[string]int{t.TempDir(): 1, other: 2} {
+		l := newLegacy(t, cache)
+		l.Migrate(t.Context())
+		if list, err := l.imageUsage(l.store, []string{"web"}); err != nil || len(list) != rows || len(list[0].UsedBy) != 1 {
+			t.Errorf("usage with the cache in %s: %+v, %v", cache, list, err)
+		}
+		l.clearCache()
+		l.build("second")
+		if removed, err := l.Prune(t.Context(), l.store, PruneOptions{}); err != nil || len(removed) != 1 || removed[0].base != "" {
+			t.Errorf("prune must remove only the rebuilt image: %+v, %v", removed, err)
+		}
+		l.intact()
+		require.NoError(t, errors.Join(l.Delete(t.Context(), "web"), l.Delete(t.Context(), "web-2")))
+		if left := l.Layout.bases().List(); len(left) > 0 {
+			t.Errorf("nothing can use %+v", left)
+		}
+	}
+}
+
+func TestMigrationRefusesAnotherImage(t *testing.T) {
+	t.Parallel()
+	l := newLegacy(t, t.TempDir())
+	l.clearCache()
+	l.refuses("is missing: restore")
+	l.build("second")
+	l.refuses("was replaced by a different image")
+	l.build("first")
+	l.intact()
+}
+
+func TestMigrationRescuesTheImageFromQEMU(t *testing.T) {
+	t.Parallel()
+	l := newLegacy(t, t.TempDir())
+	vm := qemu.Machine{Name: "web", VCPUs: 1, MemoryMiB: 64, Incoming: true, Disks: []qemu.Disk{{Path: l.Layout.file("web", diskFile)}}}
+	vm.Monitors = []string{l.socket("web", commandSocket)}
+	p, err := qemu.Start(t.Context(), qemu.Launch{Machine: vm, Dir: l.Layout.Dir("web")})
+	require.NoError(t, err)
+	t.Cleanup(func() { p.Kill(); l.removeSockets("web") })
+	l.clearCache()
+	l.Migrate(t.Context())
+	_, err = l.Quit(t.Context(), "web")
+	require.NoError(t, err)
+	l.refuses("run `ccloudvm image build debian-12`")
+	l.build("second") // supplies the kernel, and nothing else
+	l.intact()
+}
+
+func TestBaseIsVerified(t *testing.T) {
+	t.Parallel()
+	l := newLegacy(t, t.TempDir())
+	l.Migrate(t.Context())
+	require.NoError(t, os.Remove(l.base().Disk))
+	l.intact() // repaired from the cache
+	l.build("second")
+	shell(t, `touch "$1"`, l.base().Disk)
+	l.intact()
+	shell(t, `cp "$1" "$2"`, l.image.Disk, l.base().Disk)
+	l.refuses("has changed")
+}
