@@ -147,6 +147,7 @@ func limitsTable(c constants) string {
 	row("the embedded store", size("store.DefaultQuotaBytes"), "an external etcd")
 	row("one record in the store", size("store.MaxRowBytes"))
 	row("events", humanize.Comma(events.Total.Rows)+", "+bytesText(events.Total.Bytes))
+	row("valid certificates of users and operators", count("controller.MaxCertificates"))
 	row("traces", count("controller.keptTraces"))
 	return table.String()
 }

@@ -98,15 +98,20 @@ func unpackPrometheus(t *testing.T) {
 	require.NoError(t, os.Rename(unfinished, target))
 }
 
-// monitoringFiles copies the example with other addresses, and adds the operator's certificate.
+// monitoringFiles copies the example with other addresses, and adds an operator's login file.
 func (m *machine) monitoringFiles(changes map[string]string) (directory string) {
 	m.Helper()
 	directory = m.TempDir()
 	l := layout{DefaultDirectory}
+	login := exec.Command(filepath.Join(m.programs, "ciao"), "create", "certificate", "prometheus", "--operator",
+		"--controller", hostAddress, "--cert", l.user(operatorName), "--ca-cert", l.userCA())
+	login.Dir = directory
+	if out, err := login.CombinedOutput(); err != nil {
+		m.Fatalf("%v: %s", err, out)
+	}
 	for name, source := range map[string]string{
 		"prometheus.yml": "../examples/monitoring/prometheus.yml", "rules.yml": "../examples/monitoring/rules.yml",
 		"dashboard.json": "../examples/monitoring/dashboard.json", "alerts.yml": "testdata/alerts.yml",
-		"ca.pem": l.userCA(), "prometheus.pem": l.user(operatorName),
 	} {
 		text, err := os.ReadFile(source)
 		require.NoError(m, err)

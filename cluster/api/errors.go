@@ -78,7 +78,7 @@ func ProblemOf(err error) *Problem {
 		}
 	}
 	return &Problem{Title: http.StatusText(http.StatusInternalServerError), Status: http.StatusInternalServerError, Code: "internal",
-		Detail: "the controller failed to answer; its log says why (`singlevm logs controller`, or the journal)"}
+		Detail: "internal error in the controller; an operator can find the cause in the controller's log"}
 }
 
 func (c class) problem(err error) *Problem {

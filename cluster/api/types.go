@@ -441,24 +441,6 @@ type SharedCeph struct {
 	Keyring       string `json:"keyring"`
 }
 
-// CreateCertificate asks for the certificate of a user. The key stays with the caller.
-type CreateCertificate struct {
-	Name     string           `json:"name" minLength:"1" maxLength:"64" doc:"a label, for people"`
-	Tenants  []string         `json:"tenants,omitempty" maxItems:"64" doc:"ids or names of those for which the user may act"`
-	Operator bool             `json:"operator,omitempty" doc:"the user may act for all tenants, and there are none above"`
-	Request  string           `json:"request" minLength:"1" maxLength:"8192" doc:"certificate signing request (PKCS #10) in PEM; only its key counts"`
-	ValidFor cluster.Duration `json:"valid_for,omitempty" doc:"a duration such as 720h; a year by default"`
-}
-
-// Certificate is one that was just issued to a user.
-type Certificate struct {
-	Name        string    `json:"name"`
-	Tenants     []string  `json:"tenants" nullable:"false" doc:"ids, or admin for an operator"`
-	Serial      string    `json:"serial" doc:"by which it is revoked, hexadecimal"`
-	Expires     time.Time `json:"expires"`
-	Certificate string    `json:"certificate" doc:"PEM"`
-}
-
 // CNCI is the network service of one subnet.
 type CNCI struct {
 	ID       string        `json:"id"`

@@ -61,7 +61,7 @@ func (s *Server) stillGood(certificate *x509.Certificate, now time.Time) error {
 		return nil
 	}
 	if err := s.config.Admit(certificate); err != nil {
-		return fmt.Errorf("the client certificate is not admitted: %w; ask an operator for a new one", err)
+		return fmt.Errorf("the client certificate was refused: %w; ask an operator for a new one", err)
 	}
 	return nil
 }

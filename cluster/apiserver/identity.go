@@ -17,7 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
-// caller is who calls, by the verified certificate alone.
+// caller is the identity in a verified client certificate.
 type caller struct {
 	name    string
 	admin   bool
@@ -32,9 +32,9 @@ func callerOf(ctx context.Context) caller {
 	return who
 }
 
-// authenticate lets only callers with a valid certificate pass. It judges at every request, not
-// only at the handshake, so that a connection does not outlive the certificate that opened it; a
-// request outlives it by Config.JudgeAgain at most.
+// authenticate admits only callers with a valid certificate. It checks every request, not only the
+// handshake, so that a connection cannot outlive its certificate. A running request outlives it by
+// at most Config.JudgeAgain.
 func (s *Server) authenticate(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		who, err := s.identify(r.TLS)
@@ -42,6 +42,7 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 			s.refuse(w, r, err)
 			return
 		}
+		s.config.Controller.NoteCertificate(r.Context(), who.proof)
 		start := time.Now()
 		ctx, over := s.running.begin(context.WithValue(r.Context(), callerKey{}, who), who.proof)
 		defer over()
@@ -50,7 +51,7 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 	})
 }
 
-// nodesOnly lets only nodes pass, and says which one calls.
+// nodesOnly admits only nodes, and passes the node's id on.
 func (s *Server) nodesOnly(next func(w http.ResponseWriter, r *http.Request, node string)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		node, proof, err := s.identifyNode(r.TLS)
@@ -64,7 +65,7 @@ func (s *Server) nodesOnly(next func(w http.ResponseWriter, r *http.Request, nod
 	}
 }
 
-// refuse answers who has no right to call at all.
+// refuse answers a caller that is not authenticated.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, why error) {
 	s.refusals.Do(func() { s.logger.Info("caller refused", "remote", r.RemoteAddr, "why", why) })
 	writeProblem(w, &api.Problem{Title: http.StatusText(http.StatusUnauthorized), Status: http.StatusUnauthorized, Code: "not-permitted", Detail: why.Error()})
@@ -77,7 +78,7 @@ func (s *Server) identify(connection *tls.ConnectionState) (caller, error) {
 		return caller{}, err
 	}
 	if len(leaf.UnknownExtKeyUsage) > 0 || len(leaf.Subject.Organization) == 0 {
-		return caller{}, errors.New("this is the certificate of a daemon, not of a user: an operator's or a tenant's is needed")
+		return caller{}, errors.New("this is the certificate of a daemon; use an operator's or a tenant's")
 	}
 	who := caller{name: leaf.Subject.CommonName, tenants: leaf.Subject.Organization, proof: leaf}
 	who.admin = slices.Equal(leaf.Subject.Organization, []string{api.Admin})
@@ -97,10 +98,10 @@ func (s *Server) identifyNode(connection *tls.ConnectionState) (id string, proof
 	return identity.ID.String(), leaf, nil
 }
 
-// verify finds the connection's certificate to be of the cluster's authority.
+// verify checks the connection's certificate against the cluster's CA.
 func (s *Server) verify(connection *tls.ConnectionState) (*x509.Certificate, error) {
 	if connection == nil || len(connection.PeerCertificates) == 0 {
-		return nil, errors.New("the API needs a client certificate: set CIAO_CLIENT_CERT_FILE to yours")
+		return nil, errors.New("the API needs a client certificate: run `ciao login FILE`, or set CIAO_CLIENT_CERT_FILE")
 	}
 	leaf := connection.PeerCertificates[0]
 	intermediates := x509.NewCertPool()
@@ -119,18 +120,26 @@ func (s *Server) verify(connection *tls.ConnectionState) (*x509.Certificate, err
 func refusal(leaf *x509.Certificate, err error) error {
 	var invalid x509.CertificateInvalidError
 	if errors.As(err, &invalid) && invalid.Reason == x509.Expired {
-		return fmt.Errorf("the client certificate is valid from %s to %s only: ask an operator for a new one",
-			leaf.NotBefore.UTC().Format(time.RFC3339), leaf.NotAfter.UTC().Format(time.RFC3339))
+		return outsideValidity(leaf, time.Now())
 	}
 	var unknown x509.UnknownAuthorityError
 	if errors.As(err, &unknown) {
-		return errors.New("the client certificate is not of this cluster's authority: use the one that came with this cluster")
+		return errors.New("the client certificate was not issued by this cluster's CA; ask this cluster's operator for one")
 	}
 	return errors.New("the client certificate cannot be used here: " + err.Error())
 }
 
-// scope says whose things a request is about: the tenant that its query names, or the caller's only
-// one, or all for an operator.
+// outsideValidity includes the controller's time, because its clock may be what is wrong.
+func outsideValidity(leaf *x509.Certificate, now time.Time) error {
+	utc := func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }
+	if now.Before(leaf.NotBefore) {
+		return fmt.Errorf("the client certificate is not valid before %s, and the controller's clock says %s; ask an operator to check that clock", utc(leaf.NotBefore), utc(now))
+	}
+	return fmt.Errorf("the client certificate expired on %s (the controller's clock says %s); ask an operator for a new one", utc(leaf.NotAfter), utc(now))
+}
+
+// scope returns the tenant that a request is about: the one in its query, or the caller's only one,
+// or all tenants for an operator.
 func (s *Server) scope(ctx context.Context, tenant string) (string, error) {
 	who := callerOf(ctx)
 	switch {
@@ -142,7 +151,7 @@ func (s *Server) scope(ctx context.Context, tenant string) (string, error) {
 	case tenant == "" && len(who.tenants) == 1:
 		return who.tenants[0], nil
 	case tenant == "":
-		return "", fmt.Errorf("%w: your certificate is for %d tenants: say which one (CIAO_TENANT_ID, or the query parameter tenant)", cluster.ErrInvalid, len(who.tenants))
+		return "", fmt.Errorf("%w: your certificate is for %d tenants: choose one with --tenant, CIAO_TENANT_ID or the query parameter tenant", cluster.ErrInvalid, len(who.tenants))
 	}
 	for _, own := range who.tenants {
 		if own == tenant {
@@ -155,21 +164,21 @@ func (s *Server) scope(ctx context.Context, tenant string) (string, error) {
 	return "", cluster.NotFound("tenant", tenant)
 }
 
-// owner is the scope of what must belong to one tenant.
+// owner is scope for requests that need exactly one tenant.
 func (s *Server) owner(ctx context.Context, tenant string) (string, error) {
 	scope, err := s.scope(ctx, tenant)
 	if err == nil && scope == controller.Operator {
-		return "", fmt.Errorf("%w: an operator must say for which tenant (CIAO_TENANT_ID, --tenant, or the query parameter tenant)", cluster.ErrInvalid)
+		return "", fmt.Errorf("%w: an operator must say for which tenant, with --tenant, CIAO_TENANT_ID or the query parameter tenant", cluster.ErrInvalid)
 	}
 	return scope, err
 }
 
-// operator refuses everybody else.
+// operator refuses callers that are not operators.
 func operator(ctx context.Context) error {
 	if callerOf(ctx).admin {
 		return nil
 	}
-	return fmt.Errorf("%w: this needs an operator's certificate (CIAO_ADMIN_CLIENT_CERT_FILE)", cluster.ErrPermission)
+	return fmt.Errorf("%w: this needs an operator's certificate; use an operator's context, or set CIAO_ADMIN_CLIENT_CERT_FILE", cluster.ErrPermission)
 }
 
 func writeProblem(w http.ResponseWriter, problem *api.Problem) {

@@ -206,5 +206,6 @@ func (s *Server) register(to audiences) {
 	s.registerStore(to)
 	s.registerStreams(to)
 	s.registerTokens(to)
+	s.registerCertificates(to)
 	s.registerJoin(to)
 }

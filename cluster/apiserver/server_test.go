@@ -38,8 +38,8 @@ func TestCertificatesThatAreRefused(t *testing.T) {
 	expired := a.User(short)
 	<-time.After(1500 * time.Millisecond) // nothing but time makes a certificate expire
 	for _, test := range []struct{ name, certificate, says string }{
-		{"another authority", a.UserOf(other, certs.User("x", apiservertest.Blue)), "is not of this cluster's authority"},
-		{"an authority that calls itself the same", a.UserOf(sameName(t), certs.User("x", "admin")), "is not of this cluster's authority"},
+		{"another authority", a.UserOf(other, certs.User("x", apiservertest.Blue)), "was not issued by this cluster's CA"},
+		{"an authority that calls itself the same", a.UserOf(sameName(t), certs.User("x", "admin")), "was not issued by this cluster's CA"},
 		{"a daemon", a.Daemon(), "certificate of a daemon"},
 		{"expired", expired, "ask an operator for a new one"},
 	} {
@@ -234,7 +234,7 @@ func TestBadRequests(t *testing.T) {
 		status                   int
 		says                     string
 	}{
-		{"which tenant", "GET", "/v1/instances", "", 422, "say which one"},
+		{"which tenant", "GET", "/v1/instances", "", 422, "choose one with --tenant"},
 		{"not JSON", "POST", "/v1/workloads?tenant=blue", "{", 400, "unexpected end"},
 		{"unknown key", "POST", "/v1/workloads?tenant=blue", `{"name":"a","kind":"container","image":"b","colour":1}`, 422, "body.colour: unexpected property"},
 		{"wrong type", "POST", "/v1/instances?tenant=blue", `{"workload":"a","count":"two"}`, 422, "body.count: expected integer"},

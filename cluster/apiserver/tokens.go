@@ -9,7 +9,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
-	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 func (s *Server) registerTokens(to audiences) {
@@ -23,7 +22,6 @@ func (s *Server) registerTokens(to audiences) {
 		func(ctx context.Context, in *changeOfCluster) error {
 			return cases.DeleteToken(ctx, in.Ref, in.match()...)
 		})
-	handle(s, to.operators, operation("create-certificate", http.MethodPost, "/certificates", "Issue the certificate of a user (operator)", "certificates"), s.createCertificate)
 }
 
 func (s *Server) createToken(ctx context.Context, in *struct{ Body api.CreateToken }) (api.Token, error) {
@@ -43,15 +41,4 @@ func (s *Server) listTokens(ctx context.Context, in *struct{ Page }) (api.List[a
 
 func tokenOf(t cluster.Token) api.Token {
 	return api.Token{ID: t.ID, Created: t.Created, Expires: t.Expires}
-}
-
-func (s *Server) createCertificate(ctx context.Context, in *struct{ Body api.CreateCertificate }) (issued api.Certificate, err error) {
-	certificate, err := s.config.Controller.IssueUser(ctx, controller.UserRequest{
-		Name: in.Body.Name, Tenants: in.Body.Tenants, Operator: in.Body.Operator, CSR: []byte(in.Body.Request), ValidFor: time.Duration(in.Body.ValidFor),
-	})
-	if err != nil {
-		return issued, err
-	}
-	said := certs.Inspect(certificate)
-	return api.Certificate{Name: said.Name, Tenants: said.Tenants, Serial: said.Serial, Expires: said.NotAfter, Certificate: inPEM(certificate)}, nil
 }

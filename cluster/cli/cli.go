@@ -11,7 +11,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,8 +69,7 @@ func exitCode(err error) int {
 // session is what every command that talks to a cluster has: whom to ask, as whom, and how to
 // answer.
 type session struct {
-	config client.Config
-	admin  bool
+	config client.Selection
 	output terminal.Output
 }
 
@@ -79,19 +77,21 @@ func (s *session) app(version string) *cli.App {
 	return &cli.App{
 		Name: "ciao", Version: version,
 		Usage: "Run virtual machines, containers and processes of many tenants, each on its own network",
-		UsageText: `  eval "$(singlevm env)"                          # which cluster, and as whom
+		UsageText: `  ciao login ann.pem                              # the file from your operator
   ciao list workloads
   ciao create instance busybox --instances 3 --wait
   ciao list instances -f '{{.name}} {{join "," .addresses}}'
   ciao delete instance --all`,
 		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "context", Destination: &s.config.Context, Usage: "use this saved `CONTEXT` (" + client.EnvContext + ")"},
 			&cli.StringFlag{Name: "controller", Destination: &s.config.Controller, Usage: "`ADDRESS` of the controller: host, host:port or URL (" + client.EnvController + ")"},
 			&cli.StringFlag{Name: "cert", Destination: &s.config.Certificate, Usage: "`FILE` with your certificate and key (" + client.EnvClientCert + ")"},
 			&cli.StringFlag{Name: "ca-cert", Destination: &s.config.CA, Usage: "`FILE` with the cluster's authority (" + client.EnvCA + ")"},
 			&cli.StringFlag{Name: "tenant", Destination: &s.config.Tenant, Usage: "act for this `TENANT`, a name or id (" + client.EnvTenant + ")"},
-			&cli.BoolFlag{Name: "admin", Destination: &s.admin, Usage: "act as an operator, for --tenant or all (" + client.EnvAdminCert + ")"},
+			&cli.BoolFlag{Name: "admin", Destination: &s.config.Admin, Usage: "act as an operator, for --tenant or all (" + client.EnvAdminCert + ")"},
 		},
 		Commands: slices.Concat(
+			together("Log in to clusters, and switch between them", s.login(), s.logout(), s.contexts()),
 			together("Create, change and delete instances, images, volumes, tenants, …", s.create(), s.update(), s.delete()),
 			together("List things, or show all about some", s.list(), s.show()),
 			together("Start, stop and restart instances", s.start(), s.stop(), s.restart()),
@@ -100,7 +100,7 @@ func (s *session) app(version string) *cli.App {
 			together("Add addresses to a pool, and remove them (operator)", s.add(), s.remove()),
 			together("Move everything off nodes, and let them take instances again (operator)", s.evacuate(), s.restore()),
 			together("Make this machine a part of a cluster, and take it out again", initialise(), join(), leave()),
-			[]*cli.Command{s.store(), revoke()},
+			[]*cli.Command{s.store(), s.revoke()},
 			together("Show which way commands took, and what the daemons say to each other", s.trace(), s.ssntp()),
 			[]*cli.Command{simulate(), run(version)},
 		),
@@ -113,33 +113,6 @@ func together(what string, commands ...*cli.Command) []*cli.Command {
 		command.Category = what
 	}
 	return commands
-}
-
-// client connects as the flags and the environment say; operator commands take the operator's
-// certificate if there is one.
-func (s *session) client(operator bool) (*client.Client, error) {
-	environment := client.FromEnvironment(false)
-	if admin := client.FromEnvironment(true); s.admin || operator && admin.Certificate != "" {
-		environment.Certificate = admin.Certificate
-	}
-	config := s.config
-	config.Controller = cmp.Or(config.Controller, environment.Controller)
-	config.Certificate = cmp.Or(config.Certificate, environment.Certificate)
-	config.CA = cmp.Or(config.CA, environment.CA)
-	// who acts as an operator names a tenant by the flag, or means all: the environment has the
-	// user's own
-	if !s.admin {
-		config.Tenant = cmp.Or(config.Tenant, environment.Tenant)
-	}
-	config.Operator = operator || s.admin
-	// root of a cluster's first machine needs no variables
-	if config.Controller == "" && config.Certificate == "" {
-		if local, found := localOperator(); found {
-			local.Tenant, local.Operator = config.Tenant, config.Operator
-			config = local
-		}
-	}
-	return client.New(config)
 }
 
 // Whose certificate a command takes.

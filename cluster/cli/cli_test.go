@@ -70,9 +70,10 @@ func decode[T any](t *testing.T, text string) T {
 // nobody clears the environment.
 func nobody(t *testing.T) {
 	t.Helper()
-	for _, name := range []string{client.EnvController, client.EnvClientCert, client.EnvAdminCert, client.EnvCA, client.EnvTenant} {
+	for _, name := range []string{client.EnvController, client.EnvClientCert, client.EnvAdminCert, client.EnvCA, client.EnvTenant, client.EnvContext} {
 		t.Setenv(name, "")
 	}
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // no contexts
 }
 
 // become is the environment of a user of tenant blue who is an operator as well.

@@ -63,6 +63,7 @@ func (s *session) completeQuota(run *cli.Context) {
 // names of that noun.
 func (s *session) values() map[string]cli.BashCompleteFunc {
 	values := map[string]cli.BashCompleteFunc{
+		"context":    func(run *cli.Context) { terminal.Words(contextNames()...)(run) },
 		"state":      terminal.Words(storedStates()...),
 		"for":        terminal.Words(goalNames()...),
 		"format":     terminal.Words(imageFormats()...),

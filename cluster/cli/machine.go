@@ -33,6 +33,7 @@ func initialise() *cli.Command {
 		Name: "init", Usage: "Make this machine the first one of a cluster, or repair it", UsageText: "  sudo ciao init",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "address", Destination: &first.Address, Usage: "`NAME` or address by which other machines reach this one"},
+			terminal.Repeated(&cli.StringFlag{Name: "api-name", Usage: "another `NAME` or address at which users reach the API; may be repeated"}, &first.APINames),
 			&cli.StringFlag{Name: "name", Destination: &first.Name, Usage: "`NAME` of the cluster (" + install.DefaultName + ")"},
 			&cli.StringFlag{Name: "external", Destination: &first.External, Usage: "egress `MODE`: own or shared addresses (own if DHCP grants one)"},
 			&cli.IntFlag{Name: "mtu", Destination: &first.MTU, DefaultText: "the link's", Usage: "`BYTES` of the largest packet between the machines"},

@@ -27,6 +27,7 @@ func nouns() []entry {
 		{pools, verbs{"create": (*session).createPool}},
 		{externalIPs, verbs{"create": (*session).createExternalIP, "attach": (*session).attachExternalIP, "detach": (*session).detachExternalIP}},
 		{tokens, verbs{"create": (*session).createToken}},
+		{certificates, verbs{"create": (*session).createCertificate, "list": (*session).listCertificates}},
 	}
 }
 

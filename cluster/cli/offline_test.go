@@ -17,7 +17,7 @@ var verbs = map[string]string{
 func TestHelpNeedsNothing(t *testing.T) {
 	nobody(t)
 	for _, args := range [][]string{nil, {"--help"}, {"help"}} {
-		if out := works(t, args...); !strings.Contains(out, "singlevm env") || !strings.Contains(out, client.EnvController) {
+		if out := works(t, args...); !strings.Contains(out, "ciao login") || !strings.Contains(out, client.EnvController) {
 			t.Errorf("ciao %v: %q", args, out)
 		}
 	}

@@ -29,6 +29,12 @@ var otherCommands = map[string]string{
 	"drain": "evacuate", "cordon": "evacuate", "uncordon": "restore", "plan": "apply --dry-run", "diff": "apply --dry-run", "deploy": "apply", "backup": "store backup",
 }
 
+// contextCommands map kubectl's spellings, and VERB NOUN, to the subcommands of `ciao context`.
+var contextCommands = map[string]string{
+	"list contexts": "list", "get contexts": "list", "config get-contexts": "list", "config current-context": "list",
+	"use context": "use", "config use-context": "use",
+}
+
 // otherVerbs are verbs of other tools, and those of ours that other tools put behind the resource.
 var otherVerbs = map[string]string{
 	"get": "list", "ls": "list", "list": "list", "describe": "show", "inspect": "show", "info": "show", "status": "show", "show": "show",
@@ -60,6 +66,9 @@ func resourceOf(word string) string {
 // name may be a slip in the resource: `stop web` means the instance, `stop instnace` does not.
 func meant(words []string) (use string, sure bool) {
 	first, rest := words[0], words[1:]
+	if len(rest) > 0 && contextCommands[first+" "+rest[0]] != "" {
+		return strings.Join(append([]string{"context", contextCommands[first+" "+rest[0]]}, rest[1:]...), " "), true
+	}
 	if resource := resourceOf(first); resource != "" { // docker volume rm data; virsh pools
 		if len(rest) == 0 {
 			return sentence("list", resource, nil), true

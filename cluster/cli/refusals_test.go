@@ -205,7 +205,7 @@ func TestControllerAndIdentity(t *testing.T) {
 		says string
 	}{
 		{"expired certificate", []string{"--cert", expired}, 5, "ask an operator for a new one"},
-		{"certificate of another authority", []string{"--cert", a.UserOf(other, certs.User("x", apiservertest.Blue))}, 5, "not of this cluster's authority"},
+		{"certificate of another authority", []string{"--cert", a.UserOf(other, certs.User("x", apiservertest.Blue))}, 5, "not issued by this cluster's CA"},
 		{"certificate of a daemon", []string{"--cert", a.Daemon()}, 5, "certificate of a daemon"},
 		{"no such certificate", []string{"--cert", "/no/such"}, 2, "/no/such"},
 		{"certificate that is none", []string{"--cert", garbage}, 2, "garbage"},

@@ -1,29 +1,139 @@
 package cli
 
 import (
+	"cmp"
+	"encoding/pem"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/terminal"
+	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
-// revoke works on the files of the machine that has the cluster's authority, and asks no
-// controller: that may be what was stolen.
-func revoke() *cli.Command {
-	var file string
-	const example = "  ciao revoke certificate /etc/ciao/users/alice.pem"
+func (s *session) revoke() *cli.Command {
+	var clusterFile string
+	var request api.RevokeCertificates
+	const examples = "  ciao revoke certificate ann\n  ciao revoke certificate ann --all\n  ciao revoke certificate ./ann.pem"
 	return &cli.Command{
-		Name: "revoke", Usage: "Revoke certificates, on the machine with the cluster's authority", UsageText: example, Flags: []cli.Flag{configFlag(&file)},
+		Name:      "revoke",
+		Usage:     "Revoke certificates (operator)",
+		UsageText: examples,
+		Flags:     []cli.Flag{configFlag(&clusterFile)},
 		Subcommands: []*cli.Command{{
-			Name: "certificate", Aliases: []string{"certificates"}, ArgsUsage: "FILE|SERIAL…", UsageText: example,
-			Usage: "Revoke certificates of users and daemons, on the machine with the cluster's authority",
+			Name:      "certificate",
+			Aliases:   []string{"certificates"},
+			ArgsUsage: "NAME|SERIAL|FILE…",
+			Usage:     "Revoke certificates permanently (operator)",
+			UsageText: examples,
+			Description: `A name that several valid certificates share needs --tenant or --all.
+On the machine that has the CA's key, root can revoke files and serial numbers without the
+controller, including those of daemons.`,
+			Flags: []cli.Flag{
+				&cli.BoolFlag{Name: "all", Destination: &request.All, Usage: "revoke every certificate that has the name"},
+				&cli.BoolFlag{Name: "force", Destination: &request.Force, Usage: "allow revoking the certificate that you are using"},
+			},
+			BashComplete: s.completeAll(certificates),
 			Action: func(run *cli.Context) error {
-				list, err := revokeLocally(file, run.Args().Slice())
-				if err != nil {
-					return err
+				args := run.Args().Slice()
+				name := slices.IndexFunc(args, func(arg string) bool { return !isCertificateFile(arg) && !serialNumber.MatchString(arg) })
+				switch {
+				case name >= 0 && (run.IsSet("config") || looksLikePath(args[name])):
+					return terminal.Usage("%q is neither the file of a certificate nor a serial number; to revoke by name, give one from `ciao list certificates`, without --config", args[name])
+				case name < 0 && (run.IsSet("config") || s.hasOwnCA(clusterFile)):
+					return revokeOffline(run, clusterFile)
 				}
-				fmt.Fprintf(run.App.ErrWriter, "%s revoked in %s; a controller that has this file tells the scheduler and the nodes within seconds\n", plural(run.NArg(), "certificate"), list)
-				return nil
+				return s.revokeOnline(run, request)
 			},
 		}},
 	}
+}
+
+// serialNumber matches hexadecimal, but not names such as ada. Our serial numbers have 127 bits.
+var serialNumber = regexp.MustCompile(`^(?i)([0-9][0-9a-f:]*|[0-9a-f:]{16,})$`)
+
+func looksLikePath(arg string) bool {
+	return slices.Contains([]string{".pem", ".crt"}, filepath.Ext(arg))
+}
+
+// isCertificateFile tells files from names: an unrelated file may be named like a user.
+func isCertificateFile(arg string) bool {
+	info, err := os.Stat(arg)
+	if err != nil || info.IsDir() {
+		return false
+	}
+	if looksLikePath(arg) || filepath.Base(arg) != arg {
+		return true
+	}
+	_, err = readCertificates(arg)
+	return err == nil
+}
+
+// hasOwnCA reports whether the caller can read the CA's key here, and has not selected a cluster
+// with another CA: a serial number does not show which cluster it belongs to.
+func (s *session) hasOwnCA(clusterFile string) bool {
+	local, err := config.Load(clusterFile)
+	if err != nil || !readable(local.PKI.CAKeyFile()) {
+		return false
+	}
+	settings, err := s.settings(operator)
+	if err != nil {
+		return false
+	}
+	trusted, err := readCertificates(settings.CA)
+	if err != nil {
+		return settings.Context == ""
+	}
+	own, err := certs.LoadCertificate(local.PKI.CAFile())
+	return err == nil && slices.ContainsFunc(trusted, own.Equal)
+}
+
+// revokeOffline asks no controller, because that may be down, or be what was stolen.
+func revokeOffline(run *cli.Context, clusterFile string) error {
+	list, err := revokeLocally(clusterFile, run.Args().Slice())
+	if err == nil {
+		tell(run.App.ErrWriter, "%s revoked in %s; a controller that has this file tells the scheduler and the nodes within seconds", plural(run.NArg(), "certificate"), list)
+	}
+	return err
+}
+
+func (s *session) revokeOnline(run *cli.Context, request api.RevokeCertificates) error {
+	request.Tenant = s.config.Tenant
+	for _, arg := range run.Args().Slice() {
+		if !isCertificateFile(arg) {
+			request.Refs = append(request.Refs, arg)
+			continue
+		}
+		found, err := readCertificates(arg)
+		if err != nil {
+			return err
+		}
+		// Only the certificate is sent, never the key beside it.
+		request.Certificates = append(request.Certificates, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: found[0].Raw})))
+	}
+	c, err := s.client(operator)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	revoked, err := c.RevokeCertificates(run.Context, request)
+	if errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrTimeout) {
+		return fmt.Errorf("%w; without a controller, revoke a file or serial number as root on the machine that has the CA's key", err)
+	}
+	if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Kind == "certificate" && request.Tenant != "" {
+		return fmt.Errorf("%w in tenant %s; `ciao list certificates` shows the tenants", err, request.Tenant)
+	}
+	for _, one := range revoked {
+		tell(run.App.ErrWriter, "Revoked the certificate of %s (%s, serial %s).", one.Name, cmp.Or(strings.Join(one.TenantNames, ","), one.Role), one.Serial)
+	}
+	return certificates.hint(run.Context, c, "", err)
 }

@@ -68,7 +68,7 @@ func TestBackupOfARunningController(t *testing.T) {
 	refuses(t, 5, []string{"store", "settle"}, client.EnvAdminCert)
 	user := os.Getenv(client.EnvClientCert)
 	t.Setenv(client.EnvClientCert, "")
-	refuses(t, 2, []string{"store", "settle"}, "set "+client.EnvAdminCert+" to the file with your certificate and key, as an operator")
+	refuses(t, 2, []string{"store", "settle"}, "set "+client.EnvAdminCert+" to the file with an operator's certificate and key")
 	refuses(t, 2, []string{"list", "instances"}, "set "+client.EnvClientCert)
 	t.Setenv(client.EnvClientCert, user)
 	refuses(t, 5, []string{"store", "backup", filepath.Join(t.TempDir(), "x")}, client.EnvAdminCert)

@@ -46,11 +46,11 @@ func TestCreateCertificate(t *testing.T) {
 	if info, err := os.Stat("ann.pem"); err != nil || info.Mode() != 0o600 {
 		t.Errorf("%v, %v", info, err)
 	}
-	refuses(t, 4, []string{"create", "certificate", "ann", "--tenant", "green"}, "ann.pem is there already", "--file")
+	refuses(t, 4, []string{"create", "certificate", "ann", "--tenant", "green"}, "ann.pem already exists", "--file")
 	refuses(t, 3, []string{"create", "certificate", "bob", "--tenant", "gren"}, "did you mean green")
 	refuses(t, 2, []string{"create", "certificate", "a/b", "--tenant", "green"}, "--file")
 	t.Setenv(client.EnvTenant, "")
-	refuses(t, 2, []string{"create", "certificate", "bob"}, "--tenant NAME; or --operator")
+	refuses(t, 2, []string{"create", "certificate", "bob"}, "--tenant NAME, or --operator")
 	root := filepath.Join(t.TempDir(), "root.pem")
 	works(t, "create", "certificate", "Root of all", "--operator", "--file", root, "--valid-for", "720h")
 

@@ -8,7 +8,7 @@ func (s *session) create() *cli.Command {
 	return &cli.Command{
 		Name: "create", Usage: "Create instances, workloads, images, volumes, SSH keys, external IPs, tenants, tokens, …",
 		UsageText:   "  ciao create workload web.yaml\n  ciao create instance web --instances 3 --wait",
-		Subcommands: s.subcommands("create", s.createCertificate()),
+		Subcommands: s.subcommands("create"),
 	}
 }
 

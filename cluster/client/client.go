@@ -1,16 +1,21 @@
 // Package client is the typed client of ciao's HTTP interface (package api).
 //
-// What is guaranteed: every error is of a class of package cluster, with a sentence that says what
-// to do next; every call has a deadline, the context's or the client's own; Watch reconnects by
-// itself and says with a resync that changes may have been missed.
+// [Lookup] finds the cluster as the ciao command does, from flags, variables and saved contexts.
+//
+// Every error has a class of package cluster and says what to do next. Every call has a deadline,
+// the context's or the client's own. Watch reconnects by itself, and reports a resync when changes
+// may have been missed.
 package client
 
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -21,14 +26,16 @@ import (
 	"github.com/ciaocloud/ciao/cluster/stream"
 )
 
-// Bounds of an answer.
 const (
-	defaultTimeout = 60 * time.Second
+	defaultTimeout = 60 * time.Second // of a call
+	dialTimeout    = 10 * time.Second // of TCP and of TLS each
+	idleTimeout    = 90 * time.Second // of a connection
 	maxAnswer      = 256 << 20
 )
 
-// Client calls one controller. It may be used from many goroutines.
+// Client calls one controller. It is safe for concurrent use.
 type Client struct {
+	config Config
 	base   *url.URL
 	http   *http.Client
 	stream *http.Client // for WebSockets, which need HTTP/1.1
@@ -36,18 +43,58 @@ type Client struct {
 	seen   *seen // of a guarded client
 }
 
-// New makes a client. Nothing is sent before the first call.
+// New returns a client. It sends nothing before the first call.
 func New(config Config) (*Client, error) {
-	base, transport, err := config.prepare()
+	if err := config.complete(); err != nil {
+		return nil, err
+	}
+	pair, err := config.keyPair()
 	if err != nil {
 		return nil, err
 	}
-	// a controller sends nobody elsewhere
+	roots, err := config.roots()
+	if err != nil {
+		return nil, err
+	}
+	return newClient(config, pair, roots)
+}
+
+func newClient(config Config, pair tls.Certificate, roots *x509.CertPool) (*Client, error) {
+	base, err := config.URL()
+	if err != nil {
+		return nil, err
+	}
+	transport := &http.Transport{
+		DialContext:         (&net.Dialer{Timeout: dialTimeout}).DialContext,
+		TLSHandshakeTimeout: dialTimeout,
+		IdleConnTimeout:     idleTimeout,
+		ForceAttemptHTTP2:   true,
+		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, RootCAs: roots},
+	}
+	// A controller never redirects.
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &Client{
-		base: base, http: &http.Client{Transport: transport, CheckRedirect: stay},
-		stream: &http.Client{Transport: stream.HTTP1(transport), CheckRedirect: stay}, tenant: config.Tenant,
+		config: config,
+		base:   base,
+		http:   &http.Client{Transport: transport, CheckRedirect: stay},
+		stream: &http.Client{Transport: stream.HTTP1(transport), CheckRedirect: stay},
+		tenant: config.Tenant,
 	}, nil
+}
+
+// Address returns the controller's host:port.
+func (c *Client) Address() string { return c.base.Host }
+
+// ServerChain returns the API's verified certificate first, and the CA that it leads to last.
+func (c *Client) ServerChain(ctx context.Context) ([]*x509.Certificate, error) {
+	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
+	defer cancel()
+	response, err := c.send(ctx, http.MethodGet, "tenants", values("limit", "1"), nil)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	return response.TLS.VerifiedChains[0], nil
 }
 
 // ForTenant is the same client acting for another tenant; empty is the certificate's own, or all
@@ -61,7 +108,7 @@ func (c *Client) ForTenant(tenant string) *Client {
 // ActsFor is the id or name of the tenant that the client was told to act for, if any.
 func (c *Client) ActsFor() string { return c.tenant }
 
-// Close gives idle connections back.
+// Close closes idle connections.
 func (c *Client) Close() {
 	c.http.CloseIdleConnections()
 	c.stream.CloseIdleConnections()
@@ -83,7 +130,7 @@ func (c *Client) call(ctx context.Context, method, path string, query url.Values
 		return nil
 	}
 	err = c.decode(response, answer)
-	// the caller left, or the time was over, while the answer came
+	// The context ended while the response was being read.
 	if err != nil && ctx.Err() != nil {
 		return c.unreachable(ctx, ctx.Err())
 	}

@@ -32,7 +32,7 @@ func TestConfig(t *testing.T) {
 		config client.Config
 		says   []string
 	}{
-		{"nothing", client.Config{}, []string{client.EnvController, client.EnvClientCert, "singlevm env"}},
+		{"nothing", client.Config{}, []string{client.EnvController, client.EnvClientCert, "ciao login"}},
 		{"no controller", client.Config{Certificate: user}, []string{client.EnvController}},
 		{"no certificate", client.Config{Controller: a.Address}, []string{client.EnvClientCert}},
 		{"not a controller", client.Config{Controller: "http://x", Certificate: user}, []string{`"http://x"`, client.EnvController}},
@@ -126,7 +126,7 @@ func TestServersThatAreNoController(t *testing.T) {
 		class   error
 		says    string
 	}{
-		{"a page", answer(http.StatusOK, "<html>"), cluster.ErrUnavailable, "not of this version's form"},
+		{"a page", answer(http.StatusOK, "<html>"), cluster.ErrUnavailable, "a format that this version cannot read"},
 		{"half an answer", answer(http.StatusOK, `{"items": [{"id": "`), cluster.ErrUnavailable, "broke off"},
 		{"another service", answer(http.StatusNotFound, "<html>"), cluster.ErrNotFound, client.EnvController},
 		{"a guard", answer(http.StatusForbidden, "<html>"), cluster.ErrPermission, client.EnvController},

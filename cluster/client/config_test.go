@@ -1,11 +1,9 @@
 package client_test
 
 import (
-	"encoding/binary"
 	"os"
 	"path/filepath"
 	"testing"
-	"unicode/utf16"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/client"
@@ -17,12 +15,7 @@ func TestCertificatesInOtherEncodings(t *testing.T) {
 	a := apiservertest.New(t)
 	for name, encode := range map[string]func(string) []byte{
 		"a byte-order mark": func(text string) []byte { return []byte("\ufeff" + text) },
-		"UTF-16": func(text string) (data []byte) {
-			for _, unit := range utf16.Encode([]rune("\ufeff" + text)) {
-				data = binary.LittleEndian.AppendUint16(data, unit)
-			}
-			return data
-		},
+		"UTF-16":            inUTF16,
 	} {
 		t.Run(name, func(t *testing.T) {
 			again := func(path string) string {

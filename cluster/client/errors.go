@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +11,9 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -17,7 +22,7 @@ import (
 // maxProblem bounds what is read of an error, in bytes.
 const maxProblem = 1 << 20
 
-// failure is an error of a class whose sentence need not repeat the class.
+// failure is an error with a class that its text does not repeat.
 type failure struct {
 	class error
 	error
@@ -30,36 +35,72 @@ func failed(class error, format string, args ...any) error {
 	return failure{class, fmt.Errorf(format, args...)}
 }
 
-// refused is the error of an answer that is one.
+// refused converts an error response.
 func (c *Client) refused(response *http.Response) error {
 	problem := &api.Problem{}
 	data, err := io.ReadAll(io.LimitReader(response.Body, maxProblem))
 	if err == nil && json.Unmarshal(data, problem) == nil && problem.Code != "" {
+		if problem.Status == http.StatusUnauthorized && c.config.Context != "" {
+			problem.Detail += fmt.Sprintf(", then run `ciao login --name %s FILE`", c.config.Context)
+		}
 		return problem
 	}
-	return &api.Problem{Status: response.StatusCode, Title: response.Status, Code: api.CodeOf(response.StatusCode),
-		Detail: fmt.Sprintf("%s answered %s, which is not how a ciao controller answers: check %s", c.base.Host, response.Status, EnvController)}
+	return &api.Problem{
+		Status: response.StatusCode,
+		Title:  response.Status,
+		Code:   api.CodeOf(response.StatusCode),
+		Detail: fmt.Sprintf("%s answered %s, so it is not a ciao controller, or is too old for this request; check %s", c.base.Host, response.Status, c.config.source(EnvController)),
+	}
 }
 
-// unreachable says why no answer came.
+// unreachable explains why no response came.
 func (c *Client) unreachable(ctx context.Context, err error) error {
-	var inner *url.Error
-	if errors.As(err, &inner) {
+	if inner, ok := errors.AsType[*url.Error](err); ok {
 		err = inner.Err
 	}
+	address := c.config.source(EnvController)
+	verification, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return context.Cause(ctx)
 	case errors.Is(err, context.DeadlineExceeded) || os.IsTimeout(err):
-		return failed(cluster.ErrTimeout, "the controller at %s did not answer in time; `singlevm status` or its log says how it is", c.base.Host)
-	case isTLS(err):
-		return failed(cluster.ErrPermission, "the controller at %s has no certificate that you trust (%w): is %s right, and %s the authority of that cluster?",
-			c.base.Host, err, EnvController, EnvCA)
+		return failed(cluster.ErrTimeout, "the controller at %s did not answer in time; check that it is running, that no firewall or missing VPN blocks it, and the address in %s", c.base.Host, address)
+	case untrusted:
+		return c.untrusted(verification, time.Now())
 	default:
-		return failed(cluster.ErrUnavailable, "cannot reach the controller at %s (%w): is it running, and is %s right?", c.base.Host, err, EnvController)
+		return failed(cluster.ErrUnavailable, "cannot reach the controller at %s (%w); check that it is running, and the address in %s", c.base.Host, err, address)
 	}
 }
 
+// untrusted explains why the API's certificate was rejected.
+func (c *Client) untrusted(err *tls.CertificateVerificationError, now time.Time) error {
+	leaf := err.UnverifiedCertificates[0]
+	utc := func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") }
+	switch {
+	case now.Before(leaf.NotBefore) || now.After(leaf.NotAfter):
+		return failed(cluster.ErrPermission, "this machine's clock says %s, but the certificate of the controller at %s is valid from %s to %s; correct the clock, or if it is right, tell an operator",
+			utc(now), c.base.Host, utc(leaf.NotBefore), utc(leaf.NotAfter))
+	case errors.As(err, new(x509.HostnameError)):
+		return failed(cluster.ErrPermission, "the certificate of the controller at %s is valid only for %s; connect to one of these, or ask an operator to add %s",
+			c.base.Host, strings.Join(NamesOf(leaf), ", "), c.base.Hostname())
+	case c.config.Origin != "" && (c.config.CA == "" || c.config.CA == c.config.Certificate):
+		return failed(cluster.ErrPermission, "the controller at %s has no certificate that you trust (%w); it is not the cluster of %s, or was set up again: ask an operator for a new login file",
+			c.base.Host, err.Err, c.config.Origin)
+	default:
+		return failed(cluster.ErrPermission, "the controller at %s has no certificate that you trust (%w); check %s, and that %s is that cluster's CA",
+			c.base.Host, err, c.config.source(EnvController), EnvCA)
+	}
+}
+
+// NamesOf returns the host names and addresses for which a server's certificate is valid.
+func NamesOf(server *x509.Certificate) []string {
+	names := slices.Clone(server.DNSNames)
+	for _, ip := range server.IPAddresses {
+		names = append(names, ip.String())
+	}
+	return names
+}
+
 func (c *Client) unusable(err error) error {
-	return failed(cluster.ErrUnavailable, "the answer of %s broke off or is not of this version's form (%w)", c.base.Host, err)
+	return failed(cluster.ErrUnavailable, "the response of %s broke off, or has a format that this version cannot read (%w)", c.base.Host, err)
 }

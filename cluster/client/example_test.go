@@ -12,9 +12,13 @@ import (
 )
 
 // Create two instances of a workload, wait until they run, and execute a command in each. The
-// environment names the cluster: eval "$(singlevm env)".
+// current context or the environment selects the cluster.
 func Example() {
-	c, err := client.New(client.FromEnvironment(false))
+	config, err := client.Lookup(client.Selection{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	c, err := client.New(config)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -38,7 +42,11 @@ func Example() {
 
 // Follow what happens in a cluster, as its operator.
 func ExampleClient_FollowEvents() {
-	c, err := client.New(client.FromEnvironment(true))
+	config, err := client.Lookup(client.Selection{Admin: true})
+	if err != nil {
+		log.Fatal(err)
+	}
+	c, err := client.New(config)
 	if err != nil {
 		log.Fatal(err)
 	}

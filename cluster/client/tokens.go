@@ -36,8 +36,3 @@ func tokenPath(ref string) string {
 	}
 	return "tokens/" + url.PathEscape(ref)
 }
-
-// CreateCertificate has the certificate of a user signed.
-func (c *Client) CreateCertificate(ctx context.Context, request api.CreateCertificate) (api.Certificate, error) {
-	return exchange[api.Certificate](ctx, c, http.MethodPost, "certificates", nil, request)
-}

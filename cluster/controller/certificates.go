@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -16,22 +17,20 @@ import (
 
 // UserRequest asks for the certificate of a user.
 type UserRequest struct {
-	Name     string   // a label, for people
-	Tenants  []string // ids or names of those for which the user may act
+	Name     string   // by which it is listed and revoked
+	Tenants  []string // ids or names of the tenants that the user may act for
 	Operator bool     // the user may act for all; Tenants is empty then
-	CSR      []byte   // signing request (PKCS #10); only its key counts
+	CSR      []byte   // signing request (PKCS #10); only its key is used
 	ValidFor time.Duration
 }
 
 const (
-	// operatorOrganization is what an operator's certificate has instead of tenants.
-	operatorOrganization = "admin"
 	// maxCommonName is the limit of X.509 (RFC 5280, ub-common-name).
 	maxCommonName = 64
 	minUserLife   = time.Minute
 )
 
-// Authority is the certificate of the cluster's authority; nil if this controller does not know it.
+// Authority returns the CA's certificate, or nil if this controller has no CA.
 func (c *Controller) Authority() *x509.Certificate {
 	if c.authority == nil {
 		return nil
@@ -39,7 +38,7 @@ func (c *Controller) Authority() *x509.Certificate {
 	return c.authority.Certificate
 }
 
-// IssueUser signs the certificate of a user.
+// IssueUser signs and records a user's certificate.
 func (c *Controller) IssueUser(ctx context.Context, request UserRequest) (*x509.Certificate, error) {
 	if c.authority == nil {
 		return nil, errNoAuthority
@@ -61,10 +60,12 @@ func (c *Controller) IssueUser(ctx context.Context, request UserRequest) (*x509.
 	}
 	event := cluster.Event{Severity: cluster.Info, Reason: "CertificateIssued",
 		Message: fmt.Sprintf("A certificate for %s was issued to %q; its serial number is %x.", owners, request.Name, certificate.SerialNumber)}
-	return certificate, c.update(ctx, func(tx store.Tx) error { return state.PutEvent(tx, event) })
+	return certificate, c.update(ctx, func(tx store.Tx) error {
+		return errors.Join(c.putCertificate(tx, recordOf(certificate)), state.PutEvent(tx, event))
+	})
 }
 
-// subjectOf checks a request, and says in words for whom the certificate is.
+// subjectOf validates a request. owners describes the certificate's tenants for an event.
 func (c *Controller) subjectOf(ctx context.Context, request UserRequest) (subject certs.Subject, owners string, err error) {
 	var problems cluster.Problems
 	problems.AddIf(strings.TrimSpace(request.Name) == "" || len(request.Name) > maxCommonName || strings.ContainsFunc(request.Name, unicode.IsControl),
@@ -75,7 +76,7 @@ func (c *Controller) subjectOf(ctx context.Context, request UserRequest) (subjec
 	if err := problems.Err(); err != nil {
 		return subject, "", err
 	}
-	subject = certs.User(request.Name, operatorOrganization)
+	subject = certs.User(request.Name, state.OperatorOrganization)
 	subject.Lifetime = request.ValidFor
 	if request.Operator {
 		return subject, "an operator", nil

@@ -6,7 +6,9 @@ import (
 	"crypto/x509"
 	"errors"
 	"log/slog"
+	"math/big"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -60,6 +62,8 @@ type Revocations interface {
 	List() []byte
 	// Check refuses a certificate that is on the list.
 	Check(*x509.Certificate) error
+	// Has reports whether a serial number is on the list.
+	Has(serial *big.Int) bool
 	// Take brings a list in force that came from elsewhere, unless it is older than the one in
 	// force. Its error says that the list is not the authority's, or was not kept.
 	Take(list []byte) error
@@ -89,6 +93,7 @@ type Controller struct {
 	present     sync.Map // by the id of a node that has reported: whether it has just said that it is full
 	authority   *certs.Authority
 	maxImage    int64
+	noteFailed  atomic.Pointer[time.Time] // when NoteCertificate last failed
 
 	streams  *streams
 	samples  *samples

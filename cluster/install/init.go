@@ -30,6 +30,8 @@ type First struct {
 	// Address is a host name or address by which other machines reach this one. Empty is the
 	// present one, or that of the link with the default route.
 	Address string
+	// APINames are more names and addresses for the API's certificate. Earlier ones are kept.
+	APINames []string
 	// External is the way out of subnets, config.OwnAddress or config.SharedAddress. Empty is the
 	// present one, or what the network allows.
 	External string
@@ -60,7 +62,7 @@ func (m Machine) Init(ctx context.Context, first First) (address string, token a
 	if err != nil {
 		return "", token, err
 	}
-	authority, err := m.member().Found()
+	authority, err := m.member().Found(first.APINames...)
 	if err != nil {
 		return "", token, err
 	}
@@ -84,6 +86,11 @@ func (m Machine) Init(ctx context.Context, first First) (address string, token a
 func (m Machine) mayInit(first First) error {
 	if first.Address != "" && net.ParseIP(first.Address) == nil && !cluster.ValidHostname(first.Address) {
 		return fmt.Errorf("%w: --address %q is neither a host name nor an address such as 192.168.1.10, without a port", cluster.ErrInvalid, first.Address)
+	}
+	for _, name := range first.APINames {
+		if net.ParseIP(name) == nil && !cluster.ValidHostname(name) {
+			return fmt.Errorf("%w: --api-name %q must be a host name or an IP address, without a port", cluster.ErrInvalid, name)
+		}
 	}
 	if exists(m.pki().CAFile()) && !exists(m.pki().CAKeyFile()) {
 		return fmt.Errorf("%w: this machine has joined the cluster of another one: `ciao leave` takes it out of that", cluster.ErrConflict)

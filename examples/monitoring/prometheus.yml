@@ -9,8 +9,8 @@ scrape_configs:
 - job_name: ciao-controller
   scheme: https
   tls_config:
-    ca_file: ca.pem
-    cert_file: prometheus.pem # an operator's certificate, with its key
+    ca_file: prometheus.pem # an operator's login file has all three
+    cert_file: prometheus.pem
     key_file: prometheus.pem
   static_configs:
   - targets: ["controller.example:8889"] # controller.address

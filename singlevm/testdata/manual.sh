@@ -1,6 +1,6 @@
 # What bash knows before it runs the commands of a page (TestMachineManual). Each line of the script
 # has the number that it has in the page.
-unset BASH_ENV
+unset BASH_ENV XDG_CONFIG_HOME
 set -eu -o pipefail
 
 # prints TEXT COMMAND: the command prints the text, at the latest after ten minutes.

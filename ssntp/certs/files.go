@@ -112,6 +112,28 @@ func ParseCertificate(b []byte) (*x509.Certificate, error) {
 	return certificate, nil
 }
 
+// ParseCertificates reads all certificates in PEM, or one in DER. It returns at least one.
+func ParseCertificates(b []byte) (all []*x509.Certificate, err error) {
+	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type != pemCertificate {
+			continue
+		}
+		certificate, err := ParseCertificate(block.Bytes)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, certificate)
+	}
+	if len(all) > 0 {
+		return all, nil
+	}
+	certificate, err := ParseCertificate(b)
+	if err != nil {
+		return nil, err
+	}
+	return append(all, certificate), nil
+}
+
 // LoadPool reads the authorities of peers' certificates.
 func LoadPool(file string) (*x509.CertPool, error) {
 	b, err := os.ReadFile(file)

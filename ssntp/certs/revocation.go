@@ -139,6 +139,14 @@ func (r *Revocations) Check(certificate *x509.Certificate) error {
 	return nil
 }
 
+// Has reports whether a serial number is on the list.
+func (r *Revocations) Has(serial *big.Int) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.tryRefresh()
+	return r.revoked[serial.String()]
+}
+
 // has says whether the list has a certificate, or its node.
 func (r *Revocations) has(certificate *x509.Certificate) bool {
 	if r.revoked[certificate.SerialNumber.String()] {

@@ -1,0 +1,76 @@
+package apiserver
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/controller"
+)
+
+func (s *Server) registerCertificates(to audiences) {
+	const tag = "certificates"
+	handle(s, to.operators, operation("create-certificate", http.MethodPost, "/certificates", "Issue a user's certificate (operator)", tag), s.createCertificate)
+	handle(s, to.operators, operation("list-certificates", http.MethodGet, "/certificates", "List users' certificates (operator)", tag), s.listCertificates)
+	handle(s, to.operators, operation("get-certificate", http.MethodGet, "/certificates/{ref}", "Show a user's certificate, by name or serial number (operator)", tag), s.getCertificate)
+	handle(s, to.operators, action("revoke-certificates", "/certificates/revoke", "Revoke users' certificates (operator)", tag), s.revokeCertificates)
+}
+
+func (s *Server) createCertificate(ctx context.Context, in *struct{ Body api.CreateCertificate }) (api.Certificate, error) {
+	certificate, err := s.config.Controller.IssueUser(ctx, controller.UserRequest{
+		Name:     in.Body.Name,
+		Tenants:  in.Body.Tenants,
+		Operator: in.Body.Operator,
+		CSR:      []byte(in.Body.Request),
+		ValidFor: time.Duration(in.Body.ValidFor),
+	})
+	if err != nil {
+		return api.Certificate{}, err
+	}
+	record, err := s.config.Controller.Certificate(ctx, certificate.SerialNumber.Text(16))
+	issued := certificateOf(record)
+	issued.Certificate = inPEM(certificate)
+	issued.Cluster, issued.Controller = s.config.Settings.Name, s.config.Settings.Controller.Address
+	return issued, err
+}
+
+func (s *Server) listCertificates(ctx context.Context, in *struct{ Page }) (api.List[api.Certificate], error) {
+	found, next, err := s.config.Controller.Certificates(ctx, controller.Page(in.Page))
+	return api.List[api.Certificate]{Items: each(found, certificateOf), Next: next}, err
+}
+
+func (s *Server) getCertificate(ctx context.Context, in *struct{ Named }) (api.Certificate, error) {
+	found, err := s.config.Controller.Certificate(ctx, in.Ref)
+	return certificateOf(found), err
+}
+
+func (s *Server) revokeCertificates(ctx context.Context, in *struct{ Body api.RevokeCertificates }) (api.List[api.Certificate], error) {
+	request := controller.RevokeRequest{
+		Refs:         in.Body.Refs,
+		Tenant:       in.Body.Tenant,
+		All:          in.Body.All,
+		Certificates: each(in.Body.Certificates, func(text string) []byte { return []byte(text) }),
+	}
+	if !in.Body.Force {
+		request.Spare = callerOf(ctx).proof
+	}
+	revoked, err := s.config.Controller.RevokeUsers(ctx, request)
+	return api.List[api.Certificate]{Items: each(revoked, certificateOf)}, err
+}
+
+func certificateOf(c controller.Certificate) api.Certificate {
+	role := api.RoleTenant
+	if c.Operator() {
+		role = api.RoleOperator
+	}
+	return api.Certificate{
+		Name:        c.Name,
+		Role:        role,
+		Tenants:     list(c.Tenants),
+		TenantNames: list(c.TenantNames),
+		Serial:      c.Serial,
+		Expires:     c.Expires,
+		Revoked:     c.Revoked,
+	}
+}

@@ -1,0 +1,19 @@
+package cluster
+
+import "time"
+
+// UserCertificate is the record of a certificate that was issued to a user or an operator. It does
+// not say whether the certificate is revoked: only the CA's revocation list does.
+type UserCertificate struct {
+	Serial string `json:"serial"` // lower-case hexadecimal, without leading zeros
+	Name   string `json:"name"`   // the CommonName; several certificates may have the same
+	// Tenants is the Organization: ids of tenants, or "admin" for an operator.
+	Tenants []string `json:"tenants"`
+	// Expires is zero for a certificate of an earlier release that has not been used since.
+	Expires time.Time `json:"expires,omitzero"`
+}
+
+// ExpiredAt reports whether the certificate is known to have expired by t.
+func (c UserCertificate) ExpiredAt(t time.Time) bool {
+	return !c.Expires.IsZero() && t.After(c.Expires)
+}

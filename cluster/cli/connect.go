@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// settings finds the cluster and the caller from flags, variables and contexts. Operator commands
+// prefer the operator's certificate. Root on a cluster's first machine needs none of these.
+func (s *session) settings(operator bool) (client.Config, error) {
+	selection := s.config
+	selection.Operator = operator
+	config, err := client.Lookup(selection)
+	if err != nil || selected(config) {
+		return config, err
+	}
+	if local, found := localOperator(); found && readable(local.Certificate) {
+		local.Tenant, local.Operator, local.Origin = config.Tenant, config.Operator, DefaultConfig
+		return local, nil
+	}
+	return config, nil
+}
+
+func selected(config client.Config) bool { return config.Controller != "" || config.Certificate != "" }
+
+func readable(name string) bool {
+	file, err := os.Open(name)
+	return err == nil && file.Close() == nil
+}
+
+// client connects to the selected cluster.
+func (s *session) client(operator bool) (*client.Client, error) {
+	config, err := s.settings(operator)
+	if err != nil {
+		return nil, err
+	}
+	if !selected(config) {
+		if remedy := howToSelect(os.DirFS("/"), contextNames()); remedy != "" {
+			return nil, terminal.Usage("no cluster is selected; %s", remedy)
+		}
+	}
+	return client.New(config)
+}
+
+// howToSelect returns the remedy that fits this machine, or "" if it has no trace of a cluster.
+func howToSelect(root fs.FS, contexts []string) string {
+	has := func(name string) bool {
+		_, err := fs.Stat(root, name)
+		return err == nil || errors.Is(err, fs.ErrPermission)
+	}
+	const login = "run `ciao login FILE` with the file from your operator"
+	switch {
+	case len(contexts) > 0:
+		return fmt.Sprintf("run `ciao context use NAME` with one of %s", strings.Join(contexts, ", "))
+	case has("etc/ciao/admin.pem"):
+		return "this is the cluster's first machine: use `sudo ciao`, or " + login
+	case has("var/lib/ciao/singlevm/cluster.yaml"):
+		return "for the singlevm cluster on this machine, run `eval \"$(sudo singlevm env)\"`; for another, " + login
+	case has("etc/ciao/cluster.yaml"):
+		return "a node has no user's certificate: use `sudo ciao` on the cluster's first machine, or " + login
+	}
+	return ""
+}

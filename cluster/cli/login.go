@@ -1,0 +1,160 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+	"github.com/ciaocloud/ciao/internal/textfile"
+	"github.com/ciaocloud/ciao/ssntp/certs"
+)
+
+func (s *session) login() *cli.Command {
+	var name string
+	var replace bool
+	return &cli.Command{
+		Name:      "login",
+		ArgsUsage: "FILE",
+		Usage:     "Check a login file with its cluster, and save it as the current context",
+		UsageText: `  ciao login ann.pem
+  ciao login ann.pem --name staging
+  ciao login - < ann.pem`,
+		Description: `An operator makes FILE with "ciao create certificate"; - reads it from standard input.
+--controller and --ca-cert override what the file says. --tenant sets the default tenant.`,
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "name", Destination: &name, Usage: "`NAME` of the context (default the cluster's name)"},
+			&cli.BoolFlag{Name: "replace", Destination: &replace, Usage: "overwrite a context of another user or cluster"},
+		},
+		Action: func(run *cli.Context) error {
+			contexts, err := client.UserContexts()
+			if err != nil {
+				return err
+			}
+			login, origin, err := s.readLogin(run.Context, run.Args().First(), run.App.Reader)
+			if err != nil {
+				return err
+			}
+			name = cmp.Or(name, s.config.Context, login.Cluster, "default")
+			if err := client.CheckContextName(name); err != nil {
+				return fmt.Errorf("%w (--name)", err)
+			}
+			if err := checkLogin(run.Context, &login, origin, s.config.Tenant); err != nil {
+				return err
+			}
+			existed, err := contexts.Save(run.Context, name, login, replace)
+			if err != nil {
+				return err
+			}
+			tellOfLogin(run.App.ErrWriter, name, login, existed)
+			return nil
+		},
+	}
+}
+
+// readLogin reads a login file and applies the flags to it. Variables do not count here, because
+// they may belong to another cluster. origin names the file for messages.
+func (s *session) readLogin(ctx context.Context, file string, stdin io.Reader) (login client.Login, origin string, err error) {
+	origin = file
+	if file == "-" {
+		origin = "the login file"
+	}
+	login, err = interruptible(ctx, func() (client.Login, error) {
+		if file == "-" {
+			return client.ReadLogin("standard input", stdin)
+		}
+		return client.LoadLogin(file)
+	})
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%w; give the login file that an operator made with `ciao create certificate`", err)
+	}
+	if err != nil {
+		return login, origin, err
+	}
+	if s.config.Controller != "" {
+		login.Controller = s.config.Controller
+	}
+	if login.Controller == "" {
+		return login, origin, terminal.Usage("%s has no controller address; add --controller HOST and --ca-cert ca.pem, or ask an operator for a new file", origin)
+	}
+	if s.config.CA != "" {
+		login.CAs, err = readCertificates(s.config.CA)
+	}
+	return login, origin, err
+}
+
+// checkLogin calls the cluster with a login, and fills in its default tenant.
+func checkLogin(ctx context.Context, login *client.Login, origin, tenant string) error {
+	tenant = cmp.Or(tenant, login.Tenant)
+	login.Tenant, login.TenantName = "", ""
+	c, err := login.Client(origin)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	allowed, err := c.Tenants(ctx)
+	switch {
+	case err != nil:
+		return err
+	case tenant != "":
+		found, err := c.Tenant(ctx, tenant)
+		login.Tenant, login.TenantName = found.ID, found.Name
+		return tenants.hint(ctx, c, tenant, err)
+	case login.Operator():
+	case len(allowed) == 0:
+		return fmt.Errorf("%w: the tenant of this certificate was deleted; ask an operator for a new login file", cluster.ErrPermission)
+	case len(allowed) == 1:
+		login.Tenant, login.TenantName = allowed[0].ID, allowed[0].Name
+	}
+	return nil
+}
+
+func tellOfLogin(w io.Writer, name string, login client.Login, existed bool) {
+	who := []string{roleOf(login)}
+	if login.TenantName != "" {
+		who = append(who, login.TenantName)
+	}
+	separator, verb := " ", "saved"
+	if login.Operator() {
+		separator = ", acting for "
+	}
+	if existed {
+		verb = "replaced"
+	}
+	tell(w, "Logged in to %s as %s (%s) until %s.", login.Controller, login.Certificate.Subject.CommonName,
+		strings.Join(who, separator), login.Certificate.NotAfter.Local().Format(time.DateOnly))
+	tell(w, "Context %q was %s and is now the current one.", name, verb)
+	warnOfVariables(w, name)
+}
+
+// tell writes a line that may contain text from a file or a certificate.
+func tell(w io.Writer, format string, args ...any) {
+	fmt.Fprintln(w, terminal.Printable(fmt.Sprintf(format, args...)))
+}
+
+// readCertificates reads all certificates of a PEM file, at least one.
+func readCertificates(file string) ([]*x509.Certificate, error) {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	if text, err := textfile.Decode(data); err == nil {
+		data = []byte(text)
+	}
+	found, err := certs.ParseCertificates(data)
+	if err != nil {
+		return nil, terminal.Usage("%s is not a certificate file (%w)", file, err)
+	}
+	return found, nil
+}
