@@ -38,6 +38,7 @@ type Instance struct {
 	MemMiB      int       `json:"mem_mib"`     //
 	DiskGiB     int       `json:"disk_gib"`    //
 	Ports       []Port    `json:"ports"`       //
+	AutoPorts   bool      `json:"auto_ports"`  // see VM.AutoPorts
 	Mounts      []Share   `json:"mounts"`      //
 	Networks    []Network `json:"networks"`    //
 	Accelerator string    `json:"accelerator"` // kvm or tcg, and why tcg

@@ -73,14 +73,30 @@ type VM struct {
 	QEMUPort int `json:"qemuport,omitempty"`
 	// address on the host that ports are bound to; empty: an own 127.x.y.z
 	HostIP string `json:"host_ip,omitempty"`
+	// AutoPorts forwards each port that the guest listens on. Workloads default to true; it is nil
+	// in instances that are older than the feature.
+	AutoPorts *bool `json:"auto_ports,omitempty"`
 }
 
-// Port forwards a TCP port of the host to a port of the guest.
+// ForwardsAutomatically reports whether AutoPorts is on.
+func (vm VM) ForwardsAutomatically() bool { return vm.AutoPorts != nil && *vm.AutoPorts }
+
+// Port forwards a port of the host to a port of the guest.
 type Port struct {
-	Host   int    `json:"host"`
-	Guest  int    `json:"guest"`
-	HostIP string `json:"host_ip,omitempty"` // address of the host; empty: the instance's
+	Host     int    `json:"host"`
+	Guest    int    `json:"guest"`
+	HostIP   string `json:"host_ip,omitempty"`  // address of the host; empty: the instance's
+	Protocol string `json:"protocol,omitempty"` // UDP, or empty for TCP
 }
+
+// The protocols of a forward.
+const (
+	TCP = "tcp"
+	UDP = "udp"
+)
+
+// IsSSH reports whether the forward reaches the guest's SSH server.
+func (p Port) IsSSH() bool { return p.Guest == SSHPort && p.Protocol == "" }
 
 // Mount shares a directory of the host with the guest.
 type Mount struct {

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -47,47 +46,6 @@ func (c *command) change(run *cli.Context, m *instance.Manager, name string, o i
 		c.say("%s runs, and gets this when it starts again: %s. `ccloudvm restart %[1]s` does that now.", name, strings.Join(later, ", "))
 	}
 	return err
-}
-
-func (c *command) port() *cli.Command {
-	return &cli.Command{
-		Name: "port", Aliases: []string{"ports"}, Usage: "Open and close ports of an instance, also while it runs", Category: sharing,
-		UsageText: "  ccloudvm port add vm1 8080:80\n  ccloudvm port remove vm1 8080",
-		Subcommands: []*cli.Command{
-			{
-				Name: "add", ArgsUsage: "[NAME] PORT…", Usage: "Forward ports of the host, HOST:GUEST or ADDRESS:HOST:GUEST",
-				UsageText: "  ccloudvm port add vm1 8080:80 0.0.0.0:8443:443", BashComplete: c.completeInstance,
-				Description: "Several ports of the host may lead to one of the guest. `ccloudvm status` lists them.",
-				Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
-					o := machine{ports: words}
-					overrides, err := o.overrides(run)
-					if err != nil {
-						return err
-					}
-					overrides.KeepPorts = true
-					return c.change(run, m, name, overrides, instance.Removal{})
-				}),
-			},
-			{
-				Name: "remove", Aliases: []string{"rm"}, ArgsUsage: "[NAME] PORT…", Usage: "Stop forwarding ports of the host",
-				UsageText: "  ccloudvm port remove vm1 8080", BashComplete: c.completeInstance,
-				Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
-					var closed []int
-					for _, word := range words {
-						host, err := strconv.Atoi(word)
-						if p, problem := port(word); problem == nil {
-							host, err = p.Host, nil
-						}
-						if err != nil {
-							return terminal.Usage("%s: write the port of the host, such as 8080", word)
-						}
-						closed = append(closed, host)
-					}
-					return c.change(run, m, name, instance.Overrides{}, instance.Removal{Ports: closed})
-				}),
-			},
-		},
-	}
 }
 
 // sharing is the category of what an instance and its host have in common.

@@ -71,7 +71,7 @@ with the instance, for you alone.`,
 // published is where the host finds a port of the guest.
 func published(machine ccloudvm.Instance, port int) (string, error) {
 	for _, p := range machine.Ports {
-		if p.Guest == port {
+		if p.Guest == port && p.Protocol == "" {
 			return net.JoinHostPort(cmp.Or(p.HostIP, machine.Address.String()), strconv.Itoa(p.Host)), nil
 		}
 	}

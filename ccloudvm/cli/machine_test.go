@@ -113,6 +113,7 @@ func TestDevelopmentVMDebian12(t *testing.T) {
 	p.must("run", "--", "test", "-d", odd+"/seen")
 	p.inside(src)
 	p.copying(src)
+	p.forwarding(made.Address)
 	p.another("debian-12", ending, "--mount", "src,none,"+src, "--port", "8080-80")
 
 	p.must("stop")
@@ -130,6 +131,8 @@ func TestDevelopmentVMDebian12(t *testing.T) {
 	if out := p.must("run", "--", "getent", "ahostsv4", "debian-12.storage.internal"); !strings.HasPrefix(out, "10.213.2.2 ") {
 		t.Errorf("its address in a network that it joins later: %q", out)
 	}
+	p.serve("127.0.0.1", 80)
+	p.answers("tcp", made.Address, 8080)
 	if out := p.must("run", "--", "cat", added+"/file"); out != "added\n" {
 		t.Errorf("a directory that start adds: %q", out)
 	}

@@ -2,12 +2,10 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -18,7 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// machine is what create and start can be told of a machine.
+// machine holds the machine flags of create, start and edit.
 type machine struct {
 	mem, cpus, disk, qemuPort int
 	hostIP                    string
@@ -27,25 +25,26 @@ type machine struct {
 	timeout                   time.Duration
 }
 
-// flags are those of verbs that boot a machine.
+// flags returns the flags of commands that boot a machine.
 func (m *machine) flags() []cli.Flag {
 	return append(m.parts(), &cli.DurationFlag{Name: "timeout", Destination: &m.timeout, Usage: "give up after this `TIME`, such as 10m"})
 }
 
-// diskFlag is for verbs that make a disk or let it grow.
+// diskFlag is for commands that create or grow a disk.
 func (m *machine) diskFlag() cli.Flag {
-	return &cli.GenericFlag{Name: "disk", Value: &amount{&m.disk, "G"}, Usage: "`SIZE` of the disk, such as 20G; a number alone is in GiB"}
+	return &cli.GenericFlag{Name: "disk", Value: &amount{&m.disk, "G"}, Usage: "disk `SIZE`, such as 20G; a bare number is in GiB"}
 }
 
 func (m *machine) parts() []cli.Flag {
 	return []cli.Flag{
-		&cli.GenericFlag{Name: "mem", Value: &amount{&m.mem, "M"}, Usage: "`SIZE` of the memory, such as 2G; a number alone is in MiB"},
+		&cli.GenericFlag{Name: "mem", Value: &amount{&m.mem, "M"}, Usage: "memory `SIZE`, such as 2G; a bare number is in MiB"},
 		&cli.IntFlag{Name: "cpus", Destination: &m.cpus, Usage: "`NUMBER` of CPUs"},
-		terminal.Repeated(&cli.StringFlag{Name: "port", Usage: "forward port `HOST:GUEST`, such as 8080:80 or 0.0.0.0:8080:80"}, &m.ports),
+		terminal.Repeated(&cli.StringFlag{Name: "port", Usage: "forward a `PORT`, such as 3000, 8080:80 or 0.0.0.0:5353:53/udp"}, &m.ports),
+		&cli.BoolFlag{Name: "auto-ports", Usage: "forward each port that the guest listens on; on in new instances, =false turns it off"},
 		terminal.Repeated(&cli.StringFlag{Name: "mount", Usage: "share the directory `PATH`, such as ~/src, ~/src:/work or ~/src,ro"}, &m.mounts),
 		terminal.Repeated(&cli.StringFlag{Name: "drive", Usage: "attach the disk `PATH,FORMAT`, such as /data/disk.qcow2,qcow2"}, &m.drives),
-		terminal.Repeated(&cli.StringFlag{Name: "network", Usage: "share the network `NAME` with other instances; none leaves all"}, &m.networks),
-		&cli.IntFlag{Name: "qemuport", Destination: &m.qemuPort, Usage: "TCP `PORT` on localhost with the guest's second serial line"},
+		terminal.Repeated(&cli.StringFlag{Name: "network", Usage: "join the network `NAME`; none leaves all networks"}, &m.networks),
+		&cli.IntFlag{Name: "qemuport", Destination: &m.qemuPort, Usage: "TCP `PORT` on localhost for the guest's second serial line"},
 	}
 }
 
@@ -57,16 +56,16 @@ func (m *machine) limit(ctx context.Context) (context.Context, context.CancelFun
 	return context.WithCancel(ctx)
 }
 
-// overrides are what the flags change of a workload's machine, or of an instance's.
+// overrides parses the flags.
 func (m *machine) overrides(run *cli.Context) (instance.Overrides, error) {
 	o := instance.Overrides{MemMiB: m.mem, CPUs: m.cpus, DiskGiB: m.disk, QEMUPort: m.qemuPort, HostIP: m.hostIP, Networks: m.networks}
 	for flag, value := range map[string]int{"mem": m.mem, "cpus": m.cpus, "disk": m.disk, "qemuport": m.qemuPort} {
 		if run.IsSet(flag) && value <= 0 {
-			return o, terminal.Usage("--%s %d: it must be more than nothing", flag, value)
+			return o, terminal.Usage("--%s %d: it must be greater than 0", flag, value)
 		}
 	}
 	if run.IsSet("timeout") && m.timeout < time.Second {
-		return o, terminal.Usage("--timeout must be a second at least")
+		return o, terminal.Usage("--timeout must be at least 1s")
 	}
 	for _, text := range m.mounts {
 		shared, err := mount(text)
@@ -78,16 +77,23 @@ func (m *machine) overrides(run *cli.Context) (instance.Overrides, error) {
 	for _, text := range m.drives {
 		parts := strings.SplitN(text, ",", 3)
 		if len(parts) < 2 {
-			return o, terminal.Usage("--drive %s: it is PATH,FORMAT[,OPTION,…], such as /data/disk.qcow2,qcow2", text)
+			return o, terminal.Usage("--drive %s: write PATH,FORMAT[,OPTION,…], such as /data/disk.qcow2,qcow2", text)
 		}
 		o.Drives = append(o.Drives, ccloudvm.Drive{Path: absolute(parts[0]), Format: parts[1], Options: strings.Join(parts[2:], ",")})
 	}
 	for _, text := range m.ports {
-		p, err := port(text)
+		ports, err := parsePorts(text, false)
 		if err != nil {
-			return o, err
+			return o, terminal.Usage("--port %s: %v", terminal.Quote(text), err)
 		}
-		o.Ports = append(o.Ports, p)
+		if asRange, _ := parsePorts(text, true); len(asRange) != len(ports) {
+			fmt.Fprintf(run.App.ErrWriter, "--port %s forwards host port %d to guest port %d; for a range, write %[2]d-%[3]d:%[2]d-%[3]d\n",
+				text, ports[0].Host, ports[0].Guest)
+		}
+		o.Ports = append(o.Ports, ports...)
+	}
+	if run.IsSet("auto-ports") {
+		o.AutoPorts = new(run.Bool("auto-ports"))
 	}
 	return o, nil
 }
@@ -144,27 +150,4 @@ func mount(text string) (m ccloudvm.Mount, err error) {
 func isDirectory(path string) bool {
 	info, err := os.Stat(absolute(path))
 	return err == nil && info.IsDir()
-}
-
-// port reads HOST-GUEST and what docker and ssh have for it.
-func port(text string) (ccloudvm.Port, error) {
-	var p ccloudvm.Port
-	plain := strings.TrimSuffix(text, "/tcp")
-	if at := strings.LastIndexAny(plain, ":-"); at >= 0 {
-		host := plain[:at]
-		if colon := strings.LastIndexByte(host, ':'); colon >= 0 {
-			p.HostIP, host = instance.HostIP(host[:colon]), host[colon+1:]
-		}
-		var err1, err2 error
-		p.Host, err1 = strconv.Atoi(host)
-		p.Guest, err2 = strconv.Atoi(plain[at+1:])
-		// which ranges have
-		if err := errors.Join(err1, err2); err == nil && !strings.ContainsAny(p.HostIP, "-/") {
-			return p, nil
-		}
-	}
-	if strings.HasSuffix(text, "/udp") {
-		return p, terminal.Usage("--port %s: only TCP ports are forwarded", text)
-	}
-	return p, terminal.Usage("--port %s: it is HOST-GUEST or HOST:GUEST, such as 8080:80, or with an address of the host 0.0.0.0:8080:80", text)
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -15,7 +14,7 @@ import (
 
 func (c *command) status() *cli.Command {
 	return c.output.For(&cli.Command{
-		Name: "status", Aliases: []string{"info"}, ArgsUsage: "[NAME…]", Usage: "Show all about an instance",
+		Name: "status", Aliases: []string{"info"}, ArgsUsage: "[NAME…]", Usage: "Show an instance's details",
 		UsageText: "  ccloudvm status vm1\n  ccloudvm status vm1 -f '{{.address}}'", BashComplete: c.completeInstance,
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			names, err := new(several).names(run, m)
@@ -35,7 +34,7 @@ func (c *command) status() *cli.Command {
 
 type column = terminal.Column[ccloudvm.Instance]
 
-// columns are everything that a table can say of an instance; status shows them all.
+// columns are all columns of an instance. status shows every one.
 var columns = []column{
 	{Title: "name", Value: func(i ccloudvm.Instance) string { return i.Name }},
 	{Title: "state", Value: func(i ccloudvm.Instance) string { return string(i.State) }},
@@ -47,7 +46,8 @@ var columns = []column{
 	{Title: "cpus", Value: func(i ccloudvm.Instance) string { return strconv.Itoa(i.CPUs) }},
 	{Title: "memory", Value: func(i ccloudvm.Instance) string { return strconv.Itoa(i.MemMiB) + " MiB" }},
 	{Title: "disk", Value: func(i ccloudvm.Instance) string { return strconv.Itoa(i.DiskGiB) + " GiB" }},
-	{Title: "ports", Value: ports},
+	{Title: "ports", Value: func(i ccloudvm.Instance) string { return describePorts(i.Address, i.Ports) }},
+	{Title: "auto ports", Value: func(i ccloudvm.Instance) string { return strconv.FormatBool(i.AutoPorts) }},
 	{Title: "mounts", Value: mounts},
 	{Title: "networks", Value: networks},
 	{Title: "qemu port", Value: qemuPort},
@@ -68,12 +68,6 @@ func qemuPort(i ccloudvm.Instance) string {
 		return ""
 	}
 	return strconv.Itoa(i.QEMUPort)
-}
-
-func ports(i ccloudvm.Instance) string {
-	return listed(i.Ports, func(p ccloudvm.Port) string {
-		return fmt.Sprintf("%s:%d leads to %d", cmp.Or(p.HostIP, i.Address.String()), p.Host, p.Guest)
-	})
 }
 
 func mounts(i ccloudvm.Instance) string {

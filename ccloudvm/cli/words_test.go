@@ -48,31 +48,6 @@ func TestAmount(t *testing.T) {
 	}
 }
 
-func TestPort(t *testing.T) {
-	tests := []struct {
-		text string
-		want ccloudvm.Port
-	}{
-		{"8080-80", ccloudvm.Port{Host: 8080, Guest: 80}},
-		{"8080:80", ccloudvm.Port{Host: 8080, Guest: 80}},
-		{"8080:80/tcp", ccloudvm.Port{Host: 8080, Guest: 80}},
-		{"127.0.0.1:8080:80", ccloudvm.Port{Host: 8080, Guest: 80, HostIP: "127.0.0.1"}},
-		{"localhost:8080:80", ccloudvm.Port{Host: 8080, Guest: 80, HostIP: "127.0.0.1"}},
-		{"*:8080:80", ccloudvm.Port{Host: 8080, Guest: 80, HostIP: "0.0.0.0"}},
-		{"0.0.0.0:8080-80", ccloudvm.Port{Host: 8080, Guest: 80, HostIP: "0.0.0.0"}},
-	}
-	for _, tt := range tests {
-		if got, err := port(tt.text); got != tt.want || err != nil {
-			t.Errorf("%s: %+v, %v, want %+v", tt.text, got, err, tt.want)
-		}
-	}
-	for _, text := range []string{"", "80", "a:b", "8080:", ":80", "8080:80/udp", "8080:80:", "1:2:3:4-", "8000-8010:8000-8010"} {
-		if got, err := port(text); err == nil {
-			t.Errorf("%s is taken for %+v", text, got)
-		}
-	}
-}
-
 func TestMount(t *testing.T) {
 	t.Setenv("HOME", "/home/me")
 	for text, want := range map[string]ccloudvm.Mount{

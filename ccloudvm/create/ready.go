@@ -73,7 +73,9 @@ func (c *creation) cloudInitEnded(ctx context.Context, run instance.Run) (*guest
 		return client, nil, err
 	}
 	var result bytes.Buffer
-	err = c.guest.during(func() error { return client.Run(ctx, guest.Command{Argv: []string{"sh", "-c", script}, Stdout: &result}) })
+	err = c.guest.during(func() error {
+		return client.Run(ctx, guest.Command{Argv: []string{"sh", "-c", script}, Stdout: &result})
+	})
 	if err != nil && ctx.Err() == nil {
 		err = fmt.Errorf("%w: %w", instance.ErrCut, err)
 	}

@@ -1,17 +1,21 @@
 package instance
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
+	"syscall"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/forward"
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 )
 
-// addressBlock is the /24 of the host's loopback network from which a user's instances get their
-// addresses: 127.HI.LO.0 by the two low bytes of the user's id. Ids below 256 (root and the system)
-// get 127.255.LO.0, because 127.0.x.0 holds 127.0.0.1 and other addresses with a meaning.
+// addressBlock returns the loopback /24 of a user's instances: 127.HI.LO.0, from the two low bytes
+// of the user ID. IDs below 256 get 127.255.LO.0, because 127.0.x.0 contains 127.0.0.1 and other
+// well-known addresses.
 func addressBlock(uid int) [3]byte {
 	hi, lo := byte(uid>>8), byte(uid)
 	if hi == 0 {
@@ -40,11 +44,11 @@ func chooseAddress(uid int, taken []netip.Addr, ports []ccloudvm.Port) (netip.Ad
 	return netip.Addr{}, &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: "no address is free for the instance: " + last.Error(), Cause: last}
 }
 
-// allAddresses stands for every address of the host, now and later.
+// allAddresses is the wildcard address of the host.
 const allAddresses = "0.0.0.0"
 
-// everywhere binds a machine's ports to all addresses of the host, except its SSH port: every
-// machine has one, so it stays at the machine's own address.
+// everywhere applies a wildcard vm.HostIP to the ports. The default SSH port stays on the
+// instance's own address, because every instance has it.
 func everywhere(vm *ccloudvm.VM) {
 	if vm.HostIP != allAddresses {
 		return
@@ -56,8 +60,7 @@ func everywhere(vm *ccloudvm.VM) {
 	}
 }
 
-// where returns the host's address and port that lead to a port of the machine with the given
-// address.
+// where returns the host's end of a forward of the instance with the given address.
 func where(own netip.Addr, p ccloudvm.Port) netip.AddrPort {
 	if p.HostIP != "" {
 		own, _ = netip.ParseAddr(p.HostIP) // checked by workload.Check
@@ -65,19 +68,25 @@ func where(own netip.Addr, p ccloudvm.Port) netip.AddrPort {
 	return netip.AddrPortFrom(own, uint16(p.Host))
 }
 
-// bindable tells whether QEMU could listen on the ports.
-func bindable(addr netip.Addr, ports []ccloudvm.Port) error {
+// forwards converts the ports of the instance with the given address to QEMU's rules.
+func forwards(own netip.Addr, ports []ccloudvm.Port) (list []qemu.Forward) {
 	for _, p := range ports {
-		l, err := net.Listen("tcp4", where(addr, p).String())
-		if err != nil {
+		list = append(list, qemu.Forward{Protocol: cmp.Or(p.Protocol, ccloudvm.TCP), Host: where(own, p), Guest: uint16(p.Guest)})
+	}
+	return list
+}
+
+// bindable returns the error that QEMU would get when it binds the ports.
+func bindable(addr netip.Addr, ports []ccloudvm.Port) error {
+	for _, f := range forwards(addr, ports) {
+		if err := forward.Bindable(f); err != nil {
 			return err
 		}
-		l.Close()
 	}
 	return nil
 }
 
-// serialPort is where the host finds a machine's second serial line, in the form of a forward.
+// serialPort returns the host port of the guest's second serial line, as a forward.
 func serialPort(vm ccloudvm.VM) []ccloudvm.Port {
 	if vm.QEMUPort == 0 {
 		return nil
@@ -85,12 +94,15 @@ func serialPort(vm ccloudvm.VM) []ccloudvm.Port {
 	return []ccloudvm.Port{{Host: vm.QEMUPort, HostIP: "127.0.0.1"}}
 }
 
-// checkAddress refuses an address that cannot be bound, and says what to do.
+// checkAddress refuses ports that cannot be bound, and names the remedy.
 func checkAddress(addr netip.Addr, ports []ccloudvm.Port) error {
 	err := bindable(addr, ports)
 	if err == nil {
 		return nil
 	}
-	return &ccloudvm.Error{Class: ccloudvm.ErrHost, Cause: err,
-		Text: fmt.Sprintf("a port of the instance cannot be bound on this machine (%v): choose another with --port HOST-GUEST or --qemuport, or another address with --hostip", err)}
+	remedy := "choose another port with HOST:GUEST or --qemuport, or another address with --hostip"
+	if errors.Is(err, syscall.EADDRINUSE) {
+		remedy = "stop the program or instance that uses it, or " + remedy
+	}
+	return &ccloudvm.Error{Class: ccloudvm.ErrHost, Cause: err, Text: fmt.Sprintf("a host port cannot be bound (%v): %s", err, remedy)}
 }

@@ -129,7 +129,7 @@ func TestEdit(t *testing.T) {
 		t.Fatal(err)
 	}
 	size := before.Spec.VM.DiskGiB + 1
-	later, err := m.Edit(t.Context(), "web", Overrides{CPUs: 3, DiskGiB: size}, Removal{Ports: []int{18081}})
+	later, err := m.Edit(t.Context(), "web", Overrides{CPUs: 3, DiskGiB: size}, Removal{Ports: []ccloudvm.Port{{Host: 18081}}})
 	if err != nil || len(later) > 0 {
 		t.Fatalf("%v, %v", later, err)
 	}
@@ -148,10 +148,12 @@ func TestEdit(t *testing.T) {
 		t.Errorf("too little memory: %v, want a wrong argument", err)
 	}
 	for text, edit := range map[string]func() ([]string, error){
-		"can only grow":    func() ([]string, error) { return m.Edit(t.Context(), "web", Overrides{DiskGiB: 1}, Removal{}) },
-		"does not lead to": func() ([]string, error) { return m.Edit(t.Context(), "web", Overrides{}, Removal{Ports: []int{1}}) },
-		"ccloudvm itself": func() ([]string, error) {
-			return m.Edit(t.Context(), "web", Overrides{}, Removal{Ports: []int{ccloudvm.DefaultSSHHostPort}})
+		"can only grow": func() ([]string, error) { return m.Edit(t.Context(), "web", Overrides{DiskGiB: 1}, Removal{}) },
+		"has no static forward": func() ([]string, error) {
+			return m.Edit(t.Context(), "web", Overrides{}, Removal{Ports: []ccloudvm.Port{{Host: 1}}})
+		},
+		"cannot be removed": func() ([]string, error) {
+			return m.Edit(t.Context(), "web", Overrides{}, Removal{Ports: []ccloudvm.Port{{Host: ccloudvm.DefaultSSHHostPort}}})
 		},
 		"is not shared with": func() ([]string, error) {
 			return m.Edit(t.Context(), "web", Overrides{}, Removal{Mounts: []string{"/nowhere"}})

@@ -14,8 +14,8 @@ import (
 
 // Removal is what an instance and its host have in common no more.
 type Removal struct {
-	Ports  []int    // of the host
-	Mounts []string // paths, of the host or of the guest
+	Ports  []ccloudvm.Port // by host port and protocol
+	Mounts []string        // paths, of the host or of the guest
 }
 
 // Edit changes the machine of an instance. A running one has other ports, other directories and a
@@ -44,10 +44,11 @@ func (m *Manager) Edit(ctx context.Context, name string, o Overrides, without Re
 			return err
 		}
 		after := r.Spec.VM
-		opened := except(after.Ports, before.Ports)
-		if err := checkAddress(r.Address, opened); err != nil {
+		ports, release, err := m.preparePorts(ctx, r, before)
+		if err != nil {
 			return err
 		}
+		defer release()
 		if o.DiskGiB != 0 { // also with the current size, to retry a file system that did not grow
 			if err := m.grow(ctx, r, monitor); err != nil {
 				return err
@@ -59,7 +60,7 @@ func (m *Manager) Edit(ctx context.Context, name string, o Overrides, without Re
 			} else if !all {
 				later = append(later, "mounts")
 			}
-			if err := forward(ctx, monitor, r, opened, except(before.Ports, after.Ports)); err != nil {
+			if err := ports.apply(ctx, monitor); err != nil {
 				return err
 			}
 			later = append(later, changed(before, after)...)
@@ -72,21 +73,6 @@ func (m *Manager) Edit(ctx context.Context, name string, o Overrides, without Re
 // except are the items of a list that another one has not.
 func except[T comparable](list, others []T) []T {
 	return slices.DeleteFunc(slices.Clone(list), func(item T) bool { return slices.Contains(others, item) })
-}
-
-// closePorts takes forwards away by their ports of the host.
-func closePorts(r *Record, closed []int) error {
-	for _, host := range closed {
-		at := slices.IndexFunc(r.Spec.VM.Ports, func(p ccloudvm.Port) bool { return p.Host == host })
-		if at < 0 {
-			return &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: fmt.Sprintf("port %d of the host does not lead to %s", host, r.Name)}
-		}
-		if r.Spec.VM.Ports[at].Guest == ccloudvm.SSHPort {
-			return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("port %d is how ccloudvm itself reaches %s", host, r.Name)}
-		}
-		r.Spec.VM.Ports = slices.Delete(slices.Clone(r.Spec.VM.Ports), at, at+1)
-	}
-	return nil
 }
 
 // dropMounts takes directories away from a record.
@@ -119,28 +105,6 @@ func changed(before, after ccloudvm.VM) (names []string) {
 		}
 	}
 	return names
-}
-
-// forward changes the ports of a running machine, all or none.
-func forward(ctx context.Context, monitor *qemu.Monitor, r *Record, opened, closed []ccloudvm.Port) error {
-	var undo []func() error
-	run := func(do, undone func(context.Context, qemu.Forward) error, ports []ccloudvm.Port) error {
-		for _, p := range ports {
-			f := qemu.Forward{Host: where(r.Address, p), Guest: uint16(p.Guest)}
-			if err := do(ctx, f); err != nil {
-				for _, back := range slices.Backward(undo) {
-					err = errors.Join(err, back())
-				}
-				return err
-			}
-			undo = append(undo, func() error { return undone(ctx, f) })
-		}
-		return nil
-	}
-	if err := run(monitor.RemoveForward, monitor.AddForward, closed); err != nil {
-		return err
-	}
-	return run(monitor.AddForward, monitor.RemoveForward, opened)
 }
 
 // plan applies overrides to a record and refuses what cannot work. It saves nothing but the

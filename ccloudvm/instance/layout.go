@@ -53,6 +53,7 @@ const (
 	commandSocket   = "command.qmp"
 	statusSocket    = "status.qmp"
 	progressSocket  = "progress"
+	portsSocket     = "ports"
 )
 
 // Layout says where the state of a user's instances lies.

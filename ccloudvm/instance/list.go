@@ -73,7 +73,7 @@ func (m *Manager) describe(ctx context.Context, r *Record, vouched bool) ccloudv
 		Name: r.Name, Workload: r.Workload, Image: r.Spec.BaseImageName, Address: r.Address, SSHPort: int(r.sshAddress().Port()),
 		SSHCommand: fmt.Sprintf("ssh -F %s %s", m.Layout.SSHConfig(r.Name), r.Name),
 		CPUs:       vm.CPUs, MemMiB: vm.MemMiB, DiskGiB: vm.DiskGiB, Ports: vm.Ports, Mounts: r.Shares, Networks: r.networks(), QEMUPort: vm.QEMUPort,
-		Created: r.Created, Phases: r.Phases, Directory: m.Layout.Dir(r.Name),
+		AutoPorts: vm.ForwardsAutomatically(), Created: r.Created, Phases: r.Phases, Directory: m.Layout.Dir(r.Name),
 	}
 	f := facts{record: r, beingMade: held(m.Layout.Dir(r.Name) + lockSuffix), supervised: held(m.Layout.file(r.Name, supervisorLockFile))}
 	f.run, _ = m.Layout.run(r.Name)

@@ -58,11 +58,7 @@ func machine(r *Record, l Layout, accelerator qemu.Accelerator, sockets string) 
 }
 
 func network(r *Record) *qemu.UserNet {
-	n := &qemu.UserNet{Hostname: r.Name, SearchDomains: r.SearchDomains}
-	for _, p := range r.Spec.VM.Ports {
-		n.Forwards = append(n.Forwards, qemu.Forward{Host: where(r.Address, p), Guest: uint16(p.Guest)})
-	}
-	return n
+	return &qemu.UserNet{Hostname: r.Name, SearchDomains: r.SearchDomains, Forwards: forwards(r.Address, r.Spec.VM.Ports)}
 }
 
 // checkDrives refuses what cannot be attached.

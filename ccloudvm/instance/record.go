@@ -118,7 +118,7 @@ func (r *Record) with(vm ccloudvm.VM, shares []ccloudvm.Share) *Record {
 // sshAddress returns where the host reaches the guest's SSH server.
 func (r *Record) sshAddress() netip.AddrPort {
 	for _, p := range r.Spec.VM.Ports {
-		if p.Guest != ccloudvm.SSHPort {
+		if !p.IsSSH() {
 			continue
 		}
 		at := where(r.Address, p)

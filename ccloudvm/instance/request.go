@@ -35,6 +35,7 @@ type Overrides struct {
 	Drives                          []ccloudvm.Drive
 	Ports                           []ccloudvm.Port
 	HostIP                          string
+	AutoPorts                       *bool `json:",omitempty"`
 	// Ports replace only those with the same two numbers, not all with their port of the guest
 	KeepPorts bool `json:"-"`
 }
@@ -58,6 +59,10 @@ func (o Overrides) apply(vm *ccloudvm.VM, origins map[string]workload.Position) 
 	vm.Drives = workload.MergeDrives(vm.Drives, o.Drives)
 	vm.Ports = o.ports(vm.Ports)
 	o.networks(vm, origins)
+	if o.AutoPorts != nil {
+		vm.AutoPorts = o.AutoPorts
+		origins["vm.auto_ports"] = workload.Position{File: "--auto-ports"}
+	}
 	if o.HostIP != "" {
 		vm.HostIP = HostIP(o.HostIP)
 		origins["vm.host_ip"] = workload.Position{File: "--hostip"}
@@ -70,9 +75,9 @@ func (o Overrides) ports(had []ccloudvm.Port) []ccloudvm.Port {
 	}
 	ports := slices.Clone(had)
 	for _, p := range o.Ports {
-		if at := slices.IndexFunc(had, func(h ccloudvm.Port) bool { return h.Host == p.Host && h.Guest == p.Guest }); at >= 0 {
+		if at := slices.IndexFunc(had, func(h ccloudvm.Port) bool { return sameHostPort(h, p) && h.Guest == p.Guest }); at >= 0 {
 			ports[at] = p
-		} else {
+		} else if !slices.Contains(ports, p) {
 			ports = append(ports, p)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -24,6 +26,7 @@ type service struct {
 // services lists what runs on the connection.
 func (s *supervisor) services() []service {
 	return []service{
+		{"ports", s.forwardPorts},
 		{"trim", s.trim},
 	}
 }
@@ -33,6 +36,7 @@ const (
 	connectLimit = 2 * time.Minute        // for one round of connection attempts
 	firstRetry   = 250 * time.Millisecond
 	lastRetry    = 30 * time.Second
+	stableAfter  = 10 * time.Second // a run this long resets the back-off
 )
 
 // liveRecord is the instance's record as commands last saved it. The zero value has no record yet.
@@ -136,21 +140,20 @@ func (s *supervisor) connect(ctx context.Context, services []service) error {
 	return err
 }
 
-// retry calls f until it returns nil or ctx ends, with exponential back-off. It logs an error only
-// if it is the first or follows a long run, so that a lasting failure does not fill the log.
+// retry calls f until it returns nil or ctx ends, with exponential back-off. A lasting failure is
+// logged once an hour.
 func retry(ctx context.Context, log *slog.Logger, f func() error) {
+	logged := rate.Sometimes{First: 3, Interval: time.Hour}
 	for pause := firstRetry; ; pause = min(2*pause, lastRetry) {
 		began := time.Now()
 		err := f()
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		if time.Since(began) > connectLimit+lastRetry {
+		if time.Since(began) > stableAfter {
 			pause = firstRetry
 		}
-		if pause == firstRetry {
-			log.Info("retrying", "err", err)
-		}
+		logged.Do(func() { log.Info("retrying", "err", err) })
 		if wait.Sleep(ctx, pause) != nil {
 			return
 		}

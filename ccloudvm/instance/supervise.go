@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm/forward"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/internal/wait"
@@ -51,8 +52,9 @@ type supervisor struct {
 	prober  qemu.Prober
 	log     *slog.Logger
 	sockets string
-	resumed chan struct{} // signalled when the guest continues after a pause
-	reset   chan struct{} // signalled when the guest reboots
+	ports   *forward.Forwarder // nil if it could not be started
+	resumed chan struct{}      // signalled when the guest continues after a pause
+	reset   chan struct{}      // signalled when the guest reboots
 
 	mu  sync.Mutex
 	run Run
@@ -147,6 +149,19 @@ func (s *supervisor) boot(ctx context.Context, accelerator qemu.Accelerator, sav
 func (s *supervisor) watch(ctx context.Context, p qemu.Process) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var group sync.WaitGroup
+	how := make(chan string, 1)
+	if m, err := qemu.Dial(ctx, filepath.Join(s.sockets, superviseSocket)); err != nil {
+		s.log.Error("cannot connect to QEMU's monitor", "err", err)
+		close(how)
+	} else {
+		defer m.Close() // last: the forwarder returns its ports through it
+		group.Go(func() { how <- s.monitor(ctx, m) })
+		if s.ports, err = s.newForwarder(m); err != nil {
+			s.log.Error("cannot start the port forwarder", "err", err)
+		} else {
+			group.Go(func() { s.controlPorts(ctx) })
+		}
+	}
 	group.Go(func() { s.reports(ctx) })
 	group.Go(func() { s.keepTime(ctx) })
 	group.Go(func() { s.followRecord(ctx) })
@@ -155,8 +170,6 @@ func (s *supervisor) watch(ctx context.Context, p qemu.Process) error {
 	if !s.record.Complete {
 		group.Go(func() { s.console(ctx) })
 	}
-	how := make(chan string, 1)
-	group.Go(func() { how <- s.monitor(ctx) })
 	err := p.Wait(ctx)
 	cancel()
 	group.Wait()
@@ -251,13 +264,7 @@ func (s *supervisor) accepted() bool {
 }
 
 // monitor reads QEMU's events and returns how the guest ended, as far as QEMU says.
-func (s *supervisor) monitor(ctx context.Context) string {
-	m, err := qemu.Dial(ctx, filepath.Join(s.sockets, superviseSocket))
-	if err != nil {
-		s.log.Error("no monitor", "err", err)
-		return ""
-	}
-	defer m.Close()
+func (s *supervisor) monitor(ctx context.Context, m *qemu.Monitor) string {
 	runs := voucher{path: s.layout.file(s.record.Name, runsLockFile)}
 	defer runs.withdraw()
 	again := time.NewTimer(0)

@@ -24,8 +24,10 @@ func bareSupervisor(t *testing.T) *supervisor {
 
 func TestSupervisorEndsAGuestWithAnInternalError(t *testing.T) {
 	s, fake := bareSupervisor(t), &vmtest.FakeQEMU{State: string(qemu.InternalError)}
-	require.NoError(t, os.Symlink(fake.Listen(t), filepath.Join(s.sockets, superviseSocket)))
-	if how := s.monitor(t.Context()); how != internalError {
+	monitor, err := qemu.Dial(t.Context(), fake.Listen(t))
+	require.NoError(t, err)
+	defer monitor.Close()
+	if how := s.monitor(t.Context(), monitor); how != internalError {
 		t.Errorf("it ended with %q", how)
 	}
 	fake.Await(t, "quit")

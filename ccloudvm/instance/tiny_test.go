@@ -141,7 +141,7 @@ func TestDevelopmentVMVerbs(t *testing.T) {
 	if !listens() {
 		t.Error("the port that was added is closed")
 	}
-	if _, err := m.Edit(ctx, "vm", Overrides{}, Removal{Ports: []int{18080}}); err != nil || listens() {
+	if _, err := m.Edit(ctx, "vm", Overrides{}, Removal{Ports: []ccloudvm.Port{{Host: 18080}}}); err != nil || listens() {
 		t.Errorf("a port that was removed: %v, or it is still open", err)
 	}
 

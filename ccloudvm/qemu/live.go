@@ -7,27 +7,31 @@ import (
 	"strings"
 )
 
-// The user network of a running machine, and its disks, can be changed by these.
+// ErrNoForward means that the machine has no such forward.
+var ErrNoForward = errors.New("no such forward")
 
-// AddForward opens a port of the host to the machine's first network device.
+// AddForward forwards a host port to the machine's first network device.
 func (m *Monitor) AddForward(ctx context.Context, f Forward) error {
 	return m.forward(ctx, "hostfwd_add net0 "+f.option())
 }
 
-// RemoveForward closes it again. One that is not there is an error.
+// RemoveForward closes the host port, and leaves its connections open. It returns [ErrNoForward] if
+// the port is not forwarded.
 func (m *Monitor) RemoveForward(ctx context.Context, f Forward) error {
 	rule, _, _ := strings.Cut(f.option(), "-")
 	return m.forward(ctx, "hostfwd_remove net0 "+rule)
 }
 
-// forward runs a command for which QMP has none. It says only what went wrong, or that a rule "is
-// removed".
+// forward runs an HMP command, because QMP has none for forwards. HMP reports errors as text.
 func (m *Monitor) forward(ctx context.Context, command string) error {
 	said, err := m.HMP(ctx, command)
-	if said = strings.TrimSpace(said); err == nil && said != "" && !strings.HasSuffix(said, " removed") {
-		err = errors.New(said)
+	switch said = strings.TrimSpace(said); {
+	case err != nil || said == "" || strings.HasSuffix(said, " removed"):
+		return err
+	case strings.HasSuffix(said, " not found"):
+		return fmt.Errorf("%w: %s", ErrNoForward, said)
 	}
-	return err
+	return errors.New(said)
 }
 
 func (f Forward) option() string {

@@ -48,6 +48,7 @@ vm:
   mounts:
   - tag: src # embedded:leaf:6:18
     path: /src # embedded:leaf:6:29
+  auto_ports: true
 ---
 #cloud-config
 apt:

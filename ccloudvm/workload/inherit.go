@@ -35,22 +35,23 @@ func inherit(parent, child ccloudvm.Spec) ccloudvm.Spec {
 
 func inheritVM(parent, child ccloudvm.VM) ccloudvm.VM {
 	return ccloudvm.VM{
-		MemMiB:   cmp.Or(child.MemMiB, parent.MemMiB),
-		CPUs:     cmp.Or(child.CPUs, parent.CPUs),
-		DiskGiB:  cmp.Or(child.DiskGiB, parent.DiskGiB),
-		QEMUPort: cmp.Or(child.QEMUPort, parent.QEMUPort),
-		HostIP:   cmp.Or(child.HostIP, parent.HostIP),
-		Ports:    MergePorts(parent.Ports, child.Ports),
-		Mounts:   MergeMounts(parent.Mounts, child.Mounts),
-		Drives:   MergeDrives(parent.Drives, child.Drives),
-		Networks: union(parent.Networks, child.Networks),
+		MemMiB:    cmp.Or(child.MemMiB, parent.MemMiB),
+		CPUs:      cmp.Or(child.CPUs, parent.CPUs),
+		DiskGiB:   cmp.Or(child.DiskGiB, parent.DiskGiB),
+		QEMUPort:  cmp.Or(child.QEMUPort, parent.QEMUPort),
+		HostIP:    cmp.Or(child.HostIP, parent.HostIP),
+		AutoPorts: cmp.Or(child.AutoPorts, parent.AutoPorts),
+		Ports:     MergePorts(parent.Ports, child.Ports),
+		Mounts:    MergeMounts(parent.Mounts, child.Mounts),
+		Drives:    MergeDrives(parent.Drives, child.Drives),
+		Networks:  union(parent.Networks, child.Networks),
 	}
 }
 
-// MergePorts merges forwardings by guest port: the entries of over take the place of those of base
-// with their key, others follow. Several ports of the host may lead to one of the guest.
+// MergePorts merges forwards by guest port and protocol: entries of over replace those of base with
+// the same key, and the others follow. Several host ports may be forwarded to one guest port.
 func MergePorts(base, over []ccloudvm.Port) []ccloudvm.Port {
-	return keyed(base, over, func(p ccloudvm.Port) int { return p.Guest })
+	return keyed(base, over, func(p ccloudvm.Port) ccloudvm.Port { return ccloudvm.Port{Guest: p.Guest, Protocol: p.Protocol} })
 }
 
 // MergeMounts merges mounts by tag.
@@ -104,6 +105,7 @@ func complete(s ccloudvm.Spec) ccloudvm.Spec {
 	s.VM.MemMiB = cmp.Or(s.VM.MemMiB, ccloudvm.DefaultMemMiB)
 	s.VM.CPUs = cmp.Or(s.VM.CPUs, ccloudvm.DefaultCPUs)
 	s.VM.DiskGiB = cmp.Or(s.VM.DiskGiB, ccloudvm.DefaultDiskGiB)
+	s.VM.AutoPorts = cmp.Or(s.VM.AutoPorts, new(true))
 	s.VM.Ports = MergePorts([]ccloudvm.Port{{Host: ccloudvm.DefaultSSHHostPort, Guest: ccloudvm.SSHPort}}, s.VM.Ports)
 	if s.BaseImage == "" && s.BaseImageURL == "" {
 		s.BaseImage = DefaultBaseImage

@@ -28,8 +28,8 @@ func TestInheritance(t *testing.T) {
 		"root": "base_image: debian-12\nbase_image_digest: sha256:" + strings.Repeat("a", 64) + "\nneeds_nested_vm: true\npackages: [a, b]\nimages: [tiny]\n" +
 			"vm:\n  mem_mib: 2048\n  cpus: 1\n  disk_gib: 10\n  ports: [{host: 10022, guest: 22}, {host: 8080, guest: 80}]\n" +
 			"  mounts: [{tag: src, path: /src}]\n  drives: [{path: /d, format: raw}]\n",
-		"middle": "inherits: root\nneeds_nested_vm: false\npackages: [b, c]\nvm:\n  cpus: 3\n",
-		"leaf": "inherits: middle\nworkload: Leaf\nvm:\n  mem_mib: 512\n  ports: [{host: 2222, guest: 22}, {host: 1, guest: 2}]\n" +
+		"middle": "inherits: root\nneeds_nested_vm: false\npackages: [b, c]\nvm:\n  cpus: 3\n  auto_ports: false\n",
+		"leaf": "inherits: middle\nworkload: Leaf\nvm:\n  mem_mib: 512\n  ports: [{host: 2222, guest: 22}, {host: 1, guest: 2, protocol: tcp}, {host: 8080, guest: 80, protocol: udp}]\n" +
 			"  mounts: [{tag: src, path: /other, security_model: none}]\n  drives: [{path: /d, format: qcow2}, {path: /e, format: raw}]\n",
 		"own-image": "inherits: root\nbase_image_url: file:///my.img\n",
 	})
@@ -45,9 +45,10 @@ func TestInheritance(t *testing.T) {
 		Images:        []string{"tiny"},
 		VM: ccloudvm.VM{
 			MemMiB: 512, CPUs: 3, DiskGiB: 10, // what the child says wins
-			Ports:  []ccloudvm.Port{{Host: 2222, Guest: 22}, {Host: 8080, Guest: 80}, {Host: 1, Guest: 2}},
-			Mounts: []ccloudvm.Mount{{Tag: "src", Path: "/other", SecurityModel: "none"}},
-			Drives: []ccloudvm.Drive{{Path: "/d", Format: "qcow2"}, {Path: "/e", Format: "raw"}},
+			Ports:     []ccloudvm.Port{{Host: 2222, Guest: 22}, {Host: 8080, Guest: 80}, {Host: 1, Guest: 2}, {Host: 8080, Guest: 80, Protocol: "udp"}},
+			AutoPorts: new(false),
+			Mounts:    []ccloudvm.Mount{{Tag: "src", Path: "/other", SecurityModel: "none"}},
+			Drives:    []ccloudvm.Drive{{Path: "/d", Format: "qcow2"}, {Path: "/e", Format: "raw"}},
 		},
 	}
 	if diff := cmp.Diff(want, w.Spec); diff != "" {

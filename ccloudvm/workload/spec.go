@@ -117,6 +117,11 @@ func (l *level) parseSpec(doc rendered) error {
 		m := &l.spec.VM.Mounts[i]
 		m.Path, m.GuestPath = trimSlash(m.Path), trimSlash(m.GuestPath)
 	}
+	for i, p := range l.spec.VM.Ports { // ports are compared, so TCP has one spelling
+		if p.Protocol == ccloudvm.TCP {
+			l.spec.VM.Ports[i].Protocol = ""
+		}
+	}
 	problems = slices.Concat(problems, l.beyond(problems, len(unknown) > 0))
 	if file.Version == 0 && len(problems) == 0 {
 		l.warnings = append(unknown, l.warnings...)

@@ -152,6 +152,10 @@ func TestCheck(t *testing.T) {
 	bad.VM.Drives = []ccloudvm.Drive{{Path: "disk", Format: "raw,readonly"}}
 	bad.VM.Networks = []string{"lab", "Lab", "lab"}
 	bad.VM.Ports = append(bad.VM.Ports, ccloudvm.Port{Host: ccloudvm.DefaultSSHHostPort, Guest: 23})
+	for n := range maxPorts - 1 {
+		bad.VM.Ports = append(bad.VM.Ports, ccloudvm.Port{Host: 1 + n, Guest: 1})
+	}
+	bad.VM.Ports[2].Protocol = "sctp"
 	origins := map[string]Position{"vm.cpus": {File: "--cpus"}}
 	wantProblems(t, Check(bad, origins), []string{
 		"base_image_url: must be an http, https or file URL",
@@ -164,6 +168,8 @@ func TestCheck(t *testing.T) {
 		"vm.qemuport: must be a port",
 		"vm.host_ip: must be an IPv4 address",
 		"vm.ports[1].host: port 10022 of the host is forwarded twice",
+		"vm.ports[2].protocol: must be tcp or udp",
+		"vm.ports[512]: an instance can have 512 static forwards",
 		"vm.mounts[0].path: ",
 		"vm.mounts[1].path: must be a plain path",
 		"vm.mounts[2].security_model: must be one of",

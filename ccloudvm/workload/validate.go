@@ -24,6 +24,9 @@ const (
 // maxNetworks leaves room for other devices in a machine.
 const maxNetworks = 8
 
+// maxPorts leaves QEMU half of the usual 1024 file descriptors for connections.
+const maxPorts = 512
+
 // NoNetwork is said in the place of networks by who wants none.
 const NoNetwork = "none"
 
@@ -155,7 +158,13 @@ func (c *checker) ports(ports []ccloudvm.Port) {
 		if p.HostIP != "" {
 			c.hostIP(path+".host_ip", p.HostIP)
 		}
-		address := ccloudvm.Port{Host: p.Host, HostIP: p.HostIP}
+		if p.Protocol != "" && p.Protocol != ccloudvm.UDP {
+			c.fail(path+".protocol", "must be tcp or udp, and is %q", p.Protocol)
+		}
+		if i == maxPorts {
+			c.fail(path, "an instance can have %d static forwards; remove some", maxPorts)
+		}
+		address := ccloudvm.Port{Host: p.Host, HostIP: p.HostIP, Protocol: p.Protocol}
 		if hosts[address] {
 			c.fail(path+".host", "port %d of the host is forwarded twice", p.Host)
 		}

@@ -107,6 +107,9 @@ func (d *decoder) value(n *yaml.Node, at Place, path string, into reflect.Value,
 		return
 	}
 	switch into.Kind() {
+	case reflect.Pointer: // for values whose absence differs from zero
+		into.Set(reflect.New(into.Type().Elem()))
+		d.value(n, at, path, into.Elem(), hint)
 	case reflect.Struct:
 		switch {
 		case into.Type() == reflect.TypeFor[Ignored]():
