@@ -41,6 +41,9 @@ type Spec struct {
 	// PerInstance are commands that each instance runs once for itself, as root, when all else is
 	// set up. All else may come from an instance that was there before.
 	PerInstance []Command `json:"per_instance,omitempty" like:"{task: The server runs, run: systemctl enable --now server}"`
+	// CacheIgnore lists mounts, by tag or by path in the guest, whose contents do not decide whether
+	// a cached set-up can be reused.
+	CacheIgnore []string `json:"cache_ignore,omitempty"`
 	// VM is the machine.
 	VM VM `json:"vm"`
 }
@@ -120,8 +123,7 @@ func (m Mount) InGuest() string { return cmp.Or(m.GuestPath, m.Path) }
 // ImageTiny is the image that a workload's images may name.
 const ImageTiny = "tiny"
 
-// PathTag begins the tags of mounts for which nobody chose one. No workload knows them, so they do
-// not decide what its set-up comes to.
+// PathTag is the prefix of the tags of mounts for which the user chose none.
 const PathTag = "path-"
 
 // ProgramsTag is the tag of the mount with [Spec.Programs].

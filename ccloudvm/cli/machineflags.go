@@ -51,7 +51,7 @@ func (m *machine) parts() []cli.Flag {
 // limit is the command's context with the deadline of --timeout.
 func (m *machine) limit(ctx context.Context) (context.Context, context.CancelFunc) {
 	if m.timeout > 0 {
-		return context.WithTimeout(ctx, m.timeout)
+		return instance.WithTimeout(ctx, m.timeout)
 	}
 	return context.WithCancel(ctx)
 }

@@ -17,7 +17,8 @@ import (
 // ordersRestart finds commands after which the guest may be going down, though the script runs on.
 var ordersRestart = regexp.MustCompile(`\b(reboot|shutdown|poweroff|halt|kexec|telinit|init [06])\b`)
 
-// stepper makes those calls. From a command on that may restart the guest, what follows has to see
+// stepper makes those calls; "&& :" keeps the status that they pass on from triggering `set -e`.
+// From a command on that may restart the guest, what follows has to see
 // whether it did.
 func stepper() func(n int, done string) string {
 	restart := ""
@@ -25,7 +26,7 @@ func stepper() func(n int, done string) string {
 		if ordersRestart.MatchString(done) {
 			restart = " restart"
 		}
-		return fmt.Sprintf("ccloudvm_step %d%s", n, restart)
+		return fmt.Sprintf("ccloudvm_step %d%s && :", n, restart)
 	}
 }
 
@@ -35,7 +36,7 @@ type script struct {
 	commands   []string
 }
 
-var stepLine = regexp.MustCompile(`(?m)^ccloudvm_step [0-9]+(?: restart)?\n`)
+var stepLine = regexp.MustCompile(`(?m)^ccloudvm_step [0-9]+(?: restart)?(?: && :)?\n`)
 
 // parseScript reads what cloud-init wrote. A script without steps has no commands.
 func parseScript(text string) script {
@@ -61,6 +62,32 @@ func (s script) only(numbers []int) string {
 	}
 	b.WriteString(step(len(s.commands), done) + "\n" + s.tail)
 	return b.String()
+}
+
+// resumed is like only, for a new shell. It first restores the state that the shell had before the
+// command first (rest.sh).
+func (s script) resumed(first int, numbers []int) string {
+	for _, command := range s.commands[:first] {
+		if definesFunction(command) { // dash cannot save functions
+			s.head += command + "\n"
+		}
+	}
+	s.head += ". /run/ccloudvm-state\n"
+	return s.only(numbers)
+}
+
+var (
+	functionStart = regexp.MustCompile(`^\s*\w+\s*\(\)\s*\{\s`)
+	blockEnd      = regexp.MustCompile(`[;\n]\s*\}`)
+	// setsState matches a command that only changes the state of the shell.
+	setsState = regexp.MustCompile("^((cd|export|umask|set|unset) [^;&|<>(`\n]*|\\w+=[^\\s;&|<>(`]*)$")
+)
+
+// definesFunction reports whether a command does nothing but define one shell function.
+func definesFunction(command string) bool {
+	command = strings.TrimSpace(command)
+	end := blockEnd.FindStringIndex(command)
+	return functionStart.MatchString(command) && end != nil && end[1] == len(command)
 }
 
 // from are the numbers of the commands from one on.
@@ -101,7 +128,9 @@ func (s script) afterFailure(before []string, at int, tasks map[string]bool) (nu
 	for first > 0 && first < len(names) && names[first] != "" && names[first-1] == names[first] {
 		first-- // a task is run as a whole
 	}
-	return slices.DeleteFunc(s.from(first), func(i int) bool { return tasks[names[i]] && !changed[names[i]] })
+	return slices.DeleteFunc(s.from(first), func(i int) bool {
+		return tasks[names[i]] && !changed[names[i]] && !setsState.MatchString(s.commands[i]) && !definesFunction(s.commands[i])
+	})
 }
 
 // told finds what a command tells the host of tasks (workload.Functions).

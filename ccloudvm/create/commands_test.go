@@ -1,6 +1,7 @@
 package create
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,6 +48,11 @@ func TestRestOfASetUp(t *testing.T) {
 			t.Errorf("%s (-want +got):\n%s", test.name, diff)
 		}
 	}
+	before := with(2, "cd /data")
+	now := script{commands: append([]string{"mkdir -p /data"}, before[1:8]...)}
+	if diff := cmp.Diff([]int{0, 2, 4, 5, 6, 7}, now.afterFailure(before, 7, map[string]bool{"A": true, "B": false})); diff != "" {
+		t.Errorf("a skipped task changes the directory (-want +got):\n%s", diff)
+	}
 	for at, want := range map[int][]int{8: {9, 10, 11}, 9: {9, 10, 11}, 6: {6, 7, 8, 9, 10, 11}, 12: nil} {
 		if diff := cmp.Diff(want, script{commands: all}.afterRestart(at)); diff != "" {
 			t.Errorf("after a restart at %d (-want +got):\n%s", at, diff)
@@ -56,7 +62,7 @@ func TestRestOfASetUp(t *testing.T) {
 
 // TestScriptInSteps: a script that is taken apart and put together is the same.
 func TestScriptInSteps(t *testing.T) {
-	const text = "#!/bin/sh\nfirst\nccloudvm_step 0\na\nb\nccloudvm_step 1\nreboot\nccloudvm_step 2 restart\nc\nccloudvm_step 3 restart\nlast\n"
+	const text = "#!/bin/sh\nfirst\nccloudvm_step 0 && :\na\nb\nccloudvm_step 1 && :\nreboot\nccloudvm_step 2 restart && :\nc\nccloudvm_step 3 restart && :\nlast\n"
 	s := parseScript(text)
 	if diff := cmp.Diff([]string{"a\nb", "reboot", "c"}, s.commands); diff != "" {
 		t.Errorf("commands (-want +got):\n%s", diff)
@@ -64,7 +70,10 @@ func TestScriptInSteps(t *testing.T) {
 	if diff := cmp.Diff(text, s.only(s.from(0))); diff != "" {
 		t.Errorf("put together again (-want +got):\n%s", diff)
 	}
-	if got := s.only([]int{2}); !strings.Contains(got, "first\nccloudvm_step 2\nc\nccloudvm_step 3\nlast\n") {
+	if released := parseScript(strings.ReplaceAll(text, " && :", "")); !slices.Equal(released.commands, s.commands) {
+		t.Errorf("a script of an earlier release has the commands %q", released.commands)
+	}
+	if got := s.only([]int{2}); !strings.Contains(got, "first\nccloudvm_step 2 && :\nc\nccloudvm_step 3 && :\nlast\n") {
 		t.Errorf("the last command alone: %s", got)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -46,7 +45,7 @@ func consoleEnd(path string) (lines []said) {
 	}
 	for line := range strings.Lines(string(text)) {
 		parts := consoleLine.FindStringSubmatch(plainLine(line))
-		if parts != nil && strings.TrimSpace(parts[2]) != "" {
+		if parts != nil && strings.TrimSpace(parts[2]) != "" && !strings.HasPrefix(parts[2], commandMark) {
 			lines = append(lines, said{parts[1], parts[2]})
 		}
 	}
@@ -113,12 +112,27 @@ func (p *provisioning) showTask(ctx context.Context, task string) {
 // complaint finds lines of cloud-init and of package managers about what failed.
 var complaint = regexp.MustCompile(`^(?:E|Err|Error|ERROR): |\[(?:WARNING|ERROR|CRITICAL)\]`)
 
-// complaints are what cloud-init complained of, or else all lines. That a cloud-config has keys
-// which are not in cloud-init's schema hinders nothing.
-func complaints(lines []said) []said {
-	found := slices.DeleteFunc(slices.Clone(lines), func(line said) bool {
-		return !complaint.MatchString(line.text) || strings.Contains(line.text, "schema.py[WARNING]")
-	})
+// bootcmdFailed matches the warning that follows the output of a failed bootcmd.
+var bootcmdFailed = regexp.MustCompile(`\[WARNING\]: Failed to run bootcmd`)
+
+// complaints returns the errors and warnings among the lines, or all lines if there are none. Keys
+// that are not in cloud-init's schema do no harm, so those warnings are left out.
+func complaints(lines []said) (found []said) {
+	var output []said // of cloud-init, since its stage began or it last complained
+	for _, line := range lines {
+		switch {
+		case strings.Contains(line.text, "schema.py[WARNING]") || strings.HasPrefix(line.text, "ci-info:"):
+		case complaint.MatchString(line.text):
+			if bootcmdFailed.MatchString(line.text) {
+				found = append(found, output...)
+			}
+			found, output = append(found, line), nil
+		case stageLine.MatchString(line.text):
+			output = nil
+		case strings.HasPrefix(line.who, "cloud-init") || line.who == "sh":
+			output = append(output, line)
+		}
+	}
 	if len(found) == 0 {
 		return lines
 	}

@@ -34,6 +34,11 @@ func TestComplaints(t *testing.T) {
 	if diff := cmp.Diff(want, shown(console)); diff != "" {
 		t.Errorf("complaints (-want +got):\n%s", diff)
 	}
+	bootcmd := "[ 1.0] cloud-init[3]: Cloud-init v. 22.4.2 running 'init' at noon\n[ 2.0] cloud-init[3]: ci-info: | eth0 |\n" +
+		"[ 3.0] cloud-init[3]: ls: /nope\n[ 4.0] cloud-init[3]: x[WARNING]: Failed to run bootcmd module bootcmd\n"
+	if diff := cmp.Diff("ls: /nope\nx[WARNING]: Failed to run bootcmd module bootcmd", shown(bootcmd)); diff != "" {
+		t.Errorf("of a bootcmd (-want +got):\n%s", diff)
+	}
 	if diff := cmp.Diff("No bootable device.", shown("\x1b[2JNo bootable device.\r\n")); diff != "" {
 		t.Errorf("of a guest that has no system (-want +got):\n%s", diff)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/ccloudvm/layer"
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
@@ -68,9 +69,12 @@ type creation struct {
 	host      guest.Key
 	phases    phases
 	draft     *instance.Draft
-	cache     *downloads    // which the guest uses meanwhile
-	guest     *provisioning // how far it came
-	resumed   bool          // and it goes on from there
+	cache     *downloads       // which the guest uses meanwhile
+	guest     *provisioning    // how far it came
+	userData  []byte           // the rendered cloud-config
+	accessed  []ccloudvm.Mount // by the set-up
+	parent    *layer.Layer     // the layer that the instance booted from, or nil
+	resumed   bool             // and it goes on from there
 }
 
 // read reads the workload with what the request changes of it.

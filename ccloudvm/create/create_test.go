@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -166,4 +167,20 @@ func createAnd(t *testing.T, m *instance.Manager, act func(qemuPID, supervisorPI
 	err := <-created
 	nothingLeft(t, m, "nothing", qemuPID, supervisorPID)
 	return err
+}
+
+func TestDiskIsAsLargeAsItsImage(t *testing.T) {
+	m := testManager(t)
+	base := filepath.Join(m.Layout.State, "empty.qcow2") // which vmtest.EmptyDisks returns
+	require.NoError(t, exec.Command("qemu-img", "create", "-f", "qcow2", base, "7500M").Run())
+	var said string
+	request := instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{DiskGiB: 5}}
+	c, err := newCreation(t.Context(), m, request, func(e instance.Event) { said += e.Text })
+	require.NoError(t, err)
+	require.NoError(t, c.reserve(t.Context()))
+	defer c.draft.Close()
+	require.NoError(t, c.image(t.Context()))
+	if got := c.record.Spec.VM.DiskGiB; got != 8 || !strings.Contains(said, "8 GiB, not 5") {
+		t.Errorf("the disk has %d GiB, and the user saw %q", got, said)
+	}
 }

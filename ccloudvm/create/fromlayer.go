@@ -2,12 +2,16 @@ package create
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+	"go.yaml.in/yaml/v4"
 	"golang.org/x/crypto/ssh"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
@@ -38,6 +42,12 @@ func (c *creation) layered(ctx context.Context, setUp func(context.Context) erro
 	if c.guest.begun { // somebody may have worked in it since its set-up failed
 		key = ""
 	}
+	if key != "" {
+		c.ChooseShares(ctx, c.record)
+		if err := c.describe(); err != nil {
+			return err
+		}
+	}
 	from, err := c.fromLayer(ctx, key)
 	if err == nil && from == anew {
 		err = setUp(ctx)
@@ -58,11 +68,11 @@ func (c *creation) fromLayer(ctx context.Context, key string) (origin, error) {
 	if key == "" || c.request.Fresh || c.request.PackageUpgrade {
 		return anew, nil
 	}
-	c.ChooseShares(ctx, r)
 	from, fits, err := c.claimLayer(ctx, key)
 	if from == nil || err != nil {
 		return anew, err
 	}
+	c.phases.say(instance.Message, "using a cached set-up (created %s); --fresh runs the set-up again", humanize.Time(from.SetUp))
 	for _, way := range []struct {
 		origin
 		phase string
@@ -75,17 +85,18 @@ func (c *creation) fromLayer(ctx context.Context, key string) (origin, error) {
 		if err = c.copyLayer(ctx); err == nil {
 			c.phases.begin(way.phase)
 			if !fits {
-				c.phases.say(instance.PhaseNote, "it is set up already, but no memory is kept for such CPUs, memory, mounts and networks")
+				c.phases.say(instance.PhaseNote, "the cached set-up has no RAM snapshot for this machine, so it boots")
 			}
 			err = way.start(ctx, from)
 		}
 		if err == nil {
+			c.parent = from
 			return way.origin, nil
 		}
 		if ctx.Err() != nil {
 			return anew, err
 		}
-		c.phases.say(instance.PhaseNote, "that does not work: %v", err)
+		c.phases.say(instance.PhaseNote, "cannot start from the cache: %v", err)
 		if err := c.giveUpLayer(ctx, from, way.origin, err); err != nil {
 			return anew, err
 		}
@@ -94,7 +105,27 @@ func (c *creation) fromLayer(ctx context.Context, key string) (origin, error) {
 	return anew, c.draft.Save()
 }
 
-// claimLayer finds a layer for the instance and notes that it needs it.
+// validLayers returns the names of the key's layers whose inputs the instance has unchanged.
+func (c *creation) validLayers(ctx context.Context, key string) (names []string) {
+	m, stale := matcher{c.record.Spec.VM.Mounts, map[string]string{}}, ""
+	for _, l := range c.Layout.Layers().Usable() {
+		if l.Key != key {
+			continue
+		}
+		if place := m.stale(ctx, l.Inputs); place != "" {
+			stale = place
+		} else {
+			names = append(names, l.Name)
+		}
+	}
+	if len(names) == 0 && stale != "" {
+		c.phases.say(instance.Message, "the cached set-up is not used: it read %s, which has changed", stale)
+	}
+	return names
+}
+
+// claimLayer finds a layer for the instance and records that the instance needs it. fits reports
+// whether the guest can resume from the layer's RAM snapshot.
 func (c *creation) claimLayer(ctx context.Context, key string) (from *layer.Layer, fits bool, err error) {
 	r := c.record
 	accelerator, err := c.Prober.Choose(ctx, r.Accelerator)
@@ -105,15 +136,27 @@ func (c *creation) claimLayer(ctx context.Context, key string) (from *layer.Laye
 	if err != nil {
 		return nil, false, err
 	}
-	err = c.WithLayers(ctx, func(layer.Store) error {
-		if from = layer.Choose(c.Layout.Layers().Usable(), key, shape, r.Spec.VM.DiskGiB); from == nil {
+	valid := c.validLayers(ctx, key) // too slow to do under the lock
+	err = c.WithLayers(ctx, func(store layer.Store) error {
+		layers := slices.DeleteFunc(store.Usable(), func(l layer.Layer) bool { return !slices.Contains(valid, l.Name) })
+		if from = layer.Choose(layers, key, shape, r.Spec.VM.DiskGiB); from == nil {
 			return nil
 		}
-		r.Layer, fits = from.Name, from.Fits(shape, r.Spec.VM.DiskGiB)
+		r.Layer, fits = from.Name, from.Fits(shape, r.Spec.VM.DiskGiB) && !namesItself(c.userData, r.Name)
 		from.Used = time.Now()
-		return errors.Join(c.Layout.Layers().Save(from), c.draft.Save())
+		return errors.Join(store.Save(from), c.draft.Save())
 	})
 	return from, fits, err
+}
+
+// namesItself reports whether a cloud-config chooses the guest's host name. wake.sh would replace
+// it with the instance's.
+func namesItself(userData []byte, name string) bool {
+	var config struct {
+		Hostname, FQDN string
+		Preserve       bool `yaml:"preserve_hostname"`
+	}
+	return yaml.Unmarshal(userData, &config) != nil || cmp.Or(config.Hostname, name) != name || config.FQDN != "" || config.Preserve
 }
 
 // copyLayer makes a disk on top of the instance's layer, and an identity for the guest.
@@ -121,7 +164,7 @@ func (c *creation) copyLayer(ctx context.Context) (err error) {
 	if err := c.draft.MakeDisk(ctx); err != nil {
 		return err
 	}
-	c.host, err = c.draft.Identify(c.workspace)
+	c.host, err = c.draft.Identify(c.workspace, c.userData)
 	return err
 }
 

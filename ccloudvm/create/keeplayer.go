@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
 )
 
@@ -19,6 +21,11 @@ func (c *creation) keepLayer(ctx context.Context, key string) error {
 	if !c.draft.Sealable() || key == "" || copied(r.Shares) {
 		return nil
 	}
+	inputs, setUp, err := c.provenance(ctx)
+	if err != nil {
+		c.phases.say(instance.Message, "the set-up is not cached: %v", err)
+		return context.Cause(ctx)
+	}
 	// Of several that are created at once the first makes the layer.
 	unlock, err := c.Layout.Layers().Lock(key)
 	if err != nil {
@@ -26,7 +33,7 @@ func (c *creation) keepLayer(ctx context.Context, key string) error {
 	}
 	defer unlock()
 	below := r.Layer
-	l, err := c.beginLayer(ctx, key)
+	l, err := c.beginLayer(ctx, key, inputs, setUp)
 	if l == nil && err == nil {
 		return nil
 	}
@@ -51,6 +58,15 @@ func (c *creation) keepLayer(ctx context.Context, key string) error {
 		os.Chmod(c.Layout.Layers().Path(l.Name, layer.DiskFile), 0o400), c.Layout.Layers().Save(l), c.SweepLayers(ctx)))
 }
 
+// provenance returns what the set-up on the instance's disk depends on, and when it ran.
+func (c *creation) provenance(ctx context.Context) ([]layer.Input, time.Time, error) {
+	if c.parent != nil {
+		return c.parent.Inputs, c.parent.SetUp, nil
+	}
+	inputs, err := inputsOf(ctx, c.accessed, c.guest.began)
+	return inputs, time.Now(), err
+}
+
 // withoutLayer says why nothing was kept. That is an error only when the creation is to end.
 func (c *creation) withoutLayer(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
@@ -64,7 +80,7 @@ func (c *creation) withoutLayer(ctx context.Context, err error) error {
 
 // beginLayer notes what is about to be made, and that the instance needs it. It returns nil if
 // there is one already.
-func (c *creation) beginLayer(ctx context.Context, key string) (*layer.Layer, error) {
+func (c *creation) beginLayer(ctx context.Context, key string, inputs []layer.Input, setUp time.Time) (*layer.Layer, error) {
 	r := c.record
 	run, err := c.draft.Run()
 	if err != nil {
@@ -75,8 +91,16 @@ func (c *creation) beginLayer(ctx context.Context, key string) (*layer.Layer, er
 		return nil, err
 	}
 	l := &layer.Layer{
-		Version: layer.Version, Key: key, Workload: r.Workload, Below: r.Layer, Image: r.Image, DiskGiB: r.Spec.VM.DiskGiB, Created: time.Now(),
-		Name: key + "-" + strings.ReplaceAll(r.UUID, "-", "")[:8],
+		Name:     key + "-" + strings.ReplaceAll(r.UUID, "-", "")[:8],
+		Version:  layer.Version,
+		Key:      key,
+		Workload: r.Workload,
+		Below:    r.Layer,
+		Image:    r.Image,
+		DiskGiB:  r.Spec.VM.DiskGiB,
+		Inputs:   inputs,
+		SetUp:    setUp,
+		Created:  time.Now(),
 	}
 	if l.ImageFile, err = layer.StateOf(r.Image.Disk); err != nil {
 		return nil, err
@@ -85,7 +109,8 @@ func (c *creation) beginLayer(ctx context.Context, key string) (*layer.Layer, er
 		l.Memory = &layer.Memory{Shape: shape, Accelerator: run.Accelerator, HostKey: r.HostKey}
 	}
 	err = c.WithLayers(ctx, func(layer.Store) error {
-		there := layer.Choose(c.Layout.Layers().Usable(), key, shape, r.Spec.VM.DiskGiB)
+		same := slices.DeleteFunc(c.Layout.Layers().Usable(), func(other layer.Layer) bool { return !slices.Equal(other.Inputs, inputs) })
+		there := layer.Choose(same, key, shape, r.Spec.VM.DiskGiB)
 		if there != nil && !c.request.Fresh && (l.Memory == nil || there.Fits(shape, r.Spec.VM.DiskGiB)) {
 			l = nil
 			return nil

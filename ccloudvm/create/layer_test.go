@@ -37,9 +37,13 @@ func TestLayerKey(t *testing.T) {
 	}
 	m.Caller.Program = program
 	m.Workloads.Embedded = fstest.MapFS{
-		"plain.yaml": {Data: []byte("version: 1\nprograms: [tool]\n---\nruncmd:\n- echo ${{.User}}\n${{with .MountPath \"src\"}}- ls ${{.}}\n${{end}}")},
-		"named.yaml": {Data: []byte("version: 1\n---\nruncmd: ['echo ${{.Hostname}}']\n")},
-		"alone.yaml": {Data: []byte("version: 1\n---\nruncmd: ['echo ${{.UUID}}']\n")},
+		"debian-12.yaml": {Data: []byte("version: 1\n")},
+		"plain.yaml":     {Data: []byte("version: 1\nprograms: [tool]\n---\nruncmd:\n- echo ${{.User}}\n${{with .MountPath \"src\"}}- ls ${{.}}\n${{end}}")},
+		"named.yaml":     {Data: []byte("version: 1\n---\nruncmd: ['echo ${{.Hostname}}']\n")},
+		"reads.yaml":     {Data: []byte("version: 1\n---\nruncmd: ['test ! -e /src/x || sh /src/x', 'ls ~me/work']\n")},
+		"every.yaml":     {Data: []byte("version: 1\n---\nruncmd:\n- echo\n${{range .Mounts}}- ls ${{.Path}}\n${{end}}")},
+		"jinja.yaml":     {Data: []byte("## template: jinja\n#cloud-config\nruncmd: ['echo {{ v1.local_hostname }}']\n")},
+		"alone.yaml":     {Data: []byte("version: 1\n---\nruncmd: ['echo ${{.UUID}}']\n")},
 	}
 	key := func(workload string, change func(*creation)) string {
 		t.Helper()
@@ -81,6 +85,17 @@ func TestLayerKey(t *testing.T) {
 	}
 	if key("named", nil) == key("named", named) {
 		t.Error("the name is part of the set-up, and not of the key")
+	}
+	for _, tt := range []struct {
+		workload, path string
+		differs        bool
+	}{{"reads", "/src", true}, {"reads", "/home/me/work", true}, {"reads", "/sr", false}, {"every", "/a", true}} {
+		if differs := key(tt.workload, mount(ccloudvm.PathTag+"1", tt.path)) != key(tt.workload, nil); differs != tt.differs {
+			t.Errorf("a mount at %s changes the key of %s: %t", tt.path, tt.workload, differs)
+		}
+	}
+	if got := key("jinja", nil); got != "" {
+		t.Errorf("a set-up that the guest completes has the key %q", got)
 	}
 	if got := key("alone", nil); got != "" {
 		t.Errorf("a set-up that is never the same twice has the key %q", got)
@@ -130,7 +145,7 @@ func TestDevelopmentVMLayer(t *testing.T) {
 		r.Spec.PerInstance = []ccloudvm.Command{{Run: `echo "$CCLOUDVM_NAME" > /root/own; echo hello`}}
 		c := &creation{Manager: m, record: &r, workspace: first.workspace}
 		c.phases.report = func(e instance.Event) {
-			if strings.HasPrefix(e.Text, "that does not work") { // a tiny guest cannot boot as a copy
+			if strings.HasPrefix(e.Text, "cannot start from the cache") { // a tiny guest cannot boot as a copy
 				t.Fatal(e.Text)
 			}
 		}
@@ -235,7 +250,7 @@ func TestNoLayer(t *testing.T) {
 	}
 
 	// What a killed one had begun is used by nobody, and goes when its instance has.
-	if _, err := c.beginLayer(t.Context(), "key"); err != nil {
+	if _, err := c.beginLayer(t.Context(), "key", nil, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	require.NoError(t, m.SweepLayers(t.Context()))

@@ -21,15 +21,28 @@ func (c *creation) layerKey() (string, error) {
 	if len(r.Spec.VM.Drives) > 0 { // a set-up may have worked on them
 		return "", nil
 	}
-	config, err := c.configFor(r.UUID)
+	config, err := c.configFor(r.UUID, false)
 	if err != nil {
 		return "", err
 	}
-	if other, err := c.configFor(uuid.NewString()); err != nil || other != config {
+	if other, err := c.configFor(uuid.NewString(), false); err != nil || other != config {
 		return "", err
 	}
+	if strings.HasPrefix(config, "## template:") { // cloud-init fills in facts about the instance
+		return "", nil
+	}
+	full, err := c.configFor(r.UUID, true)
+	if err != nil {
+		return "", err
+	}
+	var mentioned []ccloudvm.Mount
+	for _, m := range c.trackedMounts() {
+		if mentions(full, m, c.workspace.User) {
+			mentioned = append(mentioned, ccloudvm.Mount{GuestPath: m.InGuest()})
+		}
+	}
 	every := []string{c.workspace.User, c.workspace.PublicKey}
-	for _, name := range []string{"cloud-config.yaml", "cloud-config-end.yaml"} {
+	for _, name := range []string{"cloud-config.yaml", "cloud-config-end.yaml", "step.sh"} {
 		text, err := templates.Read("ccloudvm/" + name)
 		if err != nil {
 			return "", err
@@ -45,11 +58,12 @@ func (c *creation) layerKey() (string, error) {
 			return "", err
 		}
 	}
-	return layer.Digest(layer.Version, config, every, c.workspace.UID, r.Image.Digest, files, r.Spec.Packages, r.Spec.BIOS)
+	return layer.Digest(layer.Version, config, mentioned, r.Spec.CacheIgnore, every, c.workspace.UID, r.Image.Digest, files, r.Spec.Packages, r.Spec.BIOS)
 }
 
-// configFor is the workload's cloud-config for an instance with that UUID.
-func (c *creation) configFor(id string) (string, error) {
+// configFor is the workload's cloud-config for an instance with that UUID, with or without the
+// mounts that have no tag.
+func (c *creation) configFor(id string, untagged bool) (string, error) {
 	r := c.record
 	var err error
 	if c.workspace.PublicKey, err = c.PublicKey(); err != nil {
@@ -60,7 +74,7 @@ func (c *creation) configFor(id string) (string, error) {
 	ws.UUID, ws.Mounts, ws.Synced = id, nil, nil
 	ws.Packages = wantsPackages(r.Spec, r.Image.Packages)
 	for _, m := range r.Spec.VM.Mounts {
-		if strings.HasPrefix(m.Tag, ccloudvm.PathTag) {
+		if !untagged && strings.HasPrefix(m.Tag, ccloudvm.PathTag) {
 			continue
 		}
 		if below, err := filepath.Rel(c.Layout.Dir(r.Name), m.Path); err == nil && !strings.HasPrefix(below, "..") {

@@ -86,7 +86,24 @@ func (c *creation) image(ctx context.Context) error {
 	if err := c.draft.UseImage(ctx, base); err != nil {
 		return err
 	}
+	if err := c.fitDisk(ctx); err != nil {
+		return err
+	}
 	return errors.Join(c.programs(ctx), c.images(ctx))
+}
+
+// fitDisk enlarges a disk that would be smaller than its base image.
+func (c *creation) fitDisk(ctx context.Context) error {
+	info, err := image.Inspect(ctx, c.record.Image.Disk)
+	if err != nil {
+		return ImageError(err)
+	}
+	vm := &c.record.Spec.VM
+	if least := instance.GiB(info.VirtualBytes); vm.DiskGiB < least {
+		c.phases.say(instance.Message, "warning: the disk gets %d GiB, not %d: it cannot be smaller than its base image", least, vm.DiskGiB)
+		vm.DiskGiB = least
+	}
+	return nil
 }
 
 // imageRequest asks for the base image of a spec.
@@ -183,7 +200,10 @@ func (c *creation) describe() error {
 	if ws.PublicKey, err = c.PublicKey(); err != nil {
 		return err
 	}
-	c.guest.commands, err = c.workload.Commands(*ws)
+	if c.guest.commands, err = c.workload.Commands(*ws); err != nil {
+		return err
+	}
+	c.userData, err = render(c.workload, *ws, c.host, c.cache.token)
 	return err
 }
 
@@ -192,12 +212,8 @@ func (c *creation) seed() error {
 	if err := c.describe(); err != nil {
 		return err
 	}
-	userData, err := render(c.workload, c.workspace, c.host, c.cache.token)
-	if err != nil {
-		return err
-	}
 	if c.request.Inspect != nil {
-		c.request.Inspect(userData)
+		c.request.Inspect(c.userData)
 	}
-	return c.draft.WriteSeed(userData)
+	return c.draft.WriteSeed(c.userData)
 }

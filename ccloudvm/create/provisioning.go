@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -18,9 +19,8 @@ import (
 
 // Limits of a first boot with hardware virtualisation; emulation gets ten times as much.
 const (
-	bootLimit      = 90 * time.Second // until cloud-init reports
-	provisionLimit = 6 * time.Minute  // from there to the end of the workload's commands
-	sshLimit       = 20 * time.Second // until the guest lets us in once it is set up
+	bootLimit = 90 * time.Second // until cloud-init reports
+	sshLimit  = 20 * time.Second // until the guest lets us in once it is set up
 )
 
 // pollEvery is the interval at which files that other processes write are read.
@@ -33,7 +33,9 @@ const (
 	cloudInitPhase    = "cloud-init"
 	provisioningPhase = instance.ProvisioningPhase
 	checksPhase       = "checks"
-	stepMark          = "step "
+	stepMark          = "step "   // the command with this number begins
+	statusMark        = "status " // the command that began last has failed
+	failedMark        = "failed " // it was the last one
 )
 
 // machine is what provisioning observes of an [instance.Draft].
@@ -53,21 +55,24 @@ type provisioning struct {
 
 	events  instance.Tail
 	console instance.Tail
-	started time.Time
-	said    string // the guest's newest report
+	panics  guest.Panics
+	began   time.Time // when the first boot did
+	boots   int
 	phase   string // of the guest
 	// the guest has reported since this start of its machine
 	booted bool
 	// cloud-init writes on the console
 	consoled bool
 
-	begun   bool // the workload's commands
-	through bool // they came to their end
-	step    int  // the one that began last
-	task    string
-	tasks   map[string]bool // those that began, and whether they succeeded
-	failed  string          // the task that ended the set-up
-	shown   bool            // the log that says why
+	begun    bool // the workload's commands
+	through  bool // they came to their end
+	step     int  // the command that began last, or that failed the set-up
+	previous int  // the one before
+	status   int  // the exit status of the last command
+	task     string
+	tasks    map[string]bool // those that began, and whether they succeeded
+	failed   string          // the task that ended the set-up
+	shown    bool            // the log that says why
 }
 
 func newProvisioning(name string, m machine, report instance.Report) *provisioning {
@@ -95,8 +100,9 @@ var errOff = errors.New("the guest shut down at the end of its set-up")
 // cannot get ready any more.
 func (p *provisioning) follow(ctx context.Context) error {
 	p.booted = false
-	p.started = time.Now()
-	boot, whole := p.run.Stretch(bootLimit), p.run.Stretch(bootLimit+provisionLimit)
+	started := time.Now()
+	p.began = cmp.Or(p.began, started)
+	boot, whole := instance.Limit(ctx, p.run.Stretch(bootLimit)), instance.Limit(ctx, p.run.Stretch(bootLimit+instance.SetUpLimit))
 	for {
 		if p.read() {
 			return p.verdict(ctx)
@@ -104,12 +110,14 @@ func (p *provisioning) follow(ctx context.Context) error {
 		if err := p.lost(); err != nil {
 			return err
 		}
-		waited := time.Since(p.started)
+		waited := time.Since(started)
 		switch {
+		case ctx.Err() != nil:
+			return p.interrupted(ctx)
 		case !p.booted && waited > boot:
-			return ccloudvm.TimeoutError("the guest did not answer within %v after its start: look at `ccloudvm logs %s` (create it with --keep to have them)", boot, p.name)
+			return ccloudvm.TimeoutError("the guest did not answer within %v; allow more with --timeout, or create it with --keep and see `ccloudvm logs %s`", boot, p.name)
 		case waited > whole:
-			return ccloudvm.TimeoutError("the guest was not ready within %v; its last report was %q", whole, p.said)
+			return ccloudvm.TimeoutError("the set-up timed out after %v%s; allow more with --timeout", whole, p.where())
 		}
 		if wait.Sleep(ctx, pollEvery) != nil {
 			return p.interrupted(ctx)
@@ -117,15 +125,37 @@ func (p *provisioning) follow(ctx context.Context) error {
 	}
 }
 
+// interrupted returns the error for a context that has ended.
 func (p *provisioning) interrupted(ctx context.Context) error {
 	cause := context.Cause(ctx)
-	if errors.Is(cause, context.DeadlineExceeded) {
-		if p.said == "" {
-			return ccloudvm.TimeoutError("the guest did not answer within the time of --timeout: allow more")
-		}
-		return ccloudvm.TimeoutError("the guest was not ready within the time of --timeout: allow more; its last report was %q", p.said)
+	switch {
+	case !errors.Is(cause, context.DeadlineExceeded):
+		return cause
+	case p.panics.Last != "" && !p.booted:
+		return ccloudvm.TimeoutError("timed out, because the guest does not boot: %s", p.panics.Last)
+	case !p.booted:
+		return ccloudvm.TimeoutError("timed out while booting; raise --timeout")
 	}
-	return cause
+	return ccloudvm.TimeoutError("the set-up timed out%s; raise --timeout", p.where())
+}
+
+// where says what the set-up is doing, as the end of a sentence.
+func (p *provisioning) where() string {
+	switch {
+	case p.task != "":
+		return fmt.Sprintf(" in the task %q", p.task)
+	case p.begun:
+		return " in " + p.quote(p.step)
+	}
+	return ""
+}
+
+// quote names a command of the workload.
+func (p *provisioning) quote(n int) string {
+	if n >= 0 && n < len(p.commands) && brief(p.commands[n]) != "" {
+		return "`" + brief(p.commands[n]) + "`"
+	}
+	return "a command of runcmd"
 }
 
 // during passes on the guest's reports while work in it goes on.
@@ -166,8 +196,11 @@ const (
 // cut tells whether commands of the workload may be left to be run.
 func (p *provisioning) cut() bool { return p.begun && (!p.through || p.hasFailed()) }
 
-// hasFailed tells whether a task failed or was cut off.
+// hasFailed reports whether the last command failed, or a task failed or was interrupted.
 func (p *provisioning) hasFailed() bool {
+	if p.status != 0 {
+		return true
+	}
 	for _, succeeded := range p.tasks {
 		if !succeeded {
 			return true
@@ -179,6 +212,7 @@ func (p *provisioning) hasFailed() bool {
 // read takes in new reports and tells whether the guest has said its last word.
 func (p *provisioning) read() (over bool) {
 	for _, line := range p.console.Lines() {
+		p.panics.Add(line)
 		if stage := stageLine.FindSubmatch(line); stage != nil {
 			p.consoled = true
 			p.stage(string(stage[1]))
@@ -204,9 +238,6 @@ func (p *provisioning) say(kind instance.EventKind, text string, at time.Time) {
 // pass takes in a report and tells whether it is the last one.
 func (p *provisioning) pass(r guest.Report) (last bool) {
 	text, ours := strings.CutPrefix(r.Text, phaseMark)
-	if r.Text != "" && !ours {
-		p.said = r.Text
-	}
 	switch r.Word {
 	case guest.Task:
 		p.task, p.tasks[r.Text] = r.Text, false
@@ -231,26 +262,42 @@ func (p *provisioning) pass(r guest.Report) (last bool) {
 	return false
 }
 
-// advance takes in a report of ours: a phase, or the number of a command.
+// advance handles a report of ccloudvm's own scripts: a phase, or the progress of the commands.
 func (p *provisioning) advance(text string, at time.Time) (last bool) {
-	if number, found := strings.CutPrefix(text, stepMark); found {
-		if n, err := strconv.Atoi(number); err == nil {
-			p.step = n
-			if n < len(p.commands) && p.task == "" {
-				p.say(instance.PhaseNote, brief(p.commands[n]), at)
-			}
-		}
+	word, number, numbered := strings.Cut(text, " ")
+	if n, err := strconv.Atoi(number); numbered && err == nil && n >= 0 {
+		p.command(word+" ", n, at)
 		return false
 	}
-	if text == checksPhase {
+	switch text {
+	case checksPhase:
 		p.through = true
 		return true
-	}
-	if text == provisioningPhase {
-		p.begun, p.through = true, false
+	case provisioningPhase:
+		p.begun, p.through, p.status = true, false, 0
+	case cloudInitPhase:
+		p.boots++
 	}
 	p.enter(text, at)
 	return false
+}
+
+// command handles a report of step.sh.
+func (p *provisioning) command(mark string, n int, at time.Time) {
+	switch mark {
+	case stepMark:
+		p.previous, p.step = p.step, n
+		if n < len(p.commands) && p.task == "" {
+			p.say(instance.PhaseNote, brief(p.commands[n]), at)
+		}
+	case statusMark:
+		// The last command's failure is an error, and a command that reads $? handles it.
+		if next := p.step + 1; next > len(p.commands) || next < len(p.commands) && !strings.Contains(p.commands[next], "$?") {
+			p.say(instance.Message, fmt.Sprintf("warning: %s exited with status %d", p.quote(p.step), n), at)
+		}
+	case failedMark:
+		p.step, p.status = p.previous, n
+	}
 }
 
 // enter begins a phase of the guest, unless it is under way.
@@ -288,7 +335,7 @@ func brief(command string) string {
 	if runes := []rune(line); len(runes) > 60 || rest != "" {
 		line = string(runes[:min(len(runes), 60)]) + " …"
 	}
-	return line
+	return plainLine(line)
 }
 
 // verdict is the result of a set-up that the guest calls over.
@@ -308,11 +355,11 @@ func (p *provisioning) lost() error {
 	}
 	switch {
 	case run.Broken != "":
-		return ccloudvm.GuestError(nil, "%s: look at `ccloudvm logs %s` (create it with --keep to have them)", run.Broken, p.name)
+		return ccloudvm.GuestError(nil, "%s; create it with --keep and see `ccloudvm logs %s`", run.Broken, p.name)
 	case p.begun && run.ShutDown():
 		return errOff
 	case !run.Ended.IsZero():
-		return ccloudvm.GuestError(nil, "the guest ended before it was ready: %s", run.How)
+		return ccloudvm.GuestError(nil, "the guest stopped before it was ready: %s", run.How)
 	case run.Warning != "":
 		return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: run.Warning}
 	case !p.machine.Supervised():

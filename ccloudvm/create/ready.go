@@ -59,10 +59,11 @@ func (c *creation) settle(ctx context.Context, run instance.Run) error {
 func (c *creation) cloudInitEnded(ctx context.Context, run instance.Run) (*guest.Client, []byte, error) {
 	limit := run.Stretch(bootLimit + sshLimit) // from the end of one boot to that of the next
 	if c.resumed {
-		limit += run.Stretch(provisionLimit) // it may still be at the commands
+		limit += run.Stretch(instance.SetUpLimit) // it may still be running the commands
 	}
+	limit = instance.Limit(ctx, limit)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, ccloudvm.TimeoutError(
-		"cloud-init did not end, or the guest did not come back, within %v after the workload's commands", limit))
+		"the guest did not accept a login, or cloud-init did not finish, within %v; allow more with --timeout", limit))
 	defer cancel()
 	client, err := c.draft.Dial(ctx, limit)
 	if err != nil {
@@ -89,6 +90,11 @@ func (c *creation) finish(ctx context.Context, client *guest.Client, run instanc
 	}
 	if err := c.rest(ctx, client, run); err != nil {
 		return err
+	}
+	if c.guest.begun {
+		if err := c.conclude(ctx, client); err != nil {
+			return err
+		}
 	}
 	return c.draft.Share(ctx, client, c.phases.pass)
 }

@@ -48,7 +48,7 @@ func (c *creation) install(ctx context.Context, name string) error {
 		return nil
 	}
 	c.phases.say(instance.PhaseNote, "go install %s", source)
-	ctx, cancel := context.WithTimeout(ctx, installLimit)
+	ctx, cancel := context.WithTimeout(ctx, instance.Limit(ctx, installLimit))
 	defer cancel()
 	work := path + "." + c.record.Name // nobody finds half a program
 	defer os.RemoveAll(work)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
@@ -36,15 +38,30 @@ func (c *creation) modules(ctx context.Context, client *guest.Client, result []b
 		return err
 	}
 	failed, err := failures(result)
-	if err == nil && len(failed) == 0 && c.guest.cut() { // the result is that of the last boot alone
-		var names string
-		names, err = instance.AsRoot(ctx, client, "modules.sh", nil)
-		failed = strings.Fields(names)
-	}
-	if err != nil || len(failed) == 0 {
+	if err != nil {
 		return err
 	}
-	return ccloudvm.GuestError(nil, "cloud-init failed: %s (look into the guest with --keep, and at `ccloudvm logs --cloud-init`)", strings.Join(failed, "; "))
+	scriptFailed := slices.ContainsFunc(failed, userScripts.MatchString)
+	failed = slices.DeleteFunc(failed, userScripts.MatchString)
+	if len(failed) == 0 && (c.guest.cut() || c.guest.boots > 1) { // the result covers only the last boot
+		names, err := instance.AsRoot(ctx, client, "modules.sh", nil)
+		if err != nil {
+			return err
+		}
+		failed = strings.Fields(names)
+	}
+	for i := range failed {
+		failed[i] = explain(failed[i], c.userData)
+	}
+	switch {
+	case len(failed) > 0:
+		return ccloudvm.GuestError(nil, "cloud-init failed: %s", strings.Join(slices.Compact(failed), "; "))
+	case c.guest.failed != "":
+		return c.guest.verdict(ctx)
+	case scriptFailed || c.guest.status != 0:
+		return c.commandFailed(ctx, client, c.guest.status)
+	}
+	return nil
 }
 
 // failures reads cloud-init's result file.
@@ -65,62 +82,78 @@ func (c *creation) rest(ctx context.Context, client *guest.Client, run instance.
 	if !c.guest.cut() {
 		return nil
 	}
-	commands, err := c.remaining(ctx, client)
+	commands, first, err := c.remaining(ctx, client)
 	if err != nil || commands == "" {
 		return err
 	}
-	limit := run.Stretch(provisionLimit)
-	limited, cancel := context.WithTimeoutCause(ctx, limit, ccloudvm.TimeoutError("the rest of the workload's commands did not end within %v", limit))
+	if c.guest.boots > 1 { // a reboot has unmounted the shares
+		if err := c.draft.Share(ctx, client, c.phases.pass); err != nil {
+			return err
+		}
+	}
+	c.guest.through = false
+	limit := instance.Limit(ctx, run.Stretch(instance.SetUpLimit))
+	limited, cancel := context.WithTimeoutCause(ctx, limit, ccloudvm.TimeoutError("the set-up timed out after %v; allow more with --timeout", limit))
 	defer cancel()
+	status := 0
 	err = c.guest.during(func() error {
-		_, err := instance.AsRoot(limited, client, "rest.sh", strings.NewReader(commands), c.cache.address())
+		out, err := instance.AsRoot(limited, client, "rest.sh", strings.NewReader(commands), c.cache.address(), strconv.Itoa(first))
+		if err == nil {
+			status, err = strconv.Atoi(strings.TrimSpace(out))
+		}
 		return err
 	})
-	if errors.Is(err, instance.ErrCut) || limited.Err() != nil {
+	if limited.Err() != nil {
+		return context.Cause(limited)
+	}
+	if err != nil {
 		return err
 	}
 	lag := successLag
-	if err != nil {
+	if status != 0 {
 		lag = failureLag
 	}
 	c.guest.await(ctx, lag, func() bool { return c.guest.through || c.guest.failed != "" })
 	if failed := c.guest.verdict(ctx); failed != nil {
 		return failed
 	}
-	if err != nil {
-		return ccloudvm.GuestError(err, "the workload's commands failed: %v", err)
+	if status != 0 {
+		return c.commandFailed(ctx, client, status)
 	}
-	c.guest.through = true // also by an exit
+	c.guest.through, c.guest.status = true, 0 // the script may have ended with `exit`
 	c.check()
 	return nil
 }
 
-// remaining is the script of the commands that are still to be run, or "".
-func (c *creation) remaining(ctx context.Context, client *guest.Client) (string, error) {
+// remaining returns the script of the commands that have yet to run, or "", and the number of the
+// first.
+func (c *creation) remaining(ctx context.Context, client *guest.Client) (text string, first int, err error) {
 	all := ""
-	if c.guest.hasFailed() { // then it matters not how the script ended
+	if c.guest.hasFailed() { // whatever cloud-init logged about the script
 		all = "all"
 	}
-	text, err := instance.AsRoot(ctx, client, "commands.sh", nil, all)
-	if err != nil {
-		return "", err
+	if text, err = instance.AsRoot(ctx, client, "commands.sh", nil, all); err != nil {
+		return "", 0, err
 	}
 	s := parseScript(text)
-	if !c.resumed {
-		numbers := s.afterRestart(c.guest.step)
-		if len(numbers) == 0 {
-			return "", nil
+	numbers := s.afterRestart(c.guest.step)
+	if c.resumed {
+		c.resumed, c.guest.failed = false, "" // from here on it is a set-up like any other
+		if len(s.commands) == 0 {
+			return "", 0, nil
 		}
-		return s.only(numbers), nil
+		before := s.commands
+		if len(c.guest.commands) > 0 {
+			s.commands = c.guest.commands
+		}
+		whole := strings.NewReader(s.only(s.from(0)))
+		if err := client.Run(ctx, guest.Command{Argv: []string{"sudo", "-n", "tee", guestScript}, Stdin: whole}); err != nil {
+			return "", 0, err
+		}
+		numbers = s.afterFailure(before, c.guest.step, c.guest.tasks)
+	} else if len(numbers) == 0 {
+		return "", 0, nil
 	}
-	c.resumed, c.guest.failed = false, "" // from here on it is a set-up like any other
-	if len(s.commands) == 0 {
-		return "", nil
-	}
-	before := s.commands
-	if len(c.guest.commands) > 0 {
-		s.commands = c.guest.commands
-	}
-	err = client.Run(ctx, guest.Command{Argv: []string{"sudo", "-n", "tee", guestScript}, Stdin: strings.NewReader(s.only(s.from(0)))})
-	return s.only(s.afterFailure(before, c.guest.step, c.guest.tasks)), err
+	first = append(numbers, len(s.commands))[0]
+	return s.resumed(first, numbers), first, nil
 }

@@ -16,12 +16,17 @@ type cloudConfig struct {
 	Token      string // of the download cache
 	Channel    string
 	GetCommand string
+	Step       string // step.sh
 }
 
 // render is the instance's user data: the workload's cloud-config between what every instance has,
 // whatever its workload says.
 func render(w *workload.Workload, ws workload.Workspace, host guest.Key, token string) ([]byte, error) {
-	data := cloudConfig{ws, host, token, workload.ChannelPath, workload.GetCommand}
+	step, err := templates.Read("ccloudvm/step.sh")
+	if err != nil {
+		return nil, err
+	}
+	data := cloudConfig{ws, host, token, workload.ChannelPath, workload.GetCommand, step}
 	var every [2]workload.Source
 	for i, name := range []string{"ccloudvm/cloud-config.yaml", "ccloudvm/cloud-config-end.yaml"} {
 		text, err := templates.Render(name, data)

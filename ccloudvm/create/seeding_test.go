@@ -56,11 +56,11 @@ func TestCloudConfigOfEveryInstance(t *testing.T) {
 	report := func(phase string) string {
 		return "timeout 5 sh -c 'echo message " + phaseMark + phase + " > " + workload.ChannelPath + "' || true"
 	}
-	if len(got.Runcmd) < 2 || !strings.HasPrefix(got.Runcmd[1], "ccloudvm_step() {\n") {
+	if len(got.Runcmd) < 2 || !strings.Contains(got.Runcmd[1], "ccloudvm_step() {\n") || !strings.Contains(got.Runcmd[len(got.Runcmd)-1], phaseMark+checksPhase) {
 		t.Fatalf("commands %q", got.Runcmd)
 	}
-	got.Runcmd = slices.Delete(got.Runcmd, 1, 2)
-	if diff := cmp.Diff([]string{report(provisioningPhase), "ccloudvm_step 0", "ls", "ccloudvm_step 1", report(checksPhase)}, got.Runcmd); diff != "" {
+	got.Runcmd = slices.Delete(got.Runcmd[:len(got.Runcmd)-1], 1, 2)
+	if diff := cmp.Diff([]string{report(provisioningPhase), "ccloudvm_step 0 && :", "ls", "ccloudvm_step 1 && :"}, got.Runcmd); diff != "" {
 		t.Errorf("commands (-want +got):\n%s", diff)
 	}
 }

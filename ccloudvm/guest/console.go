@@ -70,23 +70,23 @@ var (
 type consoleWatcher struct {
 	fatal   []*regexp.Regexp
 	partial []byte
-	panics  int
-	panic   string // the last one
+	panics  Panics
 }
 
-// panicked takes a line and returns the panic that the guest does not get over: the kernel stays
-// where it is, or came to this too often.
-func (w *consoleWatcher) panicked(line []byte) string {
-	switch {
-	case panicStays.Match(line):
-		return w.panic
-	case panicking.Match(line):
-		w.panics, w.panic = w.panics+1, printable(string(panicking.Find(line)))
+// Panics counts the kernel panics on a guest's console.
+type Panics struct {
+	Last string // the latest panic's message, or ""
+
+	count int
+}
+
+// Add reads a line, and reports whether the guest will not recover: its kernel has halted, or has
+// panicked too often.
+func (p *Panics) Add(line []byte) bool {
+	if message := panicking.Find(line); message != nil && (p.Last == "" || !panicStays.Match(line)) {
+		p.count, p.Last = p.count+1, printable(string(message))
 	}
-	if w.panics >= maxPanics {
-		return w.panic
-	}
-	return ""
+	return panicStays.Match(line) || p.count >= maxPanics
 }
 
 // readFrom looks at everything in the file behind offset and returns where it stopped.
@@ -123,8 +123,8 @@ func (w *consoleWatcher) add(b []byte) string {
 		}
 		w.partial = rest
 		plain := colour.ReplaceAll(line, nil)
-		if found := w.panicked(plain); found != "" {
-			return found
+		if w.panics.Add(plain) {
+			return w.panics.Last
 		}
 		for _, o := range w.fatal {
 			if m := o.Find(plain); m != nil {

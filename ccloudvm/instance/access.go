@@ -52,31 +52,45 @@ func (m *Manager) Enter(ctx context.Context, name string) (*guest.Client, error)
 	return m.dial(ctx, r, stretch(run.Accelerator, sshLimit))
 }
 
-// refusalLimit is how long a guest that had the key already may refuse it.
+// refusalLimit is how long a guest may refuse the user's key, which cloud-init has installed before
+// anybody logs in.
 const refusalLimit = 10 * time.Second
 
+// dial logs in to a guest that may still be booting. It gives up after limit, or as soon as it is
+// clear that the guest will not accept the login.
 func (m *Manager) dial(ctx context.Context, r *Record, limit time.Duration) (*guest.Client, error) {
 	access, err := m.access(r)
 	if err != nil {
 		return nil, err
 	}
-	if r.Complete {
-		access.RefusalLimit = refusalLimit
-	}
+	access.RefusalLimit = refusalLimit
 	limited, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
+	watch, hopeless := m.Layout.watchBoot(r), make(chan error)
+	go func() {
+		err := watch.run(limited)
+		cancel()
+		hopeless <- err
+	}()
 	client, err := guest.Wait(limited, access)
+	expired := limited.Err() != nil
+	cancel()
+	cause := <-hopeless
 	switch {
 	case err == nil:
 		return client, nil
+	case ctx.Err() != nil && !timedOut(ctx):
+		return nil, context.Cause(ctx)
+	case cause != nil:
+		return nil, cause
+	case errors.Is(err, guest.ErrRefused):
+		return nil, diagnosed{guestError(err, "%s refuses your SSH key for the user %s: check AllowUsers, AllowGroups and DenyUsers "+
+			"in its sshd configuration, and ~%[2]s/.ssh/authorized_keys; fix the workload, or restore a snapshot", r.Name, r.User)}
+	case expired && watch.panics.Last != "":
+		return nil, diagnosed{guestError(err, "%s does not boot: %s; see `ccloudvm logs %[1]s`", r.Name, watch.panics.Last)}
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
-	case errors.Is(err, guest.ErrRefused) && r.Complete:
-		return nil, guestError(err, "%s refuses your key, because its ~%s/.ssh/authorized_keys or the settings of its sshd were changed: restore a snapshot, or create it anew", r.Name, r.User)
-	case errors.Is(err, guest.ErrIdentity) || errors.Is(err, guest.ErrRefused):
-		return nil, guestError(err, "cannot enter %s: %v", r.Name, err)
-	case limited.Err() != nil:
+	case expired:
 		return nil, &ccloudvm.Error{Class: ccloudvm.ErrTimeout, Cause: err, Text: fmt.Sprintf("%s accepted no login within %v: %v", r.Name, limit, err)}
 	}
-	return nil, guestError(err, "cannot enter %s: %v", r.Name, err)
+	return nil, guestError(err, "cannot log in to %s: %v", r.Name, err)
 }

@@ -105,7 +105,11 @@ func (d *Draft) copyMachine(ctx context.Context, from string) error {
 			return hostError("cannot copy the firmware", err)
 		}
 	}
-	if _, err := d.Identify(d.m.Caller.Workspace(ctx)); err != nil {
+	original, err := os.ReadFile(d.m.Layout.file(from, userDataFile))
+	if err != nil {
+		return hostError("cannot read the cloud-config of "+from, err)
+	}
+	if _, err := d.Identify(d.m.Caller.Workspace(ctx), hostnameIn(original, r.Name)); err != nil {
 		return err
 	}
 	r.Complete = true

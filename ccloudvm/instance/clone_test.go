@@ -171,3 +171,36 @@ func TestEdit(t *testing.T) {
 		}
 	}
 }
+
+// TestDiskNeverShrinks: sizes in a record cannot make a disk smaller than it is, or than its base.
+func TestDiskNeverShrinks(t *testing.T) {
+	m := stoppedInstance(t)
+	disk, top := m.Layout.file("web", diskFile), filepath.Join(t.TempDir(), "top")
+	_, err := qemuImg(t.Context(), "resize", disk, "200G")
+	require.NoError(t, err)
+	require.NoError(t, overlay(t.Context(), disk, top, 5))
+	if size, err := virtualSize(t.Context(), top); err != nil || size != 200<<30 {
+		t.Errorf("an overlay has %d bytes, %v", size, err)
+	}
+	if _, err := m.Edit(t.Context(), "web", Overrides{DiskGiB: 199}, Removal{}); !errors.Is(err, ccloudvm.ErrInvalid) || !strings.Contains(err.Error(), "200 GiB") {
+		t.Errorf("edit = %v", err)
+	}
+}
+
+// TestCopyBootsLikeItsOriginal: a copy, and a copy of that, keep what applies to every boot.
+func TestCopyBootsLikeItsOriginal(t *testing.T) {
+	m := stoppedInstance(t)
+	original := "#cloud-config\n{\n  \"hostname\": \"web\",\n  \"bootcmd\": [\"echo boot\"], \"runcmd\": [\"echo once\"], \"growpart\": {\"mode\": \"off\"}\n}\n"
+	require.NoError(t, writeFile(m.Layout.file("web", userDataFile), []byte(original)))
+	for _, names := range [][2]string{{"web", "a"}, {"a", "b"}} {
+		_, err := m.Clone(t.Context(), names[0], names[1])
+		require.NoError(t, err)
+		text, err := os.ReadFile(m.Layout.file(names[1], userDataFile))
+		require.NoError(t, err)
+		for part, want := range map[string]int{`"echo boot"`: 1, `"cloud-init-per",`: 1, `"mode": "off"`: 1, "echo once": 0} {
+			if got := strings.Count(string(text), part); got != want {
+				t.Errorf("the seed of %s has %s %d times, want %d", names[1], part, got, want)
+			}
+		}
+	}
+}

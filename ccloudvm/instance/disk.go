@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/internal/child"
 )
 
@@ -79,8 +80,27 @@ func qemuImgOutput(ctx context.Context, cmd *exec.Cmd) ([]byte, error) {
 	return nil, fmt.Errorf("qemu-img %s: %w", cmd.Args[1], err)
 }
 
-// overlay creates an empty overlay without opening its backing file, which may be in use.
+// overlay creates an empty disk on top of another one, which may be in use. The new disk has the
+// given size, or the backing file's if that is larger.
 func overlay(ctx context.Context, below, path string, gib int) error {
-	_, err := qemuImg(ctx, "create", "-q", "-u", "-f", "qcow2", "-F", "qcow2", "-b", below, "-o", "lazy_refcounts=on", "--", path, fmt.Sprintf("%dG", gib))
+	least, err := virtualSize(ctx, below)
+	if err != nil {
+		return err
+	}
+	_, err = qemuImg(ctx, "create", "-q", "-u", "-f", "qcow2", "-F", "qcow2", "-b", below, "-o", "lazy_refcounts=on", "--", path, fmt.Sprint(max(int64(gib)<<30, least)))
 	return err
 }
+
+// virtualSize returns the size in bytes that a guest sees of a qcow2 disk, which may be in use.
+func virtualSize(ctx context.Context, path string) (int64, error) {
+	out, err := qemuImg(ctx, "info", "-U", "-f", "qcow2", "--output=json", "--", path)
+	if err != nil {
+		return 0, err
+	}
+	var info image.Info
+	err = json.Unmarshal(out, &info)
+	return info.VirtualBytes, err
+}
+
+// GiB rounds a size up to whole GiB.
+func GiB(bytes int64) int { return int((bytes + 1<<30 - 1) >> 30) }

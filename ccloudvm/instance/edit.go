@@ -37,6 +37,13 @@ func (m *Manager) Edit(ctx context.Context, name string, o Overrides, without Re
 		if err := dropMounts(r, without.Mounts); err != nil {
 			return err
 		}
+		if o.DiskGiB != 0 { // an earlier release may have recorded less than the base image has
+			size, err := virtualSize(ctx, m.Layout.file(name, diskFile))
+			if err != nil {
+				return hostError("cannot read the disk of "+name, err)
+			}
+			before.DiskGiB = GiB(size)
+		}
 		if o.DiskGiB != 0 && o.DiskGiB < before.DiskGiB {
 			return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("the disk of %s has %d GiB, and can only grow", name, before.DiskGiB)}
 		}

@@ -59,6 +59,7 @@ func (m *Manager) launched(ctx context.Context, name, id string, gone <-chan err
 	if info, err := os.Stat(m.Layout.file(name, memoryFile)); err == nil {
 		within += stateLimit(int(info.Size() >> 20))
 	}
+	within = Limit(ctx, within)
 	limit := time.NewTimer(within)
 	defer limit.Stop()
 	tick := time.NewTicker(pollEvery / 5)

@@ -74,7 +74,7 @@ func (m *Manager) boot(ctx context.Context, r *Record, report Report) error {
 		return err
 	}
 	report.say(PhaseNote, "%s", run.Accelerator.Reason)
-	client, err := m.dial(ctx, r, stretch(run.Accelerator, bootLimit+sshLimit))
+	client, err := m.dial(ctx, r, Limit(ctx, run.Stretch(bootLimit+sshLimit)))
 	if err != nil {
 		return err
 	}

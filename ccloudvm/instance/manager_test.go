@@ -129,7 +129,7 @@ func emptyGuest(t *testing.T, m *Manager, name string) (qemuPID, supervisorPID i
 	require.NoError(t, err)
 	defer d.Close()
 	require.NoError(t, d.MakeDisk(t.Context()))
-	_, err = d.Identify(workload.Workspace{})
+	_, err = d.Identify(workload.Workspace{}, nil)
 	require.NoError(t, err)
 	_, err = d.Launch(t.Context())
 	require.NoError(t, err)

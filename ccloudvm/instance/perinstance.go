@@ -10,8 +10,8 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 )
 
-// perInstance runs the workload's commands that each instance runs once for itself, also one whose
-// disk is a copy. What they print is for the user.
+// perInstance runs the workload's per_instance commands if they are due, as they are once in every
+// new instance and every copy. Their standard output is shown to the user.
 func (m *Manager) perInstance(ctx context.Context, r *Record, report Report) error {
 	if !r.Due {
 		return nil
@@ -20,8 +20,8 @@ func (m *Manager) perInstance(ctx context.Context, r *Record, report Report) err
 	if err != nil {
 		return err
 	}
-	limit := stretch(run.Accelerator, provisionLimit)
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, timeoutError("the commands that each instance of %s runs did not end within %v", r.Workload, limit))
+	limit := Limit(ctx, run.Stretch(SetUpLimit))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, timeoutError("the per_instance commands of %s timed out after %v; allow more with --timeout", r.Workload, limit))
 	defer cancel()
 	client, err := m.dial(ctx, r, stretch(run.Accelerator, sshLimit))
 	if err != nil {
@@ -29,7 +29,7 @@ func (m *Manager) perInstance(ctx context.Context, r *Record, report Report) err
 	}
 	defer client.Close()
 	for _, command := range r.Spec.PerInstance {
-		if err := forItself(ctx, client, r, command, report); err != nil {
+		if err := runPerInstance(ctx, client, r, command, report); err != nil {
 			return err
 		}
 	}
@@ -37,7 +37,7 @@ func (m *Manager) perInstance(ctx context.Context, r *Record, report Report) err
 	return m.save(r)
 }
 
-func forItself(ctx context.Context, client *guest.Client, r *Record, command ccloudvm.Command, report Report) error {
+func runPerInstance(ctx context.Context, client *guest.Client, r *Record, command ccloudvm.Command, report Report) error {
 	task := cmp.Or(command.Task, strings.SplitN(command.Run, "\n", 2)[0])
 	var said, complained bytes.Buffer
 	err := report.task(task, func() error {

@@ -12,15 +12,41 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// EndedBy returns the error of a phase that failed. If its context ended, the error is the
-// context's cause.
+// timeoutKey is the context key of the user's --timeout.
+type timeoutKey struct{}
+
+// WithTimeout returns a context that ends after the time that the user allows for a command. That
+// time replaces the default limits of boots and set-ups.
+func WithTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithValue(ctx, timeoutKey{}, timeout), timeout)
+}
+
+// Limit returns how long a step may take whose default limit is given. Under [WithTimeout] it is so
+// long that the user's deadline comes first.
+func Limit(ctx context.Context, standard time.Duration) time.Duration {
+	timeout, _ := ctx.Value(timeoutKey{}).(time.Duration)
+	return max(standard, timeout)
+}
+
+func timedOut(ctx context.Context) bool {
+	cause := context.Cause(ctx)
+	return errors.Is(cause, context.DeadlineExceeded) || errors.Is(cause, ccloudvm.ErrTimeout)
+}
+
+// diagnosed is an error that explains why a deadline passed, so more time would not help.
+type diagnosed struct{ error }
+
+func (d diagnosed) Unwrap() error { return d.error }
+
+// EndedBy returns the error of a phase that failed. If its context has ended, that is the reason,
+// unless err knows better.
 func EndedBy(ctx context.Context, err error, phase string) error {
-	if ctx.Err() == nil || errors.Is(err, ccloudvm.ErrTimeout) {
+	if ctx.Err() == nil || errors.Is(err, ccloudvm.ErrTimeout) || errors.As(err, new(diagnosed)) {
 		return err
 	}
 	cause := context.Cause(ctx)
 	if errors.Is(cause, context.DeadlineExceeded) {
-		return timeoutError("the time of --timeout ended in the phase %q: allow more", phase)
+		return timeoutError("timed out in the phase %q; raise --timeout", phase)
 	}
 	return cause
 }
@@ -79,7 +105,7 @@ func waitForLine(ctx context.Context, path string, pattern *regexp.Regexp) bool 
 
 // Limits of a boot with hardware virtualisation; emulation gets ten times as much.
 const (
-	bootLimit      = 90 * time.Second // generous, because the host may be busy
-	provisionLimit = 6 * time.Minute  // for the per-instance commands
-	sshLimit       = 20 * time.Second // until a guest that has booted accepts a login
+	bootLimit  = 90 * time.Second // generous, because the host may be busy
+	SetUpLimit = 20 * time.Minute // for a workload's commands
+	sshLimit   = 20 * time.Second // until a guest that has booted accepts a login
 )

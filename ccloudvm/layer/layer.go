@@ -42,8 +42,11 @@ type Layer struct {
 	ImageFile FileState   `json:"image_file"`
 	DiskGiB   int         `json:"disk_gib"`
 	Memory    *Memory     `json:"memory,omitempty"`
-	Created   time.Time   `json:"created"`
-	Used      time.Time   `json:"used"` // when the last instance began on it
+	Inputs    []Input     `json:"inputs,omitempty"`
+	// SetUp is when the set-up ran. A layer on top of another one inherits it.
+	SetUp   time.Time `json:"set_up,omitzero"`
+	Created time.Time `json:"created"`
+	Used    time.Time `json:"used"` // when the last instance began on it
 
 	Name string `json:"-"` // of its directory
 }
@@ -58,7 +61,7 @@ type Memory struct {
 }
 
 // Version is part of every key: layers of another version are never used.
-const Version = 1
+const Version = 2
 
 // idleLayers is how many layers are kept that no instance needs.
 const idleLayers = 5
@@ -173,16 +176,23 @@ func (s Store) whole(one Layer) bool {
 	return err == nil && now == one.ImageFile
 }
 
-// Choose returns the best layer for an instance, or nil: one with a memory of the same shape,
-// and of several the newest.
+// Choose returns the best layer for an instance, or nil. The latest set-up wins, so that --fresh
+// has a lasting effect. Among its layers, one whose RAM snapshot fits is preferred.
 func Choose(layers []Layer, key, shape string, diskGiB int) (best *Layer) {
 	for i := range layers {
 		l := &layers[i]
 		if !l.Ready || l.Key != key || l.DiskGiB > diskGiB {
 			continue
 		}
-		if fits := l.Fits(shape, diskGiB); best == nil || fits && !best.Fits(shape, diskGiB) ||
-			fits == best.Fits(shape, diskGiB) && l.Created.After(best.Created) {
+		switch {
+		case best == nil || l.SetUp.After(best.SetUp):
+			best = l
+		case l.SetUp.Before(best.SetUp):
+		case l.Fits(shape, diskGiB) != best.Fits(shape, diskGiB):
+			if l.Fits(shape, diskGiB) {
+				best = l
+			}
+		case l.Created.After(best.Created):
 			best = l
 		}
 	}
@@ -208,11 +218,11 @@ func superfluous(layers []Layer, users map[string][]string, keep int) (names []s
 		}
 	}
 	lastFirst := slices.SortedFunc(slices.Values(layers), func(a, b Layer) int { return b.Used.Compare(a.Used) })
-	type place struct{ key, shape string }
+	type place struct{ key, shape, sources string }
 	taken := map[place]bool{}
 	idle := 0
 	for _, l := range lastFirst {
-		at := place{key: l.Key}
+		at := place{key: l.Key, sources: l.sources()}
 		if l.Memory != nil {
 			at.shape = l.Memory.Shape
 		}

@@ -1,6 +1,7 @@
 package layer
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -39,6 +40,29 @@ func TestChooseLayer(t *testing.T) {
 		if got != tt.want {
 			t.Errorf("for %s, %s, %d GiB: %q, want %q", tt.key, tt.shape, tt.disk, got, tt.want)
 		}
+	}
+}
+
+// TestFreshSetUpWins: an older set-up is not chosen, however well its RAM snapshot fits.
+func TestFreshSetUpWins(t *testing.T) {
+	old, fresh := aLayer("old", "a", 9, "small"), aLayer("fresh", "a", 2, "large")
+	old.SetUp, fresh.SetUp = time.Unix(1, 0), time.Unix(2, 0)
+	for _, layers := range [][]Layer{{old, fresh}, {fresh, old}} {
+		if got := Choose(layers, "a", "small", 10); got.Name != "fresh" {
+			t.Errorf("chose %s", got.Name)
+		}
+	}
+}
+
+func TestProjectsKeepTheirLayers(t *testing.T) {
+	of := func(name string, n int64, path string) Layer {
+		l := aLayer(name, "k", n, "small")
+		l.Inputs = []Input{{Path: path, Guest: "/src", Fingerprint: name}}
+		return l
+	}
+	got := superfluous([]Layer{of("a-before", 1, "/a"), of("b", 2, "/b"), of("a-edited", 3, "/a")}, nil, idleLayers)
+	if !slices.Equal(got, []string{"a-before"}) {
+		t.Errorf("to remove: %q", got)
 	}
 }
 

@@ -31,6 +31,9 @@ type FakeGuest struct {
 	Place    *strings.Replacer // puts the paths of a guest into the folder
 }
 
+// RefusedUser is the only user whom a FakeGuest does not accept.
+const RefusedUser = "refused"
+
 // NewFakeGuest starts a guest that writes its console and reports into an instance's directory.
 func NewFakeGuest(t *testing.T, dir string) *FakeGuest {
 	t.Helper()
@@ -92,7 +95,12 @@ func (f *FakeGuest) Command(text string) *exec.Cmd {
 }
 
 func (f *FakeGuest) serve() {
-	config := &ssh.ServerConfig{PublicKeyCallback: func(ssh.ConnMetadata, ssh.PublicKey) (*ssh.Permissions, error) { return nil, nil }}
+	config := &ssh.ServerConfig{PublicKeyCallback: func(c ssh.ConnMetadata, _ ssh.PublicKey) (*ssh.Permissions, error) {
+		if c.User() == RefusedUser {
+			return nil, errors.New("not in AllowUsers")
+		}
+		return nil, nil
+	}}
 	config.AddHostKey(f.Host.Signer)
 	for {
 		conn, err := f.Listener.Accept()

@@ -48,6 +48,7 @@ func (w *Workload) Explain(ws Workspace) (Explanation, error) {
 	vm := w.Spec.VM
 	origins(w, e, "packages", w.Spec.Packages, func(s ccloudvm.Spec) []string { return s.Packages })
 	origins(w, e, "images", w.Spec.Images, func(s ccloudvm.Spec) []string { return s.Images })
+	origins(w, e, "cache_ignore", w.Spec.CacheIgnore, func(s ccloudvm.Spec) []string { return s.CacheIgnore })
 	origins(w, e, "per_instance", w.Spec.PerInstance, func(s ccloudvm.Spec) []ccloudvm.Command { return s.PerInstance })
 	origins(w, e, "vm.ports", vm.Ports, func(s ccloudvm.Spec) []ccloudvm.Port { return s.VM.Ports })
 	origins(w, e, "vm.mounts", vm.Mounts, func(s ccloudvm.Spec) []ccloudvm.Mount { return s.VM.Mounts })

@@ -49,18 +49,10 @@ write_files:
     from urllib import parse, request
     url, path = (parse.unquote(word) for word in sys.argv[1:3])
     opener = request.build_opener(request.ProxyHandler({}))
-    with opener.open("http://10.0.2.2:{{.HTTPServerPort}}/{{.Token}}?url=" + parse.quote(url, safe=""), timeout=600) as answer, open(path + ".part", "wb") as file:
+    with opener.open("http://10.0.2.2:{{.HTTPServerPort}}/{{.Token}}?url=" + parse.quote(url, safe="")) as answer, open(path + ".part", "wb") as file:
         shutil.copyfileobj(answer, file)
     os.replace(path + ".part", path)
 {{- end}}
 runcmd:
 - timeout 5 sh -c 'echo message @provisioning > {{.Channel}}' || true
-# Stands before each of the workload's commands. It tells the host the command's number, and leaves the status of the one before as it is.
-# With a second word, a restart may have been ordered: then what follows waits, and the host has it run after the restart.
-- |
-  ccloudvm_step() {
-    set -- $? "$@"
-    { echo message @step "$2" > {{.Channel}}; } 2> /dev/null || true
-    [ -z "${3-}" ] || [ "$(systemctl is-system-running)" != stopping ] || exec sleep 3600
-    return "$1"
-  }
+- {{yaml .Step}}

@@ -1,15 +1,15 @@
-# Makes a guest one of its own, as root, that goes on from the memory of another. Where a copy
-# boots, cloud-init does this. The arguments are the name, the machine-id, the MAC address, the
-# instance's id, the time, the public SSH key and the script identity.sh. The private key is the
-# standard input. ccloudvm waits for /run/awake.
+# Runs as root in a guest that was resumed from a layer's RAM snapshot, and gives it an identity of
+# its own. In a copy that boots, cloud-init does this. The arguments are the name, the machine-id,
+# the MAC address, the instance id, the time, the public SSH host key and the text of identity.sh.
+# The private key is on standard input. ccloudvm waits for /run/awake.
 #
-# An emulator has to translate each program anew here. So there are few, in two rows side by side.
+# An emulator must translate every program again here, so there are few, in two parallel jobs.
 set -e
-trap '' HUP PIPE # the connection by which this came may end with the old address
+trap '' HUP PIPE # the SSH connection may drop when the address changes
 name=$1 mac=$3 instance=$4
 key=
 while read -r line; do key="$key$line
-"; done # before the network goes
+"; done # before the network goes down
 echo "$name" > /etc/hostname
 echo "$name" > /proc/sys/kernel/hostname
 echo "$2" > /etc/machine-id
@@ -23,7 +23,7 @@ network() {
     [ ! -f "$file" ] || [ -L "$file" ] || set -- "$@" "$file"
   done
   sed -i "s/$old/$mac/I; s/^127\.0\.1\.1[[:space:]].*/127.0.1.1 $name/" /etc/hosts "$@"
-  # Most clients of DHCP go by the machine-id, and remember the old one.
+  # Most DHCP clients identify themselves by the machine-id, and remember the old one.
   manager=NetworkManager
   [ ! -e /run/systemd/netif/state ] || manager=systemd-networkd
   if [ -e "/etc/systemd/network/10-cloud-init-$link.network.d/ccloudvm.conf" ] &&
@@ -32,7 +32,7 @@ network() {
   [ -z "$manager" ] || ! systemctl -q is-active "$manager" || systemctl restart "$manager"
 }
 
-# What the kernel and the firmware said when the other one booted, until this one does.
+# Hides the original's boot id and DMI UUID until the next boot.
 firmware() {
   echo "$instance" > /run/instance-id
   mount --bind /run/instance-id /proc/sys/kernel/random/boot_id
@@ -41,7 +41,7 @@ firmware() {
 {
   network
   firmware
-  tries=0 # a guest may have no way out but a proxy
+  tries=0 # a guest behind a proxy may have no default route
   until grep -q "^$link" /proc/net/route; do [ $((tries += 1)) -lt 1200 ]; sleep 0.05; done
 } &
 
@@ -57,8 +57,8 @@ def write(path: str, content: bytes, mode: int = 0o644) -> int:
     posix.write(file, content)
     return file
 
-# All who go on from one memory draw the same random numbers, until the kernel takes in something
-# new (random(4), RNDRESEEDCRNG).
+# All guests of one snapshot draw the same random numbers until the kernel is reseeded
+# (random(4), RNDRESEEDCRNG).
 fcntl.ioctl(write("/dev/urandom", key), 0x5207)
 posix.chdir("/etc/ssh")
 for name in posix.listdir():
@@ -66,12 +66,15 @@ for name in posix.listdir():
         posix.unlink(name)
 write("ssh_host_ed25519_key", key, 0o600)
 write("ssh_host_ed25519_key.pub", public.encode() + b"\n")
-# cloud-init takes the next boot for one of the same machine.
+# cloud-init must not take the next boot for the first one of a new instance.
 posix.chdir("/var/lib/cloud")
 posix.rename(posix.readlink("instance"), "instances/" + instance)
 posix.unlink("instance")
 posix.symlink("/var/lib/cloud/instances/" + instance, "instance")
 write("data/instance-id", instance.encode() + b"\n")
+write("data/previous-hostname", posix.uname().nodename.encode() + b"\n")
+# This script runs identity.sh, so the bootcmd of the seed must not run it again (cloud-init-per).
+write("instance/sem/bootper.identity.instance", b"")
 posix._exit(0)
 ' "$instance" "$5" "$6"
 if [ -s /run/sshd.pid ] && read -r server < /run/sshd.pid; then

@@ -53,6 +53,8 @@ ${{- with .Packages}}
 ${{- end}}
 ${{- range .Mounts}}
 - ${{beginTask $ (printf "Mounting %s" .Path)}}
-- mkdir -p ${{.Path}} && echo "${{.Tag}} ${{.Path}} ${{.Type}} ${{.Options}} 0 0" >> /etc/fstab && mount ${{.Path}}
+# The interrupt counts show later whether the set-up accessed the mount. ccloudvm adds it to /etc/fstab
+# afterwards, because every `systemctl daemon-reload` would access it.
+- mkdir -p ${{.Path}} && { grep -qF "${{.Tag}} ${{.Path}} " /proc/mounts || mount -t ${{.Type}} -o ${{.Options}} ${{.Tag}} ${{.Path}}; } && cat /proc/interrupts > /run/ccloudvm-mounted-${{.Tag}}
 - ${{endTaskCheck $}}
 ${{- end}}

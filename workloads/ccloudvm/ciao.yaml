@@ -38,6 +38,8 @@ images:
 ${{- if not .Checkout}}
 programs: [ciao, singlevm, bat]
 ${{- end}}
+# make-cluster notices new programs by itself, so an edit in the checkout needs no new set-up.
+cache_ignore: [checkout]
 per_instance:
 - task: The cluster runs
   run: /usr/local/lib/ciao/make-cluster

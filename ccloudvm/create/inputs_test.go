@@ -1,0 +1,58 @@
+package create
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/instance"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+// TestInputs: a layer is valid only while the directories that its set-up read are the same.
+func TestInputs(t *testing.T) {
+	src := ccloudvm.Mount{Tag: "src", Path: t.TempDir(), GuestPath: "/src"}
+	file := filepath.Join(src.Path, "sub", "setup.sh")
+	require.NoError(t, errors.Join(os.Mkdir(filepath.Dir(file), 0o700), os.WriteFile(file, []byte("A"), 0o600)))
+	if _, err := inputsOf(t.Context(), []ccloudvm.Mount{src}, time.Now().Add(-time.Hour)); err == nil {
+		t.Error("a set-up that wrote into its mount can be cached")
+	}
+	inputs, err := inputsOf(t.Context(), []ccloudvm.Mount{src}, time.Now().Add(time.Hour))
+	require.NoError(t, err)
+	valid := func(mounts ...ccloudvm.Mount) bool {
+		return (&matcher{mounts, map[string]string{}}).stale(t.Context(), inputs) == ""
+	}
+	other, moved := ccloudvm.Mount{Path: t.TempDir(), GuestPath: "/src"}, ccloudvm.Mount{Path: src.Path, GuestPath: "/work"}
+	if !valid(src) || !valid(moved, src) {
+		t.Error("the layer is not valid for the same directory")
+	}
+	if valid() || valid(other) || valid(moved) {
+		t.Error("the layer is valid without the directory at its place")
+	}
+	info, err := os.Stat(file)
+	require.NoError(t, err)
+	eventually(t, "an edit that keeps the size and the mtime is noticed", func() bool { // ctime is coarse
+		require.NoError(t, errors.Join(os.WriteFile(file, []byte("B"), 0o600), os.Chtimes(file, time.Time{}, info.ModTime())))
+		return !valid(src)
+	})
+}
+
+func TestCacheIgnore(t *testing.T) {
+	c := &creation{record: &instance.Record{}}
+	c.record.Spec.CacheIgnore = []string{"checkout", "/data"}
+	c.record.Spec.VM.Mounts = []ccloudvm.Mount{{Tag: "checkout", Path: "/a"}, {Tag: "path-1", Path: "/a"}, {Tag: "path-2", Path: "/b", GuestPath: "/data"}, {Tag: "path-3", Path: "/c"}}
+	if got := c.trackedMounts(); len(got) != 1 || got[0].Path != "/c" {
+		t.Errorf("tracked are %v, want only /c", got)
+	}
+}
+
+func TestNamesItself(t *testing.T) {
+	for config, want := range map[string]bool{`{"hostname": "vm"}`: false, `{"hostname": "db"}`: true, `{"fqdn": "vm.example"}`: true} {
+		if got := namesItself([]byte(config), "vm"); got != want {
+			t.Errorf("%s: %t", config, got)
+		}
+	}
+}
