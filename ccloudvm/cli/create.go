@@ -25,22 +25,22 @@ func (c *command) create() *cli.Command {
 	var count int
 	req := instance.CreateRequest{}
 	return &cli.Command{
-		Name: "create", Aliases: []string{"launch"}, ArgsUsage: "[WORKLOAD|FILE]", Usage: "Make an instance of a workload and set it up",
+		Name: "create", Aliases: []string{"launch"}, ArgsUsage: "[WORKLOAD|FILE]", Usage: "Create an instance from a workload",
 		UsageText: `  ccloudvm create debian-12 --name web --mem 2G --port 8080:80
   ccloudvm create ./my-workload.yaml --mount ~/src --keep
   ccloudvm create --resume my-workload       # after its last task failed`,
-		Description:  "`ccloudvm workloads` lists the workloads. One may also be a file or a URL.",
+		Description:  "`ccloudvm workloads` lists the workloads. A workload can also be a file or a URL.",
 		BashComplete: c.completeWorkload,
 		Flags: append(o.flags(),
 			&cli.StringFlag{Name: "name", Destination: &req.Name, Usage: "`NAME` of the instance (default the workload's)"},
-			&cli.IntFlag{Name: "count", Destination: &count, Usage: "make `NUMBER` instances, NAME-1 and so on"},
+			&cli.IntFlag{Name: "count", Destination: &count, Usage: "create `NUMBER` instances: NAME-1 and so on"},
 			cloudInitFlag(&config),
 			o.diskFlag(),
-			&cli.StringFlag{Name: "hostip", Destination: &o.hostIP, Usage: "host's `ADDRESS` for the ports; 0.0.0.0 is all (default its own)"},
+			&cli.StringFlag{Name: "hostip", Destination: &o.hostIP, Usage: "host `ADDRESS` for ports; 0.0.0.0 is all (default the instance's)"},
 			&cli.BoolFlag{Name: "package-upgrade", Destination: &req.PackageUpgrade, Usage: "upgrade the distribution's packages"},
-			&cli.BoolFlag{Name: "fresh", Destination: &req.Fresh, Usage: "set everything up anew, not from what an earlier instance left"},
+			&cli.BoolFlag{Name: "fresh", Destination: &req.Fresh, Usage: "run the set-up even if a cached result exists"},
 			&cli.BoolFlag{Name: "keep", Destination: &req.Keep, Usage: "keep the instance when its creation fails"},
-			&cli.StringFlag{Name: "resume", Destination: &resume, Usage: "go on with the instance `NAME`, whose creation failed or was interrupted"},
+			&cli.StringFlag{Name: "resume", Destination: &resume, Usage: "continue the failed or interrupted creation of `NAME`"},
 			&cli.StringFlag{Name: "accel", Value: "auto", Destination: &req.Accelerator, Usage: "`ACCELERATOR`: " + strings.Join(accelerators, ", ")},
 			&cli.StringFlag{Name: "image", Value: "auto", Destination: &from, Usage: "`SOURCE` of the base image: auto, build or download"},
 			&cli.BoolFlag{Name: "debug", Destination: &debug, Usage: "show the cloud-config"},
@@ -84,14 +84,14 @@ func (c *command) create() *cli.Command {
 	}
 }
 
-// goOn resumes a creation. What the instance is to be like has been said before.
+// goOn resumes a creation. It takes no flags that describe the instance.
 func (c *command) goOn(run *cli.Context, m *instance.Manager, name string, o *machine) error {
 	if run.Args().Present() {
-		return terminal.Usage("--resume %s: its workload is known; leave %s out", name, terminal.Quote(run.Args().First()))
+		return terminal.Usage("--resume %s takes no workload; remove %s", name, terminal.Quote(run.Args().First()))
 	}
 	for _, flag := range run.LocalFlagNames() {
 		if flag != "resume" && flag != "timeout" && flag != "keep" {
-			return terminal.Usage("--resume %s: it goes on with what the instance was created with; leave --%s out", name, flag)
+			return terminal.Usage("--resume %s reuses the instance's original flags; remove --%s", name, flag)
 		}
 	}
 	name, err := m.Resolve(name)
@@ -117,7 +117,7 @@ func (c *command) made(ctx context.Context, m *instance.Manager, req instance.Cr
 	})
 }
 
-// creating shows how a creation goes, and returns the name of what it made.
+// creating shows the progress of a creation, and returns the instance's name.
 func (c *command) creating(work func(*progress) (ccloudvm.Instance, error)) (string, error) {
 	show := newProgress(c.streams.Err)
 	made, err := work(show)
@@ -135,8 +135,7 @@ var accelerators = []string{"auto", "kvm", "tcg"}
 // policies are where a base image may come from.
 var policies = map[string]image.Policy{"auto": image.Auto, "build": image.BuildOnly, "download": image.DownloadOnly}
 
-// secrets are what a cloud-config holds that is not to be shown: passwords in URLs and private
-// keys.
+// secrets matches what must not be shown of a cloud-config: passwords in URLs, and private keys.
 var secrets = regexp.MustCompile(`(://)[^/@\s"]+@|(?s:-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----)`)
 
 func concealed(config string) string { return secrets.ReplaceAllString(config, "${1}*****") }

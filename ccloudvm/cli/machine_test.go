@@ -96,7 +96,7 @@ func TestDevelopmentVMDebian12(t *testing.T) {
 
 	// A set-up that ends as it likes is complete all the same.
 	ending := filepath.Join(p.dir, "debian-12.yaml")
-	if err := os.WriteFile(ending, []byte("#cloud-config\nfinal_message: done\nruncmd:\n- exit 0\n"), 0o644); err != nil {
+	if err := os.WriteFile(ending, []byte("#cloud-config\nfinal_message: done\nbootcmd: [touch /run/bootcmd]\nruncmd:\n- exit 0\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if name := p.must("create", ending, "--mount", "src,none,"+src, "--port", "8080-80", "--network", "lab", "--mount", odd); name != "debian-12\n" {
@@ -114,6 +114,8 @@ func TestDevelopmentVMDebian12(t *testing.T) {
 	p.inside(src)
 	p.copying(src)
 	p.forwarding(made.Address)
+	// An edit in a mount that the set-up did not access leaves its layer valid.
+	require.NoError(t, os.WriteFile(filepath.Join(src, "edited"), nil, 0o644))
 	p.another("debian-12", ending, "--mount", "src,none,"+src, "--port", "8080-80")
 
 	p.must("stop")

@@ -14,15 +14,15 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// progress shows long work on standard error: on a terminal as a tree, of which the phase under way
-// is drawn again and again in its place; elsewhere a line for each event.
+// progress shows long work on standard error. On a terminal it draws a tree and redraws the current
+// phase in place; elsewhere it prints a line for each event.
 type progress struct {
 	mu     sync.Mutex
 	out    io.Writer
 	height func() int // of the terminal; nil: plain lines
 
 	began time.Time
-	phase *part // under way
+	phase *part // the current one
 	drawn int   // lines of it on the terminal, the cursor behind the last one
 
 	stop chan struct{}
@@ -41,7 +41,7 @@ func newProgress(out io.Writer) *progress {
 	return p
 }
 
-// animate keeps the times of what is under way going.
+// animate updates the times of running phases and tasks.
 func (p *progress) animate() {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
@@ -67,7 +67,7 @@ func (p *progress) event(e instance.Event) {
 	p.draw()
 }
 
-// take changes the tree.
+// take applies an event to the tree.
 func (p *progress) take(e instance.Event) {
 	if e.Kind == instance.PhaseBegins {
 		p.settle(e.Time, false)
@@ -100,7 +100,7 @@ func (p *progress) take(e instance.Event) {
 	}
 }
 
-// settle ends the phase under way and leaves it on the terminal for good.
+// settle ends the current phase and prints it for the last time.
 func (p *progress) settle(at time.Time, failed bool) {
 	if p.phase == nil {
 		return
@@ -121,7 +121,7 @@ func verdict(failed bool) string {
 	return "ok"
 }
 
-// plain writes an event down, before it changes the tree.
+// plain prints an event. It must be called before take.
 func (p *progress) plain(e instance.Event) {
 	switch e.Kind {
 	case instance.PhaseBegins:
@@ -146,8 +146,8 @@ func (p *progress) plain(e instance.Event) {
 	}
 }
 
-// isNews keeps notes that differ in their numbers alone, such as a download's progress, from
-// filling a log.
+// isNews reports whether two notes differ in more than their numbers, so that a download's progress
+// does not fill a log.
 func isNews(before, now string) bool {
 	words := func(s string) string { return strings.Trim(digits.ReplaceAllString(s, ""), " ") }
 	return words(before) != words(now)
@@ -159,7 +159,7 @@ func (p *progress) line(at time.Time, format string, args ...any) {
 	fmt.Fprintf(p.out, "[%6s] %s\n", seconds(max(at.Sub(p.began), 0)), fmt.Sprintf(format, args...))
 }
 
-// aside lets others write while the tree is away.
+// aside erases the tree, so that write can print.
 func (p *progress) aside(write func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -184,7 +184,7 @@ const (
 	wrap       = "\x1b[?7h"
 )
 
-// erased returns what takes the phase under way from the terminal.
+// erased returns the sequence that erases the current phase.
 func (p *progress) erased() string {
 	lines := p.drawn
 	p.drawn = 0
@@ -197,8 +197,8 @@ func (p *progress) erased() string {
 	return fmt.Sprintf(up, lines-1) + eraseBelow
 }
 
-// draw draws the phase under way. Where it has more lines than the terminal, its first and its last
-// ones are shown.
+// draw draws the current phase. If it is taller than the terminal, its first and last lines are
+// shown.
 func (p *progress) draw() {
 	if p.height == nil || p.phase == nil {
 		return

@@ -10,16 +10,17 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
-// The commands of a workload are one script in the guest, as cloud-init wants it. In front of each
-// stands a call of the function ccloudvm_step (ccloudvm/cloud-config.yaml), which tells the host
-// its number. So a set-up can go on where a restart or a failure has cut it off.
+// cloud-init runs a workload's commands as one script. Each is preceded by a call of ccloudvm_step
+// (templates/ccloudvm/step.sh), which reports its number to the host. That lets a set-up continue
+// after a reboot or a failure.
 
-// ordersRestart finds commands after which the guest may be going down, though the script runs on.
+// ordersRestart matches commands after which the guest may be shutting down while the script
+// continues.
 var ordersRestart = regexp.MustCompile(`\b(reboot|shutdown|poweroff|halt|kexec|telinit|init [06])\b`)
 
-// stepper makes those calls; "&& :" keeps the status that they pass on from triggering `set -e`.
-// From a command on that may restart the guest, what follows has to see
-// whether it did.
+// stepper returns a function that writes the calls of ccloudvm_step. After a command that may
+// reboot the guest, every call checks whether it did. "&& :" keeps the status that a call passes on
+// from triggering set -e.
 func stepper() func(n int, done string) string {
 	restart := ""
 	return func(n int, done string) string {
@@ -30,7 +31,7 @@ func stepper() func(n int, done string) string {
 	}
 }
 
-// script is the workload's commands between what every instance has.
+// script holds the workload's commands, and ccloudvm's own before and after them.
 type script struct {
 	head, tail string
 	commands   []string
@@ -38,7 +39,7 @@ type script struct {
 
 var stepLine = regexp.MustCompile(`(?m)^ccloudvm_step [0-9]+(?: restart)?(?: && :)?\n`)
 
-// parseScript reads what cloud-init wrote. A script without steps has no commands.
+// parseScript parses the script that cloud-init wrote. A script without steps has no commands.
 func parseScript(text string) script {
 	steps := stepLine.FindAllStringIndex(text, -1)
 	if len(steps) == 0 {
@@ -51,7 +52,7 @@ func parseScript(text string) script {
 	return s
 }
 
-// only is the script with some of its commands, by their numbers.
+// only returns the script with only the numbered commands.
 func (s script) only(numbers []int) string {
 	var b strings.Builder
 	step, done := stepper(), ""
@@ -90,7 +91,7 @@ func definesFunction(command string) bool {
 	return functionStart.MatchString(command) && end != nil && end[1] == len(command)
 }
 
-// from are the numbers of the commands from one on.
+// from returns the numbers of the commands from n on.
 func (s script) from(n int) (numbers []int) {
 	for ; n < len(s.commands); n++ {
 		numbers = append(numbers, n)
@@ -98,8 +99,8 @@ func (s script) from(n int) (numbers []int) {
 	return numbers
 }
 
-// afterRestart are the commands that a restart kept from running, when the command at was the last
-// one that began. It is run again, unless it is the one that restarted the guest.
+// afterRestart returns the commands that a reboot kept from running. at is the last command that
+// began; it runs again unless it caused the reboot.
 func (s script) afterRestart(at int) []int {
 	if at < len(s.commands) && ordersRestart.MatchString(s.commands[at]) {
 		at++
@@ -107,9 +108,9 @@ func (s script) afterRestart(at int) []int {
 	return s.from(at)
 }
 
-// afterFailure are the commands with which a set-up goes on that was cut off at a command of
-// before: from the first one on that did not get through or has changed, without the tasks that
-// succeeded. tasks says of those that began whether they did.
+// afterFailure returns the commands that resume a set-up which stopped at before[at]. They begin
+// with the first that did not finish or has changed. Of tasks that succeeded, only the commands
+// that set the shell's state are included.
 func (s script) afterFailure(before []string, at int, tasks map[string]bool) (numbers []int) {
 	names, changed := tasksOf(s.commands), map[string]bool{}
 	for i, command := range s.commands {
@@ -133,10 +134,10 @@ func (s script) afterFailure(before []string, at int, tasks map[string]bool) (nu
 	})
 }
 
-// told finds what a command tells the host of tasks (workload.Functions).
+// told matches the reports of tasks in a command (workload.Functions).
 var told = regexp.MustCompile(`echo (task [^|]*|ok|fail) \| tee ` + regexp.QuoteMeta(workload.ChannelPath))
 
-// tasksOf names the task that each command belongs to; "" is none.
+// tasksOf returns the task that each command belongs to, or "".
 func tasksOf(commands []string) []string {
 	names, task := make([]string, len(commands)), ""
 	for i, command := range commands {

@@ -14,22 +14,22 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// What a set-up writes also stands on the guest's console, so that it can be shown when the guest
-// cannot be entered.
+// A set-up's output also goes to the guest's console, so it can be shown even if the guest accepts
+// no login.
 
 const (
-	maxConsole = 256 << 10       // how much of a console's end is looked at
+	maxConsole = 256 << 10       // bytes read from the end of a log
 	maxShown   = 20              // lines
-	consoleLag = 5 * time.Second // how late the console may be, with hardware virtualisation
+	consoleLag = 5 * time.Second // how far the console may lag, with hardware virtualisation
 )
 
-// consoleLine is a line of a service on the console: when and who, and what it said.
+// consoleLine splits a console line into the service's name and its text.
 var consoleLine = regexp.MustCompile(`^(?:\[ *[0-9.]+\] )?(?:([A-Za-z][\w.-]*)\[[0-9]+\]: )?(.*)$`)
 
 // said is a line of the console.
 type said struct{ who, text string }
 
-// consoleEnd are the last lines of a guest's console.
+// consoleEnd returns the last lines of a guest's console.
 func consoleEnd(path string) (lines []said) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -54,7 +54,7 @@ func consoleEnd(path string) (lines []said) {
 
 var terminalCode = regexp.MustCompile("\x1b\\[[0-9;?]*[a-zA-Z]")
 
-// plainLine is a line of a guest without what could drive the user's terminal.
+// plainLine removes control characters and escape sequences from a guest's line.
 func plainLine(line string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '\t' {
@@ -67,8 +67,8 @@ func plainLine(line string) string {
 	}, terminalCode.ReplaceAllString(line, ""))
 }
 
-// ofTask are the lines that a failed task wrote. The reports of its beginning and its end stand
-// around them; whole says that both are there.
+// ofTask returns the lines that a failed task wrote. whole reports whether both its first and its
+// last report were found.
 func ofTask(lines []said, task string) (of []said, whole bool) {
 	word := func(line said) guest.Report {
 		r, _ := guest.ParseReport(line.text)
@@ -95,7 +95,7 @@ func ofTask(lines []said, task string) (of []said, whole bool) {
 	return of, false
 }
 
-// showTask shows the end of what a failed task wrote, as soon as it is on the console.
+// showTask shows the end of a failed task's output, once that has reached the console.
 func (p *provisioning) showTask(ctx context.Context, task string) {
 	limit, cancel := context.WithTimeout(ctx, p.run.Stretch(consoleLag))
 	defer cancel()
@@ -109,7 +109,7 @@ func (p *provisioning) showTask(ctx context.Context, task string) {
 	}
 }
 
-// complaint finds lines of cloud-init and of package managers about what failed.
+// complaint matches errors and warnings of cloud-init and of package managers.
 var complaint = regexp.MustCompile(`^(?:E|Err|Error|ERROR): |\[(?:WARNING|ERROR|CRITICAL)\]`)
 
 // bootcmdFailed matches the warning that follows the output of a failed bootcmd.
@@ -139,7 +139,7 @@ func complaints(lines []said) (found []said) {
 	return found
 }
 
-// showComplaints shows why a guest did not get ready, as far as its console says so.
+// showComplaints shows what the console says about a failure.
 func (p *provisioning) showComplaints() {
 	p.show(complaints(consoleEnd(p.console.Path)))
 }

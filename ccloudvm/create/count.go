@@ -9,8 +9,8 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 )
 
-// Several makes a request for each of count instances, NAME-1 and so on, out of one for all. It
-// refuses what cannot be for all of them before any work.
+// Several turns one request into count requests, for NAME-1 and so on. It fails before any work if
+// they cannot all succeed.
 func Several(ctx context.Context, m *instance.Manager, req instance.CreateRequest, count int) ([]instance.CreateRequest, error) {
 	names, err := m.Names()
 	if err != nil {
@@ -33,7 +33,7 @@ func Several(ctx context.Context, m *instance.Manager, req instance.CreateReques
 	}
 	vm := plan.Spec.VM
 	if vm.HostIP != "" || vm.QEMUPort != 0 || slices.ContainsFunc(vm.Ports, func(p ccloudvm.Port) bool { return p.HostIP != "" }) {
-		return nil, &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: "only one instance can have a port at an address that you choose: leave the address out, and each has its own"}
+		return nil, &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: "instances cannot share a port at a fixed address: omit the address, so that each has its own"}
 	}
 	if total, available := instance.HostMemory(); available > 0 && vm.MemMiB*count > available {
 		return nil, &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf(

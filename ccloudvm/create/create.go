@@ -19,8 +19,8 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
-// Instance makes an instance and returns when its workload is set up. Unless req.Keep is set, a
-// failure or the end of ctx leaves nothing.
+// Instance creates an instance and returns when its workload is set up. Unless req.Keep is set, a
+// failure or a cancellation leaves nothing behind.
 func Instance(ctx context.Context, m *instance.Manager, req instance.CreateRequest, report instance.Report) (ccloudvm.Instance, error) {
 	c, err := newCreation(ctx, m, req, report)
 	if err != nil {
@@ -34,7 +34,7 @@ func Instance(ctx context.Context, m *instance.Manager, req instance.CreateReque
 	return c.done(ctx, c.make(ctx))
 }
 
-// newCreation reads a request and refuses what cannot work, before anything is made.
+// newCreation reads a request and rejects what cannot work, before anything is created.
 func newCreation(ctx context.Context, m *instance.Manager, req instance.CreateRequest, report instance.Report) (*creation, error) {
 	c := &creation{Manager: m, request: req, phases: phases{report: report}}
 	c.workspace = m.Caller.Workspace(ctx)
@@ -48,7 +48,7 @@ func newCreation(ctx context.Context, m *instance.Manager, req instance.CreateRe
 	return c, nil
 }
 
-// done ends a creation that went well, or not.
+// done returns the result of a creation, and undoes it if it failed.
 func (c *creation) done(ctx context.Context, err error) (ccloudvm.Instance, error) {
 	if err != nil {
 		if !c.guest.shown && (errors.Is(err, ccloudvm.ErrGuest) || errors.Is(err, ccloudvm.ErrTimeout)) {
@@ -59,7 +59,7 @@ func (c *creation) done(ctx context.Context, err error) (ccloudvm.Instance, erro
 	return c.Get(ctx, c.record.Name)
 }
 
-// creation is one create under way.
+// creation is the state of one running create command.
 type creation struct {
 	*instance.Manager
 	request   instance.CreateRequest
@@ -69,15 +69,15 @@ type creation struct {
 	host      guest.Key
 	phases    phases
 	draft     *instance.Draft
-	cache     *downloads       // which the guest uses meanwhile
-	guest     *provisioning    // how far it came
+	cache     *downloads       // serves the guest during the set-up
+	guest     *provisioning    // the progress of the set-up
 	userData  []byte           // the rendered cloud-config
 	accessed  []ccloudvm.Mount // by the set-up
 	parent    *layer.Layer     // the layer that the instance booted from, or nil
-	resumed   bool             // and it goes on from there
+	resumed   bool             // an earlier attempt had begun the commands
 }
 
-// read reads the workload with what the request changes of it.
+// read loads the workload and applies the request's changes to it.
 func (c *creation) read(ctx context.Context) error {
 	w, err := workload.Load(ctx, c.Workloads, c.request.Workload, c.workspace)
 	if err != nil {
@@ -95,7 +95,7 @@ func (c *creation) read(ctx context.Context) error {
 	return workload.Check(w.Spec, w.Origins)
 }
 
-// load reads the workload, and refuses what cannot work here before making anything.
+// load reads the workload and checks that this host can run it.
 func (c *creation) load(ctx context.Context) error {
 	if err := c.read(ctx); err != nil {
 		return err
@@ -104,8 +104,8 @@ func (c *creation) load(ctx context.Context) error {
 	return errors.Join(c.Check(w.Spec.VM), c.checkPrograms(), c.dryRun(), c.checkNested(ctx))
 }
 
-// dryRun renders the cloud-config with stand-ins for what is not known yet, so that a broken one is
-// refused before any work.
+// dryRun renders the cloud-config with placeholders, so that a broken one is rejected before any
+// work.
 func (c *creation) dryRun() error {
 	example, err := c.Example("name", c.workload.Spec)
 	if err != nil {
@@ -121,8 +121,8 @@ func (c *creation) dryRun() error {
 	return err
 }
 
-// checkNested refuses a workload that needs virtualisation in the guest where the guest would not
-// get it. Emulation offers it always.
+// checkNested rejects a workload that needs nested virtualisation if KVM lacks it. Emulation always
+// has it.
 func (c *creation) checkNested(ctx context.Context) error {
 	if !c.workload.Spec.NeedsNestedVM {
 		return nil
@@ -141,7 +141,7 @@ func (c *creation) checkNested(ctx context.Context) error {
 		}
 	}
 	return &ccloudvm.Error{Class: ccloudvm.ErrHost,
-		Text: "the workload needs nested virtualisation, which is off here: load kvm_intel or kvm_amd with nested=1, or use --accel tcg"}
+		Text: "the workload needs nested virtualisation, which is disabled: load kvm_intel or kvm_amd with nested=1, or use --accel tcg"}
 }
 
 // reserve takes the instance's name, lock and addresses.
@@ -159,13 +159,13 @@ func (c *creation) reserve(ctx context.Context) (err error) {
 	return err
 }
 
-// undo removes what was made, within its own deadline, or says what was kept.
+// undo removes the instance, or records the failure if the instance is to be kept.
 func (c *creation) undo(cause error) error {
 	name := c.record.Name
 	if c.request.Keep {
 		c.phases.end(true)
 		c.record.Failure, c.record.Phases = strings.Split(cause.Error(), "\n")[0], c.phases.list
-		return errors.Join(fmt.Errorf("%w\nThe instance was kept: see `ccloudvm logs %s`, go on with `ccloudvm create --resume %[2]s` or remove it with `ccloudvm delete %[2]s`", cause, name), c.draft.Save())
+		return errors.Join(fmt.Errorf("%w\nThe instance was kept: see `ccloudvm logs %s`, continue with `ccloudvm create --resume %[2]s` or remove it with `ccloudvm delete %[2]s`", cause, name), c.draft.Save())
 	}
 	return c.draft.Discard(cause)
 }

@@ -21,9 +21,9 @@ import (
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
-// downloads is a cache through which guests fetch files while they are being created; workloads use
-// it with the function download. It listens on the host's loopback, which every process and every
-// guest can reach, so its path holds a secret.
+// downloads is the cache behind the template function download, which guests use during their set-
+// up. It listens on the host's loopback, which every process and guest can reach, so its URL
+// contains a secret.
 type downloads struct {
 	dir      string
 	listener net.Listener
@@ -67,15 +67,15 @@ func (d *downloads) get(w http.ResponseWriter, r *http.Request) {
 	http.ServeFile(w, r, path)
 }
 
-// downloadMeta compares a cached file with the site's.
+// downloadMeta holds the validators of a cached file.
 type downloadMeta struct {
 	URL          string `json:"url"`
 	ETag         string `json:"etag,omitempty"`
 	LastModified string `json:"last_modified,omitempty"`
 }
 
-// fetch returns the path of a complete copy of what is at the URL: the cached one if the site says
-// it is the newest or does not answer. Several guests that want one file share one download.
+// fetch returns the path of a complete copy of a URL. It uses the cached copy if the server
+// confirms it or does not answer. Guests that want the same file share one download.
 func (d *downloads) fetch(ctx context.Context, from string) (string, error) {
 	if err := os.MkdirAll(d.dir, 0o700); err != nil {
 		return "", err
@@ -125,7 +125,7 @@ func (d *downloads) ask(ctx context.Context, from string, meta downloadMeta) (*h
 	return d.client.Do(req)
 }
 
-// store keeps an answer, whole or not at all.
+// store saves a response atomically.
 func store(path string, resp *http.Response) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".part-*")
 	if err != nil {

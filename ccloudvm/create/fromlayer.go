@@ -22,24 +22,23 @@ import (
 	"github.com/ciaocloud/ciao/templates"
 )
 
-// origin is how an instance came to be set up.
+// origin says how an instance was set up.
 type origin int
 
 const (
 	anew   origin = iota // by its workload, from the image
 	booted               // from a layer's disk
-	woken                // from a layer's memory
+	woken                // from a layer's RAM snapshot
 )
 
-// layered sets an instance up. Where another one of its workload has been before, it starts from
-// the layer that is left of that; else setUp does it, and a layer is kept. In the end the instance
-// runs what each has to run for itself.
+// layered sets an instance up from a layer if there is one. Otherwise it calls setUp and keeps the
+// result as a layer. Either way, the per_instance commands run last.
 func (c *creation) layered(ctx context.Context, setUp func(context.Context) error) error {
 	key, err := c.layerKey()
 	if err != nil {
 		return err
 	}
-	if c.guest.begun { // somebody may have worked in it since its set-up failed
+	if c.guest.begun { // the user may have changed the guest since its set-up failed
 		key = ""
 	}
 	if key != "" {
@@ -61,8 +60,8 @@ func (c *creation) layered(ctx context.Context, setUp func(context.Context) erro
 	return c.draft.PerInstance(ctx, c.phases.pass)
 }
 
-// fromLayer makes the instance from a layer, if there is one for it. What does not work with the
-// memory is tried with the disk alone, and what does not work with that is done anew.
+// fromLayer starts the instance from a layer, if there is one. If the RAM snapshot fails it boots
+// the layer's disk, and if that fails too it returns anew.
 func (c *creation) fromLayer(ctx context.Context, key string) (origin, error) {
 	r := c.record
 	if key == "" || c.request.Fresh || c.request.PackageUpgrade {
@@ -178,12 +177,12 @@ func (c *creation) bootCopy(ctx context.Context, _ *layer.Layer) error {
 	return c.awaitSettled(ctx, run)
 }
 
-// wakeLimit is how long a guest may take to answer that goes on from a memory, with hardware
-// virtualisation.
+// wakeLimit is how long a guest may take to answer after resuming from a RAM snapshot, with
+// hardware virtualisation.
 const wakeLimit = 20 * time.Second
 
-// wake has the guest go on from the layer's memory. It is the guest of the layer still, and gets
-// its own identity by SSH, as which it answers then.
+// wake resumes the guest from the layer's RAM snapshot. The guest still has the original's
+// identity, and gets its own over SSH.
 func (c *creation) wake(ctx context.Context, from *layer.Layer) error {
 	if err := c.draft.LoadMemory(from); err != nil {
 		return err
@@ -192,7 +191,7 @@ func (c *creation) wake(ctx context.Context, from *layer.Layer) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, run.Stretch(wakeLimit), ccloudvm.TimeoutError("the guest does not answer as another one"))
+	ctx, cancel := context.WithTimeoutCause(ctx, run.Stretch(wakeLimit), ccloudvm.TimeoutError("the guest does not answer with its new identity"))
 	defer cancel()
 	c.phases.say(instance.PhaseNote, "%s", run.Accelerator.Reason)
 	if err := c.becomeItself(ctx, from.Memory.HostKey); err != nil {
@@ -206,8 +205,7 @@ func (c *creation) wake(ctx context.Context, from *layer.Layer) error {
 	return c.draft.Share(ctx, client, c.phases.pass)
 }
 
-// becomeItself gives a guest that runs the identity of the instance. hostKey is the one that it
-// has.
+// becomeItself gives a running guest the instance's identity. hostKey is its old host key.
 func (c *creation) becomeItself(ctx context.Context, hostKey string) error {
 	r := c.record
 	access, err := c.draft.Access()
@@ -236,14 +234,14 @@ func (c *creation) becomeItself(ctx context.Context, hostKey string) error {
 		Argv:  []string{"sudo", "-n", "sh", "-c", script, "wake", r.Name, r.MachineID, r.MAC, r.UUID, now, c.host.PublicLine, identity},
 		Stdin: strings.NewReader(c.host.PrivatePEM), Stderr: &said,
 	})
-	if err != nil && !errors.Is(err, guest.ErrLost) { // its network may have gone before it said how it ended
-		return ccloudvm.GuestError(err, "the guest cannot be made another one: %v: %s", err, strings.TrimSpace(said.String()))
+	if err != nil && !errors.Is(err, guest.ErrLost) { // the address may change before the status arrives
+		return ccloudvm.GuestError(err, "cannot give the guest its own identity: %v: %s", err, strings.TrimSpace(said.String()))
 	}
 	return nil
 }
 
-// asItself enters a guest as soon as it answers with its own key, and has its own address: a
-// connection that was begun before may not outlive the change.
+// asItself logs in once the guest has its own host key and address. An earlier connection may not
+// survive the change.
 func (c *creation) asItself(ctx context.Context, patience time.Duration) (*guest.Client, error) {
 	access, err := c.draft.Access()
 	if err != nil {
@@ -266,8 +264,8 @@ func (c *creation) asItself(ctx context.Context, patience time.Duration) (*guest
 	}
 }
 
-// giveUpLayer ends what was started from a layer. A memory that is of no use is forgotten, and so
-// is a layer whose guest does not get ready.
+// giveUpLayer stops a machine that failed to start from a layer. An unusable RAM snapshot is no
+// longer offered, nor is a layer that does not boot.
 func (c *creation) giveUpLayer(ctx context.Context, from *layer.Layer, how origin, cause error) error {
 	if err := c.draft.Abort(ctx); err != nil {
 		return err
@@ -275,12 +273,12 @@ func (c *creation) giveUpLayer(ctx context.Context, from *layer.Layer, how origi
 	switch {
 	case how == woken:
 		from.Memory = nil
-	case errors.Is(cause, ccloudvm.ErrHost): // another one may have more luck
+	case errors.Is(cause, ccloudvm.ErrHost): // not the layer's fault
 		return nil
 	default:
 		from.Ready = false
 	}
-	// Where that fails, the next one tries it, too.
+	// If this fails, the next creation tries the layer again.
 	_ = c.Layout.Layers().Save(from)
 	return nil
 }

@@ -2,14 +2,18 @@ package create
 
 import (
 	"errors"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/templates"
 )
 
 // TestInputs: a layer is valid only while the directories that its set-up read are the same.
@@ -54,5 +58,29 @@ func TestNamesItself(t *testing.T) {
 		if got := namesItself([]byte(config), "vm"); got != want {
 			t.Errorf("%s: %t", config, got)
 		}
+	}
+}
+
+// TestAccessedMounts runs conclude.sh on the files of a guest.
+func TestAccessedMounts(t *testing.T) {
+	root := t.TempDir()
+	counts := func(used int) string {
+		return fmt.Sprintf("      CPU0 CPU1\n 24:  0  0  PCI-MSI 49152-edge  virtio1-config\n 25:  3  1  PCI-MSI 49153-edge  virtio1-requests\n"+
+			" 26:  4  %d  PCI-MSI 65537-edge  virtio12-requests\n 27:  0  0  PCI-MSI 1-edge  virtio3-requests\n 28:  7  0  PCI-MSI 2-edge  virtio4-requests\n", used)
+	}
+	files := map[string]string{"proc/interrupts": counts(2), "run/ccloudvm-mounted-idle": counts(1), "run/ccloudvm-mounted-read": counts(1)}
+	for device, tag := range map[string]string{"virtio1": "idle", "virtio12": "read", "virtio3": "unmounted", "virtio4": "own"} {
+		files["sys/bus/virtio/devices/"+device+"/mount_tag"] = tag + "\x00"
+	}
+	for name, text := range files {
+		path := filepath.Join(root, name)
+		require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)))
+	}
+	script, err := templates.Read("ccloudvm/conclude.sh")
+	require.NoError(t, err)
+	script = "sync() { :; }\n" + strings.NewReplacer("/var/", root+"/var/", "/run/", root+"/run/", "/sys/", root+"/sys/", "/proc/", root+"/proc/").Replace(script)
+	out, err := exec.Command("sh", "-c", script, "conclude", "idle", "read", "unmounted", "own", "unknown").CombinedOutput()
+	if want := "read\nown\nunknown\n"; err != nil || string(out) != want {
+		t.Errorf("accessed: %q, %v; want %q", out, err, want)
 	}
 }

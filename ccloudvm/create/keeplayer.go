@@ -13,9 +13,9 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/layer"
 )
 
-// keepLayer makes a layer of an instance whose set-up has succeeded, while it runs: that takes no
-// room but that of the memory. Where it does not work, as on a full disk, there is no layer. An
-// error says that the guest does not go on.
+// keepLayer turns the disk of a running instance whose set-up succeeded into a layer. Only the RAM
+// snapshot takes extra space. If that fails, as on a full disk, there is simply no layer; an error
+// means that the guest cannot continue.
 func (c *creation) keepLayer(ctx context.Context, key string) error {
 	r := c.record
 	if !c.draft.Sealable() || key == "" || copied(r.Shares) {
@@ -26,7 +26,7 @@ func (c *creation) keepLayer(ctx context.Context, key string) error {
 		c.phases.say(instance.Message, "the set-up is not cached: %v", err)
 		return context.Cause(ctx)
 	}
-	// Of several that are created at once the first makes the layer.
+	// Among parallel creations, the first makes the layer.
 	unlock, err := c.Layout.Layers().Lock(key)
 	if err != nil {
 		return nil
@@ -40,7 +40,7 @@ func (c *creation) keepLayer(ctx context.Context, key string) error {
 	if err == nil {
 		var lost error
 		if lost, err = c.draft.Seal(ctx, l); lost != nil {
-			return ccloudvm.HostError("the guest does not go on after its disk was kept", lost)
+			return ccloudvm.HostError("the guest does not continue after its disk was cached", lost)
 		}
 	}
 	if err != nil {
@@ -67,7 +67,7 @@ func (c *creation) provenance(ctx context.Context) ([]layer.Input, time.Time, er
 	return inputs, time.Now(), err
 }
 
-// withoutLayer says why nothing was kept. That is an error only when the creation is to end.
+// withoutLayer logs why no layer was kept. It returns an error only if the creation is cancelled.
 func (c *creation) withoutLayer(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -78,8 +78,8 @@ func (c *creation) withoutLayer(ctx context.Context, err error) error {
 	return nil
 }
 
-// beginLayer notes what is about to be made, and that the instance needs it. It returns nil if
-// there is one already.
+// beginLayer records a new layer that is not ready yet, and that the instance needs it. It returns
+// nil if an equivalent layer exists.
 func (c *creation) beginLayer(ctx context.Context, key string, inputs []layer.Input, setUp time.Time) (*layer.Layer, error) {
 	r := c.record
 	run, err := c.draft.Run()

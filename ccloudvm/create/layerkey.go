@@ -14,11 +14,11 @@ import (
 	"github.com/ciaocloud/ciao/templates"
 )
 
-// layerKey is the digest of all that decides what the disk holds after the set-up. It is empty for
-// an instance that nobody else could be like.
+// layerKey returns a digest of everything that decides the result of the set-up, except the
+// contents of mounts (inputs.go). It is empty if the result must not be cached.
 func (c *creation) layerKey() (string, error) {
 	r := c.record
-	if len(r.Spec.VM.Drives) > 0 { // a set-up may have worked on them
+	if len(r.Spec.VM.Drives) > 0 { // the set-up may have changed them
 		return "", nil
 	}
 	config, err := c.configFor(r.UUID, false)
@@ -86,7 +86,7 @@ func (c *creation) configFor(id string, untagged bool) (string, error) {
 	return string(config), err
 }
 
-// copied tells whether the guest has a copy of one of its shares, which others would not have.
+// copied reports whether a share was copied into the guest. A layer must not contain such a copy.
 func copied(shares []ccloudvm.Share) bool {
 	return slices.ContainsFunc(shares, func(s ccloudvm.Share) bool { return s.Backend == ccloudvm.BackendSync })
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
-// make does the work, phase by phase. A guest that has come to the workload's commands is kept as
-// it is when its creation is resumed; what came before them is done anew.
+// make runs the phases of a creation. When one is resumed, a guest that has reached the workload's
+// commands is kept; any other is created again.
 func (c *creation) make(ctx context.Context) (err error) {
 	if c.cache, err = serveDownloads(filepath.Join(c.Layout.Cache, "downloads"), http.DefaultClient); err != nil {
 		return err
@@ -36,7 +36,7 @@ func (c *creation) make(ctx context.Context) (err error) {
 	return c.draft.Save()
 }
 
-// setUp has the guest do all that its workload says, or what is still to be done of it.
+// setUp runs the workload's set-up in the guest, or what remains of it.
 func (c *creation) setUp(ctx context.Context) (err error) {
 	if c.guest.begun {
 		err = c.goOn(ctx)
@@ -52,14 +52,14 @@ func (c *creation) setUp(ctx context.Context) (err error) {
 		if !errors.Is(err, errOff) || boots == maxBoots {
 			return err
 		}
-		c.phases.say(instance.PhaseNote, "%v: it is started again", err)
+		c.phases.say(instance.PhaseNote, "%v; starting it again", err)
 	}
 }
 
-// maxBoots bounds how often a guest is started that shuts down at the end of its set-up.
+// maxBoots limits how often a guest is started again after its set-up has shut it down.
 const maxBoots = 3
 
-// boot starts the guest and returns when it is set up and can be used.
+// boot starts the guest and returns when it is ready.
 func (c *creation) boot(ctx context.Context) error {
 	if !c.draft.Running() {
 		c.phases.begin("boot")
@@ -106,7 +106,7 @@ func (c *creation) fitDisk(ctx context.Context) error {
 	return nil
 }
 
-// imageRequest asks for the base image of a spec.
+// imageRequest returns the request for a spec's base image.
 func imageRequest(spec ccloudvm.Spec, policy image.Policy) image.Request {
 	request := image.Request{Name: spec.BaseImage, Packages: spec.Packages, Policy: policy}
 	if spec.BaseImageURL != "" {
@@ -118,8 +118,8 @@ func imageRequest(spec ccloudvm.Spec, policy image.Policy) image.Request {
 	return request
 }
 
-// images makes the images that the guest's own machines need. If that fails here, the guest makes
-// them itself or does without.
+// images builds the images for VMs that run inside the guest. If that fails, the guest builds them
+// itself or does without.
 func (c *creation) images(ctx context.Context) error {
 	for _, name := range c.record.Spec.Images {
 		made, err := c.Images.Tiny(ctx, func(p image.Progress) { c.phases.say(instance.PhaseNote, "%s: %s", name, describe(p)) })
@@ -127,7 +127,7 @@ func (c *creation) images(ctx context.Context) error {
 			return err
 		}
 		if err != nil {
-			c.phases.say(instance.PhaseNote, "%s: not made here: %v", name, err)
+			c.phases.say(instance.PhaseNote, "%s: cannot be built on the host: %v", name, err)
 			continue
 		}
 		if err := c.draft.MountImage(ctx, name, made); err != nil {
@@ -137,12 +137,12 @@ func (c *creation) images(ctx context.Context) error {
 	return nil
 }
 
-// ImageEvent is an image's progress as a note.
+// ImageEvent converts an image's progress to an event.
 func ImageEvent(p image.Progress) instance.Event {
 	return instance.Event{Kind: instance.PhaseNote, Text: describe(p), Time: time.Now()}
 }
 
-// describe puts an image's progress into words.
+// describe formats an image's progress.
 func describe(p image.Progress) string {
 	text := p.Phase
 	if p.Text != "" {
@@ -156,7 +156,7 @@ func describe(p image.Progress) string {
 	return text
 }
 
-// ImageError is a failure to get an image, with its class.
+// ImageError classifies a failure to get an image.
 func ImageError(err error) error {
 	class := ccloudvm.ErrHost
 	if errors.Is(err, image.ErrUnknown) {
@@ -165,10 +165,10 @@ func ImageError(err error) error {
 	if errors.Is(err, image.ErrDigest) || errors.Is(err, image.ErrUnsafe) || errors.Is(err, image.ErrNoImage) {
 		class = ccloudvm.ErrInvalid
 	}
-	return &ccloudvm.Error{Class: class, Text: "there is no base image: " + err.Error(), Cause: err}
+	return &ccloudvm.Error{Class: class, Text: "cannot get the base image: " + err.Error(), Cause: err}
 }
 
-// prepare makes everything that QEMU boots.
+// prepare creates the disk, the host key and the seed.
 func (c *creation) prepare(ctx context.Context) (err error) {
 	if err := c.draft.MakeDisk(ctx); err != nil {
 		return err
@@ -187,7 +187,7 @@ func (c *creation) proxies(never ...string) error {
 	return err
 }
 
-// describe completes what templates see with what is known of the instance.
+// describe completes the workspace from the record, and renders the cloud-config.
 func (c *creation) describe() error {
 	ws, r := &c.workspace, c.record
 	r.Describe(ws)
@@ -207,7 +207,7 @@ func (c *creation) describe() error {
 	return err
 }
 
-// seed renders and writes the guest's first instructions.
+// seed renders the cloud-config and writes the NoCloud seed.
 func (c *creation) seed() error {
 	if err := c.describe(); err != nil {
 		return err

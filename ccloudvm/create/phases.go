@@ -8,17 +8,13 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 )
 
-// phases are the parts of a creation. They are timed, kept with the instance and shown to the user.
-// Work on the host says so:
-//
-//	c.phases.begin("disk") // which ends the phase before
-//
-// What the guest reports comes by pass.
+// phases records the phases of a creation and their times, and reports them to the user. Work on
+// the host calls begin; the guest's reports arrive through pass.
 type phases struct {
 	report instance.Report
 	list   []ccloudvm.Phase
 	since  time.Time // when the last phase began
-	inTask time.Time // when its last task began; zero: none is under way
+	inTask time.Time // when its last task began; zero if none is running
 }
 
 func (p *phases) begin(name string) {
@@ -29,8 +25,8 @@ func (p *phases) say(kind instance.EventKind, format string, args ...any) {
 	p.pass(instance.Event{Kind: kind, Text: fmt.Sprintf(format, args...), Time: time.Now()})
 }
 
-// pass takes an event in and reports it. The beginning of a phase ends the one before, and so does
-// that of a task.
+// pass records an event and reports it. A new phase ends the previous phase, and a new task the
+// previous task.
 func (p *phases) pass(e instance.Event) {
 	switch e.Kind {
 	case instance.PhaseBegins:
@@ -51,7 +47,7 @@ func (p *phases) pass(e instance.Event) {
 	}
 }
 
-// end ends the phase under way, and says whether the creation failed in it.
+// end ends the current phase.
 func (p *phases) end(failed bool) { p.endAt(time.Now(), failed) }
 
 func (p *phases) endAt(t time.Time, failed bool) {
@@ -71,7 +67,7 @@ func (p *phases) endTask(t time.Time, failed bool) {
 	p.inTask = time.Time{}
 }
 
-// current is the phase under way.
+// current returns the name of the current phase.
 func (p *phases) current() string {
 	if len(p.list) == 0 {
 		return "start"

@@ -10,22 +10,22 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
-// Plan is what [Instance] would make.
+// Plan describes what [Instance] would create.
 type Plan struct {
 	workload.Explanation
-	// QEMU is the command line that the instance would have, as far as it is known: a base image
-	// that is not here yet may bring a kernel of its own.
+	// QEMU is the instance's command line. It may be incomplete: a base image that has not been
+	// fetched yet may come with its own kernel.
 	QEMU []string `json:"qemu"`
 
 	Warnings workload.Problems `json:"-"`
 }
 
-// holder is an image store that tells which images it has.
+// holder is an image store that can look up an image without fetching it.
 type holder interface {
 	Held(r image.Request) (image.Image, bool)
 }
 
-// Preview reads, merges and checks a workload as [Instance] does, and makes nothing.
+// Preview loads, merges and checks a workload as [Instance] does, but creates nothing.
 func Preview(ctx context.Context, m *instance.Manager, req instance.CreateRequest) (Plan, error) {
 	c := &creation{Manager: m, request: req, workspace: m.Caller.Workspace(ctx)}
 	c.workspace.PackageUpgrade = req.PackageUpgrade

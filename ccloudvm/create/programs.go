@@ -12,7 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
-// checkPrograms refuses a workload whose programs are not here, before any work.
+// checkPrograms rejects a workload whose programs are missing.
 func (c *creation) checkPrograms() error {
 	var missing []string
 	for _, name := range c.workload.Spec.Programs {
@@ -24,11 +24,12 @@ func (c *creation) checkPrograms() error {
 		return nil
 	}
 	return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf(
-		"the workload needs the programs %s, which are not beside ccloudvm in %s: put them there (`go install github.com/ciaocloud/ciao/{cluster,singlevm,bat}/cmd/...@latest` makes those of ciao), or call ccloudvm in a checkout of ciao",
+		"the workload needs the programs %s, which are not beside ccloudvm in %s: put them there (`go install github.com/ciaocloud/ciao/{cluster,singlevm,bat}/cmd/...@latest` builds ciao's), or run ccloudvm in a checkout of ciao",
 		strings.Join(missing, ", "), filepath.Dir(c.Caller.Program))}
 }
 
-// programs gives the guest copies of the workload's programs: the folder itself may hold anything.
+// programs shares copies of the workload's programs with the guest. Their own directory may hold
+// anything, so it is not shared.
 func (c *creation) programs(ctx context.Context) error {
 	names := c.record.Spec.Programs
 	if len(names) == 0 {
@@ -36,7 +37,7 @@ func (c *creation) programs(ctx context.Context) error {
 	}
 	folder := filepath.Join(c.Layout.Dir(c.record.Name), ccloudvm.ProgramsTag)
 	if err := os.MkdirAll(folder, 0o755); err != nil {
-		return ccloudvm.HostError("cannot make the folder of the guest's programs", err)
+		return ccloudvm.HostError("cannot create the directory for the guest's programs", err)
 	}
 	for _, name := range names {
 		if err := c.install(ctx, name); err != nil {

@@ -20,7 +20,7 @@ import (
 // Limits of a first boot with hardware virtualisation; emulation gets ten times as much.
 const (
 	bootLimit = 90 * time.Second // until cloud-init reports
-	sshLimit  = 20 * time.Second // until the guest lets us in once it is set up
+	sshLimit  = 20 * time.Second // until a guest that is set up accepts a login
 )
 
 // pollEvery is the interval at which files that other processes write are read.
@@ -45,7 +45,7 @@ type machine interface {
 	Supervised() bool
 }
 
-// provisioning follows the set-up of a guest, through all of its boots.
+// provisioning follows a guest's set-up through all of its boots.
 type provisioning struct {
 	machine  machine
 	name     string
@@ -59,20 +59,20 @@ type provisioning struct {
 	began   time.Time // when the first boot did
 	boots   int
 	phase   string // of the guest
-	// the guest has reported since this start of its machine
+	// the guest has reported since QEMU started
 	booted bool
 	// cloud-init writes on the console
 	consoled bool
 
 	begun    bool // the workload's commands
-	through  bool // they came to their end
+	through  bool // they have all run
 	step     int  // the command that began last, or that failed the set-up
 	previous int  // the one before
 	status   int  // the exit status of the last command
 	task     string
-	tasks    map[string]bool // those that began, and whether they succeeded
+	tasks    map[string]bool // the tasks that began, and whether they succeeded
 	failed   string          // the task that ended the set-up
-	shown    bool            // the log that says why
+	shown    bool            // the log of the failure has been shown
 }
 
 func newProvisioning(name string, m machine, report instance.Report) *provisioning {
@@ -81,7 +81,7 @@ func newProvisioning(name string, m machine, report instance.Report) *provisioni
 	return p
 }
 
-// recall learns from the reports of an earlier try how far it came.
+// recall replays the reports of an earlier attempt, to learn how far it got.
 func (p *provisioning) recall() {
 	report := p.report
 	p.report = nil
@@ -92,12 +92,12 @@ func (p *provisioning) recall() {
 	p.report, p.failed, p.task, p.phase = report, "", "", ""
 }
 
-// errOff says that the guest shut down during or after the workload's commands. Some set-ups end
-// that way.
+// errOff means that the guest shut down during or after the workload's commands, as some set-ups
+// do.
 var errOff = errors.New("the guest shut down at the end of its set-up")
 
-// follow passes on the guest's reports until the workload's commands have ended, or until the guest
-// cannot get ready any more.
+// follow relays the guest's reports until the workload's commands have ended or the guest has
+// failed.
 func (p *provisioning) follow(ctx context.Context) error {
 	p.booted = false
 	started := time.Now()
@@ -158,7 +158,7 @@ func (p *provisioning) quote(n int) string {
 	return "a command of runcmd"
 }
 
-// during passes on the guest's reports while work in it goes on.
+// during relays the guest's reports while work runs.
 func (p *provisioning) during(work func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- work() }()
@@ -175,8 +175,8 @@ func (p *provisioning) during(work func() error) error {
 	}
 }
 
-// await waits for the report of what has happened already. There may be none: commands may end by
-// an exit.
+// await waits for the report of something that has already happened. It may never come, because
+// commands can call exit.
 func (p *provisioning) await(ctx context.Context, limit time.Duration, here func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -187,13 +187,13 @@ func (p *provisioning) await(ctx context.Context, limit time.Duration, here func
 	}
 }
 
-// Reports of what a command did in the guest come by another way than the command's end.
+// A command's reports and its exit status arrive on different channels.
 const (
 	successLag = 2 * time.Second
-	failureLag = 15 * time.Second // without the report nobody knows which task it was
+	failureLag = 15 * time.Second // only the report names the task
 )
 
-// cut tells whether commands of the workload may be left to be run.
+// cut reports whether some of the workload's commands may still have to run.
 func (p *provisioning) cut() bool { return p.begun && (!p.through || p.hasFailed()) }
 
 // hasFailed reports whether the last command failed, or a task failed or was interrupted.
@@ -209,7 +209,7 @@ func (p *provisioning) hasFailed() bool {
 	return false
 }
 
-// read takes in new reports and tells whether the guest has said its last word.
+// read handles new reports, and returns true after the final one.
 func (p *provisioning) read() (over bool) {
 	for _, line := range p.console.Lines() {
 		p.panics.Add(line)
@@ -235,7 +235,7 @@ func (p *provisioning) say(kind instance.EventKind, text string, at time.Time) {
 	}
 }
 
-// pass takes in a report and tells whether it is the last one.
+// pass handles a report, and returns true if it is the final one.
 func (p *provisioning) pass(r guest.Report) (last bool) {
 	text, ours := strings.CutPrefix(r.Text, phaseMark)
 	switch r.Word {
@@ -300,7 +300,7 @@ func (p *provisioning) command(mark string, n int, at time.Time) {
 	}
 }
 
-// enter begins a phase of the guest, unless it is under way.
+// enter begins a phase of the guest, unless it is the current one.
 func (p *provisioning) enter(phase string, at time.Time) {
 	if p.phase != phase {
 		p.phase = phase
@@ -308,10 +308,10 @@ func (p *provisioning) enter(phase string, at time.Time) {
 	}
 }
 
-// stageLine is what cloud-init writes on the console when one of its stages begins.
+// stageLine matches the console line that begins a stage of cloud-init.
 var stageLine = regexp.MustCompile(`Cloud-init v\. \S+ running '([a-z:-]+)'`)
 
-// stage takes in that a stage of cloud-init begins. The console may be late.
+// stage reports a stage of cloud-init. The console may lag behind the guest's other reports.
 func (p *provisioning) stage(name string) {
 	if name == "init-local" {
 		p.enter(cloudInitPhase, time.Now())
@@ -323,10 +323,10 @@ func (p *provisioning) stage(name string) {
 	}
 }
 
-// password is what a command may hold in a URL.
+// password matches the credentials in a URL.
 var password = regexp.MustCompile(`://[^/@\s]+@`)
 
-// brief is a command as a note. What only speaks to the host is none.
+// brief shortens a command for display. It returns "" for a command that only reports to the host.
 func brief(command string) string {
 	if told.MatchString(command) {
 		return ""
@@ -338,7 +338,7 @@ func brief(command string) string {
 	return plainLine(line)
 }
 
-// verdict is the result of a set-up that the guest calls over.
+// verdict returns the error of a task that failed, if any.
 func (p *provisioning) verdict(ctx context.Context) error {
 	if p.failed == "" {
 		return nil
@@ -347,7 +347,7 @@ func (p *provisioning) verdict(ctx context.Context) error {
 	return ccloudvm.GuestError(nil, "a task of the workload failed: %s", p.failed)
 }
 
-// lost returns why the guest will never get ready, or nil while it still may.
+// lost returns why the guest will never be ready, or nil while it still may.
 func (p *provisioning) lost() error {
 	run, err := p.machine.Run()
 	if err != nil || run.ID != p.run.ID {

@@ -13,14 +13,14 @@ import (
 	"github.com/ciaocloud/ciao/templates"
 )
 
-// enter proves that the instance can be used: SSH answers, cloud-init ended without errors and does
-// not restart the guest any more, all commands of the workload were run, and the shares are there.
+// enter verifies that the instance is usable: SSH works, cloud-init succeeded and will not reboot
+// the guest, all commands have run, and the shares are mounted.
 func (c *creation) enter(ctx context.Context, run instance.Run) error {
 	c.check()
 	return c.awaitSettled(ctx, run)
 }
 
-// awaitSettled does the checks in each boot, until one is the last.
+// awaitSettled repeats the checks after each reboot.
 func (c *creation) awaitSettled(ctx context.Context, run instance.Run) error {
 	for boots := 1; ; boots++ {
 		err := c.settle(ctx, run)
@@ -31,13 +31,13 @@ func (c *creation) awaitSettled(ctx context.Context, run instance.Run) error {
 	}
 }
 
-// check begins the phase of the checks, behind which the guest may report one of its own again.
+// check begins the phase of the checks. The guest may report a phase of its own again after it.
 func (c *creation) check() {
 	c.guest.phase = ""
 	c.phases.begin(checksPhase)
 }
 
-// settle does the checks once.
+// settle runs the checks once.
 func (c *creation) settle(ctx context.Context, run instance.Run) error {
 	running, stop := c.whileRunning(ctx, run.ID)
 	defer stop()
@@ -48,14 +48,13 @@ func (c *creation) settle(ctx context.Context, run instance.Run) error {
 	if err == nil {
 		err = c.finish(running, client, run, result)
 	}
-	if errors.Is(err, instance.ErrCut) && wait.Sleep(running, 10*pollEvery) != nil { // a machine that shuts down is noticed soon, too
+	if errors.Is(err, instance.ErrCut) && wait.Sleep(running, 10*pollEvery) != nil { // time to notice a shutdown
 		return context.Cause(running)
 	}
 	return err
 }
 
-// cloudInitEnded connects to the guest when cloud-init is through with this boot, and returns its
-// result.
+// cloudInitEnded logs in, waits until cloud-init has finished this boot, and returns its result.
 func (c *creation) cloudInitEnded(ctx context.Context, run instance.Run) (*guest.Client, []byte, error) {
 	limit := run.Stretch(bootLimit + sshLimit) // from the end of one boot to that of the next
 	if c.resumed {
@@ -83,7 +82,7 @@ func (c *creation) cloudInitEnded(ctx context.Context, run instance.Run) (*guest
 	return client, result.Bytes(), err
 }
 
-// finish does what is still to be done in a guest whose cloud-init has ended.
+// finish completes the set-up of a guest whose cloud-init has finished.
 func (c *creation) finish(ctx context.Context, client *guest.Client, run instance.Run, result []byte) error {
 	if err := c.modules(ctx, client, result); err != nil {
 		return err
@@ -99,8 +98,8 @@ func (c *creation) finish(ctx context.Context, client *guest.Client, run instanc
 	return c.draft.Share(ctx, client, c.phases.pass)
 }
 
-// whileRunning returns a context that ends with a run of the guest. Its cause says how the run
-// ended.
+// whileRunning returns a context that is cancelled when a run of the guest ends, with the reason as
+// its cause.
 func (c *creation) whileRunning(ctx context.Context, id string) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
@@ -111,7 +110,7 @@ func (c *creation) whileRunning(ctx context.Context, id string) (context.Context
 			case run.ShutDown():
 				cancel(errOff)
 			default:
-				cancel(ccloudvm.GuestError(nil, "the guest ended after it was set up: %s", run.How))
+				cancel(ccloudvm.GuestError(nil, "the guest stopped after its set-up: %s", run.How))
 			}
 		}
 	}()

@@ -13,12 +13,12 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 )
 
-// Who has installed ccloudvm alone by `go install` gets ciao's other programs the same way.
+// If only ccloudvm was installed with `go install`, ciao's other programs are installed that way too.
 
-// installLimit ends an installation that hangs. It takes minutes.
+// installLimit is the deadline of `go install`, which takes minutes.
 const installLimit = 30 * time.Minute
 
-// source is what `go install` makes a program of, or "" if it cannot.
+// source returns the argument of `go install` for a program, or "" if it cannot be installed.
 func (c *creation) source(program string) string {
 	top := map[string]string{"ciao": "cluster", "singlevm": "singlevm", "bat": "bat"}[program]
 	if _, err := exec.LookPath("go"); err != nil || top == "" || c.Caller.Release == "" {
@@ -27,7 +27,7 @@ func (c *creation) source(program string) string {
 	return fmt.Sprintf("github.com/ciaocloud/ciao/%s/cmd/%s@%s", top, program, c.Caller.Release)
 }
 
-// program is where one of a workload's programs is, or will be after install.
+// program returns the path of one of the workload's programs, which may not be installed yet.
 func (c *creation) program(name string) string {
 	beside := filepath.Join(filepath.Dir(c.Caller.Program), name)
 	if regular(beside) || c.Caller.Release == "" {
@@ -41,7 +41,7 @@ func regular(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// install builds a program unless it is there. It is static, because the guest has other libraries.
+// install builds a missing program. It is linked statically, because the guest has other libraries.
 func (c *creation) install(ctx context.Context, name string) error {
 	path, source := c.program(name), c.source(name)
 	if regular(path) {
@@ -50,13 +50,13 @@ func (c *creation) install(ctx context.Context, name string) error {
 	c.phases.say(instance.PhaseNote, "go install %s", source)
 	ctx, cancel := context.WithTimeout(ctx, instance.Limit(ctx, installLimit))
 	defer cancel()
-	work := path + "." + c.record.Name // nobody finds half a program
+	work := path + "." + c.record.Name // renamed when complete
 	defer os.RemoveAll(work)
 	command := exec.CommandContext(ctx, "go", "install", "-ldflags=-s -w", source)
 	command.Env, command.WaitDelay = append(os.Environ(), "GOBIN="+work, "CGO_ENABLED=0"), time.Second
 	if said, err := command.CombinedOutput(); err != nil {
 		lines := strings.Split(strings.TrimSpace(string(said)), "\n")
-		return ccloudvm.HostError("`go install "+source+"` failed", fmt.Errorf("%w: %s; a program %s beside ccloudvm is taken instead", err, lines[len(lines)-1], name))
+		return ccloudvm.HostError("`go install "+source+"` failed", fmt.Errorf("%w: %s; put %s beside ccloudvm to use that instead", err, lines[len(lines)-1], name))
 	}
 	return os.Rename(filepath.Join(work, name), path)
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
-// cloud-init does the set-up once, in one go. What a restart or a failure has cut off is done here.
+// cloud-init runs the set-up only once. This file runs what a reboot or a failure has left undone.
 
 // guestScript is where cloud-init keeps the workload's commands.
 const guestScript = "/var/lib/cloud/instance/scripts/runcmd"
 
-// modules looks whether cloud-init's own modules succeeded, also those of the boots before. A
-// resumed creation runs those again that did not.
+// modules checks that cloud-init succeeded, in this boot and in earlier ones. A resumed creation
+// runs the modules that failed again.
 func (c *creation) modules(ctx context.Context, client *guest.Client, result []byte) error {
 	if c.resumed {
 		c.guest.failed = ""
@@ -77,7 +77,7 @@ func failures(result []byte) ([]string, error) {
 	return r.V1.Errors, nil
 }
 
-// rest runs the commands of the workload that are still to be run.
+// rest runs the workload's remaining commands.
 func (c *creation) rest(ctx context.Context, client *guest.Client, run instance.Run) error {
 	if !c.guest.cut() {
 		return nil

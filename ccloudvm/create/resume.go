@@ -11,7 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 )
 
-// again is the request with which a creation can be resumed from anywhere.
+// again returns the request in a form that can be resumed from any directory.
 func (c *creation) again() *instance.CreateRequest {
 	request := c.request
 	if file := c.workload.Origin(); !strings.Contains(file, "://") && !strings.HasPrefix(file, "embedded:") {
@@ -22,9 +22,9 @@ func (c *creation) again() *instance.CreateRequest {
 	return &request
 }
 
-// Resume goes on with the creation of an instance that failed and was kept, or was interrupted, and
-// returns when the workload is set up. It reads the workload again. What succeeded is not done
-// again. A failure leaves the instance as it is, so that it can be tried again.
+// Resume continues the creation of an instance that was interrupted, or that failed and was kept.
+// It reads the workload again and does not repeat what succeeded. After another failure the
+// instance is kept, too.
 func Resume(ctx context.Context, m *instance.Manager, name string, report instance.Report) (ccloudvm.Instance, error) {
 	draft, err := m.Reopen(ctx, name)
 	if err != nil {
@@ -34,9 +34,9 @@ func Resume(ctx context.Context, m *instance.Manager, name string, report instan
 	r := draft.Record
 	switch {
 	case r.Complete:
-		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " was set up to its end: there is nothing to resume"}
+		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is already set up: there is nothing to resume"}
 	case r.Request == nil:
-		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " was made by an older ccloudvm, which did not keep what it takes to go on: delete it and create it again"}
+		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " was created by an older ccloudvm and cannot be resumed: delete it and create it again"}
 	}
 	r.Request.Keep = true
 	c, err := newCreation(ctx, m, *r.Request, report)
@@ -57,7 +57,7 @@ func Resume(ctx context.Context, m *instance.Manager, name string, report instan
 	return c.done(ctx, err)
 }
 
-// startOver removes a guest that did not come to the workload's commands.
+// startOver discards a guest that did not reach the workload's commands.
 func (c *creation) startOver(ctx context.Context) error {
 	if err := c.draft.Abort(ctx); err != nil {
 		return err
@@ -74,7 +74,7 @@ func removeLog(log *instance.Tail) error {
 	return nil
 }
 
-// goOn finds out what it takes to go on in a guest that came to the workload's commands.
+// goOn prepares to continue in a guest that has reached the workload's commands.
 func (c *creation) goOn(ctx context.Context) error {
 	c.resumed = true
 	if err := c.describe(); err != nil {

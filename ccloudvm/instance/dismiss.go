@@ -22,8 +22,8 @@ func (m *Manager) socket(name, which string) string {
 
 var processInNote = regexp.MustCompile(`\(process ([0-9]+)\)`)
 
-// dismiss ends a supervisor that outlived its QEMU because it hangs or is about to start another
-// one. Its lock holds its pid, which cannot be reused while the lock is held.
+// dismiss kills a supervisor that has outlived its QEMU, because it hangs or is about to start
+// another. Its lock file holds its pid, which cannot be reused while the lock is held.
 func (m *Manager) dismiss(ctx context.Context, name string) {
 	path := m.Layout.file(name, supervisorLockFile)
 	if !held(path) {

@@ -23,7 +23,7 @@ func (m *Manager) Check(vm ccloudvm.VM) error {
 	return errors.Join(checkDrives(vm.Drives), checkMounts(vm.Mounts), m.checkHost(vm))
 }
 
-// checkHost refuses a machine that this host has no room for.
+// checkHost rejects a machine that this host lacks the programs, memory or disk space for.
 func (m *Manager) checkHost(vm ccloudvm.VM) error {
 	for _, program := range []string{qemu.Binary, "qemu-img"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -45,7 +45,7 @@ func (m *Manager) checkHost(vm ccloudvm.VM) error {
 	}
 	for _, p := range vm.Ports {
 		if p.Host < 1024 && os.Geteuid() != 0 && p.Host < unprivilegedPorts() {
-			return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("port %d of the host is for root alone: use one from 1024 up", p.Host)}
+			return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("port %d of the host is privileged: use 1024 or higher", p.Host)}
 		}
 	}
 	return nil

@@ -12,8 +12,8 @@ import (
 	"github.com/ciaocloud/ciao/templates"
 )
 
-// ErrCut says that the guest went away under a command of ours, as it does when it restarts.
-var ErrCut = errors.New("the guest restarts again and again")
+// ErrCut means that the guest went away during a command, as it does when it reboots.
+var ErrCut = errors.New("the guest keeps rebooting")
 
 // AsRoot runs a script of the templates in the guest and returns what it prints.
 func AsRoot(ctx context.Context, client *guest.Client, name string, input io.Reader, args ...string) (string, error) {

@@ -10,12 +10,12 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 )
 
-// setUpDisk is a second name of the disk of an instance that is being created. Its QEMU has the
-// disk open by that name, which stays with what becomes a layer, while the disk's own name is given
-// to an overlay.
+// setUpDisk is a hard link to the disk of an instance that is being created. QEMU opens the disk by
+// this name, which stays with the file that becomes a layer, while an overlay takes the disk's own
+// name.
 const setUpDisk = "set-up.qcow2"
 
-// firstDisk is the path by which a machine that starts now is to have its disk.
+// firstDisk returns the path by which a machine that starts now opens its disk.
 func (l Layout) firstDisk(r *Record) string {
 	own, second := l.file(r.Name, diskFile), l.file(r.Name, setUpDisk)
 	os.Remove(second)
@@ -25,10 +25,9 @@ func (l Layout) firstDisk(r *Record) string {
 	return own
 }
 
-// Seal makes the instance's disk that of the layer, and an overlay the instance's. The guest stands
-// still meanwhile. lost says that it cannot go on.
-//
-// Whoever is killed in here leaves a disk that has everything, by either name.
+// Seal makes the instance's disk the layer's, and gives the instance an overlay on it. The guest is
+// paused meanwhile; lost is set if it cannot continue. If the process is killed, a complete disk
+// remains under one of the names.
 func (d *Draft) Seal(ctx context.Context, l *layer.Layer) (lost, err error) {
 	r := d.Record
 	own, kept, next := d.m.Layout.file(r.Name, diskFile), d.m.Layout.Layers().Path(l.Name, layer.DiskFile), d.m.Layout.file(r.Name, diskFile+".next")
@@ -39,7 +38,7 @@ func (d *Draft) Seal(ctx context.Context, l *layer.Layer) (lost, err error) {
 	}
 	defer monitor.Close()
 	if l.Memory != nil && d.m.unshare(ctx, r) != nil {
-		l.Memory = nil // something works in a directory of the host
+		l.Memory = nil // a mount is busy
 	}
 	err = errors.Join(os.Link(own, kept), overlay(ctx, kept, next, r.Spec.VM.DiskGiB))
 	if err == nil {
@@ -69,7 +68,7 @@ func (d *Draft) Seal(ctx context.Context, l *layer.Layer) (lost, err error) {
 	return d.afterSeal(ctx, monitor), err
 }
 
-// afterSeal lets the guest go on, whatever became of its layer.
+// afterSeal continues the guest and mounts its shares again, whether or not there is a layer.
 func (d *Draft) afterSeal(ctx context.Context, monitor *qemu.Monitor) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), destroyLimit)
 	defer cancel()
@@ -88,7 +87,7 @@ func (d *Draft) afterSeal(ctx context.Context, monitor *qemu.Monitor) error {
 	return d.m.share(ctx, client, r, nil)
 }
 
-// keepMemory writes the memory of the guest that stands still into the layer.
+// keepMemory saves the paused guest's RAM in the layer.
 func (d *Draft) keepMemory(ctx context.Context, l *layer.Layer, monitor *qemu.Monitor) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, stateLimit(d.Record.Spec.VM.MemMiB))
 	defer cancel()

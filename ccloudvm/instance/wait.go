@@ -51,10 +51,10 @@ func EndedBy(ctx context.Context, err error, phase string) error {
 	return cause
 }
 
-// pollEvery is the pause between looks at files that other processes write.
+// pollEvery is the interval at which files that other processes write are read.
 const pollEvery = 100 * time.Millisecond
 
-// Tail reads the complete lines that are added to a file, which may not exist yet.
+// Tail reads the complete lines that are appended to a file, which may not exist yet.
 type Tail struct {
 	Path   string
 	Offset int64

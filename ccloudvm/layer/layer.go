@@ -21,22 +21,22 @@ import (
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
-// A layer is what an instance's disk held when its workload was set up. Others of that workload
-// start from there, each with an identity of its own. Below Layout.State:
+// A Layer is an instance's disk as it was at the end of its set-up. Later instances of the workload
+// start from it, each with its own identity. In the store's directory:
 //
-//	layers/KEY.lock            held while one is made
-//	layers/KEY-ID/layer.json   what it is (layer)
-//	              disk.qcow2   never changes again: disks of instances lie on top of it
-//	              memory       of the guest at that moment, if that was kept
+//	KEY.lock            held while a layer is made
+//	KEY-ID/layer.json   the Layer
+//	       disk.qcow2   read-only: the backing file of instances' disks
+//	       memory       the guest's RAM snapshot, if one was kept
 //
-// Nobody uses a layer that is not ready, so that whoever makes one can be killed at any time. What
-// a killed one left is removed when the next layer is made, and by prune.
+// A layer is not used until it is ready, so its creator can be killed at any time. Leftovers are
+// removed when the next layer is made, and by prune.
 type Layer struct {
 	Version  int    `json:"version"`
-	Key      string `json:"key"`      // digest of all that went into it
-	Workload string `json:"workload"` // what people call it
+	Key      string `json:"key"`      // digest of the set-up
+	Workload string `json:"workload"` // the display name
 	Ready    bool   `json:"ready"`
-	// Below is the layer that it lies on; empty: it lies on the image.
+	// Below is the backing layer, or empty if the image is the backing file.
 	Below     string      `json:"below,omitempty"`
 	Image     image.Image `json:"image"`
 	ImageFile FileState   `json:"image_file"`
@@ -46,12 +46,12 @@ type Layer struct {
 	// SetUp is when the set-up ran. A layer on top of another one inherits it.
 	SetUp   time.Time `json:"set_up,omitzero"`
 	Created time.Time `json:"created"`
-	Used    time.Time `json:"used"` // when the last instance began on it
+	Used    time.Time `json:"used"` // when an instance last started from it
 
 	Name string `json:"-"` // of its directory
 }
 
-// Memory says which machine a layer's memory belongs to, and how its guest is entered.
+// Memory describes a layer's RAM snapshot: the machine that it fits, and the guest's host key.
 type Memory struct {
 	Shape       string           `json:"shape"` // digest of what the guest sees of its machine
 	Machine     string           `json:"machine"`
@@ -60,13 +60,13 @@ type Memory struct {
 	Bytes       int64            `json:"bytes"`
 }
 
-// Version is part of every key: layers of another version are never used.
+// Version is part of every key, so new instances never use layers of another version.
 const Version = 2
 
-// idleLayers is how many layers are kept that no instance needs.
+// idleLayers is the number of unused layers that are kept.
 const idleLayers = 5
 
-// FileState tells whether a file is still the one that it was.
+// FileState identifies a version of a file.
 type FileState struct {
 	Bytes   int64     `json:"bytes"`
 	Changed time.Time `json:"changed"`
@@ -134,7 +134,7 @@ func (s Store) Save(one *Layer) error {
 	return statefile.WriteJSON(s.Path(one.Name, layerFile), one, true)
 }
 
-// Remove takes a layer away at once, so that nobody finds a half of it.
+// Remove deletes a layer. It renames it first, so that nobody finds a partial one.
 func (s Store) Remove(name string) error {
 	gone := s.Path("." + strings.TrimPrefix(name, "."))
 	if err := os.Rename(s.Path(name), gone); err != nil && name != filepath.Base(gone) {
@@ -143,7 +143,7 @@ func (s Store) Remove(name string) error {
 	return os.RemoveAll(gone)
 }
 
-// Usable are those that an instance could start from now.
+// Usable returns the layers that an instance can start from.
 func (s Store) Usable() []Layer {
 	var list []Layer
 	for _, one := range s.List() {
@@ -154,7 +154,7 @@ func (s Store) Usable() []Layer {
 	return list
 }
 
-// withoutDamage drops a memory that was not written as a whole, as after a crash of the host.
+// withoutDamage drops a RAM snapshot that is incomplete, as after a crash of the host.
 func (s Store) withoutDamage(one Layer) Layer {
 	if one.Memory != nil {
 		if now, err := StateOf(s.Path(one.Name, MemoryFile)); err != nil || now.Bytes != one.Memory.Bytes {
@@ -164,8 +164,8 @@ func (s Store) withoutDamage(one Layer) Layer {
 	return one
 }
 
-// whole tells whether a layer and what it lies on are there, unchanged. An image that was made anew
-// is another one, though it has the same name.
+// whole reports whether a layer and its backing files exist unchanged. A rebuilt image is a
+// different one, even under the same name.
 func (s Store) whole(one Layer) bool {
 	for _, name := range []string{one.Name, one.Below} {
 		if _, err := os.Stat(s.Path(name, DiskFile)); name != "" && err != nil {
@@ -199,13 +199,13 @@ func Choose(layers []Layer, key, shape string, diskGiB int) (best *Layer) {
 	return best
 }
 
-// Fits tells whether a guest can go on from the layer's memory.
+// Fits reports whether a machine can resume from the layer's RAM snapshot.
 func (l *Layer) Fits(shape string, diskGiB int) bool {
 	return l.Memory != nil && shape != "" && l.Memory.Shape == shape && l.DiskGiB == diskGiB
 }
 
-// superfluous are the layers that can go when a new one was made. Of those that no instance needs
-// they are the ones that are not ready, that have a successor, or that were not used for longest.
+// superfluous returns the unused layers that are not ready, are superseded, or are not among the
+// keep most recently used.
 func superfluous(layers []Layer, users map[string][]string, keep int) (names []string) {
 	kept := map[string]bool{}
 	byName := map[string]Layer{}

@@ -15,9 +15,9 @@ fi
 
 # cloud-init takes a copy for a new instance. Its modules would run again, without the workload's
 # settings, and undo them: mounts, locale, password logins. Only those for the identity may run.
-for done in /var/lib/cloud/instances/*/sem/config_*; do
-  case ${done##*/} in
+for mark in /var/lib/cloud/instances/*/sem/config_*; do
+  case ${mark##*/} in
   'config_*' | config_ssh | config_set_hostname | config_seed_random | config_write_files | config_scripts_per_instance) ;;
-  *) true >> "/var/lib/cloud/instance/sem/${done##*/}" ;;
+  *) true >> "/var/lib/cloud/instance/sem/${mark##*/}" ;;
   esac
 done
