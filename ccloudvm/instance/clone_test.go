@@ -179,8 +179,8 @@ func TestDiskNeverShrinks(t *testing.T) {
 	_, err := qemuImg(t.Context(), "resize", disk, "200G")
 	require.NoError(t, err)
 	require.NoError(t, overlay(t.Context(), disk, top, 5))
-	if size, err := virtualSize(t.Context(), top); err != nil || size != 200<<30 {
-		t.Errorf("an overlay has %d bytes, %v", size, err)
+	if info, err := readDisk(t.Context(), top); err != nil || info.Bytes != 200<<30 {
+		t.Errorf("an overlay has %d bytes, %v", info.Bytes, err)
 	}
 	if _, err := m.Edit(t.Context(), "web", Overrides{DiskGiB: 199}, Removal{}); !errors.Is(err, ccloudvm.ErrInvalid) || !strings.Contains(err.Error(), "200 GiB") {
 		t.Errorf("edit = %v", err)

@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ciaocloud/ciao/ccloudvm/image"
 	"github.com/ciaocloud/ciao/internal/child"
 )
 
@@ -31,13 +30,21 @@ type diskInfo struct {
 }
 
 // gib is the disk's size, rounded up.
-func (i diskInfo) gib() int { return int((i.Bytes + 1<<30 - 1) >> 30) }
+func (i diskInfo) gib() int { return GiB(i.Bytes) }
 
 // diskInfo describes an instance's disk, also while QEMU has it open.
-func (m *Manager) diskInfo(ctx context.Context, name string) (info diskInfo, err error) {
-	out, err := qemuImg(ctx, "info", "-U", "--output=json", "-f", "qcow2", "--", m.Layout.file(name, diskFile))
+func (m *Manager) diskInfo(ctx context.Context, name string) (diskInfo, error) {
+	info, err := readDisk(ctx, m.Layout.file(name, diskFile))
 	if err != nil {
 		return info, hostError("cannot read the disk of "+name, err)
+	}
+	return info, nil
+}
+
+func readDisk(ctx context.Context, path string) (info diskInfo, err error) {
+	out, err := qemuImg(ctx, "info", "-U", "--output=json", "-f", "qcow2", "--", path)
+	if err != nil {
+		return info, err
 	}
 	return info, json.Unmarshal(out, &info)
 }
@@ -83,23 +90,12 @@ func qemuImgOutput(ctx context.Context, cmd *exec.Cmd) ([]byte, error) {
 // overlay creates an empty disk on top of another one, which may be in use. The new disk has the
 // given size, or the backing file's if that is larger.
 func overlay(ctx context.Context, below, path string, gib int) error {
-	least, err := virtualSize(ctx, below)
+	base, err := readDisk(ctx, below)
 	if err != nil {
 		return err
 	}
-	_, err = qemuImg(ctx, "create", "-q", "-u", "-f", "qcow2", "-F", "qcow2", "-b", below, "-o", "lazy_refcounts=on", "--", path, fmt.Sprint(max(int64(gib)<<30, least)))
+	_, err = qemuImg(ctx, "create", "-q", "-u", "-f", "qcow2", "-F", "qcow2", "-b", below, "-o", "lazy_refcounts=on", "--", path, fmt.Sprint(max(int64(gib)<<30, base.Bytes)))
 	return err
-}
-
-// virtualSize returns the size in bytes that a guest sees of a qcow2 disk, which may be in use.
-func virtualSize(ctx context.Context, path string) (int64, error) {
-	out, err := qemuImg(ctx, "info", "-U", "-f", "qcow2", "--output=json", "--", path)
-	if err != nil {
-		return 0, err
-	}
-	var info image.Info
-	err = json.Unmarshal(out, &info)
-	return info.VirtualBytes, err
 }
 
 // GiB rounds a size up to whole GiB.

@@ -38,11 +38,11 @@ func (m *Manager) Edit(ctx context.Context, name string, o Overrides, without Re
 			return err
 		}
 		if o.DiskGiB != 0 { // an earlier release may have recorded less than the base image has
-			size, err := virtualSize(ctx, m.Layout.file(name, diskFile))
+			disk, err := m.diskInfo(ctx, name)
 			if err != nil {
-				return hostError("cannot read the disk of "+name, err)
+				return err
 			}
-			before.DiskGiB = GiB(size)
+			before.DiskGiB = disk.gib()
 		}
 		if o.DiskGiB != 0 && o.DiskGiB < before.DiskGiB {
 			return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("the disk of %s has %d GiB, and can only grow", name, before.DiskGiB)}
