@@ -37,7 +37,7 @@ func run(version string) *cli.Command {
 func loadCluster(file string) (config.Cluster, error) {
 	cluster, err := config.Load(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return cluster, fmt.Errorf("there is no cluster file: %w; name one with --config, or let `singlevm setup` make one", err)
+		return cluster, fmt.Errorf("there is no cluster file: %w; run this on a machine of the cluster, or name the file with --config", err)
 	}
 	return cluster, err
 }

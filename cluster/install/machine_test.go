@@ -72,7 +72,7 @@ func TestMachineJoinAndLeave(t *testing.T) {
 	first := machines[0]
 	t.Cleanup(func() { tellFailure(t, machines) })
 
-	said := strings.Fields(first.must("init", "--external", "shared"))
+	said := strings.Fields(first.must("init", "--external", "shared", "--api-name", "cloud.test"))
 	at := slices.Index(said, "join")
 	if at < 0 || said[at+1] != first.address {
 		t.Fatalf("init does not say how others join: %q", said)
@@ -85,6 +85,9 @@ func TestMachineJoinAndLeave(t *testing.T) {
 	how, _ := first.Operator()
 	operator, err := client.New(how)
 	require.NoError(t, err)
+	chain, err := operator.ServerChain(ctx)
+	require.NoError(t, err)
+	require.NoError(t, chain[0].VerifyHostname("cloud.test"))
 	defer operator.Close()
 	nodes, err := operator.Nodes(ctx, "")
 	if err != nil || len(nodes) != len(machines) || slices.ContainsFunc(nodes, func(n api.Node) bool { return n.State != cluster.NodeReady }) {
