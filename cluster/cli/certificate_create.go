@@ -57,7 +57,7 @@ NAME is for listing and revoking the certificate. The tenant decides the permiss
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "operator", Destination: &request.Operator, Usage: "let the user manage the cluster and act for all tenants"},
 			&cli.StringFlag{Name: "file", Destination: &file, Usage: "the new `FILE` (default NAME.pem)"},
-			&cli.StringFlag{Name: "address", Destination: &address, Usage: "`HOST[:PORT]` at which the user reaches the controller (default the one you use)"},
+			&cli.StringFlag{Name: "address", Destination: &address, Usage: "the controller's `HOST[:PORT]` for the user (default the one you use)"},
 			&cli.DurationFlag{Name: "valid-for", Destination: &validFor, Usage: "`TIME` until it expires, such as 30d (default a year)"},
 		},
 		Action: shown(s, operator, loginFileColumns, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (made loginFile, err error) {

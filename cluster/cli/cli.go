@@ -78,10 +78,8 @@ func (s *session) app(version string) *cli.App {
 		Name: "ciao", Version: version,
 		Usage: "Run virtual machines, containers and processes of many tenants, each on its own network",
 		UsageText: `  ciao login ann.pem                              # the file from your operator
-  ciao list workloads
   ciao create instance busybox --instances 3 --wait
-  ciao list instances -f '{{.name}} {{join "," .addresses}}'
-  ciao delete instance --all`,
+  ciao list instances -f '{{.name}} {{join "," .addresses}}'`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "context", Destination: &s.config.Context, Usage: "use this saved `CONTEXT` (" + client.EnvContext + ")"},
 			&cli.StringFlag{Name: "controller", Destination: &s.config.Controller, Usage: "`ADDRESS` of the controller: host, host:port or URL (" + client.EnvController + ")"},

@@ -75,7 +75,7 @@ func TestBackupOfARunningController(t *testing.T) {
 	t.Setenv(client.EnvAdminCert, a.Operator())
 	t.Setenv(client.EnvController, "127.0.0.1:1")
 	directory := t.TempDir()
-	refuses(t, 8, []string{"store", "backup", filepath.Join(directory, "x")}, "is it running")
+	refuses(t, 8, []string{"store", "backup", filepath.Join(directory, "x")}, "check that it is running")
 	if left, err := os.ReadDir(directory); err != nil || len(left) > 0 {
 		t.Errorf("a backup that failed leaves %v, %v", left, err)
 	}
