@@ -14,21 +14,14 @@ type Pool struct {
 	Name      string    `json:"name"`
 	Addresses []string  `json:"addresses" nullable:"false" doc:"its ranges and single addresses; shown to operators"`
 	Total     int       `json:"total" doc:"addresses that it can lend"`
-	Free      int       `json:"free" required:"false" doc:"those that nobody has; shown to operators"`
+	Free      int       `json:"free" doc:"number of unused addresses; tenants see 1 if there are any, else 0"`
 	Created   time.Time `json:"created"`
 }
 
-// MarshalJSON omits free for callers who may not see the addresses, because it would show them what
-// others use.
+// MarshalJSON writes the default encoding. It remains for programs that call it.
 func (p Pool) MarshalJSON() ([]byte, error) {
-	type whole Pool
-	if len(p.Addresses) > 0 || p.Total == 0 {
-		return json.Marshal(whole(p))
-	}
-	return json.Marshal(struct {
-		whole
-		Free *int `json:"free,omitempty"`
-	}{whole: whole(p)})
+	type plain Pool
+	return json.Marshal(plain(p))
 }
 
 // CreatePool is a new pool.

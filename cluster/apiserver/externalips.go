@@ -124,13 +124,16 @@ func (s *Server) createExternalIP(ctx context.Context, in *creation[api.CreateEx
 	return externalIPOf(created), err
 }
 
-// poolFor translates pools for the caller. A tenant sees nothing that depends on what others took.
+// poolFor translates pools for the caller. A tenant sees whether a pool has room, which a request
+// would reveal anyway, but not how many addresses others hold.
 func poolFor(ctx context.Context) func(cluster.Pool) api.Pool {
 	if callerOf(ctx).admin {
 		return wholePool
 	}
 	return func(p cluster.Pool) api.Pool {
-		return api.Pool{ID: p.ID, Name: p.Name, Addresses: []string{}, Total: p.Size(), Created: p.Created}
+		pool := wholePool(p)
+		pool.Addresses, pool.Free = []string{}, min(pool.Free, 1)
+		return pool
 	}
 }
 

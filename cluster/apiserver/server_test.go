@@ -161,7 +161,7 @@ func TestTenantsDoNotSeeEachOther(t *testing.T) {
 	}
 }
 
-// What a pool tells a tenant is the same whatever others took from it.
+// A tenant sees whether a pool has room, but not how much of it others took.
 func TestPoolsTellNothingOfOtherTenants(t *testing.T) {
 	a := apiservertest.New(t)
 	ctx := t.Context()
@@ -180,7 +180,7 @@ func TestPoolsTellNothingOfOtherTenants(t *testing.T) {
 		}
 		taken[external.Address.String()] = true
 	}
-	if _, now := call("GET", "/v1/pools/lab", ""); now != one || strings.Contains(now, "free") {
+	if _, now := call("GET", "/v1/pools/lab", ""); now != one || !strings.Contains(now, `"free":1,`) {
 		t.Errorf("another tenant sees %s after %s", now, one)
 	}
 	if _, now := call("GET", "/v1/pools", ""); now != all {
@@ -191,6 +191,15 @@ func TestPoolsTellNothingOfOtherTenants(t *testing.T) {
 	}
 	if pool, err := operator.Pool(ctx, "lab"); err != nil || pool.Free != 251 {
 		t.Errorf("an operator sees %+v, %v, want 251 free addresses", pool, err)
+	}
+	if _, err := operator.CreatePool(ctx, api.CreatePool{Name: "single", Addresses: []string{"203.0.113.1"}}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := blue.CreateExternalIP(ctx, api.CreateExternalIP{Pool: "single"}); err != nil {
+		t.Fatal(err)
+	}
+	if _, full := call("GET", "/v1/pools/single", ""); !strings.Contains(full, `"free":0,`) {
+		t.Errorf("a tenant sees a full pool as %s", full)
 	}
 }
 

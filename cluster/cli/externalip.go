@@ -22,8 +22,8 @@ var pools = noun[api.Pool]{
 	columns: "name, free, total, addresses, id",
 	values: map[string]func(api.Pool) string{
 		"free": func(p api.Pool) string {
-			if len(p.Addresses) == 0 { // only operators see these
-				return ""
+			if len(p.Addresses) == 0 && p.Total > 0 { // a tenant learns only whether there is room
+				return yes(p.Free > 0)
 			}
 			return strconv.Itoa(p.Free)
 		},

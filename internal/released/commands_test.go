@@ -148,6 +148,21 @@ func TestHelp(t *testing.T) {
 	}
 }
 
+// TestFlagTwice checks that a wrapper's flag can be overridden in every program.
+func TestFlagTwice(t *testing.T) {
+	for _, line := range []string{
+		"bat --list -o bad -o json",
+		"ccloudvm instances -o bad -o json",
+		"ciao --tenant a --tenant b completion bash",
+		"singlevm templates -o bad --output json",
+	} {
+		code, out, warning := run(t, strings.Fields(line)...)
+		if code != 0 || out == "" || !strings.Contains(warning, "the last value counts") {
+			t.Errorf("%s: exit code %d, standard error %q", line, code, warning)
+		}
+	}
+}
+
 // TestExitCodes reads lines like `2 ciao logs`.
 func TestExitCodes(t *testing.T) {
 	for line := range lines(t, "exits") {

@@ -15,13 +15,15 @@ import (
 // TestStore opens a backup of each release, and compares the answers of the API with those of that
 // release, which a JSON file has by path.
 func TestStore(t *testing.T) {
-	t.Run("58271d7", func(t *testing.T) { compareAnswers(t, "testdata/store.backup", "testdata/store.json") })
+	t.Run("58271d7", func(t *testing.T) {
+		compareAnswers(t, "testdata/store.backup", "testdata/store.json", apiservertest.Blue)
+	})
 	t.Run("2aa68c5", func(t *testing.T) {
-		compareAnswers(t, "../../cluster/controller/testdata/store-2.backup", "testdata/store-2.json")
+		compareAnswers(t, "../../cluster/controller/testdata/store-2.backup", "testdata/store-2.json", "d56274e1-8a1d-4020-b8f2-b0878239933e")
 	})
 }
 
-func compareAnswers(t *testing.T, backupFile, answersFile string) {
+func compareAnswers(t *testing.T, backupFile, answersFile, tenant string) {
 	saved, err := os.Open(backupFile)
 	if err != nil {
 		t.Fatal(err)
@@ -38,17 +40,46 @@ func compareAnswers(t *testing.T, backupFile, answersFile string) {
 	}
 	for _, path := range slices.Sorted(maps.Keys(answers)) {
 		t.Run(path, func(t *testing.T) {
-			text, err := io.ReadAll(a.Get(a.Operator(), path).Body)
-			if err != nil {
-				t.Fatal(err)
+			contains(t, path, answers[path], get(t, a, a.Operator(), path))
+			if path == "/v1/nodes" {
+				return // operators only
 			}
-			var has any
-			if err := json.Unmarshal(text, &has); err != nil {
-				t.Fatalf("%v: %s", err, text)
+			// A tenant sees other values and fewer items, but every field.
+			has := fieldsOf("", get(t, a, a.Tenant(tenant), path))
+			for _, field := range fieldsOf("", answers[path]) {
+				if !slices.Contains(has, field) {
+					t.Errorf("a tenant's %s had the field %s", path, field)
+				}
 			}
-			contains(t, path, answers[path], has)
 		})
 	}
+}
+
+func get(t *testing.T, a *apiservertest.API, certificate, path string) (answer any) {
+	t.Helper()
+	text, err := io.ReadAll(a.Get(certificate, path).Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(text, &answer); err != nil {
+		t.Fatalf("%v: %s", err, text)
+	}
+	return answer
+}
+
+// fieldsOf lists the paths of all fields of a JSON value.
+func fieldsOf(path string, value any) (fields []string) {
+	switch value := value.(type) {
+	case map[string]any:
+		for name, inner := range value {
+			fields = append(append(fields, path+"."+name), fieldsOf(path+"."+name, inner)...)
+		}
+	case []any:
+		for _, item := range value {
+			fields = append(fields, fieldsOf(path+"[]", item)...)
+		}
+	}
+	return fields
 }
 
 // contains fails where something that was there is missing or has another value. Objects may have

@@ -38,22 +38,29 @@ func (p *program) read(ctx context.Context, args []string) (*line, error) {
 		return nil, err
 	}
 	// Only now is the command known to which flags before it belong.
-	seen := map[cli.Flag]bool{}
 	for i, g := range l.flags {
 		flag := l.defined(g.name)
 		if flag == nil {
 			return nil, l.unknownFlag(g.name)
 		}
-		if seen[flag] && takesValue(flag) && !takesSeveral(flag) {
-			return nil, Usage("%s is given twice, and takes one value", written(flag.Names()[0]))
-		}
-		seen[flag] = true
 		if g.apart && !takesValue(flag) {
 			l.words = slices.Insert(l.words, 0, g.value)
 			l.flags[i].hasValue = false
 		}
 	}
 	return l, nil
+}
+
+// repeated returns the names of the flags that take one value and were given more than once.
+func (l *line) repeated() (names []string) {
+	count := map[cli.Flag]int{}
+	for _, g := range l.flags {
+		flag := l.defined(g.name)
+		if count[flag]++; count[flag] == 2 && takesValue(flag) && !takesSeveral(flag) {
+			names = append(names, written(flag.Names()[0]))
+		}
+	}
+	return names
 }
 
 // scan reads a line that need not be finished.

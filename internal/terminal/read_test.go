@@ -100,6 +100,37 @@ func TestRead(t *testing.T) {
 	}
 }
 
+func TestLastValueCounts(t *testing.T) {
+	const warning = "tool: warning: %s is given more than once; the last value counts\n"
+	for typed, want := range map[string]struct{ out, warned string }{
+		"apply -f a --file b -fc":          {"apply file=c []", "--file"},
+		"--tenant a list nodes --tenant=b": {"[] nodes tenant=b []", "--tenant"},
+		"--tenant a list nodes --tenant=":  {"[] nodes tenant= []", "--tenant"},
+		"list nodes -l a -l b":             {`["a" "b"] nodes []`, ""},
+		"logs -f web -f":                   {`logs follow=true ["web"]`, ""},
+	} {
+		if want.warned != "" {
+			want.warned = fmt.Sprintf(warning, want.warned)
+		}
+		code, out, warned := runTool(t, Hints{}, strings.Fields(typed)...)
+		if code != 0 || strings.TrimSpace(out) != want.out || warned != want.warned {
+			t.Errorf("%s: exit code %d, %q, %q; want %q", typed, code, out, warned, want)
+		}
+	}
+}
+
+func TestSkipFlagParsing(t *testing.T) {
+	var got []string
+	app := &cli.App{Name: "tool", Commands: []*cli.Command{{
+		Name: "stub", ArgsUsage: "[ARGUMENT…]", SkipFlagParsing: true,
+		Action: func(c *cli.Context) error { got = c.Args().Slice(); return nil },
+	}}}
+	code := Run(t.Context(), app, []string{"stub", "--unknown", "x"}, Streams{}, nil)
+	if code != 0 || !slices.Contains(got, "--unknown") {
+		t.Errorf("exit code %d, arguments %q", code, got)
+	}
+}
+
 func TestWrongLines(t *testing.T) {
 	hints := Hints{
 		Command: func(words []string) (string, bool) {
@@ -116,33 +147,30 @@ func TestWrongLines(t *testing.T) {
 		Flags: map[string]string{"--namespace": "--tenant", "-n": "--tenant"},
 	}
 	for typed, want := range map[string]string{
-		"apply -f a -f b":                 "--file is given twice, and takes one value",
-		"apply -f a --file a":             "--file is given twice, and takes one value",
-		"--tenant a list nodes --tenant=": "--tenant is given twice, and takes one value",
-		"ps -a":                           `tool knows no "ps"; use ` + "`tool list nodes`",
-		"list pods -w":                    `tool list knows no "pods"; use ` + "`tool list nodes`",
-		"list web":                        "use `tool logs web`",
-		"list -- nodes":                   `tool list knows no "nodes"`,
-		"edti":                            "`tool --help` lists what it knows",
-		"exit":                            "did you mean edit?",
-		"quti":                            "`tool --help` lists what it knows",
-		"help nosuch":                     `tool knows no "nosuch"`,
-		"list nods":                       "did you mean nodes?",
-		"list nodes --ouput json":         "unknown flag: --ouput; did you mean --output?; `tool list nodes --help` shows the flags",
-		"list nodes --forse":              "unknown flag: --forse; `tool list",
-		"list nodes --namespace x":        "unknown flag: --namespace; use --tenant; `tool list",
-		"list nodes -n x":                 "unknown flag: -n; use --tenant; `tool list",
-		"--follow list nodes":             "unknown flag: --follow; `tool list nodes",
-		"list nodes -o":                   "-o needs a value; `tool list nodes --help` shows the flags",
-		"list nodes --force=perhaps":      "--force perhaps: write true or false",
-		"list nodes --tail many":          "--tail many: write a whole number",
-		"list nodes –o json":              "begins with a dash that is no hyphen: type -o",
-		"list nodes —tail=3":              "type --tail",
-		"list nodes x":                    `"x" is one argument too many; use: tool list nodes`,
-		"exec web":                        "COMMAND is missing; use: tool exec INSTANCE COMMAND…",
-		"exec":                            "INSTANCE and COMMAND are missing",
-		"run vm":                          "COMMAND is missing; use: tool run [NAME] -- COMMAND…",
-		"run a b -- df":                   `"b" is one argument too many`,
+		"ps -a":                      `tool knows no "ps"; use ` + "`tool list nodes`",
+		"list pods -w":               `tool list knows no "pods"; use ` + "`tool list nodes`",
+		"list web":                   "use `tool logs web`",
+		"list -- nodes":              `tool list knows no "nodes"`,
+		"edti":                       "`tool --help` lists what it knows",
+		"exit":                       "did you mean edit?",
+		"quti":                       "`tool --help` lists what it knows",
+		"help nosuch":                `tool knows no "nosuch"`,
+		"list nods":                  "did you mean nodes?",
+		"list nodes --ouput json":    "unknown flag: --ouput; did you mean --output?; `tool list nodes --help` shows the flags",
+		"list nodes --forse":         "unknown flag: --forse; `tool list",
+		"list nodes --namespace x":   "unknown flag: --namespace; use --tenant; `tool list",
+		"list nodes -n x":            "unknown flag: -n; use --tenant; `tool list",
+		"--follow list nodes":        "unknown flag: --follow; `tool list nodes",
+		"list nodes -o":              "-o needs a value; `tool list nodes --help` shows the flags",
+		"list nodes --force=perhaps": "--force perhaps: write true or false",
+		"list nodes --tail many":     "--tail many: write a whole number",
+		"list nodes –o json":         "begins with a dash that is no hyphen: type -o",
+		"list nodes —tail=3":         "type --tail",
+		"list nodes x":               `"x" is one argument too many; use: tool list nodes`,
+		"exec web":                   "COMMAND is missing; use: tool exec INSTANCE COMMAND…",
+		"exec":                       "INSTANCE and COMMAND are missing",
+		"run vm":                     "COMMAND is missing; use: tool run [NAME] -- COMMAND…",
+		"run a b -- df":              `"b" is one argument too many`,
 	} {
 		code, out, problems := runTool(t, hints, strings.Fields(typed)...)
 		if code != ExitUsage || out != "" || !strings.Contains(problems, want) || strings.Count(problems, "\n") != 1 {

@@ -86,6 +86,9 @@ func (p *program) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	for _, name := range l.repeated() {
+		fmt.Fprintf(p.app.ErrWriter, "%s: warning: %s is given more than once; the last value counts\n", p.app.Name, name)
+	}
 	return p.app.RunContext(ctx, append(l.ordered(), words...))
 }
 

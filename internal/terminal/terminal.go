@@ -40,8 +40,8 @@
 //   - With SkipFlagParsing, everything after the command's name is an argument.
 //
 // Of flags, the long name comes first, the short one is an alias, and Usage has the name of the
-// value in backquotes. A flag that takes one value is refused when it is given twice; use
-// [Repeated] for one that may be repeated, and [cli.StringSliceFlag] only where commas separate
+// value in backquotes. If a flag is given twice, the last value counts, with a warning. Use
+// [Repeated] for one that keeps all values, and [cli.StringSliceFlag] only where commas separate
 // values. c.IsSet tells whether a flag was given. Destinations have their defaults only while a
 // command runs. [Output.For] adds -o and -f, and checks them before the action.
 package terminal
