@@ -201,6 +201,7 @@ func (s *Server) register(to audiences) {
 	s.registerExternalIPs(to)
 	s.registerTenants(to)
 	s.registerNodes(to)
+	s.registerNames(to)
 	s.registerEvents(to)
 	s.registerWatch(to)
 	s.registerStore(to)

@@ -118,7 +118,7 @@ func (s *session) applyManifest(ctx context.Context, c *client.Client, files *co
 			}
 		}
 	}
-	return terminal.List(streams.Out, terminal.Output{Format: s.output.Format}, p.results(dry), appliedColumns)
+	return terminal.List(streams.Out, terminal.Output{Format: s.output.Format, Rewrite: s.output.Rewrite}, p.results(dry), appliedColumns)
 }
 
 // carryOut fails only if the cluster has changed since the check, or cannot be reached.

@@ -71,6 +71,7 @@ func exitCode(err error) int {
 type session struct {
 	config client.Selection
 	output terminal.Output
+	names  *directory // set once a command is connected
 }
 
 func (s *session) app(version string) *cli.App {
@@ -130,7 +131,10 @@ func (s *session) as(operator bool, do action) cli.ActionFunc {
 			return err
 		}
 		defer c.Close()
-		return do(run.Context, c, run.Args().Slice(), terminal.StreamsOf(run))
+		ctx, args := run.Context, run.Args().Slice()
+		s.names = &directory{client: c}
+		s.output.Rewrite = func(titles []string, rows [][]string) { s.names.table(ctx, titles, rows) }
+		return s.names.error(ctx, do(ctx, c, args, terminal.StreamsOf(run)), slices.Concat(args, []string{run.String("id")}))
 	}
 }
 

@@ -48,7 +48,7 @@ func (s *session) evacuate() *cli.Command {
 				if stay != nil && wait.wait {
 					return stay
 				} else if stay != nil {
-					fmt.Fprintln(streams.Err, terminal.Printable(stay.Error()))
+					fmt.Fprintln(streams.Err, terminal.Printable(s.names.error(ctx, stay, nil).Error()))
 				}
 				return terminal.ShowAll(streams.Out, s.output, emptied, nodes.showColumns())
 			})

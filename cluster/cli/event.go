@@ -21,7 +21,7 @@ func (s *session) listEvents() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "follow", Destination: &follow, Usage: "go on with what happens, until Ctrl-C"},
 			&cli.StringFlag{Name: "instance", Destination: &filter.Instance, Usage: "only those of this `INSTANCE`, a name or id"},
-			&cli.StringFlag{Name: "node", Destination: &filter.Node, Usage: "only those of the `NODE` with this id or, for operators, host name"},
+			&cli.StringFlag{Name: "node", Destination: &filter.Node, Usage: "only events of this `NODE` (name or id)"},
 		},
 		Action: s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 			var err error

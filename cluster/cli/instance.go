@@ -88,7 +88,7 @@ func (s *session) listInstances() *cli.Command {
 		BashComplete: s.complete(workloads),
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "state", Destination: &filter.State, Usage: "only those in this `STATE`"},
-			&cli.StringFlag{Name: "node", Destination: &filter.Node, Usage: "only those on the `NODE` with this id or, for operators, host name"},
+			&cli.StringFlag{Name: "node", Destination: &filter.Node, Usage: "only instances on this `NODE` (name or id)"},
 			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "only those with the label `KEY=VALUE`; may be repeated"}, &filter.Labels),
 		},
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {

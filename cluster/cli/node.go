@@ -2,8 +2,10 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -75,11 +77,25 @@ func (s *session) listNodes() *cli.Command {
 	})
 }
 
-// nodeID finds the id of a node by its host name, which is the operator's to know.
+// nodeID returns the id of a node that is given by name or id. A tenant can name the nodes of its
+// own instances.
 func nodeID(ctx context.Context, c *client.Client, ref string) (string, error) {
 	if ref == "" || cluster.ValidID(ref) {
 		return ref, nil
 	}
 	node, err := c.Node(ctx, ref)
-	return node.ID, nodes.hint(ctx, c, ref, err)
+	if !errors.Is(err, cluster.ErrPermission) {
+		return node.ID, nodes.hint(ctx, c, ref, err)
+	}
+	own, failure := c.Instances(ctx, client.InstanceFilter{})
+	if failure != nil {
+		return "", failure
+	}
+	names, _ := c.Names(ctx, unique(namesOf(own, func(i api.Instance) string { return i.Node }))) // older controllers have none
+	for id, name := range names {
+		if strings.EqualFold(name, ref) {
+			return id, nil
+		}
+	}
+	return "", fmt.Errorf("none of your instances is on a node named %q, and you cannot look up other nodes: %w", ref, err)
 }

@@ -20,6 +20,9 @@ type Output struct {
 	// wide
 	Wide     bool
 	Template string // of text/template, applied to each item instead
+	// Rewrite may change the cells of a table before it is printed. JSON, YAML and templates are
+	// not affected.
+	Rewrite func(titles []string, rows [][]string)
 }
 
 // Formats are the forms of results.
@@ -64,7 +67,7 @@ func List[T any](w io.Writer, o Output, items []T, columns []Column[T]) error {
 	case o.Format != "table":
 		return o.encode(w, pageOf(items...))
 	}
-	return rows(w, items, columns, Interactive(w))
+	return rows(w, tableOf(o, columns, items...), Interactive(w))
 }
 
 // listPage is a list as the HTTP interface has it.
@@ -107,7 +110,7 @@ func Show[T any](w io.Writer, o Output, item T, columns []Column[T]) error {
 	case o.Format != "table":
 		return o.encode(w, item)
 	}
-	return fields(w, item, columns)
+	return fields(w, tableOf(o, columns, item))
 }
 
 // ShowAll writes what was asked for by name: one item as Show does; several as a list, or as a
@@ -119,15 +122,7 @@ func ShowAll[T any](w io.Writer, o Output, items []T, columns []Column[T]) error
 	if o.Template != "" || o.Format != "table" {
 		return List(w, o, items, columns)
 	}
-	for i, item := range items {
-		if i > 0 {
-			fmt.Fprintln(w)
-		}
-		if err := fields(w, item, columns); err != nil {
-			return err
-		}
-	}
-	return nil
+	return fields(w, tableOf(o, columns, items...))
 }
 
 func (o Output) encode(w io.Writer, value any) error {

@@ -43,8 +43,8 @@ func (s *Stream[T]) Write(item T) error {
 }
 
 func (s *Stream[T]) row(item T) error {
-	cells := make([]string, len(s.columns))
 	if s.widths == nil {
+		cells := make([]string, len(s.columns))
 		s.widths = make([]int, len(s.columns))
 		for i, column := range s.columns {
 			cells[i] = strings.ToUpper(column.Title)
@@ -53,10 +53,7 @@ func (s *Stream[T]) row(item T) error {
 			return err
 		}
 	}
-	for i, column := range s.columns {
-		cells[i] = cell(column, item)
-	}
-	return s.line(cells)
+	return s.line(tableOf(s.form, s.columns, item).rows[0])
 }
 
 // line pads all cells but the last to the widest of their column so far: what was written cannot

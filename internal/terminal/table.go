@@ -1,56 +1,70 @@
 package terminal
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
 	"text/tabwriter"
 )
 
-// maxCell is the width beyond which a cell of a list is cut on a terminal, where other cells follow
-// it.
+// maxCell is the width at which a cell of a list is cut on a terminal, except in the last column.
 const maxCell = 80
 
-// rows writes one item a line. What programs read is whole, and so is the last cell for people:
-// there stand the reasons.
-func rows[T any](w io.Writer, items []T, columns []Column[T], people bool) error {
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+// table is the text of a result, safe to print.
+type table struct {
+	titles []string
+	rows   [][]string
+}
+
+func tableOf[T any](o Output, columns []Column[T], items ...T) table {
+	t := table{make([]string, len(columns)), make([][]string, len(items))}
 	for i, column := range columns {
-		fmt.Fprint(table, strings.ToUpper(column.Title), separator(i, columns))
+		t.titles[i] = column.Title
 	}
-	for _, item := range items {
-		for i, column := range columns {
-			text := cell(column, item)
-			if people && i < len(columns)-1 {
-				text = shorten(text)
-			}
-			fmt.Fprint(table, text, separator(i, columns))
+	for i, item := range items {
+		t.rows[i] = make([]string, len(columns))
+		for j, column := range columns {
+			t.rows[i][j] = column.Value(item)
 		}
 	}
-	return table.Flush()
+	if o.Rewrite != nil {
+		o.Rewrite(t.titles, t.rows)
+	}
+	for _, row := range t.rows {
+		for i, cell := range row {
+			row[i] = cmp.Or(Printable(cell), "-")
+		}
+	}
+	return t
 }
 
-func separator[T any](i int, columns []Column[T]) string {
-	if i == len(columns)-1 {
-		return "\n"
+// rows writes one item per line. Long cells are cut for people, but never for programs, and never
+// in the last column, which has the reasons.
+func rows(w io.Writer, t table, people bool) error {
+	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(out, strings.ToUpper(strings.Join(t.titles, "\t")))
+	for _, row := range t.rows {
+		for i := 0; people && i < len(row)-1; i++ {
+			row[i] = shorten(row[i])
+		}
+		fmt.Fprintln(out, strings.Join(row, "\t"))
 	}
-	return "\t"
+	return out.Flush()
 }
 
-// fields writes one field of an item a line.
-func fields[T any](w io.Writer, item T, columns []Column[T]) error {
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	for _, column := range columns {
-		fmt.Fprintf(table, "%s\t%s\n", column.Title, cell(column, item))
+// fields writes one field per line, with an empty line between items.
+func fields(w io.Writer, t table) error {
+	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	for i, row := range t.rows {
+		if i > 0 {
+			fmt.Fprintln(out)
+		}
+		for j, title := range t.titles {
+			fmt.Fprintf(out, "%s\t%s\n", title, row[j])
+		}
 	}
-	return table.Flush()
-}
-
-func cell[T any](column Column[T], item T) string {
-	if text := Printable(column.Value(item)); text != "" {
-		return text
-	}
-	return "-"
+	return out.Flush()
 }
 
 func shorten(text string) string {

@@ -74,7 +74,7 @@ func TestLongCells(t *testing.T) {
 	long, most := strings.Repeat("ä", maxCell+1), strings.Repeat("ä", maxCell)
 	items := []thing{{ID: long, Tags: []string{long}}, {ID: most}}
 	var people, pipe, show bytes.Buffer
-	if err := rows(&people, items, thingColumns, true); err != nil {
+	if err := rows(&people, tableOf(Output{}, thingColumns, items...), true); err != nil {
 		t.Fatal(err)
 	}
 	if err := List(&pipe, Output{Format: "table"}, items[:1], thingColumns); err != nil {
