@@ -55,7 +55,7 @@ func (c *commands) app(version string) *cli.App {
 			&cli.StringFlag{Name: "directory", Value: DefaultDirectory, Destination: &c.config.Directory, Usage: "`DIRECTORY` of the cluster's files"},
 		},
 		Commands: []*cli.Command{
-			c.install(), c.setup(), c.verify(), c.cleanup(), c.node(), c.status(), c.env(), c.logs(), c.doctor(), c.templates(),
+			c.install(), c.setup(), c.verify(), c.cleanup(), c.node(), c.controller(), c.status(), c.env(), c.logs(), c.doctor(), c.templates(),
 			c.daemon("supervise", (*Setup).Supervise), c.daemon("gateway", (*Setup).Gateway),
 		},
 	}

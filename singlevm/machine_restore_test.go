@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -44,9 +43,9 @@ func TestMachineRestoredBackup(t *testing.T) {
 	old = m.moved(ctx, blue, old, 2)
 	young = m.active(ctx, blue, young)
 	carriers := m.carriers(old)
-	m.without("controller", func() {
-		m.operate("store", "restore", file, "--force", "--config", layout{DefaultDirectory}.clusterFile())
-	})
+	m.must("controller", "stop")
+	m.operate("store", "restore", file, "--force", "--config", layout{DefaultDirectory}.clusterFile())
+	m.must("controller", "start")
 	machinetest.Eventually(t, "what is younger than the backup is stopped", commandLimit, func() bool {
 		return m.container(young[0]) == "exited" && m.container(young[1]) == "exited"
 	})
@@ -118,24 +117,6 @@ func (m *machine) operate(args ...string) {
 		m.Fatalf("ciao %s ended with %d:\n%s%s", strings.Join(args, " "), got.code, got.out, got.err)
 	}
 	m.Log(got.out, got.err)
-}
-
-// without does something while a daemon does not run: its supervisor is halted, so that it is not
-// started again.
-func (m *machine) without(daemon string, do func()) {
-	m.Helper()
-	for _, p := range m.daemon("supervisor") {
-		if err := syscall.Kill(p.PID, syscall.SIGSTOP); err != nil {
-			m.Fatal(err)
-		}
-		defer func() {
-			if err := syscall.Kill(p.PID, syscall.SIGCONT); err != nil {
-				m.Error(err)
-			}
-		}()
-	}
-	machinetest.Kill(m, m.daemon(daemon)...)
-	do()
 }
 
 // container is the state of an instance's container; empty when there is none.

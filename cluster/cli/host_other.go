@@ -3,6 +3,8 @@
 package cli
 
 import (
+	"strings"
+
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/client"
@@ -26,14 +28,16 @@ func simulate() *cli.Command         { return linuxOnly("simulate") }
 func run(string) *cli.Command        { return linuxOnly("run") }
 func (*session) ssntp() *cli.Command { return linuxOnly("ssntp") }
 
+func controllerCommand(verb, _ string) *cli.Command { return linuxOnly(verb, "controller") }
+
 // linuxOnly stands in for a command that needs the daemons. It refuses all arguments alike.
-func linuxOnly(name string) *cli.Command {
+func linuxOnly(path ...string) *cli.Command {
 	return &cli.Command{
-		Name:            name,
+		Name:            path[len(path)-1],
 		ArgsUsage:       "[ARGUMENT…]",
 		Hidden:          true,
 		SkipFlagParsing: true,
-		Action:          func(*cli.Context) error { return needsLinux("`ciao " + name + "`") },
+		Action:          func(*cli.Context) error { return needsLinux("`ciao " + strings.Join(path, " ") + "`") },
 	}
 }
 

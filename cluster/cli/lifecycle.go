@@ -16,11 +16,15 @@ import (
 )
 
 func (s *session) start() *cli.Command {
-	return s.change("start", "Start stopped, exited or failed instances on their nodes", "active", client.Active, (*client.Client).StartInstance)
+	start := s.change("start", "Start stopped, exited or failed instances on their nodes", "active", client.Active, (*client.Client).StartInstance)
+	start.Subcommands = append(start.Subcommands, controllerCommand("start", "Start this machine's controller, and wait until it answers"))
+	return start
 }
 
 func (s *session) stop() *cli.Command {
-	return s.change("stop", "Stop instances; they keep names, addresses and disks", "stopped", client.Inactive, (*client.Client).StopInstance)
+	stop := s.change("stop", "Stop instances; they keep names, addresses and disks", "stopped", client.Inactive, (*client.Client).StopInstance)
+	stop.Subcommands = append(stop.Subcommands, controllerCommand("stop", "Stop this machine's controller, for example to restore a backup"))
+	return stop
 }
 
 // each is a command on any number of instances.

@@ -141,6 +141,18 @@ func leave() *cli.Command {
 	}
 }
 
+// controllerCommand is `ciao start controller` or `ciao stop controller`.
+func controllerCommand(verb, usage string) *cli.Command {
+	var machine install.Machine
+	return &cli.Command{
+		Name:      "controller",
+		Usage:     usage,
+		UsageText: "  sudo ciao " + verb + " controller",
+		Flags:     []cli.Flag{rootFlag(&machine)},
+		Action:    func(run *cli.Context) error { return machine.SetController(run.Context, verb == "start") },
+	}
+}
+
 // runMachine keeps the daemons running where systemd does not.
 func runMachine() *cli.Command {
 	var machine install.Machine

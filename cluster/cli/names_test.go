@@ -14,7 +14,7 @@ func TestTextHasNamesAndJSONHasIDs(t *testing.T) {
 	a := apiservertest.NewCluster(t)
 	become(t, a)
 	t.Setenv(client.EnvAdminCert, "")
-	works(t, "create", "workload", file(t, busybox))
+	works(t, "create", "workload", file(t, "{name: busybox, kind: container, image: busybox}"))
 	works(t, "create", "instance", "busybox", "--name", "web", "--label", "owner="+apiservertest.Blue, "--wait")
 	web := decode[api.Instance](t, works(t, "show", "instance", "web", "-o", "json"))
 

@@ -97,7 +97,7 @@ func TestTablesAreForPeople(t *testing.T) {
 	works(t, "create", "workload", file(t, public))
 	works(t, "create", "instance", "shared", "--admin", "--tenant", "green", "--name", "web")
 	all := works(t, "list", "instances", "--admin")
-	if !strings.HasPrefix(all, "TENANT ") || !strings.Contains(all, apiservertest.Green) || !strings.Contains(all, apiservertest.Blue) {
+	if !strings.HasPrefix(all, "TENANT ") || !strings.Contains(all, "\ngreen ") || !strings.Contains(all, "\nblue ") {
 		t.Errorf("the operator's list does not say whose they are:\n%s", all)
 	}
 	if strings.Contains(works(t, "list", "instances"), "TENANT") {

@@ -126,7 +126,7 @@ func (s *session) restoreStore() *cli.Command {
 				fmt.Fprintf(run.App.ErrWriter, "the previous state is kept in %s\n", kept)
 			}
 			if err == nil {
-				fmt.Fprintf(run.App.ErrWriter, "restored to %s; start the controller, review `ciao list events --admin`, then run `ciao store settle`\n", local.StoreName())
+				fmt.Fprintf(run.App.ErrWriter, "restored to %s; start the controller (`ciao start controller` or `singlevm controller start`), review `ciao list events --admin`, then run `ciao store settle`\n", local.StoreName())
 			}
 			return s.showStore(run, name, found, err)
 		},

@@ -5,11 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/netip"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/firewall"
 	"github.com/ciaocloud/ciao/cluster/network/kernel"
@@ -21,7 +25,7 @@ import (
 func (n node) openFirewall(ctx context.Context, roles ssntp.Role) []part {
 	var steps []func(context.Context) error
 	if settings := n.Config.Network; settings.Open != nil { // an empty list closes what was open
-		ports := &firewall.Ports{Cluster: n.Config.Name, Interface: settings.Underlay, Open: settings.Open, State: n.Config.Launcher.OpenPortsFile()}
+		ports := &firewall.Ports{Cluster: n.Config.Name, Interface: settings.Underlay, Open: portsToOpen(n.Config), State: n.Config.Launcher.OpenPortsFile()}
 		steps = append(steps, ports.Apply)
 	}
 	if n.sharesPorts() && roles&ssntp.RoleNetAgent != 0 {
@@ -41,6 +45,39 @@ func (n node) openFirewall(ctx context.Context, roles ssntp.Role) []part {
 		firewall.Keep(ctx, "", n.logger, apply)
 		return nil
 	}}
+}
+
+// portsToOpen returns network.open, and the ports of the metrics that are served on the underlay.
+// If network.open is empty, the operator manages the firewall.
+func portsToOpen(c config.Cluster) []string {
+	ports := slices.Clone(c.Network.Open)
+	for _, address := range []string{c.Scheduler.Metrics, c.Launcher.Metrics} {
+		listen, err := net.ResolveTCPAddr("tcp", address)
+		if len(ports) == 0 || err != nil || listen.Port == 0 || !servedOn(c.Network.Underlay, listen.IP) {
+			continue
+		}
+		if port := strconv.Itoa(listen.Port) + "/tcp"; !slices.Contains(ports, port) {
+			ports = append(ports, port)
+		}
+	}
+	return ports
+}
+
+// servedOn reports whether a listener at ip is meant for a link. Linux would also accept packets for
+// another link's address there, so such a port must stay closed.
+func servedOn(name string, ip net.IP) bool {
+	if ip == nil || ip.IsUnspecified() {
+		return true
+	}
+	link, err := net.InterfaceByName(name)
+	if err != nil {
+		return false
+	}
+	addresses, _ := link.Addrs() // none if the link is gone
+	return slices.ContainsFunc(addresses, func(a net.Addr) bool {
+		prefix, ok := a.(*net.IPNet)
+		return ok && prefix.IP.Equal(ip)
+	})
 }
 
 // watch follows the network of the node's machine; nil if the node is not a machine.

@@ -109,6 +109,33 @@ func (m Machine) start(ctx context.Context) error {
 	return supervise.New(supervision).Apply(ctx, daemons)
 }
 
+// SetController stops or starts this machine's controller. Other daemons and instances keep running.
+func (m Machine) SetController(ctx context.Context, running bool) error {
+	if os.Geteuid() != 0 {
+		return fmt.Errorf("%w: only root can stop and start the controller: use sudo", cluster.ErrPermission)
+	}
+	settings, err := config.Load(m.ClusterFile())
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !m.has(config.ControllerCertificate) {
+		return fmt.Errorf("%w: `ciao init` has set up no controller here: run this on the first machine, or use `singlevm controller`", cluster.ErrNotFound)
+	}
+	if err != nil {
+		return err
+	}
+	unlock, err := m.lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	supervision, err := m.supervision(settings.Name)
+	if err != nil {
+		return err
+	}
+	if err := supervise.New(supervision).SetRunning(ctx, "controller", running); err != nil || !running {
+		return err
+	}
+	return m.member().AwaitController(ctx, supervise.New(supervision))
+}
+
 // Supervise keeps this machine's daemons running until ctx ends. It is for machines without
 // systemd.
 func (m Machine) Supervise(ctx context.Context, log *slog.Logger) error {

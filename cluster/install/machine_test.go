@@ -3,6 +3,7 @@ package install_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -93,6 +94,12 @@ func TestMachineJoinAndLeave(t *testing.T) {
 	if err != nil || len(nodes) != len(machines) || slices.ContainsFunc(nodes, func(n api.Node) bool { return n.State != cluster.NodeReady }) {
 		t.Fatalf("nodes are %+v, %v", nodes, err)
 	}
+
+	first.must("stop", "controller")
+	if _, err := operator.Nodes(ctx, ""); !errors.Is(err, cluster.ErrUnavailable) {
+		t.Errorf("the stopped controller answers: %v", err)
+	}
+	first.must("start", "controller")
 
 	w := api.CreateWorkload{Name: "sleeper", Visibility: cluster.Public}
 	w.Kind, w.Command = cluster.KindProcess, []string{"sleep", "infinity"}

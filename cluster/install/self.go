@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/install/supervise"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
@@ -42,6 +43,20 @@ func (m Member) Await(ctx context.Context) (node api.Node, err error) {
 		return true, nil
 	})
 	return node, err
+}
+
+// AwaitController waits until the controller answers, whatever the state of the member's node.
+func (m Member) AwaitController(ctx context.Context, daemons supervise.Supervisor) error {
+	err := m.poll(ctx, http.MethodGet, "", readyLimit, func(_ api.Self, _ bool, err error) (bool, error) {
+		if _, answered := errors.AsType[*api.Problem](err); err == nil || answered && !errors.Is(err, cluster.ErrUnavailable) {
+			return true, nil
+		}
+		return false, err
+	})
+	if err != nil {
+		return fmt.Errorf("%w: the controller does not answer: %w", cluster.ErrTimeout, cmp.Or(supervise.Trouble(ctx, daemons), err))
+	}
+	return nil
 }
 
 // self asks once how the cluster sees the member's node.

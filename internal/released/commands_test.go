@@ -151,7 +151,7 @@ func TestHelp(t *testing.T) {
 // TestFlagTwice checks that a wrapper's flag can be overridden in every program.
 func TestFlagTwice(t *testing.T) {
 	for _, line := range []string{
-		"bat --list -o bad -o json",
+		"bat --list -o bad -o text",
 		"ccloudvm instances -o bad -o json",
 		"ciao --tenant a --tenant b completion bash",
 		"singlevm templates -o bad --output json",

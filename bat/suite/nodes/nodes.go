@@ -200,7 +200,7 @@ func stays(ctx context.Context, t *bat.T) {
 	tenant := t.Tenant(ctx)
 	anchor := pinned(ctx, t, tenant, node, "anchor")
 	t.RestoreAtEnd(node.ID)
-	t.Ciao(ctx, tenant.ID, "evacuate", node.ID, "--wait").Refuses(t, "a node that something stays on", 4, "anchor of tenant "+tenant.ID+" stays: no other node will do")
+	t.Ciao(ctx, tenant.ID, "evacuate", node.ID, "--wait").Refuses(t, "a node that something stays on", 4, "anchor of tenant "+tenant.Name+" stays: no other node will do")
 	if now := tenant.Get(ctx, anchor.ID); now.State != cluster.Active || now.Generation != anchor.Generation {
 		t.Errorf("what stays is %s in generation %d, expected active in %d", now.State, now.Generation, anchor.Generation)
 	}

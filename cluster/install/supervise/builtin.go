@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -50,6 +51,17 @@ func (c Config) daemons() ([]Daemon, error) {
 		return nil, nil
 	}
 	return list, err
+}
+
+// locate returns the daemons that were applied last, and the index of one of them.
+func (c Config) locate(name string) (daemons []Daemon, at int, err error) {
+	if daemons, err = c.daemons(); err != nil {
+		return nil, 0, err
+	}
+	if at = slices.IndexFunc(daemons, func(d Daemon) bool { return d.Name == name }); at < 0 {
+		return nil, 0, fmt.Errorf("%s: %w", name, ErrUnknown)
+	}
+	return daemons, at, nil
 }
 
 // start starts a program apart from this process. Its log has the name of the daemon.
@@ -101,6 +113,26 @@ func (b *builtin) Apply(ctx context.Context, daemons []Daemon) error {
 	}
 	_, err = b.call(ctx, request{Apply: daemons})
 	return err
+}
+
+// SetRunning implements Supervisor.
+func (b *builtin) SetRunning(ctx context.Context, daemon string, running bool) error {
+	daemons, at, err := b.config.locate(daemon)
+	if err != nil {
+		return err
+	}
+	daemons[at].Stopped = !running
+	if err := b.Apply(ctx, daemons); err != nil {
+		return err
+	}
+	status, err := b.Status(ctx)
+	switch at = slices.IndexFunc(status, func(s Status) bool { return s.Name == daemon }); {
+	case err != nil || at < 0 || status[at].Running == running:
+		return err
+	case running:
+		return fmt.Errorf("the %s did not start (%s): see %s", daemon, status[at].Problem, b.config.LogFile(daemon))
+	}
+	return fmt.Errorf("the supervisor is of an older version and cannot stop the %s: repeat the setup first", daemon)
 }
 
 // replace has the supervisor leave, and starts its successor when it answers no more. Until then

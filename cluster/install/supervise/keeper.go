@@ -50,6 +50,10 @@ func (k *keeper) run(ctx context.Context) {
 	defer close(k.done)
 	first := sync.OnceFunc(func() { close(k.started) })
 	defer first()
+	if k.daemon.Stopped {
+		k.stayStopped()
+		return
+	}
 	pause := firstPause
 	for restarts := 0; ; restarts++ {
 		p, wait, err := k.take()
@@ -75,6 +79,16 @@ func (k *keeper) run(ctx context.Context) {
 		case <-time.After(pause):
 		}
 		pause = min(2*pause, longPause)
+	}
+}
+
+// stayStopped ends the daemon if a supervisor that was killed while stopping it left it running.
+func (k *keeper) stayStopped() {
+	k.set(Status{Name: k.daemon.Name, Problem: "stopped by an operator"})
+	if left, err := statefile.ReadJSON[pidRecord](k.config.pidFile(k.daemon.Name)); err == nil && left.Alive() {
+		if err := terminate(context.Background(), left.ID, endGrace); err != nil {
+			k.log.Error("daemon does not end", "error", err)
+		}
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -36,7 +37,12 @@ type Daemon struct {
 	// Identity changes when the daemon must be restarted although its command is the same: its
 	// program or its files are new.
 	Identity string `json:"identity"`
+	// Stopped is set by SetRunning where systemd does not run. The next Apply clears it.
+	Stopped bool `json:"stopped,omitempty"`
 }
+
+// ErrUnknown means that a daemon is not among those that were applied last.
+var ErrUnknown = errors.New("this machine does not run it")
 
 // Status is how one daemon is.
 type Status struct {
@@ -52,6 +58,8 @@ type Status struct {
 type Supervisor interface {
 	// Apply makes exactly these daemons run, and returns when each was started.
 	Apply(ctx context.Context, daemons []Daemon) error
+	// SetRunning stops or starts one daemon, and returns when that is done. Apply starts it again.
+	SetRunning(ctx context.Context, daemon string, running bool) error
 	// Status describes the daemons that were applied last.
 	Status(ctx context.Context) ([]Status, error)
 	// Remove ends all daemons and everything that they started.
@@ -116,7 +124,7 @@ func IdentityOf(files ...string) (string, error) {
 
 // same returns whether two descriptions want the same process.
 func same(a, b Daemon) bool {
-	return slices.Equal(a.Command, b.Command) && a.Identity == b.Identity && a.Children == b.Children
+	return slices.Equal(a.Command, b.Command) && a.Identity == b.Identity && a.Children == b.Children && a.Stopped == b.Stopped
 }
 
 func find(daemons []Daemon, name string) (Daemon, bool) {

@@ -143,6 +143,34 @@ func TestApplyLeavesTheUnchangedAlone(t *testing.T) {
 	}
 }
 
+func TestStoppedDaemonStaysStopped(t *testing.T) {
+	w := newWorld(t)
+	w.apply(sleeper("a"), sleeper("b"))
+	other := w.status("b").PID
+	set := func(running bool) {
+		t.Helper()
+		if err := w.caller.SetRunning(t.Context(), "a", running); err != nil {
+			t.Fatal(err)
+		}
+		if a, b := w.status("a"), w.status("b"); a.Running != running || (a.Problem == "") != running || b.PID != other {
+			t.Fatalf("want a running: %t, and b undisturbed: %+v, %+v", running, a, b)
+		}
+	}
+	set(false)
+	if left := marked(w.config.Cluster); len(left) != 1 {
+		t.Errorf("want only b: %v", left)
+	}
+	w.crash()
+	w.serve()
+	if a := w.status("a"); a.Running {
+		t.Errorf("the next supervisor started it: %+v", a)
+	}
+	set(true)
+	if err := w.caller.SetRunning(t.Context(), "c", false); !errors.Is(err, ErrUnknown) {
+		t.Errorf("stopping an unknown daemon: %v", err)
+	}
+}
+
 func TestNextSupervisorTakesOver(t *testing.T) {
 	w := newWorld(t)
 	w.apply(sleeper("a"))
@@ -288,7 +316,7 @@ func TestUnitText(t *testing.T) {
 	}
 	for _, want := range []string{
 		`ExecStart=/usr/bin/nice -n 0 "/opt/my ciao" "50%%" "$$HOME"`, "After=ciao-lab-scheduler.service", "KillMode=process", "Restart=always", Mark + "=lab\n",
-		"ConditionPathExists=/opt/my ciao\n", `RequiresMountsFor="/my $cluster"`, "After=docker.service", "WantedBy=multi-user.target",
+		"ConditionPathExists=/opt/my ciao\n", `RequiresMountsFor="/my $cluster"`, "After=docker.service", "\nWants=docker.service\n", "WantedBy=multi-user.target",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("unit lacks %q:\n%s", want, text)

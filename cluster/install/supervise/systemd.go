@@ -82,6 +82,17 @@ func (s *systemd) Apply(ctx context.Context, daemons []Daemon) error {
 	return os.RemoveAll(s.config.file(applying))
 }
 
+// SetRunning implements Supervisor.
+func (s *systemd) SetRunning(ctx context.Context, daemon string, running bool) error {
+	if _, _, err := s.config.locate(daemon); err != nil {
+		return err
+	}
+	if running {
+		return systemctl(ctx, "start", s.unit(daemon))
+	}
+	return systemctl(ctx, "stop", s.unit(daemon))
+}
+
 // write writes the daemons' units, and says which ones systemd has yet to take. After an
 // interrupted Apply these are all, because a unit's file does not say whether it was enabled.
 // An outdated unit is the same, and needs only a restart: its daemon has a new identity.

@@ -46,29 +46,43 @@ func (g *Gateway) joinZone(ctx context.Context) error {
 	return nil
 }
 
-// isTrusted reads the rules that firewalld made from its zones, because asking firewalld takes a
-// third of a second of processor time.
+// zoneDispatch lists, for each generation of firewalld, the chain that sends incoming packets to
+// their zone, and the target for the zone trusted (firewalld's src/firewall/core/nftables.py).
+var zoneDispatch = map[string]string{
+	"filter_INPUT_ZONES":    "filter_IN_" + zone,              // 1.x
+	"filter_INPUT_POLICIES": "filter_IN_" + zone,              // since 2.0
+	"filter_INPUT_dispatch": "filter_IN_" + zone + "_to_HOST", // 2.5
+}
+
+// isTrusted reads firewalld's nftables rules, because asking firewall-cmd takes a third of a second
+// of CPU time. It is false if firewalld does not run, or uses iptables.
 func (g *Gateway) isTrusted() bool {
 	conn, err := nftables.New()
 	if err != nil {
 		return false
 	}
-	rules, err := conn.GetRules(&nftables.Table{Name: "firewalld", Family: nftables.TableFamilyINet}, &nftables.Chain{Name: "filter_INPUT_ZONES"})
-	if err != nil {
-		return false // firewalld does not run, or uses iptables
-	}
-	return slices.ContainsFunc(rules, func(rule *nftables.Rule) bool {
-		var from, to string
-		for _, part := range rule.Exprs {
-			switch part := part.(type) {
-			case *expr.Cmp:
-				from = string(bytes.TrimRight(part.Data, "\x00"))
-			case *expr.Verdict:
-				to = part.Chain
-			}
+	table := &nftables.Table{Name: "firewalld", Family: nftables.TableFamilyINet}
+	for chain, target := range zoneDispatch {
+		rules, _ := conn.GetRules(table, &nftables.Chain{Name: chain}) // a missing chain has no rules
+		if slices.ContainsFunc(rules, func(rule *nftables.Rule) bool { return dispatches(rule, g.config.Interface, target) }) {
+			return true
 		}
-		return from == g.config.Interface && to == "filter_IN_"+zone
-	})
+	}
+	return false
+}
+
+// dispatches reports whether a rule sends an interface's packets to a chain.
+func dispatches(rule *nftables.Rule, link, chain string) bool {
+	var from, to string
+	for _, part := range rule.Exprs {
+		switch part := part.(type) {
+		case *expr.Cmp:
+			from = string(bytes.TrimRight(part.Data, "\x00"))
+		case *expr.Verdict:
+			to = part.Chain
+		}
+	}
+	return from == link && to == chain
 }
 
 func (g *Gateway) leaveZone(ctx context.Context) error {

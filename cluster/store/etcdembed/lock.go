@@ -20,7 +20,7 @@ func lockDir(dir string) (*flock.Flock, error) {
 		return nil, fmt.Errorf("lock the data directory: %w", err)
 	case !locked:
 		holder, _ := os.ReadFile(lock.Path())
-		return nil, fmt.Errorf("data directory %s is in use by process %s; stop it or use another directory: %w",
+		return nil, fmt.Errorf("data directory %s is in use by process %s; stop it (`ciao stop controller` or `singlevm controller stop`) or use another directory: %w",
 			dir, strings.TrimSpace(string(holder)), store.ErrConflict)
 	}
 	// The process id only serves the message above, so a full disk must not matter.
