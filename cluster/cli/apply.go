@@ -30,7 +30,7 @@ func (s *session) apply() *cli.Command {
 	var dry bool
 	var wait waitFlags
 	return &cli.Command{
-		Name: "apply", ArgsUsage: "[FILE…]", Usage: "Create what YAML files name and is not there yet",
+		Name: "apply", ArgsUsage: "[FILE…]", Usage: "Create the missing workloads and instances of YAML files",
 		UsageText: `  ciao apply --wait -f - <<END
   workloads:
     - name: web
@@ -42,14 +42,14 @@ func (s *session) apply() *cli.Command {
   END`,
 		Flags: append(wait.flags(),
 			terminal.Repeated(&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "read this `FILE`, or - for standard input; may be repeated"}, &names),
-			&cli.BoolFlag{Name: "dry-run", Destination: &dry, Usage: "run every check and say what is missing, but change nothing"},
+			&cli.BoolFlag{Name: "dry-run", Destination: &dry, Usage: "run all checks and list what is missing, but change nothing"},
 			s.output.FormatFlag()),
 		Before: func(*cli.Context) error { return s.output.Check() },
 		Action: func(run *cli.Context) error {
 			// where the shell makes several files of one: -f *.yaml
 			names = append(names, run.Args().Slice()...)
 			if len(names) == 0 || slices.Contains(names, "") {
-				return terminal.Usage("say which file: -f FILE, or -f - for standard input")
+				return terminal.Usage("name a file: -f FILE, or -f - for standard input")
 			}
 			files, err := interruptible(run.Context, func() (*config.Files, error) { return readManifests(unique(names), run.App.Reader) })
 			if err != nil {
@@ -127,7 +127,7 @@ func (p *plan) carryOut(ctx context.Context, c *client.Client) error {
 		if workloads+len(p.created) == 0 {
 			return err
 		}
-		return fmt.Errorf("%w; %s and %s were created before and stay", err, plural(workloads, "workload"), plural(len(p.created), "instance"))
+		return fmt.Errorf("%w; %s and %s were already created and are kept", err, plural(workloads, "workload"), plural(len(p.created), "instance"))
 	}
 	for n, w := range p.workloads {
 		created, err := c.CreateWorkload(ctx, w.request)

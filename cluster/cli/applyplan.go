@@ -69,7 +69,7 @@ func noWorkload(ref string, known map[string]bool) error {
 	if near := terminal.Nearest(ref, slices.Collect(maps.Keys(known))); len(near) > 0 {
 		return fmt.Errorf("%w; did you mean %s?", err, strings.Join(near, " or "))
 	}
-	return fmt.Errorf("%w; name one of the file, or one that `ciao list workloads` shows", err)
+	return fmt.Errorf("%w; use one from the file or from `ciao list workloads`", err)
 }
 
 // planWorkloads returns the names and ids by which instances can refer to a workload.

@@ -142,7 +142,7 @@ func TestEvents(t *testing.T) {
 	if got := works(t, "list", "events", "-f", "{{.reason}}"); got != "Created\n" {
 		t.Errorf("events %q", got)
 	}
-	if s := ciao(t, "delete", "events"); s.code != 0 || s.out != "" || s.err != "1 event forgotten\n" {
+	if s := ciao(t, "delete", "events"); s.code != 0 || s.out != "" || s.err != "1 event deleted\n" {
 		t.Errorf("%+v", s)
 	}
 	if got := works(t, "list", "events"); strings.Count(got, "\n") != 1 {

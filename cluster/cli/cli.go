@@ -77,7 +77,7 @@ type session struct {
 func (s *session) app(version string) *cli.App {
 	return &cli.App{
 		Name: "ciao", Version: version,
-		Usage: "Run virtual machines, containers and processes of many tenants, each on its own network",
+		Usage: "Run VMs, containers and processes for many tenants, each on its own network",
 		UsageText: `  ciao login ann.pem                              # the file from your operator
   ciao create instance busybox --instances 3 --wait
   ciao list instances -f '{{.name}} {{join "," .addresses}}'`,
@@ -85,22 +85,22 @@ func (s *session) app(version string) *cli.App {
 			&cli.StringFlag{Name: "context", Destination: &s.config.Context, Usage: "use this saved `CONTEXT` (" + client.EnvContext + ")"},
 			&cli.StringFlag{Name: "controller", Destination: &s.config.Controller, Usage: "`ADDRESS` of the controller: host, host:port or URL (" + client.EnvController + ")"},
 			&cli.StringFlag{Name: "cert", Destination: &s.config.Certificate, Usage: "`FILE` with your certificate and key (" + client.EnvClientCert + ")"},
-			&cli.StringFlag{Name: "ca-cert", Destination: &s.config.CA, Usage: "`FILE` with the cluster's authority (" + client.EnvCA + ")"},
+			&cli.StringFlag{Name: "ca-cert", Destination: &s.config.CA, Usage: "`FILE` with the cluster's CA certificate (" + client.EnvCA + ")"},
 			&cli.StringFlag{Name: "tenant", Destination: &s.config.Tenant, Usage: "act for this `TENANT`, a name or id (" + client.EnvTenant + ")"},
 			&cli.BoolFlag{Name: "admin", Destination: &s.config.Admin, Usage: "act as an operator, for --tenant or all (" + client.EnvAdminCert + ")"},
 		},
 		Commands: slices.Concat(
 			together("Log in to clusters, and switch between them", s.login(), s.logout(), s.contexts()),
 			together("Create, change and delete instances, images, volumes, tenants, …", s.create(), s.update(), s.delete()),
-			together("List things, or show all about some", s.list(), s.show()),
+			together("List resources, or show their details", s.list(), s.show()),
 			together("Start, stop and restart instances", s.start(), s.stop(), s.restart()),
 			[]*cli.Command{s.waitFor(), s.apply(), s.logs(), s.exec(), s.console(), s.top()},
 			together("Attach volumes and external IPs to instances, and detach them", s.attach(), s.detach()),
 			together("Add addresses to a pool, and remove them (operator)", s.add(), s.remove()),
-			together("Move everything off nodes, and let them take instances again (operator)", s.evacuate(), s.restore()),
-			together("Make this machine a part of a cluster, and take it out again", initialise(), join(), leave()),
+			together("Drain nodes, and return them to service (operator)", s.evacuate(), s.restore()),
+			together("Create a cluster on this machine, join one, or leave it", initialise(), join(), leave()),
 			[]*cli.Command{s.store(), s.revoke()},
-			together("Show which way commands took, and what the daemons say to each other", s.trace(), s.ssntp()),
+			together("Trace commands, and inspect traffic between the daemons", s.trace(), s.ssntp()),
 			[]*cli.Command{simulate(), run(version)},
 		),
 	}

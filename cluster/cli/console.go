@@ -14,14 +14,14 @@ import (
 func (s *session) console() *cli.Command {
 	var console client.Console
 	return &cli.Command{
-		Name: "console", ArgsUsage: "INSTANCE", Usage: "Use the serial console of an active virtual machine; Ctrl-] leaves it",
+		Name: "console", ArgsUsage: "INSTANCE", Usage: "Attach to the serial console of an active VM; Ctrl-] detaches",
 		UsageText: `  ciao console db
   printf 'poweroff\n' | ciao console db`,
-		Description: `Every key goes to the machine, Ctrl-C too. The console prints from now on; ` + "`ciao logs INSTANCE`" + ` has
-what it printed before. One person at a time can use it. Where standard input or output is not a
-terminal, ciao passes the input on as it is, and ends with Ctrl-C or when the machine does.`,
+		Description: `All keys go to the VM, including Ctrl-C. Only new output is shown; ` + "`ciao logs INSTANCE`" + ` has
+earlier output. Only one user can be attached at a time. If standard input or output is not a
+terminal, ciao forwards the input unchanged, and exits on Ctrl-C or when the VM stops.`,
 		BashComplete: s.complete(instances),
-		Flags:        []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &console.Takeover, Usage: "take the console over from whoever uses it"}},
+		Flags:        []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &console.Takeover, Usage: "take the console over from its current user"}},
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			err := sit(ctx, c, args[0], console, streams)
 			switch {

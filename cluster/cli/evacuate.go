@@ -24,7 +24,7 @@ func (s *session) evacuate() *cli.Command {
 		UsageText: "  ciao evacuate node-1 --wait", BashComplete: s.completeAll(nodes),
 		Flags: append(wait.flags(),
 			&cli.BoolFlag{Name: "discard-data", Destination: &discard, Usage: "also move VMs and containers with local data, and delete that data"},
-			&cli.BoolFlag{Name: "lost", Destination: &lost, Usage: "give up a disconnected node and its data; start its instances elsewhere"}),
+			&cli.BoolFlag{Name: "lost", Destination: &lost, Usage: "mark a disconnected node and its data as lost; restart its instances"}),
 		Action: s.operator(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			var stay error
 			empty := func(c *client.Client, ctx context.Context, name string) (node api.Node, err error) {
@@ -72,12 +72,12 @@ func staying(node api.Node) error {
 	if more := len(node.Staying) - len(named); more > 0 {
 		named = append(named, fmt.Sprintf("%d more stay, which `ciao show node -o json` names", more))
 	}
-	return fmt.Errorf("node %s: %w: %s; add or restore a node that will do, or delete what stays", node.Hostname, cluster.ErrConflict, strings.Join(named, "; "))
+	return fmt.Errorf("node %s: %w: %s; add or restore a suitable node, or delete these instances", node.Hostname, cluster.ErrConflict, strings.Join(named, "; "))
 }
 
 func (s *session) restore() *cli.Command {
 	return s.output.For(&cli.Command{
-		Name: "restore", ArgsUsage: "NODE…", Usage: "Let evacuated nodes take instances again (operator)",
+		Name: "restore", ArgsUsage: "NODE…", Usage: "Return evacuated nodes to service (operator)",
 		UsageText: "  ciao restore node-1", BashComplete: s.completeAll(nodes),
 		Action: s.operator(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			restore := func(c *client.Client, ctx context.Context, name string) (api.Node, error) {
@@ -134,7 +134,7 @@ func (w *waitFlags) untilEmpty(ctx context.Context, c *client.Client, streams te
 			line.draw("waiting for %s to leave %s", plural(node.Instances, "instance"), node.Hostname)
 		}
 		if wait.Sleep(ctx, lookAgain) != nil {
-			return api.Node{}, fmt.Errorf("%w: node %s is not empty yet; `ciao list events` tells more", cluster.ErrTimeout, id)
+			return api.Node{}, fmt.Errorf("%w: node %s is not empty yet; see `ciao list events`", cluster.ErrTimeout, id)
 		}
 	}
 }

@@ -17,9 +17,9 @@ func (s *session) listEvents() *cli.Command {
 	var filter client.EventFilter
 	var follow bool
 	return s.output.For(&cli.Command{
-		Name: "events", Aliases: []string{"event"}, Usage: "List what happened, oldest first", UsageText: "  ciao list events --instance web-1 --follow",
+		Name: "events", Aliases: []string{"event"}, Usage: "List events, oldest first", UsageText: "  ciao list events --instance web-1 --follow",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "follow", Destination: &follow, Usage: "go on with what happens, until Ctrl-C"},
+			&cli.BoolFlag{Name: "follow", Destination: &follow, Usage: "keep printing new events until Ctrl-C"},
 			&cli.StringFlag{Name: "instance", Destination: &filter.Instance, Usage: "only those of this `INSTANCE`, a name or id"},
 			&cli.StringFlag{Name: "node", Destination: &filter.Node, Usage: "only events of this `NODE` (name or id)"},
 		},
@@ -59,7 +59,7 @@ func (s *session) deleteEvents() *cli.Command {
 		Action: s.operator(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 			n, err := c.ClearEvents(ctx)
 			if err == nil {
-				fmt.Fprintf(streams.Err, "%s forgotten\n", plural(n, "event"))
+				fmt.Fprintf(streams.Err, "%s deleted\n", plural(n, "event"))
 			}
 			return err
 		}),

@@ -22,14 +22,14 @@ func (c commandEnded) Error() string {
 func (s *session) exec() *cli.Command {
 	var input, tty bool
 	return &cli.Command{
-		Name: "exec", ArgsUsage: "INSTANCE COMMAND…", Usage: "Execute a command in an active instance; ciao ends with its exit code",
+		Name: "exec", ArgsUsage: "INSTANCE COMMAND…", Usage: "Run a command in an active instance, and exit with its exit code",
 		UsageText: `  ciao exec web-1 ls -l /etc
   ciao exec -it web-1 sh
   tar c . | ciao exec -i web-1 tar x -C /srv`,
 		BashComplete: s.complete(instances),
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "stdin", Aliases: []string{"i"}, Destination: &input, Usage: "give it your standard input"},
-			&cli.BoolFlag{Name: "tty", Aliases: []string{"t"}, Destination: &tty, Usage: "give it a terminal; with -i it gets every key, Ctrl-C too"},
+			&cli.BoolFlag{Name: "stdin", Aliases: []string{"i"}, Destination: &input, Usage: "forward standard input"},
+			&cli.BoolFlag{Name: "tty", Aliases: []string{"t"}, Destination: &tty, Usage: "allocate a terminal; with -i, forward all keys including Ctrl-C"},
 		},
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			e := client.Execution{Command: args[1:], Output: streams.Out, Errors: streams.Err}

@@ -32,7 +32,7 @@ var pools = noun[api.Pool]{
 	listUsage:        "List the pools of external IPs",
 	get:              (*client.Client).Pool,
 	remove:           (*client.Client).DeletePool,
-	removeUsage:      "Delete pools of which no tenant has an address (operator)",
+	removeUsage:      "Delete pools whose addresses are all unused (operator)",
 	removeAsOperator: true,
 }
 
@@ -47,7 +47,7 @@ var externalIPs = noun[api.ExternalIP]{
 	listUsage:   "List the tenant's external IPs",
 	get:         (*client.Client).ExternalIP,
 	remove:      (*client.Client).DeleteExternalIP,
-	removeUsage: "Give external IPs that are attached to nothing back to their pools",
+	removeUsage: "Release detached external IPs to their pools",
 }
 
 // addressOrPool names what can be attached: one of the tenant's external IPs, or a pool.
@@ -64,7 +64,7 @@ func (addressOrPool) names(ctx context.Context, c *client.Client) ([]string, err
 func (s *session) createPool() *cli.Command {
 	var cidrs, addresses []string
 	return s.output.For(&cli.Command{
-		Name: "pool", ArgsUsage: "NAME", Usage: "Create a pool of external IPs, which tenants' instances can have (operator)",
+		Name: "pool", ArgsUsage: "NAME", Usage: "Create a pool of external IPs (operator)",
 		UsageText: "  ciao create pool lab --cidr 198.51.100.16/28 --address 198.51.100.40",
 		Flags: []cli.Flag{
 			terminal.Repeated(&cli.StringFlag{Name: "cidr", Usage: "add the range `CIDR`, without its first and last address; may be repeated"}, &cidrs),
@@ -72,7 +72,7 @@ func (s *session) createPool() *cli.Command {
 		},
 		Action: shown(s, operator, pools.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Pool, error) {
 			if len(cidrs)+len(addresses) == 0 {
-				return api.Pool{}, terminal.Usage("say of which addresses: --cidr 198.51.100.16/28, or --address")
+				return api.Pool{}, terminal.Usage("name the addresses: --cidr 198.51.100.16/28, or --address")
 			}
 			return c.CreatePool(ctx, api.CreatePool{Name: args[0], Addresses: append(cidrs, addresses...)})
 		}),
@@ -84,7 +84,7 @@ func (s *session) add() *cli.Command {
 }
 
 func (s *session) remove() *cli.Command {
-	return s.changePool("remove", "Remove addresses that no tenant has from a pool (operator)", func(addresses []string) api.UpdatePool { return api.UpdatePool{Remove: addresses} })
+	return s.changePool("remove", "Remove unused addresses from a pool (operator)", func(addresses []string) api.UpdatePool { return api.UpdatePool{Remove: addresses} })
 }
 
 // changePool is a command that changes the addresses of a pool.
@@ -101,7 +101,7 @@ func (s *session) changePool(verb, usage string, update func([]string) api.Updat
 
 func (s *session) createExternalIP() *cli.Command {
 	return s.output.For(&cli.Command{
-		Name: "external-ip", Aliases: []string{"external-ips"}, ArgsUsage: "[POOL]", Usage: "Take an address from a pool, to attach it to instances",
+		Name: "external-ip", Aliases: []string{"external-ips"}, ArgsUsage: "[POOL]", Usage: "Reserve an external IP from a pool",
 		UsageText: "  ciao create external-ip lab", BashComplete: s.complete(pools),
 		Action: shown(s, user, externalIPs.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
 			pool := strings.Join(args, "") // one at most
@@ -114,7 +114,7 @@ func (s *session) createExternalIP() *cli.Command {
 func (s *session) attachExternalIP() *cli.Command {
 	var wait waitFlags
 	return s.output.For(&cli.Command{
-		Name: "external-ip", ArgsUsage: "ADDRESS|POOL INSTANCE", Usage: "Attach an external IP, or a new one of a pool, to an instance",
+		Name: "external-ip", ArgsUsage: "ADDRESS|POOL INSTANCE", Usage: "Attach an external IP, or a new one from a pool, to an instance",
 		UsageText: "  ciao attach external-ip lab web-1 --wait", BashComplete: s.complete(addressOrPool{}, instances), Flags: wait.flags(),
 		Action: shown(s, user, externalIPs.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
 			attached, err := attachTo(ctx, c, args[0], args[1])

@@ -36,10 +36,10 @@ var images = noun[api.Image]{
 		"age":  func(i api.Image) string { return age(i.Created) },
 	},
 	list:        (*client.Client).Images,
-	listUsage:   "List the tenant's and the public images",
+	listUsage:   "List the tenant's images and public images",
 	get:         (*client.Client).Image,
 	remove:      (*client.Client).DeleteImage,
-	removeUsage: "Delete images that nothing uses",
+	removeUsage: "Delete unused images",
 }
 
 // uploadedOf is the size of an image, and how much of it is there while it is not whole.
@@ -54,20 +54,20 @@ func (s *session) createImage() *cli.Command {
 	var request api.CreateImage
 	var file, visibility, format string
 	return s.output.For(&cli.Command{
-		Name: "image", ArgsUsage: "NAME", Usage: "Upload an image: a disk of VMs, a file system, or a container image",
+		Name: "image", ArgsUsage: "NAME", Usage: "Upload a VM disk, a file system or a container image",
 		UsageText: `  ciao create image debian --file debian-12.qcow2 --digest sha256:9f0c…
   docker save web:1 > web.tar && ciao create image web --file web.tar`,
 		Description: `VMs take a qcow2 or raw disk. Containers and processes take a tar of a file system, an OCI
 archive, or what docker save writes. The same command resumes an interrupted upload.`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "file", Destination: &file, Usage: "`FILE` with the image"},
-			&cli.StringFlag{Name: "visibility", Destination: &visibility, Usage: "`WHOSE` it is: private (default), or public or internal (operator)"},
+			&cli.StringFlag{Name: "visibility", Destination: &visibility, Usage: "`VISIBILITY`: private (default); operators can use public or internal"},
 			&cli.StringFlag{Name: "format", Destination: &format, Usage: "`FORMAT` of the file: " + strings.Join(imageFormats(), ", ")},
-			&cli.StringFlag{Name: "digest", Destination: &request.Digest, Usage: "refuse a file without this `DIGEST` of sha256sum or sha512sum"},
+			&cli.StringFlag{Name: "digest", Destination: &request.Digest, Usage: "verify the file against this SHA-256 or SHA-512 `DIGEST`"},
 		},
 		Action: func(run *cli.Context) error {
 			if file == "" {
-				return terminal.Usage("say which file with --file")
+				return terminal.Usage("name the image file with --file")
 			}
 			if file == "-" {
 				return terminal.Usage("an image is read twice, so it cannot come from standard input; write it to a file first")
@@ -91,14 +91,14 @@ func imageFormats() []string {
 func (s *session) updateImage() *cli.Command {
 	var update api.UpdateImage
 	return s.output.For(&cli.Command{
-		Name: "image", ArgsUsage: "IMAGE", Usage: "Rename an image, also to the name of one that it replaces",
+		Name: "image", ArgsUsage: "IMAGE", Usage: "Rename an image, or let it take over another image's name",
 		UsageText: `  ciao update image web-2 --name web --former web-1
   ciao --admin update image debian-12-2 --name debian-12 --former debian-12-1`,
 		Description:  "Instances keep the image that they were created with.",
 		BashComplete: s.complete(images),
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "name", Destination: &update.Name, Usage: "its new `NAME`"},
-			&cli.StringFlag{Name: "former", Destination: &update.Former, Usage: "in the same step, give this `NAME` to the image that has the new name now"},
+			&cli.StringFlag{Name: "former", Destination: &update.Former, Usage: "atomically rename the image that holds the new name to this `NAME`"},
 		},
 		Action: shown(s, user, images.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Image, error) {
 			if update.Name == "" {
@@ -157,7 +157,7 @@ func measure(ctx context.Context, request *api.CreateImage, file *os.File, shown
 		return fmt.Errorf("read %s: %w", file.Name(), err)
 	}
 	if got := hex.EncodeToString(sums[algorithm].Sum(nil)); cmp.Or(wanted, got) != got {
-		return fmt.Errorf("%s: %w: its digest is %s:%s and not %[3]s:%[5]s: it was damaged, or it is another file", file.Name(), cluster.ErrInvalid, algorithm, got, wanted)
+		return fmt.Errorf("%s: %w: its digest is %s:%s and not %[3]s:%[5]s: the file is damaged, or is the wrong one", file.Name(), cluster.ErrInvalid, algorithm, got, wanted)
 	}
 	request.Digest = "sha256:" + hex.EncodeToString(sums["sha256"].Sum(nil))
 	return nil

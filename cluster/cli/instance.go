@@ -45,15 +45,15 @@ func (s *session) createInstance() *cli.Command {
 	var labels, keys, given []string
 	var wait waitFlags
 	return s.output.For(&cli.Command{
-		Name: "instance", Aliases: []string{"instances"}, ArgsUsage: "WORKLOAD", Usage: "Create instances of a workload, all or none",
+		Name: "instance", Aliases: []string{"instances"}, ArgsUsage: "WORKLOAD", Usage: "Create instances of a workload, atomically",
 		UsageText: `  ciao create instance busybox --instances 3 --wait
   ciao create instance debian-12 --name db --ssh-key ~/.ssh/id_ed25519.pub --volume data`,
 		BashComplete: s.complete(workloads),
 		Flags: append([]cli.Flag{
 			&cli.IntFlag{Name: "instances", Value: 1, Destination: &request.Count, Usage: "create this `NUMBER` of instances"},
 			&cli.StringFlag{Name: "name", Destination: &request.Name, Usage: "`NAME` of the instance; several are called NAME-1, NAME-2, …"},
-			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "give them the label `KEY=VALUE`; may be repeated"}, &labels),
-			terminal.Repeated(&cli.StringFlag{Name: "ssh-key", Usage: "let this key into VMs: `NAME|./FILE`; may be repeated"}, &keys),
+			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "add the label `KEY=VALUE`; may be repeated"}, &labels),
+			terminal.Repeated(&cli.StringFlag{Name: "ssh-key", Usage: "authorize this key in VMs: `NAME|./FILE`; may be repeated"}, &keys),
 			terminal.Repeated(&cli.StringFlag{Name: "volume", Usage: "attach the volume `VOLUME[:TARGET[:ro]]`; may be repeated"}, &given),
 		}, wait.flags()...),
 		Action: listed(s, user, instances.listColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created []api.Instance, err error) {
@@ -139,7 +139,7 @@ func (s *session) deleteInstance() *cli.Command {
 	var all bool
 	var wait waitFlags
 	return &cli.Command{
-		Name: "instance", Aliases: []string{"instances"}, ArgsUsage: "[INSTANCE…]", Usage: "Delete instances, and what was created for them alone",
+		Name: "instance", Aliases: []string{"instances"}, ArgsUsage: "[INSTANCE…]", Usage: "Delete instances and their ephemeral volumes",
 		UsageText: "  ciao delete instance web-1 web-2 --wait\n  ciao delete instance --all", BashComplete: s.completeAll(instances),
 		Flags: append(wait.flags(), &cli.BoolFlag{Name: "all", Destination: &all, Usage: "delete all instances of the tenant"}),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {

@@ -16,10 +16,10 @@ import (
 func (s *session) logs() *cli.Command {
 	logs := client.Logs{}
 	return &cli.Command{
-		Name: "logs", ArgsUsage: "INSTANCE…", Usage: "Print what instances printed; of several, with a name on each line",
+		Name: "logs", ArgsUsage: "INSTANCE…", Usage: "Print the logs of instances; with several, each line has a name",
 		UsageText: "  ciao logs web-1 --tail 20\n  ciao logs -f web-1 web-2", BashComplete: s.completeAll(instances),
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Destination: &logs.Follow, Usage: "go on with what they print, until they end or Ctrl-C"},
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Destination: &logs.Follow, Usage: "keep printing new output until they exit, or until Ctrl-C"},
 			&cli.IntFlag{Name: "tail", Aliases: []string{"n"}, Value: -1, Destination: &logs.Tail, Usage: "only the last `LINES`, or all"},
 		},
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {

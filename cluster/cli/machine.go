@@ -30,13 +30,13 @@ func initialise() *cli.Command {
 	var machine install.Machine
 	var first install.First
 	return &cli.Command{
-		Name: "init", Usage: "Make this machine the first one of a cluster, or repair it", UsageText: "  sudo ciao init",
+		Name: "init", Usage: "Create a cluster on this machine, or repair it", UsageText: "  sudo ciao init",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "address", Destination: &first.Address, Usage: "`NAME` or address by which other machines reach this one"},
 			terminal.Repeated(&cli.StringFlag{Name: "api-name", Usage: "another `NAME` or address at which users reach the API; may be repeated"}, &first.APINames),
 			&cli.StringFlag{Name: "name", Destination: &first.Name, Usage: "`NAME` of the cluster (" + install.DefaultName + ")"},
 			&cli.StringFlag{Name: "external", Destination: &first.External, Usage: "egress `MODE`: own or shared addresses (own if DHCP grants one)"},
-			&cli.IntFlag{Name: "mtu", Destination: &first.MTU, DefaultText: "the link's", Usage: "`BYTES` of the largest packet between the machines"},
+			&cli.IntFlag{Name: "mtu", Destination: &first.MTU, DefaultText: "the link's", Usage: "MTU between the machines, in `BYTES`"},
 			rootFlag(&machine),
 		},
 		Action: func(run *cli.Context) error {
@@ -45,7 +45,7 @@ func initialise() *cli.Command {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(run.App.Writer, "ciao runs on %s. On each further machine, install ciao and type\n  sudo ciao join %[1]s %s\nThe token is good until %s; `ciao create token` makes another.\n",
+			fmt.Fprintf(run.App.Writer, "ciao runs on %s. To add a machine, install ciao on it and run\n  sudo ciao join %[1]s %s\nThe token is valid until %s; `ciao create token` creates another.\n",
 				address, token.Token, token.Expires.Local().Format("Monday 15:04"))
 			tellOfBoot(run)
 			return nil
@@ -56,7 +56,7 @@ func initialise() *cli.Command {
 // tellOfBoot says how the daemons start at a boot, where that is left to the operator.
 func tellOfBoot(run *cli.Context) {
 	if program, err := os.Executable(); err == nil && !install.StartsItself() {
-		fmt.Fprintf(run.App.ErrWriter, "There is no systemd here. This line in /etc/inittab starts the daemons at each boot:\n  ciao:2345:respawn:%s run machine\n", program)
+		fmt.Fprintf(run.App.ErrWriter, "systemd is not running. To start the daemons at boot, add this line to /etc/inittab:\n  ciao:2345:respawn:%s run machine\n", program)
 	}
 }
 
@@ -65,11 +65,11 @@ func join() *cli.Command {
 	var machine install.Machine
 	var newcomer install.Newcomer
 	return &cli.Command{
-		Name: "join", ArgsUsage: "HOST TOKEN", Usage: "Make this machine a node of a cluster; TOKEN - reads it from standard input",
+		Name: "join", ArgsUsage: "HOST TOKEN", Usage: "Join a cluster as a node; pass - as TOKEN to read it from standard input",
 		UsageText: "  sudo ciao join 192.168.1.10 ciao1.9f3c….K7QX…",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "name", Destination: &newcomer.Name, Usage: "`NAME` of the node (the machine's host name)"},
-			&cli.BoolFlag{Name: "replace", Destination: &newcomer.Replace, Usage: "take the name of a node that is gone, with what it had"},
+			&cli.BoolFlag{Name: "replace", Destination: &newcomer.Replace, Usage: "replace a lost node that has the same name"},
 			&cli.BoolFlag{Name: "compute-only", Destination: &newcomer.ComputeOnly, Usage: "run instances here, but no CNCIs"},
 			rootFlag(&machine),
 		},
@@ -95,7 +95,7 @@ func join() *cli.Command {
 				return err
 			}
 			if again {
-				fmt.Fprintln(run.App.ErrWriter, "This machine had joined already; it has the cluster's present settings now.")
+				fmt.Fprintln(run.App.ErrWriter, "This machine had already joined; its settings are now up to date.")
 			}
 			if skew.Abs() > install.ClockTolerance {
 				fmt.Fprintf(run.App.ErrWriter, "warning: this machine's clock is %s off the cluster's; `timedatectl set-ntp true` corrects it\n", skew.Abs().Round(time.Second))
@@ -123,7 +123,7 @@ func leave() *cli.Command {
 	var force bool
 	return &cli.Command{
 		Name: "leave", Usage: "Move everything off this machine, and remove ciao's daemons and files from it", UsageText: "  sudo ciao leave",
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "delete the volumes, disks and images on it, and leave a cluster that does not answer"}, rootFlag(&machine)},
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "delete local volumes, disks and images; leave even an unreachable cluster"}, rootFlag(&machine)},
 		Action: func(run *cli.Context) error {
 			backup, err := machine.Leave(run.Context, force, func(file string, write func(io.Writer) error) error {
 				_, err := backupfile.Save(file, write)
@@ -132,9 +132,9 @@ func leave() *cli.Command {
 			switch {
 			case err != nil:
 			case backup != "":
-				fmt.Fprintf(run.App.ErrWriter, "This machine belongs to no cluster now. The cluster's tenants and workloads are saved in %s.\n", backup)
+				fmt.Fprintf(run.App.ErrWriter, "This machine has left the cluster. The cluster's tenants and workloads are saved in %s.\n", backup)
 			default:
-				fmt.Fprintln(run.App.ErrWriter, "This machine belongs to no cluster now, and nothing of one is left on it.")
+				fmt.Fprintln(run.App.ErrWriter, "This machine has left the cluster, and the cluster's files are removed.")
 			}
 			return err
 		},
@@ -157,7 +157,7 @@ func controllerCommand(verb, usage string) *cli.Command {
 func runMachine() *cli.Command {
 	var machine install.Machine
 	return &cli.Command{
-		Name: "machine", Usage: "Run all daemons of this machine, where there is no systemd", UsageText: "  ciao run machine", Flags: []cli.Flag{rootFlag(&machine)},
+		Name: "machine", Usage: "Supervise this machine's daemons without systemd", UsageText: "  ciao run machine", Flags: []cli.Flag{rootFlag(&machine)},
 		Action: func(run *cli.Context) error {
 			return machine.Supervise(run.Context, slog.New(slog.NewTextHandler(terminal.StreamsOf(run).Err, nil)))
 		},

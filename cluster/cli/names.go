@@ -45,7 +45,7 @@ func (d *directory) table(ctx context.Context, titles []string, rows [][]string)
 	d.rewrite(ctx, nil, cells...)
 }
 
-// error rewrites the message of an error. Ids that the user typed stay, so that they are recognized.
+// error rewrites the message of an error. Ids that the user typed stay as they are.
 func (d *directory) error(ctx context.Context, err error, typed []string) error {
 	if err == nil {
 		return nil

@@ -37,7 +37,7 @@ var nodes = noun[api.Node]{
 	list:        func(c *client.Client, ctx context.Context) ([]api.Node, error) { return c.Nodes(ctx, "") },
 	get:         (*client.Client).Node,
 	remove:      (*client.Client).DeleteNode,
-	removeUsage: "Forget nodes that are not connected and have no instances (operator)",
+	removeUsage: "Delete disconnected nodes that have no instances (operator)",
 }
 
 // allocated also says how much there really is where another amount may be promised.
@@ -57,7 +57,7 @@ func (s *session) listNodes() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "compute-nodes", Destination: &compute, Usage: "only those that run instances"},
 			&cli.BoolFlag{Name: "network-nodes", Destination: &network, Usage: "only those that run CNCIs"},
-			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "only those that their operator gave the label `KEY=VALUE`; may be repeated"}, &labels),
+			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "only nodes with the label `KEY=VALUE`; may be repeated"}, &labels),
 		},
 		Action: listed(s, operator, nodes.listColumns(), func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) ([]api.Node, error) {
 			noteSelectors(streams.Err, labels)

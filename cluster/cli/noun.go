@@ -143,7 +143,7 @@ func (n noun[T]) listCommand(s *session) *cli.Command {
 
 func (n noun[T]) showCommand(s *session) *cli.Command {
 	columns := n.showColumns()
-	usage := "Show all about " + strings.ReplaceAll(n.plural, "-", " ")
+	usage := "Show details of " + strings.ReplaceAll(n.plural, "-", " ")
 	return s.output.For(n.withNames(s, "show", usage, s.as(n.operator, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 		items, problem := found(ctx, c, n, args, n.get)
 		if len(items) == 0 {

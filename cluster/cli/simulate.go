@@ -23,7 +23,7 @@ func simulate() *cli.Command {
 	var delay string
 	verbose := false
 	return output.For(&cli.Command{
-		Name: "simulate", Usage: "Measure the real daemons with simulated instances, all in this process",
+		Name: "simulate", Usage: "Benchmark the real daemons with simulated instances, in one process",
 		UsageText: `  ciao simulate --nodes 1000 --instances 10000 --tenants 40
   ciao simulate --nodes 20 --instances 200 --start-delay 1ms-1s --failures 0.1 -o json
   ciao simulate --nodes 1000 --instances 10000 --tenants 40 --disconnect 3s`,
@@ -31,13 +31,13 @@ func simulate() *cli.Command {
 			&cli.IntFlag{Name: "nodes", Value: 2, Destination: &config.Nodes, Usage: "`NUMBER` of nodes that run instances"},
 			&cli.IntFlag{Name: "instances", Value: 4, Destination: &config.Instances, Usage: "`NUMBER` of instances that the tenants create"},
 			&cli.IntFlag{Name: "tenants", Value: 1, Destination: &config.Tenants, Usage: "`NUMBER` of tenants that share them evenly"},
-			&cli.StringFlag{Name: "start-delay", Value: "0s", Destination: &delay, Usage: "an instance takes this `TIME` to start: 1ms, or from 1ms to 1s as 1ms-1s"},
+			&cli.StringFlag{Name: "start-delay", Value: "0s", Destination: &delay, Usage: "start-up `TIME` of an instance: 1ms, or a range such as 1ms-1s"},
 			&cli.Float64Flag{Name: "failures", Destination: &config.Failures, Usage: "`SHARE` of starts that fail, from 0 to less than 1; other nodes try again"},
-			&cli.Uint64Flag{Name: "seed", Value: 1, Destination: &config.Seed, Usage: "`NUMBER` that decides delays and failures"},
-			&cli.DurationFlag{Name: "disconnect", Destination: &config.Disconnect, Usage: "cut all nodes off this `TIME` after the first request"},
+			&cli.Uint64Flag{Name: "seed", Value: 1, Destination: &config.Seed, Usage: "random seed (a `NUMBER`) for delays and failures"},
+			&cli.DurationFlag{Name: "disconnect", Destination: &config.Disconnect, Usage: "disconnect all nodes this `TIME` after the first request"},
 			&cli.Float64Flag{Name: "time-scale", Value: 1, Destination: &config.TimeScale, Usage: "multiply all deadlines by this `NUMBER`, for a busy machine"},
 			&cli.BoolFlag{Name: "memory", Destination: &config.Memory, Usage: "keep the store in memory, not in an embedded etcd"},
-			&cli.BoolFlag{Name: "verbose", Destination: &verbose, Usage: "log what the daemons say"},
+			&cli.BoolFlag{Name: "verbose", Destination: &verbose, Usage: "print the daemons' logs"},
 		},
 		Action: func(run *cli.Context) error {
 			if err := config.StartDelay.UnmarshalText([]byte(delay)); err != nil {
@@ -63,7 +63,7 @@ func simulated(report simulation.Report) error {
 	if report.Failed == 0 {
 		return nil
 	}
-	return fmt.Errorf("%d of %d instances have failed for good; `--verbose` shows why", report.Failed, report.Failed+report.Active)
+	return fmt.Errorf("%d of %d instances failed permanently; `--verbose` shows why", report.Failed, report.Failed+report.Active)
 }
 
 var simulationColumns = terminal.Columns("active, failed, refused, nodes connected, api answered, total, placed, started, activated, whole, processor, commits, "+

@@ -36,7 +36,7 @@ func (s *session) createSSHKey() *cli.Command {
 	var name string
 	var stdin bool
 	return s.output.For(&cli.Command{
-		Name: "ssh-key", Aliases: []string{"ssh-keys"}, ArgsUsage: "NAME", Usage: "Keep a public key, for virtual machines that are created with it",
+		Name: "ssh-key", Aliases: []string{"ssh-keys"}, ArgsUsage: "NAME", Usage: "Store a public SSH key for use with new VMs",
 		UsageText: `  ciao create ssh-key laptop --file ~/.ssh/id_ed25519.pub
   ssh-add -L | head -n 1 | ciao create ssh-key laptop --stdin
   ciao create instance tiny --ssh-key laptop`,
@@ -63,7 +63,7 @@ const maxKeyFile = 64 << 10
 // readKey reads a public key, and looks at it here: a private one must not leave this machine.
 func readKey(name string, stdin bool, in io.Reader) (string, error) {
 	if (name == "") == !stdin {
-		return "", terminal.Usage("say where the public key is: --file ~/.ssh/id_ed25519.pub, or --stdin")
+		return "", terminal.Usage("name the public key: --file ~/.ssh/id_ed25519.pub, or --stdin")
 	}
 	if !stdin {
 		file, err := os.Open(name)

@@ -17,7 +17,7 @@ import (
 func (s *session) ssntp() *cli.Command {
 	var file string
 	return &cli.Command{
-		Name: "ssntp", Usage: "Look at the protocol of the daemons", UsageText: "  ciao ssntp tap", Flags: []cli.Flag{configFlag(&file)},
+		Name: "ssntp", Usage: "Inspect the protocol between the daemons", UsageText: "  ciao ssntp tap", Flags: []cli.Flag{configFlag(&file)},
 		Subcommands: []*cli.Command{s.output.For(&cli.Command{
 			Name: "tap", Usage: "Show the frames that pass through the scheduler on this machine, until Ctrl-C", UsageText: "  ciao ssntp tap -o json",
 			Action: func(run *cli.Context) error {

@@ -104,7 +104,7 @@ func TestRestoreForAStoppedController(t *testing.T) {
 
 	other, _ := clusterFile(t, "other")
 	for _, more := range [][]string{nil, {"--force"}} {
-		refuses(t, 4, append([]string{"store", "restore", name, "--config", other}, more...), "cluster test", "of other", "--other-cluster")
+		refuses(t, 4, append([]string{"store", "restore", name, "--config", other}, more...), "cluster test", "for other", "--other-cluster")
 	}
 	works(t, "store", "restore", name, "--config", other, "--other-cluster")
 

@@ -28,9 +28,9 @@ func (s *session) createTenant() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name: "tenant", ArgsUsage: "NAME", Usage: "Create a tenant (operator)", UsageText: "  ciao create tenant acme",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "id", Destination: &request.ID, Usage: "`UUID` that is its id (default a new one)"},
+			&cli.StringFlag{Name: "id", Destination: &request.ID, Usage: "the tenant's `UUID` (default a new one)"},
 			&cli.IntFlag{Name: "cidr-prefix-size", Destination: &request.SubnetBits, Usage: "prefix `LENGTH` of its subnets, 16 to 29 (default 24)"},
-			&cli.BoolFlag{Name: "create-privileged-containers", Destination: &request.PrivilegedContainers, Usage: "allow it privileged containers, which can control their node"},
+			&cli.BoolFlag{Name: "create-privileged-containers", Destination: &request.PrivilegedContainers, Usage: "allow privileged containers, which can control their node"},
 		},
 		Action: shown(s, operator, tenants.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Tenant, error) {
 			request.Name = args[0]
@@ -48,7 +48,7 @@ func (s *session) updateTenant() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "name", Destination: &name, Usage: "its new `NAME`"},
 			&cli.IntFlag{Name: "cidr-prefix-size", Destination: &bits, Usage: "prefix `LENGTH` of its new subnets, 16 to 29"},
-			&cli.BoolFlag{Name: "create-privileged-containers", Destination: &privileged, Usage: "allow it privileged containers, or not with =false"},
+			&cli.BoolFlag{Name: "create-privileged-containers", Destination: &privileged, Usage: "allow privileged containers; =false forbids them"},
 		},
 		Action: func(run *cli.Context) error {
 			var update api.UpdateTenant

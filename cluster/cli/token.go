@@ -22,10 +22,10 @@ var tokens = noun[api.Token]{
 	columns:     "id, valid for, created, expires",
 	values:      map[string]func(api.Token) string{"valid for": func(t api.Token) string { return left(t.Expires) }},
 	list:        (*client.Client).Tokens,
-	listUsage:   "List the tokens with which machines can join the cluster (operator)",
+	listUsage:   "List join tokens (operator)",
 	get:         (*client.Client).Token,
 	remove:      (*client.Client).DeleteToken,
-	removeUsage: "Delete tokens, by id or text; machines that have joined with them stay (operator)",
+	removeUsage: "Delete tokens, by id or text; joined machines are not affected (operator)",
 }
 
 var newTokenColumns = terminal.Columns("join with, expires, id", map[string]func(api.Token) string{
@@ -35,7 +35,7 @@ var newTokenColumns = terminal.Columns("join with, expires, id", map[string]func
 func (s *session) createToken() *cli.Command {
 	var validFor time.Duration
 	return s.output.For(&cli.Command{
-		Name: "token", Aliases: []string{"tokens"}, Usage: "Create a token, with which any number of machines can join the cluster (operator)",
+		Name: "token", Aliases: []string{"tokens"}, Usage: "Create a token that lets machines join the cluster (operator)",
 		UsageText:   "  ciao create token --valid-for 1h",
 		Description: "The token is shown only once. Keep it secret: it lets anyone add machines to the cluster.",
 		Flags:       []cli.Flag{&cli.DurationFlag{Name: "valid-for", Value: 24 * time.Hour, Destination: &validFor, Usage: "let machines join for this `TIME`"}},

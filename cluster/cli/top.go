@@ -26,7 +26,7 @@ func ofAll[T any](columns []column[T]) []column[T] {
 
 func (s *session) top() *cli.Command {
 	return s.output.For(&cli.Command{
-		Name: "top", Usage: "List what active instances use, the busiest first", UsageText: "  ciao top",
+		Name: "top", Usage: "Show the resource usage of active instances, busiest first", UsageText: "  ciao top",
 		Action: s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 			items, err := c.Usage(ctx)
 			if err != nil {

@@ -14,13 +14,13 @@ import (
 
 func (s *session) trace() *cli.Command {
 	return &cli.Command{
-		Name: "trace", Usage: "Show which way commands took through the cluster", UsageText: "  ciao trace instance web-1",
+		Name: "trace", Usage: "Trace commands through the cluster", UsageText: "  ciao trace instance web-1",
 		Subcommands: []*cli.Command{s.output.For(&cli.Command{
-			Name: "instance", ArgsUsage: "INSTANCE", Usage: "Show which way the latest commands to an instance took, and where the time went",
+			Name: "instance", ArgsUsage: "INSTANCE", Usage: "Show the path and timing of the latest commands to an instance",
 			UsageText: "  ciao trace instance web-1",
-			Description: `After each daemon stands how long it kept the command, and between two daemons how long the command
-travelled, by the clocks of both machines. The controller remembers the latest 4096 commands until
-it ends. Operators may ask for an instance that is gone, by its id.`,
+			Description: `The time after a daemon is how long it held the command. The time between two daemons is the
+transit time, by the clocks of both machines. The controller keeps the latest 4096 commands until
+it restarts. Operators can trace a deleted instance by its id.`,
 			BashComplete: s.complete(instances),
 			Action: listed(s, user, traceColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) ([]api.Trace, error) {
 				items, err := c.Traces(ctx, args[0])

@@ -27,8 +27,8 @@ var quotaColumns = terminal.Columns("name, used, limit", map[string]func(api.Quo
 func (s *session) listQuotas() *cli.Command {
 	var all bool
 	return s.output.For(&cli.Command{
-		Name: "quotas", Aliases: []string{"quota"}, ArgsUsage: "[TENANT]", Usage: "List what a tenant may have, and has", UsageText: "  ciao list quotas",
-		Flags:        []cli.Flag{&cli.BoolFlag{Name: "all", Destination: &all, Usage: "also the bounds on what it stores"}},
+		Name: "quotas", Aliases: []string{"quota"}, ArgsUsage: "[TENANT]", Usage: "List a tenant's quotas and usage", UsageText: "  ciao list quotas",
+		Flags:        []cli.Flag{&cli.BoolFlag{Name: "all", Destination: &all, Usage: "include the limits on stored resources"}},
 		BashComplete: s.complete(tenants),
 		Action: listed(s, user, quotaColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) ([]api.QuotaItem, error) {
 			tenant, err := actingTenant(ctx, c, args)
@@ -51,7 +51,7 @@ var quotaNames = []string{
 
 func (s *session) updateQuota() *cli.Command {
 	return s.output.For(&cli.Command{
-		Name: "quota", ArgsUsage: "TENANT NAME VALUE|unlimited", Usage: "Change what a tenant may have (operator)",
+		Name: "quota", ArgsUsage: "TENANT NAME VALUE|unlimited", Usage: "Change a tenant's quota (operator)",
 		UsageText:    "  ciao update quota acme instances 50",
 		Description:  "NAME is one of " + strings.Join(quotaNames[:7], ", ") + ",\n" + strings.Join(quotaNames[7:], ", ") + ",\nor another that `ciao list quotas --all` shows.",
 		BashComplete: s.completeQuota,
@@ -81,5 +81,5 @@ func overtaken(err, class error) error {
 	if !errors.Is(err, class) {
 		return err
 	}
-	return fmt.Errorf("%w: somebody else has changed it since this command looked; look again, and repeat the command if it is still right", cluster.ErrConflict)
+	return fmt.Errorf("%w: someone else has changed it in the meantime; look again, and repeat the command if it still applies", cluster.ErrConflict)
 }

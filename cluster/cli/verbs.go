@@ -37,7 +37,7 @@ func (s *session) list() *cli.Command {
 
 func (s *session) show() *cli.Command {
 	return &cli.Command{
-		Name: "show", Usage: "Show all about instances, workloads, nodes, …", UsageText: "  ciao show instance web-1\n  ciao show volume data -o json",
+		Name: "show", Usage: "Show details of instances, workloads, nodes, …", UsageText: "  ciao show instance web-1\n  ciao show volume data -o json",
 		Subcommands: s.subcommands("show"),
 	}
 }

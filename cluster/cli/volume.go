@@ -31,7 +31,7 @@ var volumes = noun[api.Volume]{
 	listUsage:   "List the tenant's volumes",
 	get:         (*client.Client).Volume,
 	remove:      (*client.Client).DeleteVolume,
-	removeUsage: "Delete volumes that are attached to no instance",
+	removeUsage: "Delete detached volumes",
 }
 
 func (s *session) createVolume() *cli.Command {
@@ -45,7 +45,7 @@ func (s *session) createVolume() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "size", Destination: &wanted, Usage: "`SIZE`, such as 512MiB or 10GiB (default that of the original)"},
 			&cli.StringFlag{Name: "image", Destination: &request.Image, Usage: "copy this uploaded `IMAGE`"},
-			&cli.StringFlag{Name: "volume", Destination: &request.Volume, Usage: "copy this `VOLUME`, which must be attached to no instance"},
+			&cli.StringFlag{Name: "volume", Destination: &request.Volume, Usage: "copy this `VOLUME`, which must be detached"},
 			&cli.StringFlag{Name: "storage", Destination: (*string)(&request.Storage), Usage: "keep it in this `STORAGE`: local or ceph (default the cluster's)"},
 		},
 		Action: shown(s, user, volumes.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (created api.Volume, err error) {
@@ -77,12 +77,12 @@ func (s *session) attachVolume() *cli.Command {
 		Name: "volume", ArgsUsage: "VOLUME INSTANCE", Usage: "Attach a volume to an instance",
 		UsageText: `  ciao attach volume data db --target /var/lib/db
   ciao attach volume disk vm --wait`,
-		Description: `A VM that runs finds it as another disk; one that does not run has it from its next start on.
-Containers and processes must not run.`,
+		Description: `A running VM gets it as a new disk at once; a stopped VM gets it at its next start.
+Containers and processes must be stopped.`,
 		BashComplete: s.complete(volumes, instances),
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "target", Destination: &request.Target, Usage: "containers and processes find it at this absolute `PLACE`"},
-			&cli.BoolFlag{Name: "read-only", Destination: &request.ReadOnly, Usage: "the instance cannot write to it"},
+			&cli.StringFlag{Name: "target", Destination: &request.Target, Usage: "absolute `MOUNTPOINT` in a container or process"},
+			&cli.BoolFlag{Name: "read-only", Destination: &request.ReadOnly, Usage: "attach it read-only"},
 		}, wait.flags()...),
 		Action: shown(s, user, volumes.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Volume, error) {
 			request.Instance = args[1]
@@ -99,8 +99,8 @@ func (s *session) detachVolume() *cli.Command {
 	var wait waitFlags
 	return s.output.For(&cli.Command{
 		Name: "volume", ArgsUsage: "VOLUME…", Usage: "Detach volumes from their instances", UsageText: "  ciao detach volume data --wait",
-		Description: `A VM that runs is asked to let go of the disk: unmount it there first. Containers and processes must
-not run.`,
+		Description: `A running VM is asked to release the disk, so unmount it there first. Containers and processes must
+be stopped.`,
 		BashComplete: s.completeAll(volumes), Flags: wait.flags(),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			detach := func(c *client.Client, ctx context.Context, name string) (api.Volume, error) {
@@ -120,7 +120,7 @@ func parseVolumes(texts []string) (all []api.InstanceVolume, err error) {
 		name, target, _ := strings.Cut(text, ":")
 		target, mode, given := strings.Cut(target, ":")
 		if name == "" || given && mode != "ro" {
-			return nil, terminal.Usage("--volume is %q; it must be VOLUME:TARGET, with :ro behind for one that cannot be written to", text)
+			return nil, terminal.Usage("--volume is %q; it must be VOLUME:TARGET, or VOLUME:TARGET:ro for read-only", text)
 		}
 		all = append(all, api.InstanceVolume{Volume: name, Target: target, ReadOnly: given})
 	}

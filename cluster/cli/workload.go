@@ -38,7 +38,7 @@ var workloads = noun[api.Workload]{
 		"ports":       func(w api.Workload) string { return publishes(w.Ports) },
 	},
 	list:        (*client.Client).Workloads,
-	listUsage:   "List the tenant's and the public workloads",
+	listUsage:   "List the tenant's workloads and public workloads",
 	get:         (*client.Client).Workload,
 	remove:      (*client.Client).DeleteWorkload,
 	removeUsage: "Delete workloads that no instance uses",
@@ -46,7 +46,7 @@ var workloads = noun[api.Workload]{
 
 func (s *session) createWorkload() *cli.Command {
 	return s.output.For(&cli.Command{
-		Name: "workload", ArgsUsage: "[FILE…]", Usage: "Create the workloads of YAML files, or of standard input: -",
+		Name: "workload", ArgsUsage: "[FILE…]", Usage: "Create workloads from YAML files; - reads standard input",
 		UsageText: `  ciao create workload - <<END
   name: web
   kind: container
@@ -105,7 +105,7 @@ func createWorkloads(ctx context.Context, c *client.Client, files []config.Workl
 			err = fmt.Errorf("workload %s: %w", file.Name, err)
 			for _, made := range created {
 				if undone := c.DeleteWorkload(ctx, made.ID); undone != nil {
-					err = fmt.Errorf("%w; workload %s was created and stays: %w", err, made.Name, undone)
+					err = fmt.Errorf("%w; workload %s was created and is kept: %w", err, made.Name, undone)
 				}
 			}
 		}

@@ -48,7 +48,7 @@ func (e Environment) existing(ctx context.Context) (store.Backend, error) {
 	if there, err := etcdembed.Exists(settings); err != nil {
 		return nil, err
 	} else if !there {
-		return nil, fmt.Errorf("there is no store in %s: is controller.directory of the cluster file right?: %w", settings.Dir, cluster.ErrNotFound)
+		return nil, fmt.Errorf("there is no store in %s: check controller.directory in the cluster file: %w", settings.Dir, cluster.ErrNotFound)
 	}
 	return etcdembed.OpenBackend(ctx, settings)
 }
@@ -107,7 +107,7 @@ func (e Environment) RestoreStore(ctx context.Context, name string, may backupfi
 		return found, "", err
 	}
 	if found.Cluster != e.Config.Name && !may.OtherCluster {
-		return found, "", fmt.Errorf("%s is a backup of cluster %s and the cluster file is of %s: choose another, or say that it is meant (--other-cluster): %w",
+		return found, "", fmt.Errorf("%s is a backup of cluster %s but the cluster file is for %s: choose another backup, or pass --other-cluster: %w",
 			name, found.Cluster, e.Config.Name, cluster.ErrConflict)
 	}
 	if err := e.restoreAuthority(found.Authority, may.Replace); err != nil {

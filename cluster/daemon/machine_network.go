@@ -63,8 +63,8 @@ func portsToOpen(c config.Cluster) []string {
 	return ports
 }
 
-// servedOn reports whether a listener at ip is meant for a link. Linux would also accept packets for
-// another link's address there, so such a port must stay closed.
+// servedOn reports whether a listener at ip is meant for a link. Linux would also accept packets
+// for another link's address there, so such a port must stay closed.
 func servedOn(name string, ip net.IP) bool {
 	if ip == nil || ip.IsUnspecified() {
 		return true

@@ -135,9 +135,9 @@ func unanswered(ctx context.Context, address string, err error) error {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return context.Cause(ctx)
 	case errors.Is(err, context.DeadlineExceeded) || os.IsTimeout(err):
-		return fmt.Errorf("%w: %s did not answer in time: is the address right, and does every firewall let TCP through to that port?", cluster.ErrTimeout, address)
+		return fmt.Errorf("%w: %s did not answer in time: check the address, and that firewalls allow TCP to that port", cluster.ErrTimeout, address)
 	}
-	return fmt.Errorf("%w: cannot reach the cluster at %s (%w): is the address right, and does its controller run?", cluster.ErrUnavailable, address, err)
+	return fmt.Errorf("%w: cannot reach the cluster at %s (%w): check the address, and that the controller is running", cluster.ErrUnavailable, address, err)
 }
 
 // refusal is the error of an answer that is one.

@@ -27,7 +27,7 @@ const neededSpace = 512 << 20
 // are those that daemons are about to listen on.
 func (m Machine) check(ctx context.Context, ports ...int) error {
 	if os.Geteuid() != 0 {
-		return fmt.Errorf("%w: this changes daemons and networks of the machine: run it as root (`sudo ciao …`)", cluster.ErrPermission)
+		return fmt.Errorf("%w: this command changes the machine's daemons and network: run it as root (`sudo ciao …`)", cluster.ErrPermission)
 	}
 	var problems []error
 	for _, need := range packages.For(packages.Node) {
@@ -65,7 +65,7 @@ func EngineAnswers(ctx context.Context, docker *engine.Client) error {
 		return fmt.Errorf("%w: the Docker Engine does not answer at %s: start it with `singlevm install` or `systemctl start docker` (%w)", cluster.ErrUnavailable, docker.DaemonHost(), err)
 	}
 	if packages.Older(answer.APIVersion, oldestAPI) {
-		return fmt.Errorf("%w: the Docker Engine speaks version %s of its interface, and ciao needs %s, which Docker 20.10 and newer have: upgrade it", cluster.ErrConflict, answer.APIVersion, oldestAPI)
+		return fmt.Errorf("%w: the Docker Engine has API version %s, but ciao needs %s (Docker 20.10 or newer): upgrade it", cluster.ErrConflict, answer.APIVersion, oldestAPI)
 	}
 	return nil
 }
@@ -101,7 +101,7 @@ func portFree(port int) error {
 		err = listener.Close()
 	}
 	if err != nil {
-		return fmt.Errorf("%w: port %d is in use (%w): `ss -ltnp` shows by what; a cluster of singlevm goes with `singlevm cleanup`", cluster.ErrConflict, port, err)
+		return fmt.Errorf("%w: port %d is in use (%w): `ss -ltnp` shows the process; if it is singlevm, run `singlevm cleanup`", cluster.ErrConflict, port, err)
 	}
 	return nil
 }

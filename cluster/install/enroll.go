@@ -88,7 +88,7 @@ func (e Enrollment) checkAuthority() error {
 		return err
 	}
 	if certs.Inspect(present).Fingerprint != e.Token.Authority {
-		return fmt.Errorf("%w: this machine belongs to another cluster, whose authority is in %s: it must leave that first", cluster.ErrConflict, e.PKI.CAFile())
+		return fmt.Errorf("%w: this machine belongs to another cluster, whose CA is in %s: run `ciao leave` first", cluster.ErrConflict, e.PKI.CAFile())
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func (m *Membership) check(key crypto.Signer) error {
 	}
 	switch {
 	case certs.Inspect(m.authority).Fingerprint != m.enrollment.Token.Authority:
-		err = errors.New("the authority is another one than the token's")
+		err = errors.New("the CA does not match the token")
 	case !bytes.Equal(own, m.certificate.RawSubjectPublicKeyInfo):
 		err = errors.New("the certificate is for another key")
 	default:

@@ -224,7 +224,7 @@ func TestEnrollRefuses(t *testing.T) {
 		"no host name":          {func(m *machine) { m.Name = "a b" }, cluster.ErrInvalid, "not a host name"},
 		"no address":            {func(m *machine) { m.Address = "https://a/b" }, cluster.ErrInvalid, "is not an address such as"},
 		"an empty address":      {func(m *machine) { m.Address = "" }, cluster.ErrInvalid, "is not an address such as"},
-		"nobody who answers":    {func(m *machine) { m.Address = gone.Addr().String() }, cluster.ErrUnavailable, "does its controller run?"},
+		"nobody who answers":    {func(m *machine) { m.Address = gone.Addr().String() }, cluster.ErrUnavailable, "that the controller is running"},
 		"another cluster's API": {func(m *machine) { m.Token.Authority = strings.Repeat("9f", 32) }, cluster.ErrPermission, "is not this token's cluster"},
 		"a member elsewhere": {func(m *machine) {
 			if err := os.MkdirAll(m.PKI.Directory, 0o755); err != nil {

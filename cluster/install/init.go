@@ -93,7 +93,7 @@ func (m Machine) mayInit(first First) error {
 		}
 	}
 	if exists(m.pki().CAFile()) && !exists(m.pki().CAKeyFile()) {
-		return fmt.Errorf("%w: this machine has joined the cluster of another one: `ciao leave` takes it out of that", cluster.ErrConflict)
+		return fmt.Errorf("%w: this machine has joined another cluster: run `ciao leave` first", cluster.ErrConflict)
 	}
 	if had, err := config.Load(m.ClusterFile()); err == nil && first.Name != "" && first.Name != had.Name && m.Joined() {
 		return fmt.Errorf("%w: the cluster is called %q, and its instances and networks are found by that name: leave --name out, or end the cluster with `ciao leave` first", cluster.ErrConflict, had.Name)

@@ -28,7 +28,7 @@ type Newcomer struct {
 // far this machine's clock is ahead of the cluster's.
 func (m Machine) Join(ctx context.Context, n Newcomer) (node api.Node, skew time.Duration, err error) {
 	if exists(m.pki().CAKeyFile()) {
-		return node, 0, fmt.Errorf("%w: this machine is the first one of a cluster: `ciao leave` ends that", cluster.ErrConflict)
+		return node, 0, fmt.Errorf("%w: this machine is the first one of a cluster: run `ciao leave` first", cluster.ErrConflict)
 	}
 	if err := m.check(ctx); err != nil {
 		return node, 0, err
@@ -104,7 +104,7 @@ func reachable(ctx context.Context, addresses []string) (problem error) {
 		if err == nil {
 			return connection.Close()
 		}
-		problem = fmt.Errorf("%w: this machine does not reach the scheduler at %s (%w): let TCP through to that port", cluster.ErrUnavailable, address, err)
+		problem = fmt.Errorf("%w: cannot reach the scheduler at %s (%w): allow TCP to that port", cluster.ErrUnavailable, address, err)
 	}
 	return problem
 }

@@ -30,7 +30,7 @@ const leaving = "leaving"
 // what is left.
 func (m Machine) Leave(ctx context.Context, force bool, save SaveBackup) (backup string, err error) {
 	if os.Geteuid() != 0 {
-		return "", fmt.Errorf("%w: this changes daemons and networks of the machine: run it as root (`sudo ciao leave`)", cluster.ErrPermission)
+		return "", fmt.Errorf("%w: this command changes the machine's daemons and network: run it as root (`sudo ciao leave`)", cluster.ErrPermission)
 	}
 	settings, err := config.Load(m.ClusterFile())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -66,7 +66,7 @@ func overridable(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%w; --force leaves all the same", err)
+	return fmt.Errorf("%w; use --force to leave anyway", err)
 }
 
 // removeLeftovers cleans a machine without a cluster file. An interrupted Leave may have removed

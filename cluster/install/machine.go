@@ -72,7 +72,7 @@ func (m Machine) lock(ctx context.Context) (unlock func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if locked, err := lock.TryLockContext(ctx, 50*time.Millisecond); err != nil || !locked {
-		return nil, fmt.Errorf("%w: another command changes this machine: wait for it", cluster.ErrConflict)
+		return nil, fmt.Errorf("%w: another command is changing this machine: wait for it", cluster.ErrConflict)
 	}
 	return func() { _ = lock.Unlock() }, nil // the lock goes with the process in any case
 }
@@ -109,7 +109,7 @@ func (m Machine) start(ctx context.Context) error {
 	return supervise.New(supervision).Apply(ctx, daemons)
 }
 
-// SetController stops or starts this machine's controller. Other daemons and instances keep running.
+// SetController stops or starts this machine's controller. Everything else keeps running.
 func (m Machine) SetController(ctx context.Context, running bool) error {
 	if os.Geteuid() != 0 {
 		return fmt.Errorf("%w: only root can stop and start the controller: use sudo", cluster.ErrPermission)
@@ -162,7 +162,7 @@ func (m Machine) await(ctx context.Context, name string) (api.Node, error) {
 	node, err := m.member().Await(ctx)
 	if err != nil {
 		err = cmp.Or(supervise.Trouble(ctx, supervise.New(supervision)), err)
-		return node, fmt.Errorf("%w: this machine's node did not get ready: %w; the same command goes on where this one ended", cluster.ErrTimeout, err)
+		return node, fmt.Errorf("%w: this machine's node did not become ready: %w; repeat the command to continue", cluster.ErrTimeout, err)
 	}
 	return node, nil
 }

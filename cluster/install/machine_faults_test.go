@@ -38,16 +38,16 @@ func TestMachineComesBack(t *testing.T) {
 	t.Log("the first machine is away, and then a port of it is closed")
 	first.losesPower()
 	join := []string{"join", first.address, token, "--name", second.name}
-	second.refuses(ctx, "does its controller run?", join...)
+	second.refuses(ctx, "that the controller is running", join...)
 	first.once(ctx, "init")
 	shell(t, "ip -n machine-2 rule add ipproto tcp dport 8888 prohibit")
-	second.refuses(ctx, "let TCP through to that port", join...)
+	second.refuses(ctx, "allow TCP to that port", join...)
 	if _, err := os.Stat(second.ClusterFile()); err == nil || second.Joined() {
 		t.Error("a join that was refused has written more than a key")
 	}
 	shell(t, "ip -n machine-2 rule del ipproto tcp dport 8888 prohibit")
 	second.once(ctx, join...)
-	second.refuses(ctx, "the cluster of another one", "init")
+	second.refuses(ctx, "has joined another cluster", "init")
 	if log, err := os.ReadFile(filepath.Join(first.Root, "var/lib/ciao/daemons/log/scheduler.log")); err != nil || strings.Contains(string(log), "hello: EOF") {
 		t.Errorf("the scheduler warns of a machine that joins: %s%v", log, err)
 	}

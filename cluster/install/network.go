@@ -37,9 +37,9 @@ func (m Machine) chooseNetwork(ctx context.Context, first First, text string, fr
 	switch {
 	case first.External == "":
 	case first.External != config.OwnAddress && first.External != config.SharedAddress:
-		return "", fmt.Errorf("%w: --external %q is not a way out: use own or shared", cluster.ErrInvalid, first.External)
+		return "", fmt.Errorf("%w: --external %q is not an egress mode: use own or shared", cluster.ErrInvalid, first.External)
 	case !fresh && first.External != present.External:
-		return "", fmt.Errorf("%w: this cluster's way out is %s, and its ports and addresses depend on that: `ciao leave` ends it, so that you can choose again", cluster.ErrConflict, present.External)
+		return "", fmt.Errorf("%w: this cluster's egress mode is %s and cannot be changed: remove the cluster with `ciao leave` to choose again", cluster.ErrConflict, present.External)
 	}
 	if fresh || first.MTU != 0 {
 		if changes["mtu"], err = chooseMTU(present.Underlay, first.MTU); err != nil {

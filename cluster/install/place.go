@@ -36,7 +36,7 @@ func towards(hosts ...string) (link, address string, err error) {
 			return link, local.Addr().String(), nil
 		}
 	}
-	return "", "", fmt.Errorf("%w: this machine has no route to others, which would say by which of its links and addresses they reach it: name its address with --address", cluster.ErrNotFound)
+	return "", "", fmt.Errorf("%w: this machine has no route to other machines, so its address is unknown: pass --address", cluster.ErrNotFound)
 }
 
 // linkOf is the name of the link that has an address.

@@ -79,7 +79,7 @@ func (m Member) HandOver(ctx context.Context, patient bool) error {
 		case len(node.Staying) > 0 && !patient:
 			return true, fmt.Errorf("%w: no other node takes %s: %s", cluster.ErrConflict, node.Staying[0].Name, node.Staying[0].Reason)
 		}
-		return false, fmt.Errorf("%w: %d instances are still on the node; `ciao list events` tells more, and the same command goes on", cluster.ErrTimeout, node.Instances)
+		return false, fmt.Errorf("%w: %d instances are still on the node; see `ciao list events`, and repeat the command to continue", cluster.ErrTimeout, node.Instances)
 	})
 }
 
@@ -90,7 +90,7 @@ func (m Member) Forget(ctx context.Context, lost bool) error {
 		if gone || errors.Is(err, cluster.ErrPermission) || errors.Is(err, cluster.ErrNotFound) {
 			return true, nil
 		}
-		return false, cmp.Or(err, fmt.Errorf("%w: the cluster still takes the node for connected; the same command goes on", cluster.ErrTimeout))
+		return false, cmp.Or(err, fmt.Errorf("%w: the cluster still considers the node connected; repeat the command to continue", cluster.ErrTimeout))
 	})
 }
 

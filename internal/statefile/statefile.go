@@ -37,8 +37,8 @@ func write(name string, data []byte) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-// CreatePrivate creates a file that only its owner can read and write. If the file exists, the error
-// is fs.ErrExist.
+// CreatePrivate creates a file that only its owner can read and write. If the file exists, the
+// error is fs.ErrExist.
 func CreatePrivate(name string) (*os.File, error) { return openPrivate(name, os.O_EXCL) }
 
 // WriteJSON is Write of a value in JSON.

@@ -142,7 +142,7 @@ func (p *program) names(ctx context.Context, path []*cli.Command) []string {
 func completionCommand(program string) *cli.Command {
 	var alone bool
 	command := &cli.Command{
-		Name: "completion", Usage: "Print the script that lets a shell complete words with the tab key",
+		Name: "completion", Usage: "Print a shell completion script",
 		UsageText: "  source <(" + program + " completion bash)",
 	}
 	for _, shell := range [][2]string{
@@ -151,7 +151,7 @@ func completionCommand(program string) *cli.Command {
 	} {
 		command.Subcommands = append(command.Subcommands, &cli.Command{
 			Name: shell[0], Usage: "Print the script for " + shell[0], UsageText: "  " + program + " completion " + shell[0] + shell[1],
-			Flags: []cli.Flag{&cli.BoolFlag{Name: "no-descriptions", Usage: "complete without saying what each word does", Destination: &alone}},
+			Flags: []cli.Flag{&cli.BoolFlag{Name: "no-descriptions", Usage: "leave descriptions out of completions", Destination: &alone}},
 			Action: func(c *cli.Context) error {
 				request := completeWithHelp
 				if alone {

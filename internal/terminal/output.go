@@ -38,7 +38,7 @@ func (o *Output) For(command *cli.Command) *cli.Command {
 
 // FormatFlag is -o, for a command that has another use for -f.
 func (o *Output) FormatFlag() cli.Flag {
-	return &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "table", Destination: &o.Format, Usage: "`FORM` of the result: " + strings.Join(Formats(), ", ")}
+	return &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "table", Destination: &o.Format, Usage: "output `FORMAT`: " + strings.Join(Formats(), ", ")}
 }
 
 // Check refuses unknown formats and broken templates before anything is done.

@@ -142,7 +142,7 @@ func (b *builtin) replace(ctx context.Context) error {
 	defer cancel()
 	for ask := (request{Leave: true}); ; ask = (request{Status: true}) {
 		if _, err := b.call(leaving, ask); leaving.Err() != nil {
-			return fmt.Errorf("the supervisor of the older program does not leave (%w); %s may say why", context.Cause(leaving), b.config.LogFile("supervisor"))
+			return fmt.Errorf("the previous supervisor does not exit (%w); %s may say why", context.Cause(leaving), b.config.LogFile("supervisor"))
 		} else if err != nil {
 			return b.start(ctx)
 		}

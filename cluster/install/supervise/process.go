@@ -33,7 +33,7 @@ func terminate(ctx context.Context, p pidfd.ID, grace time.Duration) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("process %d does not end, not even killed", p.PID)
+	return fmt.Errorf("process %d survived SIGKILL", p.PID)
 }
 
 // marked finds the running processes that carry the cluster's mark, but for those of a cluster in a
