@@ -9,8 +9,8 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 )
 
-// changing is the category of the verbs that make another instance of one.
-const changing = "Copy an instance, give it another name, and change its machine"
+// changing is the category of the commands that copy or change an instance.
+const changing = "Clone, rename and edit instances"
 
 func (c *command) clone() *cli.Command {
 	var start bool
@@ -37,9 +37,9 @@ random seed. Ports that are forwarded from the host's addresses stay with the or
 
 func (c *command) rename() *cli.Command {
 	return &cli.Command{
-		Name: "rename", Aliases: []string{"mv"}, ArgsUsage: "NAME NEW-NAME", Usage: "Give a stopped instance another name", Category: changing,
+		Name: "rename", Aliases: []string{"mv"}, ArgsUsage: "NAME NEW-NAME", Usage: "Rename a stopped instance", Category: changing,
 		UsageText: "  ccloudvm rename vm1 web", BashComplete: c.completeInstance,
-		Description: "Its guest has the new name from the next start on.",
+		Description: "The guest's host name changes at its next start.",
 		Action: c.on(func(run *cli.Context, m *instance.Manager, name string) error {
 			return m.Rename(run.Context, name, run.Args().Get(1))
 		}),

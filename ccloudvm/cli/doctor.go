@@ -20,7 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// finding is one thing that doctor looked at.
+// finding is the result of one check.
 type finding struct {
 	Check  string `json:"check"`
 	Result string `json:"result"` // ok, warning or failure
@@ -36,7 +36,7 @@ const (
 
 func (c *command) doctor() *cli.Command {
 	return c.output.For(&cli.Command{
-		Name: "doctor", Usage: "Look for what could keep instances from working on this machine", UsageText: "  ccloudvm doctor",
+		Name: "doctor", Usage: "Check that this host can run instances", UsageText: "  ccloudvm doctor",
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			list := examine(run.Context, m)
 			if err := terminal.List(c.streams.Out, c.output, list, findingColumns); err != nil {
@@ -77,12 +77,12 @@ func program(n packages.Need) finding {
 	return finding{n.Name, result, "is not installed; it " + n.Why, "ccloudvm setup"}
 }
 
-// userNamespaces are by what an ordinary user builds images. Kernels can forbid them; Ubuntu's
-// AppArmor does, but for programs with a profile.
+// userNamespaces checks what an ordinary user needs to build images. The kernel can disable them,
+// and Ubuntu's AppArmor allows them only to programs with a profile.
 func userNamespaces(root string, uid int) finding {
 	const check = "user namespaces"
 	if uid == 0 {
-		return finding{check, fine, "root needs none", ""}
+		return finding{check, fine, "not needed for root", ""}
 	}
 	for _, setting := range []struct{ name, forbids, allows, exception string }{
 		{"kernel.unprivileged_userns_clone", "0", "1", "/none"},
@@ -96,7 +96,7 @@ func userNamespaces(root string, uid int) finding {
 		if _, err := os.Stat(filepath.Join(root, setting.exception)); err == nil {
 			continue
 		}
-		return finding{check, warning, "forbidden to ordinary users, who then cannot build images, only download them", "sudo sysctl " + setting.name + "=" + setting.allows}
+		return finding{check, warning, "disabled for ordinary users, who can download images but not build them", "sudo sysctl " + setting.name + "=" + setting.allows}
 	}
 	return finding{check, fine, "ordinary users can build images", ""}
 }
@@ -144,7 +144,7 @@ func proxy() finding {
 	return finding{"proxy", fine, "guests will use " + concealed(strings.Trim(p.HTTP+" "+p.HTTPS, " ")) + " except for " + p.No, ""}
 }
 
-// linger tells users of systemd that their machines end with their last login.
+// linger warns that systemd may end instances at logout.
 func linger(ctx context.Context) finding {
 	const check = "logout"
 	if _, err := os.Stat("/run/systemd/system"); err != nil || os.Geteuid() == 0 {

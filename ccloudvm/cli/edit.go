@@ -14,7 +14,7 @@ import (
 func (c *command) edit() *cli.Command {
 	var o machine
 	return &cli.Command{
-		Name: "edit", Aliases: []string{"set"}, ArgsUsage: "[NAME]", Usage: "Change an instance's machine", Category: changing,
+		Name: "edit", Aliases: []string{"set"}, ArgsUsage: "[NAME]", Usage: "Change the CPUs, memory, disk or devices of an instance", Category: changing,
 		UsageText: "  ccloudvm edit vm1 --cpus 4 --mem 8G --disk 40G", BashComplete: c.completeInstance,
 		Description: "New ports, mounts and a larger disk apply at once; other changes need `ccloudvm restart`.",
 		Flags:       append(o.parts(), o.diskFlag()),
@@ -31,7 +31,7 @@ func (c *command) edit() *cli.Command {
 	}
 }
 
-// change edits an instance and says what has to wait.
+// change edits an instance and lists the changes that need a restart.
 func (c *command) change(run *cli.Context, m *instance.Manager, name string, o instance.Overrides, without instance.Removal) error {
 	later, err := m.Edit(run.Context, name, o, without)
 	if err == nil && len(o.Mounts) > 0 {
@@ -43,7 +43,7 @@ func (c *command) change(run *cli.Context, m *instance.Manager, name string, o i
 		}
 	}
 	if err == nil && len(later) > 0 {
-		c.say("%s runs, and gets this when it starts again: %s. `ccloudvm restart %[1]s` does that now.", name, strings.Join(later, ", "))
+		c.say("These changes take effect when %s restarts: %s. Run `ccloudvm restart %[1]s` to apply them now.", name, strings.Join(later, ", "))
 	}
 	return err
 }

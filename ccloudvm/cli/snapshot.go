@@ -12,7 +12,7 @@ import (
 
 func (c *command) snapshot() *cli.Command {
 	return &cli.Command{
-		Name: "snapshot", Aliases: []string{"snapshots"}, Usage: "Keep what an instance's disk holds, and go back to it",
+		Name: "snapshot", Aliases: []string{"snapshots"}, Usage: "Create and restore snapshots of an instance",
 		UsageText: `  ccloudvm snapshot create vm1 before-upgrade
   ccloudvm stop vm1 && ccloudvm snapshot restore vm1 before-upgrade && ccloudvm start vm1`,
 		Subcommands: []*cli.Command{c.createSnapshot(), c.listSnapshots(), c.restoreSnapshot(), c.deleteSnapshot()},
@@ -21,9 +21,9 @@ func (c *command) snapshot() *cli.Command {
 
 func (c *command) createSnapshot() *cli.Command {
 	return &cli.Command{
-		Name: "create", ArgsUsage: "[NAME] [SNAPSHOT]", Usage: "Keep what the disk holds now; the instance may run",
+		Name: "create", ArgsUsage: "[NAME] [SNAPSHOT]", Usage: "Create a snapshot; the instance may be running",
 		UsageText: "  ccloudvm snapshot create vm1 before-upgrade", BashComplete: c.completeInstance,
-		Description: "Of a running instance it has what programs have written, as after a power failure. What is in memory\nis no part of it.",
+		Description: "A snapshot holds the disk, but not the contents of memory. That of a running instance is\ncrash-consistent: it has everything that programs had written.",
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			name, snapshot, err := inOne(run.Args().Slice(), m)
 			if err != nil {
@@ -56,9 +56,9 @@ func (c *command) listSnapshots() *cli.Command {
 
 func (c *command) restoreSnapshot() *cli.Command {
 	return &cli.Command{
-		Name: "restore", ArgsUsage: "[NAME] SNAPSHOT", Usage: "Give the disk of a stopped instance what it held then",
+		Name: "restore", ArgsUsage: "[NAME] SNAPSHOT", Usage: "Return a stopped instance to a snapshot",
 		UsageText: "  ccloudvm snapshot restore vm1 before-upgrade", BashComplete: c.completeSnapshot,
-		Description: "What the disk holds now is lost, unless another snapshot has it.",
+		Description: "Restores the disk, its size, the CPUs and the memory size. The disk's current content is lost,\nunless another snapshot has it.",
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			name, snapshot, err := inOne(run.Args().Slice(), m)
 			if err != nil {
@@ -71,7 +71,7 @@ func (c *command) restoreSnapshot() *cli.Command {
 
 func (c *command) deleteSnapshot() *cli.Command {
 	return &cli.Command{
-		Name: "delete", Aliases: []string{"rm"}, ArgsUsage: "[NAME] SNAPSHOT", Usage: "Forget a snapshot; the disk stays as it is",
+		Name: "delete", Aliases: []string{"rm"}, ArgsUsage: "[NAME] SNAPSHOT", Usage: "Delete a snapshot without changing the disk",
 		UsageText: "  ccloudvm snapshot delete vm1 before-upgrade", BashComplete: c.completeSnapshot,
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			name, snapshot, err := inOne(run.Args().Slice(), m)
@@ -83,8 +83,8 @@ func (c *command) deleteSnapshot() *cli.Command {
 	}
 }
 
-// inOne understands [NAME] WORD, where NAME may be left out if there is one instance. The word is
-// empty where there is only the name of an instance.
+// inOne parses [NAME] WORD. NAME is optional if there is only one instance. word is empty if the
+// only argument names an instance.
 func inOne(words []string, m *instance.Manager) (name, word string, err error) {
 	names, err := m.Names()
 	switch {

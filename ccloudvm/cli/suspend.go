@@ -7,13 +7,13 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 )
 
-// sleeping is the category of the verbs about a guest's memory.
-const sleeping = "Put what instances have in memory on the disk, and go on from there"
+// sleeping is the category of suspend and resume.
+const sleeping = "Suspend and resume instances"
 
 func (c *command) suspend() *cli.Command {
 	which := several{among: []ccloudvm.State{ccloudvm.StateRunning}}
 	return &cli.Command{
-		Name: "suspend", ArgsUsage: "[NAME…]", Usage: "Put what instances have in memory on the disk, and end them", Category: sleeping,
+		Name: "suspend", ArgsUsage: "[NAME…]", Usage: "Save the memory of instances to disk and end QEMU", Category: sleeping,
 		UsageText: "  ccloudvm suspend vm1", BashComplete: c.completeInstance, Flags: []cli.Flag{which.flag()},
 		Description: "`ccloudvm resume` continues from there, even after the host reboots. No program in the guest may be\nusing a shared directory.",
 		Action: c.onEach(&which, func(run *cli.Context, m *instance.Manager, name string) error {
@@ -29,9 +29,9 @@ func (c *command) suspend() *cli.Command {
 func (c *command) resume() *cli.Command {
 	which := several{among: []ccloudvm.State{ccloudvm.StateSuspended}}
 	return &cli.Command{
-		Name: "resume", ArgsUsage: "[NAME…]", Usage: "Go on with suspended instances", Category: sleeping,
+		Name: "resume", ArgsUsage: "[NAME…]", Usage: "Resume suspended instances", Category: sleeping,
 		UsageText: "  ccloudvm resume vm1", BashComplete: c.completeInstance, Flags: []cli.Flag{which.flag()},
-		Description: "It boots those that were stopped.",
+		Description: "A stopped instance is booted.",
 		Action: c.onEach(&which, func(run *cli.Context, m *instance.Manager, name string) error {
 			return c.watch(&which, name, func(report instance.Report) (ccloudvm.Instance, error) {
 				return m.Start(run.Context, name, instance.Overrides{}, report)

@@ -58,7 +58,7 @@ func TestSupervisorThatDoesNotStart(t *testing.T) {
 	m := testManager(t)
 	m.Supervise = func(string, string) *exec.Cmd { return exec.Command("false") }
 	_, err := Instance(t.Context(), m, instance.CreateRequest{Workload: "nothing"}, nil)
-	if !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), "ended at once") {
+	if !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), "exited immediately") {
 		t.Errorf("create = %v", err)
 	}
 	nothingLeft(t, m, "nothing")

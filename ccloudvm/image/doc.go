@@ -8,7 +8,10 @@
 //   - images built on this machine from Debian packages, each under the digest of its [Recipe]. A
 //     built image needs no download site, carries the packages a workload wants, and boots its
 //     kernel directly;
-//   - nothing else: an image in the store is complete and never changes.
+//   - nothing else: an image in the store is complete, and its files are never modified.
+//
+// The store is a cache: an image may be deleted, and rebuilt with other content under the same
+// digest. Whoever keeps an overlay must keep its own link to the backing file.
 //
 // [Store.Ensure] gets an image of the [Catalogue] by the way that works. [Overlay] makes a
 // machine's own writable disk on top of one. [Inspect] refuses disk images that name other files,

@@ -78,11 +78,11 @@ func (s *Store) Ensure(ctx context.Context, r Request, report Report) (Image, er
 	img, buildErr := s.buildFor(ctx, e, recipe, err.Error(), report)
 	if buildErr != nil {
 		if img, found := s.earlier(recipe); found && ctx.Err() == nil {
-			report.send(Progress{Phase: "build", Text: "an image that was built earlier is taken: " + buildErr.Error()})
+			report.send(Progress{Phase: "build", Text: "using an image that was built earlier: " + buildErr.Error()})
 			img.Name = e.Name
 			return img, nil
 		}
-		return Image{}, fmt.Errorf("image %s can neither be downloaded nor built: %w", e.Name, errors.Join(err, buildErr))
+		return Image{}, fmt.Errorf("image %s could be neither downloaded nor built: %w", e.Name, errors.Join(err, buildErr))
 	}
 	return img, nil
 }

@@ -17,9 +17,9 @@ import (
 // Stored is an image that a store has.
 type Stored struct {
 	Image
-	Bytes   int64     `json:"bytes"` // that it takes on the disk
+	Bytes   int64     `json:"bytes"` // disk usage
 	Created time.Time `json:"created"`
-	Path    string    `json:"path"` // with all that belongs to it
+	Path    string    `json:"path"` // its file or directory
 }
 
 // List returns the images of the store, by name. Those that the machine provides are not among
@@ -52,7 +52,7 @@ func (s *Store) List() ([]Stored, error) {
 	return list, nil
 }
 
-// urls says by digest where downloads came from.
+// urls returns the URLs of downloads by digest.
 func (s *Store) urls() map[string]string {
 	from := map[string]string{}
 	files, _ := filepath.Glob(s.path("index", "*.json")) // the pattern is right
@@ -73,8 +73,7 @@ func stored(img Image, where string) Stored {
 	return one
 }
 
-// DiskUsage is what a file or a directory takes on the disk, without holes. What cannot be read
-// counts nothing.
+// DiskUsage returns the allocated size of a file or directory. It skips what it cannot read.
 func DiskUsage(root string) (bytes int64) {
 	filepath.WalkDir(root, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -90,13 +89,13 @@ func DiskUsage(root string) (bytes int64) {
 	return bytes
 }
 
-// Remove deletes an image of the store. Nothing may use it any more.
+// Remove deletes an image of the store. Hard links to its files stay valid.
 func (s *Store) Remove(img Stored) error {
 	for _, of := range []string{"built", "blobs"} {
 		if filepath.Dir(img.Path) != s.path(of) {
 			continue
 		}
-		// Away at once, so that nobody finds a half of it.
+		// Renamed first, so that nobody finds a partly deleted image.
 		gone := s.path("partial", "removed-"+filepath.Base(img.Path))
 		return errors.Join(os.Rename(img.Path, gone), os.RemoveAll(gone))
 	}

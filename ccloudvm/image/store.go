@@ -27,8 +27,7 @@ func DefaultDir() (string, error) {
 	return filepath.Join(dir, "ccloudvm", "images"), nil
 }
 
-// Provided is where an administrator, or whoever made the machine, has put images for everybody:
-// built images in built, as in a store.
+// Provided is a system-wide, read-only store of built images.
 const Provided = "/usr/local/share/ccloudvm/images"
 
 // Store holds images. It may be used concurrently, and several processes may use one directory.
@@ -44,7 +43,7 @@ type Store struct {
 	flights flights
 }
 
-// Open returns the store in dir, which is made when it is not there. "" means [DefaultDir].
+// Open returns the store in dir, and creates it if necessary. "" means [DefaultDir].
 func Open(dir string) (*Store, error) {
 	if dir == "" {
 		var err error
@@ -68,7 +67,7 @@ func (s *Store) path(parts ...string) string {
 	return filepath.Join(append([]string{s.Dir}, parts...)...)
 }
 
-// lock takes the lock of one thing, against other processes. report learns that there is a wait.
+// lock takes a named inter-process lock, and reports if it has to wait.
 func (s *Store) lock(ctx context.Context, name string, report Report) (unlock func(), err error) {
 	l := flock.New(s.path("locks", name))
 	ok, err := l.TryLock()

@@ -24,7 +24,7 @@ func hardwareAddress(id string) string {
 // machineID is systemd's name for the guest's system, which follows from the instance's UUID.
 func machineID(id string) string { return strings.ReplaceAll(id, "-", "") }
 
-// still refuses a change that only an instance allows whose guest is off for good.
+// still returns an error unless the instance is complete and stopped.
 func (m *Manager) still(ctx context.Context, r *Record, verb string) error {
 	if running, err := m.clearAway(ctx, r.Name); err != nil {
 		return err
@@ -94,7 +94,7 @@ func cloneRecord(original *Record, name string) *Record {
 // copyMachine makes the disk, the seed and the keys of a clone.
 func (d *Draft) copyMachine(ctx context.Context, from string) error {
 	r := d.Record
-	// What lies in the layer or the base image stays there, and snapshots are left out.
+	// Only the overlay is copied, without its snapshots.
 	below, format := d.m.Layout.below(r)
 	if _, err := qemuImg(ctx, "convert", "-t", "writeback", "-f", "qcow2", "-O", "qcow2", "-B", below, "-F", format, "-o", "lazy_refcounts=on", "--",
 		d.m.Layout.file(from, diskFile), d.m.Layout.file(r.Name, diskFile)); err != nil {
@@ -163,8 +163,7 @@ func (m *Manager) Rename(ctx context.Context, name, to string) error {
 		os.Remove(m.Layout.Dir(name) + lockSuffix) // held by us until we return
 		r.Name = to
 		withoutPrograms(r)
-		// A failure from here on leaves an instance with the new name whose next start mends the
-		// rest.
+		// A failure from here on leaves a renamed instance, which its next start repairs.
 		return errors.Join(m.save(r), m.writeAccess(r), rewriteSeed(m.Layout, r, hostnameIn(userData, to)))
 	})
 }

@@ -23,7 +23,7 @@ type Removal struct {
 func (m *Manager) Edit(ctx context.Context, name string, o Overrides, without Removal) (later []string, err error) {
 	err = m.onDisk(ctx, name, "edit", func(r *Record, monitor *qemu.Monitor) error {
 		if _, suspended := m.Layout.suspension(name); suspended {
-			return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is suspended, and only the same machine can go on: resume it first"}
+			return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is suspended and cannot be changed: resume it first"}
 		}
 		// An instance that cannot be migrated can still be edited, except for its disk.
 		if err := m.migrate(ctx, r); err != nil && o.DiskGiB != 0 {

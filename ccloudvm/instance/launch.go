@@ -33,8 +33,8 @@ func (m *Manager) launch(ctx context.Context, name string) (Run, error) {
 	return m.launched(ctx, name, id, gone)
 }
 
-// supervise starts a supervisor in a session of its own, so that it stays when the command and its
-// terminal go. The channel gets how it ended, if it does so before this process.
+// supervise starts a supervisor in its own session, so that it outlives the command and its
+// terminal. The channel receives its exit status.
 func (m *Manager) supervise(name, id string) (<-chan error, error) {
 	log, err := os.OpenFile(m.Layout.SupervisorLog(name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -53,7 +53,7 @@ func (m *Manager) supervise(name, id string) (<-chan error, error) {
 	return gone, nil
 }
 
-// launched waits for the notes of the run.
+// launched waits until the supervisor records that QEMU has started or failed.
 func (m *Manager) launched(ctx context.Context, name, id string, gone <-chan error) (Run, error) {
 	within := launchLimit
 	if info, err := os.Stat(m.Layout.file(name, memoryFile)); err == nil {
@@ -76,9 +76,9 @@ func (m *Manager) launched(ctx context.Context, name, id string, gone <-chan err
 		select {
 		case err := <-gone:
 			if again, readErr := m.Layout.run(name); readErr == nil && again.ID == id && (again.Failure != "" || !again.Started.IsZero()) {
-				continue // it wrote its notes between our look and its end
+				continue // it wrote the file between our read and its exit
 			}
-			return run, hostError("the supervisor of "+name+" ended at once (see `ccloudvm logs --supervisor "+name+"`)", orUnknown(err))
+			return run, hostError("the supervisor of "+name+" exited immediately (see `ccloudvm logs --supervisor "+name+"`)", orUnknown(err))
 		case <-limit.C:
 			return run, timeoutError("QEMU did not start within %v: see `ccloudvm logs --supervisor %s`", within, name)
 		case <-ctx.Done():
@@ -95,7 +95,7 @@ func orUnknown(err error) error {
 	return err
 }
 
-// startError classes what QEMU said when it did not start.
+// startError wraps QEMU's message about a failed start.
 func (m *Manager) startError(text string) error {
 	return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: text}
 }

@@ -10,7 +10,7 @@ import (
 //	id_ed25519, id_ed25519.pub   the key that opens every instance of the user
 //	lock                         held while a name and an address are chosen
 //	bases/                       the images that instances depend on (package base)
-//	layers/                      what workloads left for their next instances (layer)
+//	layers/                      cached set-ups (layer)
 //	instances/NAME.lock          held by the command that works on NAME; holds its pid and verb
 //	instances/NAME/              mode 0700
 //	    instance.json            what was asked for and decided (Record)
@@ -18,14 +18,14 @@ import (
 //	    events.jsonl             what the guest reported in that run, a guest.Report per line
 //	    cloud-config             the rendered user data; may hold proxy passwords
 //	    seed.iso disk.qcow2      what QEMU boots
-//	    set-up.qcow2             another name of the disk while it is set up (setUpDisk)
+//	    set-up.qcow2             a hard link to the disk during the set-up (setUpDisk)
 //	    bios                     the firmware, when the workload brings one
 //	    console.log              everything the guest wrote on its serial line
-//	    supervisor.log           what the supervisor had to say
+//	    supervisor.log           the supervisor's log
 //	    supervisor.lock          held by the supervisor
 //	    runs.lock                held by it while it knows that the guest runs (voucher)
 //	    ssh.config known_hosts   for OpenSSH and editors
-//	    memory suspended.json    what a suspended guest goes on from (suspension)
+//	    memory suspended.json    the saved state of a suspended guest (suspension)
 //	    qemu.*                   package qemu's notes about the process
 //
 // Sockets have short paths of their own (qemu.SocketDir), and those of networks lie beside them
@@ -56,7 +56,7 @@ const (
 	portsSocket     = "ports"
 )
 
-// Layout says where the state of a user's instances lies.
+// Layout says where a user's instances are stored.
 type Layout struct {
 	State string // instances and keys
 	Cache string // images, downloads, probe results
@@ -81,7 +81,7 @@ func (l Layout) file(name, file string) string { return filepath.Join(l.Dir(name
 // ConsoleLog is the file that holds everything the guest wrote on its serial line.
 func (l Layout) ConsoleLog(name string) string { return l.file(name, consoleFile) }
 
-// SupervisorLog is the file that holds what the instance's supervisor had to say.
+// SupervisorLog is the log of the instance's supervisor.
 func (l Layout) SupervisorLog(name string) string { return l.file(name, supervisorLogFile) }
 
 // SSHConfig is an OpenSSH configuration for the instance: ssh -F FILE NAME.

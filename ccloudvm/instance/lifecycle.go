@@ -20,7 +20,7 @@ const (
 	stopLimit = 15 * time.Second
 )
 
-// Start boots a stopped instance and returns when it can be entered. Overrides are kept for later
+// Start boots a stopped instance and returns when it accepts logins. Overrides are kept for later
 // starts; the disk's size cannot change.
 func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Report) (ccloudvm.Instance, error) {
 	held, err := m.hold(ctx, name, "start")
@@ -34,7 +34,7 @@ func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Re
 		return ccloudvm.Instance{}, err
 	}
 	if o.DiskGiB != 0 {
-		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: "the size of the disk is chosen when the instance is created"}
+		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: "start cannot change the size of the disk: use `ccloudvm edit --disk`"}
 	}
 	if running, err := m.clearAway(ctx, name); err != nil {
 		return ccloudvm.Instance{}, err
@@ -47,7 +47,7 @@ func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Re
 	phase := "boot"
 	if _, suspended := m.Layout.suspension(name); suspended {
 		if phase = "resume"; o.any() {
-			return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is suspended, and only the same machine can go on: resume it first"}
+			return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is suspended and cannot be changed: resume it first"}
 		}
 	} else {
 		r.SharePorts = sharePorts
@@ -66,7 +66,7 @@ func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Re
 	return m.Get(ctx, name)
 }
 
-// boot starts a guest that has been set up before and waits until it can be entered.
+// boot starts a guest that has been set up before and waits until it accepts logins.
 func (m *Manager) boot(ctx context.Context, r *Record, report Report) error {
 	_, suspended := m.Layout.suspension(r.Name)
 	run, err := m.launch(ctx, r.Name)
@@ -101,7 +101,7 @@ func (m *Manager) clearAway(ctx context.Context, name string) (running bool, err
 		return true, nil
 	}
 	if _, err := p.Stop(ctx, m.socket(name, commandSocket), qemu.Limits{Quit: quitLimit}); err != nil {
-		return true, hostError("the guest shut down, but its QEMU does not end", err)
+		return true, hostError("the guest shut down, but its QEMU does not exit", err)
 	}
 	return false, nil
 }
@@ -124,7 +124,7 @@ func (m *Manager) resume(ctx context.Context, r *Record) (ccloudvm.Instance, err
 			return ccloudvm.Instance{}, err
 		}
 	default:
-		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: r.Name + " is running already"}
+		return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: r.Name + " is already running"}
 	}
 	return m.Get(ctx, r.Name)
 }
@@ -140,7 +140,7 @@ func (m *Manager) adopt(ctx context.Context, name string) error {
 	for !held(m.Layout.file(name, supervisorLockFile)) {
 		select {
 		case err := <-gone:
-			return hostError("the supervisor of "+name+" ended at once (see `ccloudvm logs --supervisor "+name+"`)", orUnknown(err))
+			return hostError("the supervisor of "+name+" exited immediately (see `ccloudvm logs --supervisor "+name+"`)", orUnknown(err))
 		default:
 		}
 		if wait.Sleep(limit, pollEvery/5) != nil {
@@ -150,7 +150,7 @@ func (m *Manager) adopt(ctx context.Context, name string) error {
 	return nil
 }
 
-// proceed lets a paused guest go on.
+// proceed unpauses a guest.
 func (m *Manager) proceed(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, quitLimit)
 	defer cancel()
@@ -171,7 +171,7 @@ func (m *Manager) change(ctx context.Context, r *Record, o Overrides) error {
 		return err
 	}
 	if err := checkMounts(r.Spec.VM.Mounts); err != nil {
-		return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Cause: err, Text: err.Error() + "; `ccloudvm unmount` takes it away from this one"}
+		return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Cause: err, Text: err.Error() + "; `ccloudvm unmount` removes the mount"}
 	}
 	if err := checkDrives(r.Spec.VM.Drives); err != nil {
 		return err

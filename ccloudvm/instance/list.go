@@ -129,13 +129,13 @@ func derive(f facts) (ccloudvm.State, string) {
 	case !f.record.Complete:
 		return ccloudvm.StateFailed, "its creation was interrupted: " + waysOut(f.record)
 	case f.alive && f.statusErr != nil:
-		return ccloudvm.StateUnresponsive, "QEMU does not answer: `ccloudvm quit` ends it"
+		return ccloudvm.StateUnresponsive, "QEMU is not responding: `ccloudvm quit` ends it"
 	case f.alive && f.status == qemu.Off:
 		return ccloudvm.StateStopped, shutDown
 	case f.alive && f.status == qemu.InternalError:
 		return ccloudvm.StateFailed, internalError
 	case f.alive && (f.status == qemu.IOError || f.run.Warning != ""):
-		// a disk that is full has no room for the supervisor's notes either
+		// on a full disk the supervisor cannot record its warning
 		return ccloudvm.StateUnresponsive, cmp.Or(f.run.Warning, diskTrouble(qemu.BlockIOError{NoSpace: true}))
 	case f.alive && f.status == qemu.Panicked:
 		return ccloudvm.StateFailed, panicked
@@ -146,13 +146,13 @@ func derive(f facts) (ccloudvm.State, string) {
 	case f.suspended && f.run.Failure != "":
 		return ccloudvm.StateSuspended, f.run.Failure
 	case f.suspended:
-		return ccloudvm.StateSuspended, "`ccloudvm resume` goes on"
+		return ccloudvm.StateSuspended, "run `ccloudvm resume` to continue"
 	case !f.run.Ended.IsZero():
 		return ccloudvm.StateStopped, f.run.How
 	case f.run.Failure != "":
 		return ccloudvm.StateStopped, f.run.Failure
 	case !f.run.Started.IsZero():
-		return ccloudvm.StateFailed, "QEMU and its supervisor were killed, or the host was: start it again"
+		return ccloudvm.StateFailed, "QEMU and its supervisor were killed, or the host went down: start it again"
 	}
 	return ccloudvm.StateStopped, ""
 }

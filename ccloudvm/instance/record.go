@@ -33,12 +33,12 @@ type Record struct {
 	User     string        `json:"user"` // the login in the guest
 	// of the network device; empty: QEMU's standard one
 	MAC string `json:"mac,omitempty"`
-	// systemd's identity of a clone, which its disk would say wrongly
+	// the machine-id of a clone, whose disk still has the original's
 	MachineID string `json:"machine_id,omitempty"`
 	// the guest's public SSH key, as in known_hosts
 	HostKey string           `json:"host_key"`
 	Shares  []ccloudvm.Share `json:"shares"`
-	// for shares that come while it runs; the memory of a guest fits only the same number
+	// PCIe ports for hot-plugged shares; saved memory needs the same number
 	SharePorts int `json:"share_ports,omitempty"`
 	// its address in each network that it is in, or was
 	Networks map[string]netip.Addr `json:"networks,omitempty"`
@@ -46,7 +46,7 @@ type Record struct {
 	Base string `json:"base,omitempty"`
 	// the layer that backs its disk; empty if the base does
 	Layer string `json:"layer,omitempty"`
-	// it has not run yet what each instance runs for itself (ccloudvm.Spec.PerInstance)
+	// its per-instance commands (ccloudvm.Spec.PerInstance) have yet to run
 	Due bool `json:"due,omitempty"`
 	// by snapshot name, what is restored along with the disk
 	Snapshots map[string]snapshotSettings `json:"snapshots,omitempty"`
@@ -55,15 +55,15 @@ type Record struct {
 	// auto, kvm or tcg, as asked for
 	Accelerator string    `json:"accelerator"`
 	Created     time.Time `json:"created"`
-	Complete    bool      `json:"complete"` // the first boot went well to its end
-	// what to do, until that is so
+	Complete    bool      `json:"complete"` // the set-up succeeded
+	// the request, until the set-up has succeeded
 	Request *CreateRequest `json:"request,omitempty"`
 	// why the creation of a kept instance failed
 	Failure string           `json:"failure,omitempty"`
 	Phases  []ccloudvm.Phase `json:"phases"`
 }
 
-// Run is what the supervisor notes about one run of QEMU.
+// Run is what the supervisor records about one run of QEMU.
 type Run struct {
 	ID          string           `json:"id"` // chosen by the command that started the supervisor
 	Started     time.Time        `json:"started,omitzero"`
@@ -73,7 +73,7 @@ type Run struct {
 	Shares []ccloudvm.Share `json:"shares,omitempty"`
 	// it has a VGA device if it boots by firmware; earlier releases gave it none
 	VGA bool `json:"vga,omitempty"`
-	// its guest went on from the memory of a layer, and has not booted since
+	// its guest resumed from a layer's RAM snapshot, and has not rebooted since
 	Woken   bool   `json:"woken,omitempty"`
 	Failure string `json:"failure,omitempty"` // QEMU did not start
 	Broken  string `json:"broken,omitempty"`  // the guest will not get ready
@@ -82,7 +82,7 @@ type Run struct {
 	// the guest came to the workload's commands, or to the end of a boot
 	Accepted time.Time `json:"accepted,omitzero"`
 	Ended    time.Time `json:"ended,omitzero"` // QEMU is gone
-	How      string    `json:"how,omitempty"`  // how it went
+	How      string    `json:"how,omitempty"`  // why it ended
 }
 
 // The guest reports the phases of its first boot as messages that begin with PhaseMark.
@@ -107,7 +107,7 @@ func (l Layout) asStarted(r *Record) *Record {
 	return r.with(*run.VM, run.Shares)
 }
 
-// with is a record of another machine behind the same ports.
+// with returns a copy with other hardware and shares, but the same ports.
 func (r *Record) with(vm ccloudvm.VM, shares []ccloudvm.Share) *Record {
 	other := *r
 	vm.Ports = r.Spec.VM.Ports
@@ -181,7 +181,7 @@ func readJSON(path string, into any) error {
 	return json.Unmarshal(b, into)
 }
 
-// writeJSON replaces a file as a whole, and syncs it so that it survives a crash of the machine.
+// writeJSON replaces a file atomically and durably.
 func writeJSON(path string, v any) error {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {

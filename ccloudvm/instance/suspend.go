@@ -11,12 +11,12 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 )
 
-// suspension says which machine the memory of a suspended guest belongs to. Its file is written
-// after the memory and removed before the guest goes on, because that changes the disk.
+// suspension describes the machine that a suspended guest's memory belongs to. Its file is written
+// after the memory, and removed before the guest runs again and changes the disk.
 type suspension struct {
 	Machine     string           `json:"machine"` // the exact type
 	Accelerator qemu.Accelerator `json:"accelerator"`
-	// what the machine had, whatever was edited meanwhile
+	// as the machine was started, without later edits
 	VM     ccloudvm.VM      `json:"vm"`
 	Shares []ccloudvm.Share `json:"shares"`
 	At     time.Time        `json:"at"`
@@ -40,13 +40,13 @@ func (l Layout) forget(name string) error {
 	return nil
 }
 
-// stateLimit is how long a guest's memory may take to get to the disk, or back: 20 MiB/s.
+// stateLimit is how long a guest's memory may take to save or load, at 20 MiB/s.
 func stateLimit(mib int) time.Duration { return time.Minute + time.Duration(mib)*50*time.Millisecond }
 
 // flushLimit bounds the sync before a guest is suspended.
 const flushLimit = 10 * time.Second
 
-// Suspend writes a running guest's memory to the disk and ends its QEMU. Start goes on from there.
+// Suspend writes a running guest's memory to the disk and ends its QEMU. Start resumes it.
 func (m *Manager) Suspend(ctx context.Context, name string) error {
 	held, r, err := m.take(ctx, name, "suspend")
 	if err != nil {
@@ -62,7 +62,7 @@ func (m *Manager) Suspend(ctx context.Context, name string) error {
 		return &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is not running, so there is nothing to suspend", Cause: err}
 	}
 	if free, err := freeMiB(m.Layout.Dir(name)); err == nil && free < started.Spec.VM.MemMiB {
-		return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf("the memory of %s may need %d MiB on the disk, which has %d free: make room", name, started.Spec.VM.MemMiB, free)}
+		return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf("the memory of %s may need %d MiB of disk space, but only %d MiB are free: free some space", name, started.Spec.VM.MemMiB, free)}
 	}
 	if err := m.unshare(ctx, r); err != nil {
 		return err
@@ -77,13 +77,13 @@ func (m *Manager) Suspend(ctx context.Context, name string) error {
 	if err := m.saveMemory(ctx, started); err != nil {
 		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), destroyLimit)
 		defer cancel()
-		return errors.Join(hostError(name+" cannot be suspended and runs on", err), m.goOn(undo, r))
+		return errors.Join(hostError(name+" cannot be suspended and is still running", err), m.goOn(undo, r))
 	}
 	_, err = m.halt(context.WithoutCancel(ctx), name, qemu.Limits{Quit: quitLimit})
 	return err
 }
 
-// saveMemory leaves a paused guest whose memory is on the disk as a whole.
+// saveMemory pauses the guest and saves its memory.
 func (m *Manager) saveMemory(ctx context.Context, r *Record) error {
 	ctx, cancel := context.WithTimeout(ctx, stateLimit(r.Spec.VM.MemMiB))
 	defer cancel()
@@ -92,7 +92,7 @@ func (m *Manager) saveMemory(ctx context.Context, r *Record) error {
 		return err
 	}
 	defer monitor.Close()
-	// The machine that goes on has the devices that this one was started with.
+	// The resumed machine will have only the devices that this one was started with.
 	if err := monitor.RemoveShares(ctx, nil, destroyLimit); err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (m *Manager) saveMemory(ctx context.Context, r *Record) error {
 	return writeJSON(m.Layout.file(r.Name, suspendedFile), s)
 }
 
-// goOn takes a suspension back.
+// goOn undoes a failed suspend.
 func (m *Manager) goOn(ctx context.Context, r *Record) error {
 	if err := errors.Join(m.Layout.forget(r.Name), m.proceed(ctx, r.Name)); err != nil {
 		return err
@@ -128,8 +128,7 @@ func (m *Manager) goOn(ctx context.Context, r *Record) error {
 	return m.share(ctx, client, r, nil)
 }
 
-// restore gives a machine that waits for it the memory that its guest was suspended with, and lets
-// the guest go on.
+// restore loads the saved memory into a waiting QEMU and resumes the guest.
 func (s *supervisor) restore(ctx context.Context) error {
 	name := s.record.Name
 	ctx, cancel := context.WithTimeout(ctx, stateLimit(s.record.Spec.VM.MemMiB))

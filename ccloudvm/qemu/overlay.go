@@ -5,15 +5,14 @@ import (
 	"errors"
 )
 
-// overlaySuffix stands behind a disk's name in the name of the overlay that it got while the
-// machine ran.
+// overlaySuffix is appended to a disk's node name for an overlay that was added at run time.
 const overlaySuffix = "-overlay"
 
-// OverlayDisk lets the running machine write to another image in the place of a disk's own, which
-// it only reads from then on. The image at path is an empty overlay of the disk's. The disk's own
-// image must keep its path for as long as the machine runs: QEMU opens it again there.
+// OverlayDisk redirects a running machine's writes to the empty overlay at path. The disk's image
+// becomes its read-only backing file, and must keep its path while the machine runs, because QEMU
+// reopens it.
 //
-// After a [*CommandError] the disk is as it was; after other errors that is not known.
+// After a [*CommandError] the disk is unchanged; after other errors its state is unknown.
 func (m *Monitor) OverlayDisk(ctx context.Context, disk, path string) error {
 	overlay := disk + overlaySuffix
 	if err := m.Execute(ctx, "blockdev-add", Disk{Path: path, Flat: true}.node(overlay), nil); err != nil {
