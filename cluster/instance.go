@@ -65,7 +65,7 @@ const (
 // Refusal says why a node could not start an instance, which was then tried on another one.
 type Refusal struct {
 	Node   string `json:"node" doc:"id of the node"`
-	Reason string `json:"reason" doc:"what it said, for people"`
+	Reason string `json:"reason" doc:"the node's error message"`
 }
 
 // IsCNCI reports whether the instance is a CNCI, which belongs to the cluster: tenants neither see

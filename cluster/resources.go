@@ -43,7 +43,7 @@ func (c *CPU) UnmarshalText(text []byte) error {
 	}
 	milli := math.Round(value * 1000)
 	if math.Abs(milli-value*1000) > 1e-3 {
-		return fmt.Errorf("%q is finer than a thousandth of a vCPU", text)
+		return fmt.Errorf("%q has more than three decimal places", text)
 	}
 	*c = CPU(milli)
 	return nil

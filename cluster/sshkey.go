@@ -27,7 +27,7 @@ const MaxTenantSSHKeys = 50
 // All errors are ErrInvalid. They never repeat the content, because it may be a secret.
 func ParseSSHKey(content string) (line, fingerprint string, err error) {
 	if strings.Contains(content, "PRIVATE KEY") || strings.Contains(content, "PuTTY-User-Key-File") {
-		return "", "", fmt.Errorf("%w: that is a private key, which nobody but its owner may ever see; give the public one, of the file with .pub behind its name", ErrInvalid)
+		return "", "", fmt.Errorf("%w: that is a private key, which must stay secret; use the public key, in the file that ends in .pub", ErrInvalid)
 	}
 	if len(content) > maxSSHKey {
 		return "", "", fmt.Errorf("%w: a public key has at most %d bytes", ErrInvalid, maxSSHKey)
@@ -37,23 +37,23 @@ func ParseSSHKey(content string) (line, fingerprint string, err error) {
 	key, comment, options, rest, err := ssh.ParseAuthorizedKey([]byte(content))
 	switch {
 	case err != nil && strings.Contains(content, "BEGIN SSH2 PUBLIC KEY"):
-		return "", "", fmt.Errorf("%w: the key is in the form that PuTTY saves; `ssh-keygen -i -f FILE` prints it as one line, which is needed", ErrInvalid)
+		return "", "", fmt.Errorf("%w: the key is in PuTTY's format; convert it with `ssh-keygen -i -f FILE`", ErrInvalid)
 	case err != nil && strings.Contains(content, "AAAA"): // every key begins so
 		return "", "", fmt.Errorf("%w: the key is cut off or broken into lines; copy it again, as one line that begins with its type, such as ssh-ed25519", ErrInvalid)
 	case err != nil:
-		return "", "", fmt.Errorf("%w: that is not a public key; give a file such as ~/.ssh/id_ed25519.pub, which ssh-keygen makes", ErrInvalid)
+		return "", "", fmt.Errorf("%w: that is not a public key; give a file such as ~/.ssh/id_ed25519.pub, which ssh-keygen creates", ErrInvalid)
 	case len(options) > 0:
-		return "", "", fmt.Errorf("%w: the key has options before it; leave them out", ErrInvalid)
+		return "", "", fmt.Errorf("%w: the key has options before it; remove them", ErrInvalid)
 	case another(rest):
-		return "", "", fmt.Errorf("%w: there is more than one key; give each a name of its own", ErrInvalid)
+		return "", "", fmt.Errorf("%w: there is more than one key; add each under its own name", ErrInvalid)
 	}
 	line = strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
 	if !sshKey.MatchString(line) {
-		return "", "", fmt.Errorf("%w: keys of type %s let nobody in; use one of ssh-ed25519, ecdsa or ssh-rsa", ErrInvalid, key.Type())
+		return "", "", fmt.Errorf("%w: keys of type %s are not supported; use ssh-ed25519, ecdsa or ssh-rsa", ErrInvalid, key.Type())
 	}
 	line = strings.Join(append(strings.Fields(line), strings.Fields(strings.ToValidUTF8(comment, "?"))...), " ")
 	if !sshKey.MatchString(line) {
-		return "", "", fmt.Errorf("%w: the comment behind the key has control codes; write another one, or none", ErrInvalid)
+		return "", "", fmt.Errorf("%w: the key's comment contains control characters; change or remove it", ErrInvalid)
 	}
 	return line, ssh.FingerprintSHA256(key), nil
 }

@@ -38,16 +38,16 @@ func TestParseSSHKey(t *testing.T) {
 		}
 	}
 	for name, test := range map[string]struct{ content, says string }{
-		"nothing":         {"", "not a public key"},
-		"some text":       {"ssh-ed25519 secret", "ssh-keygen"},
-		"private":         {"-----BEGIN OPENSSH PRIVATE KEY-----\nsecret\n-----END OPENSSH PRIVATE KEY-----\n", "private key"},
-		"PuTTY's private": {"PuTTY-User-Key-File-3: ssh-ed25519\nsecret\n", "private key"},
-		"PuTTY's public":  {"---- BEGIN SSH2 PUBLIC KEY ----\nsecret\n---- END SSH2 PUBLIC KEY ----\n", "ssh-keygen -i"},
-		"wrapped":         {testKey[:40] + "\n" + testKey[40:], "broken into lines"},
-		"with options":    {`command="secret" ` + testKey, "options"},
-		"two":             {testKey + "\n" + testKey + "\n", "more than one"},
-		"too long":        {testKey + strings.Repeat(" secret", 2000), "at most"},
-		"control codes":   {testKey + " \x1b[2Jsecret", "comment"},
+		"nothing":            {"", "not a public key"},
+		"some text":          {"ssh-ed25519 secret", "ssh-keygen"},
+		"private":            {"-----BEGIN OPENSSH PRIVATE KEY-----\nsecret\n-----END OPENSSH PRIVATE KEY-----\n", "private key"},
+		"PuTTY's private":    {"PuTTY-User-Key-File-3: ssh-ed25519\nsecret\n", "private key"},
+		"PuTTY's public":     {"---- BEGIN SSH2 PUBLIC KEY ----\nsecret\n---- END SSH2 PUBLIC KEY ----\n", "ssh-keygen -i"},
+		"wrapped":            {testKey[:40] + "\n" + testKey[40:], "broken into lines"},
+		"with options":       {`command="secret" ` + testKey, "options"},
+		"two":                {testKey + "\n" + testKey + "\n", "more than one"},
+		"too long":           {testKey + strings.Repeat(" secret", 2000), "at most"},
+		"control characters": {testKey + " \x1b[2Jsecret", "comment"},
 	} {
 		_, _, err := ParseSSHKey(test.content)
 		if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), test.says) {

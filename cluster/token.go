@@ -33,7 +33,7 @@ var joinToken = regexp.MustCompile(`^ciao1\.([0-9a-f]{64})\.([0-9A-Za-z_-]{16,12
 func ParseJoinToken(text string) (JoinToken, error) {
 	found := joinToken.FindStringSubmatch(strings.TrimSpace(text))
 	if found == nil {
-		return JoinToken{}, fmt.Errorf("%w: that is not a whole token, which looks like ciao1.9f3c….K7QX…; `ciao create token` makes one", ErrInvalid)
+		return JoinToken{}, fmt.Errorf("%w: that is not a whole token, such as ciao1.9f3c….K7QX…; create one with `ciao create token`", ErrInvalid)
 	}
 	return JoinToken{Authority: found[1], Secret: found[2]}, nil
 }

@@ -53,7 +53,7 @@ const (
 
 // Check adds a problem if the storage does not exist. Empty leaves the choice to the cluster.
 func (s Storage) Check(field string, problems *Problems) {
-	problems.AddIf(s != "" && s != StorageLocal && s != StorageCeph, field, "%q keeps no volumes; use %s or %s, or leave it to the cluster", s, StorageLocal, StorageCeph)
+	problems.AddIf(s != "" && s != StorageLocal && s != StorageCeph, field, "%q is not a storage backend; use %s or %s, or omit it", s, StorageLocal, StorageCeph)
 }
 
 // Keeps says whether a storage can keep volumes with a content.
@@ -186,9 +186,9 @@ func (s WorkloadSpec) validateVolumes(problems *Problems) {
 func (v VolumeSpec) validate(at string, kind Kind, problems *Problems) {
 	switch {
 	case v.Volume != "" && (v.SizeMiB != 0 || v.Image != "" || v.Ephemeral || v.Storage != ""):
-		problems.Add(at+"volume", "names a volume that exists: leave size_mib, image, storage and ephemeral out")
+		problems.Add(at+"volume", "names an existing volume; remove size_mib, image, storage and ephemeral")
 	case v.Volume == "" && v.SizeMiB == 0 && v.Image == "":
-		problems.Add(at+"size_mib", "is missing; or name a volume or an image")
+		problems.Add(at+"size_mib", "is required unless a volume or an image is given")
 	case v.SizeMiB < 0 || v.SizeMiB > MaxVolumeMiB:
 		problems.Add(at+"size_mib", "must be from 1 to %d", MaxVolumeMiB)
 	}
@@ -196,7 +196,7 @@ func (v VolumeSpec) validate(at string, kind Kind, problems *Problems) {
 	problems.AddIf(len(v.Volume) > maxRef, at+"volume", "is too long for the name or id of a volume")
 	problems.AddIf(len(v.Image) > maxRef, at+"image", "is too long for the name or id of an image")
 	v.Storage.Check(at+"storage", problems)
-	problems.AddIf(!v.Storage.Keeps(ContentFor(kind)), at+"storage", "%s keeps disks of VMs; a %s's volumes are on its node", v.Storage, kind)
+	problems.AddIf(!v.Storage.Keeps(ContentFor(kind)), at+"storage", "%s stores only VM disks; a %s's volumes are on its node", v.Storage, kind)
 	VolumePlace{Target: v.Target, ReadOnly: v.ReadOnly}.Check(at, kind, problems)
 }
 
@@ -210,13 +210,13 @@ func (p VolumePlace) Check(at string, kind Kind, problems *Problems) {
 	}
 	switch {
 	case p.Target == "":
-		problems.Add(at+"target", "is missing: the absolute path at which the %s finds it", kind)
+		problems.Add(at+"target", "is missing: the absolute path at which the %s mounts it", kind)
 	case !targetPath.MatchString(p.Target) || !targetPath.MatchString(path.Clean(p.Target)):
 		problems.Add(at+"target", "%q is not an absolute path below /, such as /data, without colons and commas", p.Target)
 	case path.Clean(p.Target) != p.Target:
-		problems.Add(at+"target", "%q is an absolute path, but not in its shortest form; write %s", p.Target, path.Clean(p.Target))
+		problems.Add(at+"target", "%q is an absolute path, but not normalized; write %s", p.Target, path.Clean(p.Target))
 	case slices.ContainsFunc([]string{"/proc", "/sys", "/dev"}, func(own string) bool { return p.Target == own || strings.HasPrefix(p.Target, own+"/") }):
-		problems.Add(at+"target", "%q is the system's own", p.Target)
+		problems.Add(at+"target", "%q is reserved for the system", p.Target)
 	}
 }
 

@@ -204,13 +204,13 @@ func (s WorkloadSpec) Validate() error {
 	s.validatePorts(&problems)
 	s.Options.validate(s.Kind, &problems)
 	s.Requirements.validate(&problems)
-	problems.AddIf(s.Restart != RestartOnNode, "restart", "%q is not a restart policy; use on-node, or on_exit: restart (or restart-on-failure) for an instance that is started again when it ends", s.Restart)
+	problems.AddIf(s.Restart != RestartOnNode, "restart", "%q is not a restart policy; use on-node, or on_exit: restart (or restart-on-failure) to restart an instance when it exits", s.Restart)
 	if !slices.Contains([]ExitPolicy{StayExited, RestartOnFailure, RestartAlways}, s.OnExit) {
 		problems.Add("on_exit", "%q is not known; use stay, restart-on-failure or restart", s.OnExit)
 	}
 	switch {
 	case s.Drain != StopFirst && s.Drain != StartFirst:
-		problems.Add("drain", "%q is not an order; use stop-first or start-first", s.Drain)
+		problems.Add("drain", "%q is not a drain order; use stop-first or start-first", s.Drain)
 	case s.Drain == StartFirst && s.Requirements.Together != "":
 		problems.Add("drain", "instances that share a node with others (requirements.together) cannot start elsewhere first; use stop-first")
 	}
@@ -245,7 +245,7 @@ func (s WorkloadSpec) validateCommand(problems *Problems) {
 	for name, value := range s.Environment {
 		problems.AddIf(!environmentName.MatchString(name), "environment."+name, "is not the name of an environment variable")
 		bytes += len(name) + len(value)
-		problems.AddIf(strings.ContainsRune(value, 0), "environment."+name, "must not contain a zero byte")
+		problems.AddIf(strings.ContainsRune(value, 0), "environment."+name, "must not contain a NUL byte")
 	}
 	problems.AddIf(bytes > 2*maxArgumentBytes, "environment", "command and environment must be at most %d bytes", 2*maxArgumentBytes)
 }
@@ -255,7 +255,7 @@ func validateArguments(path string, arguments []string, problems *Problems) (byt
 	for _, argument := range arguments {
 		bytes += len(argument)
 		if strings.ContainsRune(argument, 0) || !utf8.ValidString(argument) {
-			problems.Add(path, "arguments must be text without zero bytes")
+			problems.Add(path, "arguments must be text without NUL bytes")
 			break
 		}
 	}
@@ -272,9 +272,9 @@ func (r Requirements) validate(problems *Problems) {
 	problems.AddIf(len(r.Hostname) > maxHostname, "requirements.hostname", "must be at most %d bytes; `ciao list nodes` shows host names", maxHostname)
 	problems.AddLabels("requirements.labels", r.Labels)
 	for _, group := range []struct{ path, name string }{{"requirements.together", r.Together}, {"requirements.spread", r.Spread}} {
-		problems.AddIf(group.name != "" && !ValidName(group.name), group.path, "%q is not a name of a group; use lower-case letters, digits and hyphens", group.name)
+		problems.AddIf(group.name != "" && !ValidName(group.name), group.path, "%q is not a valid group name; use lower-case letters, digits and hyphens", group.name)
 	}
-	problems.AddIf(r.Together != "" && r.Spread != "", "requirements.spread", "instances cannot be both on one node (together) and on different ones; leave one of the two out")
+	problems.AddIf(r.Together != "" && r.Spread != "", "requirements.spread", "instances cannot be both on one node (together) and on different ones; remove one of the two")
 }
 
 var (

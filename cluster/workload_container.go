@@ -7,15 +7,15 @@ import (
 )
 
 func (s WorkloadSpec) validateContainer(problems *Problems) {
-	problems.AddIf(s.Image == "", "image", "a container needs the reference of an image, such as debian:12")
-	problems.AddIf(s.Image != "" && !validImage(s.Image), "image", "%q is not the reference of an image, such as debian:12 or registry.example/team/app:1, without blanks and without https:// in front", s.Image)
+	problems.AddIf(s.Image == "", "image", "a container needs an image reference, such as debian:12")
+	problems.AddIf(s.Image != "" && !validImage(s.Image), "image", "%q is not an image reference, such as debian:12 or registry.example/team/app:1, without spaces or https://", s.Image)
 	if !slices.Contains([]PullPolicy{PullMissing, PullNever}, s.Pull) {
 		problems.Add("pull", "%q is not a pull policy; use missing or never", s.Pull)
 	}
 	problems.AddIf(len(s.Entrypoint) > 0 && s.Entrypoint[0] == "" && (len(s.Entrypoint) > 1 || len(s.Command) == 0),
 		"entrypoint", "names no program; name one, or leave entrypoint empty ([]) and name the program in command")
 	problems.AddIf(s.User != "" && !containerUser.MatchString(s.User), "user", "%q is not a user; write NAME, UID, NAME:GROUP or UID:GID", s.User)
-	problems.AddIf(s.Directory != "", "directory", "is for processes; a container begins in the directory of its image")
+	problems.AddIf(s.Directory != "", "directory", "is for processes; a container starts in its image's working directory")
 }
 
 // containerUser is USER[:GROUP], each a name in the image or a number.

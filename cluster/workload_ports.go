@@ -81,7 +81,7 @@ func (p PortSpec) Meets(o PortSpec) bool {
 }
 
 // wayOut advises users who want more ports than a workload can publish.
-const wayOut = "an external IP leads to all ports of its instance (`ciao attach external-ip`)"
+const wayOut = "an external IP forwards all ports of its instance (`ciao attach external-ip`)"
 
 func (s WorkloadSpec) validatePorts(problems *Problems) {
 	if len(s.Ports) > MaxPorts+MaxNamedPorts { // comparing them all would take quadratic time
@@ -92,7 +92,7 @@ func (s WorkloadSpec) validatePorts(problems *Problems) {
 	for i, p := range s.Ports {
 		at := fmt.Sprintf("ports[%d].", i)
 		p.validate(at, problems)
-		problems.AddIf(slices.ContainsFunc(s.Ports[:i], p.collides), at+"published", "this port is already published further up; remove one of the two")
+		problems.AddIf(slices.ContainsFunc(s.Ports[:i], p.collides), at+"published", "this port is already published above; remove one of the two")
 		switch {
 		case p.Named():
 			named += p.Count()
@@ -104,9 +104,9 @@ func (s WorkloadSpec) validatePorts(problems *Problems) {
 	}
 	switch {
 	case chosen > MaxChosenPorts:
-		problems.Add("ports", "at most %d on the CNCI can do without published; name the others' numbers, from 1 to %d; or do without ports: %s", MaxChosenPorts, FirstChosenPort-1, wayOut)
+		problems.Add("ports", "at most %d on the CNCI may omit published; give the others a number from 1 to %d, or remove them: %s", MaxChosenPorts, FirstChosenPort-1, wayOut)
 	case others > MaxPorts:
-		problems.Add("ports", "must be at most %d, besides those that the CNCI publishes by their numbers; %s", MaxPorts, wayOut)
+		problems.Add("ports", "must be at most %d, not counting fixed ports on the CNCI; %s", MaxPorts, wayOut)
 	case named > MaxNamedPorts:
 		problems.Add("ports", "must be at most %d on the CNCI, and there are %d; %s", MaxNamedPorts, named, wayOut)
 	}
@@ -124,18 +124,18 @@ func (p PortSpec) validate(at string, problems *Problems) {
 		problems.Add(at+"last", "must be from port to %d: the last port of a range", maxPort)
 		return
 	}
-	problems.AddIf(p.Protocol != TCP && p.Protocol != UDP, at+"protocol", "%q is not a protocol of published ports; use tcp or udp", p.Protocol)
+	problems.AddIf(p.Protocol != TCP && p.Protocol != UDP, at+"protocol", "%q is not a supported protocol; use tcp or udp", p.Protocol)
 	last := p.Published + p.Count() - 1
 	switch {
 	case p.Last != 0 && p.Address == AtExternalIP:
 		problems.Add(at+"port", "ranges are for the CNCI; %s", wayOut)
 	case p.Address != AtCNCI && p.Address != AtExternalIP:
-		problems.Add(at+"address", "%q has no published ports; use cnci or external-ip", p.Address)
+		problems.Add(at+"address", "%q cannot publish ports; use cnci or external-ip", p.Address)
 	case p.Address == AtExternalIP && (p.Published < 0 || p.Published > maxPort):
 		problems.Add(at+"published", "must be from 1 to %d", maxPort)
 	case p.Address == AtCNCI && (p.Published < 0 || last >= FirstChosenPort):
 		problems.Add(at+"published", "must be from 1 to %d on the CNCI; without it a number is chosen for each instance", FirstChosenPort-1)
 	}
 	problems.AddIf(p.Named() && p.Protocol == UDP && p.Published <= dhcpClientPort && dhcpClientPort <= last,
-		at+"published", "%d/%s is the CNCI's own; choose another", dhcpClientPort, p.Protocol)
+		at+"published", "%d/%s is reserved for the CNCI; choose another", dhcpClientPort, p.Protocol)
 }

@@ -12,7 +12,7 @@ func (s WorkloadSpec) validateProcess(problems *Problems) {
 	problems.AddIf(s.Image != "" && !validImage(s.Image),
 		"image", "%q is not the name of an image; `ciao list images` shows them, and without one a process sees the programs of its node", s.Image)
 	problems.AddIf(len(s.Entrypoint) > 0, "entrypoint", "is for containers; a process runs its command")
-	problems.AddIf(s.NewPrivileges, "new_privileges", "is for containers; a process that needs other users than its own is a privileged one (privileged: true)")
+	problems.AddIf(s.NewPrivileges, "new_privileges", "is for containers; a process that switches users needs privileged: true")
 	problems.AddIf(s.Pull != "", "pull", "is for containers")
 	problems.AddIf(!processUser.MatchString(s.User), "user", "%q is neither the name of a user nor UID or UID:GID", s.User)
 	if user, _, _ := strings.Cut(s.User, ":"); !s.Privileged && slices.Contains([]string{"root", "0"}, user) {

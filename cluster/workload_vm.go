@@ -25,20 +25,20 @@ const (
 func (s WorkloadSpec) validateVM(problems *Problems) {
 	switch {
 	case s.Image == "" && len(s.Volumes) == 0:
-		problems.Add("image", "a virtual machine needs the name of an image, such as tiny, or volumes, of which it boots from the first")
+		problems.Add("image", "a virtual machine needs the name of an image, such as tiny, or a volume to boot from")
 	case s.Image != "" && !validImage(s.Image):
 		problems.Add("image", "%q is not the name of an image", s.Image)
 	case s.BootsFromVolume() && s.Volumes[0].ReadOnly:
-		problems.Add("volumes[0].read_only", "the virtual machine boots from this volume, which it must be able to write to")
+		problems.Add("volumes[0].read_only", "the virtual machine boots from this volume, so it must be writable")
 	}
-	problems.AddIf(s.Pull != "", "pull", "is for containers; the image of a virtual machine is an uploaded one")
+	problems.AddIf(s.Pull != "", "pull", "is for containers; a virtual machine uses an uploaded image")
 	for path, there := range map[string]bool{
 		"command": len(s.Command) > 0, "entrypoint": len(s.Entrypoint) > 0, "environment": len(s.Environment) > 0, "user": s.User != "", "directory": s.Directory != "",
 	} {
-		problems.AddIf(there, path, "is for containers and processes; a virtual machine runs what its image does, and runcmd of cloud_init")
+		problems.AddIf(there, path, "is for containers and processes; for a virtual machine, use runcmd in cloud_init")
 	}
 	for path, there := range map[string]bool{"privileged": s.Privileged, "new_privileges": s.NewPrivileges} {
-		problems.AddIf(there, path, "is for containers; a virtual machine is its own master")
+		problems.AddIf(there, path, "is for containers; a virtual machine manages its own users and privileges")
 	}
 	problems.AddIf(len(s.CloudInit) > MaxCloudInit, "cloud_init", "must be at most %d bytes", MaxCloudInit)
 	problems.AddSSHKeys("ssh_keys", s.SSHKeys)

@@ -14,7 +14,7 @@ import (
 // cannot.
 func (s *Setup) accelerator(ctx context.Context) string {
 	if root(ctx) != nil {
-		return "Only root can try how virtual machines run here."
+		return "Only root can test how virtual machines run here."
 	}
 	remembered := ""
 	if first := (node{s.layout, 1}).directory(); exists(first) {
@@ -30,7 +30,7 @@ func (s *Setup) accelerator(ctx context.Context) string {
 	reason, err := driver.Accelerator(ctx)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return "Whether KVM works is tried with the first one; `singlevm doctor` tries it now."
+		return "KVM is tested when the first one starts; run `singlevm doctor` to test it now."
 	case err != nil:
 		return "They cannot run: " + err.Error()
 	}

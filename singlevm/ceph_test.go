@@ -71,7 +71,7 @@ func TestCephOnTwoNodes(t *testing.T) {
 	}
 	machinetest.Eventually(m, "it waits for a node that reaches Ceph", commandLimit, func() bool {
 		now, err := blue.Instance(ctx, made[0].ID)
-		return err == nil && now.State == cluster.Pending && strings.Contains(now.Reason, "without a way to the storage of its volumes")
+		return err == nil && now.State == cluster.Pending && strings.Contains(now.Reason, "without access to the storage of its volumes")
 	})
 	if err := os.Rename(away, c.Configuration); err != nil {
 		t.Fatal(err)

@@ -45,7 +45,7 @@ func (s *Setup) Cleanup(ctx context.Context) error {
 		{"processes of instances", s.removeProcesses},
 		{"sockets of network plugins", removeSockets},
 		{"network namespaces", s.removeNamespaces},
-		{"the way out: firewall and routing settings", s.firewall.Remove},
+		{"egress: firewall and routing settings", s.firewall.Remove},
 		{"underlay", s.removeUnderlay},
 	} {
 		problems = append(problems, s.steps(ctx, []step{one}))

@@ -44,13 +44,13 @@ type commands struct {
 
 func (c *commands) app(version string) *cli.App {
 	return &cli.App{
-		Name: "singlevm", Usage: "Set a whole cluster up on this machine, prove it, and remove it without a trace", Version: version,
-		UsageText: `  singlevm install               # the packages that it takes
-  singlevm setup                 # a few seconds later there is a cluster
-  singlevm verify                # prove that it works
+		Name: "singlevm", Usage: "Set up, verify and remove a cluster on this machine", Version: version,
+		UsageText: `  singlevm install               # install the required packages
+  singlevm setup                 # start the cluster
+  singlevm verify                # test the cluster
   eval "$(singlevm env)"         # use it as tenant blue
   ciao create instance busybox --instances 2 --wait
-  singlevm cleanup               # as if it had never been there`,
+  singlevm cleanup               # remove the cluster and its data`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "directory", Value: DefaultDirectory, Destination: &c.config.Directory, Usage: "`DIRECTORY` of the cluster's files"},
 		},
@@ -122,9 +122,9 @@ func (c *commands) daemon(name string, work func(*Setup, context.Context, *slog.
 
 func (c *commands) verify() *cli.Command {
 	return &cli.Command{
-		Name: "verify", Usage: "Prove that the cluster works; instances of users are not touched", UsageText: "  singlevm verify",
+		Name: "verify", Usage: "Test the cluster without touching users' instances", UsageText: "  singlevm verify",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "full", Destination: &c.config.Full, Usage: "with virtual machines of " + debianImage + " instead of " + tinyImage + "; emulated they take minutes"},
+			&cli.BoolFlag{Name: "full", Destination: &c.config.Full, Usage: "with virtual machines of " + debianImage + " instead of " + tinyImage + "; takes minutes without KVM"},
 		},
 		Action: c.timed((*Setup).Verify, "All checks passed"),
 	}
@@ -132,7 +132,7 @@ func (c *commands) verify() *cli.Command {
 
 func (c *commands) cleanup() *cli.Command {
 	return &cli.Command{
-		Name: "cleanup", Usage: "Remove everything that setup made, whatever state it is in", UsageText: "  singlevm cleanup",
+		Name: "cleanup", Usage: "Remove the cluster and all its data, in any state", UsageText: "  singlevm cleanup",
 		Action: c.timed((*Setup).Cleanup, "Nothing is left"),
 	}
 }

@@ -102,7 +102,7 @@ func lack(err error) error {
 
 func root(context.Context) error {
 	if os.Geteuid() != 0 {
-		return fmt.Errorf("%w: singlevm changes links, firewall and processes of this machine: run it as root (`sudo -E env \"PATH=$PATH\" singlevm …`)", cluster.ErrPermission)
+		return fmt.Errorf("%w: singlevm changes this machine's network and firewall: run it as root (`sudo -E env \"PATH=$PATH\" singlevm …`)", cluster.ErrPermission)
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func (s *Setup) full() string {
 	case err != nil: // there is no store
 		return ""
 	case free < littleSpace/2:
-		return fmt.Sprintf("the disk of %s is full: %d MiB are left, and nothing new is taken: free some space there", directory, free>>20)
+		return fmt.Sprintf("the disk of %s is full: %d MiB are left, and no new instances are accepted: free some space there", directory, free>>20)
 	case free < littleSpace:
 		return fmt.Sprintf("the disk of %s is almost full: %d MiB are left: free some space there", directory, free>>20)
 	}
@@ -186,7 +186,7 @@ func rangeFree(context.Context) error {
 		}
 		link, err := netlink.LinkByIndex(route.LinkIndex)
 		if err == nil && link.Attrs().Alias != mark("host") {
-			return fmt.Errorf("%w: this machine routes %s, which singlevm uses, over %s: end that first (`ip route` shows it)", cluster.ErrConflict, route.Dst, link.Attrs().Name)
+			return fmt.Errorf("%w: this machine routes %s, which singlevm uses, over %s: remove that route first (see `ip route`)", cluster.ErrConflict, route.Dst, link.Attrs().Name)
 		}
 	}
 	return nil
@@ -207,7 +207,7 @@ func (s *Setup) portsFree(ctx context.Context) error {
 			if err == nil || errors.Is(err, syscall.EADDRNOTAVAIL) {
 				continue
 			}
-			return fmt.Errorf("%w: port %d, which the %s needs, is in use (%w): `ss -ltnp` shows by what", cluster.ErrConflict, port, name, err)
+			return fmt.Errorf("%w: port %d, which the %s needs, is in use (%w): `ss -ltnp` shows which process uses it", cluster.ErrConflict, port, name, err)
 		}
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 
 func (c *commands) doctor() *cli.Command {
 	return c.output.For(&cli.Command{
-		Name: "doctor", Usage: "Look whether this machine has what a cluster needs", UsageText: "  singlevm doctor",
+		Name: "doctor", Usage: "Check that this machine can run a cluster", UsageText: "  singlevm doctor",
 		Action: c.harness(func(run *cli.Context, s *Setup) error {
 			findings := s.Doctor(run.Context)
 			if err := terminal.List(c.streams.Out, c.output, findings, findingColumns); err != nil {

@@ -12,7 +12,7 @@ import (
 
 func (c *commands) env() *cli.Command {
 	return &cli.Command{
-		Name: "env", ArgsUsage: "[TENANT]", Usage: "Print the variables with which the ciao command finds the cluster",
+		Name: "env", ArgsUsage: "[TENANT]", Usage: "Print the environment variables that connect ciao to the cluster",
 		UsageText:    "  eval \"$(singlevm env)\"         # as tenant " + tenantNames[0] + "\n  eval \"$(singlevm env " + tenantNames[1] + ")\"",
 		BashComplete: terminal.Words(tenantNames...),
 		Action: func(run *cli.Context) error {
@@ -21,7 +21,7 @@ func (c *commands) env() *cli.Command {
 				tenant = run.Args().First()
 			}
 			if !slices.Contains(tenantNames, tenant) {
-				return terminal.Usage("the tenants that setup makes are %s", strings.Join(tenantNames, " and "))
+				return terminal.Usage("setup creates the tenants %s", strings.Join(tenantNames, " and "))
 			}
 			text, err := os.ReadFile(layout{c.config.Directory}.environment(tenant))
 			if err != nil {

@@ -49,7 +49,7 @@ func (s *Setup) Gateway(ctx context.Context, log *slog.Logger) error {
 		if now := engineIdentity(); now != engine || time.Since(repaired) > repairPeriod {
 			engine = now
 			if err := errors.Join(s.makeUnderlay(ctx), s.firewall.Apply(ctx)); err != nil {
-				log.Error("the way out of the underlay is not as it should be", "error", err)
+				log.Error("cannot configure the underlay's egress", "error", err)
 			}
 			repaired = time.Now()
 		}

@@ -24,10 +24,10 @@ func (c *commands) install() *cli.Command {
 		Name: "install", Usage: "Install the packages that a cluster needs, and start the Docker Engine",
 		UsageText: "  singlevm install --dry-run",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "tests", Destination: &tests, Usage: "also what building and testing ciao takes"},
-			&cli.BoolFlag{Name: "ceph", Destination: &ceph, Usage: "also what the tests of disks in Ceph take"},
-			&cli.BoolFlag{Name: "linters", Destination: &linters, Usage: "also the linters of the scripts in ciao's sources"},
-			&cli.BoolFlag{Name: "dry-run", Destination: &installer.DryRun, Usage: "only say what would be done"},
+			&cli.BoolFlag{Name: "tests", Destination: &tests, Usage: "also install what building and testing ciao needs"},
+			&cli.BoolFlag{Name: "ceph", Destination: &ceph, Usage: "also install what the Ceph tests need"},
+			&cli.BoolFlag{Name: "linters", Destination: &linters, Usage: "also install the linters for ciao's scripts"},
+			&cli.BoolFlag{Name: "dry-run", Destination: &installer.DryRun, Usage: "only print what would be done"},
 		},
 		Action: func(run *cli.Context) error {
 			purpose := packages.Cluster | packages.Machines

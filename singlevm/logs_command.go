@@ -20,11 +20,11 @@ func (c *commands) logs() *cli.Command {
 	var lines int
 	var follow bool
 	return &cli.Command{
-		Name: "logs", ArgsUsage: "[DAEMON…]", Usage: "Print the logs of daemons, of all if none is named",
+		Name: "logs", ArgsUsage: "[DAEMON…]", Usage: "Print the logs of the named daemons, or of all",
 		UsageText: "  singlevm logs -f\n  singlevm logs scheduler launcher -n 20", BashComplete: c.complete((*Setup).daemonNames),
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "lines", Aliases: []string{"n"}, Value: 100, Destination: &lines, Usage: "only the last `LINES`"},
-			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Destination: &follow, Usage: "go on with what they write, until Ctrl-C"},
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Destination: &follow, Usage: "follow the logs until Ctrl-C"},
 		},
 		Action: c.harness(func(run *cli.Context, s *Setup) error {
 			return s.Logs(run.Context, c.streams, run.Args().Slice(), lines, follow)

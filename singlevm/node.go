@@ -141,7 +141,7 @@ func (s *Setup) wantNodes() ([]node, error) {
 	}
 	wanted := max(s.config.Nodes, 1)
 	if s.config.Nodes > 0 && s.config.Nodes < len(have) {
-		return nil, fmt.Errorf("%w: there are %d nodes already; `singlevm node remove %d` takes one away", cluster.ErrConflict, len(have), have[len(have)-1].number)
+		return nil, fmt.Errorf("%w: there are %d nodes already; `singlevm node remove %d` removes one", cluster.ErrConflict, len(have), have[len(have)-1].number)
 	}
 	for len(have) < wanted {
 		have = append(have, node{s.layout, freeNumber(have)})

@@ -26,15 +26,15 @@ var nodeColumns = terminal.Columns("node, hostname, id, daemon, state, fault", m
 
 func (c *commands) node() *cli.Command {
 	return &cli.Command{
-		Name: "node", Usage: "Break nodes and make them whole, add and remove them, to see what the cluster does",
+		Name: "node", Usage: "Add and remove nodes, and simulate node failures",
 		UsageText: `  singlevm setup --nodes 3
   singlevm node partition 2      # ciao list nodes: after a while it is missing
   singlevm node heal 2`,
 		Subcommands: []*cli.Command{
 			c.nodeList(), c.nodeAdd(), c.nodeRemove(),
-			c.nodeFault("stop", "Pull a node's plug; launcher, CNCIs, containers and its network are gone at once", stopped),
-			c.nodeFault("freeze", "Let everything of a node stand still", frozen),
-			c.nodeFault("partition", "Let no packet of a node through", partitioned),
+			c.nodeFault("stop", "Simulate a power failure: kill a node's launcher, CNCIs, containers and network", stopped),
+			c.nodeFault("freeze", "Freeze all processes of a node", frozen),
+			c.nodeFault("partition", "Drop all network traffic of a node", partitioned),
 			c.nodeHeal(),
 		},
 	}
@@ -70,7 +70,7 @@ func (c *commands) nodeAdd() *cli.Command {
 func (c *commands) nodeRemove() *cli.Command {
 	var force bool
 	remove := func(s *Setup, ctx context.Context, number int) error { return s.RemoveNode(ctx, number, force) }
-	command := c.onNode("remove", "Take a node away for good, after all that it has went to others", remove, "is gone")
+	command := c.onNode("remove", "Evacuate a node and remove it permanently", remove, "is gone")
 	command.Flags = []cli.Flag{
 		&cli.BoolFlag{Name: "force", Destination: &force, Usage: "power it off first, and delete its volumes and disks, as if it were lost"},
 	}
@@ -79,11 +79,11 @@ func (c *commands) nodeRemove() *cli.Command {
 
 func (c *commands) nodeFault(name, usage string, wanted fault) *cli.Command {
 	do := func(s *Setup, ctx context.Context, number int) error { return s.Break(ctx, number, wanted) }
-	return c.onNode(name, usage, do, "is "+string(wanted)+"; `singlevm node heal` makes it whole")
+	return c.onNode(name, usage, do, "is "+string(wanted)+"; `singlevm node heal` undoes it")
 }
 
 func (c *commands) nodeHeal() *cli.Command {
-	command := c.onNode("heal", "Undo whatever was done to a node", (*Setup).Heal, "is whole again")
+	command := c.onNode("heal", "Undo a simulated failure", (*Setup).Heal, "is whole again")
 	command.Aliases = []string{"start"}
 	return command
 }
@@ -160,7 +160,7 @@ func (s *Setup) AddNode(ctx context.Context) (number int, err error) {
 	}
 	number, s.config.Nodes = freeNumber(before), len(before)+1
 	if s.config.Nodes > maxNodes {
-		return 0, terminal.Usage("there are %d nodes, which is as many as one machine carries; `singlevm node remove` makes room", maxNodes)
+		return 0, terminal.Usage("there are %d nodes, which is the limit for one machine; remove one with `singlevm node remove`", maxNodes)
 	}
 	return number, s.steps(ctx, []step{
 		{fmt.Sprintf("cluster file of node %d", number), s.makeFiles},

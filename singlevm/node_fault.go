@@ -56,7 +56,7 @@ func (s *Setup) Break(ctx context.Context, number int, wanted fault) error {
 	}
 	defer unlock()
 	if have := n.fault(); have != "" && have != wanted {
-		return fmt.Errorf("%w: node %d is %s; `singlevm node heal %d` makes it whole first", cluster.ErrConflict, number, have, number)
+		return fmt.Errorf("%w: node %d is %s; run `singlevm node heal %d` first", cluster.ErrConflict, number, have, number)
 	}
 	if id == "" {
 		return fmt.Errorf("%w: node %d has not joined yet; `singlevm setup` completes it", cluster.ErrConflict, number)
@@ -82,7 +82,7 @@ func (s *Setup) Heal(ctx context.Context, number int) error {
 	}
 	defer unlock()
 	if n.fault() == "" {
-		return fmt.Errorf("%w: node %d is whole, there is nothing to heal; `singlevm node list` shows which is not", cluster.ErrConflict, number)
+		return fmt.Errorf("%w: node %d has no fault to heal; `singlevm node list` shows the faults", cluster.ErrConflict, number)
 	}
 	if err := s.healNode(ctx, n); err != nil {
 		return err

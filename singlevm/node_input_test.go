@@ -86,7 +86,7 @@ func TestNodesRefuse(t *testing.T) {
 		{"unknown number, stop", 3, breaking(4, stopped), cluster.ErrNotFound, []string{"no node 4", "singlevm node list"}},
 		{"unknown number, heal", 3, heal(4), cluster.ErrNotFound, []string{"no node 4", "singlevm node list"}},
 		{"unknown number, remove", 3, remove(4, false), cluster.ErrNotFound, []string{"no node 4", "singlevm node list"}},
-		{"heal of a node that has no fault", 3, heal(3), cluster.ErrConflict, []string{"node 3 is whole", "singlevm node list"}},
+		{"heal of a node that has no fault", 3, heal(3), cluster.ErrConflict, []string{"node 3 has no fault", "singlevm node list"}},
 		{"a fault of a node that has not joined", 3, breaking(3, frozen), cluster.ErrConflict, []string{"not joined", "singlevm setup"}},
 		{"a second fault", 3, breaking(2, frozen), cluster.ErrConflict, []string{"stopped", "singlevm node heal 2"}},
 		{"remove of node 1", 3, remove(1, false), nil, []string{"singlevm cleanup", "singlevm node stop 1"}},

@@ -20,22 +20,22 @@ func (s *Setup) RemoveNode(ctx context.Context, number int, force bool) error {
 	}
 	defer unlock()
 	if number == 1 {
-		return terminal.Usage("node 1 stays as long as the cluster does: `singlevm cleanup` removes all, `singlevm node stop 1` pulls its plug")
+		return terminal.Usage("node 1 cannot be removed: `singlevm cleanup` removes the cluster, and `singlevm node stop 1` powers the node off")
 	}
 	if fault := n.fault(); fault != "" && !force {
-		return fmt.Errorf("%w: node %d is %s and cannot hand its instances over: `singlevm node heal %d` first, or `singlevm node remove %d --force`", cluster.ErrConflict, number, fault, number, number)
+		return fmt.Errorf("%w: node %d is %s and cannot be evacuated: `singlevm node heal %d` first, or `singlevm node remove %d --force`", cluster.ErrConflict, number, fault, number, number)
 	}
 	if id == "" { // it never joined
 		return os.RemoveAll(n.home())
 	}
 	// without force it disconnects in an orderly way, so that nobody waits for it
-	order, end := []step{{"what it has goes elsewhere", func(ctx context.Context) error { return n.member().HandOver(ctx, true) }}}, s.haltNode
+	order, end := []step{{"evacuating its instances", func(ctx context.Context) error { return n.member().HandOver(ctx, true) }}}, s.haltNode
 	if force {
 		order, end = nil, s.stopNode
 	}
 	return s.steps(ctx, append(order,
 		step{"its launcher, network and containers", func(ctx context.Context) error { return s.endNode(ctx, n, id, end) }},
-		step{"the cluster forgets it", func(ctx context.Context) error { return n.member().Forget(ctx, force) }},
+		step{"removing it from the cluster", func(ctx context.Context) error { return n.member().Forget(ctx, force) }},
 		step{"its files", func(context.Context) error { return os.RemoveAll(n.home()) }},
 	))
 }

@@ -111,7 +111,7 @@ func (s *Setup) Run(ctx context.Context) error {
 	}
 	defer unlock()
 	if source := s.staleSource(); source != "" {
-		s.progress.say("! %s is newer than the programs: `make build`, or `singlevm setup --build`, brings it in", source)
+		s.progress.say("! %s is newer than the programs: run `make build` or `singlevm setup --build`", source)
 	}
 	images := []step{{"image " + tinyImage, s.makeTiny}}
 	if s.config.Full {
@@ -161,7 +161,7 @@ func (s *Setup) lock(ctx context.Context) (unlock func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if locked, err := lock.TryLockContext(ctx, 50*time.Millisecond); err != nil || !locked {
-		return nil, fmt.Errorf("%w: another singlevm works on %s; wait for it", cluster.ErrConflict, s.layout.root)
+		return nil, fmt.Errorf("%w: another singlevm is using %s; wait for it", cluster.ErrConflict, s.layout.root)
 	}
 	return func() { _ = lock.Unlock() }, nil // the lock goes with the process in any case
 }
@@ -185,7 +185,7 @@ func (s *Setup) daemons() ([]supervise.Daemon, error) {
 		dnsmasq = "/usr/sbin/dnsmasq"
 	}
 	daemons := []supervise.Daemon{
-		{Name: "gateway", Summary: "the underlay's way out", Command: []string{s.layout.program("singlevm"), "gateway", "--directory", s.layout.root}},
+		{Name: "gateway", Summary: "the underlay's egress", Command: []string{s.layout.program("singlevm"), "gateway", "--directory", s.layout.root}},
 		{Name: "dhcp", Summary: "the underlay's DHCP and DNS", Command: append([]string{dnsmasq}, s.dhcpArguments()...), After: []string{"gateway"}},
 	}
 	for i := range daemons {
@@ -219,7 +219,7 @@ func (s *Setup) waitReady(ctx context.Context) error {
 
 // notUp is the error of a wait for the cluster. A daemon that keeps ending is the better reason.
 func (s *Setup) notUp(ctx context.Context, why error) error {
-	return fmt.Errorf("%w: the cluster did not come up: %w; `singlevm doctor`, `singlevm status` and `singlevm logs` tell more", cluster.ErrTimeout, cmp.Or(supervise.Trouble(ctx, s.supervisor), why))
+	return fmt.Errorf("%w: the cluster did not come up: %w; `singlevm doctor`, `singlevm status` and `singlevm logs` have details", cluster.ErrTimeout, cmp.Or(supervise.Trouble(ctx, s.supervisor), why))
 }
 
 // until repeats try until it succeeds, with pauses. When ctx ends, it returns the last error that

@@ -15,14 +15,14 @@ func (c *commands) setup() *cli.Command {
 	var build bool
 	var names []string
 	return &cli.Command{
-		Name: "setup", Usage: "Bring the cluster up, or up to date; daemons whose program is new restart",
+		Name: "setup", Usage: "Start or update the cluster; daemons restart if their binary has changed",
 		UsageText: "  singlevm setup --nodes 3",
 		Flags: []cli.Flag{
-			&cli.IntFlag{Name: "nodes", Destination: &c.config.Nodes, Usage: fmt.Sprintf("have this `NUMBER` of nodes, at most %d (default those there are, or 1)", maxNodes)},
-			&cli.BoolFlag{Name: "full", Destination: &c.config.Full, Usage: "with image and workload " + debianImage + "; making it takes minutes, once"},
-			&cli.StringFlag{Name: "storage", Destination: &c.config.Storage, Usage: "keep disks in Ceph: `FILE` has the cluster file's part \"storage:\""},
-			&cli.Float64Flag{Name: "time-scale", Destination: &c.config.TimeScale, Usage: "multiply every deadline by this `NUMBER` (default 1, or 5 if emulated)"},
-			terminal.Repeated(&cli.StringFlag{Name: "api-name", Usage: "another `NAME` or address by which the API is reached"}, &names),
+			&cli.IntFlag{Name: "nodes", Destination: &c.config.Nodes, Usage: fmt.Sprintf("`NUMBER` of nodes, at most %d (default: the current number, or 1)", maxNodes)},
+			&cli.BoolFlag{Name: "full", Destination: &c.config.Full, Usage: "with image and workload " + debianImage + "; the first build takes minutes"},
+			&cli.StringFlag{Name: "storage", Destination: &c.config.Storage, Usage: "store disks in Ceph: `FILE` has the cluster file's section \"storage:\""},
+			&cli.Float64Flag{Name: "time-scale", Destination: &c.config.TimeScale, Usage: "multiply every timeout by this `NUMBER` (default 1, or 5 if emulated)"},
+			terminal.Repeated(&cli.StringFlag{Name: "api-name", Usage: "additional host `NAME` or address of the API"}, &names),
 			&cli.BoolFlag{Name: "build", Destination: &build, Usage: "first run make build in the current directory"},
 		},
 		Action: func(run *cli.Context) error {
@@ -44,7 +44,7 @@ func (c *commands) setup() *cli.Command {
 // build builds the programs from the sources in the current directory.
 func (c *commands) build(ctx context.Context) error {
 	if !exists("Makefile") || !exists("go.mod") {
-		return terminal.Usage("--build works in the folder of the sources, which this is not")
+		return terminal.Usage("--build must be run in a checkout of ciao")
 	}
 	build := exec.CommandContext(ctx, "make", "build")
 	build.Stdout, build.Stderr = c.streams.Err, c.streams.Err
@@ -60,8 +60,8 @@ func setupAndTell(run *cli.Context, s *Setup) error {
 		return err
 	}
 	s.progress.say("Virtual machines: %s", s.known(run.Context))
-	s.progress.say(`The cluster runs (%.1f s). Go on with:
-  singlevm verify                prove that it works
+	s.progress.say(`The cluster is running (%.1f s). Next steps:
+  singlevm verify                test it
   eval "$(singlevm env)"         use it as tenant blue; `+"`singlevm env green`"+` is the other tenant
   ciao create instance busybox --instances 2 --wait
   ciao list instances

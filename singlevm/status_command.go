@@ -16,7 +16,7 @@ import (
 
 func (c *commands) status() *cli.Command {
 	return c.output.For(&cli.Command{
-		Name: "status", Usage: "Show how the daemons are", UsageText: "  singlevm status",
+		Name: "status", Usage: "Show the state of the daemons", UsageText: "  singlevm status",
 		Action: c.harness(func(run *cli.Context, s *Setup) error {
 			daemons, err := s.Status(run.Context)
 			if err != nil {

@@ -22,7 +22,7 @@ var templateColumns = []terminal.Column[template]{
 
 func (c *commands) templates() *cli.Command {
 	return c.output.For(&cli.Command{
-		Name: "templates", ArgsUsage: "[NAME]", Usage: "List the texts that you can replace, or print the original of one",
+		Name: "templates", ArgsUsage: "[NAME]", Usage: "List the templates that you can override, or print one",
 		UsageText: "  singlevm templates\n" +
 			"  singlevm templates network/dnsmasq.conf > /etc/ciao/templates/network/dnsmasq.conf",
 		BashComplete: terminal.Words(templates.Names(".")...),

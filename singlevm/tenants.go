@@ -29,7 +29,7 @@ func (s *Setup) tenantIDs() (map[string]string, error) {
 	if err == nil {
 		ids := make(map[string]string)
 		if err := json.Unmarshal(data, &ids); err != nil {
-			return nil, fmt.Errorf("read %s: %w; `singlevm cleanup` and a new setup make it again", s.layout.tenantsFile(), err)
+			return nil, fmt.Errorf("read %s: %w; `singlevm cleanup` and `singlevm setup` recreate it", s.layout.tenantsFile(), err)
 		}
 		return ids, nil
 	}
@@ -72,7 +72,7 @@ func (s *Setup) makeTenants(ctx context.Context) error {
 			return err
 		}
 		if replaced {
-			s.progress.say("  image %s: a newer one is in its place; instances that there are keep the one that they started from", name)
+			s.progress.say("  image %s: replaced by a newer one; existing instances keep the old one", name)
 		}
 	}
 	return errors.Join(makePools(ctx, operator), s.makeWorkloads(ctx, operator))

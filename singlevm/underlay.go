@@ -151,7 +151,7 @@ func ensureLink(name, alias string, make func(temporary string) netlink.Link) (n
 func unfinished(name string) string { return name + ".new" }
 
 func notOurs(name string) error {
-	return fmt.Errorf("%w: a link %s is there that singlevm did not make: remove it (`ip link del %s`) or use another machine", cluster.ErrConflict, name, name)
+	return fmt.Errorf("%w: a link %s exists that singlevm did not create: remove it (`ip link del %s`) or use another machine", cluster.ErrConflict, name, name)
 }
 
 // removeUnderlay removes the bridge and all links on it.

@@ -77,7 +77,7 @@ func provided(ctx context.Context, operator *client.Client) error {
 		_, err = operator.Pool(ctx, poolName)
 	}
 	if errors.Is(err, cluster.ErrNotFound) {
-		err = fmt.Errorf("%w; `singlevm setup` makes it again", err)
+		err = fmt.Errorf("%w; `singlevm setup` recreates it", err)
 	}
 	return err
 }
@@ -146,7 +146,7 @@ type testFailure struct{ bat.Outcome }
 
 func (f testFailure) Error() string {
 	reason, _, _ := strings.Cut(f.Reason, "\n")
-	return fmt.Sprintf("%s/%s: %s; `singlevm doctor` and `singlevm logs` tell more", f.Suite, f.Test.Name, reason)
+	return fmt.Sprintf("%s/%s: %s; `singlevm doctor` and `singlevm logs` have details", f.Suite, f.Test.Name, reason)
 }
 
 func (f testFailure) Unwrap() error { return f.Cause }

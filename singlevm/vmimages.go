@@ -25,7 +25,7 @@ const (
 func (s *Setup) makeTiny(ctx context.Context) error {
 	err := s.makeDisk(ctx, tinyImage, func(store *image.Store, report image.Report) (image.Image, error) { return store.Tiny(ctx, report) })
 	if err != nil && ctx.Err() == nil {
-		s.progress.say("! no virtual machines of image %s: %s; `singlevm install` installs what it takes", tinyImage, err)
+		s.progress.say("! no virtual machines of image %s: %s; `singlevm install` installs what is needed", tinyImage, err)
 		return errLeftOut
 	}
 	return err
@@ -39,7 +39,7 @@ func (s *Setup) makeDebian(ctx context.Context) error {
 		return store.Build(ctx, recipe, report)
 	})
 	if err != nil && ctx.Err() == nil {
-		err = fmt.Errorf("%w; `singlevm install` installs what it takes", err)
+		err = fmt.Errorf("%w; `singlevm install` installs what is needed", err)
 	}
 	return err
 }
@@ -74,7 +74,7 @@ func (s *Setup) makeDisk(ctx context.Context, name string, by func(*image.Store,
 	made, err := by(store, func(p image.Progress) {
 		switch {
 		case strings.HasPrefix(p.Text, "downloading"):
-			s.progress.say("  making the image %s of Debian packages, once", name)
+			s.progress.say("  building the image %s from Debian packages (first time only)", name)
 		case strings.HasPrefix(p.Text, "installing"), strings.HasPrefix(p.Text, "configuring"), strings.HasPrefix(p.Text, "writing"):
 			s.progress.say("  %4.0f s: %s", p.Elapsed.Seconds(), p.Text)
 		}
@@ -104,7 +104,7 @@ func (l layout) upload(ctx context.Context, operator *client.Client, name, disk 
 		return false, err
 	}
 	if _, err := operator.UpdateImage(ctx, next, api.UpdateImage{Name: name, Former: formerName(name, found.Digest)}); err != nil {
-		return false, fmt.Errorf("put image %s in the place of the one that was: %w", name, err)
+		return false, fmt.Errorf("replace image %s: %w", name, err)
 	}
 	return true, nil
 }

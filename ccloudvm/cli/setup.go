@@ -12,7 +12,7 @@ func (c *command) setup() *cli.Command {
 	return &cli.Command{
 		Name: "setup", Usage: "Install what is missing on this machine (the only verb that uses sudo)",
 		UsageText: "  ccloudvm setup --dry-run",
-		Flags:     []cli.Flag{&cli.BoolFlag{Name: "dry-run", Destination: &installer.DryRun, Usage: "only say what would be done"}},
+		Flags:     []cli.Flag{&cli.BoolFlag{Name: "dry-run", Destination: &installer.DryRun, Usage: "only print what would be done"}},
 		Action: func(run *cli.Context) error {
 			if err := installer.Install(run.Context, packages.For(packages.Machines)); err != nil {
 				return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: err.Error(), Cause: err}

@@ -93,7 +93,7 @@ func (m *Manager) hold(ctx context.Context, name, verb string) (*lock, error) {
 	}
 	l, err := await(ctx, m.Layout.Dir(name)+lockSuffix, fmt.Sprintf("ccloudvm %s (process %d)", verb, os.Getpid()), lockWait)
 	if errors.Is(err, errLocked) {
-		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is %v: wait until that is done", name, err), Cause: err}
+		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is %v: wait until that has finished", name, err), Cause: err}
 	}
 	if err != nil {
 		return nil, hostError("the lock of "+name+" cannot be taken", err)

@@ -4,7 +4,7 @@ package api
 // Nothing is stored.
 type DryRun struct {
 	Workloads []CreateWorkload  `json:"workloads,omitempty"`
-	Instances []CreateInstances `json:"instances,omitempty" doc:"may name the workloads above"`
+	Instances []CreateInstances `json:"instances,omitempty" doc:"may refer to the workloads above"`
 }
 
 // MaxDryRunBytes bounds the body of a [DryRun].
@@ -18,7 +18,7 @@ const (
 
 // DryRunRefusal is a request of a [DryRun] that would fail.
 type DryRunRefusal struct {
-	List    string  `json:"list" enum:"workloads,instances" doc:"that has the request"`
-	Index   int     `json:"index" doc:"of the request in its list, from 0"`
-	Problem Problem `json:"problem" doc:"what the request would be answered with"`
+	List    string  `json:"list" enum:"workloads,instances" doc:"the list that contains the request"`
+	Index   int     `json:"index" doc:"index of the request in its list, from 0"`
+	Problem Problem `json:"problem" doc:"the error that the request would get"`
 }

@@ -27,7 +27,7 @@ func (p Pool) MarshalJSON() ([]byte, error) {
 // CreatePool is a new pool.
 type CreatePool struct {
 	Name      string   `json:"name" minLength:"1" maxLength:"63"`
-	Addresses []string `json:"addresses" minItems:"1" maxItems:"64" doc:"ranges such as 198.51.100.16/28 or 2001:db8::100/120, of which the first and the last address are not lent, and single addresses, all of one family"`
+	Addresses []string `json:"addresses" minItems:"1" maxItems:"64" doc:"ranges such as 198.51.100.16/28 or 2001:db8::100/120, whose first and last addresses are not used, and single addresses, all of one family"`
 }
 
 // UpdatePool changes the addresses of a pool. It adds first and removes afterwards.
@@ -38,20 +38,20 @@ type UpdatePool struct {
 
 // ExternalIP is an address of a pool that a tenant holds.
 type ExternalIP struct {
-	Address    netip.Addr              `json:"address" doc:"its name, too"`
+	Address    netip.Addr              `json:"address" doc:"the address, which is also its name"`
 	Pool       string                  `json:"pool" doc:"name of its pool"`
 	Tenant     string                  `json:"tenant"`
 	State      cluster.ExternalIPState `json:"state" doc:"reserved, mapping, mapped, failed or unmapping"`
 	Instance   string                  `json:"instance" doc:"name of the instance that it is attached to, empty without one"`
 	InstanceID string                  `json:"instance_id"`
 	Internal   string                  `json:"internal" doc:"that instance's address in its subnet"`
-	Reason     string                  `json:"reason" doc:"why it is in its state, for people"`
+	Reason     string                  `json:"reason" doc:"human-readable reason for its state"`
 	Created    time.Time               `json:"created"`
 }
 
 // CreateExternalIP asks for an address of a pool.
 type CreateExternalIP struct {
-	Pool     string `json:"pool,omitempty" maxLength:"64" doc:"name or id; may be left out where there is one only, or one only of IPv4"`
+	Pool     string `json:"pool,omitempty" maxLength:"64" doc:"name or id; optional if there is only one pool, or only one IPv4 pool"`
 	Instance string `json:"instance,omitempty" maxLength:"64" doc:"name or id of the instance to attach it to"`
 }
 

@@ -16,80 +16,80 @@ type Instance struct {
 	Workload    string            `json:"workload" doc:"name of its workload"`
 	WorkloadID  string            `json:"workload_id" doc:"id of its workload"`
 	Kind        cluster.Kind      `json:"kind" doc:"vm, container or process"`
-	State       cluster.State     `json:"state" doc:"where it is in its life"`
-	Desired     cluster.Desired   `json:"desired" doc:"what its owner wants of it: active, stopped or deleted"`
+	State       cluster.State     `json:"state" doc:"lifecycle state"`
+	Desired     cluster.Desired   `json:"desired" doc:"desired state: active, stopped or deleted"`
 	Node        string            `json:"node" doc:"id of its node, empty before it has one"`
 	MAC         string            `json:"mac"`
-	Addresses   []netip.Addr      `json:"addresses" nullable:"false" doc:"in its tenant's network"`
-	ExternalIPs []netip.Addr      `json:"external_ips" nullable:"false" doc:"addresses that are attached to it, and reach it from outside its network"`
-	SSH         *Endpoint         `json:"ssh,omitempty" doc:"where a login reaches it from outside its network, if it can"`
-	Ports       []PublishedPort   `json:"ports" nullable:"false" doc:"where the ports that its workload publishes are reached from outside its network"`
+	Addresses   []netip.Addr      `json:"addresses" nullable:"false" doc:"addresses in its tenant's network"`
+	ExternalIPs []netip.Addr      `json:"external_ips" nullable:"false" doc:"attached external IP addresses"`
+	SSH         *Endpoint         `json:"ssh,omitempty" doc:"SSH endpoint outside its network, if any"`
+	Ports       []PublishedPort   `json:"ports" nullable:"false" doc:"endpoints of its published ports"`
 	Subnet      string            `json:"subnet" doc:"id of its subnet"`
 	Labels      map[string]string `json:"labels" nullable:"false"`
 	Created     time.Time         `json:"created"`
-	Changed     time.Time         `json:"changed" doc:"when it came to its state"`
-	Reason      string            `json:"reason" doc:"why it is in its state, for people"`
+	Changed     time.Time         `json:"changed" doc:"when it entered its state"`
+	Reason      string            `json:"reason" doc:"human-readable reason for its state"`
 	Explanation string            `json:"explanation" doc:"why it was placed on its node"`
-	Refusals    []cluster.Refusal `json:"refusals" nullable:"false" doc:"nodes that could not start it since it was last asked to start, the last five, and what they said"`
-	ExitCode    *int              `json:"exit_code,omitempty" doc:"of an instance that ended by itself"`
-	Generation  uint64            `json:"generation" doc:"counts its starts"`
-	Restarts    int               `json:"restarts" doc:"how often its node has started it again by itself since its last start"`
+	Refusals    []cluster.Refusal `json:"refusals" nullable:"false" doc:"the last five nodes that failed to start it since the last start request, with their errors"`
+	ExitCode    *int              `json:"exit_code,omitempty" doc:"exit code, if it exited on its own"`
+	Generation  uint64            `json:"generation" doc:"number of starts"`
+	Restarts    int               `json:"restarts" doc:"number of automatic restarts since its last start"`
 	VCPUs       float64           `json:"vcpus"`
 	MemoryMiB   int64             `json:"memory_mib"`
-	Replaces    string            `json:"replaces,omitempty" doc:"id of the instance that it takes over from when it is active"`
-	DiskMiB     int64             `json:"disk_mib" doc:"that is kept for it on its node"`
+	Replaces    string            `json:"replaces,omitempty" doc:"id of the instance that it replaces"`
+	DiskMiB     int64             `json:"disk_mib" doc:"disk space reserved on its node"`
 }
 
 // Endpoint is a host and a port.
 type Endpoint struct {
 	Host string `json:"host"`
 	Port int    `json:"port"`
-	User string `json:"user,omitempty" doc:"whom the SSH keys let in, where the workload's cloud_init says it (user: NAME); otherwise the image's own user"`
+	User string `json:"user,omitempty" doc:"login user, if the workload's cloud_init sets one (user: NAME); otherwise the image's default user applies"`
 }
 
 // PublishedPort is a port of an instance that can be reached from outside its network.
 type PublishedPort struct {
 	Host      string           `json:"host" doc:"the address of its CNCI, or an external IP"`
 	Published int              `json:"published" doc:"the port of that address"`
-	Port      int              `json:"port" doc:"of the instance, that it leads to"`
+	Port      int              `json:"port" doc:"the instance's port that it is forwarded to"`
 	Protocol  cluster.Protocol `json:"protocol" doc:"tcp or udp"`
 }
 
 // PortSpec publishes a port of each instance of a workload.
 type PortSpec struct {
-	Port      int                 `json:"port" doc:"that the instance listens on"`
+	Port      int                 `json:"port" doc:"port that the instance listens on"`
 	Protocol  cluster.Protocol    `json:"protocol,omitempty" doc:"tcp (the default) or udp"`
 	Address   cluster.PortAddress `json:"address,omitempty" doc:"cnci (the default): the address of the CNCI of the instance's subnet; external-ip: its external IPs"`
-	Published int                 `json:"published,omitempty" doc:"port of that address, 1 to 15999 on the CNCI, where it leads to one instance of a subnet; by default one is chosen for each instance, and on external IPs the same as port"`
-	Last      int                 `json:"last,omitempty" doc:"the last port of a range that begins with port; on the CNCI alone, where published and the numbers after it lead to them, and is the same as port by default"`
+	Published int                 `json:"published,omitempty" doc:"published port; on the CNCI 1 to 15999, for one instance per subnet; defaults to a free port on the CNCI, and to port on external IPs"`
+	Last      int                 `json:"last,omitempty" doc:"last port of a range that starts at port (CNCI only); the published range starts at published, which defaults to port"`
 }
 
 // CreateInstances creates instances of one workload.
 type CreateInstances struct {
 	Workload string            `json:"workload" minLength:"1" maxLength:"64" doc:"name or id"`
-	Count    int               `json:"count,omitempty" minimum:"1" maximum:"10000" default:"1" doc:"how many"`
-	Name     string            `json:"name,omitempty" maxLength:"63" doc:"the name, or the stem of the names NAME-1 to NAME-count; made up when empty"`
+	Count    int               `json:"count,omitempty" minimum:"1" maximum:"10000" default:"1" doc:"number of instances"`
+	Name     string            `json:"name,omitempty" maxLength:"63" doc:"the name, or the prefix of the names NAME-1 to NAME-count; generated if empty"`
 	Labels   map[string]string `json:"labels,omitempty" maxProperties:"64"`
-	SSHKeys  []string          `json:"ssh_keys,omitempty" maxItems:"64" doc:"public keys, in addition to the workload's, that let the user of a virtual machine's image in"`
+	SSHKeys  []string          `json:"ssh_keys,omitempty" maxItems:"64" doc:"SSH public keys for a virtual machine, in addition to the workload's"`
 
-	SSHKeyNames []string `json:"ssh_key_names,omitempty" maxItems:"64" doc:"names or ids of keys that the tenant keeps, for the same"`
+	SSHKeyNames []string `json:"ssh_key_names,omitempty" maxItems:"64" doc:"names or ids of the tenant's stored SSH keys to add"`
 
-	Volumes []InstanceVolume `json:"volumes,omitempty" maxItems:"16" doc:"existing volumes, of one instance, beside those of its workload"`
+	Volumes []InstanceVolume `json:"volumes,omitempty" maxItems:"16" doc:"existing volumes to attach in addition to the workload's; one instance only"`
 }
 
 // InstanceUsage is what an active instance uses, by its node's last sample.
 type InstanceUsage struct {
-	ID            string    `json:"id" doc:"of the instance"`
+	ID            string    `json:"id" doc:"refers to the instance"`
 	Name          string    `json:"name"`
 	Tenant        string    `json:"tenant"`
 	Node          string    `json:"node"`
-	VCPUs         float64   `json:"vcpus" doc:"that it asked for"`
-	VCPUsUsed     float64   `json:"vcpus_used" doc:"since the sample before; -1 is unknown"`
-	MemoryMiB     int64     `json:"memory_mib" doc:"that it asked for"`
-	MemoryMiBUsed int64     `json:"memory_mib_used" doc:"-1 is unknown"`
-	DiskMiBUsed   int64     `json:"disk_mib_used" doc:"-1 is unknown"`
-	Pids          int64     `json:"pids" doc:"processes and threads; -1 is unknown"`
-	Time          time.Time `json:"time" doc:"of the sample"`
+	VCPUs         float64   `json:"vcpus" doc:"requested amount"`
+	VCPUsUsed     float64   `json:"vcpus_used" doc:"usage since the previous sample; -1 if unknown"`
+	MemoryMiB     int64     `json:"memory_mib" doc:"requested amount"`
+	MemoryMiBUsed int64     `json:"memory_mib_used" doc:"-1 if unknown"`
+	DiskMiBUsed   int64     `json:"disk_mib_used" doc:"-1 if unknown"`
+	Pids          int64     `json:"pids" doc:"processes and threads; -1 if unknown"`
+	Time          time.Time `json:"time" doc:"time of the sample"`
 }
 
 // Workload is the recipe of instances.
@@ -103,39 +103,39 @@ type Workload struct {
 	Image        string                `json:"image"`
 	Pull         cluster.PullPolicy    `json:"pull"`
 	CloudInit    string                `json:"cloud_init" doc:"vm: user data, as cloud-init reads it"`
-	SSHKeys      []string              `json:"ssh_keys" nullable:"false" doc:"vm: public keys that let the image's user in"`
+	SSHKeys      []string              `json:"ssh_keys" nullable:"false" doc:"vm: SSH public keys for the image's default user"`
 	Firmware     cluster.Firmware      `json:"firmware" doc:"vm: bios or uefi"`
-	Entrypoint   []string              `json:"entrypoint" nullable:"false" doc:"of a container, instead of its image's"`
+	Entrypoint   []string              `json:"entrypoint" nullable:"false" doc:"container: overrides the image's entrypoint"`
 	Command      []string              `json:"command" nullable:"false"`
 	Environment  map[string]string     `json:"environment" nullable:"false"`
-	User         string                `json:"user" doc:"of a container or a process"`
-	Directory    string                `json:"directory" doc:"in which a process begins"`
+	User         string                `json:"user" doc:"user of a container or process"`
+	Directory    string                `json:"directory" doc:"working directory of a process"`
 	Requirements Requirements          `json:"requirements"`
-	Ports        []PortSpec            `json:"ports" nullable:"false" doc:"that are reached from outside the tenant's network"`
+	Ports        []PortSpec            `json:"ports" nullable:"false" doc:"published ports"`
 	Volumes      []VolumeSpec          `json:"volumes" nullable:"false"`
 	Privileged   bool                  `json:"privileged"`
 	Restart      cluster.RestartPolicy `json:"restart"`
-	OnExit       cluster.ExitPolicy    `json:"on_exit" doc:"stay, restart-on-failure or restart: what its node does when an instance has ended by itself"`
+	OnExit       cluster.ExitPolicy    `json:"on_exit" doc:"stay, restart-on-failure or restart: what happens when an instance exits on its own"`
 	Drain        cluster.DrainOrder    `json:"drain" doc:"stop-first or start-first: what an instance does first when its node is evacuated"`
 	StopGrace    string                `json:"stop_grace" doc:"a duration such as 10s"`
 	Created      time.Time             `json:"created"`
 
-	NewPrivileges bool `json:"new_privileges" doc:"programs of a container, such as sudo, may become another user"`
+	NewPrivileges bool `json:"new_privileges" doc:"allows programs in a container, such as sudo, to switch users"`
 
 	cluster.Options
 }
 
 // Requirements are what an instance needs of a node, and which nodes can run it.
 type Requirements struct {
-	VCPUs     float64           `json:"vcpus,omitempty" doc:"with at most three digits behind the point"`
+	VCPUs     float64           `json:"vcpus,omitempty" doc:"with at most three decimal places"`
 	MemoryMiB int64             `json:"memory_mib,omitempty"`
-	DiskMiB   int64             `json:"disk_mib,omitempty" doc:"disk that is kept for it on its node; of a vm the size of its disk, at least the image's"`
-	Pids      int64             `json:"pids,omitempty" doc:"most processes and threads at one time"`
-	Node      string            `json:"node,omitempty" doc:"id of the only node that will do"`
-	Hostname  string            `json:"hostname,omitempty" doc:"host name of the only node that will do"`
-	Labels    map[string]string `json:"labels,omitempty" maxProperties:"64" doc:"only nodes that have all of them will do"`
+	DiskMiB   int64             `json:"disk_mib,omitempty" doc:"disk space reserved on its node; for a vm, its disk size, at least that of the image"`
+	Pids      int64             `json:"pids,omitempty" doc:"maximum number of processes and threads"`
+	Node      string            `json:"node,omitempty" doc:"run only on the node with this id"`
+	Hostname  string            `json:"hostname,omitempty" doc:"run only on the node with this host name"`
+	Labels    map[string]string `json:"labels,omitempty" maxProperties:"64" doc:"run only on nodes that have all of these labels"`
 	Together  string            `json:"together,omitempty" doc:"name of a group: all of the tenant's instances of this group are on one node"`
-	Spread    string            `json:"spread,omitempty" doc:"name of a group: no two of the tenant's instances of this group on one node"`
+	Spread    string            `json:"spread,omitempty" doc:"name of a group: the tenant's instances of this group run on different nodes"`
 }
 
 // CreateWorkload is a new recipe. Empty fields take their defaults.
@@ -147,23 +147,23 @@ type CreateWorkload struct {
 	Image        string                `json:"image,omitempty" maxLength:"255"`
 	Pull         cluster.PullPolicy    `json:"pull,omitempty" doc:"missing (the default) or never"`
 	CloudInit    string                `json:"cloud_init,omitempty" maxLength:"65536" doc:"vm: user data, as cloud-init reads it"`
-	SSHKeys      []string              `json:"ssh_keys,omitempty" maxItems:"64" doc:"vm: public keys that let the image's user in"`
+	SSHKeys      []string              `json:"ssh_keys,omitempty" maxItems:"64" doc:"vm: SSH public keys for the image's default user"`
 	Firmware     cluster.Firmware      `json:"firmware,omitempty" doc:"vm: bios (the default) or uefi"`
-	Entrypoint   []string              `json:"entrypoint,omitempty" maxItems:"256" doc:"of a container, instead of its image's, whose command is dropped with it; one empty text is none"`
+	Entrypoint   []string              `json:"entrypoint,omitempty" maxItems:"256" doc:"container: overrides the image's entrypoint and clears its command; one empty string means no entrypoint"`
 	Command      []string              `json:"command,omitempty" maxItems:"256"`
 	Environment  map[string]string     `json:"environment,omitempty" maxProperties:"256"`
 	User         string                `json:"user,omitempty" doc:"a name or UID[:GID]; the default is the image's user for a container, and nobody for a process"`
-	Directory    string                `json:"directory,omitempty" doc:"in which a process begins; / is the default"`
+	Directory    string                `json:"directory,omitempty" doc:"working directory of a process; / is the default"`
 	Requirements Requirements          `json:"requirements,omitempty"`
-	Ports        []PortSpec            `json:"ports,omitempty" maxItems:"264" doc:"that are reached from outside the tenant's network"`
+	Ports        []PortSpec            `json:"ports,omitempty" maxItems:"264" doc:"published ports"`
 	Volumes      []VolumeSpec          `json:"volumes,omitempty" maxItems:"16"`
 	Privileged   bool                  `json:"privileged,omitempty"`
 	Restart      cluster.RestartPolicy `json:"restart,omitempty"`
-	OnExit       cluster.ExitPolicy    `json:"on_exit,omitempty" doc:"stay (the default), restart-on-failure or restart: what its node does when an instance has ended by itself"`
+	OnExit       cluster.ExitPolicy    `json:"on_exit,omitempty" doc:"stay (the default), restart-on-failure or restart: what happens when an instance exits on its own"`
 	Drain        cluster.DrainOrder    `json:"drain,omitempty" doc:"stop-first (the default) or start-first"`
 	StopGrace    string                `json:"stop_grace,omitempty" doc:"a duration such as 10s"`
 
-	NewPrivileges bool `json:"new_privileges,omitempty" doc:"programs of a container, such as sudo, may become another user"`
+	NewPrivileges bool `json:"new_privileges,omitempty" doc:"allows programs in a container, such as sudo, to switch users"`
 
 	cluster.Options
 }
@@ -174,12 +174,12 @@ type Image struct {
 	Name       string              `json:"name"`
 	Tenant     string              `json:"tenant" doc:"its owner; empty for a public or internal image"`
 	Visibility cluster.Visibility  `json:"visibility" doc:"private, public, or internal: the cluster's own"`
-	State      cluster.ImageState  `json:"state" doc:"uploading until all of its content is there and right, then active"`
+	State      cluster.ImageState  `json:"state" doc:"uploading until its content is complete and verified, then active"`
 	Format     cluster.ImageFormat `json:"format" doc:"qcow2 or raw (disks of VMs), tar (a file system), docker-archive or oci-archive (container images); empty before it is known"`
-	Bytes      int64               `json:"bytes" doc:"of its content"`
-	Uploaded   int64               `json:"uploaded" doc:"bytes that are there: an upload goes on from here"`
-	DiskBytes  int64               `json:"disk_bytes" doc:"of the disk that it holds, as a VM sees it; 0 if it holds none"`
-	Digest     string              `json:"digest" doc:"sha256:HEX of its content; before it is active, what it must be, if anything"`
+	Bytes      int64               `json:"bytes" doc:"size of its content"`
+	Uploaded   int64               `json:"uploaded" doc:"bytes received so far; an upload resumes at this offset"`
+	DiskBytes  int64               `json:"disk_bytes" doc:"virtual size of the disk; 0 if it is not a disk image"`
+	Digest     string              `json:"digest" doc:"sha256:HEX of its content; during the upload, the expected digest, if any"`
 	Reason     string              `json:"reason" doc:"why the last upload was refused"`
 	Created    time.Time           `json:"created"`
 }
@@ -188,15 +188,15 @@ type Image struct {
 type CreateImage struct {
 	Name       string              `json:"name" minLength:"1" maxLength:"63"`
 	Visibility cluster.Visibility  `json:"visibility,omitempty" doc:"private is the default; public and internal need an operator"`
-	Format     cluster.ImageFormat `json:"format,omitempty" doc:"that the content must have; found out when empty"`
-	Bytes      int64               `json:"bytes" minimum:"1" doc:"of the content"`
-	Digest     string              `json:"digest,omitempty" maxLength:"71" doc:"sha256:HEX that the content must have"`
+	Format     cluster.ImageFormat `json:"format,omitempty" doc:"expected format; detected if empty"`
+	Bytes      int64               `json:"bytes" minimum:"1" doc:"size of the content"`
+	Digest     string              `json:"digest,omitempty" maxLength:"71" doc:"expected digest, as sha256:HEX"`
 }
 
 // UpdateImage renames an image.
 type UpdateImage struct {
 	Name   string `json:"name" minLength:"1" maxLength:"63"`
-	Former string `json:"former,omitempty" maxLength:"63" doc:"what an image that has the name now is called from then on; without it a name in use is refused"`
+	Former string `json:"former,omitempty" maxLength:"63" doc:"new name for the image that currently has the name; without it, a name in use is refused"`
 }
 
 // BlobPath is where nodes, and nobody else, download the contents of images. The digest follows.
@@ -205,55 +205,55 @@ const BlobPath = Version + "/blobs/"
 // VolumeSpec is a volume of each instance of a workload: an existing one, or a new one for each
 // instance.
 type VolumeSpec struct {
-	Volume    string          `json:"volume,omitempty" maxLength:"64" doc:"name or id of an existing one"`
-	SizeMiB   int64           `json:"size_mib,omitempty" doc:"of one that is made with the instance"`
-	Image     string          `json:"image,omitempty" maxLength:"64" doc:"uploaded image that it begins as a copy of"`
-	Target    string          `json:"target,omitempty" maxLength:"255" doc:"containers and processes: absolute path at which they find it"`
+	Volume    string          `json:"volume,omitempty" maxLength:"64" doc:"name or id of an existing volume"`
+	SizeMiB   int64           `json:"size_mib,omitempty" doc:"size of a volume that is created with the instance"`
+	Image     string          `json:"image,omitempty" maxLength:"64" doc:"uploaded image to copy"`
+	Target    string          `json:"target,omitempty" maxLength:"255" doc:"containers and processes: absolute mount path"`
 	ReadOnly  bool            `json:"read_only,omitempty"`
-	Ephemeral bool            `json:"ephemeral,omitempty" doc:"it goes with its instance"`
-	Storage   cluster.Storage `json:"storage,omitempty" enum:"local,ceph" doc:"what keeps one that is made with the instance: its node, or the cluster's Ceph; the cluster's choice when empty"`
+	Ephemeral bool            `json:"ephemeral,omitempty" doc:"deleted with its instance"`
+	Storage   cluster.Storage `json:"storage,omitempty" enum:"local,ceph" doc:"storage of a volume that is created with the instance; the cluster's default if empty"`
 }
 
 // Volume is storage that outlives instances.
 type Volume struct {
 	ID        string                `json:"id" doc:"UUID"`
-	Name      string                `json:"name" doc:"empty for one that was made with its instance"`
+	Name      string                `json:"name" doc:"empty if it was created with its instance"`
 	Tenant    string                `json:"tenant" doc:"id of its owner"`
 	State     cluster.VolumeState   `json:"state" doc:"creating, available, attaching, attached, detaching, deleting, failed or lost"`
-	Content   cluster.VolumeContent `json:"content" doc:"disk (VMs) or filesystem (containers, processes); empty until its first instance decides"`
-	Storage   cluster.Storage       `json:"storage" doc:"what keeps it: local (its node) or ceph (all nodes reach it); empty until its first instance decides, when it was left to the cluster"`
+	Content   cluster.VolumeContent `json:"content" doc:"disk (VMs) or filesystem (containers, processes); empty until it is first attached"`
+	Storage   cluster.Storage       `json:"storage" doc:"local (on its node) or ceph (shared); if not specified, empty until it is first attached"`
 	SizeMiB   int64                 `json:"size_mib"`
-	Image     string                `json:"image" doc:"name of the image that it began as a copy of"`
-	Source    string                `json:"source" doc:"id of the volume that it began as a copy of"`
-	Node      string                `json:"node" doc:"id of the node that it is on; empty before its first instance is placed, and for one that all nodes reach"`
-	Instance  string                `json:"instance" doc:"id of the instance that has it"`
-	Target    string                `json:"target" doc:"where the instance finds it"`
+	Image     string                `json:"image" doc:"name of the image that it was copied from"`
+	Source    string                `json:"source" doc:"id of the volume that it was copied from"`
+	Node      string                `json:"node" doc:"id of the node that it is on; empty before its first instance is placed, and for a volume in Ceph"`
+	Instance  string                `json:"instance" doc:"id of the instance that it is attached to"`
+	Target    string                `json:"target" doc:"mount path in the instance"`
 	ReadOnly  bool                  `json:"read_only"`
-	Ephemeral bool                  `json:"ephemeral" doc:"it goes with its instance"`
-	Reason    string                `json:"reason" doc:"why it is in its state, for people"`
+	Ephemeral bool                  `json:"ephemeral" doc:"deleted with its instance"`
+	Reason    string                `json:"reason" doc:"human-readable reason for its state"`
 	Created   time.Time             `json:"created"`
 }
 
 // CreateVolume creates a volume: empty, or a copy of an image or of a volume.
 type CreateVolume struct {
-	Name    string          `json:"name,omitempty" maxLength:"63" doc:"made up when empty"`
-	SizeMiB int64           `json:"size_mib,omitempty" doc:"that of what it is a copy of when 0"`
+	Name    string          `json:"name,omitempty" maxLength:"63" doc:"generated if empty"`
+	SizeMiB int64           `json:"size_mib,omitempty" doc:"defaults to the size of the source"`
 	Image   string          `json:"image,omitempty" maxLength:"64" doc:"name or id of an uploaded image"`
-	Volume  string          `json:"volume,omitempty" maxLength:"64" doc:"name or id of a volume that no instance has"`
-	Storage cluster.Storage `json:"storage,omitempty" enum:"local,ceph" doc:"what keeps it: a node, or the cluster's Ceph; the cluster's choice when empty"`
+	Volume  string          `json:"volume,omitempty" maxLength:"64" doc:"name or id of a detached volume"`
+	Storage cluster.Storage `json:"storage,omitempty" enum:"local,ceph" doc:"where it is stored; the cluster's default if empty"`
 }
 
 // AttachVolume attaches a volume to a running VM, or to an instance that does not run.
 type AttachVolume struct {
 	Instance string `json:"instance" minLength:"1" maxLength:"64" doc:"name or id"`
-	Target   string `json:"target,omitempty" maxLength:"255" doc:"containers and processes: absolute path at which they find it"`
+	Target   string `json:"target,omitempty" maxLength:"255" doc:"containers and processes: absolute mount path"`
 	ReadOnly bool   `json:"read_only,omitempty"`
 }
 
 // InstanceVolume is an existing volume for a new instance.
 type InstanceVolume struct {
 	Volume   string `json:"volume" minLength:"1" maxLength:"64" doc:"name or id"`
-	Target   string `json:"target,omitempty" maxLength:"255" doc:"containers and processes: absolute path at which they find it"`
+	Target   string `json:"target,omitempty" maxLength:"255" doc:"containers and processes: absolute mount path"`
 	ReadOnly bool   `json:"read_only,omitempty"`
 }
 
@@ -268,7 +268,7 @@ type Tenant struct {
 
 // CreateTenant is a new tenant.
 type CreateTenant struct {
-	ID                   string `json:"id,omitempty" maxLength:"36" doc:"a UUID; made up when empty"`
+	ID                   string `json:"id,omitempty" maxLength:"36" doc:"a UUID; generated if empty"`
 	Name                 string `json:"name" minLength:"1" maxLength:"63"`
 	SubnetBits           int    `json:"subnet_bits,omitempty" doc:"16 to 29, 24 when empty"`
 	PrivilegedContainers bool   `json:"privileged_containers,omitempty"`
@@ -304,10 +304,10 @@ const (
 
 // QuotaItem is the quota of one resource.
 type QuotaItem struct {
-	Name  string  `json:"name" doc:"instances, vcpus, memory_mib, disk_mib, images, external_ips, volumes: what all of the tenant's may be; instance_vcpus, instance_memory_mib, instance_disk_mib: what each instance may have"`
+	Name  string  `json:"name" doc:"instances, vcpus, memory_mib, disk_mib, images, external_ips, volumes: totals for the tenant; instance_vcpus, instance_memory_mib, instance_disk_mib: limits per instance"`
 	Limit string  `json:"limit" doc:"a whole number, or unlimited"`
 	Used  float64 `json:"used"`
-	Each  bool    `json:"each" doc:"it bounds one instance, not their sum: none of it is used"`
+	Each  bool    `json:"each" doc:"the limit applies per instance, so there is no usage"`
 }
 
 // UpdateQuota sets the named limits. Others stay.
@@ -321,38 +321,38 @@ type Node struct {
 	Hostname           string             `json:"hostname"`
 	Roles              []cluster.NodeRole `json:"roles" nullable:"false"`
 	State              cluster.NodeState  `json:"state"`
-	Reason             string             `json:"reason" doc:"why it takes nothing new, empty when it does"`
+	Reason             string             `json:"reason" doc:"why it accepts no new instances; empty if it does"`
 	Kinds              []cluster.Kind     `json:"kinds" nullable:"false"`
-	Labels             map[string]string  `json:"labels" nullable:"false" doc:"that its operator gave it"`
-	Storages           []cluster.Storage  `json:"storages" nullable:"false" doc:"that its instances reach, besides the node's own: ceph"`
-	Unreached          string             `json:"unreached" doc:"why it does not reach one that its cluster file names"`
-	VCPUs              float64            `json:"vcpus" doc:"that it has"`
-	VCPUsLimit         float64            `json:"vcpus_limit" doc:"that may be promised to instances: those that it has with the cluster's overcommit"`
-	VCPUsAllocated     float64            `json:"vcpus_allocated" doc:"that its instances asked for"`
+	Labels             map[string]string  `json:"labels" nullable:"false" doc:"labels set by the operator"`
+	Storages           []cluster.Storage  `json:"storages" nullable:"false" doc:"shared storage that the node can reach: ceph"`
+	Unreached          string             `json:"unreached" doc:"why configured storage is unreachable"`
+	VCPUs              float64            `json:"vcpus" doc:"physical resources"`
+	VCPUsLimit         float64            `json:"vcpus_limit" doc:"allocatable resources, including overcommit"`
+	VCPUsAllocated     float64            `json:"vcpus_allocated" doc:"resources allocated to its instances"`
 	MemoryMiB          int64              `json:"memory_mib"`
 	MemoryMiBLimit     int64              `json:"memory_mib_limit"`
 	MemoryMiBAllocated int64              `json:"memory_mib_allocated"`
 	DiskMiB            int64              `json:"disk_mib"`
 	DiskMiBLimit       int64              `json:"disk_mib_limit"`
 	DiskMiBAllocated   int64              `json:"disk_mib_allocated"`
-	Load               float64            `json:"load" doc:"one-minute load average; -1 is unknown"`
-	Evacuated          bool               `json:"evacuated" doc:"an operator wants it empty"`
+	Load               float64            `json:"load" doc:"one-minute load average; -1 if unknown"`
+	Evacuated          bool               `json:"evacuated" doc:"it is evacuated or being evacuated"`
 	DiscardData        bool               `json:"discard_data,omitempty" doc:"its evacuation also moves instances with local data, which is deleted"`
 	Instances          int                `json:"instances" doc:"tenants' instances that are placed on it"`
-	Running            int                `json:"running" doc:"those that are active"`
+	Running            int                `json:"running" doc:"number of active instances"`
 	Underlay           []netip.Addr       `json:"underlay" nullable:"false"`
 	Version            string             `json:"version"`
-	Staying            []cluster.Stay     `json:"staying" nullable:"false" doc:"what does not leave the evacuated node, because it has local data or no other node will do for it"`
-	Seen               time.Time          `json:"seen" doc:"when it was last heard of"`
+	Staying            []cluster.Stay     `json:"staying" nullable:"false" doc:"instances that stay on the evacuated node, because they have local data or no other node is suitable"`
+	Seen               time.Time          `json:"seen" doc:"when it last reported"`
 }
 
 // Token lets machines join the cluster.
 type Token struct {
 	ID      string    `json:"id" doc:"UUID"`
 	Created time.Time `json:"created"`
-	Expires time.Time `json:"expires" doc:"when it lets nobody join any more"`
-	Token   string    `json:"token,omitempty" doc:"what a machine joins with; only the answer that creates the token has it"`
-	Address string    `json:"address,omitempty" doc:"where a machine joins, in the same answer, if the cluster file says it"`
+	Expires time.Time `json:"expires" doc:"when it expires"`
+	Token   string    `json:"token,omitempty" doc:"the token; returned only when it is created"`
+	Address string    `json:"address,omitempty" doc:"address to join at; returned with the token if the cluster file sets it"`
 }
 
 // CreateToken creates a token with which any number of machines can join.
@@ -378,21 +378,21 @@ type Witness struct {
 // JoinCluster asks for the certificate of a node. Keys stay on the machine.
 type JoinCluster struct {
 	_       struct{}  `additionalProperties:"true"` // a newer machine may say more
-	Secret  string    `json:"secret" minLength:"1" maxLength:"128" doc:"last part of a token; a machine that shows its certificate as a node needs none that is still valid"`
+	Secret  string    `json:"secret" minLength:"1" maxLength:"128" doc:"last part of a token; it may have expired if the machine presents its node certificate"`
 	Name    string    `json:"name" minLength:"1" maxLength:"253" doc:"host name of the node, which no other may have"`
 	Request string    `json:"request" minLength:"1" maxLength:"8192" doc:"certificate signing request (PKCS #10) in PEM; only its key counts"`
-	Time    time.Time `json:"time" doc:"by the machine's clock"`
-	Replace bool      `json:"replace,omitempty" doc:"give up the node that has the name, as lost, if it is not connected"`
+	Time    time.Time `json:"time" doc:"current time on the machine"`
+	Replace bool      `json:"replace,omitempty" doc:"mark an existing node with this name as lost, if it is not connected"`
 }
 
 // Joined is what a machine becomes a node with.
 type Joined struct {
 	Node        string         `json:"node" doc:"id"`
-	Again       bool           `json:"again" doc:"it was a node before, by the same key"`
-	Certificate string         `json:"certificate" doc:"of its launcher, PEM"`
-	Authority   string         `json:"authority" doc:"certificate of the cluster's authority, PEM"`
+	Again       bool           `json:"again" doc:"the machine had already joined with the same key"`
+	Certificate string         `json:"certificate" doc:"its launcher's certificate, PEM"`
+	Authority   string         `json:"authority" doc:"certificate of the cluster's CA, PEM"`
 	Revoked     []byte         `json:"revoked,omitempty" doc:"list of revoked certificates (RFC 5280), DER in Base64, if there is one"`
-	Time        time.Time      `json:"time" doc:"by the cluster's clock"`
+	Time        time.Time      `json:"time" doc:"current time on the controller"`
 	Settings    SharedSettings `json:"settings"`
 }
 
@@ -466,7 +466,7 @@ type TraceHop = cluster.TraceHop
 
 // Deleted answers a request that deletes several things.
 type Deleted struct {
-	Count int `json:"count" doc:"how many were asked to go"`
+	Count int `json:"count" doc:"number of instances that are being deleted"`
 }
 
 // Types of changes at /v1/watch.
@@ -505,7 +505,7 @@ type Change struct {
 // Progress is how far an instance's start has come. The change's id names the instance.
 type Progress struct {
 	Step    string `json:"step" doc:"pull, network, create or start"`
-	Percent int    `json:"percent" doc:"-1 is unknown"`
+	Percent int    `json:"percent" doc:"-1 if unknown"`
 	Message string `json:"message"`
 }
 

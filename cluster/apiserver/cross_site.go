@@ -15,7 +15,7 @@ func ownPagesOnly(next http.Handler) http.Handler {
 	protection := http.NewCrossOriginProtection()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if protection.Check(asChange(r)) != nil {
-			writeProblem(w, api.ProblemOf(fmt.Errorf("%w: a page of another site asks for this; open the cluster's own address instead", cluster.ErrPermission)))
+			writeProblem(w, api.ProblemOf(fmt.Errorf("%w: cross-site requests are not allowed; open the cluster's own address instead", cluster.ErrPermission)))
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -47,7 +47,7 @@ func TestOtherSitesAreRefusedEverywhere(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return response.StatusCode == http.StatusForbidden && strings.Contains(string(body), "another site"), response.Status + " " + string(body)
+		return response.StatusCode == http.StatusForbidden && strings.Contains(string(body), "cross-site"), response.Status + " " + string(body)
 	}
 
 	_, text := ask("GET", "/openapi.json")

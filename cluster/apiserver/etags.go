@@ -11,7 +11,7 @@ import (
 
 // tagged is an answer that says which state of a thing it shows.
 type tagged[T any] struct {
-	ETag string `header:"ETag" doc:"of this state of the thing, for If-Match"`
+	ETag string `header:"ETag" doc:"version of the resource, for If-Match"`
 	Body T
 }
 
@@ -26,7 +26,7 @@ func entityTag(tag controller.Tag) string {
 // Matching is the part of an input that guards a change against lost updates (RFC 9110, section
 // 13.1.1).
 type Matching struct {
-	IfMatch string `header:"If-Match" doc:"ETag of what was read, or several; the change is made only if it is still one of these. * is any"`
+	IfMatch string `header:"If-Match" doc:"one or more ETags; the change is made only if the resource still has one of them; * matches any"`
 
 	tags []controller.Tag
 }

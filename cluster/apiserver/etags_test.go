@@ -59,7 +59,7 @@ func TestIfMatch(t *testing.T) {
 				t.Fatalf("change of what was read: %d, ETag %s after %s: %s", status, changed, read, answer)
 			}
 			status, _, answer = matching(t, a, test.method, test.path, read, test.another)
-			if status != http.StatusPreconditionFailed || !strings.Contains(answer, "look again") || !strings.Contains(answer, `"code":"conflict"`) {
+			if status != http.StatusPreconditionFailed || !strings.Contains(answer, "read it again") || !strings.Contains(answer, `"code":"conflict"`) {
 				t.Errorf("change of what has changed: %d %s", status, answer)
 			}
 			if _, now, _ := matching(t, a, "GET", test.path, "", ""); now != changed {
@@ -84,7 +84,7 @@ func TestIfMatch(t *testing.T) {
 	}
 }
 
-// Of two who have looked at the same thing, the second to change it is told to look again. Whoever
+// Of two who have looked at the same thing, the second to change it is told to read it again. Whoever
 // does can change it.
 func TestUpdatesAreNotLost(t *testing.T) {
 	a := apiservertest.New(t)
@@ -128,7 +128,7 @@ func TestUpdatesAreNotLost(t *testing.T) {
 			if status != http.StatusOK || after == seen {
 				t.Fatalf("the first change: %d, ETag %s after %s: %s", status, after, seen, answer)
 			}
-			if status, _, answer := do(test.second, seen); status != http.StatusPreconditionFailed || !strings.Contains(answer, "look again") {
+			if status, _, answer := do(test.second, seen); status != http.StatusPreconditionFailed || !strings.Contains(answer, "read it again") {
 				t.Errorf("the second change: %d %s", status, answer)
 			}
 			if _, now, _ := matching(t, a, "GET", test.path, "", ""); now != after {

@@ -18,8 +18,8 @@ type listEvents struct {
 }
 
 func (s *Server) registerEvents(to audiences) {
-	handle(s, to.tenants, operation("list-events", http.MethodGet, "/events", "List what happened, oldest first", "events"), s.listEvents)
-	handle(s, to.operators, operation("clear-events", http.MethodDelete, "/events", "Forget all events (operator)", "events"), s.clearEvents)
+	handle(s, to.tenants, operation("list-events", http.MethodGet, "/events", "List events, oldest first", "events"), s.listEvents)
+	handle(s, to.operators, operation("clear-events", http.MethodDelete, "/events", "Delete all events (operator)", "events"), s.clearEvents)
 }
 
 func (s *Server) listEvents(ctx context.Context, in *listEvents) (api.List[api.Event], error) {

@@ -46,19 +46,19 @@ func (s *Server) registerExternalIPs(to audiences) {
 	handle(s, to.operators, operation("create-pool", http.MethodPost, "/pools", "Create a pool of external IPs (operator)", tag), s.createPool)
 	handle(s, to.everybody, operation("list-pools", http.MethodGet, "/pools", "List the pools of external IPs", tag), s.listPools)
 	handleTagged(s, to.everybody, operation("get-pool", http.MethodGet, "/pools/{ref}", "Show a pool", tag), s.getPool)
-	handleThing(s, to.operators, operation("update-pool", http.MethodPatch, "/pools/{ref}", "Give a pool addresses, or take some from it (operator)", tag), s.updatePool, wholePool)
-	handleEmpty(s, to.operators, operation("delete-pool", http.MethodDelete, "/pools/{ref}", "Delete a pool that no tenant has an address of (operator)", tag),
+	handleThing(s, to.operators, operation("update-pool", http.MethodPatch, "/pools/{ref}", "Add addresses to a pool, or remove some (operator)", tag), s.updatePool, wholePool)
+	handleEmpty(s, to.operators, operation("delete-pool", http.MethodDelete, "/pools/{ref}", "Delete a pool whose addresses are all free (operator)", tag),
 		func(ctx context.Context, in *changeOfCluster) error {
 			return cases.DeletePool(ctx, in.Ref, in.match()...)
 		})
 
-	handle(s, to.owners, operation("create-external-ip", http.MethodPost, "/external-ips", "Take an address from a pool, and attach it if an instance is named", tag), s.createExternalIP)
+	handle(s, to.owners, operation("create-external-ip", http.MethodPost, "/external-ips", "Reserve an address from a pool, and attach it if an instance is named", tag), s.createExternalIP)
 	handle(s, to.tenants, operation("list-external-ips", http.MethodGet, "/external-ips", "List the tenant's external IPs", tag), listing(cases.ExternalIPs, externalIPOf))
 	handleThing(s, to.tenants, operation("get-external-ip", http.MethodGet, "/external-ips/{address}", "Show an external IP", tag),
 		func(ctx context.Context, in *oneExternalIP) (controller.ExternalIP, error) {
 			return cases.ExternalIP(ctx, scopeOf(ctx), in.Address)
 		}, externalIPOf)
-	handleEmpty(s, to.tenants, operation("delete-external-ip", http.MethodDelete, "/external-ips/{address}", "Give an external IP that is attached to nothing back to its pool", tag),
+	handleEmpty(s, to.tenants, operation("delete-external-ip", http.MethodDelete, "/external-ips/{address}", "Return a detached external IP to its pool", tag),
 		func(ctx context.Context, in *changeExternalIP) error {
 			return cases.DeleteExternalIP(ctx, scopeOf(ctx), in.Address, in.match()...)
 		})

@@ -28,7 +28,7 @@ const contentType = "application/octet-stream"
 type uploadImage struct {
 	ForTenant
 	Named
-	Offset  int64 `query:"offset" minimum:"0" doc:"of the body in the content: what the image says is uploaded"`
+	Offset  int64 `query:"offset" minimum:"0" doc:"offset of the body in the content; must equal the image's uploaded bytes"`
 	content io.Reader
 }
 
@@ -54,12 +54,12 @@ func (s *Server) registerImages(to audiences) {
 	handle(s, to.everybody, operation("create-image", http.MethodPost, "/images", "Create an image; its content is uploaded afterwards", tag), s.createImage)
 	handle(s, to.tenants, operation("list-images", http.MethodGet, "/images", "List the tenant's and the public images", tag), listing(cases.Images, imageOf))
 	handleThing(s, to.tenants, operation("get-image", http.MethodGet, "/images/{ref}", "Show an image", tag), finding(cases.Image), imageOf)
-	handleThing(s, to.tenants, operation("update-image", http.MethodPatch, "/images/{ref}", "Give an image another name, or the name of one that it takes the place of", tag), s.updateImage, imageOf)
+	handleThing(s, to.tenants, operation("update-image", http.MethodPatch, "/images/{ref}", "Rename an image, optionally replacing the image that has the name", tag), s.updateImage, imageOf)
 	handleEmpty(s, to.tenants, operation("delete-image", http.MethodDelete, "/images/{ref}", "Delete an image that nothing uses", tag), deleting(cases.DeleteImage))
 
 	content := &huma.Schema{Type: huma.TypeString, Format: "binary"}
 	upload := operation("upload-image", http.MethodPut, "/images/{ref}/content", "Upload the content of an image, or the rest of it", tag)
-	upload.Description = "The image is active when all of its bytes are there and right. After a connection that broke, the image says how many are there."
+	upload.Description = "The image becomes active when its content is complete and verified. After an interruption, the image shows how many bytes were received."
 	upload.RequestBody = &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{contentType: {Schema: content}}}
 	upload.SkipValidateBody = true
 	handle(s, to.tenants, upload, s.uploadImage)

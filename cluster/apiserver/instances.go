@@ -37,11 +37,11 @@ func (s *Server) registerInstances(to audiences) {
 	s.registerDryRun(to)
 	handle(s, to.tenants, operation("list-instances", http.MethodGet, "/instances", "List instances", tag), s.listInstances)
 	// owners: "all" must never mean everybody's by omission
-	handle(s, to.owners, operation("delete-instances", http.MethodDelete, "/instances", "Delete all chosen instances", tag), s.deleteInstances)
-	handle(s, to.tenants, operation("list-usage", http.MethodGet, "/usage", "List what active instances use", tag), listing(cases.InstanceUsages, usageOf))
+	handle(s, to.owners, operation("delete-instances", http.MethodDelete, "/instances", "Delete all matching instances", tag), s.deleteInstances)
+	handle(s, to.tenants, operation("list-usage", http.MethodGet, "/usage", "List the resource usage of active instances", tag), listing(cases.InstanceUsages, usageOf))
 	handleThing(s, to.tenants, operation("get-instance", http.MethodGet, "/instances/{ref}", "Show an instance", tag), finding(cases.Instance), s.instanceOf)
 	handleThing(s, to.tenants, operation("delete-instance", http.MethodDelete, "/instances/{ref}", "Delete an instance", tag), changing(cases.DeleteInstance), s.instanceOf)
-	handle(s, to.tenants, operation("list-traces", http.MethodGet, "/instances/{ref}/traces", "List the ways of the latest commands to an instance through the cluster, oldest first", tag), s.listTraces)
+	handle(s, to.tenants, operation("list-traces", http.MethodGet, "/instances/{ref}/traces", "List traces of the latest commands to an instance, oldest first", tag), s.listTraces)
 	handleThing(s, to.tenants, action("start-instance", "/instances/{ref}/start", "Start a stopped, exited or failed instance", tag), changing(cases.StartInstance), s.instanceOf)
 	handleThing(s, to.tenants, action("stop-instance", "/instances/{ref}/stop", "Stop an instance; its name, addresses and disk are kept", tag), changing(cases.StopInstance), s.instanceOf)
 }

@@ -38,8 +38,8 @@ func (j *joinCluster) Resolve(ctx huma.Context) []error {
 
 // registerJoin declares the one operation for callers without a certificate.
 func (s *Server) registerJoin(to audiences) {
-	join := operation("join-cluster", http.MethodPost, "/join", "Make a machine that has a token a node", "tokens")
-	join.Description = "The only operation that needs no client certificate. The server shows the certificate of the cluster's authority behind its own: " +
+	join := operation("join-cluster", http.MethodPost, "/join", "Join a machine to the cluster with a token", "tokens")
+	join.Description = "The only operation that needs no client certificate. The server shows the certificate of the cluster's CA after its own: " +
 		"compare its SHA-256 with the middle part of the token before you send the last part."
 	join.Security = []map[string][]string{{}}
 	join.MaxBodyBytes = maxJoinBytes

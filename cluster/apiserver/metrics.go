@@ -30,7 +30,7 @@ func (s *Server) reportCounters(r metrics.Report) {
 	r.Counter("ciao_controller_commit_seconds_total", "Time spent in the reconciler's transactions.")(now.CommitBusy)
 	r.Counter("ciao_controller_retries_total", "Commands sent again.")(float64(now.Retries))
 	r.Counter("ciao_controller_orphans_total", "Instances that nodes had and should not have.")(float64(now.Orphans))
-	r.Counter("ciao_controller_stray_volumes_total", "Volumes that nodes had and nobody knew.")(float64(now.StrayVolumes))
+	r.Counter("ciao_controller_stray_volumes_total", "Unknown volumes found on nodes.")(float64(now.StrayVolumes))
 	for what, counts := range map[string]map[string]uint64{"received": now.Frames, "sent": now.Sent} {
 		report := r.Counter("ciao_controller_frames_"+what+"_total", "SSNTP frames "+what+", by operand.", "operand")
 		for operand, n := range counts {
@@ -53,10 +53,10 @@ func (s *Server) reportStore(r metrics.Report) {
 func (s *Server) reportNodes(r metrics.Report, nodes []cluster.Node) {
 	state := r.Gauge("ciao_controller_node_state", "1 for the state that a node is in.", "node", "hostname", "state")
 	impaired := r.Gauge("ciao_controller_node_impaired", "1 if a part of the node does not work.", "node", "hostname")
-	capacity := resources(r, "capacity", "What a node has.")
-	limit := resources(r, "limit", "What may be promised of a node to instances.")
-	promised := resources(r, "promised", "What is promised of a node to instances.")
-	used := resources(r, "used", "What is in use on a node, by instances and all else; of vcpus it is the load average.")
+	capacity := resources(r, "capacity", "Physical resources of a node.")
+	limit := resources(r, "limit", "Allocatable resources of a node.")
+	promised := resources(r, "promised", "Resources of a node that are allocated to instances.")
+	used := resources(r, "used", "Resources in use on a node, by all processes; for vcpus, the load average.")
 	for _, n := range nodes {
 		state(1, n.ID, n.Hostname, string(n.State))
 		impaired(number(n.Impaired), n.ID, n.Hostname)
@@ -81,9 +81,9 @@ func (s *Server) reportHoldings(r metrics.Report) {
 	for group, n := range now.Instances {
 		instances(float64(n), string(group.Kind), string(group.State))
 	}
-	r.Gauge("ciao_controller_impaired_instances", "Active instances that are kept from their work.")(float64(now.ImpairedInstances))
+	r.Gauge("ciao_controller_impaired_instances", "Active instances that are impaired.")(float64(now.ImpairedInstances))
 	r.Gauge("ciao_controller_failed_external_ips", "External IPs that do not reach their instances.")(float64(now.FailedExternalIPs))
-	r.Gauge("ciao_controller_failed_volumes", "Volumes that could not be made.")(float64(now.FailedVolumes))
+	r.Gauge("ciao_controller_failed_volumes", "Volumes that could not be created.")(float64(now.FailedVolumes))
 }
 
 // resources begins a metric with the resources of nodes.

@@ -19,7 +19,7 @@ type listNodes struct {
 type evacuateNode struct {
 	Named
 	Matching
-	Lost        bool `query:"lost" doc:"it is gone for good: start its instances elsewhere although it cannot say that they do not run"`
+	Lost        bool `query:"lost" doc:"the node will not return: start its instances elsewhere without confirmation that they have stopped"`
 	DiscardData bool `query:"discard_data" doc:"also move instances with local data, and delete it: root disks of VMs, VOLUME directories of containers"`
 }
 
@@ -29,7 +29,7 @@ func (s *Server) registerNodes(to audiences) {
 	handle(s, to.operators, operation("list-nodes", http.MethodGet, "/nodes", "List the nodes (operator)", tag), s.listNodes)
 	handleThing(s, to.operators, operation("get-node", http.MethodGet, "/nodes/{ref}", "Show a node (operator)", tag),
 		func(ctx context.Context, in *struct{ Named }) (cluster.Node, error) { return cases.Node(ctx, in.Ref) }, s.nodeOf)
-	handleThing(s, to.operators, action("evacuate-node", "/nodes/{ref}/evacuate", "Move instances off a node, and nothing new onto it (operator)", tag),
+	handleThing(s, to.operators, action("evacuate-node", "/nodes/{ref}/evacuate", "Move instances off a node, and place no new ones on it (operator)", tag),
 		func(ctx context.Context, in *evacuateNode) (cluster.Node, error) {
 			return cases.Evacuate(ctx, in.Ref, controller.Evacuation{Lost: in.Lost, DiscardData: in.DiscardData}, in.match()...)
 		}, s.nodeOf)
@@ -37,7 +37,7 @@ func (s *Server) registerNodes(to audiences) {
 		func(ctx context.Context, in *changeOfCluster) (cluster.Node, error) {
 			return cases.RestoreNode(ctx, in.Ref, in.match()...)
 		}, s.nodeOf)
-	handleEmpty(s, to.operators, operation("delete-node", http.MethodDelete, "/nodes/{ref}", "Forget a node that is not connected and has nothing (operator)", tag),
+	handleEmpty(s, to.operators, operation("delete-node", http.MethodDelete, "/nodes/{ref}", "Delete a node that is disconnected and empty (operator)", tag),
 		func(ctx context.Context, in *changeOfCluster) error {
 			return cases.DeleteNode(ctx, in.Ref, in.match()...)
 		})

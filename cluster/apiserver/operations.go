@@ -128,13 +128,13 @@ func handleThing[I, T, O any](s *Server, a huma.API, operation huma.Operation, d
 
 // ForTenant is the part of an input that says whose things it is about.
 type ForTenant struct {
-	Tenant string `query:"tenant" maxLength:"64" doc:"id or name of the tenant; needed only by who may act for several"`
+	Tenant string `query:"tenant" maxLength:"64" doc:"id or name of the tenant; required if the caller may act for several"`
 }
 
 // Page is the part of an input that bounds a list.
 type Page struct {
-	After string `query:"after" maxLength:"64" doc:"next of the page before"`
-	Limit int    `query:"limit" minimum:"0" maximum:"10000" doc:"most items of a page; 0 is all"`
+	After string `query:"after" maxLength:"64" doc:"the value of next in the previous page"`
+	Limit int    `query:"limit" minimum:"0" maximum:"10000" doc:"maximum number of items per page; 0 returns all"`
 }
 
 // Named is the part of an input that names one thing.

@@ -17,11 +17,11 @@ const backupType = "application/x-ndjson"
 
 func (s *Server) registerStore(to audiences) {
 	handleEmpty(s, to.operators, operation("settle-store", http.MethodPost, "/store/settle",
-		"End the care for what a restored store does not know: nodes delete it (operator)", "store"),
+		"Let nodes delete instances and volumes that the restored store does not know (operator)", "store"),
 		func(ctx context.Context, _ *struct{}) error { return s.config.Controller.SettleStore(ctx) })
 
-	op := operation("get-snapshot", http.MethodGet, "/store/snapshot", "Back the whole store up (operator)", "store")
-	op.Description = "A backup holds all that the cluster knows, of every tenant. Its last line has a checksum: an answer without it broke off."
+	op := operation("get-snapshot", http.MethodGet, "/store/snapshot", "Back up the store (operator)", "store")
+	op.Description = "A backup holds the state of all tenants. Its last line is a checksum; a response without it is incomplete."
 	op.Errors = []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusServiceUnavailable}
 	op.Responses = map[string]*huma.Response{"200": {
 		Description: "the backup", Content: map[string]*huma.MediaType{backupType: {Schema: &huma.Schema{Type: huma.TypeString}}},
@@ -39,7 +39,7 @@ func (s *Server) snapshot(ctx context.Context, _ *struct{}) (*huma.StreamRespons
 		out.SetHeader("Content-Type", backupType)
 		out.SetHeader("Cache-Control", "no-store")
 		if err := write(out.BodyWriter()); err != nil {
-			s.logger.Warn("a backup broke off", "caller", callerOf(ctx).name, "error", err)
+			s.logger.Warn("a backup was interrupted", "caller", callerOf(ctx).name, "error", err)
 			// the way to end an answer so that the caller sees it is not whole
 			panic(http.ErrAbortHandler)
 		}

@@ -20,21 +20,21 @@ import (
 type readLogs struct {
 	ForTenant
 	Named
-	Tail   int  `query:"tail" default:"-1" minimum:"-1" maximum:"1000000000" doc:"only the last so many lines; -1 is all"`
-	Follow bool `query:"follow" doc:"go on with what is printed until the instance ends"`
+	Tail   int  `query:"tail" default:"-1" minimum:"-1" maximum:"1000000000" doc:"number of lines from the end; -1 returns all"`
+	Follow bool `query:"follow" doc:"follow the log until the instance exits"`
 }
 
 func (s *Server) registerStreams(to audiences) {
-	logs := streaming("read-logs", "/instances/{ref}/logs", "Read what an instance printed, as plain text; an answer that is cut off ended early")
+	logs := streaming("read-logs", "/instances/{ref}/logs", "Read an instance's log as plain text; an aborted response is incomplete")
 	logs.Responses = map[string]*huma.Response{"200": {Description: "OK", Content: map[string]*huma.MediaType{logType: {}}}}
 	register(s, to.tenants, logs, s.logs)
 	exec := streaming("exec", "/instances/{ref}/exec", "Execute a command in an active instance, over a WebSocket")
 	exec.Description = streamDescription
 	exec.DefaultStatus = http.StatusSwitchingProtocols
 	register(s, to.tenants, exec, s.exec)
-	console := streaming("join-console", "/instances/{ref}/console", "Join the serial console of an active virtual machine, over a WebSocket")
-	console.Description = "What is typed is input, what the machine prints is output; the end of the input does not end the stream, and that of the machine does. " +
-		"One caller at a time has a console. " + streamDescription
+	console := streaming("join-console", "/instances/{ref}/console", "Connect to the serial console of an active virtual machine, over a WebSocket")
+	console.Description = "The stream ends when the machine stops, not at the end of the input. " +
+		"Only one caller can use a console at a time. " + streamDescription
 	console.DefaultStatus = http.StatusSwitchingProtocols
 	register(s, to.tenants, console, s.console)
 }
@@ -105,16 +105,16 @@ func (l *logWriter) Write(data []byte) (int, error) {
 const streamDescription = "The request asks for a WebSocket (RFC 6455) with the subprotocol ciao-stream-1, over HTTP/1.1. " +
 	"Messages are binary: one byte for the channel, then at most 32 KiB of data. From the caller: 0 input (without data: its end), " +
 	"3 the terminal's width and height (two bytes each, big-endian). To the caller: 1 output, 2 error output, " +
-	"4 that many bytes of input were taken (four bytes, big-endian), 5 the end, as JSON: exit_code, or class and detail of an error. " +
-	"At most 128 KiB of input may be sent that were not taken."
+	"4 that many bytes of input are acknowledged (four bytes, big-endian), 5 the end, as JSON: exit_code, or class and detail of an error. " +
+	"At most 128 KiB of input may be unacknowledged."
 
 type execute struct {
 	ForTenant
 	Named
 	Command []string `query:"command,explode" doc:"the program and its arguments, one parameter for each"`
-	Input   bool     `query:"input" doc:"there may be input; without, the command finds it at its end"`
-	TTY     bool     `query:"tty" doc:"on a terminal, whose output is all output"`
-	Width   int      `query:"width" minimum:"0" maximum:"65535" doc:"of the terminal, in characters; 0 is not known"`
+	Input   bool     `query:"input" doc:"keep standard input open; otherwise the command reads EOF"`
+	TTY     bool     `query:"tty" doc:"allocate a terminal, which merges output and error output"`
+	Width   int      `query:"width" minimum:"0" maximum:"65535" doc:"terminal size in characters; 0 if unknown"`
 	Height  int      `query:"height" minimum:"0" maximum:"65535"`
 	Upgrade string   `header:"Upgrade" doc:"websocket"`
 }
@@ -139,7 +139,7 @@ func (s *Server) exec(ctx context.Context, in *execute) (*huma.StreamResponse, e
 type useConsole struct {
 	ForTenant
 	Named
-	Takeover bool   `query:"takeover" doc:"end who has the console, instead of being refused"`
+	Takeover bool   `query:"takeover" doc:"disconnect the console's current user instead of failing"`
 	Upgrade  string `header:"Upgrade" doc:"websocket"`
 }
 

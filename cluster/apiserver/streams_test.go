@@ -195,8 +195,8 @@ func TestExecThatIsRefused(t *testing.T) {
 	}{
 		{"another tenant", green, []string{"true"}, cluster.ErrNotFound, "web"},
 		{"a stopped instance", blue, []string{"true"}, cluster.ErrConflict, "ciao start instance"},
-		{"no command", blue, nil, cluster.ErrInvalid, "which command"},
-		{"a long command", blue, []string{strings.Repeat("x", 40_000)}, cluster.ErrTooLarge, "as its input"},
+		{"no command", blue, nil, cluster.ErrInvalid, "specify a command"},
+		{"a long command", blue, []string{strings.Repeat("x", 40_000)}, cluster.ErrTooLarge, "on standard input"},
 	} {
 		_, _, _, err := exec(t, test.client, "web", "", test.command...)
 		if !errors.Is(err, test.class) || !strings.Contains(err.Error(), test.says) {

@@ -33,8 +33,8 @@ func (s *Server) registerTenants(to audiences) {
 		func(ctx context.Context, in *changeOfCluster) error {
 			return s.config.Controller.DeleteTenant(ctx, in.Ref, in.match()...)
 		})
-	handleTagged(s, to.everybody, operation("get-quota", http.MethodGet, "/tenants/{ref}/quota", "Show what a tenant may hold, and holds", tag), s.getQuota)
-	handleTagged(s, to.operators, operation("update-quota", http.MethodPut, "/tenants/{ref}/quota", "Change what a tenant may hold (operator)", tag), s.updateQuota)
+	handleTagged(s, to.everybody, operation("get-quota", http.MethodGet, "/tenants/{ref}/quota", "Show a tenant's quotas and usage", tag), s.getQuota)
+	handleTagged(s, to.operators, operation("update-quota", http.MethodPut, "/tenants/{ref}/quota", "Change a tenant's quotas (operator)", tag), s.updateQuota)
 }
 
 func (s *Server) createTenant(ctx context.Context, in *struct{ Body api.CreateTenant }) (api.Tenant, error) {

@@ -15,7 +15,7 @@ func (s *Server) registerTokens(to audiences) {
 	const tag = "tokens"
 	cases := s.config.Controller
 	handle(s, to.operators, operation("create-token", http.MethodPost, "/tokens", "Create a token with which machines join the cluster (operator)", tag), s.createToken)
-	handle(s, to.operators, operation("list-tokens", http.MethodGet, "/tokens", "List the tokens, without what machines join with (operator)", tag), s.listTokens)
+	handle(s, to.operators, operation("list-tokens", http.MethodGet, "/tokens", "List the tokens, without their secrets (operator)", tag), s.listTokens)
 	handleThing(s, to.operators, operation("get-token", http.MethodGet, "/tokens/{ref}", "Show a token (operator)", tag),
 		func(ctx context.Context, in *struct{ Named }) (cluster.Token, error) { return cases.Token(ctx, in.Ref) }, tokenOf)
 	handleEmpty(s, to.operators, operation("delete-token", http.MethodDelete, "/tokens/{ref}", "Delete a token; machines that have joined with it stay (operator)", tag),

@@ -22,9 +22,9 @@ func (s *Server) registerVolumes(to audiences) {
 	cases := s.config.Controller
 	handle(s, to.owners, operation("create-volume", http.MethodPost, "/volumes", "Create a volume: empty, or a copy of an image or a volume", tag), s.createVolume)
 	serveReads(s, to, controller.Of(cases, state.Volumes), volumeOf)
-	handleThing(s, to.tenants, action("attach-volume", "/volumes/{ref}/attach", "Give a volume to a VM, or to another instance that does not run; a running VM gets it while the volume is attaching", tag), s.attachVolume, volumeOf)
-	handleThing(s, to.tenants, action("detach-volume", "/volumes/{ref}/detach", "Take a volume from its instance: a VM, or one that does not run; a running VM gives it back while the volume is detaching", tag), changing(cases.DetachVolume), volumeOf)
-	handleThing(s, to.tenants, operation("delete-volume", http.MethodDelete, "/volumes/{ref}", "Delete a volume that no instance has", tag), changing(cases.DeleteVolume), volumeOf)
+	handleThing(s, to.tenants, action("attach-volume", "/volumes/{ref}/attach", "Attach a volume to a VM or a stopped instance; with a running VM, the volume is attaching until that is done", tag), s.attachVolume, volumeOf)
+	handleThing(s, to.tenants, action("detach-volume", "/volumes/{ref}/detach", "Detach a volume from a VM or a stopped instance; with a running VM, the volume is detaching until that is done", tag), changing(cases.DetachVolume), volumeOf)
+	handleThing(s, to.tenants, operation("delete-volume", http.MethodDelete, "/volumes/{ref}", "Delete a detached volume", tag), changing(cases.DeleteVolume), volumeOf)
 }
 
 func (s *Server) createVolume(ctx context.Context, in *creation[api.CreateVolume]) (api.Volume, error) {

@@ -105,7 +105,7 @@ func TestLifeOfAVolume(t *testing.T) {
 	refusedFor(t, "attach twice", second(blue.AttachVolume(t.Context(), "data", api.AttachVolume{Instance: "first", Target: "/x"})), cluster.ErrConflict, "first")
 	refusedFor(t, "detach from what runs", second(blue.DetachVolume(t.Context(), "data")), cluster.ErrConflict, "stop it first")
 	refusedFor(t, "delete in use", blue.DeleteVolume(t.Context(), "data"), cluster.ErrConflict, "detach it first")
-	refusedFor(t, "copy in use", second(blue.CreateVolume(t.Context(), api.CreateVolume{Volume: "data"})), cluster.ErrConflict, "must be available")
+	refusedFor(t, "copy in use", second(blue.CreateVolume(t.Context(), api.CreateVolume{Volume: "data"})), cluster.ErrConflict, "only an available volume")
 	refusedFor(t, "second instance", second(blue.CreateInstances(t.Context(), api.CreateInstances{Workload: "web", Volumes: []api.InstanceVolume{{Volume: "data", Target: "/data"}}})),
 		cluster.ErrConflict, "instance first has it")
 
@@ -291,7 +291,7 @@ func TestVolumesThatAreRefused(t *testing.T) {
 		"negative":        {api.CreateVolume{Name: "x", SizeMiB: -1}, cluster.ErrInvalid, "must be from 1"},
 		"name":            {api.CreateVolume{Name: "X", SizeMiB: 1}, cluster.ErrInvalid, "lower-case"},
 		"taken":           {api.CreateVolume{Name: "data", SizeMiB: 1}, cluster.ErrExists, "choose another"},
-		"two origins":     {api.CreateVolume{Name: "x", Image: "disk", Volume: "data"}, cluster.ErrInvalid, "not of both"},
+		"two origins":     {api.CreateVolume{Name: "x", Image: "disk", Volume: "data"}, cluster.ErrInvalid, "not both"},
 		"no such image":   {api.CreateVolume{Name: "x", Image: "nothing"}, cluster.ErrNotFound, "nothing"},
 		"no such volume":  {api.CreateVolume{Name: "x", Volume: "nothing"}, cluster.ErrNotFound, "nothing"},
 		"smaller than it": {api.CreateVolume{Name: "x", Image: "disk", SizeMiB: 2}, cluster.ErrInvalid, "has 3 MiB"},
@@ -324,7 +324,7 @@ func TestVolumesThatAreRefused(t *testing.T) {
 	refusedFor(t, "a disk for a container", second(blue.CreateInstances(t.Context(), api.CreateInstances{Workload: "web", Volumes: []api.InstanceVolume{{Volume: "root", Target: "/x"}}})),
 		cluster.ErrInvalid, "a container needs a filesystem")
 	refusedFor(t, "one volume for two", second(blue.CreateInstances(t.Context(), api.CreateInstances{Workload: "web", Count: 2, Volumes: []api.InstanceVolume{{Volume: "data", Target: "/x"}}})),
-		cluster.ErrInvalid, "one instance's at a time")
+		cluster.ErrInvalid, "one instance only")
 	if instances, err := blue.Instances(t.Context(), client.InstanceFilter{}); err != nil || len(instances) != 0 {
 		t.Errorf("refusals left %d instances, %v", len(instances), err)
 	}

@@ -20,7 +20,7 @@ func (c *carried) begin() (done func(), err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.over {
-		return nil, fmt.Errorf("%w: the controller stops; try again when it is back", cluster.ErrUnavailable)
+		return nil, fmt.Errorf("%w: the controller is shutting down; try again when it is back", cluster.ErrUnavailable)
 	}
 	c.inside.Add(1)
 	return c.inside.Done, nil

@@ -90,7 +90,7 @@ func TestPrintedWorkloadsCanBeCreatedAgain(t *testing.T) {
 			t.Errorf("%s: one instance: %v", form, got)
 		}
 	}
-	refuses(t, 2, []string{"create", "workload", file(t, works(t, "show", "instance", "back", "-o", "yaml"))}, "instances are made by `ciao apply -f FILE`")
+	refuses(t, 2, []string{"create", "workload", file(t, works(t, "show", "instance", "back", "-o", "yaml"))}, "instances are created by `ciao apply -f FILE`")
 	public := file(t, "name: shared\nkind: container\nimage: busybox\nvisibility: public\n")
 	refuses(t, 4, []string{"apply", "-f", public}, "the public workload shared is not there: an operator makes it with `ciao create workload`")
 }

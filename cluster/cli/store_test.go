@@ -132,7 +132,7 @@ func TestBadBackupsAreRefused(t *testing.T) {
 		data []byte
 		says string
 	}{
-		{"cut short", good[:len(good)-10], "use a whole copy of it"},
+		{"cut short", good[:len(good)-10], "use a complete copy"},
 		{"changed", bytes.Replace(good, []byte("busybox"), []byte("busybex"), 1), "use another copy of it"},
 		{"something else", []byte(busybox), "is not a backup of a ciao store"},
 		{"of a newer program", bytes.Replace(good, []byte(`"ciao_store_backup":1`), []byte(`"ciao_store_backup":2`), 1), "as new as the backup"},

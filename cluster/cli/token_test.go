@@ -81,7 +81,7 @@ func TestBackupWithKeys(t *testing.T) {
 	own, pki := machine("test")
 	directory := t.TempDir()
 	name := filepath.Join(directory, "b")
-	refuses(t, 3, []string{"store", "backup", "--keys", name, "--config", own}, "which is the controller's")
+	refuses(t, 3, []string{"store", "backup", "--keys", name, "--config", own}, "which is the controller")
 	if err := os.Mkdir(pki, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func TestBackupWithKeys(t *testing.T) {
 	if err := other.Save(pki2+"/ca.pem", pki2+"/ca-key.pem"); err != nil {
 		t.Fatal(err)
 	}
-	refuses(t, 4, []string{"store", "restore", name, "--config", second}, "is another authority", "--force")
+	refuses(t, 4, []string{"store", "restore", name, "--config", second}, "is not the backup's CA", "--force")
 	works(t, "store", "restore", name, "--force", "--config", second)
 	if _, err := os.Stat(pki2 + "/ca-key.pem.replaced"); err != nil {
 		t.Errorf("the other key was not kept: %v", err)

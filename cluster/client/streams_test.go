@@ -32,7 +32,7 @@ func TestExecOfALongCommand(t *testing.T) {
 	c := strange(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNotFound) })
 	command := []string{"sh", "-c", strings.Repeat("\n", 30_000)} // each becomes three bytes
 	_, err := c.Exec(t.Context(), "web", client.Execution{Command: command, Output: io.Discard, Errors: io.Discard})
-	wants(t, err, cluster.ErrTooLarge, "as its input")
+	wants(t, err, cluster.ErrTooLarge, "on standard input")
 }
 
 // TestLogsThatBreakOff: what came before is there, and the rest is known to be missing.

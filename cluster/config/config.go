@@ -301,7 +301,7 @@ func (c *Cluster) validate() error {
 	}
 	c.Launcher.validateKinds(&problems)
 	problems.AddIf(c.Scheduler.Placement != FirstFit && c.Scheduler.Placement != Spread,
-		"scheduler.placement", "%q is not a way to choose nodes; use first-fit or spread", c.Scheduler.Placement)
+		"scheduler.placement", "%q is not a placement policy; use first-fit or spread", c.Scheduler.Placement)
 	switch c.LogLevel {
 	case "debug", "info", "warn", "error":
 	default:
@@ -365,14 +365,14 @@ func (c *Cluster) validateAddresses(problems *cluster.Problems) {
 		checkHostPort(problems, fmt.Sprintf("scheduler.addresses[%d]", i), address)
 	}
 	problems.AddIf(c.Network.Underlay == "" || len(c.Network.Underlay) > 15 || strings.ContainsAny(c.Network.Underlay, "/ "),
-		"network.underlay", "%q is not the name of a link; `ip link` shows them", c.Network.Underlay)
+		"network.underlay", "%q is not the name of a network interface; `ip link` shows them", c.Network.Underlay)
 	if _, err := netip.ParsePrefix(c.Network.Address); c.Network.Address != "" && err != nil {
 		problems.Add("network.address", "%q is not an address with its prefix length, such as 198.51.100.2/24", c.Network.Address)
 	}
 	problems.AddIf(c.Network.External != OwnAddress && c.Network.External != SharedAddress,
-		"network.external", "%q is not a way out; use own or shared", c.Network.External)
+		"network.external", "%q is not an egress mode; use own or shared", c.Network.External)
 	problems.AddIf(c.Network.External == SharedAddress && c.Network.Isolated,
-		"network.external", "shared needs the machine's own address, which an isolated node does not use; take network.isolated away")
+		"network.external", "shared needs the machine's own address, which an isolated node does not use; remove network.isolated")
 	problems.AddIf(c.Network.MTU != 0 && (c.Network.MTU < MinMTU || c.Network.MTU > MaxMTU), "network.mtu", "must be from %d to %d", MinMTU, MaxMTU)
 	for i, port := range c.Network.Open {
 		number, protocol, _ := strings.Cut(port, "/")
@@ -482,7 +482,7 @@ func readAll[T any](name string, r io.Reader, parse func(name string, data []byt
 	data, err := io.ReadAll(io.LimitReader(r, MaxFile+1))
 	switch {
 	case errors.Is(err, syscall.EISDIR):
-		return parsed, fmt.Errorf("%s: %w: it is a folder; name a file", name, cluster.ErrInvalid)
+		return parsed, fmt.Errorf("%s: %w: it is a directory; name a file", name, cluster.ErrInvalid)
 	case err != nil:
 		return parsed, err
 	case len(data) > MaxFile:

@@ -114,7 +114,7 @@ func TestBadClusterFiles(t *testing.T) {
 		{"placement", strings.Replace(minimal, "scheduler:\n", "scheduler:\n  placement: best\n", 1), `line 4, column 14: scheduler.placement: "best" is not a way`},
 		{"metrics without a port", minimal + "launcher:\n  metrics: localhost\n", `line 8, column 12: launcher.metrics: "localhost" is not an address`},
 		{"label", minimal + "launcher:\n  labels: {zone: " + strings.Repeat("a", 256) + "}\n", "line 8, column 18: launcher.labels.zone: must have"},
-		{"way out", minimal + "  external: none\n", `line 7, column 13: network.external: "none" is not a way out; use own or shared`},
+		{"way out", minimal + "  external: none\n", `line 7, column 13: network.external: "none" is not an egress mode; use own or shared`},
 		{"a shared address that is not used", minimal + "  external: shared\n  isolated: true\n", "network.external: shared needs the machine's own address"},
 		{"endpoint without a port", etcd("endpoints: [https://etcd]"), `"https://etcd" is not an endpoint`},
 		{"endpoint without a scheme", etcd("endpoints: [10.0.0.1:2379]"), "is not an endpoint"},

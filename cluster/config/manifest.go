@@ -76,7 +76,7 @@ func ParseWorkloads(name string, data []byte) ([]Workload, error) {
 		return nil, err
 	}
 	for n := range r.Instances {
-		r.add(r.instances[n], "", "instances are made by `ciao apply -f FILE`, together with the workloads")
+		r.add(r.instances[n], "", "instances are created by `ciao apply -f FILE`, together with the workloads")
 	}
 	if len(r.Workloads)+len(r.Instances) == 0 {
 		return nil, invalid(name, errors.New("the file has no workload"))
@@ -229,9 +229,9 @@ func (r *reading) validateWorkload(w Workload, in part) {
 	key := workloadKey{w.Name, w.Visibility}
 	switch other, taken := r.workloadFiles[key]; {
 	case taken && other == r.name:
-		r.add(in, "name", fmt.Sprintf("%q is the name of another one in this file", w.Name))
+		r.add(in, "name", fmt.Sprintf("%q is already used in this file", w.Name))
 	case taken:
-		r.add(in, "name", fmt.Sprintf("workload %s is in %s, too; leave one of them out", w.Name, other))
+		r.add(in, "name", fmt.Sprintf("workload %s is in %s, too; remove one of them", w.Name, other))
 	}
 	r.workloadFiles[key] = r.name
 }
@@ -263,7 +263,7 @@ func (r *reading) claimNames(i Instances, problems *cluster.Problems) {
 		case taken && other == r.name:
 			problems.Add("name", "%q is the name of another instance in this file", name)
 		case taken:
-			problems.Add("name", "instance %s is in %s, too; leave one of them out", name, other)
+			problems.Add("name", "instance %s is in %s, too; remove one of them", name, other)
 		default:
 			r.instanceFiles[name] = r.name
 			continue

@@ -37,7 +37,7 @@ func (f workloadFile) checkPorts(problems *cluster.Problems) {
 	for i, p := range f.Ports {
 		to, from := p.Published, p.Port
 		if last := max(from.last, p.Last, from.first); to.last != 0 && to.last-to.first != last-from.first {
-			problems.Add("ports["+strconv.Itoa(i)+"].published", "%d to %d are %d ports, and port has %d; write the first number alone",
+			problems.Add("ports["+strconv.Itoa(i)+"].published", "%d to %d are %d ports, and port has %d; give only the first port",
 				to.first, to.last, to.last-to.first+1, last-from.first+1)
 		}
 	}

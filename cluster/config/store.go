@@ -29,7 +29,7 @@ func (s Store) validate(problems *cluster.Problems) {
 		case where.Scheme != "http":
 			problems.Add(path, "%q is not an endpoint of etcd; use https://HOST:PORT", endpoint)
 		case !loopback(where.Hostname()):
-			problems.Add(path, "%q would carry the cluster's state in the clear; use https", endpoint)
+			problems.Add(path, "%q would send the cluster's state unencrypted; use https", endpoint)
 		}
 	}
 	for name, file := range files {
@@ -53,7 +53,7 @@ func (s Store) validatePrefix(problems *cluster.Problems, path string) {
 	case len(s.Endpoints) == 0:
 		problems.Add(path, "belongs to an etcd cluster; name its members in controller.store.endpoints")
 	case len(s.Prefix) > maxPrefix || strings.Trim(s.Prefix, "/") != s.Prefix || strings.ContainsFunc(s.Prefix, func(r rune) bool { return r <= ' ' || r > '~' }):
-		problems.Add(path, "%q is not a prefix; use at most %d letters, digits and signs, and no slash at either end", s.Prefix, maxPrefix)
+		problems.Add(path, "%q is not a prefix; use at most %d letters, digits and punctuation, and no slash at either end", s.Prefix, maxPrefix)
 	}
 }
 

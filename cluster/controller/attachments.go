@@ -60,7 +60,7 @@ func (c *Controller) DetachVolume(ctx context.Context, scope, ref string, match 
 	return c.changeVolume(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) error {
 		switch {
 		case v.State == cluster.VolumeDetaching:
-			return fmt.Errorf("%w: it is being detached; wait until that is done", cluster.ErrConflict)
+			return fmt.Errorf("%w: it is being detached; wait until that has finished", cluster.ErrConflict)
 		case v.Instance == "":
 			return fmt.Errorf("%w: no instance has it", cluster.ErrConflict)
 		}
@@ -69,7 +69,7 @@ func (c *Controller) DetachVolume(ctx context.Context, scope, ref string, match 
 			return err
 		}
 		if bootVolume(tx, i) == v.ID {
-			return fmt.Errorf("%w: instance %s boots from it; delete the instance, which leaves the volume", cluster.ErrConflict, i.Name)
+			return fmt.Errorf("%w: instance %s boots from it; delete the instance; the volume is kept", cluster.ErrConflict, i.Name)
 		}
 		if !state.Ended(i.State) {
 			state.BeginHandover(v, cluster.VolumeDetaching)

@@ -161,7 +161,7 @@ func TestVolumesThatARunningMachineIsRefused(t *testing.T) {
 			return err
 		}
 		none := cluster.VolumePlace{}
-		w.refused("attach twice", attach(w.tenant.ID, "data", "vm", none), cluster.ErrConflict, "instance vm has it; detach it first")
+		w.refused("attach twice", attach(w.tenant.ID, "data", "vm", none), cluster.ErrConflict, "it is attached to instance vm; detach it first")
 		w.refused("detach what nothing has", detach(w.tenant.ID, "spare"), cluster.ErrConflict, "no instance has it")
 		w.refused("to a running container", attach(w.tenant.ID, "spare", "box", cluster.VolumePlace{Target: "/x"}), cluster.ErrConflict, "stop it first")
 		w.refused("with a target", attach(w.tenant.ID, "spare", "vm", cluster.VolumePlace{Target: "/x"}), cluster.ErrInvalid, "a VM sees a disk")
@@ -174,7 +174,7 @@ func TestVolumesThatARunningMachineIsRefused(t *testing.T) {
 			w.volume(name)
 			w.attach(name, "vm", cluster.VolumeAttaching)
 		}
-		w.refused("more than the limit", attach(w.tenant.ID, "spare", "vm", none), cluster.ErrConflict, "has 16 volumes, which is the most")
+		w.refused("more than the limit", attach(w.tenant.ID, "spare", "vm", none), cluster.ErrConflict, "has 16 volumes, which is the limit")
 		w.onChange(func(string, payload.VolumeOrder) string { return "no" })
 		if _, err := w.c.StopInstance(w.ctx, w.tenant.ID, "vm"); err != nil {
 			t.Fatal(err)

@@ -40,7 +40,7 @@ func TagOf[T any](thing T) Tag {
 }
 
 // ErrChanged is of class cluster.ErrConflict: the thing has changed after its caller looked at it.
-var ErrChanged = fmt.Errorf("%w: it has changed since you looked at it; look again, and repeat the change if it is still right", cluster.ErrConflict)
+var ErrChanged = fmt.Errorf("%w: it has changed since you read it; read it again and retry", cluster.ErrConflict)
 
 // checkMatch refuses the change of a thing that has none of these tags. Without tags it allows any.
 func checkMatch[T any](what, ref string, thing T, match []Tag) error {

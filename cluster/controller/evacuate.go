@@ -41,7 +41,7 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 		case lost && n.State != cluster.NodeMissing:
 			return event, fmt.Errorf("%w: it is connected; evacuate it without --lost, so that its instances are stopped there first", cluster.ErrConflict)
 		case !lost && n.State == cluster.NodeMissing:
-			return event, fmt.Errorf("%w: it is not connected, so nobody can stop its instances; if it is gone for good, evacuate it with --lost", cluster.ErrConflict)
+			return event, fmt.Errorf("%w: it is not connected, so its instances cannot be stopped; if it will not return, evacuate it with --lost", cluster.ErrConflict)
 		case !lost:
 			if err := needSubstitute(tx, *n); err != nil {
 				return event, err
@@ -64,7 +64,7 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 			return event, err
 		}
 		if stay := c.staying(tx, *n); len(stay) > 0 {
-			event.Message += fmt.Sprintf(" %d of its instances cannot move: they stay.", len(stay))
+			event.Message += fmt.Sprintf(" %d of its instances cannot move and stay on it.", len(stay))
 		}
 		return event, nil
 	})
@@ -103,12 +103,12 @@ func (c *Controller) DeleteNode(ctx context.Context, ref string, match ...Tag) e
 		}
 		switch {
 		case n.State != cluster.NodeMissing:
-			return fmt.Errorf("node %q: %w: it is connected; evacuate it and end its launcher first", ref, cluster.ErrConflict)
+			return fmt.Errorf("node %q: %w: it is connected; evacuate it and stop its launcher first", ref, cluster.ErrConflict)
 		case occupied(tx, n.ID):
-			return fmt.Errorf("node %q: %w: instances or CNCIs are recorded on it; `ciao evacuate --lost %s` takes them from it", ref, cluster.ErrConflict, ref)
+			return fmt.Errorf("node %q: %w: instances or CNCIs are recorded on it; `ciao evacuate --lost %s` removes them from it", ref, cluster.ErrConflict, ref)
 		}
 		if err := cluster.WouldLose(state.LocalVolumes(tx, n.ID)); err != nil {
-			return fmt.Errorf("node %q: %w; `ciao evacuate --lost %s` gives it up", ref, err, ref)
+			return fmt.Errorf("node %q: %w; `ciao evacuate --lost %s` marks it as lost", ref, err, ref)
 		}
 		return errors.Join(state.PutEvent(tx, nodeEvent(n, cluster.Info, "NodeDeleted", "was deleted.")), state.Nodes.Delete(tx, n.ID))
 	})
@@ -173,7 +173,7 @@ func (c *Controller) abandon(ctx context.Context, node string) error {
 			}
 			name := state.NodeName(n)
 			if n.State != cluster.NodeMissing {
-				return fmt.Errorf("node %q: %w: it has come back meanwhile; evacuate it without --lost, so that what it still has is stopped there first",
+				return fmt.Errorf("node %q: %w: it has reconnected; evacuate it without --lost, so that its instances are stopped there first",
 					name, cluster.ErrConflict)
 			}
 			steps := abandonSteps(tx, node, name)
@@ -246,7 +246,7 @@ func (c *Controller) staying(r store.Reader, n cluster.Node) (list []cluster.Sta
 		}
 		reason := state.NoOtherNode(r, c.overcommit, i)
 		if next, err := state.Instances.Get(r, i.Replacement); reason == "" && err == nil && next.State == cluster.Failed && next.Replaces == i.ID {
-			reason = fmt.Sprintf("its replacement %s failed: %s; delete that for another attempt", next.Name, next.Reason)
+			reason = fmt.Sprintf("its replacement %s failed: %s; delete the replacement to retry", next.Name, next.Reason)
 		}
 		if reason != "" {
 			list = append(list, cluster.Stay{Instance: i.ID, Name: i.Name, Tenant: i.Tenant, Reason: reason})

@@ -75,14 +75,14 @@ func choosePool(r store.Reader, ref string) (cluster.Pool, error) {
 	}
 	switch {
 	case len(names) == 0:
-		return cluster.Pool{}, fmt.Errorf("%w: there is no pool of external IPs; an operator makes one (`ciao create pool`)", cluster.ErrNotFound)
+		return cluster.Pool{}, fmt.Errorf("%w: there is no pool of external IPs; an operator can create one with `ciao create pool`", cluster.ErrNotFound)
 	case len(names) == 1:
 		return findPool(r, names[0])
 	case len(names4) == 1:
 		return findPool(r, names4[0])
 	}
 	slices.Sort(names)
-	return cluster.Pool{}, fmt.Errorf("%w: say of which pool; there are %s", cluster.ErrInvalid, strings.Join(names, ", "))
+	return cluster.Pool{}, fmt.Errorf("%w: specify one of the pools: %s", cluster.ErrInvalid, strings.Join(names, ", "))
 }
 
 // freeAddress is a random free address of a pool. The lowest one would tell a tenant how many
@@ -119,16 +119,16 @@ func attach(tx store.Tx, scope, ref string, row *cluster.ExternalIP) error {
 	}
 	switch {
 	case instance.Tenant != row.Tenant:
-		return fmt.Errorf("instance %q: %w: it is another tenant's than %s", ref, cluster.ErrConflict, row.Address)
+		return fmt.Errorf("instance %q: %w: it does not belong to the same tenant as %s", ref, cluster.ErrConflict, row.Address)
 	case instance.Desired == cluster.WantDeleted:
 		return fmt.Errorf("instance %q: %w: it is being deleted", ref, cluster.ErrConflict)
 	case !state.AddressFor(row.Address, instance.Addresses).IsValid():
-		return fmt.Errorf("instance %q: %w: it has no IPv6 address, to which %s could lead; attach one of IPv4", ref, cluster.ErrConflict, row.Address)
+		return fmt.Errorf("instance %q: %w: it has no IPv6 address to map %s to; attach an IPv4 address", ref, cluster.ErrConflict, row.Address)
 	case instance.Retired:
 		return fmt.Errorf("instance %q: %w: it is about to be deleted; attach it to %s, which has taken over", ref, cluster.ErrConflict, state.InstanceName(tx, instance.Replacement))
 	}
 	if len(state.ExternalAddresses(tx, instance.ID)) >= cluster.MaxExternalIPsPerInstance {
-		return fmt.Errorf("instance %q: %w: it has %d external IPs, and no instance may have more; detach one, or attach this one to another instance",
+		return fmt.Errorf("instance %q: %w: it has %d external IPs, which is the limit; detach one, or attach this one to another instance",
 			ref, cluster.ErrTooLarge, cluster.MaxExternalIPsPerInstance)
 	}
 	row.Instance, row.Subnet, row.State, row.Reason = instance.ID, instance.Subnet, cluster.ExternalMapping, ""
@@ -157,7 +157,7 @@ func (c *Controller) AttachExternalIP(ctx context.Context, scope, ref, instance 
 func (c *Controller) DetachExternalIP(ctx context.Context, scope, ref string, match ...Tag) (ExternalIP, error) {
 	return c.changeExternalIP(ctx, scope, ref, match, func(tx store.Tx, row *cluster.ExternalIP) error {
 		if row.State == cluster.ExternalReserved {
-			return fmt.Errorf("%w: it is attached to nothing", cluster.ErrConflict)
+			return fmt.Errorf("%w: it is not attached", cluster.ErrConflict)
 		}
 		if state.MovesOn(tx, *row) {
 			row.Instance = "" // it does not move on to the replacement

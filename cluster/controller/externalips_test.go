@@ -234,7 +234,7 @@ func TestInstanceWithAsManyExternalIPsAsOneMayHave(t *testing.T) {
 			all = append(all, w.lendTo("web-1"))
 		}
 		_, err := w.c.CreateExternalIP(w.ctx, w.tenant.ID, ExternalIPRequest{Instance: "web-1"})
-		if !errors.Is(err, cluster.ErrTooLarge) || !strings.Contains(err.Error(), "no instance may have more") {
+		if !errors.Is(err, cluster.ErrTooLarge) || !strings.Contains(err.Error(), "which is the limit") {
 			t.Errorf("one more: %v", err)
 		}
 		for _, address := range all {
@@ -279,12 +279,12 @@ func TestExternalIPsAreRefused(t *testing.T) {
 		}{
 			{"attach twice", func() error { _, err := w.c.AttachExternalIP(w.ctx, red, one, "web-2"); return err }, cluster.ErrConflict, "attached to instance web-1; detach it first"},
 			{"delete in use", func() error { return w.c.DeleteExternalIP(w.ctx, red, one) }, cluster.ErrConflict, "attached to instance web-1; detach it first"},
-			{"detach what is not attached", func() error { _, err := w.c.DetachExternalIP(w.ctx, blue.ID, two.Address.String()); return err }, cluster.ErrConflict, "attached to nothing"},
+			{"detach what is not attached", func() error { _, err := w.c.DetachExternalIP(w.ctx, blue.ID, two.Address.String()); return err }, cluster.ErrConflict, "not attached"},
 			{"attach another tenant's", func() error { _, err := w.c.AttachExternalIP(w.ctx, red, two.Address.String(), "web-2"); return err }, cluster.ErrNotFound, "not found"},
 			{"attach to another tenant's", func() error {
 				_, err := w.c.AttachExternalIP(w.ctx, Operator, two.Address.String(), "web-2")
 				return err
-			}, cluster.ErrConflict, "another tenant's"},
+			}, cluster.ErrConflict, "the same tenant"},
 			{"attach to nothing there", func() error {
 				_, err := w.c.AttachExternalIP(w.ctx, blue.ID, two.Address.String(), "web-2")
 				return err
@@ -297,22 +297,22 @@ func TestExternalIPsAreRefused(t *testing.T) {
 			{"pool of that name", func() error { _, err := w.c.CreatePool(w.ctx, "lab", ranges("203.0.113.64/30")); return err }, cluster.ErrExists, "choose another"},
 			{"overlapping pool", func() error { _, err := w.c.CreatePool(w.ctx, "other", ranges("203.0.113.0/24")); return err }, cluster.ErrConflict, "overlaps 203.0.113.16/30 of pool lab"},
 			{"overlapping itself", func() error { _, err := w.c.UpdatePool(w.ctx, "lab", ranges("203.0.113.40/31"), nil); return err }, cluster.ErrInvalid, "overlaps its 203.0.113.40"},
-			{"tenants' own range", func() error { _, err := w.c.CreatePool(w.ctx, "other", ranges("172.16.9.0/24")); return err }, cluster.ErrInvalid, "never an external"},
+			{"tenants' own range", func() error { _, err := w.c.CreatePool(w.ctx, "other", ranges("172.16.9.0/24")); return err }, cluster.ErrInvalid, "cannot hold external"},
 			{"host bits", func() error { _, err := w.c.CreatePool(w.ctx, "other", ranges("198.51.100.5/24")); return err }, cluster.ErrInvalid, "did you mean 198.51.100.0/24"},
 			{"too wide", func() error { _, err := w.c.CreatePool(w.ctx, "other", ranges("100.0.0.0/8")); return err }, cluster.ErrInvalid, "from /16"},
 			{"too wide for IPv6", func() error { _, err := w.c.CreatePool(w.ctx, "other", ranges("2001:db8::/64")); return err }, cluster.ErrInvalid, "from /112"},
 			{"IPv4 in IPv6", func() error { _, err := w.c.CreatePool(w.ctx, "other", ranges("::ffff:198.51.100.16/124")); return err }, cluster.ErrInvalid, "neither"},
-			{"link-local", func() error { _, err := w.c.CreatePool(w.ctx, "other", ranges("fe80::100/120")); return err }, cluster.ErrInvalid, "never an external"},
-			{"two families", func() error {
+			{"link-local", func() error { _, err := w.c.CreatePool(w.ctx, "other", ranges("fe80::100/120")); return err }, cluster.ErrInvalid, "cannot hold external"},
+			{"different address families", func() error {
 				_, err := w.c.CreatePool(w.ctx, "other", ranges("198.51.100.16/28", "2001:db8::100/120"))
 				return err
-			}, cluster.ErrInvalid, "make a pool of each"},
-			{"another family", func() error { _, err := w.c.UpdatePool(w.ctx, "lab", ranges("2001:db8::100/120"), nil); return err }, cluster.ErrInvalid, "make a pool of each"},
+			}, cluster.ErrInvalid, "create a pool for each"},
+			{"another family", func() error { _, err := w.c.UpdatePool(w.ctx, "lab", ranges("2001:db8::100/120"), nil); return err }, cluster.ErrInvalid, "create a pool for each"},
 			{"tenants' own IPv6 range", func() error {
 				own := netip.PrefixFrom(w.instance("web-1").Addresses[1], 120).Masked()
 				_, err := w.c.CreatePool(w.ctx, "other", []netip.Prefix{own})
 				return err
-			}, cluster.ErrInvalid, "tenants' own addresses"},
+			}, cluster.ErrInvalid, "tenants' private addresses"},
 			{"empty", func() error { _, err := w.c.CreatePool(w.ctx, "other", nil); return err }, cluster.ErrInvalid, "names no addresses"},
 			{"its name", func() error { _, err := w.c.CreatePool(w.ctx, "No!", ranges("198.51.100.0/24")); return err }, cluster.ErrInvalid, "lower-case"},
 			{"tenant that has one", func() error { return w.c.DeleteTenant(w.ctx, "blue") }, cluster.ErrConflict, "1 external IPs; delete them first"},
@@ -338,7 +338,7 @@ func TestExternalIPsAreRefused(t *testing.T) {
 		}
 		w.pool("other", "198.51.100.16/28")
 		_, err = w.c.CreateExternalIP(w.ctx, blue.ID, ExternalIPRequest{})
-		refused("which pool", err, cluster.ErrInvalid, "there are lab, other")
+		refused("specify one of the pools", err, cluster.ErrInvalid, "there are lab, other")
 	})
 }
 

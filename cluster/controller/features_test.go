@@ -57,7 +57,7 @@ func TestStartsGoWhereTheyAreKnown(t *testing.T) {
 				w.install(newer, feature)
 				_, err = w.c.StartInstance(w.ctx, w.tenant.ID, "m-1")
 				require.NoError(w.t, err)
-				w.until("it says why it waits", func() bool { return strings.Contains(w.instance("m-1").Reason, "does not know "+string(feature)) })
+				w.until("it says why it waits", func() bool { return strings.Contains(w.instance("m-1").Reason, "does not support "+string(feature)) })
 				w.install(newer, "")
 				w.untilState(cluster.Active, 4)
 

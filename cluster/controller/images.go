@@ -47,7 +47,7 @@ type ImageUpload struct {
 // imageStore returns where contents are kept, or says that this cluster keeps none.
 func (c *Controller) imageStore() (Blobs, error) {
 	if c.blobs == nil {
-		return nil, fmt.Errorf("%w: this controller keeps no images", cluster.ErrUnavailable)
+		return nil, fmt.Errorf("%w: this controller does not store images", cluster.ErrUnavailable)
 	}
 	return c.blobs, nil
 }
@@ -70,7 +70,7 @@ func (c *Controller) CreateImage(ctx context.Context, scope string, request Imag
 	}
 	// how much room there is depends on other tenants, too
 	if free, err := blobs.Free(); err != nil || free < image.Bytes {
-		return ImageUpload{}, errors.Join(err, fmt.Errorf("image %q: %w: it has %d MiB, for which the controller's disk has no room; have room made there", image.Name, cluster.ErrNoCapacity, image.Bytes>>20))
+		return ImageUpload{}, errors.Join(err, fmt.Errorf("image %q: %w: the controller's disk has no room for its %d MiB; ask an operator to free space", image.Name, cluster.ErrNoCapacity, image.Bytes>>20))
 	}
 	replaced := false
 	err = c.update(ctx, func(tx store.Tx) (err error) {
@@ -104,15 +104,15 @@ func (c *Controller) validateImage(image cluster.Image) error {
 	var problems cluster.Problems
 	problems.AddIf(!cluster.ValidImageName(image.Name), "name", "%q must be 1 to 63 lower-case letters, digits, hyphens and dots, with a letter or digit at both ends", image.Name)
 	problems.AddIf(image.Format != "" && !slices.Contains(cluster.ImageFormats(), image.Format),
-		"format", "%q is not a format of images; use one of %v, or leave it out", image.Format, cluster.ImageFormats())
+		"format", "%q is not an image format; use one of %v, or omit it", image.Format, cluster.ImageFormats())
 	problems.AddIf(image.Digest != "" && !cluster.ValidDigest(image.Digest), "digest", "%q is not sha256: and 64 hexadecimal digits in lower case, as sha256sum prints them", image.Digest)
-	problems.AddIf(image.Bytes <= 0, "bytes", "must be the size of the file, which is not empty")
+	problems.AddIf(image.Bytes <= 0, "bytes", "must be the size of the file, and greater than 0")
 	switch image.Visibility {
 	case cluster.Private:
 		problems.AddIf(image.Tenant == Operator, "visibility", "a private image belongs to a tenant; act as that tenant to create it")
 	case cluster.Public, cluster.Internal:
 		if image.Tenant != Operator {
-			return fmt.Errorf("image %q: %w: only an operator makes %s images; make it private", image.Name, cluster.ErrPermission, image.Visibility)
+			return fmt.Errorf("image %q: %w: only an operator can create %s images; make it private", image.Name, cluster.ErrPermission, image.Visibility)
 		}
 	default:
 		problems.Add("visibility", "%q is not a visibility; use public, private or internal", image.Visibility)
@@ -121,7 +121,7 @@ func (c *Controller) validateImage(image cluster.Image) error {
 		return err
 	}
 	if image.Bytes > c.maxImage {
-		return fmt.Errorf("image %q: %w: it has %d MiB; this cluster takes %d MiB at most (controller.max_image_mib)", image.Name, cluster.ErrTooLarge, image.Bytes>>20, c.maxImage>>20)
+		return fmt.Errorf("image %q: %w: it has %d MiB; this cluster accepts %d MiB at most (controller.max_image_mib)", image.Name, cluster.ErrTooLarge, image.Bytes>>20, c.maxImage>>20)
 	}
 	return nil
 }
@@ -164,7 +164,7 @@ func (c *Controller) failedUpload(ctx context.Context, blobs Blobs, image ImageU
 	case err == nil && now.State == cluster.ImageActive:
 		image, failure = now, completeAlready(image.Name)
 	case errors.Is(failure, fs.ErrNotExist):
-		return image, fmt.Errorf("image %q: %w: another upload of it has just ended; look at the image, and try again", image.Name, cluster.ErrConflict)
+		return image, fmt.Errorf("image %q: %w: another upload of it has just finished; check the image and try again", image.Name, cluster.ErrConflict)
 	default:
 		return image, fmt.Errorf("image %q: %w", image.Name, failure)
 	}
@@ -173,7 +173,7 @@ func (c *Controller) failedUpload(ctx context.Context, blobs Blobs, image ImageU
 }
 
 func completeAlready(name string) error {
-	return fmt.Errorf("image %q: %w: its content is complete and never changes; delete it and create it anew", name, cluster.ErrConflict)
+	return fmt.Errorf("image %q: %w: its upload is complete and it cannot change; delete it and create it again", name, cluster.ErrConflict)
 }
 
 // completeImage finishes even if the uploader leaves, so that the content need not be checked
@@ -331,7 +331,7 @@ func renameHolder(tx store.Tx, next cluster.Image, name, former string) error {
 		return err
 	}
 	if next.State != cluster.ImageActive || next.Format != old.Format || next.Visibility != old.Visibility {
-		return fmt.Errorf("image %q: %w: it is %s, %s and %s, and takes the place of one that is %s and %s only when it is complete and the same",
+		return fmt.Errorf("image %q: %w: it is %s, %s and %s; to replace an image that is %s and %s, it must be active and have the same visibility and format",
 			next.Name, cluster.ErrConflict, next.State, cmp.Or(string(next.Format), "of no known format"), next.Visibility, old.Format, old.Visibility)
 	}
 	old.Name = former

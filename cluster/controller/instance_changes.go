@@ -78,7 +78,7 @@ func startAlone(r store.Reader, i *cluster.Instance, now time.Time) error {
 	}
 	reason := fmt.Sprintf("another instance of group %q has node %s", i.Spec.Requirements.Spread, i.Node)
 	if i.Bound {
-		return fmt.Errorf("%w: %s, where it has run and must stay; delete one of the two", cluster.ErrConflict, reason)
+		return fmt.Errorf("%w: %s, and this one is bound to the same node; delete one of the two", cluster.ErrConflict, reason)
 	}
 	state.Restart(i, now)
 	state.Enter(i, cluster.Pending, reason, now) // it is deleted there first
@@ -96,7 +96,7 @@ func wantActive(i *cluster.Instance, now time.Time) error {
 	case cluster.Missing:
 		return fmt.Errorf("%w: its node is missing; it can be started when the node is back", cluster.ErrConflict)
 	}
-	return fmt.Errorf("%w: it is %s; wait until that is done", cluster.ErrConflict, i.State)
+	return fmt.Errorf("%w: it is %s; wait until that has finished", cluster.ErrConflict, i.State)
 }
 
 func wantStopped(r store.Reader, i *cluster.Instance, now time.Time) error {

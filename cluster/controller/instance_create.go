@@ -74,7 +74,7 @@ func (c *Controller) template(r store.Reader, tenant string, request InstanceReq
 func withKeys(workload cluster.Workload, keys []string) (cluster.WorkloadSpec, error) {
 	spec := workload.Spec
 	if len(keys) > 0 && spec.Kind != cluster.KindVM {
-		return spec, fmt.Errorf("workload %q: %w: SSH keys are for virtual machines, and it makes instances of kind %s", workload.Name, cluster.ErrInvalid, spec.Kind)
+		return spec, fmt.Errorf("workload %q: %w: SSH keys are for virtual machines, and its instances are of kind %s", workload.Name, cluster.ErrInvalid, spec.Kind)
 	}
 	spec.SSHKeys = slices.Concat(spec.SSHKeys, keys)
 	if len(spec.SSHKeys) > cluster.MaxSSHKeys {

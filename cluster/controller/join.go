@@ -41,11 +41,11 @@ type Joined struct {
 }
 
 // ErrBadToken is of class cluster.ErrPermission: the cluster has no such token.
-var ErrBadToken = fmt.Errorf("%w: the token is wrong, or was deleted; `ciao create token` makes another", cluster.ErrPermission)
+var ErrBadToken = fmt.Errorf("%w: the token is wrong, or was deleted; create another with `ciao create token`", cluster.ErrPermission)
 
-var errRevokedNode = fmt.Errorf("%w: this machine's node has left the cluster, or was replaced: `ciao leave --force` removes what it had, and then it can join as a new one", cluster.ErrPermission)
+var errRevokedNode = fmt.Errorf("%w: this machine's node has left the cluster, or was replaced: run `ciao leave --force` to remove its data, then join again", cluster.ErrPermission)
 
-var errNoAuthority = fmt.Errorf("%w: this controller has no authority, which signs certificates", cluster.ErrUnavailable)
+var errNoAuthority = fmt.Errorf("%w: this controller does not have the CA's key, so it cannot sign certificates", cluster.ErrUnavailable)
 
 // maxClockSkew is how far a machine's clock may be off. Certificates begin 48 hours early, so that
 // there is still time to correct a clock afterwards.
@@ -143,7 +143,7 @@ func enrol(tx store.Tx, id, name string) (again bool, err error) {
 		if other.State != cluster.NodeMissing {
 			return false, cluster.About("node", name, fmt.Errorf("node %q: %w, and is connected: give this machine another name with --name", name, cluster.ErrExists))
 		}
-		return false, cluster.About("node", name, fmt.Errorf("node %q: %w, and is not connected: --replace gives it up as lost, with what it has; or give this machine another name with --name", name, cluster.ErrExists))
+		return false, cluster.About("node", name, fmt.Errorf("node %q: %w, and is not connected: --replace marks it and its data as lost; or give this machine another name with --name", name, cluster.ErrExists))
 	}
 	n, err := state.Nodes.Get(tx, id)
 	if n.Leaving { // an interrupted `ciao leave` is called off

@@ -116,7 +116,7 @@ func TestNamesOfNodesAreTheirOwn(t *testing.T) {
 		w.fake.disconnect(second)
 		w.until("it is missing", func() bool { n, err := w.c.Node(w.ctx, second); return err == nil && n.State == cluster.NodeMissing })
 		request.Replace = false
-		w.refuses(request, cluster.ErrExists, "--replace gives it up as lost")
+		w.refuses(request, cluster.ErrExists, "--replace marks it and its data as lost")
 		request.Replace = true
 		joined := w.joins(request)
 		if n, err := w.c.Node(w.ctx, "node-02"); err != nil || n.ID != joined.Node {
@@ -259,9 +259,9 @@ func TestNodesRenewTheirCertificates(t *testing.T) {
 		}{
 			{"its own", issue(w.authority, certs.Node(id, ssntp.RoleAgent)), ""},
 			{"none", nil, "read a certificate"},
-			{"another node's", issue(w.authority, certs.Node(ssntp.NewID(), ssntp.RoleAgent)), "another node's"},
-			{"another authority's", issue(stranger, certs.Node(id, ssntp.RoleAgent)), "is not good"},
-			{"an expired one", expired, "is not good"},
+			{"another node's", issue(w.authority, certs.Node(ssntp.NewID(), ssntp.RoleAgent)), "another node"},
+			{"another authority's", issue(stranger, certs.Node(id, ssntp.RoleAgent)), "is not valid"},
+			{"an expired one", expired, "is not valid"},
 		} {
 			w.fake.with(func() {
 				answers = nil

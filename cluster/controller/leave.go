@@ -59,7 +59,7 @@ func localData(r store.Reader, id string) []string {
 func emptied(r store.Reader, n cluster.Node) error {
 	err := cluster.WouldLose(localData(r, n.ID))
 	if err == nil && occupied(r, n.ID) {
-		err = fmt.Errorf("%w: its launcher has ended, and instances are recorded on it: start the launcher", cluster.ErrConflict)
+		err = fmt.Errorf("%w: its launcher has stopped, and instances are recorded on it: start the launcher", cluster.ErrConflict)
 	}
 	return cluster.Wrap(err, "node %q", state.NodeName(n))
 }

@@ -69,7 +69,7 @@ func nodeCalled(r store.Reader, ref string) (string, error) {
 	for _, node := range found {
 		names = append(names, node.Hostname+" ("+node.ID+")")
 	}
-	return "", fmt.Errorf("node %q: %w: several are called so: %s; say which by its whole name or id", ref, cluster.ErrConflict, strings.Join(names, ", "))
+	return "", fmt.Errorf("node %q: %w: the name is ambiguous: %s; use the full name or the id", ref, cluster.ErrConflict, strings.Join(names, ", "))
 }
 
 // counted adds what is not stored: the counts, and when the node was last heard of.

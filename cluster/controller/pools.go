@@ -141,7 +141,7 @@ func grown(tx store.Tx, pool string, have, more []netip.Prefix) ([]netip.Prefix,
 			return nil, err
 		}
 		if len(after) > 0 && after[0].Addr().Is4() != prefix.Addr().Is4() {
-			return nil, fmt.Errorf("%w: %s and %s are of two families, of which a pool has one; make a pool of each", cluster.ErrInvalid, cluster.PrefixText(after[0]), cluster.PrefixText(prefix))
+			return nil, fmt.Errorf("%w: %s and %s are of different address families; create a pool for each", cluster.ErrInvalid, cluster.PrefixText(after[0]), cluster.PrefixText(prefix))
 		}
 		for _, other := range after {
 			if other.Overlaps(prefix) {
@@ -161,7 +161,7 @@ func grown(tx store.Tx, pool string, have, more []netip.Prefix) ([]netip.Prefix,
 	case len(more) == 0:
 		return nil, fmt.Errorf("%w: it names no addresses; give a range such as 198.51.100.16/28, or an address", cluster.ErrInvalid)
 	case len(after) > maxPoolPrefixes || size > maxPoolAddresses:
-		return nil, fmt.Errorf("%w: a pool has at most %d ranges and %d addresses; make several", cluster.ErrTooLarge, maxPoolPrefixes, maxPoolAddresses)
+		return nil, fmt.Errorf("%w: a pool has at most %d ranges and %d addresses; create several pools", cluster.ErrTooLarge, maxPoolPrefixes, maxPoolAddresses)
 	}
 	return after, state.Claims.Put(tx, state.Claim{Key: poolsClaim, Owner: pool})
 }
@@ -189,10 +189,10 @@ func lendable(r store.Reader, prefix netip.Prefix) error {
 		return fmt.Errorf("%w: %s is not the first address of its range; did you mean %s?", cluster.ErrInvalid, prefix, prefix.Masked())
 	}
 	if i := slices.IndexFunc(notLendable, prefix.Overlaps); i >= 0 {
-		return fmt.Errorf("%w: %s overlaps %s, which is never an external address's range", cluster.ErrInvalid, cluster.PrefixText(prefix), notLendable[i])
+		return fmt.Errorf("%w: %s overlaps %s, which is reserved and cannot hold external addresses", cluster.ErrInvalid, cluster.PrefixText(prefix), notLendable[i])
 	}
 	if own, err := state.OwnRanges.Get(r, state.Range6); err == nil && own.Prefix.Overlaps(prefix) {
-		return fmt.Errorf("%w: %s overlaps %s, of which tenants' own addresses are", cluster.ErrInvalid, cluster.PrefixText(prefix), own.Prefix)
+		return fmt.Errorf("%w: %s overlaps %s, which is used for tenants' private addresses", cluster.ErrInvalid, cluster.PrefixText(prefix), own.Prefix)
 	}
 	for address, whose := range ownAddresses(r) {
 		if prefix.Contains(address) {

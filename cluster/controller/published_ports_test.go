@@ -118,9 +118,9 @@ func TestNamedPortLeadsToOneInstance(t *testing.T) {
 		refused(ask(red, "server", "s", 2), cluster.ErrInvalid, "port 8080/tcp of the CNCI: invalid: it can lead to one instance; create one")
 		allowed(ask(red, "server", "s", 1))
 		// s is still in its batch
-		refused(ask(red, "server", "t", 1), cluster.ErrConflict, "port 8080/tcp of the CNCI: conflict: it leads to instance s; delete that first")
+		refused(ask(red, "server", "t", 1), cluster.ErrConflict, "port 8080/tcp of the CNCI: conflict: it is forwarded to instance s; delete that first")
 		allowed(w.c.unfoldAll(w.ctx, Operator))
-		refused(ask(red, "other", "t", 1), cluster.ErrConflict, "it leads to instance s")
+		refused(ask(red, "other", "t", 1), cluster.ErrConflict, "it is forwarded to instance s")
 		allowed(ask(red, "datagrams", "d", 1))
 		allowed(ask(red, "chosen", "c", 3))
 		allowed(ask(blue, "server", "s", 1))

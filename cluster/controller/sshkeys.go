@@ -43,7 +43,7 @@ func fitsBeside(own []cluster.SSHKey, key cluster.SSHKey) error {
 		case other.Name == key.Name:
 			return cluster.About("SSH key", key.Name, fmt.Errorf("SSH key %q: %w: choose another name, or delete that one first", key.Name, cluster.ErrExists))
 		case other.Fingerprint == key.Fingerprint:
-			return cluster.About("SSH key", other.Name, fmt.Errorf("SSH key %q: %w: the same key is kept as %s; use that", key.Name, cluster.ErrExists, other.Name))
+			return cluster.About("SSH key", other.Name, fmt.Errorf("SSH key %q: %w: the same key is already stored as %s; use that name", key.Name, cluster.ErrExists, other.Name))
 		}
 	}
 	return nil

@@ -46,7 +46,7 @@ func (s *streams) offer(instance cluster.Instance) (*offer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open[instance.Tenant] >= MaxStreams {
-		return nil, fmt.Errorf("%w: the tenant has %d logs and commands open, which is the most; end one first", cluster.ErrOverQuota, MaxStreams)
+		return nil, fmt.Errorf("%w: the tenant has %d logs and commands open, which is the limit; close one first", cluster.ErrOverQuota, MaxStreams)
 	}
 	s.open[instance.Tenant]++
 	o := &offer{

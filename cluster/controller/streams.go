@@ -63,7 +63,7 @@ func (c *Controller) OpenExec(ctx context.Context, scope, ref string, request Ex
 	case instance.State == cluster.Missing:
 		return nil, nodeMissing(instance)
 	case instance.State != cluster.Active:
-		return nil, fmt.Errorf("%w: instance %s is %s, and only an active one executes commands; start it (`ciao start instance`) or wait for it (`ciao wait instance`)",
+		return nil, fmt.Errorf("%w: instance %s is %s, and commands run only in an active one; start it (`ciao start instance`) or wait for it (`ciao wait instance`)",
 			cluster.ErrConflict, instance.Name, instance.State)
 	}
 	return c.open(ctx, instance, payload.OpenStream{Exec: &payload.Exec{
@@ -97,15 +97,15 @@ func (r ExecRequest) validate() error {
 	}
 	switch {
 	case len(r.Command) == 0 || r.Command[0] == "":
-		return fmt.Errorf("%w: say which command is to be executed", cluster.ErrInvalid)
+		return fmt.Errorf("%w: specify a command to run", cluster.ErrInvalid)
 	case size > maxCommand:
-		return fmt.Errorf("%w: a command with its arguments has at most %d bytes; give the rest as its input", cluster.ErrTooLarge, maxCommand)
+		return fmt.Errorf("%w: a command with its arguments has at most %d bytes; pass the rest on standard input", cluster.ErrTooLarge, maxCommand)
 	}
 	return nil
 }
 
 func nodeMissing(i cluster.Instance) error {
-	return fmt.Errorf("%w: instance %s is missing: its node has not been heard of; `ciao list events` says since when", cluster.ErrConflict, i.Name)
+	return fmt.Errorf("%w: instance %s is missing: its node is unreachable; `ciao list events` shows since when", cluster.ErrConflict, i.Name)
 }
 
 // open asks the node to join a stream, and waits until it has.
@@ -128,7 +128,7 @@ func (c *Controller) open(ctx context.Context, instance cluster.Instance, open p
 
 func (c *Controller) await(ctx context.Context, o *offer, open payload.OpenStream) (stream.Conn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.joinTimeout,
-		fmt.Errorf("%w: the instance's node did not answer within %s; `ciao list nodes` (operator) says how it is", cluster.ErrTimeout, c.joinTimeout))
+		fmt.Errorf("%w: the instance's node did not answer within %s; `ciao list nodes` (operator) shows its state", cluster.ErrTimeout, c.joinTimeout))
 	defer cancel()
 	if err := c.command(ctx, ssntp.OpenStream, o.node, open); err != nil {
 		return nil, fmt.Errorf("%w: the instance's node cannot be reached: %w; try again", cluster.ErrUnavailable, err)
@@ -171,7 +171,7 @@ func (c *Controller) JoinStream(ctx context.Context, node, id, secret string, ac
 	}
 	conn, err := accept()
 	if err != nil {
-		o.fail(fmt.Errorf("%w: the instance's node did not come through: %w", cluster.ErrUnavailable, err))
+		o.fail(fmt.Errorf("%w: the instance's node did not connect: %w", cluster.ErrUnavailable, err))
 		return err
 	}
 	defer conn.Close()

@@ -88,7 +88,7 @@ func TestStreamsThatAreRefused(t *testing.T) {
 			return err
 		}
 		w.refused("logs too early", logs(w.tenant.ID, "web-1"), cluster.ErrConflict, "printed nothing yet")
-		w.refused("exec too early", exec(w.tenant.ID, "web-1", "true"), cluster.ErrConflict, "only an active one")
+		w.refused("exec too early", exec(w.tenant.ID, "web-1", "true"), cluster.ErrConflict, "an active one")
 		w.untilState(cluster.Active, 2)
 		console := func(scope, ref string) error {
 			_, err := w.c.OpenConsole(w.ctx, scope, ref, false)
@@ -98,8 +98,8 @@ func TestStreamsThatAreRefused(t *testing.T) {
 		w.refused("another tenant's console", console(other.ID, list[0].ID), cluster.ErrNotFound, list[0].ID)
 		w.refused("another tenant's logs", logs(other.ID, list[0].ID), cluster.ErrNotFound, list[0].ID)
 		w.refused("another tenant's exec", exec(other.ID, list[0].ID, "true"), cluster.ErrNotFound, list[0].ID)
-		w.refused("nothing to execute", exec(w.tenant.ID, "web-1"), cluster.ErrInvalid, "which command")
-		w.refused("a long command", exec(w.tenant.ID, "web-1", strings.Repeat("x", maxCommand)), cluster.ErrTooLarge, "as its input")
+		w.refused("nothing to execute", exec(w.tenant.ID, "web-1"), cluster.ErrInvalid, "specify a command")
+		w.refused("a long command", exec(w.tenant.ID, "web-1", strings.Repeat("x", maxCommand)), cluster.ErrTooLarge, "on standard input")
 
 		node := w.instance("web-1").Node
 		w.fake.disconnect(node)
@@ -160,7 +160,7 @@ func TestStreamsOfATenantAreLimited(t *testing.T) {
 			open = append(open, conn)
 		}
 		_, err := w.c.OpenLogs(w.ctx, Operator, "one", LogsRequest{})
-		w.refused("one too many", err, cluster.ErrOverQuota, "end one first")
+		w.refused("one too many", err, cluster.ErrOverQuota, "close one first")
 		open[0].Close()
 		conn, err := w.c.OpenLogs(w.ctx, w.tenant.ID, "one", LogsRequest{})
 		if err != nil {

@@ -40,7 +40,7 @@ func (c *Controller) CreateToken(ctx context.Context, validFor time.Duration) (t
 	now := time.Now().UTC()
 	secret = cluster.JoinToken{Authority: certs.Inspect(c.authority.Certificate).Fingerprint, Secret: rand.Text()}
 	token = cluster.Token{ID: secret.ID(), Hash: secret.Hash(), Created: now, Expires: now.Add(validFor)}
-	event := cluster.Event{Severity: cluster.Info, Reason: "TokenCreated", Message: "Token " + token.ID + " lets machines join until " + token.Expires.Format(time.RFC3339) + "."}
+	event := cluster.Event{Severity: cluster.Info, Reason: "TokenCreated", Message: "Token " + token.ID + " is valid until " + token.Expires.Format(time.RFC3339) + "."}
 	return token, secret, c.update(ctx, func(tx store.Tx) error {
 		return errors.Join(forgetTokens(tx, now.Add(-tokenMemory)), state.Tokens.Create(tx, token), state.PutEvent(tx, event))
 	})
@@ -80,7 +80,7 @@ func (c *Controller) DeleteToken(ctx context.Context, id string, match ...Tag) e
 		if err != nil {
 			return err
 		}
-		event := cluster.Event{Severity: cluster.Info, Reason: "TokenDeleted", Message: "Token " + token.ID + " was deleted: no machine joins with it any more."}
+		event := cluster.Event{Severity: cluster.Info, Reason: "TokenDeleted", Message: "Token " + token.ID + " was deleted and can no longer be used."}
 		return errors.Join(state.Tokens.Delete(tx, token.ID), state.PutEvent(tx, event))
 	})
 }
@@ -105,7 +105,7 @@ func (c *Controller) checkToken(ctx context.Context, secret string) error {
 		return ErrBadToken
 	}
 	if !time.Now().Before(token.Expires) {
-		return fmt.Errorf("%w: the token expired at %s; `ciao create token` makes another", cluster.ErrPermission, token.Expires.Format(time.RFC3339))
+		return fmt.Errorf("%w: the token expired at %s; create another with `ciao create token`", cluster.ErrPermission, token.Expires.Format(time.RFC3339))
 	}
 	return nil
 }

@@ -73,9 +73,9 @@ func (c *Controller) validateVolume(tenant string, request VolumeRequest) error 
 	copied := request.Image != "" || request.Volume != ""
 	switch {
 	case request.Image != "" && request.Volume != "":
-		problems.Add("image", "a volume begins as a copy of an image or of a volume, not of both")
+		problems.Add("image", "a volume can be copied from an image or from a volume, not both")
 	case request.SizeMiB == 0 && !copied:
-		problems.Add("size_mib", "is missing; or name an image or a volume to begin with")
+		problems.Add("size_mib", "is required unless an image or a volume to copy is given")
 	case request.SizeMiB < 0 || request.SizeMiB > cluster.MaxVolumeMiB:
 		problems.Add("size_mib", "must be from 1 to %d", cluster.MaxVolumeMiB)
 	}
@@ -108,7 +108,7 @@ func beginAsVolume(tx store.Tx, volume *cluster.Volume, ref string) error {
 		return err
 	}
 	if source.State != cluster.VolumeAvailable {
-		return fmt.Errorf("volume %q: %w: it is %s; what is copied must be available, so that nobody writes to it meanwhile", ref, cluster.ErrConflict, source.State)
+		return fmt.Errorf("volume %q: %w: it is %s; only an available volume can be copied", ref, cluster.ErrConflict, source.State)
 	}
 	volume.Content, volume.Image = source.Content, source.Image
 	wanted, kept := volume.Storage, source.Storage
@@ -118,7 +118,7 @@ func beginAsVolume(tx store.Tx, volume *cluster.Volume, ref string) error {
 	volume.Storage = cmp.Or(wanted, kept)
 	if source.Made {
 		if volume.Storage != kept {
-			return fmt.Errorf("volume %q: %w: it is kept in storage %s, and so is a copy of it", ref, cluster.ErrInvalid, kept)
+			return fmt.Errorf("volume %q: %w: it is in storage %s, and its copy must be there, too", ref, cluster.ErrInvalid, kept)
 		}
 		volume.Source, volume.Image, volume.Node, volume.State = source.ID, nil, source.Node, cluster.VolumeCreating
 	}
@@ -131,9 +131,9 @@ func (c *Controller) DeleteVolume(ctx context.Context, scope, ref string, match 
 	return c.changeVolume(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) error {
 		switch {
 		case v.Instance != "":
-			return fmt.Errorf("%w: instance %s has it; detach it first", cluster.ErrConflict, state.InstanceName(tx, v.Instance))
+			return fmt.Errorf("%w: it is attached to instance %s; detach it first", cluster.ErrConflict, state.InstanceName(tx, v.Instance))
 		case copying(tx, v.ID):
-			return fmt.Errorf("%w: another volume is being made as a copy of it; wait until that is done", cluster.ErrConflict)
+			return fmt.Errorf("%w: it is being copied to another volume; wait until that has finished", cluster.ErrConflict)
 		}
 		v.State, v.Reason = cluster.VolumeDeleting, ""
 		return nil
@@ -153,7 +153,7 @@ func copying(r store.Reader, id string) bool {
 // checkStorage adds a problem if the cluster does not have the wanted storage.
 func (c *Controller) checkStorage(field string, wanted cluster.Storage, problems *cluster.Problems) {
 	problems.AddIf(wanted == cluster.StorageCeph && c.site.Disks != cluster.StorageCeph,
-		field, "this cluster has no Ceph; leave it out, or set storage.ceph in the cluster file of the controller and of the compute nodes")
+		field, "this cluster has no Ceph; omit it, or set storage.ceph in the cluster file of the controller and of the compute nodes")
 }
 
 // sharesImage reports whether a shared volume of an instance begins as a copy of a content.

@@ -172,7 +172,7 @@ func TestSharedVolumesWaitForANode(t *testing.T) {
 		}
 		w.until("it says why it waits", func() bool {
 			v, err := w.c.Volume(w.ctx, Operator, copied.ID)
-			return err == nil && v.State == cluster.VolumeDeleting && strings.Contains(v.Reason, "no node is connected")
+			return err == nil && v.State == cluster.VolumeDeleting && strings.Contains(v.Reason, "no connected node")
 		})
 		w.fake.reconnect(w.fake.order[0])
 		w.until("the copy is gone", func() bool { return w.countVolumes() == 1 })
@@ -204,7 +204,7 @@ func TestNodesWithoutCeph(t *testing.T) {
 		})
 		w.evacuate(first, false)
 		n, err := w.c.Node(w.ctx, first)
-		if err != nil || len(n.Staying) != 1 || !strings.Contains(n.Staying[0].Reason, "without a way to the storage") {
+		if err != nil || len(n.Staying) != 1 || !strings.Contains(n.Staying[0].Reason, "without access to the storage") {
 			t.Errorf("what stays: %+v, %v", n.Staying, err)
 		}
 		w.volume("data")
@@ -218,7 +218,7 @@ func TestNodesWithoutCeph(t *testing.T) {
 		}
 		w.until("it says why it waits", func() bool {
 			v, err := w.c.Volume(w.ctx, w.tenant.ID, "far")
-			return err == nil && strings.Contains(v.Reason, "no node is connected that reaches Ceph")
+			return err == nil && strings.Contains(v.Reason, "no connected node can reach Ceph")
 		})
 		w.fake.with(func() { w.fake.nodes[first].storages = nil })
 		w.fake.reconnect(first)
@@ -283,19 +283,19 @@ func TestStorageIsChosen(t *testing.T) {
 			request.Name = "refused"
 			return second(w.c.CreateVolume(w.ctx, w.tenant.ID, request))
 		}
-		refused("a copy elsewhere", create(VolumeRequest{Volume: "near", Storage: cluster.StorageCeph}), "it is kept in storage local, and so is a copy of it")
+		refused("a copy elsewhere", create(VolumeRequest{Volume: "near", Storage: cluster.StorageCeph}), "it is in storage local, and its copy must be there, too")
 		refused("unknown", create(VolumeRequest{SizeMiB: 1, Storage: "tape"}), `"tape" keeps no volumes`)
-		refused("files in Ceph", create(VolumeRequest{Image: "files", Storage: cluster.StorageCeph}), "ceph keeps disks of VMs")
+		refused("files in Ceph", create(VolumeRequest{Image: "files", Storage: cluster.StorageCeph}), "ceph holds only VM disks")
 		spec := cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: "box", Volumes: []cluster.VolumeSpec{{SizeMiB: 1, Target: "/a", Storage: cluster.StorageCeph}}}
 		_, err = w.c.CreateWorkload(w.ctx, w.tenant.ID, WorkloadRequest{Name: "files", Spec: spec})
-		refused("a container's", err, "ceph keeps disks of VMs")
+		refused("a container's", err, "ceph holds only VM disks")
 		_, err = w.c.AttachVolume(w.ctx, w.tenant.ID, "far", "box", cluster.VolumePlace{Target: "/far"})
 		refused("a container's own", err, "disk")
 		if _, err = w.c.CreateVolume(w.ctx, w.tenant.ID, VolumeRequest{Name: "fresh", SizeMiB: 1, Storage: cluster.StorageCeph}); err != nil {
 			t.Fatal(err)
 		}
 		_, err = w.c.AttachVolume(w.ctx, w.tenant.ID, "fresh", "box", cluster.VolumePlace{Target: "/fresh"})
-		refused("a container's new one", err, "it is kept in storage ceph, which keeps disks of VMs")
+		refused("a container's new one", err, "it is in storage ceph, which holds only VM disks")
 		w.disks = ""
 		w.restart()
 		refused("no Ceph", create(VolumeRequest{SizeMiB: 1, Storage: cluster.StorageCeph}), "this cluster has no Ceph")

@@ -49,7 +49,7 @@ func (c *Controller) validateWorkload(workload cluster.Workload) error {
 	switch workload.Visibility {
 	case ownVisibility(workload.Tenant):
 	case cluster.Public:
-		return fmt.Errorf("workload %q: %w: only an operator makes public workloads; make it private", workload.Name, cluster.ErrPermission)
+		return fmt.Errorf("workload %q: %w: only an operator can create public workloads; make it private", workload.Name, cluster.ErrPermission)
 	case cluster.Private:
 		problems.Add("visibility", "a private workload belongs to a tenant; act as that tenant to create it")
 	default:

@@ -26,11 +26,11 @@ func (e Environment) AddAuthority(write func(io.Writer) error) func(io.Writer) e
 		writing.Go(func() { writer.CloseWithError(write(writer)) })
 		return backup.Amend(w, reader, func(head *backup.Header) error {
 			if head.Cluster != e.Config.Name {
-				return fmt.Errorf("%w: the store is of cluster %s, and the authority of this machine of %s: name the right cluster file with --config", cluster.ErrConflict, head.Cluster, e.Config.Name)
+				return fmt.Errorf("%w: the store is of cluster %s, but this machine's CA is of %s: name the right cluster file with --config", cluster.ErrConflict, head.Cluster, e.Config.Name)
 			}
 			authority, err := readAuthority(e.Config.PKI)
 			if errors.Is(err, fs.ErrNotExist) {
-				err = fmt.Errorf("%w; --keys is for the machine that has the authority's key, which is the controller's", err)
+				err = fmt.Errorf("%w; --keys is for the machine that has the CA's key, which is the controller", err)
 			}
 			head.Authority = &authority
 			return err
@@ -59,7 +59,7 @@ func (e Environment) restoreAuthority(saved *backup.Authority, force bool) error
 	case err == nil && present == *saved:
 		return nil
 	case err == nil && !force:
-		return fmt.Errorf("%w: %s is another authority than the backup's, and every certificate of this cluster would have to be issued anew: --force replaces it", cluster.ErrConflict, pki.CAFile())
+		return fmt.Errorf("%w: %s is not the backup's CA, and every certificate of this cluster would have to be reissued: --force replaces it", cluster.ErrConflict, pki.CAFile())
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return err
 	}

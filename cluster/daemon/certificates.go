@@ -57,9 +57,9 @@ func valid(certificate *x509.Certificate, roots *x509.CertPool, now time.Time) e
 	case now.After(certificate.NotAfter):
 		return fmt.Errorf("has expired on %s", certificate.NotAfter.Format(time.DateOnly))
 	case now.Before(certificate.NotBefore):
-		return fmt.Errorf("is valid from %s on only", certificate.NotBefore.Format(time.RFC3339))
+		return fmt.Errorf("is not valid before %s", certificate.NotBefore.Format(time.RFC3339))
 	case errors.As(err, &x509.UnknownAuthorityError{}):
-		return errors.New("was issued by another authority than this cluster's")
+		return errors.New("was not issued by this cluster's CA")
 	}
 	return err
 }

@@ -21,7 +21,7 @@ func runCNCI(ctx context.Context, e Environment) error {
 	logger := e.logger()
 	own := e.Config.CNCI
 	if own.Instance == "" {
-		return fmt.Errorf("%w: the cluster file has no part cnci: launchers start the agents of CNCIs", cluster.ErrInvalid)
+		return fmt.Errorf("%w: the cluster file has no cnci section: launchers start the agents of CNCIs", cluster.ErrInvalid)
 	}
 	if _, err := e.identity(own.Certificate, own.Key, ssntp.RoleCNCIAgent); err != nil {
 		return err

@@ -87,7 +87,7 @@ func alive(ctx context.Context, db *store.DB) error {
 	case <-ctx.Done():
 		return nil
 	case <-db.Done():
-		return fmt.Errorf("the store gave up: %w", db.Err())
+		return fmt.Errorf("the store has failed: %w", db.Err())
 	}
 }
 

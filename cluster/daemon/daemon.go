@@ -39,8 +39,8 @@ type Role struct {
 // Roles lists all daemons.
 func Roles() []Role {
 	return []Role{
-		{"controller", "Run a controller: the API, the state, and what drives instances to it", runController},
-		{"scheduler", "Run the scheduler: the hub of all daemons, and placement", runScheduler},
+		{"controller", "Run a controller, which serves the API and manages the cluster's state", runController},
+		{"scheduler", "Run the scheduler, which connects the daemons and places instances", runScheduler},
 		{"launcher", "Run a launcher: a node that runs instances", runLauncher},
 		{"cnci", "Run the agent of one CNCI; a launcher starts it", runCNCI},
 	}
@@ -124,7 +124,7 @@ func listen(ctx context.Context, address, key string) (net.Listener, error) {
 		}
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%s in the cluster file is %s, which cannot be used: %w; end what uses it (`ss -ltnp` shows it) or choose another", key, address, err)
+			return nil, fmt.Errorf("%s in the cluster file is %s, which cannot be used: %w; stop the process that uses it (see `ss -ltnp`) or choose another", key, address, err)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}

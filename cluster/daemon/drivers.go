@@ -52,7 +52,7 @@ func (n node) tenantsDrivers() (drivers []driver.Driver, parts []part, err error
 			continue
 		}
 		if errors.Is(err, cluster.ErrNotFound) {
-			return nil, nil, fmt.Errorf("launcher.kinds in the cluster file has %s, which this node cannot run; mend that, or take it from there: %w", kind, err)
+			return nil, nil, fmt.Errorf("launcher.kinds in the cluster file has %s, which this node cannot run; fix that, or remove it from the list: %w", kind, err)
 		}
 		if err != nil {
 			return nil, nil, fmt.Errorf("instances of kind %s: %w", kind, err)

@@ -101,7 +101,7 @@ func TestUnsupportedKind(t *testing.T) {
 	n := runTestScheduler(t).withoutTun()
 	n.Config.Launcher.Kinds = []string{"vm"}
 	err := n.run(t.Context(), idle{}, ssntp.RoleAgent)
-	want := "launcher.kinds in the cluster file has vm, which this node cannot run; mend that, or take it from there: " +
+	want := "launcher.kinds in the cluster file has vm, which this node cannot run; fix that, or remove it from the list: " +
 		"not found: virtual machines need " + n.tun + " for their network; load the kernel module tun"
 	if !errors.Is(err, cluster.ErrNotFound) || err.Error() != want {
 		t.Errorf("the launcher ends with %v\nwant %s", err, want)

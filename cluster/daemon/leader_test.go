@@ -48,7 +48,7 @@ type controllerProcess struct {
 // standsBy says whether the last thing that it said of the election is that another leads.
 func (c *controllerProcess) standsBy() bool {
 	log := c.log.String()
-	return strings.LastIndex(log, "controller stands by") > strings.LastIndex(log, "controller leads")
+	return strings.LastIndex(log, "controller is on standby") > strings.LastIndex(log, "controller leads")
 }
 
 func startController(t *testing.T, hub *running, etcd *etcdtest.Cluster) *controllerProcess {

@@ -25,9 +25,9 @@ func Tap(ctx context.Context, c config.Scheduler) iter.Seq2[TapRecord, error] {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", c.TapSocket())
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		err = fmt.Errorf("%w: only the user whom the scheduler runs as, and root, may look at its frames: %w", cluster.ErrPermission, err)
+		err = fmt.Errorf("%w: only root and the scheduler's user may capture its frames: %w", cluster.ErrPermission, err)
 	case err != nil:
-		err = fmt.Errorf("%w: no scheduler of this cluster file runs on this machine; look on the machine where it does, with its cluster file: %w", cluster.ErrUnavailable, err)
+		err = fmt.Errorf("%w: no scheduler of this cluster file runs on this machine; run this on the scheduler's machine, with its cluster file: %w", cluster.ErrUnavailable, err)
 	default:
 		return tap.Follow(ctx, conn)
 	}
@@ -40,7 +40,7 @@ func serveTap(c config.Scheduler, set func(func(ssntp.Tapped)), logger *slog.Log
 	return func(ctx context.Context) error {
 		listener, err := listenTap(c)
 		if err != nil {
-			logger.Warn("frames cannot be looked at", "error", err)
+			logger.Warn("frames cannot be captured", "error", err)
 			<-ctx.Done()
 			return nil
 		}

@@ -14,7 +14,7 @@ const KilledCode = 128 + int(syscall.SIGKILL)
 // main program, that was a child.
 func ExitReason(code int, oomKill bool) string {
 	if oomKill && code == KilledCode {
-		return "out of memory: it needed more than its limit of memory"
+		return "out of memory: it exceeded its memory limit"
 	}
 	reason := fmt.Sprintf("exited with code %d", code)
 	if code > 128 && code < 128+65 {

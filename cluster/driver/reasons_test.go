@@ -16,7 +16,7 @@ func TestExitReason(t *testing.T) {
 		{3, false, "exited with code 3"},
 		{255, false, "exited with code 255"},
 		{137, false, "ended by signal 9"},
-		{137, true, "out of memory: it needed more than its limit of memory"},
+		{137, true, "out of memory: it exceeded its memory limit"},
 		{0, true, "exited with code 0" + child},
 		{143, true, "ended by signal 15" + child},
 	} {

@@ -11,5 +11,5 @@ func (c *Cache) Metrics(r metrics.Report) {
 		return
 	}
 	r.Gauge("ciao_launcher_cached_images", "Uploaded images that the node keeps.")(float64(len(all)))
-	r.Gauge("ciao_launcher_cached_image_bytes", "Room that they take.")(float64(total))
+	r.Gauge("ciao_launcher_cached_image_bytes", "Disk space that they use.")(float64(total))
 }

@@ -18,7 +18,7 @@ func (l *Launcher) watchNetwork(ctx context.Context) {
 	}
 	l.config.Watch(ctx, func(now network.Condition) {
 		if now.Problem != "" {
-			l.logger.Warn("the node takes nothing new", "reason", now.Problem)
+			l.logger.Warn("the node accepts no new instances", "reason", now.Problem)
 		}
 		l.fabric.mu.Lock()
 		l.fabric.condition = &now

@@ -76,5 +76,5 @@ func (o *owner) guestProblem() string {
 	if !able || o.record.Kind != cluster.KindVM || o.record.Heard || o.since.IsZero() || time.Since(o.since) < grace {
 		return ""
 	}
-	return fmt.Sprintf("the guest has not asked for its address in the first %s: `ciao console %s` shows what it does, `ciao logs %s` what it did", grace, o.record.Name, o.record.Name)
+	return fmt.Sprintf("the guest has not asked for its address in the first %s: `ciao console %s` opens its console, and `ciao logs %s` shows its output", grace, o.record.Name, o.record.Name)
 }

@@ -30,7 +30,7 @@ func (j *job) image(ctx context.Context, progress func(step, message string)) (*
 
 func (l *Launcher) fetchImage(ctx context.Context, wanted *payload.Image, progress func(message string)) (path string, err error) {
 	if l.config.Images == nil {
-		return "", fmt.Errorf("image %s: %w: this node fetches no images", wanted.Content.Name, cluster.ErrInvalid)
+		return "", fmt.Errorf("image %s: %w: this node cannot download images", wanted.Content.Name, cluster.ErrInvalid)
 	}
 	path, err = l.config.Images.Fetch(ctx, wanted.Content, wanted.Controller, l.usesImage, progress)
 	return path, cluster.Wrap(err, "image %s", wanted.Content.Name)

@@ -121,7 +121,7 @@ func (l *Launcher) noRoom() string {
 	case (cluster.Resources{CPU: 1}).Fits(free) && (cluster.Resources{MemoryMiB: cluster.MinMemoryMiB}).Fits(free):
 		return ""
 	case free.CPU < 1:
-		return "all of the node's processors are promised to instances"
+		return "all of the node's CPUs are allocated"
 	}
 	return fmt.Sprintf("%d MiB of memory are left, and the smallest instance needs %d", max(0, free.MemoryMiB), cluster.MinMemoryMiB)
 }

@@ -205,7 +205,7 @@ func TestVolumesInUnknownStorage(t *testing.T) {
 	n := w.node()
 	n.drivers = []driver.Driver{storingDriver{n.driver}}
 	n.run()
-	for where, says := range map[cluster.Storage]string{cluster.StorageCeph: "storage.ceph", cluster.StorageLocal: "keeps no volumes", "tape": `"tape"`} {
+	for where, says := range map[cluster.Storage]string{cluster.StorageCeph: "storage.ceph", cluster.StorageLocal: "does not store volumes", "tape": `"tape"`} {
 		s := startWithVolume(1, 1)
 		s.Volumes[0].Storage = where
 		w.send(ssntp.Start, n.id.String(), s)

@@ -49,7 +49,7 @@ func (l *Launcher) join(ctx context.Context, o payload.OpenStream) error {
 	open := l.streams.Add(1)
 	return stream.Serve(ctx, conn, func(ctx context.Context, ends stream.Ends) (int, error) {
 		if open > maxStreams {
-			return 0, fmt.Errorf("%w: the instance's node has %d logs and commands open and takes no more; try again later", cluster.ErrUnavailable, maxStreams)
+			return 0, fmt.Errorf("%w: the instance's node has %d logs and commands open, which is the limit; try again later", cluster.ErrUnavailable, maxStreams)
 		}
 		return l.stream(ctx, o, ends)
 	})
@@ -81,7 +81,7 @@ func (l *Launcher) stream(ctx context.Context, o payload.OpenStream, ends stream
 		}
 		return 0, consoler.Console(ctx, o.Instance, driver.Seat{Takeover: o.Console.Takeover, Input: ends.Input, Output: ends.Output})
 	}
-	return 0, fmt.Errorf("%w: this node's program does not know the requested stream; upgrade the node", cluster.ErrInvalid)
+	return 0, fmt.Errorf("%w: this node's version does not support the requested stream; upgrade the node", cluster.ErrInvalid)
 }
 
 func (l *Launcher) driverOf(instance string) (driver.Driver, error) {
@@ -93,7 +93,7 @@ func (l *Launcher) driverOf(instance string) (driver.Driver, error) {
 	}
 	d := l.drivers[o.reported.Kind]
 	if d == nil {
-		return nil, fmt.Errorf("%w: the node is still looking at instance %s; try again", cluster.ErrUnavailable, bounded(instance))
+		return nil, fmt.Errorf("%w: the node is still recovering instance %s; try again", cluster.ErrUnavailable, bounded(instance))
 	}
 	return d, nil
 }

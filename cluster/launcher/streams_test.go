@@ -102,7 +102,7 @@ func TestRefusedStreams(t *testing.T) {
 		{"no log", payload.OpenStream{Instance: s.Instance, Logs: logs}, cluster.ErrInvalid, "kind container keep no log"},
 		{"no commands", payload.OpenStream{Instance: s.Instance, Exec: &payload.Exec{Command: []string{"true"}}}, cluster.ErrInvalid, "cannot execute commands"},
 		{"no console", payload.OpenStream{Instance: s.Instance, Console: &payload.Console{}}, cluster.ErrInvalid, "kind container have no console"},
-		{"neither", payload.OpenStream{Instance: s.Instance}, cluster.ErrInvalid, "does not know"},
+		{"neither", payload.OpenStream{Instance: s.Instance}, cluster.ErrInvalid, "does not support"},
 	} {
 		if _, _, _, err := x.open(n, test.open, ""); !errors.Is(err, test.class) || !strings.Contains(err.Error(), test.says) {
 			t.Errorf("%s: %v, want %v that says %q", test.name, err, test.class, test.says)

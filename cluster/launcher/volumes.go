@@ -78,14 +78,14 @@ func (l *Launcher) keeperOf(v payload.Volume) (storage.Driver, error) {
 	switch v.Storage {
 	case "", cluster.StorageLocal:
 		if keeper == nil {
-			return nil, fmt.Errorf("volume %s: %w: this node keeps no volumes", v.Name, cluster.ErrInvalid)
+			return nil, fmt.Errorf("volume %s: %w: this node does not store volumes", v.Name, cluster.ErrInvalid)
 		}
 	case cluster.StorageCeph:
 		if keeper = l.config.Ceph; keeper == nil {
-			return nil, fmt.Errorf("volume %s: %w: this node does not know how to reach Ceph; set storage.ceph in its cluster file", v.Name, cluster.ErrInvalid)
+			return nil, fmt.Errorf("volume %s: %w: Ceph is not configured on this node; set storage.ceph in its cluster file", v.Name, cluster.ErrInvalid)
 		}
 	default:
-		return nil, fmt.Errorf("volume %s: %w: this node's launcher does not know the storage %q; upgrade the node", v.Name, cluster.ErrInvalid, bounded(string(v.Storage)))
+		return nil, fmt.Errorf("volume %s: %w: this node's launcher does not support the storage %q; upgrade the node", v.Name, cluster.ErrInvalid, bounded(string(v.Storage)))
 	}
 	return keeper, nil
 }

@@ -24,6 +24,6 @@ func (s *Scheduler) Metrics(r metrics.Report) {
 	s.mu.Lock()
 	placed, refused := s.placed, s.refused
 	s.mu.Unlock()
-	r.Counter("ciao_scheduler_placements_total", "Requests for a node that found one.")(float64(placed))
-	r.Counter("ciao_scheduler_refused_placements_total", "Requests for a node that found none; what waits for room asks again.")(float64(refused))
+	r.Counter("ciao_scheduler_placements_total", "Placement requests that succeeded.")(float64(placed))
+	r.Counter("ciao_scheduler_refused_placements_total", "Placement requests that found no node; waiting instances retry.")(float64(refused))
 }

@@ -116,7 +116,7 @@ func (s *simulation) follow(ctx context.Context, changes <-chan controller.Chang
 			case !open && ctx.Err() != nil:
 				return context.Cause(ctx)
 			case !open:
-				return fmt.Errorf("%w: the store gave up: %w", cluster.ErrUnavailable, s.store.Err())
+				return fmt.Errorf("%w: the store has failed: %w", cluster.ErrUnavailable, s.store.Err())
 			case change.Kind == controller.ChangeResync:
 				list, _, err := s.controller.Instances(ctx, controller.Operator, controller.InstanceFilter{})
 				if err != nil {

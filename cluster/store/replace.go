@@ -15,7 +15,7 @@ import (
 // and open ones end.
 const replacingPath = "_/replacing"
 
-var errReplacing = fmt.Errorf("the store is being restored, or a restore was interrupted; wait for its end, or run it again: %w", ErrConflict)
+var errReplacing = fmt.Errorf("the store is being restored, or a restore was interrupted; wait until it finishes, or run it again: %w", ErrConflict)
 
 // Replace replaces everything that a backend holds by rows, which come in order of their paths from
 // a [Snapshot] or a backup. Programs that have the backend open end with an error, and none can

@@ -139,5 +139,5 @@ func takenIn(m Message) (int, error) {
 }
 
 func strange(m Message) error {
-	return fmt.Errorf("%w: a message of channel %d does not belong here: are the programs of versions that fit each other?", cluster.ErrInvalid, m.Channel)
+	return fmt.Errorf("%w: a message of channel %d does not belong here: check that the program versions are compatible", cluster.ErrInvalid, m.Channel)
 }

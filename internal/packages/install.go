@@ -13,7 +13,7 @@ import (
 )
 
 // ErrNoManager says that the machine has no package manager that is known here.
-var ErrNoManager = errors.New("there is neither apt nor dnf nor pacman here")
+var ErrNoManager = errors.New("no supported package manager (apt, dnf or pacman) was found")
 
 // Installer installs what is missing. It calls sudo where it has to be root and is not.
 type Installer struct {

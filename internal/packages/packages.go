@@ -81,10 +81,10 @@ func all() []Need {
 			names("docker-ce-cli+docker-ce docker-cli docker.io", "docker-ce-cli+docker-ce docker-cli moby-engine", "docker"),
 		Need{Name: "dnsmasq", Why: "answers instances' DHCP and DNS", For: Cluster | Node}.names("dnsmasq-base", "dnsmasq", "dnsmasq"),
 		Need{Name: "runc", Why: "runs the processes", For: Cluster | Node, least: "1.1"}.names("runc", "runc", "runc"),
-		Need{Name: "tini-static", Why: "is the first process of each", For: Cluster | Node, has: programs("tini-static", "docker-init")}.
+		Need{Name: "tini-static", Why: "is the init of process instances", For: Cluster | Node, has: programs("tini-static", "docker-init")}.
 			names("tini", "tini-static", "docker"),
 		Need{Name: "nft", Why: "filters what tenants send", For: Cluster | Node}.names("nftables", "nftables", "nftables"),
-		Need{Name: "iptables", Why: "accepts where Docker's rules drop", For: Cluster | Node}.names("iptables", "iptables-nft", "iptables-nft iptables"),
+		Need{Name: "iptables", Why: "opens Docker's firewall rules for tenants", For: Cluster | Node}.names("iptables", "iptables-nft", "iptables-nft iptables"),
 		Need{Name: "ip", Why: "shows networks", For: Cluster, Optional: true}.names("iproute2", "iproute", "iproute2"),
 		Need{Name: "ping", Why: "proves networks", For: Cluster, Optional: true}.names("iputils-ping", "iputils", "iputils"),
 		Need{Name: "busybox", Why: "is in the images that come with ciao, and must be linked statically for that", For: Cluster, has: staticBusybox, replaces: "busybox"}.
@@ -96,10 +96,10 @@ func all() []Need {
 		Need{Name: "qemu-system-x86_64", Why: "runs the virtual machines", For: Machines, least: "7.1"}.
 			names("qemu-system-x86", "qemu-system-x86-core", "qemu-system-x86"),
 		Need{Name: "qemu-img", Why: "makes their disks", For: Machines}.names("qemu-utils", "qemu-img", "qemu-img"),
-		Need{Name: "UEFI firmware", Why: "starts those that want UEFI", For: Machines, Optional: true, has: files("/usr/share/OVMF/*", "/usr/share/edk2/*")}.
+		Need{Name: "UEFI firmware", Why: "is the UEFI firmware of virtual machines", For: Machines, Optional: true, has: files("/usr/share/OVMF/*", "/usr/share/edk2/*")}.
 			names("ovmf", "edk2-ovmf", "edk2-ovmf"),
 		Need{Name: "mmdebstrap", Why: "builds images where none can be downloaded", For: Machines, Optional: true}.names("mmdebstrap", "mmdebstrap", "-"),
-		Need{Name: "Debian's archive keys", Why: "prove the packages that images are built of", For: Machines, Optional: true, has: files("/usr/share/keyrings/debian-archive-keyring.*")}.
+		Need{Name: "Debian's archive keys", Why: "verify the packages that images are built from", For: Machines, Optional: true, has: files("/usr/share/keyrings/debian-archive-keyring.*")}.
 			names("debian-archive-keyring", "debian-keyring debian-archive-keyring", "debian-archive-keyring"),
 		Need{Name: "mke2fs", Why: "writes the file systems of built images", For: Machines, Optional: true}.names("e2fsprogs", "e2fsprogs", "e2fsprogs"),
 		Need{Name: "newuidmap", Why: "lets ordinary users build images", For: Machines, Optional: true}.names("uidmap", "shadow-utils", "shadow"),

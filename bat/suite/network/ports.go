@@ -36,7 +36,7 @@ func ports(ctx context.Context, t *bat.T) {
 		t.Fatalf("the instance shows the ports %+v, expected two of the CNCI and one of %s", shown, lent.Address)
 	}
 	chosen, named := shown[0], shown[1]
-	t.Ciao(ctx, blue.ID, "create", "instance", "server").Refuses(t, "another instance with the same port of the CNCI", 4, "it leads to instance web")
+	t.Ciao(ctx, blue.ID, "create", "instance", "server").Refuses(t, "another instance with the same port of the CNCI", 4, "it is forwarded to instance web")
 	green.Probe(ctx,
 		bat.Step{Name: "the port of the external IP is reached", Script: fmt.Sprintf("within 5 reaches %s %d", lent.Address, lowPort)},
 		bat.Step{Name: "the ports of another tenant's CNCI are not", Script: fmt.Sprintf("! reaches %s %d && ! reaches %s %d", chosen.Host, chosen.Published, named.Host, named.Published)})

@@ -288,7 +288,7 @@ func number(ctx context.Context, t *bat.T, id string) string {
 // broken does a fault to a node, which is healed when the test ends, if not before.
 func broken(ctx context.Context, t *bat.T, fault, node string) (heal func(context.Context)) {
 	heal = func(ctx context.Context) {
-		if said := t.Singlevm(ctx, "node", "heal", node); said.Code != 0 && !strings.Contains(said.Err, "is whole") {
+		if said := t.Singlevm(ctx, "node", "heal", node); said.Code != 0 && !strings.Contains(said.Err, "no fault to heal") {
 			t.Errorf("singlevm node heal %s ended with %d: %s", node, said.Code, said.Err)
 		}
 	}

@@ -65,7 +65,7 @@ func (e Election) Run(ctx context.Context, lead func(context.Context, *Term) err
 		if err != nil || ctx.Err() != nil {
 			return err
 		}
-		e.Logger.Warn("this controller leads no more: it did not reach the store in time", "term", row.Term)
+		e.Logger.Warn("this controller is no longer the leader: it did not reach the store in time", "term", row.Term)
 	}
 }
 
@@ -80,7 +80,7 @@ func (e Election) campaign(ctx context.Context) (row state.Office, since time.Ti
 		}
 		if now := rowOf(view, state.Leader); now != leader && now.Holder != "" {
 			leader = now
-			e.Logger.Info("this controller stands by", "leader", leader.Holder, "term", leader.Term)
+			e.Logger.Info("this controller is on standby", "leader", leader.Holder, "term", leader.Term)
 		}
 		var overdue string
 		if since = time.Now(); since.Sub(seen) >= e.scaled(patience) {

@@ -56,7 +56,7 @@ func (r *Reconciler) successor(node string, present []byte) (subject certs.Subje
 		return subject, err
 	}
 	if err := r.authority.Check(certificate); err != nil {
-		return subject, fmt.Errorf("the present certificate is not good: %w", err)
+		return subject, fmt.Errorf("the current certificate is not valid: %w", err)
 	}
 	if r.revocations != nil {
 		if err := r.revocations.Check(certificate); err != nil {
@@ -65,7 +65,7 @@ func (r *Reconciler) successor(node string, present []byte) (subject certs.Subje
 	}
 	subject = certs.SubjectOf(certificate)
 	if subject.Identity.ID.String() != node {
-		return subject, errors.New("the present certificate is another node's")
+		return subject, errors.New("the current certificate belongs to another node")
 	}
 	return subject, nil
 }

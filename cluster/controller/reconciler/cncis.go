@@ -225,7 +225,7 @@ func (r *Reconciler) tellUnpublished(n *network, ports []payload.Unpublished) {
 			if err != nil {
 				return nil, nil // it is gone
 			}
-			message := fmt.Sprintf("Port %d of %s does not lead to instance %s: %s; publish another one.", u.Port, n.cnci.Underlay, i.Name, u.Problem)
+			message := fmt.Sprintf("Port %d of %s is not forwarded to instance %s: %s; publish another one.", u.Port, n.cnci.Underlay, i.Name, u.Problem)
 			return nil, state.PutEvent(tx, state.InstanceEvent(i, cluster.Warning, "NotPublished", message))
 		}})
 	}

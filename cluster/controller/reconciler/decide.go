@@ -159,7 +159,7 @@ func (d decider) command(a action, interval time.Duration, what string) decision
 		return decision{wake: due}
 	}
 	if last.tries >= unansweredTries && a != place && d.i.State != cluster.Starting {
-		reason := fmt.Sprintf("node %s has not answered the command to %s; it is being repeated", d.i.Node, what)
+		reason := fmt.Sprintf("node %s has not answered the command to %s; retrying", d.i.Node, what)
 		if d.i.Reason != reason {
 			return d.mark(d.i.State, reason)
 		}
@@ -255,7 +255,7 @@ func (d decider) await(last command, what string) decision {
 	if again := d.s.asked.Add(d.t.Answer * time.Duration(min(max(d.s.asks-1, 1), 6))); d.s.asks > 0 && again.After(due) {
 		due = again
 	}
-	reason := fmt.Sprintf("node %s has not answered the command to %s; it is asked again and again", d.i.Node, what)
+	reason := fmt.Sprintf("node %s has not answered the command to %s; still retrying", d.i.Node, what)
 	switch {
 	case !d.s.linked, d.s.unreachable:
 		return decision{}
@@ -294,7 +294,7 @@ func (d decider) bound(next decision) decision {
 	case d.now.Before(until):
 		return next.before(until)
 	case d.i.State.May(cluster.Missing):
-		return d.mark(cluster.Missing, fmt.Sprintf("node %s has not been heard of since %s", d.i.Node, d.s.lost.UTC().Format(time.RFC3339)))
+		return d.mark(cluster.Missing, fmt.Sprintf("node %s has been unreachable since %s", d.i.Node, d.s.lost.UTC().Format(time.RFC3339)))
 	}
 	return next
 }

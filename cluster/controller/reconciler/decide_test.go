@@ -93,7 +93,7 @@ func TestDecide(t *testing.T) {
 		{name: "starting on a lost node", i: instance(cluster.Starting, active, node), m: sent(start, time.Minute, 1), s: lost, wake: in(20 * time.Second)},
 		{name: "active", i: instance(cluster.Active, active, node), s: up},
 		{name: "active, node lost", i: instance(cluster.Active, active, node), s: lost, wake: in(20 * time.Second)},
-		{name: "active, node lost for long", i: instance(cluster.Active, active, node), s: longLost, action: mark, state: cluster.Missing, reason: "has not been heard of since 2030-01-01T11:59:00Z"},
+		{name: "active, node lost for long", i: instance(cluster.Active, active, node), s: longLost, action: mark, state: cluster.Missing, reason: "has been unreachable since 2030-01-01T11:59:00Z"},
 		{name: "active, link and node lost", i: instance(cluster.Active, active, node), s: surroundings{lost: ago(time.Hour)}},
 		{name: "to be stopped", i: instance(cluster.Active, stopped, node), s: up, action: mark, state: cluster.Stopping},
 		{name: "stopping", i: instance(cluster.Stopping, stopped, node), s: up, action: stop},

@@ -94,7 +94,7 @@ func (r *Reconciler) pause(ctx context.Context, what string, err error) error {
 	if errors.Is(err, store.ErrClosed) {
 		return fmt.Errorf("controller: %s: %w", what, state.Classify(err))
 	}
-	r.log.Warn("the store did not take a change; trying again", slog.String("what", what), slog.Any("error", err))
+	r.log.Warn("the store rejected a change; retrying", slog.String("what", what), slog.Any("error", err))
 	select {
 	case <-time.After(pauseAfterFailure):
 	case <-ctx.Done():

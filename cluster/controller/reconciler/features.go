@@ -19,5 +19,5 @@ func tooOld(view store.Reader, i cluster.Instance, node string) (why string, rep
 	case !reported:
 		return fmt.Sprintf("node %s has yet to report what it can run", node), false
 	}
-	return fmt.Sprintf("the version of node %s does not know %s; upgrade ciao there", state.NodeName(n), lacks), true
+	return fmt.Sprintf("the version of node %s does not support %s; upgrade ciao there", state.NodeName(n), lacks), true
 }

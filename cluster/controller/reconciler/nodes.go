@@ -147,7 +147,7 @@ func (r *Reconciler) expireNode(node string) {
 	known.missing = true
 	r.editNode(node, func(n *cluster.Node) (cluster.Event, bool) {
 		n.State, n.Reason, n.Impaired = cluster.NodeMissing, "", false
-		return cluster.Event{Reason: "NodeMissing", Message: "Node " + state.NodeName(*n) + " has not been heard of for the grace time; its instances are missing."}, true
+		return cluster.Event{Reason: "NodeMissing", Message: "Node " + state.NodeName(*n) + " has been unreachable for the grace period; its instances are missing."}, true
 	})
 }
 
@@ -238,7 +238,7 @@ func (r *Reconciler) nodeArrived(id string, said cluster.NodeState, status paylo
 func arrivalEvent(before, n cluster.Node) cluster.Event {
 	switch {
 	case n.Impaired && (!before.Impaired || n.Reason != before.Reason):
-		return cluster.Event{Reason: "NodeImpaired", Message: "Node " + state.NodeName(n) + " takes nothing new: " + n.Reason}
+		return cluster.Event{Reason: "NodeImpaired", Message: "Node " + state.NodeName(n) + " accepts no new instances: " + n.Reason}
 	case before.State == cluster.NodeMissing:
 		return cluster.Event{Severity: cluster.Info, Reason: "NodeConnected", Message: "Node " + state.NodeName(n) + " is connected."}
 	case before.Impaired && !n.Impaired:
@@ -260,7 +260,7 @@ func (r *Reconciler) nodeLeft(id string) {
 			return cluster.Event{}, false
 		}
 		n.State, n.Reason, n.Impaired = cluster.NodeMissing, "", false
-		return cluster.Event{Reason: "NodeDisconnected", Message: "Node " + state.NodeName(*n) + " is not connected any more."}, true
+		return cluster.Event{Reason: "NodeDisconnected", Message: "Node " + state.NodeName(*n) + " has disconnected."}, true
 	})
 }
 

@@ -219,24 +219,24 @@ func impairedEvent(what string, before, i cluster.Instance) cluster.Event {
 	case i.Reason != "":
 		return state.InstanceEvent(i, cluster.Warning, "Impaired", what+" is active, but "+i.Reason)
 	}
-	return state.InstanceEvent(i, cluster.Info, "Recovered", what+" is not impaired any more: "+before.Reason)
+	return state.InstanceEvent(i, cluster.Info, "Recovered", what+" is no longer impaired: "+before.Reason)
 }
 
 // leaveEvent says why an instance has left its node.
 func leaveEvent(what string, before, i cluster.Instance) cluster.Event {
 	switch {
 	case i.Reason == "":
-		return state.InstanceEvent(i, cluster.Info, "Moving", what+" has left its node and goes elsewhere.")
+		return state.InstanceEvent(i, cluster.Info, "Moving", what+" has left its node and is being rescheduled.")
 	case before.State == cluster.Scheduled || before.State == cluster.Starting:
-		return state.InstanceEvent(i, cluster.Warning, "Refused", what+" was refused by its node and goes elsewhere: "+i.Reason)
+		return state.InstanceEvent(i, cluster.Warning, "Refused", what+" was refused by its node and is being rescheduled: "+i.Reason)
 	}
-	return state.InstanceEvent(i, cluster.Warning, "Moving", what+" goes elsewhere: "+i.Reason)
+	return state.InstanceEvent(i, cluster.Warning, "Moving", what+" is being rescheduled: "+i.Reason)
 }
 
 // restartEvent says that an instance ended and its node started it again. The reason is missing if
 // it ran again before the node could report why.
 func restartEvent(what string, i cluster.Instance) cluster.Event {
-	message := fmt.Sprintf("%s has ended and is started again (restart %d)", what, i.Restarts)
+	message := fmt.Sprintf("%s has exited and is started again (restart %d)", what, i.Restarts)
 	if i.State == cluster.Starting && i.Reason != "" {
 		message += ": " + i.Reason
 	}

@@ -117,9 +117,9 @@ func TestEventOfLeaving(t *testing.T) {
 		state               cluster.State
 		reason, want, words string
 	}{
-		"evacuated":            {cluster.Active, "", "Moving", "has left its node and goes elsewhere."},
-		"evacuated at a start": {cluster.Starting, "", "Moving", "has left its node and goes elsewhere."},
-		"refused":              {cluster.Scheduled, "no room", "Refused", "refused by its node and goes elsewhere: no room"},
+		"evacuated":            {cluster.Active, "", "Moving", "has left its node and is being rescheduled."},
+		"evacuated at a start": {cluster.Starting, "", "Moving", "has left its node and is being rescheduled."},
+		"refused":              {cluster.Scheduled, "no room", "Refused", "refused by its node and is being rescheduled: no room"},
 		"its node was lost":    {cluster.Missing, "node a was lost", "Moving", "goes elsewhere: node a was lost"},
 	} {
 		before := cluster.Instance{Name: "web", Node: "a", State: c.state}

@@ -147,7 +147,7 @@ func (r *Reconciler) hold(tx store.Tx, node string, report payload.InstanceRepor
 			"Node %s has a %s that the restored store does not know there; it is stopped and kept until `ciao store settle`.", node, state.Clip(string(report.Kind)))}
 		if len(held) == maxHeld {
 			event.Instance, event.Message = "", fmt.Sprintf(
-				"Node %s has more than %d instances that the restored store does not know there; the others are not told one by one.", node, maxHeld)
+				"Node %s has more than %d instances that the restored store does not know there; the rest are not listed.", node, maxHeld)
 		}
 		if err := state.PutEvent(tx, event); err != nil {
 			return nil, err

@@ -70,9 +70,9 @@ func (r *Reconciler) tellStrays(tx store.Tx, node string, ids []string) error {
 		return nil
 	}
 	const named = 4
-	list, what := strings.Join(ids[:min(len(ids), named)], ", "), "a volume that nobody knows, and is told to delete it"
+	list, what := strings.Join(ids[:min(len(ids), named)], ", "), "an unknown volume, and is told to delete it"
 	if len(ids) > 1 {
-		what = fmt.Sprintf("%d volumes that nobody knows, and is told to delete them", len(ids))
+		what = fmt.Sprintf("%d unknown volumes, and is told to delete them", len(ids))
 	}
 	if len(ids) > named {
 		list += " and others, which its log names"
@@ -105,13 +105,13 @@ func (r *Reconciler) inspectAgain(node string) {
 // strayReport logs what became of a stray volume. If an unknown instance still has the volume, the
 // node is told again later.
 func (r *Reconciler) strayReport(node string, report payload.VolumeReport) {
-	level, what := slog.LevelInfo, "a node has deleted a volume that nobody knew"
+	level, what := slog.LevelInfo, "a node has deleted an unknown volume"
 	switch report.State {
 	case cluster.VolumeAttached:
 		r.inspectAgain(node)
 		return
 	case cluster.VolumeFailed:
-		level, what = slog.LevelWarn, "a node cannot delete a volume that nobody knows; it is told again"
+		level, what = slog.LevelWarn, "a node cannot delete an unknown volume; retrying"
 	}
 	r.log.Log(context.Background(), level, what,
 		slog.String("node", node), slog.String("volume", state.Clip(report.Volume)), slog.String("reason", state.Clip(report.Reason)))

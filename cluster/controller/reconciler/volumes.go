@@ -94,9 +94,9 @@ func (r *Reconciler) tendVolumes(view store.Reader, now time.Time) {
 
 // explainWaiting records why a volume waits.
 func (r *Reconciler) explainWaiting(v cluster.Volume, node string) {
-	reason := fmt.Sprintf("node %s is not connected; this goes on when it is back", node)
+	reason := fmt.Sprintf("node %s is not connected; this continues when it reconnects", node)
 	if node == "" {
-		reason = "no node is connected that reaches Ceph; this goes on when one is (`ciao show node` says what a node lacks)"
+		reason = "no connected node can reach Ceph; this continues when one can (see `ciao show node`)"
 	}
 	if v.Reason != reason {
 		r.editVolume(v.ID, func(_ store.Tx, now *cluster.Volume) (bool, error) {
@@ -192,7 +192,7 @@ func recordVolume(v cluster.Volume, node string, report payload.VolumeReport) (c
 func putVolume(tx store.Tx, v cluster.Volume) error {
 	event := cluster.Event{Severity: cluster.Error, Tenant: v.Tenant, Node: v.Node}
 	if v.State == cluster.VolumeFailed {
-		event.Reason, event.Message = "VolumeFailed", "Volume "+state.VolumeName(v)+" could not be made: "+v.Reason
+		event.Reason, event.Message = "VolumeFailed", "Volume "+state.VolumeName(v)+" could not be created: "+v.Reason
 	}
 	return errors.Join(state.PutEvent(tx, event), state.Volumes.Put(tx, v))
 }

@@ -133,7 +133,7 @@ func admit(tx store.Tx, site state.Site, original cluster.Instance) error {
 // stopFirst has an instance move as with drain: stop-first, and tells its tenant why.
 func stopFirst(tx store.Tx, i cluster.Instance, refusal error) error {
 	event := state.InstanceEvent(i, cluster.Warning, "NotReplaced", "Instance "+i.Name+" stops before it starts elsewhere: "+refusal.Error())
-	reason := fmt.Sprintf("node %s is being evacuated, and nothing can be started beside it: %v", i.Node, refusal)
+	reason := fmt.Sprintf("node %s is being evacuated, and no replacement can be started: %v", i.Node, refusal)
 	state.Enter(&i, cluster.Stopping, state.Clip(reason), time.Now().UTC())
 	return errors.Join(state.Instances.Put(tx, i), state.PutEvent(tx, event))
 }

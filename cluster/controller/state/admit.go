@@ -217,7 +217,7 @@ func chooseNames(r store.Reader, batch cluster.Batch, workload string) (string, 
 func remedy(r store.Reader, tenant, name string) string {
 	for instance := range Instances.By(r, ByName, tenant+"/"+name) {
 		if instance.State == cluster.Deleting {
-			return fmt.Sprintf("that instance is still being deleted; `ciao show instance %s` says why it takes so long", name)
+			return fmt.Sprintf("that instance is still being deleted; `ciao show instance %s` shows why", name)
 		}
 	}
 	return "choose another"

@@ -22,7 +22,7 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 	place.Check("", i.Kind, &problems)
 	own := slices.Collect(Volumes.By(tx, ByInstance, i.ID))
 	for _, other := range own {
-		problems.AddIf(other.Place.Target != "" && other.Place.Target == place.Target, "target", "%q is where instance %s finds volume %s", place.Target, i.Name, VolumeName(other))
+		problems.AddIf(other.Place.Target != "" && other.Place.Target == place.Target, "target", "%q is where instance %s mounts volume %s", place.Target, i.Name, VolumeName(other))
 		place.Number = max(place.Number, other.Place.Number+1)
 	}
 	if err := problems.Err(); err != nil {
@@ -33,18 +33,18 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 	case i.Retired:
 		return fmt.Errorf("%w: instance %s is about to be deleted; attach it to %s, which has taken over", cluster.ErrConflict, i.Name, InstanceName(tx, i.Replacement))
 	case v.State == cluster.VolumeAttached || v.State == cluster.VolumeAttaching:
-		return fmt.Errorf("%w: instance %s has it; detach it first", cluster.ErrConflict, InstanceName(tx, v.Instance))
+		return fmt.Errorf("%w: it is attached to instance %s; detach it first", cluster.ErrConflict, InstanceName(tx, v.Instance))
 	case v.State != cluster.VolumeAvailable:
 		return fmt.Errorf("%w: it is %s", cluster.ErrConflict, v.State)
 	case v.Content != "" && v.Content != needed:
 		return fmt.Errorf("%w: it is a %s, and a %s needs a %s; create another volume for it", cluster.ErrInvalid, v.Content, i.Kind, needed)
 	case !v.Storage.Keeps(needed):
-		return fmt.Errorf("%w: it is kept in storage %s, which keeps disks of VMs, and a %s needs a %s; create another volume for it", cluster.ErrInvalid, v.Storage, i.Kind, needed)
+		return fmt.Errorf("%w: it is in storage %s, which holds only VM disks, and a %s needs a %s; create another volume for it", cluster.ErrInvalid, v.Storage, i.Kind, needed)
 	case v.Node != "" && i.Node != "" && v.Node != i.Node:
-		return fmt.Errorf("%w: it is on node %s, and instance %s belongs to node %s; create an instance that has it from the beginning (`ciao create instance … --volume`)",
+		return fmt.Errorf("%w: it is on node %s, and instance %s belongs to node %s; attach it when you create an instance (`ciao create instance … --volume`)",
 			cluster.ErrConflict, v.Node, i.Name, i.Node)
 	case len(own) >= cluster.MaxVolumesPerInstance:
-		return fmt.Errorf("%w: instance %s has %d volumes, which is the most", cluster.ErrConflict, i.Name, len(own))
+		return fmt.Errorf("%w: instance %s has %d volumes, which is the limit", cluster.ErrConflict, i.Name, len(own))
 	}
 	v.State, v.Instance, v.Place, v.Content, v.Reason = cluster.VolumeAttached, i.ID, place, needed, ""
 	s.DecideStorage(v)
@@ -78,7 +78,7 @@ func namedVolumes(own []cluster.VolumeSpec, requested []Attachment) (named []Att
 // attachVolumes attaches existing volumes to the one instance of a batch.
 func (t Template) attachVolumes(tx store.Tx, batch cluster.Batch) error {
 	if len(t.attached) > 0 && batch.Count > 1 {
-		return fmt.Errorf("%w: a volume is one instance's at a time; create one instance, or volumes that are made with each", cluster.ErrInvalid)
+		return fmt.Errorf("%w: a volume can be attached to one instance only; create one instance, or let the workload create a volume for each", cluster.ErrInvalid)
 	}
 	instance, _ := batch.Instance(0)
 	node := instance.Spec.Requirements.Node
@@ -91,7 +91,7 @@ func (t Template) attachVolumes(tx store.Tx, batch cluster.Batch) error {
 			return fmt.Errorf("volume %q: %w", one.Volume, err)
 		}
 		if node != "" && v.Node != "" && v.Node != node {
-			return fmt.Errorf("volume %q: %w: it is on node %s, and what else the instance needs is on %s", one.Volume, cluster.ErrConflict, v.Node, node)
+			return fmt.Errorf("volume %q: %w: it is on node %s, and the instance's other requirements are on %s", one.Volume, cluster.ErrConflict, v.Node, node)
 		}
 		if v.Node != "" {
 			node = v.Node

@@ -82,7 +82,7 @@ func SettleExternalIP(tx store.Tx, row cluster.ExternalIP, state cluster.Externa
 		row = movedOn(tx, before)
 	case state == cluster.ExternalReserved:
 		row = unmapped(before)
-		event.Severity, event.Reason, event.Message = cluster.Info, "Unmapped", fmt.Sprintf("External IP %s is attached to nothing any more.", row.Address)
+		event.Severity, event.Reason, event.Message = cluster.Info, "Unmapped", fmt.Sprintf("External IP %s was detached.", row.Address)
 	case state == cluster.ExternalMapped && before.State != state:
 		event.Severity, event.Reason, event.Message = cluster.Info, "Mapped", fmt.Sprintf("External IP %s reaches instance %s.", row.Address, InstanceName(tx, row.Instance))
 	case state == cluster.ExternalFailed && (before.State != state || before.Reason != reason):

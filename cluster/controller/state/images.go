@@ -57,12 +57,12 @@ func BeginAsImage(r store.Reader, volume *cluster.Volume, scope, ref string) err
 	case image.State != cluster.ImageActive:
 		return fmt.Errorf("image %q: %w: its content is not complete; upload the rest of it", ref, cluster.ErrConflict)
 	case image.Format.VolumeContent() == "":
-		return fmt.Errorf("image %q: %w: a volume cannot begin as a copy of %s; use qcow2, raw or tar", ref, cluster.ErrInvalid, image.Format)
+		return fmt.Errorf("image %q: %w: a volume cannot be copied from %s; use qcow2, raw or tar", ref, cluster.ErrInvalid, image.Format)
 	}
 	content := image.Content()
 	volume.Image, volume.Content = &content, image.Format.VolumeContent()
 	if !volume.Storage.Keeps(volume.Content) {
-		return fmt.Errorf("image %q: %w: as a volume it is a %s, and %s keeps disks of VMs", ref, cluster.ErrInvalid, volume.Content, volume.Storage)
+		return fmt.Errorf("image %q: %w: as a volume it is a %s, and %s holds only VM disks", ref, cluster.ErrInvalid, volume.Content, volume.Storage)
 	}
 	return Enlarge(volume, mebibytes(max(image.DiskBytes, image.Bytes)), "image "+image.Name)
 }
@@ -73,7 +73,7 @@ func Enlarge(volume *cluster.Volume, least int64, of string) error {
 		volume.SizeMiB = least
 	}
 	if volume.SizeMiB < least {
-		return fmt.Errorf("%w: %s has %d MiB; a volume that begins as a copy of it needs at least as much", cluster.ErrInvalid, of, least)
+		return fmt.Errorf("%w: %s has %d MiB; a volume that is copied from it must be at least as large", cluster.ErrInvalid, of, least)
 	}
 	return nil
 }

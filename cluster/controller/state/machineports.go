@@ -94,9 +94,9 @@ func claimMachinePorts(tx store.Tx, named []cluster.PortSpec, tenant string) err
 		}
 		whose := "another tenant has it"
 		if other.Tenant == tenant {
-			whose = "it leads to instance " + other.Name
+			whose = "it is forwarded to instance " + other.Name
 		}
-		return fmt.Errorf("port %d/%s of the machines: %w: %s; use a workload that names another number, or none", p.Published, p.Protocol, cluster.ErrConflict, whose)
+		return fmt.Errorf("port %d/%s of the machines: %w: %s; use a workload with another published port, or none", p.Published, p.Protocol, cluster.ErrConflict, whose)
 	}
 	for other := range Instances.All(tx) {
 		if err := refuse(other); err != nil {

@@ -50,7 +50,7 @@ func NoOtherNode(r store.Reader, overcommit cluster.Overcommit, i cluster.Instan
 	for k, why := range order {
 		order[k] = fmt.Sprintf("%d %s", refused[why], why)
 	}
-	return "no other node will do: " + strings.Join(order, ", ")
+	return "no other node is suitable: " + strings.Join(order, ", ")
 }
 
 // moversWith is an instance and the others that it must share a node with.
@@ -86,7 +86,7 @@ func unsuitable(r store.Reader, overcommit cluster.Overcommit, n cluster.Node, m
 		case cluster.Lacking(n.Features, i.Needs()) != "":
 			return "with too old a version of ciao"
 		case !n.Reaches(SharedStorage(r, i.ID)):
-			return "without a way to the storage of its volumes"
+			return "without access to the storage of its volumes"
 		case BoundVolume(r, i.ID) != "":
 			return "without its volume " + BoundVolume(r, i.ID)
 		case Crowded(r, i, n.ID):

@@ -186,7 +186,7 @@ func (o *Owned[T]) Find(r store.Reader, scope, ref string) (T, error) {
 func (o *Owned[T]) FindOwn(r store.Reader, scope, ref string) (T, error) {
 	row, err := o.Find(r, scope, ref)
 	if err == nil && scope != Operator && o.Meta(row).Tenant != scope {
-		err = fmt.Errorf("%s %q: %w: it is public; only an operator changes or deletes it", o.noun.Word, ref, cluster.ErrPermission)
+		err = fmt.Errorf("%s %q: %w: it is public; only an operator can change or delete it", o.noun.Word, ref, cluster.ErrPermission)
 	}
 	return row, err
 }

@@ -91,13 +91,13 @@ func ClaimPorts(tx store.Tx, spec cluster.WorkloadSpec, tenant string, segments 
 		count += segment.Range.Len()
 		for other := range inSubnet(tx, tenant, segment.Subnet) {
 			if p, taken := shared(named, other.Spec.Ports); taken {
-				return fmt.Errorf("port %d/%s of the CNCI: %w: it leads to instance %s; delete that first, or use a workload that names another number, or none",
+				return fmt.Errorf("port %d/%s of the CNCI: %w: it is forwarded to instance %s; delete that first, or use a workload with another published port, or none",
 					p.Published, p.Protocol, cluster.ErrConflict, other.Name)
 			}
 		}
 	}
 	if count > 1 {
-		return fmt.Errorf("port %d/%s of the CNCI: %w: it can lead to one instance; create one, or use a workload that names no number (published)",
+		return fmt.Errorf("port %d/%s of the CNCI: %w: it can be forwarded to one instance only; create one, or remove published from the workload",
 			named[0].Published, named[0].Protocol, cluster.ErrInvalid)
 	}
 	return nil

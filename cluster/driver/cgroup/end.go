@@ -33,7 +33,7 @@ func Kill(ctx context.Context, root, name string) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("%w: the processes of control group %s do not end, although they were killed: %w", cluster.ErrUnavailable, name, context.Cause(ctx))
+			return fmt.Errorf("%w: the processes of control group %s have not exited, although they were killed: %w", cluster.ErrUnavailable, name, context.Cause(ctx))
 		}
 	}
 }

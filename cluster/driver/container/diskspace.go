@@ -51,7 +51,7 @@ func (d *Driver) Full(ctx context.Context) string {
 			return ""
 		}
 		if disk.full {
-			return fmt.Sprintf("the Docker Engine's disk, of %s, is full; free some space there", disk.directory)
+			return fmt.Sprintf("the Docker Engine's disk (%s) is full; free some space there", disk.directory)
 		}
 	}
 	return ""

@@ -29,7 +29,7 @@ func TestFullDisk(t *testing.T) {
 		t.Errorf("with room: %q", why)
 	}
 	free := require.Fill(t, filepath.Join(engine.directory, "data"), 0)
-	if why := n.driver.Full(t.Context()); !strings.Contains(why, "the Docker Engine's disk, of "+engine.directory+"/data, is full; free some space there") {
+	if why := n.driver.Full(t.Context()); !strings.Contains(why, "the Docker Engine's disk ("+engine.directory+"/data) is full; free some space there") {
 		t.Errorf("without room: %q", why)
 	}
 	steps := map[string]struct {

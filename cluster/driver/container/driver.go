@@ -95,7 +95,7 @@ func (d *Driver) ready(ctx context.Context) error {
 	defer cancel()
 	ping, err := d.engine.Ping(ctx)
 	if err != nil {
-		return classify("speak to the Docker Engine", err)
+		return classify("connect to the Docker Engine", err)
 	}
 	d.agree.Do(func() {
 		d.engine.NegotiateAPIVersionPing(ping)

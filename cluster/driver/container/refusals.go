@@ -26,7 +26,7 @@ func explainStart(err error) error {
 	case found == nil:
 		return missingProgram(err)
 	case found[2] == "not a directory":
-		return fmt.Errorf("%w: the target %s of a volume is a file, or lies below one; choose another target", cluster.ErrInvalid, found[1])
+		return fmt.Errorf("%w: the target %s of a volume is a file, or is below a file; choose another target", cluster.ErrInvalid, found[1])
 	default:
 		return fmt.Errorf("%w: the target %s is inside a read-only volume that has no such directory; create it there, or choose another target", cluster.ErrInvalid, found[1])
 	}

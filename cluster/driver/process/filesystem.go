@@ -82,7 +82,7 @@ func (v view) resolve(name string) (inside string, info os.FileInfo, err error) 
 		}
 		target, failed := os.Readlink(v.outside(next))
 		if links++; failed != nil || links > maxLinks {
-			return "", nil, fmt.Errorf("%w: %s is a link that leads nowhere", cluster.ErrInvalid, name)
+			return "", nil, fmt.Errorf("%w: %s is a dangling symbolic link", cluster.ErrInvalid, name)
 		}
 		if path.IsAbs(target) {
 			at = "/"
@@ -143,7 +143,7 @@ func (v view) executable(name string) error {
 	case info.IsDir():
 		return fmt.Errorf("%w: %s is a directory, not a program", cluster.ErrInvalid, name)
 	case info.Mode()&0o111 == 0:
-		return fmt.Errorf("%w: %s may not be executed; give it the permission (chmod +x)", cluster.ErrInvalid, name)
+		return fmt.Errorf("%w: %s is not executable; run chmod +x on it", cluster.ErrInvalid, name)
 	}
 	return nil
 }

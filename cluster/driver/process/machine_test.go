@@ -117,7 +117,7 @@ func TestBadInput(t *testing.T) {
 	}{
 		"no such command":       {func(s *cluster.WorkloadSpec) { s.Command = []string{"no-such-command"} }, cluster.ErrNotFound, "there is no command no-such-command in /usr/local/sbin:"},
 		"no such file":          {func(s *cluster.WorkloadSpec) { s.Command = []string{"/opt/app/run"} }, cluster.ErrNotFound, "there is no file /opt/app/run"},
-		"not executable":        {func(s *cluster.WorkloadSpec) { s.Command = []string{"/etc/passwd"} }, cluster.ErrInvalid, "may not be executed"},
+		"not executable":        {func(s *cluster.WorkloadSpec) { s.Command = []string{"/etc/passwd"} }, cluster.ErrInvalid, "is not executable"},
 		"a directory":           {func(s *cluster.WorkloadSpec) { s.Command = []string{"/usr"} }, cluster.ErrInvalid, "is a directory, not a program"},
 		"the node's own secret": {func(s *cluster.WorkloadSpec) { s.Command = []string{"/etc/shadow"} }, cluster.ErrNotFound, "there is no file /etc/shadow"},
 		"no such user":          {func(s *cluster.WorkloadSpec) { s.User = "nobody-knows" }, cluster.ErrInvalid, "there is no user nobody-knows"},

@@ -111,7 +111,7 @@ func adopt(n driver.Network, fresh bool) (netlink.Link, error) {
 	}
 	link, err := netlink.LinkByName(n.Port)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the port is not there: %w", cluster.ErrUnavailable, err)
+		return nil, fmt.Errorf("%w: the port does not exist: %w", cluster.ErrUnavailable, err)
 	}
 	return link, netlink.LinkSetName(link, portName)
 }

@@ -35,7 +35,7 @@ func (d *Driver) launch(ctx context.Context, c carrier, described description, t
 	stale, _ := filepath.Glob(c.File("exec-*.log"))
 	for _, file := range append(stale, c.File("up"), c.File(runtimeLog)) {
 		if err := os.Remove(file); err != nil && !missing(err) {
-			return fmt.Errorf("tidy up instance %s: %w", c.ID, err)
+			return fmt.Errorf("clean up instance %s: %w", c.ID, err)
 		}
 	}
 	home, err := cgroup.Home(ctx, d.config.Mark)

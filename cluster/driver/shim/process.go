@@ -114,7 +114,7 @@ func (s Shim) kill(ctx context.Context, limit time.Duration) error {
 	defer cancel()
 	if err := errors.Join(program.Wait(limited), script.Wait(limited)); err != nil {
 		script.Signal(syscall.SIGKILL)
-		return fmt.Errorf("%w: the program of %s does not end, although it was killed: %w", cluster.ErrUnavailable, s.Owner, err)
+		return fmt.Errorf("%w: the program of %s has not exited, although it was killed: %w", cluster.ErrUnavailable, s.Owner, err)
 	}
 	return nil
 }

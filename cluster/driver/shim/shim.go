@@ -256,7 +256,7 @@ func (s Shim) State() (State, error) {
 func (s Shim) Forget() error {
 	for _, name := range []string{noteFile, exitFile, stoppedFile, killedFile} {
 		if err := os.Remove(s.File(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("tidy up %s: %w", s.Owner, err)
+			return fmt.Errorf("clean up %s: %w", s.Owner, err)
 		}
 	}
 	return nil

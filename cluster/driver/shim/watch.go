@@ -126,7 +126,7 @@ func (w *endWatch) all() {
 func (w *endWatch) running() []string {
 	all, err := w.list(w.ctx)
 	if err != nil {
-		w.Logger.Warn("cannot list the instances that run; the ends of their programs are noticed late", "error", err)
+		w.Logger.Warn("cannot list the instances that run; exits may be noticed late", "error", err)
 	}
 	return driver.RunningIDs(all)
 }

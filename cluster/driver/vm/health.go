@@ -106,10 +106,10 @@ func (d *Driver) ask(ctx context.Context, c carrier, monitor *qemu.Monitor, agai
 	case status != qemu.IOError:
 		d.setProblem(c.ID, "")
 	case room(c.Directory) < resumeRoom:
-		d.setProblem(c.ID, "the node's disk is full: the guest is halted and continues when there is space; free some space at "+d.config.Instances)
+		d.setProblem(c.ID, "the node's disk is full: the guest is paused and continues when there is space; free some space at "+d.config.Instances)
 	default:
 		if again {
-			d.setProblem(c.ID, "a write to one of its volumes fails: the guest is halted and continues when it succeeds; check that the volume's storage has space")
+			d.setProblem(c.ID, "a write to one of its volumes fails: the guest is paused and continues when it succeeds; check that the volume's storage has space")
 		}
 		return true, monitor.Continue(ctx)
 	}

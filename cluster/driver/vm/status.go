@@ -109,7 +109,7 @@ func ending(status *driver.Status, state shim.State, output string) {
 		status.Interrupted, status.Reason = !state.Asked, "QEMU and its shim were killed, or the machine went down"
 	case !state.Asked && (state.Down || strings.Contains(last, terminated)):
 		// the guest may have printed more before it
-		status.Interrupted, status.Reason = true, "QEMU was asked to end, as happens when the machine shuts down"
+		status.Interrupted, status.Reason = true, "QEMU was terminated, as happens when the node shuts down"
 	case *state.Code == 0:
 		status.Reason = "the guest shut down"
 	case *state.Code > 128:

@@ -107,7 +107,7 @@ func (d *Driver) Kind() cluster.Kind { return cluster.KindVM }
 // full disk halted.
 func (d *Driver) Run(ctx context.Context) error {
 	if Emulated() { // the trial would take a processor from the starting daemons for ten seconds
-		d.Logger.Info("whether KVM works is tried with the first virtual machine")
+		d.Logger.Info("KVM is tested when the first virtual machine starts")
 	} else if chosen, err := d.choose(ctx); err != nil {
 		d.Logger.Warn("virtual machines cannot run", "error", err)
 	} else {

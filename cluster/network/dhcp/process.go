@@ -43,7 +43,7 @@ func (p *process) collect() { unix.Wait4(p.PID, nil, unix.WNOHANG, nil) }
 func (p *process) end(ctx context.Context) error {
 	defer p.Close()
 	if !p.End(ctx, unix.SIGTERM, time.Second) && !p.End(ctx, unix.SIGKILL, 5*time.Second) {
-		return fmt.Errorf("process %d does not end, although it was killed: %w", p.PID, cluster.ErrTimeout)
+		return fmt.Errorf("process %d has not exited, although it was killed: %w", p.PID, cluster.ErrTimeout)
 	}
 	p.collect()
 	return nil

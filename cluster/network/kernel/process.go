@@ -32,7 +32,7 @@ func endProcesses(ctx context.Context, namespace *os.File) error {
 		for _, pid := range inside {
 			err := withProcess(pid, namespace, func(p *pidfd.Process) error {
 				if !p.End(ctx, unix.SIGKILL, endLimit) {
-					return fmt.Errorf("process %d does not end, although it was killed: %w", pid, cluster.ErrTimeout)
+					return fmt.Errorf("process %d has not exited, although it was killed: %w", pid, cluster.ErrTimeout)
 				}
 				return nil
 			})

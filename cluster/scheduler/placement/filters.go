@@ -62,7 +62,7 @@ var filters = [...]filter{
 	{name: "features", words: "with too old a version of ciao", passes: func(c *candidate) bool {
 		return cluster.Lacking(c.features, c.request.Features) == ""
 	}},
-	{name: "storage", words: "without a way to the storage of its volumes", passes: func(c *candidate) bool {
+	{name: "storage", words: "without access to the storage of its volumes", passes: func(c *candidate) bool {
 		wanted := c.request.Storage
 		return wanted == "" || wanted == cluster.StorageLocal || slices.Contains(c.storages, wanted)
 	}},

@@ -93,7 +93,7 @@ func (FirstFit) Explain(nodes *Nodes) string {
 	if nodes.asked == 1 {
 		return "the most recently used node has room"
 	}
-	return "the first node with room from the most recently used one on; passed over: " + nodes.refused.String()
+	return "the next node with room after the most recently used one; skipped: " + nodes.refused.String()
 }
 
 // Spread takes the least used node, by Nodes.Share, of the next 16 that can take the request; equal
@@ -131,7 +131,7 @@ func (Spread) Explain(nodes *Nodes) string {
 		why = fmt.Sprintf("the least used of %d nodes with room", fitting)
 	}
 	if refused := nodes.refused.String(); refused != "" {
-		why += "; passed over: " + refused
+		why += "; skipped: " + refused
 	}
 	return why
 }

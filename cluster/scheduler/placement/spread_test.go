@@ -98,7 +98,7 @@ func TestSpreadExplains(t *testing.T) {
 	got = append(got, explained("j", 100), explained("k", 900), explained("l", 900))
 	if diff := cmp.Diff([]string{
 		"the only node with room", "the least used of 2 nodes with room", "the least used of 2 nodes with room",
-		"the only node with room; passed over: 1 without enough free memory",
+		"the only node with room; skipped: 1 without enough free memory",
 	}, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}

@@ -153,7 +153,7 @@ const cleanLimit = time.Minute
 // make makes a new image, whole or not at all.
 func (d *Driver) make(ctx context.Context, volume storage.Volume, origin storage.Origin) error {
 	if volume.Content != cluster.ContentDisk {
-		return fmt.Errorf("%w: Ceph keeps disks of virtual machines, not a %s", cluster.ErrInvalid, volume.Content)
+		return fmt.Errorf("%w: Ceph stores only VM disks, not a %s", cluster.ErrInvalid, volume.Content)
 	}
 	source, err := d.source(ctx, origin)
 	if err != nil {
@@ -200,13 +200,13 @@ func (d *Driver) source(ctx context.Context, origin storage.Origin) (options, er
 	switch {
 	case origin.Volume != "":
 		if _, err := d.Find(ctx, origin.Volume); err != nil {
-			return nil, fmt.Errorf("the volume that it is a copy of: %w", err)
+			return nil, fmt.Errorf("the source volume: %w", err)
 		}
 		return d.options(origin.Volume), d.expel(ctx, origin.Volume)
 	case origin.Image == nil:
 		return nil, nil
 	case origin.Image.Format != cluster.FormatQcow2 && origin.Image.Format != cluster.FormatRaw:
-		return nil, fmt.Errorf("%w: a disk cannot begin as a copy of %s", cluster.ErrInvalid, origin.Image.Format)
+		return nil, fmt.Errorf("%w: a disk cannot be copied from %s", cluster.ErrInvalid, origin.Image.Format)
 	}
 	return options{{"driver", string(origin.Image.Format)}, {"file.driver", "file"}, {"file.filename", origin.Image.Path}}, nil
 }

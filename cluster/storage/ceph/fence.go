@@ -33,7 +33,7 @@ func (d *Driver) fence(ctx context.Context, id string, token uint64) error {
 	}
 	used := found.tokens()
 	if newest := used[len(used)-1]; newest > token {
-		return fmt.Errorf("%w: another instance or node has the volume by now", cluster.ErrConflict)
+		return fmt.Errorf("%w: another instance or node has taken over the volume", cluster.ErrConflict)
 	}
 	if err := d.block(ctx, others); err != nil {
 		return err
@@ -83,7 +83,7 @@ func (d *Driver) clients(ctx context.Context, id string) (addresses []string, er
 func (d *Driver) block(ctx context.Context, clients []string) error {
 	for _, address := range clients {
 		if _, err := d.ceph(ctx, "osd", "blocklist", "add", address); err != nil {
-			return fmt.Errorf("cut off the client %s: %w", address, err)
+			return fmt.Errorf("blocklist the client %s: %w", address, err)
 		}
 	}
 	return nil

@@ -159,7 +159,7 @@ func (d *Driver) classify(program string, failed error, said string) error {
 }
 
 func (d *Driver) errNoNamespace() error {
-	return fmt.Errorf("%w: Ceph's pool %s has no namespace %s; `rbd namespace create` makes one", cluster.ErrInvalid, d.config.Pool, d.config.Namespace)
+	return fmt.Errorf("%w: Ceph's pool %s has no namespace %s; create it with `rbd namespace create`", cluster.ErrInvalid, d.config.Pool, d.config.Namespace)
 }
 
 // lastLine is the last line of a program's output, at most 300 bytes. In the output of Ceph's

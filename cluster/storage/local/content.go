@@ -34,7 +34,7 @@ func (d *Driver) fillDisk(ctx context.Context, disk string, mib int64, origin st
 			return err
 		}
 	case origin.Image != nil && origin.Image.Format != cluster.FormatQcow2 && origin.Image.Format != cluster.FormatRaw:
-		return fmt.Errorf("%w: a disk cannot begin as a copy of %s", cluster.ErrInvalid, origin.Image.Format)
+		return fmt.Errorf("%w: a disk cannot be copied from %s", cluster.ErrInvalid, origin.Image.Format)
 	case origin.Image != nil:
 		if err := d.run(ctx, "qemu-img", "convert", "-q", "-f", string(origin.Image.Format), "-O", "qcow2", "--", origin.Image.Path, disk); err != nil {
 			return err

@@ -148,7 +148,7 @@ func (d *Driver) fillFiles(ctx context.Context, files string, origin storage.Ori
 		}
 		return d.copyTree(ctx, source, files)
 	case origin.Image != nil && origin.Image.Format != cluster.FormatTar:
-		return fmt.Errorf("%w: files cannot begin as a copy of %s", cluster.ErrInvalid, origin.Image.Format)
+		return fmt.Errorf("%w: a file system cannot be copied from %s", cluster.ErrInvalid, origin.Image.Format)
 	}
 	// Programs of containers run as any user, who protects the files in the volume.
 	if err := errors.Join(os.Mkdir(files, 0o755), os.Chmod(files, 0o755), label(files)); err != nil || origin.Image == nil {
@@ -161,10 +161,10 @@ func (d *Driver) fillFiles(ctx context.Context, files string, origin storage.Ori
 func (d *Driver) source(ctx context.Context, id string, content cluster.VolumeContent) (string, error) {
 	place, err := d.Find(ctx, id)
 	if err != nil {
-		return "", fmt.Errorf("the volume that it is a copy of: %w", err)
+		return "", fmt.Errorf("the source volume: %w", err)
 	}
 	if place.Content() != content {
-		return "", fmt.Errorf("%w: a %s cannot begin as a copy of volume %s, which has another content", cluster.ErrInvalid, content, id)
+		return "", fmt.Errorf("%w: a %s cannot be copied from volume %s, which has another content type", cluster.ErrInvalid, content, id)
 	}
 	return pathOf(place), nil
 }

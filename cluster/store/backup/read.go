@@ -17,7 +17,7 @@ import (
 
 var (
 	errForeign   = fmt.Errorf("this is not a backup of a ciao store; name a file that `ciao store backup` has written: %w", cluster.ErrInvalid)
-	errTruncated = fmt.Errorf("the backup is incomplete; use a whole copy of it: %w", cluster.ErrInvalid)
+	errTruncated = fmt.Errorf("the backup is incomplete; use a complete copy: %w", cluster.ErrInvalid)
 )
 
 // magic is the beginning of every backup, whatever its version.

@@ -97,7 +97,7 @@ func unanswered(ctx context.Context, c Config, err error) error {
 	if why := reason(ctx, c); why != nil {
 		return fmt.Errorf("cannot reach etcd at %s; start it, or correct endpoints and certificates: %w: %w", strings.Join(c.Endpoints, ", "), why, store.ErrUnavailable)
 	}
-	return fmt.Errorf("etcd at %s does not answer; check that most of its members run: %w: %w", strings.Join(c.Endpoints, ", "), err, store.ErrUnavailable)
+	return fmt.Errorf("etcd at %s does not answer; check that a majority of its members are running: %w: %w", strings.Join(c.Endpoints, ", "), err, store.ErrUnavailable)
 }
 
 // Backend is one process's access to the rows in an etcd.
