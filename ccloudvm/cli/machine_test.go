@@ -112,6 +112,7 @@ func TestDevelopmentVMDebian12(t *testing.T) {
 
 	p.must("run", "--", "test", "-d", odd+"/seen")
 	p.inside(src)
+	p.loginEnvironment(src)
 	p.copying(src)
 	p.forwarding(made.Address)
 	// An edit in a mount that the set-up did not access leaves its layer valid.
@@ -129,7 +130,9 @@ func TestDevelopmentVMDebian12(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(added, "file"), []byte("added\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+	p.env = []string{"HTTP_PROXY=", "http_proxy=", "HTTPS_PROXY=", "https_proxy="}
 	p.must("start", "--mem", "768M", "--mount", "added,none,"+added+"/", "--network", "lab", "--network", "storage")
+	p.followedTheHost()
 	if out := p.must("run", "--", "getent", "ahostsv4", "debian-12.storage.internal"); !strings.HasPrefix(out, "10.213.2.2 ") {
 		t.Errorf("its address in a network that it joins later: %q", out)
 	}

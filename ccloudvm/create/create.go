@@ -117,7 +117,7 @@ func (c *creation) dryRun() error {
 	for _, mount := range c.workload.Spec.VM.Mounts {
 		ws.Mounts = append(ws.Mounts, instance.TemplateMount(mount))
 	}
-	_, err = render(c.workload, ws, guest.Key{}, "token")
+	_, err = render(c.workload, ws, guest.Key{}, "token", "")
 	return err
 }
 

@@ -51,8 +51,14 @@ func (c *creation) layered(ctx context.Context, setUp func(context.Context) erro
 	if err == nil && from == anew {
 		err = setUp(ctx)
 	}
+	if err == nil && from == anew {
+		err = c.loginShell(ctx)
+	}
 	if err == nil && from != woken {
 		err = c.keepLayer(ctx, key)
+	}
+	if err == nil {
+		err = c.draft.FollowProxy(ctx, c.phases.pass)
 	}
 	if err != nil {
 		return err

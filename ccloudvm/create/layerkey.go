@@ -41,8 +41,8 @@ func (c *creation) layerKey() (string, error) {
 			mentioned = append(mentioned, ccloudvm.Mount{GuestPath: m.InGuest()})
 		}
 	}
-	every := []string{c.workspace.User, c.workspace.PublicKey}
-	for _, name := range []string{"cloud-config.yaml", "cloud-config-end.yaml", "step.sh"} {
+	every := []string{c.workspace.User, c.workspace.PublicKey, c.workspace.HTTPProxy, c.workspace.HTTPSProxy, c.workspace.NoProxy}
+	for _, name := range []string{"cloud-config.yaml", "cloud-config-end.yaml", "step.sh", "hosts.sh", "proxy.py", "shell.sh"} {
 		text, err := templates.Read("ccloudvm/" + name)
 		if err != nil {
 			return "", err

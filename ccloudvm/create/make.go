@@ -181,8 +181,8 @@ func (c *creation) prepare(ctx context.Context) (err error) {
 }
 
 // proxies takes the caller's proxies into the workspace.
-func (c *creation) proxies(never ...string) error {
-	p, err := workload.ProxyFromEnvironment(c.Caller.Getenv, never...)
+func (c *creation) proxies() error {
+	p, err := workload.ProxyFromEnvironment(c.Caller.Getenv)
 	c.workspace.HTTPProxy, c.workspace.HTTPSProxy, c.workspace.NoProxy = p.HTTP, p.HTTPS, p.No
 	return err
 }
@@ -191,19 +191,20 @@ func (c *creation) proxies(never ...string) error {
 func (c *creation) describe() error {
 	ws, r := &c.workspace, c.record
 	r.Describe(ws)
-	if err := c.proxies(r.Name, ws.HostIP); err != nil {
+	proxy, proxyScript, err := c.draft.SetUpProxy()
+	if err != nil {
 		return err
 	}
+	ws.NoProxy = proxy.No
 	ws.Packages = wantsPackages(r.Spec, r.Image.Packages)
 	ws.HTTPServerPort = int(netip.MustParseAddrPort(c.cache.listener.Addr().String()).Port())
-	var err error
 	if ws.PublicKey, err = c.PublicKey(); err != nil {
 		return err
 	}
 	if c.guest.commands, err = c.workload.Commands(*ws); err != nil {
 		return err
 	}
-	c.userData, err = render(c.workload, *ws, c.host, c.cache.token)
+	c.userData, err = render(c.workload, *ws, c.host, c.cache.token, proxyScript)
 	return err
 }
 

@@ -17,16 +17,32 @@ type cloudConfig struct {
 	Channel    string
 	GetCommand string
 	Step       string // step.sh
+
+	HostsScript string // hosts.sh
+	ProxyScript string // proxy.py with its settings; empty without a proxy
 }
 
 // render is the instance's user data: the workload's cloud-config between what every instance has,
 // whatever its workload says.
-func render(w *workload.Workload, ws workload.Workspace, host guest.Key, token string) ([]byte, error) {
+func render(w *workload.Workload, ws workload.Workspace, host guest.Key, token, proxyScript string) ([]byte, error) {
 	step, err := templates.Read("ccloudvm/step.sh")
 	if err != nil {
 		return nil, err
 	}
-	data := cloudConfig{ws, host, token, workload.ChannelPath, workload.GetCommand, step}
+	hosts, err := templates.Read("ccloudvm/hosts.sh")
+	if err != nil {
+		return nil, err
+	}
+	data := cloudConfig{
+		Workspace:   ws,
+		HostKey:     host,
+		Token:       token,
+		Channel:     workload.ChannelPath,
+		GetCommand:  workload.GetCommand,
+		Step:        step,
+		HostsScript: hosts,
+		ProxyScript: proxyScript,
+	}
 	var every [2]workload.Source
 	for i, name := range []string{"ccloudvm/cloud-config.yaml", "ccloudvm/cloud-config-end.yaml"} {
 		text, err := templates.Render(name, data)

@@ -27,7 +27,7 @@ func TestCloudConfigOfEveryInstance(t *testing.T) {
 		t.Fatal(err)
 	}
 	ws := workload.Workspace{Hostname: "vm", User: "me", UID: 1000, PublicKey: `ssh-ed25519 AAAA {{.Mine}} "me": 日本 #1`, HTTPServerPort: 1234}
-	text, err := render(w, ws, guest.Key{PrivatePEM: "a\nb\n", PublicLine: "c"}, "secret")
+	text, err := render(w, ws, guest.Key{PrivatePEM: "a\nb\n", PublicLine: "c"}, "secret", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestCloudConfigOfEveryInstance(t *testing.T) {
 	if want := map[string]string{"ed25519_private": "a\nb\n", "ed25519_public": "c"}; !cmp.Equal(got.Keys, want) {
 		t.Errorf("host keys %q", got.Keys)
 	}
-	if len(got.Files) != 3 || got.Files[2].Path != workload.GetCommand || !strings.Contains(got.Files[2].Content, `"http://10.0.2.2:1234/secret?url="`) {
+	if len(got.Files) != 5 || got.Files[4].Path != workload.GetCommand || !strings.Contains(got.Files[4].Content, `"http://10.0.2.2:1234/secret?url="`) {
 		t.Errorf("files %+v", got.Files)
 	}
 	report := func(phase string) string {

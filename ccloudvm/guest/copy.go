@@ -119,7 +119,7 @@ func (c *Client) send(ctx context.Context, r io.Reader, source, destination, nam
 	if err != nil {
 		return err
 	}
-	var stderr tail
+	var stderr Tail
 	err = c.Run(ctx, Command{
 		Argv:  []string{"sh", "-c", script, "copy", destination, cmp.Or(o.Name, name), kind},
 		Stdin: &meter{r: r, report: o.Progress}, Stderr: &stderr,
@@ -195,7 +195,7 @@ func (c *Client) receive(ctx context.Context, source string, o CopyOptions, take
 		}
 		taken <- err
 	}()
-	var stderr tail
+	var stderr Tail
 	err = c.Run(ctx, Command{Argv: []string{"sh", "-c", script, "copy", source, fmt.Sprint(o.Recursive)}, Stdout: writer, Stderr: &stderr})
 	if err != nil {
 		writer.CloseWithError(err) // what has come so far is not put into place
@@ -231,10 +231,10 @@ func (m *meter) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// tail keeps the end of what a program says.
-type tail struct{ b bytes.Buffer }
+// Tail keeps the last few kilobytes of a program's output. The zero value is ready to use.
+type Tail struct{ b bytes.Buffer }
 
-func (t *tail) Write(b []byte) (int, error) {
+func (t *Tail) Write(b []byte) (int, error) {
 	const most = 4096
 	if t.b.Len()+len(b) > most {
 		t.b.Reset()
@@ -243,8 +243,14 @@ func (t *tail) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
+// LastLine returns the last line that is not blank, without control characters.
+func (t *Tail) LastLine() string {
+	text := strings.TrimSpace(t.b.String())
+	return printable(text[strings.LastIndexByte(text, '\n')+1:])
+}
+
 // explain returns the program's message if there is one, else its status.
-func (t *tail) explain(err error) error {
+func (t *Tail) explain(err error) error {
 	var exit *ExitError
 	if words := strings.TrimSpace(t.b.String()); words != "" && errors.As(err, &exit) {
 		return errors.New(words)

@@ -51,6 +51,9 @@ func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Re
 		}
 	} else {
 		r.SharePorts = sharePorts
+		if err := preserveHosts(m.Layout, r); err != nil {
+			return ccloudvm.Instance{}, err
+		}
 	}
 	if err := m.change(ctx, r, o); err != nil {
 		return ccloudvm.Instance{}, err
@@ -87,6 +90,7 @@ func (m *Manager) boot(ctx context.Context, r *Record, report Report) error {
 	if err := m.join(ctx, client, r); err != nil {
 		return err
 	}
+	m.followHost(ctx, client, r, suspended, report)
 	return m.share(ctx, client, r, report)
 }
 

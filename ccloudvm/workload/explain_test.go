@@ -116,7 +116,7 @@ func TestOtherOriginals(t *testing.T) {
 			"{{- define \"ENV\" -}}\n{{proxyVars .}}\n{{- print \" \" -}}\n{{end}}\n#cloud-config\napt:\n{{- if len $.HTTPProxy }}\n  proxy: \"{{$.HTTPProxy}}\"\n{{- end}}\n" +
 			"runcmd:\n - {{template \"ENV\" .}}apt-get install -y curl\n" + tail,
 		"centos7": "---\nhostname: singlevm\nbase_image_url: https://cloud.centos.org/centos/7/images/CentOS-7-x86_64-GenericCloud.qcow2\nneeds_nested_vm: false\n" +
-			"vm:\n  mem_mib: 2048\n  qemuport: 9999\n...\n---\n#cloud-config\nyum:\n  proxy: \"{{.HTTPProxy}}\"\nruncmd:\n - hostnamectl set-hostname {{.Hostname}}\n" + tail,
+			"vm:\n  mem_mib: 2048\n  qemuport: 9999\n...\n---\n#cloud-config\nyum:\n  proxy: \"{{.HTTPProxy}}0\"\nruncmd:\n - hostnamectl set-hostname {{.Hostname}}\n" + tail,
 		"clearcontainers-3.x": "---\ninherits: docker-bionic\nneeds_nested_vm: true\nvm:\n  mem_mib: 4096\n  cpus: 2\n  mounts:\n  - tag: hostgo\n    security_model: passthrough\n    path: {{.GoPath}}\n...\n---\n" +
 			"runcmd:\n - {{beginTask . \"Default runtime\"}}\n - mkdir -p /etc/docker && echo '{\"default-runtime\":\"cc\",\"runtimes\":{\"cc\":{\"path\":\"/usr/bin/cc-runtime\"}}}' > /etc/docker/daemon.json\n" +
 			" - docker info --format '{{\"{{\"}}.DefaultRuntime}}' | grep cc\n - {{endTaskCheck .}}\n" +
@@ -144,7 +144,7 @@ func TestOtherOriginals(t *testing.T) {
 			ws.Mounts = append(ws.Mounts, Mount{Mount: m, Type: "9p"})
 		}
 		config, err := w.CloudConfig(ws, Source{}, Source{})
-		if proxy := `echo \"$1\" >> \"$2\"","sh","proxy=http://p:1","/etc/yum.conf"]`; name == "centos7" && !strings.Contains(compact(string(config)), proxy) {
+		if proxy := `echo \"$1\" >> \"$2\"","sh","proxy=http://p:10","/etc/yum.conf"]`; name == "centos7" && !strings.Contains(compact(string(config)), proxy) {
 			t.Errorf("yum does not get the proxy: %s", config)
 		}
 		if got := compact(string(config)); err != nil || !strings.Contains(got, want) {

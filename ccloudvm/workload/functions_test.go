@@ -71,21 +71,21 @@ func TestProxyFromEnvironment(t *testing.T) {
 	}{
 		{"none", map[string]string{"no_proxy": "x"}, Proxy{}},
 		{"upper case first", map[string]string{"HTTP_PROXY": "http://a:1/", "http_proxy": "http://b:2", "NO_PROXY": "x, y"},
-			Proxy{HTTP: "http://a:1", No: "x,y,localhost,127.0.0.1,10.0.2.2,10.0.2.15,vm"}},
+			Proxy{HTTP: "http://a:1", No: "x,y,localhost,127.0.0.1,10.0.2.2,10.0.2.15"}},
 		{"on the host's loopback", map[string]string{"http_proxy": "http://localhost:3128", "https_proxy": "https://127.0.0.5:3129"},
-			Proxy{HTTP: "http://10.0.2.2:3128", HTTPS: "http://10.0.2.2:3129", No: "localhost,127.0.0.1,10.0.2.2,10.0.2.15,vm"}},
+			Proxy{HTTP: "http://10.0.2.2:3128", HTTPS: "http://10.0.2.2:3129", No: "localhost,127.0.0.1,10.0.2.2,10.0.2.15"}},
 		{"a password with an @ in it", map[string]string{"http_proxy": "http://me:p@ss@proxy:1", "https_proxy": "http://me:p%40ss@proxy:1"},
-			Proxy{HTTP: "http://me:p%40ss@proxy:1", HTTPS: "http://me:p%40ss@proxy:1", No: "localhost,127.0.0.1,10.0.2.2,10.0.2.15,vm"}},
+			Proxy{HTTP: "http://me:p%40ss@proxy:1", HTTPS: "http://me:p%40ss@proxy:1", No: "localhost,127.0.0.1,10.0.2.2,10.0.2.15"}},
 		{"IPv6 loopback, credentials, no scheme", map[string]string{"http_proxy": "user:pass@[::1]:80"},
-			Proxy{HTTP: "http://user:pass@10.0.2.2:80", No: "localhost,127.0.0.1,10.0.2.2,10.0.2.15,vm"}},
+			Proxy{HTTP: "http://user:pass@10.0.2.2:80", No: "localhost,127.0.0.1,10.0.2.2,10.0.2.15"}},
 		{"exceptions of other systems", map[string]string{"http_proxy": "a:1", "no_proxy": "<local>;*.corp.example|*internal,https://intranet/x 10.*,192.168.7.* [::1],'x'"},
-			Proxy{HTTP: "http://a:1", No: ".corp.example,internal,intranet,10.0.0.0/8,192.168.7.0/24,::1,x,localhost,127.0.0.1,10.0.2.2,10.0.2.15,vm"}},
+			Proxy{HTTP: "http://a:1", No: ".corp.example,internal,intranet,10.0.0.0/8,192.168.7.0/24,::1,x,localhost,127.0.0.1,10.0.2.2,10.0.2.15"}},
 		{"an exception for everything", map[string]string{"http_proxy": "a:1", "no_proxy": "*"}, Proxy{}},
-		{"all_proxy", map[string]string{"all_proxy": "http://a:1"}, Proxy{HTTP: "http://a:1", HTTPS: "http://a:1", No: "localhost,127.0.0.1,10.0.2.2,10.0.2.15,vm"}},
+		{"all_proxy", map[string]string{"all_proxy": "http://a:1"}, Proxy{HTTP: "http://a:1", HTTPS: "http://a:1", No: "localhost,127.0.0.1,10.0.2.2,10.0.2.15"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got, err := ProxyFromEnvironment(func(name string) string { return tt.env[name] }, "vm")
+			got, err := ProxyFromEnvironment(func(name string) string { return tt.env[name] })
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -192,6 +192,7 @@ func (w *Workload) CloudConfig(ws Workspace, before, after Source) ([]byte, erro
 	if err != nil {
 		return nil, err
 	}
+	merged.mergeLogin(ws.User)
 	return merged.encode()
 }
 
@@ -211,7 +212,7 @@ func (w *Workload) merged(ws *Workspace, before, after Source, step func() func(
 	for i, l := range levels {
 		config, err := l.render(ws)
 		if err == nil {
-			config.setProxies()
+			config.setProxies(ws)
 			config.quoteUnits(ws)
 			if merged.jinja {
 				config.guard(l.config.jinja)

@@ -29,9 +29,8 @@ type Proxy struct {
 
 // ProxyFromEnvironment reads http_proxy, https_proxy, all_proxy and no_proxy, upper case before
 // lower case, with getenv. A proxy on the host's loopback is rewritten to the address the guest
-// finds it at; the never names are added to the exceptions. An error names the variable and never
-// its value, which may hold a password.
-func ProxyFromEnvironment(getenv func(string) string, never ...string) (Proxy, error) {
+// finds it at. An error names the variable but never its value, which may contain a password.
+func ProxyFromEnvironment(getenv func(string) string) (Proxy, error) {
 	var p Proxy
 	var err error
 	if p.HTTP, err = proxyURL(getenv, "HTTP_PROXY"); err != nil {
@@ -48,8 +47,8 @@ func ProxyFromEnvironment(getenv func(string) string, never ...string) (Proxy, e
 	if all {
 		return Proxy{}, nil
 	}
-	for _, name := range append([]string{"localhost", "127.0.0.1", hostFromGuest, guestAddress}, never...) {
-		if name != "" && !slices.Contains(exceptions, name) {
+	for _, name := range []string{"localhost", "127.0.0.1", hostFromGuest, guestAddress} {
+		if !slices.Contains(exceptions, name) {
 			exceptions = append(exceptions, name)
 		}
 	}

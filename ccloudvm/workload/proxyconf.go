@@ -2,12 +2,13 @@ package workload
 
 import "slices"
 
-// proxyFiles are where package managers look for a proxy, by the keys that workloads of the
-// original ccloudvm have for it. cloud-init knows no such keys.
+// proxyFiles maps the keys that the original ccloudvm's workloads use for a package manager's proxy
+// to its configuration file. cloud-init does not know these keys.
 var proxyFiles = map[string]string{"dnf": "/etc/dnf/dnf.conf", "yum": "/etc/yum.conf"}
 
-// setProxies makes commands of those keys, which run before anything is installed.
-func (c *cloudConfig) setProxies() {
+// setProxies turns those keys into commands that run before any package is installed. The host's
+// proxy needs none: ccloudvm configures it in every guest, and keeps it up to date.
+func (c *cloudConfig) setProxies(ws *Workspace) {
 	for key, file := range proxyFiles {
 		settings, ok := c.values[key].(*object)
 		if !ok {
@@ -19,7 +20,7 @@ func (c *cloudConfig) setProxies() {
 		if proxy == "" {
 			proxy, _ = settings.values["https_proxy"].(string)
 		}
-		if proxy == "" {
+		if proxy == "" || proxy == ws.HTTPProxy || proxy == ws.HTTPSProxy {
 			continue
 		}
 		if c.values["bootcmd"] == nil && !slices.Contains(c.keys, "bootcmd") {

@@ -3,6 +3,7 @@
 # cloud-init takes it for a new machine, and applies this once. The machine identity stands on the kernel's command line, too, where
 # ccloudvm gives it one: then nothing has seen the old.
 hostname: {{yaml .Hostname}}
+manage_etc_hosts: false
 ssh_pwauth: false
 ssh_keys:
   ed25519_private: {{yaml .HostKey.PrivatePEM}}

@@ -4,6 +4,8 @@
 # ccloudvm waits for the messages that are written to {{.Channel}}. Nobody can write to it while nobody
 # listens on the host, and a boot must not hang on that.
 hostname: {{yaml .Hostname}}
+# Otherwise cloud-init rewrites /etc/hosts at every boot. hosts.sh adds the machine's name.
+manage_etc_hosts: false
 bootcmd:
 # In a slow guest, udev may name the channel only when the set-up is over and its messages are lost.
 - |
@@ -13,6 +15,17 @@ bootcmd:
     fi
   done 2> /dev/null || true
 - timeout 5 sh -c 'echo message @cloud-init > {{.Channel}}' || true
+{{- with .ProxyScript}}
+# Runs before any package is installed, and again afterwards, when the user and Docker exist.
+- - cloud-init-per
+  - once
+  - ccloudvm-proxy
+  - sh
+  - -c
+  - mkdir -p "${0%/*}" && install -m 700 /dev/null "$0" && printf %s "$1" > "$0" && "$0"
+  - /var/lib/cloud/scripts/per-once/ccloudvm-proxy
+  - {{yaml .}}
+{{- end}}
 ssh_pwauth: false
 ssh_keys:
   ed25519_private: {{yaml .HostKey.PrivatePEM}}
@@ -38,6 +51,13 @@ write_files:
       until [ -e /run/cloud-init/result.json ]; do sleep 2; done
       timeout 5 sh -c 'echo finished > {{.Channel}}'
     ) < /dev/null > /dev/null 2>&1 &
+- path: /var/lib/cloud/scripts/per-boot/ccloudvm-hosts
+  permissions: '0755'
+  content: {{yaml .HostsScript}}
+{{- if not .ProxyScript}}
+- path: /var/lib/ccloudvm/proxy.stamp
+  content: "none\n"
+{{- end}}
 {{- if .Token}}
 # Fetches files through the host while the instance is being created. cloud-init needs Python, so it is there.
 - path: {{.GetCommand}}

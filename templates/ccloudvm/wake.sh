@@ -22,7 +22,7 @@ network() {
   for file in /etc/systemd/network/* /run/systemd/network/* /etc/netplan/* /etc/NetworkManager/system-connections/*; do
     [ ! -f "$file" ] || [ -L "$file" ] || set -- "$@" "$file"
   done
-  sed -i "s/$old/$mac/I; s/^127\.0\.1\.1[[:space:]].*/127.0.1.1 $name/" /etc/hosts "$@"
+  [ $# = 0 ] || sed -i "s/$old/$mac/I" "$@"
   # Most DHCP clients identify themselves by the machine-id, and remember the old one.
   manager=NetworkManager
   [ ! -e /run/systemd/netif/state ] || manager=systemd-networkd
@@ -82,6 +82,8 @@ if [ -s /run/sshd.pid ] && read -r server < /run/sshd.pid; then
 else
   systemctl reload ssh 2> /dev/null || systemctl reload sshd
 fi
+# shellcheck disable=SC1091
+[ ! -e /var/lib/cloud/scripts/per-boot/ccloudvm-hosts ] || (. /var/lib/cloud/scripts/per-boot/ccloudvm-hosts)
 (script=$7; set +e -- "$2"; eval "$script")
 wait $!
 : > /run/awake

@@ -1,7 +1,6 @@
-# What all development VMs of ccloudvm have. It is no machine itself: the others inherit from it.
+# The common base of ccloudvm's workloads. It cannot be created by itself.
 #
-# It carries the caller's proxy settings into the environment and to the package manager, installs the packages that a workload lists
-# and the image does not hold already, and mounts what is shared with the host.
+# It installs those of the workload's packages that the image lacks, and mounts the host's directories.
 ---
 version: 1
 vm:
@@ -10,31 +9,6 @@ vm:
   disk_gib: 16
 ---
 #cloud-config
-${{- with proxyEnv . 4}}
-write_files:
-- path: /etc/environment
-  append: true
-  content: |
-${{.}}
-- path: /etc/sudoers.d/ccloudvm-proxies
-  permissions: '0440'
-  content: |
-    Defaults env_keep += "http_proxy https_proxy no_proxy HTTP_PROXY HTTPS_PROXY NO_PROXY"
-${{- end}}
-
-${{- if or .HTTPProxy .HTTPSProxy}}
-apt:
-${{- with .HTTPProxy}}
-  http_proxy: "${{.}}"
-${{- end}}
-${{- with .HTTPSProxy}}
-  https_proxy: "${{.}}"
-${{- end}}
-# dnf, zypper and pacman have it from the environment of the services.
-bootcmd:
-- command -v apt-get > /dev/null || systemctl set-environment ${{proxyVars .}}
-${{- end}}
-
 package_upgrade: ${{.PackageUpgrade}}
 ${{- with .Packages}}
 package_update: true
@@ -45,7 +19,6 @@ ${{- end}}
 ${{- end}}
 
 runcmd:
-- grep -q " $(hostname)$" /etc/hosts || echo "127.0.1.1 $(hostname)" >> /etc/hosts
 ${{- with .Packages}}
 - ${{beginTask $ "Packages are installed"}}
 - set --${{range .}} ${{.}}${{end}}; { if command -v dpkg; then dpkg -s "$@"; elif command -v rpm; then rpm -q --whatprovides "$@"; else pacman -Q "$@"; fi; } > /dev/null || { grep '^E:' /var/log/cloud-init-output.log; false; }

@@ -162,32 +162,11 @@ ${{- end}}
     Your checkout:                      ${{.}} (the programs of its bin/ are on the PATH)
     ${{- end}}
 
-${{- if or .HTTPProxy .HTTPSProxy}}
-- path: /etc/systemd/system/docker.service.d/http-proxy.conf
-  content: |
-    [Service]
-    ${{- with .HTTPProxy}}
-    Environment="HTTP_PROXY=${{.}}"
-    ${{- end}}
-    ${{- with .HTTPSProxy}}
-    Environment="HTTPS_PROXY=${{.}}"
-    ${{- end}}
-    Environment="NO_PROXY=${{.NoProxy}}"
-- path: /root/.docker/config.json
-  permissions: '0600'
-  content: |
-    {"proxies": {"default": {"httpProxy": "${{.HTTPProxy}}", "httpsProxy": "${{.HTTPSProxy}}", "noProxy": "${{.NoProxy}}"}}}
-${{- end}}
-
 runcmd:
 ${{- with .MountPath "image-tiny"}}
 - install -d /usr/local/share/ccloudvm/images/built && ln -sfn ${{.}} /usr/local/share/ccloudvm/images/built/
 ${{- end}}
 - usermod -aG docker ${{.User}}
-${{- if or .HTTPProxy .HTTPSProxy}}
-- install -d -o ${{.User}} -m 700 /home/${{.User}}/.docker && install -o ${{.User}} -m 600 /root/.docker/config.json /home/${{.User}}/.docker/
-- systemctl daemon-reload && systemctl restart docker
-${{- end}}
 ${{- with .GitUserName}}
 - [sudo, -Hu, "${{$.User}}", git, config, --global, user.name, "${{.}}"]
 ${{- end}}

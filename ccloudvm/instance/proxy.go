@@ -1,0 +1,250 @@
+package instance
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/workload"
+	"github.com/ciaocloud/ciao/templates"
+)
+
+// A guest has the proxy of whoever created, started or resumed it last (ADR 28). The script
+// proxy.py edits the guest's files.
+
+const (
+	proxyFile     = "proxy.json" // a proxyNote; only instances with a proxy have one
+	proxyLockFile = "proxy.lock" // held while the guest's settings are computed and applied
+
+	// noProxyStamp stands for the settings of a guest without a proxy, also in cloud-config.yaml.
+	noProxyStamp = "none"
+
+	// settingsLimit allows for a restart of Docker, with hardware virtualization.
+	settingsLimit = 45 * time.Second
+	// peerLimit is how long a peer that does not answer may delay a start.
+	peerLimit = 10 * time.Second
+	// maxNames bounds the machines listed in no_proxy, in bytes: pam_env limits the length of a line.
+	maxNames = 4000
+)
+
+// proxyNote lets other commands add a new peer to a guest's exceptions without changing its proxy.
+type proxyNote struct {
+	Proxy workload.Proxy `json:"proxy"`
+	Stamp string         `json:"stamp"` // of the settings last applied; empty during the set-up
+}
+
+// proxySettings is the input of proxy.py.
+type proxySettings struct {
+	HTTP  string `json:"http"`
+	HTTPS string `json:"https"`
+	No    string `json:"no"`    // exceptions, including the domains and subnets of its networks
+	Names string `json:"names"` // more exceptions: the machine itself and its peers
+	User  string `json:"user"`
+	Stamp string `json:"stamp"` // digest of the fields above
+
+	Setup   bool `json:"setup"`   // cloud-init has yet to write the workload's files
+	Resumed bool `json:"resumed"` // running containers must not be restarted
+}
+
+// proxySettings adds the exceptions for an instance and its networks to a proxy.
+func (m *Manager) proxySettings(r *Record, p workload.Proxy) proxySettings {
+	s := proxySettings{HTTP: p.HTTP, HTTPS: p.HTTPS, No: p.No, User: r.User, Stamp: noProxyStamp}
+	if p == (workload.Proxy{}) {
+		return s
+	}
+	names := []string{r.Name}
+	if r.Address.IsLoopback() {
+		names = append(names, r.Address.String())
+	}
+	// no_proxy has no wildcard for bare names, and not every program understands subnets.
+	var addresses []string
+	for _, l := range r.links() {
+		s.No += fmt.Sprintf(",.%s,%s", l.Domain, netip.PrefixFrom(l.Address, 24).Masked())
+		addresses = append(addresses, l.Address.String(), l.IPv6.String())
+	}
+	for _, peer := range m.peers(r) {
+		names = append(names, peer.Name)
+		for _, n := range peer.networks() {
+			if slices.Contains(r.Spec.VM.Networks, n.Name) {
+				addresses = append(addresses, n.Address.String(), n.IPv6.String())
+			}
+		}
+	}
+	if s.Names = strings.Join(append(names, addresses...), ","); len(s.Names) > maxNames {
+		s.Names = s.Names[:strings.LastIndexByte(s.Names[:maxNames], ',')]
+	}
+	s.Stamp = fmt.Sprintf("%.16x", sha256.Sum256(fmt.Append(nil, s)))
+	return s
+}
+
+// peers returns the other instances that share a network with r.
+func (m *Manager) peers(r *Record) (peers []*Record) {
+	if len(r.Spec.VM.Networks) == 0 {
+		return nil
+	}
+	shared := func(network string) bool { return slices.Contains(r.Spec.VM.Networks, network) }
+	names, _ := m.Names()
+	for _, name := range names {
+		if other, err := m.load(name); err == nil && name != r.Name && slices.ContainsFunc(other.Spec.VM.Networks, shared) {
+			peers = append(peers, other)
+		}
+	}
+	return peers
+}
+
+// script returns the Python program that applies the settings.
+func (s proxySettings) script() (string, error) {
+	script, err := templates.Read("ccloudvm/proxy.py")
+	if err != nil {
+		return "", err
+	}
+	text, err := json.Marshal(s)
+	return fmt.Sprintf("#!/usr/bin/python3 -IS\n%s\n\napply(%q)\n", script, text), err
+}
+
+// SetUpProxy returns the caller's proxy with this instance's exceptions, and the program that
+// applies it at the first boot. Both are empty if the caller has no proxy.
+func (d *Draft) SetUpProxy() (p workload.Proxy, script string, err error) {
+	if p, err = workload.ProxyFromEnvironment(d.m.Caller.Getenv); err != nil || p == (workload.Proxy{}) {
+		return p, "", err
+	}
+	if err := writeJSON(d.file(proxyFile), proxyNote{Proxy: p}); err != nil {
+		return p, "", hostError("cannot save the proxy settings", err)
+	}
+	s := d.m.proxySettings(d.Record, p)
+	s.Setup, p.No = true, s.No+","+s.Names
+	script, err = s.script()
+	return p, script, err
+}
+
+// FollowProxy gives the guest the caller's proxy and tells its peers about it. It does not connect
+// to a guest that neither has nor had a proxy.
+func (d *Draft) FollowProxy(ctx context.Context, report Report) error {
+	p, _ := workload.ProxyFromEnvironment(d.m.Caller.Getenv)
+	if _, err := os.Stat(d.file(proxyFile)); err != nil && p == (workload.Proxy{}) {
+		d.m.updatePeers(ctx, d.Record, report)
+		return nil
+	}
+	run, _ := d.Run()
+	client, err := d.Dial(ctx, run.Stretch(bootLimit+sshLimit))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	d.m.followHost(ctx, client, d.Record, false, report)
+	return nil
+}
+
+// followHost updates a guest's name in /etc/hosts, its proxy, and the exceptions of its peers.
+// Failures are warnings: the instance is usable all the same.
+func (m *Manager) followHost(ctx context.Context, client *guest.Client, r *Record, resumed bool, report Report) {
+	run, _ := m.Layout.run(r.Name)
+	var said string
+	p, err := workload.ProxyFromEnvironment(m.Caller.Getenv)
+	if err == nil {
+		err = m.withProxyLock(ctx, r.Name, run.Stretch(settingsLimit), func(ctx context.Context) (err error) {
+			said, err = m.applyProxy(ctx, client, r, p, resumed)
+			return err
+		})
+	}
+	if err != nil && ctx.Err() == nil {
+		report.say(Message, "warning: the proxy settings and /etc/hosts of %s may be out of date: %v", r.Name, err)
+	}
+	if said != "" {
+		report.say(Message, "warning: %s", said)
+	}
+	m.updatePeers(ctx, r, report)
+}
+
+// updatePeers adds r to the exceptions of its running peers that have a proxy.
+func (m *Manager) updatePeers(ctx context.Context, r *Record, report Report) {
+	peers := m.peers(r)
+	errs := make([]error, len(peers))
+	var group sync.WaitGroup
+	for i, peer := range peers {
+		group.Go(func() { errs[i] = m.updatePeer(ctx, peer) })
+	}
+	group.Wait()
+	for i, err := range errs {
+		if err != nil && ctx.Err() == nil {
+			report.say(Message, "warning: %s sends requests for %s to its proxy until it is restarted: %v", peers[i].Name, r.Name, err)
+		}
+	}
+}
+
+func (m *Manager) updatePeer(ctx context.Context, r *Record) error {
+	path := m.Layout.file(r.Name, proxyFile)
+	_, running := m.process(r.Name)
+	if _, err := os.Stat(path); err != nil || !running {
+		return nil
+	}
+	run, _ := m.Layout.run(r.Name)
+	r = m.Layout.asStarted(r)
+	return m.withProxyLock(ctx, r.Name, run.Stretch(peerLimit), func(ctx context.Context) error {
+		var note proxyNote
+		if readJSON(path, &note) != nil || note.Stamp == "" || note.Stamp == m.proxySettings(r, note.Proxy).Stamp {
+			return nil
+		}
+		client, err := m.dial(ctx, r, run.Stretch(peerLimit))
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		_, err = m.applyProxy(ctx, client, r, note.Proxy, true)
+		return err
+	})
+}
+
+// withProxyLock keeps an older list of peers from overwriting a newer one.
+func (m *Manager) withProxyLock(ctx context.Context, name string, limit time.Duration, work func(context.Context) error) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, timeoutError("timed out after %v", limit))
+	defer cancel()
+	held, err := await(ctx, m.Layout.file(name, proxyLockFile), "", limit)
+	if err != nil {
+		return err
+	}
+	defer held.releaseAndRemove()
+	return work(ctx)
+}
+
+// applyProxy runs settings.sh in the guest and returns its advice for the user, if any.
+func (m *Manager) applyProxy(ctx context.Context, client *guest.Client, r *Record, p workload.Proxy, resumed bool) (string, error) {
+	s := m.proxySettings(r, p)
+	s.Resumed = resumed
+	proxy, err1 := s.script()
+	settings, err2 := templates.Read("ccloudvm/settings.sh")
+	hosts, err3 := templates.Read("ccloudvm/hosts.sh")
+	if err := cmp.Or(err1, err2, err3); err != nil {
+		return "", err
+	}
+	var out, complaint guest.Tail
+	// The settings go to standard input, because sudo logs its arguments.
+	err := client.Run(ctx, guest.Command{
+		Argv:   []string{"sh", "-c", settings, "settings.sh", s.Stamp, hosts},
+		Stdin:  strings.NewReader(proxy),
+		Stdout: &out,
+		Stderr: &complaint,
+	})
+	if err != nil {
+		return "", ccloudvm.GuestError(err, "%s", cmp.Or(complaint.LastLine(), err.Error()))
+	}
+	path := m.Layout.file(r.Name, proxyFile)
+	if p != (workload.Proxy{}) {
+		err = writeJSON(path, proxyNote{Proxy: p, Stamp: s.Stamp})
+	} else if err = os.Remove(path); errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return out.LastLine(), err
+}
