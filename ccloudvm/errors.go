@@ -8,8 +8,8 @@ import (
 // The classes of errors. Every error that leaves this tree wraps exactly one of them or is an
 // unexpected failure; the command turns the class into its exit code. Ask with errors.Is.
 var (
-	// ErrInvalid: what was asked cannot be meant: an unknown key, a wrong type, an impossible size,
-	// a broken cloud-config.
+	// ErrInvalid: the request is invalid: an unknown key, a wrong type, an impossible size, a broken
+	// cloud-config.
 	ErrInvalid = errors.New("invalid")
 	// ErrNotFound: no such instance, workload or image.
 	ErrNotFound = errors.New("not found")
@@ -18,7 +18,7 @@ var (
 	// ErrState: the instance is not in a state that allows this, or another command is working on
 	// it.
 	ErrState = errors.New("not possible now")
-	// ErrHost: this machine lacks something: a program, memory, disk space, a permission.
+	// ErrHost: the host lacks a program, memory, disk space, a permission.
 	ErrHost = errors.New("host not ready")
 	// ErrTimeout: a deadline passed; the message says which and what was last seen.
 	ErrTimeout = errors.New("timed out")

@@ -19,8 +19,8 @@ import (
 	"github.com/ciaocloud/ciao/workloads"
 )
 
-// Run runs the command line and returns the exit code. When ctx ends, what a command had begun is
-// undone.
+// Run runs the command line and returns the exit code. When ctx is canceled, the command rolls
+// back its work.
 func Run(ctx context.Context, version string, args []string, streams terminal.Streams) int {
 	c := &command{streams: streams}
 	app := c.app(version)
@@ -28,7 +28,7 @@ func Run(ctx context.Context, version string, args []string, streams terminal.St
 		app = &cli.App{Name: app.Name, Action: func(run *cli.Context) error { return c.next(run.Context) }}
 	}
 	if use := overSSH(args); use != "" {
-		app = &cli.App{Name: app.Name, Action: func(*cli.Context) error { return terminal.Usage("a single command is run by `%s`", use) }}
+		app = &cli.App{Name: app.Name, Action: func(*cli.Context) error { return terminal.Usage("to run a single command, use `%s`", use) }}
 		args = nil
 	}
 	known := hints
@@ -37,30 +37,30 @@ func Run(ctx context.Context, version string, args []string, streams terminal.St
 	return terminal.Run(ctx, app, args, streams, exitCode, known)
 }
 
-// command is one call of the program.
+// command is one invocation of the program.
 type command struct {
 	streams  terminal.Streams
 	output   terminal.Output
-	speaking sync.Mutex // held while a line is written that others may disturb
+	speaking sync.Mutex // serializes lines of output
 }
 
 func (c *command) app(version string) *cli.App {
 	return &cli.App{
 		Name: "ccloudvm", Usage: "Development virtual machines from cloud images", Version: version,
-		UsageText: `  ccloudvm setup                  # once, installs what is missing
-  ccloudvm create debian-12       # a minute or two later there is a machine
-  ccloudvm connect                # a shell in it
+		UsageText: `  ccloudvm setup                  # once: installs what is missing
+  ccloudvm create debian-12       # takes a minute or two
+  ccloudvm connect                # opens a shell in it
   ccloudvm delete debian-12`,
 		Description: exitHelp,
 		Commands: []*cli.Command{
 			c.setup(), c.create(), c.connect(), c.run(), c.copy(), c.status(), c.instances(), c.start(), c.stop(), c.restart(), c.quit(),
-			c.suspend(), c.resume(), c.snapshot(), c.clone(), c.rename(), c.edit(), c.port(), c.mount(), c.unmount(), c.delete(), c.logs(), c.events(), c.sshConfig(), c.env(), c.workloads(), c.image(), c.du(), c.prune("prune", "Remove images, downloads and networks that no instance needs", true),
+			c.suspend(), c.resume(), c.snapshot(), c.clone(), c.rename(), c.edit(), c.port(), c.mount(), c.unmount(), c.delete(), c.logs(), c.events(), c.sshConfig(), c.env(), c.workloads(), c.image(), c.du(), c.prune("prune", "Remove images, downloads and networks that no instance uses", true),
 			c.doctor(), c.supervise(),
 		},
 	}
 }
 
-// on makes the action of a verb about one instance. Its name may be left out if there is only one.
+// on returns the action of a command about one instance, whose name is optional if it is the only one.
 func (c *command) on(do func(run *cli.Context, m *instance.Manager, name string) error) cli.ActionFunc {
 	return c.with(func(run *cli.Context, m *instance.Manager) error {
 		name, err := m.Resolve(run.Args().First())
@@ -71,7 +71,7 @@ func (c *command) on(do func(run *cli.Context, m *instance.Manager, name string)
 	})
 }
 
-// with makes the action of any other verb.
+// with returns the action of any other command.
 func (c *command) with(do func(run *cli.Context, m *instance.Manager) error) cli.ActionFunc {
 	return func(run *cli.Context) error {
 		m, err := c.manager()
@@ -83,7 +83,7 @@ func (c *command) with(do func(run *cli.Context, m *instance.Manager) error) cli
 	}
 }
 
-// manager assembles everything that the verbs work with.
+// manager returns the Manager for the calling user.
 func (c *command) manager() (*instance.Manager, error) {
 	caller := instance.CallerOfProcess()
 	layout := instance.DefaultLayout(os.Getenv, caller.Home)

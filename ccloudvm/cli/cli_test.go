@@ -60,7 +60,7 @@ func TestRefusals(t *testing.T) {
 		{[]string{"launch", "nosuch"}, exitNotFound, "nosuch"},
 		{[]string{"shel", "x"}, exitInvalid, "did you mean shell?"},
 		{[]string{"delet", "x"}, exitInvalid, "`ccloudvm --help` lists what it knows"},
-		{[]string{"ssh", "x", "ls", "-l", "a b"}, exitInvalid, "a single command is run by `ccloudvm run x -- ls -l 'a b'`"},
+		{[]string{"ssh", "x", "ls", "-l", "a b"}, exitInvalid, "to run a single command, use `ccloudvm run x -- ls -l 'a b'`"},
 		{[]string{"create"}, exitInvalid, "WORKLOAD|FILE is missing; use: ccloudvm create WORKLOAD|FILE"},
 		{[]string{"create", "a", "b"}, exitInvalid, `"b" is one argument too many`},
 		{[]string{"create", "--resume", "x"}, exitNotFound, `there is no instance "x"`},
@@ -82,7 +82,7 @@ func TestRefusals(t *testing.T) {
 		{[]string{"create", "debian-12", "--disk=-1"}, exitInvalid, "--disk"},
 		{[]string{"create", "debian-12", "--timeout", "soon"}, exitInvalid, "write a time such as 90s"},
 		{[]string{"create", "debian-12", "--qemuport", "70000"}, exitInvalid, "--qemuport: vm.qemuport: must be a port"},
-		{[]string{"create", "debian-12", "--network", "My Lab"}, exitInvalid, "--network: vm.networks[0]: must be the name of a network"},
+		{[]string{"create", "debian-12", "--network", "My Lab"}, exitInvalid, "--network: vm.networks[0]: must be up to 31 lower-case letters"},
 		{[]string{"create", "debian-12", "--count", "0"}, exitInvalid, "--count 0: it is a number from 1 to 254"},
 		{[]string{"create", "debian-12", "--wrong"}, exitInvalid, "unknown flag: --wrong; `ccloudvm create --help` shows the flags"},
 		{[]string{"create", unknownKey}, exitInvalid, unknownKey + `:3:3: "memory" is not a key of vm`},
@@ -105,11 +105,11 @@ func TestRefusals(t *testing.T) {
 		{[]string{"workloads", "shwo", "docker"}, exitInvalid, "did you mean show?"},
 		{[]string{"workloads", "explain"}, exitInvalid, "WORKLOAD|FILE is missing"},
 		{[]string{"workloads", "check", unknownKey, brokenConfig}, exitInvalid, brokenConfig + ":4:1: runcmd: must be a list of commands"},
-		{[]string{"create", "debian-12", "--cloud-init", unknownKey}, exitInvalid, "this is a workload, and a cloud-config is wanted"},
+		{[]string{"create", "debian-12", "--cloud-init", unknownKey}, exitInvalid, "this is a workload; expected a cloud-config"},
 		{[]string{"create", "debian-12", "--cloud-init", "nothing"}, exitNotFound, "there is no workload file"},
-		{[]string{"create", "xenial"}, exitNotFound, "use debian-12 (or ubuntu-24.04, where its image can be downloaded)"},
+		{[]string{"create", "xenial"}, exitNotFound, "use debian-12 (or ubuntu-24.04, if its image can be downloaded)"},
 		{[]string{"run", "a", "b", "--", "true"}, exitInvalid, `"b" is one argument too many; use: ccloudvm run [NAME] -- COMMAND…`},
-		{[]string{"run", "--env", "x", "--", "true"}, exitInvalid, "it is NAME=VALUE"},
+		{[]string{"run", "--env", "x", "--", "true"}, exitInvalid, "expected NAME=VALUE"},
 	}
 	for _, tt := range tests {
 		t.Run(strings.Join(tt.args, " "), func(t *testing.T) {

@@ -20,15 +20,15 @@ func (c *command) copy() *cli.Command {
 	var o guest.CopyOptions
 	var toHost bool
 	return &cli.Command{
-		Name: "copy", Aliases: []string{"cp"}, ArgsUsage: "[NAME] SOURCE… DESTINATION", Usage: "Copy files into an instance, or out of it",
+		Name: "copy", Aliases: []string{"cp"}, ArgsUsage: "[NAME] SOURCE… DESTINATION", Usage: "Copy files to or from an instance",
 		UsageText: `  ccloudvm copy notes.txt /tmp/
   ccloudvm copy -r src notes.txt vm1:work/
   ccloudvm copy vm1:/etc/os-release -`,
-		Description:  "NAME:PATH is a path in an instance. A - is the standard input or output.",
+		Description:  "NAME:PATH is a path in an instance. Use - for standard input or output.",
 		BashComplete: c.completeInstance,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r"}, Destination: &o.Recursive, Usage: "copy directories"},
-			&cli.BoolFlag{Name: "to-host", Aliases: []string{"t"}, Destination: &toHost, Usage: "SOURCE is in the guest, DESTINATION on the host"},
+			&cli.BoolFlag{Name: "to-host", Aliases: []string{"t"}, Destination: &toHost, Usage: "copy from the guest to the host"},
 		},
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			names, err := m.Names()
@@ -51,7 +51,7 @@ type transfer struct {
 	toHost              bool
 }
 
-// transfersOf understands [NAME] SOURCE DESTINATION, and NAME:PATH as scp and docker have it.
+// transfersOf parses [NAME] SOURCE DESTINATION, and the NAME:PATH syntax of scp and docker.
 func transfersOf(words, instances []string, toHost bool) ([]transfer, error) {
 	sources, destination := words[:len(words)-1], words[len(words)-1]
 	name, path, err := inInstance(destination, instances)
@@ -60,7 +60,7 @@ func transfersOf(words, instances []string, toHost bool) ([]transfer, error) {
 	}
 	var all []transfer
 	if len(sources) == 2 && (sources[0] == name || strings.HasPrefix(sources[1], sources[0]+":") && slices.Contains(instances, sources[0])) {
-		sources = sources[1:] // the name is said twice
+		sources = sources[1:] // the name was given twice
 	}
 	if name != "" {
 		for _, source := range sources {
@@ -69,7 +69,7 @@ func transfersOf(words, instances []string, toHost bool) ([]transfer, error) {
 				return nil, err
 			}
 			if from != "" {
-				return nil, terminal.Usage("%s %s: one of the two must be on the host", source, destination)
+				return nil, terminal.Usage("%s %s: cannot copy between instances; one side must be on the host", source, destination)
 			}
 			all = append(all, transfer{instance: name, source: source, destination: into(path, len(sources))})
 		}
@@ -88,14 +88,14 @@ func transfersOf(words, instances []string, toHost bool) ([]transfer, error) {
 	case len(all) == len(sources):
 		return all, nil
 	case len(all) == 0 && len(sources) > 2:
-		return nil, terminal.Usage("say in which instance %s is: NAME:%s", destination, destination)
+		return nil, terminal.Usage("the destination %s needs an instance: write NAME:%s", destination, destination)
 	case len(all) > 0:
-		return nil, terminal.Usage("the files to copy must all be on the host, or all in instances")
+		return nil, terminal.Usage("the sources must be either all on the host or all in instances")
 	}
 	return []transfer{{instance: strings.Join(sources[:len(sources)-1], ""), source: sources[len(sources)-1], destination: destination, toHost: toHost}}, nil
 }
 
-// into is a destination that several files share, which only a directory can be.
+// into marks the destination as a directory if there are several sources.
 func into(destination string, sources int) string {
 	if sources > 1 && destination != "" && destination != "-" {
 		return strings.TrimSuffix(destination, "/") + "/"
@@ -103,13 +103,12 @@ func into(destination string, sources int) string {
 	return destination
 }
 
-// inInstance takes NAME:PATH apart. A word that only looks like it is a file of the host if there
-// is one.
+// inInstance splits NAME:PATH. If there is no such instance, an existing host file takes priority.
 func inInstance(word string, instances []string) (name, path string, err error) {
 	name, path, ok := strings.Cut(word, ":")
 	if _, host, found := strings.Cut(name, "@"); ok && found && slices.Contains(instances, host) {
 		if _, err := os.Lstat(word); err != nil {
-			return "", "", terminal.Usage("%s: files are copied as the instance's own user; write %s:%s", word, host, path)
+			return "", "", terminal.Usage("%s: cannot choose the user for a copy; write %s:%s", word, host, path)
 		}
 	}
 	if !ok || instance.CheckName(name) != nil {
@@ -119,13 +118,13 @@ func inInstance(word string, instances []string) (name, path string, err error) 
 		return name, path, nil
 	}
 	if _, err := os.Lstat(word); err != nil && (strings.HasPrefix(path, "/") || strings.HasPrefix(path, "~")) {
-		return "", "", &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: fmt.Sprintf("there is no instance %q to copy %s", name, word)}
+		return "", "", &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: fmt.Sprintf("there is no instance %q (in %s)", name, word)}
 	}
 	return "", "", nil
 }
 
-// copyAll copies one after the other. What cannot be copied keeps nothing else from being copied,
-// but a guest that cannot be reached does.
+// copyAll runs the transfers in order. It continues after a failed one, unless a guest is
+// unreachable.
 func (c *command) copyAll(ctx context.Context, m *instance.Manager, transfers []transfer, o guest.CopyOptions) error {
 	clients := map[string]*guest.Client{}
 	var errs []error

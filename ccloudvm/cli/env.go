@@ -21,19 +21,19 @@ import (
 	"github.com/ciaocloud/ciao/templates"
 )
 
-// apiPort is where the guest passes on what the host says to its cluster: the workload ciao has it.
+// apiPort is the guest port on which the workload ciao proxies its cluster's API.
 const apiPort = 18889
 
-// reaching is the category of what other programs need.
-const reaching = "Print how ssh and editors reach instances, and ciao the cluster in one"
+// reaching is the category of the commands that print settings for other programs.
+const reaching = "Print the settings for ssh, editors and the ciao command"
 
 func (c *command) env() *cli.Command {
 	return &cli.Command{
-		Name: "env", ArgsUsage: "[NAME [TENANT]]", Usage: "Print the variables with which ciao finds the cluster in an instance", Category: reaching,
+		Name: "env", ArgsUsage: "[NAME [TENANT]]", Usage: "Print the variables that point ciao at the cluster in an instance", Category: reaching,
 		UsageText: `  eval "$(ccloudvm env ciao)"          # as tenant blue
   ciao list nodes`,
-		Description: `The cluster is that of singlevm, and TENANT one of its two (default blue). The certificates are kept
-with the instance, for you alone.`,
+		Description: `TENANT is one of the singlevm cluster's two tenants, blue (default) or green. The certificates are
+stored in the instance's directory, readable only by you.`,
 		BashComplete: c.completeInstance,
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			name, err := m.Resolve(run.Args().First())
@@ -68,7 +68,7 @@ with the instance, for you alone.`,
 	}
 }
 
-// published is where the host finds a port of the guest.
+// published returns the host address that a guest port is forwarded from.
 func published(machine ccloudvm.Instance, port int) (string, error) {
 	for _, p := range machine.Ports {
 		if p.Guest == port && p.Protocol == "" {
@@ -76,18 +76,18 @@ func published(machine ccloudvm.Instance, port int) (string, error) {
 		}
 	}
 	return "", &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf(
-		"%s has no cluster that this machine reaches: one made by `ccloudvm create ciao` has", machine.Name)}
+		"%s has no cluster that the host can reach: create one with `ccloudvm create ciao`", machine.Name)}
 }
 
-// clusterVariables keeps the certificates that a guest sent in files whose names begin with kept,
-// and returns what a shell evaluates.
+// clusterVariables saves the guest's certificates in files with the prefix kept, and returns shell
+// commands that export the variables.
 func clusterVariables(controller, kept, said string) (string, error) {
 	text := "export CIAO_CONTROLLER=" + terminal.Quote(controller) + "\n"
 	for line := range strings.Lines(said) {
 		variable, coded, _ := strings.Cut(strings.TrimSpace(line), " ")
 		value, err := base64.StdEncoding.DecodeString(coded)
 		if err != nil {
-			return "", fmt.Errorf("the guest's variable %s cannot be read: %w", variable, err)
+			return "", fmt.Errorf("cannot decode the guest's variable %s: %w", variable, err)
 		}
 		if strings.HasSuffix(variable, "_FILE") {
 			file := kept + variable + ".pem"

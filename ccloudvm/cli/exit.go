@@ -57,7 +57,7 @@ func exitCode(err error) int {
 }
 
 // exitHelp explains the codes to the user.
-const exitHelp = `Exit codes: 0 done; 1 unexpected failure; 2 wrong argument, workload or cloud-config; 3 no such
-instance, workload or image; 4 the name is taken; 5 not possible in the instance's state; 6 this
-machine lacks something; 7 a deadline passed; 8 the guest failed; 130 interrupted. run and connect
-end with the exit code of the command in the guest, or 255 when the connection was lost.`
+const exitHelp = `Exit codes: 0 success; 1 unexpected failure; 2 invalid argument, workload or cloud-config; 3 no such
+instance, workload or image; 4 the name is taken; 5 not allowed in the instance's current state; 6
+the host lacks a program or a resource; 7 timed out; 8 the guest failed; 130 interrupted. run and
+connect exit with the code of the command in the guest, or with 255 if the connection was lost.`

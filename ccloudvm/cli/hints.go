@@ -31,8 +31,7 @@ var hints = terminal.Hints{
 	},
 }
 
-// overSSH is the command line for people who have a command run as ssh does: ssh vm1 uptime. It is
-// empty for every other line.
+// overSSH returns the run command for an ssh-style line such as "ssh vm1 uptime", or "".
 func overSSH(args []string) string {
 	if len(args) < 3 || !slices.Contains([]string{"connect", "shell", "ssh"}, args[0]) || strings.HasPrefix(args[1], "-") {
 		return ""

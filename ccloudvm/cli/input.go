@@ -13,14 +13,13 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// input is the standard input for a command in a guest. Where the shell that called us reads it,
-// too, as in
+// input returns the standard input for a command in a guest. If the calling shell reads it as well,
+// as in
 //
 //	while read host; do ccloudvm run vm -- ping -c 1 "$host"; done < list
 //
-// the list is the loop's, and ping would swallow the rest of it. So the command reads a file from
-// there without the shell noticing, and nothing from a pipe. asked says that the user wants the
-// command to have it all the same.
+// ping would swallow the rest of the loop's list. So the command reads a file through a descriptor
+// of its own, and gets nothing from a pipe. If asked is set, the input is passed on regardless.
 func (c *command) input(asked bool) io.Reader {
 	in, ok := c.streams.In.(*os.File)
 	if !ok || asked {
@@ -35,7 +34,7 @@ func (c *command) input(asked bool) io.Reader {
 	return nil
 }
 
-// restOf opens a file again at the place where others have come to. A pipe has no places.
+// restOf reopens a file at its current offset. Pipes cannot seek.
 func restOf(in *os.File) (*os.File, error) {
 	at, err := in.Seek(0, io.SeekCurrent)
 	if err != nil {
@@ -51,8 +50,8 @@ func restOf(in *os.File) (*os.File, error) {
 	return rest, nil
 }
 
-// readByShell tells whether a process, or one above it, is a shell that has the file as its own
-// standard input and reads it. What stands between, such as timeout, passes its input on.
+// readByShell reports whether a process or an ancestor is a shell that reads the file as its
+// standard input. Wrappers such as timeout are skipped.
 func readByShell(in *os.File, pid int) bool {
 	info, err := in.Stat()
 	if err != nil {
@@ -78,7 +77,7 @@ func readByShell(in *os.File, pid int) bool {
 
 var shells = []string{"sh", "ash", "bash", "busybox", "dash", "fish", "ksh", "mksh", "yash", "zsh"}
 
-// scriptless tells by a shell's words whether it reads its commands from the standard input.
+// scriptless reports whether a shell with these arguments reads commands from standard input.
 func scriptless(words []string) bool {
 	for _, word := range words[1:] {
 		if !strings.HasPrefix(word, "-") {
@@ -91,9 +90,8 @@ func scriptless(words []string) bool {
 	return true
 }
 
-// readsLines tells whether a shell that is a part of a pipeline has read lines. It takes them from
-// a pipe byte by byte, to leave the rest to its commands. In other shells what they read of their
-// own script hides that.
+// readsLines reports whether a subshell in a pipeline has read lines, which it does one byte at a
+// time. In other shells, the reads of their own script hide this pattern.
 func readsLines(shell int) bool {
 	if !slices.Equal(arguments(shell), arguments(parent(shell))) {
 		return false // it was started, not forked
@@ -113,7 +111,7 @@ func arguments(pid int) []string {
 	return strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
 }
 
-// parent is the process that started another, or 0.
+// parent returns the parent's pid, or 0.
 func parent(pid int) int {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// next answers who types nothing but the program's name: what there is, and what to type next.
+// next runs when there are no arguments: it lists the instances and suggests commands.
 func (c *command) next(ctx context.Context) error {
 	m, err := c.manager()
 	if err != nil {
@@ -26,10 +26,10 @@ func (c *command) next(ctx context.Context) error {
 			return err
 		}
 	} else {
-		fmt.Fprintln(c.streams.Out, "There is no virtual machine yet.")
+		fmt.Fprintln(c.streams.Out, "There are no virtual machines yet.")
 	}
 	table := tabwriter.NewWriter(c.streams.Out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "\nWhat to type next:")
+	fmt.Fprintln(table, "\nNext steps:")
 	lacks := slices.ContainsFunc(packages.For(packages.Machines), func(n packages.Need) bool { return !n.Optional && !n.Here() })
 	for _, step := range steps(list, lacks) {
 		fmt.Fprintf(table, "  ccloudvm %s\t%s\n", step[0], step[1])
@@ -37,8 +37,8 @@ func (c *command) next(ctx context.Context) error {
 	return table.Flush()
 }
 
-// steps are the commands that make sense with these instances, and what they do. lacks says that
-// the host misses a program.
+// steps returns the suggested commands and their descriptions. lacks means that the host is missing
+// a program.
 func steps(list []ccloudvm.Instance, lacks bool) (steps [][2]string) {
 	add := func(command, text string) { steps = append(steps, [2]string{command, text}) }
 	in := func(state ccloudvm.State) string {
@@ -49,22 +49,22 @@ func steps(list []ccloudvm.Instance, lacks bool) (steps [][2]string) {
 		return list[at].Name
 	}
 	if lacks {
-		add("setup", "install what is missing on this machine")
+		add("setup", "install what this host is missing")
 	}
 	if name := in(ccloudvm.StateRunning); name != "" {
-		add("connect "+name, "a shell in it")
-		add("run "+name+" -- df -h", "a single command")
+		add("connect "+name, "open a shell in it")
+		add("run "+name+" -- df -h", "run a single command")
 		add("stop "+name, "shut it down")
 	} else if name := in(ccloudvm.StateStopped); name != "" {
 		add("start "+name, "boot it")
 	}
 	if name := in(ccloudvm.StateFailed); name != "" {
-		add("status "+name, "what is wrong with it")
+		add("status "+name, "see why it failed")
 	}
 	if len(list) == 0 {
-		add("create "+standard, "make one; a minute or two later it is ready")
+		add("create "+standard, "create one; it takes a minute or two")
 	}
-	add("workloads", "what else can be created")
-	add("--help", "all commands")
+	add("workloads", "list what you can create")
+	add("--help", "list all commands")
 	return steps
 }

@@ -17,7 +17,7 @@ import (
 // TestNext: the program's name alone says what there is, and commands that fit it.
 func TestNext(t *testing.T) {
 	dir := home(t)
-	if code, out, errs := call(); code != 0 || errs != "" || !strings.HasPrefix(out, "There is no virtual machine yet.\n") || !strings.Contains(out, "  ccloudvm create debian-12 ") {
+	if code, out, errs := call(); code != 0 || errs != "" || !strings.HasPrefix(out, "There are no virtual machines yet.\n") || !strings.Contains(out, "  ccloudvm create debian-12 ") {
 		t.Errorf("without instances: exit code %d, %s%s", code, out, errs)
 	}
 	if err := os.CopyFS(filepath.Join(dir, ".local/share/ccloudvm"), os.DirFS("../instance/testdata/first")); err != nil {
@@ -61,7 +61,7 @@ func TestOffers(t *testing.T) {
 		screen.Close()
 		return code, said.String()
 	}
-	if code, said := ask("n\n"); code != exitNotFound || !strings.Contains(said, "Create one of debian-12? It takes a minute or two. [Y/n]") {
+	if code, said := ask("n\n"); code != exitNotFound || !strings.Contains(said, "Create one from debian-12? It takes a minute or two. [Y/n]") {
 		t.Errorf("without instances: exit code %d, %s", code, said)
 	}
 	if err := os.CopyFS(filepath.Join(dir, ".local/share/ccloudvm"), os.DirFS("../instance/testdata/first")); err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// known is a workload that can be named.
+// known is a workload that can be created by name.
 type known struct {
 	Name   string `json:"name"`
 	About  string `json:"about"`
@@ -33,7 +33,7 @@ func (c *command) workloads() *cli.Command {
 
 func (c *command) listWorkloads(name, examples string) *cli.Command {
 	return c.output.For(&cli.Command{
-		Name: name, Usage: "List the workloads that can be named", UsageText: examples,
+		Name: name, Usage: "List the available workloads", UsageText: examples,
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			var list []known
 			for _, name := range m.Workloads.Names() {
@@ -52,7 +52,7 @@ func (c *command) listWorkloads(name, examples string) *cli.Command {
 	})
 }
 
-// about is what the first line of a workload file says of it.
+// about returns the description in the first line of a workload file.
 func about(text string) string {
 	first, _, _ := strings.Cut(text, "\n")
 	comment, found := strings.CutPrefix(strings.TrimSpace(first), "# ")
@@ -64,7 +64,7 @@ func about(text string) string {
 
 func (c *command) showWorkload() *cli.Command {
 	return &cli.Command{
-		Name: "show", ArgsUsage: "WORKLOAD|FILE", Usage: "Print a workload's file, to start one of yours from",
+		Name: "show", ArgsUsage: "WORKLOAD|FILE", Usage: "Print a workload's file, as a starting point for your own",
 		UsageText: "  ccloudvm workloads show docker > mine.yaml", BashComplete: c.completeWorkload,
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			source, err := m.Workloads.Find(run.Context, run.Args().First(), "")
@@ -79,9 +79,9 @@ func (c *command) showWorkload() *cli.Command {
 
 func (c *command) checkWorkload() *cli.Command {
 	return &cli.Command{
-		Name: "check", ArgsUsage: "WORKLOAD|FILE…", Usage: "Say everything that is wrong with workload files",
+		Name: "check", ArgsUsage: "WORKLOAD|FILE…", Usage: "Report all errors in workload files",
 		UsageText: "  ccloudvm workloads check mine.yaml", BashComplete: c.completeWorkload,
-		Description: "It ends with 2 if something must be changed. Warnings are about what may not mean what you think.",
+		Description: "Exits with 2 if there are errors. Warnings point out likely mistakes.",
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			var wrong []error
 			for _, name := range run.Args().Slice() {
@@ -103,7 +103,7 @@ func (c *command) checkWorkload() *cli.Command {
 func (c *command) explainWorkload() *cli.Command {
 	var config []string
 	explain := &cli.Command{
-		Name: "explain", ArgsUsage: "WORKLOAD|FILE", Usage: "Show what a workload comes to, where each value was written, and QEMU's command line",
+		Name: "explain", ArgsUsage: "WORKLOAD|FILE", Usage: "Show the merged workload, the source of each value, and the QEMU command line",
 		UsageText: "  ccloudvm workloads explain docker\n  ccloudvm workloads explain docker -o json", BashComplete: c.completeWorkload,
 		Flags:  []cli.Flag{cloudInitFlag(&config), c.output.FormatFlag()},
 		Before: func(*cli.Context) error { return c.output.Check() },
@@ -149,7 +149,7 @@ func explained(out io.Writer, plan create.Plan) error {
 
 // cloudInitFlag is --cloud-init of create and explain.
 func cloudInitFlag(files *[]string) cli.Flag {
-	return terminal.Repeated(&cli.StringFlag{Name: "cloud-init", Usage: "merge the cloud-config in `FILE`, at a URL or on standard input (-)"}, files)
+	return terminal.Repeated(&cli.StringFlag{Name: "cloud-init", Usage: "merge the cloud-config from `FILE`, a URL or standard input (-)"}, files)
 }
 
 // cloudInit reads the files of that flag.

@@ -25,7 +25,7 @@ func TestWorkloadFiles(t *testing.T) {
 		}
 	}
 	if code, out, errs := call("workloads", "check", mine, config); code != 0 || errs != "" ||
-		out != mine+" can be created\nwarning: "+config+":4:1: future: cloud-init has no such key, and will pass over it\n"+config+" can be created\n" {
+		out != mine+" can be created\nwarning: "+config+":4:1: future: cloud-init has no such key and will ignore it\n"+config+" can be created\n" {
 		t.Errorf("check: %d, %q, %q", code, out, errs)
 	}
 	code, out, errs := call("workloads", "explain", mine, "--cloud-init", config)

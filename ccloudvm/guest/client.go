@@ -16,13 +16,13 @@ import (
 
 var (
 	// ErrUnreachable says that the guest's SSH server did not answer in time.
-	ErrUnreachable = errors.New("the guest does not answer on SSH")
+	ErrUnreachable = errors.New("the guest does not respond to SSH")
 
 	// ErrLost says that an established connection went dead.
 	ErrLost = errors.New("the connection to the guest was lost")
 
 	// ErrIdentity says that something else than the guest answered: its host key differs.
-	ErrIdentity = errors.New("the host key is not the guest's")
+	ErrIdentity = errors.New("the host key does not match the guest's")
 
 	// ErrRefused says that the guest answered and refused the key or the user.
 	ErrRefused = errors.New("the guest refused the login")
@@ -120,7 +120,7 @@ func explain(ctx context.Context, a Access, err error, stranger bool) error {
 	case stranger:
 		return fmt.Errorf("%w (%s): something else may be listening there", ErrIdentity, a.Address)
 	case isAuthFailure(err):
-		return fmt.Errorf("%w of %q: %w", ErrRefused, a.User, err)
+		return fmt.Errorf("%w as %q: %w", ErrRefused, a.User, err)
 	}
 	return unreachable(ctx, a, err)
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrBroken says that the guest's own console shows it will not get ready.
-var ErrBroken = errors.New("the guest broke down while starting")
+var ErrBroken = errors.New("the guest failed to boot")
 
 // fatalLines match console lines after which no guest recovers by itself. They see one line,
 // without colour codes.

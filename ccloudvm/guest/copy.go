@@ -26,7 +26,7 @@ type CopyOptions struct {
 }
 
 // ErrIsDirectory says that a directory was to be copied without Recursive.
-var ErrIsDirectory = errors.New("it is a directory (copy it with -r)")
+var ErrIsDirectory = errors.New("is a directory (use -r to copy it)")
 
 // entry is the name of what is copied inside the tar stream.
 const entry = "entry"

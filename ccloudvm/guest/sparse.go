@@ -77,7 +77,7 @@ func packSparse(w io.Writer, f *os.File, h *tar.Header, parts []part) error {
 	}
 	for _, p := range parts {
 		if _, err := io.CopyN(w, io.NewSectionReader(f, p.offset, p.length), p.length); err != nil {
-			return fmt.Errorf("%s changed while it was copied: %w", f.Name(), err)
+			return fmt.Errorf("%s changed while it was being copied: %w", f.Name(), err)
 		}
 	}
 	_, err = w.Write(make([]byte, (tarBlock-size%tarBlock)%tarBlock))

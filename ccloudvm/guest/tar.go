@@ -71,7 +71,7 @@ func packOne(t *tar.Writer, w io.Writer, name, inside string, d fs.DirEntry) err
 		return err
 	}
 	if _, err := io.CopyN(t, f, h.Size); err != nil {
-		return fmt.Errorf("%s changed while it was copied: %w", name, err)
+		return fmt.Errorf("%s changed while it was being copied: %w", name, err)
 	}
 	return nil
 }
@@ -130,7 +130,7 @@ func resolve(name string) (string, error) {
 		}
 		name = target
 	}
-	return "", fmt.Errorf("%s: too many links", name)
+	return "", fmt.Errorf("%s: too many levels of symbolic links", name)
 }
 
 // writeStream puts content at final, or into it under name where it is a directory, whole or not at
@@ -229,7 +229,7 @@ func extract(r io.Reader, dir string) (directories []*tar.Header, err error) {
 			return nil, err
 		}
 		if top, _, _ := strings.Cut(h.Name, "/"); top != entry {
-			return nil, fmt.Errorf("the guest sent %q, which was not asked for", h.Name)
+			return nil, fmt.Errorf("the guest sent %q, which was not requested", h.Name)
 		}
 		if err := extractOne(root, t, h); err != nil {
 			return nil, err

@@ -88,7 +88,7 @@ func freeAddress(network string, subnets map[string]byte, taken map[netip.Addr]b
 			return address, nil
 		}
 	}
-	return netip.Addr{}, &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf("no address is left for the network %s: delete instances that have one", network)}
+	return netip.Addr{}, &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf("the network %s has no free address: delete some of its instances", network)}
 }
 
 // enrol attaches an instance that is there already. Its addresses are kept at once, because others

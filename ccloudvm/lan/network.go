@@ -47,7 +47,7 @@ func (n Network) Serve(ctx context.Context) {
 			locked, err := lock.TryLock()
 			if err != nil && err.Error() != said {
 				said = err.Error()
-				n.Log.Error("the network cannot be carried", "err", err)
+				n.Log.Error("cannot lock the network to forward its frames", "err", err)
 			}
 			if locked {
 				s = newHub(n)

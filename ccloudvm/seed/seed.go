@@ -82,7 +82,7 @@ func Write(path string, s Seed) error {
 	}
 	var image bytes.Buffer
 	if err := encode(&image, files); err != nil {
-		return fmt.Errorf("make the seed %s: %w", path, err)
+		return fmt.Errorf("write the seed %s: %w", path, err)
 	}
 	if err := statefile.Write(path, image.Bytes(), false); err != nil {
 		return fmt.Errorf("seed: %w", err)

@@ -10,8 +10,8 @@ type shape struct {
 
 // shapes are the keys whose wrong types cloud-init reports only inside the guest, or not at all.
 func shapes() map[string]shape {
-	commands := shape{"a list of commands, each of them text or a list of words", listOf(isCommand)}
-	names := shape{"a list of texts", listOf(isText)}
+	commands := shape{"a list of commands, each a string or a list of words", listOf(isCommand)}
+	names := shape{"a list of strings", listOf(isText)}
 	truth := shape{"true or false", isBool}
 	word := shape{"text", isText}
 	return map[string]shape{
@@ -20,7 +20,7 @@ func shapes() map[string]shape {
 		"packages":            {"a list of package names, or of [name, version]", listOf(isPackage)},
 		"users":               {"a list of users, each a name or a map", listOf(isTextOrMap)},
 		"groups":              {"a list or text", func(v any) bool { return isText(v) || typeOf(v) == "a list" || isMap(v) }},
-		"write_files":         {"a list of maps with a path and a content", listOf(hasPath)},
+		"write_files":         {"a list of maps with path and content", listOf(hasPath)},
 		"mounts":              {"a list of lists", listOf(func(v any) bool { return typeOf(v) == "a list" })},
 		"ssh_authorized_keys": names,
 		"ssh_keys":            {"a map of key types and keys", isMap},
@@ -56,7 +56,7 @@ func check(config *cloudConfig) error {
 		if !ok {
 			at = config.at[key]
 		}
-		problems.add(at, key, "must be %s, and is %s", want.want, what)
+		problems.add(at, key, "must be %s, not %s", want.want, what)
 	}
 	return problems.err()
 }
@@ -74,7 +74,7 @@ func describe(v any, want shape) (what string, item int) {
 		}
 		what = fmt.Sprintf("a list whose item %d is %s", i+1, itemType(item))
 		if isMap(item) && want.fits([]any{"text"}) {
-			what += "; text that has a colon with a space behind it needs quotes"
+			what += "; quote text that contains a colon followed by a space"
 		}
 		return what, i
 	}

@@ -81,7 +81,7 @@ func parseCloudConfig(doc rendered) (*cloudConfig, error) {
 	config.twice = twice
 	top, ok := values.(*yamlfile.Object)
 	if !ok {
-		return nil, Problems{{doc.place(body.Place()), "", "a cloud-config is a map of keys such as runcmd and users, and here is " + typeOf(plain(values, false))}}
+		return nil, Problems{{doc.place(body.Place()), "", "a cloud-config must be a map with keys such as runcmd and users, not " + typeOf(plain(values, false))}}
 	}
 	config.at = doc.origins(places)
 	all := plain(top, false).(*object)

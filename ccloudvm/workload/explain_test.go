@@ -84,9 +84,9 @@ func TestProblemsAtOnce(t *testing.T) {
 		`embedded:child:4:3: "memory" is not a key of vm`,
 		`embedded:child:7:12: "hots" is not a key of vm.ports[0]`,
 		`embedded:child:6:13: vm.disk_gib: must be a whole number, and is "lots"`,
-		"embedded:child:5:9: vm.cpus: must be from 1 to 255 CPUs, and is 1000",
+		"embedded:child:5:9: vm.cpus: must be from 1 to 255 CPUs, not 1000",
 		"embedded:child:9:1: packges: cloud-init has no such key; did you mean packages?",
-		"embedded:child:10:1: vm: belongs into the specification",
+		"embedded:child:10:1: vm: belongs in the specification",
 		"embedded:child:13:3: runcmd: must be a list of commands",
 	})
 	_, err = Load(t.Context(), finder, "sizes", Workspace{})
@@ -136,7 +136,7 @@ func TestOtherOriginals(t *testing.T) {
 			continue
 		}
 		for _, warning := range w.Warnings {
-			if !strings.Contains(warning.Text, "takes its place") && warning.Field != "" {
+			if !strings.Contains(warning.Text, "is used instead") && warning.Field != "" {
 				t.Errorf("%s: %s", name, warning)
 			}
 		}

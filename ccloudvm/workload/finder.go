@@ -195,7 +195,7 @@ func (f Finder) fetch(ctx context.Context, ref string) (Source, error) {
 	case "http", "https":
 	default:
 		return Source{}, &ccloudvm.Error{Class: ccloudvm.ErrInvalid,
-			Text: fmt.Sprintf("a workload is fetched by http, https or file, and not by %s", u.Scheme)}
+			Text: fmt.Sprintf("a workload URL must use http, https or file, not %s", u.Scheme)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchLimit)
 	defer cancel()
@@ -213,7 +213,7 @@ func (f Finder) fetch(ctx context.Context, ref string) (Source, error) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return Source{}, &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: fmt.Sprintf("cannot fetch the workload %s: the server says %s", u.Redacted(), resp.Status)}
+		return Source{}, &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: fmt.Sprintf("cannot fetch the workload %s: the server returned %s", u.Redacted(), resp.Status)}
 	}
 	return readSource(ref, u.String(), resp.Body)
 }
@@ -223,5 +223,5 @@ func didYouMean(name string, candidates []string) string {
 	if near := yamlfile.Nearest(name, candidates); len(near) > 0 {
 		return "did you mean " + strings.Join(near, " or ") + "?"
 	}
-	return "there are " + strings.Join(candidates, ", ")
+	return "choose one of " + strings.Join(candidates, ", ")
 }

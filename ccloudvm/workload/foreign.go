@@ -79,7 +79,7 @@ func protect(doc document, functions template.FuncMap) (document, Problems) {
 		b.WriteString(strings.ReplaceAll(f.text[a.begin:a.end], d.left, d.left+"\""+d.left+"\"}}"))
 		if warn {
 			line := doc.line + strings.Count(f.text[:a.begin], "\n")
-			warnings.add(Position{File: doc.file, Line: line}, "", "%s names nothing of ccloudvm's and reaches the guest as it is written", f.text[a.begin:a.end])
+			warnings.add(Position{File: doc.file, Line: line}, "", "%s is not a ccloudvm expression and reaches the guest unchanged", f.text[a.begin:a.end])
 		}
 	}
 	b.WriteString(f.text[at:])

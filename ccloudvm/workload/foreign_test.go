@@ -78,11 +78,11 @@ func TestWarnings(t *testing.T) {
 		"embedded:docker:2:1: vm: is given twice; first in line 1",
 		`embedded:old:2:1: "hostname" is not a key of this file`,
 		`embedded:old:3:6: "mem" is not a key of vm; did you mean mem_mib?`,
-		"embedded:old:6: {{.GoPth}} names nothing of ccloudvm's and reaches the guest as it is written",
-		"embedded:old:1:11: inherits: there is no workload docker-xenial: docker takes its place",
+		"embedded:old:6: {{.GoPth}} is not a ccloudvm expression and reaches the guest unchanged",
+		"embedded:old:1:11: inherits: there is no workload docker-xenial: docker is used instead",
 		"embedded:docker:6:1: runcmd: is given twice; first in line 5",
 		"embedded:old:8:1: package: cloud-init has no such key; did you mean packages",
-		"embedded:old:9:1: future: cloud-init has no such key, and will pass over it",
+		"embedded:old:9:1: future: cloud-init has no such key and will ignore it",
 	}
 	wantProblems(t, w.Warnings, want)
 	if w.Spec.VM.CPUs != 3 || len(w.Spec.Packages) != 1 {

@@ -30,7 +30,7 @@ func unknownKeys(config *cloudConfig) (misspelt, others Problems) {
 			continue
 		}
 		if len(misspelt)+len(others) == yamlfile.MaxProblems {
-			others.add(config.at[key], key, "stopped after %d unknown keys, and there are more", yamlfile.MaxProblems)
+			others.add(config.at[key], key, "stopped after %d unknown keys; there are more", yamlfile.MaxProblems)
 			break
 		}
 		// package is short for many
@@ -38,11 +38,11 @@ func unknownKeys(config *cloudConfig) (misspelt, others Problems) {
 		near := yamlfile.Nearest(strings.ReplaceAll(key, "-", "_"), alike)
 		switch {
 		case slices.Contains(yamlfile.Keys(specFile{}), key):
-			misspelt.add(config.at[key], key, "belongs into the specification, before the line --- that begins the cloud-config")
+			misspelt.add(config.at[key], key, "belongs in the specification, above the --- line that starts the cloud-config")
 		case len(near) > 0:
 			misspelt.add(config.at[key], key, "cloud-init has no such key; did you mean %s?", strings.Join(near, " or "))
 		default:
-			others.add(config.at[key], key, "cloud-init has no such key, and will pass over it")
+			others.add(config.at[key], key, "cloud-init has no such key and will ignore it")
 		}
 	}
 	return misspelt, others

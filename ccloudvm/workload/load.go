@@ -120,7 +120,7 @@ func ancestors(ctx context.Context, finder Finder, ref string, ws *Workspace) (c
 				return nil, &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: fmt.Sprintf("there is no workload %q: use %s", ref, old)}
 			}
 			child := chain[len(chain)-1]
-			child.warnings.add(child.origins["inherits"], "inherits", "there is no workload %s: %s takes its place", ref, old)
+			child.warnings.add(child.origins["inherits"], "inherits", "there is no workload %s: %s is used instead", ref, old)
 			ref = old.name
 			src, err = finder.Find(ctx, ref, "")
 		}
@@ -129,7 +129,7 @@ func ancestors(ctx context.Context, finder Finder, ref string, ws *Workspace) (c
 		}
 		if seen[src.Origin] || len(chain) == maxDepth {
 			at := chain[len(chain)-1].origins["inherits"]
-			return chain, Problems{{at, "inherits", fmt.Sprintf("%s is an ancestor of itself, or the chain is longer than %d files", src.Origin, maxDepth)}}
+			return chain, Problems{{at, "inherits", fmt.Sprintf("%s inherits from itself, or the chain is longer than %d files", src.Origin, maxDepth)}}
 		}
 		seen[src.Origin] = true
 		l, err := parseLevel(src, ws)
@@ -151,7 +151,7 @@ func (s substitute) String() string {
 	if s.instead == "" {
 		return s.name
 	}
-	return s.name + " (or " + s.instead + ", where its image can be downloaded)"
+	return s.name + " (or " + s.instead + ", if its image can be downloaded)"
 }
 
 // replacements are the nearest to the workloads that the original ccloudvm had built in.

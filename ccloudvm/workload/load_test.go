@@ -90,13 +90,13 @@ func TestLoadRefuses(t *testing.T) {
 		want      string
 	}{
 		{"unknown, near", "debain-12", ccloudvm.ErrNotFound, "did you mean debian-12?"},
-		{"unknown, far", "windows-11", ccloudvm.ErrNotFound, "there are ciao, debian-12, huge"},
+		{"unknown, far", "windows-11", ccloudvm.ErrNotFound, "choose one of ciao, debian-12, huge"},
 		{"nothing", "", ccloudvm.ErrInvalid, "name a workload"},
 		{"no file", "./nothing.yaml", ccloudvm.ErrNotFound, "there is no workload file ./nothing.yaml"},
 		{"parent not found", "orphan", ccloudvm.ErrNotFound, `embedded:orphan:2:11: inherits: there is no workload "debian-13": did you mean debian-12?`},
-		{"loop", "loop", ccloudvm.ErrInvalid, "embedded:pool:1:11: inherits: embedded:loop is an ancestor of itself"},
+		{"loop", "loop", ccloudvm.ErrInvalid, "embedded:pool:1:11: inherits: embedded:loop inherits from itself"},
 		{"impossible", "huge", ccloudvm.ErrInvalid, "embedded:huge:1:15: vm.mem_mib: must be from 128 to"},
-		{"scheme", "ftp://example.com/x.yaml", ccloudvm.ErrInvalid, "not by ftp"},
+		{"scheme", "ftp://example.com/x.yaml", ccloudvm.ErrInvalid, "not ftp"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -55,7 +55,7 @@ func ProxyFromEnvironment(getenv func(string) string) (Proxy, error) {
 	p.No = strings.Join(exceptions, ",")
 	if i := strings.IndexFunc(p.No, unsafeInShell); i >= 0 {
 		odd, _ := utf8.DecodeRuneInString(p.No[i:])
-		return Proxy{}, fmt.Errorf("the variable NO_PROXY holds the character %q, which no host name has: %w", odd, ccloudvm.ErrInvalid)
+		return Proxy{}, fmt.Errorf("the variable NO_PROXY contains %q, which is not valid in a host name: %w", odd, ccloudvm.ErrInvalid)
 	}
 	return p, nil
 }
@@ -117,7 +117,7 @@ func proxyURL(getenv func(string) string, name string) (string, error) {
 	u, err := url.Parse(value)
 	// the last two are http:/host and http//host
 	if err != nil || u.Hostname() == "" || u.Hostname() == "http" || u.Hostname() == "https" || !isPort(u.Port()) || !slices.Contains(proxySchemes, u.Scheme) {
-		return "", fmt.Errorf("the variable %s is not the URL of a proxy (http://host:port): %w", source, ccloudvm.ErrInvalid)
+		return "", fmt.Errorf("the variable %s is not a proxy URL like http://host:port: %w", source, ccloudvm.ErrInvalid)
 	}
 	// apt, curl and docker speak plain HTTP to a proxy, whatever is fetched through it
 	if u.Scheme == "https" {
@@ -129,7 +129,7 @@ func proxyURL(getenv func(string) string, name string) (string, error) {
 	}
 	out := u.String()
 	if strings.ContainsFunc(out, unsafeInShell) {
-		return "", fmt.Errorf("the variable %s holds characters that a URL writes as %%XX (in the password?): %w", source, ccloudvm.ErrInvalid)
+		return "", fmt.Errorf("the variable %s contains special characters, perhaps in the password; encode them as %%XX: %w", source, ccloudvm.ErrInvalid)
 	}
 	return out, nil
 }

@@ -39,7 +39,7 @@ type document struct {
 // cloud-config that has none.
 func split(src Source) (spec, config document, err error) {
 	if len(src.Text) > maxFile {
-		return spec, config, fmt.Errorf("%s is larger than the %d KiB a workload file may have: %w", src.Origin, maxFile>>10, ccloudvm.ErrInvalid)
+		return spec, config, fmt.Errorf("%s is larger than the limit of %d KiB for a workload file: %w", src.Origin, maxFile>>10, ccloudvm.ErrInvalid)
 	}
 	text, err := textfile.Decode(src.Text)
 	if problem := (*textfile.Error)(nil); errors.As(err, &problem) {
@@ -49,11 +49,11 @@ func split(src Source) (spec, config document, err error) {
 		return spec, config, Problems{{Position{File: src.Origin}, "", "the file is empty"}}
 	}
 	if strings.HasPrefix(text, "#!") {
-		return spec, config, Problems{{Position{src.Origin, 1, 1}, "", "this is a script, and a workload is YAML: put its commands under runcmd"}}
+		return spec, config, Problems{{Position{src.Origin, 1, 1}, "", "this is a script, but a workload must be YAML: put its commands under runcmd"}}
 	}
 	if kind := otherUserData.FindString(text); kind != "" {
 		return spec, config, Problems{{Position{src.Origin, 1, 1}, "",
-			fmt.Sprintf("%s is another kind of user-data: put what it does into a #cloud-config", kind)}}
+			fmt.Sprintf("%s user data is not supported: rewrite it as a #cloud-config", kind)}}
 	}
 	docs := documents(src.Origin, text)
 	if first := strings.TrimLeft(text, "\n"); strings.HasPrefix(first, "```") {
@@ -64,7 +64,7 @@ func split(src Source) (spec, config document, err error) {
 	}
 	if len(docs) > 2 {
 		return spec, config, Problems{{Position{src.Origin, docs[2].line, 1}, "",
-			"a third YAML document begins here: a workload is a spec document and a cloud-config document"}}
+			"a third YAML document begins here: a workload has only a specification and a cloud-config"}}
 	}
 	if len(docs) == 1 {
 		if err := misplaced(docs[0]); err != nil {
@@ -151,7 +151,7 @@ func misplaced(spec document) error {
 			continue
 		}
 		line := spec.line + strings.Count(spec.text[:at[2]], "\n")
-		problems.add(Position{spec.file, line, 1}, key, "belongs into the cloud-config, which begins behind a line --- after the spec")
+		problems.add(Position{spec.file, line, 1}, key, "belongs in the cloud-config, below the --- line that ends the specification")
 	}
 	return problems.err()
 }

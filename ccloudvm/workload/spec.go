@@ -48,7 +48,7 @@ func parseConfigAlone(src Source) (*level, error) {
 	}
 	if !config.plain {
 		return nil, Problems{{Position{src.Origin, max(1, spec.line), 1}, "",
-			"this is a workload, and a cloud-config is wanted, which begins with #cloud-config"}}
+			"this is a workload; expected a cloud-config, which begins with #cloud-config"}}
 	}
 	l := &level{source: src}
 	l.config, l.warnings = protect(config, Functions())
@@ -104,12 +104,12 @@ func (l *level) parseSpec(doc rendered) error {
 	l.origins = doc.origins(places)
 	unknown, problems := doc.problems(err)
 	if file.Version != 0 && file.Version != 1 {
-		problems.add(l.origins["version"], "version", "must be 1, the only one there is, and is %d", file.Version)
+		problems.add(l.origins["version"], "version", "must be 1, not %d", file.Version)
 	}
 	for field, value := range map[string]int{"vm.mem_mib": file.VM.MemMiB, "vm.cpus": file.VM.CPUs, "vm.disk_gib": file.VM.DiskGiB} {
 		// which means elsewhere that nothing was said
 		if at, written := l.origins[field]; written && value == 0 && err == nil {
-			problems.add(at, field, "must be more than 0")
+			problems.add(at, field, "must be greater than 0")
 		}
 	}
 	l.spec = file.Spec

@@ -62,12 +62,12 @@ func checkLists(spec ccloudvm.Spec, origins map[string]Position) Problems {
 	}
 	for i, name := range spec.Images {
 		if name != ccloudvm.ImageTiny {
-			c.fail(fmt.Sprintf("images[%d]", i), "must be %s, and is %q", ccloudvm.ImageTiny, name)
+			c.fail(fmt.Sprintf("images[%d]", i), "must be %s, not %q", ccloudvm.ImageTiny, name)
 		}
 	}
 	for i, command := range spec.PerInstance {
 		if strings.TrimSpace(command.Run) == "" {
-			c.fail(fmt.Sprintf("per_instance[%d]", i), "has no command: say `run: COMMAND`")
+			c.fail(fmt.Sprintf("per_instance[%d]", i), "has no command: add `run: COMMAND`")
 		}
 	}
 	c.ports(spec.VM.Ports)
@@ -90,7 +90,7 @@ func once[T any](c *checker, path string, items []T, key func(T) string) {
 
 func (c *checker) packageName(i int, name string) {
 	if !packagePattern.MatchString(name) {
-		c.fail(fmt.Sprintf("packages[%d]", i), "%q is not the name of a package", name)
+		c.fail(fmt.Sprintf("packages[%d]", i), "%q is not a valid package name", name)
 	}
 }
 
@@ -107,11 +107,11 @@ func (c *checker) image(spec ccloudvm.Spec) {
 	for _, location := range []struct{ field, value string }{{"base_image_url", spec.BaseImageURL}, {"bios", spec.BIOS}} {
 		scheme, _, ok := strings.Cut(location.value, "://")
 		if ok && !slices.Contains([]string{"http", "https", "file"}, scheme) {
-			c.fail(location.field, "must be an http, https or file URL, and not %s", scheme)
+			c.fail(location.field, "must be an http, https or file URL, not %s", scheme)
 		}
 	}
 	if digest := spec.BaseImageDigest; digest != "" && !digestPattern.MatchString(digest) && !ccloudvm.IsDigestList(digest) {
-		c.fail("base_image_digest", "must be sha256: or sha512: followed by the digest in lower-case hexadecimal, or the URL of the site's list of digests")
+		c.fail("base_image_digest", "must be sha256: or sha512: followed by the digest in lower-case hexadecimal, or the URL of a checksum list")
 	}
 	for i, name := range spec.Packages {
 		c.packageName(i, name)
@@ -133,19 +133,19 @@ func (c *checker) machine(vm ccloudvm.VM) {
 
 func (c *checker) hostIP(path, value string) {
 	if addr, err := netip.ParseAddr(value); err != nil || !addr.Is4() || addr.IsMulticast() {
-		c.fail(path, "must be an IPv4 address of this host, such as 127.1.2.3, or 0.0.0.0 for all of them, and is %q", value)
+		c.fail(path, "must be an IPv4 address of this host, such as 127.1.2.3, or 0.0.0.0 for all of them, not %q", value)
 	}
 }
 
 func (c *checker) size(path string, value, low, high int, unit string) {
 	if value < low || value > high {
-		c.fail(path, "must be from %d to %d %s, and is %d", low, high, unit, value)
+		c.fail(path, "must be from %d to %d %s, not %d", low, high, unit, value)
 	}
 }
 
 func (c *checker) port(path string, value int) {
 	if value < 1 || value > 65535 {
-		c.fail(path, "must be a port from 1 to 65535, and is %d", value)
+		c.fail(path, "must be a port from 1 to 65535, not %d", value)
 	}
 }
 
@@ -159,14 +159,14 @@ func (c *checker) ports(ports []ccloudvm.Port) {
 			c.hostIP(path+".host_ip", p.HostIP)
 		}
 		if p.Protocol != "" && p.Protocol != ccloudvm.UDP {
-			c.fail(path+".protocol", "must be tcp or udp, and is %q", p.Protocol)
+			c.fail(path+".protocol", "must be tcp or udp, not %q", p.Protocol)
 		}
 		if i == maxPorts {
 			c.fail(path, "an instance can have %d static forwards; remove some", maxPorts)
 		}
 		address := ccloudvm.Port{Host: p.Host, HostIP: p.HostIP, Protocol: p.Protocol}
 		if hosts[address] {
-			c.fail(path+".host", "port %d of the host is forwarded twice", p.Host)
+			c.fail(path+".host", "host port %d is forwarded twice", p.Host)
 		}
 		hosts[address] = true
 	}
@@ -177,10 +177,10 @@ func (c *checker) mounts(mounts []ccloudvm.Mount) {
 	for i, m := range mounts {
 		path := fmt.Sprintf("vm.mounts[%d]", i)
 		if !tagPattern.MatchString(m.Tag) {
-			c.fail(path+".tag", "must be 1 to 31 letters, digits, dots, dashes or underscores, and is %q", m.Tag)
+			c.fail(path+".tag", "must be 1 to 31 letters, digits, dots, dashes or underscores, not %q", m.Tag)
 		}
 		if m.SecurityModel != "" && !slices.Contains(SecurityModels, m.SecurityModel) {
-			c.fail(path+".security_model", "must be one of %s, and is %q", strings.Join(SecurityModels, ", "), m.SecurityModel)
+			c.fail(path+".security_model", "must be one of %s, not %q", strings.Join(SecurityModels, ", "), m.SecurityModel)
 		}
 		tagged, place := !strings.HasPrefix(m.Tag, ccloudvm.PathTag), path+".path"
 		c.path(place, m.Path, tagged && m.GuestPath == "")
@@ -200,14 +200,14 @@ func (c *checker) mounts(mounts []ccloudvm.Mount) {
 func (c *checker) path(field, value string, tagged bool) {
 	switch {
 	case !filepath.IsAbs(value):
-		c.fail(field, "must be an absolute path, and is %q", value)
+		c.fail(field, "must be an absolute path, not %q", value)
 	case filepath.Clean(value) != value || value == "/":
-		c.fail(field, "must be a plain path below /, without a slash at its end and without . or .. in it, and is %q", value)
+		c.fail(field, "must be a path below /, without a trailing slash, . or .., not %q", value)
 	case strings.ContainsFunc(value, unicode.IsControl) || !utf8.ValidString(value):
-		c.fail(field, "%q holds a control character or is not UTF-8; rename the directory", value)
+		c.fail(field, "%q contains a control character or is not UTF-8; rename the directory", value)
 	case tagged && needsQuotes(value):
-		c.fail(field, "%q holds a blank, a quote or another character that would break the workload's commands; "+
-			"mount it without a tag (--mount PATH), or name a symbolic link to it", value)
+		c.fail(field, "%q contains a space, a quote or another character that would break the workload's commands; "+
+			"mount it without a tag (--mount PATH), or mount a symbolic link to it", value)
 	}
 }
 
@@ -215,10 +215,10 @@ func (c *checker) drives(drives []ccloudvm.Drive) {
 	for i, d := range drives {
 		path := fmt.Sprintf("vm.drives[%d]", i)
 		if !filepath.IsAbs(d.Path) {
-			c.fail(path+".path", "must be the absolute path of a disk image or a device, and is %q", d.Path)
+			c.fail(path+".path", "must be the absolute path of a disk image or a device, not %q", d.Path)
 		}
 		if !formatPattern.MatchString(d.Format) {
-			c.fail(path+".format", "must be a disk format such as raw or qcow2, and is %q", d.Format)
+			c.fail(path+".format", "must be a disk format such as raw or qcow2, not %q", d.Format)
 		}
 		if strings.ContainsAny(d.Options, "\n\r\x00") {
 			c.fail(path+".options", "must be one line")
@@ -231,10 +231,10 @@ func (c *checker) networks(names []string) {
 	for i, name := range names {
 		path := fmt.Sprintf("vm.networks[%d]", i)
 		if !networkPattern.MatchString(name) || name == NoNetwork {
-			c.fail(path, "must be the name of a network, up to 31 small letters, digits and dashes that begin with a letter, and is %q", name)
+			c.fail(path, "must be up to 31 lower-case letters, digits and dashes, starting with a letter, not %q", name)
 		}
 		if i == maxNetworks {
-			c.fail(path, "a machine can be in %d networks", maxNetworks)
+			c.fail(path, "a machine can join at most %d networks", maxNetworks)
 		}
 	}
 	once(c, "vm.networks", names, func(name string) string { return name })

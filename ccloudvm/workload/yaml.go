@@ -19,7 +19,7 @@ func parseYAML(r rendered) (*yamlfile.Document, error) {
 	case 1:
 		return &documents[0], nil
 	}
-	return nil, Problems{{r.place(documents[1].Place()), "", "a further YAML document begins here"}}
+	return nil, Problems{{r.place(documents[1].Place()), "", "an extra YAML document begins here"}}
 }
 
 func (r rendered) place(at yamlfile.Place) Position { return r.at(at.Line, at.Column) }

@@ -1,6 +1,6 @@
-# AlmaLinux 10; not tried here
+# AlmaLinux 10 (untested)
 #
-# The image and its digest come from the distribution's own site, and no test boots it.
+# The image and its checksum come from the distribution's site. ciao's tests do not boot it.
 version: 1
 inherits: _guest
 base_image_url: https://repo.almalinux.org/almalinux/10/cloud/x86_64/images/AlmaLinux-10-GenericCloud-latest.x86_64.qcow2

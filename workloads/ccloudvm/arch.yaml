@@ -1,6 +1,6 @@
-# Arch Linux; not tried here
+# Arch Linux (untested)
 #
-# The image and its digest come from the distribution's own site, and no test boots it.
+# The image and its checksum come from the distribution's site. ciao's tests do not boot it.
 version: 1
 inherits: _guest
 base_image_url: https://geo.mirror.pkgbuild.com/images/latest/Arch-Linux-x86_64-cloudimg.qcow2

@@ -4,9 +4,10 @@
 #   eval "$(ccloudvm env ciao)"
 #   ciao list nodes
 #
-# In a checkout the VM has it at the same path, and the programs of its bin/ are on everybody's PATH there. Edit on the host,
-# `make build` on the host, `ccloudvm run ciao -- singlevm setup`: no Go toolchain is needed in the VM. A checkout elsewhere is named
-# by --mount checkout,none,/path/of/the/checkout. Outside a checkout the VM has the programs that lie beside ccloudvm.
+# In a checkout of ciao, the VM mounts it at the same path and has its bin/ on the PATH. Edit and run
+# `make build` on the host, then `ccloudvm run ciao -- singlevm setup`: the VM needs no Go toolchain.
+# To use another checkout, pass --mount checkout,none,/path/to/checkout. Outside a checkout, the VM
+# gets the programs in ccloudvm's directory.
 ---
 version: 1
 inherits: debian-12
@@ -63,7 +64,7 @@ ${{- $path := "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}}
 ${{- $helpers := "/usr/local/lib/ciao"}}
 ${{- if $checkout}}${{$path = printf "%s:%s" $helpers $path}}${{end}}
 write_files:
-# The PATH of commands run over ssh without a shell of their own comes from here, that of login shells and of sudo from the next two.
+# This sets the PATH for SSH commands. profile.d sets it for login shells, and sudoers.d for sudo.
 - path: /etc/environment
   append: true
   content: |
@@ -118,7 +119,7 @@ ${{- end}}
     cluster=/var/lib/ciao/singlevm unused=/var/lib/ciao-unused
     cd ${{if $checkout}}${{$checkout}}/bin${{else}}/usr/local/bin${{end}} 2> /dev/null || true
     if ! programs=$(stat -c '%s %y' ciao singlevm 2> /dev/null); then
-      [ "$1" = prepare ] || echo "There is no cluster yet: make build, and ccloudvm run $CCLOUDVM_NAME -- singlevm setup"
+      [ "$1" = prepare ] || echo "There is no cluster yet: run make build, then ccloudvm run $CCLOUDVM_NAME -- singlevm setup"
       exit
     fi
     cd /

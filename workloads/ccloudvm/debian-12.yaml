@@ -1,4 +1,4 @@
-# Debian 12 (bookworm): a plain virtual machine with you in it
+# Debian 12 (bookworm): a plain virtual machine with an account for you
 #
 #   ccloudvm create debian-12
 #   ccloudvm connect debian-12

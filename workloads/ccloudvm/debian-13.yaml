@@ -1,4 +1,4 @@
-# Debian 13 (trixie): a plain virtual machine with you in it
+# Debian 13 (trixie): a plain virtual machine with an account for you
 #
 #   ccloudvm create debian-13
 #   ccloudvm connect debian-13

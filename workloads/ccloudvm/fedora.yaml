@@ -1,6 +1,6 @@
-# Fedora 45; not tried here
+# Fedora 45 (untested)
 #
-# The image and its digest come from the distribution's own site, and no test boots it.
+# The image and its checksum come from the distribution's site. ciao's tests do not boot it.
 version: 1
 inherits: _guest
 base_image_url: https://download.fedoraproject.org/pub/fedora/linux/releases/45/Cloud/x86_64/images/Fedora-Cloud-Base-Generic-45-1.4.x86_64.qcow2

@@ -1,6 +1,6 @@
-# openSUSE Leap 16.0; not tried here
+# openSUSE Leap 16.0 (untested)
 #
-# The image and its digest come from the distribution's own site, and no test boots it.
+# The image and its checksum come from the distribution's site. ciao's tests do not boot it.
 version: 1
 inherits: _guest
 base_image_url: https://download.opensuse.org/distribution/leap/16.0/appliances/Leap-16.0-Minimal-VM.x86_64-Cloud.qcow2

@@ -1,4 +1,4 @@
-# Podman for containers without root, on Debian 13
+# Rootless Podman, on Debian 13
 #
 #   ccloudvm create podman --mount .
 #   ccloudvm run podman -- podman run --rm docker.io/library/alpine uname -a
@@ -25,7 +25,7 @@ vm:
 ---
 #cloud-config
 runcmd:
-# The user's own service manager runs without a login, so containers run on when you log out.
+# The user's own service manager runs without a login, so containers keep running after you log out.
 - loginctl enable-linger ${{.User}} && systemctl start user@${{.UID}}
 - ${{beginTask . "Podman answers"}}
 - sudo -iu ${{.User}} env XDG_RUNTIME_DIR=/run/user/${{.UID}} podman info > /dev/null

@@ -1,6 +1,6 @@
-# Ubuntu 26.04; not tried here
+# Ubuntu 26.04 (untested)
 #
-# The image and its digest come from the distribution's own site, and no test boots it.
+# The image and its checksum come from the distribution's site. ciao's tests do not boot it.
 version: 1
 inherits: _guest
 base_image_url: https://cloud-images.ubuntu.com/releases/resolute/release/ubuntu-26.04-server-cloudimg-amd64.img
