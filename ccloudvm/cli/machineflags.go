@@ -40,7 +40,7 @@ func (m *machine) parts() []cli.Flag {
 		&cli.GenericFlag{Name: "mem", Value: &amount{&m.mem, "M"}, Usage: "memory `SIZE`, such as 2G; a bare number is in MiB"},
 		&cli.IntFlag{Name: "cpus", Destination: &m.cpus, Usage: "`NUMBER` of CPUs"},
 		terminal.Repeated(&cli.StringFlag{Name: "port", Usage: "forward a `PORT`, such as 3000, 8080:80 or 0.0.0.0:5353:53/udp"}, &m.ports),
-		&cli.BoolFlag{Name: "auto-ports", Usage: "forward each port that the guest listens on; on in new instances, =false turns it off"},
+		&cli.BoolFlag{Name: "auto-ports", Usage: "forward the guest's listening ports (default in new instances; or =false)"},
 		terminal.Repeated(&cli.StringFlag{Name: "mount", Usage: "share the directory `PATH`, such as ~/src, ~/src:/work or ~/src,ro"}, &m.mounts),
 		terminal.Repeated(&cli.StringFlag{Name: "drive", Usage: "attach the disk `PATH,FORMAT`, such as /data/disk.qcow2,qcow2"}, &m.drives),
 		terminal.Repeated(&cli.StringFlag{Name: "network", Usage: "join the network `NAME`; none leaves all networks"}, &m.networks),

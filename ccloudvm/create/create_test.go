@@ -31,7 +31,7 @@ func TestCreateRefuses(t *testing.T) {
 		{"bad name", instance.CreateRequest{Workload: "nothing", Name: "a_b"}, ccloudvm.ErrInvalid, "cannot be an instance's name"},
 		{"mount that is not there", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{Mounts: []ccloudvm.Mount{{Tag: "x", Path: missing}}}}, ccloudvm.ErrInvalid, "cannot share " + missing},
 		{"drive that is not there", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{Drives: []ccloudvm.Drive{{Path: missing, Format: "raw"}}}}, ccloudvm.ErrInvalid, "cannot attach the drive"},
-		{"drive format", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{Drives: []ccloudvm.Drive{{Path: "/dev/null", Format: "iso"}}}}, ccloudvm.ErrInvalid, "there are raw and qcow2"},
+		{"drive format", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{Drives: []ccloudvm.Drive{{Path: "/dev/null", Format: "iso"}}}}, ccloudvm.ErrInvalid, "use raw or qcow2"},
 		{"drive option", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{Drives: []ccloudvm.Drive{{Path: "/dev/null", Format: "raw", Options: "snapshot=on"}}}}, ccloudvm.ErrInvalid, "snapshot is not supported"},
 		{"address of somebody else", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{HostIP: "192.0.2.1"}}, ccloudvm.ErrHost, "--hostip"},
 	}

@@ -67,10 +67,7 @@ func (f *Forwarder) answer(ctx context.Context, conn net.Conn) {
 	io.Copy(io.Discard, conn)
 	f.update(func() {
 		delete(f.holds, &req)
-		if config, err := f.load(); err == nil { // otherwise the edit failed, too
-			f.config = config
-			f.reloaded.fire()
-		}
+		f.reload()
 	})
 	f.scan(ctx)
 }

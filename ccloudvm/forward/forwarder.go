@@ -105,6 +105,17 @@ func bind(f qemu.Forward) (io.Closer, error) {
 	return net.Listen("tcp4", f.Host.String())
 }
 
+// Reload applies a configuration that was changed without a [Hold].
+func (f *Forwarder) Reload() { f.update(f.reload) }
+
+// reload keeps the old configuration if the new one cannot be read.
+func (f *Forwarder) reload() {
+	if config, err := f.load(); err == nil {
+		f.config = config
+		f.reloaded.fire()
+	}
+}
+
 // Serve forwards over a connection to the guest until ctx ends or the agent fails. When it returns,
 // QEMU has all static forwards again. Only one call may run at a time.
 func (f *Forwarder) Serve(ctx context.Context, g Guest) error {

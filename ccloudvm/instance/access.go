@@ -18,16 +18,16 @@ func (m *Manager) access(r *Record) (guest.Access, error) { return m.Layout.acce
 func (l Layout) access(r *Record) (guest.Access, error) {
 	user, err := guest.EnsureKey(l.KeyFile(), "ccloudvm")
 	if err != nil {
-		return guest.Access{}, hostError("cannot read the key of your instances", err)
+		return guest.Access{}, hostError("cannot read the SSH key of your instances", err)
 	}
 	host, _, _, _, err := ssh.ParseAuthorizedKey([]byte(r.HostKey))
 	if err != nil {
-		return guest.Access{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s has no SSH identity yet: its creation was interrupted (delete it)", r.Name), Cause: err}
+		return guest.Access{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s has no SSH identity yet: its creation was interrupted; delete it", r.Name), Cause: err}
 	}
 	return guest.Access{Name: r.Name, Address: r.sshAddress(), User: r.User, Key: user.Signer, HostKey: host}, nil
 }
 
-// writeAccess writes what OpenSSH needs to know of an instance.
+// writeAccess writes an instance's ssh.config and known_hosts.
 func (m *Manager) writeAccess(r *Record) error {
 	access, err := m.access(r)
 	if err != nil {

@@ -13,25 +13,25 @@ import (
 // somebody sets the host's clock.
 
 const (
-	clockEvery  = 2 * time.Second // between looks at the host's clock
+	clockEvery  = 2 * time.Second // between readings of the host's clock
 	clockJump   = time.Second     // what counts as a jump
 	clockEffort = 2 * time.Minute // for a guest that does not answer
 )
 
-// moment is the time by both clocks of the host: the wall clock, and the one that nobody sets and
-// that stands still while the host sleeps.
+// moment is a reading of the host's wall clock and of its monotonic clock, which stops while the
+// host sleeps.
 type moment struct {
 	wall  time.Time
 	awake time.Duration
 }
 
-// clocks reads both.
+// clocks reads both clocks.
 func clocks(since time.Time) moment {
 	now := time.Now()
-	return moment{now.Round(0), now.Sub(since)} // Round takes the second reading away
+	return moment{now.Round(0), now.Sub(since)} // Round strips the monotonic reading
 }
 
-// jumped tells whether the wall clock went another way than the time between two looks.
+// jumped reports whether the wall clock diverged from the monotonic clock between two readings.
 func jumped(before, now moment) bool {
 	return (now.wall.Sub(before.wall) - (now.awake - before.awake)).Abs() >= clockJump
 }
@@ -70,7 +70,8 @@ func setClock(ctx context.Context, client *guest.Client) error {
 func (s *supervisor) setClock(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, clockEffort)
 	defer cancel()
-	access, err := s.layout.access(s.record)
+	r, _ := s.live.get() // the SSH port may have been edited
+	access, err := s.layout.access(r)
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ func TestDerive(t *testing.T) {
 		{"no supervisor", facts{record: done, alive: true, status: qemu.Running}, ccloudvm.StateRunning, "ccloudvm start"},
 		{"silent", facts{record: done, alive: true, supervised: true, statusErr: errors.New("x")}, ccloudvm.StateUnresponsive, "ccloudvm quit"},
 		{"disk full", facts{record: done, alive: true, supervised: true, status: qemu.IOError, run: Run{Warning: "full"}}, ccloudvm.StateUnresponsive, "full"},
-		{"disk too full for notes", facts{record: done, alive: true, supervised: true, status: qemu.IOError}, ccloudvm.StateUnresponsive, "make room"},
+		{"disk too full for notes", facts{record: done, alive: true, supervised: true, status: qemu.IOError}, ccloudvm.StateUnresponsive, "free some space"},
 		{"panicked", facts{record: done, alive: true, supervised: true, status: qemu.Panicked}, ccloudvm.StateFailed, "panicked"},
 		{"internal error", facts{record: done, alive: true, supervised: true, status: qemu.InternalError}, ccloudvm.StateFailed, "internal error"},
 		{"off, not yet gone", facts{record: done, alive: true, status: qemu.Off}, ccloudvm.StateStopped, "shut down"},

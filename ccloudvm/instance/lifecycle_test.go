@@ -147,7 +147,7 @@ func TestDiskOfTheHostFillsUp(t *testing.T) {
 			return err == nil && i.State == state && strings.Contains(i.Reason, reason)
 		}
 	}
-	eventually(t, "the guest waits for room", is(ccloudvm.StateUnresponsive, "make room"))
+	eventually(t, "the guest waits for room", is(ccloudvm.StateUnresponsive, "free some space"))
 	if err := syscall.Mount("tmpfs", state, "tmpfs", syscall.MS_REMOUNT, "size=100m"); err != nil {
 		t.Fatal(err)
 	}

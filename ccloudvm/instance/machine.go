@@ -12,7 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 )
 
-// machine is the virtual machine of a record. sockets is its directory for sockets.
+// machine returns the QEMU machine of a record. sockets is the directory for its sockets.
 func machine(r *Record, l Layout, accelerator qemu.Accelerator, sockets string) (qemu.Machine, error) {
 	vm := r.Spec.VM
 	m := qemu.Machine{
@@ -23,7 +23,7 @@ func machine(r *Record, l Layout, accelerator qemu.Accelerator, sockets string) 
 		Channels: []qemu.Channel{{Name: guest.ProgressPort, Socket: filepath.Join(sockets, progressSocket)}},
 		Console:  qemu.Console{Log: l.ConsoleLog(r.Name)},
 		Monitors: []string{filepath.Join(sockets, superviseSocket), filepath.Join(sockets, commandSocket), filepath.Join(sockets, statusSocket)},
-		// QEMU stays to say how the guest ended. The supervisor or the next command ends it.
+		// QEMU stays to report how the guest ended. The supervisor or the next command quits it.
 		NoShutdown: true,
 		PanicExit:  true,
 		DiskPorts:  r.SharePorts,
@@ -61,7 +61,7 @@ func network(r *Record) *qemu.UserNet {
 	return &qemu.UserNet{Hostname: r.Name, SearchDomains: r.SearchDomains, Forwards: forwards(r.Address, r.Spec.VM.Ports)}
 }
 
-// checkDrives refuses what cannot be attached.
+// checkDrives refuses drives that cannot be attached.
 func checkDrives(drives []ccloudvm.Drive) error {
 	for _, d := range drives {
 		if _, err := drive(d); err != nil {
@@ -74,11 +74,11 @@ func checkDrives(drives []ccloudvm.Drive) error {
 	return nil
 }
 
-// drive understands the options of QEMU's -drive that make sense for a further disk.
+// drive parses the options of QEMU's -drive that apply to an additional disk.
 func drive(d ccloudvm.Drive) (qemu.Disk, error) {
 	disk := qemu.Disk{Path: d.Path, Format: d.Format}
 	if d.Format != "raw" && d.Format != "qcow2" {
-		return disk, &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("drive %s: the format %s is not supported: there are raw and qcow2", d.Path, d.Format)}
+		return disk, &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf("drive %s: the format %s is not supported; use raw or qcow2", d.Path, d.Format)}
 	}
 	for option := range strings.SplitSeq(d.Options, ",") {
 		key, value, _ := strings.Cut(strings.TrimSpace(option), "=")
@@ -90,10 +90,10 @@ func drive(d ccloudvm.Drive) (qemu.Disk, error) {
 			disk.Volatile = value == "unsafe"
 		case "serial":
 			disk.Serial = value
-		case "if", "media", "aio", "discard": // virtio disks with the best of each
+		case "if", "media", "aio", "discard": // ignored: every disk is virtio with fixed settings
 		default:
 			return disk, &ccloudvm.Error{Class: ccloudvm.ErrInvalid,
-				Text: fmt.Sprintf("drive %s: the option %s is not supported: there are readonly=on, cache=unsafe and serial=TEXT", d.Path, key)}
+				Text: fmt.Sprintf("drive %s: the option %s is not supported; use readonly=on, cache=unsafe or serial=TEXT", d.Path, key)}
 		}
 	}
 	return disk, nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/forward"
@@ -149,9 +150,22 @@ func (s *supervisor) forwardPorts(ctx context.Context, client *guest.Client) err
 	return s.ports.Serve(ctx, client)
 }
 
-// controlPorts answers commands about ports until ctx ends.
+// controlPorts answers commands about ports until ctx ends. It also follows the record, because an
+// edit may have begun before the control socket existed.
 func (s *supervisor) controlPorts(ctx context.Context) {
-	if err := s.ports.Run(ctx, filepath.Join(s.sockets, portsSocket)); err != nil {
-		s.log.Error("cannot listen for commands about ports", "err", err)
+	var group sync.WaitGroup
+	defer group.Wait()
+	group.Go(func() {
+		if err := s.ports.Run(ctx, filepath.Join(s.sockets, portsSocket)); err != nil {
+			s.log.Error("cannot listen for commands about ports", "err", err)
+		}
+	})
+	for ctx.Err() == nil {
+		_, changed := s.live.get()
+		s.ports.Reload()
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		}
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// Supervise starts an instance's QEMU, or finds it running, and watches it until it ends. The
-// hidden command `ccloudvm supervise NAME ID` calls it. When ctx ends, QEMU runs on.
+// Supervise starts an instance's QEMU, or adopts a running one, and watches it until it exits. The
+// hidden command `ccloudvm supervise NAME ID` calls it. When ctx ends, QEMU keeps running.
 func Supervise(ctx context.Context, layout Layout, prober qemu.Prober, name, id string, log *slog.Logger) error {
 	held, err := acquire(layout.file(name, supervisorLockFile), fmt.Sprintf("supervisor (process %d)", os.Getpid()))
 	if err != nil {
@@ -60,18 +60,18 @@ type supervisor struct {
 	run Run
 }
 
-// note changes the run's notes and saves them.
+// note updates the state of the run and saves it.
 func (s *supervisor) note(change func(*Run)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change(&s.run)
 	if err := writeJSON(s.layout.file(s.record.Name, runFile), s.run); err != nil {
-		s.log.Error("the notes cannot be written", "err", err)
+		s.log.Error("cannot save the state of the run", "err", err)
 	}
 }
 
-// start boots the machine. If KVM aborts although it passed its trial, start emulates instead,
-// once.
+// start boots the machine. If KVM aborts although it passed its trial, start retries once with
+// emulation.
 func (s *supervisor) start(ctx context.Context) (qemu.Process, error) {
 	dir := s.layout.Dir(s.record.Name)
 	var err error
@@ -79,7 +79,7 @@ func (s *supervisor) start(ctx context.Context) (qemu.Process, error) {
 		return qemu.Process{}, err
 	}
 	if p, err := qemu.Attach(dir); err == nil {
-		s.log.Info("QEMU runs already", "pid", p.PID)
+		s.log.Info("QEMU is already running", "pid", p.PID)
 		return p, nil
 	}
 	saved, suspended := s.layout.suspension(s.record.Name)
@@ -90,13 +90,13 @@ func (s *supervisor) start(ctx context.Context) (qemu.Process, error) {
 	if err != nil {
 		return qemu.Process{}, err
 	}
-	if s.record.Complete { // otherwise they say how far the set-up came
+	if s.record.Complete { // otherwise the events record the progress of the set-up
 		os.Remove(s.layout.file(s.record.Name, eventsFile))
 	}
 	p, err := s.boot(ctx, accelerator, nil)
 	var failed *qemu.StartError
 	if errors.As(err, &failed) && failed.Aborted() && accelerator.Kind == qemu.KVM && s.record.Accelerator != "kvm" {
-		accelerator = qemu.Accelerator{Kind: qemu.TCG, Reason: "Emulation (TCG) is used: QEMU gave up on KVM (" + failed.Status + ")."}
+		accelerator = qemu.Accelerator{Kind: qemu.TCG, Reason: "Emulation (TCG) is used: QEMU aborted with KVM (" + failed.Status + ")."}
 		p, err = s.boot(ctx, accelerator, nil)
 	}
 	if err != nil {
@@ -113,7 +113,7 @@ func (s *supervisor) noteStart(accelerator qemu.Accelerator, woken, vga bool) {
 	})
 }
 
-// resume starts the machine of a suspended guest, which goes on.
+// resume starts the machine of a suspended guest and restores its RAM.
 func (s *supervisor) resume(ctx context.Context, saved suspension) (qemu.Process, error) {
 	s.record = s.record.with(saved.VM, saved.Shares)
 	p, err := s.boot(ctx, saved.Accelerator, &saved)
@@ -123,13 +123,13 @@ func (s *supervisor) resume(ctx context.Context, saved suspension) (qemu.Process
 		}
 	}
 	if err != nil {
-		return p, fmt.Errorf("%s cannot go on from where it was suspended: %w; `ccloudvm quit %[1]s` drops what it had in memory, and `start` then boots it", s.record.Name, err)
+		return p, fmt.Errorf("cannot resume %s: %w; `ccloudvm quit %[1]s` discards its saved memory, and `start` then boots it", s.record.Name, err)
 	}
 	s.noteStart(saved.Accelerator, saved.Woken, saved.VGA)
 	return p, nil
 }
 
-// boot starts QEMU. A machine whose guest was suspended waits for its memory.
+// boot starts QEMU. The machine of a suspended guest waits for its RAM snapshot.
 func (s *supervisor) boot(ctx context.Context, accelerator qemu.Accelerator, saved *suspension) (qemu.Process, error) {
 	m, err := machine(s.record, s.layout, accelerator, s.sockets)
 	if err != nil {
@@ -145,7 +145,7 @@ func (s *supervisor) boot(ctx context.Context, accelerator qemu.Accelerator, sav
 	return qemu.Start(ctx, qemu.Launch{Machine: m, Dir: s.layout.Dir(s.record.Name)})
 }
 
-// watch returns when QEMU is gone, and so do its goroutines.
+// watch returns when QEMU has exited and all of its own goroutines have ended.
 func (s *supervisor) watch(ctx context.Context, p qemu.Process) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var group sync.WaitGroup
@@ -174,7 +174,7 @@ func (s *supervisor) watch(ctx context.Context, p qemu.Process) error {
 	cancel()
 	group.Wait()
 	if err != nil {
-		return err // told to go; QEMU stays
+		return err // cancelled; QEMU keeps running
 	}
 	ended := <-how
 	s.note(func(r *Run) {
@@ -192,7 +192,7 @@ func (s *supervisor) watch(ctx context.Context, p qemu.Process) error {
 func (s *supervisor) reports(ctx context.Context) {
 	file, err := os.OpenFile(s.layout.file(s.record.Name, eventsFile), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
-		s.log.Error("the guest's reports cannot be kept", "err", err)
+		s.log.Error("cannot save the guest's reports", "err", err)
 		return
 	}
 	defer file.Close()
@@ -200,18 +200,15 @@ func (s *supervisor) reports(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := guest.FollowProgress(ctx, filepath.Join(s.sockets, progressSocket), func(r guest.Report) {
 			if err := encoder.Encode(r); err != nil {
-				s.log.Error("a report of the guest is lost", "err", err)
+				s.log.Error("cannot save a report of the guest", "err", err)
 			}
 			if r.Word == guest.Finished || r.Word == guest.Message && r.Text == PhaseMark+ProvisioningPhase {
 				s.note(func(run *Run) { run.Accepted = r.At })
 			}
 		})
 		if err != nil && ctx.Err() == nil {
-			s.log.Info("the guest's progress channel", "err", err)
-			select {
-			case <-ctx.Done():
-			case <-time.After(time.Second):
-			}
+			s.log.Info("cannot read the guest's progress channel", "err", err)
+			wait.Sleep(ctx, time.Second)
 		}
 	}
 }
@@ -223,7 +220,7 @@ var finalMessage = regexp.MustCompile(`(?i)cloud-init v\. \S+ finished at`)
 // hardware virtualisation.
 const silence = 10 * time.Second
 
-// console recognises a first boot that cannot succeed.
+// console detects a first boot that cannot succeed.
 func (s *supervisor) console(ctx context.Context) {
 	path := s.layout.ConsoleLog(s.record.Name)
 	ctx, cancel := context.WithCancel(ctx)
@@ -255,7 +252,7 @@ func (s *supervisor) accelerator() qemu.Accelerator {
 	return s.run.Accelerator
 }
 
-// accepted tells whether cloud-init reached the workload's commands. They may restart the guest,
+// accepted reports whether cloud-init reached the workload's commands. They may restart the guest,
 // which is then silent for a while.
 func (s *supervisor) accepted() bool {
 	s.mu.Lock()
@@ -263,7 +260,7 @@ func (s *supervisor) accepted() bool {
 	return !s.run.Accepted.IsZero()
 }
 
-// monitor reads QEMU's events and returns how the guest ended, as far as QEMU says.
+// monitor reads QEMU's events and returns how the guest ended, if QEMU reports it.
 func (s *supervisor) monitor(ctx context.Context, m *qemu.Monitor) string {
 	runs := voucher{path: s.layout.file(s.record.Name, runsLockFile)}
 	defer runs.withdraw()
@@ -301,7 +298,7 @@ func (s *supervisor) monitor(ctx context.Context, m *qemu.Monitor) string {
 // quitGrace leaves a command that shut the guest down time to end QEMU itself.
 const quitGrace = time.Second
 
-// end ends QEMU after its guest. QEMU stayed (NoShutdown) only to tell the reason.
+// end quits QEMU after its guest has ended. QEMU stayed (NoShutdown) only to report why.
 func (s *supervisor) end(ctx context.Context, m *qemu.Monitor) {
 	if wait.Sleep(ctx, quitGrace) == nil {
 		if err := m.Quit(ctx); err != nil {
@@ -313,7 +310,7 @@ func (s *supervisor) end(ctx context.Context, m *qemu.Monitor) {
 // shutDown is the reason when a guest ended by itself.
 const shutDown = "the guest shut down"
 
-const panicked = "the guest's kernel panicked; `ccloudvm logs` shows its last words, `ccloudvm start` boots it anew"
+const panicked = "the guest's kernel panicked; `ccloudvm logs` shows its console, and `ccloudvm start` boots it again"
 
 const internalError = "the guest crashed: QEMU reported an internal error; `ccloudvm start` boots it again"
 
@@ -351,7 +348,7 @@ func signal(c chan<- struct{}) {
 
 func diskTrouble(e qemu.BlockIOError) string {
 	if e.NoSpace {
-		return "the host's disk is full and the guest is paused: make room, then run `ccloudvm start` to go on"
+		return "the host's disk is full and the guest is paused: free some space, then run `ccloudvm start` to continue"
 	}
-	return fmt.Sprintf("the guest's disk %s cannot be accessed (%s): %s", e.Device, e.Operation, e.Text)
+	return fmt.Sprintf("I/O error on the guest's disk %s (%s): %s", e.Device, e.Operation, e.Text)
 }
