@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -51,6 +53,17 @@ func TestRevokeCertificate(t *testing.T) {
 		pki.CAFile(): "is an authority", foreign: "not issued by this cluster's authority", "xyz": "neither the file", "0": "neither the file",
 	} {
 		refuses(t, 2, []string{"revoke", "certificate", "--config", file, argument}, says)
+	}
+
+	// Without --config, the local CA revokes a serial number unless another cluster is selected.
+	t.Setenv(cli.EnvConfig, file)
+	serial := kept.Certificate.SerialNumber.Text(16)
+	become(t, apiservertest.New(t))
+	refuses(t, 3, []string{"revoke", "certificate", serial}, "ciao list certificates")
+	nobody(t)
+	works(t, "revoke", "certificate", serial)
+	if list.Check(kept.Certificate) == nil {
+		t.Error("the local CA did not revoke it")
 	}
 }
 
