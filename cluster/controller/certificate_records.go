@@ -22,8 +22,8 @@ const (
 	MaxCertificates = 10_000
 	// certificateMemory is how long an expired certificate stays in the list.
 	certificateMemory = 30 * 24 * time.Hour
-	// noteTimeout bounds how long recording a certificate delays its first request, and notePause is
-	// the time until the next attempt after a failure.
+	// noteTimeout bounds how long recording a certificate delays its first request, and notePause
+	// is the time until the next attempt after a failure.
 	noteTimeout = 2 * time.Second
 	notePause   = time.Minute
 )

@@ -84,7 +84,7 @@ var migrations = []store.Migration{
 	{Number: 1, Name: "tokens", Apply: func(context.Context, *store.RawTables) error { return nil }},
 	// This number also ends running controllers that would lead without an election.
 	{Number: 2, Name: "offices", Apply: func(context.Context, *store.RawTables) error { return nil }},
-	// It also adds a table, and fields that an older program would drop from the rows that it writes.
+	// It also adds a table, and fields that an older program would drop from rows that it writes.
 	{Number: 3, Name: "options", Apply: func(ctx context.Context, stored *store.RawTables) error {
 		return errors.Join(raiseBounds(ctx, stored), recoverCertificates(ctx, stored))
 	}},
