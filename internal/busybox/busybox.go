@@ -1,5 +1,5 @@
-// Package busybox mends, in images that are made of it, what the busybox of Debian and its
-// relatives lacks.
+// Package busybox makes root file systems from busybox, and works around the broken wget applet of
+// Debian and its derivatives.
 package busybox
 
 import (

@@ -193,10 +193,11 @@ func apparmor() bool {
 // itself.
 func staticBusybox() bool {
 	path := Find("busybox")
-	return path != "" && static(path)
+	return path != "" && Static(path)
 }
 
-func static(path string) bool {
+// Static reports whether a file is a statically linked ELF program.
+func Static(path string) bool {
 	program, err := elf.Open(path)
 	if err != nil {
 		return false

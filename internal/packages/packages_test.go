@@ -87,14 +87,14 @@ func TestStatic(t *testing.T) {
 	if err != nil {
 		t.Skip(err)
 	}
-	if static(shell) {
+	if Static(shell) {
 		t.Errorf("%s counts as static", shell)
 	}
 	text := filepath.Join(t.TempDir(), "text")
 	if err := os.WriteFile(text, []byte("#!/bin/sh\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if static(text) {
+	if Static(text) {
 		t.Error("a script counts as a static program")
 	}
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/docker/docker/api/types/image"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/driver/container/localimage"
+	busyboxprogram "github.com/ciaocloud/ciao/internal/busybox"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -91,7 +91,7 @@ func sum(blob []byte) string {
 
 func busyboxLayer(t *testing.T) (compressed []byte, uncompressed string) {
 	t.Helper()
-	program, err := os.ReadFile(localimage.BusyboxPath())
+	program, err := os.ReadFile(busyboxprogram.Path())
 	if err != nil {
 		t.Fatal(err)
 	}
