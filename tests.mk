@@ -17,6 +17,7 @@ check: ## Look for faults without running: gofmt, vet, staticcheck, linters of s
 	@$(STATICCHECK) ./...
 	@{ hash shellcheck perl mypy && { hash pyflakes3 || hash pyflakes; }; } 2>/dev/null || $(GO) run ./singlevm/cmd/singlevm install --linters
 	@internal/tree/lint-scripts
+	@$(GO) tool -modfile=.ci/tools.mod actionlint .github/workflows/*.yml
 	@$(GO) $(TEST) -count=1 ./internal/tree
 	@lost=$$(for package in $(PUBLIC); do \
 	  $(APIDIFF) -incompatible $(EXPORT); done); \
@@ -40,7 +41,7 @@ test: deps build bin/testmachine test-images ## Prove the main things in a few m
 	  '`make test-all` also has killed daemons, chaos, full disks, development VMs, Ceph and fuzzing.'
 
 .PHONY: test-all
-test-all: check test-race test-bat test-race-rest test-machine test-vm ## Prove what `make test` leaves out
+test-all: check test-race test-bat test-release test-race-rest test-machine test-vm ## Prove what `make test` leaves out
 	@$(MAKE) $(SIDE_BY_SIDE) test-ceph test-fuzz
 
 # Tests run on a machine of their own, with a network and a Docker Engine that nobody else uses (internal/testmachine). It has no way
@@ -93,6 +94,7 @@ test-race-rest: bin/testmachine test-images ## Test the other packages with the 
 # These tests get a machine each, and so run side by side.
 MACHINE = REQUIRE=all $(GO) $(TEST) $(if $(SUDO),-exec "$(SUDO)") -count=1 -timeout 40m
 MAIN = ^TestMachineSetupVerifyCleanup$$
+GATE = ^TestMachineReleaseGate$$
 DEBIAN = ^TestMachineProvesDebian$$
 
 .PHONY: test-cluster
@@ -100,8 +102,12 @@ test-cluster: build bin/testmachine ## Set a cluster up, have it prove all that 
 	@$(MACHINE) -run '$(MAIN)' ./singlevm
 
 .PHONY: test-bat
-test-bat: build bin/testmachine test-images ## Run the whole acceptance suite on a cluster of three nodes
-	@$(MACHINE) -parallel 3 -run '^TestMachineAcceptance$$' ./bat
+test-bat: build bin/testmachine test-images ## Run the release gate, which is all of bat, on clusters of three nodes
+	@$(MACHINE) -parallel 3 -run '$(GATE)' ./bat/gatetest
+
+.PHONY: test-release
+test-release: build bin/testmachine test-images ## Check that the release gate stops a fault and a skipped suite, and build the packages
+	@$(MACHINE) -run '^TestMachine' -skip '$(GATE)' ./bat/gatetest
 
 .PHONY: test-machine
 test-machine: build bin/testmachine test-images ## Test clusters: several nodes, bad input, killed daemons, full disks, chaos

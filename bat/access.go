@@ -1,8 +1,7 @@
 package bat
 
 import (
-	"bufio"
-	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,64 +12,94 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/terminal"
+	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
-// SinglevmDirectory is where singlevm keeps the cluster that it made on this machine.
+// SinglevmDirectory is where singlevm keeps its cluster by default.
 const SinglevmDirectory = "/var/lib/ciao/singlevm"
 
-// User is somebody who may act for one tenant.
+// machineDirectory holds the cluster file that `ciao init` writes. Tests change it.
+var machineDirectory = "/etc/ciao"
+
+// User is a tenant's user.
 type User struct {
 	Certificate string // file with certificate and key
-	Tenant      string // id; empty is the certificate's only one
+	Tenant      string // id; empty means the certificate's only tenant
 }
 
-// Access says which cluster is judged, and as whom.
+// Access says which cluster is tested, and with which certificates.
 type Access struct {
+	Context    string // name of the context that gave the rest, if any
 	Controller string // host, host:port or URL
 	CA         string // file
 	Operator   string // file with an operator's certificate and key
-	Users      []User // may be none: then nothing is said about authorisation
-	// directory with the daemons' certificates, where this machine has it; else empty
-	PKI       string
+	Users      []User // may be empty
+
+	// The rest is known only on the cluster's own machine.
+	Directory string // of singlevm, if singlevm set up this very cluster
+	PKI       string // directory with the daemons' certificates
 	TimeScale float64
-	// how long a CNCI without instances is kept; zero where that is not known
-	CNCIIdle time.Duration
+	CNCIIdle  time.Duration // how long a CNCI without instances is kept; zero is unknown
 }
 
-// FindAccess reads ciao's environment variables; when none is set, the files of the cluster that
-// singlevm made here, in directory. The error is of class cluster.ErrInvalid.
-func FindAccess(getenv func(string) string, directory string) (Access, error) {
-	access := Access{Controller: getenv(client.EnvController), CA: getenv(client.EnvCA), Operator: getenv(client.EnvAdminCert), TimeScale: 1}
-	certificate := getenv(client.EnvClientCert)
-	if access.Controller+access.CA+access.Operator+certificate == "" {
-		return singlevmAccess(directory)
+// FindAccess looks for a cluster in this order: as ciao does, in singlevm's directory, and in the
+// files of `ciao init`.
+func FindAccess(selection client.Selection, directory string) (Access, error) {
+	if selection.Getenv == nil {
+		selection.Getenv = os.Getenv
 	}
-	if certificate != "" {
-		access.Users = []User{{Certificate: certificate, Tenant: getenv(client.EnvTenant)}}
+	selection.Admin = true
+	found, err := client.Lookup(selection)
+	if err != nil {
+		return Access{}, err
 	}
-	access.readMachine(directory)
+	access := Access{Context: found.Context, Controller: found.Controller, CA: found.CA, Operator: found.Certificate, TimeScale: 1}
+	user := selection.Getenv(client.EnvClientCert)
+	if access.Controller+access.CA+access.Operator+user == "" {
+		return localAccess(directory)
+	}
+	if user != "" && found.Context == "" {
+		access.Users = []User{{Certificate: user, Tenant: selection.Getenv(client.EnvTenant)}}
+	}
+	access.readLocal(directory)
 	return access, access.check()
 }
 
 func (a Access) check() error {
 	switch {
-	case a.Controller == "":
-		return fmt.Errorf("%w: no controller: set %s (`singlevm env` prints it)", cluster.ErrInvalid, client.EnvController)
 	case a.Operator == "":
-		return fmt.Errorf("%w: no operator's certificate: set %s, for the tests work in tenants of their own making", cluster.ErrInvalid, client.EnvAdminCert)
+		return fmt.Errorf("%w: the tests create tenants, so they need an operator's certificate: set %s", cluster.ErrInvalid, client.EnvAdminCert)
+	case a.Controller == "":
+		return fmt.Errorf("%w: no controller address: set %s", cluster.ErrInvalid, client.EnvController)
 	}
 	return nil
 }
 
-// singlevmAccess reads the environment files of singlevm's users: all of them share the operator's
-// certificate.
-func singlevmAccess(directory string) (Access, error) {
+// localAccess finds the cluster that singlevm or `ciao init` set up on this machine.
+func localAccess(directory string) (Access, error) {
+	if files, _ := filepath.Glob(filepath.Join(directory, "users", "*.env")); len(files) > 0 {
+		return SinglevmAccess(directory)
+	}
+	file, err := config.Load(filepath.Join(machineDirectory, "cluster.yaml"))
+	if err == nil && file.Controller.Address != "" {
+		if _, err := os.Stat(file.PKI.AdminFile()); err == nil {
+			access := Access{Controller: file.Controller.Address, CA: file.PKI.CAFile(), Operator: file.PKI.AdminFile(), TimeScale: 1}
+			access.readLocal(directory)
+			return access, nil
+		}
+	}
+	return Access{}, fmt.Errorf("%w: there is no cluster to test: run `ciao login` with an operator's file, set %s and %s, or run `singlevm setup`",
+		cluster.ErrInvalid, client.EnvController, client.EnvAdminCert)
+}
+
+// SinglevmAccess reads the environment files of the users of singlevm's cluster in directory.
+func SinglevmAccess(directory string) (Access, error) {
 	files, err := filepath.Glob(filepath.Join(directory, "users", "*.env"))
 	if err != nil || len(files) == 0 {
-		return Access{}, fmt.Errorf("%w: there is no cluster to judge: set %s and %s, or run `singlevm setup`", cluster.ErrInvalid, client.EnvController, client.EnvAdminCert)
+		return Access{}, fmt.Errorf("%w: there is no cluster to test in %s: run `singlevm setup`", cluster.ErrInvalid, directory)
 	}
 	access := Access{TimeScale: 1}
-	for _, file := range files { // in the order of their names: blue is the first
+	for _, file := range files { // sorted, so blue is first
 		variables, err := readEnvironment(file)
 		if err != nil {
 			return Access{}, err
@@ -78,31 +107,43 @@ func singlevmAccess(directory string) (Access, error) {
 		access.Controller, access.CA, access.Operator = variables[client.EnvController], variables[client.EnvCA], variables[client.EnvAdminCert]
 		access.Users = append(access.Users, User{variables[client.EnvClientCert], variables[client.EnvTenant]})
 	}
-	access.readMachine(directory)
+	access.readLocal(directory)
 	return access, access.check()
 }
 
-// readEnvironment reads the lines `export NAME=value` of a file.
+// readEnvironment reads the `export NAME=value` lines of a file.
 func readEnvironment(file string) (map[string]string, error) {
 	data, err := os.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", cluster.ErrInvalid, err)
 	}
 	variables := map[string]string{}
-	for lines := bufio.NewScanner(bytes.NewReader(data)); lines.Scan(); {
-		if name, value, found := strings.Cut(strings.TrimPrefix(lines.Text(), "export "), "="); found {
+	for line := range strings.SplitSeq(string(data), "\n") {
+		if name, value, found := strings.Cut(strings.TrimPrefix(line, "export "), "="); found {
 			variables[name] = terminal.Unquote(value)
 		}
 	}
 	return variables, nil
 }
 
-// readMachine adds what only the cluster's own machine knows, if this is it and the caller may read
-// it.
-func (a *Access) readMachine(directory string) {
-	file, err := config.Load(filepath.Join(directory, "cluster.yaml"))
-	if err != nil {
-		return
+// readLocal adds the settings of the cluster on this machine, if that is the one under test. The CA
+// decides: all singlevm clusters have the same address, and a cluster can have several.
+func (a *Access) readLocal(directory string) {
+	if a.trusts(filepath.Join(directory, "users", "ca.pem")) {
+		a.Directory = directory
 	}
-	a.PKI, a.TimeScale, a.CNCIIdle = file.PKI.Directory, file.TimeScale, time.Duration(file.Controller.CNCIIdle)
+	file, err := config.Load(filepath.Join(cmp.Or(a.Directory, machineDirectory), "cluster.yaml"))
+	if err == nil && (a.Directory != "" || a.trusts(file.PKI.CAFile())) {
+		a.PKI, a.TimeScale, a.CNCIIdle = file.PKI.Directory, file.TimeScale, time.Duration(file.Controller.CNCIIdle)
+	}
+}
+
+// trusts reports whether the CA in a file signed the operator's certificate.
+func (a Access) trusts(file string) bool {
+	ca, err := certs.LoadCertificate(file)
+	if err != nil {
+		return false
+	}
+	operator, err := certs.LoadCertificate(a.Operator)
+	return err == nil && operator.CheckSignatureFrom(ca) == nil
 }

@@ -2,6 +2,7 @@ package bat
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,46 +12,81 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
+func write(t *testing.T, path, text string) {
+	t.Helper()
+	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+}
+
+// found writes a cluster file, and a new CA's certificate both as the CA and as the operator's.
+func found(t *testing.T, directory, ca, operator string) {
+	t.Helper()
+	write(t, directory+"/cluster.yaml", fmt.Sprintf(`api_version: ciao/v1
+name: lab
+time_scale: 4
+pki: {directory: %s/pki}
+controller: {address: "first:8889"}
+scheduler: {addresses: ["198.51.100.1:8888"]}
+network: {underlay: ciao_br}
+`, directory))
+	authority, err := certs.NewAuthority("lab", time.Hour)
+	require.NoError(t, err)
+	for _, file := range []string{ca, operator} {
+		write(t, file, "")
+		require.NoError(t, certs.SaveCertificate(file, authority.Certificate))
+	}
+}
+
 func TestFindAccess(t *testing.T) {
-	empty, made := t.TempDir(), t.TempDir()
-	write := func(name, text string) {
-		t.Helper()
-		path := filepath.Join(made, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	empty, single, first := t.TempDir(), t.TempDir(), t.TempDir()
+	admin, pki := single+"/users/admin.pem", config.PKI{Directory: first + "/pki"}
+	found(t, single, single+"/users/ca.pem", admin)
+	found(t, first, pki.CAFile(), pki.AdminFile())
 	for _, user := range []string{"green", "blue"} {
-		write("users/"+user+".env", "export CIAO_CONTROLLER=198.51.100.1\nexport CIAO_CLIENT_CERT_FILE=/u/"+user+".pem\nexport CIAO_ADMIN_CLIENT_CERT_FILE=/u/admin.pem\n"+
-			"export CIAO_CA_CERT_FILE='/u/our ca.pem'\nexport CIAO_TENANT_ID=id-"+user+"\nexport PATH=/opt/ciao:$PATH\n")
+		write(t, single+"/users/"+user+".env", fmt.Sprintf(`export CIAO_CONTROLLER=198.51.100.1
+export CIAO_CLIENT_CERT_FILE=/u/%s.pem
+export CIAO_ADMIN_CLIENT_CERT_FILE=%s
+export CIAO_CA_CERT_FILE='/u/our ca.pem'
+export CIAO_TENANT_ID=id-%[1]s
+`, user, admin))
 	}
-	write("cluster.yaml", "api_version: ciao/v1\nname: lab\ntime_scale: 4\npki: {directory: /lab/pki}\nscheduler:\n  addresses: [\"198.51.100.1:8888\"]\nnetwork:\n  underlay: ciao_br\n")
+	t.Setenv("XDG_CONFIG_HOME", empty)
+	defer func(real string) { machineDirectory = real }(machineDirectory)
+	const idle = 5 * time.Minute
 	for _, test := range []struct {
-		name        string
-		environment map[string]string
-		directory   string
-		want        Access
-		fails       string
+		name              string
+		environment       map[string]string
+		singlevm, machine string
+		want              Access
+		fails             string
 	}{
-		{"nothing at all", nil, empty, Access{}, "there is no cluster to judge"},
-		{"singlevm's files", nil, made, Access{
-			Controller: "198.51.100.1", CA: "/u/our ca.pem", Operator: "/u/admin.pem", PKI: "/lab/pki", TimeScale: 4, CNCIIdle: 5 * time.Minute,
+		{"nothing", nil, empty, empty, Access{}, "there is no cluster to test"},
+		{"singlevm", nil, single, first, Access{
+			Controller: "198.51.100.1", CA: "/u/our ca.pem", Operator: admin, Directory: single, PKI: single + "/pki", TimeScale: 4, CNCIIdle: idle,
 			Users: []User{{"/u/blue.pem", "id-blue"}, {"/u/green.pem", "id-green"}},
 		}, ""},
-		{"the environment", map[string]string{
-			"CIAO_CONTROLLER": "c:1", "CIAO_CLIENT_CERT_FILE": "u.pem", "CIAO_ADMIN_CLIENT_CERT_FILE": "a.pem", "CIAO_CA_CERT_FILE": "ca.pem", "CIAO_TENANT_ID": "t",
-		}, empty, Access{Controller: "c:1", CA: "ca.pem", Operator: "a.pem", TimeScale: 1, Users: []User{{"u.pem", "t"}}}, ""},
-		{"no user", map[string]string{"CIAO_CONTROLLER": "c", "CIAO_ADMIN_CLIENT_CERT_FILE": "a.pem"}, empty, Access{Controller: "c", Operator: "a.pem", TimeScale: 1}, ""},
-		{"no operator", map[string]string{"CIAO_CONTROLLER": "c", "CIAO_CLIENT_CERT_FILE": "u.pem"}, made, Access{}, "CIAO_ADMIN_CLIENT_CERT_FILE"},
-		{"no controller", map[string]string{"CIAO_ADMIN_CLIENT_CERT_FILE": "a.pem"}, made, Access{}, "CIAO_CONTROLLER"},
+		{"ciao init", nil, empty, first, Access{
+			Controller: "first:8889", CA: pki.CAFile(), Operator: pki.AdminFile(), PKI: pki.Directory, TimeScale: 4, CNCIIdle: idle,
+		}, ""},
+		{"variables for singlevm", map[string]string{"CIAO_CONTROLLER": "c", "CIAO_ADMIN_CLIENT_CERT_FILE": admin}, single, empty, Access{
+			Controller: "c", Operator: admin, Directory: single, PKI: single + "/pki", TimeScale: 4, CNCIIdle: idle,
+		}, ""},
+		// Otherwise the tests would kill the daemons of the local cluster.
+		{"variables for another cluster", map[string]string{
+			"CIAO_CONTROLLER": "198.51.100.1", "CIAO_CLIENT_CERT_FILE": "u.pem", "CIAO_ADMIN_CLIENT_CERT_FILE": pki.AdminFile(), "CIAO_CA_CERT_FILE": "ca.pem", "CIAO_TENANT_ID": "t",
+		}, single, empty, Access{Controller: "198.51.100.1", CA: "ca.pem", Operator: pki.AdminFile(), TimeScale: 1, Users: []User{{"u.pem", "t"}}}, ""},
+		{"no operator", map[string]string{"CIAO_CONTROLLER": "c", "CIAO_CLIENT_CERT_FILE": "u.pem"}, single, empty, Access{}, "CIAO_ADMIN_CLIENT_CERT_FILE"},
+		{"no controller", map[string]string{"CIAO_ADMIN_CLIENT_CERT_FILE": "a.pem"}, single, empty, Access{}, "CIAO_CONTROLLER"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			got, err := FindAccess(func(name string) string { return test.environment[name] }, test.directory)
+			machineDirectory = test.machine
+			got, err := FindAccess(client.Selection{Getenv: func(name string) string { return test.environment[name] }}, test.singlevm)
 			if test.fails != "" {
 				if !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), test.fails) {
 					t.Errorf("error = %v, want one of class invalid with %q", err, test.fails)

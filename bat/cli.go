@@ -14,7 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 )
 
-// Said is what a run of a program gave.
+// Said is the output and exit code of a program.
 type Said struct {
 	Out  string
 	Err  string
@@ -25,7 +25,7 @@ type Said struct {
 const killTime = 5 * time.Second
 
 // Ciao runs the ciao program with the operator's certificate for the tenant, which may be empty. A
-// program that does not start ends the test; any exit code is for the caller to judge.
+// program that does not start ends the test; the caller checks the exit code.
 func (t *T) Ciao(ctx context.Context, tenant string, args ...string) Said {
 	return t.ciao(ctx, t.asOperator(tenant), args)
 }
@@ -44,7 +44,7 @@ func (t *T) asOperator(tenant string) []string {
 func (t *T) environment(identity ...string) []string {
 	c := t.Cluster
 	if c.Ciao == "" {
-		t.Skipf("there is no ciao program beside this one or on PATH")
+		t.Skipf("ciao is neither next to this program nor on PATH")
 	}
 	return slices.Concat(WithoutCiao(os.Environ()), []string{client.EnvController + "=" + c.Controller, client.EnvCA + "=" + c.CA}, identity)
 }
@@ -99,9 +99,9 @@ func (s Said) Refuses(t *T, what string, code int, says string) {
 	case s.Out != "":
 		t.Errorf("%s: standard output must stay empty, but has %q", what, s.Out)
 	case text == "" || strings.Contains(text, "\n"):
-		t.Errorf("%s: standard error must be one sentence, but is %q", what, text)
+		t.Errorf("%s: standard error must be one line, but is %q", what, text)
 	case !strings.Contains(text, says):
-		t.Errorf("%s: the sentence does not say %q: %q", what, says, text)
+		t.Errorf("%s: the error does not contain %q: %q", what, says, text)
 	}
 }
 

@@ -40,9 +40,9 @@ func TestRefusesJudges(t *testing.T) {
 		{"as it should be", Said{"", "ciao: instance \"x\": not found\n", 3}, ""},
 		{"another code", Said{"", "ciao: x\n", 1}, "exit code 1, expected 3"},
 		{"results on standard output", Said{"x", "ciao: x\n", 3}, "standard output must stay empty"},
-		{"two lines", Said{"", "ciao: x\nusage\n", 3}, "must be one sentence"},
-		{"silence", Said{"", "", 3}, "must be one sentence"},
-		{"other words", Said{"", "ciao: y\n", 3}, "does not say"},
+		{"two lines", Said{"", "ciao: x\nusage\n", 3}, "must be one line"},
+		{"silence", Said{"", "", 3}, "must be one line"},
+		{"other words", Said{"", "ciao: y\n", 3}, "does not contain"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			judged := newT(nil, "", func() bool { return false })

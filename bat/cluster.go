@@ -3,10 +3,11 @@ package bat
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,47 +16,46 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 )
 
-// Config is what a Cluster is made of.
+// Config says how a cluster is tested.
 type Config struct {
 	Access
-	Ciao     string // the ciao program
-	Singlevm string // the singlevm program if it is beside this one, else empty
-	// of a container with busybox's commands; empty is that of the cluster's workload busybox
-	Image   string
-	Outside string // host:port beyond the cluster that instances must reach; empty is unknown
+	Ciao     string // path of the ciao program; may be empty
+	Singlevm string // path of the singlevm program; may be empty
+	Image    string // a container image with busybox's commands, in place of our own
+	Outside  string // host:port outside the cluster that instances must reach; may be empty
+
+	Disruptive   bool // allows tests that affect other users on any cluster
+	PublicImages bool // prefers the image of the public workload busybox, which needs no upload
 }
 
-// Cluster is the cluster that is judged.
+// Cluster is the cluster under test.
 type Cluster struct {
 	Config
 	Operator *client.Client // acts for all tenants
-	Run      string         // is in the name of everything that this run makes
+	Run      string         // prefix of the name of everything that this run creates
 
-	image, pull string
-	// of a virtual machine with busybox's commands and an SSH server; empty is none
-	machineImage string
-	made         atomic.Int64 // counts the tenants of this run
+	workloads     []api.Workload // at the start of the run
+	nodes         []api.Node     // at the start of the run
+	busybox, tiny source
+	made          atomic.Int64 // numbers the names of this run
+	tenants       sync.Map     // ids of the tenants that this run created
 }
 
-// Limits of single steps on an ordinary machine. Each is several times what the step takes on an
-// idle one, since judging a cluster must not depend on what else its machine does.
+// Time limits of single steps. Each is several times what the step takes on an idle machine, so
+// that results do not depend on load.
 const (
-	AnswerTime = 15 * time.Second // one call of the API
-	LaunchTime = 60 * time.Second // from the request to active, the tenant's first network included
-	// until one that ends by itself has ended; an emulated guest boots and shuts down on a busy
-	// node
-	EndTime  = 4 * time.Minute
-	StopTime = 30 * time.Second // the workloads here end at once or are killed after two seconds
-	// from the request to delete until nothing is left of twenty instances
-	GoneTime = 60 * time.Second
-	// for counts, names and reports to follow: nodes report every six seconds
-	SettleTime = 30 * time.Second
+	AnswerTime = 15 * time.Second // one API call
+	LaunchTime = 60 * time.Second // from request to active, including the tenant's first network
+	EndTime    = 4 * time.Minute  // for an emulated guest to boot and shut down on a busy node
+	StopTime   = 30 * time.Second // our workloads exit at once or are killed after two seconds
+	GoneTime   = 60 * time.Second // to delete twenty instances
+	SettleTime = 30 * time.Second // for counts and names to follow; nodes report every six seconds
 )
 
-// Prefix begins the names of all tenants and public workloads that tests make.
+// Prefix starts the names of all tenants, images and public workloads that tests create.
 const Prefix = "bat-"
 
-// Connect finds out whether there is a cluster that can be judged. The error says what is missing.
+// Connect checks that the cluster answers, and that the certificate is an operator's.
 func Connect(ctx context.Context, config Config) (*Cluster, error) {
 	operator, err := client.New(client.Config{Controller: config.Controller, Certificate: config.Access.Operator, CA: config.CA})
 	if err != nil {
@@ -64,41 +64,34 @@ func Connect(ctx context.Context, config Config) (*Cluster, error) {
 	c := &Cluster{Config: config, Operator: operator, Run: Prefix + randomWord(6)}
 	ctx, cancel := context.WithTimeout(ctx, c.Scale(AnswerTime))
 	defer cancel()
-	workloads, err := operator.Workloads(ctx)
+	if c.nodes, err = operator.Nodes(ctx, ""); err == nil {
+		c.workloads, err = operator.Workloads(ctx)
+	}
 	if err != nil {
+		operator.Close()
 		return nil, err
 	}
-	c.chooseImage(workloads)
-	if c.image == "" {
-		return nil, fmt.Errorf("%w: the cluster has no public workload busybox, whose image the tests use: name an image with --image", cluster.ErrInvalid)
-	}
+	c.chooseImages(ctx)
 	return c, nil
 }
 
-// tinyWorkload is the public workload whose image tests give to their virtual machines.
-const tinyWorkload = "tiny"
-
-func (c *Cluster) chooseImage(workloads []api.Workload) {
-	c.image = c.Image
-	for _, workload := range workloads {
-		switch {
-		case workload.Visibility != cluster.Public:
-		case workload.Kind == cluster.KindContainer && workload.Name == "busybox" && c.Image == "":
-			c.image, c.pull = workload.Image, string(workload.Pull)
-		case workload.Kind == cluster.KindVM && workload.Name == tinyWorkload:
-			c.machineImage = workload.Image
-		}
-	}
-}
-
-// Close gives the connections back.
+// Close closes idle connections.
 func (c *Cluster) Close() { c.Operator.Close() }
 
 // Scale stretches a time limit for a slow machine.
 func (c *Cluster) Scale(d time.Duration) time.Duration { return scaled(d, c.TimeScale) }
 
+const letters = "bcdfghjkmnpqrstvwxz23456789"
+
+// generated matches the results of [T.Name], in our runs and in those of `singlevm verify`.
+var generated = regexp.MustCompile(`^` + Prefix + `([` + letters + `]{6}|verify)-[a-z]+-[0-9]+$`)
+
+// Generated reports whether a test made up a name. A user's "bat-cave" is not such a name.
+func Generated(name string) bool { return generated.MatchString(name) }
+
+func swept(name, prefix string) bool { return Generated(name) && strings.HasPrefix(name, prefix) }
+
 func randomWord(n int) string {
-	const letters = "bcdfghjkmnpqrstvwxz23456789"
 	word := make([]byte, n)
 	for i := range word {
 		word[i] = letters[rand.IntN(len(letters))]
@@ -106,14 +99,14 @@ func randomWord(n int) string {
 	return string(word)
 }
 
-// Sweep removes every tenant, public workload and image of the operator's whose name begins with
-// prefix, with all that they own, and says how many tenants there were.
+// Sweep deletes the tenants, public workloads and operator's images that tests created under a
+// prefix, and returns the number of tenants.
 func (c *Cluster) Sweep(ctx context.Context, prefix string) (int, error) {
 	tenants, err := c.Operator.Tenants(ctx)
 	if err != nil {
 		return 0, err
 	}
-	tenants = slices.DeleteFunc(tenants, func(t api.Tenant) bool { return !strings.HasPrefix(t.Name, prefix) })
+	tenants = slices.DeleteFunc(tenants, func(t api.Tenant) bool { return !swept(t.Name, prefix) })
 	var problems []error
 	for _, tenant := range tenants {
 		problems = append(problems, c.remove(ctx, tenant.ID))
@@ -121,7 +114,7 @@ func (c *Cluster) Sweep(ctx context.Context, prefix string) (int, error) {
 	workloads, err := c.Operator.Workloads(ctx)
 	problems = append(problems, err)
 	for _, workload := range workloads {
-		if workload.Visibility == cluster.Public && strings.HasPrefix(workload.Name, prefix) {
+		if workload.Visibility == cluster.Public && swept(workload.Name, prefix) {
 			problems = append(problems, c.Operator.DeleteWorkload(ctx, workload.ID))
 		}
 	}
@@ -129,7 +122,7 @@ func (c *Cluster) Sweep(ctx context.Context, prefix string) (int, error) {
 	return len(tenants), errors.Join(problems...)
 }
 
-// remove removes a tenant with everything that it owns, and waits until it is gone.
+// remove deletes a tenant with everything that it owns, and waits until it is gone.
 func (c *Cluster) remove(ctx context.Context, tenant string) error {
 	acting := c.Operator.ForTenant(tenant)
 	instances, err := acting.Instances(ctx, client.InstanceFilter{})
@@ -154,7 +147,7 @@ func (c *Cluster) remove(ctx context.Context, tenant string) error {
 	return nil
 }
 
-// releaseExternalIPs gives back what a tenant without instances has of the pools.
+// releaseExternalIPs returns the external IPs of a tenant without instances to their pools.
 func releaseExternalIPs(ctx context.Context, acting *client.Client) error {
 	held, err := acting.ExternalIPs(ctx)
 	for _, e := range held {

@@ -1,15 +1,15 @@
-// Package bat is the harness of the basic acceptance tests: it judges a live cluster from outside,
-// over its command line, its HTTP interface and from within containers that it starts there.
+// Package bat is the harness of the basic acceptance tests. It tests a live cluster from outside:
+// through the ciao command, through the HTTP API, and from instances that it starts there.
 //
-// A Test is a value with its plan (what it does and what is expected) and a function; suites are
-// literal lists of tests. A test gets a T, with which it makes throw-away tenants, starts
-// instances, waits for what it wants to see and fails. What happens in a tenant's network is seen
-// by probes: containers whose command checks and whose exit code the HTTP interface shows; nothing
-// of the cluster's machines is looked into.
+// A [Test] is a value with a plan and a function, and a [Suite] is a list of tests. The function
+// gets a [T], with which it creates temporary tenants, starts instances, waits and fails. Tenant
+// networks are checked by probes: instances that run shell checks and report by exit code.
 //
-// What is guaranteed: users' instances are never touched, for everything is made in tenants named
-// bat-RUN-…, by an operator who acts for them; what a test made is removed when it ends, however it
-// ends, ^C included; every wait follows the cluster's stream of changes and has a deadline; a
-// failure carries the cluster's events, instances and, where singlevm is at hand, the daemons'
-// logs.
+// The harness guarantees:
+//
+//   - A test works in tenants named bat-RUN-…, with images that it uploads to them. A test that
+//     touches anything else is marked [Test.Disruptive], and runs only where that is allowed.
+//   - What a test creates is deleted when it ends, also after a failure or Ctrl-C.
+//   - Every wait has a deadline.
+//   - A failure comes with events, instances and, on a singlevm cluster, the daemons' logs.
 package bat

@@ -4,16 +4,18 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 )
 
-// lastEvents is how many of the newest events go with a failure.
+// lastEvents is the number of events attached to a failure.
 const lastEvents = 50
 
-// examine looks at the cluster after a failure, before anything is removed. What cannot be looked
-// at says why.
+// examine collects diagnostics after a failure, before the cleanups. A part that cannot be read
+// holds the error instead.
 func (c *Cluster) examine(ctx context.Context, t *T) []Artefact {
 	t.mu.Lock()
 	tenants := append([]string(nil), t.tenants...)
@@ -33,6 +35,8 @@ func (c *Cluster) events(ctx context.Context) string {
 	if err != nil {
 		return err.Error()
 	}
+	// Reports get published, so they must not contain other tenants' events.
+	events = slices.DeleteFunc(events, func(e api.Event) bool { return e.Tenant != "" && !c.Owns(e.Tenant) })
 	var text strings.Builder
 	for _, event := range events[max(0, len(events)-lastEvents):] {
 		fmt.Fprintf(&text, "%s %-7s %-20s %s\n", event.Time.Format("15:04:05.000"), event.Severity, event.Reason, event.Message)

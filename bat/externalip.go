@@ -9,9 +9,13 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
-// FreePool names a pool of external IPs of a family (netip.Addr.Is4 or Is6) that has an address
-// left; empty where none has.
+// FreePool names a pool with a free external IP of a family (netip.Addr.Is4 or Is6). It returns ""
+// if there is none, and on a protected cluster, whose addresses belong to its users.
 func (t *T) FreePool(ctx context.Context, family func(netip.Addr) bool) string {
+	if why := t.protected(ctx); why != "" {
+		t.Logf("external IPs are not used, because %s", why)
+		return ""
+	}
 	pools, err := t.Cluster.Operator.Pools(ctx)
 	t.Need(err, "list pools")
 	for _, pool := range pools {
@@ -33,7 +37,7 @@ func firstOf(pool api.Pool) netip.Addr {
 	return netip.Addr{}
 }
 
-// Lend attaches an external IP of a pool to an instance, and returns it when it leads there.
+// Lend attaches an external IP of a pool to an instance, and waits until it is mapped.
 func (n *Tenant) Lend(ctx context.Context, pool string, instance api.Instance) api.ExternalIP {
 	lent, err := n.API.CreateExternalIP(ctx, api.CreateExternalIP{Pool: pool, Instance: instance.ID})
 	n.t.Need(err, "attach an external IP of pool %s", pool)

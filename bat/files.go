@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 )
 
-// File writes a file that goes with the test.
+// File writes a temporary file that is deleted with the test.
 func (t *T) File(name string, data []byte) string {
 	directory, err := os.MkdirTemp("", Prefix)
 	t.Need(err, "make a directory")

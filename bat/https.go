@@ -3,16 +3,15 @@ package bat
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 // apiPort is where a controller is whose address names no port.
@@ -21,7 +20,7 @@ const apiPort = "8889"
 // maxBody bounds what is read of an answer, in bytes.
 const maxBody = 16 << 20
 
-// Answer is what the HTTP interface said, before anything was read into it.
+// Answer is a raw HTTP response.
 type Answer struct {
 	Status      int
 	ContentType string
@@ -33,20 +32,38 @@ type Answer struct {
 func (t *T) Ask(ctx context.Context, identity *tls.Certificate, method, path, body string) Answer {
 	ctx, cancel := context.WithTimeout(ctx, t.Cluster.Scale(AnswerTime))
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, method, t.Cluster.url(path), strings.NewReader(body))
+	answer, err := t.Cluster.ask(ctx, identity, method, path, body)
 	t.Need(err, "%s %s", method, path)
+	t.Logf("%s %s → %d", method, path, answer.Status)
+	return answer
+}
+
+func (c *Cluster) ask(ctx context.Context, identity *tls.Certificate, method, path, body string) (Answer, error) {
+	request, err := http.NewRequestWithContext(ctx, method, c.url(path), strings.NewReader(body))
+	if err != nil {
+		return Answer{}, err
+	}
 	if body != "" {
 		request.Header.Set("Content-Type", "application/json")
 	}
-	caller := t.caller(identity)
+	config := &tls.Config{MinVersion: tls.VersionTLS13}
+	if identity != nil {
+		config.Certificates = []tls.Certificate{*identity}
+	}
+	if c.CA != "" {
+		if config.RootCAs, err = certs.LoadPool(c.CA); err != nil {
+			return Answer{}, err
+		}
+	}
+	caller := &http.Client{Transport: &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}}
 	defer caller.CloseIdleConnections()
 	response, err := caller.Do(request)
-	t.Need(err, "%s %s", method, path)
+	if err != nil {
+		return Answer{}, err
+	}
 	defer response.Body.Close()
 	data, err := io.ReadAll(io.LimitReader(response.Body, maxBody))
-	t.Need(err, "%s %s", method, path)
-	t.Logf("%s %s → %d", method, path, response.StatusCode)
-	return Answer{response.StatusCode, response.Header.Get("Content-Type"), data}
+	return Answer{response.StatusCode, response.Header.Get("Content-Type"), data}, err
 }
 
 // Identity is the certificate of a file, with the key of another.
@@ -54,20 +71,6 @@ func (t *T) Identity(certificate, key string) *tls.Certificate {
 	pair, err := tls.LoadX509KeyPair(certificate, key)
 	t.Need(err, "read %s", certificate)
 	return &pair
-}
-
-func (t *T) caller(identity *tls.Certificate) *http.Client {
-	config := &tls.Config{MinVersion: tls.VersionTLS13}
-	if identity != nil {
-		config.Certificates = []tls.Certificate{*identity}
-	}
-	if t.Cluster.CA != "" {
-		data, err := os.ReadFile(t.Cluster.CA)
-		t.Need(err, "read the authority")
-		config.RootCAs = x509.NewCertPool()
-		config.RootCAs.AppendCertsFromPEM(data)
-	}
-	return &http.Client{Transport: &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}}
 }
 
 // url is the address of a path of the controller.
@@ -78,7 +81,7 @@ func (c *Cluster) url(path string) string {
 	}
 	base, err := url.Parse(text)
 	if err != nil {
-		return text + path // the typed client has refused it long since
+		return text + path // the typed client has already rejected it
 	}
 	if base.Port() == "" {
 		base.Host = net.JoinHostPort(base.Hostname(), apiPort)
@@ -95,7 +98,7 @@ func (c *Cluster) Host() string {
 	return base.Hostname()
 }
 
-// Problem wants the answer to be problem details (RFC 9457) of a status and a class.
+// Problem checks that the answer is problem details (RFC 9457) with a status and a code.
 func (a Answer) Problem(t *T, what string, status int, code string) api.Problem {
 	var problem api.Problem
 	if a.ContentType != "application/problem+json" {
@@ -108,7 +111,7 @@ func (a Answer) Problem(t *T, what string, status int, code string) api.Problem 
 		t.Errorf("%s: status %d and in the body %d %q, expected %d %q: %s", what, a.Status, problem.Status, problem.Code, status, code, problem.Detail)
 	}
 	if problem.Detail == "" {
-		t.Errorf("%s: no sentence says what to do", what)
+		t.Errorf("%s: the problem has no detail", what)
 	}
 	return problem
 }

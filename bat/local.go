@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// Local says whether the cluster is on this machine, from which its underlay is reached then: the
-// controller's address is one of its own.
+// Local reports whether the controller's address belongs to this machine, which then reaches the
+// underlay.
 func (c *Cluster) Local(ctx context.Context) bool {
 	addresses, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", c.Host())
 	if err != nil {

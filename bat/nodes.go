@@ -33,21 +33,24 @@ func (t *T) Kinds(ctx context.Context) []cluster.Kind {
 	for _, node := range t.Nodes(ctx, cluster.Compute) {
 		kinds = append(kinds, node.Kinds...)
 	}
-	if t.Cluster.machineImage == "" {
+	if t.Cluster.tiny.name == "" {
 		kinds = slices.DeleteFunc(kinds, func(k cluster.Kind) bool { return k == cluster.KindVM })
 	}
 	slices.Sort(kinds)
 	return slices.Compact(kinds)
 }
 
-// needKind skips the test where no node runs instances of its kind. Containers are needed by all
-// tests.
-func (t *T) needKind(ctx context.Context) {
-	if t.Kind == cluster.KindContainer {
+// NeedKind skips the test unless the cluster can start instances of a kind. All tests need
+// containers, so their absence is a failure.
+func (t *T) NeedKind(ctx context.Context, kind cluster.Kind) {
+	if kind == cluster.KindContainer {
 		return
 	}
-	if !slices.Contains(t.Kinds(ctx), t.Kind) {
-		t.Skipf("no node runs instances of kind %s, or there is no workload %s, whose image the tests of virtual machines use", t.Kind, tinyWorkload)
+	if !slices.ContainsFunc(t.Nodes(ctx, cluster.Compute), func(n api.Node) bool { return slices.Contains(n.Kinds, kind) }) {
+		t.Skipf("no node runs instances of kind %s", kind)
+	}
+	if tiny := t.Cluster.tiny; kind == cluster.KindVM && tiny.name == "" {
+		t.Skipf("there is no VM image: %v", tiny.problem)
 	}
 }
 
@@ -56,7 +59,7 @@ func (t *T) needKind(ctx context.Context) {
 func (t *T) NeedNodes(ctx context.Context, wanted int) []api.Node {
 	usable := slices.DeleteFunc(t.Nodes(ctx, ""), func(n api.Node) bool { return n.State != cluster.NodeReady || len(n.Roles) < 2 })
 	if len(usable) < wanted {
-		t.Skipf("%d nodes are ready, and this needs %d: `singlevm setup --nodes 3` makes them", len(usable), wanted)
+		t.Skipf("it needs %d ready nodes, and the cluster has %d", wanted, len(usable))
 	}
 	return usable
 }
@@ -74,8 +77,9 @@ func (t *T) NodeIn(ctx context.Context, node string, wanted cluster.NodeState, l
 
 // RestoreAtEnd restores a node when the test ends, and waits until it is ready.
 func (t *T) RestoreAtEnd(node string) {
+	t.mustBeMarked()
 	if t.Cluster.Ciao == "" {
-		t.Skipf("there is no ciao program beside this one or on PATH, and without it nothing would restore the node")
+		t.Skipf("ciao is neither next to this program nor on PATH, so the node could not be restored")
 	}
 	t.Cleanup(func(ctx context.Context) {
 		if said := t.Ciao(ctx, "", "restore", node); said.Code != 0 {

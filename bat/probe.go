@@ -14,20 +14,20 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 )
 
-// Step is one check that a probe makes, in the words of a shell.
+// Step is one check of a probe, as a shell script.
 type Step struct {
 	Name   string
-	Script string // its exit code judges
+	Script string // passes with exit code 0
 }
 
-// Works is a step whose command, which must be a simple one, works within some seconds: what was
-// just made may need to get around.
+// Works is a step whose simple command must succeed within ten tries, since changes take time to
+// propagate.
 func Works(name, command string) Step { return Step{name, "within 10 " + command} }
 
-// Refused is a step whose command, which must be a simple one, must not work.
+// Refused is a step whose simple command must fail.
 func Refused(name, command string) Step { return Step{name, "refused " + command} }
 
-// prelude is what every probe's shell knows:
+// prelude defines for every probe:
 //
 //	link, own, gateway              its link, its address, the address of its CNCI
 //	within N COMMAND                COMMAND works at the latest after N tries, one a second; more
@@ -72,7 +72,7 @@ func (n *Tenant) ProbeIn(ctx context.Context, workload api.CreateWorkload, steps
 	}
 }
 
-// Try is ProbeIn that leaves the judgement to the caller: it says which step failed, or nothing.
+// Try is like ProbeIn, but returns the failure, or "".
 func (n *Tenant) Try(ctx context.Context, workload api.CreateWorkload, steps ...Step) string {
 	if workload.Kind == cluster.KindVM {
 		workload.CloudInit = guestScript(steps, n.t.Cluster.TimeScale)
@@ -96,7 +96,7 @@ func (n *Tenant) Try(ctx context.Context, workload api.CreateWorkload, steps ...
 
 func (t *T) passed(steps []Step) {
 	for _, step := range steps {
-		t.Logf("seen from inside: %s", step.Name)
+		t.Logf("checked in the instance: %s", step.Name)
 	}
 }
 
@@ -124,8 +124,7 @@ func guestScript(steps []Step, scale float64) string {
 	return "#!/bin/sh\n(\n" + script(steps, scale) + ")\ncode=$?\necho\necho " + guestSays + "$code\npoweroff\n"
 }
 
-// guestSays comes before the code of a probe in a virtual machine, which has no exit code of its
-// own to tell it by.
+// guestSays precedes a probe's result on the console, because a VM has no exit code for it.
 const guestSays = "probe-ended-with:"
 
 // guestCode finds the code in what a console printed; nil where it is not.
@@ -155,7 +154,7 @@ func blame(code int, steps []Step, in api.Instance) string {
 		return ""
 	case code >= firstCode && code < firstCode+len(steps):
 		step := steps[code-firstCode]
-		return fmt.Sprintf("seen from inside: not so: %s (`%s` in instance %s)", step.Name, step.Script, in.Name)
+		return fmt.Sprintf("check failed in the instance: %s (`%s` in instance %s)", step.Name, step.Script, in.Name)
 	}
-	return fmt.Sprintf("the probe ended with exit code %d, which is none of its steps' (%s)", code, in.Reason)
+	return fmt.Sprintf("the probe exited with code %d, which belongs to none of its steps (%s)", code, in.Reason)
 }

@@ -18,12 +18,12 @@ func TestProbeNamesTheFailedStep(t *testing.T) {
 		want  string
 	}{
 		{"all well", []Step{{"a", "true"}, Works("b", "[ 1 = 1 ]"), Refused("c", "false"), {"d", "! grep -q x </dev/null"}}, ""},
-		{"the second", []Step{{"a", "true"}, {"b", "x=1; [ $x = 2 ]"}, {"c", "true"}}, "not so: b"},
-		{"what should be refused", []Step{Refused("a", "true")}, "not so: a"},
-		{"a missing command refuses nothing", []Step{Refused("a", "no-such-command")}, "not so: a"},
-		{"two failures", []Step{{"a", "true"}, {"b", "false"}, {"c", "false"}}, "not so: b"},
-		{"a step that exits", []Step{{"a", "exit 1"}, {"b", "true"}}, "not so: a"},
-		{"a syntax error", []Step{{"a", "if"}}, "none of its steps'"},
+		{"the second", []Step{{"a", "true"}, {"b", "x=1; [ $x = 2 ]"}, {"c", "true"}}, "instance: b"},
+		{"what should be refused", []Step{Refused("a", "true")}, "instance: a"},
+		{"a missing command refuses nothing", []Step{Refused("a", "no-such-command")}, "instance: a"},
+		{"two failures", []Step{{"a", "true"}, {"b", "false"}, {"c", "false"}}, "instance: b"},
+		{"a step that exits", []Step{{"a", "exit 1"}, {"b", "true"}}, "instance: a"},
+		{"a syntax error", []Step{{"a", "if"}}, "none of its steps"},
 	} {
 		for order, text := range map[string]string{"in turn": script(test.steps, 1), "at once": preamble(1) + concurrent(test.steps)} {
 			t.Run(test.name+" "+order, func(t *testing.T) {

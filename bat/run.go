@@ -3,31 +3,35 @@ package bat
 import (
 	"context"
 	"errors"
-	"fmt"
 	"runtime/debug"
 	"time"
 )
 
-// Bounds around a test.
+// Time limits around a test.
 const (
-	graceTime = 5 * time.Second // for a test to notice that its time is over
-	// for looking at a failure: a broken cluster may not answer at all
+	graceTime = 5 * time.Second // for a test to notice its deadline
+	// for collecting diagnostics; a broken cluster may not answer
 	examineTime = 20 * time.Second
-	// for removing what a test made: twenty containers and their network on a busy machine
+	// for deleting what a test created: twenty containers and their network on a busy machine
 	cleanupTime = time.Minute
 )
 
-// errTimeUp is why a test's context ended when the test took too long.
+// errTimeUp is the cause of a test's context at its deadline.
 var errTimeUp = errors.New("the test took too long")
 
-// Do runs one test to its end: the test itself, the look at a failure, the cleanups. It returns
-// even if the test does not, whose goroutine is then left behind. scale stretches every time limit.
+// Do runs one test, collects diagnostics if it fails, and runs its cleanups. If the test hangs, Do
+// abandons its goroutine. scale multiplies every time limit.
 func Do(ctx context.Context, cluster *Cluster, suite string, test Test, limit time.Duration, scale float64) Outcome {
 	t := newT(cluster, test.Kind, func() bool { return ctx.Err() != nil })
+	t.disruptive = test.Disruptive != ""
 	limited, cancel := context.WithTimeoutCause(ctx, limit, errTimeUp)
 	defer cancel()
 	select {
-	case <-t.guard(func() { t.needKind(limited); test.Run(limited, t) }):
+	case <-t.guard(func() {
+		t.skipIfDisruptive(limited, test.Disruptive)
+		t.NeedKind(limited, t.Kind)
+		test.Run(limited, t)
+	}):
 	case <-after(limited, scaled(graceTime, scale)):
 		t.Errorf("the test did not end within %s of its time limit", scaled(graceTime, scale))
 	}
@@ -67,7 +71,7 @@ func (t *T) guard(f func()) <-chan struct{} {
 
 // clean runs the cleanups, which may add more, with one deadline for all.
 func (t *T) clean(ctx context.Context, scale float64) {
-	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), scaled(cleanupTime, scale), errors.New("the time for cleaning up is over"))
+	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), scaled(cleanupTime, scale), errors.New("the cleanup timed out"))
 	defer cancel()
 	for cleanups := t.takeCleanups(); len(cleanups) > 0; cleanups = t.takeCleanups() {
 		for _, cleanup := range cleanups {
@@ -90,5 +94,3 @@ func after(ctx context.Context, grace time.Duration) <-chan struct{} {
 func scaled(d time.Duration, scale float64) time.Duration {
 	return time.Duration(float64(d) * max(scale, 1))
 }
-
-func (o Outcome) String() string { return fmt.Sprintf("%s/%s %s", o.Suite, o.Test.Name, o.Status) }

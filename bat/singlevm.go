@@ -17,40 +17,48 @@ type Daemon struct {
 	Restarts int    `json:"restarts"`
 }
 
-// logLines is how much of a daemon's log goes with a failure.
+// logLines is the number of lines of each daemon's log attached to a failure.
 const logLines = "200"
 
-// Daemons lists the cluster's processes; the test is skipped where singlevm does not supervise
-// them.
-func (t *T) Daemons(ctx context.Context) []Daemon {
-	if t.Cluster.Singlevm == "" {
-		t.Skipf("there is no singlevm program beside this one: the daemons of this cluster cannot be reached")
+// needSinglevm skips the test unless singlevm set up the cluster under test on this machine.
+func (t *T) needSinglevm() {
+	t.mustBeMarked()
+	switch {
+	case t.Cluster.Directory == "":
+		t.Skipf("it needs a singlevm cluster on this machine")
+	case t.Cluster.Singlevm == "":
+		t.Skipf("singlevm is neither next to this program nor on PATH")
 	}
+}
+
+// Daemons lists the cluster's daemons. It skips the test unless singlevm supervises them.
+func (t *T) Daemons(ctx context.Context) []Daemon {
+	t.needSinglevm()
 	said, err := t.Cluster.singlevm(ctx, "status", "-o", "json")
 	t.Need(err, "run singlevm status")
 	if said.Code == 3 || said.Code == 5 {
 		t.Skipf("singlevm does not supervise the daemons of this cluster: %s", strings.TrimSpace(said.Err))
 	}
 	var list struct{ Items []Daemon }
-	// its exit code tells of daemons that are down, which may be why we ask
+	// Ignore the exit code: it is not 0 while a daemon is down.
 	Said{Out: said.Out}.JSON(t, "singlevm status", &list)
 	return list.Items
 }
 
-// Processes are those of this machine that are the program, or a shell's script of that name, and
-// that have the id in their command line. It sees those of all nodes where singlevm made them.
+// Processes returns the local processes of a program or script that have id in their command line.
+// On singlevm that covers all nodes.
 func (t *T) Processes(program, id string) []int {
 	return t.ProcessesOf(id, func(words []string) bool {
 		return strings.HasPrefix(filepath.Base(words[0]), program) || len(words) > 3 && words[3] == program
 	})
 }
 
-// ProcessesOf are those of this machine whose command line matches and has the id in it.
+// ProcessesOf returns the local processes whose command line matches and contains id.
 func (t *T) ProcessesOf(id string, match func(words []string) bool) (pids []int) {
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	t.Need(err, "list processes")
 	for _, file := range files {
-		line, err := os.ReadFile(file) // one that has ended meanwhile has none
+		line, err := os.ReadFile(file) // it may have exited
 		if err != nil || !strings.Contains(string(line), id) || !match(strings.Split(string(line), "\x00")) {
 			continue
 		}
@@ -61,12 +69,9 @@ func (t *T) ProcessesOf(id string, match func(words []string) bool) (pids []int)
 	return pids
 }
 
-// Singlevm runs singlevm, which can do to its nodes what happens to machines; the test is skipped
-// where it is not, or may not.
+// Singlevm runs singlevm on the cluster under test. It skips the test if it cannot.
 func (t *T) Singlevm(ctx context.Context, args ...string) Said {
-	if t.Cluster.Singlevm == "" {
-		t.Skipf("there is no singlevm program beside this one: the nodes of this cluster cannot be reached")
-	}
+	t.needSinglevm()
 	said, err := t.Cluster.singlevm(ctx, args...)
 	t.Need(err, "run singlevm %s", strings.Join(args, " "))
 	if said.Code == 5 {
@@ -76,12 +81,12 @@ func (t *T) Singlevm(ctx context.Context, args ...string) Said {
 }
 
 func (c *Cluster) singlevm(ctx context.Context, args ...string) (Said, error) {
-	return run(ctx, WithoutCiao(os.Environ()), c.Singlevm, args...)
+	return run(ctx, WithoutCiao(os.Environ()), c.Singlevm, append([]string{"--directory", c.Directory}, args...)...)
 }
 
-// logs are the last lines of each daemon's log, where they can be had.
+// logs returns the end of each daemon's log on a singlevm cluster.
 func (c *Cluster) logs(ctx context.Context) []Artefact {
-	if c.Singlevm == "" {
+	if c.Singlevm == "" || c.Directory == "" {
 		return nil
 	}
 	var logs []Artefact
@@ -89,7 +94,7 @@ func (c *Cluster) logs(ctx context.Context) []Artefact {
 		said, err := c.singlevm(ctx, "logs", name, "--lines", logLines)
 		switch {
 		case err != nil:
-			logs = append(logs, Artefact{"log of " + name, fmt.Sprintf("cannot be had: %v", err)})
+			logs = append(logs, Artefact{"log of " + name, fmt.Sprintf("unavailable: %v", err)})
 		case said.Code == 0:
 			logs = append(logs, Artefact{"log of " + name, said.Out + said.Err})
 		}

@@ -5,13 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
-// Image uploads an image of the tenant through the interface.
+// Image uploads an image of the tenant through the API.
 func (n *Tenant) Image(ctx context.Context, request api.CreateImage, content []byte) api.Image {
 	request.Bytes = int64(len(content))
 	_, err := n.API.CreateImage(ctx, request)
@@ -23,6 +22,7 @@ func (n *Tenant) Image(ctx context.Context, request api.CreateImage, content []b
 
 // Volume creates a volume of the tenant.
 func (n *Tenant) Volume(ctx context.Context, request api.CreateVolume) api.Volume {
+	n.provide(ctx, request.Image)
 	created, err := n.API.CreateVolume(ctx, request)
 	n.t.Need(err, "create volume %s", request.Name)
 	return created
@@ -64,7 +64,7 @@ func (n *Tenant) VolumesGone(ctx context.Context, refs ...string) {
 func (c *Cluster) removeImages(ctx context.Context, prefix string) error {
 	all, err := c.Operator.Images(ctx)
 	for _, image := range all {
-		if image.Tenant == "" && strings.HasPrefix(image.Name, prefix) {
+		if image.Tenant == "" && swept(image.Name, prefix) {
 			err = errors.Join(err, c.Operator.DeleteImage(ctx, image.ID))
 		}
 	}

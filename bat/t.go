@@ -19,17 +19,18 @@ type T struct {
 	Cluster *Cluster
 	Kind    cluster.Kind // of the instances that the test is about
 
+	disruptive  bool // the test is marked so
 	started     time.Time
-	interrupted func() bool // says whether the whole run is
+	interrupted func() bool // reports whether the run was interrupted
 
 	mu       sync.Mutex
-	over     bool // what a hung test says after its end is not heard
+	over     bool // later output of a hung test is ignored
 	status   Status
 	reason   string
 	cause    error
 	log      []string
 	cleanups []func(context.Context)
-	tenants  []string // ids, for what is shown of a failure
+	tenants  []string // ids, for diagnostics
 }
 
 func newT(c *Cluster, kind cluster.Kind, interrupted func() bool) *T {
@@ -49,8 +50,7 @@ func (t *T) note(text string) {
 	}
 }
 
-// Errorf fails the test, which goes on. What goes wrong after an interrupt says nothing about the
-// cluster.
+// Errorf fails the test and continues. Errors after an interrupt do not count as failures.
 func (t *T) Errorf(format string, args ...any) { t.fail(nil, fmt.Sprintf(format, args...)) }
 
 func (t *T) fail(cause error, text string) {
@@ -72,7 +72,7 @@ func (t *T) Fatalf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// Skipf ends the test, which cannot judge anything here, for a reason.
+// Skipf ends the test as skipped.
 func (t *T) Skipf(format string, args ...any) {
 	t.mu.Lock()
 	if text := fmt.Sprintf(format, args...); !t.over && t.status == Passed {
@@ -83,7 +83,7 @@ func (t *T) Skipf(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// Need ends the test as failed if err is one; doing says what was being done.
+// Need fails and ends the test if err is not nil. doing describes the operation.
 func (t *T) Need(err error, doing string, args ...any) {
 	if err != nil {
 		t.fail(err, fmt.Sprintf("%s: %v", fmt.Sprintf(doing, args...), err))
@@ -106,8 +106,7 @@ func (t *T) Together(tasks ...func()) {
 	}
 }
 
-// Cleanup adds what is done when the test has ended, however it ended, last added first. The
-// context is a fresh one.
+// Cleanup registers a function that runs with a fresh context after the test, last added first.
 func (t *T) Cleanup(do func(ctx context.Context)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -129,7 +128,7 @@ func (t *T) failed() bool {
 	return t.status == Failed
 }
 
-// finish closes the test's ears and returns what came of it.
+// finish stops recording and returns the outcome.
 func (t *T) finish() Outcome {
 	t.mu.Lock()
 	defer t.mu.Unlock()

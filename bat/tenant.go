@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -12,20 +13,23 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 )
 
-// Tenant is a throw-away tenant of one test: the operator acts for it. Its methods end the test
-// when something goes wrong.
+// Tenant is a temporary tenant of one test, for which the operator acts. Its methods end the test
+// on errors.
 type Tenant struct {
 	api.Tenant
 	API *client.Client // acts for it
 
 	t        *T
 	launched int
+
+	mu       sync.Mutex
+	uploaded []string // names of our images that it has
 }
 
-// Tenant makes a tenant that goes with the test.
+// Tenant creates a tenant that is deleted with the test.
 func (t *T) Tenant(ctx context.Context) *Tenant { return t.TenantAs(ctx, api.CreateTenant{}) }
 
-// TenantAs makes a tenant that goes with the test; an empty name is made up.
+// TenantAs creates a tenant that is deleted with the test; an empty name is generated.
 func (t *T) TenantAs(ctx context.Context, request api.CreateTenant) *Tenant {
 	c := t.Cluster
 	if request.Name == "" {
@@ -38,13 +42,14 @@ func (t *T) TenantAs(ctx context.Context, request api.CreateTenant) *Tenant {
 			t.Errorf("remove tenant %s: %v", created.Name, err)
 		}
 	})
+	c.tenants.Store(created.ID, true)
 	t.mu.Lock()
 	t.tenants = append(t.tenants, created.ID)
 	t.mu.Unlock()
 	return &Tenant{Tenant: created, API: c.Operator.ForTenant(created.ID), t: t}
 }
 
-// Name makes up a name that nothing else in the cluster has, and that tells where it comes from.
+// Name generates a unique name that identifies the run. what is one lower-case word.
 func (t *T) Name(what string) string {
 	return fmt.Sprintf("%s-%s-%d", t.Cluster.Run, what, t.Cluster.made.Add(1))
 }
@@ -52,19 +57,19 @@ func (t *T) Name(what string) string {
 // Container is a workload that runs a shell script in the image that the tests use.
 func (c *Cluster) Container(name, script string) api.CreateWorkload {
 	return api.CreateWorkload{
-		Name: name, Kind: cluster.KindContainer, Image: c.image, Pull: cluster.PullPolicy(c.pull), Command: []string{"sh", "-c", script},
+		Name: name, Kind: cluster.KindContainer, Image: c.busybox.name, Pull: c.busybox.pull, Command: []string{"sh", "-c", script},
 		Requirements: api.Requirements{VCPUs: 0.05, MemoryMiB: 16}, StopGrace: "2s",
 	}
 }
 
-// sleeping waits until it is asked to end, and then ends at once.
+// sleeping sleeps, and exits at once on SIGTERM.
 const sleeping = `trap 'exit 0' TERM; while :; do sleep 3600 & wait $!; done`
 
-// Sleeper is a workload that waits until it is asked to end.
+// Sleeper is a workload that sleeps until it is stopped.
 func (c *Cluster) Sleeper(name string) api.CreateWorkload { return c.Container(name, sleeping) }
 
-// Recipe is a workload of the test's kind that runs a shell script: a virtual machine does so when
-// it is up, and runs on when the script has ended.
+// Recipe is a workload of the test's kind that runs a shell script: a VM runs it after booting,
+// and keeps running afterwards.
 func (t *T) Recipe(name, script string) api.CreateWorkload {
 	return t.Cluster.recipe(t.Kind, name, script)
 }
@@ -81,17 +86,17 @@ func (c *Cluster) recipe(kind cluster.Kind, name, script string) api.CreateWorkl
 	return recipe
 }
 
-// machine is a workload of virtual machines that wait to be asked to end.
+// machine is a workload of virtual machines that idle until they are stopped.
 func (c *Cluster) machine(name string) api.CreateWorkload {
 	return api.CreateWorkload{
-		Name: name, Kind: cluster.KindVM, Image: c.machineImage, Requirements: api.Requirements{VCPUs: 1, MemoryMiB: 96}, StopGrace: "2s",
+		Name: name, Kind: cluster.KindVM, Image: c.tiny.name, Requirements: api.Requirements{VCPUs: 1, MemoryMiB: 96}, StopGrace: "2s",
 	}
 }
 
-// Sleeper is a workload of the test's kind that waits until it is asked to end.
+// Sleeper is a workload of the test's kind that sleeps until it is stopped.
 func (t *T) Sleeper(name string) api.CreateWorkload { return t.Cluster.SleeperOf(t.Kind, name) }
 
-// SleeperOf is a workload of any kind that waits until it is asked to end.
+// SleeperOf is a workload of any kind that sleeps until it is stopped.
 func (c *Cluster) SleeperOf(kind cluster.Kind, name string) api.CreateWorkload {
 	if kind == cluster.KindVM {
 		return c.machine(name)
@@ -99,10 +104,10 @@ func (c *Cluster) SleeperOf(kind cluster.Kind, name string) api.CreateWorkload {
 	return c.recipe(kind, name, sleeping)
 }
 
-// Failing is a workload of the test's kind whose instances fail, and the words that tell why.
+// Failing is a workload of the test's kind whose instances fail, and part of the expected reason.
 func (t *T) Failing(name string) (failing api.CreateWorkload, words string) {
 	failing = t.Sleeper(name)
-	if t.Kind == cluster.KindVM { // which runs whatever its disk has: only a node can refuse it
+	if t.Kind == cluster.KindVM { // it has no command, so make placement fail
 		failing.Requirements.MemoryMiB = cluster.MaxMemoryMiB
 		return failing, "memory"
 	}
@@ -112,6 +117,7 @@ func (t *T) Failing(name string) (failing api.CreateWorkload, words string) {
 
 // Workload creates a workload of the tenant.
 func (n *Tenant) Workload(ctx context.Context, request api.CreateWorkload) api.Workload {
+	n.provide(ctx, request.Image)
 	created, err := n.API.CreateWorkload(ctx, request)
 	n.t.Need(err, "create workload %s", request.Name)
 	return created
@@ -158,7 +164,7 @@ func (n *Tenant) Active(ctx context.Context, instances []api.Instance) []api.Ins
 	return n.Await(ctx, instances, LaunchTime, client.Active)
 }
 
-// Await waits until instances are where reached wants them.
+// Await waits until reached is true of all instances.
 func (n *Tenant) Await(ctx context.Context, instances []api.Instance, limit time.Duration, reached client.Reached) []api.Instance {
 	ctx, cancel := context.WithTimeout(ctx, n.t.Cluster.Scale(limit))
 	defer cancel()

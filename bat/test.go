@@ -10,42 +10,46 @@ import (
 // Test is one acceptance test and its entry in the test plan.
 type Test struct {
 	Name        string // CamelCase, unique in its suite
-	Summary     string // one sentence: what is promised
+	Summary     string // one sentence: what the product promises
 	Description string // what the test does
-	Expected    string // what must come of it
-	// Timeout is the longest that it may take on an ordinary machine; zero is DefaultTimeout.
+	Expected    string // the expected result
+	// Timeout is the time limit on an ordinary machine; zero means DefaultTimeout.
 	Timeout time.Duration
-	// Alone is a test that no other may run beside: it changes what others see, or counts what all
-	// have.
+	// Alone keeps other tests from running at the same time, because this one disturbs them or
+	// counts what they create.
 	Alone bool
-	Kind  cluster.Kind // of the instances that it is about; empty is container
-	Run   func(ctx context.Context, t *T)
+	// Disruptive says how the test can affect other users, such as "evacuates a node". Such a test
+	// is skipped unless the cluster is disposable or [Config.Disruptive] is set.
+	Disruptive string
+	Kind       cluster.Kind // of the instances under test; empty means container
+	StartsVMs  bool         // it starts VMs where it can, although Kind is not VM
+	Run        func(ctx context.Context, t *T)
 }
 
-// Suite is a list of tests about one thing.
+// Suite is a list of tests of one subject.
 type Suite struct {
 	Name    string // lower case
 	Summary string
-	Alone   bool // all its tests are
+	Alone   bool // sets Alone for all its tests
 	Tests   []Test
 }
 
-// DefaultTimeout is the longest that a test may take if it does not say otherwise: several times
-// what the slowest needs, so that a busy machine does not fail it.
+// DefaultTimeout is several times what the slowest test needs, so that a busy machine does not fail
+// it.
 const DefaultTimeout = 2 * time.Minute
 
 // Status is how a test ended.
 type Status string
 
-// How a test ends.
+// The statuses.
 const (
 	Passed  Status = "passed"
 	Failed  Status = "failed"
 	Skipped Status = "skipped"
-	NotRun  Status = "not run" // it was interrupted, or never began
+	NotRun  Status = "not run" // interrupted, or never started
 )
 
-// Outcome is what came of a test.
+// Outcome is the result of a test.
 type Outcome struct {
 	Suite     string
 	Test      Test
@@ -57,7 +61,12 @@ type Outcome struct {
 	Artefacts []Artefact
 }
 
-// Artefact is something that helps to understand a failure.
+// Name returns SUITE/NAME.
+func (o Outcome) Name() string { return o.Suite + "/" + o.Test.Name }
+
+func (o Outcome) String() string { return o.Name() + " " + string(o.Status) }
+
+// Artefact is diagnostic text attached to a failure.
 type Artefact struct {
 	Name string
 	Text string

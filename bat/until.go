@@ -13,8 +13,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// Until looks whenever something in the cluster changes until look is content, and ends the test
-// when that does not happen in time; what is its sentence then, with what look saw last.
+// Until calls look after each change in the cluster until it returns true. At the deadline it ends
+// the test, with what and the last observation as the reason.
 func (t *T) Until(ctx context.Context, limit time.Duration, what string, look func(ctx context.Context) (content bool, saw string)) {
 	ctx, cancel := context.WithTimeout(ctx, t.Cluster.Scale(limit))
 	defer cancel()
@@ -32,7 +32,7 @@ func (t *T) Until(ctx context.Context, limit time.Duration, what string, look fu
 	t.timedOut(what, limit, saw)
 }
 
-// Poll is Until for what the cluster does not tell of: look looks ten times a second.
+// Poll is Until for conditions that the watch does not report. It checks ten times a second.
 func (t *T) Poll(ctx context.Context, limit time.Duration, what string, look func(ctx context.Context) (content bool, saw string)) {
 	ctx, cancel := context.WithTimeout(ctx, t.Cluster.Scale(limit))
 	defer cancel()

@@ -102,12 +102,17 @@ func (s *Setup) guest(ctx context.Context, operator *client.Client) (batnetwork.
 
 // runTests runs the selection, and returns the first failure.
 func (s *Setup) runTests(ctx context.Context, suites []bat.Suite) error {
-	access, err := bat.FindAccess(func(string) string { return "" }, s.layout.root)
+	access, err := bat.SinglevmAccess(s.layout.root)
 	if err != nil {
 		return err
 	}
 	access.TimeScale = s.config.TimeScale
-	judged, err := bat.Connect(ctx, bat.Config{Access: access, Ciao: s.layout.program("ciao")})
+	judged, err := bat.Connect(ctx, bat.Config{
+		Access:       access,
+		Ciao:         s.layout.program("ciao"),
+		PublicImages: true,
+		Disruptive:   true, // for singlevm's pools; the selection has no test that is marked so
+	})
 	if err != nil {
 		return err
 	}

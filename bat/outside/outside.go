@@ -63,7 +63,7 @@ func New() (*Server, error) {
 	}
 	if err := s.make(); err != nil {
 		s.Close()
-		return nil, fmt.Errorf("make a server beyond the machine: %w", err)
+		return nil, fmt.Errorf("create the outside server: %w", err)
 	}
 	return s, nil
 }

@@ -25,9 +25,10 @@ func reportPage() (*template.Template, error) {
 
 // page is what the report shows.
 type page struct {
-	Summary  string
-	Finished time.Time
-	Suites   []suiteOutcomes
+	Summary    string
+	Finished   time.Time
+	Properties []bat.Property
+	Suites     []suiteOutcomes
 }
 
 type suiteOutcomes struct {
@@ -47,10 +48,9 @@ func bySuite(outcomes []bat.Outcome) (suites []suiteOutcomes) {
 	return suites
 }
 
-// writeHTML writes the outcomes as one page that needs nothing else: no script, no style, no
-// picture from elsewhere.
-func writeHTML(w io.Writer, outcomes []bat.Outcome) error {
-	p := page{Summary: summary(outcomes), Finished: time.Now().UTC(), Suites: bySuite(outcomes)}
+// writeHTML writes one self-contained page.
+func writeHTML(w io.Writer, r result) error {
+	p := page{Summary: summary(r.all()), Finished: r.finished.UTC(), Properties: r.facts(), Suites: bySuite(r.all())}
 	report, err := reportPage()
 	if err == nil {
 		err = report.Execute(w, p)

@@ -10,7 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/bat"
 )
 
-// The form that JUnit's Ant task writes and that every CI server reads. Times are in seconds.
+// The format of JUnit's Ant task, which CI servers read. Times are in seconds.
 type junitSuites struct {
 	XMLName xml.Name `xml:"testsuites"`
 	junitTotals
@@ -20,6 +20,7 @@ type junitSuites struct {
 type junitTotals struct {
 	Tests    int    `xml:"tests,attr"`
 	Failures int    `xml:"failures,attr"`
+	Errors   int    `xml:"errors,attr"`
 	Skipped  int    `xml:"skipped,attr"`
 	Time     string `xml:"time,attr"`
 }
@@ -27,7 +28,15 @@ type junitTotals struct {
 type junitSuite struct {
 	Name string `xml:"name,attr"`
 	junitTotals
-	Cases []junitCase `xml:"testcase"`
+	Timestamp  string          `xml:"timestamp,attr"`
+	Hostname   string          `xml:"hostname,attr"`
+	Properties []junitProperty `xml:"properties>property"`
+	Cases      []junitCase     `xml:"testcase"`
+}
+
+type junitProperty struct {
+	Name  string `xml:"name,attr"`
+	Value string `xml:"value,attr"`
 }
 
 type junitCase struct {
@@ -35,6 +44,7 @@ type junitCase struct {
 	Class   string       `xml:"classname,attr"`
 	Time    string       `xml:"time,attr"`
 	Failure *junitReason `xml:"failure,omitempty"`
+	Error   *junitReason `xml:"error,omitempty"`
 	Skipped *junitReason `xml:"skipped,omitempty"`
 	Out     string       `xml:"system-out,omitempty"`
 }
@@ -44,11 +54,15 @@ type junitReason struct {
 	Text    string `xml:",chardata"`
 }
 
-// writeJUnit writes the outcomes as one document.
-func writeJUnit(w io.Writer, outcomes []bat.Outcome) error {
-	document := junitSuites{junitTotals: totals(outcomes)}
-	for _, suite := range bySuite(outcomes) {
-		document.Suites = append(document.Suites, suiteOf(suite.Name, suite.Outcomes))
+func writeJUnit(w io.Writer, r result) error {
+	document := junitSuites{junitTotals: totals(r.all())}
+	for _, one := range bySuite(r.all()) {
+		suite := suiteOf(one.Name, one.Outcomes)
+		suite.Timestamp, suite.Hostname = r.started.UTC().Format("2006-01-02T15:04:05"), r.host // the schema allows no zone
+		for _, fact := range r.facts() {
+			suite.Properties = append(suite.Properties, junitProperty{fact.Name, clean(fact.Value)})
+		}
+		document.Suites = append(document.Suites, suite)
 	}
 	if _, err := io.WriteString(w, xml.Header); err != nil {
 		return fmt.Errorf("write JUnit: %w", err)
@@ -66,12 +80,14 @@ func suiteOf(name string, outcomes []bat.Outcome) junitSuite {
 	suite := junitSuite{Name: name, junitTotals: totals(outcomes)}
 	for _, o := range outcomes {
 		one := junitCase{Name: o.Test.Name, Class: "bat." + name, Time: seconds(o.Took), Out: clean(strings.Join(o.Log, "\n"))}
-		switch o.Status {
-		case bat.Failed:
-			one.Failure = &junitReason{Message: clean(o.Reason), Text: clean(sections(o.Artefacts))}
-		case bat.Skipped:
+		switch {
+		case name == ownSuite:
+			one.Error = &junitReason{Message: clean(o.Reason), Text: clean(o.Reason)}
+		case o.Status == bat.Failed: // GitLab shows only the text, not the message
+			one.Failure = &junitReason{Message: clean(o.Reason), Text: clean(o.Reason + "\n" + sections(o.Artefacts))}
+		case o.Status == bat.Skipped:
 			one.Skipped = &junitReason{Message: clean(o.Reason)}
-		case bat.NotRun:
+		case o.Status == bat.NotRun:
 			one.Skipped = &junitReason{Message: "not run: " + clean(o.Reason)}
 		}
 		suite.Cases = append(suite.Cases, one)
@@ -89,18 +105,28 @@ func sections(artefacts []bat.Artefact) string {
 
 func totals(outcomes []bat.Outcome) junitTotals {
 	var sum time.Duration
+	errors := 0
 	for _, o := range outcomes {
 		sum += o.Took
+		if o.Suite == ownSuite {
+			errors++
+		}
 	}
-	return junitTotals{len(outcomes), count(outcomes, bat.Failed), count(outcomes, bat.Skipped) + count(outcomes, bat.NotRun), seconds(sum)}
+	return junitTotals{
+		Tests:    len(outcomes),
+		Failures: count(outcomes, bat.Failed) - errors,
+		Errors:   errors,
+		Skipped:  count(outcomes, bat.Skipped) + count(outcomes, bat.NotRun),
+		Time:     seconds(sum),
+	}
 }
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.3f", d.Seconds()) }
 
-// clean leaves out what XML 1.0 cannot carry (section 2.2).
+// clean removes the characters that XML 1.0 (section 2.2) or YAML forbids.
 func clean(text string) string {
 	return strings.Map(func(r rune) rune {
-		if r < ' ' && r != '\n' && r != '\t' || r == 0xFFFE || r == 0xFFFF {
+		if r < ' ' && r != '\n' && r != '\t' || r >= 0x7F && r < 0xA0 || r == 0xFFFE || r == 0xFFFF {
 			return -1
 		}
 		return r

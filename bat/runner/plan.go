@@ -7,7 +7,7 @@ import (
 	"github.com/ciaocloud/ciao/bat"
 )
 
-// writePlan writes the test plan: what each chosen test promises, does and expects.
+// writePlan writes what each selected test promises, does and expects.
 func writePlan(w io.Writer, suites []bat.Suite, chosen []entry) {
 	last := ""
 	for _, e := range chosen {
@@ -19,7 +19,11 @@ func writePlan(w io.Writer, suites []bat.Suite, chosen []entry) {
 				}
 			}
 		}
-		fmt.Fprintf(w, "  %s\n      %s\n      does:     %s\n      expected: %s\n\n", e.name(), e.test.Summary, e.test.Description, e.test.Expected)
+		fmt.Fprintf(w, "  %s\n      %s\n      does:     %s\n      expected: %s\n", e.name(), e.test.Summary, e.test.Description, e.test.Expected)
+		if e.test.Disruptive != "" {
+			fmt.Fprintf(w, "      disruptive: it %s\n", e.test.Disruptive)
+		}
+		fmt.Fprintln(w)
 	}
 	fmt.Fprintf(w, "%d tests\n", len(chosen))
 }

@@ -1,25 +1,19 @@
-// Package runner chooses acceptance tests, runs them against one cluster, and reports.
+// Package runner selects acceptance tests, runs them against one cluster, and writes the reports.
 //
-// A test acts in tenants of its own, so several run at a time, and begin in the order of the list.
-// Those of virtual machines run one by one beside the others: guests that boot on emulated
-// processors take all that a small machine has. What a test sees must be its own doing: those that
-// would disturb others, or be disturbed, run one by one when the others have ended. A test that
-// does not end is left behind and counts as failed; ^C ends the running tests, whose cleanups still
-// run.
+// Each test has tenants of its own, so several run at a time, starting in list order. VM tests run
+// one after another beside the others, because an emulated guest can use up a small machine. Tests
+// marked Alone run last, one at a time. A test that hangs is abandoned and fails. Ctrl-C ends the
+// running tests, and their cleanups still run.
 //
-// What is guaranteed: the exit code is 0 only if every chosen test passed or said why it cannot
-// judge here; 1 is a failed test, or something left behind; 2 is wrong use or a cluster that cannot
-// be reached; 130 is an interrupt. The last line on standard output is `N passed, N failed, N
-// skipped`, and after an interrupt how many were not run.
+// The exit code is 0 only if a test passed, none failed, nothing was left behind, and the policy,
+// if there is one, allows every skip. The last line of the text output is `N passed, N failed, N
+// skipped`, followed by the number of tests that were not run, if any.
 package runner
 
 import (
 	"context"
-	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -27,61 +21,9 @@ import (
 
 	"github.com/ciaocloud/ciao/bat"
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// entry is a test with the name of its suite.
-type entry struct {
-	suite string
-	test  bat.Test
-	alone bool
-}
-
-func (e entry) name() string { return e.suite + "/" + e.test.Name }
-
-// choice says which tests are wanted.
-type choice struct {
-	pattern string   // of SUITE/NAME; empty is all
-	suites  []string // empty is all
-}
-
-// from returns the chosen tests in order; choosing none is wrong use.
-func (c choice) from(suites []bat.Suite) ([]entry, error) {
-	pattern, err := regexp.Compile(c.pattern)
-	if err != nil {
-		return nil, terminal.Usage("--run is not a regular expression: %w", err)
-	}
-	names := suiteNames(suites)
-	var chosen []entry
-	for _, suite := range suites {
-		if len(c.suites) > 0 && !slices.Contains(c.suites, suite.Name) {
-			continue
-		}
-		for _, test := range suite.Tests {
-			if e := (entry{suite.Name, test, suite.Alone || test.Alone}); pattern.MatchString(e.name()) {
-				chosen = append(chosen, e)
-			}
-		}
-	}
-	for _, name := range c.suites {
-		if !slices.Contains(names, name) {
-			return nil, terminal.Usage("there is no suite %q; the suites are %s", name, strings.Join(names, ", "))
-		}
-	}
-	if len(chosen) == 0 {
-		return nil, terminal.Usage("no test matches; `bat --list` shows them")
-	}
-	return chosen, nil
-}
-
-func suiteNames(suites []bat.Suite) (names []string) {
-	for _, suite := range suites {
-		names = append(names, suite.Name)
-	}
-	return names
-}
-
-// reporter is told how it goes, by one caller at a time.
+// reporter follows the progress of a run. Its methods are never called concurrently.
 type reporter interface {
 	began(entry)
 	ended(bat.Outcome)
@@ -92,6 +34,7 @@ type options struct {
 	limit    time.Duration // of a test that does not say otherwise
 	scale    float64
 	failFast bool
+	policy   *policy
 	parallel int // tests at a time, at least one
 }
 
@@ -107,7 +50,7 @@ type running struct {
 }
 
 // run runs the tests until the last one, the first failure if that is wanted, or the end of ctx,
-// and returns what came of those that began, in the order of the list.
+// and returns the outcomes of those that started, in list order.
 func run(ctx context.Context, judged *bat.Cluster, tests []entry, o options, report reporter) []bat.Outcome {
 	r := &running{options: o, judged: judged, report: report, outcomes: make(map[int]bat.Outcome)}
 	var machines, others, alone []int // places in the list
@@ -129,7 +72,7 @@ func run(ctx context.Context, judged *bat.Cluster, tests []entry, o options, rep
 			return nil
 		}
 	}
-	var beside errgroup.Group // says no errors: outcomes do
+	var beside errgroup.Group // failures are outcomes, not errors
 	beside.SetLimit(max(o.parallel, 1))
 	beside.Go(inTurn(machines))
 	for _, place := range others {
@@ -151,6 +94,7 @@ func (r *running) one(ctx context.Context, place int, e entry) {
 	}
 	limit := max(r.limit, e.test.Timeout)
 	outcome := bat.Do(ctx, r.judged, e.suite, e.test, time.Duration(float64(limit)*max(r.scale, 1)), r.scale)
+	outcome = r.policy.apply(outcome)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.report.ended(outcome)
@@ -168,42 +112,7 @@ func (r *running) begin(ctx context.Context, e entry) bool {
 	return true
 }
 
-// count counts the tests that ended in a way.
-func count(outcomes []bat.Outcome, status bat.Status) int {
-	n := 0
-	for _, outcome := range outcomes {
-		if outcome.Status == status {
-			n++
-		}
-	}
-	return n
-}
-
-// summary is the last line.
-func summary(outcomes []bat.Outcome) string {
-	text := fmt.Sprintf("%d passed, %d failed, %d skipped",
-		count(outcomes, bat.Passed), count(outcomes, bat.Failed), count(outcomes, bat.Skipped))
-	if n := count(outcomes, bat.NotRun); n > 0 {
-		text += fmt.Sprintf(", %d not run", n)
-	}
-	return text
-}
-
-// withNotRun adds the tests that have not begun.
-func withNotRun(outcomes []bat.Outcome, tests []entry) []bat.Outcome {
-	all := make([]bat.Outcome, 0, len(tests))
-	for _, e := range tests {
-		at := slices.IndexFunc(outcomes, func(o bat.Outcome) bool { return o.Suite == e.suite && o.Test.Name == e.test.Name })
-		if at < 0 {
-			all = append(all, bat.Outcome{Suite: e.suite, Test: e.test, Status: bat.NotRun, Reason: "interrupted"})
-		} else {
-			all = append(all, outcomes[at])
-		}
-	}
-	return all
-}
-
-// Run runs the tests whose SUITE/NAME matches a pattern, for a program that reports by itself: it
+// Run runs the tests whose SUITE/NAME matches a pattern, for a program with its own output. It
 // calls ended for each, never concurrently. All run at once, except those that must run alone.
 func Run(ctx context.Context, judged *bat.Cluster, suites []bat.Suite, pattern string, ended func(bat.Outcome)) error {
 	tests, err := choice{pattern: pattern}.from(suites)

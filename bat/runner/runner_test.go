@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/xml"
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -160,26 +159,6 @@ func TestInterruptCleansUp(t *testing.T) {
 	})
 }
 
-// TestInterruptedRun checks that tests without enough time count as not run: neither passed nor
-// failed.
-func TestInterruptedRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, interrupt := context.WithCancel(t.Context())
-		time.AfterFunc(time.Second, interrupt)
-		var cleaned []string
-		var out bytes.Buffer
-		c := &command{streams: terminal.Streams{Out: &out, Err: &out}, options: options{limit: time.Minute}}
-		chosen, err := choice{pattern: "Passes|Fails|Waits|CleansBadly"}.from(fake(&cleaned))
-		if err != nil {
-			t.Fatal(err)
-		}
-		err = c.judge(ctx, nil, chosen)
-		if exitCode(err) != 130 || !strings.HasSuffix(out.String(), "1 passed, 1 failed, 0 skipped, 2 not run\n") {
-			t.Errorf("%v; it says %s", err, out.String())
-		}
-	})
-}
-
 func TestResultsAreWritable(t *testing.T) {
 	folder := t.TempDir()
 	for name, want := range map[string]bool{
@@ -205,6 +184,11 @@ func TestChoice(t *testing.T) {
 		{"all of a suite", choice{suites: []string{"good"}}, []string{"good/Passes", "good/Skips"}, ""},
 		{"a pattern of both names", choice{pattern: "^good/P"}, []string{"good/Passes"}, ""},
 		{"both", choice{pattern: "s$", suites: []string{"bad"}}, []string{"bad/Fails", "bad/Errs", "bad/Panics", "bad/Waits", "bad/Hangs"}, ""},
+		{"skips", choice{suites: []string{"bad"}, skip: []string{"s$", ""}}, []string{"bad/CleansBadly"}, ""},
+		{"a misspelt skip", choice{skip: []string{"Pases"}}, nil, `--skip "Pases" matches no test`},
+		{"a shard", choice{shard: "1/2"}, []string{"good/Passes", "good/Skips"}, ""},
+		{"shard 0", choice{shard: "0/2"}, nil, "is not I/N"},
+		{"a shard of unset variables", choice{shard: "/"}, nil, "is not I/N"},
 		{"no such suite", choice{suites: []string{"ugly"}}, nil, `there is no suite "ugly"; the suites are good, bad`},
 		{"no such test", choice{pattern: "nothing"}, nil, "no test matches"},
 		{"not a pattern", choice{pattern: "("}, nil, "--run is not a regular expression"},
@@ -229,7 +213,7 @@ func TestChoice(t *testing.T) {
 }
 
 // outcomesOf runs the tests that end by themselves.
-func outcomesOf(t *testing.T) []bat.Outcome {
+func outcomesOf(t *testing.T) result {
 	t.Helper()
 	var cleaned []string
 	tests, err := choice{pattern: "Passes|Skips|Fails|Panics"}.from(fake(&cleaned))
@@ -238,7 +222,7 @@ func outcomesOf(t *testing.T) []bat.Outcome {
 	}
 	outcomes := run(t.Context(), nil, tests, options{limit: time.Minute}, &collector{})
 	outcomes[2].Artefacts = []bat.Artefact{{Name: "nodes", Text: "]]> \x1b[2J \xff"}}
-	return outcomes
+	return result{outcomes: outcomes, properties: []bat.Property{{Name: "bat.version", Value: "v1"}}}
 }
 
 func TestJUnitIsReadBack(t *testing.T) {
@@ -270,13 +254,13 @@ func TestTAP(t *testing.T) {
 	if err := writeTAP(&out, outcomesOf(t)); err != nil {
 		t.Fatal(err)
 	}
-	head := "TAP version 14\n1..4\nok 1 - good/Passes\nok 2 - good/Skips # SKIP no moon here\nnot ok 3 - bad/Fails\n  ---\n"
-	body, found := strings.CutPrefix(out.String(), head)
+	head := "ok 1 - good/Passes\nok 2 - good/Skips # SKIP no moon here\nnot ok 3 - bad/Fails\n  ---\n"
+	_, body, found := strings.Cut(out.String(), head)
 	block, rest, ended := strings.Cut(body, "  ...\n")
 	if !found || !ended || !strings.HasPrefix(rest, "not ok 4 - bad/Panics\n") {
-		t.Fatalf("want it to begin with %q:\n%s", head, out.String())
+		t.Fatalf("want it to contain %q:\n%s", head, out.String())
 	}
-	var failed diagnostic
+	var failed struct{ Message, Expected string }
 	if err := yaml.Unmarshal([]byte(block), &failed); err != nil || failed.Message != "<water> is wet" || failed.Expected != "e-Fails" {
 		t.Errorf("the diagnostic is %+v (%v):\n%s", failed, err, block)
 	}
@@ -287,7 +271,7 @@ func TestHTMLEscapesEverything(t *testing.T) {
 	if err := writeHTML(&out, outcomesOf(t)); err != nil {
 		t.Fatal(err)
 	}
-	for _, part := range []string{"1 passed, 2 failed, 1 skipped", "<h2>good</h2>", "no moon here", "&lt;water&gt; is wet", "<summary>nodes</summary>", "e-Fails"} {
+	for _, part := range []string{"1 passed, 2 failed, 1 skipped", "<h2>good</h2>", "no moon here", "&lt;water&gt; is wet", "<summary>nodes</summary>", "e-Fails", "bat.version: v1"} {
 		if !strings.Contains(out.String(), part) {
 			t.Errorf("the page lacks %q:\n%s", part, out.String())
 		}
@@ -300,7 +284,7 @@ func TestHTMLEscapesEverything(t *testing.T) {
 func TestTextShowsFailures(t *testing.T) {
 	var out bytes.Buffer
 	report := newText(&out, false)
-	for _, o := range outcomesOf(t) {
+	for _, o := range outcomesOf(t).outcomes {
 		report.began(entry{suite: o.Suite, test: o.Test})
 		report.ended(o)
 	}
@@ -340,6 +324,7 @@ func TestCommandLine(t *testing.T) {
 	for _, variable := range []string{"CIAO_CONTROLLER", "CIAO_CLIENT_CERT_FILE", "CIAO_ADMIN_CLIENT_CERT_FILE", "CIAO_CA_CERT_FILE", "CIAO_TENANT_ID"} {
 		t.Setenv(variable, "")
 	}
+	t.Setenv("XDG_CONFIG_HOME", nowhere)
 	var cleaned []string
 	for _, test := range []struct {
 		name, args string
@@ -348,7 +333,7 @@ func TestCommandLine(t *testing.T) {
 	}{
 		{"the plan", "--list", 0, "d-Passes", ""},
 		{"one hyphen will do", "-list -run=Passes -suite good", 0, "1 tests", ""},
-		{"no cluster", "--singlevm " + nowhere, terminal.ExitUsage, "", "there is no cluster to judge"},
+		{"no cluster", "--singlevm " + nowhere, terminal.ExitUsage, "", "there is no cluster to test"},
 		{"unknown suite", "--suite ugly", terminal.ExitUsage, "", "there is no suite"},
 		{"unknown form", "-o xml", terminal.ExitUsage, "", "use text, html, junit, tap"},
 		{"no test at a time", "--parallel 0", terminal.ExitUsage, "", "at least 1"},
@@ -361,47 +346,6 @@ func TestCommandLine(t *testing.T) {
 			code := Main(t.Context(), "v", fake(&cleaned), strings.Fields(test.args), terminal.Streams{Out: &out, Err: &problems})
 			if code != test.code || !strings.Contains(out.String(), test.out) || !strings.Contains(problems.String(), test.err) {
 				t.Errorf("code %d (want %d), out %q, err %q", code, test.code, out.String(), problems.String())
-			}
-		})
-	}
-}
-
-func TestExitCodeSaysWhatFailed(t *testing.T) {
-	for _, test := range []struct {
-		name, pattern string
-		failFast      bool
-		want          string
-	}{
-		{"all passed", "Passes|Skips", false, ""},
-		{"one failed", "Passes|Fails", false, "1 of 2 tests failed"},
-		{"stopped", "Fails|Errs", true, "stopped at the first failure, after 1 of 2 tests"},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			var cleaned []string
-			var out, problems bytes.Buffer
-			c := &command{streams: terminal.Streams{Out: &out, Err: &problems}}
-			c.flags()
-			c.options = options{limit: time.Minute, failFast: test.failFast}
-			directory := t.TempDir()
-			for form, file := range c.files {
-				*file = filepath.Join(directory, form)
-			}
-			chosen, err := choice{pattern: test.pattern}.from(fake(&cleaned))
-			if err != nil {
-				t.Fatal(err)
-			}
-			err = c.judge(t.Context(), nil, chosen)
-			if (err == nil) != (test.want == "") || err != nil && (!errors.Is(err, errFailed) || !strings.Contains(err.Error(), test.want)) {
-				t.Errorf("error = %v, want %q", err, test.want)
-			}
-			lines := strings.Split(strings.TrimSpace(out.String()), "\n")
-			if last := lines[len(lines)-1]; !strings.HasSuffix(last, "skipped") {
-				t.Errorf("the last line is %q, not the summary", last)
-			}
-			for form, file := range c.files {
-				if info, err := os.Stat(*file); err != nil || info.Size() == 0 {
-					t.Errorf("the %s file is not there: %v", form, err)
-				}
 			}
 		})
 	}

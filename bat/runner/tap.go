@@ -6,26 +6,18 @@ import (
 	"io"
 	"strings"
 
-	"go.yaml.in/yaml/v4"
-
 	"github.com/ciaocloud/ciao/bat"
 )
 
-// diagnostic is what TAP says of a test that failed, as YAML below its line.
-type diagnostic struct {
-	Message  string  `yaml:"message"`
-	Severity string  `yaml:"severity"`
-	Seconds  float64 `yaml:"duration_s"`
-	Promised string  `yaml:"promised"`
-	Expected string  `yaml:"expected"`
-	Log      string  `yaml:"log,omitempty"`
-}
-
-// writeTAP writes the outcomes in the Test Anything Protocol, version 14
-// (https://testanything.org/tap-version-14-specification.html).
-func writeTAP(w io.Writer, outcomes []bat.Outcome) error {
+// writeTAP writes TAP version 13, which is the newest that Debian 12's prove accepts. Readers of
+// version 14 accept it too.
+func writeTAP(w io.Writer, r result) error {
 	var text bytes.Buffer
-	fmt.Fprintf(&text, "TAP version 14\n1..%d\n", len(outcomes))
+	outcomes := r.all()
+	fmt.Fprintf(&text, "TAP version 13\n1..%d\n", len(outcomes))
+	for _, fact := range r.facts() {
+		fmt.Fprintf(&text, "# %s: %s\n", fact.Name, oneLine(fact.Value))
+	}
 	for i, o := range outcomes {
 		verdict, directive := "ok", ""
 		switch o.Status {
@@ -36,22 +28,10 @@ func writeTAP(w io.Writer, outcomes []bat.Outcome) error {
 		case bat.NotRun:
 			directive = " # SKIP not run: " + oneLine(o.Reason)
 		}
-		fmt.Fprintf(&text, "%s %d - %s%s\n", verdict, i+1, escapeTAP(o.Suite+"/"+o.Test.Name), directive)
-		if o.Status != bat.Failed {
-			continue
+		fmt.Fprintf(&text, "%s %d - %s%s\n", verdict, i+1, escapeTAP(o.Name()), directive)
+		if o.Status == bat.Failed {
+			writeDiagnostic(&text, o)
 		}
-		block, err := yaml.Dump(diagnostic{
-			Message: clean(o.Reason), Severity: "fail", Seconds: o.Took.Seconds(), Promised: o.Test.Summary, Expected: o.Test.Expected,
-			Log: clean(strings.Join(o.Log, "\n")),
-		}, yaml.WithLineWidth(-1), yaml.WithQuotePreference(yaml.QuoteDouble))
-		if err != nil {
-			return fmt.Errorf("write TAP: %w", err)
-		}
-		fmt.Fprint(&text, "  ---\n")
-		for line := range strings.Lines(string(block)) {
-			fmt.Fprint(&text, "  ", line)
-		}
-		fmt.Fprint(&text, "  ...\n")
 	}
 	if _, err := w.Write(text.Bytes()); err != nil {
 		return fmt.Errorf("write TAP: %w", err)
@@ -59,7 +39,22 @@ func writeTAP(w io.Writer, outcomes []bat.Outcome) error {
 	return nil
 }
 
-func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
+// writeDiagnostic writes the YAML block of a failure. prove reads only a subset of YAML, which a
+// library does not keep to: short quoted strings, and `|` blocks without blank or indented lines.
+func writeDiagnostic(w io.Writer, o bat.Outcome) {
+	fmt.Fprintf(w, "  ---\n  message: %.2000q\n  severity: fail\n  duration_s: %s\n  promised: %q\n  expected: %q\n",
+		clean(o.Reason), seconds(o.Took), o.Test.Summary, o.Test.Expected)
+	header := "  log: |\n"
+	for line := range strings.Lines(strings.Join(o.Log, "\n")) {
+		if line = oneLine(line); line != "" {
+			fmt.Fprintf(w, "%s    %s\n", header, line)
+			header = ""
+		}
+	}
+	fmt.Fprint(w, "  ...\n")
+}
+
+func oneLine(text string) string { return strings.Join(strings.Fields(clean(text)), " ") }
 
 // escapeTAP keeps a description from being read as a directive.
 func escapeTAP(text string) string { return strings.NewReplacer(`\`, `\\`, "#", `\#`).Replace(text) }

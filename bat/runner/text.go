@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -13,11 +14,11 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// second is how often the time of what runs is shown anew.
+// second is how often the status line is redrawn.
 const second = time.Second
 
-// text reports for people: one line a test when it has ended; where the reader is a terminal, what
-// runs and for how long, below them; what is known of a failure below its line.
+// text prints one line for each finished test, with details below a failure. On a terminal a status
+// line shows the running tests.
 type text struct {
 	out     io.Writer
 	verbose bool
@@ -106,14 +107,17 @@ var marks = map[bat.Status]string{bat.Passed: "✓", bat.Failed: "✗", bat.Skip
 func (t *text) ended(o bat.Outcome) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.finished(o.Suite + "/" + o.Test.Name)
+	t.finished(o.Name())
 	defer t.show()
-	fmt.Fprintf(t.out, "%s %-42s %7.2f s", marks[o.Status], o.Suite+"/"+o.Test.Name, o.Took.Seconds())
+	fmt.Fprintf(t.out, "%s %-42s %7.2f s", marks[o.Status], o.Name(), o.Took.Seconds())
 	if o.Status != bat.Passed {
 		reason, _, _ := strings.Cut(o.Reason, "\n")
 		fmt.Fprintf(t.out, "  %s: %s", o.Status, reason)
 	}
 	fmt.Fprintln(t.out)
+	if errors.Is(o.Cause, errSkipped) {
+		return
+	}
 	if t.verbose || o.Status == bat.Failed {
 		t.section("", strings.Join(o.Log, "\n"))
 	}

@@ -18,8 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// All are the suites in the order in which they run: the quick look first, what disturbs the
-// cluster last.
+// All returns the suites in the order in which they run: smoke first, the disruptive ones last.
 func All() []bat.Suite {
 	return []bat.Suite{
 		smoke.Suite(), api.Suite(), tenant.Suite(), workload.Suite(), instance.Suite(), instance.SuiteOf(cluster.KindProcess),

@@ -41,7 +41,7 @@ func TestDevelopmentVMCiao(t *testing.T) {
 	smoke := "^smoke/"
 	if strings.HasPrefix(p.must("ls", "-f", "{{.accelerator}}"), "tcg") {
 		// QEMU 7.2 (Debian 12) emulates virtualisation with faults: while a nested machine boots,
-		// the kernel around it may panic. TestMachineAcceptance starts such machines without
+		// the kernel around it may panic. TestMachineReleaseGate starts such machines without
 		// nesting. And containers have just been proven.
 		smoke = "^smoke/(Nodes|Workloads)$"
 	}

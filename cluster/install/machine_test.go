@@ -136,6 +136,8 @@ func TestMachineJoinAndLeave(t *testing.T) {
 		}
 	}
 
+	batIsHarmless(ctx, t, how, operator)
+
 	for _, c := range []computer{machines[2], machines[1]} {
 		if said, err := first.command(ctx, "leave").CombinedOutput(); err == nil || !strings.Contains(string(said), c.name) && !strings.Contains(string(said), machines[1].name) {
 			t.Fatalf("the first machine leaves before %s: %s", c.name, said)

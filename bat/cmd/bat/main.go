@@ -1,4 +1,4 @@
-// Command bat judges a live cluster by the basic acceptance tests.
+// Command bat runs the basic acceptance tests against a live cluster.
 package main
 
 import (
@@ -16,7 +16,7 @@ import (
 var version string
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	code := runner.Main(ctx, terminal.Version(version), suite.All(), os.Args[1:], terminal.Standard())
 	stop()
 	os.Exit(code)

@@ -1,4 +1,4 @@
-// Package api judges the HTTP interface itself: its description, its errors, and whom it answers.
+// Package api tests the HTTP API: its description, errors and authentication.
 package api
 
 import (
@@ -25,39 +25,39 @@ import (
 
 // Suite lists the tests.
 func Suite() bat.Suite {
-	return bat.Suite{Name: "api", Summary: "the HTTP interface: its description, its errors, whom it answers", Tests: []bat.Test{
+	return bat.Suite{Name: "api", Summary: "the HTTP API: its description, errors and authentication", Tests: []bat.Test{
 		{
 			Name:        "Description",
-			Summary:     "The interface describes itself.",
+			Summary:     "The API describes itself.",
 			Description: "Reads /openapi.json.",
-			Expected:    "An OpenAPI 3.1 document that has the paths of instances, workloads, tenants, nodes, CNCIs, events and the watch.",
+			Expected:    "An OpenAPI 3.1 document with the paths of instances, workloads, tenants, nodes, CNCIs, events and watch.",
 			Run:         description,
 		},
 		{
 			Name:        "Problems",
 			Summary:     "Every error is a problem details document (RFC 9457).",
-			Description: "Asks for an unknown instance, sends broken JSON, an unknown field, a value out of range and an unknown workload.",
-			Expected:    "Content type application/problem+json; the right status and class; a sentence; the path of the wrong field.",
+			Description: "Requests an unknown instance, and sends broken JSON, an unknown field, an out-of-range value and an unknown workload.",
+			Expected:    "Content type application/problem+json, the right status and code, a message, and the path of the wrong field.",
 			Run:         problems,
 		},
 		{
 			Name:        "NoCertificate",
-			Summary:     "Nobody is answered without a certificate.",
-			Description: "Lists instances without a client certificate, and with one of an authority of the tester's own.",
+			Summary:     "Requests without a trusted certificate are refused.",
+			Description: "Lists instances without a client certificate, and with a self-signed one.",
 			Expected:    "401 with a problem document.",
 			Run:         noCertificate,
 		},
 		{
 			Name:        "WrongAuthority",
-			Summary:     "A controller whose certificate is not of the expected authority is not talked to.",
-			Description: "Lists instances with the client while it trusts another authority only.",
-			Expected:    "Refused, and the sentence names the variables that say whom to trust.",
+			Summary:     "The client refuses a controller that its CA did not certify.",
+			Description: "Lists instances with a client that trusts only another CA.",
+			Expected:    "The call fails, and the error names the variable that sets the CA.",
 			Run:         wrongAuthority,
 		},
 		{
 			Name:        "DaemonCertificate",
-			Summary:     "A daemon's certificate opens nothing to its holder here.",
-			Description: "Lists instances with each daemon's certificate, where this machine has them and they may be read.",
+			Summary:     "A daemon's certificate gives no access to the API.",
+			Description: "Lists instances with each daemon's certificate that is readable on this machine.",
 			Expected:    "401 with a problem document.",
 			Run:         daemonCertificate,
 		},
@@ -136,7 +136,7 @@ func daemonCertificate(ctx context.Context, t *bat.T) {
 		}
 	}
 	if tried == 0 {
-		t.Skipf("no daemon's certificate can be read here")
+		t.Skipf("it needs to read the daemons' certificates on the cluster's own machine")
 	}
 }
 

@@ -38,7 +38,7 @@ func life(ctx context.Context, t *bat.T) {
 	}
 	t.Ciao(ctx, tenant.ID, "delete", "image", "disk").Works(t, "delete image")
 	t.Ciao(ctx, tenant.ID, "show", "image", "disk").Refuses(t, "a deleted image", 3, "disk")
-	t.Ciao(ctx, tenant.ID, "delete", "image", "disk").Refuses(t, "delete of what is not there", 3, "disk")
+	t.Ciao(ctx, tenant.ID, "delete", "image", "disk").Refuses(t, "delete of a missing object", 3, "disk")
 	if used := tenant.Usage(ctx)[api.QuotaImages]; used != 0 {
 		t.Errorf("%g images are counted after the delete", used)
 	}
@@ -61,7 +61,7 @@ func resume(ctx context.Context, t *bat.T) {
 		t.Errorf("a volume of half an image: %v, expected a conflict", err)
 	}
 	var whole api.Image
-	t.Ciao(ctx, tenant.ID, "create", "image", "cut", "--file", t.File("disk.raw", data), "-o", "json").JSON(t, "go on with the upload", &whole)
+	t.Ciao(ctx, tenant.ID, "create", "image", "cut", "--file", t.File("disk.raw", data), "-o", "json").JSON(t, "resume the upload", &whole)
 	if whole.ID != half.ID || whole.State != cluster.ImageActive || whole.Digest != digestOf(data) {
 		t.Errorf("the upload ended as %+v", whole)
 	}
@@ -76,7 +76,7 @@ func refusals(ctx context.Context, t *bat.T) {
 	wrong[1]++
 	t.Ciao(ctx, tenant.ID, "create", "image", "x", "--file", t.File("wrong", wrong), "--digest", digestOf(right)).Refuses(t, "a file of another digest", 2, "damaged")
 	if all, err := tenant.API.Images(ctx); err != nil || len(own(all, tenant.ID)) != 0 {
-		t.Errorf("what was refused before anything was sent has left %+v, %v", own(all, tenant.ID), err)
+		t.Errorf("a refused upload left %+v, %v", own(all, tenant.ID), err)
 	}
 	for name, bad := range map[string]struct {
 		content []byte
@@ -97,7 +97,7 @@ func refusals(ctx context.Context, t *bat.T) {
 	_, err := tenant.API.CreateImage(ctx, api.CreateImage{Name: "sent", Bytes: int64(len(right)), Digest: digestOf(right)})
 	t.Need(err, "create an image")
 	if _, err := tenant.API.UploadImage(ctx, "sent", 0, bytes.NewReader(wrong)); !errors.Is(err, cluster.ErrInvalid) {
-		t.Errorf("a content that was damaged on its way: %v, expected invalid", err)
+		t.Errorf("corrupted content: %v, expected invalid", err)
 	}
 	now, err := tenant.API.UploadImage(ctx, "sent", 0, bytes.NewReader(right))
 	t.Need(err, "upload the right content after a wrong one")

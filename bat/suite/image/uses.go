@@ -9,7 +9,6 @@ import (
 	"github.com/ciaocloud/ciao/bat"
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/client"
 )
 
 func visibility(ctx context.Context, t *bat.T) {
@@ -73,14 +72,7 @@ func foreign(ctx context.Context, t *bat.T, tenant *bat.Tenant, names map[cluste
 // publishing has a user ask for a public image; the operator may make one for any tenant, so that
 // one is not asked.
 func publishing(ctx context.Context, t *bat.T) {
-	if len(t.Cluster.Users) == 0 {
-		t.Logf("no user's certificate is known: whether users may publish images is not judged")
-		return
-	}
-	user := t.Cluster.Users[0]
-	acting, err := client.New(client.Config{Controller: t.Cluster.Controller, CA: t.Cluster.CA, Certificate: user.Certificate, Tenant: user.Tenant})
-	t.Need(err, "act as a user")
-	defer acting.Close()
+	_, acting := t.User(ctx)
 	name := t.Name("published")
 	if made, err := acting.CreateImage(ctx, api.CreateImage{Name: name, Bytes: 512, Visibility: cluster.Public}); !errors.Is(err, cluster.ErrPermission) {
 		t.Errorf("a user makes a public image: %v, expected: %v", err, cluster.ErrPermission)
@@ -96,10 +88,10 @@ func inUse(ctx context.Context, t *bat.T) {
 	recipe := t.Cluster.Sleeper("user")
 	recipe.Image, recipe.Pull = "root", ""
 	tenant.Workload(ctx, recipe)
-	t.Ciao(ctx, tenant.ID, "delete", "image", "root").Refuses(t, "delete of what a workload names", 4, "user")
+	t.Ciao(ctx, tenant.ID, "delete", "image", "root").Refuses(t, "delete of a workload's image", 4, "user")
 	t.Need(tenant.API.DeleteWorkload(ctx, "user"), "delete the workload")
 	tenant.Volume(ctx, api.CreateVolume{Name: "future", Image: "root"})
-	t.Ciao(ctx, tenant.ID, "delete", "image", "root").Refuses(t, "delete of what a volume is to begin as", 4, "future")
+	t.Ciao(ctx, tenant.ID, "delete", "image", "root").Refuses(t, "delete of a volume's image", 4, "future")
 	tenant.DeleteVolumes(ctx, "future")
 	t.Ciao(ctx, tenant.ID, "delete", "image", "root").Works(t, "delete image")
 }
@@ -128,6 +120,6 @@ func nodes(ctx context.Context, t *bat.T) {
 			t.Errorf("from image %s of %d bytes %s on node %s became %s: %s", image.Name, image.Bytes, i.Name, i.Node, i.State, i.Reason)
 		}
 	}
-	t.Ciao(ctx, tenant.ID, "delete", "image", "program").Refuses(t, "delete of what instances start from", 4, "starts from it")
+	t.Ciao(ctx, tenant.ID, "delete", "image", "program").Refuses(t, "delete of an image in use", 4, "starts from it")
 	tenant.Delete(ctx, created...)
 }

@@ -26,7 +26,7 @@ func wait(ctx context.Context, t *bat.T) {
 
 	bad, _ := t.Failing("bad")
 	tenant.Workload(ctx, bad)
-	t.Ciao(ctx, tenant.ID, "create", "instance", "bad", "--wait").Refuses(t, "create --wait of what fails", 4, "failed")
+	t.Ciao(ctx, tenant.ID, "create", "instance", "bad", "--wait").Refuses(t, "create --wait of a failing instance", 4, "failed")
 	if t.Kind == cluster.KindVM {
 		return // none can be told to overhear the power button before it is up
 	}
@@ -53,22 +53,22 @@ func badInput(ctx context.Context, t *bat.T) {
 		{"an unknown tenant", []string{"list", "instances", "--tenant", "no-such-one"}, 3, "no-such-one"},
 		{"no instances", []string{"create", "instance", "sleeper", "--instances", "0"}, 2, "at least 1"},
 		{"too many instances", []string{"create", "instance", "sleeper", "--instances", "100000"}, 2, "count"},
-		{"a name that is none", []string{"create", "instance", "sleeper", "--name", "Not_A_Name"}, 2, "name"},
-		{"a label that is none", []string{"create", "instance", "sleeper", "--label", "=x"}, 2, "KEY=VALUE"},
+		{"an invalid name", []string{"create", "instance", "sleeper", "--name", "Not_A_Name"}, 2, "name"},
+		{"an invalid label", []string{"create", "instance", "sleeper", "--label", "=x"}, 2, "KEY=VALUE"},
 		{"an unknown state", []string{"list", "instances", "--state", "sleepy"}, 2, "state"},
 		{"an unknown command", []string{"craete", "instance", "sleeper"}, 2, "create"},
 		{"an unknown flag", []string{"list", "instances", "--colour"}, 2, "--colour"},
-		{"an unknown form", []string{"list", "instances", "-o", "xml"}, 2, "table, wide, json, yaml"},
+		{"an unknown format", []string{"list", "instances", "-o", "xml"}, 2, "table, wide, json, yaml"},
 		{"a broken template", []string{"list", "instances", "-f", "{{"}, 2, "template"},
 		{"nothing to delete", []string{"delete", "instance"}, 2, "--all"},
 		{"a missing argument", []string{"create", "instance"}, 2, "WORKLOAD is missing"},
-		{"a controller that is none", []string{"list", "instances", "--controller", "127.0.0.1:1"}, 8, "127.0.0.1:1"},
-		{"a certificate that is none", []string{"list", "instances", "--cert", "/no/such/file"}, 2, "/no/such/file"},
+		{"an unreachable controller", []string{"list", "instances", "--controller", "127.0.0.1:1"}, 8, "127.0.0.1:1"},
+		{"a missing certificate", []string{"list", "instances", "--cert", "/no/such/file"}, 2, "/no/such/file"},
 	} {
 		t.Ciao(ctx, tenant.ID, bad.args...).Refuses(t, bad.what, bad.code, bad.says)
 	}
 	if there := tenant.List(ctx); len(there) != 0 {
-		t.Errorf("%d instances came of wrong use", len(there))
+		t.Errorf("invalid commands created %d instances", len(there))
 	}
-	t.Ciao(ctx, "", "create", "instance", "sleeper").Refuses(t, "an operator without a tenant", 2, "tenant")
+	t.Ciao(ctx, "", "create", "instance", t.Name("workload")).Refuses(t, "an operator without a tenant", 2, "tenant")
 }

@@ -1,4 +1,4 @@
-// Package instance judges the life of instances: created, found, stopped, started, ended, deleted.
+// Package instance tests the lifecycle of instances.
 package instance
 
 import (
@@ -9,7 +9,7 @@ import (
 // SuiteOf lists the tests that are the same for every kind of instances, for a kind other than
 // containers.
 func SuiteOf(kind cluster.Kind) bat.Suite {
-	suite := bat.Suite{Name: string(kind), Summary: "the same life, of instances of kind " + string(kind)}
+	suite := bat.Suite{Name: string(kind), Summary: "the lifecycle of instances of kind " + string(kind)}
 	for _, test := range Suite().Tests {
 		if test.Name == "AllWorkloads" || test.Name == "BadInput" {
 			continue // they are about all kinds, and about none
@@ -22,97 +22,98 @@ func SuiteOf(kind cluster.Kind) bat.Suite {
 
 // Suite lists the tests.
 func Suite() bat.Suite {
-	return bat.Suite{Name: "instance", Summary: "the life of instances", Tests: []bat.Test{
+	return bat.Suite{Name: "instance", Summary: "the lifecycle of containers", Tests: []bat.Test{
 		{
 			Name:        "AllWorkloads",
 			Summary:     "Every public workload can be started.",
-			Description: "Creates one instance of each public workload; deletes all.",
+			Description: "Creates one instance of each public workload, and deletes them.",
 			Expected:    "Each becomes active.",
+			Disruptive:  "starts the cluster's public workloads",
 			Run:         allWorkloads,
 		},
 		{
 			Name:        "Fields",
-			Summary:     "An instance is listed and shown with all that is known of it.",
-			Description: "Creates three labelled instances through the command line; lists them, with filters, and shows one by name and by id, as table, JSON, YAML and through a template; traces its start.",
-			Expected:    "Workload, node, tenant, MAC, address, subnet, labels, times and amounts are there and the same everywhere; MAC and address are unique; the start went from the controller through the scheduler to the node, which another tenant is not told.",
+			Summary:     "Instances are listed and shown with all their fields.",
+			Description: "Creates three labelled instances with the CLI. Lists them with filters, shows one by name and id as a table, JSON, YAML and a template, and traces its start.",
+			Expected:    "All fields are set and agree in every format. MACs and addresses are unique. The trace goes from the controller through the scheduler to the node, and other tenants cannot read it.",
 			Run:         fields,
 		},
 		{
 			Name:        "Twenty",
-			Summary:     "Many instances come from one request.",
-			Description: "Creates twenty (four virtual machines) by one request and waits; deletes all by one request.",
-			Expected:    "Names STEM-1 to STEM-20, as many addresses and MACs, all active exactly once; nothing left.",
+			Summary:     "One request creates many instances.",
+			Description: "Creates twenty instances (four if they are VMs) with one request, and deletes them with another.",
+			Expected:    "They are named STEM-1 to STEM-20, have unique addresses and MACs, and each starts once. None is left.",
 			Run:         twenty,
 		},
 		{
 			Name:        "StopStart",
-			Summary:     "An instance keeps its identity over stop and start.",
-			Description: "Stops an instance, starts it, restarts it; looks at it after each step.",
-			Expected:    "Id, name, MAC, address and subnet are the same each time; the generation counts its starts.",
+			Summary:     "An instance keeps its identity across stop and start.",
+			Description: "Stops, starts and restarts an instance, and reads it after each step.",
+			Expected:    "Id, name, MAC, address and subnet stay the same. The generation counts the starts.",
 			Run:         stopStart,
 		},
 		{
 			Name:        "DeleteStopped",
 			Summary:     "A stopped instance can be deleted.",
-			Description: "Stops and deletes an instance, then asks for it.",
-			Expected:    "Not found, and its name and address can be used again.",
+			Description: "Stops and deletes an instance, then looks it up.",
+			Expected:    "It is not found, and its name can be reused.",
 			Run:         deleteStopped,
 		},
 		{
 			Name:        "DeleteAll",
-			Summary:     "All instances of a tenant, and nobody else's, go by one command.",
-			Description: "Creates three active and one stopped instance, and one of another tenant; deletes all of the first through the command line.",
-			Expected:    "None is left of the first tenant; the other's runs on.",
+			Summary:     "One command deletes all instances of a tenant, and no others.",
+			Description: "Creates three active instances and a stopped one, and one in another tenant. Runs `ciao delete instance --all` for the first tenant.",
+			Expected:    "The first tenant has none left, and the other's instance keeps running.",
 			Run:         deleteAll,
 		},
 		{
 			Name:        "NameTaken",
-			Summary:     "A name is one instance's at a time, in each tenant.",
-			Description: "Creates an instance with a name that is taken, alone and as one of many; and in another tenant.",
-			Expected:    "Refused with exit code 4 and nothing created; accepted in the other tenant.",
+			Summary:     "Instance names are unique within a tenant.",
+			Description: "Reuses a name for a single instance, within a batch, and in another tenant.",
+			Expected:    "Exit code 4 and nothing is created, except in the other tenant.",
 			Run:         nameTaken,
 		},
 		{
 			Name:        "ExitCode",
-			Summary:     "An instance that ends by itself says how.",
-			Description: "Runs instances that end with 0 and with 7 (a virtual machine shuts down or panics), one that cannot start, and starts an ended one again.",
-			Expected:    "Exited with the code (1 after a panic); failed with the words of who refused it; the second start is a new generation.",
+			Summary:     "An instance that exits reports its exit code.",
+			Description: "Runs instances that exit with 0 and 7 (VMs shut down or panic), and one that cannot start. Starts an exited one again.",
+			Expected:    "The exit codes are reported (1 after a panic), and the failure has its cause. The second start is a new generation.",
 			Run:         exitCode,
 		},
 		{
 			Name:        "Wait",
-			Summary:     "The command line waits for what was asked, and says when it does not come.",
-			Description: "Creates, stops, starts and deletes with --wait; waits for an instance that fails; waits for too short a time.",
-			Expected:    "Exit code 0 when it is done, another when it cannot come, 9 when the time is over.",
+			Summary:     "--wait waits for the requested state, and reports failures and timeouts.",
+			Description: "Creates, stops, starts and deletes with --wait. Waits for an instance that fails, and with too short a timeout.",
+			Expected:    "Exit code 0 on success, 4 on failure and 9 on a timeout.",
 			Run:         wait,
 		},
 		{
 			Name:        "Events",
-			Summary:     "What happens to an instance can be read afterwards.",
-			Description: "Creates an instance and one that fails; reads the events of the tenant and of the failed instance; reads another tenant's.",
-			Expected:    "Both are told, with severity, time and a sentence; the other tenant reads none of it.",
+			Summary:     "An instance's history is in the event log.",
+			Description: "Creates a good instance and a failing one, and reads the events as their tenant and as another.",
+			Expected:    "Both have events with a severity, a time and a message. The other tenant sees none of them.",
 			Run:         events,
 		},
 		{
 			Name:        "Counts",
-			Summary:     "A node's counts rise and fall with its instances.",
-			Description: "Notes a node's counts, starts three instances there, stops one, deletes all.",
-			Expected:    "Instances and running are three more, then running two more, then as before.",
+			Summary:     "A node's counts follow its instances.",
+			Description: "Reads a node's counts, starts three instances there, stops one, and deletes all.",
+			Expected:    "Both counts rise by three, the running count falls by one, and then both return to their first values.",
 			Alone:       true,
 			Run:         counts,
 		},
 		{
 			Name:        "LogsAndExec",
-			Summary:     "What an instance prints can be read, and commands can be executed in it.",
-			Description: "Reads the log of an instance that prints and ends, whole and in part, and follows one; executes commands in an active one, with input and on a terminal that changes its size, and leaves one by Ctrl-C; tries both on a stopped one, and as another tenant. Of a virtual machine the log is its console, and no command can be executed.",
-			Expected:    "Lines, outputs and exit codes are those of the instance and of the commands; what Ctrl-C was pressed at ends; a stopped instance has a log and executes nothing; another tenant's is not found.",
+			Summary:     "An instance's output can be read, and commands can run in it.",
+			Description: "Reads, tails and follows a log. Runs commands with input and on a terminal that is resized, and interrupts one with Ctrl-C. Tries both on a stopped instance and as another tenant. A VM's log is its console, and it refuses commands.",
+			Expected:    "Output and exit codes are passed on. Ctrl-C ends the command. A stopped instance has a log but runs no commands. Another tenant gets not found.",
 			Run:         logsAndExec,
 		},
 		{
 			Name:        "BadInput",
-			Summary:     "Wrong use of the command line is refused with one sentence and the right exit code.",
-			Description: "Names unknown workloads, instances, tenants and commands, wrong counts, labels, names, templates and states, and an unreachable controller.",
-			Expected:    "2 for wrong use, 3 for what is not there, 8 for a controller that does not answer; standard output stays empty.",
+			Summary:     "Invalid CLI usage gets a one-line error and the right exit code.",
+			Description: "Passes unknown workloads, instances, tenants and commands, invalid counts, labels, names, templates and states, and an unreachable controller.",
+			Expected:    "Exit code 2 for usage errors, 3 for not found and 8 for an unreachable controller. Standard output stays empty.",
 			Run:         badInput,
 		},
 	}}

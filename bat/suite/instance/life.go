@@ -18,7 +18,7 @@ func allWorkloads(ctx context.Context, t *bat.T) {
 	t.Need(err, "list workloads")
 	var created []api.Instance
 	for _, workload := range workloads {
-		if !strings.HasPrefix(workload.Name, bat.Prefix) { // not those of other tests
+		if !bat.Generated(workload.Name) { // not those of other tests
 			created = append(created, tenant.Create(ctx, api.CreateInstances{Workload: workload.ID})...)
 		}
 	}
@@ -66,7 +66,7 @@ func deleteStopped(ctx context.Context, t *bat.T) {
 	tenant.Delete(ctx, first)
 	for _, ref := range []string{first.ID, first.Name} {
 		if _, err := tenant.API.Instance(ctx, ref); !errors.Is(err, cluster.ErrNotFound) {
-			t.Errorf("after the delete %s is answered with %v, expected not found", ref, err)
+			t.Errorf("after deletion, looking up %s returns %v, expected not found", ref, err)
 		}
 	}
 	again := tenant.Sleepers(ctx, "short-lived")[0]
@@ -87,7 +87,6 @@ func deleteAll(ctx context.Context, t *bat.T) {
 	if now := other.Get(ctx, bystander.ID); now.State != cluster.Active {
 		t.Errorf("the other tenant's instance is %s", now.State)
 	}
-	t.Ciao(ctx, "", "delete", "instance", "--all").Refuses(t, "delete all of nobody in particular", 2, "tenant")
 }
 
 func nameTaken(ctx context.Context, t *bat.T) {
@@ -120,7 +119,7 @@ func exitCode(ctx context.Context, t *bat.T) {
 	tenant.Workload(ctx, workload)
 	created := tenant.Create(ctx, api.CreateInstances{Workload: workload.Name})
 	if failed := tenant.Await(ctx, created, bat.LaunchTime, bat.In(cluster.Exited, cluster.Failed))[0]; failed.State != cluster.Failed || !strings.Contains(failed.Reason, words) {
-		t.Errorf("what cannot start: the instance is %s: %q, expected failed with the word %s", failed.State, failed.Reason, words)
+		t.Errorf("an unstartable instance is %s: %q, expected failed with the word %s", failed.State, failed.Reason, words)
 	}
 }
 

@@ -50,7 +50,7 @@ func complete(t *bat.T, tenant *bat.Tenant, i api.Instance, needs api.Requiremen
 		"explanation": i.Explanation == "", "generation": i.Generation != 1, "vcpus": i.VCPUs != needs.VCPUs, "memory_mib": i.MemoryMiB != needs.MemoryMiB,
 	} {
 		if empty {
-			t.Errorf("the field %s of %s is not as it should be: %+v", field, i.Name, i)
+			t.Errorf("the field %s of %s is wrong: %+v", field, i.Name, i)
 		}
 	}
 }
@@ -79,7 +79,7 @@ func forms(ctx context.Context, t *bat.T, tenant *bat.Tenant, one api.Instance) 
 // traced wants the way of the instance's start to be known, which its node reports a little later.
 func traced(ctx context.Context, t *bat.T, tenant *bat.Tenant, one api.Instance) {
 	var traces struct{ Items []api.Trace }
-	t.Until(ctx, bat.SettleTime, "the way of the start is known", func(ctx context.Context) (bool, string) {
+	t.Until(ctx, bat.SettleTime, "the start has a trace", func(ctx context.Context) (bool, string) {
 		said := t.Ciao(ctx, tenant.ID, "trace", "instance", one.Name, "-o", "json")
 		said.JSON(t, "trace", &traces)
 		return len(traces.Items) > 0, said.Out
@@ -144,7 +144,7 @@ func twenty(ctx context.Context, t *bat.T) {
 	created := tenant.ManySleepers(ctx, "crowd", n)
 	listed := tenant.List(ctx)
 	if len(created) != n || len(listed) != n {
-		t.Fatalf("%d instances were answered and %d are listed, expected %d", len(created), len(listed), n)
+		t.Fatalf("%d instances were returned and %d are listed, expected %d", len(created), len(listed), n)
 	}
 	unique(t, listed)
 	for k := range n {
@@ -155,7 +155,7 @@ func twenty(ctx context.Context, t *bat.T) {
 	count, err := tenant.API.DeleteInstances(ctx, client.InstanceFilter{})
 	t.Need(err, "delete all")
 	if count != n {
-		t.Errorf("%d instances were asked to go, expected %d", count, n)
+		t.Errorf("the request deleted %d instances, expected %d", count, n)
 	}
 	tenant.Await(ctx, created, bat.GoneTime, client.Deleted)
 	if left := tenant.List(ctx); len(left) != 0 {

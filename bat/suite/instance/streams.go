@@ -88,8 +88,8 @@ func atTerminals(ctx context.Context, t *bat.T, tenant *bat.Tenant) {
 		t.Errorf("after Ctrl-C ciao ended with code %d, expected 130; it printed %q", code, left.Printed())
 	}
 	gone := `while cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\000' ' ' | grep -q '[s]leep 98765'; do sleep 0.1; done`
-	t.Ciao(ctx, tenant.ID, "exec", "busy", "--", "sh", "-c", gone).Works(t, "wait for the end of a command that Ctrl-C was pressed at")
-	much := t.Ciao(ctx, tenant.ID, "exec", "busy", "--", "sh", "-c", "yes 0123456789 | head -n 1000000").Works(t, "print much")
+	t.Ciao(ctx, tenant.ID, "exec", "busy", "--", "sh", "-c", gone).Works(t, "wait for the interrupted command to exit")
+	much := t.Ciao(ctx, tenant.ID, "exec", "busy", "--", "sh", "-c", "yes 0123456789 | head -n 1000000").Works(t, "print a lot of output")
 	if len(much.Out) != 11_000_000 || strings.Trim(much.Out, "0123456789\n") != "" {
 		t.Errorf("of 11,000,000 bytes %d came", len(much.Out))
 	}
@@ -117,7 +117,7 @@ func executions(ctx context.Context, t *bat.T, tenant *bat.Tenant) {
 		t.Errorf("on a terminal of 111 by 33 the command printed %q, code %d, %v", out.String(), code, err)
 	}
 	if said := t.Ciao(ctx, tenant.ID, "exec", "busy", "--", "/no/such/command"); said.Code != 127 {
-		t.Errorf("a command that is not there ends with code %d, expected 127 as in a shell", said.Code)
+		t.Errorf("a missing command exits with code %d, expected 127 as in a shell", said.Code)
 	}
 	atTerminals(ctx, t, tenant)
 	tenant.Stop(ctx, busy)

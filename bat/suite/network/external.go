@@ -17,7 +17,7 @@ const webPort = 8080
 
 // server is a workload that answers on webPort.
 func server(t *bat.T) api.CreateWorkload {
-	return t.Recipe("server", fmt.Sprintf("exec busybox httpd -f -p %d -h /tmp", webPort))
+	return t.Cluster.WithBusybox(t.Recipe("server", fmt.Sprintf("exec busybox httpd -f -p %d -h /tmp", webPort)))
 }
 
 func externalIP(ctx context.Context, t *bat.T)   { externalIPOf(ctx, t, netip.Addr.Is4) }
@@ -41,7 +41,7 @@ func externalIPOf(ctx context.Context, t *bat.T, family func(netip.Addr) bool) {
 	// A CNCI that has just come has to hear of the underlay's IPv6.
 	reached := bat.Step{Name: "the external IP is reached, and the port that is published on it", Script: fmt.Sprintf("within 40 reaches %s %d && ping -c 1 -W 2 %s && reaches %s %d", lent.Address, webPort, lent.Address, lent.Address, lowPort)}
 	green.Probe(ctx, reached,
-		bat.Step{Name: "the address behind it is not", Script: fmt.Sprintf("! reaches %s %d", behind, webPort)})
+		bat.Step{Name: "the private address is not reached", Script: fmt.Sprintf("! reaches %s %d", behind, webPort)})
 	blue.Probe(ctx, reached)
 	if t.Cluster.Local(ctx) {
 		answers(ctx, t, api.PublishedPort{Host: lent.Address.String(), Published: webPort})
@@ -73,7 +73,7 @@ func externalIPOfTheDeleted(ctx context.Context, t *bat.T) {
 func freePool(ctx context.Context, t *bat.T, family func(netip.Addr) bool) string {
 	pool := t.FreePool(ctx, family)
 	if pool == "" {
-		t.Skipf("no pool of external IPs of that family has a free address: `ciao create pool` makes one")
+		t.Skipf("no pool of that address family has a free external IP; add one with `ciao create pool`")
 	}
 	return pool
 }

@@ -14,7 +14,7 @@ const longestIdle = time.Minute
 func idleCNCI(ctx context.Context, t *bat.T) {
 	idle := t.Cluster.Access.CNCIIdle
 	if idle == 0 || idle > longestIdle {
-		t.Skipf("this machine does not have the cluster's file, or its controller.cnci_idle is longer than %s", longestIdle)
+		t.Skipf("it needs the cluster file on this machine, with a controller.cnci_idle of at most %s", longestIdle)
 	}
 	tenant := t.Tenant(ctx)
 	last := tenant.Sleepers(ctx, "last")[0]

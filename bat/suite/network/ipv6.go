@@ -20,8 +20,8 @@ func ipv6(ctx context.Context, t *bat.T) {
 	one := tenant.Sleepers(ctx, "one")[0]
 	there, gw := one.Addresses[1].String(), gateway6(ctx, t, tenant)
 	tenant.Probe(ctx,
-		bat.Step{Name: "there is one address beside the link's own", Script: `[ "$(ip -6 addr show "$link" | grep -c 'inet6 f[cd]')" = 1 ]`},
-		bat.Step{Name: "the route goes over the CNCI", Script: `ip -6 route | grep -q '^default via ` + gw + ` '`},
+		bat.Step{Name: "there is one address besides the link-local one", Script: `[ "$(ip -6 addr show "$link" | grep -c 'inet6 f[cd]')" = 1 ]`},
+		bat.Step{Name: "the default route is the CNCI", Script: `ip -6 route | grep -q '^default via ` + gw + ` '`},
 		bat.Step{Name: "the gateway answers at once", Script: "ping -c 1 -W 2 " + gw},
 		bat.Step{Name: "the neighbour answers at once", Script: "ping -c 1 -W 2 " + there},
 		bat.Works("the neighbour answers with a packet in fragments", "ping -c 1 -W 2 -s 3000 "+there),

@@ -14,34 +14,35 @@ import (
 
 // Isolation lists the tests of what tenants' networks must keep apart.
 func Isolation() bat.Suite {
-	return bat.Suite{Name: "isolation", Summary: "what nobody in a tenant's network reaches: other tenants, of whatever kind their instances are, and the cluster itself", Tests: []bat.Test{
+	return bat.Suite{Name: "isolation", Summary: "isolation of tenants from each other and from the cluster's machines", Tests: []bat.Test{
 		{
 			Name:        "Addresses",
-			Summary:     "What exists in one tenant's network does not exist in another's, of whatever kind it is, though their addresses are the same.",
-			Description: "Two tenants with the same range; one looks for an address that only the other uses, by ping and by ARP, and for a name, and counts who answers for an address that both use. Then an instance of each kind that the nodes run, a virtual machine too, pings a container of the other tenant and an instance of each other kind, by IPv4 and, but for machines, IPv6.",
-			Expected:    "Nobody answers; for the shared address one host answers; each kind's own neighbour answers it, and within their own tenant all these addresses answer.",
+			Summary:     "Tenants with the same address range cannot reach each other's instances of any kind.",
+			Description: "One tenant looks for another's address by ping and ARP, and for its name, and counts the replies for an address that both use. An instance of each kind pings the other tenant's instances over IPv4 and, except for VMs, IPv6.",
+			Expected:    "The other tenant never answers, and the shared address has one host. Within their own tenant all these addresses answer.",
 			Timeout:     4 * time.Minute, // two virtual machines boot, one after the other
+			StartsVMs:   true,
 			Run:         isolatedAddresses,
 		},
 		{
 			Name:        "IPv6",
-			Summary:     "A tenant's IPv6 addresses do not exist for another tenant.",
-			Description: "A container pings an address and the gateway of another tenant, asks for its name, and pings all nodes of its link.",
-			Expected:    "Nobody of the other tenant answers; the own neighbour does, and the other tenant's own neighbour reaches the address.",
+			Summary:     "A tenant's IPv6 addresses are unreachable from other tenants.",
+			Description: "A container pings another tenant's instance and gateway, resolves its name, and pings the all-nodes address.",
+			Expected:    "Only the container's own tenant answers. The other address answers within its own tenant.",
 			Run:         isolatedIPv6,
 		},
 		{
 			Name:        "Broadcast",
 			Summary:     "A broadcast stays in its tenant's network.",
-			Description: "A container of each tenant listens for broadcasts; one tenant sends some.",
-			Expected:    "Heard in its own network, not in the other.",
+			Description: "A container in each tenant listens for broadcasts, and one tenant sends some.",
+			Expected:    "Only the sender's tenant receives them.",
 			Run:         isolatedBroadcast,
 		},
 		{
 			Name:        "Underlay",
 			Summary:     "Instances cannot reach the cluster's own machines and services.",
-			Description: "From inside, tries SSNTP, the API, SSH and UDP 8890 of each node's, each CNCI's and the controller's address on the underlay, and pings them; the same over IPv6 where the cluster is on this machine and its underlay has IPv6.",
-			Expected:    "Nothing answers, though the gateway and a neighbour do, by both families.",
+			Description: "From an instance, tries ping, SSH, SSNTP, the API and UDP 8890 at underlay addresses of nodes, of this run's CNCIs and of the controller. On the cluster's own machine, also over IPv6.",
+			Expected:    "Nothing answers, although the gateway and a neighbour do.",
 			Run:         underlay,
 		},
 	}}
@@ -59,13 +60,13 @@ func isolatedAddresses(ctx context.Context, t *bat.T) {
 			there = append(green.ManySleepers(ctx, "only-green", crowd)[crowd-1:], others(ctx, t, green)...)
 		})
 	if blue.CNCI(ctx).Prefix != green.CNCI(ctx).Prefix {
-		t.Logf("the tenants have different ranges here: the shared address says less than it could")
+		t.Logf("the tenants have different ranges, so the check of the shared address is weaker")
 	}
 	last := there[0]
 	foreign := addresses(there)
 	answers := []bat.Step{
 		{Name: "in its own network the address answers", Script: "ping -c 1 -W 2 " + address(last)},
-		{Name: "and answers ARP", Script: fmt.Sprintf(`arping -b -c 3 -w 4 -I "$link" %s | grep -q 'reply from'`, address(last))},
+		{Name: "the address answers ARP in its own network", Script: fmt.Sprintf(`arping -b -c 3 -w 4 -I "$link" %s | grep -q 'reply from'`, address(last))},
 	}
 	for _, one := range foreign {
 		answers = append(answers, bat.Step{Name: one + " answers there", Script: "within 40 ping -c 1 -W 1 " + one})
@@ -76,14 +77,14 @@ func isolatedAddresses(ctx context.Context, t *bat.T) {
 	for _, kind := range kinds(ctx, t) {
 		steps := []bat.Step{
 			{Name: "its own neighbour answers a " + string(kind), Script: "within 30 ping -c 1 -W 2 " + address(shared)},
-			{Name: "nobody of the other tenant answers a " + string(kind), Script: "pings=; for a in " + list + `; do ping -c 2 -W 2 "$a" >/dev/null 2>&1 & pings="$pings $!"; done
+			{Name: "the other tenant does not answer a " + string(kind), Script: "pings=; for a in " + list + `; do ping -c 2 -W 2 "$a" >/dev/null 2>&1 & pings="$pings $!"; done
 for p in $pings; do wait "$p" && exit 1; done; true`},
 			{Name: "its own neighbour answers a " + string(kind) + " still", Script: "ping -c 1 -W 2 " + address(shared)},
 		}
 		// which has busybox's arping, and a resolver that is known
 		if kind == cluster.KindContainer {
 			steps = append(steps,
-				bat.Step{Name: "nor does one answer ARP", Script: fmt.Sprintf(`! arping -b -c 3 -w 4 -I "$link" %s | grep -q 'reply from'`, address(last))},
+				bat.Step{Name: "the other tenant does not answer ARP", Script: fmt.Sprintf(`! arping -b -c 3 -w 4 -I "$link" %s | grep -q 'reply from'`, address(last))},
 				bat.Step{Name: "one host answers for an address that both use", Script: fmt.Sprintf(`[ "$(arping -b -c 2 -w 4 -I "$link" %s | grep -c 'reply from')" -le 2 ]`, address(shared))},
 				bat.Step{Name: "the other tenant's name is not known here", Script: domain + fmt.Sprintf(`! resolves %s.$domain "$gateway" %s`, last.Name, address(last))})
 		}
@@ -132,10 +133,10 @@ func isolatedIPv6(ctx context.Context, t *bat.T) {
 	foreign := green.Sleepers(ctx, "foreign")[0].Addresses[1].String()
 	blue.Probe(ctx,
 		bat.Step{Name: "an address of the other tenant does not answer", Script: "! ping -c 2 -W 2 " + foreign},
-		bat.Step{Name: "nor its gateway", Script: "! ping -c 2 -W 2 " + gateway6(ctx, t, green)},
-		bat.Step{Name: "nor the other tenant's name", Script: domain + `! resolves foreign.$domain "$gateway" ` + foreign},
+		bat.Step{Name: "the other tenant's gateway does not answer", Script: "! ping -c 2 -W 2 " + gateway6(ctx, t, green)},
+		bat.Step{Name: "the other tenant's name does not resolve", Script: domain + `! resolves foreign.$domain "$gateway" ` + foreign},
 		bat.Step{Name: "its own neighbour answers", Script: "ping -c 1 -W 2 " + own},
-		bat.Step{Name: "all nodes of its link are its own tenant's", Script: `! ping -c 3 -W 2 "ff02::1%$link" | grep -F ` + foreign})
+		bat.Step{Name: "only its own tenant answers the all-nodes address", Script: `! ping -c 3 -W 2 "ff02::1%$link" | grep -F ` + foreign})
 	green.Probe(ctx, bat.Step{Name: "in its own network the address answers", Script: "ping -c 1 -W 2 " + foreign})
 }
 
@@ -148,7 +149,7 @@ func isolatedBroadcast(ctx context.Context, t *bat.T) {
 	green.Probe(ctx, bat.Step{Name: "a broadcast is sent and the CNCI hears it", Script: askDHCP})
 	inside := green.Await(ctx, ears[1:], bat.SettleTime, bat.In(cluster.Exited))[0]
 	if inside.ExitCode == nil || *inside.ExitCode != heard {
-		t.Fatalf("the listener of the sender's own network ended with %v (%s): nothing can be said", inside.ExitCode, inside.Reason)
+		t.Fatalf("the listener of the sender's own network ended with %v (%s), so the test proves nothing", inside.ExitCode, inside.Reason)
 	}
 	// the other listener looks every second
 	blue.Probe(ctx, bat.Step{Name: "time passes", Script: "sleep 4"})

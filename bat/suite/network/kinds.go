@@ -18,13 +18,16 @@ import (
 
 // Guest says which VMs a test starts. The zero value means none.
 type Guest struct {
-	Workload string        // a public one
+	Workload string        // a public one, or ownGuest
 	User     string        // whom the instance's key logs in
 	Boot     time.Duration // until an emulated guest on a busy machine accepts a login
 }
 
 // Tiny is the guest of the public workload tiny.
 var Tiny = Guest{Workload: "tiny", User: "root", Boot: 4 * time.Minute}
+
+// ownGuest is a workload that StartMixed creates.
+const ownGuest = bat.Prefix + "guest"
 
 // Mixed is the network of the tenant Blue, with instances of every kind that the cluster runs,
 // beside that of the tenant Green, which has the same IPv4 range.
@@ -43,7 +46,7 @@ type Mixed struct {
 }
 
 func everyKind(ctx context.Context, t *bat.T) {
-	mixed := StartMixed(ctx, t, Tiny)
+	mixed := StartMixed(ctx, t, Guest{Workload: ownGuest, User: Tiny.User, Boot: Tiny.Boot})
 	mixed.CheckContainersAndProcesses(ctx)
 	mixed.Expose(ctx, netip.Addr.Is4)
 	mixed.Expose(ctx, netip.Addr.Is6)
@@ -64,6 +67,9 @@ func StartMixed(ctx context.Context, t *bat.T, guest Guest) *Mixed {
 		}
 		tenant.Workload(ctx, workload)
 		return tenant.Create(ctx, api.CreateInstances{Workload: name, Name: name, Count: count})
+	}
+	if guest.Workload == ownGuest {
+		m.Blue.Workload(ctx, t.Cluster.SleeperOf(cluster.KindVM, ownGuest))
 	}
 	if guest.Workload != "" { // first, because they take longest
 		m.VMs = m.Blue.Create(ctx, api.CreateInstances{
@@ -147,7 +153,7 @@ func (m *Mixed) CheckVMs(ctx context.Context) {
 		})
 	}
 	if !m.t.Cluster.Local(ctx) {
-		m.t.Logf("the cluster is not on this machine: logins are not judged")
+		m.t.Logf("not checked: logins, because the cluster is not on this machine")
 		m.t.Together(tasks...)
 		return
 	}
@@ -196,7 +202,7 @@ func (m *Mixed) checkFromVM(ctx context.Context, i int) {
 func (m *Mixed) Expose(ctx context.Context, family func(netip.Addr) bool) netip.AddrPort {
 	pool := m.t.FreePool(ctx, family)
 	if pool == "" {
-		m.t.Logf("no pool of external IPs of that family has a free address: it is not judged")
+		m.t.Logf("not checked: no external IP of that family is available")
 		return netip.AddrPort{}
 	}
 	external := m.Blue.Lend(ctx, pool, m.Containers[0]).Address

@@ -1,5 +1,4 @@
-// Package network judges tenants' networks from inside: by containers that ping, ask for names and
-// addresses, and try what they must not be able to do.
+// Package network tests tenant networks and their isolation from inside instances.
 package network
 
 import (
@@ -12,94 +11,100 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
+const borrowsAddress = "takes an external IP from the cluster's pools"
+
 // Suite lists the tests.
 func Suite() bat.Suite {
 	return bat.Suite{Name: "network", Summary: "tenants' networks, seen from inside", Tests: []bat.Test{
 		{
 			Name:        "Neighbours",
-			Summary:     "A tenant's instances reach each other, from their first instruction on.",
-			Description: "A container looks at its link, address and route, and pings its gateway and its neighbour by address as its first actions; then by name, and asks for the neighbour's MAC.",
-			Expected:    "One link with the listed address; both answer at once; the name answers; the MAC is the listed one.",
+			Summary:     "A tenant's instances reach each other as soon as they start.",
+			Description: "A container checks its interface, address and route, and at once pings its gateway and a neighbour. Then it pings the neighbour by name and looks up its MAC.",
+			Expected:    "It has one interface with one address. Both answer the first ping, the name resolves, and the MAC is the listed one.",
 			Run:         neighbours,
 		},
 		{
 			Name:        "Kinds",
-			Summary:     "Containers, processes and VMs of a tenant share one network, and no other tenant's.",
+			Summary:     "A tenant's containers, processes and VMs share one isolated network.",
 			Description: "Starts two containers, a process and two VMs, and more instances of a second tenant. Each kind pings the others and an address that only the second tenant uses. Attaches external IPs. On the cluster's own machine, logs in to the VMs and connects to a published port. Deletes all.",
-			Expected:    "The tenants have the same IPv4 addresses and different IPv6 addresses; only a tenant's own instances answer it; the process is not root; ports, external IPs and logins lead to their instances; each instance leaves one event Deleted, and nothing counts towards a quota.",
+			Expected:    "The tenants have the same IPv4 and different IPv6 addresses, and each reaches only its own instances. The process is not root. Ports, external IPs and logins work. Each instance leaves one Deleted event and no quota usage.",
 			Timeout:     6 * time.Minute,
 			Kind:        cluster.KindVM,
 			Run:         everyKind,
 		},
 		{
 			Name:        "IPv6",
-			Summary:     "A tenant's instances reach each other by IPv6, from their first instruction on, and have names for it.",
-			Description: "A container looks at its IPv6 address and route, and pings its gateway and its neighbour as its first actions, with a packet in fragments, too; asks the gateway for the neighbour's AAAA record, for the name of its address, and over IPv6.",
-			Expected:    "One address beside the link's own; both answer at once; names and addresses are the listed ones.",
+			Summary:     "A tenant's instances reach each other over IPv6 as soon as they start, and have DNS records.",
+			Description: "A container checks its IPv6 address and route, and pings its gateway and a neighbour, also with fragments. It queries AAAA and PTR records, also over IPv6.",
+			Expected:    "It has one address besides the link-local one. Both answer the first ping, and the records match the listed addresses.",
 			Run:         ipv6,
 		},
 		{
 			Name:        "Names",
-			Summary:     "The CNCI itself answers for the names of the tenant's instances.",
-			Description: "Asks the gateway's DNS, not the engine's, for an instance by its full name, by UDP; for one that was deleted; for one that never was.",
-			Expected:    "The listed address; no address; no address.",
+			Summary:     "The CNCI resolves the names of the tenant's instances.",
+			Description: "Queries the gateway's DNS server for an existing, a deleted and an unknown instance.",
+			Expected:    "Only the existing one resolves, to its listed address.",
 			Run:         names,
 		},
 		{
 			Name:        "DHCP",
-			Summary:     "The CNCI lends each instance its own address, and nobody else does.",
-			Description: "An instance asks for an address by DHCP while a neighbour answers every such request with another address.",
-			Expected:    "Its own address and the CNCI as router; the neighbour's answer does not arrive.",
+			Summary:     "Only the CNCI's DHCP offers reach an instance.",
+			Description: "An instance requests an address while a neighbour runs a rogue DHCP server.",
+			Expected:    "It gets its own address, with the CNCI as router. The rogue offer does not arrive.",
 			Run:         dhcp,
 		},
 		{
 			Name:        "Outside",
-			Summary:     "Instances reach the outside, behind their CNCI's address.",
-			Description: "Connects to --outside HOST:PORT; without it, where the cluster is on this machine, fetches 4 MiB by IPv4 and by IPv6 from a server in a namespace beyond the machine that has no way back to tenants' addresses.",
-			Expected:    "Connected; every byte arrives; the server sees the machine's address, where the machine itself does not answer. Where the underlay has no IPv6, nobody comes by that.",
+			Summary:     "Instances reach the outside through NAT.",
+			Description: "Connects to --outside HOST:PORT. Without that flag, on singlevm, fetches 4 MiB over IPv4 and IPv6 from a server in a namespace that has no route to tenants.",
+			Expected:    "Every byte arrives. The server sees the host's address, and the host itself does not answer. IPv6 works only if the underlay has it.",
 			Run:         reachesOutside,
 		},
 		{
 			Name:        "ExternalIP",
-			Summary:     "An instance is reached by an external IP, and only while it has it.",
-			Description: "Attaches an address of a pool to a tenant's server, which publishes its port on it, too; another tenant, the tenant itself and, where the cluster is on it, this machine connect to it, and ping it; detaches it.",
-			Expected:    "All reach the server by it, and the other tenant not by the address behind it; detached, nobody answers; one event Mapped and one Unmapped.",
+			Summary:     "An instance is reachable at an external IP only while it is attached.",
+			Description: "Attaches an external IP to a web server, connects from both tenants and from the cluster's own machine, and detaches it.",
+			Expected:    "All reach the external IP, and the other tenant does not reach the private address. After detaching, nothing answers. There is one Mapped and one Unmapped event.",
+			Disruptive:  borrowsAddress,
 			Run:         externalIP,
 		},
 		{
 			Name:        "ExternalIPv6",
-			Summary:     "An instance is reached by an external IPv6 address, and only while it has it.",
-			Description: "The same with an address of a pool of IPv6 addresses; skipped where there is none.",
+			Summary:     "An instance is reachable at an external IPv6 address only while it is attached.",
+			Description: "Like ExternalIP, with an address from an IPv6 pool.",
 			Expected:    "As for IPv4.",
+			Disruptive:  borrowsAddress,
 			Run:         externalIPv6,
 		},
 		{
 			Name:        "ExternalIPOfTheDeleted",
-			Summary:     "An external IP outlives the instance that it was attached to.",
-			Description: "Deletes an instance that has an external IP, and attaches that to another.",
-			Expected:    "The tenant has it still, attached to nothing, then mapped to the other.",
+			Summary:     "An external IP outlives its instance.",
+			Description: "Deletes an instance that has an external IP, and attaches the address to another.",
+			Expected:    "The tenant keeps the address, and it maps to the new instance.",
+			Disruptive:  borrowsAddress,
 			Run:         externalIPOfTheDeleted,
 		},
 		{
 			Name:        "Ports",
-			Summary:     "Published ports lead to their instance: those of the CNCI from the underlay, those of an external IP from everywhere.",
-			Description: "Starts a process that publishes one port under a chosen and a named number of the CNCI, and under a low one of its external IP; asks for a second such instance; connects from this machine and from another tenant; deletes it and starts the next.",
-			Expected:    "All three are shown, and answer; the second instance is refused, exit code 4; the other tenant reaches the external IP alone; the named number leads to the next instance.",
+			Summary:     "Ports published on the CNCI are reachable from the underlay, and those on an external IP from anywhere.",
+			Description: "Starts a process that publishes a port on an automatic and a fixed CNCI port, and on a low port of its external IP. Requests a second such instance, connects from this machine and another tenant, and replaces the instance.",
+			Expected:    "All three ports are shown and answer. The second instance is refused with exit code 4. The other tenant reaches only the external IP. The fixed port leads to the replacement.",
 			Kind:        cluster.KindProcess,
+			Disruptive:  borrowsAddress,
 			Run:         ports,
 		},
 		{
 			Name:        "IdleCNCI",
-			Summary:     "A CNCI without instances goes after its idle time, and another comes with the next instance.",
-			Description: "Deletes a tenant's only instance, waits until its CNCI is gone, and creates another instance, which pings its gateway and asks it for its own name.",
-			Expected:    "The CNCI is kept for controller.cnci_idle and gone soon after; the next instance has another, which serves it. Skipped where the idle time is not known or longer than a minute.",
+			Summary:     "An idle CNCI is deleted, and the next instance gets a new one.",
+			Description: "Deletes a tenant's only instance, waits until the CNCI is gone, and starts another instance, which uses the gateway and DNS.",
+			Expected:    "The CNCI is kept for controller.cnci_idle and deleted soon after. The new one works.",
 			Run:         idleCNCI,
 		},
 		{
 			Name:        "MTU",
-			Summary:     "The MTU fits the underlay: full packets and long transfers arrive.",
+			Summary:     "Full-size packets and long transfers arrive.",
 			Description: "Pings a neighbour and the gateway with the largest packet that fits and with one that must be fragmented, and fetches 8 MiB from a neighbour.",
-			Expected:    "All answer; the checksum is right.",
+			Expected:    "All pings are answered, and the checksum matches.",
 			Run:         mtu,
 		},
 	}}
@@ -113,7 +118,7 @@ func neighbours(ctx context.Context, t *bat.T) {
 	gw := tenant.CNCI(ctx).Prefix.Masked().Addr().Next().String() // the first host of the subnet
 	tenant.Probe(ctx,
 		bat.Step{Name: "there is one link, with one address", Script: `[ "$(ls /sys/class/net | grep -vc '^lo$')" = 1 ] && [ "$(echo "$own" | wc -w)" = 1 ]`},
-		bat.Step{Name: "the route goes over the CNCI", Script: `[ "$gateway" = ` + gw + ` ]`},
+		bat.Step{Name: "the default route is the CNCI", Script: `[ "$gateway" = ` + gw + ` ]`},
 		bat.Step{Name: "the gateway answers at once", Script: "ping -c 1 -W 2 " + gw},
 		bat.Step{Name: "the neighbour answers at once", Script: "ping -c 1 -W 2 " + address(one)},
 		bat.Works("the neighbour answers by name", "ping -c 1 -W 2 one"),
@@ -133,20 +138,20 @@ func names(ctx context.Context, t *bat.T) {
 	tenant.Probe(ctx,
 		bat.Step{Name: "there is a domain", Script: domain + `[ -n "$domain" ]`},
 		found(stays), found(goes),
-		bat.Step{Name: "a name that never was is not known", Script: domain + `! nslookup never-was.$domain "$gateway" 2>/dev/null | tail -n +3 | grep -q '^Address'`})
+		bat.Step{Name: "an unknown name does not resolve", Script: domain + `! nslookup never-was.$domain "$gateway" 2>/dev/null | tail -n +3 | grep -q '^Address'`})
 	tenant.Delete(ctx, goes)
 	tenant.Probe(ctx,
 		found(stays),
-		bat.Step{Name: "the deleted name is forgotten", Script: domain + `within 10 refused resolves goes.$domain "$gateway" ` + address(goes)})
+		bat.Step{Name: "the deleted name no longer resolves", Script: domain + `within 10 refused resolves goes.$domain "$gateway" ` + address(goes)})
 }
 
 func dhcp(ctx context.Context, t *bat.T) {
 	tenant := t.Tenant(ctx)
 	rogue := tenant.Launch(ctx, listener(t), "")
 	tenant.Probe(ctx,
-		bat.Step{Name: "an address is lent", Script: askDHCP},
+		bat.Step{Name: "DHCP gives a lease", Script: askDHCP},
 		bat.Step{Name: "it is the instance's own, and the CNCI is the router", Script: `[ "$(cat /tmp/lent)" = "$own $gateway" ]`},
-		bat.Step{Name: "it is so again", Script: askDHCP + ` && [ "$(cat /tmp/lent)" = "$own $gateway" ]`})
+		bat.Step{Name: "a second lease is the same", Script: askDHCP + ` && [ "$(cat /tmp/lent)" = "$own $gateway" ]`})
 	// it did answer; nobody got that
 	tenant.Await(ctx, []api.Instance{rogue}, bat.SettleTime, bat.In(cluster.Exited))
 }

@@ -30,22 +30,23 @@ const farSize = 4 << 20
 // fromOutside has an instance fetch from a server beyond this machine, by each family that the
 // underlay has; by one that it has not nothing may come.
 func fromOutside(ctx context.Context, t *bat.T) {
-	if !t.Cluster.Local(ctx) || os.Geteuid() != 0 {
-		t.Skipf("no destination outside is known: name one with --outside HOST:PORT (as root on the cluster's own machine one is made)")
+	// The server needs a link and a namespace on this machine, which only singlevm's may be given.
+	if c := t.Cluster; !c.Local(ctx) || os.Geteuid() != 0 || c.Directory == "" && !c.Disruptive {
+		t.Skipf("it needs a destination outside the cluster: use --outside HOST:PORT, or run as root on a singlevm cluster")
 	}
 	_, own6 := underlay6(ctx, t)
 	server, err := outside.New()
-	t.Need(err, "make a place outside")
+	t.Need(err, "create the outside server")
 	t.Cleanup(func(context.Context) {
 		if err := server.Close(); err != nil {
-			t.Errorf("remove the place outside: %v", err)
+			t.Errorf("remove the outside server: %v", err)
 		}
 	})
 	var steps []bat.Step
 	for _, way := range server.Ways {
 		address := way.Server.Addr()
 		if address.Is6() && len(own6) == 0 {
-			steps = append(steps, bat.Step{Name: fmt.Sprintf("%s outside is not reached, for the underlay has no IPv6", address), Script: fmt.Sprintf("! reaches %s 80", address)})
+			steps = append(steps, bat.Step{Name: fmt.Sprintf("%s outside is not reached, because the underlay has no IPv6", address), Script: fmt.Sprintf("! reaches %s 80", address)})
 			continue
 		}
 		steps = append(steps,

@@ -39,9 +39,9 @@ func ports(ctx context.Context, t *bat.T) {
 	t.Ciao(ctx, blue.ID, "create", "instance", "server").Refuses(t, "another instance with the same port of the CNCI", 4, "it is forwarded to instance web")
 	green.Probe(ctx,
 		bat.Step{Name: "the port of the external IP is reached", Script: fmt.Sprintf("within 5 reaches %s %d", lent.Address, lowPort)},
-		bat.Step{Name: "the ports of another tenant's CNCI are not", Script: fmt.Sprintf("! reaches %s %d && ! reaches %s %d", chosen.Host, chosen.Published, named.Host, named.Published)})
+		bat.Step{Name: "the ports of another tenant's CNCI are not reached", Script: fmt.Sprintf("! reaches %s %d && ! reaches %s %d", chosen.Host, chosen.Published, named.Host, named.Published)})
 	if !t.Cluster.Local(ctx) {
-		t.Logf("the cluster is not on this machine: whether the CNCI's ports are reached from its underlay is not judged")
+		t.Logf("not checked: the CNCI's ports, because the cluster is not on this machine")
 		return
 	}
 	for _, port := range shown {

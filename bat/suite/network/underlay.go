@@ -37,7 +37,7 @@ func underlay(ctx context.Context, t *bat.T) {
 	}
 	steps := []bat.Step{
 		{Name: "the gateway answers", Script: `ping -c 1 -W 2 "$gateway"`},
-		{Name: "a neighbour answers UDP 8890, so that one could tell", Script: answersUDP("traceroute", address(one))},
+		{Name: "a neighbour answers UDP 8890, so the check works", Script: answersUDP("traceroute", address(one))},
 	}
 	if len(six) > 0 {
 		steps = append(steps,
@@ -48,8 +48,8 @@ func underlay(ctx context.Context, t *bat.T) {
 		each(target, "traceroute6")
 	}
 	steps = append(steps,
-		bat.Step{Name: "a mark can be made", Script: "mkdir -p /tmp && : > /tmp/mark && [ -e /tmp/mark ]"},
-		bat.Step{Name: "all are tried at the same time, for each is waited for in vain", Script: attempts.String() + "wait"})
+		bat.Step{Name: "a marker file can be created", Script: "mkdir -p /tmp && : > /tmp/mark && [ -e /tmp/mark ]"},
+		bat.Step{Name: "all targets are tried in parallel", Script: attempts.String() + "wait"})
 	prober := t.Cluster.Container("prober", "")
 	prober.Requirements.MemoryMiB = 64 // for all that are tried at the same time
 	tenant.ProbeIn(ctx, prober, append(steps, verdicts...)...)
@@ -75,7 +75,7 @@ func targets(ctx context.Context, t *bat.T) []string {
 	cncis, err := t.Cluster.Operator.CNCIs(ctx)
 	t.Need(err, "list CNCIs")
 	for _, cnci := range cncis {
-		if underlay, err := netip.ParseAddr(cnci.Underlay); err == nil && len(found) < maxTargets {
+		if underlay, err := netip.ParseAddr(cnci.Underlay); err == nil && t.Cluster.Owns(cnci.Tenant) && len(found) < maxTargets {
 			found = append(found, underlay)
 		}
 	}

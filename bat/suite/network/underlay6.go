@@ -51,11 +51,14 @@ func prefixesOf(addresses []net.Addr) (prefixes []netip.Prefix) {
 func targets6(ctx context.Context, t *bat.T) (found []string) {
 	link, own := underlay6(ctx, t)
 	if len(own) == 0 || os.Geteuid() != 0 {
-		t.Logf("no IPv6 address on the underlay is known: IPv6 is not judged")
+		t.Logf("not checked: IPv6, because no IPv6 underlay address is known")
 		return nil
 	}
 	for _, prefix := range own {
 		found = append(found, prefix.Addr().String())
+	}
+	if t.Cluster.Directory == "" { // on a real network, the neighbours are strangers
+		return found
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.Cluster.Scale(bat.SettleTime))
 	defer cancel()

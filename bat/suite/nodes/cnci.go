@@ -46,7 +46,7 @@ func cnciMoves(ctx context.Context, t *bat.T) {
 	t.Need(err, "list events")
 	for _, event := range events {
 		if event.Severity == cluster.Error {
-			t.Errorf("an event tells of an error: %s: %s", event.Reason, event.Message)
+			t.Errorf("there is an error event: %s: %s", event.Reason, event.Message)
 		}
 	}
 }
@@ -56,7 +56,7 @@ func attached(ctx context.Context, t *bat.T, tenant *bat.Tenant, instance api.In
 	for name, family := range map[string]func(netip.Addr) bool{"IPv4": netip.Addr.Is4, "IPv6": netip.Addr.Is6} {
 		pool := t.FreePool(ctx, family)
 		if pool == "" {
-			t.Logf("no pool of external IPs of %s has a free address: they are not judged", name)
+			t.Logf("not checked: external %s addresses, because none is available", name)
 			continue
 		}
 		lent = append(lent, tenant.Lend(ctx, pool, instance))

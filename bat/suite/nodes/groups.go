@@ -74,12 +74,12 @@ func groupsHold(ctx context.Context, tenant *bat.Tenant, needs map[string]api.Re
 		}
 		group := needs[i.Workload]
 		if node := nodeOf[group.Together]; group.Together != "" && node != "" && node != i.Node {
-			return fmt.Errorf("group %s, which is together, is on %s and on %s", group.Together, node, i.Node)
+			return fmt.Errorf("the together group %s is on %s and on %s", group.Together, node, i.Node)
 		}
 		nodeOf[group.Together] = i.Node
 		place := group.Spread + " on " + i.Node
 		if other := memberOn[place]; group.Spread != "" && other != "" {
-			return fmt.Errorf("group %s, which is spread, has both %s and %s on %s", group.Spread, other, i.Name, i.Node)
+			return fmt.Errorf("the spread group %s has both %s and %s on %s", group.Spread, other, i.Name, i.Node)
 		}
 		memberOn[place] = i.Name
 	}
@@ -90,7 +90,7 @@ func lostGroups(ctx context.Context, t *bat.T) {
 	usable := t.NeedNodes(ctx, 3)
 	t.Daemons(ctx) // or the test is skipped
 	if !slices.Contains(t.Kinds(ctx), cluster.KindProcess) {
-		t.Skipf("no node runs processes, whose copies can be counted here")
+		t.Skipf("no node runs processes")
 	}
 	tenant := t.Tenant(ctx)
 	watchGroups(ctx, t, tenant)

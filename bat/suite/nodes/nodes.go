@@ -1,5 +1,5 @@
-// Package nodes judges the life of nodes: instances on several of them, nodes that are emptied,
-// break, and come back. What it breaks it breaks where singlevm made the nodes, and nowhere else.
+// Package nodes tests evacuation, failure and return of nodes. It powers off and disconnects only
+// nodes of singlevm.
 package nodes
 
 import (
@@ -26,83 +26,92 @@ const (
 
 // Suite lists the tests.
 func Suite() bat.Suite {
-	return bat.Suite{Name: "nodes", Summary: "several nodes: emptied, broken, and back again", Alone: true, Tests: []bat.Test{
+	return bat.Suite{Name: "nodes", Summary: "evacuation, failure and return of nodes", Alone: true, Tests: []bat.Test{
 		{
 			Name:        "Straight",
-			Summary:     "Instances on different nodes reach each other as those on one do.",
-			Description: "Starts an instance on each of two nodes and has them talk, by address, by name, and with full packets.",
-			Expected:    "Everything arrives.",
+			Summary:     "Instances on different nodes reach each other.",
+			Description: "Starts an instance on each of two nodes, and pings by address, by name and with full-size packets.",
+			Expected:    "Every ping is answered.",
 			Run:         straight,
 		},
 		{
 			Name:        "Evacuate",
-			Summary:     "An evacuated node is left by everything, and takes nothing until it is restored.",
-			Description: "Starts four instances, stops one, evacuates the node of the first, creates more, starts the stopped one, restores the node.",
-			Expected:    "Nothing is left on the node, which is in maintenance; all instances are active elsewhere with the identity they had; the restored node is ready.",
+			Summary:     "Evacuation empties a node, which takes no instances until it is restored.",
+			Description: "Starts four instances, stops one, and evacuates the first one's node. Creates more, starts the stopped one, and restores the node.",
+			Expected:    "The node is empty and in maintenance. The instances run elsewhere with the same identity. The restored node is ready.",
 			Timeout:     testTime,
+			Disruptive:  "evacuates a node",
 			Run:         evacuate,
 		},
 		{
 			Name:        "Together",
-			Summary:     "A group that is together stays on one node, and moves as a whole.",
+			Summary:     "A `together` group stays on one node, and moves as a whole.",
 			Description: "Creates three instances with requirements.together and one more later, and evacuates their node.",
-			Expected:    "All are on one node before and on one other node afterwards; while they move, no two nodes are recorded.",
+			Expected:    "They share a node before and after the move, and are never recorded on two nodes.",
 			Timeout:     testTime,
+			Disruptive:  "evacuates a node",
 			Run:         together,
 		},
 		{
 			Name:        "StartFirst",
-			Summary:     "A service that starts elsewhere first answers throughout an evacuation.",
-			Description: "Has a client ask a web server with drain: start-first ten times a second, by the addresses of the server and its replacement, while the server's node is evacuated.",
-			Expected:    "No request fails at both addresses; the server is replaced on another node, and its quota is given back.",
+			Summary:     "A start-first service keeps answering during an evacuation.",
+			Description: "A client polls a web server with drain: start-first, and its replacement's address, ten times a second while the server's node is evacuated.",
+			Expected:    "One of the two addresses always answers. The server is replaced on another node, and its quota is released.",
 			Timeout:     testTime,
+			Disruptive:  "evacuates a node",
 			Run:         startFirst,
 		},
 		{
 			Name:        "CNCIMoves",
-			Summary:     "A CNCI leaves an evacuated node, and its subnet's names, ports and external IPs come along.",
-			Description: "Starts an instance that requires its node, with a published port and an external IP of each family, and evacuates the node of its CNCI.",
-			Expected:    "The CNCI is active on another node, and answers for the instance's name; the external IPs are mapped and reached again, the port is shown at the new address; the instance runs on undisturbed; no event tells of an error.",
+			Summary:     "A CNCI leaves an evacuated node with its DNS names, ports and external IPs.",
+			Description: "Starts an instance pinned to a node, with a published port and an external IP of each family, and evacuates its CNCI's node.",
+			Expected:    "The CNCI is active on another node and resolves the name. The external IPs work again, and the port is shown at the new address. The instance is not restarted, and there is no error event.",
 			Timeout:     testTime,
+			Disruptive:  "evacuates a node",
 			Run:         cnciMoves,
 		},
 		{
 			Name:        "Stays",
-			Summary:     "What no other node will do for stays on an evacuated node, and the command says why.",
+			Summary:     "An instance that fits no other node stays on an evacuated node, and the command says why.",
 			Description: "Evacuates a node with an instance that requires it.",
-			Expected:    "It runs on undisturbed and is named with the reason, exit code 4 with --wait; new instances go elsewhere.",
+			Expected:    "It keeps running. With --wait the command names it and the reason, and exits with code 4. New instances go elsewhere.",
 			Timeout:     testTime,
+			Disruptive:  "evacuates a node",
 			Run:         stays,
 		},
 		{
 			Name:        "Refusals",
-			Summary:     "What cannot be done to a node is refused, and says what to do instead.",
-			Description: "Evacuates and deletes nodes that are not there, that are connected, and as a tenant's user.",
-			Expected:    "3 for what is not there, 4 for what the node's state forbids; nothing has changed.",
+			Summary:     "Invalid node operations are refused with a remedy.",
+			Description: "Tries to evacuate, restore and delete an unknown node, and to mark a connected node as lost or delete it.",
+			Expected:    "Exit code 3 for the unknown node and 4 for the connected one. Nothing changes.",
+			Disruptive:  "tries to delete a node",
 			Run:         refusals,
 		},
 		{
 			Name:        "Partition",
-			Summary:     "Instances of a node that cannot be reached are missing, and active again when it is back, without having been started twice.",
-			Description: "Starts an instance on a node, cuts the node off (singlevm), waits until both are missing, heals it.",
-			Expected:    "Node and instance are missing; afterwards the instance is active in the same generation on the same node.",
+			Summary:     "Instances on an unreachable node are missing, and active again when it returns, without a second start.",
+			Description: "Starts an instance, disconnects its node with singlevm, waits until both are missing, and reconnects it.",
+			Expected:    "Afterwards the instance is active on the same node, in the same generation.",
 			Timeout:     testTime,
+			Disruptive:  "disconnects a node",
 			Run:         partition,
 		},
 		{
 			Name:        "Lost",
-			Summary:     "Instances of a node that is given up start elsewhere, and what is left of them is removed when the node returns after all.",
-			Description: "Starts instances, pulls the plug of the node of one of them (singlevm), if possible that of their CNCI, evacuates it as lost, heals and restores it.",
-			Expected:    "The instances are active on other nodes with the identity they had, each exactly once, and so is their CNCI, which knows their names.",
+			Summary:     "Instances of a lost node start elsewhere, and their old copies are removed if it returns.",
+			Description: "Starts instances and powers off one of their nodes with singlevm, preferably the CNCI's. Marks it as lost, then powers it on and restores it.",
+			Expected:    "Each instance runs exactly once on another node with the same identity, and the CNCI resolves their names.",
 			Timeout:     testTime,
+			Disruptive:  "marks a node as lost",
 			Run:         lost,
 		},
 		{
 			Name:        "LostGroups",
-			Summary:     "Groups stay together and spread when a node that cannot be reached is given up, and each of their instances has one copy when it is back.",
-			Description: "Starts a group that is together, and one that is spread over all nodes, parts the node of the first (singlevm), evacuates it as lost, deletes one of the spread group elsewhere, heals the node, and watches the groups all the time.",
-			Expected:    "The group that is together goes to another node as a whole; the instance that no node is left for waits, says why, and starts where the deleted one was. A group that is together is never recorded on two nodes, one that is spread never twice on one. The copies that the healed node had are ended, and each instance has exactly one.",
+			Summary:     "`together` and `spread` groups hold when a node is lost, and each instance has one copy when it returns.",
+			Description: "Starts a `together` group and a group spread over all nodes. Disconnects the first group's node and marks it as lost, deletes a spread instance elsewhere, and reconnects the node. Watches both groups throughout.",
+			Expected:    "The first group moves as a whole. The displaced spread instance waits with a reason, then takes the freed node. Neither constraint is ever violated, and the returning node's copies are stopped.",
 			Timeout:     testTime,
+			Disruptive:  "marks a node as lost",
 			Run:         lostGroups,
 		},
 	}}
@@ -185,7 +194,7 @@ done`, address, after))
 	})
 	tenant.Await(ctx, asking, moveTime, bat.In(cluster.Exited))
 	if now := tenant.Get(ctx, asking[0].ID); now.ExitCode == nil || *now.ExitCode != 0 {
-		t.Errorf("the client ended with %s: a request was answered by neither", now.Reason)
+		t.Errorf("the client ended with %s: neither address answered a request", now.Reason)
 	}
 	if now := tenant.Get(ctx, "server-r1"); !slices.Contains(now.Addresses, after) {
 		t.Errorf("the replacement has %v, and the client asked %s", now.Addresses, after)
@@ -200,9 +209,9 @@ func stays(ctx context.Context, t *bat.T) {
 	tenant := t.Tenant(ctx)
 	anchor := pinned(ctx, t, tenant, node, "anchor")
 	t.RestoreAtEnd(node.ID)
-	t.Ciao(ctx, tenant.ID, "evacuate", node.ID, "--wait").Refuses(t, "a node that something stays on", 4, "anchor of tenant "+tenant.Name+" stays: no other node will do")
+	t.Ciao(ctx, tenant.ID, "evacuate", node.ID, "--wait").Refuses(t, "evacuate a node with a pinned instance", 4, "anchor of tenant "+tenant.Name+" stays: no other node will do")
 	if now := tenant.Get(ctx, anchor.ID); now.State != cluster.Active || now.Generation != anchor.Generation {
-		t.Errorf("what stays is %s in generation %d, expected active in %d", now.State, now.Generation, anchor.Generation)
+		t.Errorf("the pinned instance is %s in generation %d, expected active in %d", now.State, now.Generation, anchor.Generation)
 	}
 	if mover := tenant.ManySleepers(ctx, "mover", 1)[0]; mover.Node == node.ID {
 		t.Errorf("an instance was placed on the evacuated node")
@@ -281,7 +290,7 @@ func number(ctx context.Context, t *bat.T, id string) string {
 			return fmt.Sprint(one.Number)
 		}
 	}
-	t.Skipf("singlevm did not make node %s", id)
+	t.Skipf("singlevm did not create node %s", id)
 	return ""
 }
 
@@ -327,7 +336,7 @@ func lost(ctx context.Context, t *bat.T) {
 	t.RestoreAtEnd(left)
 	heal := broken(ctx, t, "stop", number(ctx, t, left))
 	t.NodeIn(ctx, left, cluster.NodeMissing, missingTime)
-	t.Ciao(ctx, tenant.ID, "evacuate", left).Refuses(t, "a silent node is not evacuated as if it answered", 4, "--lost")
+	t.Ciao(ctx, tenant.ID, "evacuate", left).Refuses(t, "evacuate a missing node without --lost", 4, "--lost")
 	t.Ciao(ctx, "", "evacuate", "--lost", left, "--wait").Works(t, "evacuate a lost node")
 	isEmpty(ctx, t, left) // as far as is recorded
 	moved(ctx, t, tenant, created, left)

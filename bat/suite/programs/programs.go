@@ -1,4 +1,4 @@
-// Package programs judges the cluster by real servers, and by the data that they keep.
+// Package programs tests that real servers run and keep their data.
 package programs
 
 import (
@@ -40,6 +40,7 @@ func Suite() bat.Suite {
 		Expected:    "PostgreSQL's container stays with its rows until the flag is given. Then all serve on another node at the same addresses. With a volume they stay, exit code 4, and serve their values without a restart.",
 		Timeout:     testTime,
 		Alone:       true,
+		Disruptive:  "evacuates nodes and discards their local data",
 		Run:         evacuation,
 	})
 	return suite

@@ -1,4 +1,4 @@
-// Package quota judges quotas: what a tenant may hold, and that what it holds is counted rightly.
+// Package quota tests quota limits and usage.
 package quota
 
 import (
@@ -13,26 +13,26 @@ import (
 
 // Suite lists the tests.
 func Suite() bat.Suite {
-	return bat.Suite{Name: "quota", Summary: "quotas: what a tenant may hold, and holds", Tests: []bat.Test{
+	return bat.Suite{Name: "quota", Summary: "quota limits and usage", Tests: []bat.Test{
 		{
 			Name:        "SetAndRead",
-			Summary:     "An operator sets quotas, the tenant reads them.",
-			Description: "Sets each quota through the command line and reads all back; sets one to unlimited; sets wrong ones.",
-			Expected:    "Read back as set; unknown names and values are refused with exit code 2 and change nothing.",
+			Summary:     "An operator sets quotas, and the tenant reads them.",
+			Description: "Sets each quota with the CLI and reads it back, then tries unlimited and invalid values.",
+			Expected:    "Values are read back as set. Invalid names and values exit with code 2 and change nothing.",
 			Run:         setAndRead,
 		},
 		{
 			Name:        "Usage",
-			Summary:     "What is used is the sum of the instances, and nothing after the last is gone.",
-			Description: "Creates three instances, stops one, deletes all.",
-			Expected:    "Three times the workload, also with one stopped; 0 after the delete.",
+			Summary:     "Usage is the sum over a tenant's instances.",
+			Description: "Creates three instances, stops one, and deletes all.",
+			Expected:    "Usage is three times the workload's, also with one stopped, and 0 after deletion.",
 			Run:         usage,
 		},
 		{
 			Name:        "Refusal",
-			Summary:     "What does not fit a quota is refused whole, and leaves nothing.",
-			Description: "Asks for three instances with a quota of two instances, then with one of two instances' memory, vCPUs and disk, then with limits of one instance that are too small.",
-			Expected:    "Exit code 6 each time; no instance, no usage; an event tells; a name of the refused request is free; two instances still fit.",
+			Summary:     "A request over quota is refused entirely.",
+			Description: "Requests three instances while the quota of instances, memory, vCPUs or disk allows two, and while each per-instance limit is too low.",
+			Expected:    "Each exits with code 6, creates nothing and uses no quota. An event records it. Two instances of that name still fit.",
 			Run:         refusal,
 		},
 	}}
@@ -67,7 +67,7 @@ func setAndRead(ctx context.Context, t *bat.T) {
 	want[api.QuotaVCPUs] = "unlimited"
 	t.Ciao(ctx, "", "update", "quota", tenant.ID, "bananas", "1").Refuses(t, "an unknown quota", 2, "bananas")
 	t.Ciao(ctx, "", "update", "quota", tenant.ID, api.QuotaInstances, "-1").Refuses(t, "a negative quota", 2, "quota")
-	t.Ciao(ctx, "", "update", "quota", tenant.ID, api.QuotaInstances, "many").Refuses(t, "a quota that is no number", 2, "quota")
+	t.Ciao(ctx, "", "update", "quota", tenant.ID, api.QuotaInstances, "many").Refuses(t, "a quota that is not a number", 2, "quota")
 	if got := limitsOf(ctx, t, tenant, want); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("after the refused changes the quotas are %v, expected %v", got, want)
 	}

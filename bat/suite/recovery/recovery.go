@@ -1,5 +1,4 @@
-// Package recovery judges what survives the sudden death of a daemon. It kills daemons where
-// singlevm supervises them, and nowhere else.
+// Package recovery tests recovery from killed daemons. It kills only those of singlevm.
 package recovery
 
 import (
@@ -29,30 +28,34 @@ const recoveryTime = 2 * time.Minute
 
 // Suite lists the tests.
 func Suite() bat.Suite {
-	suite := bat.Suite{Name: "recovery", Summary: "what survives the sudden death of a daemon (where singlevm supervises them)", Alone: true}
+	suite := bat.Suite{Name: "recovery", Summary: "recovery from killed daemons (needs singlevm)", Alone: true}
 	for _, daemon := range []struct{ name, title string }{
 		{"scheduler", "Scheduler"}, {"controller", "Controller"}, {"launcher", "Launcher"}, {cnciAgent, "CNCI"},
 	} {
 		description, expected := "", ""
 		if daemon.name == cnciAgent {
-			description = " A server has an external IP and a published port of the CNCI all the time."
-			expected = " The external IP and the port lead to the server, and the external IP is let go of when it is detached."
+			description = " A server has an external IP and a published port throughout."
+			expected = " Both still reach the server, and the external IP stops answering when it is detached."
 		}
 		suite.Tests = append(suite.Tests, bat.Test{
 			Name:        daemon.title,
-			Summary:     fmt.Sprintf("The %s may die while instances are started and others talk.", daemon.name),
-			Description: fmt.Sprintf("Two containers exchange packets all the time, a process and a virtual machine run beside them (of the kinds that the nodes run). Ten more containers are created by one request, and one more of each other kind, and the %s is killed (SIGKILL) while they start.", daemon.name) + description,
-			Expected:    "The new ones become active in their first generation, with addresses of their own; the two lost no packet for longer than two seconds; nothing was started twice; the daemon runs again." + expected,
+			Summary:     fmt.Sprintf("The cluster survives a killed %s while instances start and exchange traffic.", daemon.name),
+			Description: fmt.Sprintf("One container pings another continuously, beside a process and a VM. The %s gets SIGKILL while ten more containers and one instance of each other kind start.", daemon.name) + description,
+			Expected:    "Each new instance starts once and has a unique address. Pings never stop for two seconds. The daemon is restarted." + expected,
 			Timeout:     testTime,
+			Disruptive:  "kills a daemon",
+			StartsVMs:   true,
 			Run:         func(ctx context.Context, t *bat.T) { survives(ctx, t, daemon.name) },
 		})
 	}
 	suite.Tests = append(suite.Tests, bat.Test{
 		Name:        "Carriers",
-		Summary:     "What carries a process or a virtual machine may die.",
-		Description: "Kills (SIGKILL) the shim of a process and that of a virtual machine, and then the machine's QEMU.",
-		Expected:    "Each instance is carried anew, once, and is active at its address and in its generation.",
+		Summary:     "Processes and VMs survive the death of their shim or QEMU.",
+		Description: "Sends SIGKILL to the shims of a process and a VM, and then to the VM's QEMU.",
+		Expected:    "Each instance is restarted once, with the same address and generation.",
 		Timeout:     testTime,
+		Disruptive:  "kills processes on a node",
+		StartsVMs:   true,
 		Run:         carriers,
 	})
 	return suite
@@ -100,7 +103,7 @@ func survives(ctx context.Context, t *bat.T, daemon string) {
 	})
 	judge(ctx, t, tenant, n+2+2*len(others)+served)
 	if now := tenant.Get(ctx, talker.ID); now.State != cluster.Active || now.Generation != 1 {
-		t.Errorf("the container that talked all the time is %s with exit code %s in generation %d", now.State, code(now.ExitCode), now.Generation)
+		t.Errorf("the pinging container is %s with exit code %s in generation %d", now.State, code(now.ExitCode), now.Generation)
 	}
 	tenant.Probe(ctx, bat.Works("a new instance's name is known", "ping -c 1 -W 2 new-10"))
 	afterwards()

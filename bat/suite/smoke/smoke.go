@@ -1,9 +1,9 @@
-// Package smoke is a short look at a cluster: half a minute that says whether it is worth judging
-// further.
+// Package smoke is a quick check of a cluster.
 package smoke
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ciaocloud/ciao/bat"
 	"github.com/ciaocloud/ciao/cluster"
@@ -12,52 +12,51 @@ import (
 
 // Suite lists the tests.
 func Suite() bat.Suite {
-	return bat.Suite{Name: "smoke", Summary: "a short look: does the cluster do what it is for?", Tests: []bat.Test{
+	return bat.Suite{Name: "smoke", Summary: "a quick check of the basics", Tests: []bat.Test{
 		{
 			Name:        "Workloads",
-			Summary:     "There are workloads to make instances of.",
-			Description: "Lists the workloads through the command line.",
-			Expected:    "At least one is public; each has an id, a name and a kind.",
+			Summary:     "Workloads can be created and listed.",
+			Description: "Creates a workload, and lists the workloads with the CLI.",
+			Expected:    "The new one is listed. Each has an id, a name and a kind.",
 			Run:         workloads,
 		},
 		{
 			Name:        "Nodes",
-			Summary:     "There are nodes that can take instances and CNCIs.",
+			Summary:     "There are nodes for instances and for CNCIs.",
 			Description: "Lists the nodes as an operator.",
 			Expected:    "At least one ready node has the role compute, and one the role network.",
 			Run:         nodes,
 		},
 		{
 			Name:        "TwoTenants",
-			Summary:     "A tenant's containers reach each other by name, and another tenant's are not there for it.",
-			Description: "Creates two containers of one tenant by one request, and one of a second tenant; lists, and pings from inside; deletes all.",
-			Expected:    "All become active; the name of the first is found and answers the second; the second tenant sees neither; after the delete nothing is listed and nothing is used.",
+			Summary:     "A tenant's containers reach each other by name, and other tenants do not see them.",
+			Description: "Creates two containers in one tenant and one in another, pings from inside, and deletes them.",
+			Expected:    "All become active. Names resolve only within their tenant. After deletion nothing is listed or counted.",
 			Run:         twoTenants,
 		},
 		{
 			Name:        "Machine",
-			Summary:     "A virtual machine runs, is reached by its tenant and where its ports are published, and lets in whose key it was given.",
-			Description: "Creates a machine of the image of the workload tiny with a key of its workload and one that the tenant keeps, whose SSH port is published on its CNCI's address and on an external IP. A container pings it until the guest answers, and reaches the port of the external IP. On the cluster's own machine, logs in at each place with the kept key, with the workload's, and with one that nobody was given, and sits down at the serial console.",
-			Expected:    "The guest takes its address and answers; at each place it says its name to the key; both keys are let in, and the other is refused; the console's shell answers. Skipped where there is no such workload, or no node runs virtual machines.",
+			Summary:     "A VM boots, is reachable on its published ports, and accepts its SSH keys.",
+			Description: "Starts a VM with a key from its workload and a key stored by its tenant. Publishes SSH on the CNCI and on an external IP, and connects from a container. On the cluster's own machine, also logs in with both keys and an unknown one, and opens the serial console.",
+			Expected:    "The guest answers at its address. Both keys are accepted, and the unknown one is refused. The console has a shell.",
+			StartsVMs:   true,
 			Run:         machine,
 		},
 	}}
 }
 
 func workloads(ctx context.Context, t *bat.T) {
+	tenant := t.Tenant(ctx)
+	own := tenant.Workload(ctx, t.Sleeper("listed"))
 	var list struct{ Items []api.Workload }
-	t.Ciao(ctx, "", "list", "workloads", "-o", "json").JSON(t, "ciao list workloads", &list)
-	public := 0
+	t.Ciao(ctx, tenant.ID, "list", "workloads", "-o", "json").JSON(t, "ciao list workloads", &list)
 	for _, workload := range list.Items {
 		if workload.ID == "" || workload.Name == "" || workload.Kind == "" {
 			t.Errorf("a workload lacks its id, name or kind: %+v", workload)
 		}
-		if workload.Visibility == cluster.Public {
-			public++
-		}
 	}
-	if public == 0 {
-		t.Errorf("of %d workloads none is public", len(list.Items))
+	if !slices.ContainsFunc(list.Items, func(w api.Workload) bool { return w.ID == own.ID }) {
+		t.Errorf("the new workload is not among the %d listed", len(list.Items))
 	}
 }
 
@@ -88,7 +87,7 @@ func twoTenants(ctx context.Context, t *bat.T) {
 				bat.Works("the other instance answers by address", "ping -c 1 -W 2 "+created[0].Addresses[0].String()),
 				bat.Works("the other instance answers by name", "ping -c 1 -W 2 node-1"))
 		},
-		func() { green.Probe(ctx, bat.Refused("the other tenant's name is known", "nslookup node-1")) })
+		func() { green.Probe(ctx, bat.Refused("the other tenant's name does not resolve", "nslookup node-1")) })
 	if there := green.List(ctx); len(there) != 2 {
 		t.Errorf("the second tenant has %d instances listed, expected its own two", len(there))
 	}

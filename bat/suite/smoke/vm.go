@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -23,18 +22,16 @@ const (
 )
 
 func machine(ctx context.Context, t *bat.T) {
-	if !slices.Contains(t.Kinds(ctx), cluster.KindVM) {
-		t.Skipf("no node runs virtual machines, or there is no public workload whose image they could have")
-	}
+	t.NeedKind(ctx, cluster.KindVM)
 	tenant := t.Tenant(ctx)
 	kept, given, stranger := t.Key("root"), t.Key("root"), t.Key("root")
 	_, err := tenant.API.CreateSSHKey(ctx, api.CreateSSHKey{Name: "kept", Key: kept.Public()})
-	t.Need(err, "keep a key")
+	t.Need(err, "store a key")
 	recipe := t.Cluster.SleeperOf(cluster.KindVM, "guest")
 	recipe.SSHKeys = []string{given.Public()}
 	recipe.Ports = []api.PortSpec{{Port: sshPort}, {Port: sshPort, Address: cluster.AtExternalIP, Published: freePort}}
 	tenant.Workload(ctx, recipe)
-	t.Ciao(ctx, tenant.ID, "create", "instance", "guest", "--name", "guest", "--ssh-key", "kept", "--wait").Works(t, "create a machine with a kept key")
+	t.Ciao(ctx, tenant.ID, "create", "instance", "guest", "--name", "guest", "--ssh-key", "kept", "--wait").Works(t, "create a VM with a stored key")
 	guest := tenant.Get(ctx, "guest")
 	lent := attached(ctx, t, tenant, guest)
 	steps := []bat.Step{{Name: "the guest answers", Script: "within 60 ping -c 1 -W 2 " + guest.Addresses[0].String()}}
@@ -43,7 +40,7 @@ func machine(ctx context.Context, t *bat.T) {
 	}
 	tenant.Probe(ctx, steps...)
 	if !t.Cluster.Local(ctx) {
-		t.Logf("the cluster is not on this machine: whether anybody is let in is not judged")
+		t.Logf("not checked: logins, because the cluster is not on this machine")
 		return
 	}
 	guest = tenant.Get(ctx, guest.ID)
@@ -53,7 +50,7 @@ func machine(ctx context.Context, t *bat.T) {
 	}
 	t.Login(ctx, given, all[0], guest)
 	if _, err := stranger.Run(ctx, all[0], "hostname"); !refusedKey(err) {
-		t.Errorf("a key that nobody was given ends with %v, expected to be refused", err)
+		t.Errorf("a login with an unknown key returned %v, expected a refusal", err)
 	}
 	console(ctx, t, tenant, guest)
 }
@@ -66,7 +63,7 @@ func console(ctx context.Context, t *bat.T, tenant *bat.Tenant, guest api.Instan
 	sitting.Until(ctx, "the sum is 42")
 	sitting.Type("\x1d") // Ctrl-]
 	if code := sitting.End(ctx); code != 0 {
-		t.Errorf("who left the console got exit code %d; it printed %q", code, sitting.Printed())
+		t.Errorf("leaving the console gave exit code %d; it printed %q", code, sitting.Printed())
 	}
 }
 
@@ -75,7 +72,7 @@ func console(ctx context.Context, t *bat.T, tenant *bat.Tenant, guest api.Instan
 func attached(ctx context.Context, t *bat.T, tenant *bat.Tenant, guest api.Instance) netip.Addr {
 	pool := t.FreePool(ctx, netip.Addr.Is4)
 	if pool == "" {
-		t.Logf("no pool of external IPs has a free address: ports of external IPs are not judged")
+		t.Logf("not checked: ports on external IPs, because none is available")
 		return netip.Addr{}
 	}
 	return tenant.Lend(ctx, pool, guest).Address
@@ -85,7 +82,7 @@ func attached(ctx context.Context, t *bat.T, tenant *bat.Tenant, guest api.Insta
 // publishes it.
 func places(t *bat.T, guest api.Instance, lent netip.Addr) []string {
 	if guest.SSH == nil {
-		t.Fatalf("it is not said where a login reaches the machine")
+		t.Fatalf("the VM has no SSH endpoint")
 	}
 	all := []string{net.JoinHostPort(guest.SSH.Host, strconv.Itoa(guest.SSH.Port))}
 	for _, port := range guest.Ports {
@@ -99,7 +96,7 @@ func places(t *bat.T, guest api.Instance, lent netip.Addr) []string {
 		want = 3
 	}
 	if len(all) != want {
-		t.Errorf("the machine is reached at %v, expected %d places", all, want)
+		t.Errorf("the VM has the endpoints %v, expected %d", all, want)
 	}
 	return all
 }

@@ -1,5 +1,4 @@
-// Package tenant judges tenants: how operators keep them, and that they cannot touch each other
-// through the interface.
+// Package tenant tests tenant management and authorisation.
 package tenant
 
 import (
@@ -15,41 +14,50 @@ import (
 
 // Suite lists the tests.
 func Suite() bat.Suite {
-	return bat.Suite{Name: "tenant", Summary: "tenants: kept by operators, closed to each other", Tests: []bat.Test{
+	return bat.Suite{Name: "tenant", Summary: "tenant management and authorisation", Tests: []bat.Test{
 		{
 			Name:        "Life",
 			Summary:     "An operator creates, lists, shows, changes and deletes a tenant.",
-			Description: "Does so through the command line: subnet size and permission at creation, then another name, size and permission.",
-			Expected:    "Each is read back; its name is taken for others; afterwards it is not found.",
+			Description: "Uses the CLI to create a tenant with a subnet size and a permission, and to change its name, size and permission.",
+			Expected:    "Each value is read back. A duplicate name is refused. After deletion the tenant is not found.",
 			Run:         life,
 		},
 		{
 			Name:        "DeleteInUse",
-			Summary:     "A tenant with instances is not deleted.",
-			Description: "Deletes a tenant that has an instance; deletes the instance; deletes the tenant.",
-			Expected:    "Refused as a conflict with the instance untouched; accepted when it is gone.",
+			Summary:     "A tenant with instances cannot be deleted.",
+			Description: "Tries to delete a tenant that has an instance, then deletes the instance and the tenant.",
+			Expected:    "The first attempt is a conflict and leaves the instance running. The second succeeds.",
 			Run:         deleteInUse,
 		},
 		{
 			Name:        "CNCI",
-			Summary:     "A tenant's network has a CNCI, and it is the tenant's.",
-			Description: "Starts an instance and lists the CNCIs as this and as another tenant.",
-			Expected:    "One active CNCI of the instance's tenant and subnet, with an address on the underlay, on a network node; the other tenant sees none.",
+			Summary:     "A tenant's network has a CNCI that only this tenant sees.",
+			Description: "Starts an instance, and lists the CNCIs as its tenant and as another.",
+			Expected:    "One active CNCI for the instance's subnet, on a network node, with an underlay address. The other tenant sees none.",
 			Run:         cnci,
 		},
 		{
 			Name:        "Closed",
-			Summary:     "What is another tenant's is not found.",
-			Description: "With a user's certificate, shows, stops, starts and deletes another tenant's instance, shows its workload, CNCI, quota and tenant, and asks to act for it.",
-			Expected:    "Not found, each time; the instance runs on.",
+			Summary:     "Users cannot see or change another tenant's objects.",
+			Description: "As a user, tries to show, stop, start and delete another tenant's instance, to read its workload, CNCI and quota, and to act for it.",
+			Expected:    "Each attempt returns not found, and the instance keeps running.",
 			Run:         closed,
 		},
 		{
 			Name:        "Operators",
-			Summary:     "Operators' commands are refused to a user.",
-			Description: "With a user's certificate, creates and deletes a tenant, changes a quota, creates a public workload, lists nodes and clears the events.",
-			Expected:    "Not permitted, each time, with exit code 5 at the command line; nothing changed.",
+			Summary:     "Users cannot run operator commands.",
+			Description: "As a user, tries to create, change and delete a tenant, change a quota, create a public workload and list nodes.",
+			Expected:    "Each attempt is not permitted (exit code 5), and nothing changes.",
 			Run:         operators,
+		},
+		{
+			Name:        "ClusterWide",
+			Summary:     "Requests that would wipe data of all tenants are refused.",
+			Description: "Clears the events as a user, and runs `ciao delete instance --all` as an operator without naming a tenant.",
+			Expected:    "The first is not permitted; the second exits with code 2.",
+			Alone:       true,
+			Disruptive:  "deletes all instances and events if the product is faulty",
+			Run:         clusterWide,
 		},
 	}}
 }
@@ -125,30 +133,15 @@ func cnci(ctx context.Context, t *bat.T) {
 	}
 }
 
-// user is the first user's client; the test is skipped without one.
-func user(t *bat.T) *client.Client {
-	if len(t.Cluster.Users) == 0 {
-		t.Skipf("there is no user's certificate (%s)", client.EnvClientCert)
-	}
-	one := t.Cluster.Users[0]
-	c, err := client.New(client.Config{Controller: t.Cluster.Controller, CA: t.Cluster.CA, Certificate: one.Certificate, Tenant: one.Tenant})
-	t.Need(err, "make the user's client")
-	t.Cleanup(func(context.Context) { c.Close() })
-	return c
-}
-
 func closed(ctx context.Context, t *bat.T) {
-	c := user(t)
-	if mine, err := c.Tenants(ctx); err != nil || len(mine) != 1 {
-		t.Skipf("the user's certificate is for %d tenants (%v), not for one", len(mine), err)
-	}
+	_, c := t.User(ctx)
 	other := t.Tenant(ctx)
-	instance := other.Sleepers(ctx, "secret")[0]
+	instance := other.Sleepers(ctx, t.Name("secret"))[0]
 	cncis, err := other.API.CNCIs(ctx)
 	t.Need(err, "list CNCIs")
 	attempts := map[string]error{}
 	_, attempts["show the instance"] = c.Instance(ctx, instance.ID)
-	_, attempts["show the instance by name"] = c.Instance(ctx, "secret")
+	_, attempts["show the instance by name"] = c.Instance(ctx, instance.Name)
 	_, attempts["stop the instance"] = c.StopInstance(ctx, instance.ID)
 	_, attempts["start the instance"] = c.StartInstance(ctx, instance.ID)
 	_, attempts["delete the instance"] = c.DeleteInstance(ctx, instance.ID)
@@ -178,7 +171,7 @@ func closed(ctx context.Context, t *bat.T) {
 }
 
 func operators(ctx context.Context, t *bat.T) {
-	c := user(t)
+	user, c := t.User(ctx)
 	other := t.Tenant(ctx)
 	name := t.Name("forbidden")
 	public := t.Cluster.Sleeper(name)
@@ -190,14 +183,21 @@ func operators(ctx context.Context, t *bat.T) {
 	_, attempts["change a quota"] = c.UpdateQuota(ctx, other.ID, api.UpdateQuota{Limits: map[string]string{api.QuotaInstances: "1"}})
 	_, attempts["create a public workload"] = c.CreateWorkload(ctx, public)
 	_, attempts["list nodes"] = c.Nodes(ctx, "")
-	_, attempts["clear the events"] = c.ClearEvents(ctx)
 	for what, err := range attempts {
 		if !errors.Is(err, cluster.ErrPermission) {
 			t.Errorf("%s as a user: %v, expected not permitted", what, err)
 		}
 	}
-	t.CiaoAs(ctx, t.Cluster.Users[0], "list", "nodes").Refuses(t, "list nodes as a user", 5, "operator")
+	t.CiaoAs(ctx, user, "list", "nodes").Refuses(t, "list nodes as a user", 5, "operator")
 	if now, err := t.Cluster.Operator.Tenant(ctx, other.ID); err != nil || now != other.Tenant {
 		t.Errorf("the tenant changed to %+v (%v)", now, err)
 	}
+}
+
+func clusterWide(ctx context.Context, t *bat.T) {
+	_, c := t.User(ctx)
+	if _, err := c.ClearEvents(ctx); !errors.Is(err, cluster.ErrPermission) {
+		t.Errorf("clear the events as a user: %v, expected not permitted", err)
+	}
+	t.Ciao(ctx, "", "delete", "instance", "--all").Refuses(t, "delete --all without a tenant", 2, "tenant")
 }

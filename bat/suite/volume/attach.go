@@ -18,7 +18,7 @@ func attachDetach(ctx context.Context, t *bat.T) {
 	tenant.Volume(ctx, api.CreateVolume{Name: "data", SizeMiB: 1})
 	tenant.Stop(ctx, owner)
 	t.Ciao(ctx, tenant.ID, "attach", "volume", "data", "owner").Refuses(t, "attach without a target", 2, "target")
-	t.Ciao(ctx, tenant.ID, "attach", "volume", "data", "owner", "--target", "data").Refuses(t, "a target that is no path", 2, "absolute")
+	t.Ciao(ctx, tenant.ID, "attach", "volume", "data", "owner", "--target", "data").Refuses(t, "a relative target", 2, "absolute")
 	t.Ciao(ctx, tenant.ID, "attach", "volume", "data", "nobody", "--target", target).Refuses(t, "attach to nobody", 3, "nobody")
 	var attached api.Volume
 	t.Ciao(ctx, tenant.ID, "attach", "volume", "data", "owner", "--target", target, "-o", "json").JSON(t, "attach volume", &attached)
@@ -51,7 +51,7 @@ func inUse(ctx context.Context, t *bat.T) {
 	owner := tenant.Active(ctx, tenant.Create(ctx, api.CreateInstances{Workload: "sleeper", Name: "owner", Volumes: []api.InstanceVolume{at("data")}}))[0]
 	t.Ciao(ctx, tenant.ID, "detach", "volume", "data").Refuses(t, "detach from a running instance", 4, "stop it first")
 	t.Ciao(ctx, tenant.ID, "attach", "volume", "spare", "owner", "--target", "/spare").Refuses(t, "attach to a running container", 4, "stop it first")
-	t.Ciao(ctx, tenant.ID, "detach", "volume", "spare").Refuses(t, "detach of what nothing has", 4, "no instance has it")
+	t.Ciao(ctx, tenant.ID, "detach", "volume", "spare").Refuses(t, "detach of an unattached volume", 4, "no instance has it")
 	taken := func(when string) {
 		t.Ciao(ctx, tenant.ID, "delete", "volume", "data").Refuses(t, when+": delete", 4, "detach it first")
 		t.Ciao(ctx, tenant.ID, "create", "volume", "copy", "--volume", "data").Refuses(t, when+": copy", 4, "attached")

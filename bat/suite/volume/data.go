@@ -20,7 +20,7 @@ func once(ctx context.Context, t *bat.T, tenant *bat.Tenant, script string, volu
 	created := tenant.Create(ctx, api.CreateInstances{Workload: name, Volumes: volumes})
 	over := tenant.Await(ctx, created, bat.LaunchTime, bat.In(cluster.Exited, cluster.Failed))[0]
 	if over.ExitCode == nil || *over.ExitCode != 0 {
-		t.Errorf("not so in an instance with volumes: `%s` (%s %s)", script, over.State, over.Reason)
+		t.Errorf("check failed in an instance with volumes: `%s` (%s %s)", script, over.State, over.Reason)
 	}
 	tenant.Delete(ctx, created...)
 	return over

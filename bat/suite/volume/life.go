@@ -40,7 +40,7 @@ func life(ctx context.Context, t *bat.T) {
 	t.Ciao(ctx, tenant.ID, "create", "volume", "No Name", "--size", "3MiB").Refuses(t, "a wrong name", 2, "name")
 	t.Ciao(ctx, tenant.ID, "create", "volume", "none", "--image", "a", "--volume", "b").Refuses(t, "two origins", 2, "both")
 	t.Ciao(ctx, tenant.ID, "create", "volume", "none", "--volume", "nowhere").Refuses(t, "a copy of nothing", 3, "nowhere")
-	t.Ciao(ctx, tenant.ID, "delete", "volume", "nowhere").Refuses(t, "delete of what is not there", 3, "nowhere")
+	t.Ciao(ctx, tenant.ID, "delete", "volume", "nowhere").Refuses(t, "delete of a missing object", 3, "nowhere")
 	if all := list(ctx, t, tenant); len(all) != n {
 		t.Errorf("%d volumes are listed, expected %d", len(all), n)
 	}

@@ -46,9 +46,7 @@ func runningMachine(ctx context.Context, t *bat.T) { withDisks(ctx, t, cluster.S
 // withDisks gives a machine, which has booted from a volume, a disk, which its guest finds and
 // writes to, takes it away and gives it again.
 func withDisks(ctx context.Context, t *bat.T, storage cluster.Storage) {
-	if !slices.Contains(t.Kinds(ctx), cluster.KindVM) {
-		t.Skipf("no node runs virtual machines, or there is no public workload whose image they could have")
-	}
+	t.NeedKind(ctx, cluster.KindVM)
 	tenant := t.Tenant(ctx)
 	recipe := t.Cluster.SleeperOf(cluster.KindVM, "watching")
 	tenant.Volume(ctx, api.CreateVolume{Name: "root", Image: recipe.Image, Storage: storage})
@@ -60,8 +58,8 @@ func withDisks(ctx context.Context, t *bat.T, storage cluster.Storage) {
 		place = "" // it is on no node
 	}
 	disk := fmt.Sprintf("disk %s has mine", made.ID[:20])
-	says(ctx, t, tenant, "without a disk more", "no disk.", 1)
-	t.Ciao(ctx, tenant.ID, "detach", "volume", "root").Refuses(t, "detach what it boots from", 4, "boots from it")
+	says(ctx, t, tenant, "before attaching a disk", "no disk.", 1)
+	t.Ciao(ctx, tenant.ID, "detach", "volume", "root").Refuses(t, "detach the boot volume", 4, "boots from it")
 
 	var now api.Volume
 	t.Ciao(ctx, tenant.ID, "attach", "volume", "data", "vm", "--wait", "-o", "json").JSON(t, "attach to a running machine", &now)
@@ -70,13 +68,13 @@ func withDisks(ctx context.Context, t *bat.T, storage cluster.Storage) {
 	}
 	says(ctx, t, tenant, "the guest finds the disk", disk, 1)
 	t.Ciao(ctx, tenant.ID, "attach", "volume", "data", "vm").Refuses(t, "attach twice", 4, "detach it first")
-	t.Ciao(ctx, tenant.ID, "delete", "volume", "data").Refuses(t, "delete what it has", 4, "detach it first")
+	t.Ciao(ctx, tenant.ID, "delete", "volume", "data").Refuses(t, "delete an attached volume", 4, "detach it first")
 	t.Ciao(ctx, tenant.ID, "detach", "volume", "data", "--wait", "-o", "json").JSON(t, "detach from a running machine", &now)
 	if now.State != cluster.VolumeAvailable || now.Instance != "" || now.Node != place {
 		t.Errorf("the detached volume is %+v", now)
 	}
 	says(ctx, t, tenant, "the disk is gone", "no disk.", 2)
-	t.Ciao(ctx, tenant.ID, "detach", "volume", "data").Refuses(t, "detach what nothing has", 4, "no instance has it")
+	t.Ciao(ctx, tenant.ID, "detach", "volume", "data").Refuses(t, "detach an unattached volume", 4, "no instance has it")
 
 	t.Ciao(ctx, tenant.ID, "attach", "volume", "data", "vm", "--wait").Works(t, "attach again")
 	says(ctx, t, tenant, "the guest finds the disk again, as it left it", disk, 2)

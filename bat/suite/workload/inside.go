@@ -24,7 +24,7 @@ exit 0`)
 		t.Fatalf("the container is %s without an exit code: %s", ended.State, ended.Reason)
 	}
 	if what := map[int]string{11: "the argument", 12: "the variable", 13: "the host name", 14: "the number of links"}; *ended.ExitCode != 0 {
-		t.Errorf("%s is not as it should be inside (exit code %d)", what[*ended.ExitCode], *ended.ExitCode)
+		t.Errorf("%s is wrong in the container (exit code %d)", what[*ended.ExitCode], *ended.ExitCode)
 	}
 }
 

@@ -34,7 +34,7 @@ func fails(t *bat.T, what string, instance api.Instance, says ...string) {
 
 func missingImage(ctx context.Context, t *bat.T) {
 	tenant := t.Tenant(ctx)
-	const image = "ciao-bat/no-such-image:1"
+	const image = "registry.invalid/no-such-image:1" // nobody can publish it
 	workload := t.Cluster.Sleeper("never")
 	workload.Image, workload.Pull = image, cluster.PullNever
 	instance := launch(ctx, tenant, workload, bat.LaunchTime)
@@ -110,7 +110,7 @@ func tooMuchMemory(ctx context.Context, t *bat.T) {
 	workload.Requirements.MemoryMiB = cluster.MaxMemoryMiB
 	for _, node := range t.Nodes(ctx, cluster.Compute) {
 		if node.MemoryMiB >= cluster.MaxMemoryMiB {
-			t.Skipf("node %s has all the memory that a workload may ask for", node.Hostname)
+			t.Skipf("node %s has as much memory as a workload can request", node.Hostname)
 		}
 	}
 	fails(t, "memory beyond every node", launch(ctx, tenant, workload, bat.LaunchTime), "memory")
@@ -146,5 +146,5 @@ func privileged(ctx context.Context, t *bat.T) {
 		}
 	}
 	permit(false)
-	refused("after the permission was taken back")
+	refused("after the permission was withdrawn")
 }

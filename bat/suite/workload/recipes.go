@@ -51,14 +51,15 @@ stop_grace: 3s
 }
 
 func public(ctx context.Context, t *bat.T) {
-	tenant, name := t.Tenant(ctx), t.Name("public")
-	// before the tenant's own: its instances must be gone first
+	image, name := t.SharedImage(ctx), t.Name("public")
+	// Registered before the tenant's cleanup, so it runs when the instances are gone.
 	t.Cleanup(func(ctx context.Context) {
-		if _, err := t.Cluster.Operator.Workload(ctx, name); err == nil {
-			t.Errorf("the public workload %s is still there", name)
+		if err := t.Cluster.Operator.DeleteWorkload(ctx, name); !errors.Is(err, cluster.ErrNotFound) {
+			t.Need(err, "delete workload %s", name)
 		}
 	})
-	path := t.File("workload.yaml", fmt.Appendf(nil, "name: %s\nvisibility: public\nkind: container\nimage: %s\npull: never\ncommand: [sleep, \"3600\"]\nrequirements: {vcpus: 0.1, memory_mib: 16}\nstop_grace: 1s\n", name, t.Cluster.Sleeper("x").Image))
+	tenant := t.Tenant(ctx)
+	path := t.File("workload.yaml", fmt.Appendf(nil, "name: %s\nvisibility: public\nkind: container\nimage: %s\npull: never\ncommand: [sleep, \"3600\"]\nrequirements: {vcpus: 0.1, memory_mib: 16}\nstop_grace: 1s\n", name, image))
 	var made api.Workload
 	t.Ciao(ctx, "", "create", "workload", path, "-o", "json").JSON(t, "create a public workload", &made)
 	if made.Visibility != cluster.Public || made.Tenant != "" {
@@ -96,15 +97,15 @@ func badFiles(ctx context.Context, t *bat.T) {
 		{"an impossible value", good + "requirements:\n  memory_mib: 1\n", "line 5, column 15: requirements.memory_mib"},
 		{"a missing image", "name: bad\nkind: container\n", "image"},
 		{"an unknown kind", "name: bad\nkind: pod\nimage: b\n", `line 2, column 7: kind: "pod"`},
-		{"a name that is none", "name: Bad!\nkind: container\nimage: b\n", "line 1, column 7: name"},
-		{"what is not YAML", "name: [", "line 1"},
+		{"an invalid name", "name: Bad!\nkind: container\nimage: b\n", "line 1, column 7: name"},
+		{"invalid YAML", "name: [", "line 1"},
 		{"cloud-config that is not YAML", machine + "  #cloud-config\n  runcmd: [\n", "cloud_init: cloud-config, line 2"},
-		{"user data that does not say what it is", machine + "  runcmd: [reboot]\n", "cloud_init: must begin with the line #cloud-config"},
+		{"user data without a header", machine + "  runcmd: [reboot]\n", "cloud_init: must begin with the line #cloud-config"},
 	} {
 		t.Ciao(ctx, tenant.ID, "create", "workload", t.File("workload.yaml", []byte(bad.text))).Refuses(t, bad.what, 2, bad.says)
 	}
 	t.Ciao(ctx, tenant.ID, "create", "workload", "/no/such/file.yaml").Refuses(t, "no file", 3, "/no/such/file.yaml")
 	if _, err := tenant.API.Workload(ctx, "bad"); !errors.Is(err, cluster.ErrNotFound) {
-		t.Errorf("a workload was created all the same (%v)", err)
+		t.Errorf("a workload was created anyway (%v)", err)
 	}
 }

@@ -1,87 +1,87 @@
-// Package workload judges workloads: the recipes of instances, and that a node gives an instance
-// what its recipe says and no more.
+// Package workload tests workloads, placement and limits.
 package workload
 
 import "github.com/ciaocloud/ciao/bat"
 
 // Suite lists the tests.
 func Suite() bat.Suite {
-	return bat.Suite{Name: "workload", Summary: "workloads: recipes of instances", Tests: []bat.Test{
+	return bat.Suite{Name: "workload", Summary: "workloads, placement and limits", Tests: []bat.Test{
 		{
 			Name:        "Private",
-			Summary:     "A tenant creates, lists, shows, uses and deletes a workload of its own.",
-			Description: "Creates one from a YAML file through the command line, reads it back by name and id, lists as another tenant, deletes it.",
-			Expected:    "Every field is read back; the other tenant does not find it; it is gone after the delete.",
+			Summary:     "A tenant creates, lists, shows and deletes its own workload.",
+			Description: "Creates one from a YAML file with the CLI, reads it by name and id, looks for it as another tenant, and deletes it.",
+			Expected:    "Every field is read back. The other tenant does not find it. It is gone after deletion.",
 			Run:         private,
 		},
 		{
 			Name:        "Public",
-			Summary:     "An operator's public workload is every tenant's to use.",
-			Description: "Creates a public workload from a YAML file, starts an instance of it as a tenant, deletes both.",
-			Expected:    "Listed and usable for the tenant; the tenant cannot delete it; gone after the operator's delete.",
+			Summary:     "Every tenant can use a public workload.",
+			Description: "Creates a public workload from a YAML file, starts an instance of it as a tenant, and deletes both.",
+			Expected:    "The tenant can use it but not delete it. The operator can delete it.",
+			Disruptive:  "creates a public workload",
 			Run:         public,
 		},
 		{
 			Name:        "InUse",
 			Summary:     "A workload in use cannot be deleted.",
-			Description: "Deletes a workload that has an instance; deletes the instance; deletes the workload.",
-			Expected:    "Refused as a conflict; accepted when the instance is gone.",
+			Description: "Tries to delete a workload that has an instance, then deletes the instance and the workload.",
+			Expected:    "The first attempt is a conflict. The second succeeds.",
 			Run:         inUse,
 		},
 		{
 			Name:        "BadFiles",
-			Summary:     "A bad workload file is refused with the position of its fault.",
-			Description: "Creates workloads from files with an unknown key, a wrong type, an impossible value, a missing image, an unknown kind, and from no file.",
-			Expected:    "Exit code 2 (3 for no file) and one sentence with line and column; nothing is created.",
+			Summary:     "An invalid workload file is refused with the position of the error.",
+			Description: "Creates workloads from a missing file, and from files with an unknown key, a wrong type, an invalid value, no image or an unknown kind.",
+			Expected:    "Exit code 2 (3 for a missing file) and one message with line and column. Nothing is created.",
 			Run:         badFiles,
 		},
 		{
 			Name:        "MissingImage",
-			Summary:     "An image that cannot be had does not start, and the engine's words say why.",
-			Description: "Creates instances of an image that is nowhere, once with pull never and once to be pulled.",
-			Expected:    "Accepted; failed with a reason that names the image, or the engine's words while a registry that does not answer is asked again; deleting works.",
+			Summary:     "An instance whose image is missing does not start, and says why.",
+			Description: "Creates instances of a nonexistent image, with pull: never and with pull: missing.",
+			Expected:    "Each fails or waits for the registry, with a reason that names the image. Both can be deleted.",
 			Run:         missingImage,
 		},
 		{
 			Name:        "Command",
-			Summary:     "Command and environment are those of the workload.",
-			Description: "Runs a container that checks its arguments, its variables, its host name and that it is not on the node's network.",
-			Expected:    "All as in the workload; the host name is the instance's name.",
+			Summary:     "A container gets its workload's command and environment.",
+			Description: "Runs a container that checks its arguments, variables, hostname and network interfaces.",
+			Expected:    "All match the workload, and the hostname is the instance's name.",
 			Run:         command,
 		},
 		{
 			Name:        "Node",
-			Summary:     "A workload may want one node, by id, host name or label.",
-			Description: "Starts instances that want a node that is there.",
-			Expected:    "They run on that node, and the explanation says how it was chosen.",
+			Summary:     "A workload can require a node by id, hostname or label.",
+			Description: "Starts instances that require an existing node.",
+			Expected:    "They run on that node, and each has an explanation of its placement.",
 			Run:         wantedNode,
 		},
 		{
 			Name:        "NoSuchNode",
-			Summary:     "A wanted node that is not there fails the instance, and says why.",
-			Description: "Creates instances that want an unknown node id and an unknown host name.",
-			Expected:    "Failed, with how many nodes were refused and for what.",
+			Summary:     "An instance that requires an unknown node fails, and says why.",
+			Description: "Creates instances that require an unknown node id and an unknown hostname.",
+			Expected:    "Both fail, and the reason says why the nodes were rejected.",
 			Run:         noSuchNode,
 		},
 		{
 			Name:        "TooMuchMemory",
-			Summary:     "Memory beyond every node fails the instance at once, and says why.",
-			Description: "Creates an instance that wants more memory than any node has.",
-			Expected:    "Failed, with a reason that speaks of memory; the nodes' counts did not change.",
+			Summary:     "An instance that fits no node fails, and says why.",
+			Description: "Creates an instance that requires more memory than any node has.",
+			Expected:    "It fails with a reason that mentions memory.",
 			Run:         tooMuchMemory,
 		},
 		{
 			Name:        "Limits",
-			Summary:     "Memory and number of processes are limited as the workload says.",
-			Description: "In containers with 24 MiB and with 20 processes, uses less and more than that.",
-			Expected:    "Less works, more does not.",
+			Summary:     "A workload's memory and process limits are enforced.",
+			Description: "Runs containers limited to 24 MiB and to 20 processes, which use less and then more than that.",
+			Expected:    "Using less works, and using more fails.",
 			Run:         limits,
 		},
 		{
 			Name:        "Privileged",
 			Summary:     "Privileged containers need the tenant's permission.",
-			Description: "Creates an instance of a privileged workload without and with the permission, and after it was taken back.",
-			Expected:    "Not permitted without; with it accepted; where the node's engine itself may not make such containers, its words are the reason.",
+			Description: "Starts a privileged workload without the permission, with it, and after it is withdrawn.",
+			Expected:    "It is accepted only with the permission. If the node's engine cannot run it, the engine's error is the reason.",
 			Run:         privileged,
 		},
 	}}

@@ -1,0 +1,5 @@
+# The tests that a release of ciao may skip. Any other skip fails the gate.
+# docs/operate/release-gate.md describes the format.
+skips:
+  - test: volume/InCeph
+    reason: the gate's clusters have no Ceph; `make test-ceph` runs it

@@ -1,0 +1,232 @@
+package gatetest
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"encoding/xml"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+// stepTime only guards against hangs: other tests and emulated guests share the processors.
+const stepTime = 35 * time.Minute
+
+// TestMachineReleaseGate runs the gate, and so all of bat. Each shard gets a machine, and takes its
+// commands from the two CI systems in turn.
+func TestMachineReleaseGate(t *testing.T) {
+	gates := []job{github(t, "release.yml")["gate"], gitlab(t)["gate"]}
+	for i := range gates[0].shards {
+		t.Run(fmt.Sprint("Shard", i+1), func(t *testing.T) {
+			if require.RanOnOwnMachine(t) {
+				return
+			}
+			if failed, err := gates[i%2].run(t, workspace(t), i, ""); err != nil || len(failed) > 0 {
+				t.Errorf("the gate failed (%v): %v", err, failed)
+			}
+		})
+	}
+}
+
+func TestMachineGateStopsASkippedSuite(t *testing.T) {
+	if require.RanOnOwnMachine(t) {
+		return
+	}
+	failed, err := gitlab(t)["gate"].run(t, workspace(t), 0, "--fail-fast --skip ^quota/")
+	if err == nil || !slices.Equal(failed, []string{"quota/SetAndRead", "quota/Usage", "quota/Refusal"}) {
+		t.Errorf("the gate ended with %v, and its report names %v", err, failed)
+	}
+}
+
+const faultyProgram = checkout + "/bin/faulty/ciao"
+
+func TestMachineGateStopsAFault(t *testing.T) {
+	if require.RanOnOwnMachine(t, buildFaultyCiao) {
+		return
+	}
+	dir := workspace(t)
+	copyProgram(t, faultyProgram, dir)
+	failed, err := github(t, "release.yml")["gate"].run(t, dir, 0, "--fail-fast --parallel 3 --time-scale 5")
+	if err == nil || !slices.Equal(failed, []string{"smoke/Workloads"}) {
+		t.Errorf("the gate ended with %v, and its report names %v", err, failed)
+	}
+}
+
+// buildFaultyCiao builds a ciao whose API omits the kind of tenants' workloads.
+func buildFaultyCiao(t *testing.T) {
+	const original = "as := api.NewWorkload(w.Name, w.Visibility, w.Spec)\n"
+	source, err := filepath.Abs(checkout + "/cluster/apiserver/convert.go")
+	require.NoError(t, err)
+	text, err := os.ReadFile(source)
+	require.NoError(t, err)
+	if !bytes.Contains(text, []byte(original)) {
+		t.Fatalf("%s no longer has the line %q; plant the fault elsewhere", source, original)
+	}
+	dir, err := os.MkdirTemp("", "overlay") // t.TempDir is closed to the caller of sudo
+	require.NoError(t, err)
+	defer os.RemoveAll(dir)
+	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{source: dir + "/convert.go"}})
+	require.NoError(t, err)
+	text = bytes.Replace(text, []byte(original), []byte(original+`if w.Tenant != "" { as.Kind = "" }`+"\n"), 1)
+	require.NoError(t, os.Chmod(dir, 0o755))
+	require.NoError(t, os.WriteFile(dir+"/convert.go", text, 0o644))
+	require.NoError(t, os.WriteFile(dir+"/overlay.json", overlay, 0o644))
+	inCheckout(t, "go build -overlay "+dir+"/overlay.json -ldflags '-s -w' -o bin/faulty/ ./cluster/cmd/ciao")
+}
+
+// TestMachinePackages runs the job that follows the gate.
+func TestMachinePackages(t *testing.T) {
+	require.Machine(t)
+	require.Command(t, "dpkg-deb")
+	packages := github(t, "release.yml")["packages"]
+	started := time.Now().Add(-time.Second)
+	for _, script := range packages.Script {
+		inCheckout(t, script)
+	}
+	root := t.TempDir()
+	for _, pattern := range packages.Artifacts {
+		files, err := filepath.Glob(filepath.Join(checkout, pattern))
+		require.NoError(t, err)
+		files = slices.DeleteFunc(files, func(name string) bool {
+			info, err := os.Stat(name)
+			return err != nil || info.ModTime().Before(started)
+		})
+		if len(files) != 1 {
+			t.Fatalf("the job built %v as %s", files, pattern)
+		}
+		if filepath.Ext(pattern) == ".deb" {
+			require.NoError(t, exec.CommandContext(t.Context(), "dpkg-deb", "--extract", files[0], root).Run())
+		}
+	}
+	for _, name := range []string{"ciao", "singlevm", "ccloudvm", "ciao-bat"} {
+		said, err := exec.CommandContext(t.Context(), filepath.Join(root, "usr/bin", name), "--version").Output()
+		if err != nil || !bytes.HasPrefix(said, []byte(name+" version ")) {
+			t.Errorf("%s of the package says %q, %v", name, said, err)
+		}
+	}
+}
+
+// inCheckout builds as the caller of sudo, so that root leaves no files in the checkout or caches.
+func inCheckout(t *testing.T, script string) {
+	t.Helper()
+	command := exec.CommandContext(t.Context(), "bash", "-ec", script)
+	command.Dir = checkout
+	uid, _ := strconv.Atoi(os.Getenv("SUDO_UID"))
+	gid, _ := strconv.Atoi(os.Getenv("SUDO_GID"))
+	if uid != 0 && os.Geteuid() == 0 {
+		command.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
+	}
+	if said, err := command.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, said)
+	}
+}
+
+// workspace stands for a runner's checkout. The programs are built already, and the test is root,
+// so there `go` does nothing, and `sudo` keeps the environment that names the image cache.
+func workspace(t *testing.T) string {
+	require.Docker(t)
+	dir := t.TempDir()
+	for _, name := range []string{"Makefile", "tests.mk", ".ci"} {
+		target, err := filepath.Abs(filepath.Join(checkout, name))
+		require.NoError(t, err)
+		require.NoError(t, os.Symlink(target, filepath.Join(dir, name)))
+	}
+	require.NoError(t, os.Mkdir(dir+"/bin", 0o755))
+	for _, name := range []string{"ciao", "singlevm", "bat"} {
+		copyProgram(t, checkout+"/bin/"+name, dir)
+	}
+	tools := t.TempDir()
+	require.NoError(t, os.WriteFile(tools+"/go", []byte("#!/bin/sh\n"), 0o755))
+	require.NoError(t, os.WriteFile(tools+"/sudo", []byte("#!/bin/sh\nexec \"$@\"\n"), 0o755))
+	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
+	t.Setenv("MAKEFLAGS", "") // of the make that runs the tests
+	t.Setenv("XDG_CONFIG_HOME", tools)
+	return dir
+}
+
+func copyProgram(t *testing.T, from, workspace string) {
+	program, err := os.ReadFile(from)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(workspace, "bin", filepath.Base(from)), program, 0o755))
+}
+
+// run runs one shard of a job as a runner would. It returns the failures in the JUnit report among
+// the job's artifacts, and the error of the first step that failed. flags replace BAT_FLAGS.
+func (j job) run(t *testing.T, dir string, shard int, flags string) (failed []string, err error) {
+	for name, value := range j.shards[shard] {
+		t.Setenv(name, value)
+	}
+	if flags != "" {
+		t.Setenv("BAT_FLAGS", flags)
+	}
+	step := func(ctx context.Context, script string) error {
+		ctx, cancel := context.WithTimeout(ctx, stepTime)
+		defer cancel()
+		command := exec.CommandContext(ctx, "bash", "-ec", script)
+		command.Dir, command.Stdout, command.Stderr, command.WaitDelay = dir, os.Stdout, os.Stderr, time.Minute
+		if err := command.Run(); err != nil {
+			return fmt.Errorf("%s: %w", strings.TrimSpace(script), err)
+		}
+		return nil
+	}
+	for _, script := range j.Script {
+		if err = step(t.Context(), script); err != nil {
+			break
+		}
+	}
+	for _, script := range j.Always {
+		require.NoError(t, step(context.WithoutCancel(t.Context()), script))
+	}
+	reports, _ := filepath.Glob(filepath.Join(dir, j.Artifacts[0], "*.xml"))
+	if len(reports) != 1 {
+		t.Fatalf("the job's JUnit reports are %v; it ended with %v", reports, err)
+	}
+	return failures(t, reports[0]), err
+}
+
+func failures(t *testing.T, file string) (names []string) {
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	var report struct {
+		Suites []struct {
+			Name       string `xml:"name,attr"`
+			Properties []struct {
+				Name  string `xml:"name,attr"`
+				Value string `xml:"value,attr"`
+			} `xml:"properties>property"`
+			Cases []struct {
+				Name    string    `xml:"name,attr"`
+				Failure *struct{} `xml:"failure"`
+				Error   *struct{} `xml:"error"`
+			} `xml:"testcase"`
+		} `xml:"testsuite"`
+	}
+	require.NoError(t, xml.Unmarshal(text, &report))
+	versions := 0
+	for _, property := range report.Suites[0].Properties {
+		if strings.HasSuffix(property.Name, ".version") && property.Value != "unknown" {
+			versions++
+		}
+	}
+	if versions != 4 {
+		t.Errorf("the report lacks the version of bat, ciao, the controller or the nodes: %v", report.Suites[0].Properties)
+	}
+	for _, suite := range report.Suites {
+		for _, one := range suite.Cases {
+			if one.Failure != nil || one.Error != nil {
+				names = append(names, suite.Name+"/"+one.Name)
+			}
+		}
+	}
+	return names
+}

@@ -1,0 +1,62 @@
+package bat
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/ssntp/certs"
+)
+
+// User returns a user of exactly one tenant, and a client for that user. Tests use it for requests
+// that must be refused, so it is never an operator. If no such certificate was given, the cluster
+// signs a short-lived one for a temporary tenant.
+func (t *T) User(ctx context.Context) (User, *client.Client) {
+	c := t.Cluster
+	var user User
+	if i := slices.IndexFunc(c.Users, User.ofOneTenant); i >= 0 {
+		user = c.Users[i]
+	} else {
+		user = t.newUser(ctx)
+	}
+	acting, err := client.New(client.Config{Controller: c.Controller, CA: c.CA, Certificate: user.Certificate, Tenant: user.Tenant})
+	t.Need(err, "create the user's client")
+	t.Cleanup(func(context.Context) { acting.Close() })
+	return user, acting
+}
+
+func (u User) ofOneTenant() bool {
+	certificate, err := certs.LoadCertificate(u.Certificate)
+	return err == nil && len(certificate.Subject.Organization) == 1 && certificate.Subject.Organization[0] != "admin"
+}
+
+func (t *T) newUser(ctx context.Context) User {
+	key, err := certs.NewKey()
+	t.Need(err, "generate a key")
+	request, err := certs.NewRequest(key)
+	t.Need(err, "create a certificate request")
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	t.Need(err, "encode a key")
+	tenant := t.Tenant(ctx)
+	signed, err := t.Cluster.Operator.CreateCertificate(ctx, api.CreateCertificate{
+		Name:     t.Name("user"),
+		Tenants:  []string{tenant.ID},
+		Request:  string(request),
+		ValidFor: userLifetime,
+	})
+	if errors.Is(err, cluster.ErrUnavailable) { // the controller may lack the key of the CA
+		t.Skipf("the cluster cannot sign a certificate (%v); set %s to a user's", err, client.EnvClientCert)
+	}
+	t.Need(err, "create a user's certificate")
+	both := append([]byte(signed.Certificate), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
+	return User{Certificate: t.File("user.pem", both), Tenant: tenant.ID}
+}
+
+// userLifetime outlasts any test. The certificate's tenant and key are deleted with the test.
+const userLifetime = cluster.Duration(time.Hour)
