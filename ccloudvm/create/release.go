@@ -29,7 +29,11 @@ func (c *creation) source(program string) string {
 
 // program returns the path of one of the workload's programs, which may not be installed yet.
 func (c *creation) program(name string) string {
-	beside := filepath.Join(filepath.Dir(c.Caller.Program), name)
+	dir := filepath.Dir(c.Caller.Program)
+	if packaged := filepath.Join(dir, "ciao-"+name); regular(packaged) {
+		return packaged // the .deb and .rpm have ciao-bat; a bat beside it is another program
+	}
+	beside := filepath.Join(dir, name)
 	if regular(beside) || c.Caller.Release == "" {
 		return beside
 	}

@@ -2,6 +2,7 @@ package install
 
 import (
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -11,13 +12,14 @@ import (
 	"github.com/ciaocloud/ciao/internal/packages"
 )
 
-// TestPackageBringsWhatANodeNeeds: `ciao init` refuses a machine that lacks one of these.
-func TestPackageBringsWhatANodeNeeds(t *testing.T) {
+// TestPackageBringsWhatItsProgramsNeed covers `ciao init`, singlevm, ccloudvm and bat.
+func TestPackageBringsWhatItsProgramsNeed(t *testing.T) {
 	text, err := os.ReadFile("packaging/nfpm.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var definition struct {
+		Contents  []struct{ Dst string }
 		Overrides struct {
 			Deb struct{ Depends, Recommends []string }
 		}
@@ -25,10 +27,15 @@ func TestPackageBringsWhatANodeNeeds(t *testing.T) {
 	if err := yaml.Load(text, &definition); err != nil {
 		t.Fatal(err)
 	}
+	for _, file := range definition.Contents {
+		if path.Base(file.Dst) == "bat" {
+			t.Errorf("%s belongs to other packages", file.Dst)
+		}
+	}
 	brought := append(definition.Overrides.Deb.Depends, definition.Overrides.Deb.Recommends...)
-	for _, need := range packages.For(packages.Node) {
+	for _, need := range packages.For(packages.Node | packages.Cluster | packages.Machines) {
 		if need.Name == "runc" || need.Name == "systemctl" {
-			continue // Docker brings the one, and where systemd is not installed nobody needs the other
+			continue // Docker brings runc, and systemd is optional
 		}
 		if !slices.ContainsFunc(brought, func(one string) bool {
 			return slices.ContainsFunc(need.Debian(), func(name string) bool { return slices.Contains(strings.Fields(one), name) })

@@ -1,5 +1,5 @@
 #!/bin/sh
-# After an installation or upgrade: daemons that run take the new program. Instances run on.
+# After an installation or upgrade, restart the running daemons. Instances keep running.
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || true
   for daemon in scheduler controller launcher; do

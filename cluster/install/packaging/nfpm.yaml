@@ -10,25 +10,32 @@ license: Apache-2.0
 description: |
   private cloud for virtual machines, containers and processes
   ciao runs them for many tenants, each on its own isolated network.
-  `ciao init` makes a machine the first one of a cluster, and `ciao join` adds others.
+  `ciao init` starts a cluster, and `ciao join` adds machines to it.
+  singlevm sets up a cluster on one machine, ccloudvm creates development VMs,
+  and ciao-bat runs the acceptance tests.
 
 contents:
   - {src: bin/ciao, dst: /usr/bin/ciao}
   - {src: bin/singlevm, dst: /usr/bin/singlevm}
-  - {src: bin/completion.bash, dst: /usr/share/bash-completion/completions/ciao}
-  - {src: bin/completion.zsh, dst: /usr/share/zsh/vendor-completions/_ciao, packager: deb}
-  - {src: bin/completion.zsh, dst: /usr/share/zsh/site-functions/_ciao, packager: rpm}
-  - {src: bin/completion.fish, dst: /usr/share/fish/vendor_completions.d/ciao.fish}
+  - {src: bin/ccloudvm, dst: /usr/bin/ccloudvm}
+  # Fedora's bat and Debian's bacula-console-qt own the name bat.
+  - {src: bin/bat, dst: /usr/bin/ciao-bat}
+  - {src: bin/completions/bash/*, dst: /usr/share/bash-completion/completions/}
+  - {src: bin/completions/zsh/*, dst: /usr/share/zsh/vendor-completions/, packager: deb}
+  - {src: bin/completions/zsh/*, dst: /usr/share/zsh/site-functions/, packager: rpm}
+  - {src: bin/completions/fish/*, dst: /usr/share/fish/vendor_completions.d/}
 
 scripts:
   postinstall: cluster/install/packaging/installed.sh
   preremove: cluster/install/packaging/removing.sh
 
-# Docker brings runc. Never depend on that: docker-ce has one of its own, which conflicts.
+# Do not depend on runc: Docker brings it, and the copy in docker-ce conflicts with the package.
 overrides:
   deb:
     depends: [docker.io | docker-ce, dnsmasq-base, nftables, iptables, tini | docker-ce]
-    recommends: [qemu-system-x86, qemu-utils, apparmor, busybox-static]
+    recommends: [qemu-system-x86, qemu-utils, ovmf, apparmor, busybox-static, iproute2, iputils-ping,
+      openssh-client, mmdebstrap, debian-archive-keyring, e2fsprogs, uidmap]
   rpm:
     depends: [/bin/sh, (moby-engine or docker-ce), dnsmasq, nftables, iptables-nft, (tini-static or docker-ce)]
-    recommends: [qemu-system-x86-core, qemu-img, busybox]
+    recommends: [qemu-system-x86-core, qemu-img, edk2-ovmf, busybox, iproute, iputils,
+      openssh-clients, mmdebstrap, debian-keyring, e2fsprogs, shadow-utils]

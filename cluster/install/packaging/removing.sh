@@ -1,5 +1,5 @@
 #!/bin/sh
-# Before a removal (Debian says "remove", RPM 0): without the program nobody can take the machine out of its cluster.
+# Refuse the removal (dpkg passes "remove", RPM 0) while the machine needs ciao to leave its cluster.
 case "$1" in
 remove | 0)
   if [ -e /etc/ciao/pki/launcher.pem ]; then
