@@ -53,7 +53,8 @@ func Archive(ctx context.Context) ([]byte, error) {
 		}
 	}
 	w.add(tar.Header{Name: "bin/wget", Mode: 0o755}, []byte(Wget))
-	return archive.Bytes(), errors.Join(w.err, w.tar.Close())
+	err = errors.Join(w.err, w.tar.Close()) // before Bytes: Close writes the end of the archive
+	return archive.Bytes(), err
 }
 
 // writer writes members until the first error. Times are fixed, so that equal content gives an
