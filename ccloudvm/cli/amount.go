@@ -36,7 +36,7 @@ func (a *amount) Set(text string) error {
 	unit := map[string]int64{"M": 1 << 20, "G": 1 << 30}[a.unit]
 	switch value := size / unit; {
 	case value > math.MaxInt32:
-		return errors.New("no machine has that much")
+		return errors.New("the size is too large")
 	case size%unit != 0:
 		return fmt.Errorf("it must be a whole number of %[1]siB, such as %[2]d%[1]s", a.unit, value+1)
 	default:

@@ -18,7 +18,7 @@ func (c *command) clone() *cli.Command {
 		Name: "clone", ArgsUsage: "NAME [COPY]", Usage: "Copy a stopped instance", Category: changing,
 		UsageText: "  ccloudvm clone vm1 vm2 --start", BashComplete: c.completeInstance,
 		Description: `The copy has the same disk and hardware, and its own name, addresses, SSH keys, machine-id and
-random seed. Ports that are forwarded from the host's addresses stay with the original.`,
+random seed. Ports bound to an explicit host address stay with the original.`,
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "start", Destination: &start, Usage: "boot the copy"}},
 		Action: c.on(func(run *cli.Context, m *instance.Manager, name string) error {
 			made, err := m.Clone(run.Context, name, run.Args().Get(1))

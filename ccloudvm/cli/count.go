@@ -20,7 +20,7 @@ const maxCount = 254
 // from what that leaves. Where one fails, the others stay.
 func (c *command) createSeveral(ctx context.Context, m *instance.Manager, req instance.CreateRequest, count int) error {
 	if count < 1 || count > maxCount {
-		return terminal.Usage("--count %d: it is a number from 1 to %d", count, maxCount)
+		return terminal.Usage("--count %d: must be from 1 to %d", count, maxCount)
 	}
 	requests, err := create.Several(ctx, m, req, count)
 	if err != nil {

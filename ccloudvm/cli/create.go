@@ -61,9 +61,9 @@ func (c *command) create() *cli.Command {
 			policy, known := policies[from]
 			switch {
 			case !known:
-				return terminal.Usage("--image %s: it is auto, build or download", from)
+				return terminal.Usage("--image %s: must be auto, build or download", from)
 			case !slices.Contains(accelerators, req.Accelerator):
-				return terminal.Usage("--accel %s: it is %s", req.Accelerator, strings.Join(accelerators, ", "))
+				return terminal.Usage("--accel %s: must be one of %s", req.Accelerator, strings.Join(accelerators, ", "))
 			}
 			req.ImagePolicy = policy
 			if debug {

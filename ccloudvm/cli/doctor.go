@@ -148,13 +148,13 @@ func proxy() finding {
 func linger(ctx context.Context) finding {
 	const check = "logout"
 	if _, err := os.Stat("/run/systemd/system"); err != nil || os.Geteuid() == 0 {
-		return finding{check, fine, "instances survive it", ""}
+		return finding{check, fine, "instances keep running", ""}
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "loginctl", "show-user", "--property=Linger", "--value").Output()
 	if err == nil && strings.TrimSpace(string(out)) == "yes" {
-		return finding{check, fine, "instances survive it (linger is on)", ""}
+		return finding{check, fine, "instances keep running (linger is on)", ""}
 	}
 	return finding{check, warning, "systemd may end your instances when you log out", "loginctl enable-linger"}
 }

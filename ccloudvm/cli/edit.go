@@ -24,7 +24,7 @@ func (c *command) edit() *cli.Command {
 				return err
 			}
 			if run.NumFlags() == 0 {
-				return terminal.Usage("say what to change, such as --mem 4G; `ccloudvm edit --help` shows the flags")
+				return terminal.Usage("nothing to change: pass a flag such as --mem 4G; `ccloudvm edit --help` shows the flags")
 			}
 			return c.change(run, m, name, overrides, instance.Removal{})
 		}),
@@ -49,7 +49,7 @@ func (c *command) change(run *cli.Context, m *instance.Manager, name string, o i
 }
 
 // sharing is the category of what an instance and its host have in common.
-const sharing = "Open ports of an instance, and share directories with it"
+const sharing = "Forward ports and mount host directories"
 
 // onWords makes the action of a verb with the arguments [NAME] WORD…
 func (c *command) onWords(do func(run *cli.Context, m *instance.Manager, name string, words []string) error) cli.ActionFunc {

@@ -29,9 +29,9 @@ const (
 func (c *command) events() *cli.Command {
 	var asJSON bool
 	return &cli.Command{
-		Name: "events", ArgsUsage: "[NAME…]", Usage: "Print what state instances are in, and each change, until interrupted", Category: telling,
+		Name: "events", ArgsUsage: "[NAME…]", Usage: "Print the states of instances and each change, until interrupted", Category: telling,
 		UsageText: "  ccloudvm events --json", BashComplete: c.completeInstance,
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "json", Destination: &asJSON, Usage: "a JSON object on each line"}},
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "json", Destination: &asJSON, Usage: "print one JSON object per line"}},
 		Action: c.with(func(run *cli.Context, m *instance.Manager) error {
 			known := map[string]change{}
 			for {

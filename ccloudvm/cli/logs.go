@@ -14,16 +14,16 @@ import (
 )
 
 // telling is the category of the verbs that say what happened.
-const telling = "Show a guest's console, and follow the states of instances"
+const telling = "Show a guest's logs, and follow state changes"
 
 func (c *command) logs() *cli.Command {
 	var cloudInit, supervisor bool
 	return &cli.Command{
-		Name: "logs", ArgsUsage: "[NAME]", Usage: "Show what the guest wrote on its console, or cloud-init's log", Category: telling,
+		Name: "logs", ArgsUsage: "[NAME]", Usage: "Show the guest's console log, or cloud-init's", Category: telling,
 		UsageText: "  ccloudvm logs vm1 --cloud-init", BashComplete: c.completeInstance,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "cloud-init", Destination: &cloudInit, Usage: "the output of the guest's set-up, read in the guest"},
-			&cli.BoolFlag{Name: "supervisor", Destination: &supervisor, Usage: "the log of the process that watches the instance"},
+			&cli.BoolFlag{Name: "cloud-init", Destination: &cloudInit, Usage: "show the set-up's output; the guest must be running"},
+			&cli.BoolFlag{Name: "supervisor", Destination: &supervisor, Usage: "show the log of the instance's supervisor"},
 		},
 		Action: c.on(func(run *cli.Context, m *instance.Manager, name string) error {
 			switch {

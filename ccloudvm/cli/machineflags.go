@@ -44,7 +44,7 @@ func (m *machine) parts() []cli.Flag {
 		terminal.Repeated(&cli.StringFlag{Name: "mount", Usage: "share the directory `PATH`, such as ~/src, ~/src:/work or ~/src,ro"}, &m.mounts),
 		terminal.Repeated(&cli.StringFlag{Name: "drive", Usage: "attach the disk `PATH,FORMAT`, such as /data/disk.qcow2,qcow2"}, &m.drives),
 		terminal.Repeated(&cli.StringFlag{Name: "network", Usage: "join the network `NAME`; none leaves all networks"}, &m.networks),
-		&cli.IntFlag{Name: "qemuport", Destination: &m.qemuPort, Usage: "TCP `PORT` on localhost for the guest's second serial line"},
+		&cli.IntFlag{Name: "qemuport", Destination: &m.qemuPort, Usage: "TCP `PORT` on localhost for the guest's second serial port"},
 	}
 }
 
@@ -131,7 +131,7 @@ func mount(text string) (m ccloudvm.Mount, err error) {
 	}
 	last := parts[len(parts)-1]
 	if host, inGuest, found := strings.Cut(last, ":"); found && !isDirectory(last) && isDirectory(host) {
-		return m, terminal.Usage("--mount %s: %q is no absolute path; write one such as %s:/work", text, inGuest, host)
+		return m, terminal.Usage("--mount %s: %q is not an absolute path; write one such as %s:/work", text, inGuest, host)
 	}
 	if m.Path = absolute(last); m.GuestPath == m.Path {
 		m.GuestPath = ""
@@ -142,7 +142,7 @@ func mount(text string) (m ccloudvm.Mount, err error) {
 	case len(parts) == 1 && plain != "":
 		m.Tag = fmt.Sprintf(ccloudvm.PathTag+"%08x", crc32.ChecksumIEEE([]byte(m.Path+m.GuestPath)))
 	default:
-		return m, terminal.Usage("--mount %s: it is PATH[:GUEST-PATH][,ro] or TAG,SECURITY-MODEL,PATH[,ro], such as ~/src or src,none,/home/me/src", text)
+		return m, terminal.Usage("--mount %s: expected PATH[:GUEST-PATH][,ro] or TAG,SECURITY-MODEL,PATH[,ro], such as ~/src or src,none,/home/me/src", text)
 	}
 	return m, nil
 }

@@ -9,7 +9,7 @@ import (
 func (c *command) quit() *cli.Command {
 	var which several
 	return &cli.Command{
-		Name: "quit", ArgsUsage: "[NAME…]", Usage: "End instances at once, as if the power were cut", Category: power,
+		Name: "quit", ArgsUsage: "[NAME…]", Usage: "Power instances off at once, without a shutdown", Category: power,
 		UsageText: "  ccloudvm quit vm1", BashComplete: c.completeInstance, Flags: []cli.Flag{which.flag()},
 		Action: c.onEach(&which, func(run *cli.Context, m *instance.Manager, name string) error {
 			how, err := m.Quit(run.Context, name)

@@ -34,7 +34,7 @@ func (s *several) names(run *cli.Context, m *instance.Manager) (names []string, 
 	}
 	switch {
 	case s.all && len(names) > 0:
-		return nil, terminal.Usage("name instances or say --all, not both")
+		return nil, terminal.Usage("give instance names or --all, not both")
 	case s.all && s.among == nil:
 		names, err = m.Names()
 	case s.all:

@@ -10,7 +10,7 @@ import (
 )
 
 // power is the category of the verbs that switch instances on and off.
-const power = "Switch instances on and off; quit is as if the power were cut"
+const power = "Start and stop instances; quit powers off without a shutdown"
 
 // awake are the states of instances that can be shut down.
 var awake = []ccloudvm.State{ccloudvm.StateRunning, ccloudvm.StateUnresponsive}
@@ -20,7 +20,7 @@ func (c *command) start() *cli.Command {
 	// a restart of the host leaves them failed
 	which := several{among: []ccloudvm.State{ccloudvm.StateStopped, ccloudvm.StateSuspended, ccloudvm.StateFailed}}
 	return &cli.Command{
-		Name: "start", ArgsUsage: "[NAME…]", Usage: "Boot instances; what the flags change is kept", Category: power,
+		Name: "start", ArgsUsage: "[NAME…]", Usage: "Boot instances; changes made by flags are permanent", Category: power,
 		UsageText: `  ccloudvm start vm1
   ccloudvm start vm1 --mem 4G --port 8080:80`,
 		BashComplete: c.completeInstance, Flags: append(o.flags(), which.flag()),
@@ -42,7 +42,7 @@ func (c *command) restart() *cli.Command {
 	return &cli.Command{
 		Name: "restart", Aliases: []string{"reboot"}, ArgsUsage: "[NAME…]", Usage: "Shut instances down and boot them again", Category: power,
 		UsageText: "  ccloudvm restart vm1", BashComplete: c.completeInstance, Flags: []cli.Flag{which.flag(), shutdownFlag(&limit)},
-		Description: "It starts those that were stopped, too. What `ccloudvm edit` changed takes effect.",
+		Description: "Stopped instances are started too. Changes made with `ccloudvm edit` take effect.",
 		Action: c.onEach(&which, func(run *cli.Context, m *instance.Manager, name string) error {
 			again := func(report instance.Report) (ccloudvm.Instance, error) {
 				return m.Start(run.Context, name, instance.Overrides{}, report)

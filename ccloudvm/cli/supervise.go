@@ -11,7 +11,7 @@ import (
 // supervise is the process that stays with a running instance.
 func (c *command) supervise() *cli.Command {
 	return &cli.Command{
-		Name: "supervise", ArgsUsage: "NAME", Usage: "Stay with an instance until it ends", Hidden: true,
+		Name: "supervise", ArgsUsage: "NAME", Usage: "Supervise an instance until it stops", Hidden: true,
 		Flags: []cli.Flag{&cli.StringFlag{Name: "id", Usage: "`ID` of this run of the instance"}},
 		Action: func(run *cli.Context) error {
 			layout := instance.DefaultLayout(os.Getenv, instance.CallerOfProcess().Home)

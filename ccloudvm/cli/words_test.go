@@ -37,7 +37,7 @@ func TestAmount(t *testing.T) {
 		{"", "M", 0, "such as 512M"},
 		{"-2G", "M", 0, "such as 512M"},
 		{"2Gbit", "M", 0, "such as 512M"},
-		{"99999T", "M", 0, "no machine has that much"},
+		{"99999T", "M", 0, "the size is too large"},
 	}
 	for _, tt := range tests {
 		got := 0
