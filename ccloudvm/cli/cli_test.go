@@ -59,7 +59,7 @@ func TestRefusals(t *testing.T) {
 		{[]string{"up", "x"}, exitInvalid, "use `ccloudvm create x`"},
 		{[]string{"launch", "nosuch"}, exitNotFound, "nosuch"},
 		{[]string{"shel", "x"}, exitInvalid, "did you mean shell?"},
-		{[]string{"delet", "x"}, exitInvalid, "`ccloudvm --help` lists what it knows"},
+		{[]string{"delet", "x"}, exitInvalid, "`ccloudvm --help` lists the choices"},
 		{[]string{"ssh", "x", "ls", "-l", "a b"}, exitInvalid, "to run a single command, use `ccloudvm run x -- ls -l 'a b'`"},
 		{[]string{"create"}, exitInvalid, "WORKLOAD|FILE is missing; use: ccloudvm create WORKLOAD|FILE"},
 		{[]string{"create", "a", "b"}, exitInvalid, `"b" is one argument too many`},

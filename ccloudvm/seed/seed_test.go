@@ -118,7 +118,7 @@ func TestValidate(t *testing.T) {
 		{"a template that was not filled in", "#cloud-config\nhostname: a\nx: {{ b }}\n", "a key must be text"},
 		{"what only PyYAML accepts", "#cloud-config\r\n---\r\nruncmd:\r\n- [wget, -O, -, \"\\ud83e\\udd8a\"]#get\r\n", ""},
 		{"deep nesting", "#cloud-config\na: " + strings.Repeat("[", 60_000), "nested deeper"},
-		{"an alias bomb", "#cloud-config\na: &a [" + strings.Repeat("x,", 999) + "]\nb: [" + strings.Repeat("*a,", 999) + "]", "aliases written out"},
+		{"an alias bomb", "#cloud-config\na: &a [" + strings.Repeat("x,", 999) + "]\nb: [" + strings.Repeat("*a,", 999) + "]", "aliases expanded"},
 		{"two documents", "#cloud-config\na: 1\n---\nb: 2\n", "a second document"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -78,7 +78,7 @@ func TestFilesThatAreMisread(t *testing.T) {
 		{"a script", "#!/bin/sh\necho hello\n", "w:1:1: this is a script"},
 		{"another kind of user-data", "#cloud-config-archive\n- content: x\n", "w:1:1: #cloud-config-archive user data is not supported"},
 		{"nothing", " \n", "w: the file is empty"},
-		{"a tab", "vm:\n\tcpus: 1\n", "w:2:1: a tab is no indentation in YAML"},
+		{"a tab", "vm:\n\tcpus: 1\n", "w:2:1: YAML does not allow tabs for indentation"},
 		{"a tab behind a template", "vm:\n{{if .User}}\n  cpus: 1\n{{end}}\n\tmem_mib: 1\n", "w:5:1: a tab is no indentation"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

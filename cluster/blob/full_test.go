@@ -42,7 +42,7 @@ func TestFullDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			n, err := s.Append(upload, c.begin, size, bytes.NewReader(data[c.begin:]))
-			if !errors.Is(err, cluster.ErrNoCapacity) || n != c.begin || !strings.Contains(err.Error(), "the controller's disk, of "+disk+", has no space") || strings.Contains(err.Error(), "\n") {
+			if !errors.Is(err, cluster.ErrNoCapacity) || n != c.begin || !strings.Contains(err.Error(), "the controller's disk ("+disk+") has no space") || strings.Contains(err.Error(), "\n") {
 				t.Errorf("%d bytes, %v", n, err)
 			}
 			if after, err := s.Free(); err != nil || after != before || s.Uploaded(upload) != c.begin {

@@ -212,7 +212,7 @@ func (s *Store) check(ctx context.Context, file *os.File, image cluster.Image, l
 	}
 	digest := "sha256:" + hex.EncodeToString(known.Sum(nil))
 	if image.Digest != "" && digest != image.Digest {
-		return image, fmt.Errorf("%w: the digest is %s and not %s; the file was damaged on the way, or is another one; upload it again", cluster.ErrInvalid, digest, image.Digest)
+		return image, fmt.Errorf("%w: the digest is %s and not %s; the file was damaged in transit, or is a different file; upload it again", cluster.ErrInvalid, digest, image.Digest)
 	}
 	info, err := file.Stat()
 	if err != nil {
@@ -321,7 +321,7 @@ func (s *Store) enter(id string, flag int) (leave func(), err error) {
 	lock := flock.New(s.upload(id), flock.SetFlag(flag|os.O_RDWR))
 	locked, err := lock.TryLock()
 	if err == nil && !locked {
-		return nil, fmt.Errorf("%w: somebody is already uploading it; wait until that has ended", cluster.ErrConflict)
+		return nil, fmt.Errorf("%w: another upload of it is in progress; wait until it finishes", cluster.ErrConflict)
 	}
 	leave = func() { _ = lock.Unlock() }
 	if err == nil {
@@ -357,7 +357,7 @@ func isFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is
 // full recognises a full disk.
 func (s *Store) full(err error) error {
 	if isFull(err) {
-		return fmt.Errorf("%w: the controller's disk, of %s, has no space for the rest; free some space there and upload the image again", cluster.ErrNoCapacity, s.directory)
+		return fmt.Errorf("%w: the controller's disk (%s) has no space for the rest; free some space there and upload the image again", cluster.ErrNoCapacity, s.directory)
 	}
 	return err
 }

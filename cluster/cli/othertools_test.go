@@ -23,7 +23,7 @@ func TestCommandsOfOtherTools(t *testing.T) {
 		t.Run(typed, func(t *testing.T) { refuses(t, 2, strings.Fields(typed), "; use `ciao "+want+"`") })
 	}
 	for typed, want := range map[string]string{
-		"stop instnace web": "did you mean instance?", "list pool5": "did you mean pools?", "edit instance web": "`ciao --help` lists what it knows",
+		"stop instnace web": "did you mean instance?", "list pool5": "did you mean pools?", "edit instance web": "`ciao --help` lists the choices",
 		"list instances --namespace x": "use --tenant", "list instances -q": "use -f '{{.id}}'", "exec -w /tmp web pwd": "cd DIRECTORY",
 	} {
 		t.Run(typed, func(t *testing.T) { refuses(t, 2, strings.Fields(typed), want) })

@@ -18,12 +18,12 @@ func TestWrongUse(t *testing.T) {
 		args string
 		says string
 	}{
-		{"frobnicate", "`ciao --help` lists what it knows"},
+		{"frobnicate", "`ciao --help` lists the choices"},
 		{"craete instance x", "did you mean create?"},
 		{"list instnaces", "did you mean instances?"},
 		{"list instances --colour", "`ciao list instances --help` shows the flags"},
-		{"list instances -o xml", `"xml" is not a form of output; use table, wide, json, yaml`},
-		{"list instances -f {{", "the template is not one"},
+		{"list instances -o xml", `"xml" is not an output format; use table, wide, json, yaml`},
+		{"list instances -f {{", "invalid template"},
 		{"list workloads extra", `"extra" is one argument too many; use: ciao list workloads`},
 		{"create instance", "WORKLOAD is missing; use: ciao create instance WORKLOAD"},
 		{"create instance a --timeout soon", "--timeout"},

@@ -65,14 +65,14 @@ func (c *Client) Exec(ctx context.Context, ref string, e Execution) (exitCode in
 	query := url.Values{"command": e.Command, "input": {strconv.FormatBool(e.Input != nil)}, "tty": {strconv.FormatBool(e.TTY)},
 		"width": {strconv.Itoa(e.Size.Width)}, "height": {strconv.Itoa(e.Size.Height)}}
 	if len(query.Encode()) > maxQuery {
-		return 0, failed(cluster.ErrTooLarge, "the command is too long: give what it needs as its input")
+		return 0, failed(cluster.ErrTooLarge, "the command is too long: pass its data on standard input")
 	}
 	conn, err := c.dial(ctx, "instances/"+url.PathEscape(ref)+"/exec", query)
 	if err != nil {
 		return 0, err
 	}
 	exitCode, err = stream.Attend(ctx, conn, stream.Terminal{Input: e.Input, Output: e.Output, Errors: e.Errors, Sizes: e.Sizes})
-	return exitCode, c.broken(err, "the command may still go on in the instance")
+	return exitCode, c.broken(err, "the command may still be running in the instance")
 }
 
 // dial asks for a stream.
@@ -112,14 +112,14 @@ func (c *Client) Console(ctx context.Context, ref string, console Console) error
 		console.Joined()
 	}
 	_, err = stream.Attend(ctx, conn, stream.Terminal{Input: console.Input, Output: console.Output, Errors: console.Output})
-	return c.broken(err, "the machine runs on, and `ciao console` joins it again")
+	return c.broken(err, "the VM is still running; reconnect with `ciao console`")
 }
 
 // broken says why a stream ended early, and what that means for what it was about.
 func (c *Client) broken(err error, means string) error {
 	switch {
 	case errors.Is(err, stream.ErrUnread):
-		return failed(cluster.ErrUnavailable, "nothing of the output was taken for %s, so the controller at %s ended the stream; %s", stream.Patience, c.base.Host, means)
+		return failed(cluster.ErrUnavailable, "the output was not read for %s, so the controller at %s ended the stream; %s", stream.Patience, c.base.Host, means)
 	case errors.Is(err, stream.ErrLeft):
 		return failed(cluster.ErrUnavailable, "the connection to the controller at %s broke; %s", c.base.Host, means)
 	}

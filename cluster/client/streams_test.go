@@ -19,7 +19,7 @@ func TestExecTellsThatTheControllerLeft(t *testing.T) {
 		}
 	})
 	_, err := c.Exec(t.Context(), "web", client.Execution{Command: []string{"true"}, Output: io.Discard, Errors: io.Discard})
-	wants(t, err, cluster.ErrUnavailable, "broke", "may still go on")
+	wants(t, err, cluster.ErrUnavailable, "broke", "may still be running")
 }
 
 func TestExecWithoutAController(t *testing.T) {

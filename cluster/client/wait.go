@@ -178,5 +178,5 @@ func (w *waiting) late(ctx context.Context) error {
 }
 
 func reason(instance api.Instance) string {
-	return cmp.Or(instance.Reason, "no reason is known; `ciao list events` may tell")
+	return cmp.Or(instance.Reason, "no reason is known; see `ciao list events`")
 }

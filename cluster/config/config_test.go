@@ -164,7 +164,7 @@ func TestWorkloadFiles(t *testing.T) {
 		{"wrong type", good + "command: ls\n", "line 4, column 10"},
 		{"a port as docker has them", good + "ports: ['8080:80']\n", `ports[0]: must be a mapping, such as {port: 80, published: 8080}, and is "8080:80"`},
 		{"a volume as docker has them", good + "volumes:\n- data:/data\n", "must be a mapping, such as {volume: data, target: /data}, and is"},
-		{"no space", good + "requirements: {memory_mib:64}\n", `line 4, column 16: "memory_mib:64" is not a key of requirements: a key needs a colon and a space behind it`},
+		{"no space", good + "requirements: {memory_mib:64}\n", `line 4, column 16: "memory_mib:64" is not a key of requirements: a key needs a colon and a space after it`},
 		{"a port beyond", good + "ports:\n- port: 80\n- port: 70000\n", "line 6, column 9: ports[1].port: must be from 1 to 65535"},
 		{"a port of the wrong type", good + "ports: [http]\n", "line 4, column 9"},
 		{"a port with an unknown key", good + "ports: [{port: 80, host: 8080}]\n", `line 4, column 20: "host" is not a key of ports[0]`},

@@ -33,7 +33,7 @@ func (i *Image) Check(ctx context.Context, limit int64) (unpacked int64, err err
 		return 0, wrongPlatform(i.platform.OS + "/" + i.platform.Architecture)
 	}
 	if len(i.layers) > MaxLayers {
-		return 0, invalid("the image has %d layers, and %d is the most; flatten it with `docker export $(docker create IMAGE) -o image.tar`", len(i.layers), MaxLayers)
+		return 0, invalid("the image has %d layers, and the limit is %d; flatten it with `docker export $(docker create IMAGE) -o image.tar`", len(i.layers), MaxLayers)
 	}
 	if err := CheckSettings(i.settings); err != nil {
 		return 0, err
@@ -194,7 +194,7 @@ func (t *tally) add(header *tar.Header) error {
 
 func (t *tally) err() error {
 	if t.size() > t.limit {
-		return invalid("the archive unpacks to more than %d MiB, which is the most that this cluster takes (controller.max_image_mib)", t.limit>>20)
+		return invalid("the archive unpacks to more than %d MiB, which is this cluster's limit (controller.max_image_mib)", t.limit>>20)
 	}
 	return nil
 }

@@ -88,7 +88,7 @@ func chooseWayOut(ctx context.Context, first First, link string) string {
 	defer cancel()
 	way, why := config.OwnAddress, "Each subnet gets an address of its own (--external own): the DHCP server on "+link+" grants them."
 	if err := kernel.TryLease(limited, "", link); err != nil {
-		way, why = config.SharedAddress, fmt.Sprintf("Subnets leave by their machine's address (--external shared): %v.", err)
+		way, why = config.SharedAddress, fmt.Sprintf("Subnets use their machine's address for egress (--external shared): %v.", err)
 	}
 	if first.Tell != nil && ctx.Err() == nil {
 		first.Tell(why)

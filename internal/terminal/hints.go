@@ -56,7 +56,7 @@ func (l *line) nearFlags(name string) (near []string) {
 
 // unknown names what was meant by words that no command has, if that can be told.
 func (l *line) unknown(words []string) error {
-	hint := "`" + l.name() + " --help` lists what it knows"
+	hint := "`" + l.name() + " --help` lists the choices"
 	var names []string
 	for _, below := range l.command().VisibleCommands() {
 		if !slices.Contains(destroying, below.Name) {

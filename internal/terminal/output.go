@@ -44,7 +44,7 @@ func (o *Output) FormatFlag() cli.Flag {
 // Check refuses unknown formats and broken templates before anything is done.
 func (o *Output) Check() error {
 	if !slices.Contains(Formats(), o.Format) {
-		return Usage("%q is not a form of output; use %s", o.Format, strings.Join(Formats(), ", "))
+		return Usage("%q is not an output format; use %s", o.Format, strings.Join(Formats(), ", "))
 	}
 	if slices.Contains(Formats(), o.Template) {
 		return Usage("-f takes a template, such as '{{.name}}'; use -o %s", o.Template)

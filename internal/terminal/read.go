@@ -76,7 +76,7 @@ func (p *program) scan(ctx context.Context, args []string) (*line, error) {
 		case len(arg) > 1 && arg[0] == '-':
 			args, err = l.flag(args)
 		case l.typeset(arg) != "":
-			err = Usage("%s begins with a dash that is no hyphen: type %s", Quote(arg), l.typeset(arg))
+			err = Usage("%s begins with a typographic dash: type %s", Quote(arg), l.typeset(arg))
 		case len(l.command().Subcommands) > 0:
 			args, err = l.descend(args)
 		case l.runs(ctx, args):

@@ -18,7 +18,7 @@ import (
 func (o Output) parse() (*template.Template, error) {
 	parsed, err := template.New("-f").Option("missingkey=error").Funcs(template.FuncMap{"json": toJSON, "join": join, escaper: escapeValue}).Parse(unescaped(o.Template))
 	if err != nil {
-		return nil, Usage("the template is not one: %w", err)
+		return nil, Usage("invalid template: %w", err)
 	}
 	for _, t := range parsed.Templates() {
 		escapeActions(t.Root)
@@ -99,7 +99,7 @@ func execute[T any](w io.Writer, o Output, items ...T) error {
 		var line strings.Builder
 		if err := parsed.Execute(&line, fields); err != nil {
 			_, problem, _ := strings.Cut(err.Error(), `executing "-f" `)
-			return Usage("the template does not fit: %s; the fields are %s", problem, strings.Join(slices.Sorted(maps.Keys(fields)), " "))
+			return Usage("the template does not match the result: %s; the fields are %s", problem, strings.Join(slices.Sorted(maps.Keys(fields)), " "))
 		}
 		if _, err := fmt.Fprintln(w, line.String()); err != nil {
 			return err

@@ -164,8 +164,8 @@ func TestWrongUse(t *testing.T) {
 		{"unknown flag", "show a --colour", ExitUsage, "`tool show --help` shows the flags"},
 		{"no number", "show a --count 1,5", ExitUsage, `--count 1,5: write a whole number`},
 		{"no time", "show a --timeout 5", ExitUsage, `--timeout 5: write a time such as 90s`},
-		{"unknown form", "show a -o xml", ExitUsage, `"xml" is not a form of output; use table, wide, json, yaml`},
-		{"broken template", "show a -f {{", ExitUsage, "the template is not one"},
+		{"unknown form", "show a -o xml", ExitUsage, `"xml" is not an output format; use table, wide, json, yaml`},
+		{"broken template", "show a -f {{", ExitUsage, "invalid template"},
 		{"flags behind arguments", "show a -o json", 7, "broken"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

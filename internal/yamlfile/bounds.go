@@ -51,7 +51,7 @@ func (s *size) addDocument(root *yaml.Node) (problem string) {
 	}
 	s.values, s.bytes, s.pathBytes = s.values+own.values, s.bytes+own.bytes, s.pathBytes+own.pathBytes
 	if s.exceeds(maxFullDocuments) {
-		return fmt.Sprintf("with its aliases written out the file has more than %d values or %d MiB: split it",
+		return fmt.Sprintf("with its aliases expanded the file has more than %d values or %d MiB: split it",
 			maxFullDocuments*MaxValues, maxFullDocuments*maxBytes>>20)
 	}
 	return ""
@@ -65,9 +65,9 @@ func (s *size) add(n *yaml.Node, depth, pathBytes int) (problem string) {
 	s.pathBytes += pathBytes
 	switch {
 	case depth > MaxDepth:
-		return fmt.Sprintf("nested deeper than %d levels, or an alias is part of what it stands for", MaxDepth)
+		return fmt.Sprintf("nested deeper than %d levels, or an alias refers to itself", MaxDepth)
 	case s.exceeds(1):
-		return fmt.Sprintf("with its aliases written out this has more than %d values or %d MiB", MaxValues, maxBytes>>20)
+		return fmt.Sprintf("with its aliases expanded this has more than %d values or %d MiB", MaxValues, maxBytes>>20)
 	case n.Kind == yaml.AliasNode:
 		return s.add(n.Alias, depth+1, pathBytes)
 	}

@@ -159,7 +159,7 @@ func (d *decoder) is(n *yaml.Node, kind yaml.Kind, at Place, path, want, otherwi
 	}
 	hint := ""
 	if want == "text" {
-		hint = "; text that has a colon with a space behind it, or begins with [ or {, needs quotes"
+		hint = "; text that has a colon followed by a space, or begins with [ or {, needs quotes"
 	}
 	d.add(at, path, "must be %s, and is %s%s", want, kindOf(n), hint)
 	return false
@@ -264,7 +264,7 @@ func (d *decoder) tag(n *yaml.Node, at Place, path string) bool {
 	case "!!binary":
 		data, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(n.Value), ""))
 		if err != nil || !utf8.Valid(data) {
-			d.add(at, path, "must be text in base64 behind !!binary")
+			d.add(at, path, "must be base64 after !!binary")
 			return false
 		}
 		n.Value = string(data)
@@ -273,6 +273,6 @@ func (d *decoder) tag(n *yaml.Node, at Place, path string) bool {
 	case "!!str", "!!int", "!!float", "!!bool", "!!null", "!!timestamp", "!!map", "!!seq", "!!omap", "!!merge", "!":
 		return true
 	}
-	d.add(at, path, "the tag %s is not known here: leave it out, or put quotes around text that begins with !", n.Tag)
+	d.add(at, path, "the tag %s is not supported: remove it, or put quotes around text that begins with !", n.Tag)
 	return false
 }

@@ -41,7 +41,7 @@ func whole(text string) (int64, error) {
 		}
 		return value, nil
 	case thousands.MatchString(text):
-		return 0, fmt.Errorf("%s: write %s, without signs between the digits", text, onlyDigits(text))
+		return 0, fmt.Errorf("%s: write %s, without separators between the digits", text, onlyDigits(text))
 	}
 	value, err := number(text)
 	if err == nil && value == math.Trunc(value) && math.Abs(value) < 1<<53 {

@@ -43,11 +43,11 @@ const commented = "a comment begins with # in YAML, and not with //"
 // habit finds what is never meant in a line of YAML: how tools and editors leave it.
 func habit(line string) (column int, cause string) {
 	for _, start := range []struct{ with, cause string }{
-		{"```", "the line ``` belongs to Markdown: leave out both lines that frame the YAML"},
-		{"~~~", "the line ~~~ belongs to Markdown: leave out both lines that frame the YAML"},
-		{"<<<<<<< ", "a conflict of a merge is left here: choose one of its two sides"},
-		{"=======", "a conflict of a merge is left here: choose one of its two sides"},
-		{">>>>>>> ", "a conflict of a merge is left here: choose one of its two sides"},
+		{"```", "the line ``` belongs to Markdown: remove both fence lines"},
+		{"~~~", "the line ~~~ belongs to Markdown: remove both fence lines"},
+		{"<<<<<<< ", "this is an unresolved merge conflict: choose one of its two sides"},
+		{"=======", "this is an unresolved merge conflict: choose one of its two sides"},
+		{">>>>>>> ", "this is an unresolved merge conflict: choose one of its two sides"},
 	} {
 		if strings.HasPrefix(line, start.with) {
 			return 1, start.cause
@@ -57,7 +57,7 @@ func habit(line string) (column int, cause string) {
 	for _, r := range line {
 		switch {
 		case r == '\t':
-			return column, "a tab is no indentation in YAML: use spaces"
+			return column, "YAML does not allow tabs for indentation: use spaces"
 		case r != ' ' && blank(r):
 			return column, fmt.Sprintf("the blank here is %s and not a space: type the line's indentation again", named(r))
 		case r == '/' && strings.HasPrefix(strings.TrimSpace(line), "//"):
@@ -87,7 +87,7 @@ func afterKey(line string) (column int, cause string) {
 		}
 	}
 	if glued.MatchString(line) {
-		return strings.IndexByte(line, ':') + 1, "a key needs a colon and a space behind it"
+		return strings.IndexByte(line, ':') + 1, "a key needs a colon and a space after it"
 	}
 	return 0, ""
 }
@@ -111,10 +111,10 @@ func inWords(failed *yaml.LoadError, lines []string) string {
 	for _, known := range []struct{ part, words string }{
 		{"expected comment or line break", "text that begins with | or > needs quotes, or begins in the next line"},
 		{"incompatible YAML", "this is a later version of YAML than 1.2"},
-		{"found a tab character", "a tab is no indentation in YAML: use spaces"},
+		{"found a tab character", "YAML does not allow tabs for indentation: use spaces"},
 		{"exceeded max depth", fmt.Sprintf("nested deeper than %d levels", MaxDepth)},
-		{"mapping values are not allowed", "a colon with a space behind it is not expected here: put quotes around text that has one, and check the indentation"},
-		{"could not find expected ':'", "a key needs a colon and a space behind it"},
+		{"mapping values are not allowed", "a colon followed by a space is not expected here: put quotes around text that has one, and check the indentation"},
+		{"could not find expected ':'", "a key needs a colon and a space after it"},
 		{"did not find expected key", "this line does not fit the ones above it: check the indentation, and quotes that are not closed"},
 		{"did not find expected '-' indicator", "this line does not fit the list above it: check the indentation"},
 		{"did not find expected ',' or ']'", "the list " + opened + " lacks a comma here, or its ]"},
@@ -122,7 +122,7 @@ func inWords(failed *yaml.LoadError, lines []string) string {
 		{"found unexpected end of stream", "the quotes " + opened + " are not closed"},
 		{"found unexpected document indicator", "the quotes " + opened + " are not closed"},
 		{"found unknown escape character", `after a \ in double quotes only some letters are allowed: use single quotes, or \\`},
-		{"unknown anchor", message[:max(0, strings.Index(message, " referenced"))] + ": no & above this * has the name; text that begins with * needs quotes"},
+		{"unknown anchor", message[:max(0, strings.Index(message, " referenced"))] + ": no anchor of this name is defined above; text that begins with * needs quotes"},
 		{"did not find expected node content", "a value is missing, or begins with a character that needs quotes"},
 		{"did not find expected alphabetic or numeric character", "text that begins with * or & needs quotes"},
 		{"found character that cannot start any token", startsWrong(failed.Mark, lines)},
@@ -145,7 +145,7 @@ func startsWrong(at yaml.Mark, lines []string) string {
 		return "a character that needs quotes"
 	}
 	if line[at.Column-1] == '\t' {
-		return "a tab is no indentation in YAML: use spaces"
+		return "YAML does not allow tabs for indentation: use spaces"
 	}
 	return fmt.Sprintf("text that begins with %c needs quotes", line[at.Column-1])
 }

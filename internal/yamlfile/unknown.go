@@ -59,7 +59,7 @@ func (d *decoder) unknown(e entry, path string, t reflect.Type) string {
 	collect(d.root, "", elsewhere)
 	what := fmt.Sprintf("%.100q is not a key of %s", e.key, cmp.Or(path, "this file"))
 	if key, _, glued := strings.Cut(e.key, ":"); glued && slices.Contains(here, key) {
-		return what + ": a key needs a colon and a space behind it"
+		return what + ": a key needs a colon and a space after it"
 	}
 	if d.slips[e.value] == noColon {
 		return what + ": a comma ends a value in braces, so put quotes around text that has one"

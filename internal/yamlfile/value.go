@@ -81,7 +81,7 @@ func (d *decoder) any(n *yaml.Node, at Place, path string) any {
 	case "!!binary":
 		data, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(n.Value), ""))
 		if err != nil {
-			d.add(placeOf(n), path, "behind !!binary stands base64, and this is none")
+			d.add(placeOf(n), path, "the text after !!binary is not base64")
 		}
 		if utf8.Valid(data) && !strings.ContainsFunc(string(data), func(r rune) bool { return unicode.IsControl(r) && !strings.ContainsRune("\t\n\r", r) }) {
 			return string(data)
@@ -92,7 +92,7 @@ func (d *decoder) any(n *yaml.Node, at Place, path string) any {
 	case "!!int", "!!float", "!!bool", "!!null", "!!timestamp":
 		return plain(n.Value)
 	}
-	d.add(placeOf(n), path, "the tag %s is not known here: leave it out, or put quotes around text that begins with !", n.Tag)
+	d.add(placeOf(n), path, "the tag %s is not supported: remove it, or put quotes around text that begins with !", n.Tag)
 	return nil
 }
 
