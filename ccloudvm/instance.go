@@ -61,6 +61,9 @@ type Share struct {
 	Mount
 	Backend Backend `json:"backend"`
 	Why     string  `json:"why"` // why this backend
+	// FileEvents says whether file watchers in a running guest see the host's changes: "on",
+	// "starting", or "incomplete: " or "off: " and the reason.
+	FileEvents string `json:"file_events,omitempty"`
 }
 
 // Backend is a way to show a directory of the host to the guest.

@@ -14,9 +14,9 @@ import (
 
 func (c *command) mount() *cli.Command {
 	return &cli.Command{
-		Name: "mount", ArgsUsage: "[NAME] PATH…", Usage: "Share directories of the host with an instance", Category: sharing,
+		Name: "mount", ArgsUsage: "[NAME] PATH…", Usage: "Mount host directories in an instance", Category: sharing,
 		UsageText: "  ccloudvm mount vm1 ~/src /data,ro\n  ccloudvm mount vm1 ~/src:/work", BashComplete: c.completeInstance,
-		Description: "They have the same path in the guest, or the one behind a colon. Your home is ~/Home there.\nA running instance has them at once.",
+		Description: "A directory is mounted at the same path in the guest, or at the path after the colon. Your home\ndirectory is mounted at ~/Home. A running instance gets the mount at once.",
 		Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
 			o := machine{mounts: words}
 			overrides, err := o.overrides(run)
@@ -30,9 +30,9 @@ func (c *command) mount() *cli.Command {
 
 func (c *command) unmount() *cli.Command {
 	return &cli.Command{
-		Name: "unmount", Aliases: []string{"umount"}, ArgsUsage: "[NAME] PATH…", Usage: "Share directories with an instance no more", Category: sharing,
+		Name: "unmount", Aliases: []string{"umount"}, ArgsUsage: "[NAME] PATH…", Usage: "Unmount host directories from an instance", Category: sharing,
 		UsageText: "  ccloudvm unmount vm1 ~/src", BashComplete: c.completeInstance,
-		Description: "A path is that of the host or that of the guest.",
+		Description: "PATH is the path on the host or in the guest.",
 		Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
 			for i, word := range words {
 				words[i] = absolute(word)
@@ -47,7 +47,7 @@ func (c *command) unmount() *cli.Command {
 	}
 }
 
-// sayPlaces tells where the guest has the directories that are not at their paths of the host.
+// sayPlaces prints the guest path of each mount where it differs from the host path.
 func (c *command) sayPlaces(i ccloudvm.Instance) {
 	for _, share := range i.Mounts {
 		if share.GuestPath != "" {
@@ -56,7 +56,7 @@ func (c *command) sayPlaces(i ccloudvm.Instance) {
 	}
 }
 
-// inGuestDirectory is where a guest has a directory of the host, or "". The innermost share counts.
+// inGuestDirectory returns the guest path of a host directory, or "". The innermost share wins.
 func inGuestDirectory(directory string, shares []ccloudvm.Share) (found string) {
 	longest := 0
 	for _, share := range shares {

@@ -49,6 +49,7 @@ var columns = []column{
 	{Title: "ports", Value: func(i ccloudvm.Instance) string { return describePorts(i.Address, i.Ports) }},
 	{Title: "auto ports", Value: func(i ccloudvm.Instance) string { return strconv.FormatBool(i.AutoPorts) }},
 	{Title: "mounts", Value: mounts},
+	{Title: "file events", Value: fileEvents},
 	{Title: "networks", Value: networks},
 	{Title: "qemu port", Value: qemuPort},
 	{Title: "accelerator", Value: func(i ccloudvm.Instance) string { return i.Accelerator }},
@@ -78,6 +79,13 @@ func mounts(i ccloudvm.Instance) string {
 		}
 		return fmt.Sprintf("%s by %s (%s)", place, m.Backend, m.Why)
 	})
+}
+
+func fileEvents(i ccloudvm.Instance) string {
+	if i.State != ccloudvm.StateRunning {
+		return ""
+	}
+	return listed(i.Mounts, func(m ccloudvm.Share) string { return m.Path + " " + m.FileEvents })
 }
 
 func networks(i ccloudvm.Instance) string {

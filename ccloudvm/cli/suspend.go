@@ -15,7 +15,7 @@ func (c *command) suspend() *cli.Command {
 	return &cli.Command{
 		Name: "suspend", ArgsUsage: "[NAME…]", Usage: "Save the memory of instances to disk and end QEMU", Category: sleeping,
 		UsageText: "  ccloudvm suspend vm1", BashComplete: c.completeInstance, Flags: []cli.Flag{which.flag()},
-		Description: "`ccloudvm resume` continues from there, even after the host reboots. No program in the guest may be\nusing a shared directory.",
+		Description: "`ccloudvm resume` continues from there, even after the host reboots. No program in the guest may be\nusing a mounted directory.",
 		Action: c.onEach(&which, func(run *cli.Context, m *instance.Manager, name string) error {
 			err := m.Suspend(run.Context, name)
 			if err == nil {

@@ -87,6 +87,9 @@ func (m *Manager) describe(ctx context.Context, r *Record, vouched bool) ccloudv
 		f.status, f.statusErr = m.askStatus(ctx, r.Name, statusSocket)
 	}
 	i.State, i.Reason = derive(f)
+	if i.State == ccloudvm.StateRunning {
+		i.Mounts = withFileEvents(r.Shares, f.run, f.supervised)
+	}
 	if a := f.run.Accelerator; a.Kind != "" {
 		i.Accelerator = string(a.Kind)
 		if a.Kind == qemu.TCG && a.Reason != "" {

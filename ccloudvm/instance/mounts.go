@@ -15,16 +15,16 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 )
 
-// sharePorts is how many directories a machine can take beyond those that it was started with. Each
-// port makes its boot longer.
+// sharePorts is how many directories can be hot-plugged into a running machine. Each port slows the
+// boot down.
 const sharePorts = 4
 
 func deviceOf(s ccloudvm.Share) qemu.Share {
 	return qemu.Share{Tag: s.Tag, Path: s.Path, Security: s.SecurityModel, ReadOnly: s.ReadOnly}
 }
 
-// sortShares says which of the wanted shares a machine has since its start, and which can be
-// plugged in. The rest has to wait for the next start.
+// sortShares returns the wanted shares that a machine was started with, and those that can be
+// hot-plugged. The others have to wait for the next start.
 func sortShares(wanted, started []ccloudvm.Share) (there, late []ccloudvm.Share) {
 	for _, s := range wanted {
 		at := slices.IndexFunc(started, func(had ccloudvm.Share) bool { return had.Tag == s.Tag })
@@ -40,8 +40,8 @@ func sortShares(wanted, started []ccloudvm.Share) (there, late []ccloudvm.Share)
 	return there, late
 }
 
-// plug gives a running machine the devices for the shares of its record, and takes away those that
-// it got for others. It returns the shares that the guest can have now.
+// plug hot-plugs the devices for the record's shares, and unplugs those of removed shares. It
+// returns the shares that the guest can mount now.
 func (m *Manager) plug(ctx context.Context, monitor *qemu.Monitor, r *Record) ([]ccloudvm.Share, error) {
 	there, late := sortShares(r.Shares, m.Layout.asStarted(r).Shares)
 	var devices []qemu.Share
@@ -49,7 +49,7 @@ func (m *Manager) plug(ctx context.Context, monitor *qemu.Monitor, r *Record) ([
 		devices = append(devices, deviceOf(s))
 	}
 	if err := monitor.RemoveShares(ctx, devices, destroyLimit); err != nil {
-		return nil, guestError(err, "%s does not let go of a directory: `ccloudvm restart %[1]s` takes it away", r.Name)
+		return nil, guestError(err, "%s does not release the device of a mount; `ccloudvm restart %[1]s` removes it", r.Name)
 	}
 	for _, s := range late {
 		err := monitor.AddShare(ctx, filepath.Dir(m.socket(r.Name, commandSocket)), deviceOf(s))
@@ -62,8 +62,8 @@ func (m *Manager) plug(ctx context.Context, monitor *qemu.Monitor, r *Record) ([
 	return there, nil
 }
 
-// share gives the guest the shares that it lacks: those that came after its set-up, and all of a
-// workload that mounts none itself.
+// share mounts the shares that the guest lacks: those added after its set-up, and all of them if
+// its workload mounts none.
 func (m *Manager) share(ctx context.Context, client *guest.Client, r *Record, report Report) error {
 	shares, late := sortShares(r.Shares, m.Layout.asStarted(r).Shares)
 	if len(late) > 0 {
@@ -79,7 +79,7 @@ func (m *Manager) share(ctx context.Context, client *guest.Client, r *Record, re
 	return mount(ctx, client, r.User, shares, report)
 }
 
-// inFstab is a path as fstab(5) and /proc/mounts write it.
+// inFstab escapes a path as fstab(5) and /proc/mounts do.
 func inFstab(path string) string { return strings.NewReplacer(" ", `\040`, `\`, `\134`).Replace(path) }
 
 // mount mounts shares in the guest, or copies them into it.
@@ -91,14 +91,14 @@ func mount(ctx context.Context, client *guest.Client, user string, shares []cclo
 	}
 	if len(words) > 0 {
 		if _, err := AsRoot(ctx, client, "mount.sh", nil, words...); err != nil {
-			return guestError(err, "cannot mount a directory of the host in the guest: %v", err)
+			return guestError(err, "cannot mount a host directory in the guest: %v", err)
 		}
 	}
 	for _, s := range synced {
 		report.say(PhaseNote, "copying %s into the guest", s.Path)
 		prepare := guest.Command{Argv: []string{"sh", "-c", `mkdir -p "$1" 2>/dev/null || sudo mkdir -p "$1" && sudo chown "$2" "$1"`, "sh", s.InGuest(), user}}
 		if err := client.Run(ctx, prepare); err != nil {
-			return guestError(err, "cannot make %s in the guest: %v", s.InGuest(), err)
+			return guestError(err, "cannot create %s in the guest: %v", s.InGuest(), err)
 		}
 		whole := guest.CopyOptions{Recursive: true, Name: path.Base(s.InGuest())}
 		if err := client.Upload(ctx, s.Path, path.Dir(s.InGuest()), whole); err != nil {
@@ -108,7 +108,7 @@ func mount(ctx context.Context, client *guest.Client, user string, shares []cclo
 	return nil
 }
 
-// remount takes a running guest from the shares that it had to those of its record. It returns
+// remount changes a running guest's mounts from had to those of its record. It returns
 // false if some have to wait for the next start.
 func (m *Manager) remount(ctx context.Context, monitor *qemu.Monitor, r *Record, had []ccloudvm.Share) (all bool, err error) {
 	if slices.Equal(had, r.Shares) {
@@ -119,26 +119,36 @@ func (m *Manager) remount(ctx context.Context, monitor *qemu.Monitor, r *Record,
 		return false, err
 	}
 	defer client.Close()
-	var gone []string
-	for _, s := range except(had, r.Shares) {
-		gone = append(gone, s.InGuest(), inFstab(s.InGuest()))
-	}
-	if len(gone) > 0 {
-		if _, err := AsRoot(ctx, client, "unmount.sh", nil, gone...); err != nil {
-			return false, &ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: fmt.Sprintf("%s does not let go of it: %v", r.Name, err)}
-		}
+	if err := unmount(ctx, client, except(had, r.Shares)); err != nil {
+		return false, &ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: fmt.Sprintf("%s cannot unmount the directory; stop the programs that use it: %v", r.Name, err)}
 	}
 	shares, err := m.plug(ctx, monitor, r)
 	if err != nil {
 		return false, err
 	}
-	// A copy that the guest has already may hold its work.
+	// An existing copy may hold the guest's changes, so it is not overwritten.
 	due := slices.DeleteFunc(slices.Clone(shares), func(s ccloudvm.Share) bool { return s.Backend == ccloudvm.BackendSync && slices.Contains(had, s) })
 	return len(shares) == len(r.Shares), mount(ctx, client, r.User, due, nil)
 }
 
-// unshare unmounts the shares in the guest: QEMU keeps no memory in which one is mounted. Start
-// mounts them again.
+// unmount unmounts shares in the guest, and removes them from its fstab.
+func unmount(ctx context.Context, client *guest.Client, shares []ccloudvm.Share) error {
+	if len(shares) == 0 {
+		return nil
+	}
+	var paths, listed []string
+	for _, s := range shares {
+		paths, listed = append(paths, s.InGuest()), append(listed, inFstab(s.InGuest()))
+	}
+	_, err := AsRoot(ctx, client, "unshare.sh", nil, paths...)
+	if err == nil {
+		_, err = AsRoot(ctx, client, "unmount.sh", nil, listed...)
+	}
+	return err
+}
+
+// unshare unmounts all shares in the guest until the next start: QEMU cannot save the RAM of a
+// guest that has one mounted.
 func (m *Manager) unshare(ctx context.Context, r *Record) error {
 	mounted, _ := templateMounts(r.Shares)
 	var paths []string
@@ -155,7 +165,7 @@ func (m *Manager) unshare(ctx context.Context, r *Record) error {
 	defer client.Close()
 	if _, err := AsRoot(ctx, client, "unshare.sh", nil, paths...); err != nil {
 		return errors.Join(&ccloudvm.Error{Class: ccloudvm.ErrState, Cause: err, Text: fmt.Sprintf(
-			"%s cannot be suspended while a program in it uses a shared directory: %v", r.Name, err)}, m.share(ctx, client, r, nil))
+			"%s cannot be suspended while a program in it uses a mounted directory: %v", r.Name, err)}, m.share(ctx, client, r, nil))
 	}
 	return nil
 }

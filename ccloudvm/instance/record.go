@@ -71,6 +71,8 @@ type Run struct {
 	// what QEMU was started with; the record may say by now what the next start is to have
 	VM     *ccloudvm.VM     `json:"vm,omitempty"`
 	Shares []ccloudvm.Share `json:"shares,omitempty"`
+	// the status of file events by tag (package watch); nil if the supervisor relays none
+	FileEvents map[string]string `json:"file_events,omitzero"`
 	// it has a VGA device if it boots by firmware; earlier releases gave it none
 	VGA bool `json:"vga,omitempty"`
 	// its guest resumed from a layer's RAM snapshot, and has not rebooted since

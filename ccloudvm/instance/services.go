@@ -28,6 +28,7 @@ func (s *supervisor) services() []service {
 	return []service{
 		{"ports", s.forwardPorts},
 		{"trim", s.trim},
+		{"file events", s.relayFileEvents},
 	}
 }
 

@@ -18,12 +18,13 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
 
-// ninePOptions are the mount options of a 9p share. cache=none shows changes on the host at once,
-// so that people can edit there and run here; large messages make up for its cost. With nofail a
-// machine boots without its share.
-const ninePOptions = "trans=virtio,version=9p2000.L,msize=512000,cache=none,nofail"
+// ninePOptions are the options of a 9p mount (ADR 27). cache=mmap allows shared mappings, which
+// SQLite needs. Since Linux 6.4 it also caches reads and writes, unless directio is set; older
+// kernels ignore that option. A large msize makes up for the missing cache. With nofail, a guest
+// boots without its share.
+const ninePOptions = "trans=virtio,version=9p2000.L,msize=512000,cache=mmap,directio,nofail"
 
-// chooseShares decides how each mount is shown to the guest, and says why.
+// chooseShares chooses the backend of each mount, and records why.
 func chooseShares(ctx context.Context, mounts []ccloudvm.Mount, base image.Image, root bool) []ccloudvm.Share {
 	var shares []ccloudvm.Share
 	if len(mounts) == 0 {
@@ -31,7 +32,7 @@ func chooseShares(ctx context.Context, mounts []ccloudvm.Mount, base image.Image
 	}
 	lacks := lacks9P(ctx, base)
 	for _, m := range mounts {
-		s := ccloudvm.Share{Mount: m, Backend: ccloudvm.Backend9P, Why: "QEMU and the guest's kernel have it, and it needs no privileges"}
+		s := ccloudvm.Share{Mount: m, Backend: ccloudvm.Backend9P, Why: "QEMU and the guest's kernel support it, and it needs no privileges"}
 		if lacks != "" {
 			s.Backend, s.Why = ccloudvm.BackendSync, lacks
 		}
@@ -47,10 +48,10 @@ func chooseShares(ctx context.Context, mounts []ccloudvm.Mount, base image.Image
 	return shares
 }
 
-// lacks9P says why 9p cannot be used, or "".
+// lacks9P returns why 9p cannot be used, or "".
 func lacks9P(ctx context.Context, base image.Image) string {
 	if strings.Contains(strings.ToLower(base.Disk+base.Name), "genericcloud") {
-		return "copied, because the kernel of such cloud images has no 9p"
+		return "copied, because the kernel of genericcloud images has no 9p"
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -61,8 +62,8 @@ func lacks9P(ctx context.Context, base image.Image) string {
 	return ""
 }
 
-// templateMounts are the shares as templates see them: those the guest has to mount, and those that
-// are copied.
+// templateMounts converts shares for templates: those that the guest mounts, and those that are
+// copied.
 func templateMounts(shares []ccloudvm.Share) (mounted, synced []workload.Mount) {
 	for _, s := range shares {
 		if s.Backend == ccloudvm.Backend9P {
@@ -74,7 +75,7 @@ func templateMounts(shares []ccloudvm.Share) (mounted, synced []workload.Mount) 
 	return mounted, synced
 }
 
-// ninePMount is a mount as the guest makes it.
+// ninePMount adds the file system type and the mount options.
 func ninePMount(m ccloudvm.Mount) workload.Mount {
 	options := ninePOptions
 	if m.ReadOnly {
@@ -83,7 +84,7 @@ func ninePMount(m ccloudvm.Mount) workload.Mount {
 	return workload.Mount{Mount: m, Type: "9p", Options: options}
 }
 
-// checkMounts refuses what cannot be shared.
+// checkMounts refuses paths that are not readable directories.
 func checkMounts(mounts []ccloudvm.Mount) error {
 	for _, m := range mounts {
 		info, err := os.Stat(m.Path)
@@ -103,11 +104,11 @@ func checkMounts(mounts []ccloudvm.Mount) error {
 	return nil
 }
 
-// systemDirectories are those without which a guest does not run, or lets nobody in.
+// systemDirectories are those that a guest needs to boot and to accept logins.
 var systemDirectories = []string{"/bin", "/boot", "/dev", "/etc", "/etc/ssh", "/home", "/lib", "/proc", "/run", "/sbin", "/sys", "/usr", "/usr/bin", "/usr/lib", "/var", "/var/lib"}
 
-// placeMounts keeps mounts from hiding what the guest needs. The user has the same home on both
-// sides, and the guest's holds the key that lets ccloudvm in, so the host's goes below it.
+// placeMounts keeps mounts from hiding what the guest needs. The home directory has the same path
+// on both sides, and the guest's holds authorized_keys, so the host's is mounted at ~/Home.
 func placeMounts(mounts []ccloudvm.Mount, user string) ([]ccloudvm.Mount, error) {
 	home := "/home/" + user
 	mounts = slices.Clone(mounts)
@@ -119,14 +120,14 @@ func placeMounts(mounts []ccloudvm.Mount, user string) ([]ccloudvm.Mount, error)
 			mounts[i].GuestPath = home + "/Home"
 		case place == home || place == home+"/.ssh" || slices.Contains(systemDirectories, place):
 			return nil, &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: fmt.Sprintf(
-				"a mount at %s would hide what the guest needs there: give it another place, as in %s:/mnt/%s (guest_path in a workload)",
+				"a mount at %s would hide files that the guest needs; choose another guest path, as in %s:/mnt/%s (guest_path in a workload)",
 				place, m.Path, strings.TrimPrefix(filepath.Base(m.Path), "."))}
 		}
 	}
 	return mounts, nil
 }
 
-// inHome writes out the ~ of a path in the guest.
+// inHome expands the ~ of a guest path.
 func inHome(path, user string) string {
 	if path == "~" || strings.HasPrefix(path, "~/") {
 		return "/home/" + user + path[1:]

@@ -36,6 +36,7 @@ func Supervise(ctx context.Context, layout Layout, prober qemu.Prober, name, id 
 	if old, err := layout.run(name); err == nil && id == "" {
 		s.run = old // adopting a QEMU whose supervisor died
 	}
+	s.run.FileEvents = map[string]string{}
 	process, err := s.start(ctx)
 	if err != nil {
 		s.note(func(r *Run) { r.Failure = err.Error() })

@@ -12,9 +12,9 @@ import (
 	"github.com/google/renameio/v2"
 )
 
-// QEMU takes no new 9p export while it runs, but it opens the path of one only when a device uses
-// it. So each port has two exports from the start, one of them read-only, whose path is a symbolic
-// link that is made later.
+// QEMU cannot add a 9p export while it runs, but it opens an export's path only when a device uses
+// it. So each port starts with two exports, one of them read-only, whose path is a symbolic link
+// that is created later.
 
 const pluggedPrefix = "plugged-"
 
@@ -36,7 +36,7 @@ func (a *args) exports(m Machine) {
 	}
 }
 
-// device is the id of a share that is plugged in.
+// device is the device id of a hot-plugged share.
 func (s Share) device() string {
 	return fmt.Sprintf("%s%.8x", pluggedPrefix, sha256.Sum256(fmt.Appendf(nil, "%q %q %t", s.Tag, s.Path, s.ReadOnly)))
 }
@@ -61,8 +61,8 @@ func (m *Monitor) AddShare(ctx context.Context, links string, s Share) error {
 	}, nil)
 }
 
-// RemoveShares pulls out what [Monitor.AddShare] has plugged in, but for the shares to keep. The
-// guest must have unmounted them; one that does not let go within the limit is [ErrHeld].
+// RemoveShares unplugs the shares that [Monitor.AddShare] added, except those in keep. The guest
+// must have unmounted them. If it does not release one within the limit, the error is [ErrHeld].
 //
 // It reads the monitor's events.
 func (m *Monitor) RemoveShares(ctx context.Context, keep []Share, limit time.Duration) error {

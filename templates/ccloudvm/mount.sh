@@ -1,5 +1,5 @@
-# Runs in the guest as root, and mounts shares that it does not have yet. The arguments are the tag,
-# the path, the path as fstab writes it, and the options of each.
+# Mounts the shares that are not mounted yet, as root. Each has four arguments: the tag, the path, the
+# path as fstab writes it, and the options.
 set -e
 listed() { while read -r line; do case $line in "$1"*) return; esac; done < "$2"; return 1; }
 # New directories belong to the owner of the one that they are made in: a share at ~/go/src/x must
@@ -8,9 +8,14 @@ make_way() {
   first=$1
   until [ -d "${first%/*}/" ]; do first=${first%/*}; done
   mkdir -p "$1"
-  chown -R "$(stat -c %u:%g "${first%/*}/")" "$first" 2> /dev/null || true # not within every share
+  chown -R "$(stat -c %u:%g "${first%/*}/")" "$first" 2> /dev/null || true # fails inside most shares
 }
+former=trans=virtio,version=9p2000.L,msize=512000,cache=none,nofail # without shared mmap
 while [ $# -gt 0 ]; do
+  if listed "$1 $3 9p $former" /etc/fstab; then
+    rest=$(grep -vF "$1 $3 9p $former" /etc/fstab || true); printf '%s\n' "$rest" > /etc/fstab
+    umount "$2" 2> /dev/null || true # a busy one gets the new options at the next boot
+  fi
   listed "$1 $3 " /etc/fstab || printf '%s\n' "$1 $3 9p $4 0 0" >> /etc/fstab
   [ -d "$2" ] || make_way "$2"
   tries=0 said= # the kernel takes a moment to find a device that was just plugged in

@@ -1,0 +1,68 @@
+"""Checks the agent on a local directory, where a write by this script counts as the guest's."""
+import os
+import sys
+from typing import Any, List
+
+import watch as module
+
+watch: Any = module
+watch.LOCKS = sys.argv[2]
+os.chdir(sys.argv[1])
+for name in "file", "outside":
+    with open(name, "w") as file:
+        file.write("content")
+os.symlink("outside", "link")
+os.symlink(".", "dirlink")
+agent = watch.Agent()
+mount = watch.Mount(b"0:0", b".", agent.ring)
+mount.apply(b"d", b"-", 0, b".")
+observer = watch.checked(watch.libc.inotify_init1(os.O_NONBLOCK))
+mask = watch.IN_MODIFY | watch.IN_ATTRIB | watch.IN_CLOSE_WRITE | watch.IN_ENTRY
+watch.checked(watch.libc.inotify_add_watch(observer, b".", mask))
+
+
+def events() -> List[int]:
+    try:
+        data = os.read(observer, 4096)
+    except BlockingIOError:
+        return []
+    masks = []
+    while data:
+        _, mask, _, size = watch.struct.unpack_from("iIII", data)
+        masks.append(mask)
+        data = data[16 + size:]
+    return masks
+
+
+def expect(why: str, verb: bytes, path: bytes, want: List[int]) -> None:
+    events()
+    mount.apply(verb[:1], verb[1:], 0, path)
+    mount.end_batch(False)
+    got = events()
+    assert got == want, f"{why}: events {got}, want {want}"
+
+
+written = [watch.IN_MODIFY] * bool(agent.ring) + [watch.IN_CLOSE_WRITE]
+before = os.stat("file")
+expect("the host's write", b"fw", b"./file", written)
+expect("its own events are no echo", b"fw", b"./file", written)
+after = os.stat("file")
+assert (after, after.st_mtime_ns, after.st_ctime_ns) == (before, before.st_mtime_ns, before.st_ctime_ns)
+
+with open("file", "a") as file:
+    file.write("more")
+expect("the guest's write", b"fw", b"./file", [])
+expect("the host's write after it", b"fw", b"./file", written)
+with open("file", "a") as file:
+    print("more", file=file, flush=True)
+    expect("the guest is writing", b"fw", b"./file", [])
+    expect("the guest is still writing", b"fw", b"./file", [])
+expect("the host's write after the guest's close", b"fw", b"./file", written)
+
+expect("a file that is gone again", b"fw", b"./missing", [])
+expect("a file that became a link", b"-w", b"./link", [])
+expect("a directory that became a link", b"d-", b"./dirlink", [])
+expect("a file below it", b"-w", b"./dirlink/outside", [])
+expect("a deletion", b"-x", b"./deleted", [watch.IN_ATTRIB | watch.IN_ISDIR])
+os.mkdir("made")
+expect("the guest's directory", b"da", b"./made", [])

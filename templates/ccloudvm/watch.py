@@ -1,0 +1,316 @@
+"""Raises inotify events in the guest for changes that the host made in mounted directories.
+
+Runs as root. Package ccloudvm/watch describes the protocol, and ADR 27 the design. Nothing here may
+change a file's content, size, mode or modification time.
+"""
+import ctypes
+import fcntl
+import mmap
+import os
+import re
+import resource
+import select
+import struct
+import time
+from contextlib import suppress
+from typing import Dict, List, Optional, Set, Tuple
+
+SYS_IO_URING_SETUP, SYS_IO_URING_ENTER, SYS_OPEN_TREE = 425, 426, 428
+AT_FDCWD, OPEN_TREE_CLONE = -100, 1
+IORING_OP_WRITE, IORING_ENTER_GETEVENTS, IORING_OFF_SQES = 23, 1, 0x10000000
+IN_MODIFY, IN_ATTRIB, IN_CLOSE_WRITE, IN_ISDIR = 0x2, 0x4, 0x8, 0x40000000
+IN_ENTRY = 0x3C0  # IN_MOVED_FROM, IN_MOVED_TO, IN_CREATE and IN_DELETE
+REPORTED = 1 << 32  # ours: the host has reported this change back
+ECHO_SECONDS = 1.0  # how long the host may take to report a change that the guest made
+LOCKS = "/run/ccloudvm-watch"  # unshare.sh waits on these
+
+libc = ctypes.CDLL(None, use_errno=True)
+
+
+def checked(result: int) -> int:
+    if result < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return result
+
+
+def syscall(*args: object) -> int:
+    return checked(libc.syscall(*(ctypes.c_long(a) if isinstance(a, int) else a for a in args)))
+
+
+class Ring:
+    """An io_uring with one entry. Unlike write(2), it raises IN_MODIFY for a write of no bytes."""
+
+    def __init__(self) -> None:
+        params = ctypes.create_string_buffer(120)  # struct io_uring_params
+        self.fd = syscall(SYS_IO_URING_SETUP, 1, params)
+        self.sq_tail, = struct.unpack_from("I", params, 44)
+        self.cq_head, = struct.unpack_from("I", params, 80)
+        self.rings = mmap.mmap(self.fd, mmap.PAGESIZE)
+        self.entry = mmap.mmap(self.fd, 64, offset=IORING_OFF_SQES)
+        self.count = 0
+
+    def write_nothing(self, fd: int) -> None:
+        self.count = (self.count + 1) % 2**32
+        struct.pack_into("BBHi", self.entry, 0, IORING_OP_WRITE, 0, 0, fd)  # the length stays 0
+        struct.pack_into("I", self.rings, self.sq_tail, self.count)
+        syscall(SYS_IO_URING_ENTER, self.fd, 1, 1, IORING_ENTER_GETEVENTS, 0, 0)
+        struct.pack_into("I", self.rings, self.cq_head, self.count)
+
+
+class Mount:
+    """One 9p mount.
+
+    9p makes a new inode at each lookup of a path that nobody has open, so an inotify watch on it
+    never fires. A pin is an O_PATH descriptor that keeps the inode. Pins go through a private clone
+    of the mount, so they neither make it busy nor cross into mounts below it.
+    """
+
+    def __init__(self, device: bytes, path: bytes, ring: Optional[Ring]) -> None:
+        self.device, self.ring = device, ring
+        self.lock = os.open(LOCKS + "/" + device.decode(), os.O_RDONLY | os.O_CREAT, 0o600)
+        fcntl.flock(self.lock, fcntl.LOCK_SH)
+        self.root = syscall(SYS_OPEN_TREE, AT_FDCWD, path, OPEN_TREE_CLONE)
+        self.inotify = checked(libc.inotify_init1(os.O_NONBLOCK))
+        self.pins: Dict[bytes, int] = {}
+        self.watch_of: Dict[bytes, int] = {}
+        self.path_of: Dict[int, bytes] = {}
+        self.own: Dict[bytes, Tuple[float, int]] = {}  # the guest's changes: time and last event
+        self.opened: Set[bytes] = set()  # pinned files that the guest has had open for writing
+        self.backlog = False  # the host has more batches ready
+        self.emptied: Dict[bytes, int] = {}  # directories that lost an entry, and their owners
+        self.retired: List[int] = []  # pins to close at the end of the batch
+
+    def close(self) -> None:
+        for fd in [self.inotify, *self.pins.values(), *self.retired, self.root, self.lock]:
+            os.close(fd)
+
+    def read_events(self, ignored: Optional[bytes] = None) -> None:
+        """Notes what programs in the guest have changed. The host will report it back."""
+        now = time.monotonic()
+        for _ in range(16):  # enough for a full queue, and a busy writer cannot keep us here
+            try:
+                events, at = os.read(self.inotify, 1 << 16), 0
+            except BlockingIOError:
+                return
+            while at < len(events):
+                watch, mask, _, size = struct.unpack_from("iIII", events, at)
+                name = events[at + 16:at + 16 + size].rstrip(b"\0")
+                at += 16 + size
+                if not name or watch not in self.path_of:
+                    continue
+                path = self.path_of[watch] + b"/" + name
+                if path != ignored:
+                    self.note(path, now, mask)
+
+    def note(self, path: bytes, now: float, mask: int) -> None:
+        if mask & IN_CLOSE_WRITE:
+            if path in self.pins:
+                self.opened.add(path)
+            if self.own.pop(path, (0, REPORTED))[1] & REPORTED:
+                return
+        self.own[path] = now, mask
+
+    def expire(self) -> None:
+        if not self.backlog:
+            oldest = time.monotonic() - ECHO_SECONDS
+            self.own = {path: seen for path, seen in self.own.items() if seen[0] > oldest}
+
+    def is_echo(self, path: bytes) -> bool:
+        """Reports whether a change by the guest explains the host's report about a path."""
+        when, mask = self.own.pop(path, (0, 0))
+        if mask & (IN_MODIFY | IN_ISDIR):  # more is due: the file is open, or the directory fills
+            self.own[path] = when, mask | REPORTED
+        while not mask and path:
+            path = os.path.dirname(path)
+            _, above = self.own.get(path, (0, 0))
+            if above & IN_ENTRY:
+                mask = above
+        return mask != 0
+
+    def apply(self, pin: bytes, event: bytes, owner: int, path: bytes) -> None:
+        self.read_events()
+        echo = event != b"-" and self.is_echo(path)
+        keep = pin != b"-"
+        try:
+            if keep:
+                self.pin(path, pin == b"d")
+            if event != b"-" and not echo:
+                self.notify(event, owner, path)
+            # Until Linux 6.4, the inode would go on writing its mapped pages to the replaced file.
+            if pin == b"r" and path in self.opened and not echo:
+                self.opened.remove(path)
+                self.unpin(path)
+                self.pin(path, False)
+        except OSError:  # it has changed again, and a pin would keep the old state
+            keep = pin == b"d" and path in self.pins
+        if not keep:
+            self.opened.discard(path)
+            self.unpin(path, later=echo)
+
+    def locate(self, path: bytes) -> Tuple[int, bytes]:
+        """Returns the pinned parent and the name. No path is resolved through a symbolic link."""
+        parent, name = os.path.split(path)
+        if not parent:
+            return self.root, b"."
+        if parent not in self.pins:
+            raise FileNotFoundError(parent)
+        return self.pins[parent], name
+
+    def pin(self, path: bytes, directory: bool) -> None:
+        parent, name = self.locate(path)
+        flags = os.O_PATH | os.O_NOFOLLOW | (os.O_DIRECTORY if directory else 0)
+        fd = os.open(name, flags, dir_fd=parent)
+        self.unpin(path)
+        self.pins[path] = fd
+        if directory:
+            mask = IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE | IN_ENTRY
+            watch = checked(libc.inotify_add_watch(self.inotify, b"/proc/self/fd/%d" % fd, mask))
+            self.watch_of[path], self.path_of[watch] = watch, path
+
+    def unpin(self, path: bytes, later: bool = False) -> None:
+        """Releases a pin; later keeps what the guest has renamed until its new name is pinned."""
+        watch = self.watch_of.pop(path, None)
+        if watch is not None and self.path_of.get(watch) == path:
+            del self.path_of[watch]
+            libc.inotify_rm_watch(self.inotify, watch)
+        if path in self.pins:
+            (self.retired.append if later else os.close)(self.pins.pop(path))
+
+    def notify(self, event: bytes, owner: int, path: bytes) -> None:
+        if event == b"x":
+            self.emptied[os.path.dirname(path)] = owner
+            return
+        parent, name = self.locate(path)
+        if path in self.pins:
+            os.fstat(self.pins[path])  # refreshes the size and mode of the pinned inode
+        try:
+            if event == b"w":
+                self.write_nothing(parent, name)
+            elif owner >= 0:
+                os.chown(name, owner, -1, dir_fd=parent, follow_symlinks=False)
+        finally:
+            self.read_events(ignored=path)
+
+    def write_nothing(self, parent: int, name: bytes) -> None:
+        """Raises IN_MODIFY and IN_CLOSE_WRITE, and drops the file's cached pages."""
+        fd = os.open(name, os.O_WRONLY | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=parent)
+        try:
+            os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+            if self.ring:
+                self.ring.write_nothing(fd)
+        finally:
+            os.close(fd)
+
+    def end_batch(self, backlog: bool) -> None:
+        for path, owner in self.emptied.items():
+            if path in self.pins:
+                with suppress(OSError):
+                    self.notify(b"a", owner, path)
+        for fd in self.retired:
+            os.close(fd)
+        self.emptied, self.retired, self.backlog = {}, [], backlog
+
+
+def unescape(field: bytes) -> bytes:
+    return re.sub(rb"\\([0-7]{3})", lambda match: bytes([int(match.group(1), 8)]), field)
+
+
+def mount_table() -> Dict[bytes, Tuple[bytes, bytes]]:
+    """Returns the device and the mount point of each 9p tag that is mounted and not covered."""
+    with open("/proc/self/mountinfo", "rb") as file:
+        top = {fields[4]: fields for fields in (line.split(b" ") for line in file)}
+    return {unescape(fields[-2]): (fields[2], unescape(point))
+            for point, fields in top.items() if fields[-3] == b"9p" and fields[3] == b"/"}
+
+
+def say(word: bytes, number: bytes) -> None:
+    os.write(1, word + b" " + number + b"\n")
+
+
+class Agent:
+    """Serves the host's requests. Each mount has the number that the host gave it."""
+
+    def __init__(self) -> None:
+        self.tags: Dict[bytes, bytes] = {}
+        self.mounts: Dict[bytes, Mount] = {}
+        self.absent: Set[bytes] = set()
+        self.ring: Optional[Ring] = None
+        with suppress(OSError):
+            self.ring = Ring()
+
+    def forget(self, number: bytes) -> None:
+        self.tags.pop(number, None)
+        self.absent.discard(number)
+        if number in self.mounts:
+            self.mounts.pop(number).close()
+
+    def follow_mounts(self) -> None:
+        table = mount_table()
+        for number, tag in list(self.tags.items()):
+            device, path = table.get(tag, (b"", b""))
+            if number in self.mounts:
+                if self.mounts[number].device != device:
+                    self.forget(number)
+                    say(b"unmounted", number)
+            elif device:
+                self.mounts[number] = Mount(device, path, self.ring)
+                say(b"mounted", number)
+            elif number not in self.absent:
+                self.absent.add(number)
+                say(b"absent", number)
+
+    def handle(self, request: bytes) -> None:
+        number, verb, value, path = request.split(b" ", 3)
+        if verb == b"add":
+            self.tags[number] = path
+            self.follow_mounts()
+        elif verb == b"remove":
+            self.forget(number)
+        elif number not in self.mounts:
+            return
+        elif verb == b"end":
+            self.mounts[number].end_batch(value == b"1")
+            say(b"done", number)
+        else:
+            self.mounts[number].apply(verb[:1], verb[1:], int(value), path)
+
+    def run(self) -> None:
+        """Returns when the host is gone, which releases all pins."""
+        table, rest = os.open("/proc/self/mountinfo", os.O_RDONLY), b""
+        while True:
+            poll = select.poll()
+            poll.register(table, select.POLLPRI)
+            for fd in [0, *(mount.inotify for mount in self.mounts.values())]:
+                poll.register(fd, select.POLLIN)
+            ready = dict(poll.poll())
+            if table in ready:
+                self.follow_mounts()
+            for mount in self.mounts.values():
+                mount.expire()
+                mount.read_events()
+            if 0 not in ready:
+                time.sleep(0.02)  # lets the kernel merge the events of a busy writer
+                continue
+            data = os.read(0, 1 << 16)
+            if not data:
+                return
+            *requests, rest = (rest + data).split(b"\0")
+            for request in requests:
+                self.handle(request)
+
+
+def raise_limits() -> None:
+    """Makes room for the pins, and for watches beside those of the user's programs."""
+    with suppress(ValueError, OSError):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (1 << 19, 1 << 19))
+    with suppress(OSError), open("/proc/sys/fs/inotify/max_user_watches", "r+") as file:
+        if int(file.read()) < 1 << 19:
+            file.seek(0)
+            file.write(str(1 << 19))
+
+
+if __name__ == "__main__":
+    os.makedirs(LOCKS, exist_ok=True)
+    os.chdir("/")
+    raise_limits()
+    Agent().run()
