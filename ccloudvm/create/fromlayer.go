@@ -124,7 +124,7 @@ func (c *creation) validLayers(ctx context.Context, key string) (names []string)
 		}
 	}
 	if len(names) == 0 && stale != "" {
-		c.phases.say(instance.Message, "the cached set-up is not used: it read %s, which has changed", stale)
+		c.phases.say(instance.Message, "the cached set-up is not used: it read %s, which is different now", stale)
 	}
 	return names
 }
