@@ -41,8 +41,8 @@ type Spec struct {
 	// PerInstance are commands that each instance runs once for itself, as root, when all else is
 	// set up. All else may come from an instance that was there before.
 	PerInstance []Command `json:"per_instance,omitempty" like:"{task: The server runs, run: systemctl enable --now server}"`
-	// CacheIgnore lists mounts, by tag or by path in the guest, whose contents do not decide whether
-	// a cached set-up can be reused.
+	// CacheIgnore lists mounts, by tag or by path in the guest, whose contents do not decide
+	// whether a cached set-up can be reused.
 	CacheIgnore []string `json:"cache_ignore,omitempty"`
 	// VM is the machine.
 	VM VM `json:"vm"`

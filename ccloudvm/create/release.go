@@ -13,7 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/instance"
 )
 
-// If only ccloudvm was installed with `go install`, ciao's other programs are installed that way too.
+// If only ccloudvm was installed with `go install`, it installs ciao's other programs that way.
 
 // installLimit is the deadline of `go install`, which takes minutes.
 const installLimit = 30 * time.Minute
