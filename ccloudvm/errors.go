@@ -8,8 +8,8 @@ import (
 // The classes of errors. Every error that leaves this tree wraps exactly one of them or is an
 // unexpected failure; the command turns the class into its exit code. Ask with errors.Is.
 var (
-	// ErrInvalid: the request is invalid: an unknown key, a wrong type, an impossible size, a broken
-	// cloud-config.
+	// ErrInvalid: the request is invalid: an unknown key, a wrong type, an impossible size, a
+	// broken cloud-config.
 	ErrInvalid = errors.New("invalid")
 	// ErrNotFound: no such instance, workload or image.
 	ErrNotFound = errors.New("not found")

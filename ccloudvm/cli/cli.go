@@ -60,7 +60,7 @@ func (c *command) app(version string) *cli.App {
 	}
 }
 
-// on returns the action of a command about one instance, whose name is optional if it is the only one.
+// on returns the action of a command about one instance. The only instance needs no name.
 func (c *command) on(do func(run *cli.Context, m *instance.Manager, name string) error) cli.ActionFunc {
 	return c.with(func(run *cli.Context, m *instance.Manager) error {
 		name, err := m.Resolve(run.Args().First())

@@ -35,7 +35,7 @@ const (
 	settingsLimit = 45 * time.Second
 	// peerLimit is how long a peer that does not answer may delay a start.
 	peerLimit = 10 * time.Second
-	// maxNames bounds the machines listed in no_proxy, in bytes: pam_env limits the length of a line.
+	// maxNames bounds the list of machines in no_proxy, in bytes, because pam_env limits a line.
 	maxNames = 4000
 )
 

@@ -163,6 +163,11 @@ func TestProxyKeepsTheUsersSettings(t *testing.T) {
 
 // TestProxyOfEarlierReleases starts from what the workloads of 58271d7 and 2aa68c5 wrote.
 func TestProxyOfEarlierReleases(t *testing.T) {
+	t.Run("with its user data", func(t *testing.T) { proxyOfEarlierRelease(t, true) })
+	t.Run("from a RAM snapshot", func(t *testing.T) { proxyOfEarlierRelease(t, false) })
+}
+
+func proxyOfEarlierRelease(t *testing.T, userData bool) {
 	const no, url = "localhost,127.0.0.1,10.0.2.2,10.0.2.15,vm", "http://me:p%40ss@office:1"
 	const environment = `no_proxy="` + no + "\"\nNO_PROXY=\"" + no + "\"\nhttp_proxy=\"" + url + "\"\nHTTP_PROXY=\"" + url + "\"\n"
 	client := `{"auths": {}, "proxies": {"default": {"httpProxy": "` + url + `", "httpsProxy": "", "noProxy": "` + no + `"}}}`
@@ -178,6 +183,11 @@ func TestProxyOfEarlierReleases(t *testing.T) {
 		"etc/passwd":                  passwd,
 		"usr/bin/docker":              "",
 	})
+	if userData { // then even a changed block is recognized
+		g.write("etc/environment", strings.Replace(environment, "\n", "\nPATH=/mine\n", 1))
+	} else {
+		g.write("var/lib/cloud/instances/1/user-data.txt", "hostname: vm\n")
+	}
 	g.proxy(proxySettings{})
 	g.forgot("office")
 	g.forgot("10.0.2.15")

@@ -102,17 +102,18 @@ def user_data() -> str:
     return "".join(read(instances + name + "/user-data.txt") for name in names)
 
 
-def from_workload(user: str) -> Owned:
+def from_workload(user: str, first_run: bool) -> Owned:
     """Returns what the workload made of the host's proxy, as those of earlier releases did.
 
-    The proxy is recognized by the output of the template function proxyEnv in the user data.
+    The proxy is recognized by the output of the template function proxyEnv in the user data. A
+    machine from a RAM snapshot loses that at its next boot, and has it in /etc/environment only.
     """
-    pair = r'(?:\\n *%s_proxy=\\"([^"\\]*)\\"\\n *%s_PROXY=\\"[^"\\]*\\")?'
+    text = user_data().replace('\\"', '"').replace("\\n", "\n")
     found = re.search(
-        r'no_proxy=\\"([^"\\]*10\.0\.2\.15[^"\\]*)\\"\\n *NO_PROXY=\\"\1\\"'
-        + pair % ("http", "HTTP")
-        + pair % ("https", "HTTPS"),
-        user_data(),
+        r'no_proxy="(.*10\.0\.2\.15.*)"\n *NO_PROXY="\1"'
+        r'(?:\n *http_proxy="(.*)"\n *HTTP_PROXY="\2")?'
+        r'(?:\n *https_proxy="(.*)"\n *HTTPS_PROXY="\3")?',
+        text + (read(ENVIRONMENT) if first_run else ""),
     )
     if not found:
         return {}
@@ -231,7 +232,7 @@ def apply(text: str) -> None:
     state = json.loads(read(STATE) or "{}")
     owned: Owned = state.get("owned", {})
     if not state.get("adopted"):
-        for path, items in from_workload(settings["user"]).items():
+        for path, items in from_workload(settings["user"], first_run=not state).items():
             owned[path] = owned.get(path, []) + items
 
     edit = Editor(owned)
