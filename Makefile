@@ -44,9 +44,8 @@ PACKAGE_VERSION = $(or $(patsubst v%,%,$(shell git describe --tags --exact-match
 .PHONY: packages
 packages: build ## Make ciao's .deb and .rpm in bin/
 	@mkdir -p bin/completions/{bash,zsh,fish}
-	@for name in ciao singlevm ccloudvm ciao-bat; do \
-	  completion() (exec -a $$name bin/$${name#ciao-} completion $$1 >bin/completions/$$1/$$2); \
-	  completion bash $$name; completion zsh _$$name; completion fish $$name.fish; done
+	@for name in ciao singlevm ccloudvm; do for file in bash/$$name zsh/_$$name fish/$$name.fish; do \
+	  bin/$$name completion $${file%/*} >bin/completions/$$file; done; done
 	@for format in deb rpm; do ARCH=$$($(GO) env GOARCH) VERSION=$(PACKAGE_VERSION) \
 	  $(GO) tool -modfile=cluster/install/packaging/tools.mod nfpm package --config cluster/install/packaging/nfpm.yaml --packager $$format --target bin/; done
 
