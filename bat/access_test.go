@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -97,5 +98,21 @@ export CIAO_TENANT_ID=id-%[1]s
 				t.Errorf("error %v, access (-want +got):\n%s", err, diff)
 			}
 		})
+	}
+}
+
+func TestFindAccessUsesTheCurrentContext(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	a := apiservertest.New(t)
+	login, err := client.LoadLogin(a.Operator())
+	require.NoError(t, err)
+	login.Controller = a.Address
+	contexts, err := client.UserContexts()
+	require.NoError(t, err)
+	_, err = contexts.Save(t.Context(), "staging", login, false)
+	require.NoError(t, errors.Join(err, contexts.Use(t.Context(), "staging")))
+	got, err := FindAccess(client.Selection{Getenv: func(string) string { return "" }}, t.TempDir())
+	if err != nil || got.Context != "staging" || got.Controller != a.Address || got.Operator != contexts.File("staging") {
+		t.Errorf("access %+v, %v", got, err)
 	}
 }
