@@ -151,7 +151,7 @@ func checkAddress(server *x509.Certificate, address string) (string, error) {
 		return "", err
 	}
 	if host := base.Hostname(); server.VerifyHostname(host) != nil {
-		return "", terminal.Usage("the API's certificate is valid only for %s; choose one of these, or add the name with `--api-name %s` of the command that set the cluster up",
+		return "", terminal.Usage("the API's certificate is valid only for %s; choose one of these, or first repeat the cluster's setup command, such as `ciao init`, with --api-name %s",
 			strings.Join(client.NamesOf(server), ", "), host)
 	}
 	return base.Host, nil
