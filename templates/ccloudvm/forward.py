@@ -50,7 +50,7 @@ def from_netlink(diag: socket.socket, family: int, protocol: int) -> "list[bytes
     """Asks sock_diag(7), whose cost does not grow with the number of connections."""
     diag.send(struct.pack("=IHH8xBB2xI48x", 72, SOCK_DIAG_BY_FAMILY, DUMP_REQUEST,
                           family, protocol, 1 << LISTENING[protocol]))
-    found = []
+    found: "list[bytes]" = []
     while True:
         data, at = diag.recv(32768), 0
         while at < len(data):
