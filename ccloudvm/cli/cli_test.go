@@ -55,7 +55,7 @@ func TestRefusals(t *testing.T) {
 		code int
 		want string
 	}{
-		{[]string{"creat", "x"}, exitInvalid, `ccloudvm knows no "creat"; did you mean create?`},
+		{[]string{"creat", "x"}, exitInvalid, `ccloudvm has no command "creat"; did you mean create?`},
 		{[]string{"up", "x"}, exitInvalid, "use `ccloudvm create x`"},
 		{[]string{"launch", "nosuch"}, exitNotFound, "nosuch"},
 		{[]string{"shel", "x"}, exitInvalid, "did you mean shell?"},

@@ -75,7 +75,7 @@ func (l *line) unknown(words []string) error {
 	case len(near) > 0:
 		hint = "did you mean " + strings.Join(near, " or ") + "?"
 	}
-	return Usage("%s knows no %q; %s", l.name(), words[0], hint)
+	return Usage("%s has no command %q; %s", l.name(), words[0], hint)
 }
 
 // once leaves one name of each command.

@@ -147,14 +147,14 @@ func TestWrongLines(t *testing.T) {
 		Flags: map[string]string{"--namespace": "--tenant", "-n": "--tenant"},
 	}
 	for typed, want := range map[string]string{
-		"ps -a":                      `tool knows no "ps"; use ` + "`tool list nodes`",
-		"list pods -w":               `tool list knows no "pods"; use ` + "`tool list nodes`",
+		"ps -a":                      `tool has no command "ps"; use ` + "`tool list nodes`",
+		"list pods -w":               `tool list has no command "pods"; use ` + "`tool list nodes`",
 		"list web":                   "use `tool logs web`",
-		"list -- nodes":              `tool list knows no "nodes"`,
+		"list -- nodes":              `tool list has no command "nodes"`,
 		"edti":                       "`tool --help` lists the choices",
 		"exit":                       "did you mean edit?",
 		"quti":                       "`tool --help` lists the choices",
-		"help nosuch":                `tool knows no "nosuch"`,
+		"help nosuch":                `tool has no command "nosuch"`,
 		"list nods":                  "did you mean nodes?",
 		"list nodes --ouput json":    "unknown flag: --ouput; did you mean --output?; `tool list nodes --help` shows the flags",
 		"list nodes --forse":         "unknown flag: --forse; `tool list",
