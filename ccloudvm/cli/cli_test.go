@@ -77,7 +77,7 @@ func TestRefusals(t *testing.T) {
 		{[]string{"create", "debian-12", "--hostip", "everywhere"}, exitInvalid, "--hostip: vm.host_ip: must be an IPv4 address"},
 		{[]string{"create", "debian-12", "--name", "a b"}, exitInvalid, "cannot be an instance's name"},
 		{[]string{"create", "debian-12", "--image", "best"}, exitInvalid, "auto, build or download"},
-		{[]string{"create", "nosuch", "--accel", "best"}, exitInvalid, "--accel best: it is auto, kvm, tcg"},
+		{[]string{"create", "nosuch", "--accel", "best"}, exitInvalid, "--accel best: must be one of auto, kvm, tcg"},
 		{[]string{"create", "debian-12", "--cpus", "two"}, exitInvalid, "write a whole number"},
 		{[]string{"create", "debian-12", "--disk=-1"}, exitInvalid, "--disk"},
 		{[]string{"create", "debian-12", "--timeout", "soon"}, exitInvalid, "write a time such as 90s"},
