@@ -41,8 +41,8 @@ func (p *binary) another(first string, args ...string) {
 			t.Errorf("two instances share or lack this: %q, %q", one[i], other[i])
 		}
 	}
-	// It reboots like a fresh one: with its mounts, and with the workload's bootcmd.
-	const state = "grep -c ' 9p ' /proc/mounts /etc/fstab; test -e /run/bootcmd && echo ran"
+	// It reboots like a fresh one: with its name, its mounts and the workload's bootcmd.
+	const state = "hostname; grep -c ' 9p ' /proc/mounts /etc/fstab; test -e /run/bootcmd && echo ran"
 	before := p.must("run", "another", "--", "sh", "-c", state)
 	p.must("run", "another", "--", "sudo", "systemd-run", "--on-active=1", "--timer-property=AccuracySec=1s", "reboot")
 	p.call("", "run", "another", "--", "sleep", "600") // ends with the reboot

@@ -72,7 +72,12 @@ posix.rename(posix.readlink("instance"), "instances/" + instance)
 posix.unlink("instance")
 posix.symlink("/var/lib/cloud/instances/" + instance, "instance")
 write("data/instance-id", instance.encode() + b"\n")
-write("data/previous-hostname", posix.uname().nodename.encode() + b"\n")
+name = posix.uname().nodename.encode()
+write("data/previous-hostname", name + b"\n")
+# Early in a boot, cloud-init sets the host name from the cloud-config of the boot before.
+with open("instance/cloud-config.txt", "rb") as file:
+    lines = [b"hostname: \"" + name + b"\"\n" if line.startswith(b"hostname:") else line for line in file]
+write("instance/cloud-config.txt", b"".join(lines), 0o600)
 # This script runs identity.sh, so the bootcmd of the seed must not run it again (cloud-init-per).
 write("instance/sem/bootper.identity.instance", b"")
 posix._exit(0)
