@@ -78,7 +78,7 @@ func TestAccessedMounts(t *testing.T) {
 	}
 	script, err := templates.Read("ccloudvm/conclude.sh")
 	require.NoError(t, err)
-	script = "sync() { :; }\n" + strings.NewReplacer("/var/", root+"/var/", "/run/", root+"/run/", "/sys/", root+"/sys/", "/proc/", root+"/proc/").Replace(script)
+	script = strings.NewReplacer("/var/", root+"/var/", "/run/", root+"/run/", "/sys/", root+"/sys/", "/proc/", root+"/proc/").Replace(script)
 	out, err := exec.Command("sh", "-c", script, "conclude", "idle", "read", "unmounted", "own", "unknown").CombinedOutput()
 	if want := "read\nown\nunknown\n"; err != nil || string(out) != want {
 		t.Errorf("accessed: %q, %v; want %q", out, err, want)

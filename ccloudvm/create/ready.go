@@ -100,7 +100,11 @@ func (c *creation) finish(ctx context.Context, client *guest.Client, run instanc
 			return err
 		}
 	}
-	return c.draft.Share(ctx, client, c.phases.pass)
+	if err := c.draft.Share(ctx, client, c.phases.pass); err != nil {
+		return err
+	}
+	// This must come last: the disk may now become a layer, which other machines boot from.
+	return client.Run(ctx, guest.Command{Argv: []string{"sync"}})
 }
 
 // whileRunning returns a context that is cancelled when a run of the guest ends, with the reason as

@@ -17,4 +17,3 @@ for tag; do
   [ ! -e "/run/ccloudvm-mounted-$tag" ] || before=$(interrupts "$device" "/run/ccloudvm-mounted-$tag")
   [ -n "$device" ] && now=$(interrupts "$device" /proc/interrupts) && [ "$now" = "$before" ] || echo "$tag"
 done
-sync

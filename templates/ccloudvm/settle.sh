@@ -11,6 +11,4 @@ reboot) sudo -n systemctl reboot; exec sleep 3600;;
 *) sudo -n systemctl poweroff; exec sleep 3600;;
 esac
 [ "$(systemctl is-system-running 2> /dev/null)" != stopping ] || exec sleep 3600
-# Another machine may start from what is on the disk now.
-sync
 cat /run/cloud-init/result.json
