@@ -5,3 +5,6 @@ shell=$(command -v -- "$2") ||
 [ "$("$shell" -c 'exec printf %s works' 2> /dev/null < /dev/null | tail -c 5)" = works ] ||
   { echo "$2 does not run commands"; exit; }
 case $(getent passwd "$1") in *:/bin/bash) usermod -s "$shell" "$1" > /dev/null ;; esac
+status=$?
+sync # the disk may now become a layer
+exit $status
