@@ -81,17 +81,11 @@ func (m *machine) overrides(run *cli.Context) (instance.Overrides, error) {
 		}
 		o.Drives = append(o.Drives, ccloudvm.Drive{Path: absolute(parts[0]), Format: parts[1], Options: strings.Join(parts[2:], ",")})
 	}
-	for _, text := range m.ports {
-		ports, err := parsePorts(text, false)
-		if err != nil {
-			return o, terminal.Usage("--port %s: %v", terminal.Quote(text), err)
-		}
-		if asRange, _ := parsePorts(text, true); len(asRange) != len(ports) {
-			fmt.Fprintf(run.App.ErrWriter, "--port %s forwards host port %d to guest port %d; for a range, write %[2]d-%[3]d:%[2]d-%[3]d\n",
-				text, ports[0].Host, ports[0].Guest)
-		}
-		o.Ports = append(o.Ports, ports...)
+	ports, err := portArguments("--port", m.ports, run.App.ErrWriter)
+	if err != nil {
+		return o, err
 	}
+	o.Ports = ports
 	if run.IsSet("auto-ports") {
 		o.AutoPorts = new(run.Bool("auto-ports"))
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"regexp"
 	"strconv"
@@ -28,12 +29,12 @@ func (c *command) port() *cli.Command {
 func (c *command) addPorts() *cli.Command {
 	return &cli.Command{
 		Name: "add", ArgsUsage: "[NAME] PORT…", Usage: "Forward host ports to the guest, also while it runs",
-		UsageText: "  ccloudvm port add vm1 3000 8080:80 0.0.0.0:8443:443\n  ccloudvm port add vm1 8000-8010 5353:53/udp",
+		UsageText: "  ccloudvm port add vm1 3000 8080:80 0.0.0.0:8443:443\n  ccloudvm port add vm1 8000-8010:8000-8010 5353:53/udp",
 		Description: `PORT is [[ADDRESS:]HOST:]GUEST[/udp], where HOST and GUEST are ports or ranges. The default
 ADDRESS is the instance's own. Several host ports may be forwarded to one guest port.`,
 		BashComplete: c.completeInstance,
 		Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
-			ports, err := portArguments(words)
+			ports, err := portArguments("port", words, run.App.ErrWriter)
 			if err != nil {
 				return err
 			}
@@ -68,11 +69,11 @@ func addedPorts(all, asked []ccloudvm.Port) (added []ccloudvm.Port) {
 func (c *command) removePorts() *cli.Command {
 	return &cli.Command{
 		Name: "remove", Aliases: []string{"rm"}, ArgsUsage: "[NAME] PORT…", Usage: "Stop forwarding host ports",
-		UsageText:    "  ccloudvm port remove vm1 8080 8000-8010 5353/udp",
+		UsageText:    "  ccloudvm port remove vm1 8080 8000-8010:8000-8010 5353/udp",
 		Description:  "It removes static forwards. `ccloudvm edit --auto-ports=false` turns automatic ones off.",
 		BashComplete: c.completeInstance,
 		Action: c.onWords(func(run *cli.Context, m *instance.Manager, name string, words []string) error {
-			ports, err := portArguments(words)
+			ports, err := portArguments("port", words, run.App.ErrWriter)
 			if err != nil {
 				return err
 			}
@@ -147,12 +148,18 @@ func shifted(p ccloudvm.Port, by int) ccloudvm.Port {
 // maxRange bounds the ports of one range.
 const maxRange = 256
 
-// portArguments parses the arguments of `port add` and `port remove`.
-func portArguments(words []string) (all []ccloudvm.Port, err error) {
+// portArguments parses the values of --port, or the arguments of `port add` and `port remove`. It
+// warns about a HOST-GUEST pair that looks like a range.
+func portArguments(what string, words []string, warnings io.Writer) (all []ccloudvm.Port, err error) {
 	for _, word := range words {
-		ports, err := parsePorts(word, true)
+		ports, err := parsePorts(word)
 		if err != nil {
-			return nil, terminal.Usage("port %s: %v", terminal.Quote(word), err)
+			return nil, terminal.Usage("%s %s: %v", what, terminal.Quote(word), err)
+		}
+		p := ports[0]
+		if strings.Contains(word, fmt.Sprintf("%d-%d", p.Host, p.Guest)) && p.Host < p.Guest && p.Guest-p.Host < maxRange {
+			fmt.Fprintf(warnings, "warning: %s means host port %d to guest port %d; for a range, write %[2]d-%[3]d:%[2]d-%[3]d\n",
+				word, p.Host, p.Guest)
 		}
 		all = append(all, ports...)
 	}
@@ -164,9 +171,8 @@ var portSyntax = regexp.MustCompile(`^(?:([^:/-]*[^:/\d-][^:/-]*|):)?(?:(\d+)(?:
 
 // parsePorts parses a forward in Docker's syntax, or in the original ccloudvm's HOST-GUEST.
 //
-// A-B alone is ambiguous. It is HOST-GUEST wherever it could not be a range. Otherwise it is a
-// range if preferRange is set or the protocol is UDP, which HOST-GUEST never had.
-func parsePorts(text string, preferRange bool) ([]ccloudvm.Port, error) {
+// A-B alone keeps its released meaning, HOST-GUEST, which never had UDP. A-B/udp is a range.
+func parsePorts(text string) ([]ccloudvm.Port, error) {
 	match := portSyntax.FindStringSubmatch(text)
 	if match == nil {
 		return nil, errors.New("write [[ADDRESS:]HOST:]GUEST[/udp], such as 3000, 8080:80, 0.0.0.0:8080:80 or 8000-8010:8000-8010")
@@ -190,7 +196,7 @@ func parsePorts(text string, preferRange bool) ([]ccloudvm.Port, error) {
 	count := lastGuest - guest + 1
 	if host == 0 {
 		first.Host = guest
-		if first.Protocol == "" && (!preferRange || count < 1 || count > maxRange) {
+		if first.Protocol == "" {
 			first.Guest, count = lastGuest, 1
 		}
 	}

@@ -15,38 +15,42 @@ import (
 )
 
 func TestParsePorts(t *testing.T) {
-	for _, tt := range []struct{ text, argument, flag string }{ // flag: where --port differs
-		{"3000", "127.1.1.1:3000 to 3000", ""},
-		{"8080:80/tcp", "127.1.1.1:8080 to 80", ""},
-		{":8080:80", "127.1.1.1:8080 to 80", ""},
-		{"5353:53/UDP", "127.1.1.1:5353 to 53/udp", ""},
-		{"localhost:3000", "127.0.0.1:3000 to 3000", ""},
-		{"*:8080:80", "0.0.0.0:8080 to 80", ""},
-		{"0.0.0.0:8080-80", "0.0.0.0:8080 to 80", ""},
-		{"3000-8080", "127.1.1.1:3000 to 8080", ""},
-		{"8000-8010", "127.1.1.1:8000-8010 to 8000-8010", "127.1.1.1:8000 to 8010"},
-		{"8000-8010/udp", "127.1.1.1:8000-8010 to 8000-8010/udp", ""},
-		{"127.0.0.1:9000-9001:80-81", "127.0.0.1:9000-9001 to 80-81", ""},
-		{"", "write [[ADDRESS:]", ""},
-		{"8080:", "write [[ADDRESS:]", ""},
-		{"1:2:3", "write [[ADDRESS:]", ""},
-		{"80/sctp", "write [[ADDRESS:]", ""},
-		{"0:80", "a port must be from 1 to 65535, not 0", ""},
-		{"65536", "a port must be from 1 to 65535, not 65536", ""},
-		{"8000-8010:80", "it has 11 host ports and 1 guest ports", ""},
-		{"81-80:81-80", "a range must go from the lower", ""},
-		{"2000-3000:2000-3000", "a range can have 256 ports, not 1001", ""},
+	for _, tt := range []struct{ text, want string }{
+		{"3000", "127.1.1.1:3000 to 3000"},
+		{"8080:80/tcp", "127.1.1.1:8080 to 80"},
+		{":8080:80", "127.1.1.1:8080 to 80"},
+		{"5353:53/UDP", "127.1.1.1:5353 to 53/udp"},
+		{"localhost:3000", "127.0.0.1:3000 to 3000"},
+		{"*:8080:80", "0.0.0.0:8080 to 80"},
+		{"0.0.0.0:8080-80", "0.0.0.0:8080 to 80"},
+		{"3000-8080", "127.1.1.1:3000 to 8080"},
+		{"8000-8010", "127.1.1.1:8000 to 8010"}, // as in every release,
+		{"8000-8010/udp", "127.1.1.1:8000-8010 to 8000-8010/udp"},
+		{"127.0.0.1:9000-9001:80-81", "127.0.0.1:9000-9001 to 80-81"},
+		{"", "write [[ADDRESS:]"},
+		{"8080:", "write [[ADDRESS:]"},
+		{"1:2:3", "write [[ADDRESS:]"},
+		{"80/sctp", "write [[ADDRESS:]"},
+		{"0:80", "a port must be from 1 to 65535, not 0"},
+		{"65536", "a port must be from 1 to 65535, not 65536"},
+		{"8000-8010:80", "it has 11 host ports and 1 guest ports"},
+		{"81-80:81-80", "a range must go from the lower"},
+		{"2000-3000:2000-3000", "a range can have 256 ports, not 1001"},
 	} {
-		if tt.flag == "" {
-			tt.flag = tt.argument
+		ports, err := parsePorts(tt.text)
+		got := describePorts(netip.MustParseAddr("127.1.1.1"), ports)
+		if err == nil && got != tt.want || err != nil && !strings.HasPrefix(err.Error(), tt.want) {
+			t.Errorf("%q: %q, %v, want %q", tt.text, got, err, tt.want)
 		}
-		for preferRange, want := range map[bool]string{true: tt.argument, false: tt.flag} {
-			ports, err := parsePorts(tt.text, preferRange)
-			got := describePorts(netip.MustParseAddr("127.1.1.1"), ports)
-			if err == nil && got != want || err != nil && !strings.HasPrefix(err.Error(), want) {
-				t.Errorf("%q, preferring a range %t: %q, %v, want %q", tt.text, preferRange, got, err, want)
-			}
-		}
+	}
+}
+
+func TestPairThatLooksLikeARangeGetsAWarning(t *testing.T) {
+	var warnings strings.Builder
+	_, err := portArguments("port", []string{"8000-8010", "8080-80", "8000:8010", "80-81:80-81"}, &warnings)
+	want := "warning: 8000-8010 means host port 8000 to guest port 8010; for a range, write 8000-8010:8000-8010\n"
+	if err != nil || warnings.String() != want {
+		t.Errorf("got %q, %v, want %q", warnings.String(), err, want)
 	}
 }
 
@@ -55,8 +59,8 @@ func TestPortsOfAStoppedInstance(t *testing.T) {
 	require.QEMU(t) // edit looks for it
 	require.NoError(t, os.CopyFS(filepath.Join(home(t), ".local/share/ccloudvm"), os.DirFS("../instance/testdata/first")))
 	for _, step := range []struct{ command, want string }{
-		{"port add web 28000-28002 28001/udp 28001/udp", ""},
-		{"port remove web 28001-28002", ""},
+		{"port add web 28000-28002:28000-28002 28001/udp 28001/udp", ""},
+		{"port remove web 28001-28002:28001-28002", ""},
 		{"port list web -f {{.host}}/{{.protocol}},{{.active}}", "28000/tcp,false\n28001/udp,false\n"},
 		{"status web -f {{.auto_ports}}", "false\n"},
 		{"edit web --auto-ports", ""},
@@ -84,7 +88,7 @@ func (p *binary) forwarding(own netip.Addr) {
 		p.answers("tcp", own, port)
 	}
 	p.answers("udp", own, 3001)
-	p.must("port", "remove", "3000", "3001/udp", "13000-13001")
+	p.must("port", "remove", "3000", "3001/udp", "13000", "13001")
 	if out := p.must("port", "list", "-f", "{{.host}} {{.active}}"); out != "8080 true\n10022 true\n" {
 		p.t.Errorf("the forwards that remain: %q", out)
 	}
