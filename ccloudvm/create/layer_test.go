@@ -143,7 +143,7 @@ func TestDevelopmentVMLayer(t *testing.T) {
 		r := *first.record
 		r.Name, r.Layer, r.Complete = name, "", false
 		r.Spec.PerInstance = []ccloudvm.Command{{Run: `echo "$CCLOUDVM_NAME" > /root/own; echo hello`}}
-		c := &creation{Manager: m, record: &r, workspace: first.workspace}
+		c := &creation{Manager: m, record: &r, workspace: first.workspace, userData: []byte("{}")}
 		c.phases.report = func(e instance.Event) {
 			if strings.HasPrefix(e.Text, "cannot start from the cache") { // a tiny guest cannot boot as a copy
 				t.Fatal(e.Text)
@@ -304,7 +304,7 @@ func tinyCreation(t *testing.T, m *instance.Manager, name string) *creation {
 	require.NoError(t, err)
 	r.HostKey = vmtest.HostKey(t, netip.AddrPortFrom(r.Address, ccloudvm.DefaultSSHHostPort))
 	require.NoError(t, d.Save())
-	return &creation{Manager: m, draft: d, record: r}
+	return &creation{Manager: m, draft: d, record: r, guest: newProvisioning(name, d, nil)}
 }
 
 func machineStatus(t *testing.T, m *instance.Manager, name string) (qemu.Status, error) {

@@ -142,7 +142,7 @@ func reopen(t *testing.T, m *instance.Manager, name string) *creation {
 	d, err := m.Reopen(t.Context(), name)
 	require.NoError(t, err)
 	t.Cleanup(d.Close)
-	return &creation{Manager: m, draft: d, record: d.Record}
+	return &creation{Manager: m, draft: d, record: d.Record, guest: newProvisioning(name, d, nil)}
 }
 
 // files is a machine that consists of a directory and the notes of a supervisor.
