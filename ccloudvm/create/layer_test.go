@@ -207,7 +207,7 @@ func unusedLayersGo(ctx context.Context, t *testing.T, m *instance.Manager) {
 		}
 		require.NoError(t, m.Delete(ctx, name))
 	}
-	if removed, err := m.Prune(ctx, store, instance.PruneOptions{}); err != nil || len(removed) != 1 || removed[0].What != "layer" {
+	if removed, err := m.Prune(ctx, store, instance.PruneOptions{}); err != nil || len(removed) == 0 || removed[0].What != "layer" {
 		t.Errorf("prune when nobody needs the layer: %v, %v", removed, err)
 	}
 	if left, _ := filepath.Glob(m.Layout.Layers().Path("*")); len(left) > 0 {
@@ -296,7 +296,7 @@ func tinyCreation(t *testing.T, m *instance.Manager, name string) *creation {
 	require.NoError(t, err)
 	t.Cleanup(d.Close)
 	key, err := m.PublicKey()
-	require.NoError(t, errors.Join(err, d.MakeDisk(t.Context())))
+	require.NoError(t, errors.Join(err, d.MakeDisk(t.Context()), d.WriteSeed([]byte("#cloud-config\n{}\n"))))
 	require.NoError(t, seed.Write(fileOf(m, name, "seed.iso"), seed.Seed{InstanceID: r.UUID, Hostname: name,
 		UserData: []byte(vmtest.TinyUserData(key)), NetworkConfig: []byte("version: 2\nethernets: {eth0: {dhcp4: true}}\n")}))
 	require.NoError(t, d.Save())

@@ -49,6 +49,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
+// testUID selects a block of loopback addresses that the tests of other packages do not use.
+const testUID = 54323
+
 func newManager(state string) *instance.Manager {
 	return &instance.Manager{
 		Layout: instance.Layout{State: state, Cache: filepath.Join(state, "cache")},
@@ -57,7 +60,7 @@ func newManager(state string) *instance.Manager {
 			"broken.yaml":  {Data: []byte("---\nvm: {mem_mib: 128}\n...\n---\nusers: []\nruncmd:\n - echo a: b\n")},
 			"huge.yaml":    {Data: []byte("vm: {mem_mib: 16000000}\n")},
 		}},
-		Caller:    instance.Caller{User: "me", UID: 1000, GID: 1000, Home: state, Getenv: func(string) string { return "" }, WorkDir: state, Program: state},
+		Caller:    instance.Caller{User: "me", UID: testUID, GID: 1000, Home: state, Getenv: func(string) string { return "" }, WorkDir: state, Program: state},
 		Images:    vmtest.EmptyDisks{Dir: state},
 		Supervise: func(name, id string) *exec.Cmd { return self(superviseVariable, state+" "+name+" "+id) },
 		Log:       slog.New(slog.DiscardHandler),
