@@ -25,9 +25,11 @@ func batIsHarmless(ctx context.Context, t *testing.T, how client.Config, operato
 		return string(said), command.ProcessState.ExitCode()
 	}
 	before := inventory(ctx, t, operator)
-	// Of these, only smoke, nodes/Straight and tenant/Operators are harmless.
-	said, code := bat("--run", "^(smoke|nodes)/|^tenant/Operators$|Evacuation|Public|Visibility|AllWorkloads|ClusterWide")
-	if code != 0 || !strings.Contains(said, "6 passed, 0 failed, 14 skipped") {
+	// These machines share a Docker Engine in another network namespace, so no container starts.
+	const harmless = "^(smoke/(Workloads|Nodes)|tenant/Operators|(process|vm)/DeleteStopped)$"
+	const disruptive = "^nodes/|Evacuation|Public|Visibility|AllWorkloads|ClusterWide"
+	said, code := bat("--run", harmless+"|"+disruptive, "--skip", "nodes/Straight")
+	if code != 0 || !strings.Contains(said, "5 passed, 0 failed") {
 		t.Errorf("bat exited with %d:\n%s", code, said)
 	}
 	if said, code := bat("--suite", "recovery"); code != 1 || !strings.Contains(said, "proved nothing") {
