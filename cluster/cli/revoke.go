@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -49,7 +50,9 @@ controller, including those of daemons.`,
 				switch {
 				case name >= 0 && (run.IsSet("config") || looksLikePath(args[name])):
 					return terminal.Usage("%q is neither the file of a certificate nor a serial number; to revoke by name, give one from `ciao list certificates`, without --config", args[name])
-				case name < 0 && (run.IsSet("config") || s.hasOwnCA(clusterFile)):
+				case run.IsSet("config") && s.config.Context != "":
+					return terminal.Usage("--config and --context each select a cluster; give only one")
+				case run.IsSet("config"), name < 0 && s.hasOwnCA(clusterFile, args) && !s.namesUser(run.Context, args):
 					return revokeOffline(run, clusterFile)
 				}
 				return s.revokeOnline(run, request)
@@ -58,8 +61,34 @@ controller, including those of daemons.`,
 	}
 }
 
-// serialNumber matches hexadecimal, but not names such as ada. Our serial numbers have 127 bits.
-var serialNumber = regexp.MustCompile(`^(?i)([0-9][0-9a-f:]*|[0-9a-f:]{16,})$`)
+var (
+	// serialNumber matches hexadecimal, but not names such as ada.
+	serialNumber = regexp.MustCompile(`^(?i)([a-f:]*[0-9][0-9a-f:]*|[a-f:]{16,})$`)
+	// shortSerial may as well be a name, such as 1234 or db1. Our serial numbers have 127 bits, but
+	// other tools that sign with the CA's key count from 1.
+	shortSerial = regexp.MustCompile(`^(?i)[0-9a-f]{1,15}$`)
+)
+
+func mayBeName(arg string) bool { return shortSerial.MatchString(arg) && !isCertificateFile(arg) }
+
+// namesUser reports whether the controller knows a user by what looks like a serial number. The
+// revocation list takes any number, so revoking that one would leave the user's certificate valid.
+func (s *session) namesUser(ctx context.Context, args []string) bool {
+	c, err := s.client(operator)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
+	defer cancel()
+	return slices.ContainsFunc(args, func(arg string) bool {
+		if !mayBeName(arg) {
+			return false
+		}
+		_, err := c.Certificate(ctx, arg)
+		return err == nil || errors.Is(err, cluster.ErrConflict) // several have the name
+	})
+}
 
 func looksLikePath(arg string) bool {
 	return slices.Contains([]string{".pem", ".crt"}, filepath.Ext(arg))
@@ -78,32 +107,51 @@ func isCertificateFile(arg string) bool {
 	return err == nil
 }
 
-// hasOwnCA reports whether the caller can read the CA's key here, and has not selected a cluster
-// with another CA: a serial number does not show which cluster it belongs to.
-func (s *session) hasOwnCA(clusterFile string) bool {
+// hasOwnCA reports whether the caller can read the CA's key here, and means that CA. A file shows
+// which CA issued it. A serial number does not, so it belongs to the selected cluster.
+func (s *session) hasOwnCA(clusterFile string, args []string) bool {
 	local, err := config.Load(clusterFile)
 	if err != nil || !readable(local.PKI.CAKeyFile()) {
 		return false
+	}
+	own, err := certs.LoadCertificate(local.PKI.CAFile())
+	if err != nil {
+		return false
+	}
+	issuedHere := func(file string) bool {
+		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+			return false
+		}
+		found, err := readCertificates(file)
+		return err == nil && found[0].CheckSignatureFrom(own) == nil
+	}
+	if s.config.Context == "" && !slices.ContainsFunc(args, func(arg string) bool { return !issuedHere(arg) }) {
+		return true
 	}
 	settings, err := s.settings(operator)
 	if err != nil {
 		return false
 	}
-	trusted, err := readCertificates(settings.CA)
-	if err != nil {
-		return settings.Context == ""
+	if readable(settings.Certificate) {
+		return issuedHere(settings.Certificate)
 	}
-	own, err := certs.LoadCertificate(local.PKI.CAFile())
-	return err == nil && slices.ContainsFunc(trusted, own.Equal)
+	trusted, err := readCertificates(settings.CA)
+	return err != nil || slices.ContainsFunc(trusted, own.Equal)
 }
 
 // revokeOffline asks no controller, because that may be down, or be what was stolen.
 func revokeOffline(run *cli.Context, clusterFile string) error {
 	list, err := revokeLocally(clusterFile, run.Args().Slice())
-	if err == nil {
-		tell(run.App.ErrWriter, "%s revoked in %s; a controller that has this file tells the scheduler and the nodes within seconds", plural(run.NArg(), "certificate"), list)
+	if err != nil {
+		return err
 	}
-	return err
+	tell(run.App.ErrWriter, "%s revoked in %s; a controller that has this file tells the scheduler and the nodes within seconds", plural(run.NArg(), "certificate"), list)
+	for _, arg := range run.Args().Slice() {
+		if mayBeName(arg) {
+			tell(run.App.ErrWriter, "warning: %s was taken as a serial number; if it is a user's name, that certificate is still valid: see `ciao list certificates`", arg)
+		}
+	}
+	return nil
 }
 
 func (s *session) revokeOnline(run *cli.Context, request api.RevokeCertificates) error {

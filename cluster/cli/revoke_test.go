@@ -6,10 +6,12 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/cli"
+	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -18,17 +20,9 @@ import (
 // requests do not change the list.
 func TestRevokeCertificate(t *testing.T) {
 	nobody(t)
-	directory := t.TempDir()
-	pki := config.PKI{Directory: directory, Revoked: filepath.Join(directory, "revoked.pem")}
 	authority, issue := newAuthority(t)
-	if err := authority.Save(pki.CAFile(), pki.CAKeyFile()); err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(directory, "cluster.yaml")
-	text := "api_version: ciao/v1\nname: test\npki: {directory: " + directory + "}\nscheduler: {addresses: ['127.0.0.1:8888']}\nnetwork: {underlay: lo}\n"
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file, pki := machineWithCA(t, authority)
+	directory := pki.Directory
 	byFile, bySerial, kept := issue(), issue(), issue()
 	name := filepath.Join(directory, "ann.pem")
 	if err := certs.SaveCertificate(name, byFile.Certificate); err != nil {
@@ -60,11 +54,46 @@ func TestRevokeCertificate(t *testing.T) {
 	serial := kept.Certificate.SerialNumber.Text(16)
 	become(t, apiservertest.New(t))
 	refuses(t, 3, []string{"revoke", "certificate", serial}, "ciao list certificates")
+	refuses(t, 2, []string{"revoke", "certificate", serial, "--config", file, "--context", "other"}, "give only one")
+	works(t, "revoke", "certificate", name) // a file shows its cluster
+	t.Setenv(client.EnvCA, "")              // as if the other API had a public CA
+	refuses(t, 5, []string{"revoke", "certificate", serial}, "no certificate that you trust")
+	if list.Check(kept.Certificate) != nil {
+		t.Error("the local CA revoked a serial number of another cluster")
+	}
 	nobody(t)
 	works(t, "revoke", "certificate", serial)
 	if list.Check(kept.Certificate) == nil {
 		t.Error("the local CA did not revoke it")
 	}
+}
+
+func TestRevokeNameThatLooksLikeASerialNumber(t *testing.T) {
+	t.Chdir(t.TempDir())
+	file, _ := machineWithCA(t, start(t).Authority)
+	t.Setenv(cli.EnvConfig, file)
+	works(t, "create", "certificate", "1234", "--tenant", "blue")
+	works(t, "revoke", "certificate", "1234")
+	prints(t, "show certificate 1234", "{{.revoked}}", "true")
+	if s := ciao(t, "revoke", "certificate", "AB12"); s.code != 0 || !strings.Contains(s.err, "AB12 was taken as a serial number") {
+		t.Errorf("a short serial number: %+v", s)
+	}
+}
+
+// machineWithCA writes the cluster file of a machine that has a CA's key.
+func machineWithCA(t *testing.T, authority *certs.Authority) (file string, pki config.PKI) {
+	t.Helper()
+	directory := t.TempDir()
+	pki = config.PKI{Directory: directory, Revoked: filepath.Join(directory, "revoked.pem")}
+	if err := authority.Save(pki.CAFile(), pki.CAKeyFile()); err != nil {
+		t.Fatal(err)
+	}
+	file = filepath.Join(directory, "cluster.yaml")
+	text := "api_version: ciao/v1\nname: test\npki: {directory: " + directory + "}\nscheduler: {addresses: ['127.0.0.1:8888']}\nnetwork: {underlay: lo}\n"
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file, pki
 }
 
 func newAuthority(t *testing.T) (*certs.Authority, func() *certs.Pair) {
