@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -66,7 +67,7 @@ func (c Contexts) Names() (names []string, err error) {
 // Current returns the name of the current context, or "" if there is none.
 func (c Contexts) Current() (string, error) {
 	text, err := readText(c.currentFile())
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) { // HOME may be /dev/null
 		return "", nil
 	}
 	return strings.TrimSpace(string(text)), err

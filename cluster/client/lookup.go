@@ -83,12 +83,17 @@ func (s Selection) merged() Config {
 
 func (s Selection) fromVariables() Config {
 	config := s.merged()
-	if config.Controller != "" || config.Certificate == "" {
+	if config.Controller != "" {
 		return config
 	}
-	login, err := LoadLogin(config.Certificate)
+	login, err := LoadLogin(cmp.Or(config.Certificate, s.Getenv(EnvClientCert), s.Getenv(EnvAdminCert)))
 	if err != nil || login.Controller == "" {
 		return config // New says what is missing
+	}
+	if config.Certificate == "" {
+		// The other role's login file still selects the cluster, so callers must not use a default.
+		config.Controller = login.Controller
+		return config
 	}
 	config.Origin = config.Certificate
 	return s.completed(config, login, config.Certificate)

@@ -55,7 +55,8 @@ func TestLookup(t *testing.T) {
 		"an address gets no key":           {env: env{client.EnvController: "other"}, want: config{Controller: "other"}},
 		"nor does --controller":            {flags: selection{Controller: "other"}, env: env{client.EnvContext: "prod"}, want: config{Controller: "other"}},
 		"a key gets no address":            {flags: selection{Certificate: "u.pem"}, want: config{Certificate: "u.pem"}},
-		"nor does an operator's key":       {env: env{client.EnvAdminCert: ci}},
+		"an operator's file gives no key":  {env: env{client.EnvAdminCert: ci}, want: config{Controller: "ci:1"}},
+		"nor does a user's with --admin":   {flags: selection{Admin: true}, env: env{client.EnvClientCert: ci}, want: config{Controller: "ci:1"}},
 		"a login file alone":               {flags: selection{Admin: true}, env: env{client.EnvAdminCert: ci}, want: config{Controller: "ci:1", Certificate: ci, CA: ci}},
 		"a login file with an address":     {env: env{client.EnvController: "other", client.EnvClientCert: ci}, want: config{Controller: "other", Certificate: ci}},
 		"CIAO_CONTEXT and an address":      {env: env{client.EnvContext: "prod", client.EnvController: "other"}, err: cluster.ErrInvalid},
@@ -67,6 +68,15 @@ func TestLookup(t *testing.T) {
 		if diff := cmp.Diff(test.want, got, cmpopts.IgnoreFields(config{}, "Origin", "Operator")); diff != "" || !errors.Is(err, test.err) {
 			t.Errorf("%s: %v (-want +got): %s", name, err, diff)
 		}
+	}
+}
+
+func TestLookupWithAHomeThatIsNoDirectory(t *testing.T) {
+	for _, name := range []string{"XDG_CONFIG_HOME", "HOME", "AppData"} {
+		t.Setenv(name, os.DevNull)
+	}
+	if got, err := client.Lookup(client.Selection{Getenv: func(string) string { return "" }}); err != nil || got != (client.Config{}) {
+		t.Errorf("got %+v and %v, want no cluster", got, err)
 	}
 }
 
