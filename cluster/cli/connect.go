@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 
+	"github.com/urfave/cli/v2"
+
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -46,6 +48,19 @@ func (s *session) client(operator bool) (*client.Client, error) {
 		}
 	}
 	return client.New(config)
+}
+
+// onThisMachine guards a command that changes this machine's cluster. It refuses flags that select
+// a cluster, which the command would ignore.
+func onThisMachine(action cli.ActionFunc, flags ...string) cli.ActionFunc {
+	return func(run *cli.Context) error {
+		for _, flag := range flags {
+			if run.String(flag) != "" {
+				return terminal.Usage("this command changes only the machine that it runs on; run it on the machine that you mean, without --%s", flag)
+			}
+		}
+		return action(run)
+	}
 }
 
 // howToSelect returns the remedy that fits this machine, or "" if it has no trace of a cluster.

@@ -124,7 +124,7 @@ func leave() *cli.Command {
 	return &cli.Command{
 		Name: "leave", Usage: "Move everything off this machine, and remove ciao's daemons and files from it", UsageText: "  sudo ciao leave",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "delete local volumes, disks and images; leave even an unreachable cluster"}, rootFlag(&machine)},
-		Action: func(run *cli.Context) error {
+		Action: onThisMachine(func(run *cli.Context) error {
 			backup, err := machine.Leave(run.Context, force, func(file string, write func(io.Writer) error) error {
 				_, err := backupfile.Save(file, write)
 				return err
@@ -137,7 +137,7 @@ func leave() *cli.Command {
 				fmt.Fprintln(run.App.ErrWriter, "This machine has left the cluster, and the cluster's files are removed.")
 			}
 			return err
-		},
+		}, "context"),
 	}
 }
 
@@ -149,7 +149,9 @@ func controllerCommand(verb, usage string) *cli.Command {
 		Usage:     usage,
 		UsageText: "  sudo ciao " + verb + " controller",
 		Flags:     []cli.Flag{rootFlag(&machine)},
-		Action:    func(run *cli.Context) error { return machine.SetController(run.Context, verb == "start") },
+		Action: onThisMachine(func(run *cli.Context) error {
+			return machine.SetController(run.Context, verb == "start")
+		}, "context", "controller"),
 	}
 }
 

@@ -115,7 +115,7 @@ func (s *session) restoreStore() *cli.Command {
 			&cli.BoolFlag{Name: "other-cluster", Destination: &may.OtherCluster, Usage: "accept the backup of a cluster with a different name"},
 			configFlag(&config),
 		},
-		Action: func(run *cli.Context) error {
+		Action: onThisMachine(func(run *cli.Context) error {
 			local, err := openLocalStore(run, config)
 			if err != nil {
 				return err
@@ -129,7 +129,7 @@ func (s *session) restoreStore() *cli.Command {
 				fmt.Fprintf(run.App.ErrWriter, "restored to %s; start the controller (`ciao start controller` or `singlevm controller start`), review `ciao list events --admin`, then run `ciao store settle`\n", local.StoreName())
 			}
 			return s.showStore(run, name, found, err)
-		},
+		}, "context"),
 	})
 }
 

@@ -1,0 +1,17 @@
+//go:build linux && !clientonly
+
+package cli_test
+
+import "testing"
+
+func TestCommandsOfThisMachineRefuseAnotherCluster(t *testing.T) {
+	root := t.TempDir()
+	for _, args := range [][]string{
+		{"--context", "staging", "stop", "controller", "--root", root},
+		{"start", "controller", "--controller", "staging", "--root", root},
+		{"leave", "--context", "staging", "--root", root},
+		{"store", "restore", "staging.backup", "--context", "staging", "--config", root},
+	} {
+		refuses(t, 2, args, "only the machine that it runs on")
+	}
+}
