@@ -84,8 +84,8 @@ func TestIfMatch(t *testing.T) {
 	}
 }
 
-// Of two who have looked at the same thing, the second to change it is told to read it again. Whoever
-// does can change it.
+// Of two who have looked at the same thing, the second to change it is told to read it again.
+// Whoever does can change it.
 func TestUpdatesAreNotLost(t *testing.T) {
 	a := apiservertest.New(t)
 	blue, operator := a.Client(a.Tenant(apiservertest.Blue)), a.Client(a.Operator())
