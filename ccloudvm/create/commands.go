@@ -112,6 +112,7 @@ func (s script) afterRestart(at int) []int {
 // with the first that did not finish or has changed. Of tasks that succeeded, only the commands
 // that set the shell's state are included.
 func (s script) afterFailure(before []string, at int, tasks map[string]bool) (numbers []int) {
+	before, at = s.upgrade(before, at)
 	names, changed := tasksOf(s.commands), map[string]bool{}
 	for i, command := range s.commands {
 		if !slices.Contains(before, command) {
@@ -132,6 +133,38 @@ func (s script) afterFailure(before []string, at int, tasks map[string]bool) (nu
 	return slices.DeleteFunc(s.from(first), func(i int) bool {
 		return tasks[names[i]] && !changed[names[i]] && !setsState.MatchString(s.commands[i]) && !definesFunction(s.commands[i])
 	})
+}
+
+// Commands that the built-in workloads of 2aa68c5 had: those that are gone, and the mount.
+var (
+	retired = regexp.MustCompile(`^(grep -q " \$\(hostname\)\$" /etc/hosts \|\| echo .*` +
+		`|install -d -o \S+ -m 700 \S+ && install -o \S+ -m 600 /root/.docker/config.json \S+` +
+		`|systemctl daemon-reload && systemctl restart docker)$`)
+	oldMount = regexp.MustCompile(`^(mkdir -p .+) && echo "(\S+) .* 0 0" >> /etc/fstab && mount `)
+)
+
+// upgrade translates the commands of a set-up that an earlier release began, and the number of the
+// one that it stopped at. Otherwise our own changes would count as the user's, and everything after
+// them would run again.
+func (s script) upgrade(before []string, at int) (commands []string, stopped int) {
+	stopped = at
+	for i, command := range before {
+		now := ""
+		if len(commands) < len(s.commands) {
+			now = s.commands[len(commands)]
+		}
+		if command != now && retired.MatchString(command) {
+			if i < at {
+				stopped--
+			}
+			continue
+		}
+		if m := oldMount.FindStringSubmatch(command); m != nil && strings.HasPrefix(now, m[1]+` && { grep -qF "`+m[2]+" ") {
+			command = now
+		}
+		commands = append(commands, command)
+	}
+	return commands, stopped
 }
 
 // told matches the reports of tasks in a command (workload.Functions).

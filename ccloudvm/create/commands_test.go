@@ -1,13 +1,19 @@
 package create
 
 import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // TestRestOfASetUp: which commands are run when a set-up goes on.
@@ -75,5 +81,40 @@ func TestScriptInSteps(t *testing.T) {
 	}
 	if got := s.only([]int{2}); !strings.Contains(got, "first\nccloudvm_step 2 && :\nc\nccloudvm_step 3 && :\nlast\n") {
 		t.Errorf("the last command alone: %s", got)
+	}
+}
+
+// TestResumeAfterAnUpgrade: the commands that 2aa68c5 ran are not repeated.
+func TestResumeAfterAnUpgrade(t *testing.T) {
+	f := newFakeSetUp(t)
+	f.draft.Record.Shares = []ccloudvm.Share{{Mount: ccloudvm.Mount{Tag: "src", Path: "/src"}, Backend: ccloudvm.Backend9P}}
+	text := "version: 1\ninherits: debian-12\nvm: {mem_mib: 128}\n---\nruncmd: [useradd a, make, make install]\n"
+	require.NoError(t, os.WriteFile(f.file, []byte(text), 0o600))
+	now := f.attempt().guest.commands
+	if len(now) != 6 {
+		t.Fatalf("want a task that mounts, and three commands: %q", now)
+	}
+	before := []string{
+		`grep -q " $(hostname)$" /etc/hosts || echo "127.0.1.1 $(hostname)" >> /etc/hosts`,
+		now[0], `mkdir -p /src && echo "src /src 9p trans=virtio 0 0" >> /etc/fstab && mount /src`, now[2],
+		"install -d -o me -m 700 /home/me/.docker && install -o me -m 600 /root/.docker/config.json /home/me/.docker/",
+		"systemctl daemon-reload && systemctl restart docker",
+		"useradd a", "make", "make install",
+	}
+	for at, want := range map[int][]int{7: {4, 5}, 5: {3, 4, 5}} {
+		if got := (script{commands: now}).afterFailure(before, at, map[string]bool{"Mounting /src": true}); !slices.Equal(got, want) {
+			t.Errorf("stopped at %q: runs %v, want %v", before[at], got, want)
+		}
+	}
+}
+
+func TestResumeNeedsNoCachedImage(t *testing.T) {
+	f := newFakeSetUp(t)
+	f.write("echo")
+	c := f.attempt()
+	c.guest.begun, c.record.Image.Disk = true, filepath.Join(t.TempDir(), "gone")
+	reached := errors.New("the set-up continues")
+	if err := c.layered(t.Context(), func(context.Context) error { return reached }); err != reached {
+		t.Error(err)
 	}
 }

@@ -34,12 +34,14 @@ const (
 // layered sets an instance up from a layer if there is one. Otherwise it calls setUp and keeps the
 // result as a layer. Either way, the per_instance commands run last.
 func (c *creation) layered(ctx context.Context, setUp func(context.Context) error) error {
-	key, err := c.layerKey()
-	if err != nil {
-		return err
-	}
-	if c.guest.begun { // the user may have changed the guest since its set-up failed
-		key = ""
+	// A resumed set-up is not cached, because the user may have changed the guest. Its image may
+	// have left the cache, too.
+	var key string
+	if !c.guest.begun {
+		var err error
+		if key, err = c.layerKey(); err != nil {
+			return err
+		}
 	}
 	if key != "" {
 		c.ChooseShares(ctx, c.record)
