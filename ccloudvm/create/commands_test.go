@@ -118,3 +118,17 @@ func TestResumeNeedsNoCachedImage(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// The image in the cache can be rebuilt between UseImage and layerKey.
+func TestLayerKeyNamesTheBase(t *testing.T) {
+	f := newFakeSetUp(t)
+	f.write("echo")
+	c := f.attempt()
+	c.record.Image.Disk, c.record.Base = f.file, "first"
+	first, err := c.layerKey()
+	require.NoError(t, err)
+	c.record.Base = "second"
+	if second, err := c.layerKey(); err != nil || second == first {
+		t.Errorf("the keys are %q and %q, %v", first, second, err)
+	}
+}

@@ -58,7 +58,7 @@ func (c *creation) layerKey() (string, error) {
 			return "", err
 		}
 	}
-	return layer.Digest(layer.Version, config, mentioned, r.Spec.CacheIgnore, every, c.workspace.UID, r.Image.Digest, files, r.Spec.Packages, r.Spec.BIOS)
+	return layer.Digest(layer.Version, config, mentioned, r.Spec.CacheIgnore, every, c.workspace.UID, r.Image.Digest, r.Base, files, r.Spec.Packages, r.Spec.BIOS)
 }
 
 // configFor is the workload's cloud-config for an instance with that UUID, with or without the
