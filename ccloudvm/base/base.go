@@ -212,10 +212,27 @@ func linkOrCopy(ctx context.Context, from, to string) error {
 	if unix.Linkat(unix.AT_FDCWD, from, unix.AT_FDCWD, to, unix.AT_SYMLINK_FOLLOW) == nil {
 		return nil
 	}
+	if err := checkRoom(from, filepath.Dir(to)); err != nil {
+		return err
+	}
 	cmd := exec.CommandContext(ctx, "cp", "--reflink=auto", "--preserve=timestamps", "--", from, to)
 	defer child.Tie(cmd)()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, strings.TrimSpace(string(out)))
+	}
+	return nil
+}
+
+// checkRoom refuses a copy that would fill the file system of dir, which pauses running guests.
+func checkRoom(from, dir string) error {
+	var source unix.Stat_t
+	var target unix.Statfs_t
+	if err := errors.Join(unix.Stat(from, &source), unix.Statfs(dir, &target)); err != nil {
+		return err
+	}
+	const spareMiB = 64
+	if need, free := source.Blocks*512>>20+spareMiB, int64(target.Bavail)*target.Bsize>>20; free < need {
+		return fmt.Errorf("%w: a copy of %s needs %d MiB, and %d MiB are free", unix.ENOSPC, from, need, free)
 	}
 	return nil
 }

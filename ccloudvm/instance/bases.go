@@ -263,11 +263,7 @@ func (m *Manager) sweepBases(ctx context.Context) error {
 	if !slices.ContainsFunc(bases.List(), func(b base.Base) bool { return !b.Cached() }) {
 		return nil
 	}
-	return bases.Locked(ctx, func() error {
-		names, err := m.Names()
-		if err != nil {
-			return err
-		}
+	sweep := func(names []string) error {
 		users, err := m.baseUsers(names)
 		if err != nil {
 			return err
@@ -278,5 +274,7 @@ func (m *Manager) sweepBases(ctx context.Context) error {
 			}
 		}
 		return err
-	})
+	}
+	// Without the allocation lock, an instance that is being renamed would be missed.
+	return bases.Locked(ctx, func() error { return m.allocate(ctx, sweep) })
 }

@@ -1,12 +1,14 @@
 package instance
 
 import (
+	"context"
 	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/image"
@@ -149,4 +151,44 @@ func TestBaseIsVerified(t *testing.T) {
 	l.intact()
 	shell(t, `cp "$1" "$2"`, l.image.Disk, l.base().Disk)
 	l.refuses("has changed")
+}
+
+func TestSweepWaitsForARename(t *testing.T) {
+	t.Parallel()
+	l := newLegacy(t, t.TempDir())
+	l.Migrate(t.Context())
+	l.clearCache()
+	require.NoError(t, l.allocate(t.Context(), func([]string) error {
+		// A sweep that lists the old name and then loads it sees no instance.
+		hidden := filepath.Join(l.Layout.State, "renamed")
+		require.NoError(t, os.Rename(l.Layout.Dir("web"), hidden))
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		_ = l.sweepBases(ctx)
+		return os.Rename(hidden, l.Layout.Dir("web"))
+	}))
+	l.intact()
+}
+
+func TestCloneIgnoresAnUnfinishedLayer(t *testing.T) {
+	t.Parallel()
+	l := newLegacy(t, t.TempDir())
+	r, err := l.load("web")
+	require.NoError(t, err)
+	r.Layer = "unfinished" // as after a kill just before Seal
+	require.NoError(t, l.save(r))
+	l.intact()
+}
+
+func TestInterruptedSeedMigrationIsRepeated(t *testing.T) {
+	t.Parallel()
+	m := stoppedInstance(t)
+	r, err := m.load("web")
+	require.NoError(t, err)
+	shell(t, `rm -f "$1"; mkdir -p "$1/obstacle"`, m.Layout.file("web", seedFile))
+	for range 2 {
+		if preserveHosts(m.Layout, r) == nil {
+			t.Error("a seed that could not be written counts as migrated")
+		}
+	}
 }

@@ -74,7 +74,7 @@ func (m *Manager) Clone(ctx context.Context, from, name string) (ccloudvm.Instan
 		return ccloudvm.Instance{}, err
 	}
 	defer d.Close()
-	if err := d.copyMachine(ctx, from); err != nil {
+	if err := d.copyMachine(ctx, original); err != nil {
 		return ccloudvm.Instance{}, d.Discard(err)
 	}
 	return m.Get(ctx, d.Record.Name)
@@ -92,12 +92,9 @@ func cloneRecord(original *Record, name string) *Record {
 }
 
 // copyMachine makes the disk, the seed and the keys of a clone.
-func (d *Draft) copyMachine(ctx context.Context, from string) error {
-	r := d.Record
-	// Only the overlay is copied, without its snapshots.
-	below, format := d.m.Layout.below(r)
-	if _, err := qemuImg(ctx, "convert", "-t", "writeback", "-f", "qcow2", "-O", "qcow2", "-B", below, "-F", format, "-o", "lazy_refcounts=on", "--",
-		d.m.Layout.file(from, diskFile), d.m.Layout.file(r.Name, diskFile)); err != nil {
+func (d *Draft) copyMachine(ctx context.Context, source *Record) error {
+	r, from := d.Record, source.Name
+	if err := d.m.Layout.copyDisk(ctx, source, d.file(diskFile)); err != nil {
 		return hostError("cannot copy the disk", err)
 	}
 	if r.Spec.BIOS != "" {
@@ -114,6 +111,23 @@ func (d *Draft) copyMachine(ctx context.Context, from string) error {
 	}
 	r.Complete = true
 	return d.Save()
+}
+
+// copyDisk copies an instance's overlay without its snapshots. It takes the backing file from the
+// disk's header, because the record may name a layer that a killed create did not finish. A disk
+// that the user has rebased or flattened is copied whole.
+func (l Layout) copyDisk(ctx context.Context, r *Record, to string) error {
+	chain, err := l.chain(r)
+	if err != nil {
+		return err
+	}
+	top := chain[0]
+	args := []string{"convert", "-t", "writeback", "-f", "qcow2", "-O", "qcow2", "-o", "lazy_refcounts=on"}
+	if top.format != "" {
+		args = append(args, "-B", top.backing, "-F", top.format)
+	}
+	_, err = qemuImg(ctx, append(args, "--", top.path, to)...)
+	return err
 }
 
 func copyFile(from, to string) error {

@@ -36,9 +36,6 @@ func preserveHosts(l Layout, r *Record) error {
 }
 
 func writeSeedFiles(l Layout, r *Record, s seed.Seed) error {
-	if err := writeFile(l.file(r.Name, userDataFile), s.UserData); err != nil {
-		return hostError("cannot write the cloud-config", err)
-	}
 	network, err := networkConfig(r)
 	if err != nil {
 		return err
@@ -46,6 +43,10 @@ func writeSeedFiles(l Layout, r *Record, s seed.Seed) error {
 	s.InstanceID, s.Hostname, s.NetworkConfig = r.UUID, r.Name, network
 	if err := seed.Write(l.file(r.Name, seedFile), s); err != nil {
 		return hostError("cannot write the seed", err)
+	}
+	// Last, because preserveHosts reads it to see whether the seed is migrated.
+	if err := writeFile(l.file(r.Name, userDataFile), s.UserData); err != nil {
+		return hostError("cannot write the cloud-config", err)
 	}
 	return nil
 }
