@@ -38,6 +38,9 @@ func Inspect(ctx context.Context, path string) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
+	if hasDataFile(path) {
+		return Info{}, fmt.Errorf("%w: %s keeps its data in another file", ErrUnsafe, path)
+	}
 	out, err := tool(ctx, "info", "--output=json", "-f", format, "--", path)
 	if err != nil {
 		return Info{}, err
@@ -53,6 +56,14 @@ func Inspect(ctx context.Context, path string) (Info, error) {
 		return info, fmt.Errorf("%w: %s keeps its data in %q", ErrUnsafe, path, info.Specific.Data.DataFile)
 	}
 	return info, nil
+}
+
+// hasDataFile reads the feature bit for an external data file from a qcow2 header. Before the fix
+// for CVE-2024-4467, even `qemu-img info` opened that file.
+func hasDataFile(path string) bool {
+	const version, features, dataFile = 7, 79, 1 << 2 // the low bytes of big-endian fields
+	format, head, _ := identify(path)
+	return format.name == "qcow2" && len(head) > features && head[version] >= 3 && head[features]&dataFile != 0
 }
 
 // Check is Inspect, and also finds an image that is damaged, such as one that was cut short: it
