@@ -1,7 +1,6 @@
 package create
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -29,7 +28,7 @@ const commandMark = "[ccloudvm] command "
 // names it. status is 0 if it is not known.
 func (c *creation) commandFailed(ctx context.Context, client *guest.Client, status int) error {
 	n := c.guest.step
-	var log bytes.Buffer
+	var log guest.Output
 	if client.Run(ctx, guest.Command{Argv: []string{"sudo", "-n", "tail", "-c", strconv.Itoa(maxConsole), outputLog}, Stdout: &log}) == nil {
 		c.guest.show(outputOf(log.String(), n))
 	}

@@ -1,7 +1,6 @@
 package create
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -236,14 +235,14 @@ func (c *creation) becomeItself(ctx context.Context, hostKey string) error {
 		return err
 	}
 	defer client.Close()
-	var said bytes.Buffer
+	var said guest.Tail
 	now := fmt.Sprintf("%.3f", float64(time.Now().UnixMilli())/1000)
 	err = client.Run(ctx, guest.Command{
 		Argv:  []string{"sudo", "-n", "sh", "-c", script, "wake", r.Name, r.MachineID, r.MAC, r.UUID, now, c.host.PublicLine, identity},
 		Stdin: strings.NewReader(c.host.PrivatePEM), Stderr: &said,
 	})
 	if err != nil && !errors.Is(err, guest.ErrLost) { // the address may change before the status arrives
-		return ccloudvm.GuestError(err, "cannot give the guest its own identity: %v: %s", err, strings.TrimSpace(said.String()))
+		return ccloudvm.GuestError(err, "cannot give the guest its own identity: %v: %s", err, &said)
 	}
 	return nil
 }

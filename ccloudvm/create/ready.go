@@ -1,7 +1,6 @@
 package create
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -77,24 +76,28 @@ func (c *creation) cloudInitEnded(ctx context.Context, run instance.Run) (*guest
 	if err != nil {
 		return client, nil, err
 	}
-	var result bytes.Buffer
+	var result guest.Output
 	err = c.guest.during(func() error {
 		return client.Run(ctx, guest.Command{Argv: []string{"sh", "-c", script}, Stdout: &result})
 	})
 	if err != nil && ctx.Err() == nil {
 		err = fmt.Errorf("%w: %w", instance.ErrCut, err)
 	}
-	return client, result.Bytes(), err
+	return client, []byte(result.String()), err
 }
 
 // finish completes the set-up of a guest whose cloud-init has finished.
 func (c *creation) finish(ctx context.Context, client *guest.Client, run instance.Run, result []byte) error {
-	if err := c.modules(ctx, client, result); err != nil {
+	limited, cancel := withSetUpLimit(ctx, run)
+	defer cancel()
+	if err := c.modules(limited, client, result); err != nil {
 		return err
 	}
 	if err := c.rest(ctx, client, run); err != nil {
 		return err
 	}
+	ctx, cancel = withSetUpLimit(ctx, run)
+	defer cancel()
 	if c.guest.begun {
 		if err := c.conclude(ctx, client); err != nil {
 			return err

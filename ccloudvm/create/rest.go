@@ -77,6 +77,12 @@ func failures(result []byte) ([]string, error) {
 	return r.V1.Errors, nil
 }
 
+// withSetUpLimit returns the context for one stage of a set-up.
+func withSetUpLimit(ctx context.Context, run instance.Run) (context.Context, context.CancelFunc) {
+	limit := instance.Limit(ctx, run.Stretch(instance.SetUpLimit))
+	return context.WithTimeoutCause(ctx, limit, ccloudvm.TimeoutError("the set-up timed out after %v; allow more with --timeout", limit))
+}
+
 // rest runs the workload's remaining commands.
 func (c *creation) rest(ctx context.Context, client *guest.Client, run instance.Run) error {
 	if !c.guest.cut() {
@@ -92,8 +98,7 @@ func (c *creation) rest(ctx context.Context, client *guest.Client, run instance.
 		}
 	}
 	c.guest.through = false
-	limit := instance.Limit(ctx, run.Stretch(instance.SetUpLimit))
-	limited, cancel := context.WithTimeoutCause(ctx, limit, ccloudvm.TimeoutError("the set-up timed out after %v; allow more with --timeout", limit))
+	limited, cancel := withSetUpLimit(ctx, run)
 	defer cancel()
 	status := 0
 	err = c.guest.during(func() error {

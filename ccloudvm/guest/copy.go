@@ -236,11 +236,18 @@ type Tail struct{ b bytes.Buffer }
 
 func (t *Tail) Write(b []byte) (int, error) {
 	const most = 4096
-	if t.b.Len()+len(b) > most {
-		t.b.Reset()
-	}
 	t.b.Write(b[max(0, len(b)-most):])
+	t.b.Next(max(0, t.b.Len()-most))
 	return len(b), nil
+}
+
+// String returns what was kept, without control characters other than newlines.
+func (t *Tail) String() string {
+	lines := strings.Split(strings.TrimSpace(t.b.String()), "\n")
+	for i := range lines {
+		lines[i] = printable(lines[i])
+	}
+	return strings.Join(lines, "\n")
 }
 
 // LastLine returns the last line that is not blank, without control characters.

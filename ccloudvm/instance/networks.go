@@ -1,7 +1,6 @@
 package instance
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -355,17 +354,12 @@ func (m *Manager) join(ctx context.Context, client *guest.Client, r *Record) err
 	if len(links) == 0 {
 		return nil
 	}
-	script, err := templates.Read("ccloudvm/network.sh")
-	if err != nil {
-		return err
-	}
-	argv := []string{"sudo", "-n", "sh", "-c", script, "network"}
+	var args []string
 	for _, l := range links {
-		argv = append(argv, l.MAC, l.Address.String()+"/24", l.IPv6.String()+"/64", l.Server.String(), l.Domain)
+		args = append(args, l.MAC, l.Address.String()+"/24", l.IPv6.String()+"/64", l.Server.String(), l.Domain)
 	}
-	var said bytes.Buffer
-	if err := client.Run(ctx, guest.Command{Argv: argv, Stderr: &said}); err != nil {
-		return guestError(err, "%s cannot join its networks: %s", r.Name, cmp.Or(strings.TrimSpace(said.String()), err.Error()))
+	if _, err := AsRoot(ctx, client, "network.sh", nil, args...); err != nil {
+		return guestError(err, "%s cannot join its networks: %v", r.Name, err)
 	}
 	return nil
 }

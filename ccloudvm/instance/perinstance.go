@@ -1,7 +1,6 @@
 package instance
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"strings"
@@ -39,7 +38,8 @@ func (m *Manager) perInstance(ctx context.Context, r *Record, report Report) err
 
 func runPerInstance(ctx context.Context, client *guest.Client, r *Record, command ccloudvm.Command, report Report) error {
 	task := cmp.Or(command.Task, strings.SplitN(command.Run, "\n", 2)[0])
-	var said, complained bytes.Buffer
+	var said guest.Output
+	var complained guest.Tail
 	err := report.task(task, func() error {
 		return client.Run(ctx, guest.Command{
 			Argv:   []string{"sudo", "-n", "env", "CCLOUDVM_NAME=" + r.Name, "CCLOUDVM_ADDRESS=" + r.Address.String(), "sh", "-c", command.Run},
@@ -47,7 +47,7 @@ func runPerInstance(ctx context.Context, client *guest.Client, r *Record, comman
 		})
 	})
 	if err != nil {
-		lines := strings.Split(strings.TrimSpace(complained.String()), "\n")
+		lines := strings.Split(complained.String(), "\n")
 		return guestError(err, "%s: %v: %s", task, err, strings.Join(lines[max(0, len(lines)-5):], "\n"))
 	}
 	for line := range strings.Lines(said.String()) {

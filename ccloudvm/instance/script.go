@@ -1,12 +1,11 @@
 package instance
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"strings"
+	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/templates"
@@ -15,22 +14,33 @@ import (
 // ErrCut means that the guest went away during a command, as it does when it reboots.
 var ErrCut = errors.New("the guest keeps rebooting")
 
+// scriptLimit is the deadline of a script whose caller sets none.
+const scriptLimit = 10 * time.Minute
+
 // AsRoot runs a script of the templates in the guest and returns what it prints.
 func AsRoot(ctx context.Context, client *guest.Client, name string, input io.Reader, args ...string) (string, error) {
 	text, err := templates.Read("ccloudvm/" + name)
 	if err != nil {
 		return "", err
 	}
-	var out, complaint bytes.Buffer
+	if _, limited := ctx.Deadline(); !limited {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, scriptLimit, timeoutError("%s did not finish in the guest within %v", name, scriptLimit))
+		defer cancel()
+	}
+	var out guest.Output
+	var complaint guest.Tail
 	command := guest.Command{Argv: append([]string{"sudo", "-n", "sh", "-c", text, name}, args...), Stdin: input, Stdout: &out, Stderr: &complaint}
 	err = client.Run(ctx, command)
 	var exit *guest.ExitError
 	switch {
+	case err == nil && out.Truncated:
+		return "", guestError(nil, "%s printed too much output in the guest", name)
 	case err == nil || ctx.Err() != nil:
 	case !errors.As(err, &exit) || exit.Signal != "" || exit.Code >= 128:
 		err = fmt.Errorf("%w: %w", ErrCut, err)
-	case complaint.Len() > 0:
-		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(complaint.String()))
+	case complaint.String() != "":
+		err = fmt.Errorf("%w: %s", err, &complaint)
 	}
 	return out.String(), err
 }

@@ -1,0 +1,40 @@
+package instance
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/ccloudvm"
+	"github.com/ciaocloud/ciao/ccloudvm/guest"
+	"github.com/ciaocloud/ciao/ccloudvm/vmtest"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+// connectedGuest returns a fake guest and a client that is logged in to it.
+func connectedGuest(t *testing.T, l Layout) (*vmtest.FakeGuest, *guest.Client) {
+	g := vmtest.NewFakeGuest(t, l.Dir("vm"))
+	at := netip.MustParseAddrPort(g.Listener.Addr().String())
+	r := Record{Name: "vm", User: "me", HostKey: g.Host.PublicLine, Address: at.Addr()}
+	r.Spec.VM.Ports = []ccloudvm.Port{{Host: int(at.Port()), Guest: ccloudvm.SSHPort}}
+	access, err := l.access(&r)
+	require.NoError(t, err)
+	client, err := guest.Wait(t.Context(), access)
+	require.NoError(t, err)
+	t.Cleanup(func() { client.Close() })
+	return g, client
+}
+
+func TestScriptOutputIsBounded(t *testing.T) {
+	g, client := connectedGuest(t, bareSupervisor(t).layout)
+	for program, want := range map[string]string{
+		"head -c 17M /dev/zero":                       "too much output",
+		`seq 99999 >&2; printf '\033end' >&2; exit 1`: "99999\nend",
+	} {
+		g.Write("bin/sudo", "#!/bin/sh\n"+program)
+		out, err := AsRoot(t.Context(), client, "commands.sh", nil)
+		if out != "" || err == nil || len(err.Error()) > 5000 || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %d bytes, %.200v", program, len(out), err)
+		}
+	}
+}
