@@ -28,7 +28,7 @@ func TestCreateRefuses(t *testing.T) {
 		{"broken cloud-config, with its place", instance.CreateRequest{Workload: "broken"}, ccloudvm.ErrInvalid, "embedded:broken:7:4: runcmd: must be a list of commands"},
 		{"memory beyond the host", instance.CreateRequest{Workload: "huge"}, ccloudvm.ErrHost, "use a smaller --mem"},
 		{"impossible size", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{CPUs: 4096}}, ccloudvm.ErrInvalid, "--cpus: vm.cpus: must be from 1 to 255"},
-		{"bad name", instance.CreateRequest{Workload: "nothing", Name: "a_b"}, ccloudvm.ErrInvalid, "cannot be an instance's name"},
+		{"bad name", instance.CreateRequest{Workload: "nothing", Name: "a_b"}, ccloudvm.ErrInvalid, "is not a valid instance name"},
 		{"mount that is not there", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{Mounts: []ccloudvm.Mount{{Tag: "x", Path: missing}}}}, ccloudvm.ErrInvalid, "cannot share " + missing},
 		{"drive that is not there", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{Drives: []ccloudvm.Drive{{Path: missing, Format: "raw"}}}}, ccloudvm.ErrInvalid, "cannot attach the drive"},
 		{"drive format", instance.CreateRequest{Workload: "nothing", Overrides: instance.Overrides{Drives: []ccloudvm.Drive{{Path: "/dev/null", Format: "iso"}}}}, ccloudvm.ErrInvalid, "use raw or qcow2"},
@@ -67,7 +67,7 @@ func TestFullDisk(t *testing.T) {
 	}
 	t.Cleanup(func() { syscall.Unmount(m.Layout.State, syscall.MNT_DETACH) })
 	_, err := Instance(t.Context(), m, instance.CreateRequest{Workload: "nothing"}, nil)
-	if !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), "make room") {
+	if !errors.Is(err, ccloudvm.ErrHost) || !strings.Contains(err.Error(), "free some space") {
 		t.Errorf("create on a full disk = %v", err)
 	}
 }

@@ -113,7 +113,7 @@ func (s *Store) build(ctx context.Context, img Image, by recipe, report Report) 
 		return Image{}, err
 	}
 	if err := os.Rename(work, s.builtDir(img.Digest)); err != nil {
-		return Image{}, fmt.Errorf("put the image into the store: %w", err)
+		return Image{}, fmt.Errorf("move the image into the cache: %w", err)
 	}
 	img, _ = s.built(img.Digest)
 	return img, nil
@@ -143,7 +143,7 @@ func buildMode() (string, error) {
 		return "root", nil
 	}
 	if _, err := lookPath("newuidmap"); err != nil {
-		return "", fmt.Errorf("%w: newuidmap, by which an ordinary user builds images (run `ccloudvm setup`)", ErrTools)
+		return "", fmt.Errorf("%w: newuidmap, which is needed to build images without root (run `ccloudvm setup`)", ErrTools)
 	}
 	me, err := user.Current()
 	if err != nil {
@@ -152,7 +152,7 @@ func buildMode() (string, error) {
 	for _, file := range []string{"/etc/subuid", "/etc/subgid"} {
 		b, err := os.ReadFile(file)
 		if err != nil || !strings.Contains("\n"+string(b), "\n"+me.Username+":") {
-			return "", fmt.Errorf("%s gives %s no ids to build images with: run `sudo usermod --add-subuids 100000-165535 --add-subgids 100000-165535 %s`",
+			return "", fmt.Errorf("%s has no subordinate IDs for %s, which building images requires: run `sudo usermod --add-subuids 100000-165535 --add-subgids 100000-165535 %s`",
 				file, me.Username, me.Username)
 		}
 	}

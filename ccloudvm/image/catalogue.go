@@ -44,5 +44,5 @@ func Find(name string) (Entry, error) {
 	for _, e := range all {
 		names = append(names, e.Name)
 	}
-	return Entry{}, fmt.Errorf("%w %q: there are %s, or give the URL of one", ErrUnknown, name, strings.Join(names, ", "))
+	return Entry{}, fmt.Errorf("%w %q: choose from %s, or give a URL", ErrUnknown, name, strings.Join(names, ", "))
 }

@@ -79,11 +79,11 @@ func (s *Store) attempt(ctx context.Context, url, partial string, started time.T
 	switch resp.StatusCode {
 	case http.StatusPartialContent:
 	case http.StatusRequestedRangeNotSatisfiable:
-		return true, errors.Join(fmt.Errorf("%s: the partial download does not fit the file any more", url), f.Truncate(0))
+		return true, errors.Join(fmt.Errorf("%s: the file changed since the partial download", url), f.Truncate(0))
 	case http.StatusOK:
 		have = 0
 	default:
-		return resp.StatusCode >= 500, fmt.Errorf("%w: %s answers %s", ErrUnreachable, url, resp.Status)
+		return resp.StatusCode >= 500, fmt.Errorf("%w: %s returned %s", ErrUnreachable, url, resp.Status)
 	}
 	if err := f.Truncate(have); err != nil {
 		return false, err

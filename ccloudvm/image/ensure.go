@@ -50,7 +50,7 @@ func (s *Store) Ensure(ctx context.Context, r Request, report Report) (Image, er
 	case r.Policy == BuildOnly && e.Suite == "":
 		return Image{}, fmt.Errorf("image %s cannot be built on this machine", e.Name)
 	case r.Policy == BuildOnly:
-		return s.buildFor(ctx, e, recipe, "it was asked for", report)
+		return s.buildFor(ctx, e, recipe, "a build was requested", report)
 	case r.Policy == DownloadOnly || e.Suite == "":
 		return s.Fetch(ctx, e.Source, report)
 	}

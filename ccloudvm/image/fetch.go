@@ -93,7 +93,7 @@ func (s *Store) fetch(ctx context.Context, src Source, u *url.URL, report Report
 	}
 	img, ok := s.have(digest)
 	if !ok {
-		return Image{}, fmt.Errorf("%s: the image vanished from the store", src.URL)
+		return Image{}, fmt.Errorf("%s: the image disappeared from the cache", src.URL)
 	}
 	return img, s.remember(src.URL, digest)
 }
@@ -131,7 +131,7 @@ func (s *Store) published(ctx context.Context, src Source) (string, error) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("%w: %s answers %s", ErrUnreachable, src.SumsURL, resp.Status)
+		return "", fmt.Errorf("%w: %s returned %s", ErrUnreachable, src.SumsURL, resp.Status)
 	}
 	name := path.Base(src.URL)
 	digest, others, err := listed(io.LimitReader(resp.Body, 1<<20), name)

@@ -67,7 +67,7 @@ var (
 	ErrUnreachable = errors.New("the download site cannot be reached")
 
 	// ErrDigest says that a file is not the one that was published.
-	ErrDigest = errors.New("the digest is wrong")
+	ErrDigest = errors.New("digest mismatch")
 
 	// ErrUnknown says that the catalogue has no such image.
 	ErrUnknown = errors.New("unknown image")

@@ -99,5 +99,5 @@ func (s *Store) Remove(img Stored) error {
 		gone := s.path("partial", "removed-"+filepath.Base(img.Path))
 		return errors.Join(os.Rename(img.Path, gone), os.RemoveAll(gone))
 	}
-	return errors.New(img.Path + " is not in the store")
+	return errors.New(img.Path + " is not in the image cache")
 }

@@ -22,7 +22,7 @@ func DefaultDir() (string, error) {
 	}
 	dir, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("finding a place for images (set %s): %w", CacheVariable, err)
+		return "", fmt.Errorf("cannot locate the image cache (set %s): %w", CacheVariable, err)
 	}
 	return filepath.Join(dir, "ccloudvm", "images"), nil
 }
@@ -57,7 +57,7 @@ func Open(dir string) (*Store, error) {
 	}
 	for _, sub := range []string{"blobs", "built", "index", "partial", "locks"} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o755); err != nil {
-			return nil, fmt.Errorf("make the image store: %w", err)
+			return nil, fmt.Errorf("create the image cache: %w", err)
 		}
 	}
 	return &Store{Dir: dir}, nil
@@ -72,7 +72,7 @@ func (s *Store) lock(ctx context.Context, name string, report Report) (unlock fu
 	l := flock.New(s.path("locks", name))
 	ok, err := l.TryLock()
 	if err == nil && !ok {
-		report.send(Progress{Phase: "wait", Text: "another process is getting the same image"})
+		report.send(Progress{Phase: "wait", Text: "waiting for another process that is fetching the same image"})
 		ok, err = l.TryLockContext(ctx, 200*time.Millisecond)
 	}
 	if err != nil || !ok {

@@ -37,7 +37,7 @@ func (m *Manager) Reserve(ctx context.Context, r *Record) (*Draft, error) {
 
 func (m *Manager) reserve(ctx context.Context, r *Record, namesake, verb string) (*Draft, error) {
 	if err := m.Layout.prepare(); err != nil {
-		return nil, hostError("cannot make the state directory", err)
+		return nil, hostError("cannot create the state directory", err)
 	}
 	d := &Draft{Record: r, m: m}
 	r.UUID, r.Created = uuid.NewString(), time.Now()
@@ -56,7 +56,7 @@ func (m *Manager) reserve(ctx context.Context, r *Record, namesake, verb string)
 		}
 		if err := os.Mkdir(m.Layout.Dir(r.Name), 0o700); err != nil {
 			d.lock.releaseAndRemove()
-			return hostError("cannot make the instance's directory", err)
+			return hostError("cannot create the instance's directory", err)
 		}
 		if err := d.Save(); err != nil {
 			return d.Discard(err)
@@ -128,7 +128,7 @@ func (d *Draft) MakeDisk(ctx context.Context) (err error) {
 		err = image.Overlay(ctx, d.m.Layout.image(r), d.file(diskFile), int64(r.Spec.VM.DiskGiB)<<30)
 	}
 	if err != nil {
-		return hostError("cannot make the disk", err)
+		return hostError("cannot create the disk", err)
 	}
 	return d.copyFirmware(ctx)
 }

@@ -132,7 +132,7 @@ func (m *Manager) plan(ctx context.Context, r *Record, o Overrides) error {
 		return err
 	}
 	if r.Spec.VM.HostIP != hostIP {
-		return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: "the address of an instance is chosen when it is created"}
+		return &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: "the address of an instance cannot be changed after it is created"}
 	}
 	if len(o.Mounts) > 0 {
 		r.Shares = chooseShares(ctx, r.Spec.VM.Mounts, r.Image, m.Caller.UID == 0)

@@ -58,7 +58,7 @@ func openBIOS(ctx context.Context, from string) (io.ReadCloser, error) {
 	}
 	if resp.StatusCode != http.StatusOK {
 		resp.Body.Close()
-		return nil, fmt.Errorf("the server says %s", resp.Status)
+		return nil, fmt.Errorf("the server returned %s", resp.Status)
 	}
 	return resp.Body, nil
 }

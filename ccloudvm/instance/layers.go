@@ -43,7 +43,7 @@ func (m *Manager) layerUsers(names []string, layers []layer.Layer) (map[string][
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("which layers are needed is not known: %w", err)
+			return nil, fmt.Errorf("cannot tell which layers are in use: %w", err)
 		}
 		for at := r.Layer; at != ""; at = below[at] {
 			users[at] = append(users[at], name)

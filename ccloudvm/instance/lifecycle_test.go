@@ -104,7 +104,7 @@ func TestResolve(t *testing.T) {
 			}
 		}
 	}
-	for name, want := range map[string]string{"": "say which instance: there are ciao, debian-12", "caio": "did you mean ciao?", "..": "cannot be an instance's name"} {
+	for name, want := range map[string]string{"": "specify an instance: ciao, debian-12", "caio": "did you mean ciao?", "..": "is not a valid instance name"} {
 		if _, err := resolve(name); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("resolve(%q) = %v; want %q", name, err, want)
 		}

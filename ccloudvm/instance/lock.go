@@ -89,14 +89,14 @@ const allocationWait = time.Minute
 // hold takes the instance's lock for a command.
 func (m *Manager) hold(ctx context.Context, name, verb string) (*lock, error) {
 	if err := m.Layout.prepare(); err != nil {
-		return nil, hostError("cannot make the state directory", err)
+		return nil, hostError("cannot create the state directory", err)
 	}
 	l, err := await(ctx, m.Layout.Dir(name)+lockSuffix, fmt.Sprintf("ccloudvm %s (process %d)", verb, os.Getpid()), lockWait)
 	if errors.Is(err, errLocked) {
 		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s is %v: wait until that has finished", name, err), Cause: err}
 	}
 	if err != nil {
-		return nil, hostError("the lock of "+name+" cannot be taken", err)
+		return nil, hostError("cannot lock "+name, err)
 	}
 	return l, nil
 }

@@ -69,7 +69,7 @@ func (m *Manager) share(ctx context.Context, client *guest.Client, r *Record, re
 	if len(late) > 0 {
 		monitor, err := qemu.Dial(ctx, m.socket(r.Name, commandSocket))
 		if err != nil {
-			return hostError("QEMU does not answer", err)
+			return hostError("QEMU is not responding", err)
 		}
 		defer monitor.Close()
 		if shares, err = m.plug(ctx, monitor, r); err != nil {

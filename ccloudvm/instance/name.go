@@ -22,7 +22,7 @@ var namePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z0-9]
 func CheckName(name string) error {
 	if !namePattern.MatchString(name) {
 		return &ccloudvm.Error{Class: ccloudvm.ErrInvalid,
-			Text: fmt.Sprintf("%q cannot be an instance's name: use 1 to 63 letters, digits and dashes, with no dash at either end", name)}
+			Text: fmt.Sprintf("%q is not a valid instance name: use 1 to 63 letters, digits and dashes, with no dash at either end", name)}
 	}
 	return nil
 }
@@ -60,9 +60,9 @@ func (m *Manager) Resolve(name string) (string, error) {
 	case len(names) == 1:
 		return names[0], nil
 	case len(names) == 0:
-		return "", &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: "there are no instances: make one with `ccloudvm create debian-12`"}
+		return "", &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: "there are no instances: create one with `ccloudvm create debian-12`"}
 	default:
-		return "", &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: "say which instance: there are " + strings.Join(names, ", ")}
+		return "", &ccloudvm.Error{Class: ccloudvm.ErrInvalid, Text: "specify an instance: " + strings.Join(names, ", ")}
 	}
 }
 
@@ -74,7 +74,7 @@ func (m *Manager) notFound(name string) error {
 	} else if len(names) > 0 {
 		text += ": there are " + strings.Join(names, ", ")
 	} else {
-		text += ": there are none (make one with `ccloudvm create debian-12`)"
+		text += ": there are none (create one with `ccloudvm create debian-12`)"
 	}
 	return &ccloudvm.Error{Class: ccloudvm.ErrNotFound, Text: text}
 }
@@ -90,7 +90,7 @@ func ChooseName(asked, ref string, taken []string) (string, error) {
 		}
 		if slices.Contains(taken, asked) {
 			return "", &ccloudvm.Error{Class: ccloudvm.ErrExists,
-				Text: fmt.Sprintf("there is an instance %s already: choose another name, or delete it with `ccloudvm delete %s`", asked, asked)}
+				Text: fmt.Sprintf("instance %s already exists: choose another name, or delete it with `ccloudvm delete %s`", asked, asked)}
 		}
 		return asked, nil
 	}

@@ -157,7 +157,7 @@ func (s *supervisor) controlPorts(ctx context.Context) {
 	defer group.Wait()
 	group.Go(func() {
 		if err := s.ports.Run(ctx, filepath.Join(s.sockets, portsSocket)); err != nil {
-			s.log.Error("cannot listen for commands about ports", "err", err)
+			s.log.Error("cannot listen on the port forwarder's control socket", "err", err)
 		}
 	})
 	for ctx.Err() == nil {

@@ -35,12 +35,12 @@ func (m *Manager) checkHost(vm ccloudvm.VM) error {
 			"the machine needs %d MiB of memory and this host has %d MiB free (of %d): use a smaller --mem, or stop other instances", vm.MemMiB, available, total)}
 	}
 	if err := m.Layout.prepare(); err != nil {
-		return hostError("cannot make the state directory", err)
+		return hostError("cannot create the state directory", err)
 	}
 	for _, dir := range []string{m.Layout.State} {
 		if free, err := freeMiB(dir); err == nil && free < minFreeMiB {
 			return &ccloudvm.Error{Class: ccloudvm.ErrHost, Text: fmt.Sprintf(
-				"the disk with %s has only %d MiB free and a machine needs %d: make room, for instance with `ccloudvm delete`", dir, free, minFreeMiB)}
+				"the disk with %s has only %d MiB free and a machine needs %d: free some space, for example with `ccloudvm delete`", dir, free, minFreeMiB)}
 		}
 	}
 	for _, p := range vm.Ports {

@@ -146,10 +146,10 @@ func (m *Manager) load(name string) (*Record, error) {
 		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: fmt.Sprintf("%s has no record, so its creation was interrupted: delete it", name), Cause: err}
 	case err != nil:
 		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState,
-			Text: fmt.Sprintf("the record of %s cannot be read (%v): delete the instance", name, err), Cause: err}
+			Text: fmt.Sprintf("cannot read the record of %s (%v): repair %s, or delete the instance", name, err, m.Layout.file(name, recordFile)), Cause: err}
 	case r.Version > recordVersion:
 		return nil, &ccloudvm.Error{Class: ccloudvm.ErrState,
-			Text: fmt.Sprintf("%s was made by a newer ccloudvm (record version %d, this one knows %d)", name, r.Version, recordVersion)}
+			Text: fmt.Sprintf("%s was created by a newer ccloudvm (record version %d; this one supports %d): upgrade ccloudvm", name, r.Version, recordVersion)}
 	}
 	r.Name = name // which its directory has, also when a rename was interrupted
 	return &r, nil
@@ -165,7 +165,7 @@ func (m *Manager) save(r *Record) error {
 		r.Version = 1
 	}
 	if err := writeJSON(m.Layout.file(r.Name, recordFile), r); err != nil {
-		return hostError("the record of "+r.Name+" cannot be written", err)
+		return hostError("cannot write the record of "+r.Name, err)
 	}
 	return nil
 }

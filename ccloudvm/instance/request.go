@@ -102,5 +102,5 @@ func waysOut(r *Record) string {
 	if r.Request == nil {
 		return "delete it"
 	}
-	return fmt.Sprintf("`ccloudvm create --resume %s` goes on, or delete it", r.Name)
+	return fmt.Sprintf("`ccloudvm create --resume %s` continues it, or delete it", r.Name)
 }

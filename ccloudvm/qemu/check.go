@@ -75,7 +75,7 @@ func (d Disk) check(field string, bad reporter) {
 	case d.RBD != nil:
 		d.RBD.check(field+".rbd", bad)
 		if d.Path != "" || d.Format != "" || d.Backing != nil {
-			bad(field+".rbd", "is set, and so is a file")
+			bad(field+".rbd", "cannot be combined with a file")
 		}
 	case d.Path == "":
 		bad(field+".path", "is empty")
@@ -84,7 +84,7 @@ func (d Disk) check(field string, bad reporter) {
 		bad(field+".format", "is %q, must be qcow2 or raw", d.Format)
 	}
 	if d.Flat && d.Backing != nil {
-		bad(field+".flat", "is set, and so is what the image is an overlay of")
+		bad(field+".flat", "cannot be combined with a backing file")
 	}
 	if d.Removable && !diskID.MatchString(d.ID) {
 		bad(field+".id", "is %q, must be a letter and up to 30 letters, digits and hyphens", d.ID)

@@ -37,7 +37,7 @@ func Dial(ctx context.Context, path string) (*Monitor, error) {
 	}
 	if err != nil {
 		conn.Close()
-		return nil, fmt.Errorf("greet QEMU at %s: %w", path, timedOut(ctx, err))
+		return nil, fmt.Errorf("QMP handshake with %s: %w", path, timedOut(ctx, err))
 	}
 	go m.read(reader)
 	return m, nil

@@ -18,7 +18,7 @@ var (
 
 	// ErrHeld says that a guest was asked to let go of a disk and did not. It may still do so
 	// later, at its next boot at the latest.
-	ErrHeld = errors.New("the guest does not let go of the disk")
+	ErrHeld = errors.New("the guest does not release the disk")
 )
 
 const (

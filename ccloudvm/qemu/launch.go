@@ -63,7 +63,7 @@ func (e *StartError) Aborted() bool { return strings.Contains(e.Status, "abort")
 // [*StartError]. Starting a machine whose QEMU runs is refused.
 func Start(ctx context.Context, l Launch) (Process, error) {
 	if p, err := Attach(l.Dir); err == nil {
-		return p, fmt.Errorf("machine %q runs already (pid %d)", l.Machine.Name, p.PID)
+		return p, fmt.Errorf("machine %q is already running (pid %d)", l.Machine.Name, p.PID)
 	}
 	args, err := l.Machine.Args()
 	if err != nil {
@@ -157,7 +157,7 @@ func (l Launch) awaitMonitor(ctx context.Context, reaped <-chan struct{}) error 
 		case <-reaped:
 			return &StartError{Status: exitStatus(l.Dir), Stderr: Stderr(l.Dir)}
 		case <-ctx.Done():
-			return fmt.Errorf("QEMU did not answer on %s within %v: %w", l.Machine.Monitors[0], limit, timedOut(ctx, err))
+			return fmt.Errorf("QEMU did not respond on %s within %v: %w", l.Machine.Monitors[0], limit, timedOut(ctx, err))
 		case <-tick.C:
 		}
 	}
@@ -196,13 +196,13 @@ func ExitReason(dir string) string {
 	status, words := exitStatus(dir), Stderr(dir)
 	switch {
 	case status == "" && words == "":
-		return "QEMU ended and left no reason"
+		return "QEMU exited without an error message"
 	case status == "":
 		return "QEMU ended: " + words
 	case words == "":
-		return "QEMU ended with " + status
+		return "QEMU exited with " + status
 	}
-	return "QEMU ended with " + status + ": " + words
+	return "QEMU exited with " + status + ": " + words
 }
 
 // listens are the unix sockets that QEMU creates.

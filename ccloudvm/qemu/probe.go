@@ -52,7 +52,7 @@ var ErrNoKVM = errors.New("KVM does not work here")
 func (p Prober) Choose(ctx context.Context, want string) (Accelerator, error) {
 	switch want {
 	case "tcg":
-		return Accelerator{Kind: TCG, Reason: "Emulation (TCG) was asked for."}, nil
+		return Accelerator{Kind: TCG, Reason: "Emulation (TCG) was requested."}, nil
 	case "", "auto", "kvm":
 	default:
 		return Accelerator{}, fmt.Errorf("unknown accelerator %q: use auto, kvm or tcg", want)
@@ -244,7 +244,7 @@ func verdict(cmd *exec.Cmd, out string, err error) (string, error) {
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
-		return "a trial guest on it ended without reaching its exit", nil
+		return "a trial guest on it exited prematurely", nil
 	case !errors.As(err, &exit):
 		return "", fmt.Errorf("running the trial guest: %w", err)
 	case cmd.ProcessState.ExitCode() == trialExit:
@@ -252,9 +252,9 @@ func verdict(cmd *exec.Cmd, out string, err error) (string, error) {
 	}
 	words := lastLine(out)
 	if words == "" {
-		return "QEMU ended with " + exit.String() + " when a trial guest was run on it", nil
+		return "QEMU exited with " + exit.String() + " while running a trial guest", nil
 	}
-	return "QEMU ended with " + exit.String() + " when a trial guest was run on it, saying: " + words, nil
+	return "QEMU exited with " + exit.String() + " while running a trial guest: " + words, nil
 }
 
 // lastLine is the last line that is not a warning, shortened.

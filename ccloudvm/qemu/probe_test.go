@@ -110,7 +110,7 @@ func TestChoose(t *testing.T) {
 		{"aborts", "auto", Prober{Device: device, Binary: script("echo 'qemu: error: failed to set MSR 0x10a' >&2; kill -ABRT $$")}, TCG, "failed to set MSR 0x10a"},
 		{"slow once", "auto", Prober{Device: device, Binary: script(`mkdir "$0.ran" && exec sleep 60; exit 85`)}, KVM, "a trial guest ran"},
 		{"aborts, demanded", "kvm", Prober{Device: device, Binary: script("kill -ABRT $$")}, "", "KVM does not work here"},
-		{"emulation demanded", "tcg", Prober{Binary: "/nonexistent"}, TCG, "was asked for"},
+		{"emulation demanded", "tcg", Prober{Binary: "/nonexistent"}, TCG, "was requested"},
 		{"unknown", "xen", Prober{}, "", `unknown accelerator "xen"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -41,7 +41,7 @@ func TestProcessIsFoundAgainAndQuits(t *testing.T) {
 	if err != nil || again.PID != p.PID {
 		t.Fatalf("Attach = %+v, %v; want pid %d", again, err, p.PID)
 	}
-	if _, err := qemu.Start(t.Context(), qemu.Launch{Machine: qemu.Machine{Name: "tiny", VCPUs: 1, MemoryMiB: 64}, Dir: dir}); err == nil || !strings.Contains(err.Error(), "runs already") {
+	if _, err := qemu.Start(t.Context(), qemu.Launch{Machine: qemu.Machine{Name: "tiny", VCPUs: 1, MemoryMiB: 64}, Dir: dir}); err == nil || !strings.Contains(err.Error(), "already running") {
 		t.Errorf("a second Start = %v, want a refusal", err)
 	}
 	how, err := again.Stop(t.Context(), socket, qemu.Limits{Powerdown: 50 * time.Millisecond, Quit: 20 * time.Second})

@@ -248,7 +248,7 @@ func (m *Monitor) put(line []byte, file *os.File) (n int, err error) {
 	if file != nil {
 		socket, able := m.conn.(*net.UnixConn)
 		if !able {
-			return 0, errors.New("a file can be handed over on a unix socket only")
+			return 0, errors.New("file descriptors can be passed only over a Unix socket")
 		}
 		if n, _, err = socket.WriteMsgUnix(line, syscall.UnixRights(int(file.Fd())), nil); err != nil {
 			return n, err

@@ -32,7 +32,7 @@ func SocketDir(dir string) (string, error) {
 		err = os.MkdirAll(path, 0o700)
 	}
 	if err != nil {
-		return "", fmt.Errorf("making the runtime directory: %w", err)
+		return "", fmt.Errorf("create the runtime directory: %w", err)
 	}
 	for _, p := range []string{filepath.Dir(path), path} {
 		info, err := os.Lstat(p)
@@ -41,7 +41,7 @@ func SocketDir(dir string) (string, error) {
 		}
 		owner, ok := info.Sys().(*syscall.Stat_t)
 		if !info.IsDir() || info.Mode().Perm()&0o077 != 0 || !ok || int(owner.Uid) != os.Getuid() {
-			return "", fmt.Errorf("%s must be a directory of yours that nobody else can enter: remove it, or set XDG_RUNTIME_DIR", p)
+			return "", fmt.Errorf("%s must be a directory that you own, with mode 0700: remove it, or set XDG_RUNTIME_DIR", p)
 		}
 	}
 	return path, nil

@@ -44,7 +44,7 @@ func (p Process) Stop(ctx context.Context, socket string, l Limits) (How, error)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), killLimit)
 	defer cancel()
 	if err := p.Wait(ctx); err != nil {
-		return Kill, fmt.Errorf("process %d is still there %v after SIGKILL: %w", p.PID, killLimit, err)
+		return Kill, fmt.Errorf("process %d is still running %v after SIGKILL: %w", p.PID, killLimit, err)
 	}
 	return Kill, nil
 }

@@ -109,7 +109,7 @@ func (m *Monitor) awaitState(ctx context.Context) error {
 		case progress.Status == "completed":
 			return nil
 		case progress.Status == "failed" || progress.Status == "cancelled":
-			return fmt.Errorf("the state of the machine: %s", strings.TrimSpace(progress.Status+" "+progress.Reason))
+			return fmt.Errorf("migration of the machine state: %s", strings.TrimSpace(progress.Status+" "+progress.Reason))
 		}
 		select {
 		case <-tick.C:
