@@ -3,6 +3,7 @@ package create
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/workloads"
 )
 
 // TestRestOfASetUp: which commands are run when a set-up goes on.
@@ -87,6 +89,9 @@ func TestScriptInSteps(t *testing.T) {
 // TestResumeAfterAnUpgrade: the commands that 2aa68c5 ran are not repeated.
 func TestResumeAfterAnUpgrade(t *testing.T) {
 	f := newFakeSetUp(t)
+	builtIn, err := fs.Sub(workloads.Files, "ccloudvm")
+	require.NoError(t, err)
+	f.m.Workloads.Embedded = builtIn
 	f.draft.Record.Shares = []ccloudvm.Share{{Mount: ccloudvm.Mount{Tag: "src", Path: "/src"}, Backend: ccloudvm.Backend9P}}
 	text := "version: 1\ninherits: debian-12\nvm: {mem_mib: 128}\n---\nruncmd: [useradd a, make, make install]\n"
 	require.NoError(t, os.WriteFile(f.file, []byte(text), 0o600))
