@@ -132,7 +132,7 @@ func (c *command) flags() []cli.Flag {
 		&cli.BoolFlag{Name: "fail-fast", Destination: &c.options.failFast, Usage: "stop at the first failure"},
 		&cli.StringFlag{Name: "image", Destination: &c.config.Image, Usage: "container `IMAGE` with busybox's commands (default bat's own)"},
 		&cli.StringFlag{Name: "outside", Destination: &c.config.Outside, Usage: "TCP `HOST:PORT` outside the cluster that instances must reach"},
-		&cli.StringFlag{Name: "context", Destination: &c.context, Usage: "test the cluster of the context with this `NAME`"},
+		&cli.StringFlag{Name: "context", Destination: &c.context, Action: terminal.NotEmpty("context"), Usage: "test the cluster of the context with this `NAME`"},
 		&cli.StringFlag{Name: "singlevm", Value: bat.SinglevmDirectory, Destination: &c.directory, Usage: "`DIRECTORY` of the singlevm cluster"},
 		&cli.BoolFlag{Name: "sweep", Destination: &c.sweep, Usage: "delete what killed runs left behind, and exit"},
 		&cli.BoolFlag{Name: "build-images", Destination: &c.build, Usage: "build the images of the suite programs from Debian packages, and exit"},
@@ -203,6 +203,8 @@ func (c *command) findCluster(ctx context.Context, note func(name, value string)
 	}
 	if access.Context != "" {
 		fmt.Fprintf(c.streams.Err, "Testing %s, the cluster of context %q.\n", access.Controller, access.Context)
+	} else if c.local && access.Directory == "" {
+		fmt.Fprintf(c.streams.Err, "warning: testing %s, because the CIAO_ variables override --singlevm\n", access.Controller)
 	}
 	note("controller", access.Controller)
 	if c.scale > 0 {

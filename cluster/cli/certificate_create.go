@@ -64,8 +64,10 @@ NAME is for listing and revoking the certificate. The tenant decides the permiss
 			request.Name, request.ValidFor = args[0], cluster.Duration(validFor)
 			if !request.Operator {
 				if request.Tenants = []string{c.ActsFor()}; c.ActsFor() == "" {
-					return made, terminal.Usage("say whom the user acts for: --tenant NAME, or --operator")
+					return made, terminal.Usage("specify --tenant NAME, or --operator")
 				}
+			} else if s.config.Tenant != "" {
+				tell(streams.Err, "warning: --tenant is ignored: an operator can act for all tenants")
 			}
 			if file == "" && strings.ContainsAny(args[0], "/"+string(os.PathSeparator)) {
 				return made, terminal.Usage("%q cannot be a file name; choose one with --file", args[0])

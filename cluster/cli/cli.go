@@ -82,7 +82,7 @@ func (s *session) app(version string) *cli.App {
   ciao create instance busybox --instances 3 --wait
   ciao list instances -f '{{.name}} {{join "," .addresses}}'`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "context", Destination: &s.config.Context, Usage: "use this saved `CONTEXT` (" + client.EnvContext + ")"},
+			&cli.StringFlag{Name: "context", Destination: &s.config.Context, Action: terminal.NotEmpty("context"), Usage: "use this saved `CONTEXT` (" + client.EnvContext + ")"},
 			&cli.StringFlag{Name: "controller", Destination: &s.config.Controller, Usage: "`ADDRESS` of the controller: host, host:port or URL (" + client.EnvController + ")"},
 			&cli.StringFlag{Name: "cert", Destination: &s.config.Certificate, Usage: "`FILE` with your certificate and key (" + client.EnvClientCert + ")"},
 			&cli.StringFlag{Name: "ca-cert", Destination: &s.config.CA, Usage: "`FILE` with the cluster's CA certificate (" + client.EnvCA + ")"},

@@ -85,7 +85,10 @@ func (s *session) logout() *cli.Command {
 		Description:  `The certificate stays valid until it expires or an operator runs "ciao revoke certificate".`,
 		BashComplete: completeContexts,
 		Action: withContexts(func(run *cli.Context, contexts client.Contexts) (err error) {
-			name := cmp.Or(run.Args().First(), s.config.Context, os.Getenv(client.EnvContext))
+			if run.Args().Present() {
+				return deleteContexts(run, contexts, run.Args().First())
+			}
+			name := cmp.Or(s.config.Context, os.Getenv(client.EnvContext))
 			if name == "" {
 				if name, err = contexts.Current(); err != nil {
 					return err
@@ -168,6 +171,9 @@ func warnOfVariables(w io.Writer, current string) {
 			tell(w, "warning: %s is set and overrides the current context; unset the CIAO_ variables, or use --context %s", variable, current)
 			return
 		}
+	}
+	if tenant := os.Getenv(client.EnvTenant); tenant != "" {
+		tell(w, "warning: %s is set, so commands act for tenant %q; unset it to use the context's", client.EnvTenant, tenant)
 	}
 }
 

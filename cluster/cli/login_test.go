@@ -27,6 +27,9 @@ func TestLoginToTwoClusters(t *testing.T) {
 	start(t)
 	works(t, "create", "certificate", "ann", "--tenant", "blue")
 	works(t, "create", "certificate", "ann", "--tenant", "blue", "--file", "renewed.pem")
+	if s := ciao(t, "create", "certificate", "op", "--tenant", "blue", "--operator"); !strings.Contains(s.err, "--tenant is ignored") {
+		t.Errorf("no warning that an operator is not limited to the tenant: %+v", s)
+	}
 	become(t, apiservertest.New(t))
 	works(t, "create", "certificate", "ann", "--tenant", "blue", "--file", "second.pem")
 	if s := ciao(t, "login", "ann.pem"); s.code != 0 || !strings.Contains(s.err, client.EnvController+" is set and overrides") {
@@ -62,6 +65,12 @@ func TestLoginToTwoClusters(t *testing.T) {
 	}
 
 	refuses(t, 3, []string{"context", "delete", "two", "tset"}, "choose from test, two")
+	// An unset variable in a script must not select the current context.
+	refuses(t, 2, []string{"--context", "", "logout"}, "--context is empty")
+	refuses(t, 2, []string{"list", "workloads", "--context="}, "--context is empty")
+	if s := ciao(t, "logout", ""); s.code == 0 {
+		t.Errorf("an empty name: %+v", s)
+	}
 	works(t, "logout")
 	refuses(t, 2, []string{"list", "workloads"}, "ciao context use NAME", "test")
 	works(t, "context", "use", "test")

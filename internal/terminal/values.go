@@ -44,3 +44,14 @@ func (l *line) typeset(word string) (flag string) {
 	}
 	return written(name)
 }
+
+// NotEmpty is the Action of a flag whose default would be a dangerous substitute for an empty
+// value, which usually comes from an unset variable.
+func NotEmpty(flag string) func(*cli.Context, string) error {
+	return func(_ *cli.Context, value string) error {
+		if value == "" {
+			return Usage("--%s is empty; give it a value, or omit it", flag)
+		}
+		return nil
+	}
+}
