@@ -2,6 +2,7 @@ package instance
 
 import (
 	"net/netip"
+	"os"
 	"strings"
 	"testing"
 
@@ -36,5 +37,30 @@ func TestScriptOutputIsBounded(t *testing.T) {
 		if out != "" || err == nil || len(err.Error()) > 5000 || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %d bytes, %.200v", program, len(out), err)
 		}
+	}
+}
+
+// An fstab that is rewritten in place is lost if the guest's disk is full.
+func TestFstabIsReplacedAtomically(t *testing.T) {
+	g, client := connectedGuest(t, bareSupervisor(t).layout)
+	g.Runs("mkdir /etc/ /proc/")
+	g.Write("bin/umount", "#!/bin/sh\n")
+	g.Write("proc/mounts", "src /mnt 9p rw\n")
+	const root = "/dev/vda / ext4 rw 0 1\n"
+	g.Write("etc/fstab", root+"src /mnt 9p trans=virtio,version=9p2000.L,msize=512000,cache=none,nofail 0 0\n")
+	for _, step := range []struct {
+		script, want string
+		args         []string
+	}{
+		{"mount.sh", root + "src /mnt 9p new 0 0\n", []string{"src", g.Root, "/mnt", "new"}},
+		{"unmount.sh", root, []string{"/mnt"}},
+	} {
+		g.Runs("ln -f /etc/fstab before")
+		_, err := AsRoot(t.Context(), client, step.script, nil, step.args...)
+		require.NoError(t, err)
+		if text, err := os.ReadFile(g.Root + "/etc/fstab"); err != nil || string(text) != step.want {
+			t.Errorf("after %s: %q, %v", step.script, text, err)
+		}
+		g.Runs("! [ before -ef /etc/fstab ]")
 	}
 }

@@ -13,7 +13,9 @@ make_way() {
 former=trans=virtio,version=9p2000.L,msize=512000,cache=none,nofail # without shared mmap
 while [ $# -gt 0 ]; do
   if listed "$1 $3 9p $former" /etc/fstab; then
-    rest=$(grep -vF "$1 $3 9p $former" /etc/fstab || true); printf '%s\n' "$rest" > /etc/fstab
+    rest=$(grep -vF "$1 $3 9p $former" /etc/fstab || true)
+    printf '%s\n' "$rest" > /etc/fstab.ccloudvm
+    mv -f /etc/fstab.ccloudvm /etc/fstab
     umount "$2" 2> /dev/null || true # a busy one gets the new options at the next boot
   fi
   listed "$1 $3 " /etc/fstab || printf '%s\n' "$1 $3 9p $4 0 0" >> /etc/fstab
