@@ -70,16 +70,18 @@ func (d *Draft) Seal(ctx context.Context, l *layer.Layer) (lost, err error) {
 
 // afterSeal continues the guest and mounts its shares again, whether or not there is a layer.
 func (d *Draft) afterSeal(ctx context.Context, monitor *qemu.Monitor) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), destroyLimit)
-	defer cancel()
 	r := d.Record
+	run, _ := d.m.Layout.run(r.Name) // without notes, the limit is that of KVM
+	limit := run.Stretch(sshLimit + settingsLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+	defer cancel()
 	if err := monitor.Continue(ctx); err != nil {
 		return err
 	}
 	if mounted, _ := templateMounts(r.Shares); len(mounted) == 0 {
 		return nil
 	}
-	client, err := d.m.dial(ctx, r, destroyLimit)
+	client, err := d.m.dial(ctx, r, limit)
 	if err != nil {
 		return err
 	}
