@@ -27,7 +27,7 @@ const MaxTenantSSHKeys = 50
 // All errors are ErrInvalid. They never repeat the content, because it may be a secret.
 func ParseSSHKey(content string) (line, fingerprint string, err error) {
 	if strings.Contains(content, "PRIVATE KEY") || strings.Contains(content, "PuTTY-User-Key-File") {
-		return "", "", fmt.Errorf("%w: that is a private key, which must stay secret; use the public key, in the file that ends in .pub", ErrInvalid)
+		return "", "", fmt.Errorf("%w: that is a private key, which you must not share; use the public key, in the file that ends in .pub", ErrInvalid)
 	}
 	if len(content) > maxSSHKey {
 		return "", "", fmt.Errorf("%w: a public key has at most %d bytes", ErrInvalid, maxSSHKey)

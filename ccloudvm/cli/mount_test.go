@@ -27,7 +27,7 @@ func (p *binary) mountsWhileItRuns(name string) {
 		}
 	}
 	p.must(append([]string{"mount", name, folders[0] + ",ro"}, folders[1:]...)...)
-	if !strings.Contains(p.said, "when it starts again: mounts") {
+	if !strings.Contains(p.said, "restarts: mounts") {
 		t.Errorf("nothing is said of the directory that has to wait: %q", p.said)
 	}
 	sees("at once", "abcd")

@@ -91,7 +91,7 @@ func TestCloudConfigProblems(t *testing.T) {
 		{"text", []string{"#!/bin/sh\necho hello\n"}, []string{"parent:4:1: a cloud-config must be a map with keys"}},
 		{"line of the file behind a template", []string{"{{range .Mounts}}\n# {{.Path}}\n{{end}}\n\nruncmd: 5\n"}, []string{"parent:7:1: runcmd: must be"}},
 		{"wrong arguments", []string{"runcmd:\n- {{beginTask .}}\n"}, []string{"parent:4:"}},
-		{"no base64", []string{"a: !!binary x!\n"}, []string{"parent:3:4: a: behind !!binary stands base64"}},
+		{"no base64", []string{"a: !!binary x!\n"}, []string{"parent:3:4: a: the text after !!binary is not base64"}},
 		{"alias without anchor", []string{"a: *x\n"}, []string{"parent:3:"}},
 		{"aliases that multiply", []string{bomb()}, []string{"parent:"}},
 		{"nested too deep", []string{"a: " + strings.Repeat("[", 200) + strings.Repeat("]", 200) + "\n"}, []string{"parent:3:"}},

@@ -79,7 +79,7 @@ func TestFilesThatAreMisread(t *testing.T) {
 		{"another kind of user-data", "#cloud-config-archive\n- content: x\n", "w:1:1: #cloud-config-archive user data is not supported"},
 		{"nothing", " \n", "w: the file is empty"},
 		{"a tab", "vm:\n\tcpus: 1\n", "w:2:1: YAML does not allow tabs for indentation"},
-		{"a tab behind a template", "vm:\n{{if .User}}\n  cpus: 1\n{{end}}\n\tmem_mib: 1\n", "w:5:1: a tab is no indentation"},
+		{"a tab behind a template", "vm:\n{{if .User}}\n  cpus: 1\n{{end}}\n\tmem_mib: 1\n", "w:5:1: YAML does not allow tabs"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			_, err := parseLevel(Source{Origin: "w", Text: []byte(tt.file)}, &Workspace{User: "me"})

@@ -107,7 +107,7 @@ func TestLifeOfAVolume(t *testing.T) {
 	refusedFor(t, "delete in use", blue.DeleteVolume(t.Context(), "data"), cluster.ErrConflict, "detach it first")
 	refusedFor(t, "copy in use", second(blue.CreateVolume(t.Context(), api.CreateVolume{Volume: "data"})), cluster.ErrConflict, "only an available volume")
 	refusedFor(t, "second instance", second(blue.CreateInstances(t.Context(), api.CreateInstances{Workload: "web", Volumes: []api.InstanceVolume{{Volume: "data", Target: "/data"}}})),
-		cluster.ErrConflict, "instance first has it")
+		cluster.ErrConflict, "attached to instance first")
 
 	stop(t, blue, first)
 	settled(t, a, blue, "data", cluster.VolumeAttached)
@@ -125,7 +125,7 @@ func TestLifeOfAVolume(t *testing.T) {
 	if _, err := blue.AttachVolume(t.Context(), "copy", api.AttachVolume{Instance: "first", Target: "/copy"}); err != nil {
 		t.Fatal(err)
 	}
-	refusedFor(t, "same target", second(blue.AttachVolume(t.Context(), "data", api.AttachVolume{Instance: "first", Target: "/copy"})), cluster.ErrInvalid, "finds volume copy")
+	refusedFor(t, "same target", second(blue.AttachVolume(t.Context(), "data", api.AttachVolume{Instance: "first", Target: "/copy"})), cluster.ErrInvalid, "mounts volume copy")
 	if _, err := blue.StartInstance(t.Context(), "first"); err != nil {
 		t.Fatal(err)
 	}

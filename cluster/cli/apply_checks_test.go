@@ -40,7 +40,7 @@ func TestApplyChecksEverythingFirst(t *testing.T) {
 		"no image":            {with("kind: vm, image: tiny"), 3, 6, "no image tiny"},
 		"a misspelt volume":   {with(container + "volumes: [{volume: dtaa, target: /a}]"), 3, 6, "did you mean data?"},
 		"a volume twice":      {with(container + "volumes: [{volume: data, target: /a}]"), 4, 7, `volume "data"`},
-		"a port twice":        {with(container + "ports: [{port: 80, published: 80}]"), 4, 7, "leads to instance a"},
+		"a port twice":        {with(container + "ports: [{port: 80, published: 80}]"), 4, 7, "forwarded to instance a"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			name := file(t, good+test.text)

@@ -32,7 +32,7 @@ func TestWrongUse(t *testing.T) {
 		{"stop instance", "INSTANCE is missing"},
 		{"list instances", client.EnvController},
 		{"list instances --controller x", client.EnvClientCert},
-		{"run frobnicator", "ciao run knows no"},
+		{"run frobnicator", "ciao run has no command"},
 	} {
 		t.Run(test.args, func(t *testing.T) { refuses(t, 2, strings.Fields(test.args), test.says) })
 	}

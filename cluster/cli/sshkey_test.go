@@ -63,7 +63,7 @@ func TestSSHKeysThatAreRefused(t *testing.T) {
 		{2, "create ssh-key two --file " + good + ".none", "no such file"},
 		{2, "create ssh-key Two --file " + keyFile(t, "another.pub", anotherKey), "lower-case"},
 		{4, "create ssh-key laptop --file " + good, "another name"},
-		{4, "create ssh-key two --file " + good, "kept as laptop"},
+		{4, "create ssh-key two --file " + good, "stored as laptop"},
 		{3, "create instance machine --ssh-key lapdog", "did you mean laptop"},
 		{3, "create instance machin --ssh-key laptop", "did you mean machine"},
 		{2, "create instance machine --ssh-key " + private, "private key"},

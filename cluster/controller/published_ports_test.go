@@ -115,7 +115,7 @@ func TestNamedPortLeadsToOneInstance(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		refused(ask(red, "server", "s", 2), cluster.ErrInvalid, "port 8080/tcp of the CNCI: invalid: it can lead to one instance; create one")
+		refused(ask(red, "server", "s", 2), cluster.ErrInvalid, "port 8080/tcp of the CNCI: invalid: it can be forwarded to one instance only; create one")
 		allowed(ask(red, "server", "s", 1))
 		// s is still in its batch
 		refused(ask(red, "server", "t", 1), cluster.ErrConflict, "port 8080/tcp of the CNCI: conflict: it is forwarded to instance s; delete that first")

@@ -284,7 +284,7 @@ func TestStorageIsChosen(t *testing.T) {
 			return second(w.c.CreateVolume(w.ctx, w.tenant.ID, request))
 		}
 		refused("a copy elsewhere", create(VolumeRequest{Volume: "near", Storage: cluster.StorageCeph}), "it is in storage local, and its copy must be there, too")
-		refused("unknown", create(VolumeRequest{SizeMiB: 1, Storage: "tape"}), `"tape" keeps no volumes`)
+		refused("unknown", create(VolumeRequest{SizeMiB: 1, Storage: "tape"}), `"tape" is not a storage backend`)
 		refused("files in Ceph", create(VolumeRequest{Image: "files", Storage: cluster.StorageCeph}), "ceph holds only VM disks")
 		spec := cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: "box", Volumes: []cluster.VolumeSpec{{SizeMiB: 1, Target: "/a", Storage: cluster.StorageCeph}}}
 		_, err = w.c.CreateWorkload(w.ctx, w.tenant.ID, WorkloadRequest{Name: "files", Spec: spec})

@@ -129,7 +129,7 @@ func TestProblems(t *testing.T) {
 		{"of the mapping above", "limits:\n  image: a\n", `line 2, column 3: "image" is not a key of limits: image belongs to the top of the file`},
 		{"of another mapping", "memory-mib: 5\n", "memory_mib belongs into limits"},
 		{"of no mapping", "zzz: 5\n", "which has name, image, command, environment, limits, ports, read_only"},
-		{"an unknown tag", "image: !Ref a\n", "the tag !Ref is not known here"},
+		{"an unknown tag", "image: !Ref a\n", "the tag !Ref is not supported"},
 		{"a merge of text", "limits: {<<: a}\n", "<< merges a mapping"},
 		{"no mapping at all", "- a\n", "must be a mapping of name, image"},
 		{"a no-break space", "limits:\n  cpus: 1\n\u00a0\u00a0memory_mib: 5\n", "line 3, column 1: the key"},

@@ -209,7 +209,7 @@ func stays(ctx context.Context, t *bat.T) {
 	tenant := t.Tenant(ctx)
 	anchor := pinned(ctx, t, tenant, node, "anchor")
 	t.RestoreAtEnd(node.ID)
-	t.Ciao(ctx, tenant.ID, "evacuate", node.ID, "--wait").Refuses(t, "evacuate a node with a pinned instance", 4, "anchor of tenant "+tenant.Name+" stays: no other node will do")
+	t.Ciao(ctx, tenant.ID, "evacuate", node.ID, "--wait").Refuses(t, "evacuate a node with a pinned instance", 4, "anchor of tenant "+tenant.Name+" stays: no other node is suitable")
 	if now := tenant.Get(ctx, anchor.ID); now.State != cluster.Active || now.Generation != anchor.Generation {
 		t.Errorf("the pinned instance is %s in generation %d, expected active in %d", now.State, now.Generation, anchor.Generation)
 	}

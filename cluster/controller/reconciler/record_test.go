@@ -120,7 +120,7 @@ func TestEventOfLeaving(t *testing.T) {
 		"evacuated":            {cluster.Active, "", "Moving", "has left its node and is being rescheduled."},
 		"evacuated at a start": {cluster.Starting, "", "Moving", "has left its node and is being rescheduled."},
 		"refused":              {cluster.Scheduled, "no room", "Refused", "refused by its node and is being rescheduled: no room"},
-		"its node was lost":    {cluster.Missing, "node a was lost", "Moving", "goes elsewhere: node a was lost"},
+		"its node was lost":    {cluster.Missing, "node a was lost", "Moving", "is being rescheduled: node a was lost"},
 	} {
 		before := cluster.Instance{Name: "web", Node: "a", State: c.state}
 		event := changeEvent(before, cluster.Instance{Name: "web", State: cluster.Pending, Reason: c.reason})
