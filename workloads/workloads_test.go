@@ -64,15 +64,12 @@ func check(t *testing.T, name, variant string, config []byte) {
 		t.Fatalf("the rendered cloud-config is not YAML: %v\n%s", err, config)
 	}
 	text := string(config)
-	for _, want := range map[string][]string{
-		"full": {`http_proxy=\"http://u:p@10.0.2.2:3128\"`, `"https_proxy": "http://10.0.2.2:3128"`},
-	}[variant] {
-		if !strings.Contains(text, want) {
-			t.Errorf("%s does not carry %s:\n%s", name, want, text)
-		}
+	// A proxy that a workload wrote would stay when the host's changes.
+	if strings.Contains(text, "10.0.2.2:3128") {
+		t.Errorf("%s sets the proxy itself:\n%s", name, text)
 	}
 	if name == "ciao" && variant == "full" {
-		for _, want := range []string{`PATH=\"/usr/local/lib/ciao:/usr/local/sbin:`, "checkout /home/me/ciao 9p", "HTTPS_PROXY=http://10.0.2.2:3128", `"Me Myself"`} {
+		for _, want := range []string{`PATH=\"/usr/local/lib/ciao:/usr/local/sbin:`, "checkout /home/me/ciao", `"Me Myself"`} {
 			if !strings.Contains(text, want) {
 				t.Errorf("ciao does not say %s:\n%s", want, text)
 			}

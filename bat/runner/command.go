@@ -33,18 +33,13 @@ const packagedName = "ciao-bat"
 const examples = `  bat                                  # all tests that are safe on this cluster
   bat --suite smoke                    # a quick check
   bat --run 'network/.*IP'             # select tests by name
-  bat --list                           # show the test plan
   bat --policy gate.yaml --junit results.xml   # gate a release`
 
-const description = `bat finds the cluster as ciao does, by environment variables or the current context. Without them it
-tests the cluster on this machine. It needs an operator's certificate, works in temporary tenants
-named bat-…, and uploads its own images.
-
-Disruptive tests evacuate nodes, kill daemons, take external IPs or create public objects. They run
-on a local singlevm cluster that has no other instances or volumes, or with --disruptive.
-
-Exit codes: 0 passed; 1 a test failed, no test passed, or the policy was violated; 2 usage error, or
-the cluster cannot be reached; 130 interrupted.`
+const description = `bat tests the cluster that ciao would use, or else the one on this machine. It needs an operator's
+certificate, and works in temporary tenants. Disruptive tests evacuate nodes and kill daemons; they
+run only on an otherwise empty singlevm cluster, or with --disruptive.
+Exit codes: 0 passed; 1 a test or the policy failed, or nothing ran; 2 usage error or unreachable
+cluster; 130 interrupted.`
 
 // Main runs the command line and returns the exit code.
 func Main(ctx context.Context, version string, suites []bat.Suite, args []string, streams terminal.Streams) int {

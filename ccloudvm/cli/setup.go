@@ -10,7 +10,7 @@ import (
 func (c *command) setup() *cli.Command {
 	installer := packages.Installer{In: c.streams.In, Out: c.streams.Err}
 	return &cli.Command{
-		Name: "setup", Usage: "Install missing programs on this host (the only command that uses sudo)",
+		Name: "setup", Usage: "Install missing programs on this host (uses sudo)",
 		UsageText: "  ccloudvm setup --dry-run",
 		Flags:     []cli.Flag{&cli.BoolFlag{Name: "dry-run", Destination: &installer.DryRun, Usage: "only print what would be done"}},
 		Action: func(run *cli.Context) error {

@@ -338,7 +338,7 @@ func TestExternalIPsAreRefused(t *testing.T) {
 		}
 		w.pool("other", "198.51.100.16/28")
 		_, err = w.c.CreateExternalIP(w.ctx, blue.ID, ExternalIPRequest{})
-		refused("specify one of the pools", err, cluster.ErrInvalid, "there are lab, other")
+		refused("specify one of the pools", err, cluster.ErrInvalid, "pools: lab, other")
 	})
 }
 

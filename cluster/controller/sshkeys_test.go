@@ -85,7 +85,7 @@ func TestKeysThatAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.refused("a name that is taken", create(w.tenant.ID, "one", anotherKey), cluster.ErrExists, "another name")
-		w.refused("the same key again", create(w.tenant.ID, "two", publicKey+" elsewhere"), cluster.ErrExists, "kept as one")
+		w.refused("the same key again", create(w.tenant.ID, "two", publicKey+" elsewhere"), cluster.ErrExists, "stored as one")
 		w.refused("a private key", create(w.tenant.ID, "two", "-----BEGIN OPENSSH PRIVATE KEY-----"), cluster.ErrInvalid, "private key")
 		w.refused("no name", create(w.tenant.ID, "Two", anotherKey), cluster.ErrInvalid, "name")
 		w.refused("nobody's", create(Operator, "two", anotherKey), cluster.ErrInvalid, "tenant")

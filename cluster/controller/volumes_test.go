@@ -288,7 +288,7 @@ func TestStorageIsChosen(t *testing.T) {
 		refused("files in Ceph", create(VolumeRequest{Image: "files", Storage: cluster.StorageCeph}), "ceph holds only VM disks")
 		spec := cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: "box", Volumes: []cluster.VolumeSpec{{SizeMiB: 1, Target: "/a", Storage: cluster.StorageCeph}}}
 		_, err = w.c.CreateWorkload(w.ctx, w.tenant.ID, WorkloadRequest{Name: "files", Spec: spec})
-		refused("a container's", err, "ceph holds only VM disks")
+		refused("a container's", err, "ceph stores only VM disks")
 		_, err = w.c.AttachVolume(w.ctx, w.tenant.ID, "far", "box", cluster.VolumePlace{Target: "/far"})
 		refused("a container's own", err, "disk")
 		if _, err = w.c.CreateVolume(w.ctx, w.tenant.ID, VolumeRequest{Name: "fresh", SizeMiB: 1, Storage: cluster.StorageCeph}); err != nil {
