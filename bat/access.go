@@ -30,6 +30,7 @@ type User struct {
 // Access says which cluster is tested, and with which certificates.
 type Access struct {
 	Context    string // name of the context that gave the rest, if any
+	Origin     string // as in [client.Config]
 	Controller string // host, host:port or URL
 	CA         string // file
 	Operator   string // file with an operator's certificate and key
@@ -53,7 +54,7 @@ func FindAccess(selection client.Selection, directory string) (Access, error) {
 	if err != nil {
 		return Access{}, err
 	}
-	access := Access{Context: found.Context, Controller: found.Controller, CA: found.CA, Operator: found.Certificate, TimeScale: 1}
+	access := Access{Context: found.Context, Origin: found.Origin, Controller: found.Controller, CA: found.CA, Operator: found.Certificate, TimeScale: 1}
 	user := selection.Getenv(client.EnvClientCert)
 	if access.Controller+access.CA+access.Operator+user == "" {
 		return localAccess(directory)

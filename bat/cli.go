@@ -50,6 +50,9 @@ func (t *T) environment(identity ...string) []string {
 }
 
 func (t *T) ciao(ctx context.Context, environment, args []string) Said {
+	if disruptsNode(args) {
+		t.beforeDisruption(ctx, "run ciao "+strings.Join(args, " "))
+	}
 	said, err := run(ctx, environment, t.Cluster.Ciao, args...)
 	t.Need(err, "run ciao %s", strings.Join(args, " "))
 	t.Logf("ciao %s → %d %s", strings.Join(args, " "), said.Code, strings.TrimSpace(said.Err))

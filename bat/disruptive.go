@@ -2,13 +2,16 @@ package bat
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster/client"
 )
 
 // protected says why tests must not affect anything outside their own tenants now, or returns "".
-// It is asked before each such test, because users may arrive during a run.
+// It is asked before each such test and each disruptive act, because users may arrive at any time.
 func (t *T) protected(ctx context.Context) string {
 	c := t.Cluster
 	switch {
@@ -41,6 +44,44 @@ func (t *T) skipIfDisruptive(ctx context.Context, effect string) {
 	}
 	if why := t.protected(ctx); why != "" {
 		t.Skipf("it %s, and %s; --disruptive runs it anyway", effect, why)
+	}
+}
+
+// beforeDisruption is the last step before every act that can harm other users. It skips the test
+// if one has arrived since the test began.
+func (t *T) beforeDisruption(ctx context.Context, act string) {
+	t.mustBeMarked()
+	t.skipIfDisruptive(ctx, "was about to "+act)
+}
+
+// disruptsNode reports whether the arguments of ciao evacuate or delete a node.
+func disruptsNode(args []string) bool {
+	return slices.Contains(args, "evacuate") || slices.Contains(args, "delete") && slices.Contains(args, "node")
+}
+
+// Evacuate starts to evacuate a node, or marks it as lost.
+func (t *T) Evacuate(ctx context.Context, node string, lost bool) {
+	t.beforeDisruption(ctx, "evacuate node "+node)
+	_, err := t.Cluster.Operator.EvacuateNode(ctx, node, lost)
+	t.Need(err, "evacuate node %s", node)
+}
+
+// Kill sends SIGKILL to local processes of the cluster. It skips the test if that is not permitted.
+func (t *T) Kill(ctx context.Context, what string, pids ...int) {
+	t.beforeDisruption(ctx, "kill the "+what)
+	for _, pid := range pids {
+		process, err := os.FindProcess(pid)
+		if err == nil {
+			err = process.Kill()
+			_ = process.Release()
+		}
+		if errors.Is(err, os.ErrPermission) {
+			t.Skipf("killing daemons needs root")
+		}
+		if !errors.Is(err, os.ErrProcessDone) {
+			t.Need(err, "kill the %s, process %d", what, pid)
+		}
+		t.Logf("killed the %s, process %d", what, pid)
 	}
 }
 

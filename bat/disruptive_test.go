@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -59,6 +61,57 @@ func TestWhereDisruptiveTestsRun(t *testing.T) {
 	c.Disruptive = false
 	c.tenants.Store(created[0].Tenant, true)
 	check("beside another test of the run", "")
+}
+
+func TestUserWhoArrivesDuringATestIsSpared(t *testing.T) {
+	c := connect(t)
+	c.Directory, c.Ciao, c.Singlevm = "/singlevm", "/no/ciao", "/no/singlevm" // running one fails
+	blue := c.Operator.ForTenant("blue")
+	_, err := blue.CreateWorkload(t.Context(), c.Sleeper("web"))
+	require.NoError(t, err)
+	for name, act := range map[string]func(context.Context, *T){
+		"evacuate":      func(ctx context.Context, t *T) { t.Evacuate(ctx, "n", false) },
+		"ciao evacuate": func(ctx context.Context, t *T) { t.Ciao(ctx, "", "evacuate", "--lost", "n") },
+		"ciao delete":   func(ctx context.Context, t *T) { t.Ciao(ctx, "", "delete", "node", "n") },
+		"singlevm":      func(ctx context.Context, t *T) { t.Singlevm(ctx, "node", "stop", "2") },
+		"kill":          func(ctx context.Context, t *T) { t.Kill(ctx, "scheduler") },
+	} {
+		var tenant string
+		o := do(t, c, Test{Disruptive: "breaks things", Run: func(ctx context.Context, t *T) {
+			created, err := blue.CreateInstances(ctx, api.CreateInstances{Workload: "web"})
+			t.Need(err, "create the user's instance")
+			tenant = created[0].Tenant
+			c.tenants.Delete(tenant)
+			act(ctx, t)
+		}})
+		if o.Status != Skipped || !strings.Contains(o.Reason, "was about to") {
+			t.Errorf("%s: the test is %s: %s", name, o.Status, o.Reason)
+		}
+		c.tenants.Store(tenant, true) // so that the next test begins
+	}
+}
+
+func TestRemediesForNodes(t *testing.T) {
+	c := &Cluster{nodes: []api.Node{{ID: "a", Hostname: "one"}, {ID: "b", Hostname: "two", Evacuated: true}}}
+	c.Directory = "/my cluster"
+	c.Singlevm = filepath.Join(t.TempDir(), "singlevm")
+	const list = `{"items": [{"number": 1}, {"number": 3, "hostname": "three", "fault": "partitioned"}]}`
+	require.NoError(t, os.WriteFile(c.Singlevm, []byte("#!/bin/sh\necho '"+list+"'\n"), 0o755))
+	want := []string{
+		"node three is partitioned; to undo that, run `sudo singlevm --directory '/my cluster' node heal 3`",
+		"node two is evacuated; to undo that, run `ciao restore b`",
+	}
+	if got := c.DisruptedNodes(t.Context()); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestConnectionErrorNamesTheContext(t *testing.T) {
+	a := apiservertest.New(t)
+	_, err := Connect(t.Context(), Config{Access: Access{Controller: "ftp://", CA: a.CA(), Operator: a.Operator(), Origin: `context "ops"`}})
+	if err == nil || !strings.Contains(err.Error(), `check context "ops"`) {
+		t.Errorf("got %v", err)
+	}
 }
 
 func TestUnmarkedTestCannotBreakNodes(t *testing.T) {

@@ -88,3 +88,15 @@ func (t *T) RestoreAtEnd(node string) {
 		t.NodeIn(ctx, node, cluster.NodeReady, time.Minute)
 	})
 }
+
+// DisruptedNodes describes each node that is evacuated or has a simulated fault, with the command
+// that restores it. A killed run leaves such nodes, but so does an operator, so nothing is changed.
+func (c *Cluster) DisruptedNodes(ctx context.Context) []string {
+	lines := c.faults(ctx)
+	for _, node := range c.nodes {
+		if node.Evacuated {
+			lines = append(lines, fmt.Sprintf("node %s is evacuated; to undo that, run `ciao restore %s`", node.Hostname, node.ID))
+		}
+	}
+	return lines
+}

@@ -2,11 +2,15 @@ package bat
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // Daemon is a process of the cluster as singlevm shows it.
@@ -72,6 +76,9 @@ func (t *T) ProcessesOf(id string, match func(words []string) bool) (pids []int)
 // Singlevm runs singlevm on the cluster under test. It skips the test if it cannot.
 func (t *T) Singlevm(ctx context.Context, args ...string) Said {
 	t.needSinglevm()
+	if !slices.Contains(args, "list") && !slices.Contains(args, "heal") {
+		t.beforeDisruption(ctx, "run singlevm "+strings.Join(args, " "))
+	}
 	said, err := t.Cluster.singlevm(ctx, args...)
 	t.Need(err, "run singlevm %s", strings.Join(args, " "))
 	if said.Code == 5 {
@@ -82,6 +89,33 @@ func (t *T) Singlevm(ctx context.Context, args ...string) Said {
 
 func (c *Cluster) singlevm(ctx context.Context, args ...string) (Said, error) {
 	return run(ctx, WithoutCiao(os.Environ()), c.Singlevm, append([]string{"--directory", c.Directory}, args...)...)
+}
+
+// faults describes the simulated faults of a singlevm cluster's nodes, and how to heal them.
+func (c *Cluster) faults(ctx context.Context) (lines []string) {
+	if c.Directory == "" {
+		return nil
+	}
+	command := "sudo singlevm"
+	if c.Directory != SinglevmDirectory {
+		command += " --directory " + terminal.Quote(c.Directory)
+	}
+	var list struct {
+		Items []struct {
+			Number          int
+			Hostname, Fault string
+		}
+	}
+	said, err := c.singlevm(ctx, "node", "list", "-o", "json")
+	if err != nil || json.Unmarshal([]byte(said.Out), &list) != nil {
+		return []string{fmt.Sprintf("cannot check for stopped or disconnected nodes; `%s node list` shows them", command)}
+	}
+	for _, node := range list.Items {
+		if node.Fault != "" {
+			lines = append(lines, fmt.Sprintf("node %s is %s; to undo that, run `%s node heal %d`", node.Hostname, node.Fault, command, node.Number))
+		}
+	}
+	return lines
 }
 
 // logs returns the end of each daemon's log on a singlevm cluster.

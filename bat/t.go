@@ -23,14 +23,15 @@ type T struct {
 	started     time.Time
 	interrupted func() bool // reports whether the run was interrupted
 
-	mu       sync.Mutex
-	over     bool // later output of a hung test is ignored
-	status   Status
-	reason   string
-	cause    error
-	log      []string
-	cleanups []func(context.Context)
-	tenants  []string // ids, for diagnostics
+	mu        sync.Mutex
+	over      bool // later output of a hung test is ignored
+	status    Status
+	reason    string
+	cause     error
+	log       []string
+	unchecked []string
+	cleanups  []func(context.Context)
+	tenants   []string // ids, for diagnostics
 }
 
 func newT(c *Cluster, kind cluster.Kind, interrupted func() bool) *T {
@@ -42,6 +43,17 @@ func (t *T) Logf(format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.note(fmt.Sprintf(format, args...))
+}
+
+// NotCheckedf records that the test leaves out a check, and why. The test can still pass, and every
+// report shows the omission.
+func (t *T) NotCheckedf(format string, args ...any) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if text := fmt.Sprintf(format, args...); !t.over && !slices.Contains(t.unchecked, text) {
+		t.note("not checked: " + text)
+		t.unchecked = append(t.unchecked, text)
+	}
 }
 
 func (t *T) note(text string) {
@@ -133,5 +145,5 @@ func (t *T) finish() Outcome {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.over = true
-	return Outcome{Status: t.status, Reason: t.reason, Cause: t.cause, Took: time.Since(t.started), Log: t.log}
+	return Outcome{Status: t.status, Reason: t.reason, Cause: t.cause, Took: time.Since(t.started), Log: t.log, Unchecked: t.unchecked}
 }

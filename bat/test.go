@@ -58,6 +58,7 @@ type Outcome struct {
 	Cause     error  // of the first failure, if that was an error or a timeout
 	Took      time.Duration
 	Log       []string
+	Unchecked []string // checks that the test left out, and why
 	Artefacts []Artefact
 }
 

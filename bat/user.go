@@ -25,7 +25,7 @@ func (t *T) User(ctx context.Context) (User, *client.Client) {
 	} else {
 		user = t.newUser(ctx)
 	}
-	acting, err := client.New(client.Config{Controller: c.Controller, CA: c.CA, Certificate: user.Certificate, Tenant: user.Tenant})
+	acting, err := client.New(client.Config{Controller: c.Controller, CA: c.CA, Certificate: user.Certificate, Tenant: user.Tenant, Origin: c.Origin})
 	t.Need(err, "create the user's client")
 	t.Cleanup(func(context.Context) { acting.Close() })
 	return user, acting

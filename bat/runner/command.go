@@ -152,15 +152,36 @@ func (c *command) run(run *cli.Context) error {
 	case c.sweep:
 		return c.sweepAll(ctx)
 	}
+	if err := c.separateReports(); err != nil {
+		return err
+	}
 	for format, file := range c.files {
-		if *file == "-" { // standard output, like -o
-			c.format, *file = format, ""
-		}
 		if err := writable(*file); err != nil {
 			return terminal.Usage("--%s: %w", format, err)
 		}
 	}
 	return c.judge(ctx)
+}
+
+// separateReports refuses a report that would overwrite the policy or another report.
+func (c *command) separateReports() error {
+	taken := map[string]string{"policy": c.policyFile} // by flag
+	for _, format := range formats()[1:] {
+		file := c.files[format]
+		if *file == "-" { // standard output, like -o
+			if c.format != "text" && c.format != format {
+				return terminal.Usage("the %s and %s reports both go to standard output; write one to a file", c.format, format)
+			}
+			c.format, *file = format, ""
+		}
+		for flag, other := range taken {
+			if sameFile(*file, other) {
+				return terminal.Usage("--%s and --%s name the same file, %s; give each its own", flag, format, *file)
+			}
+		}
+		taken[format] = *file
+	}
+	return nil
 }
 
 // showPlan also checks the policy file, which needs no cluster.
@@ -237,6 +258,10 @@ func (c *command) sweepAll(ctx context.Context) error {
 	defer tested.Close()
 	ctx, cancel := context.WithTimeout(ctx, tested.Scale(sweepTime))
 	defer cancel()
+	// First, because instances on a disconnected node cannot be deleted until it is back.
+	for _, line := range tested.DisruptedNodes(ctx) {
+		fmt.Fprintln(c.streams.Err, "warning:", line)
+	}
 	n, err := tested.Sweep(ctx, bat.Prefix)
 	fmt.Fprintf(c.streams.Err, "%d tenants removed\n", n)
 	return err

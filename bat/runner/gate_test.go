@@ -103,6 +103,35 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
+func TestReportsOverwriteNeitherThePolicyNorEachOther(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const policy = "skips: []\n"
+	require.NoError(t, os.WriteFile("p.yaml", []byte(policy), 0o644))
+	require.NoError(t, errors.Join(os.Link("p.yaml", "hard"), os.Symlink("r.xml", "dangling"), os.Symlink(".", "here")))
+	for _, args := range []string{
+		"--policy p.yaml --html p.yaml", "--policy p.yaml --html hard", "--html ./r.tap", "--html dangling", "--html here/r.xml", "-o tap --html -",
+	} {
+		code, stderr := invoke(t.Context(), fake(new([]string)), nil, strings.Fields(args)...)
+		kept, _ := os.ReadFile("p.yaml")
+		files, _ := os.ReadDir(".")
+		if code != 2 || !strings.Contains(stderr, "html") || string(kept) != policy || len(files) != 4 {
+			t.Errorf("%s: exit code %d, %q, the policy is %q, the files are %v", args, code, stderr, kept, files)
+		}
+	}
+}
+
+func TestReportsShowChecksThatWereLeftOut(t *testing.T) {
+	t.Chdir(t.TempDir())
+	code, _ := invoke(t.Context(), []bat.Suite{{Name: "s", Tests: []bat.Test{
+		{Name: "Partial", Run: func(_ context.Context, t *bat.T) { t.NotCheckedf("tides") }},
+	}}}, nil, "--html", "r.html")
+	for _, file := range []string{"r.xml", "r.tap", "r.html"} {
+		if text, _ := os.ReadFile(file); code != 0 || !bytes.Contains(text, []byte("unchecked.s/Partial")) {
+			t.Errorf("exit code %d, %s:\n%s", code, file, text)
+		}
+	}
+}
+
 func TestReportOfUnreachableCluster(t *testing.T) {
 	t.Chdir(t.TempDir())
 	code, _ := invoke(t.Context(), fake(new([]string)), errors.New("connection refused"))

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/bat"
@@ -32,9 +33,15 @@ func (r *result) fail(name, reason string) {
 
 func (r result) all() []bat.Outcome { return slices.Concat(r.outcomes, r.problems) }
 
-// facts are the properties and the times.
+// facts are the properties, the checks that tests left out, and the times.
 func (r result) facts() []bat.Property {
-	return append(slices.Clone(r.properties),
+	facts := slices.Clone(r.properties)
+	for _, o := range r.outcomes {
+		if len(o.Unchecked) > 0 {
+			facts = append(facts, bat.Property{Name: "unchecked." + o.Name(), Value: strings.Join(o.Unchecked, "; ")})
+		}
+	}
+	return append(facts,
 		bat.Property{Name: "host", Value: r.host},
 		bat.Property{Name: "started", Value: r.started.UTC().Format(time.RFC3339)},
 		bat.Property{Name: "finished", Value: r.finished.UTC().Format(time.RFC3339)})
@@ -106,4 +113,41 @@ func writable(name string) error {
 func rewritable(name string) bool {
 	info, err := os.Lstat(name)
 	return err != nil || info.Mode().IsRegular()
+}
+
+// sameFile reports whether two names lead to one regular file, which need not exist yet.
+func sameFile(a, b string) bool {
+	if a == "" || b == "" {
+		return false
+	}
+	one, err := os.Stat(a)
+	other, err2 := os.Stat(b)
+	if err == nil && err2 == nil {
+		return one.Mode().IsRegular() && os.SameFile(one, other)
+	}
+	return resolve(a, maxLinks) == resolve(b, maxLinks)
+}
+
+// maxLinks ends a loop of symbolic links.
+const maxLinks = 8
+
+// resolve is like filepath.EvalSymlinks, but returns an absolute path, which need not exist.
+func resolve(name string, links int) string {
+	if absolute, err := filepath.Abs(name); err == nil {
+		name = absolute
+	}
+	dir := filepath.Dir(name)
+	if dir == name {
+		return name
+	}
+	dir = resolve(dir, links)
+	name = filepath.Join(dir, filepath.Base(name))
+	target, err := os.Readlink(name)
+	if err != nil || links == 0 {
+		return name
+	}
+	if !filepath.IsAbs(target) {
+		target = filepath.Join(dir, target)
+	}
+	return resolve(target, links-1)
 }

@@ -113,6 +113,8 @@ func (t *text) ended(o bat.Outcome) {
 	if o.Status != bat.Passed {
 		reason, _, _ := strings.Cut(o.Reason, "\n")
 		fmt.Fprintf(t.out, "  %s: %s", o.Status, reason)
+	} else if len(o.Unchecked) > 0 {
+		fmt.Fprintf(t.out, "  not checked: %s", strings.Join(o.Unchecked, "; "))
 	}
 	fmt.Fprintln(t.out)
 	if errors.Is(o.Cause, errSkipped) {

@@ -153,7 +153,7 @@ func (m *Mixed) CheckVMs(ctx context.Context) {
 		})
 	}
 	if !m.t.Cluster.Local(ctx) {
-		m.t.Logf("not checked: logins, because the cluster is not on this machine")
+		m.t.NotCheckedf("logins, because the cluster is not on this machine")
 		m.t.Together(tasks...)
 		return
 	}
@@ -165,6 +165,8 @@ func (m *Mixed) CheckVMs(ctx context.Context) {
 		place := netip.AddrPortFrom(m.Blue.Lend(ctx, pool, m.VMs[0]).Address, 22).String()
 		m.logins[0] = append(m.logins[0], place)
 		tasks = append(tasks, func() { m.t.Login(ctx, m.key, place, m.VMs[0]) })
+	} else {
+		m.t.NotCheckedf("a login through an external IP, because none is available")
 	}
 	m.t.Together(tasks...)
 }
@@ -202,7 +204,7 @@ func (m *Mixed) checkFromVM(ctx context.Context, i int) {
 func (m *Mixed) Expose(ctx context.Context, family func(netip.Addr) bool) netip.AddrPort {
 	pool := m.t.FreePool(ctx, family)
 	if pool == "" {
-		m.t.Logf("not checked: no external IP of that family is available")
+		m.t.NotCheckedf("external IPs of an address family, because none is available")
 		return netip.AddrPort{}
 	}
 	external := m.Blue.Lend(ctx, pool, m.Containers[0]).Address

@@ -41,7 +41,7 @@ func ports(ctx context.Context, t *bat.T) {
 		bat.Step{Name: "the port of the external IP is reached", Script: fmt.Sprintf("within 5 reaches %s %d", lent.Address, lowPort)},
 		bat.Step{Name: "the ports of another tenant's CNCI are not reached", Script: fmt.Sprintf("! reaches %s %d && ! reaches %s %d", chosen.Host, chosen.Published, named.Host, named.Published)})
 	if !t.Cluster.Local(ctx) {
-		t.Logf("not checked: the CNCI's ports, because the cluster is not on this machine")
+		t.NotCheckedf("the CNCI's ports, because the cluster is not on this machine")
 		return
 	}
 	for _, port := range shown {

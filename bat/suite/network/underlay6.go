@@ -51,7 +51,7 @@ func prefixesOf(addresses []net.Addr) (prefixes []netip.Prefix) {
 func targets6(ctx context.Context, t *bat.T) (found []string) {
 	link, own := underlay6(ctx, t)
 	if len(own) == 0 || os.Geteuid() != 0 {
-		t.Logf("not checked: IPv6, because no IPv6 underlay address is known")
+		t.NotCheckedf("IPv6, because no IPv6 underlay address is known")
 		return nil
 	}
 	for _, prefix := range own {

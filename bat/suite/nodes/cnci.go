@@ -56,7 +56,7 @@ func attached(ctx context.Context, t *bat.T, tenant *bat.Tenant, instance api.In
 	for name, family := range map[string]func(netip.Addr) bool{"IPv4": netip.Addr.Is4, "IPv6": netip.Addr.Is6} {
 		pool := t.FreePool(ctx, family)
 		if pool == "" {
-			t.Logf("not checked: external %s addresses, because none is available", name)
+			t.NotCheckedf("external %s addresses, because none is available", name)
 			continue
 		}
 		lent = append(lent, tenant.Lend(ctx, pool, instance))

@@ -104,8 +104,7 @@ func lostGroups(ctx context.Context, t *bat.T) {
 	t.RestoreAtEnd(left)
 	heal := broken(ctx, t, "partition", number(ctx, t, left))
 	t.NodeIn(ctx, left, cluster.NodeMissing, missingTime)
-	_, err := t.Cluster.Operator.EvacuateNode(ctx, left, true)
-	t.Need(err, "evacuate the lost node")
+	t.Evacuate(ctx, left, true)
 	moved(ctx, t, tenant, crew, left)
 	tenant.Await(ctx, []api.Instance{lone}, moveTime, func(i api.Instance, _ bool) (bool, error) {
 		return i.State == cluster.Pending && strings.Contains(i.Reason, "with another instance of its group"), nil

@@ -221,8 +221,7 @@ func stays(ctx context.Context, t *bat.T) {
 // emptied evacuates a node, which takes instances again when the test ends.
 func emptied(ctx context.Context, t *bat.T, node string) {
 	t.RestoreAtEnd(node)
-	_, err := t.Cluster.Operator.EvacuateNode(ctx, node, false)
-	t.Need(err, "evacuate node %s", node)
+	t.Evacuate(ctx, node, false)
 }
 
 // empty waits until nothing is recorded on a node, CNCIs included.

@@ -3,13 +3,11 @@ package recovery
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/ciaocloud/ciao/bat"
@@ -137,9 +135,7 @@ func strike(ctx context.Context, t *bat.T, instance api.Instance, program string
 	if len(before) == 0 {
 		t.Fatalf("no process %s of %s is found", program, instance.Name)
 	}
-	for _, pid := range before {
-		killOne(t, program+" of "+instance.Name, pid)
-	}
+	t.Kill(ctx, program+" of "+instance.Name, before...)
 	t.Until(ctx, recoveryTime, instance.Name+" is active again, with another "+program, func(ctx context.Context) (bool, string) {
 		now, err := t.Cluster.Operator.Instance(ctx, instance.ID)
 		pids := t.Processes(program, instance.ID)
@@ -190,20 +186,7 @@ func kill(ctx context.Context, t *bat.T, tenant *bat.Tenant, daemon string) {
 	if len(pids) == 0 {
 		t.Fatalf("no process of the %s is found", daemon)
 	}
-	for _, pid := range pids {
-		killOne(t, daemon, pid)
-	}
-}
-
-func killOne(t *bat.T, what string, pid int) {
-	err := syscall.Kill(pid, syscall.SIGKILL)
-	if errors.Is(err, syscall.EPERM) {
-		t.Skipf("killing daemons needs root")
-	}
-	if !errors.Is(err, syscall.ESRCH) {
-		t.Need(err, "kill the %s, process %d", what, pid)
-	}
-	t.Logf("killed the %s, process %d", what, pid)
+	t.Kill(ctx, daemon, pids...)
 }
 
 // agents are the processes `ciao run cnci` whose file names one of the tenant's CNCIs.

@@ -27,7 +27,7 @@ func serving(ctx context.Context, t *bat.T, tenant *bat.Tenant) (afterwards func
 	published(ctx, t, port)
 	pool := t.FreePool(ctx, netip.Addr.Is4)
 	if pool == "" {
-		t.Logf("not checked: external IPs, because none is available")
+		t.NotCheckedf("external IPs, because none is available")
 		return func() { published(ctx, t, port) }
 	}
 	lent := tenant.Lend(ctx, pool, web)
@@ -48,7 +48,7 @@ func serving(ctx context.Context, t *bat.T, tenant *bat.Tenant) (afterwards func
 // it.
 func published(ctx context.Context, t *bat.T, port api.PublishedPort) {
 	if !t.Cluster.Local(ctx) {
-		t.Logf("not checked: the CNCI's port, because the cluster is not on this machine")
+		t.NotCheckedf("the CNCI's port, because the cluster is not on this machine")
 		return
 	}
 	at := net.JoinHostPort(port.Host, strconv.Itoa(port.Published))

@@ -40,7 +40,7 @@ func machine(ctx context.Context, t *bat.T) {
 	}
 	tenant.Probe(ctx, steps...)
 	if !t.Cluster.Local(ctx) {
-		t.Logf("not checked: logins, because the cluster is not on this machine")
+		t.NotCheckedf("logins, because the cluster is not on this machine")
 		return
 	}
 	guest = tenant.Get(ctx, guest.ID)
@@ -72,7 +72,7 @@ func console(ctx context.Context, t *bat.T, tenant *bat.Tenant, guest api.Instan
 func attached(ctx context.Context, t *bat.T, tenant *bat.Tenant, guest api.Instance) netip.Addr {
 	pool := t.FreePool(ctx, netip.Addr.Is4)
 	if pool == "" {
-		t.Logf("not checked: ports on external IPs, because none is available")
+		t.NotCheckedf("ports on external IPs, because none is available")
 		return netip.Addr{}
 	}
 	return tenant.Lend(ctx, pool, guest).Address

@@ -151,7 +151,9 @@ func closed(ctx context.Context, t *bat.T) {
 	_, attempts["show the tenant"] = c.Tenant(ctx, other.ID)
 	_, attempts["show the tenant's quota"] = c.Quota(ctx, other.ID)
 	_, attempts["act for the tenant"] = c.ForTenant(other.ID).Instances(ctx, client.InstanceFilter{})
-	_, attempts["delete all as the tenant"] = c.ForTenant(other.Name).DeleteInstances(ctx, client.InstanceFilter{})
+	// The user may be real. No instance has this label, so a faulty cluster deletes nothing either.
+	none := client.InstanceFilter{Labels: []string{"bat=" + t.Name("none")}}
+	_, attempts["delete instances as the tenant"] = c.ForTenant(other.Name).DeleteInstances(ctx, none)
 	for _, one := range cncis {
 		_, attempts["show the CNCI"] = c.CNCI(ctx, one.ID)
 	}
