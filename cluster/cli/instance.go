@@ -19,6 +19,7 @@ var instances = noun[api.Instance]{
 	plural:  "instances",
 	example: "web-1",
 	name:    func(i api.Instance) string { return i.Name },
+	tenant:  func(i api.Instance) string { return i.Tenant },
 	columns: "name, state, kind, workload, addresses, age, id, reason",
 	details: "id, name, tenant, workload, kind, state, desired, reason, restarts, exit code, node, placement, refused by, addresses, " +
 		"external ips, mac, subnet, replaces, ssh, ports, labels, vcpus, memory, disk, generation, created, age, changed",
@@ -104,10 +105,7 @@ func (s *session) listInstances() *cli.Command {
 			if s.output.Wide {
 				columns = instanceWide
 			}
-			if slices.ContainsFunc(items, func(i api.Instance) bool { return i.Tenant != items[0].Tenant }) {
-				columns = ofAll(columns)
-			}
-			return terminal.List(streams.Out, s.output, items, columns)
+			return terminal.List(streams.Out, s.output, items, instances.withTenant(columns, items))
 		}),
 	})
 }

@@ -44,7 +44,7 @@ func TestLoginToTwoClusters(t *testing.T) {
 		t.Errorf("%s: %v, %v", stored, info, err)
 	}
 	// Both clusters have the same name, user and tenant id, but not the same CA.
-	refuses(t, 4, []string{"login", "second.pem"}, `context "test" is another login`, "--name", "--replace")
+	refuses(t, 4, []string{"login", "second.pem"}, `context "test" is another login`, "another CA", "--name", "--replace")
 	if s := ciao(t, "login", "renewed.pem"); s.code != 0 || !strings.Contains(s.err, "was replaced") {
 		t.Errorf("a renewal: %+v", s)
 	}

@@ -72,8 +72,9 @@ type noun[T any] struct {
 	example  string // of a name, for the help
 	operator bool   // read with the operator's certificate if there is one
 
-	name  func(T) string
-	order func(a, b T) int // of lists; the default is by name
+	name   func(T) string
+	tenant func(T) string   // if set, lists of several tenants get a TENANT column
+	order  func(a, b T) int // of lists; the default is by name
 
 	// Columns are titles, divided by commas: JSON field names with spaces for underscores, or keys
 	// of values. They are plain data, and know nothing of terminals.
@@ -133,12 +134,23 @@ func (n noun[T]) listCommand(s *session) *cli.Command {
 		Aliases:   []string{n.singular()},
 		Usage:     n.listUsage,
 		UsageText: "  ciao list " + n.plural,
-		Action: listed(s, n.operator, n.listColumns(), func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) ([]T, error) {
+		Action: s.as(n.operator, func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 			items, err := n.list(c, ctx)
+			if err != nil {
+				return err
+			}
 			slices.SortStableFunc(items, order)
-			return items, err
+			return terminal.List(streams.Out, s.output, items, n.withTenant(n.listColumns(), items))
 		}),
 	})
+}
+
+// withTenant adds the TENANT column if the items belong to several tenants.
+func (n noun[T]) withTenant(columns []column[T], items []T) []column[T] {
+	if n.tenant != nil && slices.ContainsFunc(items, func(item T) bool { return n.tenant(item) != n.tenant(items[0]) }) {
+		return ofAll(columns)
+	}
+	return columns
 }
 
 func (n noun[T]) showCommand(s *session) *cli.Command {

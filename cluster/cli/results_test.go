@@ -95,10 +95,17 @@ func TestTablesAreForPeople(t *testing.T) {
 	works(t, "create", "instance", "busybox", "--admin", "--tenant", "blue")
 	public := strings.Replace(busybox, "name: busybox", "name: shared\nvisibility: public", 1)
 	works(t, "create", "workload", file(t, public))
-	works(t, "create", "instance", "shared", "--admin", "--tenant", "green", "--name", "web")
+	works(t, "create", "instance", "shared", "--admin", "--tenant", "green", "--name", "db")
 	all := works(t, "list", "instances", "--admin")
 	if !strings.HasPrefix(all, "TENANT ") || !strings.Contains(all, "\ngreen ") || !strings.Contains(all, "\nblue ") {
 		t.Errorf("the operator's list does not say whose they are:\n%s", all)
+	}
+	refuses(t, 4, []string{"show", "instance", "db", "--admin"}, "--tenant")
+	for _, tenant := range []string{"blue", "green"} {
+		works(t, "create", "volume", "data", "--size", "1MiB", "--admin", "--tenant", tenant)
+	}
+	if all := works(t, "list", "volumes", "--admin"); !strings.HasPrefix(all, "TENANT ") || !strings.Contains(all, "\ngreen ") {
+		t.Errorf("the operator's list of volumes has no tenants:\n%s", all)
 	}
 	if strings.Contains(works(t, "list", "instances"), "TENANT") {
 		t.Error("a tenant's list says whose they are")

@@ -17,6 +17,7 @@ var volumes = noun[api.Volume]{
 	plural:  "volumes",
 	example: "data",
 	name:    func(v api.Volume) string { return cmp.Or(v.Name, v.ID) },
+	tenant:  func(v api.Volume) string { return v.Tenant },
 	order:   byName(func(v api.Volume) string { return v.Name }),
 	columns: "name, state, size, content, instance, target, age, id, reason",
 	details: "name, state, size, content, storage, instance, target, read only, ephemeral, copy of, node, tenant, created, id, reason",

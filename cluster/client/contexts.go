@@ -133,7 +133,8 @@ func (c Contexts) mayRenew(name string, login Login) error {
 	case err != nil:
 		return failed(cluster.ErrExists, "context %q exists and cannot be read; %s", name, remedy)
 	case !old.SameUser(login):
-		return failed(cluster.ErrExists, "context %q is another login (%q at %s); %s", name, old.Certificate.Subject.CommonName, old.Controller, remedy)
+		return failed(cluster.ErrExists, "context %q is another login (%q at %s): %s; %s",
+			name, old.Certificate.Subject.CommonName, old.Controller, old.difference(login), remedy)
 	}
 	return nil
 }

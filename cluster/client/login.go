@@ -186,6 +186,20 @@ func (l Login) SameUser(other Login) bool {
 	return bytes.Equal(a.RawSubject, b.RawSubject) && len(a.AuthorityKeyId) > 0 && bytes.Equal(a.AuthorityKeyId, b.AuthorityKeyId)
 }
 
+// difference says why [Login.SameUser] is false.
+func (l Login) difference(other Login) string {
+	a, b := l.Certificate, other.Certificate
+	switch {
+	case !bytes.Equal(a.AuthorityKeyId, b.AuthorityKeyId):
+		return "the new file is from another CA, so from another cluster or one that was set up again"
+	case a.Subject.CommonName != b.Subject.CommonName:
+		return fmt.Sprintf("the new file is for the user %q", b.Subject.CommonName)
+	case !bytes.Equal(a.RawSubject, b.RawSubject):
+		return "the new file is for another tenant or role"
+	}
+	return "the certificates do not identify their CA"
+}
+
 // Client returns a client for a login that need not be in a file. origin is as in [Config].
 func (l Login) Client(origin string) (*Client, error) {
 	config := Config{Controller: l.Controller, Tenant: l.Tenant, Origin: origin}

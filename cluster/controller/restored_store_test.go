@@ -61,14 +61,16 @@ func (w *world) copiesOf(id string) (copies []fakeInstance) {
 	return copies
 }
 
-func (w *world) hasEvent(reason string) (n int) {
+func (w *world) hasEvent(reason string) int { return w.eventsSaying(reason, "") }
+
+func (w *world) eventsSaying(reason, text string) (n int) {
 	w.t.Helper()
 	all, _, err := w.c.Events(w.ctx, Operator, EventFilter{})
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	for _, e := range all {
-		if e.Reason == reason {
+		if e.Reason == reason && strings.Contains(e.Message, text) {
 			n++
 		}
 	}
@@ -102,7 +104,7 @@ func TestRestoredStoreKeepsWhatItDoesNotKnow(t *testing.T) {
 		if old := w.instance("old"); old.State != cluster.Active || old.Generation != 1 || w.fake.live() != 1 {
 			t.Errorf("the old one was disturbed: %+v", old)
 		}
-		if n := w.hasEvent("Unknown"); n != 2 {
+		if n := w.hasEvent("Unknown"); n != 2 || w.eventsSaying("Unknown", young[0].ID+" of tenant "+young[0].Tenant) != 1 {
 			t.Errorf("%d events tell of the two", n)
 		}
 		w.settle()

@@ -92,7 +92,7 @@ func TestStraysOfARestoredStore(t *testing.T) {
 		w.keep(node, young.ID)
 		w.restore(backup)
 		time.Sleep(10 * time.Minute)
-		if got := w.kept(node); len(got) != 1 || w.hasEvent("Unknown") != 1 || w.hasEvent("StrayVolumes") != 0 {
+		if got := w.kept(node); len(got) != 1 || w.eventsSaying("Unknown", young.ID) != 1 || w.hasEvent("StrayVolumes") != 0 {
 			t.Errorf("kept %v, told %d times", got, w.hasEvent("Unknown"))
 		}
 		w.settle()

@@ -113,7 +113,7 @@ func TestTemplateThatDoesNotFitNamesTheFields(t *testing.T) {
 }
 
 func TestNearest(t *testing.T) {
-	names := []string{"busybox", "web-1", "web-2", "web-3", "web-4", "db"}
+	names := []string{"busybox", "busybox", "web-1", "web-2", "web-3", "web-4", "db"}
 	for word, want := range map[string][]string{
 		"busybxo": {"busybox"}, "Busybox": {"busybox"}, "busy": {"busybox"}, "wbe-2": {"web-2"}, "web": {"web-1", "web-2", "web-3"},
 		"nothing-like-it": {}, "": nil, "x": {},

@@ -43,10 +43,11 @@ func Nearest(word string, names []string) []string {
 	for distance := 1; len(near) == 0 && distance <= min(maxDistance, max(1, len(word)/2)); distance++ {
 		for _, name := range names {
 			lower := strings.ToLower(name)
-			if strings.HasPrefix(lower, word) || smetrics.WagnerFischer(word, lower, 1, 1, 1) <= distance {
+			similar := strings.HasPrefix(lower, word) || smetrics.WagnerFischer(word, lower, 1, 1, 1) <= distance
+			if similar && len(near) < maxNear && !slices.Contains(near, name) {
 				near = append(near, name)
 			}
 		}
 	}
-	return near[:min(len(near), maxNear)]
+	return near
 }

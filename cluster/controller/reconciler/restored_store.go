@@ -144,7 +144,8 @@ func (r *Reconciler) hold(tx store.Tx, node string, report payload.InstanceRepor
 	if _, known := held[report.Instance]; !known && r.announced[report.Instance] != tx && len(held) <= maxHeld {
 		r.announced[report.Instance] = tx
 		event := cluster.Event{Severity: cluster.Warning, Node: node, Instance: report.Instance, Reason: "Unknown", Message: fmt.Sprintf(
-			"Node %s has a %s that the restored store does not know there; it is stopped and kept until `ciao store settle`.", node, state.Clip(string(report.Kind)))}
+			"Node %s has the %s %s of tenant %s, which the restored store does not know there; it is stopped and kept until `ciao store settle`.",
+			node, state.Clip(string(report.Kind)), state.Clip(report.Instance), state.Clip(report.Tenant))}
 		if len(held) == maxHeld {
 			event.Instance, event.Message = "", fmt.Sprintf(
 				"Node %s has more than %d instances that the restored store does not know there; the rest are not listed.", node, maxHeld)

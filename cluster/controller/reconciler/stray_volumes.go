@@ -41,7 +41,7 @@ func (r *Reconciler) inspectVolumes(node string, ids []string) {
 			return nil, err
 		}
 		if state.Restored(tx) {
-			return r.leaveStrays(tx, node)
+			return r.leaveStrays(tx, node, unknown)
 		}
 		for range state.Batches.All(tx) {
 			// the batch may still create the rows of volumes that a node has from before a restore
@@ -53,12 +53,26 @@ func (r *Reconciler) inspectVolumes(node string, ids []string) {
 }
 
 // leaveStrays records once that a node keeps volumes that a restored store does not know.
-func (r *Reconciler) leaveStrays(tx store.Tx, node string) (func(), error) {
+func (r *Reconciler) leaveStrays(tx store.Tx, node string, ids []string) (func(), error) {
 	if r.keepers[node] {
 		return nil, nil
 	}
-	return func() { r.keepers[node] = true }, state.PutEvent(tx, cluster.Event{Severity: cluster.Warning, Node: node, Reason: "Unknown",
-		Message: fmt.Sprintf("Node %s has volumes that the restored store does not know; they are kept until `ciao store settle`.", node)})
+	kept := func() {
+		r.keepers[node] = true
+		r.log.Warn("a node keeps volumes that the restored store does not know", slog.String("node", node), slog.Any("volumes", ids))
+	}
+	return kept, state.PutEvent(tx, cluster.Event{Severity: cluster.Warning, Node: node, Reason: "Unknown",
+		Message: fmt.Sprintf("Node %s has volumes that the restored store does not know; they are kept until `ciao store settle`: %s.",
+			node, nameVolumes(ids, "the controller's log"))})
+}
+
+// nameVolumes lists the first few ids for an event, and says which log has the rest.
+func nameVolumes(ids []string, log string) string {
+	const named = 4
+	if len(ids) > named {
+		return strings.Join(ids[:named], ", ") + " and others, which " + log + " names"
+	}
+	return strings.Join(ids, ", ")
 }
 
 // tellStrays records an event about strays, once. Because that writes a row, the transaction fails
@@ -69,13 +83,9 @@ func (r *Reconciler) tellStrays(tx store.Tx, node string, ids []string) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	const named = 4
-	list, what := strings.Join(ids[:min(len(ids), named)], ", "), "an unknown volume, and is told to delete it"
+	list, what := nameVolumes(ids, "its log"), "an unknown volume, and is told to delete it"
 	if len(ids) > 1 {
 		what = fmt.Sprintf("%d unknown volumes, and is told to delete them", len(ids))
-	}
-	if len(ids) > named {
-		list += " and others, which its log names"
 	}
 	return state.PutEvent(tx, cluster.Event{Severity: cluster.Warning, Node: node, Reason: "StrayVolumes", Message: fmt.Sprintf("Node %s has %s: %s.", node, what, list)})
 }

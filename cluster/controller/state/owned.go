@@ -210,7 +210,7 @@ func (o *Owned[T]) idOf(r store.Reader, scope, name string) (string, error) {
 	case 1:
 		return o.Meta(found[0]).ID, nil
 	}
-	return "", fmt.Errorf("%s %q: %w: several tenants have one of that name; give its id", o.noun.Word, name, cluster.ErrConflict)
+	return "", fmt.Errorf("%s %q: %w: several tenants have one of that name; select the tenant with --tenant, or give the id", o.noun.Word, name, cluster.ErrConflict)
 }
 
 // Claim is the key of the row of Claims that holds a name of a shared noun. Other nouns need none,
