@@ -42,7 +42,7 @@ func (c *creation) layerKey() (string, error) {
 		}
 	}
 	every := []string{c.workspace.User, c.workspace.PublicKey, c.workspace.HTTPProxy, c.workspace.HTTPSProxy, c.workspace.NoProxy}
-	for _, name := range []string{"cloud-config.yaml", "cloud-config-end.yaml", "step.sh", "hosts.sh", "proxy.py", "shell.sh"} {
+	for _, name := range []string{"cloud-config.yaml", "cloud-config-end.yaml", "step.sh", "hosts.sh", "proxy.yaml", "proxy.py", "shell.sh"} {
 		text, err := templates.Read("ccloudvm/" + name)
 		if err != nil {
 			return "", err

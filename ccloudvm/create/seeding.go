@@ -43,8 +43,8 @@ func render(w *workload.Workload, ws workload.Workspace, host guest.Key, token, 
 		HostsScript: hosts,
 		ProxyScript: proxyScript,
 	}
-	var every [2]workload.Source
-	for i, name := range []string{"ccloudvm/cloud-config.yaml", "ccloudvm/cloud-config-end.yaml"} {
+	var every [3]workload.Source
+	for i, name := range []string{"ccloudvm/cloud-config.yaml", "ccloudvm/cloud-config-end.yaml", "ccloudvm/proxy.yaml"} {
 		text, err := templates.Render(name, data)
 		if err != nil {
 			return nil, err
@@ -52,7 +52,7 @@ func render(w *workload.Workload, ws workload.Workspace, host guest.Key, token, 
 		every[i] = workload.Source{Origin: name, Text: []byte(text)}
 	}
 	w.Step = stepper
-	return w.CloudConfig(ws, every[0], every[1])
+	return w.CloudConfig(ws, every[0], every[1], every[2])
 }
 
 // wantsPackages are the packages of a spec that its image does not have.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // TestCloudConfigOfEveryInstance: the workload's commands stand between those that report to the
@@ -50,7 +51,7 @@ func TestCloudConfigOfEveryInstance(t *testing.T) {
 	if want := map[string]string{"ed25519_private": "a\nb\n", "ed25519_public": "c"}; !cmp.Equal(got.Keys, want) {
 		t.Errorf("host keys %q", got.Keys)
 	}
-	if len(got.Files) != 5 || got.Files[4].Path != workload.GetCommand || !strings.Contains(got.Files[4].Content, `"http://10.0.2.2:1234/secret?url="`) {
+	if len(got.Files) != 5 || got.Files[3].Path != workload.GetCommand || !strings.Contains(got.Files[3].Content, `"http://10.0.2.2:1234/secret?url="`) {
 		t.Errorf("files %+v", got.Files)
 	}
 	report := func(phase string) string {
@@ -62,5 +63,22 @@ func TestCloudConfigOfEveryInstance(t *testing.T) {
 	got.Runcmd = slices.Delete(got.Runcmd[:len(got.Runcmd)-1], 1, 2)
 	if diff := cmp.Diff([]string{report(provisioningPhase), "ccloudvm_step 0 && :", "ls", "ccloudvm_step 1 && :"}, got.Runcmd); diff != "" {
 		t.Errorf("commands (-want +got):\n%s", diff)
+	}
+}
+
+// Copies of cloud-config.yaml that users made from earlier releases say nothing about a proxy.
+func TestProxySurvivesAnOverriddenTemplate(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("CIAO_TEMPLATES", dir)
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "ccloudvm"), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "ccloudvm/cloud-config.yaml"), []byte("#cloud-config\nbootcmd: [mine]\n"), 0o600))
+	file := filepath.Join(dir, "w.yaml")
+	require.NoError(t, os.WriteFile(file, []byte("base_image: debian-12\n"), 0o600))
+	w, err := workload.Load(t.Context(), workload.Finder{}, file, workload.Workspace{})
+	require.NoError(t, err)
+	text, err := render(w, workload.Workspace{}, guest.Key{}, "", "the proxy script")
+	require.NoError(t, err)
+	if !strings.Contains(string(text), `"mine"`) || !strings.Contains(string(text), "the proxy script") {
+		t.Errorf("got %s", text)
 	}
 }

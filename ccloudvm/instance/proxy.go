@@ -28,7 +28,7 @@ const (
 	proxyFile     = "proxy.json" // a proxyNote; only instances with a proxy have one
 	proxyLockFile = "proxy.lock" // held while the guest's settings are computed and applied
 
-	// noProxyStamp stands for the settings of a guest without a proxy, also in cloud-config.yaml.
+	// noProxyStamp stands for the settings of a guest without a proxy, also in proxy.yaml.
 	noProxyStamp = "none"
 
 	// settingsLimit allows for a restart of Docker, with hardware virtualization.

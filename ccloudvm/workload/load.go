@@ -184,11 +184,10 @@ func inherited(chain []*level, err error) error {
 	return fmt.Errorf("%s: inherits: %w", chain[len(chain)-1].origins["inherits"], err)
 }
 
-// CloudConfig renders the cloud-config of the whole chain. before and after are what every instance
-// has, whatever its workload says, and no templates; their lists stand before and after the
-// workload's.
-func (w *Workload) CloudConfig(ws Workspace, before, after Source) ([]byte, error) {
-	merged, err := w.merged(&ws, before, after, w.Step)
+// CloudConfig renders the cloud-config of the whole chain. The sources are what every instance has,
+// and are not templates. Lists are merged in the order before, also, the workload, after.
+func (w *Workload) CloudConfig(ws Workspace, before, after Source, also ...Source) ([]byte, error) {
+	merged, err := w.merged(&ws, before, after, w.Step, also...)
 	if err != nil {
 		return nil, err
 	}
@@ -197,11 +196,15 @@ func (w *Workload) CloudConfig(ws Workspace, before, after Source) ([]byte, erro
 }
 
 // merged is the cloud-config of the whole chain, or everything that is wrong with it.
-func (w *Workload) merged(ws *Workspace, before, after Source, step func() func(int, string) string) (*cloudConfig, error) {
+func (w *Workload) merged(ws *Workspace, before, after Source, step func() func(int, string) string, also ...Source) (*cloudConfig, error) {
 	every := func(s Source) *level {
 		return &level{config: document{file: s.Origin, line: 1, text: string(s.Text), empty: len(s.Text) == 0, final: true}}
 	}
-	levels := slices.Concat([]*level{every(before)}, w.chain, []*level{every(after)})
+	levels := []*level{every(before)}
+	for _, s := range also {
+		levels = append(levels, every(s))
+	}
+	levels = append(append(levels, w.chain...), every(after))
 	merged := &cloudConfig{values: map[string]any{}, at: map[string]Position{}}
 	merged.jinja = slices.ContainsFunc(levels, func(l *level) bool { return l.config.jinja })
 	var problems Problems

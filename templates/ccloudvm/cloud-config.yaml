@@ -15,17 +15,6 @@ bootcmd:
     fi
   done 2> /dev/null || true
 - timeout 5 sh -c 'echo message @cloud-init > {{.Channel}}' || true
-{{- with .ProxyScript}}
-# Runs before any package is installed, and again afterwards, when the user and Docker exist.
-- - cloud-init-per
-  - once
-  - ccloudvm-proxy
-  - sh
-  - -c
-  - mkdir -p "${0%/*}" && install -m 700 /dev/null "$0" && printf %s "$1" > "$0" && "$0"
-  - /var/lib/cloud/scripts/per-once/ccloudvm-proxy
-  - {{yaml .}}
-{{- end}}
 ssh_pwauth: false
 ssh_keys:
   ed25519_private: {{yaml .HostKey.PrivatePEM}}
@@ -54,10 +43,6 @@ write_files:
 - path: /var/lib/cloud/scripts/per-boot/ccloudvm-hosts
   permissions: '0755'
   content: {{yaml .HostsScript}}
-{{- if not .ProxyScript}}
-- path: /var/lib/ccloudvm/proxy.stamp
-  content: "none\n"
-{{- end}}
 {{- if .Token}}
 # Fetches files through the host while the instance is being created. cloud-init needs Python, so it is there.
 - path: {{.GetCommand}}
