@@ -24,8 +24,7 @@ type Config struct {
 	Image    string // a container image with busybox's commands, in place of our own
 	Outside  string // host:port outside the cluster that instances must reach; may be empty
 
-	Disruptive   bool // allows tests that affect other users on any cluster
-	PublicImages bool // prefers the image of the public workload busybox, which needs no upload
+	Disruptive bool // allows tests that affect other users on any cluster
 }
 
 // Cluster is the cluster under test.

@@ -35,7 +35,8 @@ func (c *Cluster) publicImage(name string, kind cluster.Kind) source {
 	return source{name: c.workloads[i].Image, pull: c.workloads[i].Pull}
 }
 
-// chooseImages prefers images of our own, and falls back on those that singlevm provides.
+// chooseImages uses the images of a singlevm cluster, which saves an upload in each test. Elsewhere
+// public workloads of those names can be anything, so it prefers images of our own.
 func (c *Cluster) chooseImages(ctx context.Context) {
 	c.busybox, c.tiny = c.publicImage("busybox", cluster.KindContainer), c.publicImage("tiny", cluster.KindVM)
 	c.tiny.problem = errors.New("the cluster has no public workload tiny")
@@ -43,7 +44,7 @@ func (c *Cluster) chooseImages(ctx context.Context) {
 		c.busybox = source{name: c.Image}
 		return
 	}
-	if c.PublicImages && c.busybox.name != "" {
+	if c.Directory != "" && c.busybox.name != "" {
 		return
 	}
 	if content, err := busybox.Archive(ctx); err == nil {
@@ -58,6 +59,9 @@ func (c *Cluster) chooseImages(ctx context.Context) {
 func (c *Cluster) Prepare(ctx context.Context, tests []Test, report image.Report) error {
 	if c.busybox.name == "" {
 		return c.busybox.problem
+	}
+	if c.Directory != "" && c.tiny.name != "" {
+		return nil
 	}
 	if !slices.ContainsFunc(tests, func(t Test) bool { return t.Kind == cluster.KindVM || t.StartsVMs }) ||
 		!slices.ContainsFunc(c.nodes, func(n api.Node) bool { return slices.Contains(n.Kinds, cluster.KindVM) }) {

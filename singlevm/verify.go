@@ -108,10 +108,9 @@ func (s *Setup) runTests(ctx context.Context, suites []bat.Suite) error {
 	}
 	access.TimeScale = s.config.TimeScale
 	judged, err := bat.Connect(ctx, bat.Config{
-		Access:       access,
-		Ciao:         s.layout.program("ciao"),
-		PublicImages: true,
-		Disruptive:   true, // for singlevm's pools; the selection has no test that is marked so
+		Access:     access,
+		Ciao:       s.layout.program("ciao"),
+		Disruptive: true, // for singlevm's pools; the selection has no test that is marked so
 	})
 	if err != nil {
 		return err

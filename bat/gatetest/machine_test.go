@@ -48,6 +48,23 @@ func TestMachineGateStopsASkippedSuite(t *testing.T) {
 	}
 }
 
+// TestMachineOwnImages: a cluster that `ciao init` made has no public workloads or images.
+func TestMachineOwnImages(t *testing.T) {
+	if require.RanOnOwnMachine(t) {
+		return
+	}
+	command := exec.CommandContext(t.Context(), "bash", "-ec", `
+		trap "bin/singlevm cleanup" EXIT
+		bin/singlevm setup
+		eval "$(bin/singlevm env)"
+		ciao delete workload --admin $(ciao list workloads -f {{.name}})
+		ciao delete image --admin tiny
+		bin/bat --suite smoke --time-scale 5 --tap smoke.tap
+		if grep SKIP smoke.tap; then exit 1; fi`)
+	command.Dir, command.Stdout, command.Stderr = workspace(t), os.Stdout, os.Stderr
+	require.NoError(t, command.Run())
+}
+
 const faultyProgram = checkout + "/bin/faulty/ciao"
 
 func TestMachineGateStopsAFault(t *testing.T) {
