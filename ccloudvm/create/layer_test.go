@@ -296,7 +296,7 @@ func tinyCreation(t *testing.T, m *instance.Manager, name string) *creation {
 	require.NoError(t, err)
 	t.Cleanup(d.Close)
 	key, err := m.PublicKey()
-	require.NoError(t, errors.Join(err, d.MakeDisk(t.Context()), d.WriteSeed([]byte("#cloud-config\n{}\n"))))
+	require.NoError(t, errors.Join(err, d.MakeDisk(t.Context()), d.WriteSeed([]byte("#cloud-config\nmanage_etc_hosts: false\n"))))
 	require.NoError(t, seed.Write(fileOf(m, name, "seed.iso"), seed.Seed{InstanceID: r.UUID, Hostname: name,
 		UserData: []byte(vmtest.TinyUserData(key)), NetworkConfig: []byte("version: 2\nethernets: {eth0: {dhcp4: true}}\n")}))
 	require.NoError(t, d.Save())
