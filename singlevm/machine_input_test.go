@@ -195,7 +195,7 @@ func TestMachineDaemonRefuses(t *testing.T) {
 		{"launcher with a scheduler's certificate", "launcher", config.LauncherCertificate, ours, node(ssntp.RoleScheduler, 0), []string{"certificate", "role"}},
 		{"controller with a launcher's certificate", "controller", config.ControllerCertificate, ours, node(ssntp.RoleAgent, 0), []string{"certificate", "role"}},
 		{"scheduler with a controller's certificate", "scheduler", config.SchedulerCertificate, ours, node(ssntp.RoleController, 0), []string{"certificate", "role"}},
-		{"launcher with a certificate of another authority", "launcher", config.LauncherCertificate, others, node(ssntp.RoleAgent|ssntp.RoleNetAgent, 0), []string{"certificate", "authority"}},
+		{"launcher with a certificate of another authority", "launcher", config.LauncherCertificate, others, node(ssntp.RoleAgent|ssntp.RoleNetAgent, 0), []string{"certificate", "this cluster's CA"}},
 		{"launcher with an expired certificate", "launcher", config.LauncherCertificate, ours, node(ssntp.RoleAgent|ssntp.RoleNetAgent, time.Second), []string{"certificate", "expired"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -54,7 +54,7 @@ func TestMachineNetworkFaults(t *testing.T) {
 	if !strings.Contains(said, "--external own") {
 		t.Fatalf("init says %q", said)
 	}
-	refused(first, "way out is own", "init", "--external", "shared")
+	refused(first, "egress mode is own", "init", "--external", "shared")
 	words := strings.Fields(said)
 	join := func(c computer, more ...string) []string {
 		return slices.Concat(words[slices.Index(words, "join"):][:3], []string{"--name", c.name}, more)
