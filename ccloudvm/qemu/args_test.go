@@ -119,7 +119,7 @@ func TestArgsRefuses(t *testing.T) {
 		{"half UEFI", func(m *qemu.Machine) { m.Boot.UEFI = &qemu.UEFI{Code: "c"} }, "both code and variables"},
 		{"disk format", func(m *qemu.Machine) { m.Disks = []qemu.Disk{{Path: "/d", Format: "iso,x"}} }, "disks[0].format"},
 		{"half of Ceph", func(m *qemu.Machine) { m.Disks = []qemu.Disk{{RBD: &qemu.RBD{Pool: "p"}}} }, "disks[0].rbd.image is empty"},
-		{"Ceph and a file", func(m *qemu.Machine) { m.Disks = []qemu.Disk{{Path: "/d", RBD: &qemu.RBD{}}} }, "and so is a file"},
+		{"Ceph and a file", func(m *qemu.Machine) { m.Disks = []qemu.Disk{{Path: "/d", RBD: &qemu.RBD{}}} }, "cannot be combined with a file"},
 		{"no port for a disk", func(m *qemu.Machine) { m.Disks = []qemu.Disk{{Path: "/d", ID: "d", Removable: true}} }, "disk ports are 0"},
 		{"too many ports", func(m *qemu.Machine) { m.DiskPorts = 17 }, "disk ports are 17"},
 		{"no id of a removable disk", func(m *qemu.Machine) { m.DiskPorts, m.Disks = 1, []qemu.Disk{{Path: "/d", ID: "1,x", Removable: true}} }, "disks[0].id"},
