@@ -104,7 +104,7 @@ func TestOvertaken(t *testing.T) {
 					t.Error(err)
 				}
 			})
-			refuses(t, 4, test.command, "look again")
+			refuses(t, 4, test.command, "read it again")
 			if got := works(t, test.look...); !strings.HasPrefix(got, test.left) || test.left == "" && got != "" {
 				t.Errorf("%q is left, expected %q", got, test.left)
 			}

@@ -81,5 +81,5 @@ func overtaken(err, class error) error {
 	if !errors.Is(err, class) {
 		return err
 	}
-	return fmt.Errorf("%w: someone else has changed it in the meantime; look again, and repeat the command if it still applies", cluster.ErrConflict)
+	return fmt.Errorf("%w: it has changed since you read it; read it again and retry", cluster.ErrConflict)
 }
