@@ -33,10 +33,11 @@ func (d *Draft) UseImage(ctx context.Context, img image.Image) error {
 	return d.keep(ctx, img, func(id string) { d.Record.Image, d.Record.Base = img, id })
 }
 
-// MountImage shares a cached image with the guest, read-only, for the guest's own VMs.
+// MountImage shares a cached image with the guest, read-only, for the guest's own VMs. The guest
+// sees it at its path in the cache, because an image store finds it by the name of that directory.
 func (d *Draft) MountImage(ctx context.Context, name string, img image.Image) error {
 	return d.keep(ctx, img, func(id string) {
-		d.Record.setMount(ccloudvm.Mount{Tag: ccloudvm.ImageTag(name), Path: d.m.Layout.bases().Path(id), ReadOnly: true})
+		d.Record.setMount(ccloudvm.Mount{Tag: ccloudvm.ImageTag(name), Path: d.m.Layout.bases().Path(id), GuestPath: filepath.Dir(img.Disk), ReadOnly: true})
 	})
 }
 
