@@ -32,6 +32,9 @@ func TestDevelopmentVMCiao(t *testing.T) {
 		return out
 	}
 	timed("create ciao", "create", "ciao")
+	if log := p.must("logs", "ciao", "--cloud-init"); strings.Contains(log, "building the image tiny") {
+		t.Error("the guest did not find the host's image tiny, and built its own")
+	}
 	first := p.authority(checkout, "ciao")
 	if testing.Short() {
 		timed("a container and a process", "run", "ciao", "--", "sh", "-ec", processAsksContainer)

@@ -41,6 +41,8 @@ firmware() {
 {
   network
   firmware
+  # shellcheck disable=SC1091
+  [ ! -e /var/lib/cloud/scripts/per-boot/ccloudvm-hosts ] || (. /var/lib/cloud/scripts/per-boot/ccloudvm-hosts)
   tries=0 # a guest behind a proxy may have no default route
   until grep -q "^$link" /proc/net/route; do [ $((tries += 1)) -lt 1200 ]; sleep 0.05; done
 } &
@@ -87,8 +89,6 @@ if [ -s /run/sshd.pid ] && read -r server < /run/sshd.pid; then
 else
   systemctl reload ssh 2> /dev/null || systemctl reload sshd
 fi
-# shellcheck disable=SC1091
-[ ! -e /var/lib/cloud/scripts/per-boot/ccloudvm-hosts ] || (. /var/lib/cloud/scripts/per-boot/ccloudvm-hosts)
 (script=$7; set +e -- "$2"; eval "$script")
 wait $!
 : > /run/awake
