@@ -47,6 +47,7 @@ command, use ` + "`ccloudvm run vm1 -- COMMAND`.",
 			if err != nil {
 				return err
 			}
+			m.AwaitFileEvents(run.Context, name)
 			return c.inGuest(run.Context, m, name, guest.Command{Dir: dir, Stdin: c.streams.In}, s)
 		}),
 	}

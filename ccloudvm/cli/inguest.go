@@ -47,7 +47,6 @@ func (c *command) inGuest(ctx context.Context, m *instance.Manager, name string,
 		return err
 	}
 	defer client.Close()
-	m.AwaitFileEvents(ctx, name)
 	cmd.Stdout, cmd.Stderr = cmp.Or[io.Writer](cmd.Stdout, c.streams.Out), c.streams.Err
 	if s.agent {
 		if err := forwardAgent(client); err != nil {

@@ -54,6 +54,7 @@ Standard input is passed on, except for a pipe that the calling shell is reading
 				}
 			}
 			cmd.Argv, cmd.Stdin = words[dashes+1:], c.input(input || s.tty)
+			m.AwaitFileEvents(run.Context, name)
 			err = c.inGuest(run.Context, m, name, cmd, s)
 			if exitCode(err) == notFound && len(cmd.Argv) == 1 && strings.ContainsAny(cmd.Argv[0], " \t") {
 				fmt.Fprintf(c.streams.Err, "ccloudvm: the command is not run by a shell; to run a shell command line, use: ccloudvm run %s -- sh -c %s\n", name, guest.Quote(cmd.Argv[0]))
