@@ -15,7 +15,8 @@ fi
 
 # cloud-init takes a copy for a new instance. Its modules would run again, without the workload's
 # settings, and undo them: mounts, locale, password logins. Only those for the identity may run.
-for mark in /var/lib/cloud/instances/*/sem/config_*; do
+# A guest that was woken from RAM has all its marks already.
+[ -e /var/lib/cloud/instance/sem/config_scripts_user ] || for mark in /var/lib/cloud/instances/*/sem/config_*; do
   case ${mark##*/} in
   'config_*' | config_ssh | config_set_hostname | config_seed_random | config_write_files | config_scripts_per_instance) ;;
   *) true >> "/var/lib/cloud/instance/sem/${mark##*/}" ;;
