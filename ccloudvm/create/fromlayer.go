@@ -201,10 +201,11 @@ func (c *creation) wake(ctx context.Context, from *layer.Layer) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, run.Stretch(wakeLimit), ccloudvm.TimeoutError("the guest does not answer with its new identity"))
 	defer cancel()
 	c.phases.say(instance.PhaseNote, "%s", run.Accelerator.Reason)
-	if err := c.becomeItself(ctx, from.Memory.HostKey); err != nil {
+	finished, err := c.becomeItself(ctx, from.Memory.HostKey)
+	if err != nil {
 		return err
 	}
-	client, err := c.asItself(ctx, run.Stretch(wakeLimit/10))
+	client, err := c.asItself(ctx, finished, run.Stretch(wakeLimit/10))
 	if err != nil {
 		return err
 	}
@@ -212,27 +213,28 @@ func (c *creation) wake(ctx context.Context, from *layer.Layer) error {
 	return c.draft.Share(ctx, client, c.phases.pass)
 }
 
-// becomeItself gives a running guest the instance's identity. hostKey is its old host key.
-func (c *creation) becomeItself(ctx context.Context, hostKey string) error {
+// becomeItself gives a running guest the instance's identity. hostKey is its old host key. finished
+// is false if the connection was lost, so that the script may still be running.
+func (c *creation) becomeItself(ctx context.Context, hostKey string) (finished bool, err error) {
 	r := c.record
 	access, err := c.draft.Access()
 	if err != nil {
-		return err
+		return false, err
 	}
 	if access.HostKey, _, _, _, err = ssh.ParseAuthorizedKey([]byte(hostKey)); err != nil {
-		return err
+		return false, err
 	}
 	script, err := templates.Read("ccloudvm/wake.sh")
 	if err != nil {
-		return err
+		return false, err
 	}
 	identity, err := templates.Read("ccloudvm/identity.sh")
 	if err != nil {
-		return err
+		return false, err
 	}
 	client, err := guest.Wait(ctx, access)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer client.Close()
 	var said guest.Tail
@@ -242,20 +244,23 @@ func (c *creation) becomeItself(ctx context.Context, hostKey string) error {
 		Stdin: strings.NewReader(c.host.PrivatePEM), Stderr: &said,
 	})
 	if err != nil && !errors.Is(err, guest.ErrLost) { // the address may change before the status arrives
-		return ccloudvm.GuestError(err, "cannot give the guest its own identity: %v: %s", err, &said)
+		return false, ccloudvm.GuestError(err, "cannot give the guest its own identity: %v: %s", err, &said)
 	}
-	return nil
+	return err == nil, nil
 }
 
 // asItself logs in once the guest has its own host key and address. An earlier connection may not
 // survive the change.
-func (c *creation) asItself(ctx context.Context, patience time.Duration) (*guest.Client, error) {
+func (c *creation) asItself(ctx context.Context, finished bool, patience time.Duration) (*guest.Client, error) {
 	access, err := c.draft.Access()
 	if err != nil {
 		return nil, err
 	}
 	for {
 		client, err := guest.Wait(ctx, access)
+		if err == nil && finished {
+			return client, nil
+		}
 		if err == nil {
 			limited, cancel := context.WithTimeout(ctx, patience)
 			err = client.Run(limited, guest.Command{Argv: []string{"sh", "-c", "until [ -e /run/awake ]; do sleep 0.1; done"}})
