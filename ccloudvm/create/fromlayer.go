@@ -214,7 +214,7 @@ func (c *creation) wake(ctx context.Context, from *layer.Layer) error {
 }
 
 // becomeItself gives a running guest the instance's identity. hostKey is its old host key. finished
-// is false if the connection was lost, so that the script may still be running.
+// is false if the script may still be running.
 func (c *creation) becomeItself(ctx context.Context, hostKey string) (finished bool, err error) {
 	r := c.record
 	access, err := c.draft.Access()
@@ -237,16 +237,17 @@ func (c *creation) becomeItself(ctx context.Context, hostKey string) (finished b
 		return false, err
 	}
 	defer client.Close()
-	var said guest.Tail
+	script += "\n[ ! -e /run/awake ] || echo awake" // a user's script may continue in the background
+	var said, out guest.Tail
 	now := fmt.Sprintf("%.3f", float64(time.Now().UnixMilli())/1000)
 	err = client.Run(ctx, guest.Command{
 		Argv:  []string{"sudo", "-n", "sh", "-c", script, "wake", r.Name, r.MachineID, r.MAC, r.UUID, now, c.host.PublicLine, identity},
-		Stdin: strings.NewReader(c.host.PrivatePEM), Stderr: &said,
+		Stdin: strings.NewReader(c.host.PrivatePEM), Stdout: &out, Stderr: &said,
 	})
 	if err != nil && !errors.Is(err, guest.ErrLost) { // the address may change before the status arrives
 		return false, ccloudvm.GuestError(err, "cannot give the guest its own identity: %v: %s", err, &said)
 	}
-	return err == nil, nil
+	return err == nil && strings.HasSuffix(strings.TrimSpace(out.String()), "awake"), nil
 }
 
 // asItself logs in once the guest has its own host key and address. An earlier connection may not
