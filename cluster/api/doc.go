@@ -23,4 +23,5 @@ const Admin = "admin"
 type List[T any] struct {
 	Items []T    `json:"items" nullable:"false"`
 	Next  string `json:"next"`
+	Total int    `json:"total,omitempty" doc:"number of items on all pages; only if the request has search, sort or offset"`
 }

@@ -38,6 +38,7 @@ type Instance struct {
 	MemoryMiB   int64             `json:"memory_mib"`
 	Replaces    string            `json:"replaces,omitempty" doc:"id of the instance that it replaces"`
 	DiskMiB     int64             `json:"disk_mib" doc:"disk space reserved on its node"`
+	Progress    *Progress         `json:"progress,omitempty" doc:"how far its start has come, while it starts"`
 }
 
 // Endpoint is a host and a port.

@@ -41,6 +41,9 @@ type Client struct {
 	stream *http.Client // for WebSockets, which need HTTP/1.1
 	tenant string
 	seen   *seen // of a guarded client
+
+	bearer    string // a session's token or an API key
+	forwarded string // address of the browser that requests are made for
 }
 
 // New returns a client. It sends nothing before the first call.
@@ -196,6 +199,7 @@ func (c *Client) request(ctx context.Context, method, path string, query url.Val
 		return nil, fmt.Errorf("make the request: %w", err)
 	}
 	request.Header.Set("Accept", "application/json, application/problem+json, text/event-stream")
+	c.authorize(request.Header)
 	if body != nil {
 		request.Header.Set("Content-Type", "application/json")
 	}

@@ -1,0 +1,25 @@
+package api
+
+import (
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Caller is the client of a request, as the controller sees it.
+type Caller struct {
+	Name     string             `json:"name"`
+	User     string             `json:"user" doc:"id of the user; empty for a certificate or API key without one"`
+	By       cluster.Credential `json:"by" doc:"certificate, session or api-key"`
+	Operator bool               `json:"operator"`
+	Roles    []Membership       `json:"roles" nullable:"false" doc:"by tenant name; empty for an operator"`
+	Expires  time.Time          `json:"expires" doc:"when the credential expires at the latest"`
+	Cluster  string             `json:"cluster" doc:"the cluster's name"`
+}
+
+// Membership is a role in a tenant.
+type Membership struct {
+	Tenant     string       `json:"tenant" doc:"id"`
+	TenantName string       `json:"tenant_name"`
+	Role       cluster.Role `json:"role" doc:"viewer, member or owner"`
+}
