@@ -1,33 +1,22 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 var certificates = noun[api.Certificate]{
-	plural:   "certificates",
-	example:  "ann",
-	operator: true,
-	name:     func(c api.Certificate) string { return c.Name },
-	order: func(a, b api.Certificate) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), a.Expires.Compare(b.Expires))
-	},
-	columns: "name, role, tenant, serial, expires, revoked",
-	values: map[string]func(api.Certificate) string{
-		"tenant": func(c api.Certificate) string { return strings.Join(c.TenantNames, ",") },
-	},
-	list:      (*client.Client).Certificates,
+	Noun:      nouns.Certificates,
+	example:   "ann",
+	operator:  true,
 	listUsage: "List the certificates of users and operators (operator)",
-	get:       (*client.Client).Certificate,
 }
 
 // listCertificates filters by --tenant only. The tenant of the environment or the context is the
@@ -35,9 +24,9 @@ var certificates = noun[api.Certificate]{
 func (s *session) listCertificates() *cli.Command {
 	command := certificates.listCommand(s)
 	command.UsageText += "\n  ciao list certificates --tenant acme"
-	command.Action = listed(s, operator, certificates.listColumns(), func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) ([]api.Certificate, error) {
+	command.Action = listed(s, operator, certificates.ListColumns(), func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) ([]api.Certificate, error) {
 		all, err := c.Certificates(ctx)
-		slices.SortStableFunc(all, certificates.order)
+		slices.SortStableFunc(all, certificates.Order)
 		if err != nil || s.config.Tenant == "" {
 			return all, err
 		}

@@ -2,20 +2,12 @@ package cli
 
 import (
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
 var cncis = noun[api.CNCI]{
-	plural:   "cncis",
-	argument: "ID",
-	example:  "$(ciao list cncis -f '{{.id}}')",
-	name:     func(c api.CNCI) string { return c.ID },
-	order:    byName(func(c api.CNCI) string { return c.Tenant }),
-	columns:  "id, state, prefix, prefix6, underlay, tenant, node, age, reason",
-	values: map[string]func(api.CNCI) string{
-		"age": func(c api.CNCI) string { return age(c.Created) },
-	},
-	list:      (*client.Client).CNCIs,
+	Noun:      nouns.CNCIs,
+	argument:  "ID",
+	example:   "$(ciao list cncis -f '{{.id}}')",
 	listUsage: "List the CNCIs of the tenant's subnets",
-	get:       (*client.Client).CNCI,
 }

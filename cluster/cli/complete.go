@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -39,7 +40,7 @@ func (s *session) offer(run *cli.Context, n namer, given []string) {
 	if err != nil {
 		return
 	}
-	slices.SortFunc(names, byName(func(name string) string { return name }))
+	slices.SortFunc(names, nouns.ByName(func(name string) string { return name }))
 	for _, name := range names {
 		if !slices.Contains(given, name) {
 			fmt.Fprintln(run.App.Writer, terminal.Printable(name))
@@ -70,8 +71,8 @@ func (s *session) values() map[string]cli.BashCompleteFunc {
 		"storage":    terminal.Words(string(cluster.StorageLocal), string(cluster.StorageCeph)),
 		"visibility": terminal.Words(string(cluster.Private), string(cluster.Public), string(cluster.Internal)),
 	}
-	for _, n := range nouns() {
-		values[n.singular()] = func(run *cli.Context) { s.offer(run, n, nil) }
+	for _, n := range entries() {
+		values[n.Singular()] = func(run *cli.Context) { s.offer(run, n, nil) }
 	}
 	return values
 }

@@ -40,7 +40,7 @@ func serveNames(t *testing.T) {
 }
 
 func someName(plural string) string {
-	if plural == externalIPs.plural {
+	if plural == externalIPs.Plural {
 		return "192.0.2.1"
 	}
 	return "some of the " + plural
@@ -51,8 +51,8 @@ func someName(plural string) string {
 func TestEveryNameCompletes(t *testing.T) {
 	serveNames(t)
 	words := map[string]string{}
-	for _, n := range nouns() {
-		words[strings.TrimSuffix(n.command(&session{}, "show").ArgsUsage, "…")] = n.singular() + "s"
+	for _, n := range entries() {
+		words[strings.TrimSuffix(n.command(&session{}, "show").ArgsUsage, "…")] = n.Singular() + "s"
 	}
 	found := map[string]int{}
 	var walk func(path []string, commands []*cli.Command)
@@ -98,7 +98,7 @@ func named(path []string, argument string, words map[string]string) (plurals []s
 		plural := words[word]
 		switch {
 		case plural == "" || verb == "join":
-		case word == sshKeys.argument && (resource != sshKeys.singular() || verb == "create"):
+		case word == sshKeys.argument && (resource != sshKeys.Singular() || verb == "create"):
 		case word == externalIPs.argument && (verb == "add" || verb == "remove"):
 		default:
 			plurals = append(plurals, plural)

@@ -50,7 +50,7 @@ func (s *session) evacuate() *cli.Command {
 				} else if stay != nil {
 					fmt.Fprintln(streams.Err, terminal.Printable(s.names.error(ctx, stay, nil).Error()))
 				}
-				return terminal.ShowAll(streams.Out, s.output, emptied, nodes.showColumns())
+				return terminal.ShowAll(streams.Out, s.output, emptied, nodes.DetailColumns())
 			})
 		}),
 	})
@@ -87,7 +87,7 @@ func (s *session) restore() *cli.Command {
 				}
 				return obeying(ctx, c, node), nil
 			}
-			return each(ctx, c, nodes, args, (*client.Client).Node, restore, showing(s, streams, nodes.showColumns()))
+			return each(ctx, c, nodes, args, (*client.Client).Node, restore, showing(s, streams, nodes.DetailColumns()))
 		}),
 	})
 }

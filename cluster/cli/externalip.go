@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"strconv"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -12,41 +11,23 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 var pools = noun[api.Pool]{
-	plural:  "pools",
-	example: "lab",
-	name:    func(p api.Pool) string { return p.Name },
-	columns: "name, free, total, addresses, id",
-	values: map[string]func(api.Pool) string{
-		"free": func(p api.Pool) string {
-			if len(p.Addresses) == 0 && p.Total > 0 { // a tenant learns only whether there is room
-				return yes(p.Free > 0)
-			}
-			return strconv.Itoa(p.Free)
-		},
-	},
-	list:             (*client.Client).Pools,
+	Noun:             nouns.Pools,
+	example:          "lab",
 	listUsage:        "List the pools of external IPs",
-	get:              (*client.Client).Pool,
-	remove:           (*client.Client).DeletePool,
 	removeUsage:      "Delete pools whose addresses are all unused (operator)",
 	removeAsOperator: true,
 }
 
 var externalIPs = noun[api.ExternalIP]{
-	plural:      "external-ips",
+	Noun:        nouns.ExternalIPs,
 	argument:    "ADDRESS",
 	example:     "198.51.100.17",
-	name:        func(e api.ExternalIP) string { return e.Address.String() },
-	order:       func(a, b api.ExternalIP) int { return a.Address.Compare(b.Address) },
-	columns:     "address, state, instance, internal, pool, tenant, reason",
-	list:        (*client.Client).ExternalIPs,
 	listUsage:   "List the tenant's external IPs",
-	get:         (*client.Client).ExternalIP,
-	remove:      (*client.Client).DeleteExternalIP,
 	removeUsage: "Release detached external IPs to their pools",
 }
 
@@ -70,7 +51,7 @@ func (s *session) createPool() *cli.Command {
 			terminal.Repeated(&cli.StringFlag{Name: "cidr", Usage: "add the range `CIDR`, without its first and last address; may be repeated"}, &cidrs),
 			terminal.Repeated(&cli.StringFlag{Name: "address", Usage: "add a single `ADDRESS`; may be repeated"}, &addresses),
 		},
-		Action: shown(s, operator, pools.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Pool, error) {
+		Action: shown(s, operator, pools.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Pool, error) {
 			if len(cidrs)+len(addresses) == 0 {
 				return api.Pool{}, terminal.Usage("name the addresses: --cidr 198.51.100.16/28, or --address")
 			}
@@ -92,7 +73,7 @@ func (s *session) changePool(verb, usage string, update func([]string) api.Updat
 	example := "  ciao " + verb + " external-ip lab 198.51.100.32/28 198.51.100.41"
 	return &cli.Command{Name: verb, Usage: usage, UsageText: example, Subcommands: []*cli.Command{s.output.For(&cli.Command{
 		Name: "external-ip", Aliases: []string{"external-ips"}, ArgsUsage: "POOL CIDR|ADDRESS…", Usage: usage, UsageText: example, BashComplete: s.complete(pools),
-		Action: shown(s, operator, pools.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Pool, error) {
+		Action: shown(s, operator, pools.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Pool, error) {
 			changed, err := c.UpdatePool(ctx, args[0], update(args[1:]))
 			return changed, pools.hint(ctx, c, args[0], err)
 		}),
@@ -103,7 +84,7 @@ func (s *session) createExternalIP() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name: "external-ip", Aliases: []string{"external-ips"}, ArgsUsage: "[POOL]", Usage: "Reserve an external IP from a pool",
 		UsageText: "  ciao create external-ip lab", BashComplete: s.complete(pools),
-		Action: shown(s, user, externalIPs.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
+		Action: shown(s, user, externalIPs.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
 			pool := strings.Join(args, "") // one at most
 			created, err := c.CreateExternalIP(ctx, api.CreateExternalIP{Pool: pool})
 			return created, pools.hint(ctx, c, pool, err)
@@ -116,7 +97,7 @@ func (s *session) attachExternalIP() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name: "external-ip", ArgsUsage: "ADDRESS|POOL INSTANCE", Usage: "Attach an external IP, or a new one from a pool, to an instance",
 		UsageText: "  ciao attach external-ip lab web-1 --wait", BashComplete: s.complete(addressOrPool{}, instances), Flags: wait.flags(),
-		Action: shown(s, user, externalIPs.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
+		Action: shown(s, user, externalIPs.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
 			attached, err := attachTo(ctx, c, args[0], args[1])
 			attached, err = settled(ctx, wait, attached, err, func(ctx context.Context) (api.ExternalIP, error) {
 				return c.AwaitExternalIP(ctx, attached.Address.String(), cluster.ExternalMapped)
@@ -146,7 +127,7 @@ func (s *session) detachExternalIP() *cli.Command {
 					return c.AwaitExternalIP(ctx, detached.Address.String(), cluster.ExternalReserved)
 				})
 			}
-			return each(ctx, c, externalIPs, args, (*client.Client).ExternalIP, detach, showing(s, streams, externalIPs.showColumns()))
+			return each(ctx, c, externalIPs, args, (*client.Client).ExternalIP, detach, showing(s, streams, externalIPs.DetailColumns()))
 		}),
 	})
 }

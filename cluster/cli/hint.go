@@ -44,13 +44,13 @@ func hint(ctx context.Context, c *client.Client, n resource, ref string, err err
 	if near := terminal.Nearest(ref, names); len(near) > 0 {
 		return hinted{fmt.Errorf("%w; did you mean %s?", err, strings.Join(near, " or "))}
 	}
-	return hinted{fmt.Errorf("%w; `ciao list %ss` shows what there is", err, n.singular())}
+	return hinted{fmt.Errorf("%w; `ciao list %ss` shows what there is", err, n.Singular())}
 }
 
 // nounOf finds a noun by its singular, and returns nil if there is none.
 func nounOf(singular string) resource {
-	for _, n := range nouns() {
-		if n.singular() == singular {
+	for _, n := range entries() {
+		if n.Singular() == singular {
 			return n.resource
 		}
 	}

@@ -20,34 +20,16 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 var images = noun[api.Image]{
-	plural:  "images",
-	example: "debian-12",
-	name:    func(i api.Image) string { return i.Name },
-	columns: "name, state, format, size, visibility, age, id",
-	details: "name, state, format, size, disk, visibility, tenant, digest, created, id, reason",
-	values: map[string]func(api.Image) string{
-		"size": uploadedOf,
-		"disk": func(i api.Image) string { return size(i.DiskBytes) },
-		"age":  func(i api.Image) string { return age(i.Created) },
-	},
-	list:        (*client.Client).Images,
+	Noun:        nouns.Images,
+	example:     "debian-12",
 	listUsage:   "List the tenant's images and public images",
-	get:         (*client.Client).Image,
-	remove:      (*client.Client).DeleteImage,
 	removeUsage: "Delete unused images",
-}
-
-// uploadedOf is the size of an image, and how much of it is there while it is not whole.
-func uploadedOf(i api.Image) string {
-	if i.Uploaded < i.Bytes {
-		return size(i.Uploaded) + "/" + size(i.Bytes)
-	}
-	return size(i.Bytes)
 }
 
 func (s *session) createImage() *cli.Command {
@@ -74,7 +56,7 @@ archive, or what docker save writes. The same command resumes an interrupted upl
 			}
 			request.Name, request.Visibility, request.Format = run.Args().First(), cluster.Visibility(visibility), cluster.ImageFormat(format)
 			operator := request.Visibility == cluster.Public || request.Visibility == cluster.Internal
-			return shown(s, operator, images.showColumns(), func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (api.Image, error) {
+			return shown(s, operator, images.DetailColumns(), func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (api.Image, error) {
 				if operator {
 					c = c.ForTenant("")
 				}
@@ -100,7 +82,7 @@ func (s *session) updateImage() *cli.Command {
 			&cli.StringFlag{Name: "name", Destination: &update.Name, Usage: "its new `NAME`"},
 			&cli.StringFlag{Name: "former", Destination: &update.Former, Usage: "atomically rename the image that holds the new name to this `NAME`"},
 		},
-		Action: shown(s, user, images.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Image, error) {
+		Action: shown(s, user, images.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Image, error) {
 			if update.Name == "" {
 				return api.Image{}, terminal.Usage("nothing to change: use --name")
 			}
@@ -244,7 +226,7 @@ func (m *metered) Read(data []byte) (int, error) {
 	n, err := m.Reader.Read(data)
 	m.done += int64(n)
 	if m.due() {
-		m.draw("%s: %d%% of %s", m.doing, 100*m.done/max(m.total, 1), size(m.total))
+		m.draw("%s: %d%% of %s", m.doing, 100*m.done/max(m.total, 1), nouns.Size(m.total))
 	}
 	return n, err
 }

@@ -12,34 +12,17 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 var instances = noun[api.Instance]{
-	plural:  "instances",
+	Noun:    nouns.Instances,
 	example: "web-1",
-	name:    func(i api.Instance) string { return i.Name },
-	tenant:  func(i api.Instance) string { return i.Tenant },
-	columns: "name, state, kind, workload, addresses, age, id, reason",
-	details: "id, name, tenant, workload, kind, state, desired, reason, restarts, exit code, node, placement, refused by, addresses, " +
-		"external ips, mac, subnet, replaces, ssh, ports, labels, vcpus, memory, disk, generation, created, age, changed",
-	values: map[string]func(api.Instance) string{
-		"placement":  func(i api.Instance) string { return i.Explanation },
-		"refused by": func(i api.Instance) string { return refusals(i.Refusals) },
-		"ssh":        func(i api.Instance) string { return login(i.SSH) },
-		"ports":      func(i api.Instance) string { return published(i.Ports) },
-		"memory":     func(i api.Instance) string { return mib(i.MemoryMiB) },
-		"disk":       func(i api.Instance) string { return mib(i.DiskMiB) },
-		"age":        func(i api.Instance) string { return age(i.Created) },
-	},
-	list: func(c *client.Client, ctx context.Context) ([]api.Instance, error) {
-		return c.Instances(ctx, client.InstanceFilter{})
-	},
-	get: (*client.Client).Instance,
 }
 
 // instanceWide are the columns of -o wide.
-var instanceWide = terminal.Columns("name, state, restarts, kind, workload, node, addresses, external ips, ports, age, id, reason", instances.values)
+var instanceWide = terminal.Columns("name, state, restarts, kind, workload, node, addresses, external ips, ports, age, id, reason", instances.Values)
 
 func (s *session) createInstance() *cli.Command {
 	var request api.CreateInstances
@@ -57,7 +40,7 @@ func (s *session) createInstance() *cli.Command {
 			terminal.Repeated(&cli.StringFlag{Name: "ssh-key", Usage: "authorize this key in VMs: `NAME|./FILE`; may be repeated"}, &keys),
 			terminal.Repeated(&cli.StringFlag{Name: "volume", Usage: "attach the volume `VOLUME[:TARGET[:ro]]`; may be repeated"}, &given),
 		}, wait.flags()...),
-		Action: listed(s, user, instances.listColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created []api.Instance, err error) {
+		Action: listed(s, user, instances.ListColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created []api.Instance, err error) {
 			if request.Labels, err = parseLabels(labels); err != nil {
 				return nil, err
 			}
@@ -101,7 +84,7 @@ func (s *session) listInstances() *cli.Command {
 			if err != nil {
 				return err
 			}
-			columns := instances.listColumns()
+			columns := instances.ListColumns()
 			if s.output.Wide {
 				columns = instanceWide
 			}
@@ -122,7 +105,7 @@ func (s *session) instances(ctx context.Context, c *client.Client, filter client
 	if err != nil && filter.Workload != "" {
 		return nil, workloads.hint(ctx, c, filter.Workload, err)
 	}
-	slices.SortStableFunc(items, byName(func(i api.Instance) string { return i.Name }))
+	slices.SortStableFunc(items, nouns.ByName(func(i api.Instance) string { return i.Name }))
 	slices.SortStableFunc(items, func(a, b api.Instance) int { return cmp.Compare(a.Tenant, b.Tenant) })
 	return items, err
 }

@@ -105,7 +105,7 @@ func (s *session) changed(streams terminal.Streams, changed []api.Instance, prob
 	if len(changed) == 0 && problem != nil {
 		return problem
 	}
-	if err := terminal.List(streams.Out, s.output, changed, instances.listColumns()); err != nil {
+	if err := terminal.List(streams.Out, s.output, changed, instances.ListColumns()); err != nil {
 		return err
 	}
 	return problem

@@ -3,21 +3,12 @@ package cli
 import (
 	"context"
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 )
-
-// referringColumns hold ids, or sentences with ids. Other columns are never rewritten: "id" is
-// wanted as it is, and so is text that users wrote, such as labels and commands.
-var referringColumns = []string{"copy of", "instance", "message", "node", "placement", "reason", "refused by", "replaces", "tenant"}
-
-// idWord matches an id that begins a word, or a command in backquotes, which must stay as it is.
-// An id in a path, in quotes or in parentheses does not match.
-var idWord = regexp.MustCompile("`[^`]*`|(?:^| )([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})")
 
 // Bounds of the lookup. Without names, output still has the ids.
 const (
@@ -36,7 +27,7 @@ type directory struct {
 func (d *directory) table(ctx context.Context, titles []string, rows [][]string) {
 	var cells []*string
 	for column, title := range titles {
-		if slices.Contains(referringColumns, title) {
+		if nouns.Refers(title) {
 			for _, row := range rows {
 				cells = append(cells, &row[column])
 			}
@@ -69,7 +60,7 @@ func (d *directory) rewrite(ctx context.Context, keep []string, texts ...*string
 	}
 	var unknown []string
 	for _, text := range texts {
-		replaceIDs(*text, func(id string) string {
+		nouns.ReplaceIDs(*text, func(id string) string {
 			if _, known := d.names[id]; !known {
 				d.names[id], unknown = "", append(unknown, id)
 			}
@@ -81,34 +72,11 @@ func (d *directory) rewrite(ctx context.Context, keep []string, texts ...*string
 	found, _ := d.client.Names(ctx, unknown) // older controllers do not have this route
 	maps.Copy(d.names, found)
 	for _, text := range texts {
-		*text = replaceIDs(*text, func(id string) string {
+		*text = nouns.ReplaceIDs(*text, func(id string) string {
 			if slices.Contains(keep, id) {
 				return ""
 			}
 			return d.names[id]
 		})
 	}
-}
-
-// replaceIDs replaces each id that is a word of text with its name, unless that is empty.
-func replaceIDs(text string, name func(id string) string) string {
-	var out strings.Builder
-	done := 0
-	for _, match := range idWord.FindAllStringSubmatchIndex(text, -1) {
-		start, end := match[2], match[3]
-		if start < 0 || !endsWord(text[end:]) {
-			continue
-		}
-		if name := name(text[start:end]); name != "" {
-			out.WriteString(text[done:start] + name)
-			done = end
-		}
-	}
-	return out.String() + text[done:]
-}
-
-// endsWord reports whether rest begins with a space after optional punctuation, unlike ".qcow2".
-func endsWord(rest string) bool {
-	rest = strings.TrimLeft(rest, ".,:;)")
-	return rest == "" || rest[0] == ' ' || rest[0] == '\n'
 }

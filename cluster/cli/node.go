@@ -12,41 +12,15 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 var nodes = noun[api.Node]{
-	plural:   "nodes",
-	example:  "node-1",
-	operator: true,
-	name:     func(n api.Node) string { return n.Hostname },
-	columns:  "hostname, state, roles, kinds, labels, running, vcpus, memory, disk, load, underlay, seen, id, storages, not reached, reason",
-	values: map[string]func(api.Node) string{
-		"running": func(n api.Node) string { return fmt.Sprintf("%d/%d", n.Running, n.Instances) },
-		"vcpus":   func(n api.Node) string { return allocated(n.VCPUsAllocated, n.VCPUsLimit, n.VCPUs, "") },
-		"memory": func(n api.Node) string {
-			return allocated(float64(n.MemoryMiBAllocated), float64(n.MemoryMiBLimit), float64(n.MemoryMiB), " MiB")
-		},
-		"disk": func(n api.Node) string {
-			return allocated(float64(n.DiskMiBAllocated), float64(n.DiskMiBLimit), float64(n.DiskMiB), " MiB")
-		},
-		"load":        func(n api.Node) string { return load(n.Load) },
-		"seen":        func(n api.Node) string { return age(n.Seen) },
-		"not reached": func(n api.Node) string { return n.Unreached },
-	},
-	list:        func(c *client.Client, ctx context.Context) ([]api.Node, error) { return c.Nodes(ctx, "") },
-	get:         (*client.Client).Node,
-	remove:      (*client.Client).DeleteNode,
+	Noun:        nouns.Nodes,
+	example:     "node-1",
+	operator:    true,
 	removeUsage: "Delete disconnected nodes that have no instances (operator)",
-}
-
-// allocated also says how much there really is where another amount may be promised.
-func allocated(amount, limit, capacity float64, unit string) string {
-	text := terminal.Text(amount) + "/" + terminal.Text(limit) + unit
-	if limit != capacity {
-		text += " (has " + terminal.Text(capacity) + ")"
-	}
-	return text
 }
 
 func (s *session) listNodes() *cli.Command {
@@ -59,7 +33,7 @@ func (s *session) listNodes() *cli.Command {
 			&cli.BoolFlag{Name: "network-nodes", Destination: &network, Usage: "only those that run CNCIs"},
 			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "only nodes with the label `KEY=VALUE`; may be repeated"}, &labels),
 		},
-		Action: listed(s, operator, nodes.listColumns(), func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) ([]api.Node, error) {
+		Action: listed(s, operator, nodes.ListColumns(), func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) ([]api.Node, error) {
 			noteSelectors(streams.Err, labels)
 			role := ""
 			switch {
@@ -71,7 +45,7 @@ func (s *session) listNodes() *cli.Command {
 				role = string(cluster.Network)
 			}
 			items, err := c.Nodes(ctx, role, labels...)
-			slices.SortStableFunc(items, byName(func(n api.Node) string { return n.Hostname }))
+			slices.SortStableFunc(items, nouns.ByName(func(n api.Node) string { return n.Hostname }))
 			return items, err
 		}),
 	})

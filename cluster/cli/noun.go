@@ -9,12 +9,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// nouns lists every noun, in the order of the help, with the commands that are written for it.
+// entries lists every noun, in the order of the help, with the commands that are written for it.
 // The noun itself provides list, show and delete, unless they are replaced here.
-func nouns() []entry {
+func entries() []entry {
 	return []entry{
 		{instances, verbs{"create": (*session).createInstance, "list": (*session).listInstances, "delete": (*session).deleteInstance}},
 		{workloads, verbs{"create": (*session).createWorkload}},
@@ -40,7 +41,7 @@ type verbs map[string]func(*session) *cli.Command
 
 // subcommands returns the verb's command for each noun that has one, followed by others.
 func (s *session) subcommands(verb string, others ...*cli.Command) (commands []*cli.Command) {
-	for _, n := range nouns() {
+	for _, n := range entries() {
 		if own := n.own[verb]; own != nil {
 			commands = append(commands, own(s))
 		} else if standard := n.command(s, verb); standard != nil {
@@ -59,52 +60,31 @@ type namer interface {
 // resource is a noun without its item type.
 type resource interface {
 	namer
-	singular() string
+	Singular() string
 	command(s *session, verb string) *cli.Command
 	hint(ctx context.Context, c *client.Client, ref string, err error) error
 }
 
-// noun declares a kind of resource. Its list, show and delete commands, the completion of its
-// names and the hints in not-found errors all follow from this.
+// noun adds the help texts to a declaration of package nouns. Its list, show and delete commands,
+// the completion of its names and the hints in not-found errors all follow from this.
 type noun[T any] struct {
-	plural   string // as in commands, such as ssh-keys
+	nouns.Noun[T]
 	argument string // in usage lines; the default is the singular in capitals
 	example  string // of a name, for the help
 	operator bool   // read with the operator's certificate if there is one
 
-	name   func(T) string
-	tenant func(T) string   // if set, lists of several tenants get a TENANT column
-	order  func(a, b T) int // of lists; the default is by name
-
-	// Columns are titles, divided by commas: JSON field names with spaces for underscores, or keys
-	// of values. They are plain data, and know nothing of terminals.
-	columns string // of lists
-	details string // of show; the default is columns
-	values  map[string]func(T) string
-
-	list      func(*client.Client, context.Context) ([]T, error)
-	listUsage string
-	get       fetch[T]
-
-	remove           func(*client.Client, context.Context, string) error // nil: no delete command
+	listUsage        string
 	removeUsage      string
 	removeAsOperator bool
 }
 
 type column[T any] = terminal.Column[T]
 
-func (n noun[T]) singular() string { return strings.TrimSuffix(n.plural, "s") }
 func (n noun[T]) asOperator() bool { return n.operator }
 
-func (n noun[T]) listColumns() []column[T] { return terminal.Columns(n.columns, n.values) }
-
-func (n noun[T]) showColumns() []column[T] {
-	return terminal.Columns(cmp.Or(n.details, n.columns), n.values)
-}
-
 func (n noun[T]) names(ctx context.Context, c *client.Client) ([]string, error) {
-	items, err := n.list(c, ctx)
-	return namesOf(items, n.name), err
+	items, err := n.List(c, ctx)
+	return namesOf(items, n.Name), err
 }
 
 func (n noun[T]) hint(ctx context.Context, c *client.Client, ref string, err error) error {
@@ -118,46 +98,46 @@ func (n noun[T]) command(s *session, verb string) *cli.Command {
 		return n.listCommand(s)
 	case verb == "show":
 		return n.showCommand(s)
-	case verb == "delete" && n.remove != nil:
+	case verb == "delete" && n.Remove != nil:
 		return n.deleteCommand(s)
 	}
 	return nil
 }
 
 func (n noun[T]) listCommand(s *session) *cli.Command {
-	order := n.order
+	order := n.Order
 	if order == nil {
-		order = byName(n.name)
+		order = nouns.ByName(n.Name)
 	}
 	return s.output.For(&cli.Command{
-		Name:      n.plural,
-		Aliases:   []string{n.singular()},
+		Name:      n.Plural,
+		Aliases:   []string{n.Singular()},
 		Usage:     n.listUsage,
-		UsageText: "  ciao list " + n.plural,
+		UsageText: "  ciao list " + n.Plural,
 		Action: s.as(n.operator, func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
-			items, err := n.list(c, ctx)
+			items, err := n.List(c, ctx)
 			if err != nil {
 				return err
 			}
 			slices.SortStableFunc(items, order)
-			return terminal.List(streams.Out, s.output, items, n.withTenant(n.listColumns(), items))
+			return terminal.List(streams.Out, s.output, items, n.withTenant(n.ListColumns(), items))
 		}),
 	})
 }
 
 // withTenant adds the TENANT column if the items belong to several tenants.
 func (n noun[T]) withTenant(columns []column[T], items []T) []column[T] {
-	if n.tenant != nil && slices.ContainsFunc(items, func(item T) bool { return n.tenant(item) != n.tenant(items[0]) }) {
+	if n.Tenant != nil && slices.ContainsFunc(items, func(item T) bool { return n.Tenant(item) != n.Tenant(items[0]) }) {
 		return ofAll(columns)
 	}
 	return columns
 }
 
 func (n noun[T]) showCommand(s *session) *cli.Command {
-	columns := n.showColumns()
-	usage := "Show details of " + strings.ReplaceAll(n.plural, "-", " ")
+	columns := n.DetailColumns()
+	usage := "Show details of " + strings.ReplaceAll(n.Plural, "-", " ")
 	return s.output.For(n.withNames(s, "show", usage, s.as(n.operator, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-		items, problem := found(ctx, c, n, args, n.get)
+		items, problem := found(ctx, c, n, args, n.Get)
 		if len(items) == 0 {
 			return problem
 		}
@@ -168,11 +148,11 @@ func (n noun[T]) showCommand(s *session) *cli.Command {
 func (n noun[T]) deleteCommand(s *session) *cli.Command {
 	n.operator = n.operator || n.removeAsOperator
 	return n.withNames(s, "delete", n.removeUsage, s.as(n.operator, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) error {
-		if err := allThere(ctx, c, n, args, n.get); err != nil {
+		if err := allThere(ctx, c, n, args, n.Get); err != nil {
 			return err
 		}
 		_, problem := found(ctx, c, n, args, func(c *client.Client, ctx context.Context, name string) (struct{}, error) {
-			return struct{}{}, n.remove(c, ctx, name)
+			return struct{}{}, n.Remove(c, ctx, name)
 		})
 		return problem
 	}))
@@ -181,11 +161,11 @@ func (n noun[T]) deleteCommand(s *session) *cli.Command {
 // withNames returns a command whose arguments are one or more names or ids.
 func (n noun[T]) withNames(s *session, verb, usage string, action cli.ActionFunc) *cli.Command {
 	return &cli.Command{
-		Name:         n.singular(),
-		Aliases:      []string{n.plural},
-		ArgsUsage:    cmp.Or(n.argument, strings.ToUpper(n.singular())) + "…",
+		Name:         n.Singular(),
+		Aliases:      []string{n.Plural},
+		ArgsUsage:    cmp.Or(n.argument, strings.ToUpper(n.Singular())) + "…",
 		Usage:        usage,
-		UsageText:    "  ciao " + verb + " " + n.singular() + " " + n.example,
+		UsageText:    "  ciao " + verb + " " + n.Singular() + " " + n.example,
 		BashComplete: s.completeAll(n),
 		Action:       action,
 	}
@@ -197,14 +177,4 @@ func namesOf[T any](items []T, name func(T) string) []string {
 		names[i] = name(item)
 	}
 	return names
-}
-
-// byName orders names as people count: web-2 before web-10.
-func byName[T any](name func(T) string) func(a, b T) int {
-	const digits = "0123456789"
-	return func(a, b T) int {
-		one, other := name(a), name(b)
-		stem, stem2 := strings.TrimRight(one, digits), strings.TrimRight(other, digits)
-		return cmp.Or(cmp.Compare(stem, stem2), cmp.Compare(len(one), len(other)), cmp.Compare(one, other))
-	}
 }

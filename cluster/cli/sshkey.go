@@ -13,22 +13,16 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/internal/textfile"
 )
 
 var sshKeys = noun[api.SSHKey]{
-	plural:      "ssh-keys",
+	Noun:        nouns.SSHKeys,
 	argument:    "NAME",
 	example:     "laptop",
-	name:        func(k api.SSHKey) string { return k.Name },
-	columns:     "name, fingerprint, age, id",
-	details:     "name, fingerprint, key, tenant, created, age, id",
-	values:      map[string]func(api.SSHKey) string{"age": func(k api.SSHKey) string { return age(k.Created) }},
-	list:        (*client.Client).SSHKeys,
 	listUsage:   "List the tenant's SSH keys",
-	get:         (*client.Client).SSHKey,
-	remove:      (*client.Client).DeleteSSHKey,
 	removeUsage: "Delete SSH keys; instances that were created with them keep them",
 }
 
@@ -44,7 +38,7 @@ func (s *session) createSSHKey() *cli.Command {
 			&cli.StringFlag{Name: "file", Destination: &name, Usage: "`FILE` with the public key"},
 			&cli.BoolFlag{Name: "stdin", Destination: &stdin, Usage: "read the public key from standard input"},
 		},
-		Action: shown(s, user, sshKeys.showColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created api.SSHKey, err error) {
+		Action: shown(s, user, sshKeys.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created api.SSHKey, err error) {
 			if name == "" && !stdin && s.templateIsFile() {
 				name, s.output.Template = s.output.Template, ""
 			}
@@ -104,7 +98,7 @@ func addKeys(request *api.CreateInstances, values []string) (err error) {
 
 // hintCreate adds a hint to a not-found error. A missing key may have been meant as a file.
 func hintCreate(ctx context.Context, c *client.Client, request api.CreateInstances, err error) error {
-	if about, ok := errors.AsType[*cluster.RefError](err); ok && about.Kind == sshKeys.singular() {
+	if about, ok := errors.AsType[*cluster.RefError](err); ok && about.Kind == sshKeys.Singular() {
 		if _, stat := os.Stat(about.Ref); stat == nil {
 			return fmt.Errorf("%w; the file of that name is ./%s", err, about.Ref)
 		}

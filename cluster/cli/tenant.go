@@ -7,19 +7,15 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 var tenants = noun[api.Tenant]{
-	plural:      "tenants",
+	Noun:        nouns.Tenants,
 	example:     "blue",
 	operator:    true,
-	name:        func(t api.Tenant) string { return t.Name },
-	columns:     "name, id, subnet bits, privileged containers, created",
-	list:        (*client.Client).Tenants,
 	listUsage:   "List the tenants that you may act for",
-	get:         (*client.Client).Tenant,
-	remove:      (*client.Client).DeleteTenant,
 	removeUsage: "Delete tenants that have no instances, volumes or external IPs (operator)",
 }
 
@@ -32,7 +28,7 @@ func (s *session) createTenant() *cli.Command {
 			&cli.IntFlag{Name: "cidr-prefix-size", Destination: &request.SubnetBits, Usage: "prefix `LENGTH` of its subnets, 16 to 29 (default 24)"},
 			&cli.BoolFlag{Name: "create-privileged-containers", Destination: &request.PrivilegedContainers, Usage: "allow privileged containers, which can control their node"},
 		},
-		Action: shown(s, operator, tenants.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Tenant, error) {
+		Action: shown(s, operator, tenants.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Tenant, error) {
 			request.Name = args[0]
 			return c.CreateTenant(ctx, request)
 		}),
@@ -64,7 +60,7 @@ func (s *session) updateTenant() *cli.Command {
 			if update == (api.UpdateTenant{}) {
 				return terminal.Usage("nothing to change: use --name, --cidr-prefix-size or --create-privileged-containers")
 			}
-			return shown(s, operator, tenants.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Tenant, error) {
+			return shown(s, operator, tenants.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Tenant, error) {
 				return updated(ctx, c, tenants, args[0], (*client.Client).Tenant, func(c *client.Client) (api.Tenant, error) { return c.UpdateTenant(ctx, args[0], update) })
 			})(run)
 		},

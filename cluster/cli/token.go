@@ -10,21 +10,15 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 var tokens = noun[api.Token]{
-	plural:      "tokens",
+	Noun:        nouns.Tokens,
 	example:     "$(ciao list tokens -f '{{.id}}')",
 	operator:    true,
-	name:        func(t api.Token) string { return t.ID },
-	order:       func(a, b api.Token) int { return a.Created.Compare(b.Created) },
-	columns:     "id, valid for, created, expires",
-	values:      map[string]func(api.Token) string{"valid for": func(t api.Token) string { return left(t.Expires) }},
-	list:        (*client.Client).Tokens,
 	listUsage:   "List join tokens (operator)",
-	get:         (*client.Client).Token,
-	remove:      (*client.Client).DeleteToken,
 	removeUsage: "Delete tokens, by id or text; joined machines are not affected (operator)",
 }
 

@@ -9,14 +9,17 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 var usageColumns = terminal.Columns("name, vcpus, memory, processes, sampled, id, node", map[string]func(api.InstanceUsage) string{
-	"vcpus":     func(u api.InstanceUsage) string { return cmp.Or(load(u.VCPUsUsed), "?") + "/" + terminal.Text(u.VCPUs) },
-	"memory":    func(u api.InstanceUsage) string { return amount(u.MemoryMiBUsed) + "/" + mib(u.MemoryMiB) },
-	"processes": func(u api.InstanceUsage) string { return amount(u.Pids) },
-	"sampled":   func(u api.InstanceUsage) string { return age(u.Time) },
+	"vcpus": func(u api.InstanceUsage) string {
+		return cmp.Or(nouns.Load(u.VCPUsUsed), "?") + "/" + terminal.Text(u.VCPUs)
+	},
+	"memory":    func(u api.InstanceUsage) string { return nouns.Amount(u.MemoryMiBUsed) + "/" + nouns.MiB(u.MemoryMiB) },
+	"processes": func(u api.InstanceUsage) string { return nouns.Amount(u.Pids) },
+	"sampled":   func(u api.InstanceUsage) string { return nouns.Age(u.Time) },
 })
 
 // ofAll puts the tenant before the columns of things of several tenants.

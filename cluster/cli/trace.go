@@ -2,13 +2,12 @@ package cli
 
 import (
 	"context"
-	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -31,25 +30,9 @@ it restarts. Operators can trace a deleted instance by its id.`,
 }
 
 var traceColumns = terminal.Columns("time, command, generation, total, way", map[string]func(api.Trace) string{
-	"time":  func(t api.Trace) string { return terminal.Text(t.Hops[0].Received) },
-	"total": func(t api.Trace) string { return short(t.Hops[len(t.Hops)-1].Received.Sub(t.Hops[0].Received)) },
-	"way":   way,
+	"time": func(t api.Trace) string { return terminal.Text(t.Hops[0].Received) },
+	"total": func(t api.Trace) string {
+		return nouns.Microseconds(t.Hops[len(t.Hops)-1].Received.Sub(t.Hops[0].Received))
+	},
+	"way": nouns.TracePath,
 })
-
-// way is such as "controller 12µs → 85µs → scheduler 30µs → 90µs → node-1".
-func way(t api.Trace) string {
-	var parts []string
-	for i, hop := range t.Hops {
-		if i > 0 {
-			parts = append(parts, short(hop.Received.Sub(t.Hops[i-1].Sent)))
-		}
-		part := hop.Name
-		if !hop.Sent.IsZero() {
-			part += " " + short(hop.Sent.Sub(hop.Received))
-		}
-		parts = append(parts, part)
-	}
-	return strings.Join(parts, " → ")
-}
-
-func short(d time.Duration) string { return d.Round(time.Microsecond).String() }

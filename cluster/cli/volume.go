@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"strings"
 
@@ -10,28 +9,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 var volumes = noun[api.Volume]{
-	plural:  "volumes",
-	example: "data",
-	name:    func(v api.Volume) string { return cmp.Or(v.Name, v.ID) },
-	tenant:  func(v api.Volume) string { return v.Tenant },
-	order:   byName(func(v api.Volume) string { return v.Name }),
-	columns: "name, state, size, content, instance, target, age, id, reason",
-	details: "name, state, size, content, storage, instance, target, read only, ephemeral, copy of, node, tenant, created, id, reason",
-	values: map[string]func(api.Volume) string{
-		"size":      func(v api.Volume) string { return size(v.SizeMiB << 20) },
-		"read only": func(v api.Volume) string { return yes(v.ReadOnly) },
-		"ephemeral": func(v api.Volume) string { return yes(v.Ephemeral) },
-		"copy of":   func(v api.Volume) string { return v.Image + v.Source },
-		"age":       func(v api.Volume) string { return age(v.Created) },
-	},
-	list:        (*client.Client).Volumes,
+	Noun:        nouns.Volumes,
+	example:     "data",
 	listUsage:   "List the tenant's volumes",
-	get:         (*client.Client).Volume,
-	remove:      (*client.Client).DeleteVolume,
 	removeUsage: "Delete detached volumes",
 }
 
@@ -49,7 +34,7 @@ func (s *session) createVolume() *cli.Command {
 			&cli.StringFlag{Name: "volume", Destination: &request.Volume, Usage: "copy this `VOLUME`, which must be detached"},
 			&cli.StringFlag{Name: "storage", Destination: (*string)(&request.Storage), Usage: "keep it in this `STORAGE`: local or ceph (default the cluster's)"},
 		},
-		Action: shown(s, user, volumes.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (created api.Volume, err error) {
+		Action: shown(s, user, volumes.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (created api.Volume, err error) {
 			request.Name = strings.Join(args, "") // one at most
 			if request.SizeMiB, err = parseSize(wanted); err != nil {
 				return created, err
@@ -85,7 +70,7 @@ Containers and processes must be stopped.`,
 			&cli.StringFlag{Name: "target", Destination: &request.Target, Usage: "absolute `MOUNTPOINT` in a container or process"},
 			&cli.BoolFlag{Name: "read-only", Destination: &request.ReadOnly, Usage: "attach it read-only"},
 		}, wait.flags()...),
-		Action: shown(s, user, volumes.showColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Volume, error) {
+		Action: shown(s, user, volumes.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Volume, error) {
 			request.Instance = args[1]
 			attached, err := c.AttachVolume(ctx, args[0], request)
 			attached, err = settled(ctx, wait, attached, err, func(ctx context.Context) (api.Volume, error) {
@@ -110,7 +95,7 @@ be stopped.`,
 					return c.AwaitVolume(ctx, detached.ID, cluster.VolumeAvailable)
 				})
 			}
-			return each(ctx, c, volumes, args, (*client.Client).Volume, detach, showing(s, streams, volumes.showColumns()))
+			return each(ctx, c, volumes, args, (*client.Client).Volume, detach, showing(s, streams, volumes.DetailColumns()))
 		}),
 	})
 }
@@ -126,11 +111,4 @@ func parseVolumes(texts []string) (all []api.InstanceVolume, err error) {
 		all = append(all, api.InstanceVolume{Volume: name, Target: target, ReadOnly: given})
 	}
 	return all, nil
-}
-
-func yes(b bool) string {
-	if b {
-		return "yes"
-	}
-	return ""
 }

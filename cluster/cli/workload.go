@@ -13,34 +13,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 var workloads = noun[api.Workload]{
-	plural:  "workloads",
-	example: "web",
-	name:    func(w api.Workload) string { return w.Name },
-	columns: "name, kind, visibility, image, vcpus, memory, id, description",
-	details: "id, name, description, tenant, visibility, kind, image, pull, entrypoint, command, user, directory, environment, vcpus, memory, disk, pids, " +
-		"node, hostname, node labels, ports, together, spread, privileged, new privileges, drain, restart, on exit, stop grace, stop signal, init, ipv4 only, created",
-	values: map[string]func(api.Workload) string{
-		"entrypoint":  func(w api.Workload) string { return quoted(w.Entrypoint) },
-		"command":     func(w api.Workload) string { return quoted(w.Command) },
-		"vcpus":       func(w api.Workload) string { return terminal.Text(w.Requirements.VCPUs) },
-		"memory":      func(w api.Workload) string { return mib(w.Requirements.MemoryMiB) },
-		"disk":        func(w api.Workload) string { return mib(w.Requirements.DiskMiB) },
-		"pids":        func(w api.Workload) string { return terminal.Text(w.Requirements.Pids) },
-		"node":        func(w api.Workload) string { return w.Requirements.Node },
-		"hostname":    func(w api.Workload) string { return w.Requirements.Hostname },
-		"node labels": func(w api.Workload) string { return terminal.Text(w.Requirements.Labels) },
-		"together":    func(w api.Workload) string { return w.Requirements.Together },
-		"spread":      func(w api.Workload) string { return w.Requirements.Spread },
-		"ports":       func(w api.Workload) string { return publishes(w.Ports) },
-	},
-	list:        (*client.Client).Workloads,
+	Noun:        nouns.Workloads,
+	example:     "web",
 	listUsage:   "List the tenant's workloads and public workloads",
-	get:         (*client.Client).Workload,
-	remove:      (*client.Client).DeleteWorkload,
 	removeUsage: "Delete workloads that no instance uses",
 }
 
@@ -83,9 +63,9 @@ func (s *session) createWorkload() *cli.Command {
 					return err
 				}
 				if len(created) > 1 {
-					return terminal.List(streams.Out, s.output, created, workloads.listColumns())
+					return terminal.List(streams.Out, s.output, created, workloads.ListColumns())
 				}
-				return terminal.Show(streams.Out, s.output, created[0], workloads.showColumns())
+				return terminal.Show(streams.Out, s.output, created[0], workloads.DetailColumns())
 			})(run)
 		},
 	})

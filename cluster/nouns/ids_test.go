@@ -1,4 +1,4 @@
-package cli
+package nouns
 
 import (
 	"strings"
@@ -20,7 +20,7 @@ func TestReplaceIDs(t *testing.T) {
 		if want == "" {
 			want = text
 		}
-		got := replaceIDs(strings.ReplaceAll(text, "ID", id), func(string) string { return "web" })
+		got := ReplaceIDs(strings.ReplaceAll(text, "ID", id), func(string) string { return "web" })
 		if got = strings.ReplaceAll(got, id, "ID"); got != want {
 			t.Errorf("%s became %s", text, got)
 		}

@@ -1,0 +1,100 @@
+package nouns
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// Nodes are the machines that run instances.
+var Nodes = Noun[api.Node]{
+	Plural:  "nodes",
+	Name:    func(n api.Node) string { return n.Hostname },
+	Columns: "hostname, state, roles, kinds, labels, running, vcpus, memory, disk, load, underlay, seen, id, storages, not reached, reason",
+	Values: map[string]func(api.Node) string{
+		"running": func(n api.Node) string { return fmt.Sprintf("%d/%d", n.Running, n.Instances) },
+		"vcpus":   func(n api.Node) string { return allocated(n.VCPUsAllocated, n.VCPUsLimit, n.VCPUs, "") },
+		"memory": func(n api.Node) string {
+			return allocated(float64(n.MemoryMiBAllocated), float64(n.MemoryMiBLimit), float64(n.MemoryMiB), " MiB")
+		},
+		"disk": func(n api.Node) string {
+			return allocated(float64(n.DiskMiBAllocated), float64(n.DiskMiBLimit), float64(n.DiskMiB), " MiB")
+		},
+		"load":        func(n api.Node) string { return Load(n.Load) },
+		"seen":        func(n api.Node) string { return Age(n.Seen) },
+		"not reached": func(n api.Node) string { return n.Unreached },
+	},
+	List:   func(c *client.Client, ctx context.Context) ([]api.Node, error) { return c.Nodes(ctx, "") },
+	Get:    (*client.Client).Node,
+	Remove: (*client.Client).DeleteNode,
+}
+
+// allocated formats an amount and its limit, and the physical capacity if that differs.
+func allocated(amount, limit, capacity float64, unit string) string {
+	text := terminal.Text(amount) + "/" + terminal.Text(limit) + unit
+	if limit != capacity {
+		text += " (has " + terminal.Text(capacity) + ")"
+	}
+	return text
+}
+
+// Tenants own all other resources.
+var Tenants = Noun[api.Tenant]{
+	Plural:  "tenants",
+	Name:    func(t api.Tenant) string { return t.Name },
+	Columns: "name, id, subnet bits, privileged containers, created",
+	List:    (*client.Client).Tenants,
+	Get:     (*client.Client).Tenant,
+	Remove:  (*client.Client).DeleteTenant,
+}
+
+// Pools are the ranges of external IPs.
+var Pools = Noun[api.Pool]{
+	Plural:  "pools",
+	Name:    func(p api.Pool) string { return p.Name },
+	Columns: "name, free, total, addresses, id",
+	Values: map[string]func(api.Pool) string{
+		"free": func(p api.Pool) string {
+			if len(p.Addresses) == 0 && p.Total > 0 { // a tenant learns only whether there is room
+				return Yes(p.Free > 0)
+			}
+			return strconv.Itoa(p.Free)
+		},
+	},
+	List:   (*client.Client).Pools,
+	Get:    (*client.Client).Pool,
+	Remove: (*client.Client).DeletePool,
+}
+
+// Tokens let machines join the cluster.
+var Tokens = Noun[api.Token]{
+	Plural:  "tokens",
+	Name:    func(t api.Token) string { return t.ID },
+	Order:   func(a, b api.Token) int { return a.Created.Compare(b.Created) },
+	Columns: "id, valid for, created, expires",
+	Values:  map[string]func(api.Token) string{"valid for": func(t api.Token) string { return TimeLeft(t.Expires) }},
+	List:    (*client.Client).Tokens,
+	Get:     (*client.Client).Token,
+	Remove:  (*client.Client).DeleteToken,
+}
+
+// Certificates are the client certificates of users and operators.
+var Certificates = Noun[api.Certificate]{
+	Plural: "certificates",
+	Name:   func(c api.Certificate) string { return c.Name },
+	Order: func(a, b api.Certificate) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), a.Expires.Compare(b.Expires))
+	},
+	Columns: "name, role, tenant, serial, expires, revoked",
+	Values: map[string]func(api.Certificate) string{
+		"tenant": func(c api.Certificate) string { return strings.Join(c.TenantNames, ",") },
+	},
+	List: (*client.Client).Certificates,
+	Get:  (*client.Client).Certificate,
+}

@@ -1,0 +1,41 @@
+package nouns
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// referringColumns hold ids, or sentences with ids. Other columns are never rewritten: "id" is
+// wanted as it is, and so is text that users wrote, such as labels and commands.
+var referringColumns = []string{"copy of", "instance", "message", "node", "placement", "reason", "refused by", "replaces", "tenant"}
+
+// Refers reports whether a column holds ids that people should see as names.
+func Refers(title string) bool { return slices.Contains(referringColumns, title) }
+
+// idWord matches an id that begins a word, or a command in backquotes, which must stay as it is.
+// An id in a path, in quotes or in parentheses does not match.
+var idWord = regexp.MustCompile("`[^`]*`|(?:^| )([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})")
+
+// ReplaceIDs replaces each id that is a word of text with its name, unless that is empty.
+func ReplaceIDs(text string, name func(id string) string) string {
+	var out strings.Builder
+	done := 0
+	for _, match := range idWord.FindAllStringSubmatchIndex(text, -1) {
+		start, end := match[2], match[3]
+		if start < 0 || !endsWord(text[end:]) {
+			continue
+		}
+		if name := name(text[start:end]); name != "" {
+			out.WriteString(text[done:start] + name)
+			done = end
+		}
+	}
+	return out.String() + text[done:]
+}
+
+// endsWord reports whether rest begins with a space after optional punctuation, unlike ".qcow2".
+func endsWord(rest string) bool {
+	rest = strings.TrimLeft(rest, ".,:;)")
+	return rest == "" || rest[0] == ' ' || rest[0] == '\n'
+}

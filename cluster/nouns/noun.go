@@ -1,0 +1,52 @@
+// Package nouns declares each kind of resource once: its columns, and how to list, get and delete
+// it. The command line and the web UI are both generated from these declarations.
+package nouns
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// Noun declares a kind of resource.
+type Noun[T any] struct {
+	Plural string // as in commands and URLs, such as ssh-keys
+
+	Name   func(T) string
+	Tenant func(T) string   // if set, lists of several tenants get a tenant column
+	Order  func(a, b T) int // of lists; the default is by name
+
+	// Columns and Details are titles, separated by commas. A title is a key of Values, or a JSON
+	// field name with spaces for underscores.
+	Columns string // of lists
+	Details string // of one item; the default is Columns
+	Values  map[string]func(T) string
+
+	List   func(*client.Client, context.Context) ([]T, error)
+	Get    func(*client.Client, context.Context, string) (T, error)
+	Remove func(*client.Client, context.Context, string) error // nil if there is no plain deletion
+}
+
+// Singular returns the noun as in commands, such as ssh-key.
+func (n Noun[T]) Singular() string { return strings.TrimSuffix(n.Plural, "s") }
+
+// ListColumns returns the columns of a list.
+func (n Noun[T]) ListColumns() []terminal.Column[T] { return terminal.Columns(n.Columns, n.Values) }
+
+// DetailColumns returns the fields that are shown of one item.
+func (n Noun[T]) DetailColumns() []terminal.Column[T] {
+	return terminal.Columns(cmp.Or(n.Details, n.Columns), n.Values)
+}
+
+// ByName orders numbered names by value: web-2 before web-10.
+func ByName[T any](name func(T) string) func(a, b T) int {
+	const digits = "0123456789"
+	return func(a, b T) int {
+		one, other := name(a), name(b)
+		stem, stem2 := strings.TrimRight(one, digits), strings.TrimRight(other, digits)
+		return cmp.Or(cmp.Compare(stem, stem2), cmp.Compare(len(one), len(other)), cmp.Compare(one, other))
+	}
+}

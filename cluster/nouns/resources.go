@@ -1,0 +1,139 @@
+package nouns
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// Instances are the copies of workloads.
+var Instances = Noun[api.Instance]{
+	Plural:  "instances",
+	Name:    func(i api.Instance) string { return i.Name },
+	Tenant:  func(i api.Instance) string { return i.Tenant },
+	Columns: "name, state, kind, workload, addresses, age, id, reason",
+	Details: "id, name, tenant, workload, kind, state, desired, reason, restarts, exit code, node, placement, refused by, addresses, " +
+		"external ips, mac, subnet, replaces, ssh, ports, labels, vcpus, memory, disk, generation, created, age, changed",
+	Values: map[string]func(api.Instance) string{
+		"placement":  func(i api.Instance) string { return i.Explanation },
+		"refused by": func(i api.Instance) string { return Refusals(i.Refusals) },
+		"ssh":        func(i api.Instance) string { return SSHCommand(i.SSH) },
+		"ports":      func(i api.Instance) string { return PublishedPorts(i.Ports) },
+		"memory":     func(i api.Instance) string { return MiB(i.MemoryMiB) },
+		"disk":       func(i api.Instance) string { return MiB(i.DiskMiB) },
+		"age":        func(i api.Instance) string { return Age(i.Created) },
+	},
+	List: func(c *client.Client, ctx context.Context) ([]api.Instance, error) {
+		return c.Instances(ctx, client.InstanceFilter{})
+	},
+	Get: (*client.Client).Instance,
+}
+
+// Workloads describe what instances run.
+var Workloads = Noun[api.Workload]{
+	Plural:  "workloads",
+	Name:    func(w api.Workload) string { return w.Name },
+	Columns: "name, kind, visibility, image, vcpus, memory, id, description",
+	Details: "id, name, description, tenant, visibility, kind, image, pull, entrypoint, command, user, directory, environment, vcpus, memory, disk, pids, " +
+		"node, hostname, node labels, ports, together, spread, privileged, new privileges, drain, restart, on exit, stop grace, stop signal, init, ipv4 only, created",
+	Values: map[string]func(api.Workload) string{
+		"entrypoint":  func(w api.Workload) string { return Quoted(w.Entrypoint) },
+		"command":     func(w api.Workload) string { return Quoted(w.Command) },
+		"vcpus":       func(w api.Workload) string { return terminal.Text(w.Requirements.VCPUs) },
+		"memory":      func(w api.Workload) string { return MiB(w.Requirements.MemoryMiB) },
+		"disk":        func(w api.Workload) string { return MiB(w.Requirements.DiskMiB) },
+		"pids":        func(w api.Workload) string { return terminal.Text(w.Requirements.Pids) },
+		"node":        func(w api.Workload) string { return w.Requirements.Node },
+		"hostname":    func(w api.Workload) string { return w.Requirements.Hostname },
+		"node labels": func(w api.Workload) string { return terminal.Text(w.Requirements.Labels) },
+		"together":    func(w api.Workload) string { return w.Requirements.Together },
+		"spread":      func(w api.Workload) string { return w.Requirements.Spread },
+		"ports":       func(w api.Workload) string { return PortSpecs(w.Ports) },
+	},
+	List:   (*client.Client).Workloads,
+	Get:    (*client.Client).Workload,
+	Remove: (*client.Client).DeleteWorkload,
+}
+
+// Images are uploaded disks and container images.
+var Images = Noun[api.Image]{
+	Plural:  "images",
+	Name:    func(i api.Image) string { return i.Name },
+	Columns: "name, state, format, size, visibility, age, id",
+	Details: "name, state, format, size, disk, visibility, tenant, digest, created, id, reason",
+	Values: map[string]func(api.Image) string{
+		"size": uploadedOf,
+		"disk": func(i api.Image) string { return Size(i.DiskBytes) },
+		"age":  func(i api.Image) string { return Age(i.Created) },
+	},
+	List:   (*client.Client).Images,
+	Get:    (*client.Client).Image,
+	Remove: (*client.Client).DeleteImage,
+}
+
+// uploadedOf returns the size of an image, after the uploaded part while that is smaller.
+func uploadedOf(i api.Image) string {
+	if i.Uploaded < i.Bytes {
+		return Size(i.Uploaded) + "/" + Size(i.Bytes)
+	}
+	return Size(i.Bytes)
+}
+
+// Volumes are disks that outlive instances.
+var Volumes = Noun[api.Volume]{
+	Plural:  "volumes",
+	Name:    func(v api.Volume) string { return cmp.Or(v.Name, v.ID) },
+	Tenant:  func(v api.Volume) string { return v.Tenant },
+	Order:   ByName(func(v api.Volume) string { return v.Name }),
+	Columns: "name, state, size, content, instance, target, age, id, reason",
+	Details: "name, state, size, content, storage, instance, target, read only, ephemeral, copy of, node, tenant, created, id, reason",
+	Values: map[string]func(api.Volume) string{
+		"size":      func(v api.Volume) string { return Size(v.SizeMiB << 20) },
+		"read only": func(v api.Volume) string { return Yes(v.ReadOnly) },
+		"ephemeral": func(v api.Volume) string { return Yes(v.Ephemeral) },
+		"copy of":   func(v api.Volume) string { return v.Image + v.Source },
+		"age":       func(v api.Volume) string { return Age(v.Created) },
+	},
+	List:   (*client.Client).Volumes,
+	Get:    (*client.Client).Volume,
+	Remove: (*client.Client).DeleteVolume,
+}
+
+// SSHKeys are a tenant's public keys.
+var SSHKeys = Noun[api.SSHKey]{
+	Plural:  "ssh-keys",
+	Name:    func(k api.SSHKey) string { return k.Name },
+	Columns: "name, fingerprint, age, id",
+	Details: "name, fingerprint, key, tenant, created, age, id",
+	Values:  map[string]func(api.SSHKey) string{"age": func(k api.SSHKey) string { return Age(k.Created) }},
+	List:    (*client.Client).SSHKeys,
+	Get:     (*client.Client).SSHKey,
+	Remove:  (*client.Client).DeleteSSHKey,
+}
+
+// ExternalIPs are the pool addresses that tenants hold.
+var ExternalIPs = Noun[api.ExternalIP]{
+	Plural:  "external-ips",
+	Name:    func(e api.ExternalIP) string { return e.Address.String() },
+	Order:   func(a, b api.ExternalIP) int { return a.Address.Compare(b.Address) },
+	Columns: "address, state, instance, internal, pool, tenant, reason",
+	List:    (*client.Client).ExternalIPs,
+	Get:     (*client.Client).ExternalIP,
+	Remove:  (*client.Client).DeleteExternalIP,
+}
+
+// CNCIs are the routers of subnets.
+var CNCIs = Noun[api.CNCI]{
+	Plural:  "cncis",
+	Name:    func(c api.CNCI) string { return c.ID },
+	Order:   ByName(func(c api.CNCI) string { return c.Tenant }),
+	Columns: "id, state, prefix, prefix6, underlay, tenant, node, age, reason",
+	Values: map[string]func(api.CNCI) string{
+		"age": func(c api.CNCI) string { return Age(c.Created) },
+	},
+	List: (*client.Client).CNCIs,
+	Get:  (*client.Client).CNCI,
+}
