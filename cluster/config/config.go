@@ -47,6 +47,7 @@ type Cluster struct {
 	Network    Network    `yaml:"network"`
 	Storage    Storage    `yaml:"storage,omitempty"`
 	CNCI       CNCI       `yaml:"cnci"`
+	Web        Web        `yaml:"web,omitempty"`
 	// multiplies every deadline; 1 on ordinary machines, more on emulated ones
 	TimeScale float64 `yaml:"time_scale"`
 	LogLevel  string  `yaml:"log_level"` // debug, info, warn or error
@@ -205,7 +206,10 @@ type CNCI struct {
 func Load(name string) (Cluster, error) { return load(name, Parse) }
 
 // Parse reads a cluster file from memory; name is used in messages.
-func Parse(name string, data []byte) (Cluster, error) {
+func Parse(name string, data []byte) (Cluster, error) { return parseCluster(name, data) }
+
+// parseCluster is Parse, except that the optional keys may be missing.
+func parseCluster(name string, data []byte, optional ...string) (Cluster, error) {
 	document, err := parseOne(name, data)
 	if err != nil {
 		return Cluster{}, err
@@ -222,7 +226,11 @@ func Parse(name string, data []byte) (Cluster, error) {
 	written := c
 	c.setDefaults()
 	keepZeros(places, "", reflect.ValueOf(written), reflect.ValueOf(&c).Elem())
-	if err := c.validate(); err != nil {
+	problems := slices.DeleteFunc(c.validate(), func(problem cluster.FieldError) bool {
+		_, written := places[problem.Path]
+		return !written && slices.Contains(optional, problem.Path)
+	})
+	if err := problems.Err(); err != nil {
 		return Cluster{}, locate(name, places, err)
 	}
 	return c, nil
@@ -263,6 +271,7 @@ func (c *Cluster) setDefaults() {
 		setDefault(&c.Storage.Ceph.Keyring, "/etc/ceph/ceph.client."+c.Storage.Ceph.User+".keyring")
 	}
 	setDefault(&c.Network.External, OwnAddress)
+	c.Web.setDefaults()
 	if len(c.Launcher.Roles) == 0 {
 		c.Launcher.Roles = []string{string(cluster.Compute), string(cluster.Network)}
 	}
@@ -284,7 +293,7 @@ func setDefault[T comparable](field *T, value T) {
 	}
 }
 
-func (c *Cluster) validate() error {
+func (c *Cluster) validate() cluster.Problems {
 	var problems cluster.Problems
 	problems.AddIf(!cluster.ValidName(c.Name), "name", "%q is not a name; use lower-case letters, digits and hyphens", c.Name)
 	problems.AddIf(c.TimeScale < 1 || c.TimeScale > 100, "time_scale", "must be from 1 to 100")
@@ -296,6 +305,7 @@ func (c *Cluster) validate() error {
 		"launcher.hostname", "%q is not a host name; use at most 253 letters, digits, hyphens and dots", c.Launcher.Hostname)
 	problems.AddLabels("launcher.labels", c.Launcher.Labels)
 	c.Controller.Store.validate(&problems)
+	c.Web.validate(&problems)
 	for i, role := range c.Launcher.Roles {
 		problems.AddIf(role != string(cluster.Compute) && role != string(cluster.Network), fmt.Sprintf("launcher.roles[%d]", i), "%q is not a role of a node; use compute or network", role)
 	}
@@ -307,7 +317,7 @@ func (c *Cluster) validate() error {
 	default:
 		problems.Add("log_level", "%q is not a level; use debug, info, warn or error", c.LogLevel)
 	}
-	return problems.Err()
+	return problems
 }
 
 var cephName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
@@ -412,9 +422,13 @@ func (c *Cluster) validateAmounts(problems *cluster.Problems) {
 }
 
 func checkHostPort(problems *cluster.Problems, path, value string) {
+	problems.AddIf(!validHostPort(value), path, "%q is not an address such as 198.51.100.1:%d", value, SSNTPPort)
+}
+
+func validHostPort(value string) bool {
 	host, port, err := net.SplitHostPort(value)
 	number, numberErr := strconv.ParseUint(port, 10, 16)
-	problems.AddIf(err != nil || numberErr != nil || number == 0 || strings.ContainsAny(host, " /"), path, "%q is not an address such as 198.51.100.1:%d", value, SSNTPPort)
+	return err == nil && numberErr == nil && number != 0 && !strings.ContainsAny(host, " /")
 }
 
 // Names of the daemons' certificates in the PKI directory.

@@ -1,0 +1,158 @@
+package config
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// WebPort is the usual port of `ciao run web`.
+const WebPort = 8893
+
+// Web configures the web UI that users log in to. The controller reads URL and OIDC.
+type Web struct {
+	Listen string `yaml:"listen"` // address of `ciao run web`; empty disables it
+	// where browsers reach the UI; after loading, an origin as browsers write it
+	URL         string `yaml:"url"`
+	Certificate string `yaml:"certificate"` // file with the TLS chain; empty serves plain HTTP
+	Key         string `yaml:"key"`         // file with its key
+	// addresses or prefixes of reverse proxies, whose X-Forwarded-For is trusted
+	Proxies []string `yaml:"proxies,omitempty"`
+	OIDC    OIDC     `yaml:"oidc,omitempty"`
+}
+
+// OIDC names the OpenID Connect provider that users log in with.
+type OIDC struct {
+	Issuer           string   `yaml:"issuer"` // empty disables OIDC
+	ClientID         string   `yaml:"client_id"`
+	ClientSecretFile string   `yaml:"client_secret_file"` // empty for a public client
+	Label            string   `yaml:"label"`              // the provider's name on the button
+	Scopes           []string `yaml:"scopes,omitempty"`   // after loading, they include openid
+	CA               string   `yaml:"ca"`                 // file with the issuer's CA; default the system's
+}
+
+// LoadWeb reads the cluster file for `ciao run web`, which needs neither scheduler nor underlay.
+func LoadWeb(name string) (Cluster, error) {
+	return load(name, func(name string, data []byte) (Cluster, error) {
+		return parseCluster(name, data, "scheduler.addresses", "network.underlay")
+	})
+}
+
+// ProxyPrefixes returns Proxies as prefixes.
+func (w Web) ProxyPrefixes() (prefixes []netip.Prefix) {
+	for _, proxy := range w.Proxies {
+		if prefix, err := parseProxy(proxy); err == nil {
+			prefixes = append(prefixes, prefix)
+		}
+	}
+	return prefixes
+}
+
+func parseProxy(text string) (netip.Prefix, error) {
+	if address, err := netip.ParseAddr(text); err == nil {
+		return address.Unmap().Prefix(address.Unmap().BitLen())
+	}
+	return netip.ParsePrefix(text)
+}
+
+// WebOrigin checks a value of web.url, and returns it as browsers write it in the Origin header.
+func WebOrigin(text string) (string, error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "https" && u.Scheme != "http" {
+		return "", fmt.Errorf("%q is not a URL such as https://cloud.example.com:%d", text, WebPort)
+	}
+	host := strings.ToLower(u.Hostname())
+	address, notIP := netip.ParseAddr(host)
+	port, badPort := strconv.ParseUint(u.Port(), 10, 16)
+	switch {
+	case notIP != nil && !cluster.ValidHostname(host), address.IsUnspecified(), address.Zone() != "", u.Port() != "" && (badPort != nil || port == 0):
+		return "", fmt.Errorf("%q has no host and port that a browser can open; use a URL such as https://cloud.example.com:%d", text, WebPort)
+	case u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
+		return "", fmt.Errorf("%q must have only a scheme, a host and a port: the UI cannot be served below a path", text)
+	case u.Scheme == "http" && !loopback(host):
+		return "", fmt.Errorf("%q would send passwords unencrypted; use https", text)
+	case address.Is6():
+		host = "[" + address.String() + "]"
+	}
+	if port != 0 && port != map[string]uint64{"http": 80, "https": 443}[u.Scheme] {
+		host += ":" + strconv.FormatUint(port, 10)
+	}
+	return u.Scheme + "://" + host, nil
+}
+
+func (w *Web) setDefaults() {
+	if origin, err := WebOrigin(w.URL); err == nil {
+		w.URL = origin
+	}
+	if w.OIDC.Issuer == "" {
+		return
+	}
+	setDefault(&w.OIDC.Label, "single sign-on")
+	if len(w.OIDC.Scopes) == 0 {
+		w.OIDC.Scopes = []string{"profile", "email"}
+	}
+	if !slices.Contains(w.OIDC.Scopes, "openid") {
+		w.OIDC.Scopes = append(w.OIDC.Scopes, "openid")
+	}
+}
+
+func (w Web) validate(problems *cluster.Problems) {
+	if _, err := WebOrigin(w.URL); w.URL != "" && err != nil {
+		problems.Add("web.url", "%v", err)
+	}
+	for _, file := range [][2]string{{"certificate", w.Certificate}, {"key", w.Key}, {"oidc.client_secret_file", w.OIDC.ClientSecretFile}, {"oidc.ca", w.OIDC.CA}} {
+		// The value is not quoted, because it may be the secret itself.
+		problems.AddIf(file[1] != "" && !filepath.IsAbs(file[1]), "web."+file[0], "must be the absolute path of a file")
+	}
+	problems.AddIf((w.Certificate == "") != (w.Key == ""), "web.certificate", "certificate and key go together; name both files or none")
+	for i, proxy := range w.Proxies {
+		_, err := parseProxy(proxy)
+		problems.AddIf(err != nil, fmt.Sprintf("web.proxies[%d]", i), "%q is not an address or a prefix, such as 127.0.0.1 or 10.0.0.0/24", proxy)
+	}
+	w.OIDC.validate(problems)
+	if w.Listen == "" {
+		return
+	}
+	host, _, _ := net.SplitHostPort(w.Listen)
+	switch plain := strings.HasPrefix(w.URL, "http:"); {
+	case !validHostPort(w.Listen):
+		problems.Add("web.listen", "%q is not an address such as :%d", w.Listen, WebPort)
+	case w.URL == "":
+		problems.Add("web.listen", "needs web.url, the address that browsers open, such as https://cloud.example.com:%d", WebPort)
+	case plain && w.Certificate != "":
+		problems.Add("web.url", "must begin with https, because web.certificate is set")
+	case !plain && w.Certificate == "" && len(w.Proxies) == 0:
+		problems.Add("web.listen", "needs web.certificate and web.key, or web.proxies with the address of a reverse proxy that terminates TLS")
+	case plain && !loopback(host) && len(w.Proxies) == 0:
+		problems.Add("web.listen", "would serve plain HTTP to the network; use 127.0.0.1:%d, or https in web.url", WebPort)
+	}
+}
+
+func (o OIDC) validate(problems *cluster.Problems) {
+	const at = "web.oidc."
+	if o.Issuer == "" {
+		problems.AddIf(o.ClientID+o.ClientSecretFile+o.Label+o.CA != "" || len(o.Scopes) > 0, at+"issuer", "is missing: the provider's URL, such as https://accounts.example.com")
+		return
+	}
+	switch u, err := url.Parse(o.Issuer); {
+	case err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http" || u.User != nil || u.RawQuery != "" || u.Fragment != "":
+		problems.Add(at+"issuer", "%q is not a URL such as https://accounts.example.com", o.Issuer)
+	case u.Scheme == "http" && !loopback(u.Hostname()):
+		problems.Add(at+"issuer", "%q would send tokens unencrypted; use https", o.Issuer)
+	case strings.HasSuffix(u.Path, "/.well-known/openid-configuration"):
+		problems.Add(at+"issuer", "must be the issuer itself; remove /.well-known/openid-configuration")
+	}
+	problems.AddIf(o.ClientID == "", at+"client_id", "is missing: the id that the provider gave this application")
+	problems.AddIf(len(o.Label) > 64, at+"label", "must have at most 64 bytes")
+	for i, scope := range o.Scopes {
+		problems.AddIf(scope == "" || strings.ContainsFunc(scope, func(r rune) bool { return r <= ' ' || r > '~' }),
+			fmt.Sprintf("%sscopes[%d]", at, i), "%q is not a scope; write a list such as [profile, email]", scope)
+	}
+}

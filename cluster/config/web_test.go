@@ -1,0 +1,60 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestWebURLBecomesAnOrigin(t *testing.T) {
+	for text, want := range map[string]string{
+		"HTTPS://Cloud.Example.com:443/": "https://cloud.example.com",
+		"https://[2001:DB8:0::1]:08893":  "https://[2001:db8::1]:8893",
+		"http://localhost:80":            "http://localhost",
+	} {
+		if c, err := Parse("f", []byte(minimal+"web: {url: '"+text+"'}")); err != nil || c.Web.URL != want {
+			t.Errorf("%s: %q, %v; want %s", text, c.Web.URL, err, want)
+		}
+	}
+}
+
+func TestWebRefusals(t *testing.T) {
+	for web, want := range map[string]string{
+		"listen: '8893'":                                     "not an address such as :8893",
+		"listen: ':8893'":                                    "needs web.url",
+		"listen: ':8893', url: 'https://a'":                  "needs web.certificate",
+		"listen: ':8893', url: 'http://localhost'":           "plain HTTP to the network",
+		"url: cloud.example.com":                             "not a URL",
+		"url: 'https://0.0.0.0'":                             "no host and port",
+		"url: 'https://a:70000'":                             "no host and port",
+		"url: 'https://a/ciao'":                              "below a path",
+		"url: 'http://a'":                                    "unencrypted",
+		"key: /k":                                            "go together",
+		"proxies: [nginx]":                                   "not an address or a prefix",
+		"oidc: {client_id: a}":                               "issuer: is missing",
+		"oidc: {issuer: 'https://a'}":                        "client_id: is missing",
+		"oidc: {issuer: 'http://a'}":                         "unencrypted",
+		"oidc: {issuer: 'https://a', scopes: [a b]}":         "not a scope",
+		"oidc: {client_secret_file: hunter2}":                "absolute path",
+		"listen: ':1', url: 'http://[::1]', certificate: /c": "must begin with https",
+	} {
+		_, err := Parse("f", []byte(minimal+"web: {"+web+"}"))
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: %v; want %q", web, err, want)
+		}
+	}
+}
+
+func TestWebNeedsNoSchedulerOrUnderlay(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "web.yaml")
+	if err := os.WriteFile(file, []byte("api_version: ciao/v1\nname: a\nweb: {listen: 'localhost:1', url: 'http://localhost:1'}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := LoadWeb(file); err != nil {
+		t.Error(err)
+	}
+	if _, err := Load(file); err == nil {
+		t.Error("the other daemons accept the file")
+	}
+}
