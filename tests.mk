@@ -12,9 +12,9 @@ check: ## Look for faults without running: gofmt, vet, staticcheck, linters of s
 	@unformatted=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "run gofmt -w on:" $$unformatted; exit 1; fi
 	@$(GO) mod verify >/dev/null && $(GO) mod tidy -diff
-	@$(GO) vet $(QUICK) ./...
+	@$(GO) vet $(QUICK) -tags browser ./...
 	@for target in darwin/arm64 windows/amd64 linux/arm64; do $(BUILD_CLIENT) -o /dev/null ./cluster/cmd/ciao; done
-	@$(STATICCHECK) ./...
+	@$(STATICCHECK) -tags browser ./...
 	@{ hash shellcheck perl mypy && { hash pyflakes3 || hash pyflakes; }; } 2>/dev/null || $(GO) run ./singlevm/cmd/singlevm install --linters
 	@internal/tree/lint-scripts
 	@$(GO) tool -modfile=.ci/tools.mod actionlint .github/workflows/*.yml
@@ -37,11 +37,11 @@ test: deps build bin/testmachine test-images ## Prove the main things in a few m
 	@printf '%s\n' '' \
 	  'Proven: the code of every package; and a real cluster, in which containers, processes and virtual' \
 	  'machines of two tenants worked and nobody reached what is not theirs, and which left nothing behind.' \
-	  'Before you push, `.ci/run` adds the linters, the race detector and the whole acceptance suite.' \
+	  'Before you push, `.ci/run` adds the linters, the race detector, the browser tests and the whole acceptance suite.' \
 	  '`make test-all` also has killed daemons, chaos, full disks, development VMs, Ceph and fuzzing.'
 
 .PHONY: test-all
-test-all: check test-race test-bat test-release test-race-rest test-machine test-vm ## Prove what `make test` leaves out
+test-all: check test-race test-pages test-bat test-release test-race-rest test-machine test-vm ## Prove what `make test` leaves out
 	@$(MAKE) $(SIDE_BY_SIDE) test-ceph test-fuzz
 
 # Tests run on a machine of their own, with a network and a Docker Engine that nobody else uses (internal/testmachine). It has no way
@@ -90,6 +90,22 @@ test-race: bin/testmachine ## Test the concurrent packages with the race detecto
 test-race-rest: bin/testmachine test-images ## Test the other packages with the race detector
 	@$(RACE) -short $$($(GO) list ./... | grep -vE '/($(CONCURRENT)|$(ADAPTERS)|$(SEQUENTIAL))$$')
 	@$(RACE) -run '$(CONTRACTS)' $$($(GO) list ./... | grep -E '/($(ADAPTERS))$$')
+
+# The build tag keeps chromedp out of the other targets.
+BROWSER = REQUIRE=browser $(GO) $(TEST) -tags browser -count=1 -timeout 20m ./cluster/web/browsertest
+
+.PHONY: chromium
+chromium: build
+	@bin/singlevm install --browser
+
+.PHONY: test-browser
+test-browser: chromium ## Test the web UI in Chromium
+	@$(BROWSER) -short
+
+.PHONY: test-pages
+test-pages: chromium ## Also check every page as every role, and save screenshots of all in bin/screenshots
+	@rm -rf bin/screenshots
+	@$(BROWSER)
 
 # These tests get a machine each, and so run side by side.
 MACHINE = REQUIRE=all $(GO) $(TEST) $(if $(SUDO),-exec "$(SUDO)") -count=1 -timeout 40m

@@ -18,7 +18,7 @@ import (
 const engineStart = time.Minute
 
 func (c *commands) install() *cli.Command {
-	var tests, ceph, linters bool
+	var tests, ceph, linters, browser bool
 	installer := packages.Installer{In: c.streams.In, Out: c.streams.Err}
 	return &cli.Command{
 		Name: "install", Usage: "Install the packages that a cluster needs, and start the Docker Engine",
@@ -27,6 +27,7 @@ func (c *commands) install() *cli.Command {
 			&cli.BoolFlag{Name: "tests", Destination: &tests, Usage: "also install what building and testing ciao needs"},
 			&cli.BoolFlag{Name: "ceph", Destination: &ceph, Usage: "also install what the Ceph tests need"},
 			&cli.BoolFlag{Name: "linters", Destination: &linters, Usage: "also install the linters for ciao's scripts"},
+			&cli.BoolFlag{Name: "browser", Destination: &browser, Usage: "also install Chromium, for the tests of the web UI"},
 			&cli.BoolFlag{Name: "dry-run", Destination: &installer.DryRun, Usage: "only print what would be done"},
 		},
 		Action: func(run *cli.Context) error {
@@ -36,6 +37,9 @@ func (c *commands) install() *cli.Command {
 			}
 			if linters {
 				purpose |= packages.Linters
+			}
+			if browser {
+				purpose |= packages.Browser
 			}
 			if ceph {
 				purpose |= packages.Ceph

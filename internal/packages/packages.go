@@ -27,6 +27,7 @@ const (
 	Ceph                         // the tests of disks in Ceph
 	Node                         // a node of a cluster, without what ciao's own images are made of
 	Linters                      // checking the scripts in ciao's sources
+	Browser                      // the tests of the web UI
 )
 
 // Need is something that a machine must have.
@@ -118,6 +119,9 @@ func all() []Need {
 		Need{Name: "pyflakes", Why: "lints Python", For: Linters, has: programs("pyflakes3", "pyflakes")}.names("pyflakes3", "python3-pyflakes", "python-pyflakes"),
 		Need{Name: "mypy", Why: "checks the types of Python", For: Linters}.names("mypy", "python3-mypy", "mypy"),
 
+		Need{Name: "chromium", Why: "runs the tests of the web UI", For: Browser, has: func() bool { return Chromium() != "" }}.
+			names("chromium chromium-browser", "chromium", "chromium"),
+
 		Need{Name: "ceph-mon", Why: "is a monitor of Ceph", For: Ceph}.names("ceph-mon", "ceph-mon", "-"),
 		Need{Name: "ceph-osd", Why: "keeps the data of Ceph", For: Ceph}.names("ceph-osd", "ceph-osd", "-"),
 		Need{Name: "rbd", Why: "makes disks in Ceph", For: Ceph}.names("ceph-common", "ceph-common", "-"),
@@ -156,6 +160,17 @@ func (n Need) Debian() (names []string) {
 func Find(program string) string {
 	for _, candidate := range []string{program, "/usr/sbin/" + program, "/sbin/" + program, "/usr/libexec/docker/" + program} {
 		if path, err := exec.LookPath(candidate); err == nil {
+			return path
+		}
+	}
+	return ""
+}
+
+// Chromium returns the path of the browser for tests, or "". The variable CIAO_CHROMIUM overrides
+// the search.
+func Chromium() string {
+	for _, name := range []string{os.Getenv("CIAO_CHROMIUM"), "chromium", "chromium-browser", "google-chrome"} {
+		if path, err := exec.LookPath(name); err == nil {
 			return path
 		}
 	}

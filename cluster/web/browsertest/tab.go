@@ -1,0 +1,273 @@
+//go:build browser
+
+package browsertest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/cdproto/log"
+	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/cdproto/page"
+	"github.com/chromedp/cdproto/runtime"
+	"github.com/chromedp/chromedp"
+
+	"github.com/ciaocloud/ciao/internal/wait"
+)
+
+// Tab is a browser tab. Its test fails if a page logs an error, violates its content security
+// policy, opens a dialog or sends a request to an origin that the tab did not open.
+type Tab struct {
+	t   testing.TB
+	ctx context.Context
+
+	mu        sync.Mutex
+	origins   []string
+	problems  []string
+	tolerated []string
+	loading   bool
+	status    int
+	requests  map[network.RequestID]network.ResourceType // in flight
+}
+
+// NewTab opens a tab with cookies of its own, in the view [Light]. It closes with the test.
+func NewTab(t testing.TB) *Tab {
+	t.Helper()
+	return newTab(t, browser(t), chromedp.WithNewBrowserContext())
+}
+
+// Another opens a tab in the same window, with the same cookies. It hides the other tabs.
+func (tab *Tab) Another() *Tab {
+	tab.t.Helper()
+	other := newTab(tab.t, tab.ctx, chromedp.WithNewWindow(false))
+	other.Show()
+	return other
+}
+
+func newTab(t testing.TB, parent context.Context, option chromedp.ContextOption) *Tab {
+	t.Helper()
+	tab := &Tab{t: t, requests: map[network.RequestID]network.ResourceType{}}
+	ctx, cancel := chromedp.NewContext(parent, option, chromedp.WithListener(tab.observe))
+	tab.ctx = ctx
+	t.Cleanup(func() {
+		for _, problem := range tab.Problems() {
+			t.Error(problem)
+		}
+		cancel()
+	})
+	if err := chromedp.Do(ctx); err != nil {
+		t.Fatalf("open a tab: %v", err)
+	}
+	tab.View(Light)
+	return tab
+}
+
+// observe records an event of the tab. It must not call the browser.
+func (tab *Tab) observe(event any) {
+	tab.mu.Lock()
+	defer tab.mu.Unlock()
+	report := func(format string, a ...any) { tab.problems = append(tab.problems, fmt.Sprintf(format, a...)) }
+	switch e := event.(type) {
+	case *log.EventEntryAdded: // includes failed requests and violations of the policy
+		if e.Entry.Level == "error" || e.Entry.Level == "warning" {
+			report("console: %s (%s)", e.Entry.Text, e.Entry.URL)
+		}
+	case *runtime.EventConsoleAPICalled:
+		if (e.Type == "error" || e.Type == "warning") && len(e.Args) > 0 {
+			report("console: %s%s", e.Args[0].Value, e.Args[0].Description)
+		}
+	case *runtime.EventExceptionThrown:
+		report("exception: %v", &chromedp.ExceptionError{ExceptionDetails: e.ExceptionDetails})
+	case *page.EventJavascriptDialogOpening:
+		report("dialog: %q", e.Message)
+		go chromedp.Call(tab.ctx, page.HandleJavaScriptDialog, page.HandleJavaScriptDialogParams{})
+	case *page.EventFrameRequestedNavigation, *page.EventFrameStartedLoading:
+		tab.loading = true
+	case *page.EventFrameStoppedLoading:
+		tab.loading = false
+	case *page.EventFrameNavigated:
+		clear(tab.requests)
+	case *network.EventRequestWillBeSent:
+		tab.requests[e.RequestID] = e.Type
+		if from := origin(e.Request.URL); from != "" && !slices.Contains(tab.origins, from) {
+			report("foreign request: %s", e.Request.URL)
+		}
+	case *network.EventResponseReceived:
+		if e.Type == network.ResourceTypeDocument {
+			tab.status = int(e.Response.Status)
+		}
+	case *network.EventLoadingFinished:
+		delete(tab.requests, e.RequestID)
+	case *network.EventLoadingFailed:
+		delete(tab.requests, e.RequestID)
+	}
+}
+
+// origin returns the scheme, host and port of a URL, or "" if it has no host.
+func origin(address string) string {
+	parsed, err := url.Parse(address)
+	if err != nil || parsed.Host == "" {
+		return ""
+	}
+	return parsed.Scheme + "://" + parsed.Host
+}
+
+// Problems returns what went wrong since the last call. Whatever nobody takes fails the test.
+func (tab *Tab) Problems() []string {
+	tab.mu.Lock()
+	defer tab.mu.Unlock()
+	problems := slices.DeleteFunc(tab.problems, func(problem string) bool {
+		return slices.ContainsFunc(tab.tolerated, func(part string) bool { return strings.Contains(problem, part) })
+	})
+	tab.problems = nil
+	return problems
+}
+
+// Tolerate ignores problems that contain one of the texts, such as "status of 422".
+func (tab *Tab) Tolerate(texts ...string) {
+	tab.mu.Lock()
+	defer tab.mu.Unlock()
+	tab.tolerated = append(tab.tolerated, texts...)
+}
+
+// Open loads a URL and returns the HTTP status.
+func (tab *Tab) Open(address string) int {
+	tab.t.Helper()
+	tab.mu.Lock()
+	tab.origins = append(tab.origins, origin(address))
+	tab.mu.Unlock()
+	run(tab, chromedp.Navigate(address))
+	return tab.Status()
+}
+
+// Reload loads the page again.
+func (tab *Tab) Reload() {
+	tab.t.Helper()
+	run(tab, chromedp.Reload())
+}
+
+// Status returns the HTTP status of the page.
+func (tab *Tab) Status() int {
+	tab.mu.Lock()
+	defer tab.mu.Unlock()
+	return tab.status
+}
+
+// Streams returns the number of event streams that the page has open.
+func (tab *Tab) Streams() (n int) {
+	tab.mu.Lock()
+	defer tab.mu.Unlock()
+	for _, kind := range tab.requests {
+		if kind == network.ResourceTypeEventSource {
+			n++
+		}
+	}
+	return n
+}
+
+// Show brings the tab to the front of its window.
+func (tab *Tab) Show() {
+	tab.t.Helper()
+	call(tab, page.BringToFront, cdp.Empty{})
+}
+
+// DisableScript stops pages from running scripts. The tab's methods still work.
+func (tab *Tab) DisableScript() {
+	tab.t.Helper()
+	call(tab, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
+}
+
+// Text returns the visible text of the page.
+func (tab *Tab) Text() string {
+	tab.t.Helper()
+	return Eval[string](tab, "document.body.innerText")
+}
+
+// WaitText waits until the page shows a text.
+func (tab *Tab) WaitText(text string) {
+	tab.t.Helper()
+	tab.Wait("document.body.innerText.includes(" + quote(text) + ")")
+}
+
+// Wait waits until the page has loaded and a JavaScript expression is true.
+func (tab *Tab) Wait(expression string) {
+	tab.t.Helper()
+	poll[bool](tab, expression, "("+expression+") ? true : null")
+}
+
+// Until waits until a condition holds.
+func (tab *Tab) Until(what string, holds func() bool) {
+	tab.t.Helper()
+	ctx, cancel := context.WithTimeout(tab.ctx, patience)
+	defer cancel()
+	for !holds() {
+		if wait.Sleep(ctx, 25*time.Millisecond) != nil {
+			tab.t.Fatalf("timed out waiting for: %s\n%s", what, Eval[string](tab, "location.href + '\\n' + document.body.innerText.slice(0, 3000)"))
+		}
+	}
+}
+
+// poll evaluates an expression until it is not null. It retries errors, which a navigation causes.
+func poll[T any](tab *Tab, what, expression string) T {
+	tab.t.Helper()
+	var result *T
+	tab.Until(what, func() bool {
+		tab.mu.Lock()
+		loading := tab.loading
+		tab.mu.Unlock()
+		if loading {
+			return false
+		}
+		ctx, cancel := context.WithTimeout(tab.ctx, patience)
+		defer cancel()
+		var err error
+		result, err = chromedp.Run(ctx, chromedp.Evaluate[*T](expression))
+		return err == nil && result != nil
+	})
+	return *result
+}
+
+// Eval returns the value of a JavaScript expression, or of its promise.
+func Eval[T any](tab *Tab, expression string) T {
+	tab.t.Helper()
+	return run(tab, chromedp.Evaluate[T](expression, chromedp.EvalAwaitPromise))
+}
+
+// Exec runs JavaScript statements.
+func (tab *Tab) Exec(statements string) {
+	tab.t.Helper()
+	Eval[chromedp.Void](tab, statements)
+}
+
+func run[T any](tab *Tab, action chromedp.Action[T]) T {
+	tab.t.Helper()
+	ctx, cancel := context.WithTimeout(tab.ctx, patience)
+	defer cancel()
+	result, err := chromedp.Run(ctx, action)
+	if err != nil {
+		tab.t.Fatal(err)
+	}
+	return result
+}
+
+func call[P, R any](tab *Tab, command cdp.Command[P, R], params P) R {
+	tab.t.Helper()
+	return run(tab, func(ctx context.Context, target *chromedp.Target) (R, error) {
+		return cdp.Call(ctx, target, command, params)
+	})
+}
+
+// quote returns a JavaScript string literal.
+func quote(text string) string {
+	literal, _ := json.Marshal(text)
+	return string(literal)
+}

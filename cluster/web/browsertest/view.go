@@ -1,0 +1,89 @@
+//go:build browser
+
+package browsertest
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/chromedp"
+
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+// View is a window size and a colour scheme.
+type View struct {
+	Name          string
+	Width, Height int64
+	Scheme        string
+}
+
+// The views in which pages are tested.
+var (
+	Light = View{"light", 1280, 800, "light"}
+	Dark  = View{"dark", 1280, 800, "dark"}
+	Phone = View{"phone", 360, 740, "light"}
+)
+
+// View resizes the tab and sets the colour scheme that the system prefers.
+func (tab *Tab) View(view View) {
+	tab.t.Helper()
+	call(tab, emulation.SetDeviceMetricsOverride, emulation.SetDeviceMetricsOverrideParams{
+		Width: view.Width, Height: view.Height, DeviceScaleFactor: 1, ScrollbarType: "overlay",
+	})
+	call(tab, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
+		{Name: "prefers-color-scheme", Value: view.Scheme},
+		{Name: "prefers-reduced-motion", Value: "reduce"},
+	}})
+	// Colours in transition would fail the contrast check.
+	tab.Exec("document.getAnimations().forEach(a => a instanceof CSSTransition && a.finish())")
+}
+
+// Overflow describes what makes the page scroll sideways, or returns "".
+func (tab *Tab) Overflow() string {
+	tab.t.Helper()
+	return Eval[string](tab, `(root => {
+		if (root.scrollWidth <= root.clientWidth) return ''
+		const clipped = e => e && e !== document.body && (getComputedStyle(e).overflowX !== 'visible' || clipped(e.parentElement))
+		const wide = [...document.body.querySelectorAll('*')].findLast(e =>
+			!clipped(e) && e.getBoundingClientRect().left + e.scrollWidth > root.clientWidth + 1)
+		return root.scrollWidth + ' px wide in a window of ' + root.clientWidth + ': ' + wide?.outerHTML.slice(0, 200)
+	})(document.documentElement)`)
+}
+
+// Screenshots saves the whole page in each view, as bin/screenshots/NAME.VIEW.png.
+func (tab *Tab) Screenshots(name string) {
+	tab.t.Helper()
+	for _, view := range []View{Dark, Phone, Light} {
+		tab.View(view)
+		tab.Screenshot(name + "." + view.Name)
+	}
+}
+
+var notInFileNames = regexp.MustCompile(`[^\w.-]+`)
+
+// Screenshot saves the whole page as bin/screenshots/NAME.png.
+func (tab *Tab) Screenshot(name string) {
+	tab.t.Helper()
+	name = strings.Trim(notInFileNames.ReplaceAllString(name, "_"), "_")
+	file := filepath.Join(tab.root(), "bin", "screenshots", name+".png")
+	require.NoError(tab.t, os.MkdirAll(filepath.Dir(file), 0o755))
+	require.NoError(tab.t, os.WriteFile(file, run(tab, chromedp.FullScreenshot(100)), 0o644))
+}
+
+// root returns the top directory of the repository.
+func (tab *Tab) root() string {
+	tab.t.Helper()
+	directory, err := os.Getwd()
+	require.NoError(tab.t, err)
+	for ; directory != filepath.Dir(directory); directory = filepath.Dir(directory) {
+		if _, err := os.Stat(filepath.Join(directory, "go.mod")); err == nil {
+			return directory
+		}
+	}
+	tab.t.Fatal("the test does not run inside the repository")
+	return ""
+}
