@@ -22,11 +22,8 @@ var certificates = noun[api.Certificate]{
 // listCertificates filters by --tenant only. The tenant of the environment or the context is the
 // operator's own default, and must not hide certificates.
 func (s *session) listCertificates() *cli.Command {
-	command := certificates.listCommand(s)
-	command.UsageText += "\n  ciao list certificates --tenant acme"
-	command.Action = listed(s, operator, certificates.ListColumns(), func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) ([]api.Certificate, error) {
+	command := certificates.listOf(s, func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) ([]api.Certificate, error) {
 		all, err := c.Certificates(ctx)
-		slices.SortStableFunc(all, certificates.Order)
 		if err != nil || s.config.Tenant == "" {
 			return all, err
 		}
@@ -34,5 +31,6 @@ func (s *session) listCertificates() *cli.Command {
 		all = slices.DeleteFunc(all, func(c api.Certificate) bool { return !slices.Contains(c.Tenants, tenant.ID) })
 		return all, tenants.hint(ctx, c, s.config.Tenant, err)
 	})
+	command.UsageText += "\n  ciao list certificates --tenant acme"
 	return command
 }

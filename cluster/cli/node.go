@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -20,35 +19,32 @@ var nodes = noun[api.Node]{
 	Noun:        nouns.Nodes,
 	example:     "node-1",
 	operator:    true,
+	listUsage:   "List the nodes (operator)",
 	removeUsage: "Delete disconnected nodes that have no instances (operator)",
 }
 
 func (s *session) listNodes() *cli.Command {
 	var compute, network bool
 	var labels []string
-	return s.output.For(&cli.Command{
-		Name: "nodes", Aliases: []string{"node"}, Usage: "List the nodes (operator)", UsageText: "  ciao list nodes --compute-nodes --label zone=a",
-		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "compute-nodes", Destination: &compute, Usage: "only those that run instances"},
-			&cli.BoolFlag{Name: "network-nodes", Destination: &network, Usage: "only those that run CNCIs"},
-			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "only nodes with the label `KEY=VALUE`; may be repeated"}, &labels),
-		},
-		Action: listed(s, operator, nodes.ListColumns(), func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) ([]api.Node, error) {
-			noteSelectors(streams.Err, labels)
-			role := ""
-			switch {
-			case compute && network:
-				return nil, terminal.Usage("use --compute-nodes or --network-nodes, not both")
-			case compute:
-				role = string(cluster.Compute)
-			case network:
-				role = string(cluster.Network)
-			}
-			items, err := c.Nodes(ctx, role, labels...)
-			slices.SortStableFunc(items, nouns.ByName(func(n api.Node) string { return n.Hostname }))
-			return items, err
-		}),
-	})
+	source := func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) ([]api.Node, error) {
+		noteSelectors(streams.Err, labels)
+		role := ""
+		switch {
+		case compute && network:
+			return nil, terminal.Usage("use --compute-nodes or --network-nodes, not both")
+		case compute:
+			role = string(cluster.Compute)
+		case network:
+			role = string(cluster.Network)
+		}
+		return c.Nodes(ctx, role, labels...)
+	}
+	command := nodes.listOf(s, source,
+		&cli.BoolFlag{Name: "compute-nodes", Destination: &compute, Usage: "only those that run instances"},
+		&cli.BoolFlag{Name: "network-nodes", Destination: &network, Usage: "only those that run CNCIs"},
+		terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "only nodes with the label `KEY=VALUE`; may be repeated"}, &labels))
+	command.UsageText += " --compute-nodes --label zone=a"
+	return command
 }
 
 // nodeID returns the id of a node that is given by name or id. A tenant can name the nodes of its

@@ -105,24 +105,55 @@ func (n noun[T]) command(s *session, verb string) *cli.Command {
 }
 
 func (n noun[T]) listCommand(s *session) *cli.Command {
-	order := n.Order
-	if order == nil {
-		order = nouns.ByName(n.Name)
-	}
+	return n.listOf(s, func(ctx context.Context, c *client.Client, _ []string, _ terminal.Streams) ([]T, error) {
+		return n.List(c, ctx)
+	})
+}
+
+// listOf returns a list command that searches, sorts and pages the items from source.
+func (n noun[T]) listOf(s *session, source work[[]T], flags ...cli.Flag) *cli.Command {
+	var query client.Query
 	return s.output.For(&cli.Command{
 		Name:      n.Plural,
 		Aliases:   []string{n.Singular()},
 		Usage:     n.listUsage,
 		UsageText: "  ciao list " + n.Plural,
-		Action: s.as(n.operator, func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
-			items, err := n.List(c, ctx)
-			if err != nil {
-				return err
+		Flags:     append(flags, queryFlags(&query)...),
+		Action: func(run *cli.Context) error {
+			if _, _, err := n.SortColumn(query.Sort); err != nil {
+				return terminal.Usage("--sort: %w", err)
 			}
-			slices.SortStableFunc(items, order)
-			return terminal.List(streams.Out, s.output, items, n.withTenant(n.ListColumns(), items))
-		}),
+			return s.as(n.operator, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+				items, err := source(ctx, c, args, streams)
+				if err != nil {
+					return err
+				}
+				columns := n.withTenant(n.ListColumns(), items)
+				if items, _, err = n.Select(ctx, c, items, query); err != nil {
+					return err
+				}
+				return terminal.List(streams.Out, s.output, items, columns)
+			})(run)
+		},
 	})
+}
+
+// queryFlags returns the flags that search, sort and page a list.
+func queryFlags(query *client.Query) []cli.Flag {
+	count := func(name, usage string, into *int) cli.Flag {
+		return &cli.IntFlag{Name: name, Usage: usage, Destination: into, Action: func(_ *cli.Context, n int) error {
+			if n < 0 {
+				return terminal.Usage("--%s must not be negative", name)
+			}
+			return nil
+		}}
+	}
+	return []cli.Flag{
+		&cli.StringFlag{Name: "search", Destination: &query.Search, Usage: "only those that contain all of these `WORDS`"},
+		&cli.StringFlag{Name: "sort", Destination: &query.Sort, Usage: "sort by this `COLUMN`; -COLUMN reverses the order"},
+		count("limit", "list at most this `NUMBER`; 0 lists all", &query.Limit),
+		count("offset", "skip this `NUMBER` at the start", &query.Offset),
+	}
 }
 
 // withTenant adds the TENANT column if the items belong to several tenants.

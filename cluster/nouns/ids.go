@@ -1,9 +1,14 @@
 package nouns
 
 import (
+	"context"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // referringColumns hold ids, or sentences with ids. Other columns are never rewritten: "id" is
@@ -38,4 +43,34 @@ func ReplaceIDs(text string, name func(id string) string) string {
 func endsWord(rest string) bool {
 	rest = strings.TrimLeft(rest, ".,:;)")
 	return rest == "" || rest[0] == ' ' || rest[0] == '\n'
+}
+
+// Names maps ids to names.
+type Names map[string]string
+
+// Replace returns text with names in place of the ids that have one.
+func (n Names) Replace(text string) string {
+	if len(n) == 0 {
+		return text
+	}
+	return ReplaceIDs(text, func(id string) string { return n[id] })
+}
+
+// NamesIn looks up the ids in the referring columns of rows, with one request or none. If that
+// fails, as with older controllers, the ids stay.
+func NamesIn[T any](ctx context.Context, c *client.Client, columns []terminal.Column[T], rows [][]string) Names {
+	ids := map[string]bool{}
+	for j, column := range columns {
+		if !Refers(column.Title) {
+			continue
+		}
+		for _, row := range rows {
+			ReplaceIDs(row[j], func(id string) string { ids[id] = true; return "" })
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	names, _ := c.Names(ctx, slices.Collect(maps.Keys(ids)))
+	return names
 }

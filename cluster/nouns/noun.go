@@ -25,6 +25,10 @@ type Noun[T any] struct {
 	Details string // of one item; the default is Columns
 	Values  map[string]func(T) string
 
+	// Keys sort the columns whose text is rounded, such as sizes. Times, ages, numbers, addresses
+	// and numbered names sort by value without one.
+	Keys map[string]func(T) int64
+
 	List   func(*client.Client, context.Context) ([]T, error)
 	Get    func(*client.Client, context.Context, string) (T, error)
 	Remove func(*client.Client, context.Context, string) error // nil if there is no plain deletion
@@ -43,10 +47,11 @@ func (n Noun[T]) DetailColumns() []terminal.Column[T] {
 
 // ByName orders numbered names by value: web-2 before web-10.
 func ByName[T any](name func(T) string) func(a, b T) int {
+	return func(a, b T) int { return compareNames(name(a), name(b)) }
+}
+
+func compareNames(a, b string) int {
 	const digits = "0123456789"
-	return func(a, b T) int {
-		one, other := name(a), name(b)
-		stem, stem2 := strings.TrimRight(one, digits), strings.TrimRight(other, digits)
-		return cmp.Or(cmp.Compare(stem, stem2), cmp.Compare(len(one), len(other)), cmp.Compare(one, other))
-	}
+	stemA, stemB := strings.TrimRight(a, digits), strings.TrimRight(b, digits)
+	return cmp.Or(cmp.Compare(stemA, stemB), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
 }

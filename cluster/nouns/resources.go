@@ -69,6 +69,10 @@ var Images = Noun[api.Image]{
 		"disk": func(i api.Image) string { return Size(i.DiskBytes) },
 		"age":  func(i api.Image) string { return Age(i.Created) },
 	},
+	Keys: map[string]func(api.Image) int64{
+		"size": func(i api.Image) int64 { return i.Bytes },
+		"disk": func(i api.Image) int64 { return i.DiskBytes },
+	},
 	List:   (*client.Client).Images,
 	Get:    (*client.Client).Image,
 	Remove: (*client.Client).DeleteImage,
@@ -97,6 +101,7 @@ var Volumes = Noun[api.Volume]{
 		"copy of":   func(v api.Volume) string { return v.Image + v.Source },
 		"age":       func(v api.Volume) string { return Age(v.Created) },
 	},
+	Keys:   map[string]func(api.Volume) int64{"size": func(v api.Volume) int64 { return v.SizeMiB }},
 	List:   (*client.Client).Volumes,
 	Get:    (*client.Client).Volume,
 	Remove: (*client.Client).DeleteVolume,

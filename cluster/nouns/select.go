@@ -1,0 +1,192 @@
+package nouns
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// Columns that a search treats specially. Times change by themselves, and a short word such as
+// "db" occurs in random identifiers by chance.
+var (
+	timeColumns   = []string{"age", "created", "expires", "seen", "valid for"}
+	opaqueColumns = []string{"fingerprint", "id", "serial"}
+)
+
+// minOpaqueWord is the length from which a word is also looked for in identifiers.
+const minOpaqueWord = 6
+
+// Select searches and sorts items, and returns the requested page and the number of matches. It
+// reorders items. Ids count as the names that people see; c is asked for those if q needs them.
+func (n Noun[T]) Select(ctx context.Context, c *client.Client, items []T, q client.Query) (page []T, total int, err error) {
+	title, descending, err := n.SortColumn(q.Sort)
+	if err != nil {
+		return nil, 0, err
+	}
+	order := n.Order
+	if order == nil {
+		order = ByName(n.Name)
+	}
+	slices.SortStableFunc(items, order)
+	if words := strings.Fields(strings.ToLower(q.Search)); len(words) > 0 {
+		items = n.search(ctx, c, items, words)
+	}
+	switch {
+	case title != "" && title != "name":
+		items = n.sorted(ctx, c, items, title, descending)
+	case title != "":
+		slices.SortStableFunc(items, ByName(n.Name))
+		if descending {
+			slices.Reverse(items)
+		}
+	}
+	page = items[min(max(q.Offset, 0), len(items)):]
+	if q.Limit > 0 {
+		page = page[:min(q.Limit, len(page))]
+	}
+	return page, len(items), nil
+}
+
+// SortColumn parses the Sort of a query: a column's title, in which hyphens or underscores may
+// stand for spaces, after a minus for descending order.
+func (n Noun[T]) SortColumn(sort string) (title string, descending bool, err error) {
+	title, descending = strings.CutPrefix(strings.ToLower(sort), "-")
+	title = strings.NewReplacer("-", " ", "_", " ").Replace(title)
+	if sort == "" || title == "name" || n.Has(title) {
+		return title, descending, nil
+	}
+	titles := strings.ReplaceAll(strings.ReplaceAll(n.Columns, " ", "-"), ",-", ", ")
+	return "", false, fmt.Errorf("%s cannot be sorted by %q; use one of %s", n.Plural, sort, titles)
+}
+
+// Has reports whether the noun has a column, in lists or in details.
+func (n Noun[T]) Has(title string) bool {
+	return slices.Contains(strings.Split(n.Columns+", "+cmp.Or(n.Details, n.Columns), ", "), title)
+}
+
+// search returns the items in whose name or columns every word occurs.
+func (n Noun[T]) search(ctx context.Context, c *client.Client, items []T, words []string) []T {
+	columns := n.ListColumns()
+	if n.Has("tenant") && slices.ContainsFunc(items, n.otherTenant()) {
+		columns = append(columns, terminal.Columns("tenant", n.Values)...)
+	}
+	columns = slices.DeleteFunc(columns, func(c terminal.Column[T]) bool { return slices.Contains(timeColumns, c.Title) })
+	rows := Cells(items, columns)
+	names := NamesIn(ctx, c, columns, rows)
+	var found []T
+	for i, item := range items {
+		plain, opaque := n.Name(item), ""
+		for j, cell := range rows[i] {
+			switch title := columns[j].Title; {
+			case slices.Contains(opaqueColumns, title):
+				opaque += "\n" + cell
+			case Refers(title):
+				plain, opaque = plain+"\n"+names.Replace(cell), opaque+"\n"+cell
+			default:
+				plain += "\n" + cell
+			}
+		}
+		plain, opaque = strings.ToLower(plain), strings.ToLower(opaque)
+		missing := func(word string) bool {
+			return !strings.Contains(plain, word) && (len(word) < minOpaqueWord || !strings.Contains(opaque, word))
+		}
+		if !slices.ContainsFunc(words, missing) {
+			found = append(found, item)
+		}
+	}
+	return found
+}
+
+// otherTenant returns a test that is true once it has seen items of two tenants.
+func (n Noun[T]) otherTenant() func(T) bool {
+	tenant, first := terminal.Columns("tenant", n.Values)[0].Value, ""
+	return func(item T) bool {
+		first = cmp.Or(first, tenant(item))
+		return tenant(item) != first && tenant(item) != ""
+	}
+}
+
+// sorted sorts by one column. Items with equal values keep their order.
+func (n Noun[T]) sorted(ctx context.Context, c *client.Client, items []T, title string, descending bool) []T {
+	type keyed struct {
+		item    T
+		number  int64
+		address netip.Addr
+		amount  float64
+		text    string
+	}
+	columns := terminal.Columns(title, n.Values)
+	rows := Cells(items, columns)
+	names := NamesIn(ctx, c, columns, rows)
+	exact := n.exactKey(title)
+	keys := make([]keyed, len(items))
+	for i, item := range items {
+		keys[i].item = item
+		if exact != nil {
+			keys[i].number = exact(item)
+			continue
+		}
+		text := strings.ToLower(names.Replace(rows[i][0]))
+		first := text[:strings.IndexAny(text+" ", " ,/")] // of "0.5/8", "64 MiB" or several addresses
+		keys[i].text = text
+		keys[i].address, _ = netip.ParseAddr(first)
+		if strings.Trim(first, "0123456789.") == "" {
+			keys[i].amount, _ = strconv.ParseFloat(first, 64)
+		}
+	}
+	slices.SortStableFunc(keys, func(a, b keyed) int {
+		if descending {
+			a, b = b, a
+		}
+		return cmp.Or(cmp.Compare(a.number, b.number), a.address.Compare(b.address), cmp.Compare(a.amount, b.amount), compareNames(a.text, b.text))
+	})
+	for i, key := range keys {
+		items[i] = key.item
+	}
+	return items
+}
+
+// exactKey returns the number by which a column is sorted, or nil if its text is exact enough.
+func (n Noun[T]) exactKey(title string) func(T) int64 {
+	if key := n.Keys[title]; key != nil {
+		return key
+	}
+	name, sign := strings.ReplaceAll(title, " ", "_"), int64(1)
+	switch title {
+	case "age":
+		name, sign = "created", -1
+	case "seen": // shown as an age
+		sign = -1
+	case "valid for":
+		name = "expires"
+	}
+	for _, field := range reflect.VisibleFields(reflect.TypeFor[T]()) {
+		if own, _, _ := strings.Cut(field.Tag.Get("json"), ","); own == name && field.Type == reflect.TypeFor[time.Time]() {
+			return func(item T) int64 {
+				return sign * reflect.ValueOf(item).FieldByIndex(field.Index).Interface().(time.Time).UnixMicro()
+			}
+		}
+	}
+	return nil
+}
+
+// Cells returns the text of each column for each item.
+func Cells[T any](items []T, columns []terminal.Column[T]) [][]string {
+	rows := make([][]string, len(items))
+	for i, item := range items {
+		rows[i] = make([]string, len(columns))
+		for j, column := range columns {
+			rows[i][j] = column.Value(item)
+		}
+	}
+	return rows
+}
