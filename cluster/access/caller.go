@@ -3,6 +3,9 @@
 package access
 
 import (
+	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -25,4 +28,65 @@ func (c Caller) RoleIn(tenant string) cluster.Role {
 		return cluster.RoleOperator
 	}
 	return c.Roles[tenant]
+}
+
+// Tenants lists the ids of the tenants in Roles, sorted.
+func (c Caller) Tenants() []string { return slices.Sorted(maps.Keys(c.Roles)) }
+
+// May reports whether the caller may call an operation for the tenant with that id. An empty tenant
+// stands for the whole cluster. Nobody may call an unknown operation.
+func (c Caller) May(operation, tenant string) bool {
+	switch level := least[operation]; level {
+	case Anonymous:
+		return true
+	case Authenticated:
+		return c.By != ""
+	case Operator:
+		return c.Operator
+	default:
+		return c.RoleIn(tenant).Includes(cluster.Role(level))
+	}
+}
+
+// Check is like May, but returns an error of class [cluster.ErrPermission] that names the role
+// needed and whom to ask for it.
+func (c Caller) Check(operation, tenant string) error {
+	if c.May(operation, tenant) {
+		return nil
+	}
+	return c.Lacks(least[operation], tenant)
+}
+
+// Lacks returns the error for a caller who does not have a level in a tenant.
+func (c Caller) Lacks(level Level, tenant string) error {
+	var why string
+	switch role := c.RoleIn(tenant); {
+	case level == "" || level == Node:
+		why = "users cannot call this operation"
+	case c.By == "":
+		why = "this needs a credential; log in first"
+	case level == Operator && c.By == cluster.ByCertificate:
+		why = "this needs the role operator; ask an operator, or use an operator's certificate (--context or CIAO_ADMIN_CLIENT_CERT_FILE)"
+	case level == Operator:
+		why = "this needs the role operator; ask an operator of the cluster"
+	case role == "":
+		why = fmt.Sprintf("this needs the role %s in a tenant, and you have none here; ask an owner of the tenant or an operator", level)
+	default:
+		why = fmt.Sprintf("this needs the role %s, and yours is %s; ask an owner of the tenant", level, role)
+	}
+	return fmt.Errorf("%w: %s", cluster.ErrPermission, why)
+}
+
+// Retains reports whether c still has the role that it had in a tenant as before. For an empty
+// tenant it compares all roles.
+func (c Caller) Retains(before Caller, tenant string) bool {
+	if c.Operator || before.Operator {
+		return c.Operator
+	}
+	for id, role := range before.Roles {
+		if (tenant == "" || tenant == id) && !c.Roles[id].Includes(role) {
+			return false
+		}
+	}
+	return true
 }

@@ -53,7 +53,7 @@ func (s *Server) revokeCertificates(ctx context.Context, in *struct{ Body api.Re
 		Certificates: each(in.Body.Certificates, func(text string) []byte { return []byte(text) }),
 	}
 	if !in.Body.Force {
-		request.Spare = callerOf(ctx).proof
+		request.Spare = callOf(ctx).certificate
 	}
 	revoked, err := s.config.Controller.RevokeUsers(ctx, request)
 	return api.List[api.Certificate]{Items: each(revoked, certificateOf)}, err

@@ -50,7 +50,7 @@ func (s *Server) translate(ctx context.Context, err error) *api.Problem {
 		problem.Status, problem.Title = http.StatusPreconditionFailed, http.StatusText(http.StatusPreconditionFailed)
 	}
 	if problem.Code == "internal" {
-		s.logger.ErrorContext(ctx, "request failed", "caller", callerOf(ctx).name, "error", err)
+		s.logger.ErrorContext(ctx, "request failed", "caller", callerOf(ctx).Name, "error", err)
 	}
 	return problem
 }

@@ -2,38 +2,38 @@ package apiserver
 
 import (
 	"context"
-	"crypto/x509"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/access"
 )
 
 // judgeAgain is the default of Config.JudgeAgain.
-const judgeAgain = 5 * time.Second
+const judgeAgain = 2 * time.Second
 
-// running are the requests under way. Some last for days (a log that is followed, a watch): all are
-// judged again and again, and end soon after their caller's certificate has expired or was revoked.
+// running holds the requests in progress. Some last for days, such as a watch or a followed log, so
+// their credentials are checked again periodically.
 type running struct{ requests sync.Map } // keys are *request
 
 type request struct {
-	certificate *x509.Certificate
-	end         context.CancelCauseFunc
+	proof  credential
+	caller access.Caller // when the request began; the zero value for a node
+	scope  string
+	began  time.Time
+	end    context.CancelCauseFunc
 }
 
-// begin returns the context of a request, and what is to be called when the request is over.
-func (r *running) begin(ctx context.Context, certificate *x509.Certificate) (context.Context, func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	one := &request{certificate, cancel}
+// add returns the function that removes the request again.
+func (r *running) add(one *request) (remove func()) {
 	r.requests.Store(one, nil)
-	return ctx, func() {
-		cancel(nil)
-		r.requests.Delete(one)
-	}
+	return func() { r.requests.Delete(one) }
 }
 
-// judge ends requests whose caller has lost the right to them, until ctx ends.
+// judge ends requests whose caller has lost the right to them, until ctx ends. It skips new ones,
+// so that a request which ends its own session or role still gets its response.
 func (s *Server) judge(ctx context.Context) {
 	again := time.NewTicker(s.config.JudgeAgain)
 	defer again.Stop()
@@ -42,8 +42,11 @@ func (s *Server) judge(ctx context.Context) {
 		case now := <-again.C:
 			for key := range s.running.requests.Range {
 				one := key.(*request)
-				if err := s.stillGood(one.certificate, now); err != nil {
-					one.end(fmt.Errorf("%w: %w", cluster.ErrPermission, err))
+				if now.Sub(one.began) < s.config.JudgeAgain {
+					continue
+				}
+				if err := s.recheck(ctx, one, now); errors.Is(err, cluster.ErrPermission) {
+					one.end(err)
 				}
 			}
 		case <-ctx.Done():
@@ -52,16 +55,21 @@ func (s *Server) judge(ctx context.Context) {
 	}
 }
 
-// stillGood judges a certificate that was verified before.
-func (s *Server) stillGood(certificate *x509.Certificate, now time.Time) error {
-	if now.After(certificate.NotAfter) {
-		return refusal(certificate, x509.CertificateInvalidError{Cert: certificate, Reason: x509.Expired})
-	}
-	if s.config.Admit == nil {
+// recheck returns an error of class cluster.ErrPermission if a request must end. Any demotion ends
+// it, because what a response holds depends on the role that the request began with.
+func (s *Server) recheck(ctx context.Context, one *request, now time.Time) (err error) {
+	var who access.Caller
+	if certificate := one.proof.certificate; certificate == nil {
+		who, err = s.config.Users.CheckToken(ctx, one.proof.token)
+	} else if err = s.stillGood(certificate, now); err != nil {
+		return unauthenticated(err)
+	} else if one.caller.User == "" {
 		return nil
+	} else {
+		who, err = s.holderOf(ctx, certificate)
 	}
-	if err := s.config.Admit(certificate); err != nil {
-		return fmt.Errorf("the client certificate was refused: %w; ask an operator for a new one", err)
+	if err == nil && !who.Retains(one.caller, one.scope) {
+		return fmt.Errorf("%w: your role has changed; try again, or ask an owner of the tenant", cluster.ErrPermission)
 	}
-	return nil
+	return err
 }

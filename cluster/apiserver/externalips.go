@@ -104,7 +104,7 @@ func (s *Server) listPools(ctx context.Context, in *struct{ Page }) (api.List[ap
 func (s *Server) getPool(ctx context.Context, in *struct{ Named }) (api.Pool, controller.Tag, error) {
 	found, err := s.config.Controller.Pool(ctx, in.Ref)
 	tag := controller.TagOf(found)
-	if !callerOf(ctx).admin { // a tag would tell of the ranges that are not shown
+	if !callerOf(ctx).Operator { // a tag would tell of the ranges that are not shown
 		tag = ""
 	}
 	return poolFor(ctx)(found), tag, err
@@ -127,7 +127,7 @@ func (s *Server) createExternalIP(ctx context.Context, in *creation[api.CreateEx
 // poolFor translates pools for the caller. A tenant sees whether a pool has room, which a request
 // would reveal anyway, but not how many addresses others hold.
 func poolFor(ctx context.Context) func(cluster.Pool) api.Pool {
-	if callerOf(ctx).admin {
+	if callerOf(ctx).Operator {
 		return wholePool
 	}
 	return func(p cluster.Pool) api.Pool {

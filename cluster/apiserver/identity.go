@@ -4,117 +4,134 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
-// caller is the identity in a verified client certificate.
-type caller struct {
-	name    string
-	admin   bool
-	tenants []string
-	proof   *x509.Certificate
+// Users resolves bearer tokens and the ids in users' certificates. An error of class
+// cluster.ErrPermission means that the credential is not valid.
+type Users interface {
+	IdentifyToken(ctx context.Context, token string) (access.Caller, error)
+	// CheckToken is like IdentifyToken, but does not count as a use of the token.
+	CheckToken(ctx context.Context, token string) (access.Caller, error)
+	IdentifyUser(ctx context.Context, id string) (access.Caller, error)
 }
 
-type callerKey struct{}
+// userPrefix begins the Organization of a user's certificate. The user's id follows.
+const userPrefix = "user:"
 
-func callerOf(ctx context.Context) caller {
-	who, _ := ctx.Value(callerKey{}).(caller)
-	return who
+// credential is what a request authenticates with. At most one field is set.
+type credential struct {
+	token       string
+	certificate *x509.Certificate // verified
 }
 
-// authenticate admits only callers with a valid certificate. It checks every request, not only the
-// handshake, so that a connection cannot outlive its certificate. A running request outlives it by
-// at most Config.JudgeAgain.
-func (s *Server) authenticate(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		who, err := s.identify(r.TLS)
-		if err != nil {
-			s.refuse(w, r, err)
-			return
+// identify authenticates a request. A bearer token replaces the connection's certificate, even if
+// it is not valid, so that a request never has more rights than its token.
+func (s *Server) identify(r *http.Request) (access.Caller, credential, error) {
+	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
+		proof := credential{token: strings.TrimSpace(token)}
+		if s.config.Users == nil {
+			return access.Caller{}, proof, unauthenticated(errors.New("this controller accepts no bearer tokens; use a client certificate"))
 		}
-		s.config.Controller.NoteCertificate(r.Context(), who.proof)
-		start := time.Now()
-		ctx, over := s.running.begin(context.WithValue(r.Context(), callerKey{}, who), who.proof)
-		defer over()
-		next.ServeHTTP(w, r.WithContext(ctx))
-		s.logger.Debug("request", "method", r.Method, "path", r.URL.Path, "caller", who.name, "took", time.Since(start))
-	})
-}
-
-// nodesOnly admits only nodes, and passes the node's id on.
-func (s *Server) nodesOnly(next func(w http.ResponseWriter, r *http.Request, node string)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		node, proof, err := s.identifyNode(r.TLS)
-		if err != nil {
-			s.refuse(w, r, err)
-			return
-		}
-		ctx, over := s.running.begin(r.Context(), proof)
-		defer over()
-		next(w, r.WithContext(ctx), node)
+		who, err := s.config.Users.IdentifyToken(r.Context(), proof.token)
+		return who, proof, err
 	}
-}
-
-// refuse answers a caller that is not authenticated.
-func (s *Server) refuse(w http.ResponseWriter, r *http.Request, why error) {
-	s.refusals.Do(func() { s.logger.Info("caller refused", "remote", r.RemoteAddr, "why", why) })
-	writeProblem(w, &api.Problem{Title: http.StatusText(http.StatusUnauthorized), Status: http.StatusUnauthorized, Code: "not-permitted", Detail: why.Error()})
-}
-
-// identify reads the caller from the connection's certificate.
-func (s *Server) identify(connection *tls.ConnectionState) (caller, error) {
-	leaf, err := s.verify(connection)
+	leaf, err := s.verify(connectionOf(r.Context()), r.TLS)
 	if err != nil {
-		return caller{}, err
+		return access.Caller{}, credential{}, unauthenticated(err)
 	}
-	if len(leaf.UnknownExtKeyUsage) > 0 || len(leaf.Subject.Organization) == 0 {
-		return caller{}, errors.New("this is the certificate of a daemon; use an operator's or a tenant's")
+	who, err := s.holderOf(r.Context(), leaf)
+	return who, credential{certificate: leaf}, err
+}
+
+// holderOf returns the caller that a verified certificate stands for.
+func (s *Server) holderOf(ctx context.Context, leaf *x509.Certificate) (who access.Caller, err error) {
+	organization := leaf.Subject.Organization
+	switch {
+	case len(leaf.UnknownExtKeyUsage) > 0 || len(organization) == 0:
+		return who, unauthenticated(errors.New("this is the certificate of a daemon; use an operator's or a tenant's"))
+	case slices.Equal(organization, []string{api.Admin}):
+		who = access.Caller{Name: leaf.Subject.CommonName, Operator: true}
+	case slices.ContainsFunc(organization, func(value string) bool { return strings.HasPrefix(value, userPrefix) }):
+		if len(organization) > 1 || s.config.Users == nil {
+			return who, unauthenticated(errors.New("the client certificate does not name exactly one user; ask an operator for a new one"))
+		}
+		if who, err = s.config.Users.IdentifyUser(ctx, strings.TrimPrefix(organization[0], userPrefix)); err != nil {
+			return access.Caller{}, err
+		}
+	default:
+		who = access.Caller{Name: leaf.Subject.CommonName, Roles: map[string]cluster.Role{}}
+		for _, tenant := range organization {
+			if tenant != "" { // the empty scope is the operator's
+				who.Roles[tenant] = cluster.RoleOwner
+			}
+		}
 	}
-	who := caller{name: leaf.Subject.CommonName, tenants: leaf.Subject.Organization, proof: leaf}
-	who.admin = slices.Equal(leaf.Subject.Organization, []string{api.Admin})
+	who.By, who.CredentialID, who.Expires = cluster.ByCertificate, leaf.SerialNumber.Text(16), leaf.NotAfter
 	return who, nil
 }
 
 // identifyNode reads the id of a node from the connection's certificate.
-func (s *Server) identifyNode(connection *tls.ConnectionState) (id string, proof *x509.Certificate, err error) {
-	leaf, err := s.verify(connection)
+func (s *Server) identifyNode(conn *connection, state *tls.ConnectionState) (id string, proof *x509.Certificate, err error) {
+	leaf, err := s.verify(conn, state)
 	if err != nil {
-		return "", nil, err
+		return "", nil, unauthenticated(err)
 	}
 	identity, err := ssntp.IdentityOf(leaf)
 	if err != nil || identity.Roles&(ssntp.RoleAgent|ssntp.RoleNetAgent) == 0 {
-		return "", nil, errors.New("this is for nodes: the certificate of a launcher is needed")
+		return "", nil, unauthenticated(errors.New("this is for nodes: the certificate of a launcher is needed"))
 	}
 	return identity.ID.String(), leaf, nil
 }
 
-// verify checks the connection's certificate against the cluster's CA.
-func (s *Server) verify(connection *tls.ConnectionState) (*x509.Certificate, error) {
-	if connection == nil || len(connection.PeerCertificates) == 0 {
-		return nil, errors.New("the API needs a client certificate: run `ciao login FILE`, or set CIAO_CLIENT_CERT_FILE")
+// verify checks the connection's certificate against the cluster's CA. Signatures are checked once
+// for each connection, and expiry and revocation every time.
+func (s *Server) verify(conn *connection, state *tls.ConnectionState) (*x509.Certificate, error) {
+	if state == nil || len(state.PeerCertificates) == 0 {
+		return nil, errors.New("the API needs a client certificate or an API key: run `ciao login FILE`, or set CIAO_CLIENT_CERT_FILE or CIAO_API_KEY")
 	}
-	leaf := connection.PeerCertificates[0]
-	intermediates := x509.NewCertPool()
-	for _, certificate := range connection.PeerCertificates[1:] {
-		intermediates.AddCert(certificate)
+	leaf, now := state.PeerCertificates[0], time.Now()
+	if until := conn.verifiedUntil.Load(); until == nil || now.After(*until) {
+		intermediates := x509.NewCertPool()
+		for _, certificate := range state.PeerCertificates[1:] {
+			intermediates.AddCert(certificate)
+		}
+		chains, err := leaf.Verify(x509.VerifyOptions{
+			Roots:         s.config.ClientCAs,
+			Intermediates: intermediates,
+			KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		})
+		if err != nil {
+			return nil, refusal(leaf, err)
+		}
+		first := slices.MinFunc(chains[0], func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		conn.verifiedUntil.Store(&first.NotAfter)
 	}
-	_, err := leaf.Verify(x509.VerifyOptions{
-		Roots: s.config.ClientCAs, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-	})
-	if err != nil {
-		return nil, refusal(leaf, err)
+	return leaf, s.stillGood(leaf, now)
+}
+
+// stillGood checks a verified certificate for expiry and revocation.
+func (s *Server) stillGood(certificate *x509.Certificate, now time.Time) error {
+	if now.After(certificate.NotAfter) {
+		return outsideValidity(certificate, now)
 	}
-	return leaf, s.stillGood(leaf, time.Now())
+	if s.config.Admit == nil {
+		return nil
+	}
+	if err := s.config.Admit(certificate); err != nil {
+		return fmt.Errorf("the client certificate was refused: %w; ask an operator for a new one", err)
+	}
+	return nil
 }
 
 func refusal(leaf *x509.Certificate, err error) error {
@@ -138,51 +155,5 @@ func outsideValidity(leaf *x509.Certificate, now time.Time) error {
 	return fmt.Errorf("the client certificate expired on %s (the controller's clock says %s); ask an operator for a new one", utc(leaf.NotAfter), utc(now))
 }
 
-// scope returns the tenant that a request is about: the one in its query, or the caller's only one,
-// or all tenants for an operator.
-func (s *Server) scope(ctx context.Context, tenant string) (string, error) {
-	who := callerOf(ctx)
-	switch {
-	case who.admin && tenant == "":
-		return controller.Operator, nil
-	case who.admin:
-		found, err := s.config.Controller.Tenant(ctx, controller.Operator, tenant)
-		return found.ID, err
-	case tenant == "" && len(who.tenants) == 1:
-		return who.tenants[0], nil
-	case tenant == "":
-		return "", fmt.Errorf("%w: your certificate is for %d tenants: choose one with --tenant, CIAO_TENANT_ID or the query parameter tenant", cluster.ErrInvalid, len(who.tenants))
-	}
-	for _, own := range who.tenants {
-		if own == tenant {
-			return own, nil
-		}
-		if found, err := s.config.Controller.Tenant(ctx, own, own); err == nil && found.Name == tenant {
-			return own, nil
-		}
-	}
-	return "", cluster.NotFound("tenant", tenant)
-}
-
-// owner is scope for requests that need exactly one tenant.
-func (s *Server) owner(ctx context.Context, tenant string) (string, error) {
-	scope, err := s.scope(ctx, tenant)
-	if err == nil && scope == controller.Operator {
-		return "", fmt.Errorf("%w: an operator must say for which tenant, with --tenant, CIAO_TENANT_ID or the query parameter tenant", cluster.ErrInvalid)
-	}
-	return scope, err
-}
-
-// operator refuses callers that are not operators.
-func operator(ctx context.Context) error {
-	if callerOf(ctx).admin {
-		return nil
-	}
-	return fmt.Errorf("%w: this needs an operator's certificate; use an operator's context, or set CIAO_ADMIN_CLIENT_CERT_FILE", cluster.ErrPermission)
-}
-
-func writeProblem(w http.ResponseWriter, problem *api.Problem) {
-	w.Header().Set("Content-Type", problem.ContentType(""))
-	w.WriteHeader(problem.Status)
-	_ = json.NewEncoder(w).Encode(problem) // a caller that went away cannot be told
-}
+// unauthenticated gives the reason why a credential is not valid the class that Users gives it.
+func unauthenticated(why error) error { return fmt.Errorf("%w: %w", cluster.ErrPermission, why) }

@@ -36,15 +36,14 @@ func (j *joinCluster) Resolve(ctx huma.Context) []error {
 	return nil
 }
 
-// registerJoin declares the one operation for callers without a certificate.
+// registerJoin declares the operation by which a machine gets its first certificate.
 func (s *Server) registerJoin(to audiences) {
 	join := operation("join-cluster", http.MethodPost, "/join", "Join a machine to the cluster with a token", "tokens")
-	join.Description = "The only operation that needs no client certificate. The server shows the certificate of the cluster's CA after its own: " +
+	join.Description = "The server shows the certificate of the cluster's CA after its own: " +
 		"compare its SHA-256 with the middle part of the token before you send the last part."
-	join.Security = []map[string][]string{{}}
 	join.MaxBodyBytes = maxJoinBytes
 	join.DefaultStatus = http.StatusOK // it may be repeated
-	handle(s, to.everybody, join, s.join)
+	handle(s, to.anonymous, join, s.join)
 }
 
 func (s *Server) join(ctx context.Context, in *joinCluster) (answer api.Joined, err error) {
@@ -52,7 +51,7 @@ func (s *Server) join(ctx context.Context, in *joinCluster) (answer api.Joined, 
 		return answer, err
 	}
 	joined, err := s.config.Controller.Join(ctx, controller.JoinRequest{
-		Secret: in.Body.Secret, Member: memberOf(ctx), Name: in.Body.Name, CSR: []byte(in.Body.Request), Clock: in.Body.Time, Replace: in.Body.Replace,
+		Secret: in.Body.Secret, Member: s.memberOf(ctx), Name: in.Body.Name, CSR: []byte(in.Body.Request), Clock: in.Body.Time, Replace: in.Body.Replace,
 	})
 	if errors.Is(err, controller.ErrBadToken) {
 		s.guesses.note(in.from, time.Now())
@@ -72,22 +71,10 @@ func inPEM(c *x509.Certificate) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw}))
 }
 
-type memberKey struct{}
-
-// memberOf is the certificate by which the caller proves that it is a node; nil without one.
-func memberOf(ctx context.Context) *x509.Certificate {
-	member, _ := ctx.Value(memberKey{}).(*x509.Certificate)
-	return member
-}
-
-// newcomers lets everybody pass, and notes who is a node already.
-func (s *Server) newcomers(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, proof, err := s.identifyNode(r.TLS); err == nil {
-			r = r.WithContext(context.WithValue(r.Context(), memberKey{}, proof))
-		}
-		next.ServeHTTP(w, r)
-	})
+// memberOf is the certificate by which the caller proves that it is a node already; nil without one.
+func (s *Server) memberOf(ctx context.Context) *x509.Certificate {
+	_, proof, _ := s.identifyNode(connectionOf(ctx), callOf(ctx).request.TLS)
+	return proof
 }
 
 // How many wrong tokens an address may send in which time.

@@ -4,15 +4,15 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
@@ -34,6 +34,13 @@ const (
 
 // MaxBody is the most bytes of a request's JSON body.
 const MaxBody = 1 << 20
+
+// Bounds of requests without a credential, such as log-ins.
+const (
+	MaxAnonymousRequests = 256 // open from one address
+	MaxForwardedRequests = 8   // of those, for one address in X-Forwarded-For
+	MaxAnonymousBody     = 32 << 10
+)
 
 // slots is a semaphore for each key. It keeps nothing for a key that is not in use.
 type slots struct {
@@ -89,8 +96,8 @@ func (s *slots) count(key string, change int) *semaphore.Weighted {
 	return one.Weighted
 }
 
-// limits count what each tenant has open.
-type limits struct{ requests, watches, large, reads, bulk slots }
+// limits count what each tenant and each anonymous address has open.
+type limits struct{ requests, watches, large, reads, bulk, anonymous, forwarded slots }
 
 func newLimits() *limits {
 	return &limits{
@@ -99,6 +106,9 @@ func newLimits() *limits {
 		large:    slots{size: MaxLargeRequests},
 		reads:    slots{size: MaxReads},
 		bulk:     slots{size: MaxBulkRequests},
+
+		anonymous: slots{size: MaxAnonymousRequests},
+		forwarded: slots{size: MaxForwardedRequests},
 	}
 }
 
@@ -106,62 +116,99 @@ func newLimits() *limits {
 // is not held in memory and may take long.
 const streamed = "streamed"
 
-// limit is the middleware that enforces the limits. A request without a scope counts for the
-// tenants of its certificate.
-func (l *limits) limit(ctx huma.Context, next func(huma.Context)) {
-	who := callerOf(ctx.Context())
-	if who.admin || who.proof == nil { // the latter is a machine that joins
-		next(ctx)
-		return
+// limit runs a handler if the call gets its slots. A call without a scope counts for the caller's
+// account.
+func (l *limits) limit(c *call, w http.ResponseWriter, next http.HandlerFunc) {
+	needs := l.ofTenant(c)
+	if levelOf(c.operation) == access.Anonymous {
+		needs = l.ofOrigin(c)
 	}
-	tenant, scoped := ctx.Context().Value(scopeKey{}).(string)
-	if !scoped {
-		tenant = who.account()
+	for _, need := range needs {
+		release := need.take(c.request.Context())
+		if release == nil {
+			writeProblem(w, need.refusal())
+			return
+		}
+		defer release()
 	}
-	r, w := humago.Unwrap(ctx)
-	done := l.requests.try(tenant)
-	if done == nil {
-		writeProblem(w, tooMany(MaxRequests, "requests"))
-		return
-	}
-	defer done()
-	release, problem := l.admit(ctx, r, tenant)
-	if release == nil {
-		writeProblem(w, problem)
-		return
-	}
-	defer release()
-	next(ctx)
+	next(w, c.request)
 }
 
-// admit takes the slot that a request needs for its kind. Without one it returns only the problem.
-func (l *limits) admit(ctx huma.Context, r *http.Request, tenant string) (release func(), refusal *api.Problem) {
-	op := ctx.Operation()
-	switch {
-	case op.OperationID == "watch":
-		return l.watches.try(tenant), api.ProblemOf(errWatches)
-	case op.Method == http.MethodGet && op.Metadata[streamed] == nil:
-		return l.reads.wait(ctx.Context(), tenant), tooMany(MaxReads, "unread answers")
-	case op.MaxBodyBytes > MaxBody:
-		return l.bulk.wait(ctx.Context(), tenant), tooMany(MaxBulkRequests, "dry runs")
-	case op.Method != http.MethodGet && (r.ContentLength > LargeBody || r.ContentLength < 0):
-		return l.large.try(tenant), tooMany(MaxLargeRequests, "large requests")
-	}
-	return func() {}, nil
+// need is one slot that a call must have.
+type need struct {
+	slots *slots
+	key   string
+	waits bool
+	who   string // the holder and the unit of the slots, for the refusal
+	what  string
 }
 
-var errWatches = fmt.Errorf("%w: the tenant has %d watches open, which is the limit; end one first",
-	cluster.ErrOverQuota, MaxWatches)
+func (n need) take(ctx context.Context) (release func()) {
+	if n.waits {
+		return n.slots.wait(ctx, n.key)
+	}
+	return n.slots.try(n.key)
+}
 
-func tooMany(limit int, what string) *api.Problem {
+func (n need) refusal() *api.Problem {
+	if n.what == "watches" { // released clients expect this class
+		return api.ProblemOf(fmt.Errorf("%w: the tenant has %d watches open, which is the limit; end one first", cluster.ErrOverQuota, n.slots.size))
+	}
 	const status = http.StatusTooManyRequests
 	return &api.Problem{
 		Title:  http.StatusText(status),
 		Status: status,
 		Code:   api.CodeOf(status),
-		Detail: fmt.Sprintf("the tenant has %d %s open, which is the limit; try again when some have ended", limit, what),
+		Detail: fmt.Sprintf("%s has %d %s open, which is the limit; try again when some have ended", n.who, n.slots.size, n.what),
 	}
 }
 
-// account is the key under which a caller is counted where no single tenant is known.
-func (c caller) account() string { return strings.Join(c.tenants, ",") }
+// ofTenant lists the slots of an authenticated call.
+func (l *limits) ofTenant(c *call) []need {
+	key := accountOf(c.caller)
+	if key == "" {
+		return nil
+	}
+	if c.scoped {
+		key = c.scope
+	}
+	of := func(slots *slots, waits bool, what string) need { return need{slots, key, waits, "the tenant", what} }
+	needs := []need{of(&l.requests, false, "requests")}
+	switch op, r := c.operation, c.request; {
+	case op.OperationID == "watch":
+		return append(needs, of(&l.watches, false, "watches"))
+	case op.Method == http.MethodGet && op.Metadata[streamed] == nil:
+		return append(needs, of(&l.reads, true, "unread answers"))
+	case op.MaxBodyBytes > MaxBody:
+		// Sessions share connections with other tenants, and the unread body of a waiting request
+		// would use up the flow-control window of HTTP/2.
+		return append(needs, of(&l.bulk, c.caller.By != cluster.BySession, "dry runs"))
+	case op.Method != http.MethodGet && (r.ContentLength > LargeBody || r.ContentLength < 0):
+		return append(needs, of(&l.large, false, "large requests"))
+	}
+	return needs
+}
+
+// ofOrigin lists the slots of an anonymous call. Each client of a proxy has a small share of the
+// proxy's slots, so a forged X-Forwarded-For gains nothing.
+func (l *limits) ofOrigin(c *call) (needs []need) {
+	const who, what = "this address", "requests without a credential"
+	peer := network(c.request.RemoteAddr).String()
+	if claimed := c.origin.Forwarded; claimed.IsValid() {
+		client := network(netip.AddrPortFrom(claimed, 0).String()).String()
+		needs = append(needs, need{&l.forwarded, peer + " " + client, false, who, what})
+	}
+	return append(needs, need{&l.anonymous, peer, false, who, what})
+}
+
+// accountOf is the key under which a caller is counted where no single tenant is known. It is empty
+// for operators and nodes, which are exempt.
+func accountOf(who access.Caller) string {
+	switch {
+	case who.Operator || who.By == "":
+		return ""
+	case len(who.Roles) == 0:
+		return "user " + who.User
+	}
+	return strings.Join(who.Tenants(), ",")
+}

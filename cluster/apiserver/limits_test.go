@@ -16,8 +16,8 @@ const (
 	yellow = "44444444-4444-4444-8444-444444444444"
 )
 
-// call makes a request and returns the status and the body; the status is 0 without an answer.
-func call(t *testing.T, c *http.Client, method, path, body string) (int, string) {
+// fetch makes a request and returns the status and the body; the status is 0 without an answer.
+func fetch(t *testing.T, c *http.Client, method, path, body string) (int, string) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), method, "https://controller"+path, strings.NewReader(body))
 	must(t, err)
@@ -48,11 +48,11 @@ func TestWatchesAreBoundedPerTenant(t *testing.T) {
 		for range MaxWatches {
 			leave = watch(c, "/v1/watch")
 		}
-		status, text := call(t, client(red), http.MethodGet, "/v1/watch", "")
+		status, text := fetch(t, client(red), http.MethodGet, "/v1/watch", "")
 		if status != http.StatusForbidden || !strings.Contains(text, "over-quota") {
 			t.Errorf("one more watch, with another certificate: %d %s", status, text)
 		}
-		if status, text := call(t, c, http.MethodGet, "/v1/workloads", ""); status != http.StatusOK {
+		if status, text := fetch(t, c, http.MethodGet, "/v1/workloads", ""); status != http.StatusOK {
 			t.Errorf("another request of the tenant: %d %s", status, text)
 		}
 		watch(client(yellow), "/v1/watch")
@@ -81,7 +81,7 @@ func TestRequestsAreBoundedPerTenant(t *testing.T) {
 				server, client := serve(t, newTalkative(t), newMemory(), true)
 				expect := func(tenant string, refused bool) {
 					t.Helper()
-					status, text := call(t, client(tenant), test.method, test.path, test.body)
+					status, text := fetch(t, client(tenant), test.method, test.path, test.body)
 					if status == 0 || (status == http.StatusTooManyRequests) != refused {
 						t.Errorf("answer = %d %s, want refused = %t", status, text, refused)
 					}
@@ -113,7 +113,7 @@ func TestReadWaitsForItsTurn(t *testing.T) {
 		}
 		answered := make(chan int)
 		go func() {
-			status, _ := call(t, client(red), http.MethodGet, "/v1/workloads", "")
+			status, _ := fetch(t, client(red), http.MethodGet, "/v1/workloads", "")
 			answered <- status
 		}()
 		synctest.Wait()
@@ -133,7 +133,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 				connect := func(tenant string, want bool) *http.Client {
 					t.Helper()
 					c := client(tenant)
-					if status, text := call(t, c, http.MethodGet, "/v1/workloads", ""); (status != 0) != want {
+					if status, text := fetch(t, c, http.MethodGet, "/v1/workloads", ""); (status != 0) != want {
 						t.Errorf("tenant %q: answer = %d %s, want an answer = %t", tenant, status, text, want)
 					}
 					return c
@@ -168,7 +168,7 @@ func TestProblemsOfABodyAreBounded(t *testing.T) {
 			"bad variables": `"environment": {` + keys(200) + "}",
 		} {
 			body := `{"name": "x", "kind": "container", "image": "x", ` + more + "}"
-			status, text := call(t, client(red), http.MethodPost, "/v1/workloads", body)
+			status, text := fetch(t, client(red), http.MethodPost, "/v1/workloads", body)
 			listed := strings.Count(text, `"path"`)
 			if status != http.StatusUnprocessableEntity || listed != cluster.MaxProblems || len(text) > 8<<10 {
 				t.Errorf("%s: status %d with %d problems in %d bytes", name, status, listed, len(text))

@@ -4,20 +4,12 @@ import (
 	"net/http"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/metrics"
 )
 
 // metrics serves what the controller counted, in the format of Prometheus, to operators.
 func (s *Server) metrics() http.Handler {
-	handler := metrics.Handler(s.reportCounters, s.reportStore, s.reportHoldings)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := operator(r.Context()); err != nil {
-			writeProblem(w, api.ProblemOf(err))
-			return
-		}
-		handler.ServeHTTP(w, r)
-	})
+	return metrics.Handler(s.reportCounters, s.reportStore, s.reportHoldings)
 }
 
 // reportCounters reports what the controller itself did.

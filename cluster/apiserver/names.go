@@ -13,8 +13,8 @@ func (s *Server) registerNames(to audiences) {
 
 func (s *Server) findNames(ctx context.Context, in *struct{ Body api.FindNames }) (api.Names, error) {
 	who := callerOf(ctx)
-	scopes := who.tenants
-	if who.admin {
+	scopes := who.Tenants()
+	if who.Operator {
 		scopes = []string{controller.Operator}
 	}
 	names, err := s.config.Controller.Names(ctx, scopes, in.Body.IDs)

@@ -5,52 +5,10 @@ import (
 	"net/http"
 
 	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
 )
-
-// audiences are the parts of the API by who may call them. A request is refused before anything
-// else in it is looked at, and scopeOf says whose things it is about.
-type audiences struct {
-	everybody huma.API // the operation itself finds out who calls, and there is no scope
-	operators huma.API
-	tenants   huma.API // an operator who names no tenant sees the things of all
-	owners    huma.API // an operator must name a tenant
-}
-
-func (s *Server) audiences(a huma.API) audiences {
-	everybody := huma.NewGroup(a)
-	everybody.UseMiddleware(s.limits.limit)
-	return audiences{
-		everybody: everybody,
-		operators: s.within(a, func(ctx context.Context, _ string) (string, error) { return controller.Operator, operator(ctx) }),
-		tenants:   s.within(a, s.scope),
-		owners:    s.within(a, s.owner),
-	}
-}
-
-type scopeKey struct{}
-
-// within is the part of the API for the callers to whom find gives a scope.
-func (s *Server) within(a huma.API, find func(ctx context.Context, tenant string) (scope string, err error)) huma.API {
-	group := huma.NewGroup(a)
-	group.UseMiddleware(func(ctx huma.Context, next func(huma.Context)) {
-		scope, err := find(ctx.Context(), ctx.Query("tenant"))
-		if err != nil {
-			_, w := humago.Unwrap(ctx)
-			writeProblem(w, s.translate(ctx.Context(), err))
-			return
-		}
-		next(huma.WithValue(ctx, scopeKey{}, scope))
-	}, s.limits.limit)
-	return group
-}
-
-// scopeOf is the scope in which a request may use the controller. It panics for an operation of
-// everybody, because an empty scope would be the operator's.
-func scopeOf(ctx context.Context) string { return ctx.Value(scopeKey{}).(string) }
 
 // operation declares one operation.
 func operation(id, method, path, summary, tag string) huma.Operation {
@@ -202,7 +160,7 @@ func deleting(remove func(ctx context.Context, scope, ref string, match ...contr
 
 // failures are the statuses with which an operation with such an input may be refused.
 func failures[I any]() []int {
-	statuses := []int{http.StatusUnauthorized, http.StatusNotFound, http.StatusUnprocessableEntity}
+	statuses := []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusUnprocessableEntity}
 	if _, guarded := any(new(I)).(interface{ match() []controller.Tag }); guarded {
 		statuses = append(statuses, http.StatusPreconditionFailed)
 	}

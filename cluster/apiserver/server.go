@@ -22,7 +22,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"path"
 	"slices"
 	"sync"
 	"time"
@@ -33,7 +32,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
-	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/stream"
 )
 
@@ -51,12 +49,13 @@ const (
 type Config struct {
 	Controller *controller.Controller
 	Snapshot   Snapshot
+	Users      Users // nil accepts only the certificates of operators and tenants
 	// asked at each handshake, so that it can be renewed
 	Certificate func() (tls.Certificate, error)
 	ClientCAs   *x509.CertPool // that users' certificates must lead to
 	// may refuse a valid certificate, for revocation; asked at each request, and while it lasts
 	Admit func(*x509.Certificate) error
-	// how often a request that lasts is judged again; 0 is 5 s
+	// how often running requests are checked again; one ends within twice that time; 0 is 2 s
 	JudgeAgain time.Duration
 	Version    string // of the program, for the OpenAPI document
 	Logger     *slog.Logger
@@ -77,6 +76,9 @@ type Server struct {
 	guesses guesses
 	carried carried // requests that have become WebSockets: the HTTP server does not wait for these
 
+	guarded   map[string]bool // the patterns of routes that have a guard; written only by New
+	observers []func(context.Context, *call)
+
 	limits      *limits
 	connections connections
 	refusals    rate.Sometimes // of the log: anybody who reaches the port can be refused
@@ -89,34 +91,29 @@ func New(config Config) *Server {
 	s := &Server{
 		config:      config,
 		logger:      cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
+		guarded:     map[string]bool{},
 		limits:      newLimits(),
 		connections: connections{slots: slots{size: MaxConnections}},
 		refusals:    rate.Sometimes{First: 100, Interval: time.Second},
 	}
 	mux := http.NewServeMux()
 	s.register(s.audiences(humago.New(mux, openAPI(config.Version))))
-	mux.Handle("GET /metrics", s.metrics())
-	all := http.NewServeMux()
-	all.HandleFunc("GET "+stream.Path+"{id}", s.nodesOnly(s.joinStream))
-	all.HandleFunc("GET "+api.BlobPath+"{digest}", s.nodesOnly(s.readBlob))
-	all.Handle("POST "+api.JoinPath, s.newcomers(mux))
-	all.HandleFunc("GET "+api.SelfPath, s.nodesOnly(s.showSelf))
-	all.HandleFunc("GET "+api.WitnessPath, s.nodesOnly(s.showWitness))
-	all.HandleFunc("DELETE "+api.SelfPath, s.nodesOnly(s.leaveSelf))
-	all.Handle("/", s.authenticate(makingRoom(mux)))
-	s.handler = patiently(ownPagesOnly(all))
-	return s
-}
-
-// makingRoom lets people delete things, and what has to come before that, when the controller's
-// disk is full.
-func makingRoom(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if last := path.Base(r.URL.Path); r.Method == http.MethodDelete || last == "stop" || last == "detach" {
-			r = r.WithContext(store.MakingRoom(r.Context()))
+	s.route(mux, "get-metrics", http.MethodGet, "/metrics", s.metrics().ServeHTTP)
+	s.route(mux, "join-stream", http.MethodGet, stream.Path+"{id}", forNode(s.joinStream))
+	s.route(mux, "read-blob", http.MethodGet, api.BlobPath+"{digest}", forNode(s.readBlob))
+	s.route(mux, "get-self", http.MethodGet, api.SelfPath, forNode(s.showSelf))
+	s.route(mux, "delete-self", http.MethodDelete, api.SelfPath, forNode(s.leaveSelf))
+	s.route(mux, "get-witness", http.MethodGet, api.WitnessPath, forNode(s.showWitness))
+	// The rest is what huma serves by itself, and the responses to unknown paths and methods.
+	rest := s.protect(&huma.Operation{OperationID: "get-openapi", Method: http.MethodGet}, mux.ServeHTTP)
+	s.handler = patiently(ownPagesOnly(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, pattern := mux.Handler(r); s.guarded[pattern] {
+			mux.ServeHTTP(w, r)
+		} else {
+			rest(w, r)
 		}
-		next.ServeHTTP(w, r)
-	})
+	})))
+	return s
 }
 
 // Run serves connections of the listener until ctx ends.
@@ -130,6 +127,7 @@ func (s *Server) Run(ctx context.Context, listener net.Listener) error {
 	server := &http.Server{
 		Handler:           s.handler,
 		BaseContext:       func(net.Listener) context.Context { return streams },
+		ConnContext:       s.connections.accept,
 		ConnState:         s.track,
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       bodyTimeout,
@@ -161,7 +159,7 @@ func (s *Server) Run(ctx context.Context, listener net.Listener) error {
 	return fmt.Errorf("serve the API on %s: %w", listener.Addr(), err)
 }
 
-// tlsConfig asks for any client certificate and leaves the judgement to authenticate, which can say
+// tlsConfig asks for any client certificate and leaves the judgement to verify, which can say
 // in words what is wrong with it. It names no authorities: a caller with a certificate of another
 // one would then send none, and be told the wrong thing.
 func (s *Server) tlsConfig() *tls.Config {
@@ -185,10 +183,12 @@ func openAPI(version string) huma.Config {
 	config.Info.Description = "Virtual machines, containers and processes of many tenants, each on its own isolated network."
 	config.DocsPath = "" // the page would load its code from elsewhere
 	config.CreateHooks = nil
+	config.Transformers = []huma.Transformer{noteBody}
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
-		"certificate": {Type: "mutualTLS", Description: "Organization holds the ids of the tenants that the caller may act for, or " + api.Admin + "."},
+		"certificate": {Type: "mutualTLS", Description: "Organization holds " + api.Admin + " for an operator, the ids of the tenants that the caller owns, or user:ID for a user."},
+		"bearer":      {Type: "http", Scheme: "bearer", Description: "An API key, or the token of a session. It takes precedence over a client certificate."},
 	}
-	config.Security = []map[string][]string{{"certificate": {}}}
+	config.Security = []map[string][]string{{"certificate": {}}, {"bearer": {}}}
 	return config
 }
 
@@ -202,6 +202,7 @@ func (s *Server) register(to audiences) {
 	s.registerTenants(to)
 	s.registerNodes(to)
 	s.registerNames(to)
+	s.registerCaller(to)
 	s.registerEvents(to)
 	s.registerWatch(to)
 	s.registerStore(to)

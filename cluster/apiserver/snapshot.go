@@ -34,12 +34,12 @@ func (s *Server) snapshot(ctx context.Context, _ *struct{}) (*huma.StreamRespons
 	if err != nil {
 		return nil, err
 	}
-	s.logger.Info("the store is backed up", "caller", callerOf(ctx).name)
+	s.logger.Info("the store is backed up", "caller", callerOf(ctx).Name)
 	return &huma.StreamResponse{Body: func(out huma.Context) {
 		out.SetHeader("Content-Type", backupType)
 		out.SetHeader("Cache-Control", "no-store")
 		if err := write(out.BodyWriter()); err != nil {
-			s.logger.Warn("a backup was interrupted", "caller", callerOf(ctx).name, "error", err)
+			s.logger.Warn("a backup was interrupted", "caller", callerOf(ctx).Name, "error", err)
 			// the way to end an answer so that the caller sees it is not whole
 			panic(http.ErrAbortHandler)
 		}

@@ -55,7 +55,7 @@ func (s *Server) logs(ctx context.Context, in *readLogs) (*huma.StreamResponse, 
 	if err != nil {
 		return nil, err
 	}
-	s.logger.Info("log read", "caller", callerOf(ctx).name, "instance", in.Ref, "tenant", in.Tenant)
+	s.logger.Info("log read", "caller", callerOf(ctx).Name, "instance", in.Ref, "tenant", in.Tenant)
 	return &huma.StreamResponse{Body: func(answer huma.Context) {
 		_, w := humago.Unwrap(answer)
 		s.printLogs(answer.Context(), w, node)
@@ -75,7 +75,7 @@ func (s *Server) printLogs(ctx context.Context, w http.ResponseWriter, node stre
 	case !log.begun:
 		writeProblem(w, s.translate(ctx, err))
 	default:
-		s.logger.Debug("log broken off", "caller", callerOf(ctx).name, "error", err)
+		s.logger.Debug("log broken off", "caller", callerOf(ctx).Name, "error", err)
 		panic(http.ErrAbortHandler)
 	}
 }
@@ -132,7 +132,7 @@ func (s *Server) exec(ctx context.Context, in *execute) (*huma.StreamResponse, e
 		return nil, err
 	}
 	// not its words: they may hold secrets
-	s.logger.Info("command executed", "caller", callerOf(ctx).name, "instance", in.Ref, "tenant", in.Tenant)
+	s.logger.Info("command executed", "caller", callerOf(ctx).Name, "instance", in.Ref, "tenant", in.Tenant)
 	return s.joined(ctx, node), nil
 }
 
@@ -151,7 +151,7 @@ func (s *Server) console(ctx context.Context, in *useConsole) (*huma.StreamRespo
 	if err != nil {
 		return nil, err
 	}
-	s.logger.Info("console joined", "caller", callerOf(ctx).name, "instance", in.Ref, "tenant", in.Tenant)
+	s.logger.Info("console joined", "caller", callerOf(ctx).Name, "instance", in.Ref, "tenant", in.Tenant)
 	return s.joined(ctx, node), nil
 }
 
@@ -164,7 +164,7 @@ func wantsSocket(upgrade, what, command string) error {
 
 // joined answers by joining the caller's connection, which is yet to be made, with the node's.
 func (s *Server) joined(ctx context.Context, node stream.Conn) *huma.StreamResponse {
-	caller := callerOf(ctx).name
+	caller := callerOf(ctx).Name
 	return &huma.StreamResponse{Body: func(answer huma.Context) {
 		r, w := humago.Unwrap(answer)
 		done, err := s.carried.begin()

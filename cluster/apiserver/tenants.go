@@ -46,12 +46,12 @@ func (s *Server) createTenant(ctx context.Context, in *struct{ Body api.CreateTe
 }
 
 func (s *Server) listTenants(ctx context.Context, in *struct{ Page }) (api.List[api.Tenant], error) {
-	if callerOf(ctx).admin {
+	if callerOf(ctx).Operator {
 		found, next, err := s.config.Controller.Tenants(ctx, controller.Page(in.Page))
 		return api.List[api.Tenant]{Items: each(found, tenantOf), Next: next}, err
 	}
 	own := []api.Tenant{}
-	for _, id := range callerOf(ctx).tenants {
+	for _, id := range callerOf(ctx).Tenants() {
 		if found, err := s.config.Controller.Tenant(ctx, id, id); err == nil {
 			own = append(own, tenantOf(found))
 		}

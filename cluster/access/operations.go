@@ -1,0 +1,158 @@
+package access
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Level is what an operation requires of its caller: a role, or one of three kinds of caller.
+type Level string
+
+// Levels of operations.
+const (
+	Anonymous     Level = "anonymous"     // no credential
+	Authenticated Level = "authenticated" // any user's credential, even without a role
+	Node          Level = "node"          // a launcher's certificate, and no user's
+
+	Viewer   = Level(cluster.RoleViewer)
+	Member   = Level(cluster.RoleMember)
+	Owner    = Level(cluster.RoleOwner)
+	Operator = Level(cluster.RoleOperator)
+)
+
+// least maps the id of each operation to its level. The HTTP method says nothing about it: exec is
+// a GET, and find-names is a POST.
+var least = map[string]Level{
+	// Instances
+	"list-instances":   Viewer,
+	"get-instance":     Viewer,
+	"list-traces":      Viewer,
+	"list-usage":       Viewer,
+	"create-instances": Member,
+	"dry-run":          Member,
+	"start-instance":   Member,
+	"stop-instance":    Member,
+	"delete-instance":  Member,
+	"delete-instances": Member,
+	"read-logs":        Member, // programs print their passwords
+	"exec":             Member,
+	"join-console":     Member,
+
+	// Search and usage history
+
+	// Workloads. Viewers get them redacted, and only operators create public ones.
+	"list-workloads":  Viewer,
+	"get-workload":    Viewer,
+	"create-workload": Member,
+	"delete-workload": Member,
+
+	// Images
+	"list-images":    Viewer,
+	"get-image":      Viewer,
+	"create-image":   Member,
+	"upload-image":   Member,
+	"download-image": Member, // images hold files and environments
+	"update-image":   Member,
+	"delete-image":   Member,
+
+	// Volumes
+	"list-volumes":  Viewer,
+	"get-volume":    Viewer,
+	"create-volume": Member,
+	"attach-volume": Member,
+	"detach-volume": Member,
+	"delete-volume": Member,
+
+	// SSH keys
+	"list-ssh-keys":  Viewer,
+	"get-ssh-key":    Viewer,
+	"create-ssh-key": Member,
+	"delete-ssh-key": Member,
+
+	// Networks
+	"list-cncis":         Viewer,
+	"get-cnci":           Viewer,
+	"list-external-ips":  Viewer,
+	"get-external-ip":    Viewer,
+	"create-external-ip": Member,
+	"attach-external-ip": Member,
+	"detach-external-ip": Member,
+	"delete-external-ip": Member,
+	"list-pools":         Viewer,
+	"get-pool":           Viewer,
+	"create-pool":        Operator,
+	"update-pool":        Operator,
+	"delete-pool":        Operator,
+
+	// Events
+	"watch":        Viewer,
+	"list-events":  Viewer,
+	"clear-events": Operator,
+
+	// The audit log
+
+	// Tenants
+	"list-tenants":  Authenticated, // those in which the caller has a role
+	"find-names":    Authenticated, // likewise
+	"get-tenant":    Viewer,
+	"get-quota":     Viewer,
+	"create-tenant": Operator,
+	"update-tenant": Operator,
+	"delete-tenant": Operator,
+	"update-quota":  Operator,
+
+	// Users and their credentials
+	"create-session":   Anonymous,
+	"check-invitation": Anonymous,
+	"get-caller":       Authenticated,
+	"delete-session":   Authenticated,
+	"change-password":  Authenticated,
+	"list-users":       Owner,
+	"get-user":         Owner,
+	"create-user":      Owner,
+	"update-user":      Owner,
+	"invite-user":      Owner,
+	"delete-user":      Owner,
+	"list-api-keys":    Owner,
+	"get-api-key":      Owner,
+	"create-api-key":   Owner,
+	"delete-api-key":   Owner,
+
+	// The cluster
+	"list-certificates":   Operator,
+	"get-certificate":     Operator,
+	"create-certificate":  Operator,
+	"revoke-certificates": Operator,
+	"list-nodes":          Operator,
+	"get-node":            Operator,
+	"evacuate-node":       Operator,
+	"restore-node":        Operator,
+	"delete-node":         Operator,
+	"list-tokens":         Operator,
+	"get-token":           Operator,
+	"create-token":        Operator,
+	"delete-token":        Operator,
+	"get-snapshot":        Operator,
+	"settle-store":        Operator,
+	"join-cluster":        Anonymous, // the body has a token
+
+	// Routes that are not in the OpenAPI document
+	"get-openapi": Authenticated,
+	"get-metrics": Operator,
+	"join-stream": Node,
+	"read-blob":   Node,
+	"get-self":    Node,
+	"delete-self": Node,
+	"get-witness": Node,
+}
+
+// Least returns the level that an operation requires, and whether the operation is known.
+func Least(operation string) (Level, bool) {
+	level, known := least[operation]
+	return level, known
+}
+
+// Operations lists the ids of all operations, sorted.
+func Operations() []string { return slices.Sorted(maps.Keys(least)) }
