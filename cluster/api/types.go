@@ -123,8 +123,13 @@ type Workload struct {
 
 	NewPrivileges bool `json:"new_privileges" doc:"allows programs in a container, such as sudo, to switch users"`
 
+	Redacted bool `json:"redacted,omitempty" doc:"entrypoint, command, environment and cloud_init were left out, because the caller is a viewer"`
+
 	cluster.Options
 }
+
+// Hidden replaces the part of an instance's reason, or of an event, that viewers may not read.
+const Hidden = "(details hidden from viewers)"
 
 // Requirements are what an instance needs of a node, and which nodes can run it.
 type Requirements struct {

@@ -72,6 +72,9 @@ func handleTagged[I, O any](s *Server, a huma.API, operation huma.Operation, do 
 	operation.Errors = append(operation.Errors, failures[I]()...)
 	register(s, a, operation, func(ctx context.Context, input *I) (*tagged[O], error) {
 		answer, tag, err := do(ctx, input)
+		if restricted(ctx) { // a tag is a hash of the whole record, so it would confirm guessed passwords
+			tag = ""
+		}
 		return &tagged[O]{entityTag(tag), answer}, err
 	})
 }

@@ -183,7 +183,7 @@ func openAPI(version string) huma.Config {
 	config.Info.Description = "Virtual machines, containers and processes of many tenants, each on its own isolated network."
 	config.DocsPath = "" // the page would load its code from elsewhere
 	config.CreateHooks = nil
-	config.Transformers = []huma.Transformer{noteBody}
+	config.Transformers = []huma.Transformer{redactBody, noteBody}
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
 		"certificate": {Type: "mutualTLS", Description: "Organization holds " + api.Admin + " for an operator, the ids of the tenants that the caller owns, or user:ID for a user."},
 		"bearer":      {Type: "http", Scheme: "bearer", Description: "An API key, or the token of a session. It takes precedence over a client certificate."},

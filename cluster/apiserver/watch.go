@@ -13,8 +13,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller"
 )
 
-// keepAlive is how often a silent stream says that it lives, so that a reader can tell silence from
-// a lost connection.
+// keepAlive is the interval of heartbeats, by which a reader tells an idle stream from a lost
+// connection.
 const keepAlive = 10 * time.Second
 
 type watch struct {
@@ -28,6 +28,14 @@ type changeType controller.ChangeKind
 func (changeType) Schema(huma.Registry) *huma.Schema {
 	kinds := each(controller.ChangeKinds(), func(kind controller.ChangeKind) any { return string(kind) })
 	return &huma.Schema{Type: huma.TypeString, Enum: kinds}
+}
+
+// watchedBy has the kinds of changes that not every viewer may see, each with the operation that
+// lists the same resources.
+var watchedBy = map[controller.ChangeKind]string{
+	"user":    "list-users",
+	"api-key": "list-api-keys",
+	"audit":   "list-audit",
 }
 
 func (s *Server) registerWatch(to audiences) {
@@ -59,7 +67,10 @@ func (s *Server) watch(ctx context.Context, in *watch, send sse.Sender) {
 			if !open {
 				return
 			}
-			err = send.Data(s.changeOf(change))
+			if list, guarded := watchedBy[change.Kind]; guarded && !callerOf(ctx).May(list, scopeOf(ctx)) {
+				continue
+			}
+			err = send.Data(s.changeOf(ctx, change))
 		}
 		if err != nil { // the reader is gone or too slow: it comes back and lists again
 			return
@@ -67,11 +78,13 @@ func (s *Server) watch(ctx context.Context, in *watch, send sse.Sender) {
 	}
 }
 
-func (s *Server) changeOf(change controller.Change) api.Change {
-	out := api.Change{Type: string(change.Kind), ID: change.ID, Deleted: change.Deleted, Event: change.Event}
+func (s *Server) changeOf(ctx context.Context, change controller.Change) api.Change {
+	out := api.Change{Type: string(change.Kind), ID: change.ID, Deleted: change.Deleted}
+	if change.Event != nil {
+		out.Event = new(redactFor(ctx, *change.Event).(api.Event))
+	}
 	if change.Instance != nil {
-		instance := s.instanceOf(*change.Instance)
-		out.Instance = &instance
+		out.Instance = new(redactFor(ctx, s.instanceOf(*change.Instance)).(api.Instance))
 	}
 	if change.Node != nil {
 		node := s.nodeOf(*change.Node)
@@ -85,7 +98,7 @@ func (s *Server) changeOf(change controller.Change) api.Change {
 		out.Progress = &api.Progress{Step: p.Step, Percent: p.Percent, Message: p.Message}
 	}
 	if show := s.shows[change.Kind]; show != nil && change.Object != nil {
-		if text, err := json.Marshal(show(change.Object)); err == nil { // API types always encode
+		if text, err := json.Marshal(redactFor(ctx, show(change.Object))); err == nil { // API types always encode
 			out.Object = (*json.RawMessage)(&text)
 		}
 	}

@@ -84,6 +84,9 @@ func (p *plan) planWorkloads(workloads []api.Workload) (known map[string]bool) {
 		known[wanted.Name] = true
 		request := api.NewWorkload(wanted.Name, wanted.Visibility, wanted.Spec)
 		switch have, exists := existing[thing{string(wanted.Visibility), wanted.Name}]; {
+		case exists && have.Redacted:
+			p.problems = append(p.problems, p.files.InWorkload(n, "name", fmt.Errorf(
+				"%w: comparing workload %s needs the role member, and yours is viewer; ask an owner of the tenant", cluster.ErrPermission, wanted.Name)))
 		case exists:
 			if fields := differences(request, have); fields != nil {
 				p.problems = append(p.problems, p.files.InWorkload(n, fields[0], conflict(

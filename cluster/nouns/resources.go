@@ -40,8 +40,9 @@ var Workloads = Noun[api.Workload]{
 	Details: "id, name, description, tenant, visibility, kind, image, pull, entrypoint, command, user, directory, environment, vcpus, memory, disk, pids, " +
 		"node, hostname, node labels, ports, together, spread, privileged, new privileges, drain, restart, on exit, stop grace, stop signal, init, ipv4 only, created",
 	Values: map[string]func(api.Workload) string{
-		"entrypoint":  func(w api.Workload) string { return Quoted(w.Entrypoint) },
-		"command":     func(w api.Workload) string { return Quoted(w.Command) },
+		"entrypoint":  func(w api.Workload) string { return unlessRedacted(w, Quoted(w.Entrypoint)) },
+		"command":     func(w api.Workload) string { return unlessRedacted(w, Quoted(w.Command)) },
+		"environment": func(w api.Workload) string { return unlessRedacted(w, terminal.Text(w.Environment)) },
 		"vcpus":       func(w api.Workload) string { return terminal.Text(w.Requirements.VCPUs) },
 		"memory":      func(w api.Workload) string { return MiB(w.Requirements.MemoryMiB) },
 		"disk":        func(w api.Workload) string { return MiB(w.Requirements.DiskMiB) },
@@ -56,6 +57,14 @@ var Workloads = Noun[api.Workload]{
 	List:   (*client.Client).Workloads,
 	Get:    (*client.Client).Workload,
 	Remove: (*client.Client).DeleteWorkload,
+}
+
+// unlessRedacted keeps a viewer from taking a hidden value for an empty one.
+func unlessRedacted(w api.Workload, value string) string {
+	if w.Redacted {
+		return api.Hidden
+	}
+	return value
 }
 
 // Images are uploaded disks and container images.

@@ -1,0 +1,102 @@
+package apiserver
+
+import (
+	"context"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+)
+
+// restricted reports whether the response to a call must leave out what may hold passwords.
+func restricted(ctx context.Context) bool {
+	c := callOf(ctx)
+	return !c.caller.RoleIn(c.scope).Includes(cluster.RoleMember)
+}
+
+// redactBody is the huma.Transformer that redacts responses to viewers.
+func redactBody(ctx huma.Context, _ string, body any) (any, error) {
+	return redactFor(ctx.Context(), body), nil
+}
+
+// redactFor returns a value of package api as the caller may see it. It does not modify the value,
+// whose slices may be the store's.
+func redactFor(ctx context.Context, value any) any {
+	if !restricted(ctx) {
+		return value
+	}
+	switch value := value.(type) {
+	case api.Workload:
+		return redactWorkload(value)
+	case api.Instance:
+		return redactInstance(value)
+	case api.Event:
+		return redactEvent(value)
+	case api.List[api.Workload]:
+		return redactList(value, redactWorkload)
+	case api.List[api.Instance]:
+		return redactList(value, redactInstance)
+	case api.List[api.Event]:
+		return redactList(value, redactEvent)
+	}
+	return value
+}
+
+func redactList[T any](all api.List[T], redact func(T) T) api.List[T] {
+	all.Items = each(all.Items, redact)
+	return all
+}
+
+func redactWorkload(w api.Workload) api.Workload {
+	w.Entrypoint, w.Command, w.Environment, w.CloudInit = []string{}, []string{}, map[string]string{}, ""
+	w.Redacted = true
+	return w
+}
+
+func redactInstance(i api.Instance) api.Instance {
+	i.Reason = redactReason(i.Reason)
+	i.Refusals = each(i.Refusals, func(r cluster.Refusal) cluster.Refusal {
+		r.Reason = redactReason(r.Reason)
+		return r
+	})
+	return i
+}
+
+// harmlessEvents are the events of instances whose text after a colon is not the instance's reason.
+var harmlessEvents = []string{"Placed", "Impaired", "VolumeNotAttached", "VolumeNotDetached", "MappingFailed", "UnmappingFailed"}
+
+func redactEvent(e api.Event) api.Event {
+	if e.Instance == "" || slices.Contains(harmlessEvents, e.Reason) {
+		return e
+	}
+	if what, reason, found := strings.Cut(e.Message, ": "); found {
+		e.Message = what + ": " + redactReason(reason)
+	}
+	return e
+}
+
+// harmlessReason matches the beginnings of reasons that are known to quote neither a workload nor a
+// program's output. It is an allow list, because runtimes can put anything into their errors.
+var harmlessReason = regexp.MustCompile(`^(?:` + strings.Join([]string{
+	`(?:no node |node \S+ (?:has|is) |the version of node |its CNCI |it has no CNCI|the agent of its CNCI ).*`,
+	`waits (?:for|until) [^:]*`,
+	`(?:retrying; last attempt: )?(?:[a-z]+: )?image \S+: .*`,
+	`(?:exited with code|ended by signal) \d+(?:; a child process was killed [a-z ]+)?(?:; starts again [a-z0-9. ]+)?`,
+	`(?:out of memory: |killed after the grace time |it hit its process limit |it ended|the guest|the machine |the Docker Engine or |its shim |QEMU (?:was|and|reported) )[^:]*`,
+}, "|") + `)`)
+
+// redactReason keeps the harmless beginning of an instance's reason, and marks what it cuts.
+func redactReason(reason string) string {
+	kept, _, _ := strings.Cut(reason, "; the last node said: ")
+	switch kept = harmlessReason.FindString(kept); kept {
+	case reason:
+		return reason
+	case "":
+		return api.Hidden
+	}
+	return kept + " " + api.Hidden
+}

@@ -1,0 +1,37 @@
+package apiserver
+
+import (
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/driver"
+)
+
+func TestViewersReadOnlyHarmlessReasons(t *testing.T) {
+	for _, reason := range []string{
+		"",
+		"no node could take 4 vCPUs, 65536 MiB of memory even if it were empty: 3 without enough free memory",
+		"image nginx:9: pull: not found: manifest unknown",
+		"its CNCI is starting",
+		driver.ExitReason(1, false) + "; starts again in 10s",
+		driver.ExitReason(1, true),
+		driver.ExitReason(driver.KilledCode, true),
+		driver.PidsLimitReason(64),
+	} {
+		if got := redactReason(reason); got != reason {
+			t.Errorf("%q became %q", reason, got)
+		}
+	}
+	for reason, kept := range map[string]string{
+		`its image has no program "mysql -psecret"; correct the workload's command or entrypoint`: "",
+		"instance db: not found: there is no command secret in /secret/bin":                       "",
+		"retrying; last attempt: OCI runtime create failed: secret":                               "",
+		"exited with code 127: sh: secret: not found":                                             "exited with code 127 ",
+		"no node can take it now: 1 having just refused it; the last node said: secret":           "no node can take it now: 1 having just refused it ",
+		`waits for a node that has room for all of group "g": secret`:                             `waits for a node that has room for all of group "g" `,
+	} {
+		if got := redactReason(reason); got != kept+api.Hidden {
+			t.Errorf("%q became %q", reason, got)
+		}
+	}
+}
