@@ -6,7 +6,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/netip"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/internal/httplimit"
 )
 
 // maxJoinBytes bounds what is read of somebody who has shown no certificate.
@@ -112,15 +112,5 @@ func (g *guesses) note(remote string, now time.Time) {
 	g.wrong[network(remote)]++
 }
 
-// network is what an address is counted by.
-func network(remote string) netip.Prefix {
-	host, _, _ := net.SplitHostPort(remote)
-	address, _ := netip.ParseAddr(host)
-	address = address.Unmap()
-	bits := address.BitLen()
-	if address.Is6() {
-		bits = 64
-	}
-	prefix, _ := address.Prefix(bits) // the zero one for what is no address
-	return prefix
-}
+// network is the unit by which the client at a host:port is counted.
+func network(remote string) netip.Prefix { return httplimit.Network(httplimit.Address(remote)) }
