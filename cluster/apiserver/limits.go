@@ -23,7 +23,7 @@ const (
 	// MaxLargeRequests bounds requests whose body has more than LargeBody bytes or an unknown size.
 	MaxLargeRequests = 64
 	LargeBody        = 64 << 10
-	// MaxReads bounds GET requests, whose answers are built in memory. Further ones wait for up to
+	// MaxReads bounds GET requests, whose responses are built in memory. Further ones wait for up to
 	// maxWait.
 	MaxReads = 8
 	// MaxBulkRequests bounds operations that take a body of more than MaxBody, such as dry runs.
@@ -112,7 +112,7 @@ func newLimits() *limits {
 	}
 }
 
-// streamed is the key in an operation's metadata that exempts it from MaxReads, because its answer
+// streamed is the key in an operation's metadata that exempts it from MaxReads, because its response
 // is not held in memory and may take long.
 const streamed = "streamed"
 
@@ -178,7 +178,7 @@ func (l *limits) ofTenant(c *call) []need {
 	case op.OperationID == "watch":
 		return append(needs, of(&l.watches, false, "watches"))
 	case op.Method == http.MethodGet && op.Metadata[streamed] == nil:
-		return append(needs, of(&l.reads, true, "unread answers"))
+		return append(needs, of(&l.reads, true, "unread responses"))
 	case op.MaxBodyBytes > MaxBody:
 		// Sessions share connections with other tenants, and the unread body of a waiting request
 		// would use up the flow-control window of HTTP/2.

@@ -27,7 +27,7 @@ func operation(id, method, path, summary, tag string) huma.Operation {
 	}
 }
 
-// action declares an operation that does something with what exists.
+// action declares a POST that creates nothing.
 func action(id, path, summary, tag string) huma.Operation {
 	op := operation(id, http.MethodPost, path, summary, tag)
 	op.DefaultStatus = http.StatusOK
@@ -45,13 +45,13 @@ func register[I, O any](s *Server, a huma.API, operation huma.Operation, do func
 	})
 }
 
-// body is an answer with a body.
+// body is a response with a body.
 type body[T any] struct{ Body T }
 
-// empty is an answer without one.
+// empty is a response without one.
 type empty struct{}
 
-// handle registers an operation that answers with a body.
+// handle registers an operation whose response has a body.
 func handle[I, O any](s *Server, a huma.API, operation huma.Operation, do func(context.Context, *I) (O, error)) {
 	operation.Errors = append(operation.Errors, failures[I]()...)
 	register(s, a, operation, func(ctx context.Context, input *I) (*body[O], error) {
@@ -60,14 +60,14 @@ func handle[I, O any](s *Server, a huma.API, operation huma.Operation, do func(c
 	})
 }
 
-// handleEmpty registers an operation whose answer has no body.
+// handleEmpty registers an operation whose response has no body.
 func handleEmpty[I any](s *Server, a huma.API, operation huma.Operation, do func(context.Context, *I) error) {
 	operation.DefaultStatus = http.StatusNoContent
 	operation.Errors = append(operation.Errors, failures[I]()...)
 	register(s, a, operation, func(ctx context.Context, input *I) (*empty, error) { return nil, do(ctx, input) })
 }
 
-// handleTagged registers an operation that shows a thing which can be changed, with its tag.
+// handleTagged registers an operation that returns a mutable resource with its ETag.
 func handleTagged[I, O any](s *Server, a huma.API, operation huma.Operation, do func(context.Context, *I) (O, controller.Tag, error)) {
 	operation.Errors = append(operation.Errors, failures[I]()...)
 	register(s, a, operation, func(ctx context.Context, input *I) (*tagged[O], error) {
@@ -79,7 +79,7 @@ func handleTagged[I, O any](s *Server, a huma.API, operation huma.Operation, do 
 	})
 }
 
-// handleThing registers an operation that shows what a use case returned.
+// handleThing registers an operation that converts a use case's result, and derives its ETag.
 func handleThing[I, T, O any](s *Server, a huma.API, operation huma.Operation, do func(context.Context, *I) (T, error), show func(T) O) {
 	handleTagged(s, a, operation, func(ctx context.Context, input *I) (O, controller.Tag, error) {
 		found, err := do(ctx, input)
@@ -87,54 +87,54 @@ func handleThing[I, T, O any](s *Server, a huma.API, operation huma.Operation, d
 	})
 }
 
-// ForTenant is the part of an input that says whose things it is about.
+// ForTenant is the part of an input that selects the tenant.
 type ForTenant struct {
 	Tenant string `query:"tenant" maxLength:"64" doc:"id or name of the tenant; required if the caller may act for several"`
 }
 
-// Page is the part of an input that bounds a list.
+// Page is the part of an input that selects a page of a list.
 type Page struct {
 	After string `query:"after" maxLength:"64" doc:"the value of next in the previous page"`
 	Limit int    `query:"limit" minimum:"0" maximum:"10000" doc:"maximum number of items per page; 0 returns all"`
 }
 
-// Named is the part of an input that names one thing.
+// Named is the part of an input that names one resource.
 type Named struct {
 	Ref string `path:"ref" maxLength:"253" doc:"id or name"`
 }
 
-// creation is the input that creates something of a tenant.
+// creation is the input that creates a tenant's resource.
 type creation[T any] struct {
 	ForTenant
 	Body T
 }
 
-// pageOfTenant is the input that lists things of a tenant.
+// pageOfTenant is the input that lists a tenant's resources.
 type pageOfTenant struct {
 	ForTenant
 	Page
 }
 
-// ofTenant is the input that names one thing of a tenant.
+// ofTenant is the input that names a tenant's resource.
 type ofTenant struct {
 	ForTenant
 	Named
 }
 
-// changeOfTenant is the input of a change of one thing of a tenant that needs to say no more.
+// changeOfTenant is the input of a change to a tenant's resource that has no body.
 type changeOfTenant struct {
 	ForTenant
 	Named
 	Matching
 }
 
-// changeOfCluster is the same of a thing of the cluster.
+// changeOfCluster is the same for a resource of the cluster.
 type changeOfCluster struct {
 	Named
 	Matching
 }
 
-// listing makes the handler of a use case that lists things of a scope.
+// listing makes the handler of a use case that lists the resources of a scope.
 func listing[T, O any](find func(ctx context.Context, scope string, p controller.Page) ([]T, string, error), show func(T) O) func(context.Context, *pageOfTenant) (api.List[O], error) {
 	return func(ctx context.Context, in *pageOfTenant) (api.List[O], error) {
 		found, next, err := find(ctx, scopeOf(ctx), controller.Page(in.Page))
@@ -142,19 +142,19 @@ func listing[T, O any](find func(ctx context.Context, scope string, p controller
 	}
 }
 
-// finding makes the handler of a use case that finds one thing.
+// finding makes the handler of a use case that finds one resource.
 func finding[T any](find func(ctx context.Context, scope, ref string) (T, error)) func(context.Context, *ofTenant) (T, error) {
 	return func(ctx context.Context, in *ofTenant) (T, error) { return find(ctx, scopeOf(ctx), in.Ref) }
 }
 
-// changing makes the handler of a use case that changes one thing.
+// changing makes the handler of a use case that changes one resource.
 func changing[T any](change func(ctx context.Context, scope, ref string, match ...controller.Tag) (T, error)) func(context.Context, *changeOfTenant) (T, error) {
 	return func(ctx context.Context, in *changeOfTenant) (T, error) {
 		return change(ctx, scopeOf(ctx), in.Ref, in.match()...)
 	}
 }
 
-// deleting makes the handler of a use case that deletes one thing at once.
+// deleting makes the handler of a use case that deletes one resource at once.
 func deleting(remove func(ctx context.Context, scope, ref string, match ...controller.Tag) error) func(context.Context, *changeOfTenant) error {
 	return func(ctx context.Context, in *changeOfTenant) error {
 		return remove(ctx, scopeOf(ctx), in.Ref, in.match()...)

@@ -1,15 +1,13 @@
-// Package apiserver serves ciao's HTTP interface (package api) from the use cases of package
-// controller.
+// Package apiserver serves ciao's HTTP API (package api) from the use cases of package controller.
 //
-// It is a border and nothing else: it finds out who calls, which tenant the call is for, and
-// whether the caller may; it translates types and errors in both directions; the OpenAPI 3.1
-// document at /openapi.json is made from the same declarations.
+// It authenticates the caller, finds the tenant that a request is about, and checks the caller's
+// role against the table in package access. It translates types and errors in both directions, and
+// generates the OpenAPI 3.1 document at /openapi.json from the same declarations.
 //
-// What is guaranteed: nothing is answered to a caller without a valid certificate of the cluster's
-// authority, except to a machine that joins with a token; a tenant sees and changes only its own
-// things; requests are bounded in size and time, and in number for each tenant; every error is a
-// problem details document (RFC 9457). Run returns when every connection is closed, at most a few
-// seconds after its context ended.
+// It guarantees that only anonymous operations are served without a valid credential; that a tenant
+// sees and changes only its own resources; that requests are bounded in size and time, and in number
+// for each tenant; and that every error is a problem details document (RFC 9457). Run returns when
+// every connection is closed, at most a few seconds after its context ends.
 package apiserver
 
 import (
@@ -44,29 +42,28 @@ const (
 	maxHeaderBytes  = 64 << 10
 )
 
-// Config is what a server is made of; every field is required but Admit, JudgeAgain, Version,
-// Logger, Settings, Full and StoreSize.
+// Config configures a server. Controller, Snapshot, Certificate and ClientCAs are required.
 type Config struct {
 	Controller *controller.Controller
 	Snapshot   Snapshot
 	Users      Users // nil accepts only the certificates of operators and tenants
-	// asked at each handshake, so that it can be renewed
+	// called for each handshake, so that the certificate can be renewed
 	Certificate func() (tls.Certificate, error)
-	ClientCAs   *x509.CertPool // that users' certificates must lead to
-	// may refuse a valid certificate, for revocation; asked at each request, and while it lasts
+	ClientCAs   *x509.CertPool // the roots of client certificates
+	// rejects revoked certificates; called for each request, and again while it runs
 	Admit func(*x509.Certificate) error
 	// how often running requests are checked again; one ends within twice that time; 0 is 2 s
 	JudgeAgain time.Duration
 	Version    string // of the program, for the OpenAPI document
 	Logger     *slog.Logger
 	Settings   api.SharedSettings // for machines that join
-	// says why the cluster takes nothing new: the store or its disk is full; nil does not know
+	// returns an error while the store or its disk is full; may be nil
 	Full func() error
-	// is store.DB.Size; nil does not know
+	// store.DB.Size; may be nil
 	StoreSize func() (used, quota int64)
 }
 
-// Server answers the API.
+// Server serves the API.
 type Server struct {
 	config  Config
 	handler http.Handler
@@ -81,10 +78,10 @@ type Server struct {
 
 	limits      *limits
 	connections connections
-	refusals    rate.Sometimes // of the log: anybody who reaches the port can be refused
+	refusals    rate.Sometimes // limits logging, because anybody can cause refusals
 }
 
-// New makes a server that does nothing until Run.
+// New returns a server. It panics if an operation has no row in the table of package access.
 func New(config Config) *Server {
 	useProblems()
 	config.JudgeAgain = cmp.Or(config.JudgeAgain, judgeAgain)
@@ -120,8 +117,7 @@ func New(config Config) *Server {
 func (s *Server) Run(ctx context.Context, listener net.Listener) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	// Requests outlive ctx by the time that a shutdown gives them, streams do not: they hang on
-	// this one.
+	// The base context of all requests, which is cancelled when the shutdown begins.
 	streams, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	server := &http.Server{
@@ -133,7 +129,7 @@ func (s *Server) Run(ctx context.Context, listener net.Listener) error {
 		ReadTimeout:       bodyTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
-		// of the connection itself
+		// the connection's deadline; patiently sets those of its streams
 		HTTP2:     &http.HTTP2Config{WriteByteTimeout: stream.Patience},
 		ErrorLog:  slog.NewLogLogger(s.logger.Handler(), slog.LevelDebug),
 		TLSConfig: s.tlsConfig(),
@@ -146,11 +142,11 @@ func (s *Server) Run(ctx context.Context, listener net.Listener) error {
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 		defer cancel()
 		if server.Shutdown(last) != nil {
-			_ = server.Close() // it reports the listener's error, which Shutdown had
+			_ = server.Close() // it repeats the listener's error from Shutdown
 		}
 	})
 	err := server.ServeTLS(listener, "", "")
-	end() // a listener that broke ends everything, too
+	end() // in case the listener failed
 	stopping.Wait()
 	s.carried.wait()
 	if errors.Is(err, http.ErrServerClosed) {
@@ -159,9 +155,9 @@ func (s *Server) Run(ctx context.Context, listener net.Listener) error {
 	return fmt.Errorf("serve the API on %s: %w", listener.Addr(), err)
 }
 
-// tlsConfig asks for any client certificate and leaves the judgement to verify, which can say
-// in words what is wrong with it. It names no authorities: a caller with a certificate of another
-// one would then send none, and be told the wrong thing.
+// tlsConfig accepts any client certificate and leaves checking it to verify, which can explain a
+// refusal. It names no CAs, because a client with a certificate from another CA would then send none
+// and get a misleading error.
 func (s *Server) tlsConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
@@ -169,7 +165,7 @@ func (s *Server) tlsConfig() *tls.Config {
 		NextProtos: []string{"h2", "http/1.1"},
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			certificate, err := s.config.Certificate()
-			// machines that join find the authority here, and know it by their token
+			// A joining machine finds the CA here, and checks it against the digest in its token.
 			if authority := s.config.Controller.Authority(); authority != nil && len(certificate.Certificate) == 1 {
 				certificate.Certificate = append(slices.Clip(certificate.Certificate), authority.Raw)
 			}
