@@ -143,6 +143,11 @@ func limitsTable(c constants) string {
 	row("dry runs, which `apply` makes first; further ones wait", count("apiserver.MaxBulkRequests"))
 	row("connections", count("apiserver.MaxConnections"))
 
+	of = "requests without a credential, such as log-ins"
+	row("open from one address", count("apiserver.MaxAnonymousRequests"))
+	row("of those, for one client of the web UI", count("apiserver.MaxForwardedRequests"))
+	row("the body", size("apiserver.MaxAnonymousBody"))
+
 	of = "the cluster"
 	row("the embedded store", size("store.DefaultQuotaBytes"), "an external etcd")
 	row("one record in the store", size("store.MaxRowBytes"))

@@ -94,7 +94,7 @@ func New(config Config) *Server {
 		refusals:    rate.Sometimes{First: 100, Interval: time.Second},
 	}
 	mux := http.NewServeMux()
-	s.register(s.audiences(humago.New(mux, openAPI(config.Version))))
+	s.register(s.audiences(newAPI(mux, config.Version)))
 	s.route(mux, "get-metrics", http.MethodGet, "/metrics", s.metrics().ServeHTTP)
 	s.route(mux, "join-stream", http.MethodGet, stream.Path+"{id}", forNode(s.joinStream))
 	s.route(mux, "read-blob", http.MethodGet, api.BlobPath+"{digest}", forNode(s.readBlob))
@@ -174,7 +174,7 @@ func (s *Server) tlsConfig() *tls.Config {
 	}
 }
 
-func openAPI(version string) huma.Config {
+func newAPI(mux *http.ServeMux, version string) huma.API {
 	config := huma.DefaultConfig("ciao", version)
 	config.Info.Description = "Virtual machines, containers and processes of many tenants, each on its own isolated network."
 	config.DocsPath = "" // the page would load its code from elsewhere
@@ -185,7 +185,7 @@ func openAPI(version string) huma.Config {
 		"bearer":      {Type: "http", Scheme: "bearer", Description: "An API key, or the token of a session. It takes precedence over a client certificate."},
 	}
 	config.Security = []map[string][]string{{"certificate": {}}, {"bearer": {}}}
-	return config
+	return humago.New(mux, config)
 }
 
 func (s *Server) register(to audiences) {

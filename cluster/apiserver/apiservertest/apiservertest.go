@@ -47,7 +47,7 @@ type API struct {
 	directory  string
 	db         *store.DB
 	meter      *state.Meter
-	t          *testing.T
+	t          testing.TB
 }
 
 // patience is how long a test waits for what must come, on a machine that has much else to do.
@@ -68,7 +68,7 @@ func (a *API) Until(what string, holds func() bool) {
 }
 
 // New starts an API without nodes that ends with the test.
-func New(t *testing.T) *API {
+func New(t testing.TB) *API {
 	t.Helper()
 	a := newAPI(t, memstore.New())
 	a.createTenants()
@@ -87,7 +87,7 @@ func (a *API) reconciler() *reconciler.Reconciler {
 
 // NewFrom starts an API on what a backup holds. Its controller only answers: nothing in the store
 // changes by itself.
-func NewFrom(t *testing.T, saved io.Reader) *API {
+func NewFrom(t testing.TB, saved io.Reader) *API {
 	t.Helper()
 	reader, err := backup.NewReader(saved)
 	must(t, err)
@@ -98,7 +98,7 @@ func NewFrom(t *testing.T, saved io.Reader) *API {
 }
 
 // newAPI starts an API whose controller has no reconciler yet.
-func newAPI(t *testing.T, memory *memstore.Memory) *API {
+func newAPI(t testing.TB, memory *memstore.Memory) *API {
 	t.Helper()
 	db, err := memory.Open(context.Background(), state.Schema(), nil)
 	must(t, err)
@@ -206,7 +206,7 @@ type nowhere struct{}
 // Send loses a frame.
 func (nowhere) Send(context.Context, ssntp.Frame) error { return cluster.ErrUnavailable }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

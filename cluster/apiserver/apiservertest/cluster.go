@@ -32,7 +32,7 @@ import (
 // NewCluster starts an API with a cluster behind it: a real scheduler and one node with a real
 // launcher, whose instances (package driver/simulate) and network are simulated. It ends with the
 // test.
-func NewCluster(t *testing.T) *API {
+func NewCluster(t testing.TB) *API {
 	t.Helper()
 	a := newAPI(t, memstore.New())
 	a.createTenants()
