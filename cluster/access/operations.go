@@ -41,6 +41,10 @@ var least = map[string]Level{
 	"join-console":     Member,
 
 	// Search and usage history
+	"get-summary":          Viewer,
+	"get-history":          Viewer,
+	"get-instance-history": Viewer,
+	"get-node-history":     Operator,
 
 	// Workloads. Viewers get them redacted, and only operators create public ones.
 	"list-workloads":  Viewer,

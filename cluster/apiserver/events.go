@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
 )
@@ -15,22 +16,28 @@ type listEvents struct {
 	Instance string    `query:"instance" maxLength:"64" doc:"id or name"`
 	Node     string    `query:"node" maxLength:"64" doc:"id"`
 	Since    time.Time `query:"since"`
+	Severity string    `query:"severity" enum:"info,warning,error" doc:"only events of at least this severity"`
+	Order    string    `query:"order" enum:"oldest,newest" default:"oldest" doc:"which events come first"`
 }
 
 func (s *Server) registerEvents(to audiences) {
-	handle(s, to.tenants, operation("list-events", http.MethodGet, "/events", "List events, oldest first", "events"), s.listEvents)
+	handle(s, to.tenants, operation("list-events", http.MethodGet, "/events", "List events", "events"), s.listEvents)
 	handle(s, to.operators, operation("clear-events", http.MethodDelete, "/events", "Delete all events (operator)", "events"), s.clearEvents)
 }
 
 func (s *Server) listEvents(ctx context.Context, in *listEvents) (api.List[api.Event], error) {
-	filter := controller.EventFilter{Page: controller.Page(in.Page), Instance: in.Instance, Node: in.Node, Since: in.Since}
-	// by name if there is such an instance; the events of one that is gone are found by its id
+	filter := controller.EventFilter{Page: controller.Page(in.Page), Instance: in.Instance, Node: in.Node, Since: in.Since, Severity: cluster.Severity(in.Severity)}
+	// The events of a deleted instance are found by its id only.
 	if in.Instance != "" {
 		if instance, err := s.config.Controller.Instance(ctx, scopeOf(ctx), in.Instance); err == nil {
 			filter.Instance = instance.ID
 		}
 	}
-	found, next, err := s.config.Controller.Events(ctx, scopeOf(ctx), filter)
+	find := s.config.Controller.Events
+	if in.Order == "newest" {
+		find = s.config.Controller.LatestEvents
+	}
+	found, next, err := find(ctx, scopeOf(ctx), filter)
 	return api.List[api.Event]{Items: list(found), Next: next}, err
 }
 

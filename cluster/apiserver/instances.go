@@ -1,28 +1,35 @@
 package apiserver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/catalog"
 )
 
-// Chosen is the part of an input that chooses instances.
+// Chosen is the part of an input that selects instances.
 type Chosen struct {
-	State    string   `query:"state" enum:"pending,scheduled,starting,active,stopping,stopped,exited,failed,missing,deleting"`
+	State    string   `query:"state" maxLength:"256" doc:"one or more, separated by commas, of pending, scheduled, starting, active, stopping, stopped, exited, failed, missing and deleting"`
 	Workload string   `query:"workload" maxLength:"64" doc:"id or name"`
 	Node     string   `query:"node" maxLength:"64" doc:"id"`
 	Label    []string `query:"label,explode" maxItems:"16" doc:"KEY=VALUE, or KEY for the empty value; all of these"`
+	Search   string   `query:"search" maxLength:"256" doc:"words that must each occur, in any case, in the name, workload, a label (KEY=VALUE), an address or the id; a word needs 6 characters to match an id, and a colon to match an IPv6 address"`
 }
 
 type listInstances struct {
 	ForTenant
 	Page
 	Chosen
+	Sort   string `query:"sort" maxLength:"64" doc:"name, state, workload, age, address, tenant or node; a leading - reverses the order. The default is name with search or offset, and otherwise the order of ids"`
+	Offset int    `query:"offset" minimum:"0" maximum:"1000000000" doc:"number of items to skip"`
 }
 
 type deleteInstances struct {
@@ -36,7 +43,8 @@ func (s *Server) registerInstances(to audiences) {
 	handle(s, to.owners, operation("create-instances", http.MethodPost, "/instances", "Create instances of a workload, all or none", tag), s.createInstances)
 	s.registerDryRun(to)
 	handle(s, to.tenants, operation("list-instances", http.MethodGet, "/instances", "List instances", tag), s.listInstances)
-	// owners: "all" must never mean everybody's by omission
+	handle(s, to.tenants, operation("get-summary", http.MethodGet, "/summary", "Count instances by state and by tenant", tag), s.summary)
+	// This needs a tenant, so that omitting it never deletes the instances of all tenants.
 	handle(s, to.owners, operation("delete-instances", http.MethodDelete, "/instances", "Delete all matching instances", tag), s.deleteInstances)
 	handle(s, to.tenants, operation("list-usage", http.MethodGet, "/usage", "List the resource usage of active instances", tag), listing(cases.InstanceUsages, usageOf))
 	handleThing(s, to.tenants, operation("get-instance", http.MethodGet, "/instances/{ref}", "Show an instance", tag), finding(cases.Instance), s.instanceOf)
@@ -73,9 +81,35 @@ func (s *Server) listInstances(ctx context.Context, in *listInstances) (api.List
 	if err != nil {
 		return api.List[api.Instance]{}, err
 	}
+	if in.Search != "" || in.Sort != "" || in.Offset > 0 {
+		return s.searchInstances(ctx, in, filter.Filter)
+	}
 	filter.Page = controller.Page(in.Page)
 	found, next, err := s.config.Controller.Instances(ctx, scopeOf(ctx), filter)
 	return api.List[api.Instance]{Items: each(found, s.instanceOf), Next: next}, err
+}
+
+// searchInstances answers with a sorted page. Its cursor is the offset of the next page.
+func (s *Server) searchInstances(ctx context.Context, in *listInstances, filter catalog.Filter) (page api.List[api.Instance], err error) {
+	q := catalog.Query{Filter: filter, Sort: cmp.Or(in.Sort, "name"), NodeNames: callerOf(ctx).Operator, Offset: in.Offset, Limit: in.Limit}
+	if in.After != "" {
+		offset, err := strconv.ParseUint(in.After, 10, 30)
+		if err != nil {
+			return page, fmt.Errorf("after %q: %w: use the value of next from the previous page of the same search", in.After, cluster.ErrInvalid)
+		}
+		q.Offset = int(offset)
+	}
+	found, total, err := s.config.Controller.SearchInstances(ctx, scopeOf(ctx), q)
+	page = api.List[api.Instance]{Items: each(found, s.instanceOf), Total: total}
+	if end := q.Offset + len(found); end < total {
+		page.Next = strconv.Itoa(end)
+	}
+	return page, err
+}
+
+func (s *Server) summary(ctx context.Context, _ *struct{ ForTenant }) (api.Summary, error) {
+	counts, err := s.config.Controller.CountInstances(ctx, scopeOf(ctx))
+	return api.Summary(counts), err
 }
 
 func (s *Server) deleteInstances(ctx context.Context, in *deleteInstances) (api.Deleted, error) {
@@ -88,7 +122,10 @@ func (s *Server) deleteInstances(ctx context.Context, in *deleteInstances) (api.
 }
 
 func (s *Server) filter(ctx context.Context, in Chosen) (filter controller.InstanceFilter, err error) {
-	filter = controller.InstanceFilter{State: cluster.State(in.State), Node: in.Node}
+	filter.Node, filter.Search = in.Node, in.Search
+	if filter.States, err = states(in.State); err != nil {
+		return filter, err
+	}
 	if in.Workload != "" {
 		workload, err := s.config.Controller.Workload(ctx, scopeOf(ctx), in.Workload)
 		if err != nil {
@@ -98,6 +135,22 @@ func (s *Server) filter(ctx context.Context, in Chosen) (filter controller.Insta
 	}
 	filter.Labels, err = labels(in.Label)
 	return filter, err
+}
+
+// states parses a comma-separated list of instance states.
+func states(text string) (list []cluster.State, err error) {
+	if text == "" {
+		return nil, nil
+	}
+	known := slices.DeleteFunc(cluster.States(), func(s cluster.State) bool { return s == cluster.Gone })
+	for name := range strings.SplitSeq(text, ",") {
+		if !slices.Contains(known, cluster.State(name)) {
+			names := each(known, func(s cluster.State) string { return string(s) })
+			return nil, fmt.Errorf("state %q: %w: use one or more of %s", name, cluster.ErrInvalid, strings.Join(names, ", "))
+		}
+		list = append(list, cluster.State(name))
+	}
+	return list, nil
 }
 
 func labels(texts []string) (map[string]string, error) {

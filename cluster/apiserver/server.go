@@ -200,6 +200,7 @@ func (s *Server) register(to audiences) {
 	s.registerNames(to)
 	s.registerCaller(to)
 	s.registerEvents(to)
+	s.registerHistory(to)
 	s.registerWatch(to)
 	s.registerStore(to)
 	s.registerStreams(to)

@@ -94,9 +94,7 @@ func (s *Server) changeOf(ctx context.Context, change controller.Change) api.Cha
 		cnci := cnciOf(*change.CNCI)
 		out.CNCI = &cnci
 	}
-	if p := change.Progress; p != nil {
-		out.Progress = &api.Progress{Step: p.Step, Percent: p.Percent, Message: p.Message}
-	}
+	out.Progress = progressOf(change.Progress)
 	if show := s.shows[change.Kind]; show != nil && change.Object != nil {
 		if text, err := json.Marshal(redactFor(ctx, show(change.Object))); err == nil { // API types always encode
 			out.Object = (*json.RawMessage)(&text)

@@ -10,7 +10,7 @@ import (
 
 // InstanceFilter chooses instances; empty fields choose all.
 type InstanceFilter struct {
-	State    string
+	State    string // one, or several separated by commas
 	Workload string // name or id
 	Node     string // id
 	Labels   []string

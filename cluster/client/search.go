@@ -3,9 +3,12 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
+	"net/http"
 	"net/url"
 	"strconv"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
@@ -24,7 +27,44 @@ func (c *Client) SearchInstances(ctx context.Context, filter InstanceFilter, q Q
 	query.Set("sort", cmp.Or(q.Sort, "name"))
 	query.Set("offset", strconv.Itoa(q.Offset))
 	query.Set("limit", strconv.Itoa(q.Limit))
-	return get[api.List[api.Instance]](ctx, c, "instances", query)
+	page, err := get[api.List[api.Instance]](ctx, c, "instances", query)
+	if err == nil && page.Total < len(page.Items) { // the controller has ignored the query
+		return api.List[api.Instance]{}, c.cannotSearch()
+	}
+	return page, err
+}
+
+// DeleteMatchingInstances deletes the tenant's instances that SearchInstances finds with the same
+// filter and search, and returns their number.
+func (c *Client) DeleteMatchingInstances(ctx context.Context, filter InstanceFilter, search string) (int, error) {
+	if search == "" {
+		return c.DeleteInstances(ctx, filter)
+	}
+	// An older controller would ignore the search and delete too much. It refuses a list of states,
+	// so the request always has one.
+	states := cmp.Or(filter.State, "pending,scheduled,starting,active,stopping,stopped,exited,failed,missing,deleting")
+	filter.State = states + "," + states
+	query := filter.values()
+	query.Set("search", search)
+	deleted, err := exchange[api.Deleted](ctx, c, http.MethodDelete, "instances", query, nil)
+	if errors.Is(err, cluster.ErrInvalid) {
+		err = cmp.Or(c.CheckSearch(ctx), err)
+	}
+	return deleted.Count, err
+}
+
+// CheckSearch returns an error if the controller is too old for the calls that search, sort or
+// count. Such a controller answers LatestEvents with the oldest events.
+func (c *Client) CheckSearch(ctx context.Context) error {
+	_, err := c.Summary(ctx)
+	if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Status == http.StatusNotFound && problem.Kind == "" {
+		return c.cannotSearch()
+	}
+	return err
+}
+
+func (c *Client) cannotSearch() error {
+	return failed(cluster.ErrInvalid, "the controller at %s is too old to search and sort; ask an operator to upgrade it", c.base.Host)
 }
 
 // Summary counts instances.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/history"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -97,6 +98,7 @@ type Controller struct {
 
 	streams  *streams
 	samples  *samples
+	history  *history.Recorder
 	progress progress
 	traces   traces
 
@@ -113,6 +115,7 @@ func New(config Config) (*Controller, error) {
 		store: config.Store, logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)), meter: cmp.Or(config.Meter, &state.Meter{}),
 		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), site: state.Site{SharedPorts: config.SharedPorts, Disks: config.Disks}, address: config.Address, joinTimeout: cmp.Or(config.JoinTimeout, DefaultJoinTimeout),
 		blobs: config.Blobs, revocations: config.Revocations, revokedFile: config.RevokedFile, authority: config.Authority, maxImage: cmp.Or(config.MaxImage, DefaultMaxImage),
+		history: newHistory(config.Store),
 		streams: newStreams(), samples: &samples{latest: map[string]cluster.NodeStatistics{}}, refused: map[string]time.Time{},
 	}, nil
 }
@@ -129,11 +132,12 @@ func (c *Controller) Receive(_ context.Context, f ssntp.Frame) {
 	var err error
 	switch f.Operand {
 	case ssntp.Statistics:
-		err = payload.Handle(f.Payload, func(body payload.Statistics) { c.samples.put(f.Source.String(), body.Sample) })
+		err = payload.Handle(f.Payload, func(body payload.Statistics) {
+			c.samples.put(f.Source.String(), body.Sample)
+			c.recordUsage(f.Source.String(), body.Sample.Instances)
+		})
 	case ssntp.Progress:
-		if !c.progress.idle() {
-			err = payload.Handle(f.Payload, func(body payload.Progress) { c.passOn(f.Source.String(), body) })
-		}
+		err = payload.Handle(f.Payload, func(body payload.Progress) { c.noteProgress(f.Source.String(), body) })
 	case ssntp.Undeliverable:
 		err = c.streams.refused(f)
 	case ssntp.TraceReport:
@@ -143,15 +147,6 @@ func (c *Controller) Receive(_ context.Context, f ssntp.Frame) {
 	}
 	if err != nil {
 		c.logger.Warn("cannot read a frame", slog.Any("operand", f.Operand), slog.Any("source", f.Source), slog.Any("error", err))
-	}
-}
-
-// passOn publishes how far a node has come with a start.
-func (c *Controller) passOn(node string, body payload.Progress) {
-	instance, err := state.Instances.Get(c.store.Latest(), body.Instance)
-	if err == nil && instance.Node == node && !instance.IsCNCI() {
-		body.Step, body.Message = state.Clip(body.Step), state.Clip(body.Message)
-		c.progress.publish(instance.Tenant, Change{Kind: ChangeProgress, ID: instance.ID, Progress: &body})
 	}
 }
 

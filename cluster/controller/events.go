@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"iter"
 	"log/slog"
 	"time"
 
@@ -23,11 +24,46 @@ func (c *Controller) Events(ctx context.Context, scope string, filter EventFilte
 	})
 }
 
-func (f EventFilter) wants(e cluster.Event) bool {
-	return (f.Instance == "" || f.Instance == e.Instance) && (f.Node == "" || f.Node == e.Node) && !e.Time.Before(f.Since)
+// LatestEvents lists the events of a scope, newest first. It reads only as far back as the page
+// reaches.
+func (c *Controller) LatestEvents(ctx context.Context, scope string, filter EventFilter) (page []cluster.Event, next string, err error) {
+	err = c.view(ctx, func(r store.Reader) error {
+		for event := range filter.newestFirst(r, scope) {
+			if scope != Operator && event.Tenant != scope || !filter.wants(event) {
+				continue
+			}
+			if filter.Limit > 0 && len(page) == filter.Limit {
+				next = page[len(page)-1].ID
+				break
+			}
+			page = append(page, event)
+		}
+		return nil
+	})
+	return page, next, err
 }
 
-// ClearEvents removes all events, and says how many they were.
+// newestFirst yields a superset of the wanted events, from the most selective index.
+func (f EventFilter) newestFirst(r store.Reader, scope string) iter.Seq[cluster.Event] {
+	switch {
+	case f.Instance != "":
+		return state.Events.BackwardBy(r, state.ByTopic, f.Instance, f.After)
+	case scope != Operator:
+		return state.Events.BackwardBy(r, state.ByTenant, scope, f.After)
+	case f.Node != "":
+		return state.Events.BackwardBy(r, state.ByTopic, f.Node, f.After)
+	case !state.AtLeast(cluster.Info, f.Severity):
+		return state.Events.BackwardBy(r, state.ByTopic, string(f.Severity), f.After)
+	}
+	return state.Events.Backward(r, f.After)
+}
+
+func (f EventFilter) wants(e cluster.Event) bool {
+	return (f.Instance == "" || f.Instance == e.Instance) && (f.Node == "" || f.Node == e.Node) &&
+		!e.Time.Before(f.Since) && state.AtLeast(e.Severity, f.Severity)
+}
+
+// ClearEvents deletes all events and returns their number.
 func (c *Controller) ClearEvents(ctx context.Context) (count int, err error) {
 	for {
 		n := 0
@@ -42,12 +78,12 @@ func (c *Controller) ClearEvents(ctx context.Context) (count int, err error) {
 	}
 }
 
-// refusalPeriod is the time between events about refusals of one tenant, so that a tenant that
-// insists does not fill the list.
+// refusalPeriod is the minimum time between a tenant's QuotaRefused events, so that retries do not
+// flood the list.
 const refusalPeriod = 10 * time.Second
 
-// noteRefusal records that a quota refused a request, if that is what an error says. The caller
-// gets the refusal itself, so a failure here is only logged.
+// noteRefusal records an event if refusal is a quota error. The caller gets the refusal itself, so
+// a failure to record it is only logged.
 func (c *Controller) noteRefusal(ctx context.Context, tenant string, refusal error) {
 	if !errors.Is(refusal, cluster.ErrOverQuota) {
 		return

@@ -6,20 +6,33 @@ import (
 	"iter"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/catalog"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Instances lists the instances of tenants, also those that are still in batches.
-func (c *Controller) Instances(ctx context.Context, scope string, filter InstanceFilter) ([]cluster.Instance, string, error) {
-	return listed(ctx, c, filter.Page, func(i cluster.Instance) string { return i.ID }, func(r store.Reader) (list []cluster.Instance) {
-		for instance := range visible(r, scope) {
-			if filter.wants(instance) {
-				list = append(list, instance)
-			}
-		}
-		return list
+// Instances returns a page of a scope's instances in order of ids, including those that are still
+// in batches.
+func (c *Controller) Instances(ctx context.Context, scope string, filter InstanceFilter) (page []cluster.Instance, next string, err error) {
+	page, total, err := c.SearchInstances(ctx, scope, catalog.Query{Filter: filter.Filter, After: filter.After, Limit: filter.Limit})
+	if total > len(page) {
+		next = page[len(page)-1].ID
+	}
+	return page, next, err
+}
+
+// SearchInstances returns a page of a scope's instances in any order, and the number of matches.
+func (c *Controller) SearchInstances(ctx context.Context, scope string, q catalog.Query) (page []cluster.Instance, total int, err error) {
+	err = c.view(ctx, func(r store.Reader) error {
+		page, total, err = catalog.Find(r, scope, q)
+		return err
 	})
+	return page, total, err
+}
+
+// CountInstances counts a scope's instances by state and by tenant.
+func (c *Controller) CountInstances(ctx context.Context, scope string) (catalog.Counts, error) {
+	return read(ctx, c, func(r store.Reader) (catalog.Counts, error) { return catalog.Count(r, scope), nil })
 }
 
 // visible yields the instances of a scope, without CNCIs.
@@ -40,17 +53,6 @@ func visible(r store.Reader, scope string) iter.Seq[cluster.Instance] {
 	}
 }
 
-func (f InstanceFilter) wants(i cluster.Instance) bool {
-	for _, wanted := range []struct{ want, have string }{
-		{string(f.State), string(i.State)}, {f.Node, i.Node}, {f.Workload, i.Workload}, {f.Subnet, i.Subnet}, {f.Name, i.Name},
-	} {
-		if wanted.want != "" && wanted.want != wanted.have {
-			return false
-		}
-	}
-	return cluster.Labelled(i.Labels, f.Labels)
-}
-
 // Instance looks an instance up by id or name. For an operator, a name that several tenants use is
 // ErrConflict.
 func (c *Controller) Instance(ctx context.Context, scope, ref string) (cluster.Instance, error) {
@@ -60,7 +62,7 @@ func (c *Controller) Instance(ctx context.Context, scope, ref string) (cluster.I
 	})
 }
 
-// findInstance also returns the batch that the instance is still in, if it is.
+// findInstance also returns the id of the instance's batch, if it is not unfolded yet.
 func findInstance(r store.Reader, scope, ref string) (cluster.Instance, string, error) {
 	if instance, err := state.Instances.Find(r, scope, ref); !errors.Is(err, cluster.ErrNotFound) {
 		return instance, "", err
@@ -76,7 +78,7 @@ func findInstance(r store.Reader, scope, ref string) (cluster.Instance, string, 
 	return cluster.Instance{}, "", state.NoSuch("instance", ref)
 }
 
-// unsettled counts the instances that are still on their way to a state.
+// unsettled counts the instances that are in a transitional state.
 func unsettled(r store.Reader) int {
 	n := 0
 	for _, s := range cluster.States() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/catalog"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -60,23 +61,19 @@ type InstanceRequest struct {
 	Volumes []VolumeAttachment
 }
 
-// InstanceFilter chooses instances; empty fields choose all.
+// InstanceFilter selects a page of instances in order of ids.
 type InstanceFilter struct {
 	Page
-	State    cluster.State
-	Node     string // id
-	Workload string // id
-	Subnet   string // id
-	Name     string
-	Labels   map[string]string // all of these
+	catalog.Filter
 }
 
-// EventFilter chooses events, newest last.
+// EventFilter selects a page of events. An empty field selects all.
 type EventFilter struct {
 	Page
 	Instance string // id
 	Node     string // id
 	Since    time.Time
+	Severity cluster.Severity // the minimum
 }
 
 // CNCI is the network service of one subnet.

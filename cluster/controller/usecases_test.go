@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/catalog"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/ssntp"
@@ -326,7 +327,7 @@ func TestFilterAndPages(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.create(4, "b")
-		found, next, err := w.c.Instances(w.ctx, w.tenant.ID, InstanceFilter{Labels: map[string]string{"tier": "front"}})
+		found, next, err := w.c.Instances(w.ctx, w.tenant.ID, InstanceFilter{Filter: catalog.Filter{Labels: map[string]string{"tier": "front"}}})
 		if err != nil || len(found) != 5 || next != "" {
 			t.Errorf("by label: %d, %q, %v", len(found), next, err)
 		}
@@ -349,7 +350,7 @@ func TestFilterAndPages(t *testing.T) {
 		if diff := cmp.Diff(all, paged); diff != "" {
 			t.Error("page by page (-want +got):", diff)
 		}
-		n, err := w.c.DeleteInstances(w.ctx, w.tenant.ID, InstanceFilter{Labels: map[string]string{"tier": "front"}})
+		n, err := w.c.DeleteInstances(w.ctx, w.tenant.ID, InstanceFilter{Filter: catalog.Filter{Labels: map[string]string{"tier": "front"}}})
 		if n != 5 || err != nil {
 			t.Errorf("deleted %d, %v", n, err)
 		}

@@ -3,17 +3,20 @@ package store
 import (
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/tidwall/btree"
 )
 
-// row is immutable. It has its values for each index.
+// row is immutable, apart from its cached projection. It has its values for each index.
 type row struct {
 	key      string
 	value    any
 	size     int64 // as stored
 	revision Revision
 	indexed  [][]string
+
+	projection atomic.Value // see Projection
 }
 
 // entry is a row under one of its values in an index.

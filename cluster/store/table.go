@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"iter"
@@ -47,6 +48,8 @@ type tableDef struct {
 	decode  func([]byte) (any, error)
 	key     func(any) string
 	indexes []indexDef
+
+	projected bool // see Project
 }
 
 type indexDef struct {
@@ -135,6 +138,28 @@ func (t *Table[T]) By(r Reader, index, value string) iter.Seq[T] {
 		r.scan(t.def).lookup(n, value, func(found *row) bool { return yield(found.value.(T)) })
 	}
 }
+
+// Backward yields the rows whose keys are less than before, in descending order of keys. An empty
+// before starts at the last row.
+func (t *Table[T]) Backward(r Reader, before string) iter.Seq[T] {
+	end := cmp.Or(before, afterAllKeys)
+	return func(yield func(T) bool) {
+		r.scan(t.def).rows.Descend(end, func(key string, found *row) bool { return key == end || yield(found.value.(T)) })
+	}
+}
+
+// BackwardBy is Backward for the rows with a value in an index.
+func (t *Table[T]) BackwardBy(r Reader, index, value, before string) iter.Seq[T] {
+	n, end := t.def.index(index), cmp.Or(before, afterAllKeys)
+	return func(yield func(T) bool) {
+		r.scan(t.def).indexes[n].Descend(entry{value, &row{key: end}}, func(e entry) bool {
+			return e.value == value && (e.row.key == end || yield(e.row.value.(T)))
+		})
+	}
+}
+
+// afterAllKeys is greater than any valid UTF-8.
+const afterAllKeys = "\xff"
 
 // Tally returns the total weight of the rows with a value in an index, without reading them. It is
 // zero for an index without Weigh. Like By, it protects no row.

@@ -12,6 +12,26 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
+// eventsByTopic finds events by the id of their instance or node, and by the minimum severities
+// Warning and Error.
+var eventsByTopic = store.Index[cluster.Event]{
+	Name: ByTopic,
+	Keys: func(e cluster.Event) []string {
+		keys := append(known(e.Instance), known(e.Node)...)
+		for _, least := range []cluster.Severity{cluster.Warning, cluster.Error} {
+			if AtLeast(e.Severity, least) {
+				keys = append(keys, string(least))
+			}
+		}
+		return keys
+	},
+}
+
+// AtLeast reports whether a severity is least or worse. An empty least is Info.
+func AtLeast(s, least cluster.Severity) bool {
+	return least == "" || least == cluster.Info || s == least || s == cluster.Error
+}
+
 // PutEvent stores an event of this moment after all others; one without a reason is none. Events
 // are listed and dropped in order of their ids, which begin with the time, and a clock may be set
 // back or differ between controllers.

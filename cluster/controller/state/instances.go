@@ -8,6 +8,18 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
+// byTenantState counts the instances of each tenant in each state, without CNCIs.
+var byTenantState = store.Index[cluster.Instance]{
+	Name: ByTenantState,
+	Keys: func(i cluster.Instance) []string {
+		if i.IsCNCI() {
+			return nil
+		}
+		return []string{i.Tenant + "/" + string(i.State)}
+	},
+	Weigh: func(cluster.Instance, int64) store.Tally { return store.Tally{Rows: 1} },
+}
+
 // Runs says that an instance runs, and is to go on.
 func Runs(i cluster.Instance) bool {
 	return i.State == cluster.Active && i.Desired == cluster.WantActive

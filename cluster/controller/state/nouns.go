@@ -21,6 +21,7 @@ var Instances = own(Noun[cluster.Instance]{
 		index(ByWorkload, func(i cluster.Instance) string { return i.Workload }),
 		index(ByState, func(i cluster.Instance) string { return string(i.State) }),
 		{Name: ByGroup, Keys: groupsOf},
+		byTenantState,
 		inReplacement,
 		portHolders,
 	},

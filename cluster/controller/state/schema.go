@@ -21,6 +21,9 @@ const (
 	ByGroup    = "group" // of instances: see TogetherKey
 	ByPool     = "pool"
 	ByInstance = "instance"
+
+	ByTenantState = "tenant-state" // of instances: TENANT/STATE, with a count
+	ByTopic       = "topic"        // of events: see eventsByTopic
 )
 
 // UsageRow is what a tenant uses. Every transaction that adds or removes an instance of the tenant
@@ -75,7 +78,7 @@ var (
 
 	Tokens = table("tokens", func(t cluster.Token) string { return t.ID })
 
-	Events = table("events", func(e cluster.Event) string { return e.ID }, eventsByOwner)
+	Events = table("events", func(e cluster.Event) string { return e.ID }, eventsByOwner, eventsByTopic)
 )
 
 // migrations are the changes of what released programs have stored (docs/develop/formats.md).

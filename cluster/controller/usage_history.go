@@ -1,0 +1,64 @@
+package controller
+
+import (
+	"context"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/history"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// History returns the total usage of the instances of a scope. Nodes report to all controllers, so
+// each one has the history since its own start.
+func (c *Controller) History(scope string, p history.Period) []history.Sample {
+	if scope == Operator {
+		return c.history.Samples(history.Subject{Kind: history.Cluster}, p)
+	}
+	return c.history.Samples(history.Subject{Kind: history.Tenant, ID: scope}, p)
+}
+
+// InstanceHistory returns the usage of an instance.
+func (c *Controller) InstanceHistory(ctx context.Context, scope, ref string, p history.Period) ([]history.Sample, error) {
+	instance, err := c.Instance(ctx, scope, ref)
+	if err != nil {
+		return nil, err
+	}
+	return c.history.Samples(history.Subject{Kind: history.Instance, ID: instance.ID}, p), nil
+}
+
+// NodeHistory returns the total usage of the tenants' instances on a node.
+func (c *Controller) NodeHistory(ctx context.Context, ref string, p history.Period) ([]history.Sample, error) {
+	node, err := read(ctx, c, func(r store.Reader) (cluster.Node, error) { return findNode(r, ref) })
+	if err != nil {
+		return nil, err
+	}
+	return c.history.Samples(history.Subject{Kind: history.Node, ID: node.ID}, p), nil
+}
+
+// recordUsage adds a node's statistics to the history. A node only counts for its own instances.
+func (c *Controller) recordUsage(node string, samples []cluster.InstanceStatistics) {
+	r := c.store.Latest()
+	readings := make([]history.Reading, 0, len(samples))
+	for _, s := range samples {
+		if i, err := state.Instances.Get(r, s.Instance); err == nil && i.Node == node && !i.IsCNCI() {
+			readings = append(readings, history.Reading{Instance: i.ID, Tenant: i.Tenant, VCPUs: s.CPU, MemoryMiB: float64(s.MemoryMiB)})
+		}
+	}
+	c.history.Record(node, readings)
+}
+
+// newHistory returns a recorder that keeps the series of what is in the store.
+func newHistory(db store.Store) *history.Recorder {
+	return history.New(func(of history.Subject) bool {
+		switch r := db.Latest(); of.Kind {
+		case history.Instance:
+			return state.Instances.Has(r, of.ID)
+		case history.Tenant:
+			return state.Tenants.Has(r, of.ID)
+		case history.Node:
+			return state.Nodes.Has(r, of.ID)
+		}
+		return true
+	})
+}
