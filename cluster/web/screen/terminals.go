@@ -1,0 +1,134 @@
+package screen
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// How many terminals may be open.
+const (
+	MaxPerSession = 8
+	MaxPerTenant  = 16
+	MaxTerminals  = 128
+)
+
+// A Key names a terminal. A browser session has at most one in each instance, and cannot name
+// those of other sessions.
+type Key struct {
+	Session  string // a secret of the browser session
+	Tenant   string // id
+	Instance string // id
+}
+
+// Terminals holds the terminals of a process. The zero value is ready to use.
+type Terminals struct {
+	Budget Budget
+
+	mu   sync.Mutex
+	open map[Key]*Terminal
+}
+
+// Find returns a terminal, which may have ended, or nil.
+func (ts *Terminals) Find(key Key) *Terminal {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	return ts.open[key]
+}
+
+// Open runs a program on a new terminal, unless the key's terminal is still running: then it
+// returns that. The command is only for display.
+func (ts *Terminals) Open(key Key, command string, size cluster.TerminalSize, program Program) (*Terminal, error) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if t := ts.open[key]; t != nil {
+		if !t.Status().Ended {
+			return t, nil
+		}
+		ts.forget(key)
+	}
+	if err := ts.makeRoom(key); err != nil {
+		return nil, err
+	}
+	size = clamp(size)
+	ctx, cancel := context.WithCancelCause(context.Background())
+	t := &Terminal{
+		ID:       rand.Text(),
+		Command:  command,
+		pay:      ts.Budget.account(key.Tenant),
+		cancel:   cancel,
+		sizes:    make(chan cluster.TerminalSize, 1),
+		done:     make(chan struct{}),
+		emulator: newEmulator(size),
+	}
+	t.history = &t.emulator.history
+	t.idle = time.AfterFunc(IdleTime, func() { ts.remove(func(_ Key, other *Terminal) bool { return other == t }) })
+	if ts.open == nil {
+		ts.open = map[Key]*Terminal{}
+	}
+	ts.open[key] = t
+	go t.run(ctx, program, size)
+	return t, nil
+}
+
+// forget drops a terminal, whose timer would keep its memory. It needs ts.mu.
+func (ts *Terminals) forget(key Key) {
+	ts.open[key].idle.Stop()
+	delete(ts.open, key)
+}
+
+// makeRoom checks the limits. Where one is reached, it first drops terminals that have ended.
+func (ts *Terminals) makeRoom(key Key) error {
+	for _, limit := range []struct {
+		most    int
+		counts  func(Key) bool
+		problem string
+	}{
+		{MaxPerSession, func(k Key) bool { return k.Session == key.Session }, "you have %d terminals open, which is the limit; end one of them"},
+		{MaxPerTenant, func(k Key) bool { return k.Tenant == key.Tenant }, "this tenant has %d terminals open, which is the limit; end one, or use `ciao exec`"},
+		{MaxTerminals, func(Key) bool { return true }, "this web server has %d terminals open, which is the limit; try again later, or use `ciao exec`"},
+	} {
+		var counted []Key
+		for k := range ts.open {
+			if limit.counts(k) {
+				counted = append(counted, k)
+			}
+		}
+		n := len(counted)
+		for _, k := range counted {
+			if n >= limit.most && ts.open[k].Status().Ended {
+				ts.forget(k)
+				n--
+			}
+		}
+		if n >= limit.most {
+			return fmt.Errorf("%w: "+limit.problem, cluster.ErrConflict, limit.most)
+		}
+	}
+	return nil
+}
+
+// EndSession ends and drops the terminals of a browser session.
+func (ts *Terminals) EndSession(session string) {
+	ts.remove(func(k Key, _ *Terminal) bool { return k.Session == session })
+}
+
+// Close ends and drops all terminals.
+func (ts *Terminals) Close() { ts.remove(func(Key, *Terminal) bool { return true }) }
+
+func (ts *Terminals) remove(match func(Key, *Terminal) bool) {
+	var ending sync.WaitGroup
+	defer ending.Wait()
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	for k, t := range ts.open {
+		if match(k, t) {
+			ts.forget(k)
+			ending.Go(t.End)
+		}
+	}
+}
