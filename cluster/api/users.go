@@ -12,6 +12,25 @@ const (
 	UserActive  = "active"
 )
 
+// How users log in.
+const (
+	LoginPassword = "password"
+	LoginOIDC     = "oidc"
+)
+
+// States of API keys.
+const (
+	KeyActive   = "active"
+	KeyExpired  = "expired"
+	KeyDisabled = "disabled" // its creator has lost the right to it
+)
+
+// Types of changes that only owners see.
+const (
+	ChangeUser   = "user"
+	ChangeAPIKey = "api-key"
+)
+
 // User is a person. A user belongs to one tenant (ann@blue), or to the cluster (ann).
 type User struct {
 	ID       string       `json:"id" doc:"UUID"`
@@ -92,6 +111,10 @@ type APIKey struct {
 	Seen    time.Time    `json:"seen,omitzero" doc:"last use, to within ten minutes"`
 	Created time.Time    `json:"created"`
 	Key     string       `json:"key,omitempty" doc:"the key; only in the response that creates it"`
+
+	State       string       `json:"state" doc:"active, expired, or disabled if its creator has lost the right to it"`
+	CurrentRole cluster.Role `json:"current_role,omitempty" doc:"the lower of role and its creator's present role; absent unless it is active"`
+	Reason      string       `json:"reason,omitempty" doc:"why it is not active"`
 }
 
 // CreateAPIKey creates an API key, which can never do more than its creator.

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/user"
 )
 
 // useProblems gives the framework's own errors (bad JSON, unknown keys, values out of range) the
@@ -40,14 +41,23 @@ func frameworkProblem(status int, message string, causes []error) *api.Problem {
 	return problem
 }
 
+// statuses has the errors whose status is not that of their class.
+var statuses = map[error]int{
+	controller.ErrChanged: http.StatusPreconditionFailed,
+	user.ErrDenied:        http.StatusUnauthorized,
+	user.ErrThrottled:     http.StatusTooManyRequests,
+}
+
 // translate is the border's one translation of an error.
 func (s *Server) translate(ctx context.Context, err error) *api.Problem {
 	if errors.Is(err, context.Canceled) {
 		err = cluster.ErrUnavailable
 	}
 	problem := api.ProblemOf(err)
-	if errors.Is(err, controller.ErrChanged) {
-		problem.Status, problem.Title = http.StatusPreconditionFailed, http.StatusText(http.StatusPreconditionFailed)
+	for cause, status := range statuses {
+		if errors.Is(err, cause) {
+			problem.Status, problem.Title = status, http.StatusText(status)
+		}
 	}
 	if problem.Code == "internal" {
 		s.logger.ErrorContext(ctx, "request failed", "caller", callerOf(ctx).Name, "error", err)

@@ -14,20 +14,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/ssntp"
 )
-
-// Users resolves bearer tokens and the ids in users' certificates. An error of class
-// cluster.ErrPermission means that the credential is not valid.
-type Users interface {
-	IdentifyToken(ctx context.Context, token string) (access.Caller, error)
-	// CheckToken is like IdentifyToken, but does not count as a use of the token.
-	CheckToken(ctx context.Context, token string) (access.Caller, error)
-	IdentifyUser(ctx context.Context, id string) (access.Caller, error)
-}
-
-// userPrefix begins the Organization of a user's certificate. The user's id follows.
-const userPrefix = "user:"
 
 // credential is what a request authenticates with. At most one field is set.
 type credential struct {
@@ -40,9 +29,6 @@ type credential struct {
 func (s *Server) identify(r *http.Request) (access.Caller, credential, error) {
 	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
 		proof := credential{token: strings.TrimSpace(token)}
-		if s.config.Users == nil {
-			return access.Caller{}, proof, unauthenticated(errors.New("this controller accepts no bearer tokens; use a client certificate"))
-		}
 		who, err := s.config.Users.IdentifyToken(r.Context(), proof.token)
 		return who, proof, err
 	}
@@ -57,16 +43,16 @@ func (s *Server) identify(r *http.Request) (access.Caller, credential, error) {
 // holderOf returns the caller that a verified certificate stands for.
 func (s *Server) holderOf(ctx context.Context, leaf *x509.Certificate) (who access.Caller, err error) {
 	organization := leaf.Subject.Organization
+	id, named := state.UserOf(organization)
 	switch {
 	case len(leaf.UnknownExtKeyUsage) > 0 || len(organization) == 0:
 		return who, unauthenticated(errors.New("this is the certificate of a daemon; use an operator's or a tenant's"))
 	case slices.Equal(organization, []string{api.Admin}):
 		who = access.Caller{Name: leaf.Subject.CommonName, Operator: true}
-	case slices.ContainsFunc(organization, func(value string) bool { return strings.HasPrefix(value, userPrefix) }):
-		if len(organization) > 1 || s.config.Users == nil {
-			return who, unauthenticated(errors.New("the client certificate does not name exactly one user; ask an operator for a new one"))
-		}
-		if who, err = s.config.Users.IdentifyUser(ctx, strings.TrimPrefix(organization[0], userPrefix)); err != nil {
+	case len(organization) > 1 && named:
+		return who, unauthenticated(errors.New("the client certificate does not name exactly one user; ask an operator for a new one"))
+	case named:
+		if who, err = s.config.Users.IdentifyUser(ctx, id); err != nil {
 			return access.Caller{}, err
 		}
 	default:

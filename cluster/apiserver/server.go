@@ -30,6 +30,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/stream"
 )
 
@@ -46,7 +47,7 @@ const (
 type Config struct {
 	Controller *controller.Controller
 	Snapshot   Snapshot
-	Users      Users // nil accepts only the certificates of operators and tenants
+	Users      *user.Directory
 	// called for each handshake, so that the certificate can be renewed
 	Certificate func() (tls.Certificate, error)
 	ClientCAs   *x509.CertPool // the roots of client certificates
@@ -206,5 +207,8 @@ func (s *Server) register(to audiences) {
 	s.registerStreams(to)
 	s.registerTokens(to)
 	s.registerCertificates(to)
+	s.registerUsers(to)
+	s.registerAPIKeys(to)
+	s.registerSessions(to)
 	s.registerJoin(to)
 }

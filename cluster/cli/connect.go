@@ -29,7 +29,9 @@ func (s *session) settings(operator bool) (client.Config, error) {
 	return config, nil
 }
 
-func selected(config client.Config) bool { return config.Controller != "" || config.Certificate != "" }
+func selected(config client.Config) bool {
+	return config.Controller != "" || config.Certificate != "" || config.APIKey != ""
+}
 
 func readable(name string) bool {
 	file, err := os.Open(name)

@@ -72,7 +72,10 @@ func newClient(config Config, pair tls.Certificate, roots *x509.CertPool) (*Clie
 		TLSHandshakeTimeout: dialTimeout,
 		IdleConnTimeout:     idleTimeout,
 		ForceAttemptHTTP2:   true,
-		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, RootCAs: roots},
+		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots},
+	}
+	if len(pair.Certificate) > 0 {
+		transport.TLSClientConfig.Certificates = []tls.Certificate{pair}
 	}
 	// A controller never redirects.
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
@@ -82,6 +85,7 @@ func newClient(config Config, pair tls.Certificate, roots *x509.CertPool) (*Clie
 		http:   &http.Client{Transport: transport, CheckRedirect: stay},
 		stream: &http.Client{Transport: stream.HTTP1(transport), CheckRedirect: stay},
 		tenant: config.Tenant,
+		bearer: config.APIKey,
 	}, nil
 }
 

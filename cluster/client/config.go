@@ -18,6 +18,7 @@ const (
 	EnvController = "CIAO_CONTROLLER"             // host, host:port or URL of the controller
 	EnvClientCert = "CIAO_CLIENT_CERT_FILE"       // the user's certificate and key in one PEM file
 	EnvAdminCert  = "CIAO_ADMIN_CLIENT_CERT_FILE" // the same for an operator
+	EnvAPIKey     = "CIAO_API_KEY"                // an API key, which is used instead of those certificates
 	EnvCA         = "CIAO_CA_CERT_FILE"           // the cluster's CA certificate
 	EnvTenant     = "CIAO_TENANT_ID"              // id or name of the tenant to act for
 )
@@ -28,6 +29,8 @@ const defaultPort = 8889 // of the API
 type Config struct {
 	Controller  string // host, host:port or https URL
 	Certificate string // file with the user's certificate and key
+	APIKey      string // used instead of Certificate
+	Anonymous   bool   // no credential: for logging in, and for [Client.WithToken]
 	CA          string // file with the cluster's CA certificate; empty means the system's CAs
 	Tenant      string // id or name; empty is the certificate's only one, or all for an operator
 	Operator    bool   // the certificate should be an operator's
@@ -40,7 +43,13 @@ type Config struct {
 // FromEnvironment reads only the environment, and no contexts; admin takes the operator's
 // certificate. Most programs should call [Lookup].
 func FromEnvironment(admin bool) Config {
-	config := Config{Controller: os.Getenv(EnvController), Certificate: os.Getenv(EnvClientCert), CA: os.Getenv(EnvCA), Tenant: os.Getenv(EnvTenant)}
+	config := Config{
+		Controller:  os.Getenv(EnvController),
+		Certificate: os.Getenv(EnvClientCert),
+		APIKey:      strings.TrimSpace(os.Getenv(EnvAPIKey)),
+		CA:          os.Getenv(EnvCA),
+		Tenant:      os.Getenv(EnvTenant),
+	}
 	if admin {
 		config.Certificate, config.Operator = os.Getenv(EnvAdminCert), true
 	}
@@ -65,10 +74,15 @@ func (c Config) certificateVariable() string {
 // complete reports settings that are missing.
 func (c Config) complete() error {
 	switch {
+	case strings.ContainsFunc(c.APIKey, func(r rune) bool { return r <= ' ' || r > '~' }):
+		return failed(cluster.ErrInvalid, "the API key has spaces or characters that no key has; set %s to the output of `ciao create api-key`", EnvAPIKey)
+	case c.Controller == "" && c.APIKey != "":
+		return failed(cluster.ErrInvalid, "%s is set, so set %s to the controller's host and %s to the cluster's CA certificate; or unset it", EnvAPIKey, EnvController, EnvCA)
 	case c.Controller == "" && c.Certificate == "":
 		return failed(cluster.ErrInvalid, "no cluster is selected; run `ciao login FILE` with the file from your operator, or set %s and %s", EnvController, c.certificateVariable())
 	case c.Controller == "":
 		return failed(cluster.ErrInvalid, "set %s to the controller's host, or use --context", EnvController)
+	case c.APIKey != "" || c.Anonymous:
 	case c.Certificate == "" && c.Operator:
 		return failed(cluster.ErrInvalid, "set %s to the file with an operator's certificate and key, or use --context", EnvAdminCert)
 	case c.Certificate == "":
@@ -96,7 +110,11 @@ func (c Config) URL() (*url.URL, error) {
 	return base, nil
 }
 
+// keyPair returns an empty pair if the client has no certificate.
 func (c Config) keyPair() (pair tls.Certificate, err error) {
+	if c.APIKey != "" || c.Anonymous {
+		return pair, nil
+	}
 	text, err := readText(c.Certificate)
 	if err == nil {
 		pair, err = tls.X509KeyPair(text, text)

@@ -40,7 +40,7 @@ func (c *Client) refused(response *http.Response) error {
 	problem := &api.Problem{}
 	data, err := io.ReadAll(io.LimitReader(response.Body, maxProblem))
 	if err == nil && json.Unmarshal(data, problem) == nil && problem.Code != "" {
-		if problem.Status == http.StatusUnauthorized && c.config.Context != "" {
+		if problem.Status == http.StatusUnauthorized && c.config.Context != "" && c.bearer == "" {
 			problem.Detail += fmt.Sprintf(", then run `ciao login --name %s FILE`", c.config.Context)
 		}
 		return problem

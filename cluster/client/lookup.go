@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 )
@@ -26,9 +27,10 @@ type Selection struct {
 // Lookup finds the cluster as the ciao command does. The first of these that applies counts:
 //
 //  1. The context that the selection names.
-//  2. A controller or certificate in the selection or the environment. No context is read then, so
-//     its key and tenant never go to another address. A login file as the certificate supplies the
-//     controller and the CA if no controller is given.
+//  2. A controller, certificate or API key in the selection or the environment. No context is read
+//     then, so a credential never goes to another cluster's address. A login file as the certificate
+//     supplies the controller and the CA if no controller is given. CIAO_API_KEY replaces the
+//     environment's certificates, but not the selection's.
 //  3. The context that CIAO_CONTEXT names.
 //  4. The current context.
 //
@@ -55,7 +57,7 @@ func Lookup(s Selection) (Config, error) {
 
 // clusterVariable returns the first variable that selects a cluster without a context, or "".
 func (s Selection) clusterVariable() string {
-	for _, name := range []string{EnvController, EnvClientCert, EnvAdminCert} {
+	for _, name := range []string{EnvController, EnvClientCert, EnvAdminCert, EnvAPIKey} {
 		if s.Getenv(name) != "" {
 			return name
 		}
@@ -72,7 +74,12 @@ func (s Selection) merged() Config {
 	case s.Operator:
 		certificate = cmp.Or(s.Getenv(EnvAdminCert), certificate)
 	}
+	var key string
+	if s.Certificate == "" {
+		key = strings.TrimSpace(s.Getenv(EnvAPIKey))
+	}
 	return Config{
+		APIKey:      key,
 		Controller:  cmp.Or(s.Controller, s.Getenv(EnvController)),
 		Certificate: cmp.Or(s.Certificate, certificate),
 		CA:          cmp.Or(s.CA, s.Getenv(EnvCA)),

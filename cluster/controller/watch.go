@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"reflect"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -57,9 +58,10 @@ func sources() []source {
 		// the row of a pool changes with what any tenant takes from it
 		clusterSource(ChangePool, state.Pools, nil),
 		clusterSource(ChangeToken, state.Tokens, nil),
+		{ChangeKind(state.Users.Kind()), state.Users, userChanges},
 	}
 	for _, noun := range state.Nouns() {
-		if noun != state.AnyOwned(state.Instances) {
+		if noun != state.AnyOwned(state.Instances) && noun != state.AnyOwned(state.Users) {
 			all = append(all, nounSource(noun))
 		}
 	}
@@ -179,6 +181,21 @@ func instanceChanges(_ *Controller, commit store.Commit, scope string) (changes 
 			change.Instance = &instance
 		}
 		changes = append(changes, change)
+	}
+	return changes
+}
+
+// userChanges include the cluster's users that have a role in the scope, and hide changes of their
+// roles elsewhere.
+func userChanges(_ *Controller, commit store.Commit, scope string) (changes []Change) {
+	for row := range state.Users.Changes(commit) {
+		before, saw := row.Old.SeenBy(scope)
+		switch after, sees := row.New.SeenBy(scope); {
+		case sees && !reflect.DeepEqual(before, after):
+			changes = append(changes, Change{ID: row.Key, Object: after})
+		case saw && !sees:
+			changes = append(changes, Change{ID: row.Key, Deleted: true})
+		}
 	}
 	return changes
 }

@@ -158,7 +158,12 @@ func (e Environment) apiServer(service *controller.Controller, db *store.DB, aut
 	if err != nil {
 		return nil, err
 	}
+	users, err := e.users(db, revoked, logger)
+	if err != nil {
+		return nil, err
+	}
 	return apiserver.New(apiserver.Config{
+		Users:      users,
 		Controller: service, Certificate: certificate(source), ClientCAs: clients, Admit: revoked.Check, Version: e.Version, Logger: logger, Full: db.Full, StoreSize: db.Size, Settings: e.shared(),
 		Snapshot: func(ctx context.Context) (func(io.Writer) error, error) {
 			return backup.Begin(ctx, e.Config.Name, db)

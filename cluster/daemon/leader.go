@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/replacement"
 	"github.com/ciaocloud/ciao/cluster/controller/storeguard"
+	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/ssntp"
 )
@@ -20,6 +21,7 @@ import (
 var loops = []loop.Func{
 	replacement.Run,
 	storeguard.Run,
+	user.Run,
 }
 
 // RunLoops runs all control loops until ctx ends or one of them fails.

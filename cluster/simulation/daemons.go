@@ -23,6 +23,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/daemon"
 	"github.com/ciaocloud/ciao/cluster/scheduler"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -153,6 +154,7 @@ func (s *simulation) startAPI(ctx context.Context) error {
 		return err
 	}
 	server := apiserver.New(apiserver.Config{
+		Users:      user.New(user.Config{Store: s.store, Logger: s.logger}),
 		Controller: s.controller, Certificate: func() (tls.Certificate, error) { return *pair.TLS(), nil },
 		ClientCAs: s.authority.Pool(), Logger: s.logger, Settings: s.shared(),
 		Snapshot: func(ctx context.Context) (func(io.Writer) error, error) {

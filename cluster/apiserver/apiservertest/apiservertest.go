@@ -24,6 +24,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
@@ -43,6 +44,7 @@ const revokedFile = "revoked.pem"
 type API struct {
 	Address    string // host:port
 	Controller *controller.Controller
+	Users      *user.Directory
 	Authority  *certs.Authority
 	directory  string
 	db         *store.DB
@@ -67,10 +69,13 @@ func (a *API) Until(what string, holds func() bool) {
 	a.t.Fatalf("waited in vain until %s", what)
 }
 
+// Option changes how users log in: the URL of the web UI, and OIDC.
+type Option func(*user.Config)
+
 // New starts an API without nodes that ends with the test.
-func New(t testing.TB) *API {
+func New(t testing.TB, options ...Option) *API {
 	t.Helper()
-	a := newAPI(t, memstore.New())
+	a := newAPI(t, memstore.New(), options...)
 	a.createTenants()
 	a.Controller.Attach(nowhere{})
 	leader := a.reconciler()
@@ -98,7 +103,7 @@ func NewFrom(t testing.TB, saved io.Reader) *API {
 }
 
 // newAPI starts an API whose controller has no reconciler yet.
-func newAPI(t testing.TB, memory *memstore.Memory) *API {
+func newAPI(t testing.TB, memory *memstore.Memory, options ...Option) *API {
 	t.Helper()
 	db, err := memory.Open(context.Background(), state.Schema(), nil)
 	must(t, err)
@@ -120,7 +125,13 @@ func newAPI(t testing.TB, memory *memstore.Memory) *API {
 	must(t, err)
 	a := &API{Address: listener.Addr().String(), Controller: service, Authority: authority, directory: directory, db: db, meter: meter, t: t}
 	web := a.issue(certs.Web("127.0.0.1", "localhost"))
+	users := user.Config{Store: db, Revoked: revoked.Has}
+	for _, option := range options {
+		option(&users)
+	}
+	a.Users = user.New(users)
 	server := apiserver.New(apiserver.Config{
+		Users:      a.Users,
 		Controller: service, Snapshot: snapshots(db), ClientCAs: authority.Pool(), Admit: revoked.Check, JudgeAgain: 20 * time.Millisecond, Version: "test",
 		Settings: Settings(listener.Addr().String()),
 		Certificate: func() (tls.Certificate, error) {

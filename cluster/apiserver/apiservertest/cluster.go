@@ -32,9 +32,9 @@ import (
 // NewCluster starts an API with a cluster behind it: a real scheduler and one node with a real
 // launcher, whose instances (package driver/simulate) and network are simulated. It ends with the
 // test.
-func NewCluster(t testing.TB) *API {
+func NewCluster(t testing.TB, options ...Option) *API {
 	t.Helper()
-	a := newAPI(t, memstore.New())
+	a := newAPI(t, memstore.New(), options...)
 	a.createTenants()
 	hub := a.schedule()
 	both := halves{a.Controller, a.reconciler()}

@@ -163,6 +163,11 @@ func (o *Owned[T]) List(r store.Reader, scope string) iter.Seq[T] {
 	}
 }
 
+// OfCluster yields the rows that the operator owns.
+func (o *Owned[T]) OfCluster(r store.Reader) iter.Seq[T] {
+	return o.By(r, ByTenant, ownerKey(Operator))
+}
+
 // Find returns the row that a scope means by an id or a name, and protects it in a transaction. A
 // row that the scope may not read does not exist (ErrNotFound). For the operator, a name that
 // several tenants use is ErrConflict.

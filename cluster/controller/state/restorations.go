@@ -51,6 +51,14 @@ func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.S
 // Restored reports whether the store is a restored one that is not settled.
 func Restored(r store.Reader) bool { return Restorations.Has(r, lastRestoration) }
 
+// RestoredAt returns when the store was restored from a backup, or the zero time once it is settled.
+func RestoredAt(r store.Reader) time.Time {
+	if row, _ := Restorations.Get(r, lastRestoration); !row.Of.IsZero() {
+		return row.Time
+	}
+	return time.Time{}
+}
+
 // Unsettle treats the store like a restored one, because a node that is new to it has user data
 // that it does not know.
 func Unsettle(tx store.Tx, node string) error {

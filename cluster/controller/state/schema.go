@@ -91,6 +91,8 @@ var migrations = []store.Migration{
 	{Number: 3, Name: "options", Apply: func(ctx context.Context, stored *store.RawTables) error {
 		return errors.Join(raiseBounds(ctx, stored), recoverCertificates(ctx, stored))
 	}},
+	// It adds the tables of users, their credentials and the audit log.
+	{Number: 4, Name: "users", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.

@@ -34,6 +34,9 @@ func DeleteTenant(tx store.Tx, tenant cluster.Tenant) (more bool, err error) {
 			return true, nil
 		}
 	}
+	if withdrawn, err := withdrawRoles(tx, tenant.ID, room); err != nil || withdrawn == room {
+		return err == nil, err
+	}
 	return false, errors.Join(
 		Usages.Delete(tx, tenant.ID),
 		Claims.Delete(tx, TenantClaim(tenant.Name)),

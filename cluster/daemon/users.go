@@ -1,0 +1,36 @@
+package daemon
+
+import (
+	"crypto/tls"
+	"log/slog"
+	"net/http"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/user"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/ssntp/certs"
+)
+
+// users returns the controller's directory of users.
+func (e Environment) users(db *store.DB, revoked *certs.Revocations, logger *slog.Logger) (*user.Directory, error) {
+	web := e.Config.Web
+	transport, err := e.issuerTransport()
+	return user.New(user.Config{
+		Store:   db,
+		Logger:  logger,
+		Revoked: revoked.Has,
+		WebURL:  web.URL,
+		OIDC:    user.OIDC{Issuer: web.OIDC.Issuer, ClientID: web.OIDC.ClientID, Transport: transport},
+	}), err
+}
+
+// issuerTransport returns the transport for requests to the OIDC issuer.
+func (e Environment) issuerTransport() (*http.Transport, error) {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	if e.Config.Web.OIDC.CA == "" {
+		return transport, nil
+	}
+	roots, err := certs.LoadPool(e.Config.Web.OIDC.CA)
+	transport.TLSClientConfig = &tls.Config{RootCAs: roots}
+	return transport, cluster.Wrap(err, "web.oidc.ca")
+}
