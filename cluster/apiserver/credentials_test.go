@@ -2,42 +2,21 @@ package apiserver
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"net/http"
 	"net/netip"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/user/usertest"
+	"github.com/ciaocloud/ciao/cluster/store"
 )
-
-// directory is a Users whose tokens are the ids of its users.
-type directory struct{ callers sync.Map }
-
-func (d *directory) grant(user, tenant string, role cluster.Role) {
-	d.callers.Store(user, access.Caller{Name: user, User: user, By: cluster.BySession, Roles: map[string]cluster.Role{tenant: role}})
-}
-
-func (d *directory) IdentifyUser(_ context.Context, id string) (access.Caller, error) {
-	if who, found := d.callers.Load(id); found {
-		return who.(access.Caller), nil
-	}
-	return access.Caller{}, fmt.Errorf("%w: no such user", cluster.ErrPermission)
-}
-
-func (d *directory) IdentifyToken(ctx context.Context, token string) (access.Caller, error) {
-	return d.IdentifyUser(ctx, token)
-}
-
-func (d *directory) CheckToken(ctx context.Context, token string) (access.Caller, error) {
-	return d.IdentifyUser(ctx, token)
-}
 
 // withHeader adds a header to the requests of a client, and shares its connections.
 func withHeader(c *http.Client, name, value string) *http.Client {
@@ -58,13 +37,25 @@ func (a adding) RoundTrip(r *http.Request) (*http.Response, error) {
 	return a.RoundTripper.RoundTrip(r)
 }
 
-// serveUsers is serve over HTTP/2, with ann as a member of red.
-func serveUsers(t *testing.T) (*Server, *directory, func(organization string) *http.Client) {
-	users := &directory{}
-	users.grant("ann", red, cluster.RoleMember)
-	server, client := serve(t, newTalkative(t), newMemory(), true)
-	server.config.Users = users
-	return server, users, client
+// people is a server over HTTP/2 with the tenants red and yellow, and ann as a member of red.
+type people struct {
+	*Server
+	db     *store.DB
+	client func(organization string) *http.Client
+	ann    state.User
+	token  string // of ann's session
+}
+
+func servePeople(t *testing.T) (p people) {
+	node := newTalkative(t)
+	for id, name := range map[string]string{red: "red", yellow: "yellow"} {
+		_, err := node.CreateTenant(t.Context(), controller.TenantRequest{ID: id, Name: name})
+		must(t, err)
+	}
+	p.db = node.db
+	p.Server, p.client = serve(t, node, newMemory(), true)
+	p.ann, p.token = usertest.Session(t, p.db, "", "ann", cluster.RoleMember, red)
+	return p
 }
 
 func wantStatus(t *testing.T, what string, c *http.Client, method, path string, want int) {
@@ -76,30 +67,33 @@ func wantStatus(t *testing.T, what string, c *http.Client, method, path string, 
 
 func TestTokenReplacesCertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, _, client := serveUsers(t)
-		operator := client("admin")
+		p := servePeople(t)
+		operator := p.client("admin")
 		wantStatus(t, "no token", operator, "GET", "/v1/nodes", http.StatusOK)
-		wantStatus(t, "a member's token", bearing(operator, "ann"), "GET", "/v1/nodes", http.StatusForbidden)
-		wantStatus(t, "a wrong token", bearing(operator, "bob"), "GET", "/v1/nodes", http.StatusUnauthorized)
+		wantStatus(t, "a member's token", bearing(operator, p.token), "GET", "/v1/nodes", http.StatusForbidden)
+		wantStatus(t, "a wrong token", bearing(operator, p.token+"x"), "GET", "/v1/nodes", http.StatusUnauthorized)
 		wantStatus(t, "an empty token", bearing(operator, ""), "GET", "/v1/nodes", http.StatusUnauthorized)
 		wantStatus(t, "another scheme", withHeader(operator, "Authorization", "Basic eDp5"), "GET", "/v1/nodes", http.StatusOK)
 	})
 }
 
 func TestRunningRequestsEndWithinFiveSeconds(t *testing.T) {
+	becomes := func(role cluster.Role) func(store.Tx, state.User) error {
+		return func(tx store.Tx, user state.User) error { return state.Users.Put(tx, user.WithRole(red, role)) }
+	}
 	for name, test := range map[string]struct {
-		change func(*directory)
+		change func(store.Tx, state.User) error
 		ends   bool
 	}{
-		"deleted":  {func(d *directory) { d.callers.Delete("ann") }, true},
-		"demoted":  {func(d *directory) { d.grant("ann", red, cluster.RoleViewer) }, true},
-		"promoted": {func(d *directory) { d.grant("ann", red, cluster.RoleOwner) }, false},
+		"deleted":  {state.Users.Remove, true},
+		"demoted":  {becomes(cluster.RoleViewer), true},
+		"promoted": {becomes(cluster.RoleOwner), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				_, users, client := serveUsers(t)
+				p := servePeople(t)
 				ended := make(chan struct{}, 2)
-				for _, c := range []*http.Client{bearing(client(""), "ann"), client("user:ann")} {
+				for _, c := range []*http.Client{bearing(p.client(""), p.token), p.client("user:" + p.ann.ID)} {
 					answer, leave := ask(t, c, "/v1/watch")
 					defer leave()
 					go func() {
@@ -107,7 +101,8 @@ func TestRunningRequestsEndWithinFiveSeconds(t *testing.T) {
 						ended <- struct{}{}
 					}()
 				}
-				test.change(users)
+				_, err := p.db.Update(t.Context(), func(tx store.Tx) error { return test.change(tx, p.ann) })
+				must(t, err)
 				time.Sleep(5 * time.Second)
 				if want := map[bool]int{true: 2}[test.ends]; len(ended) != want {
 					t.Errorf("%d watches have ended, want %d", len(ended), want)
@@ -119,24 +114,24 @@ func TestRunningRequestsEndWithinFiveSeconds(t *testing.T) {
 
 func TestTenantsShareAnAddressFairly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server, users, client := serveUsers(t)
-		users.grant("bob", yellow, cluster.RoleMember)
-		server.connections.size = 1
-		shared := client("")
-		wantStatus(t, "red's connection", bearing(shared, "ann"), "GET", "/v1/workloads", http.StatusOK)
-		wantStatus(t, "yellow's connection", bearing(client(""), "bob"), "GET", "/v1/workloads", http.StatusOK)
+		p := servePeople(t)
+		_, bob := usertest.Session(t, p.db, "", "bob", cluster.RoleMember, yellow)
+		p.connections.size = 1
+		shared := p.client("")
+		wantStatus(t, "red's connection", bearing(shared, p.token), "GET", "/v1/workloads", http.StatusOK)
+		wantStatus(t, "yellow's connection", bearing(p.client(""), bob), "GET", "/v1/workloads", http.StatusOK)
 		for range MaxRequests {
-			server.limits.requests.try(red)
+			p.limits.requests.try(red)
 		}
-		wantStatus(t, "red at its limit", bearing(shared, "ann"), "GET", "/v1/workloads", http.StatusTooManyRequests)
-		wantStatus(t, "yellow on the same connection", bearing(shared, "bob"), "GET", "/v1/workloads", http.StatusOK)
+		wantStatus(t, "red at its limit", bearing(shared, p.token), "GET", "/v1/workloads", http.StatusTooManyRequests)
+		wantStatus(t, "yellow on the same connection", bearing(shared, bob), "GET", "/v1/workloads", http.StatusOK)
 	})
 }
 
 func TestAnonymousRequestsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server, _, client := serveUsers(t)
-		proxy := client("")
+		p := servePeople(t)
+		proxy := p.client("")
 		from := func(address string) *http.Client { return withHeader(proxy, "X-Forwarded-For", address) }
 		// stall sends requests whose bodies never come.
 		stall := func(c *http.Client, n int) {
@@ -156,30 +151,30 @@ func TestAnonymousRequestsAreBounded(t *testing.T) {
 		if status, _ := fetch(t, proxy, "POST", api.JoinPath, strings.Repeat(" ", MaxAnonymousBody+1)); status != http.StatusRequestEntityTooLarge {
 			t.Errorf("a large body: %d", status)
 		}
-		server.limits.anonymous.size = MaxForwardedRequests + 1
+		p.limits.anonymous.size = MaxForwardedRequests + 1
 		stall(from("192.0.2.1"), MaxForwardedRequests)
 		wantStatus(t, "the same client", from("192.0.2.1"), "POST", api.JoinPath, http.StatusTooManyRequests)
 		wantStatus(t, "another client", from("192.0.2.2"), "POST", api.JoinPath, http.StatusUnprocessableEntity)
 		stall(proxy, 1)
 		wantStatus(t, "a new claim of a busy peer", from("192.0.2.3"), "POST", api.JoinPath, http.StatusTooManyRequests)
-		wantStatus(t, "a session", bearing(proxy, "ann"), "GET", "/v1/workloads", http.StatusOK)
+		wantStatus(t, "a session", bearing(proxy, p.token), "GET", "/v1/workloads", http.StatusOK)
 	})
 }
 
 func TestObserversSeeEveryCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server, users, client := serveUsers(t)
-		users.grant("bob", red, cluster.RoleViewer)
+		p := servePeople(t)
+		_, bob := usertest.Session(t, p.db, "", "bob", cluster.RoleViewer, red)
 		seen := make(chan *call, 1)
-		server.observe(func(_ context.Context, c *call) { seen <- c })
-		proxy := withHeader(client(""), "X-Forwarded-For", "198.51.100.1, 192.0.2.1")
+		p.observe(func(_ context.Context, c *call) { seen <- c })
+		proxy := withHeader(p.client(""), "X-Forwarded-For", "198.51.100.1, 192.0.2.1")
 		for _, test := range []struct {
 			token, caller, scope string
 			status               int
 		}{
 			{"nobody", "", "", http.StatusUnauthorized},
-			{"bob", "bob", red, http.StatusForbidden},
-			{"ann", "ann", red, http.StatusNotFound},
+			{bob, "bob@red", red, http.StatusForbidden},
+			{p.token, "ann@red", red, http.StatusNotFound},
 		} {
 			fetch(t, bearing(proxy, test.token), "DELETE", "/v1/volumes/v", "")
 			c := <-seen

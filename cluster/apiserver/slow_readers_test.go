@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
@@ -28,6 +29,7 @@ import (
 // talkative is the link to a node with an instance, web, that prints without end.
 type talkative struct {
 	*controller.Controller
+	db    *store.DB
 	ended chan time.Duration // how long a log was read before its reader was given up
 }
 
@@ -46,7 +48,7 @@ func newTalkative(t *testing.T) *talkative {
 	must(t, err)
 	service, err := controller.New(controller.Config{Store: db, Address: "controller:8889"})
 	must(t, err)
-	link := &talkative{service, make(chan time.Duration, 1)}
+	link := &talkative{service, db, make(chan time.Duration, 1)}
 	service.Attach(link)
 	return link
 }
@@ -153,7 +155,7 @@ func serve(t *testing.T, node *talkative, network *memory, http2 bool) (*Server,
 	must(t, err)
 	web, err := authority.Issue(certs.Web("controller"))
 	must(t, err)
-	server := New(Config{Controller: node.Controller, ClientCAs: authority.Pool(), Certificate: func() (tls.Certificate, error) { return *web.TLS(), nil }})
+	server := New(Config{Controller: node.Controller, Users: user.New(user.Config{Store: node.db}), ClientCAs: authority.Pool(), Certificate: func() (tls.Certificate, error) { return *web.TLS(), nil }})
 	ctx, stop := context.WithCancel(t.Context())
 	stopped := make(chan error, 1)
 	go func() { stopped <- server.Run(ctx, network) }()
@@ -164,9 +166,9 @@ func serve(t *testing.T, node *talkative, network *memory, http2 bool) (*Server,
 	return server, func(tenant string) *http.Client {
 		config := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: authority.Pool()}
 		if tenant != "" {
-			user, err := authority.Issue(certs.User("someone", tenant))
+			pair, err := authority.Issue(certs.User("someone", tenant))
 			must(t, err)
-			config.Certificates = []tls.Certificate{*user.TLS()}
+			config.Certificates = []tls.Certificate{*pair.TLS()}
 		}
 		transport := &http.Transport{DialContext: network.dial, ForceAttemptHTTP2: http2, TLSClientConfig: config}
 		t.Cleanup(transport.CloseIdleConnections)

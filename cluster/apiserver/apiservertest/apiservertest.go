@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -47,6 +48,8 @@ type API struct {
 	Users      *user.Directory
 	Authority  *certs.Authority
 	directory  string
+	issuer     string       // of OIDC
+	made       atomic.Int64 // number of users that As has created
 	db         *store.DB
 	meter      *state.Meter
 	t          testing.TB
@@ -129,7 +132,7 @@ func newAPI(t testing.TB, memory *memstore.Memory, options ...Option) *API {
 	for _, option := range options {
 		option(&users)
 	}
-	a.Users = user.New(users)
+	a.Users, a.issuer = user.New(users), users.OIDC.Issuer
 	server := apiserver.New(apiserver.Config{
 		Users:      a.Users,
 		Controller: service, Snapshot: snapshots(db), ClientCAs: authority.Pool(), Admit: revoked.Check, JudgeAgain: 20 * time.Millisecond, Version: "test",

@@ -1,0 +1,394 @@
+package apiserver_test
+
+import (
+	"cmp"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/access"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/stream"
+	"github.com/ciaocloud/ciao/ssntp/certs"
+)
+
+// expected lists the routes below /v1 by the least that their caller needs. It is written from
+// docs/use/roles.md, and by route, so that it does not repeat a mistake in package access.
+var expected = map[string]string{
+	"anonymous":     `POST /join, POST /sessions, POST /invitations/check`,
+	"authenticated": `GET /caller, DELETE /caller/session, PUT /caller/password, GET /tenants, POST /names`,
+	"viewer": `GET /instances, GET /instances/{}, GET /instances/{}/traces, GET /instances/{}/history,
+		GET /usage, GET /summary, GET /history, GET /events, GET /watch, GET /workloads, GET /workloads/{},
+		GET /images, GET /images/{}, GET /volumes, GET /volumes/{}, GET /ssh-keys, GET /ssh-keys/{},
+		GET /external-ips, GET /external-ips/{}, GET /pools, GET /pools/{}, GET /cncis, GET /cncis/{},
+		GET /tenants/{}, GET /tenants/{}/quota`,
+	"member": `POST /instances, DELETE /instances, DELETE /instances/{}, POST /instances/{}/start,
+		POST /instances/{}/stop, GET /instances/{}/logs, GET /instances/{}/exec, GET /instances/{}/console,
+		POST /dry-runs, POST /workloads, DELETE /workloads/{}, POST /images, PATCH /images/{},
+		DELETE /images/{}, GET /images/{}/content, PUT /images/{}/content, POST /volumes, DELETE /volumes/{},
+		POST /volumes/{}/attach, POST /volumes/{}/detach, POST /ssh-keys, DELETE /ssh-keys/{},
+		POST /external-ips, DELETE /external-ips/{}, POST /external-ips/{}/attach, POST /external-ips/{}/detach`,
+	"owner": `GET /users, POST /users, GET /users/{}, PATCH /users/{}, DELETE /users/{},
+		POST /users/{}/invitation, GET /api-keys, POST /api-keys, GET /api-keys/{}, DELETE /api-keys/{},
+		GET /audit`,
+	"operator": `GET /nodes, GET /nodes/{}, DELETE /nodes/{}, POST /nodes/{}/evacuate, POST /nodes/{}/restore,
+		GET /nodes/{}/history, POST /tenants, PATCH /tenants/{}, DELETE /tenants/{}, PUT /tenants/{}/quota,
+		POST /pools, PATCH /pools/{}, DELETE /pools/{}, DELETE /events, GET /certificates, POST /certificates,
+		GET /certificates/{}, POST /certificates/revoke, GET /tokens, POST /tokens, GET /tokens/{},
+		DELETE /tokens/{}, GET /store/snapshot, POST /store/settle`,
+}
+
+// levels are the keys of expected in ascending order.
+var levels = []string{"anonymous", "authenticated", "viewer", "member", "owner", "operator"}
+
+// bodies are those that a route needs to get past validation to a check of its own. Others get {}.
+var bodies = map[string]string{
+	"POST /workloads":              `{"name": "-", "kind": "container"}`,
+	"POST /images":                 `{"name": "-", "bytes": 1}`,
+	"PATCH /images/{}":             `{"name": "renamed"}`,
+	"PATCH /users/{}":              `{"role": "viewer"}`,
+	"POST /volumes/{}/attach":      `{"instance": "web"}`,
+	"POST /external-ips/{}/attach": `{"instance": "web"}`,
+}
+
+type route struct {
+	method, path string // {} stands for the path's parameter
+	level        string // in expected
+	forTenant    bool   // it has the query parameter tenant
+}
+
+func (r route) String() string { return r.method + " " + r.path }
+
+// noun is the first segment of the path.
+func (r route) noun() string { return strings.Split(r.path, "/")[1] }
+
+// prober sends raw requests with a credential.
+type prober struct {
+	t         *testing.T
+	address   string
+	transport *http.Transport
+	token     string
+}
+
+func newProber(t *testing.T, a *apiservertest.API, certificate, token string) prober {
+	config := &tls.Config{RootCAs: a.Authority.Pool(), MinVersion: tls.VersionTLS13}
+	if certificate != "" {
+		config.Certificates = []tls.Certificate{sure(tls.LoadX509KeyPair(certificate, certificate))(t)}
+	}
+	transport := &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}
+	t.Cleanup(transport.CloseIdleConnections)
+	return prober{t, a.Address, transport, token}
+}
+
+// sure returns a function that fails a test if there was an error, and otherwise returns the value.
+func sure[T any](value T, err error) func(testing.TB) T {
+	return func(t testing.TB) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return value
+	}
+}
+
+// send returns a response with its body, which is empty for a watch.
+func (p prober) send(method, path, body string) (*http.Response, string) {
+	p.t.Helper()
+	request := sure(http.NewRequestWithContext(p.t.Context(), method, "https://"+p.address+path, strings.NewReader(body)))(p.t)
+	request.Header.Set("Content-Type", "application/json")
+	if p.token != "" {
+		request.Header.Set("Authorization", "Bearer "+p.token)
+	}
+	response := sure(p.transport.RoundTrip(request))(p.t)
+	defer response.Body.Close()
+	if strings.HasPrefix(response.Header.Get("Content-Type"), "text/event-stream") {
+		return response, ""
+	}
+	return response, string(sure(io.ReadAll(response.Body))(p.t))
+}
+
+func (p prober) call(r route, ref, tenant string) (*http.Response, string) {
+	p.t.Helper()
+	body := bodies[r.String()]
+	if body == "" && r.method != http.MethodGet && r.method != http.MethodDelete {
+		body = "{}"
+	}
+	return p.send(r.method, api.Version+strings.Replace(r.path, "{}", ref, 1)+"?tenant="+tenant, body)
+}
+
+// routesOf returns the operations of the OpenAPI document, and checks the roles that it states.
+func routesOf(t *testing.T, a *apiservertest.API) (routes []route) {
+	levelOf := map[string]string{}
+	for level, text := range expected {
+		for name := range strings.SplitSeq(text, ",") {
+			levelOf[strings.TrimSpace(name)] = level
+		}
+	}
+	type parameter struct{ Name string }
+	var document struct {
+		Paths map[string]map[string]struct {
+			ID         string `json:"operationId"`
+			Least      string `json:"x-least-role"`
+			Parameters []parameter
+		}
+	}
+	sure(0, json.NewDecoder(a.Get(a.Operator(), "/openapi.json").Body).Decode(&document))(t)
+	ids := []string{"get-openapi", "get-metrics", "join-stream", "read-blob", "get-self", "delete-self", "get-witness"}
+	for _, path := range slices.Sorted(maps.Keys(document.Paths)) {
+		for method, op := range document.Paths[path] {
+			r := route{
+				method:    strings.ToUpper(method),
+				path:      regexp.MustCompile(`\{\w+\}`).ReplaceAllString(strings.TrimPrefix(path, api.Version), "{}"),
+				forTenant: slices.Contains(op.Parameters, parameter{"tenant"}),
+			}
+			if r.level = levelOf[r.String()]; r.level == "" || r.level != op.Least {
+				t.Errorf("%s has the least role %q, and %q is expected", r, op.Least, r.level)
+			}
+			routes, ids = append(routes, r), append(ids, op.ID)
+		}
+	}
+	for _, id := range access.Operations() {
+		if !slices.Contains(ids, id) {
+			t.Errorf("package access has a row for %s, which is no operation", id)
+		}
+	}
+	return routes
+}
+
+func TestEveryOperationAsEveryRole(t *testing.T) {
+	a := apiservertest.New(t)
+	const blue, green = apiservertest.Blue, apiservertest.Green
+	routes := routesOf(t, a)
+	operator := a.Client(a.Operator())
+	session := func(role cluster.Role, tenant string) prober {
+		return newProber(t, a, "", a.Session(string(role), role, tenant))
+	}
+	key := func(role cluster.Role) prober {
+		created := sure(operator.ForTenant(blue).CreateAPIKey(t.Context(), api.CreateAPIKey{Name: string(role), Role: role}))(t)
+		return newProber(t, a, "", created.Key)
+	}
+	mixed := a.Session("mixed", "", "")
+	sure(operator.ForTenant(blue).UpdateUser(t.Context(), "mixed", api.UpdateUser{Role: cluster.RoleViewer}))(t)
+	user := sure(operator.ForTenant(green).UpdateUser(t.Context(), "mixed", api.UpdateUser{Role: cluster.RoleOwner}))(t)
+	for _, caller := range []struct {
+		name, level string
+		prober
+	}{
+		{"nobody", "anonymous", newProber(t, a, "", "")},
+		{"a wrong token", "anonymous", newProber(t, a, "", "wrong")},
+		{"a node", "anonymous", newProber(t, a, a.Node(), "")},
+		{"a user's certificate that also names blue", "anonymous", newProber(t, a, a.Tenant("user:"+user.ID, blue), "")},
+		{"a user without a role", "authenticated", newProber(t, a, "", a.Session("new", "", ""))},
+		{"a viewer", "viewer", session(cluster.RoleViewer, blue)},
+		{"a viewer's key", "viewer", key(cluster.RoleViewer)},
+		{"a viewer who owns green", "viewer", newProber(t, a, "", mixed)},
+		{"that viewer's certificate", "viewer", newProber(t, a, a.User(certs.User("mixed", "user:"+user.ID)), "")},
+		{"a member", "member", session(cluster.RoleMember, blue)},
+		{"a member's key", "member", key(cluster.RoleMember)},
+		{"an owner", "owner", session(cluster.RoleOwner, blue)},
+		{"a tenant's certificate", "owner", newProber(t, a, a.Tenant(blue), "")},
+		{"a certificate for two tenants", "owner", newProber(t, a, a.Tenant(blue, green), "")},
+		{"a certificate for blue and admin", "owner", newProber(t, a, a.Tenant(blue, api.Admin), "")},
+		{"an operator", "operator", session(cluster.RoleOperator, "")},
+		{"an operator's certificate", "operator", newProber(t, a, a.Operator(), "")},
+	} {
+		check := func(what, level string, response *http.Response, text string) {
+			t.Helper()
+			var problem api.Problem
+			_ = json.Unmarshal([]byte(text), &problem) // other bodies have no code
+			status := response.StatusCode
+			switch {
+			case slices.Index(levels, caller.level) >= slices.Index(levels, level):
+				// Operations on one's own credential, or with one in the body, may refuse it.
+				own := level == "anonymous" || strings.Contains(what, "/caller/")
+				if problem.Code == "not-permitted" && (!own || strings.Contains(text, "needs the role")) || status >= 500 {
+					t.Errorf("%s as %s: %d %s", what, caller.name, status, text)
+				}
+			case caller.level == "anonymous":
+				if status != http.StatusUnauthorized {
+					t.Errorf("%s as %s: %d %.200s, want 401", what, caller.name, status, text)
+				}
+			case status != http.StatusForbidden || !strings.Contains(problem.Detail, "needs the role "+level):
+				t.Errorf("%s as %s: %d %.200s, want 403 for the role %s", what, caller.name, status, text, level)
+			}
+		}
+		for path, level := range map[string]string{"/metrics": "operator", "/openapi.yaml": "authenticated", "/v1/unknown": "authenticated"} {
+			response, text := caller.send("GET", path, "")
+			check(path, level, response, text)
+		}
+		for _, path := range []string{api.SelfPath, api.WitnessPath, api.BlobPath + "x", stream.Path + "x"} {
+			if response, text := caller.send("GET", path, ""); (response.StatusCode == http.StatusUnauthorized) == (caller.name == "a node") {
+				t.Errorf("%s as %s: %s %s", path, caller.name, response.Status, text)
+			}
+		}
+		logOut := route{method: "DELETE", path: "/caller/session", level: "authenticated"}
+		for _, r := range append(slices.DeleteFunc(slices.Clone(routes), func(r route) bool { return r == logOut }), logOut) {
+			ref := "absent"
+			if r.noun() == "tenants" && r.method == http.MethodGet {
+				ref = "blue"
+			}
+			response, text := caller.call(r, ref, "blue")
+			check(r.String(), r.level, response, text)
+		}
+	}
+}
+
+// password is in every field of a workload that viewers must not read.
+const password = "hunter2"
+
+// furnish gives a tenant one resource of each kind, named web, and returns their ids by noun. The
+// instance fails with an error that quotes its command.
+func furnish(t *testing.T, a *apiservertest.API, tenant string) map[string]string {
+	ctx, c := t.Context(), a.Client(a.Tenant(tenant))
+	image := upload(t, c, api.CreateImage{Name: "web", Format: "raw"}, make([]byte, 1<<20))
+	sure(c.CreateWorkload(ctx, api.CreateWorkload{Name: "vm", Kind: cluster.KindVM, Image: "web", CloudInit: "#cloud-config\npassword: " + password}))(t)
+	workload := sure(c.CreateWorkload(ctx, api.CreateWorkload{
+		Name:        "web",
+		Kind:        cluster.KindContainer,
+		Image:       "busybox",
+		Entrypoint:  []string{password},
+		Command:     []string{password},
+		Environment: map[string]string{"PASSWORD": password},
+	}))(t)
+	instance := sure(c.CreateInstances(ctx, api.CreateInstances{Workload: "web", Name: "web"}))(t)[0]
+	a.Until("the instance fails", func() bool { return sure(c.Instance(ctx, "web"))(t).State == cluster.Failed })
+	const key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIM1b9APNZdHfq+0wN+Qm9lnqYSbPpK7h13Iheh5Qq4O5"
+	return map[string]string{
+		"tenants":      tenant,
+		"workloads":    workload.ID,
+		"instances":    instance.ID,
+		"cncis":        sure(c.CNCIs(ctx))(t)[0].ID,
+		"images":       image.ID,
+		"volumes":      createVolume(t, c, api.CreateVolume{Name: "web", SizeMiB: 1}).ID,
+		"ssh-keys":     sure(c.CreateSSHKey(ctx, api.CreateSSHKey{Name: "web", Key: key}))(t).ID,
+		"external-ips": sure(c.CreateExternalIP(ctx, api.CreateExternalIP{Pool: "web"}))(t).Address.String(),
+		"users":        sure(c.CreateUser(ctx, api.CreateUser{Name: "web"}))(t).ID,
+		"api-keys":     sure(c.CreateAPIKey(ctx, api.CreateAPIKey{Name: "web"}))(t).ID,
+	}
+}
+
+func TestTenantsAndViewersSeeOnlyWhatIsTheirs(t *testing.T) {
+	a := apiservertest.NewCluster(t)
+	routes := routesOf(t, a)
+	sure(a.Client(a.Operator()).CreatePool(t.Context(), api.CreatePool{Name: "web", Addresses: []string{"198.51.100.0/29"}}))(t)
+	watchers := map[cluster.Role]func(string) []api.Change{}
+	for _, role := range []cluster.Role{cluster.RoleViewer, cluster.RoleOwner} {
+		watchers[role] = watching(t.Context(), t, a.As(role, apiservertest.Blue))
+	}
+	green, blue := furnish(t, a, apiservertest.Green), furnish(t, a, apiservertest.Blue)
+	last := createVolume(t, a.Client(a.Tenant(apiservertest.Blue)), api.CreateVolume{Name: "last", SizeMiB: 1})
+	noneOf := func(t *testing.T, ids map[string]string, what, text string) {
+		t.Helper()
+		for noun, id := range ids {
+			if strings.Contains(text, id) {
+				t.Errorf("%s reveals another tenant's %s: %s", what, noun, text)
+			}
+		}
+	}
+
+	t.Run("watch", func(t *testing.T) {
+		for role, until := range watchers {
+			text := string(sure(json.Marshal(until(last.ID)))(t))
+			noneOf(t, green, "the watch", text)
+			for _, private := range []string{password, blue["users"], blue["api-keys"]} {
+				if seen := strings.Contains(text, private); seen != (role == cluster.RoleOwner) {
+					t.Errorf("the %s's watch has %s: %t", role, private, seen)
+				}
+			}
+		}
+	})
+
+	t.Run("viewer", func(t *testing.T) {
+		viewer := newProber(t, a, "", a.Session("viewer", cluster.RoleViewer, apiservertest.Blue))
+		member := newProber(t, a, "", a.Session("member", cluster.RoleMember, apiservertest.Blue))
+		var holding []string
+		for _, r := range routes {
+			if r.level != "viewer" {
+				continue
+			}
+			ref := cmp.Or(blue[r.noun()], "web")
+			response, text := viewer.call(r, ref, "")
+			if response.StatusCode != http.StatusOK || strings.Contains(text, password) || response.Header.Get("ETag") != "" {
+				t.Errorf("%s: %s, ETag %q, %s", r, response.Status, response.Header.Get("ETag"), text)
+			}
+			if _, whole := member.call(r, ref, ""); strings.Contains(whole, password) {
+				holding = append(holding, r.path)
+				if !strings.Contains(text, `"redacted":true`) && !strings.Contains(text, api.Hidden) {
+					t.Errorf("%s does not say that something is left out: %s", r, text)
+				}
+			}
+		}
+		if want := []string{"/events", "/instances", "/instances/{}", "/workloads", "/workloads/{}"}; !slices.Equal(holding, want) {
+			t.Errorf("members read the password at %v, want %v", holding, want)
+		}
+	})
+
+	t.Run("another tenant", func(t *testing.T) {
+		owner := newProber(t, a, "", a.Session("owner", cluster.RoleOwner, apiservertest.Green))
+		for _, r := range routes {
+			if !slices.Contains([]string{"viewer", "member", "owner"}, r.level) && r.method != http.MethodGet {
+				continue
+			}
+			if r.method == http.MethodGet {
+				_, text := owner.call(r, cmp.Or(green[r.noun()], "web"), "")
+				noneOf(t, blue, r.String(), text)
+				_, text = owner.call(r, "web", "")
+				noneOf(t, blue, r.String()+" by name", text)
+			}
+			if r.level == "operator" {
+				continue
+			}
+			if response, text := owner.call(r, "web", "blue"); r.forTenant && response.StatusCode != http.StatusNotFound {
+				t.Errorf("%s for blue: %s %s", r, response.Status, text)
+			}
+		}
+		// last, because the audit log quotes these ids to green
+		for _, r := range routes {
+			if !strings.Contains(r.path, "{}") || r.level == "operator" || r.noun() == "pools" {
+				continue
+			}
+			if blue[r.noun()] == "" {
+				t.Errorf("furnish creates no %s", r.noun())
+			}
+			if response, text := owner.call(r, blue[r.noun()], ""); response.StatusCode != http.StatusNotFound && !strings.Contains(text, "over a WebSocket") {
+				t.Errorf("%s with blue's id: %s %s", r, response.Status, text)
+			}
+		}
+		other := a.Client(a.Tenant(apiservertest.Green))
+		if _, err := other.Exec(t.Context(), blue["instances"], client.Execution{Command: []string{"true"}}); !errors.Is(err, cluster.ErrNotFound) {
+			t.Errorf("exec with blue's id: %v", err)
+		}
+		if err := other.Console(t.Context(), blue["instances"], client.Console{}); !errors.Is(err, cluster.ErrNotFound) {
+			t.Errorf("console with blue's id: %v", err)
+		}
+	})
+}
+
+func TestCaller(t *testing.T) {
+	a := apiservertest.New(t)
+	file := a.Tenant(apiservertest.Green, apiservertest.Blue, "33333333-3333-4333-8333-333333333333")
+	want := api.Caller{
+		Name: "someone",
+		By:   cluster.ByCertificate,
+		Roles: []api.Membership{
+			{Tenant: apiservertest.Blue, TenantName: "blue", Role: cluster.RoleOwner},
+			{Tenant: apiservertest.Green, TenantName: "green", Role: cluster.RoleOwner},
+		},
+		Expires: sure(certs.LoadCertificate(file))(t).NotAfter,
+		Cluster: "test",
+	}
+	if got := sure(a.Client(file).Caller(t.Context()))(t); !reflect.DeepEqual(got, want) {
+		t.Errorf("caller = %+v, want %+v", got, want)
+	}
+}
