@@ -3,9 +3,11 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -13,25 +15,43 @@ import (
 
 var eventColumns = terminal.Columns[api.Event]("time, severity, reason, message", nil)
 
+// severities are in ascending order.
+var severities = []string{string(cluster.Info), string(cluster.Warning), string(cluster.Error)}
+
+// eventSelection is what the flags of `list events` select.
+type eventSelection struct {
+	client.EventFilter
+	severity string
+	limit    int
+}
+
 func (s *session) listEvents() *cli.Command {
-	var filter client.EventFilter
+	var wanted eventSelection
 	var follow bool
 	return s.output.For(&cli.Command{
-		Name: "events", Aliases: []string{"event"}, Usage: "List events, oldest first", UsageText: "  ciao list events --instance web-1 --follow",
+		Name: "events", Aliases: []string{"event"}, Usage: "List events, oldest first",
+		UsageText: "  ciao list events --instance web-1 --follow\n  ciao list events --severity warning --limit 20",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "follow", Destination: &follow, Usage: "keep printing new events until Ctrl-C"},
-			&cli.StringFlag{Name: "instance", Destination: &filter.Instance, Usage: "only those of this `INSTANCE`, a name or id"},
-			&cli.StringFlag{Name: "node", Destination: &filter.Node, Usage: "only events of this `NODE` (name or id)"},
+			&cli.StringFlag{Name: "instance", Destination: &wanted.Instance, Usage: "only events of this `INSTANCE` (name or id)"},
+			&cli.StringFlag{Name: "node", Destination: &wanted.Node, Usage: "only events of this `NODE` (name or id)"},
+			&cli.StringFlag{Name: "severity", Destination: &wanted.severity, Usage: "only events of at least this `LEVEL`: info, warning or error"},
+			&cli.IntFlag{Name: "limit", Destination: &wanted.limit, Usage: "list only the newest `NUMBER` of events; 0 lists all"},
 		},
-		Action: s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
-			var err error
-			if filter.Node, err = nodeID(ctx, c, filter.Node); err != nil {
+		Action: s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (err error) {
+			if wanted.severity != "" && !slices.Contains(severities, wanted.severity) {
+				return terminal.Usage("%q is not a severity; use info, warning or error", wanted.severity)
+			}
+			if wanted.limit < 0 {
+				return terminal.Usage("--limit must not be negative")
+			}
+			if wanted.Node, err = nodeID(ctx, c, wanted.Node); err != nil {
 				return err
 			}
 			if follow {
-				return s.followEvents(ctx, c, filter, streams)
+				return s.followEvents(ctx, c, wanted, streams)
 			}
-			items, err := c.Events(ctx, filter)
+			items, err := wanted.list(ctx, c)
 			if err != nil {
 				return err
 			}
@@ -40,17 +60,43 @@ func (s *session) listEvents() *cli.Command {
 	})
 }
 
-func (s *session) followEvents(ctx context.Context, c *client.Client, filter client.EventFilter, streams terminal.Streams) error {
-	stream := terminal.NewStream(streams.Out, s.output, eventColumns)
-	for event, err := range c.FollowEvents(ctx, filter) {
+// list returns the selected events, oldest first.
+func (w eventSelection) list(ctx context.Context, c *client.Client) ([]api.Event, error) {
+	if w.severity == "" && w.limit == 0 {
+		return c.Events(ctx, w.EventFilter)
+	}
+	if err := c.CheckSearch(ctx); err != nil {
+		return nil, err
+	}
+	page, err := c.LatestEvents(ctx, w.EventFilter, w.severity, "", w.limit)
+	slices.Reverse(page.Items)
+	return page.Items, err
+}
+
+func (s *session) followEvents(ctx context.Context, c *client.Client, wanted eventSelection, streams terminal.Streams) error {
+	var first string // ids are in order of time
+	if wanted.limit > 0 {
+		latest, err := wanted.list(ctx, c)
 		if err != nil {
-			return instances.hint(ctx, c, filter.Instance, err)
+			return err
+		}
+		if len(latest) > 0 {
+			first = latest[0].ID
+		}
+	}
+	stream := terminal.NewStream(streams.Out, s.output, eventColumns)
+	for event, err := range c.FollowEvents(ctx, wanted.EventFilter) {
+		if err != nil {
+			return instances.hint(ctx, c, wanted.Instance, err)
+		}
+		if event.ID < first || slices.Index(severities, string(event.Severity)) < slices.Index(severities, wanted.severity) {
+			continue
 		}
 		if err := stream.Write(event); err != nil {
 			return err
 		}
 	}
-	return terminal.Silent(context.Canceled) // Ctrl-C is how it ends
+	return terminal.Silent(context.Canceled) // it ends by Ctrl-C
 }
 
 func (s *session) deleteEvents() *cli.Command {

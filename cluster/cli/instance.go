@@ -63,24 +63,34 @@ func (s *session) createInstance() *cli.Command {
 	})
 }
 
+// instanceFilterFlags returns the flags that select instances by state, node and label.
+func instanceFilterFlags(filter *client.InstanceFilter) []cli.Flag {
+	return []cli.Flag{
+		&cli.StringFlag{Name: "state", Destination: &filter.State, Usage: "only those in this `STATE`, or in one of STATE,STATE"},
+		&cli.StringFlag{Name: "node", Destination: &filter.Node, Usage: "only instances on this `NODE` (name or id)"},
+		terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "only those with the label `KEY=VALUE`; may be repeated"}, &filter.Labels),
+	}
+}
+
 func (s *session) listInstances() *cli.Command {
 	var filter client.InstanceFilter
+	var query client.Query
 	return s.output.For(&cli.Command{
 		Name: "instances", Aliases: []string{"instance"}, ArgsUsage: "[WORKLOAD]", Usage: "List instances, all or those of a workload",
 		UsageText: `  ciao list instances web --state active
+  ciao list instances --search 'web tier=front' --sort age --limit 20
   ciao list instances --label tier=front -f '{{.name}} {{join "," .addresses}}'`,
 		BashComplete: s.complete(workloads),
-		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "state", Destination: &filter.State, Usage: "only those in this `STATE`"},
-			&cli.StringFlag{Name: "node", Destination: &filter.Node, Usage: "only instances on this `NODE` (name or id)"},
-			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "only those with the label `KEY=VALUE`; may be repeated"}, &filter.Labels),
-		},
+		Flags:        append(instanceFilterFlags(&filter), queryFlags(&query)...),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			if len(args) == 1 {
 				filter.Workload = args[0]
 			}
 			noteSelectors(streams.Err, filter.Labels)
-			items, err := s.instances(ctx, c, filter)
+			if err := resolveFilter(ctx, c, &filter); err != nil {
+				return err
+			}
+			items, err := findInstances(ctx, c, filter, query)
 			if err != nil {
 				return err
 			}
@@ -93,21 +103,46 @@ func (s *session) listInstances() *cli.Command {
 	})
 }
 
-func (s *session) instances(ctx context.Context, c *client.Client, filter client.InstanceFilter) ([]api.Instance, error) {
-	if states := storedStates(); filter.State != "" && !slices.Contains(states, filter.State) {
-		return nil, terminal.Usage("%q is not a state; the states are %s", filter.State, strings.Join(states, ", "))
+// resolveFilter checks the states of a filter, and replaces its node by the node's id.
+func resolveFilter(ctx context.Context, c *client.Client, filter *client.InstanceFilter) (err error) {
+	states := storedStates()
+	for state := range strings.SplitSeq(filter.State, ",") {
+		if filter.State != "" && !slices.Contains(states, state) {
+			return terminal.Usage("%q is not a state; the states are %s", state, strings.Join(states, ", "))
+		}
 	}
-	var err error
-	if filter.Node, err = nodeID(ctx, c, filter.Node); err != nil {
-		return nil, err
+	filter.Node, err = nodeID(ctx, c, filter.Node)
+	return err
+}
+
+// findInstances lists instances, by default in order of tenants and names. Without a query it also
+// works with controllers that cannot search.
+func findInstances(ctx context.Context, c *client.Client, filter client.InstanceFilter, query client.Query) (items []api.Instance, err error) {
+	if query == (client.Query{}) {
+		items, err = c.Instances(ctx, filter)
+		slices.SortStableFunc(items, nouns.ByName(instances.Name))
+		slices.SortStableFunc(items, func(a, b api.Instance) int { return cmp.Compare(a.Tenant, b.Tenant) })
+	} else {
+		if query.Sort, err = instanceSort(query.Sort); err != nil {
+			return nil, err
+		}
+		var page api.List[api.Instance]
+		page, err = c.SearchInstances(ctx, filter, query)
+		items = page.Items
 	}
-	items, err := c.Instances(ctx, filter)
 	if err != nil && filter.Workload != "" {
 		return nil, workloads.hint(ctx, c, filter.Workload, err)
 	}
-	slices.SortStableFunc(items, nouns.ByName(func(i api.Instance) string { return i.Name }))
-	slices.SortStableFunc(items, func(a, b api.Instance) int { return cmp.Compare(a.Tenant, b.Tenant) })
 	return items, err
+}
+
+// instanceSort translates --sort for the API.
+func instanceSort(column string) (string, error) {
+	sort := strings.Replace(strings.ToLower(cmp.Or(column, "tenant")), "addresses", "address", 1)
+	if !slices.Contains(api.InstanceSorts(), strings.TrimPrefix(sort, "-")) {
+		return "", terminal.Usage("--sort: instances cannot be sorted by %q; use one of %s", column, strings.Join(api.InstanceSorts(), ", "))
+	}
+	return sort, nil
 }
 
 // storedStates are the states that a listed instance can be in.
@@ -118,39 +153,76 @@ func storedStates() []string {
 
 func (s *session) deleteInstance() *cli.Command {
 	var all bool
+	var filter client.InstanceFilter
+	var search string
 	var wait waitFlags
+	filters := append(instanceFilterFlags(&filter),
+		&cli.StringFlag{Name: "workload", Destination: &filter.Workload, Usage: "only those of this `WORKLOAD`"},
+		&cli.StringFlag{Name: "search", Destination: &search, Usage: "only those that contain all of these `WORDS`"})
+	allFlag := &cli.BoolFlag{Name: "all", Destination: &all, Usage: "delete all instances of the tenant that match the filters"}
 	return &cli.Command{
 		Name: "instance", Aliases: []string{"instances"}, ArgsUsage: "[INSTANCE…]", Usage: "Delete instances and their ephemeral volumes",
-		UsageText: "  ciao delete instance web-1 web-2 --wait\n  ciao delete instance --all", BashComplete: s.completeAll(instances),
-		Flags: append(wait.flags(), &cli.BoolFlag{Name: "all", Destination: &all, Usage: "delete all instances of the tenant"}),
-		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-			if all == (len(args) > 0) {
-				return terminal.Usage("name the instances to delete, or use --all")
+		UsageText:    "  ciao delete instance web-1 web-2 --wait\n  ciao delete instance --all\n  ciao delete instance --all --state failed",
+		BashComplete: s.completeAll(instances),
+		Flags:        slices.Concat(wait.flags(), []cli.Flag{allFlag}, filters),
+		Action: func(run *cli.Context) error {
+			if err := checkDeleteFilters(run, filters, filter.Labels, all); err != nil {
+				return err
 			}
-			deleting, problem := deleteInstances(ctx, c, args, all)
-			if _, err := wait.until(ctx, c, streams, "gone", deleting, client.Deleted); err != nil {
-				return also(problem, err)
-			}
-			if problem == nil {
-				fmt.Fprintf(streams.Err, "%s %s\n", plural(len(deleting), "instance"), wait.word("deleted", "deleting"))
-			}
-			return problem
-		}),
+			return s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+				var deleting []api.Instance
+				var problem error
+				switch {
+				case all == (len(args) > 0):
+					return terminal.Usage("name the instances to delete, or use --all")
+				case all:
+					deleting, problem = deleteMatching(ctx, c, filter, search)
+				default:
+					deleting, problem = deleteNamed(ctx, c, args)
+				}
+				if _, err := wait.until(ctx, c, streams, "gone", deleting, client.Deleted); err != nil {
+					return also(problem, err)
+				}
+				if problem == nil {
+					fmt.Fprintf(streams.Err, "%s %s\n", plural(len(deleting), "instance"), wait.word("deleted", "deleting"))
+				}
+				return problem
+			})(run)
+		},
 	}
 }
 
-func deleteInstances(ctx context.Context, c *client.Client, names []string, all bool) ([]api.Instance, error) {
-	if !all {
-		if err := allThere(ctx, c, instances, names, (*client.Client).Instance); err != nil {
-			return nil, err
+// checkDeleteFilters refuses a filter without --all, and an empty one: an unset shell variable must
+// not widen a deletion to all instances.
+func checkDeleteFilters(run *cli.Context, filters []cli.Flag, labels []string, all bool) error {
+	for _, flag := range filters {
+		switch name := flag.Names()[0]; {
+		case !run.IsSet(name):
+		case !all:
+			return terminal.Usage("--%s needs --all", name)
+		case name == "label" && slices.Contains(labels, ""), name != "label" && strings.TrimSpace(run.String(name)) == "":
+			return terminal.Usage("--%s is empty; give it a value, or omit it", name)
 		}
-		return eachInstance(ctx, c, names, (*client.Client).DeleteInstance)
 	}
-	present, err := c.Instances(ctx, client.InstanceFilter{})
+	return nil
+}
+
+func deleteNamed(ctx context.Context, c *client.Client, names []string) ([]api.Instance, error) {
+	if err := allThere(ctx, c, instances, names, (*client.Client).Instance); err != nil {
+		return nil, err
+	}
+	return eachInstance(ctx, c, names, (*client.Client).DeleteInstance)
+}
+
+func deleteMatching(ctx context.Context, c *client.Client, filter client.InstanceFilter, search string) ([]api.Instance, error) {
+	if err := resolveFilter(ctx, c, &filter); err != nil {
+		return nil, err
+	}
+	present, err := findInstances(ctx, c, filter, client.Query{Search: search})
 	if err != nil {
 		return nil, err
 	}
-	if _, err = c.DeleteInstances(ctx, client.InstanceFilter{}); err != nil {
+	if _, err = c.DeleteMatchingInstances(ctx, filter, search); err != nil {
 		return nil, err
 	}
 	return present, nil

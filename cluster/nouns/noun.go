@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/natural"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -50,8 +51,4 @@ func ByName[T any](name func(T) string) func(a, b T) int {
 	return func(a, b T) int { return compareNames(name(a), name(b)) }
 }
 
-func compareNames(a, b string) int {
-	const digits = "0123456789"
-	stemA, stemB := strings.TrimRight(a, digits), strings.TrimRight(b, digits)
-	return cmp.Or(cmp.Compare(stemA, stemB), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
-}
+func compareNames(a, b string) int { return cmp.Or(natural.Compare(a, b), cmp.Compare(a, b)) }

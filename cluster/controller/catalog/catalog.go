@@ -41,6 +41,9 @@ type Query struct {
 // ErrInvalid: the sort field is unknown.
 func Find(r store.Reader, scope string, q Query) (page []cluster.Instance, total int, err error) {
 	field, descending := strings.CutPrefix(q.Sort, "-")
+	if field == "" {
+		field = q.Sort // a lone minus is an unknown field
+	}
 	key, err := sortKey(r, field, q.NodeNames)
 	if err != nil {
 		return nil, 0, err
@@ -66,9 +69,9 @@ func Find(r store.Reader, scope string, q Query) (page []cluster.Instance, total
 }
 
 func (f *Filter) matches(e *entry, words []word) bool {
-	if len(f.States) > 0 && !slices.Contains(f.States, e.state) ||
-		f.Node != "" && f.Node != e.node ||
-		f.Workload != "" && f.Workload != e.workload ||
+	if len(f.States) > 0 && !slices.Contains(f.States, e.state.Value()) ||
+		f.Node != "" && f.Node != e.node.Value() ||
+		f.Workload != "" && f.Workload != e.workload.Value() ||
 		len(f.Labels) > 0 && !cluster.Labelled(e.labels, f.Labels) {
 		return false
 	}

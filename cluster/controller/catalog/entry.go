@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"net/netip"
 	"strings"
+	"unique"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -13,9 +14,11 @@ import (
 
 // entry is what queries read of an instance.
 type entry struct {
-	id, tenant, workload, node string
+	// Values that many instances share are interned, which keeps a scan in the processor's cache.
+	tenant, workload, node unique.Handle[string]
+	state                  unique.Handle[cluster.State]
 
-	state  cluster.State
+	id     string
 	labels map[string]string
 	hidden bool // a CNCI
 
@@ -36,8 +39,8 @@ var (
 
 func newEntry(i cluster.Instance) entry {
 	e := entry{
-		id: i.ID, tenant: i.Tenant, workload: i.Workload, node: i.Node,
-		state: i.State, labels: i.Labels, hidden: i.IsCNCI(),
+		tenant: unique.Make(i.Tenant), workload: unique.Make(i.Workload), node: unique.Make(i.Node), state: unique.Make(i.State),
+		id: i.ID, labels: i.Labels, hidden: i.IsCNCI(),
 		nameKey: natural.Key(i.Name),
 		ageKey:  string(binary.BigEndian.AppendUint64(nil, ^uint64(i.Created.UnixNano()))),
 	}

@@ -19,29 +19,29 @@ func sortKey(r store.Reader, field string, nodeNames bool) (func(*entry) string,
 	case "name":
 		return func(e *entry) string { return e.nameKey }, nil
 	case "state":
-		return func(e *entry) string { return string(e.state) }, nil
+		return func(e *entry) string { return string(e.state.Value()) }, nil
 	case "age":
 		return func(e *entry) string { return e.ageKey }, nil
 	case "address":
 		return func(e *entry) string { return e.addressKey }, nil
 	case "workload":
 		key := nameKeys(func(id string) string { return state.WorkloadName(r, id) })
-		return func(e *entry) string { return key(e.workload) }, nil
+		return func(e *entry) string { return key(e.workload.Value()) }, nil
 	case "tenant":
 		key := nameKeys(func(id string) string {
 			tenant, _ := state.Tenants.Get(r, id)
 			return tenant.Name
 		})
-		return func(e *entry) string { return key(e.tenant) }, nil
+		return func(e *entry) string { return key(e.tenant.Value()) }, nil
 	case "node":
 		if !nodeNames {
-			return func(e *entry) string { return e.node }, nil
+			return func(e *entry) string { return e.node.Value() }, nil
 		}
 		key := nameKeys(func(id string) string {
 			node, _ := state.Nodes.Get(r, id)
 			return state.NodeName(node)
 		})
-		return func(e *entry) string { return key(e.node) }, nil
+		return func(e *entry) string { return key(e.node.Value()) }, nil
 	}
 	return nil, fmt.Errorf("sort field %q: %w: use name, state, workload, age, address, tenant or node", field, cluster.ErrInvalid)
 }

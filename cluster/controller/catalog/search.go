@@ -50,5 +50,5 @@ func (w *word) matches(e *entry) bool {
 	return strings.Contains(e.text, w.text) ||
 		len(w.text) >= minIDWord && strings.Contains(e.id, w.text) ||
 		w.ipv6 && strings.Contains(e.ipv6, w.text) ||
-		w.workloads[e.workload] || w.external[e.id]
+		w.workloads[e.workload.Value()] || w.external[e.id]
 }

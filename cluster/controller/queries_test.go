@@ -1,0 +1,123 @@
+package controller
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/history"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// inStore runs a test with a controller that has no reconciler.
+func inStore(t *testing.T, test func(w *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.open(w.memory.Backend())
+		test(w)
+	})
+}
+
+func putRows[T any](w *world, table *store.Table[T], rows ...T) {
+	w.t.Helper()
+	for _, row := range rows {
+		if err := w.c.update(w.ctx, func(tx store.Tx) error { return table.Put(tx, row) }); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+}
+
+func TestLatestEventsAreTheListReversed(t *testing.T) {
+	inStore(t, func(w *world) {
+		severities := []cluster.Severity{cluster.Info, cluster.Warning, cluster.Error}
+		for i := range 60 {
+			putRows(w, state.Events, cluster.Event{
+				ID: fmt.Sprintf("%02d", i), Severity: severities[i%3],
+				Tenant: fmt.Sprint("t", i%2), Node: fmt.Sprint("n", i%5), Instance: fmt.Sprint("i", i%4),
+			})
+		}
+		for _, c := range []struct {
+			scope  string
+			filter EventFilter
+			count  int
+		}{
+			{Operator, EventFilter{}, 60},
+			{Operator, EventFilter{Severity: cluster.Warning}, 40},
+			{Operator, EventFilter{Severity: cluster.Error, Node: "n1"}, 4},
+			{"t0", EventFilter{Severity: cluster.Error}, 10},
+			{"t0", EventFilter{Instance: "i2"}, 15},
+			{"t1", EventFilter{Instance: "i2"}, 0}, // another tenant's
+		} {
+			want, _, _ := w.c.Events(w.ctx, c.scope, c.filter)
+			slices.Reverse(want)
+			var got []cluster.Event
+			for c.filter.Limit = 4; ; {
+				page, next, err := w.c.LatestEvents(w.ctx, c.scope, c.filter)
+				if got, c.filter.After = append(got, page...), next; err != nil || next == "" {
+					break
+				}
+			}
+			if len(got) != c.count || !slices.Equal(got, want) {
+				t.Errorf("%+v in %q: got %v, want %d: %v", c.filter, c.scope, got, c.count, want)
+			}
+		}
+	})
+}
+
+func TestProgressLastsAsLongAsItsStart(t *testing.T) {
+	inStore(t, func(w *world) {
+		i := cluster.Instance{ID: "i", Tenant: "t", Node: "n", State: cluster.Starting, Generation: 1}
+		putRows(w, state.Instances.Table, i)
+		w.c.noteProgress("n", payload.Progress{Instance: "i", Generation: 1, Percent: 40})
+		w.c.noteProgress("other", payload.Progress{Instance: "i", Generation: 1, Percent: 99})
+		if p := w.c.Progress(i); p == nil || p.Percent != 40 {
+			t.Errorf("progress is %v", p)
+		}
+		active, again, restarted := i, i, i
+		active.State, again.Generation, restarted.Restarts = cluster.Active, 2, 1
+		for _, later := range []cluster.Instance{active, again, restarted} {
+			if w.c.Progress(later) != nil {
+				t.Errorf("stale progress for %+v", later)
+			}
+		}
+		for n := range 200 {
+			active.ID = fmt.Sprint(n)
+			putRows(w, state.Instances.Table, active)
+			w.c.noteProgress("n", payload.Progress{Instance: active.ID, Generation: 1})
+		}
+		if n := len(w.c.progress.latest); n > 100 || w.c.Progress(i) == nil {
+			t.Errorf("%d reports are kept, and that of the starting instance is %v", n, w.c.Progress(i))
+		}
+	})
+}
+
+func TestHistoryCountsOnlyANodesOwnInstances(t *testing.T) {
+	inStore(t, func(w *world) {
+		putRows(w, state.Tenants, cluster.Tenant{ID: "red"}, cluster.Tenant{ID: "blue"})
+		putRows(w, state.Instances.Table,
+			cluster.Instance{ID: "own", Tenant: "red", Node: "n"},
+			cluster.Instance{ID: "blue's", Name: "db", Tenant: "blue", Node: "n"},
+			cluster.Instance{ID: "elsewhere", Tenant: "red", Node: "other"},
+			cluster.Instance{ID: "cnci", Tenant: "red", Node: "n", Kind: cluster.KindCNCI})
+		var samples []cluster.InstanceStatistics
+		for n, id := range []string{"own", "blue's", "elsewhere", "cnci", "unknown"} {
+			samples = append(samples, cluster.InstanceStatistics{Instance: id, MemoryMiB: 1 << n})
+		}
+		w.c.recordUsage("n", samples)
+		time.Sleep(10 * time.Second)
+		for scope, want := range map[string]float64{"red": 1, "blue": 2, Operator: 3} {
+			if got := w.c.History(scope, history.Hour); len(got) != 1 || got[0].MemoryMiB != want {
+				t.Errorf("scope %q: %v, want %v MiB", scope, got, want)
+			}
+		}
+		if _, err := w.c.InstanceHistory(w.ctx, "red", "db", history.Hour); !errors.Is(err, cluster.ErrNotFound) {
+			t.Errorf("another tenant's instance: %v", err)
+		}
+	})
+}
