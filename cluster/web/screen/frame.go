@@ -8,9 +8,10 @@ import (
 // A Frame brings a viewer up to date. Lines keep their numbers when they scroll, so scrolling sends
 // only the new ones and leaves a selection alone.
 type Frame struct {
-	First int    `json:"first"` // earlier lines were dropped
-	End   int    `json:"end"`   // one more than the number of the last line
-	Lines []Line `json:"lines"` // those that are new or have changed
+	First   int    `json:"first"`   // earlier lines were dropped
+	End     int    `json:"end"`     // one more than the number of the last line
+	Settled int    `json:"settled"` // lines before this one no longer change
+	Lines   []Line `json:"lines"`   // those that are new or have changed
 }
 
 // A Line is one line of a screen or a log.
@@ -60,7 +61,7 @@ type viewer struct {
 // next returns the frame that leads to a history and the changing rows after it, and whether that
 // frame changes anything. It keeps rows.
 func (v *viewer) next(h *history, rows []string) (Frame, bool) {
-	frame := Frame{First: h.first, End: h.end() + len(rows), Lines: []Line{}}
+	frame := Frame{First: h.first, Settled: h.end(), End: h.end() + len(rows), Lines: []Line{}}
 	for n := max(h.first, v.settled); n < frame.End; n++ {
 		var line string
 		if n < h.end() {
@@ -72,7 +73,7 @@ func (v *viewer) next(h *history, rows []string) (Frame, bool) {
 			frame.Lines = append(frame.Lines, Line{n, line})
 		}
 	}
-	changed := !v.begun || len(frame.Lines) > 0 || v.first != frame.First || v.settled+len(v.rows) != frame.End
+	changed := !v.begun || len(frame.Lines) > 0 || v.first != frame.First || v.settled != frame.Settled || len(v.rows) != len(rows)
 	*v = viewer{begun: true, first: h.first, settled: h.end(), rows: rows}
 	return frame, changed
 }

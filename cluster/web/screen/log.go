@@ -41,7 +41,8 @@ func (b *Budget) ReadLog(ctx context.Context, tenant, find string, read LogReade
 	return frame, err
 }
 
-// FollowLog sends the lines of a log as they come, until read returns.
+// FollowLog sends the lines of a log as they come, until read returns. The first frame has all that
+// the log held at the start, so that a page can align it with the lines that it already shows.
 func (b *Budget) FollowLog(ctx context.Context, tenant string, read LogReader, send func(Frame) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	l := newLog(ctx, b.account(tenant))
@@ -53,12 +54,40 @@ func (b *Budget) FollowLog(ctx context.Context, tenant string, read LogReader, s
 		l.ended = true
 		l.changed.raise()
 	}()
+	l.awaitBacklog()
 	err := watch(ctx, l, l.pay, send)
 	cancel()
 	if failure := <-result; err == nil {
 		return failure
 	}
 	return err
+}
+
+// awaitBacklog waits for the first output, and then for a pause in it. Nothing else marks where the
+// old lines end.
+func (l *log) awaitBacklog() {
+	const pause, longest = 250 * time.Millisecond, 3 * time.Second
+	var paused, late <-chan time.Time
+	for {
+		l.mu.Lock()
+		more, begun, complete := l.changed.next(), l.begun, l.ended || l.history.end() >= LogLines
+		l.mu.Unlock()
+		if complete {
+			return
+		}
+		if begun {
+			if paused = time.After(pause); late == nil {
+				late = time.After(longest)
+			}
+		}
+		select {
+		case <-more:
+		case <-paused:
+			return
+		case <-late:
+			return
+		}
+	}
 }
 
 // A log renders output line by line. It shows colours, and ignores all other escape sequences.
@@ -71,6 +100,7 @@ type log struct {
 	decoder *decoder
 	history history
 	pen     uv.Style
+	begun   bool
 	ended   bool
 	changed signal
 
@@ -123,6 +153,7 @@ func (l *log) Write(p []byte) (int, error) {
 		}
 	}
 	cost := time.Since(began) + time.Duration(len(p))*receiveCost
+	l.begun = true
 	l.changed.raise()
 	l.mu.Unlock()
 	return len(p), sleep(l.ctx, l.pay(cost))

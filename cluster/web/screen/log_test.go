@@ -62,8 +62,8 @@ func TestFollowingSendsOnlyWhatIsNew(t *testing.T) {
 		broken := errors.New("broken")
 		var got []string
 		err := new(Budget).FollowLog(t.Context(), "blue", func(_ context.Context, w io.Writer) error {
-			for _, text := range []string{"a\nb", "c\n", "d\n"} {
-				time.Sleep(time.Second)
+			for i, text := range []string{"a\n", "b", "c\n", "d\n"} {
+				time.Sleep([]time.Duration{time.Minute, 100 * time.Millisecond, time.Second, time.Second}[i])
 				fmt.Fprint(w, text)
 			}
 			return broken
@@ -71,7 +71,7 @@ func TestFollowingSendsOnlyWhatIsNew(t *testing.T) {
 			got = append(got, fmt.Sprint(f.Lines))
 			return nil
 		})
-		if diff := cmp.Diff([]string{"[]", "[{0 a} {1 b}]", "[{1 bc}]", "[{2 d}]"}, got); diff != "" || err != broken {
+		if diff := cmp.Diff([]string{"[{0 a} {1 b}]", "[{1 bc}]", "[{2 d}]"}, got); diff != "" || err != broken {
 			t.Errorf("error %v, frames (-want +got):\n%s", err, diff)
 		}
 	})

@@ -124,7 +124,7 @@ func TestFrames(t *testing.T) {
 		if len(frames) != 1 {
 			t.Fatalf("%d frames at once after a quiet time", len(frames))
 		}
-		if diff := cmp.Diff(Frame{End: 25, Lines: []Line{{23, "a"}, {24, "b"}}}, <-frames); diff != "" {
+		if diff := cmp.Diff(Frame{Settled: 1, End: 25, Lines: []Line{{23, "a"}, {24, "b"}}}, <-frames); diff != "" {
 			t.Errorf("after scrolling (-want +got):\n%s", diff)
 		}
 		for i := range 1000 {

@@ -112,11 +112,6 @@ func (ts *Terminals) makeRoom(key Key) error {
 	return nil
 }
 
-// EndSession ends and drops the terminals of a browser session.
-func (ts *Terminals) EndSession(session string) {
-	ts.remove(func(k Key, _ *Terminal) bool { return k.Session == session })
-}
-
 // Close ends and drops all terminals.
 func (ts *Terminals) Close() { ts.remove(func(Key, *Terminal) bool { return true }) }
 
