@@ -147,7 +147,7 @@ func (s *Server) console(ctx context.Context, in *useConsole) (*huma.StreamRespo
 	if err := wantsSocket(in.Upgrade, "a console is joined", "console"); err != nil {
 		return nil, err
 	}
-	node, err := s.config.Controller.OpenConsole(ctx, scopeOf(ctx), in.Ref, in.Takeover)
+	node, err := s.config.Controller.OpenConsole(ctx, scopeOf(ctx), in.Ref, callerOf(ctx).Name, in.Takeover)
 	if err != nil {
 		return nil, err
 	}

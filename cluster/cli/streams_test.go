@@ -214,7 +214,7 @@ func TestConsole(t *testing.T) {
 	if _, err := io.ReadFull(printed, back); err != nil || string(back) != "typed\x1d\n" {
 		t.Errorf("it echoes %q, %v", back, err)
 	}
-	refuses(t, 4, []string{"console", "vm"}, "somebody else", "--force")
+	refuses(t, 4, []string{"console", "vm"}, "is using this console", "--force")
 	works(t, "stop", "instance", "vm", "--wait")
 	if code := <-ended; code != 0 || !strings.Contains(errs.String(), "vm has ended") {
 		t.Errorf("code %d, it says %q", code, errs.String())

@@ -71,9 +71,9 @@ func (c *Controller) OpenExec(ctx context.Context, scope, ref string, request Ex
 	}})
 }
 
-// OpenConsole joins the console of a virtual machine; takeover ends who is there. The caller joins
-// the connection with the user's.
-func (c *Controller) OpenConsole(ctx context.Context, scope, ref string, takeover bool) (stream.Conn, error) {
+// OpenConsole connects the named user to the console of a virtual machine; takeover disconnects its
+// current user. The caller joins the connection with the user's.
+func (c *Controller) OpenConsole(ctx context.Context, scope, ref, user string, takeover bool) (stream.Conn, error) {
 	instance, err := c.Instance(ctx, scope, ref)
 	switch {
 	case err != nil:
@@ -87,7 +87,7 @@ func (c *Controller) OpenConsole(ctx context.Context, scope, ref string, takeove
 		return nil, fmt.Errorf("%w: instance %s is %s, and only an active one has a console; start it (`ciao start instance`), or see what it printed (`ciao logs`)",
 			cluster.ErrConflict, instance.Name, instance.State)
 	}
-	return c.open(ctx, instance, payload.OpenStream{Console: &payload.Console{Takeover: takeover}})
+	return c.open(ctx, instance, payload.OpenStream{Console: &payload.Console{Takeover: takeover, User: user}})
 }
 
 func (r ExecRequest) validate() error {

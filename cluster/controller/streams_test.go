@@ -91,7 +91,7 @@ func TestStreamsThatAreRefused(t *testing.T) {
 		w.refused("exec too early", exec(w.tenant.ID, "web-1", "true"), cluster.ErrConflict, "an active one")
 		w.untilState(cluster.Active, 2)
 		console := func(scope, ref string) error {
-			_, err := w.c.OpenConsole(w.ctx, scope, ref, false)
+			_, err := w.c.OpenConsole(w.ctx, scope, ref, "ann", false)
 			return err
 		}
 		w.refused("a container's console", console(w.tenant.ID, "web-1"), cluster.ErrInvalid, "ciao exec -it web-1 -- sh")

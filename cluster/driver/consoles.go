@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -16,27 +17,24 @@ type Consoles struct {
 }
 
 type taken struct {
+	user string
 	lose context.CancelCauseFunc
 	left chan struct{}
 }
 
-var (
-	errOccupied  = fmt.Errorf("%w: somebody else is using this console; `ciao console --force` takes it over, and `ciao logs --follow` shows its output", cluster.ErrConflict)
-	errTakenOver = fmt.Errorf("%w: somebody else has taken this console over", cluster.ErrConflict)
-)
-
 // Take gives the console of an instance to the caller until leave is called. The returned context
 // ends when somebody else takes the console over.
-func (s *Consoles) Take(ctx context.Context, id string, takeover bool) (context.Context, func(), error) {
+func (s *Consoles) Take(ctx context.Context, id string, seat Seat) (context.Context, func(), error) {
+	user := cmp.Or(seat.User, "somebody else")
 	for {
-		other, mine, leave := s.sit(ctx, id)
+		other, mine, leave := s.sit(ctx, id, user)
 		if other == nil {
 			return mine, leave, nil
 		}
-		if !takeover {
-			return nil, nil, errOccupied
+		if !seat.Takeover {
+			return nil, nil, fmt.Errorf("%w: %s is using this console; `ciao console --force` takes it over, and `ciao logs --follow` shows its output", cluster.ErrConflict, other.user)
 		}
-		other.lose(errTakenOver)
+		other.lose(fmt.Errorf("%w: %s has taken this console over", cluster.ErrConflict, user))
 		select {
 		case <-other.left:
 		case <-ctx.Done():
@@ -46,7 +44,7 @@ func (s *Consoles) Take(ctx context.Context, id string, takeover bool) (context.
 }
 
 // sit takes a free console, or returns its user.
-func (s *Consoles) sit(ctx context.Context, id string) (other *taken, mine context.Context, leave func()) {
+func (s *Consoles) sit(ctx context.Context, id, user string) (other *taken, mine context.Context, leave func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if other = s.by[id]; other != nil {
@@ -55,7 +53,7 @@ func (s *Consoles) sit(ctx context.Context, id string) (other *taken, mine conte
 	if s.by == nil {
 		s.by = map[string]*taken{}
 	}
-	own := &taken{left: make(chan struct{})}
+	own := &taken{user: user, left: make(chan struct{})}
 	mine, own.lose = context.WithCancelCause(ctx)
 	s.by[id] = own
 	return nil, mine, func() {

@@ -239,6 +239,7 @@ type Consoler interface {
 
 // Seat is the user of a console.
 type Seat struct {
+	User     string    // named to other users of the console; may be empty
 	Takeover bool      // take the console from its present user instead of being refused
 	Input    io.Reader // may be read a little longer than Console runs
 	Output   io.Writer // a write that blocks is abandoned when Console returns

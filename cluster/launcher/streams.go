@@ -79,7 +79,7 @@ func (l *Launcher) stream(ctx context.Context, o payload.OpenStream, ends stream
 		if !able {
 			return 0, fmt.Errorf("%w: instances of kind %s have no console", cluster.ErrInvalid, d.Kind())
 		}
-		return 0, consoler.Console(ctx, o.Instance, driver.Seat{Takeover: o.Console.Takeover, Input: ends.Input, Output: ends.Output})
+		return 0, consoler.Console(ctx, o.Instance, driver.Seat{User: bounded(o.Console.User), Takeover: o.Console.Takeover, Input: ends.Input, Output: ends.Output})
 	}
 	return 0, fmt.Errorf("%w: this node's version does not support the requested stream; upgrade the node", cluster.ErrInvalid)
 }

@@ -224,5 +224,6 @@ type Exec struct {
 
 // Console joins the console of an instance.
 type Console struct {
-	Takeover bool `cbor:"1,keyasint,omitempty"` // take the console from its present user
+	Takeover bool   `cbor:"1,keyasint,omitempty"` // take the console from its present user
+	User     string `cbor:"2,keyasint,omitempty"` // the caller's name, which other users of the console are told
 }

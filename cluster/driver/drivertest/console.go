@@ -3,7 +3,9 @@ package drivertest
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
@@ -24,7 +26,11 @@ func console(s *suite) {
 
 	first := s.sit(s.ctx, consoler, instance, false)
 	first.echoes()
-	s.refused("a second user", consoler.Console(s.ctx, instance.ID, nobody), cluster.ErrConflict)
+	occupied := consoler.Console(s.ctx, instance.ID, nobody)
+	s.refused("a second user", occupied, cluster.ErrConflict)
+	if !strings.Contains(fmt.Sprint(occupied), "ann@blue is using") {
+		s.Errorf("a second user is not told who has the console: %v", occupied)
+	}
 	first.echoes()
 	ctx, leave := context.WithCancel(s.ctx)
 	second := s.sit(ctx, consoler, instance, true)
@@ -55,7 +61,7 @@ func (s *suite) sit(ctx context.Context, consoler driver.Consoler, instance driv
 	u := seated{s, typed, printed, make(chan error, 1)}
 	s.Cleanup(func() { typed.Close(); printed.Close() })
 	go func() {
-		err := consoler.Console(ctx, instance.ID, driver.Seat{Takeover: takeover, Input: input, Output: output})
+		err := consoler.Console(ctx, instance.ID, driver.Seat{User: "ann@blue", Takeover: takeover, Input: input, Output: output})
 		output.Close()
 		u.ended <- err
 	}()

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/term"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/internal/wait"
@@ -62,9 +64,9 @@ func (d *Driver) printed(ctx context.Context, id string) ([]string, driver.Statu
 	return lines, status, nil
 }
 
-// Exec knows four commands: "exit N"; "cat" copies its input; "warn WORDS" prints to the error
-// output; "size" prints that of the terminal whenever it changes, and ends with its input. Any
-// other is printed.
+// Exec knows five commands: "exit N"; "cat" copies its input; "warn WORDS" prints to the error
+// output; "size" prints that of the terminal whenever it changes, and ends with its input; "sh" on
+// a terminal prompts for "echo WORDS" and "exit N". Any other is printed.
 func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, error) {
 	status, err := d.Status(ctx, id)
 	if err != nil {
@@ -74,6 +76,9 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 		return 0, fmt.Errorf("execute a command in instance %s: it does not run; start it first: %w", id, cluster.ErrConflict)
 	}
 	words := strings.Join(e.Command[1:], " ")
+	if e.Command[0] == "sh" && e.TTY && e.Stdin != nil {
+		return prompt(e), nil
+	}
 	switch e.Command[0] {
 	case "exit":
 		return strconv.Atoi(words)
@@ -102,7 +107,7 @@ func (d *Driver) Console(ctx context.Context, id string, seat driver.Seat) error
 	case status.Condition != driver.Running:
 		return fmt.Errorf("console of instance %s: it does not run; start it first: %w", id, cluster.ErrConflict)
 	}
-	ctx, leave, err := d.consoles.Take(ctx, id, seat.Takeover)
+	ctx, leave, err := d.consoles.Take(ctx, id, seat)
 	if err != nil {
 		return err
 	}
@@ -123,6 +128,30 @@ func (d *Driver) Console(ctx context.Context, id string, seat driver.Seat) error
 		}
 	}
 	return nil
+}
+
+// prompt is a shell with two commands. It returns its exit code.
+func prompt(e driver.Execution) int {
+	terminal := term.NewTerminal(struct {
+		io.Reader
+		io.Writer
+	}{e.Stdin, e.Stdout}, "$ ")
+	for {
+		line, err := terminal.ReadLine()
+		if err != nil {
+			return 0
+		}
+		switch command, words, _ := strings.Cut(line, " "); command {
+		case "":
+		case "exit":
+			code, _ := strconv.Atoi(words)
+			return code
+		case "echo":
+			fmt.Fprintln(terminal, words)
+		default:
+			fmt.Fprintf(terminal, "sh: %s: not found\n", command)
+		}
+	}
 }
 
 func printSizes(ctx context.Context, e driver.Execution) error {

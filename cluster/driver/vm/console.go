@@ -28,7 +28,7 @@ func (d *Driver) Console(ctx context.Context, id string, seat driver.Seat) error
 	if err != nil {
 		return driver.Classify(err)
 	}
-	ctx, leave, err := d.consoles.Take(ctx, id, seat.Takeover)
+	ctx, leave, err := d.consoles.Take(ctx, id, seat)
 	if err != nil {
 		return err
 	}
