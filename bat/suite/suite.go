@@ -3,6 +3,7 @@ package suite
 
 import (
 	"github.com/ciaocloud/ciao/bat"
+	"github.com/ciaocloud/ciao/bat/suite/access"
 	"github.com/ciaocloud/ciao/bat/suite/api"
 	"github.com/ciaocloud/ciao/bat/suite/image"
 	"github.com/ciaocloud/ciao/bat/suite/instance"
@@ -21,7 +22,7 @@ import (
 // All returns the suites in the order in which they run: smoke first, the disruptive ones last.
 func All() []bat.Suite {
 	return []bat.Suite{
-		smoke.Suite(), api.Suite(), tenant.Suite(), workload.Suite(), instance.Suite(), instance.SuiteOf(cluster.KindProcess),
+		smoke.Suite(), api.Suite(), tenant.Suite(), access.Suite(), workload.Suite(), instance.Suite(), instance.SuiteOf(cluster.KindProcess),
 		instance.SuiteOf(cluster.KindVM), quota.Suite(), image.Suite(), volume.Suite(),
 		programs.Suite(), network.Suite(), network.Isolation(), recovery.Suite(), nodes.Suite(),
 	}

@@ -96,6 +96,7 @@ var least = map[string]Level{
 	"clear-events": Operator,
 
 	// The audit log
+	"list-audit": Owner,
 
 	// Tenants
 	"list-tenants":  Authenticated, // those in which the caller has a role

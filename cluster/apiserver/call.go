@@ -30,6 +30,8 @@ type call struct {
 	status  int
 	problem *api.Problem // the body of a refusal
 	result  any          // the body of another JSON response
+
+	subject *subject // for the audit log; nil before the input is read
 }
 
 type callKey struct{}

@@ -36,7 +36,9 @@ func action(id, path, summary, tag string) huma.Operation {
 
 // register registers an operation whose errors are translated.
 func register[I, O any](s *Server, a huma.API, operation huma.Operation, do func(context.Context, *I) (*O, error)) {
+	learn(s, operation, do)
 	huma.Register(a, operation, func(ctx context.Context, input *I) (*O, error) {
+		s.noteSubject(callOf(ctx), input)
 		answer, err := do(ctx, input)
 		if err != nil {
 			return nil, s.translate(ctx, err)

@@ -30,6 +30,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/audit"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/stream"
 )
@@ -48,6 +49,7 @@ type Config struct {
 	Controller *controller.Controller
 	Snapshot   Snapshot
 	Users      *user.Directory
+	Audit      *audit.Log // the server runs it
 	// called for each handshake, so that the certificate can be renewed
 	Certificate func() (tls.Certificate, error)
 	ClientCAs   *x509.CertPool // the roots of client certificates
@@ -75,6 +77,7 @@ type Server struct {
 	carried carried // requests that have become WebSockets: the HTTP server does not wait for these
 
 	guarded   map[string]bool // the patterns of routes that have a guard; written only by New
+	shapes    shapes
 	observers []func(context.Context, *call)
 
 	limits      *limits
@@ -90,6 +93,7 @@ func New(config Config) *Server {
 		config:      config,
 		logger:      cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
 		guarded:     map[string]bool{},
+		shapes:      shapes{streams: map[string]bool{}, getters: map[string]getter{}},
 		limits:      newLimits(),
 		connections: connections{slots: slots{size: MaxConnections}},
 		refusals:    rate.Sometimes{First: 100, Interval: time.Second},
@@ -118,6 +122,7 @@ func New(config Config) *Server {
 func (s *Server) Run(ctx context.Context, listener net.Listener) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
+	defer s.config.Audit.Start(ctx)() // outlasts the last request
 	// The base context of all requests, which is cancelled when the shutdown begins.
 	streams, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -202,6 +207,7 @@ func (s *Server) register(to audiences) {
 	s.registerCaller(to)
 	s.registerEvents(to)
 	s.registerHistory(to)
+	s.registerAudit(to)
 	s.registerWatch(to)
 	s.registerStore(to)
 	s.registerStreams(to)

@@ -34,7 +34,6 @@ func (s *Server) snapshot(ctx context.Context, _ *struct{}) (*huma.StreamRespons
 	if err != nil {
 		return nil, err
 	}
-	s.logger.Info("the store is backed up", "caller", callerOf(ctx).Name)
 	return &huma.StreamResponse{Body: func(out huma.Context) {
 		out.SetHeader("Content-Type", backupType)
 		out.SetHeader("Cache-Control", "no-store")

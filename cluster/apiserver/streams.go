@@ -55,7 +55,6 @@ func (s *Server) logs(ctx context.Context, in *readLogs) (*huma.StreamResponse, 
 	if err != nil {
 		return nil, err
 	}
-	s.logger.Info("log read", "caller", callerOf(ctx).Name, "instance", in.Ref, "tenant", in.Tenant)
 	return &huma.StreamResponse{Body: func(answer huma.Context) {
 		_, w := humago.Unwrap(answer)
 		s.printLogs(answer.Context(), w, node)
@@ -131,8 +130,6 @@ func (s *Server) exec(ctx context.Context, in *execute) (*huma.StreamResponse, e
 	if err != nil {
 		return nil, err
 	}
-	// not its words: they may hold secrets
-	s.logger.Info("command executed", "caller", callerOf(ctx).Name, "instance", in.Ref, "tenant", in.Tenant)
 	return s.joined(ctx, node), nil
 }
 
@@ -151,7 +148,6 @@ func (s *Server) console(ctx context.Context, in *useConsole) (*huma.StreamRespo
 	if err != nil {
 		return nil, err
 	}
-	s.logger.Info("console joined", "caller", callerOf(ctx).Name, "instance", in.Ref, "tenant", in.Tenant)
 	return s.joined(ctx, node), nil
 }
 

@@ -31,7 +31,7 @@ func (s *session) list() *cli.Command {
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "List instances, workloads, nodes, …",
 		UsageText:   "  ciao list instances --state failed\n  ciao list nodes -o wide",
-		Subcommands: s.subcommands("list", s.listQuotas(), s.listEvents()),
+		Subcommands: s.subcommands("list", s.listQuotas(), s.listEvents(), s.listAudit()),
 	}
 }
 

@@ -23,6 +23,7 @@ const (
 	ChangeTenant   ChangeKind = "tenant"
 	ChangePool     ChangeKind = "pool"
 	ChangeToken    ChangeKind = "token"
+	ChangeAudit    ChangeKind = "audit"    // only for watchers that name it
 	ChangeProgress ChangeKind = "progress" // of a start; never stored
 	ChangeResync   ChangeKind = "resync"   // changes were missed, or the watch begins: list again
 )
@@ -65,7 +66,7 @@ func sources() []source {
 			all = append(all, nounSource(noun))
 		}
 	}
-	return append(all, source{ChangeEvent, state.Events, eventChanges})
+	return append(all, source{ChangeEvent, state.Events, eventChanges}, source{ChangeAudit, state.Audit, auditChanges})
 }
 
 // ChangeKinds lists the kinds that a watcher can ask for.
@@ -81,7 +82,9 @@ func ChangeKinds() (kinds []ChangeKind) {
 // changes were missed. The reader then lists everything again, and may see changes after it that
 // the list had already.
 func (c *Controller) Watch(ctx context.Context, scope string, kinds ...ChangeKind) <-chan Change {
-	wanted := func(kind ChangeKind) bool { return len(kinds) == 0 || slices.Contains(kinds, kind) }
+	wanted := func(kind ChangeKind) bool {
+		return len(kinds) == 0 && kind != ChangeAudit || slices.Contains(kinds, kind)
+	}
 	chosen := slices.DeleteFunc(sources(), func(s source) bool { return !wanted(s.kind) })
 	options := store.WatchOptions{Owners: state.Owners(scope)}
 	for _, s := range chosen {
@@ -233,6 +236,16 @@ func eventChanges(_ *Controller, commit store.Commit, scope string) (changes []C
 	for row := range state.Events.Changes(commit) {
 		if row.Created && (scope == Operator || scope == row.New.Tenant) {
 			changes = append(changes, Change{ID: row.Key, Event: &row.New})
+		}
+	}
+	return changes
+}
+
+// auditChanges has only the id of the newest record that a commit adds.
+func auditChanges(_ *Controller, commit store.Commit, scope string) (changes []Change) {
+	for row := range state.Audit.Changes(commit) {
+		if row.Created && (scope == Operator || scope == row.New.Tenant) {
+			changes = []Change{{ID: row.Key}}
 		}
 	}
 	return changes

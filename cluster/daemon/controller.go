@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/blob"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/audit"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -164,6 +165,7 @@ func (e Environment) apiServer(service *controller.Controller, db *store.DB, aut
 	}
 	return apiserver.New(apiserver.Config{
 		Users:      users,
+		Audit:      audit.New(db, logger),
 		Controller: service, Certificate: certificate(source), ClientCAs: clients, Admit: revoked.Check, Version: e.Version, Logger: logger, Full: db.Full, StoreSize: db.Size, Settings: e.shared(),
 		Snapshot: func(ctx context.Context) (func(io.Writer) error, error) {
 			return backup.Begin(ctx, e.Config.Name, db)

@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/apiserver"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/audit"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -155,6 +156,7 @@ func (s *simulation) startAPI(ctx context.Context) error {
 	}
 	server := apiserver.New(apiserver.Config{
 		Users:      user.New(user.Config{Store: s.store, Logger: s.logger}),
+		Audit:      audit.New(s.store, s.logger),
 		Controller: s.controller, Certificate: func() (tls.Certificate, error) { return *pair.TLS(), nil },
 		ClientCAs: s.authority.Pool(), Logger: s.logger, Settings: s.shared(),
 		Snapshot: func(ctx context.Context) (func(io.Writer) error, error) {

@@ -23,6 +23,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/blob"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/audit"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
@@ -135,6 +136,7 @@ func newAPI(t testing.TB, memory *memstore.Memory, options ...Option) *API {
 	a.Users, a.issuer = user.New(users), users.OIDC.Issuer
 	server := apiserver.New(apiserver.Config{
 		Users:      a.Users,
+		Audit:      audit.New(db, nil),
 		Controller: service, Snapshot: snapshots(db), ClientCAs: authority.Pool(), Admit: revoked.Check, JudgeAgain: 20 * time.Millisecond, Version: "test",
 		Settings: Settings(listener.Addr().String()),
 		Certificate: func() (tls.Certificate, error) {

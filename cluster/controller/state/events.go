@@ -49,6 +49,14 @@ func PutEvent(tx store.Tx, event cluster.Event) error {
 	return Events.Put(tx, event)
 }
 
+// IDAfter returns a new UUID of version 7 that sorts after last, even if the clock was set back.
+func IDAfter(last string) string {
+	if id := uuid.Must(uuid.NewV7()).String(); id > last {
+		return id
+	}
+	return following(last)
+}
+
 // following is an id of version 7 (RFC 9562) right after another one. Its first 60 bits count
 // 1/4096 of a millisecond.
 func following(id string) string {

@@ -81,6 +81,7 @@ func TestRowsOfTenantsAreNouns(t *testing.T) {
 		Usages.Name():  "DeleteTenant deletes it",
 		Subnets.Name(): "the reconciler removes them after their CNCIs",
 		Events.Name():  "they expire",
+		Audit.Name():   "package audit trims them",
 	}
 	for _, table := range Schema().Tables {
 		row := reflect.ValueOf(table).MethodByName("Get").Type().Out(0)

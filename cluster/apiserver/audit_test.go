@@ -1,0 +1,165 @@
+package apiserver_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/ssntp/certs"
+)
+
+// wantAudit compares the records that a client may read, oldest first, and checks that none of them
+// has a secret.
+func wantAudit(t *testing.T, c *client.Client, want []string, secrets ...string) []api.AuditRecord {
+	t.Helper()
+	page, err := c.Audit(t.Context(), client.AuditFilter{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, r := range slices.Backward(page.Items) {
+		line := fmt.Sprint(r.TenantName, ": ", r.User, " ", r.Operation, " ", nouns.AuditObject(r), " ", r.Result, " ", r.Reason)
+		got = append(got, strings.Join(strings.Fields(line), " "))
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("audit log (-want +got):\n%s", diff)
+	}
+	text, _ := json.Marshal(page)
+	for _, secret := range secrets {
+		if strings.Contains(string(text), secret) {
+			t.Errorf("the audit log has the secret %q: %s", secret, text)
+		}
+	}
+	return page.Items
+}
+
+func TestAuditRecordsChangesStreamsAndRefusals(t *testing.T) {
+	a, ctx := apiservertest.NewCluster(t), t.Context()
+	blue := running(t, a).Forwarding("198.51.100.7")
+	green, root := a.Client(a.User(certs.User("gus", apiservertest.Green))), a.Client(a.Operator())
+	instances, _ := blue.Instances(ctx, client.InstanceFilter{})
+	name, workload := instances[0].Name, instances[0].Workload
+
+	wrong := sleeper("wrong")
+	wrong.Environment = map[string]string{"bad=hunter2": "hunter2"}
+	blue.CreateWorkload(ctx, wrong)
+	blue.CreateInstances(ctx, api.CreateInstances{Workload: workload, Name: "many", Count: 3})
+	blue.Logs(ctx, instances[0].ID, client.Logs{}, io.Discard)
+	exec(t, blue, name, "", "echo", "hunter2")
+	blue.Instance(ctx, "missing")
+	blue.Names(ctx, []string{instances[0].ID})
+	blue.Nodes(ctx, "")
+	green.ForTenant("blue").DeleteInstance(ctx, instances[0].ID)
+	green.ForTenant("blue").Audit(ctx, client.AuditFilter{})
+	a.Client(a.Daemon()).ForTenant("blue").DeleteInstance(ctx, name)
+	root.Snapshot(ctx, io.Discard)
+
+	ofBlue := []string{
+		"blue: someone create-workload " + workload + " ok",
+		"blue: someone create-instances " + name + " ok",
+		"blue: someone create-workload wrong failed invalid",
+		"blue: someone create-instances many-1 and 2 more ok",
+		"blue: someone read-logs " + name + " ok",
+		"blue: someone exec " + name + " ok",
+		"blue: someone list-nodes refused not-permitted",
+	}
+	newest := wantAudit(t, blue, ofBlue)[0]
+	if peer, _ := netip.ParseAddr(newest.Address); !peer.IsLoopback() || newest.Forwarded != "198.51.100.7" || newest.By != cluster.ByCertificate || newest.Credential == "" {
+		t.Errorf("origin and credential of %+v", newest)
+	}
+	wantAudit(t, root, append(ofBlue,
+		"green: gus delete-instance "+instances[0].ID+" refused not-found",
+		"green: gus list-audit refused not-found",
+		": delete-instance "+name+" refused not-permitted",
+		": root get-snapshot ok",
+	), "hunter2")
+}
+
+func TestAuditOfOperatorGoesToTheObjectsTenant(t *testing.T) {
+	a, ctx := apiservertest.New(t), t.Context()
+	root := a.Client(a.Operator())
+	forBlue := root.ForTenant("blue")
+	public := sleeper("shared")
+	public.Visibility = cluster.Public
+	own, err := forBlue.CreateWorkload(ctx, sleeper("own"))
+	token, tokenErr := forBlue.CreateToken(ctx, api.CreateToken{})
+	err = errors.Join(err, tokenErr,
+		root.DeleteWorkload(ctx, own.ID),
+		second(forBlue.CreateWorkload(ctx, public)),
+		second(root.UpdateQuota(ctx, apiservertest.Blue, api.UpdateQuota{Limits: map[string]string{"instances": "5"}})),
+		root.DeleteTenant(ctx, apiservertest.Green))
+	if err != nil {
+		t.Fatal(err)
+	}
+	root.DeleteImage(ctx, token.Token) // pasted in the wrong place
+	wantAudit(t, root, []string{
+		"blue: root create-workload own ok",
+		": root create-token " + token.ID + " ok",
+		"blue: root delete-workload own ok",
+		": root create-workload shared ok",
+		"blue: root update-quota blue ok",
+		": root delete-tenant green ok",
+		": root delete-image failed not-found",
+	}, token.Token)
+}
+
+func TestAuditOfLogInsAndCredentials(t *testing.T) {
+	a, ctx := apiservertest.New(t), t.Context()
+	root := a.Client(a.Operator())
+	const password = "correct-horse-battery"
+	ann, err := root.CreateUser(ctx, api.CreateUser{Name: "ann@blue", Role: cluster.RoleOwner})
+	session, loginErr := root.CreateSession(ctx, api.CreateSession{Invitation: ann.Invitation, Password: password})
+	asAnn := root.WithToken(session.Token)
+	key, keyErr := asAnn.CreateAPIKey(ctx, api.CreateAPIKey{Name: "ci", Role: cluster.RoleViewer})
+	if err := errors.Join(err, loginErr, keyErr); err != nil {
+		t.Fatal(err)
+	}
+	root.CreateSession(ctx, api.CreateSession{Name: "ann@blue", Password: password + "?"})
+	root.CreateSession(ctx, api.CreateSession{Name: password, Password: "ann@blue"})
+	root.WithToken(key.Key).Audit(ctx, client.AuditFilter{})
+	asAnn.DeleteAPIKey(ctx, key.Key)
+	asAnn.DeleteSession(ctx)
+	root.DeleteAPIKey(ctx, "ci")
+	root.DeleteUser(ctx, ann.ID)
+	wantAudit(t, root, []string{
+		"blue: root create-user ann@blue (role owner) ok",
+		"blue: ann@blue create-session ok",
+		"blue: ann@blue create-api-key ci (role viewer) ok",
+		"blue: ann@blue create-session refused not-permitted",
+		": create-session refused not-permitted",
+		"blue: api-key/ci list-audit refused not-permitted",
+		"blue: ann@blue delete-api-key failed not-found",
+		"blue: ann@blue delete-session ok",
+		"blue: root delete-api-key ci ok",
+		"blue: root delete-user ann@blue ok",
+	}, password, ann.Invitation, session.Token, key.Key)
+}
+
+func TestWatchTellsOfAuditRecords(t *testing.T) {
+	a := apiservertest.New(t)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	blue, green := a.Client(a.Tenant(apiservertest.Blue)), a.Client(a.Tenant(apiservertest.Green))
+	until, ofGreen := watching(ctx, t, blue, api.ChangeAudit), watching(ctx, t, green, api.ChangeAudit)
+	green.DeleteImage(ctx, "none")
+	ofGreen(wantAudit(t, green, []string{"green: someone delete-image none failed not-found"})[0].ID)
+	blue.DeleteImage(ctx, "none")
+	own := wantAudit(t, blue, []string{"blue: someone delete-image none failed not-found"})
+	if changes := until(own[0].ID); len(changes) > 0 {
+		t.Errorf("blue was told of %+v", changes)
+	}
+}

@@ -1,0 +1,61 @@
+package state
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// AuditRecord is one request in the audit log. Its id is a UUID of version 7.
+type AuditRecord struct {
+	ID     string     `json:"id"`
+	Time   time.Time  `json:"time"`
+	Tenant string     `json:"tenant,omitempty"` // empty for the cluster's own records
+	Class  AuditClass `json:"class"`
+
+	User       string             `json:"user,omitempty"`
+	By         cluster.Credential `json:"by,omitempty"`
+	Credential string             `json:"credential,omitempty"`
+	Address    string             `json:"address"`
+	Forwarded  string             `json:"forwarded,omitempty"` // the peer's claim
+
+	Operation string       `json:"operation"`
+	Object    string       `json:"object,omitempty"`
+	Count     int          `json:"count,omitempty"` // of objects, if the operation takes several
+	Role      cluster.Role `json:"role,omitempty"`  // that was granted
+
+	Result string `json:"result"`
+	Reason string `json:"reason,omitempty"`
+	// Omitted counts earlier records of the same tenant and class that were not stored.
+	Omitted int `json:"omitted,omitempty"`
+}
+
+// AuditClass groups records by the rights that it takes to cause them. Each class is trimmed by
+// itself, so that nobody can push out the records of callers with more rights.
+type AuditClass string
+
+// Classes of audit records.
+const (
+	AuditChange    AuditClass = "change"    // successful changes, terminals and consoles
+	AuditAccess    AuditClass = "access"    // log-ins, log-outs and successful reads
+	AuditRefused   AuditClass = "refused"   // unsuccessful requests of authenticated callers
+	AuditAnonymous AuditClass = "anonymous" // unsuccessful requests of all others
+)
+
+// ByAuditGroup is the index of audit records by AuditRecord.Group.
+const ByAuditGroup = "group"
+
+// Group names the records of the same tenant and class.
+func (a AuditRecord) Group() string { return a.Tenant + "/" + string(a.Class) }
+
+// Audit is the audit log. Only package audit writes it.
+var Audit = table("audit", func(a AuditRecord) string { return a.ID },
+	// not ownerKey, which would wake every tenant's watch for the cluster's records
+	index(ByTenant, func(a AuditRecord) string { return cmp.Or(a.Tenant, "cluster/") }),
+	store.Index[AuditRecord]{
+		Name:  ByAuditGroup,
+		Keys:  func(a AuditRecord) []string { return []string{a.Group()} },
+		Weigh: func(_ AuditRecord, size int64) store.Tally { return store.Tally{Rows: 1, Bytes: size} },
+	})

@@ -1,0 +1,49 @@
+package nouns
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+)
+
+// AuditValues are the columns of the audit log that are not plain fields.
+var AuditValues = map[string]func(api.AuditRecord) string{
+	"tenant": func(r api.AuditRecord) string { return r.TenantName },
+	"from":   auditOrigin,
+	"object": AuditObject,
+	"result": auditResult,
+}
+
+func auditOrigin(r api.AuditRecord) string {
+	if r.Forwarded == "" {
+		return r.Address
+	}
+	return r.Address + " (claims " + r.Forwarded + ")"
+}
+
+// AuditObject describes what a request was about, such as "web-1 and 2 more".
+func AuditObject(r api.AuditRecord) string {
+	text := r.Object
+	switch {
+	case r.Object == "" && r.Count > 0:
+		text = fmt.Sprintf("%d in all", r.Count)
+	case r.Count > 1:
+		text += fmt.Sprintf(" and %d more", r.Count-1)
+	}
+	if r.Role != "" {
+		text += " (role " + string(r.Role) + ")"
+	}
+	return strings.TrimSpace(text)
+}
+
+func auditResult(r api.AuditRecord) string {
+	text := r.Result
+	if r.Reason != "" {
+		text += ": " + r.Reason
+	}
+	if r.Omitted > 0 {
+		text += fmt.Sprintf(" (%d more omitted)", r.Omitted)
+	}
+	return text
+}
