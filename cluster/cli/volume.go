@@ -103,12 +103,11 @@ be stopped.`,
 // parseVolumes reads VOLUME[:TARGET[:ro]].
 func parseVolumes(texts []string) (all []api.InstanceVolume, err error) {
 	for _, text := range texts {
-		name, target, _ := strings.Cut(text, ":")
-		target, mode, given := strings.Cut(target, ":")
-		if name == "" || given && mode != "ro" {
+		volume, ok := nouns.ParseVolume(text)
+		if !ok {
 			return nil, terminal.Usage("--volume is %q; it must be VOLUME:TARGET, or VOLUME:TARGET:ro for read-only", text)
 		}
-		all = append(all, api.InstanceVolume{Volume: name, Target: target, ReadOnly: given})
+		all = append(all, volume)
 	}
 	return all, nil
 }

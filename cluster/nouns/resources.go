@@ -3,6 +3,7 @@ package nouns
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
@@ -150,4 +151,11 @@ var CNCIs = Noun[api.CNCI]{
 	},
 	List: (*client.Client).CNCIs,
 	Get:  (*client.Client).CNCI,
+}
+
+// ParseVolume reads VOLUME[:TARGET[:ro]].
+func ParseVolume(text string) (volume api.InstanceVolume, ok bool) {
+	name, target, _ := strings.Cut(text, ":")
+	target, mode, given := strings.Cut(target, ":")
+	return api.InstanceVolume{Volume: name, Target: target, ReadOnly: given}, name != "" && (!given || mode == "ro")
 }

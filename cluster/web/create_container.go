@@ -1,0 +1,112 @@
+package web
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/mattn/go-shellwords"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+)
+
+// containerForm creates a workload and its first instances in one step, for users who only know
+// the name of an image.
+func containerForm(r *request) (page, error) {
+	if err := r.need("create-instances"); err != nil {
+		return page{}, err
+	}
+	p := createPage(r, "create-container.html")
+	workload, _ := r.containerWorkload() // a mistake is reported when the form is sent
+	workload.Name, workload.Image = cmp.Or(workload.Name, "nginx"), cmp.Or(workload.Image, "nginx")
+	p.Command = r.command("create", "workload", "-") + " <<'END'\n" + workloadFile(workload) + "END\n" + r.createCommand(workload.Name, workload.Name)
+	return p, nil
+}
+
+func createContainer(r *request) (outcome, error) {
+	wanted, err := r.containerWorkload()
+	if err != nil {
+		return outcome{}, err
+	}
+	request, err := r.instanceRequest("")
+	if err != nil {
+		return outcome{}, err
+	}
+	workload, err := r.Client.CreateWorkload(r.Context(), wanted)
+	if errors.Is(err, cluster.ErrExists) {
+		return outcome{}, fmt.Errorf("%w: there is already a workload called %s; choose another name, or create instances from that workload", cluster.ErrExists, wanted.Name)
+	} else if err != nil {
+		return outcome{}, err
+	}
+	request.Workload, request.Name = workload.ID, workload.Name
+	result, err := r.create(request)
+	if err != nil {
+		// Its name must be free when the form is sent again. The API refuses this if it is in use.
+		_ = r.Client.DeleteWorkload(r.Context(), workload.ID)
+	}
+	return result, err
+}
+
+// containerWorkload returns as much as it could read, also with an error.
+func (r *request) containerWorkload() (w api.CreateWorkload, err error) {
+	w = api.CreateWorkload{Name: r.text("name"), Kind: cluster.KindContainer, Image: r.text("image")}
+	if w.Name == "" { // registry.example.com/team/app:1.2 is called app
+		w.Name, _, _ = strings.Cut(w.Image, "@")
+		w.Name, _, _ = strings.Cut(w.Name[strings.LastIndex(w.Name, "/")+1:], ":")
+		w.Name = strings.NewReplacer("_", "-", ".", "-").Replace(w.Name)
+	}
+	vcpus, err := strconv.ParseFloat(r.text("vcpus", "0.5"), 64)
+	if err != nil || math.IsNaN(vcpus) || math.IsInf(vcpus, 0) {
+		return w, invalid("vCPUs is %q; it must be a number such as 0.5", r.text("vcpus"))
+	}
+	w.Requirements.VCPUs = vcpus
+	if w.Requirements.MemoryMiB, err = strconv.ParseInt(r.text("memory", "256"), 10, 64); err != nil {
+		return w, invalid("the memory is %q; it must be a whole number of MiB", r.text("memory"))
+	}
+	for _, text := range strings.Fields(strings.ReplaceAll(r.Value("ports", "80"), ",", " ")) {
+		port, err := strconv.Atoi(text)
+		if err != nil {
+			return w, invalid("the port %q is not a number; enter the port that the program listens on, and ciao chooses the outside port", text)
+		}
+		w.Ports = append(w.Ports, api.PortSpec{Port: port})
+	}
+	parser := &shellwords.Parser{} // expands neither variables nor commands
+	command, err := parser.Parse(r.text("command"))
+	if err != nil || parser.Position >= 0 {
+		return w, invalid("the command has an unclosed quote or shell syntax, but no shell runs it; write sh -c '…' to use one")
+	}
+	w.Command = command
+	if w.Environment, err = r.pairs("environment", "variable"); err != nil {
+		return w, err
+	}
+	if w.Image == "" {
+		return w, invalid("enter an image, such as nginx")
+	}
+	return w, nil
+}
+
+// workloadFile writes the form's fields as YAML. Each value is JSON, and so stays on one line.
+func workloadFile(w api.CreateWorkload) string {
+	var file strings.Builder
+	encoder := json.NewEncoder(&file)
+	encoder.SetEscapeHTML(false)
+	add := func(key string, value any, given bool) {
+		if given {
+			file.WriteString(key + ": ")
+			_ = encoder.Encode(value) // these types always encode
+		}
+	}
+	add("name", w.Name, true)
+	add("kind", w.Kind, true)
+	add("image", w.Image, true)
+	add("command", w.Command, len(w.Command) > 0)
+	add("environment", w.Environment, len(w.Environment) > 0)
+	add("requirements", w.Requirements, true)
+	add("ports", w.Ports, len(w.Ports) > 0)
+	return file.String()
+}

@@ -1,0 +1,166 @@
+package web
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+)
+
+// instanceHead is the data of the template "instance-head", with which every tab begins.
+type instanceHead struct {
+	instanceRow
+	Tabs []link
+}
+
+// instanceTab reads the instance that the address names, and prepares the page of one of its tabs.
+// The caller sets template, Command and Data; Data has the head as its field Instance.
+func (r *request) instanceTab(tab string) (instanceHead, page, error) {
+	instance, err := r.Client.Instance(r.Context(), r.PathValue("name"))
+	if err != nil {
+		return instanceHead{}, page{}, err
+	}
+	head := instanceHead{instanceRow: r.instanceRows([]api.Instance{instance})[0]}
+	p := page{
+		Title:  instance.Name,
+		Crumbs: []link{{Title: "Instances", Path: r.Path("instances")}},
+		watch:  []string{api.ChangeInstance, api.ChangeProgress},
+	}
+	terminal := section{path: "terminal", title: "Terminal", operation: "exec"}
+	if instance.Kind == cluster.KindVM {
+		terminal.title, terminal.operation = "Console", "join-console"
+	}
+	for _, s := range []section{
+		{title: "Overview", operation: "get-instance"},
+		{path: "log", title: "Log", operation: "read-logs"},
+		terminal,
+		{path: "events", title: "Events", operation: "list-events"},
+		{path: "trace", title: "Trace", operation: "list-traces"},
+	} {
+		address := head.Address
+		if s.path != "" {
+			address += "/" + s.path
+		}
+		if r.May(s.operation) {
+			head.Tabs = append(head.Tabs, link{Title: s.title, Path: address, Current: s.path == tab})
+		}
+		if s.path == tab && tab != "" {
+			p.Title = s.title + " of " + instance.Name
+		}
+	}
+	return head, p, nil
+}
+
+type instanceData struct {
+	Instance  instanceHead
+	Advice    string // what to do about an instance that does not run
+	Placement string
+	Refusals  []cluster.Refusal // with the names of nodes
+	Ports     []nouns.PortRange
+	SSH       string
+	Volumes   []api.Volume
+}
+
+func showInstance(r *request) (page, error) {
+	head, p, err := r.instanceTab("")
+	if err != nil {
+		return p, err
+	}
+	volumes, err := r.Client.Volumes(r.Context())
+	if err != nil {
+		return p, err
+	}
+	data := instanceData{
+		Instance:  head,
+		Advice:    advice(head.instanceRow),
+		Placement: head.Explanation,
+		Ports:     nouns.PortRanges(head.Ports),
+		SSH:       nouns.SSHCommand(head.SSH),
+		Volumes:   slices.DeleteFunc(volumes, func(v api.Volume) bool { return v.Instance != head.ID }),
+	}
+	names := r.names(mapped(head.Refusals, func(refusal cluster.Refusal) string { return refusal.Node })...)
+	for _, refusal := range head.Refusals {
+		data.Refusals = append(data.Refusals, cluster.Refusal{Node: cmp.Or(names[refusal.Node], "a node"), Reason: refusal.Reason})
+	}
+	p.template, p.Command, p.Data = "instance.html", r.command("show", "instance", head.Name), data
+	p.watch = append(p.watch, api.ChangeVolume, api.ChangeExternalIP)
+	return p, nil
+}
+
+// advice is the next step for an instance that does not run.
+func advice(i instanceRow) string {
+	switch {
+	case i.State == cluster.Failed && i.Node == "" && len(i.Refusals) == 0:
+		return "It has no node. Create it from a workload that needs less, or ask an operator for capacity and start it again."
+	case i.State == cluster.Failed:
+		return "Start it again once the cause is fixed. If the mistake is in its workload, create a corrected workload and a new instance."
+	case i.State == cluster.Exited && i.Troubled():
+		return "Its program ended on its own. The log usually says why."
+	case i.State == cluster.Exited:
+		return "Its program has finished. A server must stay in the foreground to keep an instance running."
+	case i.State == cluster.Missing:
+		return "Its node has stopped reporting, and the instance may still be running there. It returns with the node, unless an operator marks the node as lost."
+	case i.State == cluster.Stopped:
+		return "It was stopped on request, and keeps its name, addresses and disks."
+	case i.Troubled():
+		return "The cluster keeps trying."
+	}
+	return ""
+}
+
+func instanceEvents(r *request) (page, error) {
+	head, p, err := r.instanceTab("events")
+	if err != nil {
+		return p, err
+	}
+	found, err := r.Client.LatestEvents(r.Context(), client.EventFilter{Instance: head.ID}, "", "", pageSize)
+	p.template, p.Command, p.watch = "instance-events.html", r.command("list", "events", "--instance", head.Name), append(p.watch, api.ChangeEvent)
+	p.Data = struct {
+		Instance instanceHead
+		Events   []eventRow
+	}{head, r.eventRows(found.Items)}
+	return p, err
+}
+
+// traceRow is a command's path, with the time in and between its daemons.
+type traceRow struct {
+	api.Trace
+	Total string
+	Steps []traceStep
+}
+
+type traceStep struct{ Transit, Name, Held string }
+
+func instanceTrace(r *request) (page, error) {
+	head, p, err := r.instanceTab("trace")
+	if err != nil {
+		return p, err
+	}
+	traces, err := r.Client.Traces(r.Context(), head.ID)
+	traces = slices.DeleteFunc(traces, func(t api.Trace) bool { return len(t.Hops) == 0 })
+	slices.Reverse(traces)
+	p.template, p.Command = "instance-trace.html", r.command("trace", "instance", head.Name)
+	p.Data = struct {
+		Instance instanceHead
+		Traces   []traceRow
+	}{head, mapped(traces, traceRowOf)}
+	return p, err
+}
+
+func traceRowOf(t api.Trace) traceRow {
+	row := traceRow{Trace: t, Total: nouns.Microseconds(t.Hops[len(t.Hops)-1].Received.Sub(t.Hops[0].Received))}
+	for i, hop := range t.Hops {
+		step := traceStep{Name: hop.Name}
+		if i > 0 {
+			step.Transit = nouns.Microseconds(hop.Received.Sub(t.Hops[i-1].Sent))
+		}
+		if !hop.Sent.IsZero() {
+			step.Held = nouns.Microseconds(hop.Sent.Sub(hop.Received))
+		}
+		row.Steps = append(row.Steps, step)
+	}
+	return row
+}

@@ -1,0 +1,140 @@
+package web
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+)
+
+func (s *Site) instanceRoutes() {
+	s.everywhere("/instances", listInstances)
+	s.page("/t/{tenant}/instances/{name}", showInstance)
+	s.page("/t/{tenant}/instances/{name}/events", instanceEvents)
+	s.page("/t/{tenant}/instances/{name}/trace", instanceTrace)
+	s.action("/t/{tenant}/instances", changeInstances, nil)
+	s.action("/instances", changeInstances, nil)
+}
+
+// instanceRow is an instance with the names of what it refers to.
+type instanceRow struct {
+	api.Instance
+	TenantName, NodeName string
+	Address              string // of its page
+}
+
+// Troubled reports whether the instance does not run although nobody asked for that.
+func (i instanceRow) Troubled() bool {
+	switch i.State {
+	case cluster.Failed, cluster.Missing:
+		return true
+	case cluster.Exited:
+		return i.ExitCode == nil || *i.ExitCode != 0
+	}
+	return i.State == cluster.Pending && i.Reason != ""
+}
+
+// Tone is the class that colours the instance's reason.
+func (i instanceRow) Tone() string {
+	switch {
+	case !i.Troubled():
+		return "idle"
+	case i.State == cluster.Pending:
+		return "warn"
+	}
+	return tone(string(i.State))
+}
+
+// Startable reports whether a start would do anything.
+func (i instanceRow) Startable() bool {
+	return slices.Contains([]cluster.State{cluster.Stopped, cluster.Exited, cluster.Failed}, i.State)
+}
+
+// Stoppable reports whether a stop would do anything.
+func (i instanceRow) Stoppable() bool { return i.Desired == cluster.WantActive && !i.Startable() }
+
+// instanceRows looks up the names of tenants and nodes in one request, if the page needs any.
+func (r *request) instanceRows(instances []api.Instance) []instanceRow {
+	var ids []string
+	collect := func(id string) string { ids = append(ids, id); return id }
+	for _, i := range instances {
+		if r.Caller.Operator {
+			ids = append(ids, i.Tenant, i.Node)
+		}
+		nouns.ReplaceIDs(i.Reason, collect)
+	}
+	names := r.names(ids...)
+	return mapped(instances, func(i api.Instance) instanceRow {
+		tenant := cmp.Or(r.Tenant.Name, names[i.Tenant], i.Tenant)
+		i.Reason = named(i.Reason, names)
+		return instanceRow{Instance: i, TenantName: tenant, NodeName: names[i.Node], Address: pathIn(tenant, "instances", i.Name)}
+	})
+}
+
+// named replaces the ids in a message with their names.
+func named(message string, names map[string]string) string {
+	return nouns.ReplaceIDs(message, func(id string) string { return cmp.Or(names[id], id) })
+}
+
+// instanceFilter reads the filter of the list, which its forms repeat.
+func (r *request) instanceFilter() (client.InstanceFilter, client.Query) {
+	return client.InstanceFilter{State: r.text("state"), Workload: r.text("workload")}, client.Query{Search: r.text("search"), Sort: r.text("sort")}
+}
+
+type instancesData struct {
+	Rows      []instanceRow
+	Pager     pager
+	Filtered  bool
+	States    []string
+	Workloads []string
+}
+
+func listInstances(r *request) (page, error) {
+	filter, query := r.instanceFilter()
+	query.Offset, query.Limit = r.offset(), pageSize
+	found, err := r.Client.SearchInstances(r.Context(), filter, query)
+	if err != nil {
+		return page{}, err
+	}
+	data := instancesData{
+		Rows:     r.instanceRows(found.Items),
+		Pager:    r.pager(len(found.Items), found.Total),
+		Filtered: filter.State != "" || filter.Workload != "" || query.Search != "" || query.Offset > 0,
+	}
+	for _, state := range cluster.States() {
+		if state != cluster.Gone {
+			data.States = append(data.States, string(state))
+		}
+	}
+	data.States = including(data.States, filter.State)
+	if r.Tenant.ID != "" {
+		// Those on the page: a tenant's thousand workloads are too many to read every second.
+		data.Workloads = including(slices.Compact(slices.Sorted(slices.Values(mapped(found.Items, func(i api.Instance) string { return i.Workload })))), filter.Workload)
+	}
+	words := []string{"list", "instances"}
+	if filter.Workload != "" {
+		words = append(words, filter.Workload)
+	}
+	words = append(words, flags("--state", filter.State, "--search", query.Search, "--sort", query.Sort, "--offset", nonzero(query.Offset))...)
+	if found.Total > pageSize {
+		words = append(words, "--limit", nonzero(pageSize))
+	}
+	return page{
+		template: "instances.html",
+		Title:    "Instances",
+		Command:  r.command(words...),
+		Data:     data,
+		watch:    []string{api.ChangeInstance, api.ChangeProgress},
+	}, nil
+}
+
+// including adds the chosen option to a menu that lacks it.
+func including(options []string, chosen string) []string {
+	if chosen == "" || slices.Contains(options, chosen) {
+		return options
+	}
+	return append(options, chosen)
+}

@@ -1,0 +1,79 @@
+package web
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+)
+
+// maxMapped is how many instances the map draws. The list has the rest.
+const maxMapped = 120
+
+func (s *Site) networkRoutes() { s.everywhere("/network", networkMap) }
+
+type subnet struct {
+	api.CNCI
+	TenantName, NodeName string
+	ExternalIPs          []api.ExternalIP
+	Hosts                []host
+}
+
+type host struct {
+	instanceRow
+	Published []nouns.PortRange
+}
+
+func networkMap(r *request) (page, error) {
+	ctx := r.Context()
+	cncis, err := r.Client.CNCIs(ctx)
+	if err != nil {
+		return page{}, err
+	}
+	var instances api.List[api.Instance]
+	var external []api.ExternalIP
+	if r.Tenant.ID != "" { // the cluster's page is a list of subnets
+		if instances, err = r.Client.SearchInstances(ctx, client.InstanceFilter{}, client.Query{Limit: maxMapped}); err != nil {
+			return page{}, err
+		}
+		if external, err = r.Client.ExternalIPs(ctx); err != nil {
+			return page{}, err
+		}
+	}
+	var ids []string
+	for _, c := range cncis {
+		if r.Caller.Operator {
+			ids = append(ids, c.Tenant, c.Node)
+		}
+	}
+	names, rows := r.names(ids...), r.instanceRows(instances.Items)
+	subnets := mapped(cncis, func(c api.CNCI) subnet {
+		s := subnet{CNCI: c, TenantName: cmp.Or(r.Tenant.Name, names[c.Tenant], c.Tenant), NodeName: names[c.Node]}
+		for _, row := range rows {
+			if row.Subnet == c.Subnet {
+				s.Hosts = append(s.Hosts, host{row, nouns.PortRanges(row.Ports)})
+			}
+		}
+		for _, ip := range external {
+			if slices.ContainsFunc(s.Hosts, func(h host) bool { return h.ID == ip.InstanceID }) {
+				s.ExternalIPs = append(s.ExternalIPs, ip)
+			}
+		}
+		return s
+	})
+	slices.SortFunc(subnets, func(a, b subnet) int {
+		return cmp.Or(cmp.Compare(a.TenantName, b.TenantName), a.Prefix.Addr().Compare(b.Prefix.Addr()))
+	})
+	return page{
+		template: "network.html",
+		Title:    "Network",
+		Command:  r.command("list", "cncis"),
+		Data: struct {
+			Subnets []subnet
+			Omitted int
+		}{subnets, max(instances.Total-len(rows), 0)},
+		watch: []string{api.ChangeInstance, api.ChangeCNCI, api.ChangeExternalIP},
+	}, nil
+}

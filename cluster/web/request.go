@@ -1,0 +1,185 @@
+package web
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/access"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// request is a request of an authenticated browser. Templates see its exported names.
+type request struct {
+	*http.Request
+	Caller  api.Caller
+	Tenant  api.Tenant     // that the address names; zero on pages of the whole cluster
+	Client  *client.Client // acts for Tenant
+	Problem *api.Problem   // why the submitted form was refused
+
+	site   *Site
+	w      http.ResponseWriter
+	login  Login
+	rights access.Caller // Caller, for the table of roles
+}
+
+// handler resolves the caller and the tenant, and shows an error that serve returns. serve must
+// not return one after it has begun to write to r.w.
+func (s *Site) handler(serve func(r *request) error) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, plain *http.Request) {
+		login := plain.Context().Value(loginKey{}).(Login)
+		r := &request{Request: plain, Client: login.Client, site: s, w: w, login: login}
+		err := r.identify()
+		if err == nil {
+			err = serve(r)
+		}
+		if err != nil {
+			r.fail(err)
+		}
+	})
+}
+
+func (r *request) identify() error {
+	all := r.login.Client.ForTenant("")
+	caller, err := all.Caller(r.Context())
+	if err != nil {
+		return err
+	}
+	r.Caller, r.Tenant, r.Client = caller, api.Tenant{}, all
+	r.rights = access.Caller{Name: caller.Name, User: caller.User, By: caller.By, Operator: caller.Operator, Roles: map[string]cluster.Role{}}
+	for _, m := range caller.Roles {
+		r.rights.Roles[m.Tenant] = m.Role
+	}
+	name := r.PathValue("tenant")
+	if name == "" {
+		return nil
+	}
+	if i := slices.IndexFunc(caller.Roles, func(m api.Membership) bool { return m.TenantName == name }); i >= 0 {
+		r.Tenant = api.Tenant{ID: caller.Roles[i].Tenant, Name: name}
+	} else if r.Tenant, err = all.Tenant(r.Context(), name); err != nil {
+		return err
+	}
+	r.Client = all.ForTenant(r.Tenant.ID)
+	return nil
+}
+
+// May reports whether the caller may call an operation of the API in the current tenant.
+func (r *request) May(operation string) bool { return r.rights.May(operation, r.Tenant.ID) }
+
+// Role is the caller's role in the current tenant.
+func (r *request) Role() cluster.Role { return r.rights.RoleIn(r.Tenant.ID) }
+
+// need refuses a page whose only purpose is an operation that the caller may not call.
+func (r *request) need(operation string) error { return r.rights.Check(operation, r.Tenant.ID) }
+
+// Path returns the address of a page of the current tenant. It escapes the segments.
+func (r *request) Path(segments ...string) string { return pathIn(r.Tenant.Name, segments...) }
+
+func pathIn(tenant string, segments ...string) string {
+	return tenantPath(tenant) + "/" + strings.Join(mapped(segments, url.PathEscape), "/")
+}
+
+// With returns the page's address with query parameters replaced, given as names and values. An
+// empty value removes one.
+func (r *request) With(pairs ...string) string {
+	query := r.URL.Query()
+	for i := 0; i+1 < len(pairs); i += 2 {
+		query.Set(pairs[i], pairs[i+1])
+	}
+	for name := range query {
+		if query.Get(name) == "" {
+			query.Del(name)
+		}
+	}
+	return (&url.URL{Path: r.URL.Path, RawQuery: query.Encode()}).RequestURI()
+}
+
+// Here is the address to return to after a form on this page, for the hidden field back.
+func (r *request) Here() string {
+	if r.Method == http.MethodPost {
+		return r.Back(r.Path())
+	}
+	return r.With()
+}
+
+// Back returns the form's field back if that is an address of this site, and else the fallback.
+func (r *request) Back(fallback string) string {
+	return cmp.Or(LocalAddress(r.PostForm.Get("back")), fallback)
+}
+
+// LocalAddress returns an address if a redirect to it stays on this site, and else "".
+func LocalAddress(address string) string {
+	parsed, err := url.Parse(address)
+	if err != nil || !strings.HasPrefix(address, "/") || strings.HasPrefix(address, "//") || strings.Contains(parsed.Path, `\`) {
+		return ""
+	}
+	return address
+}
+
+// Value returns a field of the submitted form or the query, or the default if it is absent.
+func (r *request) Value(name string, otherwise ...string) string {
+	if values := r.Values(name); len(values) > 0 {
+		return values[0]
+	}
+	return strings.Join(otherwise, "")
+}
+
+// Values returns all values of a field, such as ticked checkboxes.
+func (r *request) Values(name string) []string {
+	if r.Form == nil {
+		return r.URL.Query()[name]
+	}
+	return r.Form[name]
+}
+
+// text is Value without surrounding white space.
+func (r *request) text(name string, otherwise ...string) string {
+	return strings.TrimSpace(r.Value(name, otherwise...))
+}
+
+// lines returns the non-empty lines of a text area.
+func (r *request) lines(name string) (lines []string) {
+	for line := range strings.Lines(r.Value(name)) {
+		if line = strings.TrimSpace(line); line != "" {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
+
+// command returns a ciao command line for the current tenant, with its words quoted.
+func (r *request) command(words ...string) string {
+	prefix := []string{"ciao"}
+	if r.Caller.Operator {
+		prefix = append(prefix, "--admin")
+	}
+	if r.Tenant.Name != "" && len(r.Caller.Roles) != 1 {
+		prefix = append(prefix, "--tenant", r.Tenant.Name)
+	}
+	return strings.Join(mapped(append(prefix, words...), terminal.Quote), " ")
+}
+
+// flags returns the flags, given as names and values, whose value is not empty.
+func flags(pairs ...string) (words []string) {
+	for i := 0; i+1 < len(pairs); i += 2 {
+		if pairs[i+1] != "" {
+			words = append(words, pairs[i], pairs[i+1])
+		}
+	}
+	return words
+}
+
+// names maps ids to names for display. An id without a name is left out.
+func (r *request) names(ids ...string) map[string]string {
+	ids = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(ids))), func(id string) bool { return id == "" })
+	if len(ids) == 0 {
+		return nil
+	}
+	names, _ := r.Client.Names(r.Context(), ids) // the page is useful without
+	return names
+}

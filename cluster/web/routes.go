@@ -1,0 +1,52 @@
+package web
+
+import (
+	"fmt"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// routes registers every page and action.
+func (s *Site) routes() {
+	s.overviewRoutes()
+	s.instanceRoutes()
+	s.createRoutes()
+	s.networkRoutes()
+	s.eventRoutes()
+	s.action("/preferences", setPreferences, nil)
+	s.mux.Handle("/", s.handler(func(r *request) error {
+		return fmt.Errorf("%w: there is no page at this address", cluster.ErrNotFound)
+	}))
+}
+
+// A section is an entry of the navigation. Its path is also the name of its icon.
+type section struct {
+	path, title string
+	operation   string // that the caller needs to see it
+	clusterWide bool   // operators also have it for all tenants at once
+}
+
+var (
+	tenantSections = []section{
+		{"", "Overview", "list-instances", true},
+		{"instances", "Instances", "list-instances", true},
+		{"workloads", "Workloads", "list-workloads", true},
+		{"network", "Network", "list-cncis", true},
+		{"external-ips", "External IPs", "list-external-ips", true},
+		{"volumes", "Volumes", "list-volumes", true},
+		{"images", "Images", "list-images", true},
+		{"ssh-keys", "SSH keys", "list-ssh-keys", false},
+		{"events", "Events", "list-events", true},
+	}
+	accessSections = []section{
+		{"quotas", "Quotas", "get-quota", false},
+		{"users", "Users", "list-users", true},
+		{"api-keys", "API keys", "list-api-keys", false},
+		{"audit", "Audit log", "list-audit", true},
+	}
+	operatorSections = []section{
+		{"nodes", "Nodes", "list-nodes", true},
+		{"pools", "Pools", "create-pool", true},
+		{"tenants", "Tenants", "create-tenant", true},
+	}
+)

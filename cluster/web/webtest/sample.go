@@ -1,0 +1,67 @@
+package webtest
+
+import (
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/client"
+)
+
+// Fill gives blue and green the same sample application, with equal names, and waits until it has
+// settled.
+func (c *Cluster) Fill() *Cluster {
+	c.t.Helper()
+	operator := c.Client(c.Operator())
+	c.must(operator.CreatePool(c.t.Context(), api.CreatePool{Name: "lab", Addresses: []string{"198.51.100.16/28"}}))
+	for _, tenant := range []string{apiservertest.Blue, apiservertest.Green} {
+		c.must(operator.UpdateQuota(c.t.Context(), tenant, api.UpdateQuota{Limits: map[string]string{"instances": "20", "vcpus": "8"}}))
+		c.fill(c.Client(c.Tenant(tenant)))
+	}
+	return c
+}
+
+func (c *Cluster) fill(as *client.Client) {
+	c.t.Helper()
+	ctx := c.t.Context()
+	small := api.Requirements{VCPUs: 0.25, MemoryMiB: 128}
+	for _, w := range []api.CreateWorkload{
+		{Name: "web", Image: "nginx:1.27", Description: "The shop's front end", Requirements: small, Ports: []api.PortSpec{{Port: 80}}},
+		{Name: "postgres", Image: "postgres:17", Description: "Orders and customers", Requirements: api.Requirements{VCPUs: 0.5, MemoryMiB: 512}, Environment: map[string]string{"POSTGRES_PASSWORD": Password}},
+		{Name: "redis", Image: "redis:7", Requirements: small},
+		{Name: "report", Image: "busybox", Description: "The nightly report", Requirements: small, Command: []string{"exit", "3"}},
+		{Name: "analytics", Image: "clickhouse:25", Requirements: api.Requirements{VCPUs: 2, MemoryMiB: 4 << 20}},
+	} {
+		w.Kind = cluster.KindContainer
+		c.must(as.CreateWorkload(ctx, w))
+	}
+	c.must(as.CreateVolume(ctx, api.CreateVolume{Name: "data", SizeMiB: 64}))
+	var all []api.Instance
+	for _, request := range []api.CreateInstances{
+		{Workload: "web", Name: "web", Count: 3, Labels: map[string]string{"tier": "front"}},
+		{Workload: "postgres", Name: "db", Volumes: []api.InstanceVolume{{Volume: "data", Target: "/var/lib/postgresql"}}},
+		{Workload: "redis", Name: "cache"},
+		{Workload: "report", Name: "report"},
+		{Workload: "analytics", Name: "analytics"},
+	} {
+		created, err := as.CreateInstances(ctx, request)
+		c.must(nil, err)
+		all = append(all, created...)
+	}
+	c.must(as.Wait(ctx, all, func(i api.Instance, _ bool) (bool, error) {
+		return i.State.Settled() && (i.Name != "report" || i.State == cluster.Exited), nil
+	}, nil))
+	cache, err := as.StopInstance(ctx, "cache")
+	c.must(nil, err)
+	c.must(as.Wait(ctx, []api.Instance{cache}, client.Inactive, nil))
+	c.must(as.CreateExternalIP(ctx, api.CreateExternalIP{Instance: "web-1"}))
+}
+
+// Password is in the environment of the sample workload postgres. Viewers must never see it.
+const Password = "sample-database-password"
+
+func (c *Cluster) must(_ any, err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}

@@ -1,0 +1,121 @@
+// Package webtest serves the web UI to tests, in front of a real cluster with simulated instances.
+package webtest
+
+import (
+	"crypto/rand"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/web"
+)
+
+// Cluster is an API and one web UI for it.
+type Cluster struct {
+	*apiservertest.API
+	Site *web.Site
+	t    *testing.T
+}
+
+// New starts a cluster with the empty tenants blue and green. A page that fails to render fails
+// the test.
+func New(t *testing.T) *Cluster {
+	t.Helper()
+	site, err := web.New(web.Config{Version: "test", Logger: slog.New(slog.NewTextHandler(failing{t}, &slog.HandlerOptions{Level: slog.LevelError}))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &Cluster{API: apiservertest.NewCluster(t), Site: site, t: t}
+}
+
+type failing struct{ t *testing.T }
+
+func (f failing) Write(line []byte) (int, error) {
+	f.t.Errorf("%s", line)
+	return len(line), nil
+}
+
+// User is a server on loopback at which every request is logged in as one client.
+type User struct {
+	URL    string
+	Client *client.Client
+	t      *testing.T
+}
+
+// Serve returns the site as a client sees it.
+func (c *Cluster) Serve(as *client.Client) *User {
+	login := web.Login{Client: as, Key: rand.Text()}
+	server := httptest.NewServer(c.Site.Handler(func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			next.ServeHTTP(w, r.WithContext(web.WithLogin(r.Context(), login)))
+		})
+	}))
+	c.t.Cleanup(func() {
+		server.CloseClientConnections()
+		server.Close()
+	})
+	return &User{URL: server.URL, Client: as, t: c.t}
+}
+
+// AsOperator serves the site to an operator.
+func (c *Cluster) AsOperator() *User { return c.Serve(c.Client(c.Operator())) }
+
+// AsOwner serves the site to the holder of a tenant's certificate.
+func (c *Cluster) AsOwner(tenant string) *User { return c.Serve(c.Client(c.Tenant(tenant))) }
+
+// Page is a response after all redirects.
+type Page struct {
+	Status int
+	Path   string // with its query
+	HTML   string
+}
+
+// Get fetches a page.
+func (u *User) Get(path string) Page {
+	u.t.Helper()
+	return u.read(http.Get(u.URL + path))
+}
+
+// Post sends a form, given as names and values.
+func (u *User) Post(path string, fields ...string) Page {
+	u.t.Helper()
+	form := url.Values{}
+	for i := 0; i+1 < len(fields); i += 2 {
+		form.Add(fields[i], fields[i+1])
+	}
+	return u.read(http.PostForm(u.URL+path, form))
+}
+
+func (u *User) read(response *http.Response, err error) Page {
+	u.t.Helper()
+	if err != nil {
+		u.t.Fatal(err)
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err != nil {
+		u.t.Fatal(err)
+	}
+	return Page{Status: response.StatusCode, Path: response.Request.URL.RequestURI(), HTML: string(body)}
+}
+
+// Expect fails the test unless the page has the status and contains each fragment of HTML.
+func (p Page) Expect(t *testing.T, status int, fragments ...string) Page {
+	t.Helper()
+	_, main, _ := strings.Cut(p.HTML, "<main")
+	if p.Status != status {
+		t.Fatalf("%s: status %d, want %d\n%s", p.Path, p.Status, status, main)
+	}
+	for _, fragment := range fragments {
+		if !strings.Contains(p.HTML, fragment) {
+			t.Errorf("%s lacks %q\n%s", p.Path, fragment, main)
+		}
+	}
+	return p
+}

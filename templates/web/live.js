@@ -1,0 +1,155 @@
+// @ts-check
+// Keeps the page current (cluster/web/live). Everything but terminals also works without it.
+
+const main = /** @type {HTMLElement} */ (document.querySelector("main"));
+const offline = document.getElementById("offline");
+const localTime = new Intl.DateTimeFormat(undefined, {
+  month: "short", day: "numeric", hour: "numeric", minute: "2-digit", second: "2-digit",
+});
+
+let version = main.dataset.live; // of what the page shows; undefined if it has no stream
+let query = location.search;
+/** @type {EventSource | undefined} */
+let stream;
+let retry = 0;
+let typing = 0;
+
+/**
+ * Makes old look like fresh. Nodes stay in place, and with them focus, input and scrolling.
+ * @param {Node} old
+ * @param {Node} fresh
+ */
+function merge(old, fresh) {
+  if (!(old instanceof Element && fresh instanceof Element)) {
+    if (old.nodeValue !== fresh.nodeValue) old.nodeValue = fresh.nodeValue;
+    return;
+  }
+  if (fresh.hasAttribute("data-same")) return;
+  for (const { name } of [...old.attributes]) {
+    if (!fresh.hasAttribute(name) && name !== "open" && name !== "aria-busy") old.removeAttribute(name);
+  }
+  for (const { name, value } of fresh.attributes) {
+    if (old.getAttribute(name) !== value && name !== "open") old.setAttribute(name, value);
+  }
+  if (fresh.hasAttribute("data-own")) return; // another source fills it
+  const idOf = (/** @type {Node} */ node) => (node instanceof Element && node.getAttribute("id")) || "";
+  const unused = [...old.childNodes];
+  const children = [...fresh.childNodes].map((node) => {
+    const i = unused.findIndex((other) => other.nodeName === node.nodeName && idOf(other) === idOf(node));
+    if (i < 0) return node;
+    merge(unused[i], node);
+    return unused.splice(i, 1)[0];
+  });
+  for (const node of unused) node.remove();
+  let next = old.firstChild;
+  for (const node of children) {
+    if (node === next) next = node.nextSibling;
+    else old.insertBefore(node, next);
+  }
+}
+
+/** @param {ParentNode} root */
+function localize(root) {
+  for (const time of root.querySelectorAll("time")) time.textContent = localTime.format(new Date(time.dateTime));
+}
+
+/** @param {string} html */
+function apply(html) {
+  const template = document.createElement("template");
+  template.innerHTML = html;
+  localize(template.content);
+  const fresh = template.content.firstElementChild;
+  const old = document.getElementById(fresh?.getAttribute("id") ?? "");
+  if (old && fresh) merge(old, fresh);
+}
+
+/** @param {boolean} yes */
+function online(yes) {
+  if (offline) offline.hidden = yes;
+}
+
+/** @param {MessageEvent<string>} event */
+function receive(event) {
+  const [name, data] = JSON.parse(event.data);
+  if (name === "pieces") data.forEach(apply);
+  if (name === "online") online(data);
+  if (name === "reload") location.reload();
+  document.dispatchEvent(new CustomEvent("live", { detail: { name, data } }));
+}
+
+// A hidden tab has no stream: browsers allow only six connections to a server.
+function connect() {
+  clearTimeout(retry);
+  stream?.close();
+  if (version === undefined || document.hidden) return;
+  const parameters = new URLSearchParams(query);
+  parameters.set("live", version);
+  version = "";
+  const own = (stream = new EventSource(`${location.pathname}?${parameters}`));
+  own.onmessage = receive;
+  own.onerror = () => {
+    own.close();
+    retry = setTimeout(() => {
+      online(false);
+      connect();
+    }, offline?.hidden ? 500 : 3000);
+  };
+}
+
+document.addEventListener("visibilitychange", connect);
+addEventListener("pagehide", () => stream?.close());
+addEventListener("pageshow", (event) => {
+  for (const busy of document.querySelectorAll("[aria-busy]")) busy.removeAttribute("aria-busy");
+  if (event.persisted) connect();
+});
+
+// Filters apply while one types, and forms update the command that they show.
+document.addEventListener("input", ({ target }) => {
+  const field = /** @type {HTMLInputElement} */ (target);
+  const form = field.form;
+  if (form && field.matches("[data-tick-all]")) {
+    for (const box of form.querySelectorAll("input")) if (box.matches("tbody [type=checkbox]")) box.checked = field.checked;
+  }
+  if (!form?.matches("[data-filter], [data-preview]")) return;
+  clearTimeout(typing);
+  typing = setTimeout(() => {
+    const filter = form.matches("[data-filter]");
+    const parameters = new URLSearchParams();
+    for (const [name, value] of new FormData(form)) {
+      if ((value || !filter) && !form.querySelector(`[name="${name}"][data-private]`)) parameters.append(name, `${value}`);
+    }
+    query = parameters.size ? `?${parameters}` : "";
+    if (filter) history.replaceState(null, "", location.pathname + query);
+    connect();
+  }, 150);
+});
+
+// A double click must not send a form twice.
+document.addEventListener("submit", (event) => {
+  const form = /** @type {HTMLFormElement} */ (event.target);
+  if (form.getAttribute("method") !== "post" || event.defaultPrevented) return;
+  if (form.querySelector("[aria-busy]")) return event.preventDefault();
+  event.submitter?.setAttribute("aria-busy", "true");
+  setTimeout(() => event.submitter?.removeAttribute("aria-busy"), 15000);
+});
+
+document.addEventListener("click", async ({ target }) => {
+  const button = /** @type {Element} */ (target).closest("[data-copy]");
+  if (!button) return;
+  await navigator.clipboard.writeText(button.getAttribute("data-copy") ?? "");
+  button.classList.add("done");
+  setTimeout(() => button.classList.remove("done"), 1500);
+});
+
+document.addEventListener("keydown", (event) => {
+  const editing = /** @type {Element} */ (event.target).closest("input:not([type=checkbox]), textarea, select");
+  if (event.key !== "/" || editing || event.ctrlKey || event.metaKey || document.documentElement.dataset.shortcuts === "off") return;
+  const field = main.querySelector("[type=search]") ?? document.querySelector("[type=search]");
+  if (field instanceof HTMLInputElement) {
+    event.preventDefault();
+    field.focus();
+  }
+});
+
+localize(document);
+connect();
