@@ -110,10 +110,17 @@ func listInstances(r *request) (page, error) {
 		}
 	}
 	data.States = including(data.States, filter.State)
-	if r.Tenant.ID != "" {
-		// Those on the page: a tenant's thousand workloads are too many to read every second.
-		data.Workloads = including(slices.Compact(slices.Sorted(slices.Values(mapped(found.Items, func(i api.Instance) string { return i.Workload })))), filter.Workload)
+	// A stream reads them once: a tenant may have a thousand workloads.
+	if r.Tenant.ID != "" && r.workloadNames == nil {
+		workloads, err := r.Client.Workloads(r.Context())
+		if err != nil {
+			return page{}, err
+		}
+		r.workloadNames = mapped(workloads, func(w api.Workload) string { return w.Name })
+		slices.Sort(r.workloadNames)
+		r.workloadNames = slices.Compact(r.workloadNames)
 	}
+	data.Workloads = including(r.workloadNames, filter.Workload)
 	words := []string{"list", "instances"}
 	if filter.Workload != "" {
 		words = append(words, filter.Workload)

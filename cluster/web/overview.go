@@ -54,7 +54,7 @@ type tile struct {
 }
 
 // concern is something that needs a person.
-type concern struct{ Tone, Name, Text, Address string }
+type concern struct{ Tone, Tenant, Name, Text, Address string }
 
 // gauge is the data of the template "gauge". Limit is 0 if there is none.
 type gauge struct {
@@ -114,7 +114,11 @@ func (d *overviewData) addInstances(r *request) error {
 		listed := 0
 		for _, row := range r.instanceRows(found.Items) {
 			if row.Troubled() {
-				d.Concerns = append(d.Concerns, concern{Tone: row.Tone(), Name: row.Name, Text: row.Reason, Address: row.Address})
+				c := concern{Tone: row.Tone(), Name: row.Name, Text: row.Reason, Address: row.Address}
+				if r.Tenant.ID == "" {
+					c.Tenant = row.TenantName
+				}
+				d.Concerns = append(d.Concerns, c)
 				listed++
 			}
 		}

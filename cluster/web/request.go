@@ -26,6 +26,8 @@ type request struct {
 	w      http.ResponseWriter
 	login  Login
 	rights access.Caller // Caller, for the table of roles
+
+	workloadNames []string // for the filter of the list of instances
 }
 
 // handler resolves the caller and the tenant, and shows an error that serve returns. serve must

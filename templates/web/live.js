@@ -118,7 +118,7 @@ document.addEventListener("input", ({ target }) => {
     for (const [name, value] of new FormData(form)) {
       if ((value || !filter) && !form.querySelector(`[name="${name}"][data-private]`)) parameters.append(name, `${value}`);
     }
-    query = parameters.size ? `?${parameters}` : "";
+    query = `${parameters}` && `?${parameters}`;
     if (filter) history.replaceState(null, "", location.pathname + query);
     connect();
   }, 150);
