@@ -13,6 +13,8 @@ func (s *Site) routes() {
 	s.createRoutes()
 	s.networkRoutes()
 	s.eventRoutes()
+	s.logRoutes()
+	s.terminalRoutes()
 	s.action("/preferences", setPreferences, nil)
 	s.mux.Handle("/", s.handler(func(r *request) error {
 		return fmt.Errorf("%w: there is no page at this address", cluster.ErrNotFound)

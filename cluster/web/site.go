@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/web/live"
+	"github.com/ciaocloud/ciao/cluster/web/screen"
 	"github.com/ciaocloud/ciao/internal/crosssite"
 )
 
@@ -41,6 +42,7 @@ type Site struct {
 	assets    map[string]asset              // by file name
 	notices   notices
 	streams   streams
+	terminals screen.Terminals
 }
 
 // New reads the templates, including the user's own.

@@ -152,4 +152,4 @@ document.addEventListener("keydown", (event) => {
 });
 
 localize(document);
-connect();
+addEventListener("DOMContentLoaded", connect); // after the scripts that listen to the stream have run
