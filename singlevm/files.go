@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"os/user"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -168,8 +169,21 @@ func (s *Setup) writeClusterFile(n node) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read the part storage of the cluster file: %w", err)
 	}
+	if n.number == 1 {
+		if text, err = n.member().WithWeb(text+webSection(n.member().ClusterFile()), s.config.WebURL); err != nil {
+			return err
+		}
+	}
 	_, err = install.WriteClusterFile(n.member().ClusterFile(), text+string(storage))
 	return err
+}
+
+var webLines = regexp.MustCompile(`(?m)^web:.*\n(?:(?:[ #].*)?\n)*`)
+
+// webSection returns the section web of a cluster file, which a repeated setup preserves.
+func webSection(file string) string {
+	text, _ := os.ReadFile(file) // a new cluster has none
+	return webLines.FindString(strings.TrimSuffix(string(text), "\n") + "\n")
 }
 
 func exists(name string) bool {

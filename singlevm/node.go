@@ -177,10 +177,11 @@ func (n node) daemons() ([]supervise.Daemon, error) {
 		return nil, err
 	}
 	all[0].After = []string{"gateway"}
-	launcher := &all[len(all)-1]
+	at := slices.IndexFunc(all, func(d supervise.Daemon) bool { return d.Name == "launcher" })
+	launcher := &all[at]
 	launcher.Name, launcher.Summary, launcher.After = n.daemon(), "node "+strconv.Itoa(n.number), []string{"scheduler", "dhcp"}
 	if n.fault() == stopped {
-		return all[:len(all)-1], nil
+		return slices.Delete(all, at, at+1), nil
 	}
 	return all, nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/ciaocloud/ciao/cluster"
+	settings "github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 	"github.com/ciaocloud/ciao/cluster/network/firewall"
@@ -38,6 +39,7 @@ type Config struct {
 	// file with the part `storage` of the cluster file; empty leaves what an earlier setup was
 	// given
 	Storage  string
+	WebURL   string    // where users log in to the web UI; empty keeps the present setting
 	Progress io.Writer // one line a step, for people
 }
 
@@ -71,6 +73,9 @@ func New(config Config) (*Setup, error) {
 	}
 	if config.Nodes < 0 || config.Nodes > maxNodes {
 		return nil, badNodes(config.Nodes)
+	}
+	if _, err := settings.WebOrigin(config.WebURL); config.WebURL != "" && err != nil {
+		return nil, fmt.Errorf("%w: --web-url: %w", cluster.ErrInvalid, err)
 	}
 	if config.Progress == nil {
 		config.Progress = io.Discard
@@ -117,7 +122,7 @@ func (s *Setup) Run(ctx context.Context) error {
 	if s.config.Full {
 		images = append(images, step{"image " + debianImage, s.makeDebian})
 	}
-	return s.steps(ctx, slices.Concat([]step{
+	err = s.steps(ctx, slices.Concat([]step{
 		{"certificates and the cluster file", s.makeFiles},
 		{"underlay: bridge " + underlayBridge + ", " + underlayHost + " " + hostAddress, s.makeUnderlay},
 		{"image " + busyboxImage, s.makeImage},
@@ -127,6 +132,10 @@ func (s *Setup) Run(ctx context.Context) error {
 		{"the controller answers and the nodes are ready", s.joinNodes},
 		{"tenants " + fmt.Sprint(tenantNames) + " and workloads", s.makeTenants},
 	}))
+	if err != nil {
+		return err
+	}
+	return node{s.layout, 1}.member().AwaitWeb(ctx, s.supervisor)
 }
 
 func (s *Setup) steps(ctx context.Context, steps []step) error {

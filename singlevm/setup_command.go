@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -23,6 +24,7 @@ func (c *commands) setup() *cli.Command {
 			&cli.StringFlag{Name: "storage", Destination: &c.config.Storage, Usage: "store disks in Ceph: `FILE` has the cluster file's section \"storage:\""},
 			&cli.Float64Flag{Name: "time-scale", Destination: &c.config.TimeScale, Usage: "multiply every timeout by this `NUMBER` (default 1, or 5 if emulated)"},
 			terminal.Repeated(&cli.StringFlag{Name: "api-name", Usage: "additional host `NAME` or address of the API"}, &names),
+			&cli.StringFlag{Name: "web-url", Destination: &c.config.WebURL, Usage: "let users log in to the web UI at `URL`, such as http://localhost:8893"},
 			&cli.BoolFlag{Name: "build", Destination: &build, Usage: "first run make build in the current directory"},
 		},
 		Action: func(run *cli.Context) error {
@@ -65,6 +67,10 @@ func setupAndTell(run *cli.Context, s *Setup) error {
   eval "$(singlevm env)"         use it as tenant blue; `+"`singlevm env green`"+` is the other tenant
   ciao create instance busybox --instances 2 --wait
   ciao list instances
+  ciao web                       open the web UI in your browser (after the eval)
   singlevm cleanup               remove all of it`, time.Since(start).Seconds())
+	if web := (node{s.layout, 1}).member().DescribeWeb(); web != "" {
+		s.progress.say("%s", strings.TrimSpace(web))
+	}
 	return nil
 }

@@ -94,7 +94,7 @@ func (s *session) app(version string) *cli.App {
 			together("Create, change and delete instances, images, volumes, tenants, …", s.create(), s.update(), s.delete()),
 			together("List resources, or show their details", s.list(), s.show()),
 			together("Start, stop and restart instances", s.start(), s.stop(), s.restart()),
-			[]*cli.Command{s.waitFor(), s.apply(), s.logs(), s.exec(), s.console(), s.top()},
+			[]*cli.Command{s.waitFor(), s.apply(), s.logs(), s.exec(), s.console(), s.top(), s.web(version)},
 			together("Attach volumes and external IPs to instances, and detach them", s.attach(), s.detach()),
 			together("Add addresses to a pool, and remove them (operator)", s.add(), s.remove()),
 			together("Drain nodes, and return them to service (operator)", s.evacuate(), s.restore()),

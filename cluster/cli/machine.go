@@ -37,6 +37,7 @@ func initialise() *cli.Command {
 			&cli.StringFlag{Name: "name", Destination: &first.Name, Usage: "`NAME` of the cluster (" + install.DefaultName + ")"},
 			&cli.StringFlag{Name: "external", Destination: &first.External, Usage: "egress `MODE`: own or shared addresses (own if DHCP grants one)"},
 			&cli.IntFlag{Name: "mtu", Destination: &first.MTU, DefaultText: "the link's", Usage: "MTU between the machines, in `BYTES`"},
+			&cli.StringFlag{Name: "web-url", Destination: &first.WebURL, Usage: "let users log in to the web UI at `URL`, such as https://HOST:8893"},
 			rootFlag(&machine),
 		},
 		Action: func(run *cli.Context) error {
@@ -47,6 +48,7 @@ func initialise() *cli.Command {
 			}
 			fmt.Fprintf(run.App.Writer, "ciao runs on %s. To add a machine, install ciao on it and run\n  sudo ciao join %[1]s %s\nThe token is valid until %s; `ciao create token` creates another.\n",
 				address, token.Token, token.Expires.Local().Format("Monday 15:04"))
+			fmt.Fprintf(run.App.Writer, "To open the web UI, run\n  sudo ciao web\n%s", machine.DescribeWeb())
 			tellOfBoot(run)
 			return nil
 		},

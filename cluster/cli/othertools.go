@@ -27,6 +27,7 @@ var otherCommands = map[string]string{
 	"pull": "create image", "push": "create image", "build": "create image", "tag": "update image", "port": "show instance", "log": "logs", "tail": "logs",
 	"ssh": "exec -it", "shell": "exec -it", "sh": "exec -it", "enter": "exec -it", "connect": "console", "cp": "exec -i INSTANCE tee PATH", "copy": "exec -i INSTANCE tee PATH",
 	"drain": "evacuate", "cordon": "evacuate", "uncordon": "restore", "plan": "apply --dry-run", "diff": "apply --dry-run", "deploy": "apply", "backup": "store backup",
+	"ui": "web", "dashboard": "web", "webui": "web", "gui": "web",
 }
 
 // contextCommands map kubectl's spellings, and VERB NOUN, to the subcommands of `ciao context`.

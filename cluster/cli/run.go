@@ -21,7 +21,11 @@ func run(version string) *cli.Command {
 		group.Subcommands = append(group.Subcommands, &cli.Command{
 			Name: role.Name, Usage: role.Summary, UsageText: "  ciao run " + role.Name + " --config " + DefaultConfig,
 			Action: func(run *cli.Context) error {
-				cluster, err := loadCluster(file)
+				load := config.Load
+				if role.Name == "web" {
+					load = config.LoadWeb
+				}
+				cluster, err := loadWith(load, file)
 				if err != nil {
 					return err
 				}
@@ -34,8 +38,10 @@ func run(version string) *cli.Command {
 }
 
 // loadCluster reads the cluster file of commands that work on the machine they run on.
-func loadCluster(file string) (config.Cluster, error) {
-	cluster, err := config.Load(file)
+func loadCluster(file string) (config.Cluster, error) { return loadWith(config.Load, file) }
+
+func loadWith(load func(string) (config.Cluster, error), file string) (config.Cluster, error) {
+	cluster, err := load(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return cluster, fmt.Errorf("there is no cluster file: %w; run this on a machine of the cluster, or name the file with --config", err)
 	}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/netip"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 )
@@ -155,4 +157,32 @@ func (o OIDC) validate(problems *cluster.Problems) {
 		problems.AddIf(scope == "" || strings.ContainsFunc(scope, func(r rune) bool { return r <= ' ' || r > '~' }),
 			fmt.Sprintf("%sscopes[%d]", at, i), "%q is not a scope; write a list such as [profile, email]", scope)
 	}
+}
+
+// WebWarning is not empty if tenants can publish ports on the host of web.url. It recognizes this
+// machine and the controller's, and resolves their names.
+func (c Cluster) WebWarning() string {
+	u, err := url.Parse(c.Web.URL)
+	if err != nil || c.Web.URL == "" || c.Network.External != SharedAddress || loopback(u.Hostname()) || !slices.Contains(c.Launcher.Roles, string(cluster.Network)) {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	resolve := func(host string) []string {
+		addresses, _ := net.DefaultResolver.LookupHost(ctx, host) // a name may resolve only for browsers
+		return append(addresses, host)
+	}
+	controller, _, _ := net.SplitHostPort(c.Controller.Address)
+	nodes := resolve(controller)
+	own, _ := net.InterfaceAddrs()
+	for _, address := range own {
+		ip, _, _ := strings.Cut(address.String(), "/")
+		nodes = append(nodes, ip)
+	}
+	direct := c.Web.Listen != "" && len(c.Web.Proxies) == 0
+	if !direct && !slices.ContainsFunc(resolve(u.Hostname()), func(address string) bool { return slices.Contains(nodes, address) }) {
+		return ""
+	}
+	return "tenants can publish ports on " + u.Hostname() + " (network.external is shared), and browsers send the session cookie to every port of a host; " +
+		"unless you trust all tenants, serve web.url from a machine without CNCIs"
 }

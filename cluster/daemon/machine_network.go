@@ -47,11 +47,11 @@ func (n node) openFirewall(ctx context.Context, roles ssntp.Role) []part {
 	}}
 }
 
-// portsToOpen returns network.open, and the ports of the metrics that are served on the underlay.
+// portsToOpen returns network.open, and the ports of metrics and the web UI on the underlay.
 // If network.open is empty, the operator manages the firewall.
 func portsToOpen(c config.Cluster) []string {
 	ports := slices.Clone(c.Network.Open)
-	for _, address := range []string{c.Scheduler.Metrics, c.Launcher.Metrics} {
+	for _, address := range []string{c.Scheduler.Metrics, c.Launcher.Metrics, c.Web.Listen} {
 		listen, err := net.ResolveTCPAddr("tcp", address)
 		if len(ports) == 0 || err != nil || listen.Port == 0 || !servedOn(c.Network.Underlay, listen.IP) {
 			continue

@@ -21,5 +21,9 @@ func TestMetricsPortsAreOpened(t *testing.T) {
 		if got := strings.Join(portsToOpen(c), " "); got != test.want {
 			t.Errorf("%s: %q, want %q", name, got, test.want)
 		}
+		c.Web.Listen, c.Launcher.Metrics = test.launcher, ""
+		if got := strings.Join(portsToOpen(c), " "); got != test.want {
+			t.Errorf("%s, of the web UI: %q, want %q", name, got, test.want)
+		}
 	}
 }

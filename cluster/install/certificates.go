@@ -46,7 +46,7 @@ func (m Member) Found(apiNames ...string) (*certs.Authority, error) {
 			return nil, err
 		}
 	}
-	return authority, errors.Join(m.Certify(authority), statefile.SyncDirectory(pki.Directory))
+	return authority, errors.Join(m.Certify(authority), m.selfSign(settings.Web), statefile.SyncDirectory(pki.Directory))
 }
 
 // Certify gives the member's launcher a good certificate, where the authority is at hand.

@@ -36,6 +36,7 @@ type First struct {
 	// present one, or what the network allows.
 	External string
 	MTU      int                   // between the machines; zero is the present one, or that of this machine's link
+	WebURL   string                // where this machine serves the web UI; empty changes nothing
 	Tell     func(sentence string) // hears what was chosen; may be nil
 }
 
@@ -92,6 +93,9 @@ func (m Machine) mayInit(first First) error {
 			return fmt.Errorf("%w: --api-name %q must be a host name or an IP address, without a port", cluster.ErrInvalid, name)
 		}
 	}
+	if _, err := config.WebOrigin(first.WebURL); first.WebURL != "" && err != nil {
+		return fmt.Errorf("%w: --web-url: %w", cluster.ErrInvalid, err)
+	}
 	if exists(m.pki().CAFile()) && !exists(m.pki().CAKeyFile()) {
 		return fmt.Errorf("%w: this machine has joined another cluster: run `ciao leave` first", cluster.ErrConflict)
 	}
@@ -133,6 +137,9 @@ func (m Machine) settle(ctx context.Context, first First) (settings config.Clust
 		return settings, fmt.Errorf("%s: %w", m.ClusterFile(), err)
 	}
 	if text, err = m.chooseNetwork(ctx, first, text, present == nil); err != nil {
+		return settings, err
+	}
+	if text, err = m.member().WithWeb(text, first.WebURL); err != nil {
 		return settings, err
 	}
 	return WriteClusterFile(m.ClusterFile(), text)

@@ -153,7 +153,7 @@ func (m Machine) Supervise(ctx context.Context, log *slog.Logger) error {
 	return supervise.Serve(ctx, supervision, log)
 }
 
-// await waits until this machine's node is ready.
+// await waits until this machine's node and web daemon are ready.
 func (m Machine) await(ctx context.Context, name string) (api.Node, error) {
 	supervision, err := m.supervision(name)
 	if err != nil {
@@ -164,5 +164,8 @@ func (m Machine) await(ctx context.Context, name string) (api.Node, error) {
 		err = cmp.Or(supervise.Trouble(ctx, supervise.New(supervision)), err)
 		return node, fmt.Errorf("%w: this machine's node did not become ready: %w; repeat the command to continue", cluster.ErrTimeout, err)
 	}
-	return node, nil
+	return node, m.member().AwaitWeb(ctx, supervise.New(supervision))
 }
+
+// DescribeWeb is [Member.DescribeWeb].
+func (m Machine) DescribeWeb() string { return m.member().DescribeWeb() }

@@ -41,7 +41,8 @@ func (m Member) ID() (string, error) {
 	return identity.ID.String(), err
 }
 
-// Daemons are those of which the member has the certificate. program is the path of ciao.
+// Daemons returns those whose certificate the member has, and the web daemon if it is enabled.
+// program is the path of ciao.
 func (m Member) Daemons(program string) (all []supervise.Daemon, err error) {
 	identity, err := supervise.IdentityOf(program, m.ClusterFile(), m.PKI().CAFile())
 	if err != nil {
@@ -64,7 +65,8 @@ func (m Member) Daemons(program string) (all []supervise.Daemon, err error) {
 		}
 		all = append(all, d)
 	}
-	return all, nil
+	web, err := m.webDaemons(program)
+	return append(all, web...), err
 }
 
 // WriteClusterFile checks and writes a cluster file. A file that would not change is left alone,

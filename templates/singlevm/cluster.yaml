@@ -1,4 +1,4 @@
-# Written by singlevm setup.
+# Written by singlevm setup, which keeps only your changes to the section web.
 api_version: {{.Version}}
 name: {{.Name}}
 time_scale: {{.TimeScale}}

@@ -34,6 +34,8 @@ type Daemon struct {
 	After   []string `json:"after,omitempty"` // daemons that are started before it
 	// Children outlive the daemon: only its own process ends with it, not those that it started.
 	Children bool `json:"children,omitempty"`
+	// Confined daemons drop root by themselves. systemd gives them a user and a sandbox.
+	Confined bool `json:"confined,omitempty"`
 	// Identity changes when the daemon must be restarted although its command is the same: its
 	// program or its files are new.
 	Identity string `json:"identity"`

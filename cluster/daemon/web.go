@@ -1,0 +1,138 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/user"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/install/supervise"
+	"github.com/ciaocloud/ciao/cluster/web"
+	"github.com/ciaocloud/ciao/cluster/web/login"
+	"github.com/ciaocloud/ciao/internal/textfile"
+)
+
+// runWeb reads all its files and binds its port first, because it then stops being root.
+func runWeb(ctx context.Context, e Environment) error {
+	logger, settings := e.logger(), e.Config.Web
+	switch {
+	case settings.Listen == "":
+		return fmt.Errorf("%w: the web daemon is disabled; set web.listen and web.url in the cluster file, or use `ciao web` for yourself", cluster.ErrInvalid)
+	case e.Config.Controller.Address == "":
+		return fmt.Errorf("%w: set controller.address in the cluster file to the controller's HOST:%d", cluster.ErrInvalid, config.APIPort)
+	}
+	if _, err := os.Stat(e.Config.PKI.CAFile()); err != nil {
+		return fmt.Errorf("%w; copy ca.pem from the controller's machine into pki.directory", err)
+	}
+	anonymous, err := client.New(client.Config{Controller: e.Config.Controller.Address, CA: e.Config.PKI.CAFile(), Anonymous: true, Origin: "the cluster file"})
+	if err != nil {
+		return err
+	}
+	defer anonymous.Close()
+	site, err := web.New(web.Config{Version: e.Version, Logger: logger})
+	if err != nil {
+		return err
+	}
+	provider, err := e.oidcProvider()
+	if err != nil {
+		return err
+	}
+	gate, err := login.NewSessions(site, login.Config{Web: settings, Client: anonymous, Provider: provider, Logger: logger})
+	if err != nil {
+		return err
+	}
+	server := login.Server{Handler: site.Handler(gate.Wrap), Proxies: settings.ProxyPrefixes(), Logger: logger}
+	var parts []part
+	if settings.Certificate != "" {
+		certificate, err := openWebCertificate(settings, logger)
+		if err != nil {
+			return err
+		}
+		defer certificate.close()
+		server.Certificate = certificate.get
+		if os.Geteuid() == 0 && os.Getenv(supervise.Mark) != "" {
+			parts = append(parts, certificate.restartToRenew)
+		}
+	}
+	listener, err := listen(ctx, settings.Listen, "web.listen")
+	if err != nil {
+		return err
+	}
+	defer listener.Close()
+	if err := dropRoot(); err != nil {
+		return fmt.Errorf("cannot stop being root: %w; start the daemon as another user", err)
+	}
+	if warning := e.Config.WebWarning(); warning != "" {
+		logger.Warn(warning)
+	}
+	logger.Info("serving the web UI", "url", settings.URL, "listen", listener.Addr().String(), "uid", os.Geteuid(), "version", e.Version)
+	return together(ctx, append(parts, func(ctx context.Context) error { return server.Serve(ctx, listener) })...)
+}
+
+// oidcProvider reads the files of web.oidc. It returns nil without an issuer.
+func (e Environment) oidcProvider() (*login.Provider, error) {
+	settings := e.Config.Web
+	if settings.OIDC.Issuer == "" {
+		return nil, nil
+	}
+	var secret string
+	if file := settings.OIDC.ClientSecretFile; file != "" {
+		data, err := readSmall(file)
+		if err == nil {
+			secret, err = textfile.Decode(data)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("web.oidc.client_secret_file: %w", err)
+		}
+		if secret = strings.TrimSpace(secret); secret == "" || strings.Contains(secret, "\n") {
+			return nil, fmt.Errorf("%w: web.oidc.client_secret_file: %s must have one line with the secret", cluster.ErrInvalid, file)
+		}
+	}
+	transport, err := e.issuerTransport()
+	if err != nil {
+		return nil, err
+	}
+	return login.NewProvider(settings, secret, transport), nil
+}
+
+// nobody is the id of the user and the group that own nothing.
+const nobody = 65534
+
+// dropRoot switches for good to the user that systemd has allocated, or to ciao-web, or to nobody.
+func dropRoot() error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	uid, gid, groups := nobody, nobody, []int{}
+	var runtime syscall.Stat_t
+	if syscall.Stat(os.Getenv("RUNTIME_DIRECTORY"), &runtime) == nil && runtime.Uid != 0 && runtime.Gid != 0 {
+		uid, gid = int(runtime.Uid), int(runtime.Gid) // only the C library can look a dynamic user up
+	} else if account, err := user.Lookup("ciao-web"); err == nil && account.Uid != "0" {
+		ids, err := account.GroupIds()
+		if err != nil {
+			return err
+		}
+		var numbers []int
+		for _, id := range append([]string{account.Uid, account.Gid}, ids...) {
+			number, err := strconv.Atoi(id)
+			if err != nil {
+				return err
+			}
+			numbers = append(numbers, number)
+		}
+		uid, gid, groups = numbers[0], numbers[1], numbers[2:]
+	}
+	if err := syscall.Setgroups(groups); err != nil {
+		return err
+	}
+	if err := syscall.Setgid(gid); err != nil {
+		return err
+	}
+	return syscall.Setuid(uid)
+}

@@ -1,0 +1,144 @@
+package login
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/web"
+	"github.com/ciaocloud/ciao/cluster/web/live"
+)
+
+// callTimeout bounds a call to the controller or to the OIDC provider.
+const callTimeout = 20 * time.Second
+
+// message is a page that explains something, and offers at most one next step.
+type message struct {
+	Text       string
+	Command    string
+	Link, Step string // the step's address and label
+}
+
+// pages renders what both gates show.
+type pages struct{ site *web.Site }
+
+func (p pages) tell(w http.ResponseWriter, r *http.Request, status int, title string, m message) {
+	if scripted(r) {
+		http.Error(w, title+". "+m.Text, status)
+		return
+	}
+	p.site.Render(w, r, status, "login-message.html", title, m)
+}
+
+// scripted reports whether a request comes from a page's script, which cannot show another page.
+func scripted(r *http.Request) bool {
+	mode := r.Header.Get("Sec-Fetch-Mode")
+	return live.Requested(r) || mode != "" && mode != "navigate"
+}
+
+func submitted(r *http.Request) bool { return r.Method == http.MethodPost && !scripted(r) }
+
+// unsent is a form that was not carried out. Its page holds all that was typed and can post it
+// again, so the server stores nothing for a browser that is not logged in.
+type unsent struct {
+	Text       string
+	LogIn      bool // the browser must log in first
+	Action     string
+	Fields     []field
+	Incomplete bool // a file or a password is missing, so it cannot be posted again
+}
+
+type field struct{ Name, Value string }
+
+// Typed returns the fields that are worth showing.
+func (u unsent) Typed() []field {
+	return slices.DeleteFunc(slices.Clone(u.Fields), func(f field) bool { return f.Value == "" || f.Name == "back" || f.Name == "confirmed" })
+}
+
+// maxFields bounds the page of an unsent form, which would otherwise be far larger than the form.
+const maxFields = 10_000
+
+// keep answers a form that cannot be carried out now.
+func (p pages) keep(w http.ResponseWriter, r *http.Request, status int, title string, form unsent) {
+	form.Action = web.LocalAddress(r.URL.RequestURI())
+	if err := readForm(w, r, web.MaxForm); err != nil {
+		p.site.Fail(w, r, err)
+		return
+	}
+	if strings.HasPrefix(r.Header.Get("Content-Type"), "multipart/") {
+		form.Fields, form.Incomplete = fieldsBeforeFile(r), true
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.PostForm)) {
+		for _, value := range r.PostForm[name] {
+			form.Fields = append(form.Fields, field{name, value})
+		}
+	}
+	if r.PostForm.Has("password") || len(form.Fields) > maxFields {
+		form.Fields, form.Incomplete = nil, true
+	}
+	p.site.Render(w, r, status, "login-unsent.html", title, form)
+}
+
+func fieldsBeforeFile(r *http.Request) (fields []field) {
+	for parts, err := r.MultipartReader(); err == nil; {
+		part, err := parts.NextPart()
+		if err != nil || part.FileName() != "" {
+			break
+		}
+		value, _ := io.ReadAll(part) // a part of it is better than nothing
+		fields = append(fields, field{part.FormName(), string(value)})
+	}
+	return fields
+}
+
+// keepIfAway answers a form itself while the controller is unavailable, and reports whether it did.
+func (p pages) keepIfAway(w http.ResponseWriter, r *http.Request, c *client.Client) bool {
+	if !submitted(r) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
+	defer cancel()
+	if _, err := c.Caller(ctx); !away(err) {
+		return false
+	}
+	p.keep(w, r, http.StatusServiceUnavailable, awayTitle, unsent{Text: "Nothing was done, and you are still logged in. Send the form again in a moment."})
+	return true
+}
+
+const awayTitle = "The cluster is not answering"
+
+func away(err error) bool {
+	return errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrTimeout)
+}
+
+// statusOf returns the status with which the API has refused a call, or 0 if it has not.
+func statusOf(err error) int {
+	if problem, ok := errors.AsType[*api.Problem](err); ok {
+		return problem.Status
+	}
+	return 0
+}
+
+func readForm(w http.ResponseWriter, r *http.Request, limit int64) error {
+	r.Body = http.MaxBytesReader(w, r.Body, limit)
+	err := r.ParseForm()
+	switch _, large := errors.AsType[*http.MaxBytesError](err); {
+	case large:
+		return fmt.Errorf("%w: the form has more than %d KiB, so nothing was done; go back and shorten it", cluster.ErrTooLarge, limit>>10)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return &api.Problem{Status: http.StatusRequestTimeout, Detail: "the form arrived too slowly, so nothing was done; go back and send it again"}
+	case err != nil:
+		return fmt.Errorf("%w: the form cannot be read; reload its page and try again", cluster.ErrInvalid)
+	}
+	return nil
+}
