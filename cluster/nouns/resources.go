@@ -5,6 +5,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -72,12 +73,13 @@ func unlessRedacted(w api.Workload, value string) string {
 var Images = Noun[api.Image]{
 	Plural:  "images",
 	Name:    func(i api.Image) string { return i.Name },
-	Columns: "name, state, format, size, visibility, age, id",
+	Columns: "name, state, format, size, visibility, age, id, reason",
 	Details: "name, state, format, size, disk, visibility, tenant, digest, created, id, reason",
 	Values: map[string]func(api.Image) string{
-		"size": uploadedOf,
-		"disk": func(i api.Image) string { return Size(i.DiskBytes) },
-		"age":  func(i api.Image) string { return Age(i.Created) },
+		"state": ImageState,
+		"size":  uploadedOf,
+		"disk":  func(i api.Image) string { return Size(i.DiskBytes) },
+		"age":   func(i api.Image) string { return Age(i.Created) },
 	},
 	Keys: map[string]func(api.Image) int64{
 		"size": func(i api.Image) int64 { return i.Bytes },
@@ -88,9 +90,18 @@ var Images = Noun[api.Image]{
 	Remove: (*client.Client).DeleteImage,
 }
 
+// ImageState is "refused" for an image whose content the controller has rejected. The API keeps such
+// an image in the state uploading, because it accepts another upload.
+func ImageState(i api.Image) string {
+	if i.State == cluster.ImageUploading && i.Reason != "" && i.Uploaded == 0 {
+		return "refused"
+	}
+	return string(i.State)
+}
+
 // uploadedOf returns the size of an image, after the uploaded part while that is smaller.
 func uploadedOf(i api.Image) string {
-	if i.Uploaded < i.Bytes {
+	if i.Uploaded > 0 && i.Uploaded < i.Bytes {
 		return Size(i.Uploaded) + "/" + Size(i.Bytes)
 	}
 	return Size(i.Bytes)

@@ -160,20 +160,22 @@ func (n Noun[T]) exactKey(title string) func(T) int64 {
 	if key := n.Keys[title]; key != nil {
 		return key
 	}
-	name, sign := strings.ReplaceAll(title, " ", "_"), int64(1)
-	switch title {
-	case "age":
-		name, sign = "created", -1
-	case "seen": // shown as an age
-		sign = -1
-	case "valid for":
-		name = "expires"
+	at := n.Time(title)
+	switch {
+	case at == nil:
+		return nil
+	case title == "age" || title == "seen": // the later the time, the smaller the age
+		return func(item T) int64 { return -at(item).UnixMicro() }
 	}
+	return func(item T) int64 { return at(item).UnixMicro() }
+}
+
+// Time returns the time that a column shows or is computed from, or nil for other columns.
+func (n Noun[T]) Time(title string) func(T) time.Time {
+	name := cmp.Or(map[string]string{"age": "created", "valid for": "expires"}[title], strings.ReplaceAll(title, " ", "_"))
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[T]()) {
 		if own, _, _ := strings.Cut(field.Tag.Get("json"), ","); own == name && field.Type == reflect.TypeFor[time.Time]() {
-			return func(item T) int64 {
-				return sign * reflect.ValueOf(item).FieldByIndex(field.Index).Interface().(time.Time).UnixMicro()
-			}
+			return func(item T) time.Time { return reflect.ValueOf(item).FieldByIndex(field.Index).Interface().(time.Time) }
 		}
 	}
 	return nil
