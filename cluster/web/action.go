@@ -48,7 +48,7 @@ func (s *Site) action(pattern string, do func(r *request) (outcome, error), form
 func (r *request) conclude(result outcome, err error, form draw) error {
 	switch {
 	case err != nil && form != nil:
-		r.Problem = r.problemOf(err)
+		r.Problem, r.refusal = r.problemOf(err), err
 		if p, failed := form(r); failed == nil {
 			return r.show(r.Problem.Status, p)
 		}

@@ -22,10 +22,11 @@ type request struct {
 	Client  *client.Client // acts for Tenant
 	Problem *api.Problem   // why the submitted form was refused
 
-	site   *Site
-	w      http.ResponseWriter
-	login  Login
-	rights access.Caller // Caller, for the table of roles
+	site    *Site
+	w       http.ResponseWriter
+	refusal error // the cause of Problem
+	login   Login
+	rights  access.Caller // Caller, for the table of roles
 
 	workloadNames []string // for the filter of the list of instances
 }

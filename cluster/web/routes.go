@@ -15,6 +15,7 @@ func (s *Site) routes() {
 	s.eventRoutes()
 	s.logRoutes()
 	s.terminalRoutes()
+	s.nounRoutes()
 	s.action("/preferences", setPreferences, nil)
 	s.mux.Handle("/", s.handler(func(r *request) error {
 		return fmt.Errorf("%w: there is no page at this address", cluster.ErrNotFound)

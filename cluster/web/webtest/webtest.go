@@ -92,6 +92,12 @@ func (u *User) Post(path string, fields ...string) Page {
 	return u.read(http.PostForm(u.URL+path, form))
 }
 
+// Do sends any request.
+func (u *User) Do(request *http.Request) Page {
+	u.t.Helper()
+	return u.read(http.DefaultClient.Do(request))
+}
+
 func (u *User) read(response *http.Response, err error) Page {
 	u.t.Helper()
 	if err != nil {

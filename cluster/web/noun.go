@@ -1,0 +1,172 @@
+package web
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// nounPages makes the list, the detail page and the deletion of a noun from its declaration. Only
+// Noun and word are required.
+type nounPages[T any] struct {
+	nouns.Noun[T]
+	word        string // singular, as in a sentence: volume, SSH key
+	clusterOnly bool   // it belongs to no tenant, so there are no pages below /t/
+
+	about   string   // what the noun is for, shown while there are none
+	example []string // the command that creates one, without "ciao"
+	create  string   // label of the link to the form at /t/TENANT/new/SINGULAR, if there is one
+
+	columns string   // of the list; the default is the noun's without id
+	watch   []string // types of changes besides the noun's own
+
+	buttons    func(r *request, item T) []button // of the detail page, before Delete
+	deleteVerb string                            // the default is Delete
+	loss       func(item T) string               // what a deletion destroys
+
+	omit     []string                              // fields that the detail page leaves to its template
+	template string                                // of the detail page; the default is noun.html
+	more     func(r *request, item T) (any, error) // that template's .Data.More
+}
+
+// A button leads to a form, or posts an action. It is shown to those who may call its operation.
+type button struct {
+	Label, Path string
+	Post        bool
+	Class       string // primary or danger
+	operation   string
+}
+
+// register adds the pages. Forms live at /new/SINGULAR and at /PLURAL/NAME/VERB, so no name can
+// collide with one.
+func (n nounPages[T]) register(s *Site) {
+	list, one := "/"+n.Plural, "/"+n.Plural+"/{ref}"
+	page := s.everywhere
+	if n.clusterOnly {
+		page = s.page
+	}
+	page(list, n.list)
+	page(one, n.detail)
+	if n.Remove == nil {
+		return
+	}
+	s.action(one+"/delete", n.delete, n.detail)
+	if !n.clusterOnly {
+		s.action("/t/{tenant}"+one+"/delete", n.delete, n.detail)
+	}
+}
+
+func (n nounPages[T]) title() string { return capitalized(n.word) + "s" }
+
+func (n nounPages[T]) crumbs(r *request) []link {
+	return []link{{Title: n.title(), Path: r.Path(n.Plural)}}
+}
+
+// field returns a function for the text of a column, which is empty if the noun does not have it.
+func (n nounPages[T]) field(title string) func(T) string {
+	if !n.Has(title) {
+		return func(T) string { return "" }
+	}
+	return terminal.Columns(title, n.Values)[0].Value
+}
+
+// id returns what identifies an item even after its name has been given to another.
+func (n nounPages[T]) id(item T) string { return cmp.Or(n.field("id")(item), n.Name(item)) }
+
+// shared reports whether an item belongs to the cluster, although its kind usually has a tenant.
+func (n nounPages[T]) shared(item T) bool { return n.Has("tenant") && n.field("tenant")(item) == "" }
+
+// may reports whether the caller may change an item with an operation.
+func (n nounPages[T]) may(r *request, operation string, item T) bool {
+	return r.May(operation) && (r.Caller.Operator || !n.shared(item))
+}
+
+// clientFor returns the client that can change an item.
+func (n nounPages[T]) clientFor(r *request, item T) *client.Client {
+	if r.Caller.Operator && n.shared(item) {
+		return r.Client.ForTenant("")
+	}
+	return r.Client
+}
+
+// commandFor is r.command for a command that changes an item.
+func (n nounPages[T]) commandFor(r *request, item T, words ...string) string {
+	if n.shared(item) {
+		all := *r
+		all.Tenant = api.Tenant{}
+		return all.command(words...)
+	}
+	return r.command(words...)
+}
+
+// ref returns how addresses and commands name an item: by id if it is shared, because a tenant's
+// own item of the same name would take precedence.
+func (n nounPages[T]) ref(item T) string {
+	if n.shared(item) {
+		return n.id(item)
+	}
+	return n.Name(item)
+}
+
+// get returns the item that the address names.
+func (n nounPages[T]) get(r *request) (T, error) {
+	return n.Get(r.Client, r.Context(), r.PathValue("ref"))
+}
+
+// newForm returns the page of the form that creates an item.
+func (n nounPages[T]) newForm(r *request, title, command string, data any) (page, error) {
+	p := page{template: "new-" + n.Singular() + ".html", Title: title, Section: n.Plural, Crumbs: n.crumbs(r), Command: command, Data: data}
+	p.watch = []string{n.Singular()} // the stream also updates the command while one types
+	return p, r.need("create-" + n.Singular())
+}
+
+// itemForm returns the page of a form that changes an item.
+func (n nounPages[T]) itemForm(r *request, verb string, item T, command string, data any) page {
+	return page{
+		template: verb + "-" + n.Singular() + ".html",
+		Title:    capitalized(verb) + " " + n.Name(item),
+		Crumbs:   append(n.crumbs(r), link{Title: n.Name(item), Path: r.Path(n.Plural, n.ref(item))}),
+		Command:  command,
+		Data:     data,
+		watch:    []string{n.Singular()},
+	}
+}
+
+// done leads to an item's page, and says what has happened to it.
+func (n nounPages[T]) done(r *request, item T, what string) outcome {
+	return outcome{to: r.Back(r.Path(n.Plural, n.ref(item))), notice: capitalized(n.word) + " " + n.Name(item) + " " + what + "."}
+}
+
+func (n nounPages[T]) delete(r *request) (outcome, error) {
+	if err := r.need("delete-" + n.Singular()); err != nil {
+		return outcome{}, err
+	}
+	item, err := n.get(r)
+	if err != nil {
+		return outcome{}, err
+	}
+	verb, name := cmp.Or(n.deleteVerb, "Delete"), n.Name(item)
+	if !r.confirmed() {
+		text := "This cannot be undone."
+		if n.loss != nil {
+			text = n.loss(item)
+		}
+		return r.confirm(confirmation{
+			Title:   verb + " " + n.word + " " + name + "?",
+			Text:    text,
+			Button:  verb + " " + n.word,
+			Cancel:  r.Back(r.Path(n.Plural, n.ref(item))),
+			Command: n.commandFor(r, item, "delete", n.Singular(), n.ref(item)),
+		})
+	}
+	if err := n.Remove(n.clientFor(r, item), r.Context(), n.id(item)); err != nil {
+		return outcome{}, err
+	}
+	return outcome{to: r.Back(r.Path(n.Plural)), notice: capitalized(n.word) + " " + name + " was " + strings.ToLower(verb) + "d."}, nil
+}
+
+func capitalized(text string) string { return strings.ToUpper(text[:1]) + text[1:] }

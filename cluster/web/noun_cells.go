@@ -1,0 +1,106 @@
+package web
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// cell is one value of a list or a detail page, for the template "cell".
+type cell struct {
+	Label, Text string
+	Path        string    // of the thing that it names
+	Time        time.Time // if it is one
+	State, Code bool
+}
+
+// Class keeps numbers and ages on one line in a table.
+func (c cell) Class() string {
+	switch {
+	case c.Code:
+		return "mono"
+	case slices.Contains([]string{"Age", "Size", "Memory", "vCPUs", "Seen", "Valid for"}, c.Label):
+		return "short"
+	}
+	return ""
+}
+
+// Labelled reports whether the value needs its label on a phone, where tables have no headings.
+func (c cell) Labelled() bool {
+	return !slices.Contains([]string{"Description", "Fingerprint", "Format", "Image", "Kind", "Size", "Visibility"}, c.Label)
+}
+
+// codeColumns hold values that people copy.
+var codeColumns = []string{"addresses", "command", "digest", "directory", "entrypoint", "fingerprint", "id", "internal", "key", "ports", "target"}
+
+// labels are the titles of columns that are not simply capitalized.
+var labels = map[string]string{"id": "ID", "vcpus": "vCPUs", "pids": "Processes", "ipv4 only": "IPv4 only", "internal": "Internal address"}
+
+func label(title string) string { return cmp.Or(labels[title], capitalized(title)) }
+
+// cells returns the cells of items, and the names of all ids in them, in their tenants and in their
+// reasons. It makes at most one request.
+func (n nounPages[T]) cells(r *request, items []T, columns []terminal.Column[T]) ([][]cell, nouns.Names) {
+	read := append(slices.Clip(columns), terminal.Column[T]{Title: "reason", Value: n.field("reason")})
+	tenant := n.field("tenant")
+	if r.Tenant.ID == "" {
+		read = append(read, terminal.Column[T]{Title: "tenant", Value: tenant})
+	}
+	texts := nouns.Cells(items, read)
+	names := nouns.NamesIn(r.Context(), r.Client, read, texts)
+	times := mapped(columns, func(c terminal.Column[T]) func(T) time.Time { return n.Time(c.Title) })
+	cells := make([][]cell, len(items))
+	for i, item := range items {
+		owner := cmp.Or(r.Tenant.Name, names[tenant(item)])
+		for j, column := range columns {
+			title, text := column.Title, texts[i][j]
+			c := cell{Label: label(title), Text: text, State: title == "state", Code: slices.Contains(codeColumns, title)}
+			switch {
+			case text == "":
+			case times[j] != nil:
+				c.showTime(title, times[j](item))
+			case nouns.Refers(title) || title == "pool":
+				c.Text = names.Replace(text)
+				c.Path = r.pathOf(owner, title, text, c.Text)
+			case text == "true":
+				c.Text = "yes"
+			}
+			cells[i] = append(cells[i], c)
+		}
+	}
+	return cells, names
+}
+
+// showTime avoids seconds in ages, which would change a live row all the time.
+func (c *cell) showTime(title string, t time.Time) {
+	switch {
+	case title == "age":
+		c.Text = span(time.Since(t))
+	case title == "seen":
+		c.Text = ago(t)
+	case title != "valid for":
+		c.Time = t
+	case time.Until(t) > 0:
+		c.Text = span(time.Until(t))
+	}
+}
+
+// pathOf returns the page of the thing that a column names, if the caller has one. value is the id
+// or name as the API returns it.
+func (r *request) pathOf(tenant, title, value, name string) string {
+	switch {
+	case title == "instance" && tenant != "":
+		return pathIn(tenant, "instances", name)
+	case title == "copy of" && tenant != "" && cluster.ValidID(value) && name != value:
+		return pathIn(tenant, "volumes", name)
+	case title == "tenant" && cluster.ValidID(value) && name != value:
+		return pathIn(name)
+	case (title == "node" || title == "pool") && r.Caller.Operator:
+		return pathIn("", title+"s", name)
+	}
+	return ""
+}

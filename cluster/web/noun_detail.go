@@ -1,0 +1,61 @@
+package web
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// nounDetail is the data of noun.html, and of the templates that replace it.
+type nounDetail struct {
+	Item          any
+	State, Reason string
+	Facts         []cell
+	Buttons       []button
+	More          any
+}
+
+func (n nounPages[T]) detail(r *request) (page, error) {
+	item, err := n.get(r)
+	if err != nil {
+		return page{}, err
+	}
+	columns := slices.DeleteFunc(n.DetailColumns(), func(c terminal.Column[T]) bool {
+		return slices.Contains([]string{"name", "state", "reason", "age", "tenant"}, c.Title) || slices.Contains(n.omit, c.Title)
+	})
+	cells, names := n.cells(r, []T{item}, columns)
+	if owner := names[n.field("tenant")(item)]; owner != "" && r.Tenant.ID == "" && !n.clusterOnly {
+		return page{redirect: pathIn(owner, n.Plural, n.Name(item))}, nil // where its forms are
+	}
+	data := nounDetail{
+		Item:    item,
+		State:   n.field("state")(item),
+		Reason:  names.Replace(n.field("reason")(item)),
+		Facts:   slices.DeleteFunc(cells[0], func(c cell) bool { return c.Text == "" || c.Text == "false" }),
+		Buttons: n.buttonsFor(r, item),
+	}
+	if n.more != nil {
+		if data.More, err = n.more(r, item); err != nil {
+			return page{}, err
+		}
+	}
+	return page{
+		template: cmp.Or(n.template, "noun.html"),
+		Title:    n.Name(item),
+		Crumbs:   n.crumbs(r),
+		Command:  r.command("show", n.Singular(), n.ref(item)),
+		Data:     data,
+		watch:    append([]string{n.Singular()}, n.watch...),
+	}, nil
+}
+
+func (n nounPages[T]) buttonsFor(r *request, item T) (buttons []button) {
+	if n.buttons != nil {
+		buttons = slices.DeleteFunc(n.buttons(r, item), func(b button) bool { return !r.May(b.operation) })
+	}
+	if n.Remove != nil && n.may(r, "delete-"+n.Singular(), item) {
+		buttons = append(buttons, button{Label: cmp.Or(n.deleteVerb, "Delete") + "…", Path: r.Path(n.Plural, n.id(item), "delete"), Post: true, Class: "danger"})
+	}
+	return buttons
+}

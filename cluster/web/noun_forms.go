@@ -1,0 +1,53 @@
+package web
+
+import (
+	"strconv"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+)
+
+// nounRoutes registers the pages and forms of the resources that tenants own besides instances.
+func (s *Site) nounRoutes() {
+	s.workloadRoutes()
+	s.volumeRoutes()
+	s.imageRoutes()
+	s.sshKeyRoutes()
+	s.externalIPRoutes()
+}
+
+// form registers a form of a tenant and its action at one address.
+func (s *Site) form(pattern string, form draw, do func(r *request) (outcome, error)) {
+	s.page("/t/{tenant}"+pattern, form)
+	s.action("/t/{tenant}"+pattern, do, form)
+}
+
+// suggestedInstances returns the first names for a field that takes any instance's name.
+func (r *request) suggestedInstances() ([]string, error) {
+	found, err := r.Client.SearchInstances(r.Context(), client.InstanceFilter{}, client.Query{Limit: pageSize})
+	return mapped(found.Items, func(i api.Instance) string { return i.Name }), err
+}
+
+// quotaLeft returns how much of a quota the tenant can still use, or -1 if it is unlimited or
+// unknown. The API enforces it; forms only tell it in advance.
+func (r *request) quotaLeft(name string) int {
+	quota, _ := r.Client.Quota(r.Context(), r.Tenant.ID)
+	for _, item := range quota.Items {
+		if limit, err := strconv.Atoi(item.Limit); item.Name == name && err == nil {
+			return max(limit-int(item.Used), 0)
+		}
+	}
+	return -1
+}
+
+// An option is an item in a select element.
+type option struct{ Ref, Title string }
+
+func (n nounPages[T]) options(items []T) []option {
+	return mapped(items, func(item T) option {
+		if n.shared(item) {
+			return option{n.ref(item), n.Name(item) + " (public)"}
+		}
+		return option{n.ref(item), n.Name(item)}
+	})
+}

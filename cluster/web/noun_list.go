@@ -1,0 +1,124 @@
+package web
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// nounList is the data of nouns.html.
+type nounList struct {
+	Word     string // plural, as in a sentence
+	Headings []heading
+	Rows     []nounRow
+	Pager    pager
+	Empty    bool // there are none, whatever the search
+
+	About  string
+	Create *link
+	Denied bool // the caller's role cannot create one
+}
+
+type nounRow struct {
+	ID, Name, Path, Reason string
+	Cells                  []cell // after the name
+}
+
+func (n nounPages[T]) list(r *request) (page, error) {
+	query := client.Query{Search: r.text("search"), Sort: r.text("sort"), Offset: r.offset(), Limit: pageSize}
+	all, err := n.List(r.Client, r.Context())
+	if err != nil {
+		return page{}, err
+	}
+	items, total, err := n.Select(r.Context(), r.Client, all, query)
+	if err != nil {
+		return page{}, invalid("%v", err)
+	}
+	columns := n.listColumns(r)
+	data := nounList{
+		Word:  n.word + "s",
+		Rows:  n.rows(r, items, columns[1:], n.ambiguous(all)),
+		Pager: r.pager(len(items), total),
+		Empty: len(all) == 0,
+		About: n.about,
+	}
+	for i, column := range columns {
+		key := strings.ReplaceAll(column.Title, " ", "-")
+		if i == 0 && n.Order == nil || i == 0 && query.Sort == "" {
+			key = "name" // which SortBy marks as the default
+		}
+		data.Headings = append(data.Headings, r.SortBy(key, label(column.Title)))
+	}
+	n.offerCreation(r, &data)
+	words := append([]string{"list", n.Plural}, flags("--search", query.Search, "--sort", query.Sort, "--offset", nonzero(query.Offset))...)
+	if total > pageSize {
+		words = append(words, "--limit", strconv.Itoa(pageSize))
+	}
+	if data.Empty && data.Create != nil && n.example != nil {
+		words = n.example
+	}
+	return page{
+		template: "nouns.html",
+		Title:    n.title(),
+		Section:  n.Plural,
+		Command:  r.command(words...),
+		Data:     data,
+		watch:    append([]string{n.Singular()}, n.watch...),
+	}, nil
+}
+
+func (n nounPages[T]) offerCreation(r *request, data *nounList) {
+	if n.create == "" || r.Tenant.ID == "" && !n.clusterOnly {
+		return
+	}
+	if data.Denied = !r.May("create-" + n.Singular()); data.Denied {
+		return
+	}
+	data.Create = &link{Title: n.create, Path: r.Path("new", n.Singular())}
+}
+
+// listColumns starts with the name. The reason gets a line of its own, and the tenant a column only
+// where there are several.
+func (n nounPages[T]) listColumns(r *request) []terminal.Column[T] {
+	titles := strings.Split(cmp.Or(n.columns, n.Columns), ", ")
+	rest := slices.DeleteFunc(titles[1:], func(title string) bool { return title == "id" || title == "reason" || title == "tenant" })
+	titles = titles[:1+len(rest)]
+	if r.Tenant.ID == "" && n.Has("tenant") {
+		titles = append(titles, "tenant")
+	}
+	return terminal.Columns(strings.Join(titles, ", "), n.Values)
+}
+
+// ambiguous returns the names that several items have.
+func (n nounPages[T]) ambiguous(items []T) map[string]bool {
+	several := make(map[string]bool, len(items))
+	for _, item := range items {
+		_, several[n.Name(item)] = several[n.Name(item)]
+	}
+	return several
+}
+
+func (n nounPages[T]) rows(r *request, items []T, columns []terminal.Column[T], ambiguous map[string]bool) []nounRow {
+	id, tenant := n.field("id"), n.field("tenant")
+	cells, names := n.cells(r, items, columns)
+	reason := n.field("reason")
+	rows := make([]nounRow, len(items))
+	for i, item := range items {
+		name := n.Name(item)
+		row := nounRow{ID: cmp.Or(id(item), name), Name: name, Reason: names.Replace(reason(item)), Cells: cells[i]}
+		switch owner := names[tenant(item)]; {
+		case r.Tenant.ID == "" && owner != "" && !n.clusterOnly:
+			row.Path = pathIn(owner, n.Plural, name)
+		case ambiguous[name] && (r.Tenant.ID == "" || tenant(item) != r.Tenant.ID):
+			row.Path = r.Path(n.Plural, row.ID)
+		default:
+			row.Path = r.Path(n.Plural, name)
+		}
+		rows[i] = row
+	}
+	return rows
+}

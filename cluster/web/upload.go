@@ -1,0 +1,232 @@
+package web
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"mime/multipart"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/wait"
+)
+
+// Bounds of an upload, which is exempt from those of other forms.
+const (
+	// uploadStall is shorter than the API client's 30 s, so that the error names the browser.
+	uploadStall  = 25 * time.Second
+	uploadTime   = 24 * time.Hour
+	checkTime    = time.Hour       // for the controller to verify the content
+	drainTime    = 2 * time.Minute // for the rest of a refused upload
+	cleanUpTime  = time.Minute
+	maxFormStart = 64 << 10 // bytes before the file
+)
+
+// serveUpload streams the file of a multipart form to the API.
+func serveUpload(r *request) error {
+	body := &uploadBody{body: r.Body, control: http.NewResponseController(r.w), end: time.Now().Add(uploadTime)}
+	body.left.Store(r.ContentLength)
+	// A browser that leaves shows as an error of the body. The clean-up must outlive it.
+	r.Request = r.WithContext(context.WithoutCancel(r.Context()))
+	r.Form, r.PostForm = url.Values{}, url.Values{}
+	image, err := receiveImage(r, body)
+	body.drain(r.May("create-image"))
+	ctx, cancel := context.WithTimeout(r.Context(), cleanUpTime)
+	defer cancel()
+	r.Request = r.WithContext(ctx)
+	return r.conclude(imagePages.done(r, image, "was uploaded"), err, newImageForm)
+}
+
+func receiveImage(r *request, body *uploadBody) (api.Image, error) {
+	if err := r.need("create-image"); err != nil {
+		return api.Image{}, err
+	}
+	file, size, err := openUpload(r, body)
+	if err != nil {
+		return api.Image{}, cmp.Or(body.failure(), err)
+	}
+	digest, err := digestOf(r)
+	if err != nil {
+		return api.Image{}, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), uploadTime+checkTime)
+	defer cancel()
+	wanted := uploaded(r)
+	c := imagePages.clientFor(r, wanted)
+	created, err := c.CreateImage(ctx, api.CreateImage{Name: wanted.Name, Visibility: wanted.Visibility, Bytes: size, Digest: digest})
+	if err != nil {
+		return api.Image{}, err
+	}
+	image, err := c.UploadImage(ctx, created.ID, 0, file)
+	if image.State == cluster.ImageActive {
+		return image, nil
+	}
+	err = cmp.Or(body.failure(), err)
+	if transient(err) && body.complete() {
+		image, err = awaitCheck(ctx, c, created.ID, err)
+	}
+	if err == nil && image.State != cluster.ImageActive {
+		err = invalid("the file must be the last field of the form; reload the page and try again")
+	}
+	if err != nil {
+		return api.Image{}, discardImage(r.Context(), c, created, err)
+	}
+	return image, nil
+}
+
+// openUpload reads the fields before the file into r.Form. The API needs the file's size in advance,
+// and a form without script does not state it. The file is the last part, so its size is the
+// request's length without the bytes before it and the closing delimiter.
+func openUpload(r *request, body io.Reader) (file io.Reader, size int64, err error) {
+	_, parameters, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	boundary := parameters["boundary"]
+	if boundary == "" || r.ContentLength < 0 {
+		return nil, 0, invalid("an upload must be a multipart form with a Content-Length; if a proxy removes that, use `ciao create image`")
+	}
+	start := make([]byte, min(r.ContentLength, maxFormStart))
+	if _, err := io.ReadFull(body, start); err != nil {
+		return nil, 0, err
+	}
+	parts, rest := multipart.NewReader(bytes.NewReader(start), boundary), start
+	for {
+		part, err := parts.NextRawPart()
+		if err != nil {
+			return nil, 0, invalid("the form has no file; choose one")
+		}
+		_, rest, _ = bytes.Cut(rest, []byte("--"+boundary+"\r\n"))
+		_, rest, _ = bytes.Cut(rest, []byte("\r\n\r\n"))
+		if part.FormName() == "file" {
+			break
+		}
+		value, _ := io.ReadAll(part) // after an error there is no next part
+		r.Form.Add(part.FormName(), string(value))
+	}
+	end := "\r\n--" + boundary + "--\r\n"
+	if size = r.ContentLength - int64(len(start)-len(rest)+len(end)); size <= 0 {
+		return nil, 0, invalid("the file is empty, or none was chosen; choose an image file")
+	}
+	// The multipart reader ends the file at its real end, so a wrong size cannot corrupt the image.
+	head := strings.NewReader("--" + boundary + "\r\n\r\n")
+	file, err = multipart.NewReader(io.MultiReader(head, bytes.NewReader(rest), body), boundary).NextRawPart()
+	if err != nil {
+		return nil, 0, invalid("the form cannot be read (%v); reload the page and try again", err)
+	}
+	return file, size, nil
+}
+
+// awaitCheck follows an upload that was sent whole but not answered, because verifying a large
+// archive takes longer than the client waits.
+func awaitCheck(ctx context.Context, c *client.Client, id string, unanswered error) (api.Image, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTime)
+	defer cancel()
+	for lacking := false; ; {
+		image, err := c.Image(ctx, id)
+		switch {
+		case err != nil || image.State == cluster.ImageActive:
+			return image, err
+		case image.Reason != "":
+			return image, invalid("%s", strings.TrimPrefix(image.Reason, cluster.ErrInvalid.Error()+": "))
+		case image.Uploaded < image.Bytes && lacking, wait.Sleep(ctx, time.Second) != nil:
+			return image, unanswered
+		}
+		lacking = image.Uploaded < image.Bytes // once, it may be between its check and its commit
+	}
+}
+
+// discardImage deletes the image that this request created, by its id, so that it holds neither its
+// name nor quota.
+func discardImage(ctx context.Context, c *client.Client, image api.Image, cause error) error {
+	ctx, cancel := context.WithTimeout(ctx, cleanUpTime)
+	defer cancel()
+	err := c.DeleteImage(ctx, image.ID)
+	for transient(err) && wait.Sleep(ctx, time.Second) == nil {
+		err = c.DeleteImage(ctx, image.ID)
+	}
+	if err == nil || errors.Is(err, cluster.ErrNotFound) {
+		return cause
+	}
+	problem := *api.ProblemOf(cause)
+	problem.Detail += "; the unfinished image " + image.Name + " remains, so delete it before you try again"
+	return &problem
+}
+
+// uploadBody is a request body that may be slow but must not stall. The HTTP client may still be
+// reading it after its request has failed, hence the lock.
+type uploadBody struct {
+	body    io.Reader
+	control *http.ResponseController
+	end     time.Time
+
+	reading sync.Mutex
+	closed  bool
+	left    atomic.Int64          // bytes
+	err     atomic.Pointer[error] // that ended the body
+}
+
+func (b *uploadBody) Read(data []byte) (int, error) {
+	b.reading.Lock()
+	defer b.reading.Unlock()
+	if b.closed {
+		return 0, io.ErrClosedPipe
+	}
+	return b.read(data)
+}
+
+func (b *uploadBody) read(data []byte) (int, error) {
+	if err := b.err.Load(); err != nil {
+		return 0, *err
+	}
+	_ = b.control.SetReadDeadline(time.Now().Add(min(uploadStall, time.Until(b.end)))) // a test's recorder has none
+	n, err := b.body.Read(data)
+	b.left.Add(-int64(n))
+	if err != nil {
+		b.err.Store(&err)
+	}
+	if err == io.EOF {
+		_ = b.control.SetReadDeadline(time.Time{})
+	}
+	return n, err
+}
+
+// complete reports whether the browser has sent the whole file.
+func (b *uploadBody) complete() bool { return b.left.Load() <= int64(len("--\r\n")) }
+
+// failure explains why the browser did not send everything, if it has stopped.
+func (b *uploadBody) failure() error {
+	switch err := b.err.Load(); {
+	case err == nil || *err == io.EOF:
+		return nil
+	case errors.Is(*err, os.ErrDeadlineExceeded):
+		return fmt.Errorf("%w: the browser sent nothing for %s, so the upload was cancelled; check the connection and try again", cluster.ErrTimeout, uploadStall)
+	}
+	return invalid("the upload was interrupted; try again")
+}
+
+// drain discards the rest of the body, because a browser whose request is cut off shows a network
+// error instead of the response.
+func (b *uploadBody) drain(patiently bool) {
+	b.reading.Lock()
+	defer b.reading.Unlock()
+	b.closed, b.end = true, time.Now().Add(time.Second)
+	if patiently {
+		b.end = time.Now().Add(drainTime)
+	}
+	buffer := make([]byte, 64<<10)
+	for {
+		if _, err := b.read(buffer); err != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,115 @@
+package web
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+var volumePages = nounPages[api.Volume]{
+	Noun:    nouns.Volumes,
+	word:    "volume",
+	about:   "A volume keeps data when its instance is deleted, and can be attached to another one.",
+	example: []string{"create", "volume", "data", "--size", "10GiB"},
+	create:  "Create volume",
+	columns: "name, state, size, instance, target, age",
+	buttons: func(r *request, v api.Volume) []button {
+		switch {
+		case v.Instance != "":
+			return []button{{Label: "Detach", Path: r.Path("volumes", v.ID, "detach"), Post: true, operation: "detach-volume"}}
+		case v.State == cluster.VolumeAvailable:
+			return []button{{Label: "Attach", Path: r.Path("volumes", v.ID, "attach"), Class: "primary", operation: "attach-volume"}}
+		}
+		return nil
+	},
+	loss: func(v api.Volume) string {
+		return "All data on this volume of " + mib(v.SizeMiB) + " will be lost. This cannot be undone."
+	},
+}
+
+func (s *Site) volumeRoutes() {
+	volumePages.register(s)
+	s.form("/new/volume", newVolumeForm, createVolume)
+	s.form("/volumes/{ref}/attach", attachVolumeForm, attachVolume)
+	s.action("/t/{tenant}/volumes/{ref}/detach", detachVolume, volumePages.detail)
+}
+
+// volumeSource splits the field source, which is image:REF, volume:REF or empty.
+func volumeSource(r *request) (image, volume string) {
+	kind, ref, _ := strings.Cut(r.text("source"), ":")
+	if kind == "image" {
+		return ref, ""
+	}
+	return "", ref
+}
+
+func newVolumeForm(r *request) (page, error) {
+	images, err := r.Client.Images(r.Context())
+	if err != nil {
+		return page{}, err
+	}
+	volumes, err := r.Client.Volumes(r.Context())
+	if err != nil {
+		return page{}, err
+	}
+	images = slices.DeleteFunc(images, func(i api.Image) bool { return i.State != cluster.ImageActive })
+	volumes = slices.DeleteFunc(volumes, func(v api.Volume) bool { return v.State != cluster.VolumeAvailable })
+	slices.SortStableFunc(images, nouns.ByName(nouns.Images.Name))
+	slices.SortStableFunc(volumes, nouns.Volumes.Order)
+	image, volume := volumeSource(r)
+	command := r.command(append([]string{"create", "volume", cmp.Or(r.text("name"), "data")},
+		flags("--size", r.text("size", "10GiB"), "--image", image, "--volume", volume, "--storage", r.text("storage"))...)...)
+	return volumePages.newForm(r, "Create a volume", command, map[string]any{"Images": imagePages.options(images), "Volumes": volumePages.options(volumes), "Left": r.quotaLeft(api.QuotaVolumes)})
+}
+
+func createVolume(r *request) (outcome, error) {
+	wanted := api.CreateVolume{Name: r.text("name"), Storage: cluster.Storage(r.text("storage"))}
+	wanted.Image, wanted.Volume = volumeSource(r)
+	if size := r.text("size"); size != "" {
+		bytes, err := terminal.Size(size, "")
+		if err != nil {
+			return outcome{}, cluster.Problems{{Path: "size", Problem: err.Error()}}
+		}
+		wanted.SizeMiB = (bytes-1)>>20 + 1
+	}
+	volume, err := r.Client.CreateVolume(r.Context(), wanted)
+	return volumePages.done(r, volume, "was created"), err
+}
+
+func attachVolumeForm(r *request) (page, error) {
+	if err := r.need("attach-volume"); err != nil {
+		return page{}, err
+	}
+	volume, err := volumePages.get(r)
+	if err != nil {
+		return page{}, err
+	}
+	instances, err := r.suggestedInstances()
+	words := append([]string{"attach", "volume", volumePages.Name(volume), cmp.Or(r.text("instance"), "INSTANCE")}, flags("--target", r.text("target"))...)
+	if r.Value("read_only") != "" {
+		words = append(words, "--read-only")
+	}
+	return volumePages.itemForm(r, "attach", volume, r.command(words...), map[string]any{"Instances": instances}), err
+}
+
+func attachVolume(r *request) (outcome, error) {
+	wanted := api.AttachVolume{Instance: r.text("instance"), Target: r.text("target"), ReadOnly: r.Value("read_only") != ""}
+	volume, err := r.Client.AttachVolume(r.Context(), r.PathValue("ref"), wanted)
+	if volume.State.Changing() {
+		return volumePages.done(r, volume, "is being attached to "+wanted.Instance), err
+	}
+	return volumePages.done(r, volume, "was attached to "+wanted.Instance), err
+}
+
+func detachVolume(r *request) (outcome, error) {
+	volume, err := r.Client.DetachVolume(r.Context(), r.PathValue("ref"))
+	if volume.State.Changing() {
+		return volumePages.done(r, volume, "is being detached"), err
+	}
+	return volumePages.done(r, volume, "was detached"), err
+}

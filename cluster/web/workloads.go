@@ -1,0 +1,96 @@
+package web
+
+import (
+	"net/url"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+)
+
+var workloadPages = nounPages[api.Workload]{
+	Noun:    nouns.Workloads,
+	word:    "workload",
+	about:   "A workload describes what instances run: an image, a command, and the resources that each one needs.",
+	example: []string{"create", "workload", "web.yaml"},
+	create:  "New workload",
+	columns: "name, kind, image, vcpus, memory, visibility, description",
+	buttons: func(r *request, w api.Workload) []button {
+		if r.Tenant.ID == "" {
+			return nil
+		}
+		return []button{{Label: "Create instances", Path: createFrom(r, w), Class: "primary", operation: "create-instances"}}
+	},
+	loss: func(w api.Workload) string {
+		if w.Visibility == cluster.Public {
+			return "The workload is public, so every tenant loses its definition. This cannot be undone."
+		}
+		return "Its definition will be lost. This cannot be undone."
+	},
+	omit:     []string{"description", "environment"},
+	template: "workload.html",
+	more:     workloadUse,
+}
+
+func (s *Site) workloadRoutes() {
+	workloadPages.register(s)
+	s.form("/new/workload", newWorkloadForm, createWorkload)
+}
+
+// createFrom returns the address of the form that creates instances of a workload. It has the id
+// only for a public workload that one of the tenant's own hides.
+func createFrom(r *request, w api.Workload) string {
+	ref := w.Name
+	if w.Tenant == "" {
+		if meant, err := r.Client.Workload(r.Context(), ref); err != nil || meant.ID != w.ID {
+			ref = w.ID
+		}
+	}
+	return r.Path("create") + "?workload=" + url.QueryEscape(ref)
+}
+
+// workloadUse returns the number of a workload's instances.
+func workloadUse(r *request, w api.Workload) (any, error) {
+	found, err := r.Client.SearchInstances(r.Context(), client.InstanceFilter{Workload: w.ID}, client.Query{Limit: 1})
+	return found.Total, err
+}
+
+func newWorkloadForm(r *request) (page, error) {
+	var mistakes []mistake
+	if r.refusal != nil {
+		mistakes = mistakesIn(r.Value("yaml"), r.refusal)
+	}
+	p, err := workloadPages.newForm(r, "New workload", r.command("create", "workload", "workload.yaml"), mistakes)
+	p.watch = nil
+	return p, err
+}
+
+func createWorkload(r *request) (outcome, error) {
+	if err := r.need("create-workload"); err != nil {
+		return outcome{}, err
+	}
+	workload, err := submitWorkload(r, r.Value("yaml"))
+	if err != nil {
+		return outcome{}, err
+	}
+	return outcome{to: createFrom(r, workload), notice: "Workload " + workload.Name + " was created."}, nil
+}
+
+// submitWorkload parses text in memory. The format has no includes and no variables, and cloud_init
+// is the text itself, so nothing of this machine is read.
+func submitWorkload(r *request, text string) (api.Workload, error) {
+	files, err := config.ParseWorkloads(yamlName, []byte(text))
+	if err != nil {
+		return api.Workload{}, err
+	}
+	if len(files) > 1 {
+		return api.Workload{}, invalid("this form creates one workload, and the text has %d; enter them one by one, or use `ciao create workload FILE`", len(files))
+	}
+	file, c := files[0], r.Client
+	if file.Visibility == cluster.Public && r.Caller.Operator {
+		c = c.ForTenant("")
+	}
+	return c.CreateWorkload(r.Context(), api.NewWorkload(file.Name, file.Visibility, file.Spec))
+}
