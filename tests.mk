@@ -15,7 +15,7 @@ check: ## Look for faults without running: gofmt, vet, staticcheck, linters of s
 	@$(GO) vet $(QUICK) -tags browser ./...
 	@for target in darwin/arm64 windows/amd64 linux/arm64; do $(BUILD_CLIENT) -o /dev/null ./cluster/cmd/ciao; done
 	@$(STATICCHECK) -tags browser ./...
-	@{ hash shellcheck perl mypy && { hash pyflakes3 || hash pyflakes; }; } 2>/dev/null || $(GO) run ./singlevm/cmd/singlevm install --linters
+	@{ hash shellcheck perl mypy tsc && { hash pyflakes3 || hash pyflakes; }; } 2>/dev/null || $(GO) run ./singlevm/cmd/singlevm install --linters
 	@internal/tree/lint-scripts
 	@$(GO) tool -modfile=.ci/tools.mod actionlint .github/workflows/*.yml
 	@$(GO) $(TEST) -count=1 ./internal/tree

@@ -118,6 +118,7 @@ func all() []Need {
 		Need{Name: "perl", Why: "makes scripts of templates for that", For: Linters}.names("perl-base", "perl-interpreter", "perl"),
 		Need{Name: "pyflakes", Why: "lints Python", For: Linters, has: programs("pyflakes3", "pyflakes")}.names("pyflakes3", "python3-pyflakes", "python-pyflakes"),
 		Need{Name: "mypy", Why: "checks the types of Python", For: Linters}.names("mypy", "python3-mypy", "mypy"),
+		Need{Name: "tsc", Why: "checks the web UI's JavaScript", For: Linters}.names("node-typescript", "typescript", "typescript"),
 
 		Need{Name: "chromium", Why: "runs the tests of the web UI", For: Browser, has: func() bool { return Chromium() != "" }}.
 			names("chromium chromium-browser", "chromium", "chromium"),

@@ -1,0 +1,136 @@
+package web_test
+
+import (
+	"html"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/web"
+	"github.com/ciaocloud/ciao/cluster/web/webtest"
+)
+
+// hiddenFields returns the hidden fields of a confirmation, and its button, as names and values.
+func hiddenFields(p webtest.Page) []string {
+	_, form, _ := strings.Cut(p.HTML, `class="card dialog"`)
+	fields := []string{"confirmed", "yes"}
+	for _, match := range regexp.MustCompile(`type="hidden" name="([^"]*)" value="([^"]*)"`).FindAllStringSubmatch(form, -1) {
+		fields = append(fields, match[1], html.UnescapeString(match[2]))
+	}
+	return fields
+}
+
+func wantedInstances(t *testing.T, c *client.Client) (names []string) {
+	t.Helper()
+	all, err := c.Instances(t.Context(), client.InstanceFilter{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, i := range all {
+		if i.Desired != cluster.WantDeleted {
+			names = append(names, i.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// TestDeleteAllThatMatch: the answer to the question affects what the question listed, and neither
+// what the filter hid, nor another tenant, nor what was created in the meantime.
+func TestDeleteAllThatMatch(t *testing.T) {
+	t.Parallel()
+	c := webtest.New(t).Fill()
+	blue := c.AsOwner(apiservertest.Blue)
+	before := wantedInstances(t, blue.Client)
+	question := blue.Post("/t/blue/instances", "do", "delete", "all", "yes", "search", "tier=front").
+		Expect(t, http.StatusOK, "Delete 3 instances?", "ciao delete instance web-1 web-2 web-3")
+	if got := wantedInstances(t, blue.Client); !slices.Equal(got, before) {
+		t.Fatalf("asking has left %v of %v", got, before)
+	}
+	if _, err := blue.Client.CreateInstances(t.Context(), api.CreateInstances{Workload: "web", Name: "late", Labels: map[string]string{"tier": "front"}}); err != nil {
+		t.Fatal(err)
+	}
+	blue.Post("/t/blue/instances", hiddenFields(question)...).Expect(t, http.StatusOK, "3 instances are being deleted.")
+	if got, want := wantedInstances(t, blue.Client), []string{"analytics", "cache", "db", "late", "report"}; !slices.Equal(got, want) {
+		t.Errorf("blue has %v, want %v", got, want)
+	}
+	if got := wantedInstances(t, c.AsOwner(apiservertest.Green).Client); !slices.Equal(got, before) {
+		t.Errorf("green has %v, want %v", got, before)
+	}
+}
+
+func TestRestartStartsAnotherGeneration(t *testing.T) {
+	t.Parallel()
+	blue := webtest.New(t).Fill().AsOwner(apiservertest.Blue)
+	before, err := blue.Client.Instance(t.Context(), "db")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page := blue.Post("/t/blue/instances", "do", "restart", "id", before.ID, "back", "/t/blue/instances/db").Expect(t, http.StatusOK, "db is starting again.")
+	after, err := blue.Client.Wait(t.Context(), []api.Instance{before}, client.Active, nil)
+	if err != nil || after[0].Generation != before.Generation+1 || page.Path != "/t/blue/instances/db" {
+		t.Errorf("at %s: generation %d became %+v, %v", page.Path, before.Generation, after, err)
+	}
+}
+
+func TestWhyItIsNotRunning(t *testing.T) {
+	t.Parallel()
+	blue := webtest.New(t).Fill().AsOwner(apiservertest.Blue)
+	for _, path := range []string{"/", "/t/blue/instances", "/t/blue/instances/analytics"} {
+		blue.Get(path).Expect(t, http.StatusOK, "no node could take")
+	}
+	blue.Get("/t/blue/instances/report").Expect(t, http.StatusOK, "Why is it not running?", "exited with code 3", `href="/t/blue/instances/report/log">Read the log`)
+	if page := blue.Get("/t/blue/instances/db").Expect(t, http.StatusOK); strings.Contains(page.HTML, "not running") {
+		t.Error("an active instance is said not to run")
+	}
+}
+
+// TestContainerForm: a refusal at any step keeps what was typed and leaves no workload behind, so
+// that the corrected form succeeds.
+func TestContainerForm(t *testing.T) {
+	t.Parallel()
+	blue := webtest.New(t).AsOwner(apiservertest.Blue)
+	const path = "/t/blue/create/container"
+	form := []string{"image", "registry.example.com:5000/team/my_app:1.2", "command", `serve --name "a b" '$HOME'`, "environment", "A=<1>\r\n\r\nB= x=y \r\n"}
+	for _, test := range []struct{ field, value, want string }{
+		{"ports", "8080:80", "is not a number"},
+		{"command", "a && b", "sh -c"},
+		{"labels", "a=1\na=2", "given twice"},
+		{"vcpus", "NaN", "must be a number"},
+		{"name", "Not a Name", "name"},
+		{"volumes", "data:/srv", "not found"},
+	} {
+		page := blue.Post(path, append([]string{test.field, test.value}, form...)...)
+		_, problem, _ := strings.Cut(page.HTML, `id="problem"`)
+		problem, kept, _ := strings.Cut(problem, "</div>")
+		if page.Status < 400 || !strings.Contains(problem, test.want) || !strings.Contains(kept, html.EscapeString(test.value)) || !strings.Contains(kept, "A=&lt;1&gt;") {
+			t.Errorf("%s=%q: status %d, %s\n%s", test.field, test.value, page.Status, problem, kept)
+		}
+	}
+	if page := blue.Post(path, form...).Expect(t, http.StatusOK, "my-app was created."); page.Path != "/t/blue/instances/my-app" {
+		t.Errorf("led to %s", page.Path)
+	}
+	made, err := blue.Client.Workload(t.Context(), "my-app")
+	if err != nil || !slices.Equal(made.Command, []string{"serve", "--name", "a b", "$HOME"}) || made.Environment["A"] != "<1>" || made.Environment["B"] != " x=y " || made.Ports[0].Port != 80 {
+		t.Errorf("%+v, %v", made, err)
+	}
+	blue.Post(path, form...).Expect(t, http.StatusConflict, "already a workload called my-app")
+	blue.Post(path, "image", strings.Repeat("x", web.MaxForm)).Expect(t, http.StatusRequestEntityTooLarge, "nothing was done")
+}
+
+func TestLocalAddress(t *testing.T) {
+	for _, address := range []string{"//example.com", `/\example.com`, "/%5Cexample.com", "https://example.com/", "/\t/example.com", "javascript:x", "t/blue"} {
+		if got := web.LocalAddress(address); got != "" {
+			t.Errorf("%q counts as local", got)
+		}
+	}
+	if local := "/t/blue/instances?search=a%2F%2Fb"; web.LocalAddress(local) != local {
+		t.Errorf("%q does not count as local", local)
+	}
+}
