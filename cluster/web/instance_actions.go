@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -158,6 +159,9 @@ func forEach(call func(*client.Client, context.Context, string) (api.Instance, e
 // not keep the others down.
 func restart(ctx context.Context, c *client.Client, ids []string) ([]api.Instance, error) {
 	return forEach(func(c *client.Client, ctx context.Context, id string) (api.Instance, error) {
+		if deadline, _ := ctx.Deadline(); time.Until(deadline) < actionTimeout/2 { // it might be left stopped
+			return api.Instance{}, fmt.Errorf("%w: there was no time left for it; restart fewer instances at once", cluster.ErrTimeout)
+		}
 		stopping, err := c.StopInstance(ctx, id)
 		if err == nil {
 			_, err = c.Wait(ctx, []api.Instance{stopping}, client.Inactive, nil)
