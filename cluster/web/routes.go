@@ -16,6 +16,9 @@ func (s *Site) routes() {
 	s.logRoutes()
 	s.terminalRoutes()
 	s.nounRoutes()
+	s.tenantRoutes()
+	s.quotaRoutes()
+	s.poolRoutes()
 	s.action("/preferences", setPreferences, nil)
 	s.mux.Handle("/", s.handler(func(r *request) error {
 		return fmt.Errorf("%w: there is no page at this address", cluster.ErrNotFound)

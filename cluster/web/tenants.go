@@ -1,0 +1,179 @@
+package web
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+)
+
+func (s *Site) tenantRoutes() {
+	s.page("/tenants", tenantList)
+	s.page("/new/tenant", tenantForm)
+	s.action("/new/tenant", createTenant, tenantForm)
+	s.page("/t/{tenant}/settings", tenantSettings)
+	s.action("/t/{tenant}/settings", updateTenant, tenantSettings)
+	s.action("/t/{tenant}/settings/delete", deleteTenant, tenantSettings)
+}
+
+var tenantCrumbs = []link{{Title: "Tenants", Path: "/tenants"}}
+
+type tenantRow struct {
+	api.Tenant
+	Meters []gauge // instances, vCPUs and memory
+	Users  int
+}
+
+func tenantList(r *request) (page, error) {
+	if err := r.need("create-tenant"); err != nil {
+		return page{}, err
+	}
+	all, err := r.Client.Tenants(r.Context())
+	if err != nil {
+		return page{}, err
+	}
+	search := r.text("search")
+	words := strings.Fields(strings.ToLower(search))
+	all = slices.DeleteFunc(all, func(t api.Tenant) bool {
+		return slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(t.Name, word) && t.ID != word })
+	})
+	slices.SortFunc(all, func(a, b api.Tenant) int { return cmp.Compare(a.Name, b.Name) })
+	shown := all[min(r.offset(), len(all)):min(r.offset()+pageSize, len(all))]
+	rows, err := r.tenantRows(shown)
+	return page{
+		template: "tenants.html",
+		Title:    "Tenants",
+		Command:  r.command(append([]string{"list", "tenants"}, flags("--search", search)...)...),
+		Data:     map[string]any{"Rows": rows, "Pager": r.pager(len(shown), len(all))},
+		watch:    []string{api.ChangeTenant, api.ChangeInstance, api.ChangeUser},
+	}, err
+}
+
+func (r *request) tenantRows(tenants []api.Tenant) (rows []tenantRow, err error) {
+	users, err := r.Client.Users(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	members := map[string]int{}
+	for _, user := range users {
+		for _, m := range user.Roles {
+			members[m.Tenant]++
+		}
+	}
+	for _, tenant := range tenants {
+		quota, err := r.Client.Quota(r.Context(), tenant.ID)
+		if errors.Is(err, cluster.ErrNotFound) { // deleted meanwhile
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		row := tenantRow{Tenant: tenant, Users: members[tenant.ID]}
+		for _, item := range quota.Items {
+			if slices.Contains([]string{api.QuotaInstances, api.QuotaVCPUs, api.QuotaMemoryMiB}, item.Name) {
+				row.Meters = append(row.Meters, quotaRowOf(item).Meter)
+			}
+		}
+		rows = append(rows, row)
+	}
+	return rows, nil
+}
+
+func tenantForm(r *request) (page, error) {
+	words := []string{"create", "tenant", cmp.Or(r.text("name"), "acme")}
+	if bits := r.text("bits"); bits != "" && bits != strconv.Itoa(cluster.DefaultSubnetBits) {
+		words = append(words, "--cidr-prefix-size", bits)
+	}
+	if r.Value("privileged") != "" {
+		words = append(words, "--create-privileged-containers")
+	}
+	return page{
+		template: "tenant-create.html",
+		Title:    "Create a tenant",
+		Section:  "tenants",
+		Crumbs:   tenantCrumbs,
+		Command:  r.command(words...),
+		Data:     api.Tenant{SubnetBits: cluster.DefaultSubnetBits},
+		watch:    []string{api.ChangeTenant}, // the stream previews the command
+	}, r.need("create-tenant")
+}
+
+// subnetBits reads the field bits. The API checks its range.
+func (r *request) subnetBits() (int, error) {
+	text := cmp.Or(r.text("bits"), strconv.Itoa(cluster.DefaultSubnetBits))
+	bits, err := strconv.Atoi(text)
+	if err != nil {
+		return 0, invalid("the prefix length %.20q is not a number; use %d to %d", text, cluster.MinSubnetBits, cluster.MaxSubnetBits)
+	}
+	return bits, nil
+}
+
+func createTenant(r *request) (outcome, error) {
+	bits, err := r.subnetBits()
+	if err != nil {
+		return outcome{}, err
+	}
+	created, err := r.Client.CreateTenant(r.Context(), api.CreateTenant{
+		Name:                 r.text("name"),
+		SubnetBits:           bits,
+		PrivilegedContainers: r.Value("privileged") != "",
+	})
+	return outcome{to: pathIn(created.Name), notice: "Created tenant " + created.Name + "."}, err
+}
+
+func tenantSettings(r *request) (page, error) {
+	if err := r.need("update-tenant"); err != nil {
+		return page{}, err
+	}
+	tenant, err := r.Client.Tenant(r.Context(), r.Tenant.ID)
+	return page{
+		template: "tenant-settings.html",
+		Title:    "Settings",
+		Section:  "tenants",
+		Crumbs:   tenantCrumbs,
+		Command:  r.command("show", "tenant", tenant.Name),
+		Data:     tenant,
+	}, err
+}
+
+// edited reports whether a field differs from its hidden twin was.NAME, which has the value that the
+// form began with. Saving only such fields keeps what somebody else has changed meanwhile.
+func (r *request) edited(name string) bool { return r.text(name) != r.text("was."+name) }
+
+func updateTenant(r *request) (outcome, error) {
+	var update api.UpdateTenant
+	if r.edited("name") {
+		update.Name = new(r.text("name"))
+	}
+	if r.edited("privileged") {
+		update.PrivilegedContainers = new(r.Value("privileged") != "")
+	}
+	if r.edited("bits") {
+		bits, err := r.subnetBits()
+		if err != nil {
+			return outcome{}, err
+		}
+		update.SubnetBits = &bits
+	}
+	tenant, err := r.Client.UpdateTenant(r.Context(), r.Tenant.ID, update)
+	return outcome{to: pathIn(tenant.Name, "settings"), notice: "Saved tenant " + tenant.Name + "."}, err
+}
+
+func deleteTenant(r *request) (outcome, error) {
+	if err := r.need("delete-tenant"); err != nil {
+		return outcome{}, err
+	}
+	if !r.confirmed() {
+		return r.confirm(confirmation{
+			Title:   "Delete tenant " + r.Tenant.Name + "?",
+			Text:    "Its workloads, images, SSH keys, users, API keys and audit log are deleted with it. This cannot be undone.",
+			Button:  "Delete tenant",
+			Cancel:  r.Path("settings"),
+			Command: r.command("delete", "tenant", r.Tenant.Name),
+		})
+	}
+	return outcome{to: "/tenants", notice: "Deleted tenant " + r.Tenant.Name + "."}, r.Client.DeleteTenant(r.Context(), r.Tenant.ID)
+}

@@ -1,0 +1,74 @@
+package web_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/web/webtest"
+)
+
+func TestTenantPages(t *testing.T) {
+	c := webtest.New(t)
+	operator, owner := c.AsOperator(), c.Serve(c.As(cluster.RoleOwner, apiservertest.Blue))
+	for _, path := range []string{"/tenants", "/new/tenant", "/t/blue/settings", "/pools", "/new/pool"} {
+		owner.Get(path).Expect(t, http.StatusForbidden, "needs the role operator")
+	}
+	operator.Get("/tenants?search=blu").Expect(t, http.StatusOK, "1 user", "1–1 of 1")
+
+	operator.Post("/new/tenant", "name", "<Acme>", "privileged", "yes").Expect(t, http.StatusUnprocessableEntity, `value="&lt;Acme&gt;"`, " checked")
+	operator.Post("/new/tenant", "name", "acme", "bits", "26", "privileged", "yes").Expect(t, http.StatusOK, "Created tenant acme")
+	// a form that was opened before the tenant became privileged
+	operator.Post("/t/acme/settings", "was.name", "acme", "name", "labs", "was.bits", "24", "bits", "24").Expect(t, http.StatusOK, "Saved tenant labs")
+	if tenant, err := operator.Client.Tenant(t.Context(), "labs"); err != nil || tenant.SubnetBits != 26 || !tenant.PrivilegedContainers {
+		t.Errorf("after renaming: %+v, %v", tenant, err)
+	}
+	operator.Post("/t/labs/settings", "was.name", "labs", "name", "blue").Expect(t, http.StatusConflict, `name="name" value="blue"`)
+
+	operator.Post("/t/labs/settings/delete").Expect(t, http.StatusOK, "Delete tenant labs?")
+	operator.Post("/t/labs/settings/delete", "confirmed", "yes").Expect(t, http.StatusOK, "Deleted tenant labs", "1–2 of 2")
+}
+
+func TestQuotaPage(t *testing.T) {
+	c := webtest.New(t)
+	operator, viewer := c.AsOperator(), c.Serve(c.As(cluster.RoleViewer, apiservertest.Blue))
+	const path = "/t/blue/quotas"
+	operator.Post(path, "limit.vcpus", "8", "limit.volumes", "0", "limit.images", "5").Expect(t, http.StatusOK, "Saved 3 limits")
+	operator.Post(path, "limit.vcpus", "many", "limit.volumes", "1").Expect(t, http.StatusUnprocessableEntity, `name="limit.vcpus" value="many"`)
+	// The untouched field of an older form does not undo the limit on vCPUs.
+	operator.Post(path, "limit.vcpus", "", "was.limit.vcpus", "", "limit.images", "", "was.limit.images", "5").Expect(t, http.StatusOK, "Saved 1 limit")
+	page := viewer.Get(path).Expect(t, http.StatusOK, "vCPUs: 0 of 8", "0 of 0", ">full<", "Ask an operator")
+	if strings.Contains(page.HTML, "0 of 5<") || strings.Contains(page.HTML, `name="limit.`) {
+		t.Errorf("a viewer sees a lifted limit, or fields:\n%s", page.HTML)
+	}
+	viewer.Post(path, "limit.vcpus", "99").Expect(t, http.StatusForbidden, "needs the role operator")
+}
+
+func TestPoolPages(t *testing.T) {
+	c := webtest.New(t)
+	operator := c.AsOperator()
+	operator.Get("/pools").Expect(t, http.StatusOK, "No pools yet")
+	operator.Post("/new/pool", "name", "lab", "addresses", "198.51.100.16/28,\n198.51.100.40").Expect(t, http.StatusOK, "0 of 15")
+	pool, err := operator.Client.Pool(t.Context(), "lab")
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := "/pools/" + pool.ID
+	operator.Post(path+"/add", "addresses", "<none>").Expect(t, http.StatusUnprocessableEntity, `value="&lt;none&gt;"`, "is neither a range")
+	operator.Post(path+"/add", "addresses", "198.51.100.41").Expect(t, http.StatusOK, "0 of 16")
+	blue := operator.Client.ForTenant("blue")
+	taken, err := blue.CreateExternalIP(t.Context(), api.CreateExternalIP{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	operator.Post(path+"/remove", "range", "198.51.100.16/28").Expect(t, http.StatusConflict, "blue · not attached")
+	operator.Post(path+"/remove", "range", "198.51.100.41").Expect(t, http.StatusOK, "1 of 15")
+	if err := blue.DeleteExternalIP(t.Context(), taken.Address.String()); err != nil {
+		t.Fatal(err)
+	}
+	operator.Post(path+"/delete").Expect(t, http.StatusOK, "Delete pool lab?")
+	operator.Post(path+"/delete", "confirmed", "yes").Expect(t, http.StatusOK, "Deleted pool lab", "No pools yet")
+}
