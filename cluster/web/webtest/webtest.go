@@ -20,12 +20,12 @@ import (
 type Cluster struct {
 	*apiservertest.API
 	Site *web.Site
-	t    *testing.T
+	t    testing.TB
 }
 
 // New starts a cluster with the empty tenants blue and green. A page that fails to render fails
 // the test.
-func New(t *testing.T) *Cluster {
+func New(t testing.TB) *Cluster {
 	t.Helper()
 	site, err := web.New(web.Config{Version: "test", Logger: slog.New(slog.NewTextHandler(failing{t}, &slog.HandlerOptions{Level: slog.LevelError}))})
 	if err != nil {
@@ -34,7 +34,7 @@ func New(t *testing.T) *Cluster {
 	return &Cluster{API: apiservertest.NewCluster(t), Site: site, t: t}
 }
 
-type failing struct{ t *testing.T }
+type failing struct{ t testing.TB }
 
 func (f failing) Write(line []byte) (int, error) {
 	f.t.Errorf("%s", line)
@@ -45,7 +45,7 @@ func (f failing) Write(line []byte) (int, error) {
 type User struct {
 	URL    string
 	Client *client.Client
-	t      *testing.T
+	t      testing.TB
 }
 
 // Serve returns the site as a client sees it.
