@@ -153,6 +153,10 @@ func limitsTable(c constants) string {
 	row("one record in the store", size("store.MaxRowBytes"))
 	row("events", humanize.Comma(events.Total.Rows)+", "+bytesText(events.Total.Bytes))
 	row("valid certificates of users and operators", count("controller.MaxCertificates"))
+	row("users that belong to no tenant", count("controller/user.MaxClusterUsers"))
+	row("of those, users who wait for their first role", count("controller/user.MaxNewcomers"))
+	row("operators' API keys", count("controller/user.MaxOperatorKeys"))
+	row("sessions of one user", count("controller/user.MaxSessions"))
 	row("traces", count("controller.keptTraces"))
 	return table.String()
 }

@@ -11,6 +11,7 @@ type CreateCertificate struct {
 	Name     string           `json:"name" minLength:"1" maxLength:"64" doc:"the name by which it is listed and revoked"`
 	Tenants  []string         `json:"tenants,omitempty" maxItems:"64" doc:"ids or names of the tenants that the user may act for"`
 	Operator bool             `json:"operator,omitempty" doc:"the user may act for all tenants; leave tenants empty"`
+	User     string           `json:"user,omitempty" maxLength:"253" doc:"id or log-in name of a user, whose current roles then apply; leave tenants and operator empty"`
 	Request  string           `json:"request" minLength:"1" maxLength:"8192" doc:"certificate signing request (PKCS #10) in PEM; only its key is used"`
 	ValidFor cluster.Duration `json:"valid_for,omitempty" doc:"a duration such as 720h; a year by default"`
 }
@@ -19,13 +20,18 @@ type CreateCertificate struct {
 const (
 	RoleOperator = "operator"
 	RoleTenant   = "tenant"
+	RoleUser     = "user"
 )
+
+// UserPrefix and a user's id are the Organization of a certificate that stands for that user.
+const UserPrefix = "user:"
 
 // Certificate is the certificate of a user or an operator.
 type Certificate struct {
 	Name        string    `json:"name"`
-	Role        string    `json:"role" doc:"operator or tenant"`
-	Tenants     []string  `json:"tenants" nullable:"false" doc:"ids, or admin for an operator"`
+	Role        string    `json:"role" doc:"operator, tenant or user"`
+	User        string    `json:"user,omitempty" doc:"with the role user: the log-in name, or the id of a deleted user"`
+	Tenants     []string  `json:"tenants" nullable:"false" doc:"ids, or admin for an operator; for a user, the tenant that the user belongs to"`
 	TenantNames []string  `json:"tenant_names" nullable:"false" doc:"a deleted tenant appears as its id; empty for an operator"`
 	Serial      string    `json:"serial" doc:"hexadecimal"`
 	Expires     time.Time `json:"expires,omitzero" doc:"absent if an earlier release issued it and it has not been used since"`

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/user"
 )
 
 func (s *Server) registerCertificates(to audiences) {
@@ -18,7 +19,15 @@ func (s *Server) registerCertificates(to audiences) {
 }
 
 func (s *Server) createCertificate(ctx context.Context, in *struct{ Body api.CreateCertificate }) (api.Certificate, error) {
+	var holder user.User
+	if in.Body.User != "" {
+		var err error
+		if holder, err = s.config.Users.User(ctx, callerOf(ctx), controller.Operator, in.Body.User); err != nil {
+			return api.Certificate{}, err
+		}
+	}
 	certificate, err := s.config.Controller.IssueUser(ctx, controller.UserRequest{
+		User:     holder.ID,
 		Name:     in.Body.Name,
 		Tenants:  in.Body.Tenants,
 		Operator: in.Body.Operator,
@@ -61,13 +70,17 @@ func (s *Server) revokeCertificates(ctx context.Context, in *struct{ Body api.Re
 
 func certificateOf(c controller.Certificate) api.Certificate {
 	role := api.RoleTenant
-	if c.Operator() {
+	switch {
+	case c.Operator():
 		role = api.RoleOperator
+	case c.User != "":
+		role = api.RoleUser
 	}
 	return api.Certificate{
 		Name:        c.Name,
 		Role:        role,
-		Tenants:     list(c.Tenants),
+		User:        c.User,
+		Tenants:     list(c.TenantIDs),
 		TenantNames: list(c.TenantNames),
 		Serial:      c.Serial,
 		Expires:     c.Expires,

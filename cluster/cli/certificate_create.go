@@ -27,6 +27,7 @@ import (
 // loginFile describes a login file that was just written.
 type loginFile struct {
 	Name        string    `json:"name"`
+	User        string    `json:"user,omitempty"`
 	File        string    `json:"file"`
 	Controller  string    `json:"controller"`
 	Tenants     []string  `json:"tenants"`
@@ -51,20 +52,27 @@ func (s *session) createCertificate() *cli.Command {
 		ArgsUsage: "NAME",
 		Usage:     "Create a user's login file, with address, CA, certificate and key (operator)",
 		UsageText: `  ciao create certificate ann --tenant acme
+  ciao create certificate ann --user ann@blue
   ciao create certificate root --operator --address cloud.example.com`,
 		Description: `Send the file to its user over a secure channel; the user runs "ciao login FILE".
-NAME is for listing and revoking the certificate. The tenant decides the permissions.`,
+NAME is for listing and revoking the certificate. With --tenant it has an owner's rights there.
+With --user it has the roles that the user has at the time of each request.`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "operator", Destination: &request.Operator, Usage: "let the user manage the cluster and act for all tenants"},
+			&cli.StringFlag{Name: "user", Destination: &request.User, Action: terminal.NotEmpty("user"), Usage: "act as this `USER`, from \"ciao list users\""},
 			&cli.StringFlag{Name: "file", Destination: &file, Usage: "the new `FILE` (default NAME.pem)"},
 			&cli.StringFlag{Name: "address", Destination: &address, Usage: "the controller's `HOST[:PORT]` for the user (default the one you use)"},
 			&cli.DurationFlag{Name: "valid-for", Destination: &validFor, Usage: "`TIME` until it expires, such as 30d (default a year)"},
 		},
 		Action: shown(s, operator, loginFileColumns, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (made loginFile, err error) {
 			request.Name, request.ValidFor = args[0], cluster.Duration(validFor)
-			if !request.Operator {
+			if request.User != "" {
+				if request.Operator || s.config.Tenant != "" {
+					return made, terminal.Usage("the user's roles decide what the certificate may do; use --user without --tenant and --operator")
+				}
+			} else if !request.Operator {
 				if request.Tenants = []string{c.ActsFor()}; c.ActsFor() == "" {
-					return made, terminal.Usage("specify --tenant NAME, or --operator")
+					return made, terminal.Usage("specify --tenant NAME, or --operator, or --user NAME")
 				}
 			} else if s.config.Tenant != "" {
 				tell(streams.Err, "warning: --tenant is ignored: an operator can act for all tenants")
@@ -99,6 +107,7 @@ func createLoginFile(ctx context.Context, c *client.Client, request api.CreateCe
 	}
 	return loginFile{
 		Name:        issued.Name,
+		User:        issued.User,
 		File:        name,
 		Controller:  login.Controller,
 		Tenants:     issued.Tenants,

@@ -90,7 +90,7 @@ func (s *session) app(version string) *cli.App {
 			&cli.BoolFlag{Name: "admin", Destination: &s.config.Admin, Usage: "act as an operator, for --tenant or all (" + client.EnvAdminCert + ")"},
 		},
 		Commands: slices.Concat(
-			together("Log in to clusters, and switch between them", s.login(), s.logout(), s.contexts()),
+			together("Log in to clusters, and switch between them", s.login(), s.logout(), s.contexts(), s.whoami()),
 			together("Create, change and delete instances, images, volumes, tenants, …", s.create(), s.update(), s.delete()),
 			together("List resources, or show their details", s.list(), s.show()),
 			together("Start, stop and restart instances", s.start(), s.stop(), s.restart()),

@@ -70,7 +70,7 @@ func decode[T any](t *testing.T, text string) T {
 // nobody clears the environment.
 func nobody(t *testing.T) {
 	t.Helper()
-	for _, name := range []string{client.EnvController, client.EnvClientCert, client.EnvAdminCert, client.EnvCA, client.EnvTenant, client.EnvContext} {
+	for _, name := range []string{client.EnvController, client.EnvClientCert, client.EnvAdminCert, client.EnvCA, client.EnvTenant, client.EnvContext, client.EnvAPIKey} {
 		t.Setenv(name, "")
 	}
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // no contexts

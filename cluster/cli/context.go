@@ -141,6 +141,9 @@ func roleOf(login client.Login) string {
 	if login.Operator() {
 		return api.RoleOperator
 	}
+	if login.NamesUser() {
+		return api.RoleUser
+	}
 	return api.RoleTenant
 }
 
@@ -166,7 +169,7 @@ func deleteContexts(run *cli.Context, contexts client.Contexts, names ...string)
 
 // warnOfVariables warns if the environment keeps commands from using the current context.
 func warnOfVariables(w io.Writer, current string) {
-	for _, variable := range []string{client.EnvController, client.EnvClientCert, client.EnvAdminCert, client.EnvContext} {
+	for _, variable := range []string{client.EnvController, client.EnvClientCert, client.EnvAdminCert, client.EnvAPIKey, client.EnvContext} {
 		if value := os.Getenv(variable); value != "" && (variable != client.EnvContext || value != current) {
 			tell(w, "warning: %s is set and overrides the current context; unset the CIAO_ variables, or use --context %s", variable, current)
 			return

@@ -112,6 +112,7 @@ func checkLogin(ctx context.Context, login *client.Login, origin, tenant string)
 		login.Tenant, login.TenantName = found.ID, found.Name
 		return tenants.hint(ctx, c, tenant, err)
 	case login.Operator():
+	case login.NamesUser(): // roles change, so no tenant is saved as the default
 	case len(allowed) == 0:
 		return fmt.Errorf("%w: the tenant of this certificate was deleted; ask an operator for a new login file", cluster.ErrPermission)
 	case len(allowed) == 1:
@@ -126,7 +127,7 @@ func tellOfLogin(w io.Writer, name string, login client.Login, existed bool) {
 		who = append(who, login.TenantName)
 	}
 	separator, verb := " ", "saved"
-	if login.Operator() {
+	if login.Operator() || login.NamesUser() {
 		separator = ", acting for "
 	}
 	if existed {

@@ -28,6 +28,8 @@ func entries() []entry {
 		{pools, verbs{"create": (*session).createPool}},
 		{externalIPs, verbs{"create": (*session).createExternalIP, "attach": (*session).attachExternalIP, "detach": (*session).detachExternalIP}},
 		{tokens, verbs{"create": (*session).createToken}},
+		{users, verbs{"create": (*session).createUser, "update": (*session).updateUser}},
+		{apiKeys, verbs{"create": (*session).createAPIKey}},
 		{certificates, verbs{"create": (*session).createCertificate, "list": (*session).listCertificates}},
 	}
 }

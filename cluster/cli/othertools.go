@@ -22,7 +22,7 @@ func (s *session) hints() terminal.Hints {
 // otherCommands name no resource in other tools. What follows them is appended to our command,
 // unless that is complete: then it has words in capitals.
 var otherCommands = map[string]string{
-	"ps": "list instances", "events": "list events", "status": "list nodes", "info": "list nodes", "cluster-info": "list nodes", "whoami": "list tenants",
+	"ps": "list instances", "events": "list events", "status": "list nodes", "info": "list nodes", "cluster-info": "list nodes",
 	"rmi": "delete image", "stats": "top", "scale": "apply -f FILE", "load": "create image", "import": "create image", "upload": "create image",
 	"pull": "create image", "push": "create image", "build": "create image", "tag": "update image", "port": "show instance", "log": "logs", "tail": "logs",
 	"ssh": "exec -it", "shell": "exec -it", "sh": "exec -it", "enter": "exec -it", "connect": "console", "cp": "exec -i INSTANCE tee PATH", "copy": "exec -i INSTANCE tee PATH",

@@ -179,6 +179,12 @@ func (l Login) Operator() bool {
 	return slices.Equal(l.Certificate.Subject.Organization, []string{api.Admin})
 }
 
+// NamesUser reports whether the certificate stands for a user, whose roles only the cluster knows.
+func (l Login) NamesUser() bool {
+	organization := l.Certificate.Subject.Organization
+	return len(organization) == 1 && strings.HasPrefix(organization[0], api.UserPrefix)
+}
+
 // SameUser reports whether two logins have the same CA, user and tenants, so that one renews the
 // other.
 func (l Login) SameUser(other Login) bool {

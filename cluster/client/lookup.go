@@ -28,9 +28,9 @@ type Selection struct {
 //
 //  1. The context that the selection names.
 //  2. A controller, certificate or API key in the selection or the environment. No context is read
-//     then, so a credential never goes to another cluster's address. A login file as the certificate
-//     supplies the controller and the CA if no controller is given. CIAO_API_KEY replaces the
-//     environment's certificates, but not the selection's.
+//     then, so a credential never goes to another cluster's address. A login file as the
+//     certificate supplies the controller and the CA if no controller is given. CIAO_API_KEY
+//     replaces the environment's certificates, but not the selection's.
 //  3. The context that CIAO_CONTEXT names.
 //  4. The current context.
 //
@@ -125,7 +125,7 @@ func (s Selection) fromContext(name string) (Config, error) {
 	if err != nil {
 		return Config{}, err
 	}
-	if s.Admin && s.Certificate == "" && !login.Operator() {
+	if s.Admin && s.Certificate == "" && !login.Operator() && !login.NamesUser() {
 		return Config{}, failed(cluster.ErrPermission, "this needs an operator's certificate, and context %q has a tenant's; choose another with --context", name)
 	}
 	config.Context, config.Origin = name, fmt.Sprintf("context %q", name)
@@ -139,7 +139,7 @@ func (s Selection) completed(config Config, login Login, file string) Config {
 	if len(login.CAs) > 0 {
 		config.CA = cmp.Or(config.CA, file)
 	}
-	if !s.Admin && config.Certificate == file {
+	if !s.Admin && config.Certificate == file && config.APIKey == "" {
 		config.Tenant = cmp.Or(config.Tenant, login.Tenant)
 	}
 	return config

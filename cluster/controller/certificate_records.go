@@ -31,6 +31,8 @@ const (
 // Certificate is a user's certificate with its current status.
 type Certificate struct {
 	cluster.UserCertificate
+	User        string   // the log-in name of the user that it stands for, or the id of a deleted one
+	TenantIDs   []string // Tenants, or the tenant that User belongs to
 	TenantNames []string // a deleted tenant appears as its id; none for an operator
 	Revoked     bool
 }
@@ -46,6 +48,8 @@ func (c Certificate) holder() string {
 	switch {
 	case c.Operator():
 		return "an operator"
+	case c.User != "":
+		return "user " + c.User
 	case len(c.TenantNames) == 0:
 		return "an unknown tenant"
 	}
@@ -63,11 +67,20 @@ func recordOf(certificate *x509.Certificate) cluster.UserCertificate {
 }
 
 func (c *Controller) statusOf(r store.Reader, record cluster.UserCertificate) Certificate {
-	status := Certificate{UserCertificate: record, Revoked: c.isRevoked(record)}
+	status := Certificate{UserCertificate: record, TenantIDs: record.Tenants, Revoked: c.isRevoked(record)}
 	if status.Operator() {
 		return status
 	}
-	for _, name := range record.Tenants {
+	if id, named := state.UserOf(record.Tenants); named {
+		status.User, status.TenantIDs = id, nil
+		if user, err := state.Users.Get(r, id); err == nil {
+			status.User = state.LoginName(r, user)
+			if user.Tenant != Operator {
+				status.TenantIDs = []string{user.Tenant}
+			}
+		}
+	}
+	for _, name := range status.TenantIDs {
 		if tenant, err := state.Tenants.Get(r, name); err == nil {
 			name = tenant.Name
 		}
@@ -121,8 +134,8 @@ func (c *Controller) findCertificates(r store.Reader, ref, tenant string) ([]Cer
 	}
 	var found []Certificate
 	for _, record := range records {
-		if tenant == "" || slices.Contains(record.Tenants, tenant) {
-			found = append(found, c.statusOf(r, record))
+		if status := c.statusOf(r, record); tenant == "" || slices.Contains(status.TenantIDs, tenant) {
+			found = append(found, status)
 		}
 	}
 	if len(found) == 0 {

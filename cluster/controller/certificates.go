@@ -20,6 +20,7 @@ type UserRequest struct {
 	Name     string   // by which it is listed and revoked
 	Tenants  []string // ids or names of the tenants that the user may act for
 	Operator bool     // the user may act for all; Tenants is empty then
+	User     string   // id of the user whose roles apply, instead of Tenants and Operator
 	CSR      []byte   // signing request (PKCS #10); only its key is used
 	ValidFor time.Duration
 }
@@ -72,7 +73,10 @@ func (c *Controller) subjectOf(ctx context.Context, request UserRequest) (subjec
 		"name", "%q must have 1 to %d bytes, and no control characters", request.Name, maxCommonName)
 	problems.AddIf(request.ValidFor != 0 && (request.ValidFor < minUserLife || request.ValidFor > certs.AuthorityLifetime),
 		"valid_for", "must be from %s to %s, it is %s", minUserLife, certs.AuthorityLifetime, request.ValidFor)
-	problems.AddIf(request.Operator == (len(request.Tenants) > 0), "tenants", "say for which tenants the user may act, or that the user is an operator")
+	problems.AddIf(request.User == "" && request.Operator == (len(request.Tenants) > 0),
+		"tenants", "say for which tenants the user may act, or that the user is an operator")
+	problems.AddIf(request.User != "" && (request.Operator || len(request.Tenants) > 0),
+		"user", "a user's roles decide what the certificate may do; leave out tenants and operator")
 	if err := problems.Err(); err != nil {
 		return subject, "", err
 	}
@@ -80,6 +84,10 @@ func (c *Controller) subjectOf(ctx context.Context, request UserRequest) (subjec
 	subject.Lifetime = request.ValidFor
 	if request.Operator {
 		return subject, "an operator", nil
+	}
+	if request.User != "" {
+		subject.Tenants = state.UserOrganization(request.User)
+		return subject, c.statusOf(c.store.Latest(), cluster.UserCertificate{Tenants: subject.Tenants}).holder(), nil
 	}
 	subject.Tenants = nil
 	var names []string

@@ -93,6 +93,7 @@ var Certificates = Noun[api.Certificate]{
 	},
 	Columns: "name, role, tenant, serial, expires, revoked",
 	Values: map[string]func(api.Certificate) string{
+		"role":   func(c api.Certificate) string { return strings.TrimSpace(c.Role + " " + c.User) },
 		"tenant": func(c api.Certificate) string { return strings.Join(c.TenantNames, ",") },
 	},
 	List: (*client.Client).Certificates,

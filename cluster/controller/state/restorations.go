@@ -51,7 +51,8 @@ func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.S
 // Restored reports whether the store is a restored one that is not settled.
 func Restored(r store.Reader) bool { return Restorations.Has(r, lastRestoration) }
 
-// RestoredAt returns when the store was restored from a backup, or the zero time once it is settled.
+// RestoredAt returns when the store was restored from a backup, or the zero time once it is
+// settled.
 func RestoredAt(r store.Reader) time.Time {
 	if row, _ := Restorations.Get(r, lastRestoration); !row.Of.IsZero() {
 		return row.Time

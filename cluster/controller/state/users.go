@@ -19,8 +19,8 @@ const (
 	ByDigest     = "digest" // of API keys
 )
 
-// User is a person who belongs to a tenant, or to the cluster if Tenant is empty. A tenant's user is
-// never an operator, and has no role in another tenant.
+// User is a person who belongs to a tenant, or to the cluster if Tenant is empty. A tenant's user
+// is never an operator, and has no role in another tenant.
 type User struct {
 	ID       string                  `json:"id"`
 	Tenant   string                  `json:"tenant,omitempty"`

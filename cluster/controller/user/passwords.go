@@ -16,8 +16,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// MinPassword is the least number of characters, as NIST SP 800-63B-4 requires of a password that is
-// the only factor.
+// MinPassword is the least number of characters, as NIST SP 800-63B-4 requires of a password that
+// is the only factor.
 const MinPassword = 15
 
 // keyboardRuns are the sequences that people type to reach a minimum length.

@@ -94,8 +94,8 @@ func byLoginName(r store.Reader, login string) (state.User, bool) {
 	return named(r, tenant, name)
 }
 
-// resolve returns the user that a scope means by an id or a name: one of its own, or any user of the
-// cluster. In a tenant, NAME is short for NAME@TENANT if that user exists.
+// resolve returns the user that a scope means by an id or a name: one of its own, or any user of
+// the cluster. In a tenant, NAME is short for NAME@TENANT if that user exists.
 func resolve(r store.Reader, scope, ref string) (state.User, error) {
 	user, err := state.Users.Get(r, ref)
 	found := err == nil
@@ -129,7 +129,7 @@ func find(r store.Reader, scope, ref string) (state.User, error) {
 func findOwn(r store.Reader, scope, ref string) (state.User, error) {
 	user, err := find(r, scope, ref)
 	if err == nil && scope != state.Operator && user.Tenant != scope {
-		err = fmt.Errorf("%w: %s is a user of the cluster, whom only an operator can reset or delete, with no tenant selected; "+
+		err = fmt.Errorf("%w: %s is a user of the cluster, whom only an operator can reset or delete (with --admin and no tenant); "+
 			"to remove the user from this tenant, run `ciao update user %[2]s --role none`", cluster.ErrPermission, user.Name)
 	}
 	return user, err
@@ -221,7 +221,7 @@ func grant(caller access.Caller, scope string, user state.User, role cluster.Rol
 	}
 	switch {
 	case role == cluster.RoleOperator && user.Tenant != state.Operator:
-		return user, invalid("role", "a tenant's user cannot be an operator; create a user of the cluster, without @TENANT and with no tenant selected")
+		return user, invalid("role", "a tenant's user cannot be an operator; create a user of the cluster, without @TENANT and --tenant")
 	case role == cluster.RoleOperator && scope != state.Operator:
 		return user, invalid("role", "operator is not a role in a tenant; select no tenant, or choose owner")
 	case scope != state.Operator:

@@ -1,0 +1,81 @@
+package cli_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/client"
+)
+
+func TestUserCommands(t *testing.T) {
+	become(t, apiservertest.New(t))
+	t.Setenv(client.EnvTenant, "blue")
+	s := ciao(t, "create", "user", "ann", "--role", "viewer")
+	if t.Log(s); !strings.Contains(s.out, "WEB-URL/invitation/ciao_invitation_") || !strings.Contains(s.err, "web.url") {
+		t.Errorf("without web.url: %+v", s)
+	}
+	prints(t, "create user root --role operator", "{{.name}}:{{.operator}}", "root:true")
+	prints(t, "create user gus@green --admin", "{{.name}}", "gus@green")
+	prints(t, "update user root --role member", "{{range .roles}}{{.tenant_name}}{{end}}", "blue")
+	t.Log(works(t, "list", "users", "--admin"), works(t, "show", "user", "ann@blue"))
+	prints(t, "list users", "{{.name}}", "ann@blue root")
+	prints(t, "update user ann@blue --invite", "{{len .invitation}}", "42")
+
+	refuses(t, 2, []string{"create", "user", "bob", "--role", "admin"}, "viewer, member, owner, operator")
+	refuses(t, 2, []string{"update", "user", "ann"}, "--role", "--invite")
+	refuses(t, 3, []string{"show", "user", "anne@blue"}, "did you mean ann@blue")
+	refuses(t, 3, []string{"delete", "user", "gus@green"})
+	refuses(t, 5, []string{"delete", "user", "root"}, "--role none")
+	works(t, "delete", "user", "gus@green", "root", "--admin")
+	prints(t, "list users --admin", "{{.name}}", "ann@blue")
+}
+
+func TestAPIKeyReplacesTheCertificates(t *testing.T) {
+	become(t, apiservertest.New(t))
+	key := works(t, "create", "api-key", "ci", "--role", "viewer", "--valid-for", "30d")
+	if !regexp.MustCompile(`^ciao_key_\w+\n$`).MatchString(key) {
+		t.Fatalf("standard output is %q", key)
+	}
+	refuses(t, 2, []string{"create", "api-key", "other", "--valid-for", "0s"}, "--valid-for")
+	t.Log(works(t, "list", "api-keys"), works(t, "show", "api-key", "ci"))
+
+	t.Setenv(client.EnvAPIKey, key)
+	t.Log(works(t, "whoami"))
+	prints(t, "whoami --admin", "{{.name}}:{{.by}}", "api-key/ci:api-key")
+	refuses(t, 5, []string{"exec", "web", "true"}, "yours is viewer") // a WebSocket
+	t.Setenv(client.EnvAPIKey, "")
+	works(t, "delete", "api-key", "ci")
+
+	t.Setenv(client.EnvAPIKey, key)
+	refuses(t, 5, []string{"list", "instances"}, "was deleted")
+	nobody(t)
+	t.Setenv(client.EnvAPIKey, key)
+	refuses(t, 2, []string{"list", "instances"}, client.EnvController)
+	t.Setenv(client.EnvAPIKey, "two\nlines")
+	refuses(t, 2, []string{"list", "instances"}, "create api-key")
+}
+
+func TestCertificateOfAUser(t *testing.T) {
+	t.Chdir(t.TempDir())
+	a := apiservertest.New(t)
+	become(t, a)
+	works(t, "create", "user", "ann", "--role", "viewer")
+	refuses(t, 3, []string{"create", "certificate", "ann", "--user", "anne@blue"}, "user")
+	refuses(t, 2, []string{"create", "certificate", "ann", "--user", "ann@blue", "--operator"}, "--user")
+	works(t, "create", "certificate", "ann", "--user", "ann@blue")
+	works(t, "create", "certificate", "laptop", "--user", "ann@blue")
+	prints(t, "show certificate ann", `{{.role}}:{{.user}}:{{join "," .tenant_names}}`, "user:ann@blue:blue")
+	works(t, "login", "ann.pem", "--name", "ann")
+	refuses(t, 5, []string{"create", "api-key", "ci", "--context", "ann"}, "owner")
+
+	works(t, "update", "user", "ann", "--role", "owner")
+	key := works(t, "create", "api-key", "ci", "--cert", "laptop.pem")
+	works(t, "revoke", "certificate", "laptop", "--tenant", "blue")
+	prints(t, "list api-keys --context ann", "{{.creator}}:{{.state}}", "ann@blue:disabled")
+	works(t, "delete", "user", "ann")
+	refuses(t, 5, []string{"whoami", "--context", "ann"}, "deleted")
+	t.Setenv(client.EnvAPIKey, key)
+	refuses(t, 5, []string{"whoami"}, "creator was deleted")
+}
