@@ -62,6 +62,7 @@ type instanceData struct {
 	Ports     []nouns.PortRange
 	SSH       string
 	Volumes   []api.Volume
+	Usage     usageCharts
 }
 
 func showInstance(r *request) (page, error) {
@@ -80,6 +81,10 @@ func showInstance(r *request) (page, error) {
 		Ports:     nouns.PortRanges(head.Ports),
 		SSH:       nouns.SSHCommand(head.SSH),
 		Volumes:   slices.DeleteFunc(volumes, func(v api.Volume) bool { return v.Instance != head.ID }),
+	}
+	limits := usageLimits{"requested", head.VCPUs, float64(head.MemoryMiB)}
+	if data.Usage, err = r.usageCharts(historyOf(r.Client.InstanceHistory, head.ID), limits, head.State == cluster.Active); err != nil {
+		return p, err
 	}
 	names := r.names(mapped(head.Refusals, func(refusal cluster.Refusal) string { return refusal.Node })...)
 	for _, refusal := range head.Refusals {

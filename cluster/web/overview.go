@@ -45,6 +45,8 @@ type overviewData struct {
 	Meters   []gauge
 	Nodes    []api.Node
 	Events   []eventRow
+	Usage    usageCharts
+	limits   usageLimits
 }
 
 // tile counts the instances in some states.
@@ -96,6 +98,9 @@ func overview(r *request) (page, error) {
 	if err := data.addInstances(r); err != nil {
 		return page{}, err
 	}
+	if data.Usage, err = r.usageCharts(r.Client.History, data.limits, data.Summary.States[cluster.Active] > 0); err != nil {
+		return page{}, err
+	}
 	events, err := r.Client.LatestEvents(ctx, client.EventFilter{}, "", "", maxRecentEvents)
 	data.Events = r.eventRows(events.Items)
 	return page{template: "overview.html", Title: "Overview", Command: r.command("list", "instances"), Data: data, watch: watch}, err
@@ -139,6 +144,9 @@ func (d *overviewData) addQuota(r *request) error {
 	if err != nil {
 		return err
 	}
+	d.limits.name = "quota"
+	_, d.limits.vcpus, _ = quotaOf(quota, api.QuotaVCPUs)
+	_, d.limits.memoryMiB, _ = quotaOf(quota, api.QuotaMemoryMiB)
 	for _, resource := range []struct {
 		name, title string
 		format      func(float64) string
@@ -180,6 +188,7 @@ func (d *overviewData) addNodes(r *request) (err error) {
 			ready++
 		}
 		if n.State != cluster.NodeMissing {
+			d.limits = usageLimits{"capacity", d.limits.vcpus + n.VCPUs, d.limits.memoryMiB + float64(n.MemoryMiB)}
 			all.VCPUsAllocated, all.VCPUsLimit = all.VCPUsAllocated+n.VCPUsAllocated, all.VCPUsLimit+n.VCPUsLimit
 			all.MemoryMiBAllocated, all.MemoryMiBLimit = all.MemoryMiBAllocated+n.MemoryMiBAllocated, all.MemoryMiBLimit+n.MemoryMiBLimit
 			all.DiskMiBAllocated, all.DiskMiBLimit = all.DiskMiBAllocated+n.DiskMiBAllocated, all.DiskMiBLimit+n.DiskMiBLimit

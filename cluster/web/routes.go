@@ -13,6 +13,7 @@ func (s *Site) routes() {
 	s.createRoutes()
 	s.networkRoutes()
 	s.eventRoutes()
+	s.nodeRoutes()
 	s.logRoutes()
 	s.terminalRoutes()
 	s.nounRoutes()

@@ -1,0 +1,145 @@
+package web
+
+import (
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+)
+
+func (s *Site) nodeRoutes() {
+	s.page("/nodes", listNodes)
+	s.page("/nodes/{name}", showNode)
+	s.action("/nodes/{name}", changeNode, nil)
+	s.page("/new/node", addMachine)
+	s.action("/new/node", createJoinToken, addMachine)
+	s.action("/tokens/{id}/delete", deleteJoinToken, addMachine)
+}
+
+var nodeCrumbs = []link{{Title: "Nodes", Path: "/nodes"}}
+
+// nodeRow is a node with its allocation.
+type nodeRow struct {
+	api.Node
+	Ref    string // its host name, or its id if another node has the same name
+	Meters []gauge
+}
+
+func newNodeRow(n api.Node, ref string) nodeRow {
+	return nodeRow{Node: n, Ref: ref, Meters: []gauge{
+		newGauge("vCPUs", n.VCPUsAllocated, n.VCPUsLimit, decimal),
+		newGauge("Memory", float64(n.MemoryMiBAllocated), float64(n.MemoryMiBLimit), mibOf),
+		newGauge("Disk", float64(n.DiskMiBAllocated), float64(n.DiskMiBLimit), mibOf),
+	}}
+}
+
+// Address is that of the node's page.
+func (n nodeRow) Address() string { return pathIn("", "nodes", n.Ref) }
+
+// Missing reports whether the node is not connected.
+func (n nodeRow) Missing() bool { return n.State == cluster.NodeMissing }
+
+// Status explains a state other than ready. Only that of a missing node has a time, so heartbeats
+// do not change a page.
+func (n nodeRow) Status() string {
+	switch {
+	case n.Missing():
+		return "last seen " + ago(n.Seen)
+	case n.Evacuated && n.Instances > len(n.Staying):
+		return "evacuating: " + count(n.Instances-len(n.Staying), "instance") + " still to move"
+	case n.Evacuated && len(n.Staying) > 0:
+		return "evacuated, except for " + count(len(n.Staying), "instance") + " that cannot move"
+	case n.Evacuated:
+		return "evacuated"
+	}
+	return n.Reason
+}
+
+type nodesData struct {
+	Rows  []nodeRow
+	Pager pager
+	Any   bool
+}
+
+func listNodes(r *request) (page, error) {
+	all, err := r.Client.Nodes(r.Context(), "")
+	if err != nil {
+		return page{}, err
+	}
+	query := client.Query{Search: r.text("search"), Sort: r.text("sort"), Offset: r.offset(), Limit: pageSize}
+	if _, _, err := nouns.Nodes.SortColumn(query.Sort); err != nil {
+		return page{}, invalid("%v", err)
+	}
+	uses := map[string]int{}
+	for _, n := range all {
+		uses[strings.ToLower(n.Hostname)]++
+	}
+	found, total, err := nouns.Nodes.Select(r.Context(), r.Client, all, query)
+	rows := mapped(found, func(n api.Node) nodeRow {
+		if uses[strings.ToLower(n.Hostname)] > 1 || n.Hostname == "" {
+			return newNodeRow(n, n.ID)
+		}
+		return newNodeRow(n, n.Hostname)
+	})
+	selection := flags("--search", query.Search, "--sort", query.Sort, "--offset", nonzero(query.Offset))
+	return page{
+		template: "nodes.html",
+		Title:    "Nodes",
+		Command:  r.command(append([]string{"list", "nodes"}, selection...)...),
+		Data:     nodesData{Rows: rows, Pager: r.pager(len(rows), total), Any: len(all) > 0},
+		watch:    []string{api.ChangeNode, api.ChangeInstance},
+	}, err
+}
+
+type nodeData struct {
+	Node      nodeRow
+	Actions   []nodeAction
+	Usage     usageCharts
+	Staying   []concern
+	Unlisted  int // further instances that stay
+	Instances []instanceRow
+	Pager     pager
+	Events    []eventRow
+}
+
+func showNode(r *request) (page, error) {
+	ctx := r.Context()
+	node, err := r.Client.Node(ctx, r.PathValue("name"))
+	if err != nil {
+		return page{}, err
+	}
+	data := nodeData{Node: newNodeRow(node, r.PathValue("name")), Actions: offeredActions(node)}
+	limits := usageLimits{"capacity", node.VCPUs, float64(node.MemoryMiB)}
+	if data.Usage, err = r.usageCharts(historyOf(r.Client.NodeHistory, node.ID), limits, !data.Node.Missing()); err != nil {
+		return page{}, err
+	}
+	query := client.Query{Sort: r.text("sort"), Offset: r.offset(), Limit: pageSize}
+	found, err := r.Client.SearchInstances(ctx, client.InstanceFilter{Node: node.ID}, query)
+	if err != nil {
+		return page{}, err
+	}
+	data.Instances, data.Pager = r.instanceRows(found.Items), r.pager(len(found.Items), found.Total)
+	data.Staying = r.staying(node.Staying[:min(len(node.Staying), pageSize)])
+	data.Unlisted = len(node.Staying) - len(data.Staying)
+	events, err := r.Client.LatestEvents(ctx, client.EventFilter{Node: node.ID}, "", "", maxRecentEvents)
+	data.Events = r.eventRows(events.Items)
+	return page{
+		template: "node.html",
+		Title:    node.Hostname,
+		Crumbs:   nodeCrumbs,
+		Command:  r.command("show", "node", data.Node.Ref),
+		Data:     data,
+		watch:    []string{api.ChangeNode, api.ChangeInstance, api.ChangeEvent},
+	}, err
+}
+
+// staying describes the instances that an evacuation leaves on a node.
+func (r *request) staying(stays []cluster.Stay) []concern {
+	names := r.names(mapped(stays, func(s cluster.Stay) string { return s.Tenant })...)
+	return mapped(stays, func(s cluster.Stay) concern {
+		tenant := named(s.Tenant, names)
+		return concern{Tone: "warn", Name: tenant + "/" + s.Name, Text: s.Reason, Address: pathIn(tenant, "instances", s.Name)}
+	})
+}
