@@ -13,6 +13,7 @@ let query = location.search;
 let stream;
 let retry = 0;
 let typing = 0;
+let edited = false; // a form has text that a reload would discard
 
 /**
  * Makes old look like fresh. Nodes stay in place, and with them focus, input and scrolling.
@@ -73,7 +74,11 @@ function receive(event) {
   const [name, data] = JSON.parse(event.data);
   if (name === "pieces") data.forEach(apply);
   if (name === "online") online(data);
-  if (name === "reload") location.reload();
+  if (name === "reload" && !edited) location.reload();
+  if (name === "reload" && edited) {
+    stream?.close();
+    online(false);
+  }
   document.dispatchEvent(new CustomEvent("live", { detail: { name, data } }));
 }
 
@@ -107,6 +112,7 @@ addEventListener("pageshow", (event) => {
 document.addEventListener("input", ({ target }) => {
   const field = /** @type {HTMLInputElement} */ (target);
   const form = field.form;
+  edited ||= form?.getAttribute("method") === "post" && field.type !== "checkbox";
   if (form && field.matches("[data-tick-all]")) {
     for (const box of form.querySelectorAll("input")) if (box.matches("tbody [type=checkbox]")) box.checked = field.checked;
   }
