@@ -125,7 +125,7 @@ func (r *Recorder) advance() time.Duration {
 	return now
 }
 
-// sample adds the reports that are valid at a time to the series, and reports whether there are any.
+// sample adds the reports that are valid at a time to the series. It returns false if none is.
 func (r *Recorder) sample(at time.Duration) bool {
 	sums := map[Subject]usage{}
 	include := func(of Subject, u usage) {

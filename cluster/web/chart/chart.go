@@ -15,7 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
-// The size of the box that paths are in. The origin is at the top left.
+// The size of the box that paths are in, and the template's viewBox. The origin is at the top left.
 const (
 	Width  = 1000
 	Height = 200
