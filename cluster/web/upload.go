@@ -46,7 +46,14 @@ func serveUpload(r *request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), cleanUpTime)
 	defer cancel()
 	r.Request = r.WithContext(ctx)
-	return r.conclude(imagePages.done(r, image, "was uploaded"), err, newImageForm)
+	result := imagePages.done(r, image, "was uploaded")
+	if err == nil && r.URL.Query().Has("scripted") { // following a redirect would use up the notice
+		r.site.notices.put(r.login.Key, result.to, result.notice)
+		r.w.Header().Set("Location", result.to)
+		r.w.WriteHeader(http.StatusCreated)
+		return nil
+	}
+	return r.conclude(result, err, newImageForm)
 }
 
 func receiveImage(r *request, body *uploadBody) (api.Image, error) {

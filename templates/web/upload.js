@@ -71,10 +71,10 @@ form.addEventListener("submit", async (event) => {
   bar.value = 0;
   busy(true);
   let request = await post(`${form.action}/check`, fields);
-  if (request.status === 200) request = await post(form.action, whole, show);
-  if (request.status !== 200) return refuse(request);
+  if (request.status === 200) request = await post(`${form.action}?scripted`, whole, show);
+  if (request.status !== 200 && request.status !== 201) return refuse(request);
   busy(false);
-  location.assign(request.responseURL);
+  location.assign(request.getResponseHeader("Location") ?? request.responseURL); // or the log-in page
 });
 
 // The file's name suggests the image's.
