@@ -37,6 +37,11 @@ func TestSSHKeys(t *testing.T) {
 	if names := works(t, "list", "ssh-keys", "-f", "{{.name}}"); names != "desk\nlaptop\n" {
 		t.Errorf("the list has %q", names)
 	}
+	if names := works(t, "list", "ssh-keys", "--search", "K", "--sort", "-age", "--limit", "1", "-f", "{{.name}}"); names != "desk\n" {
+		t.Errorf("the search finds %q", names)
+	}
+	refuses(t, 2, []string{"list", "ssh-keys", "--sort", "colour"}, "name, fingerprint, age, id")
+	refuses(t, 2, []string{"list", "ssh-keys", "--offset", "-1"}, "negative")
 	if key := works(t, "show", "ssh-key", "laptop", "-f", "{{.key}}"); key != publicKey+" me@home\n" {
 		t.Errorf("it shows %q", key)
 	}

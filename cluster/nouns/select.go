@@ -40,14 +40,8 @@ func (n Noun[T]) Select(ctx context.Context, c *client.Client, items []T, q clie
 	if words := strings.Fields(strings.ToLower(q.Search)); len(words) > 0 {
 		items = n.search(ctx, c, items, words)
 	}
-	switch {
-	case title != "" && title != "name":
+	if title != "" {
 		items = n.sorted(ctx, c, items, title, descending)
-	case title != "":
-		slices.SortStableFunc(items, ByName(n.Name))
-		if descending {
-			slices.Reverse(items)
-		}
 	}
 	page = items[min(max(q.Offset, 0), len(items)):]
 	if q.Limit > 0 {
@@ -61,7 +55,10 @@ func (n Noun[T]) Select(ctx context.Context, c *client.Client, items []T, q clie
 func (n Noun[T]) SortColumn(sort string) (title string, descending bool, err error) {
 	title, descending = strings.CutPrefix(strings.ToLower(sort), "-")
 	title = strings.NewReplacer("-", " ", "_", " ").Replace(title)
-	if sort == "" || title == "name" || n.Has(title) {
+	if title == "name" && !n.Has(title) { // such as an external IP's address
+		title, _, _ = strings.Cut(n.Columns, ", ")
+	}
+	if sort == "" || n.Has(title) {
 		return title, descending, nil
 	}
 	titles := strings.ReplaceAll(strings.ReplaceAll(n.Columns, " ", "-"), ",-", ", ")
@@ -136,6 +133,10 @@ func (n Noun[T]) sorted(ctx context.Context, c *client.Client, items []T, title 
 			continue
 		}
 		text := strings.ToLower(names.Replace(rows[i][0]))
+		if title == "name" {
+			keys[i].text = n.Name(item)
+			continue
+		}
 		first := text[:strings.IndexAny(text+" ", " ,/")] // of "0.5/8", "64 MiB" or several addresses
 		keys[i].text = text
 		keys[i].address, _ = netip.ParseAddr(first)

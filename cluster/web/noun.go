@@ -24,7 +24,7 @@ type nounPages[T any] struct {
 	columns string   // of the list; the default is the noun's without id
 	watch   []string // types of changes besides the noun's own
 
-	buttons    func(r *request, item T) []button // of the detail page, before Delete
+	buttons    func(r *request, item T) []button // of an item and its row; it must not call the API
 	deleteVerb string                            // the default is Delete
 	loss       func(item T) string               // what a deletion destroys
 

@@ -3,6 +3,8 @@ package web
 import (
 	"cmp"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -18,27 +20,38 @@ type cell struct {
 	State, Code bool
 }
 
-// Class keeps numbers and ages on one line in a table.
+// Class keeps short values on one line in a table, and lets long ones wrap.
 func (c cell) Class() string {
 	switch {
-	case c.Code:
+	case c.Code && len(c.Text) <= 32:
 		return "mono"
-	case slices.Contains([]string{"Age", "Size", "Memory", "vCPUs", "Seen", "Valid for"}, c.Label):
+	case c.Code:
+		return "mono long"
+	case c.Label == "Age" || c.Label == "Seen":
 		return "short"
+	case len(c.Text) <= 20:
+		return "whole"
 	}
 	return ""
 }
 
 // Labelled reports whether the value needs its label on a phone, where tables have no headings.
 func (c cell) Labelled() bool {
-	return !slices.Contains([]string{"Description", "Fingerprint", "Format", "Image", "Kind", "Size", "Visibility"}, c.Label)
+	return !slices.Contains([]string{"Description", "Fingerprint", "Format", "Image", "Kind", "Memory", "Size", "Visibility"}, c.Label)
 }
 
 // codeColumns hold values that people copy.
 var codeColumns = []string{"addresses", "command", "digest", "directory", "entrypoint", "fingerprint", "id", "internal", "key", "ports", "target"}
 
 // labels are the titles of columns that are not simply capitalized.
-var labels = map[string]string{"id": "ID", "vcpus": "vCPUs", "pids": "Processes", "ipv4 only": "IPv4 only", "internal": "Internal address"}
+var labels = map[string]string{
+	"id":        "ID",
+	"internal":  "Internal address",
+	"ipv4 only": "IPv4 only",
+	"pids":      "Process limit",
+	"pull":      "Pull policy",
+	"vcpus":     "vCPUs",
+}
 
 func label(title string) string { return cmp.Or(labels[title], capitalized(title)) }
 
@@ -66,6 +79,10 @@ func (n nounPages[T]) cells(r *request, items []T, columns []terminal.Column[T])
 			case nouns.Refers(title) || title == "pool":
 				c.Text = names.Replace(text)
 				c.Path = r.pathOf(owner, title, text, c.Text)
+			case title == "memory" || title == "disk":
+				if exact, err := strconv.ParseInt(strings.TrimSuffix(text, " MiB"), 10, 64); err == nil {
+					c.Text = mib(exact)
+				}
 			case text == "true":
 				c.Text = "yes"
 			}

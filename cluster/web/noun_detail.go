@@ -3,7 +3,9 @@ package web
 import (
 	"cmp"
 	"slices"
+	"time"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -24,6 +26,9 @@ func (n nounPages[T]) detail(r *request) (page, error) {
 	columns := slices.DeleteFunc(n.DetailColumns(), func(c terminal.Column[T]) bool {
 		return slices.Contains([]string{"name", "state", "reason", "age", "tenant"}, c.Title) || slices.Contains(n.omit, c.Title)
 	})
+	if i := slices.IndexFunc(columns, func(c terminal.Column[T]) bool { return c.Title == "id" }); i >= 0 {
+		columns = slices.Concat(columns[:i], columns[i+1:], columns[i:i+1])
+	}
 	cells, names := n.cells(r, []T{item}, columns)
 	if owner := names[n.field("tenant")(item)]; owner != "" && r.Tenant.ID == "" && !n.clusterOnly {
 		return page{redirect: pathIn(owner, n.Plural, n.Name(item))}, nil // where its forms are
@@ -32,7 +37,7 @@ func (n nounPages[T]) detail(r *request) (page, error) {
 		Item:    item,
 		State:   n.field("state")(item),
 		Reason:  names.Replace(n.field("reason")(item)),
-		Facts:   slices.DeleteFunc(cells[0], func(c cell) bool { return c.Text == "" || c.Text == "false" }),
+		Facts:   slices.DeleteFunc(cells[0], func(c cell) bool { return slices.Contains([]string{"", "false", "0 MiB"}, c.Text) }),
 		Buttons: n.buttonsFor(r, item),
 	}
 	if n.more != nil {
@@ -47,13 +52,29 @@ func (n nounPages[T]) detail(r *request) (page, error) {
 		Command:  r.command("show", n.Singular(), n.ref(item)),
 		Data:     data,
 		watch:    append([]string{n.Singular()}, n.watch...),
+		every:    n.pause(item),
 	}, nil
 }
 
-func (n nounPages[T]) buttonsFor(r *request, item T) (buttons []button) {
-	if n.buttons != nil {
-		buttons = slices.DeleteFunc(n.buttons(r, item), func(b button) bool { return !r.May(b.operation) })
+// pause returns how often a page is drawn without a change. The watch does not report the progress
+// of uploads.
+func (n nounPages[T]) pause(items ...T) time.Duration {
+	if slices.Contains(mapped(items, n.field("state")), string(cluster.ImageUploading)) {
+		return 3 * time.Second
 	}
+	return 0
+}
+
+// ownButtons returns the noun's buttons that the caller may use.
+func (n nounPages[T]) ownButtons(r *request, item T) []button {
+	if n.buttons == nil {
+		return nil
+	}
+	return slices.DeleteFunc(n.buttons(r, item), func(b button) bool { return !r.May(b.operation) })
+}
+
+func (n nounPages[T]) buttonsFor(r *request, item T) []button {
+	buttons := n.ownButtons(r, item)
 	if n.Remove != nil && n.may(r, "delete-"+n.Singular(), item) {
 		buttons = append(buttons, button{Label: cmp.Or(n.deleteVerb, "Delete") + "…", Path: r.Path(n.Plural, n.id(item), "delete"), Post: true, Class: "danger"})
 	}

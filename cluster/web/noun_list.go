@@ -16,6 +16,7 @@ type nounList struct {
 	Headings []heading
 	Rows     []nounRow
 	Pager    pager
+	Buttons  bool // rows have them
 	Empty    bool // there are none, whatever the search
 
 	About  string
@@ -26,6 +27,7 @@ type nounList struct {
 type nounRow struct {
 	ID, Name, Path, Reason string
 	Cells                  []cell // after the name
+	Buttons                []button
 }
 
 func (n nounPages[T]) list(r *request) (page, error) {
@@ -48,11 +50,12 @@ func (n nounPages[T]) list(r *request) (page, error) {
 	}
 	for i, column := range columns {
 		key := strings.ReplaceAll(column.Title, " ", "-")
-		if i == 0 && n.Order == nil || i == 0 && query.Sort == "" {
+		if i == 0 {
 			key = "name" // which SortBy marks as the default
 		}
 		data.Headings = append(data.Headings, r.SortBy(key, label(column.Title)))
 	}
+	data.Buttons = slices.ContainsFunc(data.Rows, func(row nounRow) bool { return len(row.Buttons) > 0 })
 	n.offerCreation(r, &data)
 	words := append([]string{"list", n.Plural}, flags("--search", query.Search, "--sort", query.Sort, "--offset", nonzero(query.Offset))...)
 	if total > pageSize {
@@ -68,6 +71,7 @@ func (n nounPages[T]) list(r *request) (page, error) {
 		Command:  r.command(words...),
 		Data:     data,
 		watch:    append([]string{n.Singular()}, n.watch...),
+		every:    n.pause(items...),
 	}, nil
 }
 
@@ -117,6 +121,9 @@ func (n nounPages[T]) rows(r *request, items []T, columns []terminal.Column[T], 
 			row.Path = r.Path(n.Plural, row.ID)
 		default:
 			row.Path = r.Path(n.Plural, name)
+		}
+		if r.Tenant.ID != "" || n.clusterOnly {
+			row.Buttons = n.ownButtons(r, item)
 		}
 		rows[i] = row
 	}

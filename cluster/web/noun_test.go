@@ -31,7 +31,7 @@ func TestNounList(t *testing.T) {
 		made(u.Client.CreateVolume(t.Context(), api.CreateVolume{Name: "v-" + strconv.Itoa(i), SizeMiB: int64(1100 - i)}))(t)
 	}
 	names := func(p webtest.Page) (found string) {
-		for _, match := range regexp.MustCompile(`href="/t/blue/volumes/([^"]+)"`).FindAllStringSubmatch(p.HTML, -1) {
+		for _, match := range regexp.MustCompile(`href="/t/blue/volumes/([^"/]+)"`).FindAllStringSubmatch(p.HTML, -1) {
 			found += match[1] + " "
 		}
 		return found
@@ -106,6 +106,21 @@ func TestWorkloadTextReadsNothingOfTheServer(t *testing.T) {
 			t.Errorf("%s read from the server", line)
 		}
 	}
+}
+
+func TestNounsForViewers(t *testing.T) {
+	c := webtest.New(t)
+	c.AsOwner(apiservertest.Blue).Post("/t/blue/new/workload", "yaml", "name: db\nkind: container\nimage: x\nenvironment: {A: hunter2}").Expect(t, 200)
+	viewer := c.Serve(c.As(cluster.RoleViewer, apiservertest.Blue))
+	shown := viewer.Get("/t/blue/workloads/db").Expect(t, 200, "are hidden").HTML + viewer.Get("/t/blue/workloads").HTML +
+		viewer.Get("/t/blue/volumes").Expect(t, 200, "cannot create").HTML
+	for _, text := range []string{"hunter2", "/delete", "/create", "/new/"} {
+		if strings.Contains(shown, text) {
+			t.Errorf("a viewer sees %s", text)
+		}
+	}
+	viewer.Get("/t/blue/new/volume").Expect(t, 403)
+	viewer.Post("/t/blue/workloads/db/delete").Expect(t, 403)
 }
 
 func TestVolumeAndExternalIPForms(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 var sshKeyPages = nounPages[api.SSHKey]{
 	Noun:    nouns.SSHKeys,
 	word:    "SSH key",
-	about:   "Store your public key once, and choose it when you create a virtual machine.",
+	about:   "Store your public key once, and choose it when you create a VM.",
 	example: []string{"create", "ssh-key", "laptop", "--file", "id_ed25519.pub"},
 	create:  "Add SSH key",
 	loss: func(api.SSHKey) string {

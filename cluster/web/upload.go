@@ -14,7 +14,6 @@ import (
 	"os"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -23,10 +22,9 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// Bounds of an upload, which is exempt from those of other forms.
+// Bounds of an upload, which is exempt from those of other forms. The server ends one that stalls
+// (httplimit.SlowWriters).
 const (
-	// uploadStall is shorter than the API client's 30 s, so that the error names the browser.
-	uploadStall  = 25 * time.Second
 	uploadTime   = 24 * time.Hour
 	checkTime    = time.Hour       // for the controller to verify the content
 	drainTime    = 2 * time.Minute // for the rest of a refused upload
@@ -36,13 +34,14 @@ const (
 
 // serveUpload streams the file of a multipart form to the API.
 func serveUpload(r *request) error {
-	body := &uploadBody{body: r.Body, control: http.NewResponseController(r.w), end: time.Now().Add(uploadTime)}
-	body.left.Store(r.ContentLength)
-	// A browser that leaves shows as an error of the body. The clean-up must outlive it.
+	body := &uploadBody{body: r.Body, left: r.ContentLength, ended: r.Context().Err}
+	// A browser that leaves, or a shutdown, fails the body. The clean-up must outlive both.
 	r.Request = r.WithContext(context.WithoutCancel(r.Context()))
 	r.Form, r.PostForm = url.Values{}, url.Values{}
 	image, err := receiveImage(r, body)
-	body.drain(r.May("create-image"))
+	if r.May("create-image") {
+		body.drain()
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), cleanUpTime)
 	defer cancel()
 	r.Request = r.WithContext(ctx)
@@ -62,7 +61,8 @@ func receiveImage(r *request, body *uploadBody) (api.Image, error) {
 	}
 	file, size, err := openUpload(r, body)
 	if err != nil {
-		return api.Image{}, cmp.Or(body.failure(), err)
+		_, failure := body.stop()
+		return api.Image{}, cmp.Or(failure, err)
 	}
 	digest, err := digestOf(r)
 	if err != nil {
@@ -80,8 +80,8 @@ func receiveImage(r *request, body *uploadBody) (api.Image, error) {
 	if image.State == cluster.ImageActive {
 		return image, nil
 	}
-	err = cmp.Or(body.failure(), err)
-	if transient(err) && body.complete() {
+	complete, failure := body.stop()
+	if err = cmp.Or(failure, err); transient(err) && complete {
 		image, err = awaitCheck(ctx, c, created.ID, err)
 	}
 	if err == nil && image.State != cluster.ImageActive {
@@ -169,71 +169,53 @@ func discardImage(ctx context.Context, c *client.Client, image api.Image, cause 
 	return &problem
 }
 
-// uploadBody is a request body that may be slow but must not stall. The HTTP client may still be
-// reading it after its request has failed, hence the lock.
+// uploadBody remembers why a request's body ended. The HTTP client may still be reading it after
+// its own request has failed, hence the lock.
 type uploadBody struct {
-	body    io.Reader
-	control *http.ResponseController
-	end     time.Time
+	body  io.Reader
+	ended func() error // of the request's context
 
-	reading sync.Mutex
-	closed  bool
-	left    atomic.Int64          // bytes
-	err     atomic.Pointer[error] // that ended the body
+	mu      sync.Mutex
+	left    int64 // bytes
+	err     error
+	stopped bool
 }
 
-func (b *uploadBody) Read(data []byte) (int, error) {
-	b.reading.Lock()
-	defer b.reading.Unlock()
-	if b.closed {
+func (b *uploadBody) Read(data []byte) (n int, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.stopped {
 		return 0, io.ErrClosedPipe
 	}
-	return b.read(data)
+	if b.err = cmp.Or(b.err, b.ended()); b.err == nil {
+		n, b.err = b.body.Read(data)
+		b.left -= int64(n)
+	}
+	return n, b.err
 }
 
-func (b *uploadBody) read(data []byte) (int, error) {
-	if err := b.err.Load(); err != nil {
-		return 0, *err
+// stop ends all reading. It reports whether the whole file has arrived, or else the browser's fault.
+func (b *uploadBody) stop() (complete bool, failure error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.stopped = true
+	switch {
+	case b.err == nil || b.err == io.EOF:
+		return b.left <= int64(len("--\r\n")), nil
+	case errors.Is(b.err, os.ErrDeadlineExceeded):
+		return false, fmt.Errorf("%w: the upload stalled, so it was cancelled; check the connection and try again", cluster.ErrTimeout)
 	}
-	_ = b.control.SetReadDeadline(time.Now().Add(min(uploadStall, time.Until(b.end)))) // a test's recorder has none
-	n, err := b.body.Read(data)
-	b.left.Add(-int64(n))
-	if err != nil {
-		b.err.Store(&err)
-	}
-	if err == io.EOF {
-		_ = b.control.SetReadDeadline(time.Time{})
-	}
-	return n, err
-}
-
-// complete reports whether the browser has sent the whole file.
-func (b *uploadBody) complete() bool { return b.left.Load() <= int64(len("--\r\n")) }
-
-// failure explains why the browser did not send everything, if it has stopped.
-func (b *uploadBody) failure() error {
-	switch err := b.err.Load(); {
-	case err == nil || *err == io.EOF:
-		return nil
-	case errors.Is(*err, os.ErrDeadlineExceeded):
-		return fmt.Errorf("%w: the browser sent nothing for %s, so the upload was cancelled; check the connection and try again", cluster.ErrTimeout, uploadStall)
-	}
-	return invalid("the upload was interrupted; try again")
+	return false, invalid("the upload was interrupted; try again")
 }
 
 // drain discards the rest of the body, because a browser whose request is cut off shows a network
 // error instead of the response.
-func (b *uploadBody) drain(patiently bool) {
-	b.reading.Lock()
-	defer b.reading.Unlock()
-	b.closed, b.end = true, time.Now().Add(time.Second)
-	if patiently {
-		b.end = time.Now().Add(drainTime)
-	}
-	buffer := make([]byte, 64<<10)
-	for {
-		if _, err := b.read(buffer); err != nil {
-			return
-		}
+func (b *uploadBody) drain() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.stopped = true
+	for end := time.Now().Add(drainTime); b.err == nil && time.Now().Before(end); {
+		_, b.err = io.CopyN(io.Discard, b.body, 32<<10)
+		b.err = cmp.Or(b.err, b.ended())
 	}
 }

@@ -2,36 +2,29 @@ package web
 
 import (
 	"errors"
-	"io"
-	"net"
-	"net/http"
+	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 )
 
-type deadlines struct {
-	http.ResponseWriter
-	connection net.Conn
-}
-
-func (d deadlines) SetReadDeadline(t time.Time) error { return d.connection.SetReadDeadline(t) }
-
-func TestUploadMayBeSlowButNotStall(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		browser, server := net.Pipe()
-		defer browser.Close()
-		go func() {
-			for range 100 {
-				time.Sleep(uploadStall - time.Second)
-				_, _ = browser.Write([]byte("x"))
-			}
-		}()
-		body := &uploadBody{body: server, control: http.NewResponseController(deadlines{connection: server}), end: time.Now().Add(uploadTime)}
-		if n, _ := io.Copy(io.Discard, body); n != 100 || !errors.Is(body.failure(), cluster.ErrTimeout) {
-			t.Errorf("%d bytes arrived before %v", n, body.failure())
+func TestUnansweredUploadIsLookedUp(t *testing.T) {
+	a := apiservertest.New(t)
+	c := a.Client(a.Tenant(apiservertest.Blue))
+	for name, want := range map[string]error{"disk": nil, "text": cluster.ErrInvalid} {
+		content := string(make([]byte, 1<<20))
+		if want != nil {
+			content = name
 		}
-	})
+		image, err := c.CreateImage(t.Context(), api.CreateImage{Name: name, Bytes: int64(len(content))})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = c.UploadImage(t.Context(), image.ID, 0, strings.NewReader(content)) // the answer is lost
+		if _, err := awaitCheck(t.Context(), c, image.ID, cluster.ErrTimeout); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", name, err, want)
+		}
+	}
 }

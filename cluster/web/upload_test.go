@@ -8,14 +8,18 @@ import (
 	"io"
 	"mime/multipart"
 	"net/http"
+	"net/http/httptest"
+	"os"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/iotest"
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/web"
 	"github.com/ciaocloud/ciao/cluster/web/webtest"
 )
 
@@ -89,6 +93,16 @@ func TestUpload(t *testing.T) {
 	leave.CloseWithError(io.ErrClosedPipe)
 	sending.Wait()
 	c.Until("the abandoned image is gone", func() bool { return images() == before })
+
+	// The server's read deadline passes.
+	request = uploadOf(t, u, large, func(body io.Reader) io.Reader {
+		return io.MultiReader(io.LimitReader(body, 1<<20), iotest.ErrReader(os.ErrDeadlineExceeded))
+	}, "name", "other")
+	response := httptest.NewRecorder()
+	c.Site.Handler(func(next http.Handler) http.Handler { return next }).ServeHTTP(response, request.WithContext(web.WithLogin(t.Context(), web.Login{Client: u.Client})))
+	if got := images(); !strings.Contains(response.Body.String(), "stalled") || got != before {
+		t.Errorf("a stalled upload gets status %d, and leaves %s", response.Code, got)
+	}
 
 	u.Post("/t/blue/images/small/rename", "name", "large").Expect(t, 409, `value="large"`)
 	u.Post("/t/blue/images/small/rename", "name", "large", "former", "old").Expect(t, 200, "was renamed from small")

@@ -39,16 +39,13 @@ func (s *Site) workloadRoutes() {
 	s.form("/new/workload", newWorkloadForm, createWorkload)
 }
 
-// createFrom returns the address of the form that creates instances of a workload. It has the id
-// only for a public workload that one of the tenant's own hides.
+// createFrom returns the address of the form that creates instances of a workload. A public one is
+// named by id, because one of the tenant's own may have the same name.
 func createFrom(r *request, w api.Workload) string {
-	ref := w.Name
 	if w.Tenant == "" {
-		if meant, err := r.Client.Workload(r.Context(), ref); err != nil || meant.ID != w.ID {
-			ref = w.ID
-		}
+		return r.Path("create") + "?workload=" + w.ID
 	}
-	return r.Path("create") + "?workload=" + url.QueryEscape(ref)
+	return r.Path("create") + "?workload=" + url.QueryEscape(w.Name)
 }
 
 // workloadUse returns the number of a workload's instances.
