@@ -59,6 +59,7 @@ func makeStore(t *testing.T) {
 				}
 			}
 			return errors.Join(state.Volumes.Put(tx, madeVolumeRow(w.tenant.ID)), state.SSHKeys.Put(tx, keptKeyRow(w.tenant.ID)), state.Tokens.Put(tx, tokenRow()),
+				state.Restorations.Put(tx, state.Restoration{Key: "last", Time: time.Now().UTC(), Of: time.Now().UTC()}),
 				state.Offices.Put(tx, state.Office{Key: state.Leader, Holder: "192.0.2.1:8889", Ticket: "first", Term: 1}),
 				state.RevocationLists.Put(tx, state.RevocationsRow{Key: newestRevocations, List: []byte("not looked at")}))
 		}); err != nil {
@@ -68,7 +69,6 @@ func makeStore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Rows = state.MarkRestored(s.Rows, time.Now(), time.Now())
 		var out bytes.Buffer
 		if _, err := backup.Write(&out, "lab", time.Now(), s); err != nil {
 			t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"iter"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -25,7 +26,7 @@ const lastRestoration = "last"
 var Restorations = table("restorations", func(r Restoration) string { return r.Key })
 
 // MarkRestored adds a Restoration to the rows of a backup, in order of their paths. of is when the
-// backup was made.
+// backup was made. It leaves sessions out, because some may have been ended since.
 func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.Seq2[store.RawRow, error] {
 	value, err := json.Marshal(Restoration{lastRestoration, now.UTC(), of.UTC()})
 	mark := store.RawRow{Path: Restorations.Name() + "/" + lastRestoration, Value: value}
@@ -38,7 +39,8 @@ func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.S
 					return
 				}
 			}
-			if r.Path != mark.Path && !yield(r, rowErr) {
+			dropped := r.Path == mark.Path || strings.HasPrefix(r.Path, Sessions.Name()+"/")
+			if (rowErr != nil || !dropped) && !yield(r, rowErr) {
 				return
 			}
 		}
@@ -50,15 +52,6 @@ func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.S
 
 // Restored reports whether the store is a restored one that is not settled.
 func Restored(r store.Reader) bool { return Restorations.Has(r, lastRestoration) }
-
-// RestoredAt returns when the store was restored from a backup, or the zero time once it is
-// settled.
-func RestoredAt(r store.Reader) time.Time {
-	if row, _ := Restorations.Get(r, lastRestoration); !row.Of.IsZero() {
-		return row.Time
-	}
-	return time.Time{}
-}
 
 // Unsettle treats the store like a restored one, because a node that is new to it has user data
 // that it does not know.

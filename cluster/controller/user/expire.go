@@ -34,7 +34,7 @@ func Run(ctx context.Context, env loop.Env) error {
 			return time.Now(), err
 		}
 		return time.Now().Add(sweepEvery), err
-	}, state.Restorations, state.Tenants)
+	}, state.Tenants)
 }
 
 // removal deletes one row, unless it has changed since it was planned.
@@ -44,7 +44,7 @@ type removal func(store.Tx) error
 func plan(r store.Reader, now time.Time) (due []removal) {
 	due = expired(due, r, state.Sessions,
 		func(s state.Session) string { return s.Digest },
-		func(r store.Reader, s state.Session) bool { return !now.Before(sessionEnd(r, s)) },
+		func(r store.Reader, s state.Session) bool { return ended(r, s, now) },
 		func(tx store.Tx, s state.Session) error { return state.Sessions.Delete(tx, s.Digest) })
 	due = expired(due, r, state.UsedIDTokens,
 		func(t state.UsedIDToken) string { return t.Digest },

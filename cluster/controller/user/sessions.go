@@ -32,25 +32,14 @@ type Login struct {
 	Token  string
 }
 
-// sessionEnd returns when a session ends unless it is used, or the zero time if it has no right to
-// exist. A backup may hold sessions that were ended since, so none survives a restore.
-func sessionEnd(r store.Reader, s state.Session) time.Time {
-	if !state.Users.Has(r, s.User) || s.Created.Before(state.RestoredAt(r)) {
-		return time.Time{}
-	}
-	return earlier(s.Seen.Add(SessionIdle), s.Created.Add(SessionLife))
-}
-
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
+// ended reports whether a session has expired, or its user is gone.
+func ended(r store.Reader, s state.Session, now time.Time) bool {
+	return now.Sub(s.Seen) >= SessionIdle || now.Sub(s.Created) >= SessionLife || !state.Users.Has(r, s.User)
 }
 
 func (d *Directory) sessionCaller(r store.Reader, digest string) (caller access.Caller, seen time.Time, err error) {
 	session, err := state.Sessions.Get(r, digest)
-	if err != nil || !time.Now().Before(sessionEnd(r, session)) || session.Issuer != d.config.OIDC.Issuer {
+	if err != nil || ended(r, session, time.Now()) || session.Issuer != d.config.OIDC.Issuer {
 		return caller, seen, errSession
 	}
 	user, err := state.Users.Get(r, session.User)

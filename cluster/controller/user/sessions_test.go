@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/store/memstore"
 )
 
 func TestInvitationWorksOnceWithinThreeDays(t *testing.T) {
@@ -229,22 +230,19 @@ func (f *fixture) runLoop() (stop func()) {
 	}
 }
 
-func TestNoSessionSurvivesARestore(t *testing.T) {
+func TestRestoreEndsSessionsAndKeepsKeys(t *testing.T) {
 	run(t, func(t *testing.T, f *fixture) {
-		old := f.active("ann@blue", owner)
-		for i := range 3 * removalsPerTransaction {
-			f.active(fmt.Sprint("bob", i), "")
-		}
-		time.Sleep(time.Minute)
-		f.write(func(tx store.Tx) error {
-			return state.Restorations.Put(tx, state.Restoration{Key: "last", Time: time.Now(), Of: time.Now()})
-		})
-		f.ended(old.Token)
-		fresh := f.session(old.User.ID)
-		defer f.runLoop()()
-		f.write(func(tx store.Tx) error { return errOf(state.Settle(tx)) })
-		if f.caller(fresh.Token); state.Sessions.Len(f.latest()) != 1 {
-			t.Errorf("%d sessions", state.Sessions.Len(f.latest()))
-		}
+		ann := f.active("ann@blue", owner)
+		key := f.key(ann.Caller, blue, member)
+		saved, err := f.config.Store.(*store.DB).Snapshot(t.Context())
+		f.want(nil, err)
+		memory := memstore.New()
+		f.want(nil, errOf(store.Replace(t.Context(), memory.Backend(), state.MarkRestored(saved.Rows, time.Now(), time.Now()), false)))
+		restored, err := memory.Open(t.Context(), state.Schema(), nil)
+		f.want(nil, err)
+		defer restored.Close()
+		f.config.Store = restored
+		f.ended(ann.Token)
+		f.caller(key.Token)
 	})
 }
