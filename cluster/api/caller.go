@@ -15,6 +15,7 @@ type Caller struct {
 	Roles    []Membership       `json:"roles" nullable:"false" doc:"by tenant name; empty for an operator"`
 	Expires  time.Time          `json:"expires" doc:"when the credential expires at the latest"`
 	Cluster  string             `json:"cluster" doc:"the cluster's name"`
+	OIDC     bool               `json:"oidc,omitempty" doc:"users of this cluster log in with OIDC, so there are no passwords or invitations"`
 }
 
 // Membership is a role in a tenant.

@@ -32,7 +32,7 @@ func wantAudit(t *testing.T, c *client.Client, want []string, secrets ...string)
 	}
 	var got []string
 	for _, r := range slices.Backward(page.Items) {
-		line := fmt.Sprint(r.TenantName, ": ", r.User, " ", r.Operation, " ", nouns.AuditObject(r), " ", r.Result, " ", r.Reason)
+		line := fmt.Sprint(r.TenantName, ": ", r.User, " ", r.Operation, " ", nouns.AuditValues["object"](r), " ", r.Result, " ", r.Reason)
 		got = append(got, strings.Join(strings.Fields(line), " "))
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

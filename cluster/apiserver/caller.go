@@ -30,6 +30,7 @@ func (s *Server) describeCaller(ctx context.Context, _ *struct{}) (api.Caller, e
 		Roles:    roles,
 		Expires:  who.Expires,
 		Cluster:  s.config.Settings.Name,
+		OIDC:     s.config.Users.UsesOIDC(),
 	}, err
 }
 

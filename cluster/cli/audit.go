@@ -18,13 +18,11 @@ const auditPage = 5000
 
 func (s *session) listAudit() *cli.Command {
 	var filter client.AuditFilter
-	var all bool
 	return s.output.For(&cli.Command{
 		Name:      "audit",
 		Usage:     "List the audit log, newest first (owner)",
-		UsageText: "  ciao list audit --user ann@blue\n  ciao list audit --all --result refused --limit 0",
+		UsageText: "  ciao list audit --user ann@blue\n  ciao list audit --admin --result refused --limit 0",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "all", Destination: &all, Usage: "list the records of all tenants and of the cluster (operator)"},
 			&cli.StringFlag{Name: "user", Destination: &filter.User, Usage: "only requests of the caller with this `NAME`"},
 			&cli.StringFlag{Name: "result", Destination: &filter.Result, Usage: "only those with this `RESULT`: ok, refused or failed"},
 			&cli.StringFlag{Name: "search", Destination: &filter.Search, Usage: "only those that contain all of these `WORDS`"},
@@ -37,10 +35,7 @@ func (s *session) listAudit() *cli.Command {
 			case !slices.Contains([]string{"", api.AuditOK, api.AuditRefused, api.AuditFailed}, filter.Result):
 				return terminal.Usage("--result must be ok, refused or failed, not %q", filter.Result)
 			}
-			return s.as(all, func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
-				if all {
-					c = c.ForTenant("")
-				}
+			return s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 				return s.printAudit(ctx, c, filter, streams)
 			})(run)
 		},

@@ -22,8 +22,8 @@ func TestListAudit(t *testing.T) {
 	if found := decode[api.List[api.AuditRecord]](t, works(t, "list", "audit", "--user", name, "-o", "json")).Items; len(found) != 1 || found[0].User != name {
 		t.Errorf("--user found %+v", found)
 	}
-	if got := works(t, "list", "audit", "--all", "--result", "ok", "--search", "CREATE", "-f", "{{.object}}"); got != "red\nbusybox\n" {
-		t.Errorf("--all lists %q", got)
+	if got := works(t, "list", "audit", "--admin", "--result", "ok", "--search", "CREATE", "-f", "{{.object}}"); got != "red\nbusybox\n" {
+		t.Errorf("--admin lists %q", got)
 	}
 	if s := ciao(t, "list", "audit", "--limit", "1"); strings.Count(s.out, "\n") != 2 || !strings.Contains(s.err, "newest 1 of 2") {
 		t.Errorf("--limit 1: %+v", s)

@@ -11,7 +11,7 @@ import (
 var AuditValues = map[string]func(api.AuditRecord) string{
 	"tenant": func(r api.AuditRecord) string { return r.TenantName },
 	"from":   auditOrigin,
-	"object": AuditObject,
+	"object": auditObjectWithRole,
 	"result": auditResult,
 }
 
@@ -24,17 +24,20 @@ func auditOrigin(r api.AuditRecord) string {
 
 // AuditObject describes what a request was about, such as "web-1 and 2 more".
 func AuditObject(r api.AuditRecord) string {
-	text := r.Object
 	switch {
 	case r.Object == "" && r.Count > 0:
-		text = fmt.Sprintf("%d in all", r.Count)
+		return fmt.Sprintf("%d in all", r.Count)
 	case r.Count > 1:
-		text += fmt.Sprintf(" and %d more", r.Count-1)
+		return fmt.Sprintf("%s and %d more", r.Object, r.Count-1)
 	}
-	if r.Role != "" {
-		text += " (role " + string(r.Role) + ")"
+	return r.Object
+}
+
+func auditObjectWithRole(r api.AuditRecord) string {
+	if r.Role == "" {
+		return AuditObject(r)
 	}
-	return strings.TrimSpace(text)
+	return strings.TrimSpace(AuditObject(r) + " (role " + string(r.Role) + ")")
 }
 
 func auditResult(r api.AuditRecord) string {

@@ -29,7 +29,7 @@ var functions = template.FuncMap{
 	"text":    terminal.Text,
 	"pathIn":  pathIn,
 	"since":   func(t time.Time) string { return span(time.Since(t)) },
-	"until":   func(t time.Time) string { return span(time.Until(t)) },
+	"until":   until,
 	"decimal": decimal,
 	"script":  func(name string) bool { return strings.HasSuffix(name, ".js") },
 	"tone":    func(state any) string { return tone(fmt.Sprint(state)) },
@@ -37,9 +37,9 @@ var functions = template.FuncMap{
 
 // tones sorts the states of all nouns into five signs with their colours. The default is idle.
 var tones = map[string][]string{
-	"good": {"active", "ready", "attached", "mapped", "available"},
+	"good": {"ok", "active", "ready", "attached", "mapped", "available"},
 	"busy": {"pending", "scheduled", "starting", "stopping", "deleting", "creating", "attaching", "detaching", "uploading", "mapping", "unmapping", "invited", "info"},
-	"warn": {"full", "maintenance", "warning", "exited"},
+	"warn": {"disabled", "full", "maintenance", "warning", "exited"},
 	"bad":  {"failed", "missing", "lost", "error", "expired", "revoked", "refused"},
 }
 
@@ -69,6 +69,15 @@ func span(d time.Duration) string {
 		return strconv.Itoa(int(d.Hours())) + " h"
 	}
 	return count(int(d.Hours()/24), "day")
+}
+
+// until rounds days, so that a new key of 90 days does not show 89.
+func until(t time.Time) string {
+	left := time.Until(t)
+	if left > 48*time.Hour {
+		left = left.Round(24 * time.Hour)
+	}
+	return span(left)
 }
 
 func ago(t time.Time) string {

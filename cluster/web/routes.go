@@ -20,6 +20,10 @@ func (s *Site) routes() {
 	s.tenantRoutes()
 	s.quotaRoutes()
 	s.poolRoutes()
+	s.userRoutes()
+	s.apiKeyRoutes()
+	s.auditRoutes()
+	s.accountRoutes()
 	s.action("/preferences", setPreferences, nil)
 	s.mux.Handle("/", s.handler(func(r *request) error {
 		return fmt.Errorf("%w: there is no page at this address", cluster.ErrNotFound)

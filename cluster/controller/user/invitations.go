@@ -15,8 +15,11 @@ import (
 // InvitationLife is how long an invitation is valid.
 const InvitationLife = 3 * 24 * time.Hour
 
+// UsesOIDC reports whether users log in with OIDC, and not with passwords.
+func (d *Directory) UsesOIDC() bool { return d.config.OIDC.Issuer != "" }
+
 func (d *Directory) usesPasswords() error {
-	if d.config.OIDC.Issuer != "" {
+	if d.UsesOIDC() {
 		return errNoPassword
 	}
 	return nil

@@ -16,7 +16,9 @@ func (c *Cluster) Fill() *Cluster {
 	for _, tenant := range []string{apiservertest.Blue, apiservertest.Green} {
 		c.must(operator.UpdateQuota(c.t.Context(), tenant, api.UpdateQuota{Limits: map[string]string{"instances": "20", "vcpus": "8"}}))
 		c.fill(c.Client(c.Tenant(tenant)))
+		c.fillAccess(tenant)
 	}
+	c.must(operator.CreateUser(c.t.Context(), api.CreateUser{Name: "newcomer"}))
 	return c
 }
 
@@ -54,6 +56,19 @@ func (c *Cluster) fill(as *client.Client) {
 	c.must(nil, err)
 	c.must(as.Wait(ctx, []api.Instance{cache}, client.Inactive, nil))
 	c.must(as.CreateExternalIP(ctx, api.CreateExternalIP{Instance: "web-1"}))
+}
+
+// fillAccess adds an active user, an invited one, an API key, and a refusal for the audit log.
+func (c *Cluster) fillAccess(tenant string) {
+	c.t.Helper()
+	ctx := c.t.Context()
+	olga := c.Client(c.Tenant(tenant)).WithToken(c.Session("olga", cluster.RoleOwner, tenant)).Forwarding("203.0.113.7")
+	c.must(olga.CreateUser(ctx, api.CreateUser{Name: "ivan", Role: cluster.RoleViewer}))
+	key, err := olga.CreateAPIKey(ctx, api.CreateAPIKey{Name: "dashboard", Role: cluster.RoleViewer})
+	c.must(nil, err)
+	if _, err := olga.WithToken(key.Key).StopInstance(ctx, "db"); err == nil {
+		c.t.Fatal("a viewer's key stopped an instance")
+	}
 }
 
 // Password is in the environment of the sample workload postgres. Viewers must never see it.
