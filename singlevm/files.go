@@ -169,7 +169,7 @@ func (s *Setup) writeClusterFile(n node) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read the part storage of the cluster file: %w", err)
 	}
-	if n.number == 1 {
+	if n.number == 1 && !webLines.Match(storage) {
 		if text, err = n.member().WithWeb(text+webSection(n.member().ClusterFile()), s.config.WebURL); err != nil {
 			return err
 		}

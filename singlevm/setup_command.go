@@ -67,10 +67,12 @@ func setupAndTell(run *cli.Context, s *Setup) error {
   eval "$(singlevm env)"         use it as tenant blue; `+"`singlevm env green`"+` is the other tenant
   ciao create instance busybox --instances 2 --wait
   ciao list instances
-  ciao web                       open the web UI in your browser (after the eval)
   singlevm cleanup               remove all of it`, time.Since(start).Seconds())
-	if web := (node{s.layout, 1}).member().DescribeWeb(); web != "" {
-		s.progress.say("%s", strings.TrimSpace(web))
+	env := terminal.Program("singlevm") + " env"
+	if s.layout.root != DefaultDirectory {
+		env += " --directory " + terminal.Quote(s.layout.root)
 	}
+	web := fmt.Sprintf("To open the web UI, run\n  eval \"$(%s)\" && ciao web\n%s", env, node{s.layout, 1}.member().DescribeWeb())
+	s.progress.say("%s", strings.TrimSpace(web))
 	return nil
 }

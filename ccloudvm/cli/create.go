@@ -128,7 +128,8 @@ func (c *command) creating(work func(*progress) (ccloudvm.Instance, error)) (str
 	c.sayPlaces(made)
 	fmt.Fprintf(c.streams.Err, "\n%s is ready after %s: ccloudvm connect %s\n", made.Name, seconds(time.Since(show.began)), made.Name)
 	if _, err := published(made, apiPort); err == nil {
-		fmt.Fprintf(c.streams.Err, "To open its cluster's web UI from this machine, run\n  %s\n", webCommand(made.Name))
+		fmt.Fprintf(c.streams.Err, "To open its cluster's web UI from this machine, run\n  eval \"$(%s env %s)\" && %s web\n",
+			terminal.Program("ccloudvm"), made.Name, terminal.Program("ciao"))
 	}
 	return made.Name, nil
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -67,22 +66,6 @@ stored in the instance's directory, readable only by you.`,
 			return err
 		}),
 	}
-}
-
-// webCommand returns the shell command that opens the web UI of an instance's cluster. Programs
-// that are not on the PATH, as in a checkout, are named by their files.
-func webCommand(name string) string {
-	self, _ := os.Executable() // without it, the PATH must do
-	program := func(name string) string {
-		beside := filepath.Join(filepath.Dir(self), name)
-		if _, err := exec.LookPath(name); err != nil {
-			if _, err := exec.LookPath(beside); err == nil {
-				return terminal.Quote(beside)
-			}
-		}
-		return name
-	}
-	return fmt.Sprintf(`eval "$(%s env %s)" && %s web`, program("ccloudvm"), name, program("ciao"))
 }
 
 // published returns the host address that a guest port is forwarded from.

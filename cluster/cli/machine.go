@@ -48,7 +48,11 @@ func initialise() *cli.Command {
 			}
 			fmt.Fprintf(run.App.Writer, "ciao runs on %s. To add a machine, install ciao on it and run\n  sudo ciao join %[1]s %s\nThe token is valid until %s; `ciao create token` creates another.\n",
 				address, token.Token, token.Expires.Local().Format("Monday 15:04"))
-			fmt.Fprintf(run.App.Writer, "To open the web UI, run\n  sudo ciao web\n%s", machine.DescribeWeb())
+			command := terminal.Program("ciao") + " web"
+			if os.Getenv("SUDO_USER") != "" {
+				command = "sudo " + command
+			}
+			fmt.Fprintf(run.App.Writer, "To open the web UI, run\n  %s\n%s", command, machine.DescribeWeb())
 			tellOfBoot(run)
 			return nil
 		},

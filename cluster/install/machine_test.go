@@ -3,8 +3,10 @@ package install_test
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,8 +19,11 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
+	"github.com/ciaocloud/ciao/internal/pidfd"
 	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/singlevm/machinetest"
+	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 // Deadlines that only a hang reaches.
@@ -73,7 +78,7 @@ func TestMachineJoinAndLeave(t *testing.T) {
 	first := machines[0]
 	t.Cleanup(func() { tellFailure(t, machines) })
 
-	said := strings.Fields(first.must("init", "--external", "shared", "--api-name", "cloud.test"))
+	said := strings.Fields(first.must("init", "--external", "shared", "--api-name", "cloud.test", "--web-url", "https://"+first.address))
 	at := slices.Index(said, "join")
 	if at < 0 || said[at+1] != first.address {
 		t.Fatalf("init does not say how others join: %q", said)
@@ -99,6 +104,7 @@ func TestMachineJoinAndLeave(t *testing.T) {
 	if _, err := operator.Nodes(ctx, ""); !errors.Is(err, cluster.ErrUnavailable) {
 		t.Errorf("the stopped controller answers: %v", err)
 	}
+	checkWeb(t, first)
 	first.must("start", "controller")
 
 	w := api.CreateWorkload{Name: "sleeper", Visibility: cluster.Public}
@@ -203,4 +209,19 @@ func tellFailure(t *testing.T, machines []computer) {
 			t.Logf("%s: %s:\n%s", c.name, filepath.Base(file), strings.Join(lines[max(0, len(lines)-20):], "\n"))
 		}
 	}
+}
+
+// checkWeb wants the web daemon to serve its own certificate on a privileged port, but not as root.
+func checkWeb(t *testing.T, c computer) {
+	roots, err := certs.LoadPool(c.Root + "/etc/ciao/pki/web-self-signed.pem")
+	require.NoError(t, err)
+	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true}
+	response, err := (&http.Client{Transport: transport}).Get("https://" + c.address + "/login")
+	require.NoError(t, err)
+	if response.Body.Close(); response.StatusCode != http.StatusOK {
+		t.Errorf("the log-in page: %s", response.Status)
+	}
+	daemon, err := statefile.ReadJSON[pidfd.ID](c.Root + "/var/lib/ciao/daemons/web.pid")
+	require.NoError(t, err)
+	shell(t, `grep -q '^Uid:.[1-9]' /proc/$1/status && grep -q '^CapPrm:.0*$' /proc/$1/status`, fmt.Sprint(daemon.PID))
 }

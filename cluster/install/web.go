@@ -179,7 +179,7 @@ func (m Member) DescribeWeb() string {
 		return ""
 	}
 	web := settings.Web
-	text := "Users log in at " + web.URL + "; `ciao create user NAME` invites one.\n"
+	text := "Users log in at " + web.URL + ". To invite one: ciao create user NAME --tenant TENANT\n"
 	if pair, err := tls.LoadX509KeyPair(web.Certificate, web.Key); err == nil && web.Certificate == m.selfSignedFile() {
 		fingerprint := strings.ReplaceAll(fmt.Sprintf("% X", sha256.Sum256(pair.Leaf.Raw)), " ", ":")
 		text += "Browsers warn about its self-signed certificate until you set web.certificate. Its SHA-256 is\n  " + fingerprint + "\n"

@@ -34,7 +34,7 @@ type Local struct {
 // NewLocal returns a gate whose browsers act with c. Links open the tenant that c acts for.
 func NewLocal(site *web.Site, c *client.Client) *Local {
 	return &Local{
-		pages:  pages{site},
+		pages:  newPages(site),
 		login:  web.Login{Client: c, Key: rand.Text(), Tenant: c.ActsFor()},
 		secret: rand.Text(),
 		links:  map[[sha256.Size]byte]bool{},

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
@@ -30,7 +32,19 @@ type message struct {
 }
 
 // pages renders what both gates show.
-type pages struct{ site *web.Site }
+type pages struct {
+	site  *web.Site
+	large *semaphore.Weighted // large unsent forms, whose pages take many times their size in memory
+}
+
+const maxLargeForms = 8
+
+func newPages(site *web.Site) pages { return pages{site, semaphore.NewWeighted(maxLargeForms)} }
+
+func (p pages) busy(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Retry-After", "1")
+	p.tell(w, r, http.StatusTooManyRequests, "Too many requests", message{Text: "Nothing was done. Reload this page in a moment to try again."})
+}
 
 func (p pages) tell(w http.ResponseWriter, r *http.Request, status int, title string, m message) {
 	if scripted(r) {
@@ -70,6 +84,13 @@ const maxFields = 10_000
 
 // keep answers a form that cannot be carried out now.
 func (p pages) keep(w http.ResponseWriter, r *http.Request, status int, title string, form unsent) {
+	if r.ContentLength < 0 || r.ContentLength > maxLogInForm {
+		if !p.large.TryAcquire(1) {
+			p.busy(w, r)
+			return
+		}
+		defer p.large.Release(1)
+	}
 	form.Action = web.LocalAddress(r.URL.RequestURI())
 	if err := readForm(w, r, web.MaxForm); err != nil {
 		p.site.Fail(w, r, err)

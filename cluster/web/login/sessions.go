@@ -56,7 +56,7 @@ func NewSessions(site *web.Site, config Config) (*Sessions, error) {
 		return nil, fmt.Errorf("web.url: %w", err)
 	}
 	s := &Sessions{
-		pages:     pages{site},
+		pages:     newPages(site),
 		origin:    origin,
 		proxies:   config.Web.ProxyPrefixes(),
 		client:    config.Client,
@@ -120,8 +120,7 @@ func (s *Sessions) bounded(serve http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		release := s.anonymous.Take(s.proxies.browser(r))
 		if release == nil {
-			w.Header().Set("Retry-After", "1")
-			s.tell(w, r, http.StatusTooManyRequests, "Too many requests", message{Text: "Nothing was done. Reload this page in a moment."})
+			s.busy(w, r)
 			return
 		}
 		defer release()

@@ -178,3 +178,20 @@ func TestConnectionsOfOneAddressAreBounded(t *testing.T) {
 		t.Errorf("one more connection is answered: %s", answer)
 	}
 }
+
+func TestAnonymousRequestsAreBounded(t *testing.T) {
+	d := daemonOf(t, nil)
+	b, large := d.browser(""), url.Values{"text": {strings.Repeat("x", maxLogInForm)}}
+	b.post("/preferences", large).expect(http.StatusUnauthorized)
+	if err := d.gate.large.Acquire(t.Context(), maxLargeForms); err != nil {
+		t.Fatal(err)
+	}
+	b.post("/preferences", large).expect(http.StatusTooManyRequests)
+	b.post("/preferences", url.Values{"text": {"x"}}).expect(http.StatusUnauthorized)
+
+	d = daemonOf(t, nil)
+	for range maxAnonymousEach {
+		d.gate.anonymous.Take(netip.MustParseAddr("127.0.0.1"))
+	}
+	d.browser("").get("/login").expect(http.StatusTooManyRequests)
+}
