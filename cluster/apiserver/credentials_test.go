@@ -2,6 +2,8 @@ package apiserver
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"net/http"
 	"net/netip"
@@ -16,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/user/usertest"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
 // withHeader adds a header to the requests of a client, and shares its connections.
@@ -74,6 +77,23 @@ func TestTokenReplacesCertificate(t *testing.T) {
 		wantStatus(t, "a wrong token", bearing(operator, p.token+"x"), "GET", "/v1/nodes", http.StatusUnauthorized)
 		wantStatus(t, "an empty token", bearing(operator, ""), "GET", "/v1/nodes", http.StatusUnauthorized)
 		wantStatus(t, "another scheme", withHeader(operator, "Authorization", "Basic eDp5"), "GET", "/v1/nodes", http.StatusOK)
+	})
+}
+
+func TestConnectionDoesNotOutliveItsCertificate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		authority, err := certs.NewAuthority("test", time.Hour)
+		must(t, err)
+		pair, err := authority.Issue(certs.User("someone", red))
+		must(t, err)
+		s, conn := New(Config{ClientCAs: authority.Pool()}), &connection{}
+		peer := &tls.ConnectionState{PeerCertificates: []*x509.Certificate{pair.TLS().Leaf}}
+		_, err = s.verify(conn, peer)
+		must(t, err)
+		time.Sleep(time.Hour + time.Minute)
+		if _, err := s.verify(conn, peer); err == nil || !strings.Contains(err.Error(), "expired") {
+			t.Errorf("after the chain has expired: %v", err)
+		}
 	})
 }
 

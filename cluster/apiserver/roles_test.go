@@ -287,6 +287,11 @@ func TestTenantsAndViewersSeeOnlyWhatIsTheirs(t *testing.T) {
 		watchers[role] = watching(t.Context(), t, a.As(role, apiservertest.Blue))
 	}
 	green, blue := furnish(t, a, apiservertest.Green), furnish(t, a, apiservertest.Blue)
+	// what belongs to the cluster is as foreign to blue
+	operator := a.Client(a.Operator())
+	foreign := maps.Clone(green)
+	foreign["cluster user"] = sure(operator.CreateUser(t.Context(), api.CreateUser{Name: "web"}))(t).ID
+	foreign["operator's key"] = sure(operator.CreateAPIKey(t.Context(), api.CreateAPIKey{Name: "web", Role: cluster.RoleOperator}))(t).ID
 	last := createVolume(t, a.Client(a.Tenant(apiservertest.Blue)), api.CreateVolume{Name: "last", SizeMiB: 1})
 	noneOf := func(t *testing.T, ids map[string]string, what, text string) {
 		t.Helper()
@@ -300,7 +305,7 @@ func TestTenantsAndViewersSeeOnlyWhatIsTheirs(t *testing.T) {
 	t.Run("watch", func(t *testing.T) {
 		for role, until := range watchers {
 			text := string(sure(json.Marshal(until(last.ID)))(t))
-			noneOf(t, green, "the watch", text)
+			noneOf(t, foreign, "the watch", text)
 			for _, private := range []string{password, blue["users"], blue["api-keys"]} {
 				if seen := strings.Contains(text, private); seen != (role == cluster.RoleOwner) {
 					t.Errorf("the %s's watch has %s: %t", role, private, seen)

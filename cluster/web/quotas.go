@@ -52,6 +52,11 @@ func quotaRowOf(item api.QuotaItem) quotaRow {
 		row.Left = format(max(limit-item.Used, 0))
 		row.Meter.Text = format(item.Used) + " of " + row.Text // also for a limit of 0
 	}
+	if row.Stored && row.MiB && item.Used > 0 {
+		// The API rounds these up, so one small record would seem to fill a limit of 1 MiB.
+		row.Meter.Text, row.Meter.Used = "≤ "+row.Meter.Text, item.Used-1
+		row.Left, row.Full = "≥ "+row.Left, err == nil && item.Used > limit
+	}
 	return row
 }
 

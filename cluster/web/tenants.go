@@ -20,8 +20,6 @@ func (s *Site) tenantRoutes() {
 	s.action("/t/{tenant}/settings/delete", deleteTenant, tenantSettings)
 }
 
-var tenantCrumbs = []link{{Title: "Tenants", Path: "/tenants"}}
-
 type tenantRow struct {
 	api.Tenant
 	Meters []gauge // instances, vCPUs and memory
@@ -94,7 +92,7 @@ func tenantForm(r *request) (page, error) {
 		template: "tenant-create.html",
 		Title:    "Create a tenant",
 		Section:  "tenants",
-		Crumbs:   tenantCrumbs,
+		Crumbs:   []link{{Title: "Tenants", Path: "/tenants"}},
 		Command:  r.command(words...),
 		Data:     api.Tenant{SubnetBits: cluster.DefaultSubnetBits},
 		watch:    []string{api.ChangeTenant}, // the stream previews the command
@@ -133,7 +131,6 @@ func tenantSettings(r *request) (page, error) {
 		template: "tenant-settings.html",
 		Title:    "Settings",
 		Section:  "tenants",
-		Crumbs:   tenantCrumbs,
 		Command:  r.command("show", "tenant", tenant.Name),
 		Data:     tenant,
 	}, err

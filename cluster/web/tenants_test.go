@@ -41,8 +41,8 @@ func TestQuotaPage(t *testing.T) {
 	// The untouched field of an older form does not undo the limit on vCPUs.
 	operator.Post(path, "limit.vcpus", "", "was.limit.vcpus", "", "limit.images", "", "was.limit.images", "5").Expect(t, http.StatusOK, "Saved 1 limit")
 	page := viewer.Get(path).Expect(t, http.StatusOK, "vCPUs: 0 of 8", "0 of 0", ">full<", "Ask an operator")
-	if strings.Contains(page.HTML, "0 of 5<") || strings.Contains(page.HTML, `name="limit.`) {
-		t.Errorf("a viewer sees a lifted limit, or fields:\n%s", page.HTML)
+	if strings.Contains(page.HTML, "0 of 5<") || strings.Contains(page.HTML, `name="limit.`) || strings.Contains(page.HTML, `id="stored" open`) {
+		t.Errorf("a viewer sees a lifted limit, fields, or a full bound on stored records:\n%s", page.HTML)
 	}
 	viewer.Post(path, "limit.vcpus", "99").Expect(t, http.StatusForbidden, "needs the role operator")
 }
