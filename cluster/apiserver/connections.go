@@ -89,9 +89,9 @@ func (s *Server) count(conn net.Conn, one *connection) {
 	one.anonymous = anonymous
 }
 
-// adopt counts an anonymous connection for the first caller that has a bearer token and a free slot.
-// Otherwise one tenant could use up the slots of an address that many share, such as that of the
-// web UI. The connection is never closed here, because it may carry requests of other tenants.
+// adopt counts an anonymous connection for the first caller that has a bearer token and a free
+// slot. Otherwise one tenant could use up the slots of an address that many share, such as that of
+// the web UI. The connection is never closed here, because it may carry requests of other tenants.
 func (c *connections) adopt(one *connection, who access.Caller) {
 	one.mu.Lock()
 	defer one.mu.Unlock()

@@ -71,7 +71,8 @@ func inPEM(c *x509.Certificate) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw}))
 }
 
-// memberOf is the certificate by which the caller proves that it is a node already; nil without one.
+// memberOf is the certificate by which the caller proves that it is a node already; nil without
+// one.
 func (s *Server) memberOf(ctx context.Context) *x509.Certificate {
 	_, proof, _ := s.identifyNode(connectionOf(ctx), callOf(ctx).request.TLS)
 	return proof

@@ -23,8 +23,8 @@ const (
 	// MaxLargeRequests bounds requests whose body has more than LargeBody bytes or an unknown size.
 	MaxLargeRequests = 64
 	LargeBody        = 64 << 10
-	// MaxReads bounds GET requests, whose responses are built in memory. Further ones wait for up to
-	// maxWait.
+	// MaxReads bounds GET requests, whose responses are built in memory. Further ones wait for up
+	// to maxWait.
 	MaxReads = 8
 	// MaxBulkRequests bounds operations that take a body of more than MaxBody, such as dry runs.
 	// Further ones wait like reads.
@@ -112,8 +112,8 @@ func newLimits() *limits {
 	}
 }
 
-// streamed is the key in an operation's metadata that exempts it from MaxReads, because its response
-// is not held in memory and may take long.
+// streamed is the key in an operation's metadata that exempts it from MaxReads, because its
+// response is not held in memory and may take long.
 const streamed = "streamed"
 
 // limit runs a handler if the call gets its slots. A call without a scope counts for the caller's

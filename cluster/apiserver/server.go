@@ -5,9 +5,9 @@
 // generates the OpenAPI 3.1 document at /openapi.json from the same declarations.
 //
 // It guarantees that only anonymous operations are served without a valid credential; that a tenant
-// sees and changes only its own resources; that requests are bounded in size and time, and in number
-// for each tenant; and that every error is a problem details document (RFC 9457). Run returns when
-// every connection is closed, at most a few seconds after its context ends.
+// sees and changes only its own resources; that requests are bounded in size and time, and in
+// number for each tenant; and that every error is a problem details document (RFC 9457). Run
+// returns when every connection is closed, at most a few seconds after its context ends.
 package apiserver
 
 import (
@@ -162,8 +162,8 @@ func (s *Server) Run(ctx context.Context, listener net.Listener) error {
 }
 
 // tlsConfig accepts any client certificate and leaves checking it to verify, which can explain a
-// refusal. It names no CAs, because a client with a certificate from another CA would then send none
-// and get a misleading error.
+// refusal. It names no CAs, because a client with a certificate from another CA would then send
+// none and get a misleading error.
 func (s *Server) tlsConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,

@@ -109,12 +109,19 @@ func poolForm(r *request) (page, error) {
 	}, r.need("create-pool")
 }
 
+func poolLabel(path string) string {
+	if strings.HasSuffix(path, "name") {
+		return "Name: "
+	}
+	return "Addresses: "
+}
+
 func createPool(r *request) (outcome, error) {
 	if len(r.ranges()) == 0 {
 		return outcome{}, errNoRange
 	}
 	pool, err := r.Client.CreatePool(r.Context(), api.CreatePool{Name: r.text("name"), Addresses: r.ranges()})
-	return outcome{to: "/pools", notice: "Created pool " + pool.Name + "."}, err
+	return outcome{to: "/pools", notice: "Created pool " + pool.Name + "."}, relabel(err, poolLabel)
 }
 
 func addToPool(r *request) (outcome, error) {
@@ -122,7 +129,7 @@ func addToPool(r *request) (outcome, error) {
 		return outcome{}, errNoRange
 	}
 	pool, err := r.Client.UpdatePool(r.Context(), r.PathValue("pool"), api.UpdatePool{Add: r.ranges()})
-	return outcome{to: "/pools", notice: "Added " + strings.Join(r.ranges(), ", ") + " to pool " + pool.Name + "."}, err
+	return outcome{to: "/pools", notice: "Added " + strings.Join(r.ranges(), ", ") + " to pool " + pool.Name + "."}, relabel(err, poolLabel)
 }
 
 func removeFromPool(r *request) (outcome, error) {

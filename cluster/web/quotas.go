@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,7 +36,7 @@ func quotaRowOf(item api.QuotaItem) quotaRow {
 	row := quotaRow{Name: item.Name, Each: item.Each, MiB: strings.HasSuffix(item.Name, "_mib"), Text: unlimited}
 	row.Stored = strings.HasPrefix(item.Name, "stored_")
 	title := quotaWords.Replace(item.Name)
-	if title != "vCPUs" {
+	if title != "" && title != "vCPUs" {
 		title = strings.ToUpper(title[:1]) + title[1:]
 	}
 	format := decimal
@@ -79,6 +80,7 @@ func quotaPage(r *request) (page, error) {
 	return page{
 		template: "quotas.html",
 		Title:    "Quotas",
+		Section:  "quotas",
 		Command:  r.command("list", "quotas", "--all"),
 		Data:     data,
 		watch:    []string{api.ChangeTenant, api.ChangeInstance, api.ChangeVolume, api.ChangeImage, api.ChangeExternalIP, api.ChangeWorkload},
@@ -99,5 +101,21 @@ func updateQuota(r *request) (outcome, error) {
 		return outcome{to: r.Path("quotas"), notice: "No limit was changed."}, nil
 	}
 	_, err := r.Client.UpdateQuota(r.Context(), r.Tenant.ID, api.UpdateQuota{Limits: limits})
+	err = relabel(err, func(path string) string {
+		if name, ok := strings.CutPrefix(path, "limits."); ok && name != "" {
+			return quotaRowOf(api.QuotaItem{Name: name}).Meter.Title + ": "
+		}
+		return ""
+	})
 	return outcome{to: r.Path("quotas"), notice: "Saved " + count(len(limits), "limit") + "."}, err
+}
+
+// relabel replaces the API's field paths in a refusal, which the form does not show, with labels.
+func relabel(err error, label func(path string) string) error {
+	problem, ok := errors.AsType[*api.Problem](err)
+	if !ok || len(problem.Errors) == 0 {
+		return err
+	}
+	lines := mapped(problem.Errors, func(d api.ProblemDetail) string { return label(d.Path) + d.Problem })
+	return invalid("%s", strings.Join(lines, "\n"))
 }

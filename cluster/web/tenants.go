@@ -136,8 +136,8 @@ func tenantSettings(r *request) (page, error) {
 	}, err
 }
 
-// edited reports whether a field differs from its hidden twin was.NAME, which has the value that the
-// form began with. Saving only such fields keeps what somebody else has changed meanwhile.
+// edited reports whether a field differs from its hidden twin was.NAME, which has the value that
+// the form began with. Saving only such fields keeps what somebody else has changed meanwhile.
 func (r *request) edited(name string) bool { return r.text(name) != r.text("was."+name) }
 
 func updateTenant(r *request) (outcome, error) {

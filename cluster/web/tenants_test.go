@@ -37,7 +37,7 @@ func TestQuotaPage(t *testing.T) {
 	operator, viewer := c.AsOperator(), c.Serve(c.As(cluster.RoleViewer, apiservertest.Blue))
 	const path = "/t/blue/quotas"
 	operator.Post(path, "limit.vcpus", "8", "limit.volumes", "0", "limit.images", "5").Expect(t, http.StatusOK, "Saved 3 limits")
-	operator.Post(path, "limit.vcpus", "many", "limit.volumes", "1").Expect(t, http.StatusUnprocessableEntity, `name="limit.vcpus" value="many"`)
+	operator.Post(path, "limit.vcpus", "many", "limit.volumes", "1").Expect(t, http.StatusUnprocessableEntity, `name="limit.vcpus" value="many"`, "vCPUs: a quota is")
 	// The untouched field of an older form does not undo the limit on vCPUs.
 	operator.Post(path, "limit.vcpus", "", "was.limit.vcpus", "", "limit.images", "", "was.limit.images", "5").Expect(t, http.StatusOK, "Saved 1 limit")
 	page := viewer.Get(path).Expect(t, http.StatusOK, "vCPUs: 0 of 8", "0 of 0", ">full<", "Ask an operator")
@@ -57,7 +57,7 @@ func TestPoolPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := "/pools/" + pool.ID
-	operator.Post(path+"/add", "addresses", "<none>").Expect(t, http.StatusUnprocessableEntity, `value="&lt;none&gt;"`, "is neither a range")
+	operator.Post(path+"/add", "addresses", "<none>").Expect(t, http.StatusUnprocessableEntity, `value="&lt;none&gt;"`, "Addresses: &#34;&lt;none&gt;&#34; is neither")
 	operator.Post(path+"/add", "addresses", "198.51.100.41").Expect(t, http.StatusOK, "0 of 16")
 	blue := operator.Client.ForTenant("blue")
 	taken, err := blue.CreateExternalIP(t.Context(), api.CreateExternalIP{})
