@@ -90,8 +90,8 @@ var Images = Noun[api.Image]{
 	Remove: (*client.Client).DeleteImage,
 }
 
-// ImageState is "refused" for an image whose content the controller has rejected. The API keeps such
-// an image in the state uploading, because it accepts another upload.
+// ImageState is "refused" for an image whose content the controller has rejected. The API keeps
+// such an image in the state uploading, because it accepts another upload.
 func ImageState(i api.Image) string {
 	if i.State == cluster.ImageUploading && i.Reason != "" && i.Uploaded == 0 {
 		return "refused"

@@ -24,6 +24,9 @@ type nounList struct {
 	Denied bool // the caller's role cannot create one
 }
 
+// maxCell is how many characters of a value a list shows. The detail page has all.
+const maxCell = 100
+
 type nounRow struct {
 	ID, Name, Path, Reason string
 	Cells                  []cell // after the name
@@ -112,6 +115,11 @@ func (n nounPages[T]) rows(r *request, items []T, columns []terminal.Column[T], 
 	reason := n.field("reason")
 	rows := make([]nounRow, len(items))
 	for i, item := range items {
+		for j, c := range cells[i] {
+			if letters := []rune(c.Text); len(letters) > maxCell {
+				cells[i][j].Text = string(letters[:maxCell]) + "…"
+			}
+		}
 		name := n.Name(item)
 		row := nounRow{ID: cmp.Or(id(item), name), Name: name, Reason: names.Replace(reason(item)), Cells: cells[i]}
 		switch owner := names[tenant(item)]; {

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -93,9 +94,9 @@ func receiveImage(r *request, body *uploadBody) (api.Image, error) {
 	return image, nil
 }
 
-// openUpload reads the fields before the file into r.Form. The API needs the file's size in advance,
-// and a form without script does not state it. The file is the last part, so its size is the
-// request's length without the bytes before it and the closing delimiter.
+// openUpload reads the fields before the file into r.Form. The API needs the file's size in
+// advance, and a form without script does not state it. The file is the last part, so its size is
+// the request's length without the bytes before it and the closing delimiter.
 func openUpload(r *request, body io.Reader) (file io.Reader, size int64, err error) {
 	_, parameters, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	boundary := parameters["boundary"]
@@ -126,11 +127,24 @@ func openUpload(r *request, body io.Reader) (file io.Reader, size int64, err err
 	}
 	// The multipart reader ends the file at its real end, so a wrong size cannot corrupt the image.
 	head := strings.NewReader("--" + boundary + "\r\n\r\n")
-	file, err = multipart.NewReader(io.MultiReader(head, bytes.NewReader(rest), body), boundary).NextRawPart()
+	file, err = multipart.NewReader(io.MultiReader(head, bytes.NewReader(rest), bufio.NewReaderSize(body, 256<<10)), boundary).NextRawPart()
 	if err != nil {
 		return nil, 0, invalid("the form cannot be read (%v); reload the page and try again", err)
 	}
-	return file, size, nil
+	return batched{file}, size, nil
+}
+
+// batched joins the multipart reader's pieces of 4 KiB, each of which would become a frame and a
+// system call of its own. It does not hold back a slow upload.
+type batched struct{ io.Reader }
+
+func (b batched) Read(data []byte) (n int, err error) {
+	for began := time.Now(); n < len(data) && err == nil && time.Since(began) < time.Second; {
+		var more int
+		more, err = b.Reader.Read(data[n:])
+		n += more
+	}
+	return n, err
 }
 
 // awaitCheck follows an upload that was sent whole but not answered, because verifying a large
@@ -194,7 +208,8 @@ func (b *uploadBody) Read(data []byte) (n int, err error) {
 	return n, b.err
 }
 
-// stop ends all reading. It reports whether the whole file has arrived, or else the browser's fault.
+// stop ends all reading. It reports whether the whole file has arrived, or else the browser's
+// fault.
 func (b *uploadBody) stop() (complete bool, failure error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -25,8 +25,8 @@ type mistake struct {
 // located matches a message of package config that has a position.
 var located = regexp.MustCompile(`(?s)^` + yamlName + `: (?:invalid: )?line (\d+)(?:, column \d+)?: (.*)`)
 
-// mistakesIn returns the problems of err that belong to lines of text, whether the parser or the API
-// has found them.
+// mistakesIn returns the problems of err that belong to lines of text, whether the parser or the
+// API has found them.
 func mistakesIn(text string, err error) (mistakes []mistake) {
 	lines := strings.Split(text, "\n")
 	add := func(line int, problem string) {
