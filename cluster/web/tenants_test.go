@@ -59,13 +59,14 @@ func TestPoolPages(t *testing.T) {
 	path := "/pools/" + pool.ID
 	operator.Post(path+"/add", "addresses", "<none>").Expect(t, http.StatusUnprocessableEntity, `value="&lt;none&gt;"`, "Addresses: &#34;&lt;none&gt;&#34; is neither")
 	operator.Post(path+"/add", "addresses", "198.51.100.41").Expect(t, http.StatusOK, "0 of 16")
+	operator.Post(path+"/remove", "range", "198.51.100.41").Expect(t, http.StatusOK, "0 of 15")
+	operator.Post(path+"/remove", "range", "198.51.100.40").Expect(t, http.StatusOK, "0 of 14")
 	blue := operator.Client.ForTenant("blue")
 	taken, err := blue.CreateExternalIP(t.Context(), api.CreateExternalIP{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	operator.Post(path+"/remove", "range", "198.51.100.16/28").Expect(t, http.StatusConflict, "blue · not attached")
-	operator.Post(path+"/remove", "range", "198.51.100.41").Expect(t, http.StatusOK, "1 of 15")
 	if err := blue.DeleteExternalIP(t.Context(), taken.Address.String()); err != nil {
 		t.Fatal(err)
 	}
