@@ -100,11 +100,11 @@ func TestMachineJoinAndLeave(t *testing.T) {
 		t.Fatalf("nodes are %+v, %v", nodes, err)
 	}
 
+	checkWeb(t, first)
 	first.must("stop", "controller")
 	if _, err := operator.Nodes(ctx, ""); !errors.Is(err, cluster.ErrUnavailable) {
 		t.Errorf("the stopped controller answers: %v", err)
 	}
-	checkWeb(t, first)
 	first.must("start", "controller")
 
 	w := api.CreateWorkload{Name: "sleeper", Visibility: cluster.Public}

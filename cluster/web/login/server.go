@@ -14,12 +14,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/ciaocloud/ciao/internal/httplimit"
 )
@@ -33,6 +36,7 @@ const (
 	patience           = 30 * time.Second // with a client that sends or reads too slowly
 	idleTimeout        = 2 * time.Minute
 	shutdownTimeout    = time.Second
+	cleanupTimeout     = 2 * time.Second // for handlers whose connection was closed
 )
 
 // Server is an HTTP server for browsers.
@@ -48,8 +52,15 @@ func (s Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	logger := cmp.Or(s.Logger, slog.New(slog.DiscardHandler))
+	running := semaphore.NewWeighted(math.MaxInt64)
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if running.TryAcquire(1) {
+			defer running.Release(1)
+			s.Handler.ServeHTTP(w, r)
+		}
+	})
 	server := &http.Server{
-		Handler:           httplimit.SlowWriters(httplimit.SlowReaders(s.Handler, patience), patience),
+		Handler:           httplimit.SlowWriters(httplimit.SlowReaders(handler, patience), patience),
 		BaseContext:       func(net.Listener) context.Context { return ctx }, // ends the event streams
 		ReadHeaderTimeout: headerTimeout,
 		IdleTimeout:       idleTimeout,
@@ -76,6 +87,10 @@ func (s Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 	defer stop()
 	if server.Shutdown(last) != nil {
 		_ = server.Close() // Shutdown has closed the listeners
+		// An interrupted upload now deletes its image.
+		cleanup, stop := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+		defer stop()
+		_ = running.Acquire(cleanup, math.MaxInt64) // what takes longer ends with the process
 	}
 	var failure error
 	for range listeners {

@@ -1,6 +1,7 @@
 package login
 
 import (
+	"context"
 	"crypto/tls"
 	"io"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"net/netip"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -194,4 +196,21 @@ func TestAnonymousRequestsAreBounded(t *testing.T) {
 		d.gate.anonymous.Take(netip.MustParseAddr("127.0.0.1"))
 	}
 	d.browser("").get("/login").expect(http.StatusTooManyRequests)
+}
+
+func TestShutdownLetsAnUploadCleanUp(t *testing.T) {
+	listener := must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+	conn := must[net.Conn](t)(net.Dial("tcp", listener.Addr().String()))
+	defer conn.Close()
+	io.WriteString(conn, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n")
+	ctx, interrupt := context.WithCancel(t.Context())
+	var cleaned atomic.Bool
+	err := Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		interrupt()
+		io.Copy(io.Discard, r.Body)
+		cleaned.Store(true)
+	})}.Serve(ctx, listener)
+	if err != nil || !cleaned.Load() {
+		t.Errorf("Serve returned %v; the handler had finished: %t", err, cleaned.Load())
+	}
 }
