@@ -120,8 +120,9 @@ func classOf(c *call, result string) state.AuditClass {
 		return state.AuditAnonymous
 	case result != api.AuditOK:
 		return state.AuditRefused
-	case aboutCaller(c.operation), levelOf(c.operation) == access.Anonymous,
-		c.operation.Method == http.MethodGet && c.status != http.StatusSwitchingProtocols:
+	case aboutCaller(c.operation), levelOf(c.operation) == access.Anonymous:
+		return state.AuditSession
+	case c.operation.Method == http.MethodGet && c.status != http.StatusSwitchingProtocols:
 		return state.AuditAccess
 	}
 	return state.AuditChange

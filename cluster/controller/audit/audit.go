@@ -37,6 +37,7 @@ type bound struct {
 var bounds = map[state.AuditClass]bound{
 	state.AuditChange:    {stored: KeepSuccessful, queued: KeepSuccessful},
 	state.AuditAccess:    {stored: KeepSuccessful, queued: 100},
+	state.AuditSession:   {stored: KeepSuccessful, queued: 100},
 	state.AuditRefused:   {stored: KeepUnsuccessful, queued: 25},
 	state.AuditAnonymous: {stored: KeepUnsuccessful, queued: 10},
 }

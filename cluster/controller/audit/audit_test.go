@@ -102,7 +102,7 @@ func TestFloodsPushOutOnlyTheirOwnClass(t *testing.T) {
 		for class := range bounds {
 			add(l, blue, class, 0, 1)
 		}
-		for _, class := range []state.AuditClass{state.AuditAnonymous, state.AuditRefused, state.AuditAccess, state.AuditChange} {
+		for _, class := range []state.AuditClass{state.AuditAnonymous, state.AuditRefused, state.AuditSession, state.AuditAccess, state.AuditChange} {
 			settle()
 			if records, _ := w.stored(blue, class); len(records) != 1 {
 				t.Fatalf("other classes pushed out the record of %s", class)

@@ -32,14 +32,15 @@ type AuditRecord struct {
 	Omitted int `json:"omitted,omitempty"`
 }
 
-// AuditClass groups records by the rights that it takes to cause them. Each class is trimmed by
-// itself, so that nobody can push out the records of callers with more rights.
+// AuditClass groups records by what it takes to cause them. Each class is trimmed by itself, so
+// that viewers and anonymous callers cannot push out what members, owners and operators have done.
 type AuditClass string
 
 // Classes of audit records.
 const (
 	AuditChange    AuditClass = "change"    // successful changes, terminals and consoles
-	AuditAccess    AuditClass = "access"    // log-ins, log-outs and successful reads
+	AuditAccess    AuditClass = "access"    // successful reads
+	AuditSession   AuditClass = "session"   // successful requests that need no role, such as log-ins
 	AuditRefused   AuditClass = "refused"   // unsuccessful requests of authenticated callers
 	AuditAnonymous AuditClass = "anonymous" // unsuccessful requests of all others
 )
