@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -64,6 +65,8 @@ func (r *request) identify() error {
 	}
 	if i := slices.IndexFunc(caller.Roles, func(m api.Membership) bool { return m.TenantName == name }); i >= 0 {
 		r.Tenant = api.Tenant{ID: caller.Roles[i].Tenant, Name: name}
+	} else if len(caller.Roles) == 0 && !caller.Operator {
+		return fmt.Errorf("%w: you have no role yet; ask an owner of the tenant to give %s one", cluster.ErrPermission, caller.Name)
 	} else if r.Tenant, err = all.Tenant(r.Context(), name); err != nil {
 		return err
 	}
