@@ -187,7 +187,7 @@ func openTerminal(r *request) (outcome, error) {
 			return 0, c.Console(ctx, instance.ID, client.Console{Takeover: takeover, Input: tty.Input, Output: tty.Output})
 		}
 	}
-	_, err = r.site.terminals.Open(r.terminalKey(instance.ID), strings.Clone(line), size, program)
+	_, err = r.site.terminals.Open(r.Context(), r.terminalKey(instance.ID), strings.Clone(line), size, program)
 	return outcome{to: r.Path("instances", instance.Name, "terminal")}, err
 }
 

@@ -14,6 +14,7 @@ const screen = element(".screen");
 const box = element(".screen .scroller");
 const list = element(".screen .rows");
 const newer = element(".screen .newer");
+const field = screen.querySelector("textarea"); // takes the keys of a running terminal
 
 const LOG_LINES = 1000;
 const MOST_LINES = 3000; // in the document, while the reader holds it still
@@ -26,6 +27,7 @@ let first = 0;
 let end = Number(list.dataset.end ?? 0);
 let seen = end; // the end when the reader was last at the bottom
 let following = true;
+let painting = 0;
 for (const [i, line] of [...list.children].entries()) shown.set(end - list.children.length + i, line);
 
 const atBottom = () => box.scrollHeight - box.scrollTop - box.clientHeight < 8;
@@ -70,15 +72,25 @@ function paint(jump) {
   const count = end - seen;
   newer.hidden = count <= 0;
   newer.textContent = `${count.toLocaleString("en")} new ${count === 1 ? "line" : "lines"} ↓`;
+  // An input method shows its candidates at the field.
+  const cursor = field && list.querySelector(".cursor");
+  if (field && cursor instanceof HTMLElement) {
+    Object.assign(field.style, { left: `${cursor.offsetLeft}px`, top: `${cursor.offsetTop}px` });
+  }
 }
 
 /**
+ * Paints a frame with the next refresh of the display, so that a slow browser skips frames.
  * @param {Frame} frame
  * @param {number} offset from the frame's line numbers to ours
  */
 function take(frame, offset) {
   for (const line of frame.lines) waiting.set(line.n + offset, line.html);
   end = frame.end + offset;
+  painting ||= requestAnimationFrame(() => {
+    painting = 0;
+    paint();
+  });
 }
 
 /**
@@ -144,7 +156,6 @@ function log() {
     settled = frame.settled + offset;
     first = Math.max(first, frame.first ? frame.first + offset : end - LOG_LINES);
     document.querySelector(".screen .nothing")?.remove();
-    paint();
   });
 }
 
@@ -161,8 +172,8 @@ function starter() {
   /** @param {HTMLFormElement} form */
   const fill = (form) => {
     for (const [name, value] of Object.entries(measure())) {
-      const field = form.elements.namedItem(name);
-      if (field instanceof HTMLInputElement) field.value = value;
+      const input = form.elements.namedItem(name);
+      if (input instanceof HTMLInputElement) input.value = value;
     }
   };
   document.addEventListener("submit", (event) => fill(/** @type {HTMLFormElement} */ (event.target)), true);
@@ -221,9 +232,11 @@ function encode(event) {
   return control(latin) && escape + control(latin);
 }
 
-/** @param {string} address of the terminal's input */
-function terminal(address) {
-  const keys = /** @type {HTMLTextAreaElement} */ (element(".screen textarea"));
+/**
+ * @param {HTMLTextAreaElement} keys
+ * @param {string} address of the terminal's input
+ */
+function terminal(keys, address) {
   const ctrl = element(".screen [data-ctrl]");
   const problem = element(".screen .problem");
   const writer = crypto.getRandomValues(new Uint32Array(3)).join("-");
@@ -357,13 +370,6 @@ function terminal(address) {
     keys.addEventListener("focus", resize);
   }
 
-  on("screen", () => {
-    const cursor = list.querySelector(".cursor");
-    if (!(cursor instanceof HTMLElement)) return;
-    // An input method shows its candidates at the field.
-    keys.style.left = `${cursor.offsetLeft}px`;
-    keys.style.top = `${cursor.offsetTop}px`;
-  });
   // A phone's keyboard covers the page without resizing it.
   visualViewport?.addEventListener("resize", () => {
     const covered = visualViewport && visualViewport.scale === 1 && visualViewport.height < innerHeight - 100;
@@ -381,9 +387,8 @@ if (screen.classList.contains("log")) {
   on("screen", (/** @type {Frame} */ frame) => {
     take(frame, 0);
     first = frame.first;
-    paint();
   });
   starter();
-  if (screen.dataset.input) terminal(screen.dataset.input);
+  if (field) terminal(field, screen.dataset.input ?? "");
 }
 paint(true);

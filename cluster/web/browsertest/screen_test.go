@@ -86,11 +86,12 @@ func TestLogLeavesTheReaderAlone(t *testing.T) {
 		{"first reading", `lines(0, 0, 200)`, "200,0,199,moved,,0"},
 		{"scrolled up", `box.scrollTop = 100; lines(0, 200, 237)`, "237,0,236,held,37 new lines ↓,0"},
 		{"overlapping reading", `lines(50, 50, 240)`, "240,0,239,held,40 new lines ↓,0"},
-		{"flood", `for (let n = 240; n < 5240; n += 500) lines(50, n, n + 500)`, "3000,0,2999,held,5,040 new lines ↓,0"},
+		{"flood", `for (let n = 240; n < 5240; n += 500) { lines(50, n, n + 500); box.dispatchEvent(new Event('scroll')) }`, "3000,0,2999,held,5,040 new lines ↓,0"},
 		{"back at the end", `document.querySelector('.newer').click()`, "1000,4240,5239,moved,,0"},
 		{"another log", `lines(0, 0, 2, 'new ')`, "999,4243,new 1,moved,,1"},
 	} {
-		tab.Exec(step.script)
+		tab.Exec(step.script + `; window.painted = false; requestAnimationFrame(() => painted = true)`)
+		tab.Wait("painted")
 		if got := Eval[string](tab, state); got != step.want {
 			t.Errorf("%s: got %s, want %s", step.name, got, step.want)
 		}

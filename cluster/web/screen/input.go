@@ -73,7 +73,7 @@ func (t *Terminal) Type(in Input) error {
 	case t.emulator.applicationKeys:
 		text = applicationKeys.Replace(text)
 	}
-	if strings.ContainsAny(text, "\x03\x1a\x1c") && len(t.backlog) > 0 { // Ctrl-C, Ctrl-Z, Ctrl-\
+	if strings.ContainsAny(text, "\x03\x1a\x1c") { // Ctrl-C, Ctrl-Z, Ctrl-\
 		t.skipUntil = time.Now().Add(skipTime)
 		t.drained.raise()
 	}

@@ -12,9 +12,13 @@ const (
 	maxBacklog = 32 << 10
 	// step is how many bytes are emulated at a time. Two bytes can redraw the whole screen.
 	step = 256
-	// skipTime is how long after Ctrl-C old output is dropped. A flood fills megabytes of socket
-	// buffers between the program and here, and emulating them would hide the prompt for long.
-	skipTime = 3 * time.Second
+	// A flood fills megabytes of socket buffers between the program and here, and emulating them
+	// would hide the prompt for long. So after Ctrl-C only the newest output is kept, until none
+	// has come for skipQuiet, or for skipTime if the program goes on.
+	skipQuiet = 500 * time.Millisecond
+	skipTime  = 30 * time.Second
+	// skipPause leaves the tenant's budget to receiving while output is being dropped.
+	skipPause = 20 * time.Millisecond
 )
 
 // display is the program's output.
@@ -24,18 +28,26 @@ type display struct {
 }
 
 func (d display) Write(p []byte) (int, error) {
+	d.mu.Lock()
+	if time.Since(d.receiving) > skipQuiet {
+		d.skipUntil = time.Time{}
+	}
+	d.mu.Unlock()
 	for {
 		d.mu.Lock()
 		skipping := time.Now().Before(d.skipUntil)
 		if skipping || len(d.backlog) < maxBacklog {
 			d.backlog = append(d.backlog, p...)
-			if excess := len(d.backlog) - 2*maxBacklog; skipping && excess > 0 {
+			if excess := len(d.backlog) - maxBacklog; skipping && excess > 0 {
 				d.backlog = d.backlog[excess:]
 				d.backlog[0] = ansi.CAN // ends a sequence that was cut
+				d.dropped = true
 			}
 			d.printed.raise()
+			pause := d.pay(time.Duration(len(p)) * receiveCost)
+			d.receiving = time.Now().Add(pause)
 			d.mu.Unlock()
-			return len(p), sleep(d.ctx, d.pay(time.Duration(len(p))*receiveCost))
+			return len(p), sleep(d.ctx, pause)
 		}
 		room := d.drained.next()
 		d.mu.Unlock()
@@ -51,8 +63,8 @@ func (d display) Write(p []byte) (int, error) {
 // and the backlog is empty, or ctx ends.
 func (t *Terminal) emulate(ctx context.Context, exited <-chan struct{}) {
 	for last := false; ; {
-		cost, more := t.step()
-		if sleep(ctx, t.pay(cost)) != nil || more != nil && last {
+		pause, more := t.step()
+		if sleep(ctx, pause) != nil || more != nil && last {
 			return
 		}
 		if more != nil {
@@ -67,11 +79,11 @@ func (t *Terminal) emulate(ctx context.Context, exited <-chan struct{}) {
 }
 
 // step emulates some of the backlog. If none is left, more is closed when there is again.
-func (t *Terminal) step() (cost time.Duration, more <-chan struct{}) {
+func (t *Terminal) step() (pause time.Duration, more <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	began := time.Now()
-	if n := min(step, len(t.backlog)); n > 0 {
+	began, n := time.Now(), min(step, len(t.backlog))
+	if n > 0 {
 		t.emulator.guarded(func() { t.emulator.write(t.backlog[:n]) })
 		if answers := t.emulator.answers; len(answers) > 0 && len(t.unread) < maxUnread/16 {
 			t.queue(answers)
@@ -79,7 +91,6 @@ func (t *Terminal) step() (cost time.Duration, more <-chan struct{}) {
 		t.emulator.answers = nil
 		t.backlog = t.backlog[n:]
 		t.redraw()
-		cost = time.Duration(n) * sendCost
 	}
 	if len(t.backlog) < maxBacklog {
 		t.drained.raise()
@@ -87,5 +98,9 @@ func (t *Terminal) step() (cost time.Duration, more <-chan struct{}) {
 	if len(t.backlog) == 0 {
 		t.backlog, more = nil, t.printed.next()
 	}
-	return max(cost, time.Since(began)), more
+	pause = t.pay(max(time.Since(began), time.Duration(n)*sendCost))
+	if t.dropped {
+		t.dropped, pause = false, max(pause, skipPause)
+	}
+	return pause, more
 }

@@ -62,7 +62,9 @@ type Terminal struct {
 	changed  signal
 
 	backlog          []byte
+	receiving        time.Time // since when the program may write again
 	skipUntil        time.Time
+	dropped          bool // output was skipped since the last step
 	printed, drained signal
 
 	unread  []byte
@@ -79,7 +81,6 @@ func clamp(size cluster.TerminalSize) cluster.TerminalSize {
 
 // run runs the program, and then keeps only the last picture of the screen.
 func (t *Terminal) run(ctx context.Context, program Program, size cluster.TerminalSize) {
-	defer close(t.done)
 	defer t.cancel(nil)
 	exited := make(chan struct{})
 	var emulating sync.WaitGroup
@@ -101,6 +102,17 @@ func (t *Terminal) run(ctx context.Context, program Program, size cluster.Termin
 	}
 	t.emulator, t.backlog, t.unread = nil, nil, nil
 	t.changed.raise()
+	close(t.done)
+}
+
+// ended does not wait for t.mu, which hostile output can hold for long.
+func (t *Terminal) ended() bool {
+	select {
+	case <-t.done:
+		return true
+	default:
+		return false
+	}
 }
 
 // redraw needs t.mu.

@@ -29,11 +29,11 @@ func echo(_ context.Context, tty TTY) (int, error) {
 
 func open(t *testing.T, ts *Terminals, key Key, program Program) *Terminal {
 	t.Helper()
-	terminal, err := ts.Open(key, "", standard, program)
+	terminal, err := ts.Open(t.Context(), key, "", standard, program)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(ts.Close)
+	t.Cleanup(terminal.End)
 	return terminal
 }
 
@@ -170,6 +170,12 @@ func TestFloodIsSlowedAndInterrupted(t *testing.T) {
 		if got := text(flooded); got != "$" {
 			t.Errorf("no prompt after Ctrl-C, and %d bytes taken", written.Load())
 		}
+		time.Sleep(time.Second)
+		_ = flooded.Type(Input{"p", 2, "a" + piece + piece + "b", false})
+		time.Sleep(time.Second)
+		if got := text(flooded); got != "$ab" {
+			t.Errorf("later output was skipped as well: %q", got)
+		}
 	})
 }
 
@@ -241,13 +247,13 @@ func TestLimits(t *testing.T) {
 	} {
 		ts := &Terminals{open: map[Key]*Terminal{}}
 		for i := range most {
-			ts.open[key(strconv.Itoa(i))] = &Terminal{idle: time.NewTimer(time.Hour)}
+			ts.open[key(strconv.Itoa(i))] = &Terminal{done: make(chan struct{})}
 		}
-		if _, err := ts.Open(key("new"), "", standard, echo); err == nil || !strings.Contains(err.Error(), strconv.Itoa(most)) {
+		if _, err := ts.Open(t.Context(), key("new"), "", standard, echo); err == nil || !strings.Contains(err.Error(), strconv.Itoa(most)) {
 			t.Fatalf("beyond %d: %v", most, err)
 		}
-		ts.Find(key("0")).status.Ended = true
-		terminal, err := ts.Open(key("new"), "", standard, echo)
+		close(ts.Find(key("0")).done)
+		terminal, err := ts.Open(t.Context(), key("new"), "", standard, echo)
 		if err != nil {
 			t.Fatalf("after one of %d has ended: %v", most, err)
 		}

@@ -17,6 +17,9 @@ const (
 	MaxTerminals  = 128
 )
 
+// openCost is roughly what it takes to allocate the largest screen.
+const openCost = 10 * time.Millisecond
+
 // A Key names a terminal. A browser session has at most one in each instance, and cannot name
 // those of other sessions.
 type Key struct {
@@ -41,44 +44,46 @@ func (ts *Terminals) Find(key Key) *Terminal {
 }
 
 // Open runs a program on a new terminal, unless the key's terminal is still running: then it
-// returns that. The command is only for display.
-func (ts *Terminals) Open(key Key, command string, size cluster.TerminalSize, program Program) (*Terminal, error) {
+// returns that. The command is only for display. The program outlives ctx.
+func (ts *Terminals) Open(ctx context.Context, key Key, command string, size cluster.TerminalSize, program Program) (*Terminal, error) {
+	pay := ts.Budget.account(key.Tenant)
+	if err := sleep(ctx, pay(openCost)); err != nil {
+		return nil, err
+	}
+	size = clamp(size)
+	emulator := newEmulator(size)
+
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	if t := ts.open[key]; t != nil {
-		if !t.Status().Ended {
+		if !t.ended() {
 			return t, nil
 		}
-		ts.forget(key)
+		delete(ts.open, key)
 	}
 	if err := ts.makeRoom(key); err != nil {
 		return nil, err
 	}
-	size = clamp(size)
-	ctx, cancel := context.WithCancelCause(context.Background())
+	id := rand.Text()
+	life, cancel := context.WithCancelCause(context.Background())
 	t := &Terminal{
-		ID:       rand.Text(),
+		ID:       id,
 		Command:  command,
-		pay:      ts.Budget.account(key.Tenant),
+		pay:      pay,
 		cancel:   cancel,
 		sizes:    make(chan cluster.TerminalSize, 1),
 		done:     make(chan struct{}),
-		emulator: newEmulator(size),
+		emulator: emulator,
+		history:  &emulator.history,
 	}
-	t.history = &t.emulator.history
-	t.idle = time.AfterFunc(IdleTime, func() { ts.remove(func(_ Key, other *Terminal) bool { return other == t }) })
+	// The timer must not refer to the terminal: it would keep a replaced one in memory.
+	t.idle = time.AfterFunc(IdleTime, func() { ts.remove(func(other *Terminal) bool { return other.ID == id }) })
 	if ts.open == nil {
 		ts.open = map[Key]*Terminal{}
 	}
 	ts.open[key] = t
-	go t.run(ctx, program, size)
+	go t.run(life, program, size)
 	return t, nil
-}
-
-// forget drops a terminal, whose timer would keep its memory. It needs ts.mu.
-func (ts *Terminals) forget(key Key) {
-	ts.open[key].idle.Stop()
-	delete(ts.open, key)
 }
 
 // makeRoom checks the limits. Where one is reached, it first drops terminals that have ended.
@@ -100,8 +105,8 @@ func (ts *Terminals) makeRoom(key Key) error {
 		}
 		n := len(counted)
 		for _, k := range counted {
-			if n >= limit.most && ts.open[k].Status().Ended {
-				ts.forget(k)
+			if n >= limit.most && ts.open[k].ended() {
+				delete(ts.open, k)
 				n--
 			}
 		}
@@ -112,17 +117,15 @@ func (ts *Terminals) makeRoom(key Key) error {
 	return nil
 }
 
-// Close ends and drops all terminals.
-func (ts *Terminals) Close() { ts.remove(func(Key, *Terminal) bool { return true }) }
-
-func (ts *Terminals) remove(match func(Key, *Terminal) bool) {
+// remove ends and drops terminals.
+func (ts *Terminals) remove(match func(*Terminal) bool) {
 	var ending sync.WaitGroup
 	defer ending.Wait()
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	for k, t := range ts.open {
-		if match(k, t) {
-			ts.forget(k)
+		if match(t) {
+			delete(ts.open, k)
 			ending.Go(t.End)
 		}
 	}
