@@ -28,6 +28,7 @@ let end = Number(list.dataset.end ?? 0);
 let seen = end; // the end when the reader was last at the bottom
 let following = true;
 let painting = 0;
+let restUntil = 0;
 for (const [i, line] of [...list.children].entries()) shown.set(end - list.children.length + i, line);
 
 const atBottom = () => box.scrollHeight - box.scrollTop - box.clientHeight < 8;
@@ -75,7 +76,10 @@ function paint(jump) {
   // An input method shows its candidates at the field.
   const cursor = field && list.querySelector(".cursor");
   if (field && cursor instanceof HTMLElement) {
-    Object.assign(field.style, { left: `${cursor.offsetLeft}px`, top: `${cursor.offsetTop}px` });
+    const at = cursor.getBoundingClientRect();
+    const origin = list.getBoundingClientRect();
+    field.style.left = `${at.left - origin.left + list.offsetLeft}px`;
+    field.style.top = `${at.top - origin.top}px`;
   }
 }
 
@@ -87,10 +91,16 @@ function paint(jump) {
 function take(frame, offset) {
   for (const line of frame.lines) waiting.set(line.n + offset, line.html);
   end = frame.end + offset;
-  painting ||= requestAnimationFrame(() => {
-    painting = 0;
-    paint();
-  });
+  painting ||= requestAnimationFrame(paintUnlessResting);
+}
+
+/** Rests for as long as painting took, which leaves the browser time for keys. */
+function paintUnlessResting() {
+  const began = performance.now();
+  painting = began < restUntil ? requestAnimationFrame(paintUnlessResting) : 0;
+  if (painting) return;
+  paint();
+  restUntil = 2 * performance.now() - began;
 }
 
 /**

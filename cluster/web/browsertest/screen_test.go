@@ -90,10 +90,8 @@ func TestLogLeavesTheReaderAlone(t *testing.T) {
 		{"back at the end", `document.querySelector('.newer').click()`, "1000,4240,5239,moved,,0"},
 		{"another log", `lines(0, 0, 2, 'new ')`, "999,4243,new 1,moved,,1"},
 	} {
-		tab.Exec(step.script + `; window.painted = false; requestAnimationFrame(() => painted = true)`)
-		tab.Wait("painted")
-		if got := Eval[string](tab, state); got != step.want {
-			t.Errorf("%s: got %s, want %s", step.name, got, step.want)
-		}
+		t.Log(step.name)
+		tab.Exec(step.script)
+		tab.Wait(state + " === " + quote(step.want))
 	}
 }

@@ -48,7 +48,7 @@ func TestOutputIsDrawn(t *testing.T) {
 		"half overwritten":  {"日\bx", " x"},
 		"combining":         {"e\u0301x", "e\u0301x"},
 		"endless combining": {"e" + strings.Repeat("\u0301", 500) + "x", "e" + strings.Repeat("\u0301", 17) + "x"},
-		"invalid UTF-8":     {"\xe6\r\n\x9b2J", `<span class="w1">�</span>|<span class="w1">�</span>2J`},
+		"invalid UTF-8":     {"\xe6\r\n\x9b2J", "\ufffd|\ufffd2J"},
 		"bidi override":     {"a\u202eb", "ab"},
 		"title and link":    {"\x1b]0;✓ title\a\x1b]8;;javascript:x\x1b\\a\x1b]8;;\x1b\\", "a"},
 		"huge repeat":       {"a\x1b[2000000000b", "aaaaaaaaaa|a"},

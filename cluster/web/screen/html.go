@@ -126,8 +126,8 @@ func renderRow(row uv.Line, cursor int) string {
 }
 
 // needsBox reports whether a character may come from a fallback font, whose glyphs would shift the
-// columns after it. Monospace fonts have Latin, Greek, Cyrillic and box drawing.
+// columns after it. Monospace fonts have Latin, Greek, Cyrillic, box drawing and U+FFFD.
 func needsBox(text string, width int) bool {
 	r, _ := utf8.DecodeRuneInString(text)
-	return width > 1 || r >= 0x0530 && (r < 0x2500 || r > 0x259f)
+	return width > 1 || r >= 0x0530 && (r < 0x2500 || r > 0x259f) && r != utf8.RuneError
 }
