@@ -13,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // containerForm creates a workload and its first instances in one step, for users who only know
@@ -108,5 +109,5 @@ func workloadFile(w api.CreateWorkload) string {
 	add("environment", w.Environment, len(w.Environment) > 0)
 	add("requirements", w.Requirements, true)
 	add("ports", w.Ports, len(w.Ports) > 0)
-	return file.String()
+	return terminal.Escape(file.String())
 }

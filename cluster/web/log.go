@@ -16,7 +16,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/web/live"
 	"github.com/ciaocloud/ciao/cluster/web/screen"
-	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -53,7 +52,7 @@ func showLog(r *request) (page, error) {
 		return p, invalid("the text to find has more than %d bytes; shorten it", maxFind)
 	case data.Find != "":
 		options.Tail = -1
-		p.Command = r.command("logs", head.Name) + " | grep -iF -e " + terminal.Quote(data.Find)
+		p.Command = r.command("logs", head.Name) + " | grep -iF -e " + quote(data.Find)
 	default:
 		p.Command = r.command("logs", head.Name, "--tail", strconv.Itoa(options.Tail), "--follow")
 		p.sources = []live.Source{logFollower{r.Client, &r.site.terminals.Budget, head.ID}.run}
@@ -150,8 +149,9 @@ func downloadLog(r *request) error {
 	file := &attachment{w: r.w, name: instance.Name + ".log"}
 	err = r.Client.Logs(r.Context(), instance.ID, client.Logs{Tail: -1}, file)
 	switch {
-	case err == nil:
+	case err == nil, errors.Is(err, cluster.ErrNotFound) && !file.begun: // it has never run on its node
 		file.begin()
+		return nil
 	case file.begun:
 		panic(http.ErrAbortHandler) // so that the browser does not take half a log for all of it
 	}

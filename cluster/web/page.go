@@ -112,7 +112,7 @@ func (s *Site) execute(file, name string, data any) ([]byte, error) {
 	}
 	var out bytes.Buffer
 	err := s.templates[file].ExecuteTemplate(&out, name, data)
-	return out.Bytes(), err
+	return showControls(out.Bytes()), err
 }
 
 // Render answers with a page outside the navigation, such as the log-in form. The template's file

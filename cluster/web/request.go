@@ -12,7 +12,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // request is a request of an authenticated browser. Templates see its exported names.
@@ -167,7 +166,7 @@ func (r *request) command(words ...string) string {
 	if r.Tenant.Name != "" && len(r.Caller.Roles) != 1 {
 		prefix = append(prefix, "--tenant", r.Tenant.Name)
 	}
-	return strings.Join(mapped(append(prefix, words...), terminal.Quote), " ")
+	return strings.Join(mapped(append(prefix, words...), quote), " ")
 }
 
 // flags returns the flags, given as names and values, whose value is not empty.

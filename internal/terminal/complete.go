@@ -38,7 +38,7 @@ func (p *program) complete(ctx context.Context, args []string, withHelp bool) er
 		if !withHelp {
 			word, _, _ = strings.Cut(word, "\t")
 		}
-		fmt.Fprintln(p.app.Writer, escape(word))
+		fmt.Fprintln(p.app.Writer, Escape(word))
 	}
 	end := ":4"
 	if files {

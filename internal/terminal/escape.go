@@ -9,20 +9,20 @@ import (
 
 // Printable makes text from elsewhere safe for one line of a terminal. Tabs and line ends become
 // spaces; other control characters, and those that reorder text, are written as \uXXXX.
-func Printable(text string) string { return escape(toSpaces.Replace(text)) }
+func Printable(text string) string { return Escape(toSpaces.Replace(text)) }
 
 var toSpaces = strings.NewReplacer("\t", " ", "\n", " ", "\r", " ")
 
-// escape writes the characters that a terminal would act on as \uXXXX, except tabs and line ends
+// Escape writes the characters that a terminal would act on as \uXXXX, except tabs and line ends
 // (LF and CR LF). JSON keeps its value, because these can only be inside its strings.
-func escape(text string) string {
+func Escape(text string) string {
 	// Invalid UTF-8 comes as RuneError: an 8-bit terminal takes the byte 0x9b for CSI.
-	if !strings.ContainsFunc(text, func(r rune) bool { return r == utf8.RuneError || acts(r) }) {
+	if !strings.ContainsFunc(text, func(r rune) bool { return r == utf8.RuneError || IsControl(r) }) {
 		return text
 	}
 	var escaped strings.Builder
 	for i, r := range text {
-		if acts(r) && !strings.HasPrefix(text[i:], "\r\n") {
+		if IsControl(r) && !strings.HasPrefix(text[i:], "\r\n") {
 			fmt.Fprintf(&escaped, `\u%04x`, r)
 		} else {
 			escaped.WriteRune(r)
@@ -31,7 +31,8 @@ func escape(text string) string {
 	return escaped.String()
 }
 
-func acts(r rune) bool {
+// IsControl reports whether a character controls a terminal or reorders text. Tab and LF do not.
+func IsControl(r rune) bool {
 	if r <= unicode.MaxLatin1 {
 		return unicode.IsControl(r) && r != '\t' && r != '\n'
 	}

@@ -143,7 +143,7 @@ func (o Output) marshal(value any) (string, error) {
 		return "", fmt.Errorf("write the result: %w", err)
 	}
 	if o.Format != "yaml" {
-		return escape(data.String()), nil
+		return Escape(data.String()), nil
 	}
 	text, err := yamlfile.FromJSON([]byte(data.String()))
 	if err != nil {

@@ -30,7 +30,7 @@ func (s *Stream[T]) Write(item T) error {
 	case s.form.Format == "json":
 		data, err := json.Marshal(item)
 		if err == nil {
-			_, err = fmt.Fprintf(s.out, "%s\n", escape(string(data)))
+			_, err = fmt.Fprintf(s.out, "%s\n", Escape(string(data)))
 		}
 		return err
 	case s.form.Format == "yaml":

@@ -58,7 +58,7 @@ func escapeValue(value any) any {
 	if value == nil {
 		return nil // prints as <no value>
 	}
-	return escape(fmt.Sprint(value))
+	return Escape(fmt.Sprint(value))
 }
 
 // escapes finds \t and \n, and the actions, whose strings have escapes of their own.
