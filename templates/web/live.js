@@ -44,6 +44,8 @@ function merge(old, fresh) {
   for (const node of unused) node.remove();
   let next = old.firstChild;
   for (const node of children) {
+    // Text moves instead of elements, which would lose their state.
+    while (node instanceof Element && node.parentNode === old && next instanceof Text) next = next.nextSibling;
     if (node === next) next = node.nextSibling;
     else old.insertBefore(node, next);
   }
@@ -61,7 +63,10 @@ function apply(html) {
   localize(template.content);
   const fresh = template.content.firstElementChild;
   const old = document.getElementById(fresh?.getAttribute("id") ?? "");
+  const focused = document.activeElement;
   if (old && fresh) merge(old, fresh);
+  // Sorting may have moved it.
+  if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
 }
 
 /** @param {boolean} yes */
