@@ -11,6 +11,7 @@ import (
 
 func (s *Site) poolRoutes() {
 	s.page("/pools", poolList)
+	s.page("/pools/{pool}", func(*request) (page, error) { return page{redirect: "/pools"}, nil }) // lists link to it
 	s.page("/new/pool", poolForm)
 	s.action("/new/pool", createPool, poolForm)
 	s.action("/pools/{pool}/add", addToPool, poolList)

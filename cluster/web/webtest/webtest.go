@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/net/html"
+
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/web"
@@ -48,11 +50,16 @@ type User struct {
 	t      testing.TB
 }
 
+// routeHeader tells tests which pattern a request has matched.
+const routeHeader = "Test-Route"
+
 // Serve returns the site as a client sees it.
 func (c *Cluster) Serve(as *client.Client) *User {
 	login := web.Login{Client: as, Key: rand.Text()}
 	server := httptest.NewServer(c.Site.Handler(func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_, route := next.(*http.ServeMux).Handler(r)
+			w.Header().Set(routeHeader, route)
 			next.ServeHTTP(w, r.WithContext(web.WithLogin(r.Context(), login)))
 		})
 	}))
@@ -71,9 +78,13 @@ func (c *Cluster) AsOwner(tenant string) *User { return c.Serve(c.Client(c.Tenan
 
 // Page is a response after all redirects.
 type Page struct {
-	Status int
-	Path   string // with its query
-	HTML   string
+	Status   int
+	Path     string // with its query
+	HTML     string
+	Route    string // the pattern that serves it, such as GET /t/{tenant}/instances
+	Referrer string // in a crawl, the path of a page that links to it
+
+	document *html.Node // nil unless it is HTML
 }
 
 // Get fetches a page.
@@ -108,11 +119,17 @@ func (u *User) read(response *http.Response, err error) Page {
 	if err != nil {
 		u.t.Fatal(err)
 	}
-	return Page{Status: response.StatusCode, Path: response.Request.URL.RequestURI(), HTML: string(body)}
+	p := Page{Status: response.StatusCode, Path: response.Request.URL.RequestURI(), HTML: string(body), Route: response.Header.Get(routeHeader)}
+	if strings.HasPrefix(response.Header.Get("Content-Type"), "text/html") {
+		if p.document, err = html.Parse(strings.NewReader(p.HTML)); err != nil {
+			u.t.Fatal(err)
+		}
+	}
+	return p
 }
 
 // Expect fails the test unless the page has the status and contains each fragment of HTML.
-func (p Page) Expect(t *testing.T, status int, fragments ...string) Page {
+func (p Page) Expect(t testing.TB, status int, fragments ...string) Page {
 	t.Helper()
 	_, main, _ := strings.Cut(p.HTML, "<main")
 	if p.Status != status {
