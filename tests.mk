@@ -92,7 +92,7 @@ test-race-rest: bin/testmachine test-images ## Test the other packages with the 
 	@$(RACE) -run '$(CONTRACTS)' $$($(GO) list ./... | grep -E '/($(ADAPTERS))$$')
 
 # The build tag keeps chromedp out of the other targets.
-BROWSER = REQUIRE=browser $(GO) $(TEST) -tags browser -count=1 -timeout 20m ./cluster/web/browsertest
+BROWSER = REQUIRE=browser $(GO) $(TEST) -tags browser -count=1 -parallel 4 -timeout 20m ./cluster/web/browsertest
 
 .PHONY: chromium
 chromium: build
@@ -106,6 +106,10 @@ test-browser: chromium ## Test the web UI in Chromium
 test-pages: chromium ## Also check every page as every role, and save screenshots of all in bin/screenshots
 	@rm -rf bin/screenshots
 	@$(BROWSER)
+
+.PHONY: screenshot
+screenshot: chromium ## Renew the README's screenshot of the web UI
+	@$(BROWSER) -run '^TestScreenshotForTheREADME$$' -readme "$$PWD/docs/images/web.png"
 
 # These tests get a machine each, and so run side by side.
 MACHINE = REQUIRE=all $(GO) $(TEST) $(if $(SUDO),-exec "$(SUDO)") -count=1 -timeout 40m

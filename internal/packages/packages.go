@@ -121,7 +121,7 @@ func all() []Need {
 		Need{Name: "tsc", Why: "checks the web UI's JavaScript", For: Linters}.names("node-typescript", "typescript", "typescript"),
 
 		Need{Name: "chromium", Why: "runs the tests of the web UI", For: Browser, has: func() bool { return Chromium() != "" }}.
-			names("chromium chromium-browser", "chromium", "chromium"),
+			names("chromium-headless-shell chromium chromium-browser", "chromium", "chromium"),
 
 		Need{Name: "ceph-mon", Why: "is a monitor of Ceph", For: Ceph}.names("ceph-mon", "ceph-mon", "-"),
 		Need{Name: "ceph-osd", Why: "keeps the data of Ceph", For: Ceph}.names("ceph-osd", "ceph-osd", "-"),
@@ -168,9 +168,9 @@ func Find(program string) string {
 }
 
 // Chromium returns the path of the browser for tests, or "". The variable CIAO_CHROMIUM overrides
-// the search.
+// the search. The headless shell comes first, because it takes much less CPU.
 func Chromium() string {
-	for _, name := range []string{os.Getenv("CIAO_CHROMIUM"), "chromium", "chromium-browser", "google-chrome"} {
+	for _, name := range []string{os.Getenv("CIAO_CHROMIUM"), "chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"} {
 		if path, err := exec.LookPath(name); err == nil {
 			return path
 		}

@@ -51,8 +51,10 @@ func browser(t testing.TB) context.Context {
 			chromedp.Flag("disable-quic", true),
 			chromedp.Flag("disable-component-update", true),
 			chromedp.Flag("disable-smooth-scrolling", true),
-			// Each of these would start processes that no test needs.
-			chromedp.Flag("disable-features", "Translate,BackForwardCache,RenderDocument,SpareRendererForSitePerProcess,"+
+			chromedp.Flag("disable-software-rasterizer", true),
+			chromedp.Flag("allow-pre-commit-input", true), // or input before a page's first frame is dropped
+			// These cost time, and no test needs them.
+			chromedp.Flag("disable-features", "PaintHolding,Translate,BackForwardCache,RenderDocument,SpareRendererForSitePerProcess,"+
 				"OptimizationHints,MediaRouter,AutofillServerCommunication,WebUIOmniboxPopup,WebUIOmniboxAimPopup,InitialWebUI"),
 			// Whatever a page asks for, nothing leaves loopback.
 			chromedp.Flag("no-proxy-server", true),

@@ -61,8 +61,22 @@ func (tab *Tab) Paste(text string) {
 // Press types keys.
 func (tab *Tab) Press(keys string) {
 	tab.t.Helper()
-	run(tab, chromedp.KeyEvent(keys))
+	for _, key := range keys {
+		tab.press(key)
+	}
 	tab.Wait("true")
+}
+
+// press sends the character with the key-down event, as a keyboard does. chromedp.KeyEvent sends it
+// separately, so it is typed even if the page has prevented that.
+func (tab *Tab) press(key rune) {
+	tab.t.Helper()
+	events := kb.Encode(key)
+	if len(events) == 3 {
+		events[0].Text, events[0].UnmodifiedText = events[1].Text, events[1].UnmodifiedText
+	}
+	call(tab, input.DispatchKeyEvent, *events[0])
+	call(tab, input.DispatchKeyEvent, *events[len(events)-1])
 }
 
 // PressCtrl types a key while Ctrl is held.
@@ -79,7 +93,7 @@ func (tab *Tab) TabTo(name string) {
 		if Eval[bool](tab, "document.activeElement === "+control(name)) {
 			return
 		}
-		run(tab, chromedp.KeyEvent(kb.Tab))
+		tab.press('\t')
 	}
 	tab.t.Fatalf("the Tab key does not reach %q", name)
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	windows "github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/log"
@@ -45,12 +46,10 @@ func NewTab(t testing.TB) *Tab {
 	return newTab(t, browser(t), chromedp.WithNewBrowserContext())
 }
 
-// Another opens a tab in the same window, with the same cookies. It hides the other tabs.
+// Another opens a tab that shares this one's cookies and connections.
 func (tab *Tab) Another() *Tab {
 	tab.t.Helper()
-	other := newTab(tab.t, tab.ctx, chromedp.WithNewWindow(false))
-	other.Show()
-	return other
+	return newTab(tab.t, tab.ctx, chromedp.WithNewWindow(true))
 }
 
 func newTab(t testing.TB, parent context.Context, option chromedp.ContextOption) *Tab {
@@ -174,10 +173,15 @@ func (tab *Tab) Streams() (n int) {
 	return n
 }
 
-// Show brings the tab to the front of its window.
-func (tab *Tab) Show() {
-	tab.t.Helper()
-	call(tab, page.BringToFront, cdp.Empty{})
+// Hide minimizes the tab's window.
+func (tab *Tab) Hide() { tab.setWindow("minimized") }
+
+// Show restores the tab's window.
+func (tab *Tab) Show() { tab.setWindow("normal") }
+
+func (tab *Tab) setWindow(state windows.WindowState) {
+	id := call(tab, windows.GetWindowForTarget, windows.GetWindowForTargetParams{}).WindowID
+	call(tab, windows.SetWindowBounds, windows.SetWindowBoundsParams{WindowID: id, Bounds: &windows.Bounds{WindowState: state}})
 }
 
 // DisableScript stops pages from running scripts. The tab's methods still work.

@@ -1,0 +1,144 @@
+//go:build browser
+
+package browsertest
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"sync/atomic"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+func TestUpdatesKeepTheStateOfAList(t *testing.T) {
+	t.Parallel()
+	_, owner := withInstances(t, 40)
+	tab := NewTab(t)
+	tab.Open(owner.URL + "/t/blue/instances")
+	tab.Fill("Search instances", "web")
+	tab.Wait("location.search === '?search=web'")
+	tab.Click("Select web-30")
+	const state = `JSON.stringify({
+		ticked: [...document.querySelectorAll('#rows :checked')].map(e => e.ariaLabel),
+		focus: document.activeElement.ariaLabel,
+		top: Math.round(document.activeElement.getBoundingClientRect().top / 4),
+		scrolled: scrollY > 0,
+		search: document.querySelector('#filters [name=search]').value,
+	})`
+	before := Eval[string](tab, state)
+	// The ticked row changes, and rows above it come and go.
+	_, err := owner.Client.StopInstance(t.Context(), "web-30")
+	require.NoError(t, err)
+	_, err = owner.Client.DeleteInstance(t.Context(), "web-2")
+	require.NoError(t, err)
+	tab.WaitText("of 39")
+	create(t, owner.Client, "api", 3)
+	tab.WaitText("of 42")
+	tab.Wait("document.activeElement.closest('tr')?.innerText.includes('stopped')")
+	if after := Eval[string](tab, state); after != before {
+		t.Errorf("before the update: %s\nafter: %s", before, after)
+	}
+}
+
+func TestUpdatesKeepTheStateOfAForm(t *testing.T) {
+	t.Parallel()
+	_, owner := withInstances(t, 1)
+	tab := NewTab(t)
+	tab.Open(owner.URL + "/t/blue/create")
+	tab.Fill("Name", "shop")
+	tab.Click("Labels, volumes and SSH keys")
+	tab.Fill("textarea[name=labels]", "tier=front")
+	tab.WaitText("--name shop --label tier=front")
+	tab.Exec("document.activeElement.setSelectionRange(5, 7)")
+	// It sorts before the chosen workload.
+	_, err := owner.Client.CreateWorkload(t.Context(), api.CreateWorkload{Name: "another", Kind: cluster.KindContainer, Image: "redis"})
+	require.NoError(t, err)
+	tab.WaitText("another")
+	tab.Press("sa")
+	tab.WaitText("ciao create instance web --name shop --label tier=saont")
+	if !Eval[bool](tab, "document.querySelector('#more').open") {
+		t.Error("the update closed the details")
+	}
+}
+
+// Browsers allow six connections to a server, so the seventh tab would hang if each kept its stream.
+func TestHiddenTabsCloseTheirStreams(t *testing.T) {
+	t.Parallel()
+	_, owner := withInstances(t, 1)
+	first := NewTab(t)
+	tab := first
+	for range 7 {
+		tab.Open(owner.URL + "/t/blue/instances")
+		tab.Until("the stream opens", func() bool { return tab.Streams() == 1 })
+		tab.Hide()
+		tab.Until("the stream closes", func() bool { return tab.Streams() == 0 })
+		tab = first.Another()
+	}
+	tab.Open(owner.URL + "/t/blue/instances")
+	create(t, owner.Client, "later", 1)
+	tab.WaitText("later")
+	first.Show()
+	first.WaitText("later")
+}
+
+func TestPageReportsALostConnectionAndRecovers(t *testing.T) {
+	t.Parallel()
+	_, owner := withInstances(t, 1)
+	target, err := url.Parse(owner.URL)
+	require.NoError(t, err)
+	var down atomic.Bool
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if down.Load() {
+			panic(http.ErrAbortHandler)
+		}
+		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
+	}))
+	t.Cleanup(proxy.Close)
+	tab := NewTab(t)
+	tab.Tolerate("net::ERR_")
+	tab.Open(proxy.URL + "/t/blue/instances")
+	tab.Click("Select web")
+	down.Store(true)
+	proxy.CloseClientConnections()
+	tab.WaitText("Reconnecting")
+	create(t, owner.Client, "meanwhile", 1)
+	down.Store(false)
+	tab.WaitText("meanwhile")
+	tab.Wait("!document.body.innerText.includes('Reconnecting') && document.querySelector('#rows :checked').ariaLabel === 'Select web'")
+}
+
+func TestPreferences(t *testing.T) {
+	t.Parallel()
+	_, owner := withInstances(t, 1)
+	tab := NewTab(t)
+	tab.Open(owner.URL + "/t/blue/instances")
+	const searching = "document.activeElement.type === 'search' && document.activeElement.value === ''"
+	tab.Press("/")
+	tab.Wait(searching)
+	const background = "getComputedStyle(document.body).backgroundColor"
+	tab.View(Dark)
+	dark := Eval[string](tab, background)
+	tab.View(Light)
+	if Eval[string](tab, background) == dark {
+		t.Error("the page does not follow the system's colour scheme")
+	}
+	tab.Click("Account of")
+	tab.Click("button[value=dark]")
+	tab.Wait(background + " === " + quote(dark))
+	tab.Click("Account of")
+	tab.Click("button[value=off]")
+	tab.Wait("document.documentElement.dataset.shortcuts === 'off'")
+	tab.Press("/")
+	if Eval[bool](tab, searching) {
+		t.Error("the shortcut works although it is off")
+	}
+	tab.View(Phone)
+	tab.Click("Menu")
+	tab.Click("Events")
+	tab.Wait("location.pathname === '/t/blue/events'")
+}
