@@ -141,6 +141,7 @@ function log() {
 
   /** @param {Frame} frame */
   function align(frame) {
+    /** @type {(string | null | undefined)[]} */
     const old = [];
     for (let n = settled - 1; n >= first && (waiting.has(n) || shown.has(n)); n--) {
       const html = waiting.get(n);
@@ -229,7 +230,7 @@ function encode(event) {
     return (key.startsWith("F") ? "\x1bO" : "\x1b[") + code;
   }
   if (key === "Tab") return ctrl ? "" : shift ? "\x1b[Z" : "\t";
-  if (key === "Enter") return `${escape}\r`;
+  if (key === "Enter") return alt || ctrl ? `${escape}\r` : "";
   if (key === "Escape") return "\x1b";
   if (key === "Backspace") return escape + (ctrl ? "\b" : "\x7f");
   // AltGr, which Windows reports as Ctrl+Alt, and a Mac's Option key type characters.
@@ -270,8 +271,11 @@ function terminal(keys, address) {
     const query = new URLSearchParams({ writer, sequence: String(++sequence), paste: String(input.paste) });
     // Keys that are typed into a broken connection must not run minutes later.
     for (let failures = 0; failures < 10; ) {
-      const options = { method: "POST", body: input.text, signal: AbortSignal.timeout(35_000) };
+      const patience = new AbortController();
+      const timer = setTimeout(() => patience.abort(), 35_000);
+      const options = { method: "POST", body: input.text, signal: patience.signal };
       const response = await fetch(`${address}&${query}`, { ...options, redirect: "manual" }).catch(() => null);
+      clearTimeout(timer);
       if (response?.status === 204) return complain("");
       if (response?.status === 429) complain("Waiting for the program to read its input…");
       else if (response && response.status < 500) break;

@@ -38,6 +38,9 @@ func TestTerminalInABrowser(t *testing.T) {
 		document.activeElement.dispatchEvent(new ClipboardEvent('paste', {clipboardData: data, bubbles: true}))
 		getSelection().selectAllChildren(document.querySelector('.rows').children[1])`)
 	tab.Wait(rowsText + `.filter(row => row === 'two').length === 60`)
+	if got := Eval[string](tab, rowsText+`[3]`); got != "two" {
+		t.Errorf("a key arrived twice: the fourth row is %q", got)
+	}
 	if got := Eval[string](tab, `getSelection().toString().trim()`); got != "one" {
 		t.Errorf("after more output the selection is %q", got)
 	}
@@ -66,6 +69,8 @@ func TestTerminalInABrowser(t *testing.T) {
 	tab.Wait(`!document.activeElement.closest('.scroller')`)
 	tab.Click("End")
 	tab.WaitText("The shell was ended")
+	tab.Wait(`(row => row.innerText === 'two' && row.getBoundingClientRect().bottom < row.closest('.scroller').getBoundingClientRect().bottom)(
+		document.querySelector('.rows > :nth-last-child(2)'))`)
 }
 
 // The simulated driver prints two lines at most, so the test sends the stream's events itself.
