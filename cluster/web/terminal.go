@@ -142,7 +142,7 @@ func terminalSource(t *screen.Terminal) live.Source {
 
 var commandWord = regexp.MustCompile(`"([^"]*)"|'([^']*)'|(\S+)`)
 
-// splitCommand splits at spaces, except in a word that is in quotes. There may be no shell to do it.
+// splitCommand splits at spaces, except in a quoted word. There may be no shell to do it.
 func splitCommand(line string) []string {
 	return mapped(commandWord.FindAllStringSubmatch(line, -1), func(match []string) string {
 		return match[1] + match[2] + match[3]

@@ -97,7 +97,7 @@ func (s *signal) raise() {
 
 // A source has lines to show.
 type source interface {
-	// frame returns v.next, and a channel that is closed at the next change: nil if there will be none.
+	// frame returns v.next, and a channel that is closed at the next change, or nil after the last.
 	frame(v *viewer) (frame Frame, changed bool, more <-chan struct{})
 }
 
