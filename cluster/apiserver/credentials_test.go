@@ -132,6 +132,27 @@ func TestRunningRequestsEndWithinFiveSeconds(t *testing.T) {
 	}
 }
 
+func TestLogOutEndsOnlyItsOwnWatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := servePeople(t)
+		session := bearing(p.client(""), p.token)
+		ended := make(chan string, 2)
+		for name, c := range map[string]*http.Client{"session": session, "certificate": p.client("user:" + p.ann.ID)} {
+			answer, leave := ask(t, c, "/v1/watch")
+			defer leave()
+			go func() {
+				_, _ = io.Copy(io.Discard, answer.Body)
+				ended <- name
+			}()
+		}
+		wantStatus(t, "log-out", session, "DELETE", "/v1/caller/session", http.StatusNoContent)
+		time.Sleep(5 * time.Second)
+		if n := len(ended); n != 1 || <-ended != "session" {
+			t.Errorf("%d watches have ended, want only the session's", n)
+		}
+	})
+}
+
 func TestTenantsShareAnAddressFairly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := servePeople(t)
