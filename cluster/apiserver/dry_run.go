@@ -11,7 +11,7 @@ import (
 func (s *Server) registerDryRun(to audiences) {
 	op := action("dry-run", "/dry-runs", "List the creations of workloads and instances that would be refused, and create nothing", "instances")
 	op.MaxBodyBytes = api.MaxDryRunBytes
-	handle(s, to.owners, op, s.dryRun)
+	handle(s, to.oneTenant, op, s.dryRun)
 }
 
 func (s *Server) dryRun(ctx context.Context, in *creation[api.DryRun]) (api.List[api.DryRunRefusal], error) {

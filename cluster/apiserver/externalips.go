@@ -52,7 +52,7 @@ func (s *Server) registerExternalIPs(to audiences) {
 			return cases.DeletePool(ctx, in.Ref, in.match()...)
 		})
 
-	handle(s, to.owners, operation("create-external-ip", http.MethodPost, "/external-ips", "Reserve an address from a pool, and attach it if an instance is named", tag), s.createExternalIP)
+	handle(s, to.oneTenant, operation("create-external-ip", http.MethodPost, "/external-ips", "Reserve an address from a pool, and attach it if an instance is named", tag), s.createExternalIP)
 	handle(s, to.tenants, operation("list-external-ips", http.MethodGet, "/external-ips", "List the tenant's external IPs", tag), listing(cases.ExternalIPs, externalIPOf))
 	handleThing(s, to.tenants, operation("get-external-ip", http.MethodGet, "/external-ips/{address}", "Show an external IP", tag),
 		func(ctx context.Context, in *oneExternalIP) (controller.ExternalIP, error) {

@@ -24,10 +24,10 @@ import (
 // request is refused before its input is read.
 type audiences struct {
 	anonymous huma.API // credentials are ignored
-	everybody huma.API // no scope; an operation about a tenant calls Server.scope or Server.owner
+	everybody huma.API // no scope; an operation about a tenant calls Server.scope or Server.oneTenant
 	operators huma.API // the whole cluster
 	tenants   huma.API // one tenant, or all for an operator who names none
-	owners    huma.API // exactly one tenant, which an operator must name
+	oneTenant huma.API // exactly one tenant, which an operator must name
 }
 
 func (s *Server) audiences(a huma.API) audiences {
@@ -37,7 +37,7 @@ func (s *Server) audiences(a huma.API) audiences {
 		everybody: s.group(a, nil, append(roles, access.Authenticated, access.Anonymous)...),
 		operators: s.group(a, wholeCluster, access.Operator),
 		tenants:   s.group(a, s.scope, roles...),
-		owners:    s.group(a, s.owner, roles...),
+		oneTenant: s.group(a, s.oneTenant, roles...),
 	}
 }
 

@@ -40,12 +40,12 @@ type deleteInstances struct {
 func (s *Server) registerInstances(to audiences) {
 	const tag = "instances"
 	cases := s.config.Controller
-	handle(s, to.owners, operation("create-instances", http.MethodPost, "/instances", "Create instances of a workload, all or none", tag), s.createInstances)
+	handle(s, to.oneTenant, operation("create-instances", http.MethodPost, "/instances", "Create instances of a workload, all or none", tag), s.createInstances)
 	s.registerDryRun(to)
 	handle(s, to.tenants, operation("list-instances", http.MethodGet, "/instances", "List instances", tag), s.listInstances)
 	handle(s, to.tenants, operation("get-summary", http.MethodGet, "/summary", "Count instances by state and by tenant", tag), s.summary)
 	// This needs a tenant, so that omitting it never deletes the instances of all tenants.
-	handle(s, to.owners, operation("delete-instances", http.MethodDelete, "/instances", "Delete all matching instances", tag), s.deleteInstances)
+	handle(s, to.oneTenant, operation("delete-instances", http.MethodDelete, "/instances", "Delete all matching instances", tag), s.deleteInstances)
 	handle(s, to.tenants, operation("list-usage", http.MethodGet, "/usage", "List the resource usage of active instances", tag), listing(cases.InstanceUsages, usageOf))
 	handleThing(s, to.tenants, operation("get-instance", http.MethodGet, "/instances/{ref}", "Show an instance", tag), finding(cases.Instance), s.instanceOf)
 	handleThing(s, to.tenants, operation("delete-instance", http.MethodDelete, "/instances/{ref}", "Delete an instance", tag), changing(cases.DeleteInstance), s.instanceOf)

@@ -71,8 +71,8 @@ func (s *Server) resolve(ctx context.Context, c *call, tenant string) (string, e
 	return "", cluster.NotFound("tenant", tenant)
 }
 
-// owner is the scopeFinder for requests that need exactly one tenant.
-func (s *Server) owner(ctx context.Context, tenant string) (string, error) {
+// oneTenant is the scopeFinder for requests that need exactly one tenant.
+func (s *Server) oneTenant(ctx context.Context, tenant string) (string, error) {
 	scope, err := s.scope(ctx, tenant)
 	if err == nil && scope == controller.Operator {
 		return "", fmt.Errorf("%w: an operator must say for which tenant, with --tenant, CIAO_TENANT_ID or the query parameter tenant", cluster.ErrInvalid)

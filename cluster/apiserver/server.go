@@ -44,7 +44,7 @@ const (
 	maxHeaderBytes  = 64 << 10
 )
 
-// Config configures a server. Controller, Snapshot, Certificate and ClientCAs are required.
+// Config configures a server. Its first six fields are required.
 type Config struct {
 	Controller *controller.Controller
 	Snapshot   Snapshot

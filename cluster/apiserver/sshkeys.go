@@ -12,7 +12,7 @@ import (
 
 func (s *Server) registerSSHKeys(to audiences) {
 	const tag = "ssh-keys"
-	handle(s, to.owners, operation("create-ssh-key", http.MethodPost, "/ssh-keys", "Store an SSH public key for use with virtual machines", tag), s.createSSHKey)
+	handle(s, to.oneTenant, operation("create-ssh-key", http.MethodPost, "/ssh-keys", "Store an SSH public key for use with virtual machines", tag), s.createSSHKey)
 	serveNoun(s, to, controller.Of(s.config.Controller, state.SSHKeys), sshKeyOf)
 }
 

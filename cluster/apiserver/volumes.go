@@ -20,7 +20,7 @@ type attachVolume struct {
 func (s *Server) registerVolumes(to audiences) {
 	const tag = "volumes"
 	cases := s.config.Controller
-	handle(s, to.owners, operation("create-volume", http.MethodPost, "/volumes", "Create a volume: empty, or a copy of an image or a volume", tag), s.createVolume)
+	handle(s, to.oneTenant, operation("create-volume", http.MethodPost, "/volumes", "Create a volume: empty, or a copy of an image or a volume", tag), s.createVolume)
 	serveReads(s, to, controller.Of(cases, state.Volumes), volumeOf)
 	handleThing(s, to.tenants, action("attach-volume", "/volumes/{ref}/attach", "Attach a volume to a VM or a stopped instance; with a running VM, the volume is attaching until that is done", tag), s.attachVolume, volumeOf)
 	handleThing(s, to.tenants, action("detach-volume", "/volumes/{ref}/detach", "Detach a volume from a VM or a stopped instance; with a running VM, the volume is detaching until that is done", tag), changing(cases.DetachVolume), volumeOf)

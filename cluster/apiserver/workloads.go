@@ -36,7 +36,7 @@ func (s *Server) createWorkload(ctx context.Context, in *creation[api.CreateWork
 // tenant's.
 func (s *Server) maker(ctx context.Context, tenant string, forAll bool, what string) (string, error) {
 	if !forAll {
-		return s.owner(ctx, tenant)
+		return s.oneTenant(ctx, tenant)
 	}
 	if err := operator(ctx); err != nil {
 		return "", fmt.Errorf("%s: %w", what, err)
