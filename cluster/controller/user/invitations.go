@@ -34,12 +34,12 @@ func invite(user *state.User) (token string) {
 }
 
 // Invite resets a user. The password, the sessions and any earlier invitation end at once, because
-// they may be in the wrong hands.
+// they may be in the wrong hands. For the same reason it may use the reserve of a full store.
 func (d *Directory) Invite(ctx context.Context, caller access.Caller, scope, ref string) (invited User, err error) {
 	if err := cmp.Or(manages(caller, scope), d.usesPasswords()); err != nil {
 		return invited, err
 	}
-	err = d.update(ctx, func(tx store.Tx) error {
+	err = d.update(store.MakingRoom(ctx), func(tx store.Tx) error {
 		row, err := findOwn(tx, scope, ref)
 		if err != nil {
 			return err

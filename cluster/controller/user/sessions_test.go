@@ -219,6 +219,16 @@ func TestSessionsWorkInAFullStore(t *testing.T) {
 	})
 }
 
+func TestAccessIsWithdrawnInAFullStore(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		ann := f.active("ann@blue", member)
+		f.config.Store = fullStore{f.config.Store}
+		f.want(nil, f.setRole(f.ofBlue, blue, "ann", viewer))
+		f.want(nil, errOf(f.Invite(t.Context(), f.ofBlue, blue, "ann")))
+		f.ended(ann.Token)
+	})
+}
+
 func (f *fixture) runLoop() (stop func()) {
 	ctx, cancel := context.WithCancel(f.t.Context())
 	done := make(chan error)

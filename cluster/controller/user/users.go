@@ -236,6 +236,7 @@ func grant(caller access.Caller, scope string, user state.User, role cluster.Rol
 // SetRole sets a user's role in the scope; an empty role withdraws it. In the operator's scope, it
 // sets the role of a tenant's user in that tenant, or whether a user of the cluster is an operator.
 // An owner can name any user of the cluster, which is how such a user gets the first role.
+// It may use the reserve of a full store, because withdrawing a role must not have to wait.
 func (d *Directory) SetRole(ctx context.Context, caller access.Caller, scope, ref string, role cluster.Role) (changed User, err error) {
 	if err := manages(caller, scope); err != nil {
 		return changed, err
@@ -244,7 +245,7 @@ func (d *Directory) SetRole(ctx context.Context, caller access.Caller, scope, re
 	if role == "" {
 		lookUp = find
 	}
-	err = d.update(ctx, func(tx store.Tx) error {
+	err = d.update(store.MakingRoom(ctx), func(tx store.Tx) error {
 		before, err := lookUp(tx, scope, ref)
 		if err != nil {
 			return err
