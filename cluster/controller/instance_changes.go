@@ -121,7 +121,7 @@ func wantStopped(r store.Reader, i *cluster.Instance, now time.Time) error {
 // deletesPerTransaction keeps a delete of many within the store's limits.
 const deletesPerTransaction = 100
 
-// DeleteInstances deletes all chosen instances, and returns how many.
+// DeleteInstances deletes the instances that match a filter, and returns their number.
 func (c *Controller) DeleteInstances(ctx context.Context, scope string, filter InstanceFilter) (count int, err error) {
 	if err := c.unfoldAll(ctx, scope); err != nil {
 		return 0, err
@@ -132,7 +132,7 @@ func (c *Controller) DeleteInstances(ctx context.Context, scope string, filter I
 		return 0, err
 	}
 	for chunk := range slices.Chunk(chosen, deletesPerTransaction) {
-		n, err := c.deleteSome(ctx, chunk)
+		n, err := c.deleteSome(ctx, chunk, filter)
 		count += n
 		if err != nil {
 			return count, err
@@ -141,13 +141,15 @@ func (c *Controller) DeleteInstances(ctx context.Context, scope string, filter I
 	return count, nil
 }
 
-func (c *Controller) deleteSome(ctx context.Context, chunk []cluster.Instance) (count int, err error) {
+// deleteSome skips instances that have left the filter's states or node since they were selected,
+// such as a failed one that somebody has started again.
+func (c *Controller) deleteSome(ctx context.Context, chunk []cluster.Instance, filter InstanceFilter) (count int, err error) {
 	err = c.update(ctx, func(tx store.Tx) error {
 		count = 0
 		for _, chosen := range chunk {
 			instance, err := state.Instances.Get(tx, chosen.ID)
-			if err != nil {
-				continue // gone meanwhile
+			if err != nil || !filter.Admits(instance.State, instance.Node) {
+				continue
 			}
 			count++
 			if instance.Desired == cluster.WantDeleted {

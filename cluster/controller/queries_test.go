@@ -70,6 +70,27 @@ func TestLatestEventsAreTheListReversed(t *testing.T) {
 	})
 }
 
+func TestDeletionSkipsWhatNoLongerMatches(t *testing.T) {
+	inStore(t, func(w *world) {
+		selected := []cluster.Instance{
+			{ID: "failed", Tenant: "t", State: cluster.Failed, Node: "n"},
+			{ID: "started", Tenant: "t", State: cluster.Active, Node: "n"},
+			{ID: "moved", Tenant: "t", State: cluster.Failed, Node: "m"},
+		}
+		putRows(w, state.Instances.Table, selected...)
+		var filter InstanceFilter
+		filter.States, filter.Node = []cluster.State{cluster.Failed}, "n"
+		if n, err := w.c.deleteSome(w.ctx, selected, filter); n != 1 || err != nil {
+			t.Errorf("deleted %d, want 1: %v", n, err)
+		}
+		for i := range state.Instances.All(w.c.store.Latest()) {
+			if (i.Desired == cluster.WantDeleted) != (i.ID == "failed") {
+				t.Errorf("%s is %s", i.ID, i.State)
+			}
+		}
+	})
+}
+
 func TestProgressLastsAsLongAsItsStart(t *testing.T) {
 	inStore(t, func(w *world) {
 		i := cluster.Instance{ID: "i", Tenant: "t", Node: "n", State: cluster.Starting, Generation: 1}

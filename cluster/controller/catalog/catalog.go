@@ -68,9 +68,13 @@ func Find(r store.Reader, scope string, q Query) (page []cluster.Instance, total
 	return page, total, nil
 }
 
+// Admits reports whether the filter selects instances in a state on a node.
+func (f *Filter) Admits(s cluster.State, node string) bool {
+	return (len(f.States) == 0 || slices.Contains(f.States, s)) && (f.Node == "" || f.Node == node)
+}
+
 func (f *Filter) matches(e *entry, words []word) bool {
-	if len(f.States) > 0 && !slices.Contains(f.States, e.state.Value()) ||
-		f.Node != "" && f.Node != e.node.Value() ||
+	if !f.Admits(e.state.Value(), e.node.Value()) ||
 		f.Workload != "" && f.Workload != e.workload.Value() ||
 		len(f.Labels) > 0 && !cluster.Labelled(e.labels, f.Labels) {
 		return false
