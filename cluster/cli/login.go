@@ -112,7 +112,14 @@ func checkLogin(ctx context.Context, login *client.Login, origin, tenant string)
 		login.Tenant, login.TenantName = found.ID, found.Name
 		return tenants.hint(ctx, c, tenant, err)
 	case login.Operator():
-	case login.NamesUser(): // roles change, so no tenant is saved as the default
+	case login.NamesUser():
+		// Any tenant's owner can give a user of the cluster a role. A saved default keeps that from
+		// changing which tenant the user's commands act on.
+		who, err := c.Caller(ctx)
+		if len(who.Roles) == 1 {
+			login.Tenant, login.TenantName = who.Roles[0].Tenant, who.Roles[0].TenantName
+		}
+		return err
 	case len(allowed) == 0:
 		return fmt.Errorf("%w: the tenant of this certificate was deleted; ask an operator for a new login file", cluster.ErrPermission)
 	case len(allowed) == 1:

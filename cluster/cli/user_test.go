@@ -79,3 +79,14 @@ func TestCertificateOfAUser(t *testing.T) {
 	t.Setenv(client.EnvAPIKey, key)
 	refuses(t, 5, []string{"whoami"}, "creator was deleted")
 }
+
+func TestAnotherRoleKeepsTheDefaultTenant(t *testing.T) {
+	t.Chdir(t.TempDir())
+	become(t, apiservertest.New(t))
+	works(t, "create", "user", "bob", "--admin")
+	works(t, "update", "user", "bob", "--role", "viewer", "--admin", "--tenant", "green")
+	works(t, "create", "certificate", "bob", "--user", "bob")
+	works(t, "login", "bob.pem", "--name", "bob")
+	works(t, "update", "user", "bob", "--role", "member") // as the owner of blue
+	refuses(t, 5, []string{"delete", "instance", "--all", "--context", "bob"}, "yours is viewer")
+}
