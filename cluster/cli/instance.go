@@ -154,11 +154,12 @@ func storedStates() []string {
 func (s *session) deleteInstance() *cli.Command {
 	var all bool
 	var filter client.InstanceFilter
-	var search string
+	var words []string
 	var wait waitFlags
 	filters := append(instanceFilterFlags(&filter),
 		&cli.StringFlag{Name: "workload", Destination: &filter.Workload, Usage: "only those of this `WORKLOAD`"},
-		&cli.StringFlag{Name: "search", Destination: &search, Usage: "only those that contain all of these `WORDS`"})
+		// If only the last value counted, a second --search would widen the deletion.
+		terminal.Repeated(&cli.StringFlag{Name: "search", Usage: "only those that contain all of these `WORDS`; may be repeated"}, &words))
 	allFlag := &cli.BoolFlag{Name: "all", Destination: &all, Usage: "delete all instances of the tenant that match the filters"}
 	return &cli.Command{
 		Name: "instance", Aliases: []string{"instances"}, ArgsUsage: "[INSTANCE…]", Usage: "Delete instances and their ephemeral volumes",
@@ -166,25 +167,27 @@ func (s *session) deleteInstance() *cli.Command {
 		BashComplete: s.completeAll(instances),
 		Flags:        slices.Concat(wait.flags(), []cli.Flag{allFlag}, filters),
 		Action: func(run *cli.Context) error {
-			if err := checkDeleteFilters(run, filters, filter.Labels, all); err != nil {
+			if err := checkDeleteFilters(run, filters, map[string][]string{"label": filter.Labels, "search": words}, all); err != nil {
 				return err
 			}
 			return s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 				var deleting []api.Instance
+				var count int
 				var problem error
 				switch {
 				case all == (len(args) > 0):
 					return terminal.Usage("name the instances to delete, or use --all")
 				case all:
-					deleting, problem = deleteMatching(ctx, c, filter, search)
+					count, deleting, problem = deleteMatching(ctx, c, filter, strings.Join(words, " "), wait.wait)
 				default:
 					deleting, problem = deleteNamed(ctx, c, args)
+					count = len(deleting)
 				}
 				if _, err := wait.until(ctx, c, streams, "gone", deleting, client.Deleted); err != nil {
 					return also(problem, err)
 				}
 				if problem == nil {
-					fmt.Fprintf(streams.Err, "%s %s\n", plural(len(deleting), "instance"), wait.word("deleted", "deleting"))
+					fmt.Fprintf(streams.Err, "%s %s\n", plural(count, "instance"), wait.word("deleted", "deleting"))
 				}
 				return problem
 			})(run)
@@ -194,13 +197,18 @@ func (s *session) deleteInstance() *cli.Command {
 
 // checkDeleteFilters refuses a filter without --all, and an empty one: an unset shell variable must
 // not widen a deletion to all instances.
-func checkDeleteFilters(run *cli.Context, filters []cli.Flag, labels []string, all bool) error {
+func checkDeleteFilters(run *cli.Context, filters []cli.Flag, repeated map[string][]string, all bool) error {
 	for _, flag := range filters {
-		switch name := flag.Names()[0]; {
+		name := flag.Names()[0]
+		values, ok := repeated[name]
+		if !ok {
+			values = []string{run.String(name)}
+		}
+		switch {
 		case !run.IsSet(name):
 		case !all:
 			return terminal.Usage("--%s needs --all", name)
-		case name == "label" && slices.Contains(labels, ""), name != "label" && strings.TrimSpace(run.String(name)) == "":
+		case slices.ContainsFunc(values, func(value string) bool { return strings.TrimSpace(value) == "" }):
 			return terminal.Usage("--%s is empty; give it a value, or omit it", name)
 		}
 	}
@@ -214,16 +222,20 @@ func deleteNamed(ctx context.Context, c *client.Client, names []string) ([]api.I
 	return eachInstance(ctx, c, names, (*client.Client).DeleteInstance)
 }
 
-func deleteMatching(ctx context.Context, c *client.Client, filter client.InstanceFilter, search string) ([]api.Instance, error) {
+// deleteMatching returns the number of deleted instances and, for a caller that waits, those that
+// are not gone yet. It lists them afterwards, because what matches can change at any time.
+func deleteMatching(ctx context.Context, c *client.Client, filter client.InstanceFilter, search string, waits bool) (count int, left []api.Instance, err error) {
 	if err := resolveFilter(ctx, c, &filter); err != nil {
-		return nil, err
+		return 0, nil, err
 	}
-	present, err := findInstances(ctx, c, filter, client.Query{Search: search})
-	if err != nil {
-		return nil, err
+	count, err = c.DeleteMatchingInstances(ctx, filter, search)
+	if err != nil && filter.Workload != "" {
+		err = workloads.hint(ctx, c, filter.Workload, err)
 	}
-	if _, err = c.DeleteMatchingInstances(ctx, filter, search); err != nil {
-		return nil, err
+	if err != nil || !waits || count == 0 {
+		return count, nil, err
 	}
-	return present, nil
+	filter.State = string(cluster.Deleting)
+	left, err = findInstances(ctx, c, filter, client.Query{Search: search})
+	return count, left, err
 }

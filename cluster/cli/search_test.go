@@ -1,8 +1,14 @@
 package cli_test
 
 import (
+	"bufio"
+	"context"
+	"io"
 	"strings"
 	"testing"
+
+	"github.com/ciaocloud/ciao/cluster/cli"
+	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 func expectWords(t *testing.T, want string, args ...string) {
@@ -30,6 +36,7 @@ func TestInstanceQueries(t *testing.T) {
 	refuses(t, 2, []string{"delete", "instance", "--all", "--search", " "}, "--search is empty")
 	refuses(t, 2, []string{"delete", "instance", "--all", "--label", ""}, "--label is empty")
 	refuses(t, 2, []string{"delete", "instance", "db", "--state", "failed"}, "needs --all")
+	works(t, "delete", "instance", "--all", "--search", "nothing", "--search", "db")
 	works(t, "delete", "instance", "--all", "--search", "web", "--state", "pending", "--workload", "busybox", "--wait")
 	list("db web-3", "")
 	works(t, "delete", "instance", "--all", "--label", "tier=back", "--wait")
@@ -47,4 +54,46 @@ func TestEventAndHistoryFlags(t *testing.T) {
 	expectWords(t, "", "top", "--history", "day", "-f", "{{.vcpus}}")
 	refuses(t, 2, []string{"top", "--instance", "db"}, "--history hour")
 	refuses(t, 3, []string{"top", "--history", "hour", "--node", "nowhere"}, "nowhere")
+}
+
+// following runs `list events --follow`, and returns the function that reads the next event.
+func following(t *testing.T, flags ...string) (next func() string) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	reader, writer := io.Pipe()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		defer writer.Close()
+		args := append([]string{"list", "events", "--follow", "-f", "{{.reason}} {{.message}}"}, flags...)
+		cli.Run(ctx, "1.2.3", args, terminal.Streams{In: strings.NewReader(""), Out: writer, Err: writer})
+	}()
+	t.Cleanup(func() {
+		interrupt()
+		reader.Close()
+		<-ended
+	})
+	lines := bufio.NewScanner(reader)
+	return func() string {
+		lines.Scan()
+		return lines.Text()
+	}
+}
+
+func TestFollowingSelectedEvents(t *testing.T) {
+	start(t)
+	expect := func(next func() string, want string) {
+		t.Helper()
+		if got := next(); !strings.Contains(got, want) {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+	}
+	works(t, "create", "instance", "busybox", "--name", "first")
+	works(t, "create", "instance", "busybox", "--name", "second")
+	newest, warnings := following(t, "--limit", "1"), following(t, "--severity", "warning")
+	expect(newest, "second")
+	works(t, "create", "instance", "busybox", "--name", "third")
+	expect(newest, "third")
+	works(t, "update", "quota", "blue", "instances", "3")
+	refuses(t, 6, []string{"create", "instance", "busybox"})
+	expect(warnings, "QuotaRefused")
 }
