@@ -69,12 +69,12 @@ func get(ctx context.Context, t testing.TB, address, header, value string) *http
 	return response
 }
 
-// crowded returns a member of blue, which has active instances named web-1, web-2 and so on.
-func crowded(b *testing.B, count int) *webtest.User {
+// crowded returns a member of blue, which has settled instances named web-1, web-2 and so on.
+func crowded(b *testing.B, count int, memoryMiB int64) *webtest.User {
 	c := webtest.New(b)
 	member := c.Serve(c.As(cluster.RoleMember, apiservertest.Blue))
 	_, err := member.Client.CreateWorkload(b.Context(), api.CreateWorkload{
-		Name: "web", Kind: cluster.KindContainer, Image: "nginx", Requirements: api.Requirements{VCPUs: 0.01, MemoryMiB: 8},
+		Name: "web", Kind: cluster.KindContainer, Image: "nginx", Requirements: api.Requirements{VCPUs: 0.01, MemoryMiB: memoryMiB},
 	})
 	require.NoError(b, err)
 	created, err := member.Client.CreateInstances(b.Context(), api.CreateInstances{Workload: "web", Name: "web", Count: count})
@@ -84,9 +84,10 @@ func crowded(b *testing.B, count int) *webtest.User {
 	return member
 }
 
-// BenchmarkWebList fetches 100 of 10,000 instances, all of which match the search.
+// BenchmarkWebList fetches 100 of 10,000 instances, all of which match the search. They fit on no
+// node, so each row also has a reason.
 func BenchmarkWebList(b *testing.B) {
-	member := crowded(b, 10_000)
+	member := crowded(b, 10_000, 4<<20)
 	const path = "/t/blue/instances?search=web&sort=-address"
 	member.Get(path).Expect(b, http.StatusOK, "1–100 of 10,000")
 	for b.Loop() {
@@ -99,7 +100,7 @@ func BenchmarkWebList(b *testing.B) {
 // second. The process holds the controller, the site and the readers of the streams.
 func BenchmarkWebOpenPages(b *testing.B) {
 	const pages, period = 50, 10 * time.Second
-	member := crowded(b, 200)
+	member := crowded(b, 200, 8)
 	paths := []string{"/t/blue/instances", "/t/blue/", "/t/blue/events", "/t/blue/network", "/t/blue/instances/web-1"}
 	var added, events, updates float64
 	for b.Loop() {
