@@ -57,10 +57,16 @@ func (c *Client) DeleteMatchingInstances(ctx context.Context, filter InstanceFil
 // count. Such a controller answers LatestEvents with the oldest events.
 func (c *Client) CheckSearch(ctx context.Context) error {
 	_, err := c.Summary(ctx)
-	if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Status == http.StatusNotFound && problem.Kind == "" {
+	if noSuchRoute(err) {
 		return c.cannotSearch()
 	}
 	return err
+}
+
+// noSuchRoute tells a route that the controller lacks from a missing resource.
+func noSuchRoute(err error) bool {
+	problem, ok := errors.AsType[*api.Problem](err)
+	return ok && problem.Status == http.StatusNotFound && problem.Kind == ""
 }
 
 func (c *Client) cannotSearch() error {

@@ -31,3 +31,9 @@ func TestSearchIsRefusedByAnOlderController(t *testing.T) {
 		wants(t, err, cluster.ErrInvalid, "too old to search")
 	}
 }
+
+// `ciao web` begins with this call.
+func TestCallerIsRefusedByAnOlderController(t *testing.T) {
+	_, err := strange(t, http.NotFound).Caller(t.Context())
+	wants(t, err, cluster.ErrInvalid, "upgrade")
+}

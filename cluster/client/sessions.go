@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
@@ -34,7 +35,11 @@ func (c *Client) authorize(header http.Header) {
 
 // Caller returns the client's own name and roles.
 func (c *Client) Caller(ctx context.Context) (api.Caller, error) {
-	return get[api.Caller](ctx, c.ForTenant(""), "caller", nil)
+	caller, err := get[api.Caller](ctx, c.ForTenant(""), "caller", nil)
+	if noSuchRoute(err) {
+		err = failed(cluster.ErrInvalid, "the controller at %s is too old for users and the web UI; ask an operator to upgrade it", c.base.Host)
+	}
+	return caller, err
 }
 
 // CreateSession logs in. It needs no credentials besides those in the request.
