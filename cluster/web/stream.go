@@ -8,16 +8,17 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/web/live"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// MaxStreams is how many visible pages one user may have open. Hidden tabs do not count.
-const MaxStreams = 64
+// How many visible pages may be open. Hidden tabs do not count.
+const (
+	MaxStreams       = 64  // for one user
+	MaxTenantStreams = 200 // for all users of a tenant, which leaves some of its watches for the CLI
+)
 
 // How often a live page is drawn.
 const (
@@ -25,58 +26,97 @@ const (
 	longestPause  = 10 * time.Second
 	idlePause     = 15 * time.Second
 	// A page pauses for this many times what it would take to draw all open pages like it, which
-	// keeps them below half a core together.
+	// keeps them below half a core together. Each tenant has an equal share of that.
 	pauseFactor = 2
 )
 
 // streams counts open streams.
 type streams struct {
-	mu     sync.Mutex
-	byUser map[string]int
-	total  int
+	mu               sync.Mutex
+	byUser, byTenant map[string]int
 }
 
-// add changes a user's count, and returns it with the total.
-func (s *streams) add(user string, change int) (own, total int) {
+// open counts a stream until release is called.
+func (s *streams) open(user, tenant string) (release func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.byUser == nil {
-		s.byUser = map[string]int{}
+	switch {
+	case s.byUser[user] >= MaxStreams:
+		return nil, fmt.Errorf("%w: you have %d pages open, which is the limit; close one", cluster.ErrOverQuota, MaxStreams)
+	case s.byTenant[tenant] >= MaxTenantStreams:
+		return nil, fmt.Errorf("%w: this tenant has %d pages open, which is the limit; close one", cluster.ErrOverQuota, MaxTenantStreams)
+	case s.byUser == nil:
+		s.byUser, s.byTenant = map[string]int{}, map[string]int{}
 	}
-	s.total += change
-	if s.byUser[user] += change; s.byUser[user] == 0 {
-		delete(s.byUser, user)
+	s.byUser[user]++
+	s.byTenant[tenant]++
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		decrement(s.byUser, user)
+		decrement(s.byTenant, tenant)
+	}, nil
+}
+
+func decrement(counts map[string]int, key string) {
+	if counts[key]--; counts[key] == 0 {
+		delete(counts, key)
 	}
-	return s.byUser[user], s.total
+}
+
+// pause returns how long a tenant's page waits after a drawing that took the given time.
+func (s *streams) pause(tenant string, took time.Duration) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return min(max(took*time.Duration(pauseFactor*len(s.byTenant)*s.byTenant[tenant]), shortestPause), longestPause)
+}
+
+// share names the tenant whose streams the request counts towards. Operators have a share of their
+// own, so that a tenant cannot keep them from its pages. Users without a role have one together.
+func (r *request) share() string {
+	switch {
+	case r.Caller.Operator:
+		return "operators"
+	case r.Tenant.ID == "" && len(r.Caller.Roles) > 0:
+		return r.Caller.Roles[0].Tenant
+	}
+	return r.Tenant.ID
 }
 
 // stream keeps a page current until the browser leaves.
 func (r *request) stream(draw draw) error {
-	user := r.Caller.Name
-	own, _ := r.site.streams.add(user, 1)
-	defer r.site.streams.add(user, -1)
-	if own > MaxStreams {
-		return fmt.Errorf("%w: you have %d pages open, which is the limit; close one", cluster.ErrOverQuota, MaxStreams)
+	share := r.share()
+	release, err := r.site.streams.open(r.Caller.Name, share)
+	if err != nil {
+		return err
 	}
-	f := &follower{request: r, draw: draw, version: r.URL.Query().Get("live")}
+	defer release()
+	f := &follower{request: r, draw: draw, share: share, version: r.URL.Query().Get("live")}
 	r.Request = r.Clone(r.Context())
 	query := r.URL.Query()
 	query.Del("live")
 	r.URL.RawQuery = query.Encode()
-	var err error
 	if f.out, err = live.Open(r.w); err != nil {
 		return nil // the browser has gone
 	}
-	group, ctx := errgroup.WithContext(r.Context())
+	ctx, end := context.WithCancelCause(r.Context())
+	var sources sync.WaitGroup
+	defer sources.Wait()
+	defer end(nil)
 	r.Request = r.WithContext(ctx)
-	if f.redraw() != nil {
+	if f.redraw() != nil || f.page.template == "" { // the next stream starts the sources
 		return nil
 	}
 	for _, source := range f.page.sources {
-		group.Go(func() error { return source(ctx, f.out) })
+		sources.Go(func() {
+			if err := source(ctx, f.out); err != nil {
+				end(err)
+			}
+		})
 	}
-	group.Go(func() error { return f.follow(ctx) })
-	r.site.logger.Debug("stream ended", "page", r.Pattern, "why", group.Wait())
+	// Pages are drawn in the handler's goroutine, where a panic ends the request and not the server.
+	end(f.follow(ctx))
+	r.site.logger.Debug("stream ended", "page", r.Pattern, "why", context.Cause(ctx))
 	return nil
 }
 
@@ -84,6 +124,7 @@ func (r *request) stream(draw draw) error {
 type follower struct {
 	*request
 	draw    draw
+	share   string
 	out     *live.Stream
 	view    live.View
 	version string // of what the browser showed when it opened the stream
@@ -141,9 +182,7 @@ func (f *follower) redraw() error {
 	if err == nil && p.redirect == "" {
 		content, err = f.content(p)
 	}
-	_, open := f.site.streams.add("", 0)
-	pause := min(max(time.Since(began)*time.Duration(pauseFactor*open), shortestPause), longestPause)
-	if next := began.Add(pause); next.After(f.next) {
+	if next := began.Add(f.site.streams.pause(f.share, time.Since(began))); next.After(f.next) {
 		f.next = next
 	}
 	switch {

@@ -7,6 +7,8 @@ const localTime = new Intl.DateTimeFormat(undefined, {
   month: "short", day: "numeric", hour: "numeric", minute: "2-digit", second: "2-digit",
 });
 
+const failed = document.getElementById("error"); // this page lacks the real one's navigation and scripts
+
 let version = main.dataset.live; // of what the page shows; undefined if it has no stream
 let query = location.search;
 /** @type {EventSource | undefined} */
@@ -14,6 +16,16 @@ let stream;
 let retry = 0;
 let typing = 0;
 let edited = false; // a form has text that a reload would discard
+
+/**
+ * An option is known by its value, so that a new one above it cannot change what is selected.
+ * @param {Node} node
+ */
+function keyOf(node) {
+  if (node instanceof HTMLOptionElement) return node.value;
+  if (node instanceof HTMLOptGroupElement) return node.label;
+  return (node instanceof Element && node.getAttribute("id")) || "";
+}
 
 /**
  * Makes old look like fresh. Nodes stay in place, and with them focus, input and scrolling.
@@ -33,10 +45,9 @@ function merge(old, fresh) {
     if (old.getAttribute(name) !== value && name !== "open") old.setAttribute(name, value);
   }
   if (fresh.hasAttribute("data-own")) return; // another source fills it
-  const idOf = (/** @type {Node} */ node) => (node instanceof Element && node.getAttribute("id")) || "";
   const unused = [...old.childNodes];
   const children = [...fresh.childNodes].map((node) => {
-    const i = unused.findIndex((other) => other.nodeName === node.nodeName && idOf(other) === idOf(node));
+    const i = unused.findIndex((other) => other.nodeName === node.nodeName && keyOf(other) === keyOf(node));
     if (i < 0) return node;
     merge(unused[i], node);
     return unused.splice(i, 1)[0];
@@ -77,6 +88,7 @@ function online(yes) {
 /** @param {MessageEvent<string>} event */
 function receive(event) {
   const [name, data] = JSON.parse(event.data);
+  if (name === "pieces" && failed) return location.reload();
   if (name === "pieces") data.forEach(apply);
   if (name === "online") online(data);
   if (name === "reload" && !edited) location.reload();

@@ -7,6 +7,13 @@ const [step, amount] = gauge.children;
 const bar = /** @type {HTMLProgressElement} */ (gauge.querySelector("progress"));
 const button = /** @type {HTMLButtonElement} */ (form.querySelector("button"));
 
+// For responses that are not a page, by status.
+const reasons = new Map([
+  [0, "The connection was lost during the upload; try again."],
+  [401, "You are no longer logged in. Log in again in another tab, and then repeat the upload."],
+  [413, "A proxy in front of the web UI refused a file of this size; use ciao create image."],
+]);
+
 /** @param {number} bytes */
 function size(bytes) {
   return bytes < 2 ** 30 ? `${(bytes / 2 ** 20).toFixed(1)} MiB` : `${(bytes / 2 ** 30).toFixed(2)} GiB`;
@@ -28,8 +35,7 @@ function refuse(request) {
   Object.assign(problem, { id: "problem", className: "callout bad", role: "alert" });
   problem.textContent =
     request.responseXML?.querySelector("#problem, main p")?.textContent ??
-    (request.status ? `The upload was refused with status ${request.status}; a proxy may limit its size.`
-      : "The connection was lost during the upload; try again.");
+    reasons.get(request.status) ?? `The upload was refused with status ${request.status}; try again.`;
   form.prepend(problem);
   busy(false);
   button.focus();

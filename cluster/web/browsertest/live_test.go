@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/web"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -64,6 +65,49 @@ func TestUpdatesKeepTheStateOfAForm(t *testing.T) {
 	if !Eval[bool](tab, "document.querySelector('#more').open") {
 		t.Error("the update closed the details")
 	}
+}
+
+func TestUpdatesKeepTheChosenOption(t *testing.T) {
+	t.Parallel()
+	_, owner := withInstances(t, 1)
+	createVolume := func(name string) {
+		_, err := owner.Client.CreateVolume(t.Context(), api.CreateVolume{Name: name, SizeMiB: 1})
+		require.NoError(t, err)
+	}
+	createVolume("b")
+	createVolume("c")
+	tab := NewTab(t)
+	tab.Open(owner.URL + "/t/blue/new/volume")
+	const menu = "document.querySelector('[name=source]')"
+	tab.Wait(menu + ".length === 3")
+	tab.Exec(menu + ".value = 'volume:c'")
+	createVolume("a")
+	tab.Wait(menu + ".length === 4")
+	if got := Eval[string](tab, menu+".value"); got != "volume:c" {
+		t.Errorf("the choice has become %s", got)
+	}
+}
+
+// The error page of an outage has no navigation, so merging the real page into it is not enough.
+func TestPageOpenedDuringAnOutageReturnsWhole(t *testing.T) {
+	t.Parallel()
+	c, owner := withInstances(t, 1)
+	var up atomic.Bool
+	server := httptest.NewServer(c.Site.Handler(func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if !up.Load() {
+				c.Site.Fail(w, r, cluster.ErrUnavailable)
+				return
+			}
+			next.ServeHTTP(w, r.WithContext(web.WithLogin(r.Context(), web.Login{Client: owner.Client})))
+		})
+	}))
+	t.Cleanup(server.Close)
+	tab := NewTab(t)
+	tab.Tolerate("status of 503")
+	tab.Open(server.URL + "/t/blue/instances")
+	up.Store(true)
+	tab.Wait("!!document.querySelector('#sidebar') && !!document.querySelector('#rows')")
 }
 
 // Browsers allow six connections to a server, so the seventh tab would hang if each kept its stream.
