@@ -28,5 +28,5 @@ func changePassword(r *request) (outcome, error) {
 		return outcome{}, invalid("the two new passwords differ; type them again")
 	}
 	err := r.Client.ChangePassword(r.Context(), change)
-	return outcome{to: "/account", notice: "Changed your password and ended your other sessions."}, err
+	return outcome{to: "/account", notice: "Your password was changed, and your other sessions have ended."}, err
 }

@@ -13,10 +13,12 @@ import (
 )
 
 func (s *Site) apiKeyRoutes() {
-	s.page("/t/{tenant}/api-keys", listAPIKeys)
-	s.action("/t/{tenant}/api-keys", revokeAPIKey, listAPIKeys)
-	s.page("/t/{tenant}/new/api-key", apiKeyForm)
-	s.action("/t/{tenant}/new/api-key", createAPIKey, apiKeyForm)
+	s.everywhere("/api-keys", listAPIKeys)
+	s.everywhere("/new/api-key", apiKeyForm)
+	for _, prefix := range []string{"", "/t/{tenant}"} {
+		s.action(prefix+"/api-keys", revokeAPIKey, listAPIKeys)
+		s.action(prefix+"/new/api-key", createAPIKey, apiKeyForm)
+	}
 }
 
 func listAPIKeys(r *request) (page, error) {
@@ -27,23 +29,27 @@ func listAPIKeys(r *request) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	query := client.Query{Search: r.text("search"), Offset: r.offset(), Limit: pageSize}
-	keys, total, err := nouns.APIKeys.Select(r.Context(), r.Client, keys, query)
+	keys, pager, err := pageOf(r, nouns.APIKeys, keys)
+	var tenants []string
+	if r.Tenant.ID == "" {
+		tenants = mapped(keys, func(k api.APIKey) string { return k.Tenant })
+	}
 	return page{
 		template: "api-keys.html",
 		Title:    "API keys",
-		Command:  r.command(append([]string{"list", "api-keys"}, flags("--search", query.Search)...)...),
-		Data: struct {
-			Rows  []api.APIKey
-			Pager pager
-		}{keys, r.pager(len(keys), total)},
-		watch: []string{api.ChangeAPIKey, api.ChangeUser}, // a key depends on its creator
+		Command:  r.listCommand(pager, "api-keys"),
+		Data:     map[string]any{"Rows": keys, "Pager": pager, "Tenants": r.names(tenants...)},
+		watch:    []string{api.ChangeAPIKey, api.ChangeUser}, // a key depends on its creator
 	}, err
 }
 
 // apiKeyPage returns a page below the list of keys.
 func (r *request) apiKeyPage(template, title string) page {
-	command := []string{"create", "api-key", cmp.Or(r.text("name"), "NAME"), "--role", r.text("role", string(cluster.RoleMember))}
+	role := cluster.RoleMember
+	if r.Tenant.ID == "" {
+		role = cluster.RoleOperator
+	}
+	command := []string{"create", "api-key", argument(r.text("name"), "NAME"), "--role", r.text("role", string(role))}
 	if days := r.text("days"); days != "" {
 		command = append(command, "--valid-for", days+"d")
 	}
@@ -89,15 +95,18 @@ func revokeAPIKey(r *request) (outcome, error) {
 	if err != nil {
 		return outcome{}, err
 	}
-	back := r.Back(r.Path("api-keys"))
+	back, ref := r.Back(r.Path("api-keys")), key.Name
+	if key.Tenant != r.Tenant.ID { // an operator's key of that name would take precedence
+		ref = key.ID
+	}
 	if !r.confirmed() {
 		return r.confirm(confirmation{
 			Title:   "Revoke " + key.Name + "?",
 			Text:    "Programs that use this key are refused from now on. Last use: " + ago(key.Seen) + ".",
 			Button:  "Revoke",
 			Cancel:  back,
-			Command: r.command("delete", "api-key", key.Name),
+			Command: r.command("delete", "api-key", ref),
 		})
 	}
-	return outcome{to: back, notice: "Revoked " + key.Name + "."}, r.Client.DeleteAPIKey(r.Context(), key.ID)
+	return outcome{to: back, notice: "API key " + key.Name + " was revoked."}, r.Client.DeleteAPIKey(r.Context(), key.ID)
 }

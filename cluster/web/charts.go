@@ -29,7 +29,7 @@ func historyOf(get func(ctx context.Context, ref, period string) (api.History, e
 	return func(ctx context.Context, period string) (api.History, error) { return get(ctx, ref, period) }
 }
 
-// usageCharts returns the charts of processor and memory for the period that the address selects.
+// usageCharts returns the charts of CPU and memory for the period that the address selects.
 // running says whether samples are to be expected.
 func (r *request) usageCharts(source historySource, limits usageLimits, running bool) (usageCharts, error) {
 	period := api.LastHour
@@ -39,7 +39,7 @@ func (r *request) usageCharts(source historySource, limits usageLimits, running 
 	history, err := source(r.Context(), period)
 	charts := usageCharts{
 		Charts: []chart.Chart{
-			chart.Draw(chart.Processor, history, chart.Limit{Name: limits.name, Amount: limits.vcpus}),
+			chart.Draw(chart.CPU, history, chart.Limit{Name: limits.name, Amount: limits.vcpus}),
 			chart.Draw(chart.Memory, history, chart.Limit{Name: limits.name, Amount: limits.memoryMiB}),
 		},
 		Periods: []link{

@@ -2,8 +2,6 @@ package web
 
 import (
 	"bytes"
-	"fmt"
-	"strings"
 
 	"golang.org/x/net/html"
 
@@ -28,21 +26,4 @@ func showControls(rendered []byte) []byte {
 		inTextArea = bytes.HasPrefix(tokens.Raw(), []byte("<textarea"))
 	}
 	return out.Bytes()
-}
-
-// quote quotes a word of a command that the user will paste. It writes control characters as
-// escapes in $'…', because a terminal acts on them even between quotes.
-func quote(word string) string {
-	if !strings.ContainsFunc(word, terminal.IsControl) {
-		return terminal.Quote(word)
-	}
-	quoted := []byte("$'")
-	for _, b := range []byte(word) {
-		if b < ' ' || b > '~' || b == '\'' || b == '\\' {
-			quoted = fmt.Appendf(quoted, `\%03o`, b)
-		} else {
-			quoted = append(quoted, b)
-		}
-	}
-	return string(quoted) + "'"
 }

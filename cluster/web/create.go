@@ -15,10 +15,8 @@ import (
 
 func (s *Site) createRoutes() {
 	s.page("/create", chooseTenant)
-	s.page("/t/{tenant}/create", createForm)
-	s.action("/t/{tenant}/create", createInstances, createForm)
-	s.page("/t/{tenant}/create/container", containerForm)
-	s.action("/t/{tenant}/create/container", createContainer, containerForm)
+	s.form("/create", createForm, createInstances)
+	s.form("/create/container", containerForm, createContainer)
 }
 
 // chooseTenant asks an operator whose instances to create.

@@ -24,7 +24,7 @@ func containerForm(r *request) (page, error) {
 	}
 	p := createPage(r, "create-container.html")
 	workload, _ := r.containerWorkload() // a mistake is reported when the form is sent
-	workload.Name, workload.Image = cmp.Or(workload.Name, "nginx"), cmp.Or(workload.Image, "nginx")
+	workload.Name, workload.Image = argument(workload.Name, "nginx"), cmp.Or(workload.Image, "nginx")
 	p.Command = r.command("create", "workload", "-") + " <<'END'\n" + workloadFile(workload) + "END\n" + r.createCommand(workload.Name, workload.Name)
 	return p, nil
 }

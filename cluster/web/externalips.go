@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 
@@ -58,7 +57,7 @@ func newExternalIPForm(r *request) (p page, err error) {
 	}
 	if instance == "" {
 		form.Source = r.text("source", form.Source)
-		return externalIPPages.newForm(r, "Get an external IP", r.command("create", "external-ip", cmp.Or(form.Source, "POOL")), form)
+		return externalIPPages.newForm(r, "Get an external IP", r.command("create", "external-ip", argument(form.Source, "POOL")), form)
 	}
 	if form.Spare, err = r.Client.ExternalIPs(r.Context()); err != nil {
 		return p, err
@@ -69,7 +68,7 @@ func newExternalIPForm(r *request) (p page, err error) {
 		form.Source = form.Spare[0].Address.String()
 	}
 	form.Source = r.text("source", form.Source)
-	return externalIPPages.newForm(r, "Attach an external IP", r.command("attach", "external-ip", cmp.Or(form.Source, "POOL"), instance), form)
+	return externalIPPages.newForm(r, "Attach an external IP", r.command("attach", "external-ip", argument(form.Source, "POOL"), argument(instance, "INSTANCE")), form)
 }
 
 func createExternalIP(r *request) (outcome, error) {
@@ -93,7 +92,7 @@ func attachExternalIPForm(r *request) (page, error) {
 		return page{}, err
 	}
 	instances, err := r.suggestedInstances()
-	command := r.command("attach", "external-ip", address.Address.String(), cmp.Or(r.text("instance"), "INSTANCE"))
+	command := r.command("attach", "external-ip", address.Address.String(), argument(r.text("instance"), "INSTANCE"))
 	return externalIPPages.itemForm(r, "attach", address, command, map[string]any{"Instances": instances}), err
 }
 

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -52,7 +51,7 @@ func uploaded(r *request) api.Image {
 
 func newImageForm(r *request) (page, error) {
 	image := uploaded(r)
-	words := append([]string{"create", "image", cmp.Or(image.Name, "NAME"), "--file", "FILE"}, flags("--digest", r.text("digest"))...)
+	words := append([]string{"create", "image", argument(image.Name, "NAME"), "--file", "FILE"}, flags("--digest", r.text("digest"))...)
 	if image.Visibility == cluster.Public {
 		words = append(words, "--visibility", "public")
 	}
@@ -105,7 +104,7 @@ func renameImageForm(r *request) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	words := append([]string{"update", "image", imagePages.ref(image), "--name", cmp.Or(r.text("name"), "NAME")}, flags("--former", r.text("former"))...)
+	words := append([]string{"update", "image", imagePages.ref(image), "--name", argument(r.text("name"), "NAME")}, flags("--former", r.text("former"))...)
 	return imagePages.itemForm(r, "rename", image, imagePages.commandFor(r, image, words...), image), nil
 }
 

@@ -88,7 +88,7 @@ func confirmInstances(r *request, verb instanceVerb, ids []string, all bool) (ou
 	var err error
 	if all {
 		filter, query := r.instanceFilter()
-		query.Limit = maxChosen
+		query.Offset, query.Limit = 0, maxChosen
 		found, failed := r.Client.SearchInstances(r.Context(), filter, query)
 		if chosen, err = found.Items, failed; found.Total > maxChosen {
 			err = invalid("%s match, and at most %s can be changed at once; narrow the list", count(found.Total, "instance"), number(maxChosen))

@@ -81,7 +81,7 @@ func named(message string, names map[string]string) string {
 
 // instanceFilter reads the filter of the list, which its forms repeat.
 func (r *request) instanceFilter() (client.InstanceFilter, client.Query) {
-	return client.InstanceFilter{State: r.text("state"), Workload: r.text("workload")}, client.Query{Search: r.text("search"), Sort: r.text("sort")}
+	return client.InstanceFilter{State: r.text("state"), Workload: r.text("workload")}, r.query()
 }
 
 type instancesData struct {
@@ -94,7 +94,6 @@ type instancesData struct {
 
 func listInstances(r *request) (page, error) {
 	filter, query := r.instanceFilter()
-	query.Offset, query.Limit = r.offset(), pageSize
 	found, err := r.Client.SearchInstances(r.Context(), filter, query)
 	if err != nil {
 		return page{}, err
@@ -121,18 +120,14 @@ func listInstances(r *request) (page, error) {
 		r.workloadNames = slices.Compact(r.workloadNames)
 	}
 	data.Workloads = including(r.workloadNames, filter.Workload)
-	words := []string{"list", "instances"}
+	words := []string{"instances"}
 	if filter.Workload != "" {
-		words = append(words, filter.Workload)
-	}
-	words = append(words, flags("--state", filter.State, "--search", query.Search, "--sort", query.Sort, "--offset", nonzero(query.Offset))...)
-	if found.Total > pageSize {
-		words = append(words, "--limit", nonzero(pageSize))
+		words = append(words, argument(filter.Workload, "WORKLOAD"))
 	}
 	return page{
 		template: "instances.html",
 		Title:    "Instances",
-		Command:  r.command(words...),
+		Command:  r.listCommand(data.Pager, append(words, flags("--state", filter.State)...)...),
 		Data:     data,
 		watch:    []string{api.ChangeInstance, api.ChangeProgress},
 	}, nil

@@ -124,8 +124,16 @@ func TestContainerForm(t *testing.T) {
 	blue.Post(path, "image", strings.Repeat("x", web.MaxForm)).Expect(t, http.StatusRequestEntityTooLarge, "nothing was done")
 }
 
+func TestWorkloadFormKeepsTheTabsItCameFrom(t *testing.T) {
+	t.Parallel()
+	blue := webtest.New(t).AsOwner(apiservertest.Blue)
+	const path = "/t/blue/new/workload?for=instances"
+	blue.Get("/t/blue/create").Expect(t, http.StatusOK, `href="`+path+`">YAML`)
+	blue.Post(path, "yaml", "kind: none").Expect(t, http.StatusUnprocessableEntity, `aria-current="page">YAML`, `action="`+path+`"`)
+}
+
 func TestLocalAddress(t *testing.T) {
-	for _, address := range []string{"//example.com", `/\example.com`, "/%5Cexample.com", "https://example.com/", "/\t/example.com", "javascript:x", "t/blue"} {
+	for _, address := range []string{"//example.com", `/\example.com`, "/%5Cexample.com", `/a#/../\example.com`, "https://example.com/", "/\t/example.com", "javascript:x", "t/blue"} {
 		if got := web.LocalAddress(address); got != "" {
 			t.Errorf("%q counts as local", got)
 		}

@@ -3,6 +3,9 @@ package web
 import (
 	"strconv"
 	"strings"
+
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
 // pageSize is the number of rows on one page of a list.
@@ -18,6 +21,30 @@ type pager struct {
 func (r *request) offset() int {
 	offset, _ := strconv.Atoi(r.Value("offset")) // anything else is the first page
 	return min(max(offset, 0), 1<<30)
+}
+
+// query is the search, the order and the page of a list.
+func (r *request) query() client.Query {
+	return client.Query{Search: r.text("search"), Sort: r.text("sort"), Offset: r.offset(), Limit: pageSize}
+}
+
+// pageOf returns the items that the query selects.
+func pageOf[T any](r *request, noun nouns.Noun[T], all []T) ([]T, pager, error) {
+	items, total, err := noun.Select(r.Context(), r.Client, all, r.query())
+	if err != nil {
+		return nil, pager{}, invalid("%v", err)
+	}
+	return items, r.pager(len(items), total), nil
+}
+
+// listCommand returns the command that prints the same rows as a page of a list.
+func (r *request) listCommand(p pager, words ...string) string {
+	query := r.query()
+	words = append(words, flags("--search", query.Search, "--sort", query.Sort, "--offset", nonzero(query.Offset))...)
+	if p.Total > pageSize {
+		words = append(words, "--limit", strconv.Itoa(pageSize))
+	}
+	return r.command(append([]string{"list"}, words...)...)
 }
 
 func (r *request) pager(shown, total int) pager {

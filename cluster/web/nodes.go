@@ -68,27 +68,22 @@ func listNodes(r *request) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	query := client.Query{Search: r.text("search"), Sort: r.text("sort"), Offset: r.offset(), Limit: pageSize}
-	if _, _, err := nouns.Nodes.SortColumn(query.Sort); err != nil {
-		return page{}, invalid("%v", err)
-	}
 	uses := map[string]int{}
 	for _, n := range all {
 		uses[strings.ToLower(n.Hostname)]++
 	}
-	found, total, err := nouns.Nodes.Select(r.Context(), r.Client, all, query)
+	found, pager, err := pageOf(r, nouns.Nodes, all)
 	rows := mapped(found, func(n api.Node) nodeRow {
 		if uses[strings.ToLower(n.Hostname)] > 1 || n.Hostname == "" {
 			return newNodeRow(n, n.ID)
 		}
 		return newNodeRow(n, n.Hostname)
 	})
-	selection := flags("--search", query.Search, "--sort", query.Sort, "--offset", nonzero(query.Offset))
 	return page{
 		template: "nodes.html",
 		Title:    "Nodes",
-		Command:  r.command(append([]string{"list", "nodes"}, selection...)...),
-		Data:     nodesData{Rows: rows, Pager: r.pager(len(rows), total), Any: len(all) > 0},
+		Command:  r.listCommand(pager, "nodes"),
+		Data:     nodesData{Rows: rows, Pager: pager, Any: len(all) > 0},
 		watch:    []string{api.ChangeNode, api.ChangeInstance},
 	}, err
 }

@@ -1,8 +1,6 @@
 package web
 
 import (
-	"strconv"
-
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 )
@@ -32,10 +30,8 @@ func (r *request) suggestedInstances() ([]string, error) {
 // unknown. The API enforces it; forms only tell it in advance.
 func (r *request) quotaLeft(name string) int {
 	quota, _ := r.Client.Quota(r.Context(), r.Tenant.ID)
-	for _, item := range quota.Items {
-		if limit, err := strconv.Atoi(item.Limit); item.Name == name && err == nil {
-			return max(limit-int(item.Used), 0)
-		}
+	if used, limit, limited := quotaOf(quota, name); limited {
+		return max(int(limit-used), 0)
 	}
 	return -1
 }

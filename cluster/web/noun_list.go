@@ -3,10 +3,8 @@ package web
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 
-	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -34,20 +32,19 @@ type nounRow struct {
 }
 
 func (n nounPages[T]) list(r *request) (page, error) {
-	query := client.Query{Search: r.text("search"), Sort: r.text("sort"), Offset: r.offset(), Limit: pageSize}
 	all, err := n.List(r.Client, r.Context())
 	if err != nil {
 		return page{}, err
 	}
-	items, total, err := n.Select(r.Context(), r.Client, all, query)
+	items, pager, err := pageOf(r, n.Noun, all)
 	if err != nil {
-		return page{}, invalid("%v", err)
+		return page{}, err
 	}
 	columns := n.listColumns(r)
 	data := nounList{
 		Word:  n.word + "s",
 		Rows:  n.rows(r, items, columns[1:], n.ambiguous(all)),
-		Pager: r.pager(len(items), total),
+		Pager: pager,
 		Empty: len(all) == 0,
 		About: n.about,
 	}
@@ -60,18 +57,15 @@ func (n nounPages[T]) list(r *request) (page, error) {
 	}
 	data.Buttons = slices.ContainsFunc(data.Rows, func(row nounRow) bool { return len(row.Buttons) > 0 })
 	n.offerCreation(r, &data)
-	words := append([]string{"list", n.Plural}, flags("--search", query.Search, "--sort", query.Sort, "--offset", nonzero(query.Offset))...)
-	if total > pageSize {
-		words = append(words, "--limit", strconv.Itoa(pageSize))
-	}
+	command := r.listCommand(pager, n.Plural)
 	if data.Empty && data.Create != nil && n.example != nil {
-		words = n.example
+		command = r.command(n.example...)
 	}
 	return page{
 		template: "nouns.html",
 		Title:    n.title(),
 		Section:  n.Plural,
-		Command:  r.command(words...),
+		Command:  command,
 		Data:     data,
 		watch:    append([]string{n.Singular()}, n.watch...),
 		every:    n.pause(items...),

@@ -181,7 +181,7 @@ func (d *overviewData) addNodes(r *request) (err error) {
 	if d.Nodes, err = r.Client.Nodes(r.Context(), ""); err != nil {
 		return err
 	}
-	var ready float64
+	var ready int
 	var all api.Node
 	for _, n := range d.Nodes {
 		if n.State == cluster.NodeReady {
@@ -204,12 +204,8 @@ func (d *overviewData) addNodes(r *request) (err error) {
 	if len(d.Nodes) == 0 {
 		d.Concerns = append(d.Concerns, concern{Tone: "bad", Name: "No nodes", Text: "nothing can run until a machine joins", Address: "/nodes"})
 	}
-	d.Meters = []gauge{
-		{Title: "Nodes", Text: fmt.Sprintf("%s of %s ready", decimal(ready), number(len(d.Nodes)))},
-		newGauge("vCPUs", all.VCPUsAllocated, all.VCPUsLimit, decimal),
-		newGauge("Memory", float64(all.MemoryMiBAllocated), float64(all.MemoryMiBLimit), mibOf),
-		newGauge("Disk", float64(all.DiskMiBAllocated), float64(all.DiskMiBLimit), mibOf),
-	}
+	nodes := gauge{Title: "Nodes", Text: number(ready) + " of " + number(len(d.Nodes)) + " ready"}
+	d.Meters = append([]gauge{nodes}, newNodeRow(all, "").Meters...)
 	return nil
 }
 

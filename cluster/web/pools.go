@@ -88,7 +88,7 @@ const exampleRange = "198.51.100.16/28"
 var errNoRange = invalid("enter a range such as %s, or single addresses", exampleRange)
 
 func poolForm(r *request) (page, error) {
-	words := []string{"create", "pool", cmp.Or(r.text("name"), "public")}
+	words := []string{"create", "pool", argument(r.text("name"), "public")}
 	ranges := r.ranges()
 	if len(ranges) == 0 {
 		ranges = []string{exampleRange}
@@ -122,7 +122,7 @@ func createPool(r *request) (outcome, error) {
 		return outcome{}, errNoRange
 	}
 	pool, err := r.Client.CreatePool(r.Context(), api.CreatePool{Name: r.text("name"), Addresses: r.ranges()})
-	return outcome{to: "/pools", notice: "Created pool " + pool.Name + "."}, relabel(err, poolLabel)
+	return outcome{to: "/pools", notice: "Pool " + pool.Name + " was created."}, relabel(err, poolLabel)
 }
 
 func addToPool(r *request) (outcome, error) {
@@ -130,12 +130,12 @@ func addToPool(r *request) (outcome, error) {
 		return outcome{}, errNoRange
 	}
 	pool, err := r.Client.UpdatePool(r.Context(), r.PathValue("pool"), api.UpdatePool{Add: r.ranges()})
-	return outcome{to: "/pools", notice: "Added " + strings.Join(r.ranges(), ", ") + " to pool " + pool.Name + "."}, relabel(err, poolLabel)
+	return outcome{to: "/pools", notice: "Pool " + pool.Name + " now includes " + strings.Join(r.ranges(), ", ") + "."}, relabel(err, poolLabel)
 }
 
 func removeFromPool(r *request) (outcome, error) {
 	pool, err := r.Client.UpdatePool(r.Context(), r.PathValue("pool"), api.UpdatePool{Remove: []string{r.text("range")}})
-	return outcome{to: "/pools", notice: "Removed " + r.text("range") + " from pool " + pool.Name + "."}, err
+	return outcome{to: "/pools", notice: r.text("range") + " was removed from pool " + pool.Name + "."}, err
 }
 
 func deletePool(r *request) (outcome, error) {
@@ -156,5 +156,5 @@ func deletePool(r *request) (outcome, error) {
 			Command: r.command("delete", "pool", pool.Name),
 		})
 	}
-	return outcome{to: "/pools", notice: "Deleted pool " + pool.Name + "."}, r.Client.DeletePool(r.Context(), pool.ID)
+	return outcome{to: "/pools", notice: "Pool " + pool.Name + " was deleted."}, r.Client.DeletePool(r.Context(), pool.ID)
 }

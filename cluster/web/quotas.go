@@ -107,7 +107,7 @@ func updateQuota(r *request) (outcome, error) {
 		}
 		return ""
 	})
-	return outcome{to: r.Path("quotas"), notice: "Saved " + count(len(limits), "limit") + "."}, err
+	return outcome{to: r.Path("quotas"), notice: "Your changes to " + count(len(limits), "limit") + " were saved."}, err
 }
 
 // relabel replaces the API's field paths in a refusal, which the form does not show, with labels.

@@ -119,8 +119,10 @@ func (r *request) Back(fallback string) string {
 
 // LocalAddress returns an address if a redirect to it stays on this site, and else "".
 func LocalAddress(address string) string {
+	// Browsers read a backslash as a slash, and http.Redirect can move one to the start, even from
+	// the fragment.
 	parsed, err := url.Parse(address)
-	if err != nil || !strings.HasPrefix(address, "/") || strings.HasPrefix(address, "//") || strings.Contains(parsed.Path, `\`) {
+	if err != nil || !strings.HasPrefix(address, "/") || strings.HasPrefix(address, "//") || strings.Contains(address+parsed.Path, `\`) {
 		return ""
 	}
 	return address
@@ -155,28 +157,6 @@ func (r *request) lines(name string) (lines []string) {
 		}
 	}
 	return lines
-}
-
-// command returns a ciao command line for the current tenant, with its words quoted.
-func (r *request) command(words ...string) string {
-	prefix := []string{"ciao"}
-	if r.Caller.Operator {
-		prefix = append(prefix, "--admin")
-	}
-	if r.Tenant.Name != "" && len(r.Caller.Roles) != 1 {
-		prefix = append(prefix, "--tenant", r.Tenant.Name)
-	}
-	return strings.Join(mapped(append(prefix, words...), quote), " ")
-}
-
-// flags returns the flags, given as names and values, whose value is not empty.
-func flags(pairs ...string) (words []string) {
-	for i := 0; i+1 < len(pairs); i += 2 {
-		if pairs[i+1] != "" {
-			words = append(words, pairs[i], pairs[i+1])
-		}
-	}
-	return words
 }
 
 // names maps ids to names for display. An id without a name is left out.

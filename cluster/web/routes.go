@@ -52,7 +52,7 @@ var (
 	accessSections = []section{
 		{"quotas", "Quotas", "get-quota", false},
 		{"users", "Users", "list-users", true},
-		{"api-keys", "API keys", "list-api-keys", false},
+		{"api-keys", "API keys", "list-api-keys", true},
 		{"audit", "Audit log", "list-audit", true},
 	}
 	operatorSections = []section{

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -26,7 +25,7 @@ func (s *Site) sshKeyRoutes() {
 }
 
 func newSSHKeyForm(r *request) (page, error) {
-	command := r.command("create", "ssh-key", cmp.Or(r.text("name"), "laptop"), "--file", "id_ed25519.pub")
+	command := r.command("create", "ssh-key", argument(r.text("name"), "laptop"), "--file", "id_ed25519.pub")
 	p, err := sshKeyPages.newForm(r, "Add an SSH key", command, nil)
 	p.watch = nil // a preview would put the key into a URL
 	return p, err

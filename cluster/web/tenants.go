@@ -5,10 +5,10 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
 func (s *Site) tenantRoutes() {
@@ -34,19 +34,16 @@ func tenantList(r *request) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	search := r.text("search")
-	words := strings.Fields(strings.ToLower(search))
-	all = slices.DeleteFunc(all, func(t api.Tenant) bool {
-		return slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(t.Name, word) && t.ID != word })
-	})
-	slices.SortFunc(all, func(a, b api.Tenant) int { return cmp.Compare(a.Name, b.Name) })
-	shown := all[min(r.offset(), len(all)):min(r.offset()+pageSize, len(all))]
+	shown, pager, err := pageOf(r, nouns.Tenants, all)
+	if err != nil {
+		return page{}, err
+	}
 	rows, err := r.tenantRows(shown)
 	return page{
 		template: "tenants.html",
 		Title:    "Tenants",
-		Command:  r.command(append([]string{"list", "tenants"}, flags("--search", search)...)...),
-		Data:     map[string]any{"Rows": rows, "Pager": r.pager(len(shown), len(all))},
+		Command:  r.listCommand(pager, "tenants"),
+		Data:     map[string]any{"Rows": rows, "Pager": pager},
 		watch:    []string{api.ChangeTenant, api.ChangeInstance, api.ChangeUser},
 	}, err
 }
@@ -81,7 +78,7 @@ func (r *request) tenantRows(tenants []api.Tenant) (rows []tenantRow, err error)
 }
 
 func tenantForm(r *request) (page, error) {
-	words := []string{"create", "tenant", cmp.Or(r.text("name"), "acme")}
+	words := []string{"create", "tenant", argument(r.text("name"), "acme")}
 	if bits := r.text("bits"); bits != "" && bits != strconv.Itoa(cluster.DefaultSubnetBits) {
 		words = append(words, "--cidr-prefix-size", bits)
 	}
@@ -119,7 +116,7 @@ func createTenant(r *request) (outcome, error) {
 		SubnetBits:           bits,
 		PrivilegedContainers: r.Value("privileged") != "",
 	})
-	return outcome{to: pathIn(created.Name), notice: "Created tenant " + created.Name + "."}, err
+	return outcome{to: pathIn(created.Name), notice: "Tenant " + created.Name + " was created."}, err
 }
 
 func tenantSettings(r *request) (page, error) {
@@ -156,7 +153,7 @@ func updateTenant(r *request) (outcome, error) {
 		update.SubnetBits = &bits
 	}
 	tenant, err := r.Client.UpdateTenant(r.Context(), r.Tenant.ID, update)
-	return outcome{to: pathIn(tenant.Name, "settings"), notice: "Saved tenant " + tenant.Name + "."}, err
+	return outcome{to: pathIn(tenant.Name, "settings"), notice: "Tenant " + tenant.Name + " was saved."}, err
 }
 
 func deleteTenant(r *request) (outcome, error) {
@@ -172,5 +169,5 @@ func deleteTenant(r *request) (outcome, error) {
 			Command: r.command("delete", "tenant", r.Tenant.Name),
 		})
 	}
-	return outcome{to: "/tenants", notice: "Deleted tenant " + r.Tenant.Name + "."}, r.Client.DeleteTenant(r.Context(), r.Tenant.ID)
+	return outcome{to: "/tenants", notice: "Tenant " + r.Tenant.Name + " was deleted."}, r.Client.DeleteTenant(r.Context(), r.Tenant.ID)
 }

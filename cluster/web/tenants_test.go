@@ -20,26 +20,26 @@ func TestTenantPages(t *testing.T) {
 	operator.Get("/tenants?search=blu").Expect(t, http.StatusOK, "1 user", "1–1 of 1")
 
 	operator.Post("/new/tenant", "name", "<Acme>", "privileged", "yes").Expect(t, http.StatusUnprocessableEntity, `value="&lt;Acme&gt;"`, " checked")
-	operator.Post("/new/tenant", "name", "acme", "bits", "26", "privileged", "yes").Expect(t, http.StatusOK, "Created tenant acme")
+	operator.Post("/new/tenant", "name", "acme", "bits", "26", "privileged", "yes").Expect(t, http.StatusOK, "acme was created")
 	// a form that was opened before the tenant became privileged
-	operator.Post("/t/acme/settings", "was.name", "acme", "name", "labs", "was.bits", "24", "bits", "24").Expect(t, http.StatusOK, "Saved tenant labs")
+	operator.Post("/t/acme/settings", "was.name", "acme", "name", "labs", "was.bits", "24", "bits", "24").Expect(t, http.StatusOK, "labs was saved")
 	if tenant, err := operator.Client.Tenant(t.Context(), "labs"); err != nil || tenant.SubnetBits != 26 || !tenant.PrivilegedContainers {
 		t.Errorf("after renaming: %+v, %v", tenant, err)
 	}
 	operator.Post("/t/labs/settings", "was.name", "labs", "name", "blue").Expect(t, http.StatusConflict, `name="name" value="blue"`)
 
 	operator.Post("/t/labs/settings/delete").Expect(t, http.StatusOK, "Delete tenant labs?")
-	operator.Post("/t/labs/settings/delete", "confirmed", "yes").Expect(t, http.StatusOK, "Deleted tenant labs", "1–2 of 2")
+	operator.Post("/t/labs/settings/delete", "confirmed", "yes").Expect(t, http.StatusOK, "labs was deleted", "1–2 of 2")
 }
 
 func TestQuotaPage(t *testing.T) {
 	c := webtest.New(t)
 	operator, viewer := c.AsOperator(), c.Serve(c.As(cluster.RoleViewer, apiservertest.Blue))
 	const path = "/t/blue/quotas"
-	operator.Post(path, "limit.vcpus", "8", "limit.volumes", "0", "limit.images", "5").Expect(t, http.StatusOK, "Saved 3 limits")
+	operator.Post(path, "limit.vcpus", "8", "limit.volumes", "0", "limit.images", "5").Expect(t, http.StatusOK, "3 limits were saved")
 	operator.Post(path, "limit.vcpus", "many", "limit.volumes", "1").Expect(t, http.StatusUnprocessableEntity, `name="limit.vcpus" value="many"`, "vCPUs: a quota is")
 	// The untouched field of an older form does not undo the limit on vCPUs.
-	operator.Post(path, "limit.vcpus", "", "was.limit.vcpus", "", "limit.images", "", "was.limit.images", "5").Expect(t, http.StatusOK, "Saved 1 limit")
+	operator.Post(path, "limit.vcpus", "", "was.limit.vcpus", "", "limit.images", "", "was.limit.images", "5").Expect(t, http.StatusOK, "1 limit were saved")
 	page := viewer.Get(path).Expect(t, http.StatusOK, "vCPUs: 0 of 8", "0 of 0", ">full<", "Ask an operator")
 	if strings.Contains(page.HTML, "0 of 5<") || strings.Contains(page.HTML, `name="limit.`) || strings.Contains(page.HTML, `id="stored" open`) {
 		t.Errorf("a viewer sees a lifted limit, fields, or a full bound on stored records:\n%s", page.HTML)
@@ -71,5 +71,5 @@ func TestPoolPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	operator.Post(path+"/delete").Expect(t, http.StatusOK, "Delete pool lab?")
-	operator.Post(path+"/delete", "confirmed", "yes").Expect(t, http.StatusOK, "Deleted pool lab", "No pools yet")
+	operator.Post(path+"/delete", "confirmed", "yes").Expect(t, http.StatusOK, "lab was deleted", "No pools yet")
 }

@@ -108,7 +108,7 @@ func (r *request) invitationCommand() []string {
 	if r.Tenant.ID != "" {
 		role = cmp.Or(role, string(cluster.RoleMember))
 	}
-	return append([]string{"create", "user", cmp.Or(r.text("name"), "NAME")}, flags("--role", role)...)
+	return append([]string{"create", "user", argument(r.text("name"), "NAME")}, flags("--role", role)...)
 }
 
 func invitationForm(r *request) (page, error) {
@@ -144,7 +144,7 @@ func roleForm(r *request) (page, error) {
 	if err := r.need("update-user"); err != nil {
 		return page{}, err
 	}
-	command := []string{"update", "user", cmp.Or(r.text("name"), "NAME"), "--role", r.text("role", string(cluster.RoleMember))}
+	command := []string{"update", "user", argument(r.text("name"), "NAME"), "--role", r.text("role", string(cluster.RoleMember))}
 	var names []string
 	if r.Tenant.ID == "" {
 		tenants, err := r.Client.Tenants(r.Context())
@@ -268,5 +268,5 @@ func deleteUser(r *request, user api.User) (outcome, error) {
 			Command: r.command("delete", "user", user.Name),
 		})
 	}
-	return outcome{to: r.Back(r.Path("users")), notice: "Deleted " + user.Name + "."}, r.Client.DeleteUser(r.Context(), user.ID)
+	return outcome{to: r.Back(r.Path("users")), notice: "User " + user.Name + " was deleted."}, r.Client.DeleteUser(r.Context(), user.ID)
 }

@@ -52,13 +52,13 @@ func TestUserFromInvitationToDeletion(t *testing.T) {
 	if strings.Contains(refused.Expect(t, http.StatusUnprocessableEntity, "differ").HTML, password) {
 		t.Error("the refused form has a password")
 	}
-	asAnn.Post("/account", "current", password, "password", password+"1", "again", password+"1").Expect(t, http.StatusOK, "Changed your password")
+	asAnn.Post("/account", "current", password, "password", password+"1", "again", password+"1").Expect(t, http.StatusOK, "Your password was changed")
 
 	owner.Post(users, "id", ann.ID, "do", "role", "role", "owner").Expect(t, http.StatusOK, "ann@blue is now owner in blue.", "<option selected>owner")
 	asAnn.Post(users, "id", ann.ID, "do", "role", "role", "member").Expect(t, http.StatusOK, "Give up your own role?")
 	asAnn.Post(users, "id", ann.ID, "do", "role", "role", "member", "confirmed", "yes").Expect(t, http.StatusConflict, "last owner")
 	owner.Post(users, "id", ann.ID, "do", "delete").Expect(t, http.StatusOK, "Delete ann@blue?")
-	owner.Post(users, "id", ann.ID, "do", "delete", "confirmed", "yes").Expect(t, http.StatusOK, "Deleted ann@blue.", "No users yet")
+	owner.Post(users, "id", ann.ID, "do", "delete", "confirmed", "yes").Expect(t, http.StatusOK, "ann@blue was deleted.", "No users yet")
 }
 
 func TestRolesOfClusterUser(t *testing.T) {
@@ -92,10 +92,21 @@ func TestAPIKeyWorksUntilRevoked(t *testing.T) {
 	if _, err := ci.Caller(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	owner.Post("/t/blue/api-keys", "id", key.ID, "confirmed", "yes").Expect(t, http.StatusOK, "Revoked ci.", "No API keys yet")
+	owner.Post("/t/blue/api-keys", "id", key.ID, "confirmed", "yes").Expect(t, http.StatusOK, "ci was revoked.", "No API keys yet")
 	if _, err := ci.Caller(t.Context()); !errors.Is(err, cluster.ErrPermission) {
 		t.Errorf("the revoked key: %v", err)
 	}
+}
+
+func TestOperatorsAPIKeys(t *testing.T) {
+	c := webtest.New(t)
+	operator := c.AsOperator()
+	operator.Get("/new/api-key").Expect(t, http.StatusOK, `value="operator" checked`, "--role operator")
+	shownOnce(t, operator.Post("/new/api-key", "name", "ci", "role", "operator"))
+	shownOnce(t, operator.Post("/t/blue/new/api-key", "name", "ci", "role", "viewer"))
+	operator.Get("/api-keys").Expect(t, http.StatusOK, "<td>operator<", "<td>viewer in blue<")
+	key, _ := operator.Client.APIKey(t.Context(), "ci")
+	operator.Post("/api-keys", "id", key.ID, "confirmed", "yes").Expect(t, http.StatusOK, "1–1 of 1", "viewer in blue")
 }
 
 func TestAuditPageEscapesAndFilters(t *testing.T) {

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -62,7 +61,7 @@ func newVolumeForm(r *request) (page, error) {
 	slices.SortStableFunc(images, nouns.ByName(nouns.Images.Name))
 	slices.SortStableFunc(volumes, nouns.Volumes.Order)
 	image, volume := volumeSource(r)
-	command := r.command(append([]string{"create", "volume", cmp.Or(r.text("name"), "data")},
+	command := r.command(append([]string{"create", "volume", argument(r.text("name"), "data")},
 		flags("--size", r.text("size", "10GiB"), "--image", image, "--volume", volume, "--storage", r.text("storage"))...)...)
 	return volumePages.newForm(r, "Create a volume", command, map[string]any{"Images": imagePages.options(images), "Volumes": volumePages.options(volumes), "Left": r.quotaLeft(api.QuotaVolumes)})
 }
@@ -90,7 +89,7 @@ func attachVolumeForm(r *request) (page, error) {
 		return page{}, err
 	}
 	instances, err := r.suggestedInstances()
-	words := append([]string{"attach", "volume", volumePages.Name(volume), cmp.Or(r.text("instance"), "INSTANCE")}, flags("--target", r.text("target"))...)
+	words := append([]string{"attach", "volume", volumePages.Name(volume), argument(r.text("instance"), "INSTANCE")}, flags("--target", r.text("target"))...)
 	if r.Value("read_only") != "" {
 		words = append(words, "--read-only")
 	}

@@ -15,7 +15,7 @@ var workloadPages = nounPages[api.Workload]{
 	word:    "workload",
 	about:   "A workload describes what instances run: an image, a command, and the resources that each one needs.",
 	example: []string{"create", "workload", "web.yaml"},
-	create:  "New workload",
+	create:  "Create workload",
 	columns: "name, kind, image, vcpus, memory, visibility, description",
 	buttons: func(r *request, w api.Workload) []button {
 		if r.Tenant.ID == "" {
@@ -59,8 +59,12 @@ func newWorkloadForm(r *request) (page, error) {
 	if r.refusal != nil {
 		mistakes = mistakesIn(r.Value("yaml"), r.refusal)
 	}
-	p, err := workloadPages.newForm(r, "New workload", r.command("create", "workload", "workload.yaml"), mistakes)
+	p, err := workloadPages.newForm(r, "Create a workload", r.command("create", "workload", "workload.yaml"), mistakes)
 	p.watch = nil
+	if r.Value("for") == "instances" { // it is a tab of the forms that create instances
+		tab := createPage(r, p.template)
+		p.Title, p.Section, p.Crumbs = tab.Title, tab.Section, tab.Crumbs
+	}
 	return p, err
 }
 

@@ -23,10 +23,10 @@ func history(vcpus ...float64) api.History {
 }
 
 func TestDraw(t *testing.T) {
-	got := Draw(Processor, history(1, -1, 0.5, 0.5, 0.5, 1.5), Limit{"quota", 2})
+	got := Draw(CPU, history(1, -1, 0.5, 0.5, 0.5, 1.5), Limit{"quota", 2})
 	want := Chart{
-		Title: "Processor", Latest: "1.5 vCPUs", Peak: "1.5 vCPUs",
-		Summary: "Processor in the last 4 minutes: mean 0.8 vCPUs, peak 1.5 vCPUs.",
+		Title: "CPU", Latest: "1.5 vCPUs", Peak: "1.5 vCPUs",
+		Summary: "CPU in the last 4 minutes: mean 0.8 vCPUs, peak 1.5 vCPUs.",
 		Line:    "M375 100M625 150 875 150 1000 50",
 		Area:    "M375 100V200H375ZM625 150 875 150 1000 50V200H625Z",
 		Dots:    []Point{{37.5, 50}, {100, 25}},
@@ -41,9 +41,9 @@ func TestDraw(t *testing.T) {
 
 func TestAChartChangesOnlyWithItsSamples(t *testing.T) {
 	h := history(1, 2)
-	before := Draw(Processor, h, Limit{})
+	before := Draw(CPU, h, Limit{})
 	h.End = h.End.Add(25 * time.Second) // the next step has no sample yet
-	if diff := cmp.Diff(before, Draw(Processor, h, Limit{})); diff != "" {
+	if diff := cmp.Diff(before, Draw(CPU, h, Limit{})); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -51,10 +51,10 @@ func TestAChartChangesOnlyWithItsSamples(t *testing.T) {
 func TestHistoryThatEndsInAGap(t *testing.T) {
 	h := history(1, 1)
 	h.End = h.End.Add(10 * time.Minute)
-	if c := Draw(Processor, h, Limit{}); c.Latest != "" || c.Line != "M475 0 500 0" || len(c.Dots) > 0 {
+	if c := Draw(CPU, h, Limit{}); c.Latest != "" || c.Line != "M475 0 500 0" || len(c.Dots) > 0 {
 		t.Errorf("%+v", c)
 	}
-	if c := Draw(Processor, history(), Limit{}); c.Line != "" || c.Summary != "Processor: no data." || c.Times[0].Label != "−60 min" {
+	if c := Draw(CPU, history(), Limit{}); c.Line != "" || c.Summary != "CPU: no data." || c.Times[0].Label != "−60 min" {
 		t.Errorf("without samples: %+v", c)
 	}
 }

@@ -18,8 +18,8 @@ type Metric struct {
 
 // The metrics of a history.
 var (
-	Processor = Metric{"Processor", func(s api.Sample) float64 { return s.VCPUs }, formatVCPUs, decimalScale}
-	Memory    = Metric{"Memory", func(s api.Sample) float64 { return s.MemoryMiB }, formatMiB, binaryScale}
+	CPU    = Metric{"CPU", func(s api.Sample) float64 { return s.VCPUs }, formatVCPUs, decimalScale}
+	Memory = Metric{"Memory", func(s api.Sample) float64 { return s.MemoryMiB }, formatMiB, binaryScale}
 )
 
 // scale is a vertical axis from zero to steps times step.

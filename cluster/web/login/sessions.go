@@ -157,9 +157,8 @@ const maxNext = 1024
 
 // destination returns the page to show after a log-in: next, if that is a page of this site.
 func destination(next string) string {
-	// http.Redirect cleans the path, which can move a backslash to its start.
 	u, err := url.Parse(web.LocalAddress(next))
-	if err != nil || u.Path == "" || len(next) > maxNext || path.Clean(u.Path) == "/login" || strings.Contains(next, `\`) {
+	if err != nil || u.Path == "" || len(next) > maxNext || path.Clean(u.Path) == "/login" {
 		return "/"
 	}
 	return next

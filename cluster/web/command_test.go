@@ -1,0 +1,43 @@
+package web_test
+
+import (
+	"html"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster/web/webtest"
+)
+
+func TestLinkCannotAddAFlagToACommand(t *testing.T) {
+	t.Parallel()
+	operator := webtest.New(t).Fill().AsOperator()
+	copied := regexp.MustCompile(`(?s)id="cli".*data-copy="([^"]*)"`)
+	flag := regexp.MustCompile(`(\S+) --evil`)
+	for path, fields := range map[string]string{
+		"/t/blue/create/container": "name image labels",
+		"/t/blue/new/volume":       "name size",
+		"/t/blue/new/image":        "name",
+		"/t/blue/new/ssh-key":      "name",
+		"/t/blue/new/external-ip":  "source instance",
+		"/t/blue/new/user":         "name",
+		"/t/blue/new/role":         "name",
+		"/t/blue/new/api-key":      "name days",
+		"/new/tenant":              "name",
+		"/new/pool":                "name addresses",
+	} {
+		query := url.Values{}
+		for field := range strings.FieldsSeq(fields) {
+			query.Set(field, "--evil")
+		}
+		page := operator.Get(path+"?"+query.Encode()).Expect(t, http.StatusOK, `id="cli"`)
+		command := html.UnescapeString(copied.FindStringSubmatch(page.HTML)[1])
+		for _, match := range flag.FindAllStringSubmatch(command, -1) {
+			if !strings.HasPrefix(match[1], "-") {
+				t.Errorf("%s: %q has another flag", path, command)
+			}
+		}
+	}
+}
