@@ -110,7 +110,7 @@ func TestPageOpenedDuringAnOutageReturnsWhole(t *testing.T) {
 	tab.Wait("!!document.querySelector('#sidebar') && !!document.querySelector('#rows')")
 }
 
-// Browsers allow six connections to a server, so the seventh tab would hang if each kept its stream.
+// Browsers allow six connections to a server, so a seventh stream would hang.
 func TestHiddenTabsCloseTheirStreams(t *testing.T) {
 	t.Parallel()
 	_, owner := withInstances(t, 1)
