@@ -10,7 +10,7 @@ import (
 func TestViewersReadOnlyHarmlessReasons(t *testing.T) {
 	for _, reason := range []string{
 		"",
-		"no node could take 4 vCPUs, 65536 MiB of memory even if it were empty: 3 without enough free memory",
+		"no node could take 4 vCPUs and 64 GiB of memory even if it were empty: 3 without enough free memory",
 		"image nginx:9: pull: not found: manifest unknown",
 		"its CNCI is starting",
 		driver.ExitReason(1, false) + "; starts again in 10s",

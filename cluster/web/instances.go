@@ -48,6 +48,16 @@ func (i instanceRow) Tone() string {
 	return tone(string(i.State))
 }
 
+// Endpoint returns the outside address of an active instance's first published TCP port, or "".
+func (i instanceRow) Endpoint() string {
+	for _, port := range i.Ports {
+		if port.Protocol == cluster.TCP && i.State == cluster.Active {
+			return nouns.PortRange{PublishedPort: port, Count: 1}.Outside()
+		}
+	}
+	return ""
+}
+
 // Startable reports whether a start would do anything.
 func (i instanceRow) Startable() bool {
 	return slices.Contains([]cluster.State{cluster.Stopped, cluster.Exited, cluster.Failed}, i.State)

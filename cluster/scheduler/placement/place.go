@@ -173,9 +173,19 @@ func (c *Cluster) invalid(request payload.PlacementRequest) *payload.PlacementFa
 }
 
 func amounts(r cluster.Resources) string {
-	text := fmt.Sprintf("%s vCPUs, %d MiB of memory", r.CPU, r.MemoryMiB)
 	if r.DiskMiB > 0 {
-		text += fmt.Sprintf(", %d MiB of disk", r.DiskMiB)
+		return fmt.Sprintf("%s vCPUs, %s of memory and %s of disk", r.CPU, size(r.MemoryMiB), size(r.DiskMiB))
 	}
-	return text
+	return fmt.Sprintf("%s vCPUs and %s of memory", r.CPU, size(r.MemoryMiB))
+}
+
+// size uses the largest unit in which the amount is whole.
+func size(mib int64) string {
+	switch {
+	case mib > 0 && mib%(1<<20) == 0:
+		return fmt.Sprintf("%d TiB", mib>>20)
+	case mib > 0 && mib%(1<<10) == 0:
+		return fmt.Sprintf("%d GiB", mib>>10)
+	}
+	return fmt.Sprintf("%d MiB", mib)
 }

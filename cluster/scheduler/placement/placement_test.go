@@ -137,7 +137,7 @@ func TestFilters(t *testing.T) {
 			change:    func(r *payload.PlacementRequest) { r.Resources.MemoryMiB = 1001 },
 			refusals:  []payload.Refusal{{Filter: "memory", Nodes: 2}},
 			permanent: true,
-			reason:    "no node could take 0.1 vCPUs, 1001 MiB of memory even if it were empty: 2 without enough free memory",
+			reason:    "no node could take 0.1 vCPUs and 1001 MiB of memory even if it were empty: 2 without enough free memory",
 		},
 		"too many vCPUs": {
 			change:    func(r *payload.PlacementRequest) { r.Resources.CPU = 4001 },
