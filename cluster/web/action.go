@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
 )
 
 // Bounds of forms.
@@ -68,21 +69,29 @@ func (r *request) conclude(result outcome, err error, form draw) error {
 func (r *request) readForm() error {
 	control := http.NewResponseController(r.w)
 	_ = control.SetReadDeadline(time.Now().Add(formTimeout)) // a test's recorder has none
-	r.Body = http.MaxBytesReader(r.w, r.Body, MaxForm)
-	err := r.ParseForm()
-	switch _, large := errors.AsType[*http.MaxBytesError](err); {
-	case large:
-		return fmt.Errorf("%w: the form has more than %d MiB, so nothing was done; go back and shorten it", cluster.ErrTooLarge, MaxForm>>20)
-	case errors.Is(err, os.ErrDeadlineExceeded):
-		return fmt.Errorf("%w: the form did not arrive within %s, so nothing was done; go back and send it again", cluster.ErrTimeout, formTimeout)
-	case err != nil:
-		return invalid("the form cannot be read (%v); reload its page and try again", err)
+	if err := ParseForm(r.w, r.Request, MaxForm); err != nil {
+		return err
 	}
 	_ = control.SetReadDeadline(time.Time{})
 	for _, values := range r.Form {
 		for i, value := range values {
 			values[i] = strings.ReplaceAll(value, "\r\n", "\n") // browsers send every line break so
 		}
+	}
+	return nil
+}
+
+// ParseForm reads a form of at most limit bytes. Its errors are for the user.
+func ParseForm(w http.ResponseWriter, r *http.Request, limit int64) error {
+	r.Body = http.MaxBytesReader(w, r.Body, limit)
+	err := r.ParseForm()
+	switch _, large := errors.AsType[*http.MaxBytesError](err); {
+	case large:
+		return fmt.Errorf("%w: the form has more than %s KiB, so nothing was done; go back and shorten it", cluster.ErrTooLarge, number(int(limit>>10)))
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return &api.Problem{Status: http.StatusRequestTimeout, Detail: "the form arrived too slowly, so nothing was done; go back and send it again"}
+	case err != nil:
+		return invalid("the form cannot be read; reload its page and try again")
 	}
 	return nil
 }

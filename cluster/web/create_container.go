@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mattn/go-shellwords"
-
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -76,12 +74,9 @@ func (r *request) containerWorkload() (w api.CreateWorkload, err error) {
 		}
 		w.Ports = append(w.Ports, api.PortSpec{Port: port})
 	}
-	parser := &shellwords.Parser{} // expands neither variables nor commands
-	command, err := parser.Parse(r.text("command"))
-	if err != nil || parser.Position >= 0 {
-		return w, invalid("the command has an unclosed quote or shell syntax, but no shell runs it; write sh -c '…' to use one")
+	if w.Command, err = splitCommand(r.text("command")); err != nil {
+		return w, err
 	}
-	w.Command = command
 	if w.Environment, err = r.pairs("environment", "variable"); err != nil {
 		return w, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/web/live"
 )
 
 // request is a request of an authenticated browser. Templates see its exported names.
@@ -39,12 +40,23 @@ func (s *Site) handler(serve func(r *request) error) http.Handler {
 		r := &request{Request: plain, Client: login.Client, site: s, w: w, login: login}
 		err := r.identify()
 		if err == nil {
-			err = serve(r)
+			err = r.bounded(serve)
 		}
 		if err != nil {
 			r.fail(err)
 		}
 	})
+}
+
+func (r *request) bounded(serve func(r *request) error) error {
+	if !live.Requested(r.Request) {
+		release, err := r.site.requests.take(r.Caller.Name, r.share(), requestLimit)
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
+	return serve(r)
 }
 
 func (r *request) identify() error {

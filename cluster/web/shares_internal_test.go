@@ -2,6 +2,7 @@ package web
 
 import (
 	"errors"
+	"net/http/httptest"
 	"strconv"
 	"testing"
 	"time"
@@ -10,15 +11,15 @@ import (
 )
 
 func TestManyUsersOfOneTenantDoNotSlowAnother(t *testing.T) {
-	var s streams
+	var s shares
 	var release func()
-	for i := range MaxTenantStreams {
-		release, _ = s.open(strconv.Itoa(i), "blue")
+	for i := range streamLimit.tenant {
+		release, _ = s.take(strconv.Itoa(i), "blue", streamLimit)
 	}
-	if _, err := s.open("ann", "blue"); !errors.Is(err, cluster.ErrOverQuota) {
+	if _, err := s.take("ann", "blue", streamLimit); !errors.Is(err, cluster.ErrOverQuota) {
 		t.Errorf("beyond the tenant's limit: %v", err)
 	}
-	if _, err := s.open("ann", "green"); err != nil {
+	if _, err := s.take("ann", "green", streamLimit); err != nil {
 		t.Fatal(err)
 	}
 	const took = 20 * time.Millisecond
@@ -26,7 +27,19 @@ func TestManyUsersOfOneTenantDoNotSlowAnother(t *testing.T) {
 		t.Errorf("blue pauses for %s, green for %s", blue, green)
 	}
 	release()
-	if _, err := s.open("ann", "blue"); err != nil {
+	if _, err := s.take("ann", "blue", streamLimit); err != nil {
 		t.Errorf("after a page was closed: %v", err)
+	}
+}
+
+func TestRequestsInProgressAreBounded(t *testing.T) {
+	r := &request{Request: httptest.NewRequest("GET", "/", nil), site: &Site{}}
+	for range 2 { // the second round needs what the first has released
+		served := 0
+		var serve func(*request) error
+		serve = func(r *request) error { served++; return r.bounded(serve) }
+		if err := r.bounded(serve); served != requestLimit.user || !errors.Is(err, cluster.ErrOverQuota) {
+			t.Errorf("after %d requests: %v", served, err)
+		}
 	}
 }

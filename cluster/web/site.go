@@ -41,7 +41,8 @@ type Site struct {
 	templates map[string]*template.Template // by file name
 	assets    map[string]asset              // by file name
 	notices   notices
-	streams   streams
+	streams   shares
+	requests  shares // other than streams
 	terminals screen.Terminals
 }
 

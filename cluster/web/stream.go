@@ -3,21 +3,13 @@ package web
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 	"sync"
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/web/live"
 	"github.com/ciaocloud/ciao/internal/wait"
-)
-
-// How many visible pages may be open. Hidden tabs do not count.
-const (
-	MaxStreams       = 64  // for one user
-	MaxTenantStreams = 200 // for all users of a tenant, which leaves some of its watches for the CLI
 )
 
 // How often a live page is drawn.
@@ -30,63 +22,17 @@ const (
 	pauseFactor = 2
 )
 
-// streams counts open streams.
-type streams struct {
-	mu               sync.Mutex
-	byUser, byTenant map[string]int
-}
-
-// open counts a stream until release is called.
-func (s *streams) open(user, tenant string) (release func(), err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch {
-	case s.byUser[user] >= MaxStreams:
-		return nil, fmt.Errorf("%w: you have %d pages open, which is the limit; close one", cluster.ErrOverQuota, MaxStreams)
-	case s.byTenant[tenant] >= MaxTenantStreams:
-		return nil, fmt.Errorf("%w: this tenant has %d pages open, which is the limit; close one", cluster.ErrOverQuota, MaxTenantStreams)
-	case s.byUser == nil:
-		s.byUser, s.byTenant = map[string]int{}, map[string]int{}
-	}
-	s.byUser[user]++
-	s.byTenant[tenant]++
-	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		decrement(s.byUser, user)
-		decrement(s.byTenant, tenant)
-	}, nil
-}
-
-func decrement(counts map[string]int, key string) {
-	if counts[key]--; counts[key] == 0 {
-		delete(counts, key)
-	}
-}
-
 // pause returns how long a tenant's page waits after a drawing that took the given time.
-func (s *streams) pause(tenant string, took time.Duration) time.Duration {
+func (s *shares) pause(tenant string, took time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return min(max(took*time.Duration(pauseFactor*len(s.byTenant)*s.byTenant[tenant]), shortestPause), longestPause)
 }
 
-// share names the tenant whose streams the request counts towards. Operators have a share of their
-// own, so that a tenant cannot keep them from its pages. Users without a role have one together.
-func (r *request) share() string {
-	switch {
-	case r.Caller.Operator:
-		return "operators"
-	case r.Tenant.ID == "" && len(r.Caller.Roles) > 0:
-		return r.Caller.Roles[0].Tenant
-	}
-	return r.Tenant.ID
-}
-
 // stream keeps a page current until the browser leaves.
 func (r *request) stream(draw draw) error {
 	share := r.share()
-	release, err := r.site.streams.open(r.Caller.Name, share)
+	release, err := r.site.streams.take(r.Caller.Name, share, streamLimit)
 	if err != nil {
 		return err
 	}

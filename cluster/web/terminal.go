@@ -8,7 +8,6 @@ import (
 	"html/template"
 	"io"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -92,7 +91,7 @@ func showTerminal(r *request) (page, error) {
 			data.Rows = rowsOf(t.Snapshot())
 		}
 		if t.Command != "" {
-			command = splitCommand(t.Command)
+			command, _ = splitCommand(t.Command) // openTerminal has checked it
 		}
 	}
 	p.Command = r.command(append([]string{"exec", "-it", head.Name, "--"}, command...)...)
@@ -140,15 +139,6 @@ func terminalSource(t *screen.Terminal) live.Source {
 	}
 }
 
-var commandWord = regexp.MustCompile(`"([^"]*)"|'([^']*)'|(\S+)`)
-
-// splitCommand splits at spaces, except in a quoted word. There may be no shell to do it.
-func splitCommand(line string) []string {
-	return mapped(commandWord.FindAllStringSubmatch(line, -1), func(match []string) string {
-		return match[1] + match[2] + match[3]
-	})
-}
-
 func (r *request) terminalSize() cluster.TerminalSize {
 	width, _ := strconv.Atoi(r.Value("width"))
 	height, _ := strconv.Atoi(r.Value("height"))
@@ -169,7 +159,9 @@ func openTerminal(r *request) (outcome, error) {
 	case len(line) > maxCommand:
 		return outcome{}, invalid("the command has more than %d bytes; use `ciao exec`", maxCommand)
 	case line != "":
-		command = splitCommand(line)
+		if command, err = splitCommand(line); err != nil {
+			return outcome{}, err
+		}
 	}
 	program := func(ctx context.Context, tty screen.TTY) (int, error) {
 		return c.Exec(ctx, instance.ID, client.Execution{

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/web"
 )
 
 // maxLogInForm is more than the longest name, passwords and address take when encoded.
@@ -52,7 +53,7 @@ func (s *Sessions) showLogIn(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Sessions) logIn(w http.ResponseWriter, r *http.Request) {
-	if err := readForm(w, r, maxLogInForm); err != nil {
+	if err := web.ParseForm(w, r, maxLogInForm); err != nil {
 		s.site.Fail(w, r, err)
 		return
 	}
@@ -145,7 +146,7 @@ func (s *Sessions) acceptInvitation(w http.ResponseWriter, r *http.Request) {
 	if !valid {
 		return
 	}
-	if err := readForm(w, r, maxLogInForm); err != nil {
+	if err := web.ParseForm(w, r, maxLogInForm); err != nil {
 		s.site.Fail(w, r, err)
 		return
 	}

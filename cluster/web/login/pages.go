@@ -3,11 +3,9 @@ package login
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -92,7 +90,7 @@ func (p pages) keep(w http.ResponseWriter, r *http.Request, status int, title st
 		defer p.large.Release(1)
 	}
 	form.Action = web.LocalAddress(r.URL.RequestURI())
-	if err := readForm(w, r, web.MaxForm); err != nil {
+	if err := web.ParseForm(w, r, web.MaxForm); err != nil {
 		p.site.Fail(w, r, err)
 		return
 	}
@@ -148,18 +146,4 @@ func statusOf(err error) int {
 		return problem.Status
 	}
 	return 0
-}
-
-func readForm(w http.ResponseWriter, r *http.Request, limit int64) error {
-	r.Body = http.MaxBytesReader(w, r.Body, limit)
-	err := r.ParseForm()
-	switch _, large := errors.AsType[*http.MaxBytesError](err); {
-	case large:
-		return fmt.Errorf("%w: the form has more than %d KiB, so nothing was done; go back and shorten it", cluster.ErrTooLarge, limit>>10)
-	case errors.Is(err, os.ErrDeadlineExceeded):
-		return &api.Problem{Status: http.StatusRequestTimeout, Detail: "the form arrived too slowly, so nothing was done; go back and send it again"}
-	case err != nil:
-		return fmt.Errorf("%w: the form cannot be read; reload its page and try again", cluster.ErrInvalid)
-	}
-	return nil
 }
