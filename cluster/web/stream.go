@@ -60,7 +60,7 @@ func (r *request) stream(draw draw) error {
 			}
 		})
 	}
-	// Pages are drawn in the handler's goroutine, where a panic ends the request and not the server.
+	// Drawing stays in this goroutine, where a panic ends the request and not the server.
 	end(f.follow(ctx))
 	r.site.logger.Debug("stream ended", "page", r.Pattern, "why", context.Cause(ctx))
 	return nil
