@@ -40,6 +40,9 @@ func (s *Site) action(pattern string, do func(r *request) (outcome, error), form
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), actionTimeout)
 		defer cancel()
 		r.Request = r.WithContext(ctx)
+		if err := r.sameTenant(r.Value(tenantField)); err != nil {
+			return r.conclude(outcome{}, err, form)
+		}
 		result, err := do(r)
 		return r.conclude(result, err, form)
 	}))

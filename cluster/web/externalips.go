@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -17,7 +18,7 @@ var externalIPPages = nounPages[api.ExternalIP]{
 	create:  "Get external IP",
 	buttons: func(r *request, e api.ExternalIP) []button {
 		if e.InstanceID != "" {
-			return []button{{Label: "Detach", Path: r.Path("external-ips", e.Address.String(), "detach"), Post: true, operation: "detach-external-ip"}}
+			return []button{{Label: "Detach", Path: r.Path("external-ips", e.Address.String(), "detach") + "?from=" + e.InstanceID, Post: true, operation: "detach-external-ip"}}
 		}
 		return []button{{Label: "Attach", Path: r.Path("external-ips", e.Address.String(), "attach"), Class: "primary", operation: "attach-external-ip"}}
 	},
@@ -104,6 +105,10 @@ func attachAddress(r *request, ref string) (outcome, error) {
 }
 
 func detachExternalIP(r *request) (outcome, error) {
-	address, err := r.Client.DetachExternalIP(r.Context(), r.PathValue("ref"))
+	address, err := r.Client.ExternalIP(r.Context(), r.PathValue("ref"))
+	if err = cmp.Or(err, r.sameInstance(address.InstanceID)); err != nil {
+		return outcome{}, err
+	}
+	address, err = r.Client.DetachExternalIP(r.Context(), r.PathValue("ref"))
 	return externalIPPages.done(r, address, "is being detached"), err
 }

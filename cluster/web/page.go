@@ -75,7 +75,8 @@ func (s *Site) everywhere(pattern string, draw draw) {
 
 // content renders the part of a page that its stream keeps current.
 func (r *request) content(p page) ([]byte, error) {
-	return r.site.execute(p.template, "page", &view{request: r, page: p})
+	rendered, err := r.site.execute(p.template, "page", &view{request: r, page: p})
+	return r.pinForms(rendered), err
 }
 
 // show answers with a whole page.
@@ -133,6 +134,13 @@ func (r *request) fail(err error) {
 	problem := r.problemOf(err)
 	if problem.Status == http.StatusUnauthorized && r.login.Refused != nil {
 		r.login.Refused(r.w, r.Request)
+		return
+	}
+	if live.Requested(r.Request) && r.login.Client != nil && (problem.Code == "not-permitted" || problem.Code == "not-found") {
+		// A browser retries a stream that fails. The page that it loads instead has none.
+		if stream, err := live.Open(r.w); err == nil {
+			_ = stream.Send("reload", nil) // a browser that has gone cannot be told
+		}
 		return
 	}
 	if err := r.show(problem.Status, errorPage(problem)); err != nil {

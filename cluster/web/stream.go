@@ -3,10 +3,12 @@ package web
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"sync"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/web/live"
 	"github.com/ciaocloud/ciao/internal/wait"
@@ -37,10 +39,11 @@ func (r *request) stream(draw draw) error {
 		return err
 	}
 	defer release()
-	f := &follower{request: r, draw: draw, share: share, version: r.URL.Query().Get("live")}
+	f := &follower{request: r, draw: draw, share: share, version: r.Value("live"), tenant: cmp.Or(r.Value(tenantField), r.Tenant.ID)}
 	r.Request = r.Clone(r.Context())
 	query := r.URL.Query()
 	query.Del("live")
+	query.Del(tenantField)
 	r.URL.RawQuery = query.Encode()
 	if f.out, err = live.Open(r.w); err != nil {
 		return nil // the browser has gone
@@ -71,6 +74,7 @@ type follower struct {
 	*request
 	draw    draw
 	share   string
+	tenant  string // id of the tenant that the browser shows
 	out     *live.Stream
 	view    live.View
 	version string // of what the browser showed when it opened the stream
@@ -116,26 +120,40 @@ func (f *follower) round(ctx context.Context) error {
 	return nil
 }
 
+// errMoved means that the page's address now leads somewhere else.
+var errMoved = errors.New("the page has moved")
+
+func (f *follower) render() (p page, content []byte, err error) {
+	if err := f.identify(); err != nil {
+		return p, nil, err
+	}
+	if f.sameTenant(f.tenant) != nil {
+		return p, nil, errMoved
+	}
+	if p, err = f.draw(f.request); err != nil {
+		return p, nil, err
+	}
+	if p.redirect != "" {
+		return p, nil, errMoved
+	}
+	content, err = f.content(p)
+	return p, content, err
+}
+
 // redraw returns an error if the stream should end.
 func (f *follower) redraw() error {
 	began := time.Now()
-	var p page
-	err := f.identify()
-	if err == nil {
-		p, err = f.draw(f.request)
-	}
-	var content []byte
-	if err == nil && p.redirect == "" {
-		content, err = f.content(p)
-	}
+	p, content, err := f.render()
 	if next := began.Add(f.site.streams.pause(f.share, time.Since(began))); next.After(f.next) {
 		f.next = next
 	}
+	// Asking again and again after the role or the tenant is gone would fill the audit log.
+	final := err != nil && (errors.Is(err, cluster.ErrPermission) || f.Tenant.ID != f.tenant)
 	switch {
 	case transient(err):
 		return f.out.Send("online", false)
-	case p.redirect != "" || err != nil && api.ProblemOf(err).Status == http.StatusUnauthorized:
-		return cmp.Or(f.out.Send("reload", nil), context.Canceled)
+	case errors.Is(err, errMoved) || err != nil && api.ProblemOf(err).Status == http.StatusUnauthorized:
+		return cmp.Or(f.out.Send("reload", nil), err)
 	case err != nil: // such as an instance that was deleted meanwhile
 		p = errorPage(f.problemOf(err))
 		p.watch = f.page.watch
@@ -149,5 +167,8 @@ func (f *follower) redraw() error {
 		pieces = nil
 	}
 	f.version = ""
+	if final {
+		return cmp.Or(f.out.Pieces(pieces), f.out.Send("end", nil), context.Canceled)
+	}
 	return cmp.Or(f.out.Pieces(pieces), f.out.Send("online", true))
 }

@@ -65,6 +65,9 @@ func receiveImage(r *request, body *uploadBody) (api.Image, error) {
 		_, failure := body.stop()
 		return api.Image{}, cmp.Or(failure, err)
 	}
+	if err := r.sameTenant(r.Value(tenantField)); err != nil {
+		return api.Image{}, err
+	}
 	digest, err := digestOf(r)
 	if err != nil {
 		return api.Image{}, err

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -20,7 +21,7 @@ var volumePages = nounPages[api.Volume]{
 	buttons: func(r *request, v api.Volume) []button {
 		switch {
 		case v.Instance != "":
-			return []button{{Label: "Detach", Path: r.Path("volumes", v.ID, "detach"), Post: true, operation: "detach-volume"}}
+			return []button{{Label: "Detach", Path: r.Path("volumes", v.ID, "detach") + "?from=" + v.Instance, Post: true, operation: "detach-volume"}}
 		case v.State == cluster.VolumeAvailable:
 			return []button{{Label: "Attach", Path: r.Path("volumes", v.ID, "attach"), Class: "primary", operation: "attach-volume"}}
 		}
@@ -106,7 +107,11 @@ func attachVolume(r *request) (outcome, error) {
 }
 
 func detachVolume(r *request) (outcome, error) {
-	volume, err := r.Client.DetachVolume(r.Context(), r.PathValue("ref"))
+	volume, err := r.Client.Volume(r.Context(), r.PathValue("ref"))
+	if err = cmp.Or(err, r.sameInstance(volume.Instance)); err != nil {
+		return outcome{}, err
+	}
+	volume, err = r.Client.DetachVolume(r.Context(), r.PathValue("ref"))
 	if volume.State.Changing() {
 		return volumePages.done(r, volume, "is being detached"), err
 	}

@@ -91,6 +91,10 @@ function receive(event) {
   if (name === "pieces" && failed) return location.reload();
   if (name === "pieces") data.forEach(apply);
   if (name === "online") online(data);
+  if (name === "end") {
+    version = undefined;
+    connect();
+  }
   if (name === "reload" && !edited) location.reload();
   if (name === "reload" && edited) {
     stream?.close();
@@ -106,6 +110,7 @@ function connect() {
   if (version === undefined || document.hidden) return;
   const parameters = new URLSearchParams(query);
   parameters.set("live", version);
+  parameters.set("tenant-id", main.dataset.tenant ?? "");
   version = "";
   const own = (stream = new EventSource(`${location.pathname}?${parameters}`));
   own.onmessage = receive;
