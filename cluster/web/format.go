@@ -23,6 +23,7 @@ var functions = template.FuncMap{
 	"list":    func(items ...any) []any { return items },
 	"mib":     mib,
 	"number":  number,
+	"portURL": portURL,
 	"prose":   prose,
 	"span":    span,
 	"state":   state,

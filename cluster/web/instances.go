@@ -48,14 +48,27 @@ func (i instanceRow) Tone() string {
 	return tone(string(i.State))
 }
 
-// Endpoint returns the outside address of an active instance's first published TCP port, or "".
-func (i instanceRow) Endpoint() string {
-	for _, port := range i.Ports {
-		if port.Protocol == cluster.TCP && i.State == cluster.Active {
-			return nouns.PortRange{PublishedPort: port, Count: 1}.Outside()
-		}
+// Endpoint returns the first published port of an active instance, or nothing.
+func (i instanceRow) Endpoint() []nouns.PortRange {
+	if i.State != cluster.Active || len(i.Ports) == 0 {
+		return nil
 	}
-	return ""
+	return nouns.PortRanges(i.Ports[:1])
+}
+
+// notHTTP are the ports of well-known servers that a browser cannot open: FTP, SSH, mail, DNS,
+// LDAP, databases and message brokers.
+var notHTTP = []int{21, 22, 25, 53, 110, 143, 389, 465, 587, 636, 993, 995, 1433, 1883, 3306, 4222, 5432, 5672, 6379, 9092, 11211, 27017}
+
+// portURL returns a link to a published port, or "" if it is unlikely to speak HTTP.
+func portURL(p nouns.PortRange) string {
+	switch {
+	case p.Protocol != cluster.TCP || p.Count > 1 || slices.Contains(notHTTP, p.Port):
+		return ""
+	case p.Port == 443 || p.Port == 8443:
+		return "https://" + p.Outside()
+	}
+	return "http://" + p.Outside()
 }
 
 // Startable reports whether a start would do anything.
