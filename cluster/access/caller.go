@@ -90,3 +90,18 @@ func (c Caller) Retains(before Caller, tenant string) bool {
 	}
 	return true
 }
+
+// Lapsed is the error for a genuine credential that no longer works. It says whose the credential
+// was, for the audit log, and grants nothing.
+type Lapsed struct {
+	Err          error
+	Name         string
+	Tenant       string // id; empty for the cluster
+	By           cluster.Credential
+	CredentialID string
+}
+
+func (l *Lapsed) Error() string { return l.Err.Error() }
+
+// Unwrap returns why the credential does not work.
+func (l *Lapsed) Unwrap() error { return l.Err }

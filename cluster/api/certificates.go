@@ -35,7 +35,8 @@ type Certificate struct {
 	TenantNames []string  `json:"tenant_names" nullable:"false" doc:"a deleted tenant appears as its id; empty for an operator"`
 	Serial      string    `json:"serial" doc:"hexadecimal"`
 	Expires     time.Time `json:"expires,omitzero" doc:"absent if an earlier release issued it and it has not been used since"`
-	Revoked     bool      `json:"revoked"`
+	Revoked     bool      `json:"revoked" doc:"also true if its user was deleted"`
+	UserDeleted bool      `json:"user_deleted,omitempty"`
 	Certificate string    `json:"certificate,omitempty" doc:"PEM; only in the response that creates it"`
 	Cluster     string    `json:"cluster,omitempty" doc:"the cluster's name, in the same response"`
 	Controller  string    `json:"controller,omitempty" doc:"controller.address of the cluster file, in the same response"`

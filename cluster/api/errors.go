@@ -133,3 +133,6 @@ func (p *Problem) GetStatus() int { return p.Status }
 
 // ContentType is the media type of problem details.
 func (p *Problem) ContentType(string) string { return "application/problem+json" }
+
+// ProblemTrailer is the HTTP trailer with the Problem, as JSON, that has ended a log.
+const ProblemTrailer = "Ciao-Problem"

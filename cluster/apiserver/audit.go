@@ -51,6 +51,8 @@ func auditRecordOf(e audit.Entry) api.AuditRecord {
 		Forwarded:  e.Forwarded,
 		Operation:  e.Operation,
 		Object:     e.Object,
+		Objects:    e.Objects,
+		Options:    e.Options,
 		Count:      e.Count,
 		Role:       e.Role,
 		Result:     e.Result,
@@ -86,18 +88,20 @@ func (s *Server) audit(ctx context.Context, c *call) {
 		Address:    text(c.origin.Peer),
 		Forwarded:  text(c.origin.Forwarded),
 		Operation:  c.operation.OperationID,
+		Options:    c.options,
 		Result:     result,
+		Reason:     reasonOf(c),
+	}
+	if c.lapsed != nil {
+		record.User, record.By, record.Credential = c.lapsed.Name, c.lapsed.By, c.lapsed.CredentialID
 	}
 	if c.node != "" {
 		node, _ := s.config.Controller.Node(ctx, c.node) // a node that has left has only its id
 		record.User = "node/" + cmp.Or(node.Hostname, c.node)
 	}
-	if result != api.AuditOK {
-		// only the code, because the message may quote the request
-		record.Reason = cmp.Or(cmp.Or(c.problem, &api.Problem{}).Code, api.CodeOf(c.status))
-	}
 	for _, about := range s.subjectsOf(c) {
 		record.Tenant, record.Object, record.Count, record.Role = about.tenant, about.name, about.count, about.role
+		record.Objects = about.names
 		s.config.Audit.Add(record)
 	}
 }
@@ -114,14 +118,31 @@ func resultOf(c *call) string {
 	return api.AuditFailed
 }
 
+// reasonOf returns only a code, because an error's message may quote the request.
+func reasonOf(c *call) string {
+	switch {
+	case c.status < http.StatusBadRequest:
+		return ""
+	case c.status == http.StatusUnauthorized:
+		return "unauthenticated"
+	case c.status == http.StatusTooManyRequests:
+		return "rate-limited"
+	}
+	return cmp.Or(cmp.Or(c.problem, &api.Problem{}).Code, api.CodeOf(c.status))
+}
+
 func classOf(c *call, result string) state.AuditClass {
 	switch {
+	case len(c.destroyed) > 0: // even if the call failed later
+		return state.AuditDeletion
 	case result != api.AuditOK && c.caller.By == "" && c.node == "":
 		return state.AuditAnonymous
 	case result != api.AuditOK:
 		return state.AuditRefused
 	case aboutCaller(c.operation), levelOf(c.operation) == access.Anonymous:
 		return state.AuditSession
+	case c.operation.Method == http.MethodDelete:
+		return state.AuditDeletion
 	case c.operation.Method == http.MethodGet && c.status != http.StatusSwitchingProtocols:
 		return state.AuditAccess
 	}

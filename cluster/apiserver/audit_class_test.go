@@ -20,6 +20,7 @@ func TestAuditClasses(t *testing.T) {
 		{"stop-instance", http.MethodPost, "/instances/{ref}/stop", cluster.BySession, 200, state.AuditChange},
 		{"stop-instance", http.MethodPost, "/instances/{ref}/stop", cluster.BySession, 403, state.AuditRefused},
 		{"stop-instance", http.MethodPost, "/instances/{ref}/stop", "", 401, state.AuditAnonymous},
+		{"delete-volume", http.MethodDelete, "/volumes/{ref}", cluster.BySession, 204, state.AuditDeletion},
 		{"exec", http.MethodGet, "/instances/{ref}/exec", cluster.ByAPIKey, 101, state.AuditChange},
 		{"read-logs", http.MethodGet, "/instances/{ref}/logs", cluster.ByAPIKey, 200, state.AuditAccess},
 		{"create-session", http.MethodPost, "/sessions", "", 422, state.AuditAnonymous},

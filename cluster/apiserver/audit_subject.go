@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/netip"
 	"reflect"
@@ -22,6 +23,7 @@ type subject struct {
 	tenant string // whose record it is
 	name   string
 	count  int
+	names  []string // of all that the call destroyed, if it takes several
 	role   cluster.Role
 	found  bool // the object in the path existed before the call
 }
@@ -109,11 +111,24 @@ func (s *Server) addressed(c *call) subject {
 // subjectsOf returns what a finished call was about, once for each tenant that it affected.
 func (s *Server) subjectsOf(c *call) (all []subject) {
 	if c.subject == nil { // refused before its input was read
-		return []subject{s.addressed(c)}
+		about := s.addressed(c)
+		if c.lapsed != nil {
+			about.tenant = c.lapsed.Tenant
+		}
+		return []subject{about}
 	}
 	about := *c.subject
 	if aboutCaller(c.operation) || !c.caller.Operator && c.scoped {
 		about.tenant = s.addressed(c).tenant // the handler has found the caller or the scope
+	}
+	if len(c.destroyed) > 0 {
+		if about.found {
+			all = append(all, about)
+		}
+		for _, tenant := range slices.Sorted(maps.Keys(c.destroyed)) {
+			all = append(all, subject{tenant: tenant, names: slices.Sorted(slices.Values(c.destroyed[tenant]))})
+		}
+		return all
 	}
 	if deleted, ok := c.result.(api.Deleted); ok {
 		about.count = deleted.Count
@@ -138,6 +153,26 @@ func (s *Server) subjectsOf(c *call) (all []subject) {
 		return []subject{about}
 	}
 	return all
+}
+
+// destroy notes one of several objects that a call has destroyed, with its tenants. The response
+// cannot tell: it may have only their number, or be an error that came after some of them.
+func (c *call) destroy(name string, tenants ...string) {
+	if c.destroyed == nil {
+		c.destroyed = map[string][]string{}
+	}
+	if len(tenants) == 0 {
+		tenants = []string{""}
+	}
+	for _, tenant := range tenants {
+		c.destroyed[tenant] = append(c.destroyed[tenant], name)
+	}
+}
+
+func (c *call) destroyedInstances(instances []cluster.Instance) {
+	for _, instance := range instances {
+		c.destroy(cmp.Or(instance.Name, instance.ID), instance.Tenant)
+	}
 }
 
 // parameterOf returns the name of the first parameter in an operation's path.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -84,7 +85,7 @@ func TestAuditRecordsChangesStreamsAndRefusals(t *testing.T) {
 	wantAudit(t, root, append(ofBlue,
 		"green: gus delete-instance "+instances[0].ID+" refused not-found",
 		"green: gus list-audit refused not-found",
-		": delete-instance "+name+" refused not-permitted",
+		": delete-instance "+name+" refused unauthenticated",
 		": root get-snapshot ok",
 	), "hunter2")
 }
@@ -139,14 +140,64 @@ func TestAuditOfLogInsAndCredentials(t *testing.T) {
 		"blue: root create-user ann@blue (role owner) ok",
 		"blue: ann@blue create-session ok",
 		"blue: ann@blue create-api-key ci (role viewer) ok",
-		"blue: ann@blue create-session refused not-permitted",
-		": create-session refused not-permitted",
+		"blue: ann@blue create-session refused unauthenticated",
+		": create-session refused unauthenticated",
 		"blue: api-key/ci list-audit refused not-permitted",
 		"blue: ann@blue delete-api-key failed not-found",
 		"blue: ann@blue delete-session ok",
 		"blue: root delete-api-key ci ok",
 		"blue: root delete-user ann@blue ok",
 	}, password, ann.Invitation, session.Token, key.Key)
+}
+
+func TestAuditNamesAllThatIsDestroyed(t *testing.T) {
+	a, ctx := apiservertest.NewCluster(t), t.Context()
+	blue, root := running(t, a), a.Client(a.Operator())
+	web, err := blue.Instance(ctx, "web")
+	a.AddNode()
+	err = errors.Join(err,
+		second(blue.CreateInstances(ctx, api.CreateInstances{Workload: web.Workload, Name: "db", Count: 3, Labels: map[string]string{"tier": "back"}})),
+		second(blue.DeleteMatchingInstances(ctx, client.InstanceFilter{Labels: []string{"tier=back"}}, "db")),
+		second(root.EvacuateNodeDiscardingData(ctx, web.Node)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for search, want := range map[string]string{
+		"delete db-2":  `^someone db-2 and 2 more \(--all --label tier=back --search db\)$`,
+		"evacuate web": `^root web.* \(--discard-data\)$`,
+	} {
+		page, err := blue.Audit(ctx, client.AuditFilter{Search: search})
+		if err != nil || len(page.Items) != 1 || !regexp.MustCompile(want).MatchString(page.Items[0].User+" "+nouns.AuditObject(page.Items[0])) {
+			t.Errorf("%s: %+v, %v; want %s", search, page.Items, err, want)
+		}
+	}
+}
+
+func TestAuditNamesCredentialsThatNoLongerWork(t *testing.T) {
+	a, ctx := apiservertest.New(t), t.Context()
+	root := a.Client(a.Operator())
+	ann, bob := a.Client(a.User(certs.User("ann", apiservertest.Blue))), a.Client(a.User(certs.User("bob", apiservertest.Blue)))
+	deleted, err := ann.CreateAPIKey(ctx, api.CreateAPIKey{Name: "deleted"})
+	disabled, otherErr := bob.CreateAPIKey(ctx, api.CreateAPIKey{Name: "disabled"})
+	err = errors.Join(err, otherErr, ann.DeleteAPIKey(ctx, "deleted"),
+		second(root.RevokeCertificates(ctx, api.RevokeCertificates{Refs: []string{"bob", "ann"}})))
+	foreign, otherErr := certs.NewAuthority("foreign", time.Hour)
+	if err := errors.Join(err, otherErr); err != nil {
+		t.Fatal(err)
+	}
+	forged := a.Client(a.UserOf(foreign, certs.User("ann", apiservertest.Blue)))
+	for _, c := range []*client.Client{root.WithToken(deleted.Key), root.WithToken(disabled.Key), bob, root.WithToken(deleted.Key + "x"), forged} {
+		c.ForTenant("green").Workloads(ctx)
+	}
+	wantAudit(t, a.Client(a.Tenant(apiservertest.Blue)), []string{
+		"blue: ann create-api-key deleted ok",
+		"blue: bob create-api-key disabled ok",
+		"blue: ann delete-api-key deleted ok",
+		"blue: root revoke-certificates ann and 1 more ok",
+		"blue: api-key/deleted list-workloads refused unauthenticated",
+		"blue: api-key/disabled list-workloads refused unauthenticated",
+		"blue: bob list-workloads refused unauthenticated",
+	}, deleted.Key)
 }
 
 func TestWatchTellsOfAuditRecords(t *testing.T) {

@@ -31,7 +31,11 @@ type call struct {
 	problem *api.Problem // the body of a refusal
 	result  any          // the body of another JSON response
 
-	subject *subject // for the audit log; nil before the input is read
+	// for the audit log
+	subject   *subject            // nil before the input is read
+	destroyed map[string][]string // names by tenant, if the operation destroys several objects
+	options   string              // that selected them
+	lapsed    *access.Lapsed      // the credential that was refused, if it is known
 }
 
 type callKey struct{}

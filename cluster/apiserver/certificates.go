@@ -65,6 +65,9 @@ func (s *Server) revokeCertificates(ctx context.Context, in *struct{ Body api.Re
 		request.Spare = callOf(ctx).certificate
 	}
 	revoked, err := s.config.Controller.RevokeUsers(ctx, request)
+	for _, one := range revoked {
+		callOf(ctx).destroy(one.Name, one.TenantIDs...)
+	}
 	return api.List[api.Certificate]{Items: each(revoked, certificateOf)}, err
 }
 
@@ -84,6 +87,7 @@ func certificateOf(c controller.Certificate) api.Certificate {
 		TenantNames: list(c.TenantNames),
 		Serial:      c.Serial,
 		Expires:     c.Expires,
-		Revoked:     c.Revoked,
+		Revoked:     c.Revoked || c.UserDeleted,
+		UserDeleted: c.UserDeleted,
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/audit"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/user/usertest"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -91,7 +92,7 @@ func TestConnectionDoesNotOutliveItsCertificate(t *testing.T) {
 		_, err = s.verify(conn, peer)
 		must(t, err)
 		time.Sleep(time.Hour + time.Minute)
-		if _, err := s.verify(conn, peer); err == nil || !strings.Contains(err.Error(), "expired") {
+		if leaf, err := s.verify(conn, peer); leaf == nil || err == nil || !strings.Contains(err.Error(), "expired") {
 			t.Errorf("after the chain has expired: %v", err)
 		}
 	})
@@ -165,6 +166,9 @@ func TestTenantsShareAnAddressFairly(t *testing.T) {
 			p.limits.requests.try(red)
 		}
 		wantStatus(t, "red at its limit", bearing(shared, p.token), "GET", "/v1/workloads", http.StatusTooManyRequests)
+		if page := p.config.Audit.List(red, audit.Filter{Search: "rate-limited"}); page.Total != 1 {
+			t.Errorf("%d audit records say rate-limited, want 1", page.Total)
+		}
 		wantStatus(t, "yellow on the same connection", bearing(shared, bob), "GET", "/v1/workloads", http.StatusOK)
 	})
 }

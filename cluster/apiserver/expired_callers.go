@@ -69,7 +69,7 @@ func (s *Server) recheck(ctx context.Context, one *request, now time.Time) (err 
 		who, err = s.holderOf(ctx, certificate)
 	}
 	if err == nil && !who.Retains(one.caller, one.scope) {
-		return fmt.Errorf("%w: your role has changed; try again, or ask an owner of the tenant", cluster.ErrPermission)
+		return fmt.Errorf("%w: your role was lowered or withdrawn; try again, or ask an owner of the tenant", cluster.ErrPermission)
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package apiserver_test
 import (
 	"errors"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -59,9 +60,9 @@ func TestRevokedCallersRequestsEnd(t *testing.T) {
 	if err := a.Authority.Revoke(a.Revoked(), certificate.SerialNumber); err != nil {
 		t.Fatal(err)
 	}
-	for what, class := range map[string]error{"command": cluster.ErrUnavailable, "log": cluster.ErrUnavailable, "watch": cluster.ErrPermission} {
-		if err := <-ended[what]; !errors.Is(err, class) {
-			t.Errorf("%s of a revoked caller: %v, want %v", what, err, class)
+	for _, what := range []string{"command", "log", "watch"} {
+		if err := <-ended[what]; !errors.Is(err, cluster.ErrPermission) || !strings.Contains(err.Error(), "revoked") {
+			t.Errorf("%s of a revoked caller: %v, want it to say so", what, err)
 		}
 	}
 	select {

@@ -125,6 +125,7 @@ func (s *Server) guard(op *huma.Operation, find scopeFinder, w http.ResponseWrit
 
 	proof, err := s.authenticate(c)
 	if err != nil {
+		c.lapsed, _ = errors.AsType[*access.Lapsed](err)
 		s.refuse(observed, c.request, err)
 		return
 	}

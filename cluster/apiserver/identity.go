@@ -34,10 +34,26 @@ func (s *Server) identify(r *http.Request) (access.Caller, credential, error) {
 	}
 	leaf, err := s.verify(connectionOf(r.Context()), r.TLS)
 	if err != nil {
-		return access.Caller{}, credential{}, unauthenticated(err)
+		return access.Caller{}, credential{}, s.lapsed(r.Context(), leaf, unauthenticated(err))
 	}
 	who, err := s.holderOf(r.Context(), leaf)
+	if errors.Is(err, cluster.ErrPermission) {
+		err = s.lapsed(r.Context(), leaf, err)
+	}
 	return who, credential{certificate: leaf}, err
+}
+
+// lapsed adds the holder of a refused certificate to the error. leaf is nil unless the cluster's CA
+// has signed it, so nobody can write records in another's name.
+func (s *Server) lapsed(ctx context.Context, leaf *x509.Certificate, why error) error {
+	if leaf == nil || len(leaf.UnknownExtKeyUsage) > 0 {
+		return why
+	}
+	lapsed := &access.Lapsed{Err: why, Name: leaf.Subject.CommonName, By: cluster.ByCertificate, CredentialID: leaf.SerialNumber.Text(16)}
+	if who, err := s.holderOf(ctx, leaf); err == nil {
+		lapsed.Name, lapsed.Tenant = who.Name, s.config.Audit.Home(who)
+	}
+	return lapsed
 }
 
 // holderOf returns the caller that a verified certificate stands for.
@@ -81,7 +97,8 @@ func (s *Server) identifyNode(conn *connection, state *tls.ConnectionState) (id 
 }
 
 // verify checks the connection's certificate against the cluster's CA. Signatures are checked once
-// for each connection, and expiry and revocation every time.
+// for each connection, and expiry and revocation every time. It returns a genuine certificate that
+// has expired or was revoked together with the error.
 func (s *Server) verify(conn *connection, state *tls.ConnectionState) (*x509.Certificate, error) {
 	if state == nil || len(state.PeerCertificates) == 0 {
 		return nil, errors.New("the API needs a client certificate or an API key: run `ciao login FILE`, or set CIAO_CLIENT_CERT_FILE or CIAO_API_KEY")
@@ -92,12 +109,18 @@ func (s *Server) verify(conn *connection, state *tls.ConnectionState) (*x509.Cer
 		for _, certificate := range state.PeerCertificates[1:] {
 			intermediates.AddCert(certificate)
 		}
-		chains, err := leaf.Verify(x509.VerifyOptions{
+		options := x509.VerifyOptions{
 			Roots:         s.config.ClientCAs,
 			Intermediates: intermediates,
 			KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-		})
+		}
+		chains, err := leaf.Verify(options)
 		if err != nil {
+			if options.CurrentTime = leaf.NotAfter; now.After(leaf.NotAfter) {
+				if _, forged := leaf.Verify(options); forged == nil {
+					return leaf, refusal(leaf, err)
+				}
+			}
 			return nil, refusal(leaf, err)
 		}
 		first := slices.MinFunc(chains[0], func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })

@@ -117,8 +117,31 @@ func (s *Server) deleteInstances(ctx context.Context, in *deleteInstances) (api.
 	if err != nil {
 		return api.Deleted{}, err
 	}
-	count, err := s.config.Controller.DeleteInstances(ctx, scopeOf(ctx), filter)
-	return api.Deleted{Count: count}, err
+	deleted, err := s.config.Controller.DeleteInstances(ctx, scopeOf(ctx), filter)
+	callOf(ctx).options = in.flags()
+	callOf(ctx).destroyedInstances(deleted)
+	return api.Deleted{Count: len(deleted)}, err
+}
+
+// flags returns the filter as the flags of `ciao delete instance`.
+func (in Chosen) flags() string {
+	flags := []string{"--all"}
+	add := func(flag string, values ...string) {
+		for _, value := range values {
+			if value != "" {
+				flags = append(flags, flag, value)
+			}
+		}
+	}
+	// With a search, the client repeats the states, and names all of them but Gone if it has none.
+	if states := slices.Compact(slices.Sorted(strings.SplitSeq(in.State, ","))); len(states) < len(cluster.States())-1 {
+		add("--state", strings.Join(states, ","))
+	}
+	add("--workload", in.Workload)
+	add("--node", in.Node)
+	add("--label", in.Label...)
+	add("--search", strings.Fields(in.Search)...)
+	return strings.Join(flags, " ")
 }
 
 func (s *Server) filter(ctx context.Context, in Chosen) (filter controller.InstanceFilter, err error) {

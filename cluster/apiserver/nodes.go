@@ -29,10 +29,7 @@ func (s *Server) registerNodes(to audiences) {
 	handle(s, to.operators, operation("list-nodes", http.MethodGet, "/nodes", "List the nodes (operator)", tag), s.listNodes)
 	handleThing(s, to.operators, operation("get-node", http.MethodGet, "/nodes/{ref}", "Show a node (operator)", tag),
 		func(ctx context.Context, in *struct{ Named }) (cluster.Node, error) { return cases.Node(ctx, in.Ref) }, s.nodeOf)
-	handleThing(s, to.operators, action("evacuate-node", "/nodes/{ref}/evacuate", "Move instances off a node, and place no new ones on it (operator)", tag),
-		func(ctx context.Context, in *evacuateNode) (cluster.Node, error) {
-			return cases.Evacuate(ctx, in.Ref, controller.Evacuation{Lost: in.Lost, DiscardData: in.DiscardData}, in.match()...)
-		}, s.nodeOf)
+	handleThing(s, to.operators, action("evacuate-node", "/nodes/{ref}/evacuate", "Move instances off a node, and place no new ones on it (operator)", tag), s.evacuateNode, s.nodeOf)
 	handleThing(s, to.operators, action("restore-node", "/nodes/{ref}/restore", "Let an evacuated node take instances again (operator)", tag),
 		func(ctx context.Context, in *changeOfCluster) (cluster.Node, error) {
 			return cases.RestoreNode(ctx, in.Ref, in.match()...)
@@ -43,6 +40,30 @@ func (s *Server) registerNodes(to audiences) {
 		})
 	handle(s, to.tenants, operation("list-cncis", http.MethodGet, "/cncis", "List the CNCIs of the tenant's subnets", "cncis"), listing(cases.CNCIs, cnciOf))
 	handle(s, to.tenants, operation("get-cnci", http.MethodGet, "/cncis/{ref}", "Show a CNCI", "cncis"), s.getCNCI)
+}
+
+// evacuateNode tells the audit log which instances were on the node, if their data may be lost.
+func (s *Server) evacuateNode(ctx context.Context, in *evacuateNode) (node cluster.Node, err error) {
+	cases, c := s.config.Controller, callOf(ctx)
+	var hosted []cluster.Instance
+	if in.Lost || in.DiscardData {
+		c.options = "--discard-data"
+		if in.Lost {
+			c.options = "--lost"
+		}
+		if node, err = cases.Node(ctx, in.Ref); err != nil {
+			return node, err
+		}
+		var filter controller.InstanceFilter
+		filter.Node = node.ID
+		if hosted, _, err = cases.Instances(ctx, controller.Operator, filter); err != nil {
+			return node, err
+		}
+	}
+	if node, err = cases.Evacuate(ctx, in.Ref, controller.Evacuation{Lost: in.Lost, DiscardData: in.DiscardData}, in.match()...); err == nil {
+		c.destroyedInstances(hosted)
+	}
+	return node, err
 }
 
 func (s *Server) listNodes(ctx context.Context, in *listNodes) (api.List[api.Node], error) {

@@ -1,7 +1,9 @@
 package apiserver
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -20,8 +22,9 @@ import (
 type readLogs struct {
 	ForTenant
 	Named
-	Tail   int  `query:"tail" default:"-1" minimum:"-1" maximum:"1000000000" doc:"number of lines from the end; -1 returns all"`
-	Follow bool `query:"follow" doc:"follow the log until the instance exits"`
+	Tail    int  `query:"tail" default:"-1" minimum:"-1" maximum:"1000000000" doc:"number of lines from the end; -1 returns all"`
+	Follow  bool `query:"follow" doc:"follow the log until the instance exits"`
+	Trailer bool `query:"trailer" doc:"if the caller loses the right to the log, do not abort the response, but end it with the problem as JSON in the trailer Ciao-Problem"`
 }
 
 func (s *Server) registerStreams(to audiences) {
@@ -57,22 +60,26 @@ func (s *Server) logs(ctx context.Context, in *readLogs) (*huma.StreamResponse, 
 	}
 	return &huma.StreamResponse{Body: func(answer huma.Context) {
 		_, w := humago.Unwrap(answer)
-		s.printLogs(answer.Context(), w, node)
+		s.printLogs(answer.Context(), w, node, in.Trailer)
 	}}, nil
 }
 
-// printLogs answers with what the node sends. An error after the first of it can only be told by
-// breaking off.
-func (s *Server) printLogs(ctx context.Context, w http.ResponseWriter, node stream.Conn) {
+// printLogs responds with what the node sends. An error after the first byte aborts the response,
+// because a client that has not asked for a trailer would take the log for complete.
+func (s *Server) printLogs(ctx context.Context, w http.ResponseWriter, node stream.Conn, trailer bool) {
 	log := &logWriter{ResponseController: http.NewResponseController(w), w: w}
 	// that of the request's body ends a request over HTTP/1.1; over HTTP/2 there is none
 	_ = log.SetReadDeadline(time.Time{})
 	_, err := stream.Attend(ctx, node, stream.Terminal{Output: log, Errors: log})
+	revoked := stream.Revoked(ctx)
 	switch {
 	case err == nil:
 		log.begin()
 	case !log.begun:
-		writeProblem(w, s.translate(ctx, err))
+		writeProblem(w, s.translate(ctx, cmp.Or(revoked, err)))
+	case revoked != nil && trailer:
+		problem, _ := json.Marshal(s.translate(ctx, revoked)) // it has only strings and numbers
+		w.Header().Set(http.TrailerPrefix+api.ProblemTrailer, string(problem))
 	default:
 		s.logger.Debug("log broken off", "caller", callerOf(ctx).Name, "error", err)
 		panic(http.ErrAbortHandler)

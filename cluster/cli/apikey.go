@@ -18,6 +18,7 @@ var apiKeys = noun[api.APIKey]{
 	Noun:        nouns.APIKeys,
 	argument:    "KEY",
 	example:     "ci",
+	forOwners:   true,
 	listUsage:   "List API keys (owner)",
 	removeUsage: "Revoke API keys, by name or id (owner)",
 }

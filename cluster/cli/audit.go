@@ -35,7 +35,7 @@ func (s *session) listAudit() *cli.Command {
 			case !slices.Contains([]string{"", api.AuditOK, api.AuditRefused, api.AuditFailed}, filter.Result):
 				return terminal.Usage("--result must be ok, refused or failed, not %q", filter.Result)
 			}
-			return s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
+			return s.owner(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 				return s.printAudit(ctx, c, filter, streams)
 			})(run)
 		},

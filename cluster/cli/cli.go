@@ -134,7 +134,10 @@ func (s *session) as(operator bool, do action) cli.ActionFunc {
 		ctx, args := run.Context, run.Args().Slice()
 		s.names = &directory{client: c}
 		s.output.Rewrite = func(titles []string, rows [][]string) { s.names.table(ctx, titles, rows) }
-		return s.names.error(ctx, do(ctx, c, args, terminal.StreamsOf(run)), slices.Concat(args, []string{run.String("id")}))
+		if err = do(ctx, c, args, terminal.StreamsOf(run)); !operator {
+			err = s.suggestAdmin(err)
+		}
+		return s.names.error(ctx, err, slices.Concat(args, []string{run.String("id")}))
 	}
 }
 

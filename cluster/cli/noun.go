@@ -71,9 +71,10 @@ type resource interface {
 // the completion of its names and the hints in not-found errors all follow from this.
 type noun[T any] struct {
 	nouns.Noun[T]
-	argument string // in usage lines; the default is the singular in capitals
-	example  string // of a name, for the help
-	operator bool   // read with the operator's certificate if there is one
+	argument  string // in usage lines; the default is the singular in capitals
+	example   string // of a name, for the help
+	operator  bool   // read with the operator's certificate if there is one
+	forOwners bool   // see session.owner
 
 	listUsage        string
 	removeUsage      string
@@ -83,6 +84,14 @@ type noun[T any] struct {
 type column[T any] = terminal.Column[T]
 
 func (n noun[T]) asOperator() bool { return n.operator }
+
+// connected returns the action of a standard command, with the certificate that the noun takes.
+func (n noun[T]) connected(s *session, do action) cli.ActionFunc {
+	if n.forOwners {
+		return s.owner(do)
+	}
+	return s.as(n.operator, do)
+}
 
 func (n noun[T]) names(ctx context.Context, c *client.Client) ([]string, error) {
 	items, err := n.List(c, ctx)
@@ -125,7 +134,7 @@ func (n noun[T]) listOf(s *session, source work[[]T], flags ...cli.Flag) *cli.Co
 			if _, _, err := n.SortColumn(query.Sort); err != nil {
 				return terminal.Usage("--sort: %w", err)
 			}
-			return s.as(n.operator, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+			return n.connected(s, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 				items, err := source(ctx, c, args, streams)
 				if err != nil {
 					return err
@@ -169,7 +178,7 @@ func (n noun[T]) withTenant(columns []column[T], items []T) []column[T] {
 func (n noun[T]) showCommand(s *session) *cli.Command {
 	columns := n.DetailColumns()
 	usage := "Show details of " + strings.ReplaceAll(n.Plural, "-", " ")
-	return s.output.For(n.withNames(s, "show", usage, s.as(n.operator, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+	return s.output.For(n.withNames(s, "show", usage, n.connected(s, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 		items, problem := found(ctx, c, n, args, n.Get)
 		if len(items) == 0 {
 			return problem
@@ -180,7 +189,7 @@ func (n noun[T]) showCommand(s *session) *cli.Command {
 
 func (n noun[T]) deleteCommand(s *session) *cli.Command {
 	n.operator = n.operator || n.removeAsOperator
-	return n.withNames(s, "delete", n.removeUsage, s.as(n.operator, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) error {
+	return n.withNames(s, "delete", n.removeUsage, n.connected(s, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) error {
 		if err := allThere(ctx, c, n, args, n.Get); err != nil {
 			return err
 		}

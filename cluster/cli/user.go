@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"slices"
@@ -19,6 +20,7 @@ var users = func() noun[api.User] {
 	n := noun[api.User]{
 		Noun:        nouns.Users,
 		example:     "ann@blue",
+		forOwners:   true,
 		listUsage:   "List users and their roles (owner)",
 		removeUsage: "Delete users; their sessions, API keys and certificates stop working (owner)",
 	}
@@ -31,13 +33,18 @@ var users = func() noun[api.User] {
 	return n
 }()
 
-// forUser selects the tenant of a name such as ann@blue. The domain of an e-mail address has a dot,
-// so it is not a tenant.
-func forUser(c *client.Client, ref string) *client.Client {
+// tenantIn returns the tenant of a name such as ann@blue, or "". The domain of an e-mail address
+// has a dot, so it is not a tenant.
+func tenantIn(ref string) string {
 	if _, tenant, _ := strings.Cut(strings.ToLower(ref), "@"); cluster.ValidName(tenant) {
-		return c.ForTenant(tenant)
+		return tenant
 	}
-	return c
+	return ""
+}
+
+// forUser selects the tenant in a user's name, if it has one.
+func forUser(c *client.Client, ref string) *client.Client {
+	return c.ForTenant(cmp.Or(tenantIn(ref), c.ActsFor()))
 }
 
 // roleFlag returns --role, which accepts the roles and more.
@@ -56,7 +63,7 @@ func roleFlag(role *cluster.Role, usage string, more ...cluster.Role) cli.Flag {
 func (s *session) granting(role *cluster.Role, do action) cli.ActionFunc {
 	return func(run *cli.Context) error {
 		if *role != cluster.RoleOperator {
-			return s.user(do)(run)
+			return s.owner(do)(run)
 		}
 		return s.operator(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			return do(ctx, c.ForTenant(s.config.Tenant), args, streams)

@@ -26,10 +26,27 @@ func TestUserCommands(t *testing.T) {
 	refuses(t, 2, []string{"create", "user", "bob", "--role", "admin"}, "viewer, member, owner, operator")
 	refuses(t, 2, []string{"update", "user", "ann"}, "--role", "--invite")
 	refuses(t, 3, []string{"show", "user", "anne@blue"}, "did you mean ann@blue")
-	refuses(t, 3, []string{"delete", "user", "gus@green"})
 	refuses(t, 5, []string{"delete", "user", "root"}, "--role none")
 	works(t, "delete", "user", "gus@green", "root", "--admin")
 	prints(t, "list users --admin", "{{.name}}", "ann@blue")
+}
+
+func TestOperatorsCertificateIsTakenForAnotherTenant(t *testing.T) {
+	become(t, apiservertest.New(t))
+	prints(t, "create user ann --tenant green", "{{.name}}", "ann@green")
+	prints(t, "update user ann@green --role viewer", "{{.name}}", "ann@green")
+	prints(t, "list users --tenant green", "{{.name}}", "ann@green")
+	prints(t, "create api-key ci --tenant green", "{{.creator}}", "root")
+	prints(t, "create api-key ci --tenant blue", "{{.creator}}", "someone")
+	prints(t, "list audit --tenant green --limit 1", "{{.object}}", "ci")
+	refuses(t, 3, []string{"list", "instances", "--tenant", "green"}, "--admin")
+	works(t, "create", "user", "bob", "--admin")
+	refuses(t, 3, []string{"delete", "user", "ann@green", "bob"}) // bob is short for bob@blue
+	works(t, "delete", "user", "ann@green")
+	t.Setenv(client.EnvAdminCert, "")
+	if s := ciao(t, "list", "users", "--tenant", "green"); !strings.Contains(s.err, "not found") || strings.Contains(s.err, "--admin") {
+		t.Errorf("without an operator's certificate: %+v", s)
+	}
 }
 
 func TestAPIKeyReplacesTheCertificates(t *testing.T) {
@@ -76,6 +93,7 @@ func TestCertificateOfAUser(t *testing.T) {
 	prints(t, "list api-keys --context ann", "{{.creator}}:{{.state}}", "ann@blue:disabled")
 	works(t, "delete", "user", "ann")
 	refuses(t, 5, []string{"whoami", "--context", "ann"}, "deleted")
+	prints(t, "show certificate ann", "{{.revoked}}:{{.user_deleted}}", "true:true")
 	t.Setenv(client.EnvAPIKey, key)
 	refuses(t, 5, []string{"whoami"}, "creator was deleted")
 }

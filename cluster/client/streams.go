@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/stream"
 )
 
@@ -21,7 +23,7 @@ type Logs struct {
 
 // Logs writes what an instance printed to out. It has no deadline but that of ctx.
 func (c *Client) Logs(ctx context.Context, ref string, logs Logs, out io.Writer) error {
-	query := values("tail", strconv.Itoa(logs.Tail), "follow", strconv.FormatBool(logs.Follow))
+	query := values("tail", strconv.Itoa(logs.Tail), "follow", strconv.FormatBool(logs.Follow), "trailer", "true")
 	response, err := c.send(ctx, http.MethodGet, "instances/"+url.PathEscape(ref)+"/logs", query, nil)
 	if err != nil {
 		return err
@@ -38,6 +40,13 @@ func (c *Client) Logs(ctx context.Context, ref string, logs Logs, out io.Writer)
 		return c.broken(stream.ErrUnread, "read the log again with `ciao logs`")
 	case err != nil:
 		return c.unusable(err)
+	}
+	if text := response.Trailer.Get(api.ProblemTrailer); text != "" {
+		problem := &api.Problem{}
+		if err := json.Unmarshal([]byte(text), problem); err != nil {
+			return c.unusable(err)
+		}
+		return problem
 	}
 	return nil
 }

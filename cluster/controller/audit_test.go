@@ -11,6 +11,7 @@ import (
 func init() {
 	sampleRows = append(sampleRows, func(tx store.Tx, tenant string) error {
 		return state.Audit.Put(tx, state.AuditRecord{
+			Objects: []string{"web"}, Options: "--all",
 			ID:         state.IDAfter(""),
 			Time:       time.Now().UTC(),
 			Tenant:     tenant,

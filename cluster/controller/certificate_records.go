@@ -35,6 +35,7 @@ type Certificate struct {
 	TenantIDs   []string // Tenants, or the tenant that User belongs to
 	TenantNames []string // a deleted tenant appears as its id; none for an operator
 	Revoked     bool
+	UserDeleted bool // which ends it like a revocation
 }
 
 // Operator reports whether the certificate is an operator's.
@@ -42,7 +43,7 @@ func (c Certificate) Operator() bool {
 	return slices.Equal(c.Tenants, []string{state.OperatorOrganization})
 }
 
-func (c Certificate) valid() bool { return !c.Revoked && !c.ExpiredAt(time.Now()) }
+func (c Certificate) valid() bool { return !c.Revoked && !c.UserDeleted && !c.ExpiredAt(time.Now()) }
 
 func (c Certificate) holder() string {
 	switch {
@@ -72,7 +73,7 @@ func (c *Controller) statusOf(r store.Reader, record cluster.UserCertificate) Ce
 		return status
 	}
 	if id, named := state.UserOf(record.Tenants); named {
-		status.User, status.TenantIDs = id, nil
+		status.User, status.TenantIDs, status.UserDeleted = id, nil, !state.Users.Has(r, id)
 		if user, err := state.Users.Get(r, id); err == nil {
 			status.User = state.LoginName(r, user)
 			if user.Tenant != Operator {

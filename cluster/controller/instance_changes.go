@@ -121,37 +121,38 @@ func wantStopped(r store.Reader, i *cluster.Instance, now time.Time) error {
 // deletesPerTransaction keeps a delete of many within the store's limits.
 const deletesPerTransaction = 100
 
-// DeleteInstances deletes the instances that match a filter, and returns their number.
-func (c *Controller) DeleteInstances(ctx context.Context, scope string, filter InstanceFilter) (count int, err error) {
+// DeleteInstances deletes the instances that match a filter, and returns them. With an error, it
+// returns those that it had deleted by then.
+func (c *Controller) DeleteInstances(ctx context.Context, scope string, filter InstanceFilter) (deleted []cluster.Instance, err error) {
 	if err := c.unfoldAll(ctx, scope); err != nil {
-		return 0, err
+		return nil, err
 	}
 	filter.Page = Page{}
 	chosen, _, err := c.Instances(ctx, scope, filter)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	for chunk := range slices.Chunk(chosen, deletesPerTransaction) {
-		n, err := c.deleteSome(ctx, chunk, filter)
-		count += n
+		some, err := c.deleteSome(ctx, chunk, filter)
 		if err != nil {
-			return count, err
+			return deleted, err
 		}
+		deleted = append(deleted, some...)
 	}
-	return count, nil
+	return deleted, nil
 }
 
 // deleteSome skips instances that have left the filter's states or node since they were selected,
 // such as a failed one that somebody has started again.
-func (c *Controller) deleteSome(ctx context.Context, chunk []cluster.Instance, filter InstanceFilter) (count int, err error) {
+func (c *Controller) deleteSome(ctx context.Context, chunk []cluster.Instance, filter InstanceFilter) (deleted []cluster.Instance, err error) {
 	err = c.update(ctx, func(tx store.Tx) error {
-		count = 0
+		deleted = nil
 		for _, chosen := range chunk {
 			instance, err := state.Instances.Get(tx, chosen.ID)
 			if err != nil || !filter.Admits(instance.State, instance.Node) {
 				continue
 			}
-			count++
+			deleted = append(deleted, instance)
 			if instance.Desired == cluster.WantDeleted {
 				continue
 			}
@@ -162,5 +163,5 @@ func (c *Controller) deleteSome(ctx context.Context, chunk []cluster.Instance, f
 		}
 		return nil
 	})
-	return count, err
+	return deleted, err
 }

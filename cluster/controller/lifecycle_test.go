@@ -61,8 +61,8 @@ func TestManyAtOnce(t *testing.T) {
 					t.Errorf("the last is named %s", created[count-1].Name)
 				}
 				w.check()
-				if n, err := w.c.DeleteInstances(w.ctx, w.tenant.ID, InstanceFilter{}); n != count || err != nil {
-					t.Errorf("deleted %d, %v; want %d", n, err, count)
+				if n, err := w.c.DeleteInstances(w.ctx, w.tenant.ID, InstanceFilter{}); len(n) != count || err != nil {
+					t.Errorf("deleted %d, %v; want %d", len(n), err, count)
 				}
 				w.untilGone()
 			})

@@ -80,8 +80,8 @@ func TestDeletionSkipsWhatNoLongerMatches(t *testing.T) {
 		putRows(w, state.Instances.Table, selected...)
 		var filter InstanceFilter
 		filter.States, filter.Node = []cluster.State{cluster.Failed}, "n"
-		if n, err := w.c.deleteSome(w.ctx, selected, filter); n != 1 || err != nil {
-			t.Errorf("deleted %d, want 1: %v", n, err)
+		if n, err := w.c.deleteSome(w.ctx, selected, filter); len(n) != 1 || err != nil {
+			t.Errorf("deleted %d, want 1: %v", len(n), err)
 		}
 		for i := range state.Instances.All(w.c.store.Latest()) {
 			if (i.Desired == cluster.WantDeleted) != (i.ID == "failed") {

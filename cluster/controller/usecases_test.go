@@ -140,8 +140,8 @@ func TestTenantsCannotSeeEachOther(t *testing.T) {
 		events, _, _ := w.c.Events(w.ctx, blue, EventFilter{})
 		works, _, _ := w.c.Workloads(w.ctx, blue, Page{})
 		n, err := w.c.DeleteInstances(w.ctx, blue, InstanceFilter{})
-		if len(list)+len(events)+n != 0 || len(works) != 1 || err != nil {
-			t.Errorf("blue sees %v %v %v and deleted %d, %v", list, events, works, n, err)
+		if len(list)+len(events)+len(n) != 0 || len(works) != 1 || err != nil {
+			t.Errorf("blue sees %v %v %v and deleted %d, %v", list, events, works, len(n), err)
 		}
 		if _, err := w.c.Instance(w.ctx, w.tenant.ID, "web"); err != nil {
 			t.Error(err)
@@ -351,8 +351,8 @@ func TestFilterAndPages(t *testing.T) {
 			t.Error("page by page (-want +got):", diff)
 		}
 		n, err := w.c.DeleteInstances(w.ctx, w.tenant.ID, InstanceFilter{Filter: catalog.Filter{Labels: map[string]string{"tier": "front"}}})
-		if n != 5 || err != nil {
-			t.Errorf("deleted %d, %v", n, err)
+		if len(n) != 5 || err != nil {
+			t.Errorf("deleted %d, %v", len(n), err)
 		}
 	})
 }

@@ -24,6 +24,7 @@ func init() {
 				ID: key, Tenant: tenant, Name: "ci", Digest: "03", Role: cluster.RoleMember, Created: now, Expires: now, Seen: now,
 				Creator: "ann@red", CreatorUser: ann, CreatorCertificate: "1f",
 			}),
+			state.DeletedKeys.Put(tx, state.DeletedKey{Digest: "06", ID: bob, Tenant: tenant, Name: "old", Deleted: now}),
 			state.Sessions.Put(tx, state.Session{ID: key, Digest: "04", User: bob, Issuer: "https://id.example", Created: now, Seen: now}),
 			state.UsedIDTokens.Put(tx, state.UsedIDToken{Digest: "05", User: bob, Expires: now}))
 	})

@@ -22,8 +22,15 @@ func auditOrigin(r api.AuditRecord) string {
 	return r.Address + " (claims " + r.Forwarded + ")"
 }
 
-// AuditObject describes what a request was about, such as "web-1 and 2 more".
+// AuditObject describes what a request was about, such as "web-1 and 2 more (--all)".
 func AuditObject(r api.AuditRecord) string {
+	if r.Options == "" {
+		return auditNames(r)
+	}
+	return strings.TrimSpace(auditNames(r) + " (" + r.Options + ")")
+}
+
+func auditNames(r api.AuditRecord) string {
 	switch {
 	case r.Object == "" && r.Count > 0:
 		return fmt.Sprintf("%d in all", r.Count)

@@ -93,7 +93,12 @@ var Certificates = Noun[api.Certificate]{
 	},
 	Columns: "name, role, tenant, serial, expires, revoked",
 	Values: map[string]func(api.Certificate) string{
-		"role":   func(c api.Certificate) string { return strings.TrimSpace(c.Role + " " + c.User) },
+		"role": func(c api.Certificate) string {
+			if c.UserDeleted {
+				return "deleted user"
+			}
+			return strings.TrimSpace(c.Role + " " + c.User)
+		},
 		"tenant": func(c api.Certificate) string { return strings.Join(c.TenantNames, ",") },
 	},
 	List: (*client.Client).Certificates,

@@ -5,57 +5,84 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Join passes messages between the user and the node until the stream ends or one of them leaves,
-// and closes both connections. It tells the user if the node leaves. A user who reads nothing for
-// Patience has left. The error says who left early; nil is a normal end.
+// and closes both connections. It tells the user if the node leaves, or if ctx ends with a cause of
+// class cluster.ErrPermission. A user who reads nothing for Patience has left.
+//
+// The error says who left early; nil is a normal end.
 func Join(ctx context.Context, user, node Conn) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	user, node = patient{user}, patient{node}
+	// A connection closes with the context of a call on it, so the user's has to last longer.
+	userCtx, hangUp := context.WithCancel(context.WithoutCancel(ctx))
+	context.AfterFunc(ctx, func() {
+		if Revoked(ctx) != nil {
+			_ = wait.Sleep(userCtx, farewell) // ends early once the user was told
+		}
+		hangUp()
+	})
 	var carrying sync.WaitGroup
 	carrying.Go(func() {
-		if err := toNode(ctx, user, node); err != nil {
+		if err := toNode(ctx, userCtx, user, node); err != nil {
 			cancel(err)
 		}
 	})
-	err := toUser(ctx, node, user)
+	err := toUser(ctx, userCtx, node, user)
+	if why := Revoked(ctx); why != nil && err != nil {
+		err = errors.Join(err, tell(userCtx, user, why))
+	}
 	var closing sync.WaitGroup
 	closing.Go(user.Close)
 	closing.Go(node.Close)
 	closing.Wait()
 	cancel(nil)
+	hangUp()
 	carrying.Wait()
 	return err
+}
+
+// farewell is how long a user who has lost the right to a stream has to read why.
+const farewell = time.Second
+
+// Revoked returns why ctx has ended, if that is because the user has lost the right to a stream.
+func Revoked(ctx context.Context) error {
+	if cause := context.Cause(ctx); errors.Is(cause, cluster.ErrPermission) {
+		return cause
+	}
+	return nil
 }
 
 var errNodeLeft = errors.New("the node left")
 
 // toNode returns why the user left. toUser notices if the node leaves.
-func toNode(ctx context.Context, user, node Conn) error {
+func toNode(ctx, userCtx context.Context, user, node Conn) error {
 	for {
-		m, err := user.Read(ctx)
+		m, err := user.Read(userCtx)
 		if err != nil {
 			return fmt.Errorf("the user left: %w", err)
 		}
-		if node.Write(ctx, m) != nil {
+		if ctx.Err() != nil || node.Write(ctx, m) != nil {
 			return nil
 		}
 	}
 }
 
-func toUser(ctx context.Context, node, user Conn) error {
+func toUser(ctx, userCtx context.Context, node, user Conn) error {
 	for {
 		m, err := node.Read(ctx)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		if err != nil {
-			return errors.Join(errNodeLeft, err, lost(ctx, user))
+			return errors.Join(errNodeLeft, err, tell(userCtx, user, errLost))
 		}
-		if err := user.Write(ctx, m); err != nil {
+		if err := user.Write(userCtx, m); err != nil {
 			return fmt.Errorf("the user left: %w", err)
 		}
 		if m.Channel == Ended {
@@ -64,10 +91,11 @@ func toUser(ctx context.Context, node, user Conn) error {
 	}
 }
 
-// lost tells the user that the node is gone.
-func lost(ctx context.Context, user Conn) error {
-	err := fmt.Errorf("%w: the connection to the instance's node broke; `ciao show instance` shows the instance's state", cluster.ErrUnavailable)
-	last, err := resultOf(0, err).message()
+var errLost = fmt.Errorf("%w: the connection to the instance's node broke; `ciao show instance` shows the instance's state", cluster.ErrUnavailable)
+
+// tell ends the user's stream with an error.
+func tell(ctx context.Context, user Conn, why error) error {
+	last, err := resultOf(0, why).message()
 	if err != nil {
 		return err
 	}

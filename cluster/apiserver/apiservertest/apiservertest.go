@@ -49,6 +49,7 @@ type API struct {
 	Users      *user.Directory
 	Authority  *certs.Authority
 	directory  string
+	hub        string       // address of the scheduler, if there is one
 	issuer     string       // of OIDC
 	made       atomic.Int64 // number of users that As has created
 	db         *store.DB

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -43,13 +44,22 @@ func NewCluster(t testing.TB, options ...Option) *API {
 	both.Attach(link)
 	a.background(func(ctx context.Context) error { return both.Run(ctx, link) })
 	a.background(link.Run)
-	a.launch(hub)
-	a.Until("the node is ready", func() bool {
-		nodes, err := a.Controller.Nodes(t.Context())
-		must(t, err)
-		return len(nodes) == 1 && nodes[0].State == cluster.NodeReady
-	})
+	a.hub = hub
+	a.AddNode()
 	return a
+}
+
+// AddNode starts another node in a cluster, and waits until it is ready.
+func (a *API) AddNode() {
+	a.t.Helper()
+	ready := func() int {
+		nodes, err := a.Controller.Nodes(a.t.Context())
+		must(a.t, err)
+		return len(slices.DeleteFunc(nodes, func(n cluster.Node) bool { return n.State != cluster.NodeReady }))
+	}
+	before := ready()
+	a.launch(a.hub)
+	a.Until("the node is ready", func() bool { return ready() > before })
 }
 
 // halves are a controller: its use cases and its reconciler.
@@ -103,9 +113,9 @@ func (a *API) launch(hub string) {
 	streams := stream.Dialer{Roots: a.Authority.Pool(), Certificate: certificate}
 	transport := streams.HTTP()
 	a.t.Cleanup(transport.CloseIdleConnections)
-	images, err := imagecache.Open(filepath.Join(a.directory, "node-images"), 1<<30, &http.Client{Transport: transport})
+	images, err := imagecache.Open(filepath.Join(a.t.TempDir(), "node-images"), 1<<30, &http.Client{Transport: transport})
 	must(a.t, err)
-	volumes, err := local.Open(filepath.Join(a.directory, "node-volumes"))
+	volumes, err := local.Open(filepath.Join(a.t.TempDir(), "node-volumes"))
 	must(a.t, err)
 	cncis := simulate.New(simulate.NewEngine(simulate.Config{Kind: cluster.KindCNCI}))
 	machines := simulate.New(simulate.NewEngine(simulate.Config{Kind: cluster.KindVM, Failures: []simulate.Failure{

@@ -8,6 +8,8 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,7 +28,12 @@ type Record = state.AuditRecord
 const (
 	KeepSuccessful   = 1000
 	KeepUnsuccessful = 250
+	KeepDeleted      = 10_000 // names, whether they were deleted together or one by one
 )
+
+// namesPerRecord keeps a record small enough for a line of the journal, and perTransaction of them
+// for a transaction.
+const namesPerRecord = 100
 
 // bound limits the records of one tenant and class.
 type bound struct {
@@ -35,6 +42,7 @@ type bound struct {
 }
 
 var bounds = map[state.AuditClass]bound{
+	state.AuditDeletion:  {stored: KeepDeleted, queued: KeepDeleted / 2},
 	state.AuditChange:    {stored: KeepSuccessful, queued: KeepSuccessful},
 	state.AuditAccess:    {stored: KeepSuccessful, queued: 100},
 	state.AuditSession:   {stored: KeepSuccessful, queued: 100},
@@ -68,12 +76,26 @@ func New(db store.Store, logger *slog.Logger) *Log {
 }
 
 // Add records a request, and sets the record's id and time. It never waits for the store. If the
-// record's tenant does not exist, the record is the cluster's.
+// record's tenant does not exist, the record is the cluster's. Many Objects make several records.
 func (l *Log) Add(record Record) {
+	if len(record.Objects) == 0 {
+		l.add(record)
+		return
+	}
+	for names := range slices.Chunk(record.Objects, namesPerRecord) {
+		record.Object, record.Count, record.Objects = names[0], len(names), make([]string, len(names))
+		for i, name := range names {
+			record.Objects[i] = clip(name, maxName)
+		}
+		l.add(record)
+	}
+}
+
+func (l *Log) add(record Record) {
 	latest := l.store.Latest()
 	tenant, _ := state.Tenants.Get(latest, record.Tenant)
 	record.Tenant = tenant.ID
-	record.User, record.Object = clip(record.User), clip(record.Object)
+	record.User, record.Object, record.Options = clip(record.User, maxName), clip(record.Object, maxName), clip(record.Options, maxOptions)
 	stored, _ := state.Audit.Last(latest)
 
 	l.mu.Lock()
@@ -132,6 +154,8 @@ func attributes(r Record, tenant string, omitted int) (all []slog.Attr) {
 		slog.String("operation", r.Operation),
 		slog.String("object", r.Object),
 		slog.Int("count", r.Count),
+		slog.String("objects", strings.Join(r.Objects, ",")),
+		slog.String("options", r.Options),
 		slog.String("role", string(r.Role)),
 		slog.String("tenant", tenant),
 		slog.String("user", r.User),
@@ -150,12 +174,15 @@ func attributes(r Record, tenant string, omitted int) (all []slog.Attr) {
 	return all
 }
 
-// maxName is the most characters of a name in a record.
-const maxName = 128
+// The most characters of a name and of the options in a record.
+const (
+	maxName    = 128
+	maxOptions = 256
+)
 
-func clip(name string) string {
-	if runes := []rune(name); len(runes) > maxName {
-		return string(runes[:maxName]) + "…"
+func clip(text string, most int) string {
+	if runes := []rune(text); len(runes) > most {
+		return string(runes[:most]) + "…"
 	}
-	return name
+	return text
 }

@@ -123,6 +123,31 @@ func TestFloodsPushOutOnlyTheirOwnClass(t *testing.T) {
 	})
 }
 
+func TestDeletedNamesAreKeptAndFound(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		l, _ := w.start()
+		const single = 2000
+		add(l, blue, state.AuditDeletion, 0, single)
+		names := make([]string, KeepDeleted-single)
+		for i := range names {
+			names[i] = fmt.Sprint("db-", len(names)-i)
+		}
+		l.Add(Record{Tenant: blue, Class: state.AuditDeletion, Objects: names})
+		settle()
+		if records, _ := w.stored(blue, state.AuditDeletion); len(records) != single+len(names)/namesPerRecord {
+			t.Errorf("%d records are stored", len(records))
+		}
+		if found := l.List(blue, Filter{Search: "DB-7"}).Entries; found[0].Object != "db-7" || !strings.Contains(w.output.String(), ",db-7,") {
+			t.Errorf("found %s, or the controller's log lacks the name", found[0].Object)
+		}
+		l.Add(Record{Tenant: blue, Class: state.AuditDeletion, Objects: names[:50]})
+		settle()
+		if records, _ := w.stored(blue, state.AuditDeletion); records[0].Object != "50" {
+			t.Errorf("after 50 more names, the oldest is %s", records[0].Object)
+		}
+	})
+}
+
 func TestBurstIsCountedAndNotStored(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		l, _ := w.start()

@@ -49,6 +49,7 @@ func (l *Log) List(scope string, filter Filter) (page Page) {
 		if tenant.ID != record.Tenant || !filter.matches(entry, words) {
 			return
 		}
+		entry.Object = cmp.Or(sought(record.Objects, words), record.Object)
 		if page.Total++; filter.After == "" || record.ID < filter.After {
 			page.Entries = append(page.Entries, entry)
 		}
@@ -83,9 +84,21 @@ func (f Filter) matches(e Entry, words []string) bool {
 	}
 	text := strings.ToLower(strings.Join([]string{
 		e.TenantName, e.User, string(e.By), e.Credential, e.Address, e.Forwarded,
-		e.Operation, e.Object, string(e.Role), e.Result, e.Reason,
+		e.Operation, e.Object, strings.Join(e.Objects, " "), e.Options, string(e.Role), e.Result, e.Reason,
 	}, " "))
 	return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
+}
+
+// sought returns the name that a search is for: one that equals a word, or else contains one.
+func sought(names, words []string) string {
+	for _, match := range []func(name, word string) bool{strings.EqualFold, strings.Contains} {
+		for _, name := range names {
+			if slices.ContainsFunc(words, func(word string) bool { return match(strings.ToLower(name), word) }) {
+				return name
+			}
+		}
+	}
+	return ""
 }
 
 func byID(a, b Record) int { return cmp.Compare(a.ID, b.ID) }

@@ -137,7 +137,7 @@ func surplus(r store.Reader, limit int) (ids []string) {
 				break
 			}
 			ids = append(ids, record.ID)
-			left--
+			left -= record.Weight()
 		}
 	}
 	return ids

@@ -25,6 +25,9 @@ type AuditRecord struct {
 	Object    string       `json:"object,omitempty"`
 	Count     int          `json:"count,omitempty"` // of objects, if the operation takes several
 	Role      cluster.Role `json:"role,omitempty"`  // that was granted
+	// Objects names all that the request destroyed, if it takes several. Object is the first.
+	Objects []string `json:"objects,omitempty"`
+	Options string   `json:"options,omitempty"` // that selected the objects, as flags of ciao
 
 	Result string `json:"result"`
 	Reason string `json:"reason,omitempty"`
@@ -38,7 +41,8 @@ type AuditClass string
 
 // Classes of audit records.
 const (
-	AuditChange    AuditClass = "change"    // successful changes, terminals and consoles
+	AuditDeletion  AuditClass = "deletion"  // requests that destroyed something
+	AuditChange    AuditClass = "change"    // other successful changes, terminals and consoles
 	AuditAccess    AuditClass = "access"    // successful reads
 	AuditSession   AuditClass = "session"   // successful requests that need no role, such as log-ins
 	AuditRefused   AuditClass = "refused"   // unsuccessful requests of authenticated callers
@@ -51,6 +55,9 @@ const ByAuditGroup = "group"
 // Group names the records of the same tenant and class.
 func (a AuditRecord) Group() string { return a.Tenant + "/" + string(a.Class) }
 
+// Weight is what the record counts against the bound of its class: one for each name.
+func (a AuditRecord) Weight() int { return max(1, len(a.Objects)) }
+
 // Audit is the audit log. Only package audit writes it.
 var Audit = table("audit", func(a AuditRecord) string { return a.ID },
 	// not ownerKey, which would wake every tenant's watch for the cluster's records
@@ -58,5 +65,5 @@ var Audit = table("audit", func(a AuditRecord) string { return a.ID },
 	store.Index[AuditRecord]{
 		Name:  ByAuditGroup,
 		Keys:  func(a AuditRecord) []string { return []string{a.Group()} },
-		Weigh: func(_ AuditRecord, size int64) store.Tally { return store.Tally{Rows: 1, Bytes: size} },
+		Weigh: func(a AuditRecord, size int64) store.Tally { return store.Tally{Rows: int64(a.Weight()), Bytes: size} },
 	})

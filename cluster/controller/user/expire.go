@@ -54,6 +54,12 @@ func plan(r store.Reader, now time.Time) (due []removal) {
 		func(k state.APIKey) string { return k.ID },
 		func(_ store.Reader, k state.APIKey) bool { return now.Sub(k.Expires) > keyMemory },
 		state.APIKeys.Remove)
+	due = expired(due, r, state.DeletedKeys,
+		func(k state.DeletedKey) string { return k.Digest },
+		func(r store.Reader, k state.DeletedKey) bool {
+			return k.Tenant != state.Operator && !state.Tenants.Has(r, k.Tenant)
+		},
+		func(tx store.Tx, k state.DeletedKey) error { return state.DeletedKeys.Delete(tx, k.Digest) })
 	return expired(due, r, state.Users.Table,
 		func(u state.User) string { return u.ID },
 		func(_ store.Reader, u state.User) bool { return u.Newcomer && now.Sub(u.Seen) > NewcomerLife },

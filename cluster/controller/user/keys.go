@@ -26,6 +26,8 @@ const (
 	keyMemory = 30 * 24 * time.Hour
 	// MaxOperatorKeys bounds the keys that belong to no tenant.
 	MaxOperatorKeys = 1000
+	// MaxDeletedKeys is how many deleted keys are remembered for each tenant, and for the cluster.
+	MaxDeletedKeys = 100
 )
 
 // Key is an API key with its current status.
@@ -88,14 +90,17 @@ func (d *Directory) revoked(serial string) bool {
 func (d *Directory) keyCaller(r store.Reader, digest string) (caller access.Caller, seen time.Time, err error) {
 	row, ok := first(state.APIKeys.By(r, state.ByDigest, digest))
 	if !ok {
+		if gone, err := state.DeletedKeys.Get(r, digest); err == nil {
+			return caller, seen, lapsed(gone.ID, gone.Tenant, gone.Name, "it was deleted")
+		}
 		return caller, seen, denied("the API key was deleted, or is not one of this cluster; create another with `ciao create api-key`")
 	}
 	key := d.status(r, row)
 	if key.CurrentRole == "" {
-		return caller, seen, denied("the API key %s no longer works: %s; create another with `ciao create api-key`", key.Name, key.Reason)
+		return caller, seen, lapsed(key.ID, key.Tenant, key.Name, key.Reason)
 	}
 	caller = access.Caller{
-		Name:         "api-key/" + key.Name, // never the name of a user
+		Name:         keyCallerPrefix + key.Name,
 		User:         key.CreatorUser,
 		By:           cluster.ByAPIKey,
 		CredentialID: key.ID,
@@ -106,6 +111,26 @@ func (d *Directory) keyCaller(r store.Reader, digest string) (caller access.Call
 		caller.Roles = map[string]cluster.Role{key.Tenant: key.CurrentRole}
 	}
 	return caller, key.Seen, nil
+}
+
+// keyCallerPrefix keeps the name of a key apart from those of users.
+const keyCallerPrefix = "api-key/"
+
+func lapsed(id, tenant, name, reason string) error {
+	return &access.Lapsed{
+		Err:  denied("the API key %s no longer works: %s; create another with `ciao create api-key`", name, reason),
+		Name: keyCallerPrefix + name, Tenant: tenant, By: cluster.ByAPIKey, CredentialID: id,
+	}
+}
+
+// removeKey deletes a key and remembers it, in place of the oldest that its tenant remembers.
+func removeKey(tx store.Tx, key state.APIKey) (err error) {
+	gone := state.DeletedKey{Digest: key.Digest, ID: key.ID, Tenant: key.Tenant, Name: key.Name, Deleted: time.Now().UTC()}
+	others := slices.SortedFunc(state.DeletedKeys.By(tx, state.ByKeyOwner, gone.Owner()), func(a, b state.DeletedKey) int { return b.Deleted.Compare(a.Deleted) })
+	for _, old := range others[min(len(others), MaxDeletedKeys-1):] {
+		err = errors.Join(err, state.DeletedKeys.Delete(tx, old.Digest))
+	}
+	return errors.Join(err, state.DeletedKeys.Put(tx, gone), state.APIKeys.Remove(tx, key))
 }
 
 // touchKey notes a use, unless a concurrent request has done so or has deleted the key.
@@ -210,7 +235,7 @@ func (d *Directory) DeleteKey(ctx context.Context, caller access.Caller, scope, 
 		if err != nil {
 			return err
 		}
-		return state.APIKeys.Remove(tx, row)
+		return removeKey(tx, row)
 	})
 }
 

@@ -1,10 +1,12 @@
 package user
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
@@ -37,6 +39,23 @@ func TestKeyNeverExceedsItsCreator(t *testing.T) {
 		f.want(cluster.ErrPermission, errOf(f.CreateKey(t.Context(), f.caller(key.Token), blue, KeyRequest{Name: "child"})))
 		f.revokedSerial = 2
 		f.ended(key.Token)
+	})
+}
+
+func TestOnlyTheLatestDeletedKeysAreRemembered(t *testing.T) {
+	run(t, func(t *testing.T, f *fixture) {
+		var keys []Key
+		for i := range MaxDeletedKeys + 1 {
+			keys = append(keys, f.key(f.root, blue, member))
+			f.want(nil, f.DeleteKey(t.Context(), f.root, blue, keys[i].ID))
+			time.Sleep(time.Second)
+		}
+		for i, want := range []bool{false, true} {
+			_, err := f.CheckToken(t.Context(), keys[i].Token)
+			if _, known := errors.AsType[*access.Lapsed](err); known != want || !errors.Is(err, ErrDenied) {
+				t.Errorf("key %d: %v", i, err)
+			}
+		}
 	})
 }
 

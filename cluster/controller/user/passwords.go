@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
@@ -30,11 +31,32 @@ func checkPassword(password, login string) error {
 		return invalid("password", "must have at least %d characters, and this has %d; a few unrelated words make a good one", MinPassword, n)
 	}
 	text := strings.ToLower(password)
-	period := strings.Index(text[1:]+text, text) + 1
-	if period < len(text) || text == login || strings.Contains(keyboardRuns, text) {
-		return invalid("password", "is too easy to guess: it is a repetition, a sequence or your name; a few unrelated words make a good one")
+	if trivial(text) || mostlyName(text, strings.ToLower(login)) {
+		return invalid("password", "is too easy to guess: it is a repetition, a sequence or mostly your name; a few unrelated words make a good one")
 	}
 	return nil
+}
+
+// trivial reports whether text, which is not empty, is a repetition or a sequence.
+func trivial(text string) bool {
+	period := strings.Index(text[1:]+text, text) + 1
+	return period < len(text) || strings.Contains(keyboardRuns, text)
+}
+
+// mostlyName reports whether a password has little besides the words of a log-in name.
+func mostlyName(password, login string) bool {
+	const minRest = 8 // characters
+	words := strings.FieldsFunc(login, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	slices.SortFunc(words, func(a, b string) int { return len(b) - len(a) }) // one may contain another
+	rest := password
+	for _, word := range words {
+		rest = strings.ReplaceAll(rest, word, "")
+	}
+	if rest == password {
+		return false
+	}
+	rest = strings.NewReplacer("@", "", ".", "", "-", "", "_", "", " ", "").Replace(rest)
+	return utf8.RuneCountInString(rest) < minRest || trivial(rest)
 }
 
 // LogIn starts a session for a name and password. An unknown user and a wrong password get the same

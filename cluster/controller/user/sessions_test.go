@@ -82,16 +82,20 @@ func TestLogInAndChangePassword(t *testing.T) {
 
 func TestWeakPasswords(t *testing.T) {
 	for password, good := range map[string]bool{
-		"fourteen chars":            false,
-		"fifteen letters":           true,
-		"e\u0301 fourteen char":     true,
-		"e\u0301 thirteen cha":      false,
-		"passwordpassword":          false,
-		"ééééééééééééééé":           false,
-		"123456789012345":           false,
-		"Annabelle@engineering":     false,
-		"я люблю длинные пароли":    true,
-		"password password is weak": true,
+		"fourteen chars":                                  false,
+		"fifteen letters":                                 true,
+		"e\u0301 fourteen char":                           true,
+		"e\u0301 thirteen cha":                            false,
+		"passwordpassword":                                false,
+		"ééééééééééééééé":                                 false,
+		"123456789012345":                                 false,
+		"annabelle@engineeringannabelle@engineering12345": false,
+		"annabelle annabelle!":                            false,
+		"engineering.annabelle.1234567890":                false,
+		"annabelle walks her ferret":                      true,
+		"Annabelle@engineering":                           false,
+		"я люблю длинные пароли":                          true,
+		"password password is weak":                       true,
 	} {
 		if err := checkPassword(password, "annabelle@engineering"); (err == nil) != good {
 			t.Errorf("%q: %v", password, err)
