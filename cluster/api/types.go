@@ -39,7 +39,15 @@ type Instance struct {
 	Replaces    string            `json:"replaces,omitempty" doc:"id of the instance that it replaces"`
 	DiskMiB     int64             `json:"disk_mib" doc:"disk space reserved on its node"`
 	Progress    *Progress         `json:"progress,omitempty" doc:"how far its start has come, while it starts"`
+	LocalData   string            `json:"local_data,omitempty" doc:"data on its node that is on no volume: disk (a VM's root disk), image-volumes (VOLUME directories of a container's image) or unreported (its node has not said whether it has such directories)"`
 }
+
+// Values of Instance.LocalData.
+const (
+	LocalDisk         = "disk"
+	LocalImageVolumes = "image-volumes"
+	LocalUnreported   = "unreported"
+)
 
 // Endpoint is a host and a port.
 type Endpoint struct {

@@ -8,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
 )
 
@@ -17,9 +18,23 @@ func (s *Server) instanceOf(i cluster.Instance) api.Instance {
 		ID: i.ID, Name: i.Name, Tenant: i.Tenant, Workload: cases.WorkloadName(i.Workload), WorkloadID: i.Workload, Kind: i.Kind, State: i.State,
 		Desired: i.Desired, Node: i.Node, MAC: i.MAC, Addresses: list(i.Addresses), ExternalIPs: list(cases.ExternalAddresses(i.ID)), SSH: endpointOf(cases.Login(i), i.Spec.LoginUser()), Ports: portsOf(cases.PublishedPorts(i)), Subnet: i.Subnet, Labels: dictionary(i.Labels),
 		Created: i.Created, Changed: i.Changed, Reason: i.Reason, Explanation: i.Explanation, Refusals: list(i.Refusals), ExitCode: i.ExitCode, Restarts: i.Restarts,
-		Progress: progressOf(cases.Progress(i)),
+		Progress: progressOf(cases.Progress(i)), LocalData: localDataOf(i),
 		Replaces: i.Replaces, Generation: i.Generation, VCPUs: vcpus(i.Spec.Requirements.VCPUs), MemoryMiB: i.Spec.Requirements.MemoryMiB, DiskMiB: i.Spec.Requirements.DiskMiB,
 	}
+}
+
+// localDataOf ignores the drain policy, which matters to an evacuation but not to a deletion.
+func localDataOf(i cluster.Instance) string {
+	switch {
+	case i.ImageVolumes == cluster.HasImageVolumes: // reported even before it is bound
+		return api.LocalImageVolumes
+	case !state.HasLocalFiles(i):
+	case i.Kind == cluster.KindVM:
+		return api.LocalDisk
+	case i.Kind == cluster.KindContainer && i.ImageVolumes != cluster.NoImageVolumes:
+		return api.LocalUnreported
+	}
+	return ""
 }
 
 func progressOf(p *payload.Progress) *api.Progress {

@@ -106,12 +106,13 @@ func invalid(format string, args ...any) error {
 
 // confirmation is the question before something that cannot be undone.
 type confirmation struct {
-	Title   string   // Delete web-1?
-	Text    string   // what will be lost
-	Items   []string // the things concerned, if there are several
-	Button  string
-	Cancel  string // address
-	Command string
+	Title      string   // Delete web-1?
+	Text       string   // what will be lost
+	Items      []string // the things concerned, if there are several
+	Lost, Kept []string // the data concerned, in prose
+	Button     string
+	Cancel     string // address
+	Command    string
 }
 
 // confirmed reports whether the form comes from the page that confirm shows.

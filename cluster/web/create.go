@@ -36,7 +36,8 @@ type createData struct {
 	Workloads []api.Workload
 	Chosen    api.Workload
 	SSHKeys   []api.SSHKey
-	Room      int // instances of Chosen that fit into the quota; -1 without a limit
+	Detached  []string // volumes with data
+	Room      int      // instances of Chosen that fit into the quota; -1 without a limit
 }
 
 func createPage(r *request, template string) page {
@@ -45,7 +46,7 @@ func createPage(r *request, template string) page {
 		Title:    "Create instances",
 		Section:  "instances",
 		Crumbs:   []link{{Title: "Instances", Path: r.Path("instances")}},
-		watch:    []string{api.ChangeWorkload, api.ChangeInstance},
+		watch:    []string{api.ChangeWorkload, api.ChangeInstance, api.ChangeVolume},
 	}
 }
 
@@ -76,6 +77,9 @@ func createForm(r *request) (page, error) {
 	wanted := r.text("workload")
 	data.Chosen = data.Workloads[max(0, slices.IndexFunc(data.Workloads, func(w api.Workload) bool { return w.ID == wanted || w.Name == wanted }))]
 	data.Room = room(quota, data.Chosen.Requirements)
+	if data.Detached, err = r.detachedData(data.Chosen); err != nil {
+		return page{}, err
+	}
 	ref := data.Chosen.Name
 	if data.Workloads[slices.IndexFunc(data.Workloads, func(w api.Workload) bool { return w.Name == ref })].ID != data.Chosen.ID {
 		ref = data.Chosen.ID

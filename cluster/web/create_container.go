@@ -24,7 +24,9 @@ func containerForm(r *request) (page, error) {
 	workload, _ := r.containerWorkload() // a mistake is reported when the form is sent
 	workload.Name, workload.Image = argument(workload.Name, "nginx"), cmp.Or(workload.Image, "nginx")
 	p.Command = r.command("create", "workload", "-") + " <<'END'\n" + workloadFile(workload) + "END\n" + r.createCommand(workload.Name, workload.Name)
-	return p, nil
+	var err error
+	p.Data, err = r.detachedData(api.Workload{Kind: cluster.KindContainer})
+	return p, err
 }
 
 func createContainer(r *request) (outcome, error) {

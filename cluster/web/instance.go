@@ -54,15 +54,19 @@ func (r *request) instanceTab(tab string) (instanceHead, page, error) {
 	return head, p, nil
 }
 
+const maxAttachable = 5 // volumes that an instance's page offers
+
 type instanceData struct {
-	Instance  instanceHead
-	Advice    string // what to do about an instance that does not run
-	Placement string
-	Refusals  []cluster.Refusal // with the names of nodes
-	Ports     []nouns.PortRange
-	SSH       string
-	Volumes   []api.Volume
-	Usage     usageCharts
+	Instance   instanceHead
+	Advice     string // what to do about an instance that does not run
+	Placement  string
+	Refusals   []cluster.Refusal // with the names of nodes
+	Ports      []nouns.PortRange
+	SSH        string
+	Volumes    []api.Volume
+	LocalData  string // what it has on no volume
+	Attachable []api.Volume
+	Usage      usageCharts
 }
 
 func showInstance(r *request) (page, error) {
@@ -80,8 +84,11 @@ func showInstance(r *request) (page, error) {
 		Placement: head.Explanation,
 		Ports:     nouns.PortRanges(head.Ports),
 		SSH:       nouns.SSHCommand(head.SSH),
-		Volumes:   slices.DeleteFunc(volumes, func(v api.Volume) bool { return v.Instance != head.ID }),
+		LocalData: localData[head.LocalData],
 	}
+	free := attachable(volumes, head.Kind)
+	data.Attachable = free[:min(len(free), maxAttachable)]
+	data.Volumes = slices.DeleteFunc(volumes, func(v api.Volume) bool { return v.Instance != head.ID })
 	limits := usageLimits{"requested", head.VCPUs, float64(head.MemoryMiB)}
 	if data.Usage, err = r.usageCharts(historyOf(r.Client.InstanceHistory, head.ID), limits, head.State == cluster.Active); err != nil {
 		return p, err

@@ -36,8 +36,7 @@ var instanceVerbs = map[string]instanceVerb{
 	"start":   {"Start", "start-instance", "starting", "Those that are not running are started.", forEach((*client.Client).StartInstance)},
 	"stop":    {"Stop", "stop-instance", "stopping", "They keep their names, addresses and disks.", forEach((*client.Client).StopInstance)},
 	"restart": {"Restart", "stop-instance", "starting again", "Each is stopped, and then started again.", restart},
-	"delete": {"Delete", "delete-instance", "being deleted",
-		"Logs, local files and ephemeral volumes are deleted too, and cannot be recovered. Other volumes are kept.", forEach((*client.Client).DeleteInstance)},
+	"delete":  {"Delete", "delete-instance", "being deleted", "Logs and all files outside volumes are deleted too. This cannot be undone.", deleteInstances},
 }
 
 // changeInstances starts, stops, restarts or deletes the ticked instances, or all that match the
@@ -72,8 +71,16 @@ func changeInstances(r *request) (outcome, error) {
 		return outcome{}, err
 	}
 	result := outcome{to: r.Back(r.Path("instances")), notice: count(len(changed), "instance") + " are " + verb.result + "."}
-	if len(changed) == 1 {
+	switch {
+	case len(changed) == 1:
 		result.notice = changed[0].Name + " is " + verb.result + "."
+	case len(changed) == 0 && len(ids) == 1:
+		result.notice = "The instance had already been deleted."
+	case len(changed) == 0:
+		result.notice = "The instances had already been deleted."
+	}
+	if gone := len(ids) - len(changed); gone > 0 && len(changed) > 0 {
+		result.notice += " " + count(gone, "other") + " had already been deleted."
 	}
 	if deleting && strings.HasPrefix(result.to, r.Path("instances")+"/") { // its own page is about to go
 		result.to = r.Path("instances")
@@ -104,6 +111,14 @@ func confirmInstances(r *request, verb instanceVerb, ids []string, all bool) (ou
 		return outcome{to: r.Path("instances"), notice: "The selected instances no longer exist."}, nil
 	}
 	c := confirmation{Title: verb.title + " " + count(len(chosen), "instance") + "?", Text: verb.warning, Button: verb.title, Cancel: back}
+	if r.Tenant.ID != "" {
+		c.Text = "In tenant " + r.Tenant.Name + ". " + c.Text
+	}
+	if r.Value("do") == "delete" {
+		if c.Lost, c.Kept, err = r.dataOfDeletion(chosen); err != nil {
+			return outcome{}, err
+		}
+	}
 	words := []string{r.Value("do"), "instance"}
 	for _, row := range r.instanceRows(chosen[:min(len(chosen), maxNamed)]) {
 		if r.Tenant.ID == "" {
@@ -153,6 +168,18 @@ func forEach(call func(*client.Client, context.Context, string) (api.Instance, e
 		})
 		return done, err
 	}
+}
+
+// deleteInstances leaves out those that are already gone.
+func deleteInstances(ctx context.Context, c *client.Client, ids []string) ([]api.Instance, error) {
+	deleted, err := forEach(func(c *client.Client, ctx context.Context, id string) (api.Instance, error) {
+		instance, err := c.DeleteInstance(ctx, id)
+		if errors.Is(err, cluster.ErrNotFound) {
+			return api.Instance{}, nil
+		}
+		return instance, err
+	})(ctx, c, ids)
+	return slices.DeleteFunc(deleted, func(i api.Instance) bool { return i.ID == "" }), err
 }
 
 // restart starts each instance again as soon as it has stopped, so that one on a missing node does

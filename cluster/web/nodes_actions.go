@@ -51,7 +51,9 @@ var nodeActions = []nodeAction{
 		question:  "Evacuate NODE and delete local data?",
 		done:      "NODE is being evacuated, and local data is being deleted.",
 		command:   []string{"evacuate", "--discard-data"},
-		offered:   func(n api.Node) bool { return len(n.Staying) > 0 && !n.DiscardData && n.State != cluster.NodeMissing },
+		offered: func(n api.Node) bool {
+			return slices.ContainsFunc(n.Staying, heldByLocalData) && !n.DiscardData && n.State != cluster.NodeMissing
+		},
 		do: func(ctx context.Context, c *client.Client, id string) error {
 			return errorOf(c.EvacuateNodeDiscardingData(ctx, id))
 		},
@@ -90,7 +92,8 @@ func offeredActions(n api.Node) []nodeAction {
 type nodeConfirmation struct {
 	Node    nodeRow
 	Action  nodeAction
-	Staying []string // instances that have not moved
+	Doomed  []string // instances that have stayed because of local data
+	Safe    []string // instances that stay even if that is discarded
 	Volumes []string // that have their only copy on the node
 }
 
@@ -121,7 +124,13 @@ func changeNode(r *request) (outcome, error) {
 
 func (r *request) confirmNodeAction(action nodeAction, node nodeRow) (outcome, error) {
 	data := nodeConfirmation{Node: node, Action: action}
-	data.Staying = mapped(r.staying(node.Staying), func(c concern) string { return c.Name })
+	for i, stay := range r.staying(node.Staying) {
+		if heldByLocalData(node.Staying[i]) {
+			data.Doomed = append(data.Doomed, stay.Name)
+		} else {
+			data.Safe = append(data.Safe, stay.Name)
+		}
+	}
 	volumes, err := r.Client.Volumes(r.Context())
 	volumes = slices.DeleteFunc(volumes, func(v api.Volume) bool { return v.Node != node.ID || v.Storage == cluster.StorageCeph })
 	names := r.names(mapped(volumes, func(v api.Volume) string { return v.Tenant })...)

@@ -2,10 +2,13 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"html/template"
 	"net/http"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -158,7 +161,28 @@ func (r *request) problemOf(err error) *api.Problem {
 		}
 		problem.Detail = "this page could not be rendered; the output of `ciao web` or the log of `ciao run web` has the cause"
 	}
-	return problem
+	plain := *problem // the original may belong to err
+	plain.Detail = r.plainDetail(problem)
+	return &plain
+}
+
+// anyID also matches ids in quotes, which is how the API repeats the reference that it was given.
+var anyID = regexp.MustCompile(`[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+
+// plainDetail words a refusal for people. Forms name things by id, but people know their names.
+func (r *request) plainDetail(problem *api.Problem) string {
+	detail := strings.Replace(problem.Detail, ": "+cluster.ErrConflict.Error()+": ", ": ", 1)
+	ids := anyID.FindAllString(detail, -1)
+	switch {
+	case len(ids) == 0, r.Client == nil, transient(problem):
+		return detail
+	case problem.Code == "not-found" && problem.Kind != "" && slices.Contains(ids, problem.Ref):
+		return "that " + strings.ReplaceAll(problem.Kind, "-", " ") + " was not found; it may already have been deleted, so check the list"
+	case strings.HasSuffix(detail, " the id"): // it asks for one, because a name is ambiguous
+		return detail
+	}
+	names := r.names(ids...)
+	return anyID.ReplaceAllStringFunc(detail, func(id string) string { return cmp.Or(names[id], id) })
 }
 
 var errorTitles = map[int]string{

@@ -3,6 +3,7 @@ package apiservertest
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -158,7 +159,13 @@ func (d agents) Start(ctx context.Context, id string) error {
 		return err
 	}
 	agent.link = link
-	d.api.background(link.Run)
+	d.api.background(func(ctx context.Context) error {
+		// A simulated stop leaves the agent running, until its CNCI starts again.
+		if err := link.Run(ctx); !errors.Is(err, ssntp.ErrSuperseded) {
+			return err
+		}
+		return nil
+	})
 	return d.Driver.Start(ctx, id)
 }
 

@@ -1,0 +1,92 @@
+package web
+
+import (
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+)
+
+// localData describes the values of api.Instance.LocalData.
+var localData = map[string]string{
+	api.LocalDisk:         "its root disk, which is on no volume",
+	api.LocalImageVolumes: "its image's data directories (`VOLUME`) that are on no volume",
+	api.LocalUnreported:   "any data directories (`VOLUME`) of its image that are on no volume",
+}
+
+// dataOfDeletion lists the data that is lost with instances, and the volumes that outlive them.
+func (r *request) dataOfDeletion(instances []api.Instance) (lost, kept []string, err error) {
+	volumes, err := r.Client.Volumes(r.Context())
+	if err != nil {
+		return nil, nil, err
+	}
+	slices.SortStableFunc(volumes, nouns.Volumes.Order)
+	attached := map[string][]api.Volume{}
+	for _, v := range volumes {
+		attached[v.Instance] = append(attached[v.Instance], v)
+	}
+	var tenants map[string]string
+	if r.Tenant.ID == "" {
+		tenants = r.names(mapped(instances, func(i api.Instance) string { return i.Tenant })...)
+	}
+	for _, i := range instances {
+		owner := i.Name + ": "
+		if r.Tenant.ID == "" {
+			owner = named(i.Tenant, tenants) + "/" + owner
+		}
+		if what := localData[i.LocalData]; what != "" {
+			lost = append(lost, owner+what)
+		}
+		for _, v := range attached[i.ID] {
+			if v.Ephemeral {
+				lost = append(lost, owner+"the ephemeral "+describeVolume(v))
+			} else {
+				kept = append(kept, owner+"the "+describeVolume(v))
+			}
+		}
+	}
+	return abridged(lost), abridged(kept), nil
+}
+
+func describeVolume(v api.Volume) string {
+	text := "volume"
+	if v.Name != "" {
+		text += " `" + v.Name + "`"
+	}
+	if v.Target != "" {
+		text += " at " + v.Target
+	}
+	return text + " (" + mib(v.SizeMiB) + ")"
+}
+
+func abridged(items []string) []string {
+	if len(items) <= maxNamed {
+		return items
+	}
+	return append(items[:maxNamed], "and "+number(len(items)-maxNamed)+" more")
+}
+
+// attachable returns the detached volumes that an instance of a kind can use.
+func attachable(volumes []api.Volume, kind cluster.Kind) []api.Volume {
+	volumes = slices.DeleteFunc(slices.Clone(volumes), func(v api.Volume) bool {
+		return v.State != cluster.VolumeAvailable || v.Content != "" && v.Content != cluster.ContentFor(kind)
+	})
+	slices.SortStableFunc(volumes, nouns.Volumes.Order)
+	return volumes
+}
+
+// detachedData names the volumes that may hold data, and that a new instance of a workload could
+// use but does not get by itself.
+func (r *request) detachedData(w api.Workload) ([]string, error) {
+	volumes, err := r.Client.Volumes(r.Context())
+	volumes = slices.DeleteFunc(attachable(volumes, w.Kind), func(v api.Volume) bool {
+		for _, own := range w.Volumes {
+			if own.Volume == volumePages.Name(v) || own.Volume == v.ID {
+				return true
+			}
+		}
+		return v.Content == "" && v.Image == "" && v.Source == ""
+	})
+	return abridged(mapped(volumes, volumePages.Name)), err
+}
