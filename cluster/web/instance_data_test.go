@@ -12,7 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// withData has the VM box, and the container db with the volume <code>data</code> and an ephemeral one.
+// withData runs the VM box, and the container db with a lasting and an ephemeral volume.
 func withData(t *testing.T) (*webtest.Cluster, *webtest.User, api.Instance) {
 	t.Helper()
 	c, u := withBox(t, cluster.KindVM)
