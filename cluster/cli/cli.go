@@ -91,10 +91,12 @@ func (s *session) app(version string) *cli.App {
 		},
 		Commands: slices.Concat(
 			together("Log in to clusters, and switch between them", s.login(), s.logout(), s.contexts(), s.whoami()),
+			[]*cli.Command{s.web(version)},
 			together("Create, change and delete instances, images, volumes, tenants, …", s.create(), s.update(), s.delete()),
 			together("List resources, or show their details", s.list(), s.show()),
 			together("Start, stop and restart instances", s.start(), s.stop(), s.restart()),
-			[]*cli.Command{s.waitFor(), s.apply(), s.logs(), s.exec(), s.console(), s.top(), s.web(version)},
+			[]*cli.Command{s.waitFor(), s.apply(), s.logs(), s.top()},
+			together("Run a command in an instance, or attach to a VM's console", s.exec(), s.console()),
 			together("Attach volumes and external IPs to instances, and detach them", s.attach(), s.detach()),
 			together("Add addresses to a pool, and remove them (operator)", s.add(), s.remove()),
 			together("Drain nodes, and return them to service (operator)", s.evacuate(), s.restore()),

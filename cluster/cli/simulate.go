@@ -23,7 +23,7 @@ func simulate() *cli.Command {
 	var delay string
 	verbose := false
 	return output.For(&cli.Command{
-		Name: "simulate", Usage: "Benchmark the real daemons with simulated instances, in one process",
+		Name: "simulate", Usage: "Benchmark the real daemons with simulated instances",
 		UsageText: `  ciao simulate --nodes 1000 --instances 10000 --tenants 40
   ciao simulate --nodes 20 --instances 200 --start-delay 1ms-1s --failures 0.1 -o json
   ciao simulate --nodes 1000 --instances 10000 --tenants 40 --disconnect 3s`,

@@ -29,7 +29,7 @@ func (s *session) waitFor() *cli.Command {
 		&cli.StringFlag{Name: "for", Value: "active", Destination: &goal, Usage: "`STATE` to wait for: " + strings.Join(goalNames(), ", ")},
 		wait.limit(5*time.Minute, "longest `TIME` to wait"),
 	}
-	return s.each("wait", "Wait until instances are active, stopped, deleted or have succeeded", flags, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+	return s.each("wait", "Wait until instances are active, stopped, deleted or finished", flags, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 		reached, known := goals[goal]
 		if !known {
 			return terminal.Usage("--for %q: it is %s", goal, strings.Join(goalNames(), ", "))
