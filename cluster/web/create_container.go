@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -21,13 +22,32 @@ func containerForm(r *request) (page, error) {
 		return page{}, err
 	}
 	p := createPage(r, "create-container.html")
-	workload, _ := r.containerWorkload() // a mistake is reported when the form is sent
+	detached, err := r.detachedData(api.Workload{Kind: cluster.KindContainer})
+	if err != nil {
+		return page{}, err
+	}
+	taken, _ := errors.AsType[workloadTaken](r.refusal)
+	p.Data = map[string]any{"Detached": detached, "Taken": taken.name}
+	workload, err := r.containerWorkload()
+	if err != nil && !errors.Is(err, errNoImage) { // the mistake is reported when the form is sent
+		p.Command = "# The form has a mistake, so there is no command for it."
+		return p, nil
+	}
 	workload.Name, workload.Image = argument(workload.Name, "nginx"), cmp.Or(workload.Image, "nginx")
-	p.Command = r.command("create", "workload", "-") + " <<'END'\n" + workloadFile(workload) + "END\n" + r.createCommand(workload.Name, workload.Name)
-	var err error
-	p.Data, err = r.detachedData(api.Workload{Kind: cluster.KindContainer})
-	return p, err
+	p.Command = r.command("create", "workload", "-") + " <<'END' &&\n" + workloadFile(workload, r.Values("withheld")) + "END\n" + r.createCommand(workload.Name, workload.Name)
+	return p, nil
 }
+
+var errNoImage = invalid("enter an image, such as nginx")
+
+// workloadTaken is the refusal of a name, for which the form links to the workload that has it.
+type workloadTaken struct{ name, free string }
+
+func (t workloadTaken) Error() string {
+	return fmt.Sprintf("%v: there is already a workload called %s; enter another name, such as %s", cluster.ErrExists, t.name, t.free)
+}
+
+func (workloadTaken) Unwrap() error { return cluster.ErrExists }
 
 func createContainer(r *request) (outcome, error) {
 	wanted, err := r.containerWorkload()
@@ -40,7 +60,7 @@ func createContainer(r *request) (outcome, error) {
 	}
 	workload, err := r.Client.CreateWorkload(r.Context(), wanted)
 	if errors.Is(err, cluster.ErrExists) {
-		return outcome{}, fmt.Errorf("%w: there is already a workload called %s; choose another name, or create instances from that workload", cluster.ErrExists, wanted.Name)
+		return outcome{}, workloadTaken{wanted.Name, r.freeWorkloadName(wanted.Name)}
 	} else if err != nil {
 		return outcome{}, err
 	}
@@ -83,18 +103,24 @@ func (r *request) containerWorkload() (w api.CreateWorkload, err error) {
 		return w, err
 	}
 	if w.Image == "" {
-		return w, invalid("enter an image, such as nginx")
+		return w, errNoImage
 	}
 	return w, nil
 }
 
+var privateFields = map[string]string{"command": "[program, argument]", "environment": "{KEY: value}"}
+
 // workloadFile writes the form's fields as YAML. Each value is JSON, and so stays on one line.
-func workloadFile(w api.CreateWorkload) string {
+// withheld names the fields that have text, which live.js keeps out of the stream's address. They
+// get a placeholder that ciao refuses, so that pasting cannot create a different workload.
+func workloadFile(w api.CreateWorkload, withheld []string) string {
 	var file strings.Builder
 	encoder := json.NewEncoder(&file)
 	encoder.SetEscapeHTML(false)
 	add := func(key string, value any, given bool) {
-		if given {
+		if example := privateFields[key]; example != "" && slices.Contains(withheld, key) {
+			fmt.Fprintf(&file, "%s: FILL-IN  # it may hold passwords; write it as %s\n", key, example)
+		} else if given {
 			file.WriteString(key + ": ")
 			_ = encoder.Encode(value) // these types always encode
 		}

@@ -3,6 +3,7 @@ package web
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -17,10 +18,14 @@ var imagePages = nounPages[api.Image]{
 	example: []string{"create", "image", "debian", "--file", "debian-12.qcow2"},
 	create:  "Upload image",
 	buttons: func(r *request, i api.Image) []button {
-		if i.Tenant == "" && !r.Caller.Operator {
-			return nil
+		var buttons []button
+		if r.Tenant.ID != "" && i.State == cluster.ImageActive && i.Visibility != cluster.Internal && i.Format.Suits(cluster.KindContainer) {
+			buttons = append(buttons, button{Label: "Run", Path: r.Path("create", "container") + "?image=" + url.QueryEscape(i.Name), Class: "primary", operation: "create-instances"})
 		}
-		return []button{{Label: "Rename", Path: r.Path("images", i.ID, "rename"), operation: "update-image"}}
+		if i.Tenant != "" || r.Caller.Operator {
+			buttons = append(buttons, button{Label: "Rename", Path: r.Path("images", i.ID, "rename"), operation: "update-image"})
+		}
+		return buttons
 	},
 	loss: func(i api.Image) string {
 		if i.Visibility == cluster.Public {

@@ -108,7 +108,7 @@ func advice(i instanceRow) string {
 	case i.State == cluster.Failed && i.Node == "" && len(i.Refusals) == 0:
 		return "It has no node. Create it from a workload that needs less, or ask an operator for capacity and start it again."
 	case i.State == cluster.Failed:
-		return "Start it again once the cause is fixed. If the mistake is in its workload, create a corrected workload and a new instance."
+		return "Start it again once the cause is fixed."
 	case i.State == cluster.Exited && i.Troubled():
 		return "Its program ended on its own. The log usually says why."
 	case i.State == cluster.Exited:

@@ -120,7 +120,7 @@ func TestContainerForm(t *testing.T) {
 	if err != nil || !slices.Equal(made.Command, []string{"serve", "--name", "a b", "$HOME"}) || made.Environment["A"] != "<1>" || made.Environment["B"] != " x=y " || made.Ports[0].Port != 80 {
 		t.Errorf("%+v, %v", made, err)
 	}
-	blue.Post(path, form...).Expect(t, http.StatusConflict, "already a workload called my-app")
+	blue.Post(path, form...).Expect(t, http.StatusConflict, "already a workload called my-app", "such as my-app-v2", `href="/t/blue/workloads/my-app"`)
 	blue.Post(path, "image", strings.Repeat("x", web.MaxForm)).Expect(t, http.StatusRequestEntityTooLarge, "nothing was done")
 }
 

@@ -141,9 +141,11 @@ func (r *request) fail(err error) {
 	}
 	if live.Requested(r.Request) && r.login.Client != nil && (problem.Code == "not-permitted" || problem.Code == "not-found") {
 		// A browser retries a stream that fails. The page that it loads instead has none.
-		if stream, err := live.Open(r.w); err == nil {
-			_ = stream.Send("reload", nil) // a browser that has gone cannot be told
-		}
+		live.Refuse(r.w, "reload", nil)
+		return
+	}
+	if live.Requested(r.Request) && transient(err) {
+		live.Refuse(r.w, "online", false)
 		return
 	}
 	if err := r.show(problem.Status, errorPage(problem)); err != nil {

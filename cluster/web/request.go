@@ -38,6 +38,10 @@ func (s *Site) handler(serve func(r *request) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, plain *http.Request) {
 		login := plain.Context().Value(loginKey{}).(Login)
 		r := &request{Request: plain, Client: login.Client, site: s, w: w, login: login}
+		if live.Requested(plain) && !s.pulse.answers(login.Client) { // identify could hang
+			live.Refuse(w, "online", false)
+			return
+		}
 		err := r.identify()
 		if err == nil {
 			err = r.bounded(serve)

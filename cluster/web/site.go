@@ -41,6 +41,7 @@ type Site struct {
 	templates map[string]*template.Template // by file name
 	assets    map[string]asset              // by file name
 	notices   notices
+	pulse     pulse
 	streams   shares
 	requests  shares // other than streams
 	terminals screen.Terminals

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -53,6 +54,11 @@ func (r *request) stream(draw draw) error {
 	defer sources.Wait()
 	defer end(nil)
 	r.Request = r.WithContext(ctx)
+	sources.Go(func() {
+		for wait.Sleep(ctx, heartbeat); ctx.Err() == nil && f.report() == nil; {
+			wait.Sleep(ctx, heartbeat)
+		}
+	})
 	if f.redraw() != nil || f.page.template == "" { // the next stream starts the sources
 		return nil
 	}
@@ -80,6 +86,12 @@ type follower struct {
 	version string // of what the browser showed when it opened the stream
 	page    page   // as last drawn
 	next    time.Time
+	behind  atomic.Bool // the last attempt to draw did not reach the controller
+}
+
+// report tells the browser whether the page is current. It is also the stream's heartbeat.
+func (f *follower) report() error {
+	return f.out.Send("online", f.site.pulse.answers(f.login.Client) && !f.behind.Load())
 }
 
 // follow closes its watch at the first change, and opens a new one after the pause. A busy cluster
@@ -115,7 +127,7 @@ func (f *follower) round(ctx context.Context) error {
 		}
 	}
 	if !connected {
-		return f.out.Send("online", false)
+		f.behind.Store(true)
 	}
 	return nil
 }
@@ -149,11 +161,14 @@ func (f *follower) redraw() error {
 	}
 	// Asking again and again after the role or the tenant is gone would fill the audit log.
 	final := err != nil && (errors.Is(err, cluster.ErrPermission) || f.Tenant.ID != f.tenant)
+	f.behind.Store(transient(err))
 	switch {
 	case transient(err):
-		return f.out.Send("online", false)
-	case errors.Is(err, errMoved) || err != nil && api.ProblemOf(err).Status == http.StatusUnauthorized:
+		return f.report()
+	case errors.Is(err, errMoved):
 		return cmp.Or(f.out.Send("reload", nil), err)
+	case err != nil && api.ProblemOf(err).Status == http.StatusUnauthorized:
+		return cmp.Or(f.out.Send("reload", live.LoggedOut), err)
 	case err != nil: // such as an instance that was deleted meanwhile
 		p = errorPage(f.problemOf(err))
 		p.watch = f.page.watch
@@ -170,5 +185,5 @@ func (f *follower) redraw() error {
 	if final {
 		return cmp.Or(f.out.Pieces(pieces), f.out.Send("end", nil), context.Canceled)
 	}
-	return cmp.Or(f.out.Pieces(pieces), f.out.Send("online", true))
+	return cmp.Or(f.out.Pieces(pieces), f.report())
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/web/live"
 	"github.com/ciaocloud/ciao/cluster/web/screen"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 func (s *Site) terminalRoutes() {
@@ -85,7 +86,7 @@ func showTerminal(r *request) (page, error) {
 		if status := t.Status(); status.Ended {
 			data.explain(status)
 		} else {
-			data.Running, p.sources = true, []live.Source{terminalSource(t)}
+			data.Running, p.sources = true, []live.Source{terminalSource(t, r.Client)}
 		}
 		if !live.Requested(r.Request) {
 			data.Rows = rowsOf(t.Snapshot())
@@ -130,10 +131,17 @@ func (d *terminalData) explain(status screen.Status) {
 	}
 }
 
-func terminalSource(t *screen.Terminal) live.Source {
+func terminalSource(t *screen.Terminal, c *client.Client) live.Source {
 	return func(ctx context.Context, stream *live.Stream) error {
 		if err := t.Watch(ctx, func(frame screen.Frame) error { return stream.Send("screen", frame) }); err != nil {
 			return err
+		}
+		// Without the controller, a reload would replace the screen with an error page.
+		for err := t.Status().Err; transient(err); _, err = c.Caller(ctx) {
+			if err := cmp.Or(ctx.Err(), stream.Send("broken", nil)); err != nil {
+				return err
+			}
+			wait.Sleep(ctx, 2*heartbeat)
 		}
 		return stream.Send("reload", nil) // the page then says why it has ended
 	}

@@ -21,7 +21,11 @@ var workloadPages = nounPages[api.Workload]{
 		if r.Tenant.ID == "" {
 			return nil
 		}
-		return []button{{Label: "Create instances", Path: createFrom(r, w), Class: "primary", operation: "create-instances"}}
+		buttons := []button{{Label: "Create instances", Path: createFrom(r, w), Class: "primary", operation: "create-instances"}}
+		if r.PathValue("ref") != "" { // not in the list
+			buttons = append(buttons, button{Label: "Edit a copy", Path: r.Path("new", "workload") + "?from=" + w.ID, operation: "create-workload"})
+		}
+		return buttons
 	},
 	loss: func(w api.Workload) string {
 		if w.Visibility == cluster.Public {
@@ -54,12 +58,24 @@ func workloadUse(r *request, w api.Workload) (any, error) {
 	return found.Total, err
 }
 
+// workloadForm is the data of new-workload.html.
+type workloadForm struct {
+	Mistakes []mistake
+	Copy     string // the file to start from, instead of the example
+}
+
 func newWorkloadForm(r *request) (page, error) {
-	var mistakes []mistake
+	var form workloadForm
+	err := r.need("create-workload")
 	if r.refusal != nil {
-		mistakes = mistakesIn(r.Value("yaml"), r.refusal)
+		form.Mistakes = mistakesIn(r.Value("yaml"), r.refusal)
+	} else if from := r.text("from"); from != "" && err == nil {
+		form.Copy, err = r.copyOf(from)
 	}
-	p, err := workloadPages.newForm(r, "Create a workload", r.command("create", "workload", "workload.yaml"), mistakes)
+	if err != nil {
+		return page{}, err
+	}
+	p, err := workloadPages.newForm(r, "Create a workload", r.command("create", "workload", "workload.yaml"), form)
 	p.watch = nil
 	if r.Value("for") == "instances" { // it is a tab of the forms that create instances
 		tab := createPage(r, p.template)

@@ -80,25 +80,42 @@ function apply(html) {
   if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
 }
 
-/** @param {boolean} yes */
-function online(yes) {
-  if (offline) offline.hidden = yes;
+/** @param {string} why the page is not current, or "" if it is */
+function stale(why) {
+  if (!offline) return;
+  const text = why && `This page is not current: ${why}.`;
+  offline.hidden = !why;
+  if (offline.textContent !== text) offline.textContent = text;
+}
+
+const NO_SERVER = "the web server is not answering";
+
+// The server sends an event every second. A connection that stays silent is replaced.
+function expectEvent() {
+  clearTimeout(retry);
+  retry = setTimeout(() => {
+    stale(NO_SERVER);
+    retry = setTimeout(connect, 15000);
+  }, 3000);
 }
 
 /** @param {MessageEvent<string>} event */
 function receive(event) {
   const [name, data] = JSON.parse(event.data);
+  expectEvent();
   if (name === "pieces" && failed) return location.reload();
   if (name === "pieces") data.forEach(apply);
-  if (name === "online") online(data);
+  if (name === "online") stale(data ? "" : "the cluster is not answering");
   if (name === "end") {
     version = undefined;
+    stale("");
     connect();
   }
-  if (name === "reload" && !edited) location.reload();
-  if (name === "reload" && edited) {
+  if (name === "reload") {
     stream?.close();
-    online(false);
+    clearTimeout(retry);
+    if (!edited) location.reload();
+    else stale(data ? "your session has ended. Log in again in another tab" : "reload it");
   }
   document.dispatchEvent(new CustomEvent("live", { detail: { name, data } }));
 }
@@ -113,13 +130,19 @@ function connect() {
   parameters.set("tenant-id", main.dataset.tenant ?? "");
   version = "";
   const own = (stream = new EventSource(`${location.pathname}?${parameters}`));
-  own.onmessage = receive;
+  let answered = false;
+  expectEvent();
+  own.onmessage = (event) => {
+    answered = true;
+    receive(event);
+  };
   own.onerror = () => {
     own.close();
+    clearTimeout(retry);
     retry = setTimeout(() => {
-      online(false);
+      if (!answered) stale(NO_SERVER);
       connect();
-    }, offline?.hidden ? 500 : 3000);
+    }, offline?.hidden ? 500 : 2000);
   };
 }
 
@@ -144,7 +167,9 @@ document.addEventListener("input", ({ target }) => {
     const filter = form.matches("[data-filter]");
     const parameters = new URLSearchParams();
     for (const [name, value] of new FormData(form)) {
-      if ((value || !filter) && !form.querySelector(`[name="${name}"][data-private]`)) parameters.append(name, `${value}`);
+      if (form.querySelector(`[name="${name}"][data-private]`)) {
+        if (`${value}`.trim()) parameters.append("withheld", name); // an address must hold no secret
+      } else if (value || !filter) parameters.append(name, `${value}`);
     }
     query = `${parameters}` && `?${parameters}`;
     if (filter) history.replaceState(null, "", location.pathname + query);

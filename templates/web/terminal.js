@@ -291,7 +291,7 @@ function terminal(keys, address) {
    * @param {boolean} [paste]
    */
   async function send(text, paste = false) {
-    if (!text) return;
+    if (!text || keys.disabled) return;
     if (new Blob([text]).size > Number(screen.dataset.maxInput)) {
       return complain("That is more than 1 MiB, so nothing was pasted. Use ciao exec -i for files.");
     }
@@ -317,6 +317,13 @@ function terminal(keys, address) {
     if (text) escaped = false;
     send(text);
   }
+
+  on("broken", () => {
+    if (keys.disabled) return;
+    keys.disabled = true;
+    element("#terminal-bar").textContent = "The connection has ended.";
+    complain("The connection has ended. You can reconnect when the cluster answers again.");
+  });
 
   const focus = () => keys.focus({ preventScroll: true });
   box.addEventListener("keydown", (event) => {

@@ -149,11 +149,11 @@ func TestPageReportsALostConnectionAndRecovers(t *testing.T) {
 	tab.Click("Select web")
 	down.Store(true)
 	proxy.CloseClientConnections()
-	tab.WaitText("Reconnecting")
+	tab.WaitText("the web server is not answering")
 	create(t, owner.Client, "meanwhile", 1)
 	down.Store(false)
 	tab.WaitText("meanwhile")
-	tab.Wait("!document.body.innerText.includes('Reconnecting') && document.querySelector('#rows :checked').ariaLabel === 'Select web'")
+	tab.Wait("!document.body.innerText.includes('not current') && document.querySelector('#rows :checked').ariaLabel === 'Select web'")
 }
 
 func TestPreferences(t *testing.T) {

@@ -37,6 +37,16 @@ func Open(w http.ResponseWriter) (*Stream, error) {
 	return s, s.write([]byte(": open\n\n"))
 }
 
+// LoggedOut is the data of the event "reload" if the browser's session has ended.
+const LoggedOut = "logged-out"
+
+// Refuse answers with a single event, because a script cannot see the status of an event stream.
+func Refuse(w http.ResponseWriter, name string, data any) {
+	if stream, err := Open(w); err == nil {
+		_ = stream.Send(name, data) // a browser that has gone cannot be told
+	}
+}
+
 // Pieces has the browser merge the result of [View.Update] into the page.
 func (s *Stream) Pieces(pieces []string) error {
 	if len(pieces) == 0 {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/web"
+	"github.com/ciaocloud/ciao/cluster/web/live"
 )
 
 // linkPath is followed by the token of a one-time link.
@@ -64,6 +65,8 @@ func (l *Local) Wrap(next http.Handler) http.Handler {
 			l.open(w, r, token)
 		case !admitted && submitted(r):
 			l.keep(w, r, http.StatusUnauthorized, "This browser is not connected", unsent{Text: "Nothing was done. Open a new link from `ciao web` in another tab, then send the form again."})
+		case !admitted && live.Requested(r):
+			live.Refuse(w, "reload", live.LoggedOut)
 		case !admitted:
 			l.tell(w, r, http.StatusUnauthorized, "Open the link from your terminal", needsLink("This browser has not opened a link of the `ciao web` that is running now."))
 		case !l.keepIfAway(w, r, l.login.Client):

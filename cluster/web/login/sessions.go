@@ -141,10 +141,8 @@ func (s *Sessions) refuse(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case submitted(r):
 		s.keep(w, r, http.StatusUnauthorized, title, unsent{Text: "Nothing was done, and this page keeps your form.", LogIn: true})
-	case live.Requested(r): // a script cannot see the status of an event stream
-		if stream, err := live.Open(w); err == nil {
-			_ = stream.Send("reload", nil) // a browser that has gone cannot be told
-		}
+	case live.Requested(r):
+		live.Refuse(w, "reload", live.LoggedOut)
 	case scripted(r) || r.Method != http.MethodGet && r.Method != http.MethodHead:
 		s.tell(w, r, http.StatusUnauthorized, title, message{Text: "Reload the page to log in."})
 	default:

@@ -112,7 +112,7 @@ func TestFormSurvivesItsSession(t *testing.T) {
 	if page := ended.post("/preferences", url.Values{"current": {"secret"}, "password": {"secret"}}); strings.Contains(page.text, "secret") {
 		t.Error("the page has a password")
 	}
-	ended.get("/t/blue/?live=", "Accept", "text/event-stream").expect(http.StatusOK, `"reload"`)
+	ended.get("/t/blue/?live=", "Accept", "text/event-stream").expect(http.StatusOK, `["reload","logged-out"]`)
 	ended.post("/preferences", nil, "Sec-Fetch-Mode", "cors").expect(http.StatusUnauthorized, "Reload the page")
 }
 
