@@ -1,6 +1,7 @@
 package singlevm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +48,19 @@ func (s *Setup) makeFiles(context.Context) error {
 		}
 	}
 	return errors.Join(err, s.issueUsers(authority))
+}
+
+// keepSettings leaves the existing cluster files alone, and gives a new one the settings of the
+// first. Setup took them from its flags, its environment and the host name, which may all differ
+// now, and a changed file restarts every daemon and CNCI.
+func (s *Setup) keepSettings() error {
+	present, err := config.Load(s.layout.clusterFile())
+	if err != nil {
+		return fmt.Errorf("%w; `singlevm setup` writes the file again", err)
+	}
+	s.config.TimeScale, s.config.Docker = present.TimeScale, present.Launcher.Docker
+	s.keepFiles = true
+	return nil
 }
 
 // keepStorage saves the part "storage" of the cluster files for this setup, later ones and later
@@ -152,13 +166,16 @@ type clusterFile struct {
 // writeClusterFile writes the file that a node's launcher reads; the other daemons read that of the
 // first.
 func (s *Setup) writeClusterFile(n node) error {
+	if s.keepFiles && exists(n.member().ClusterFile()) {
+		return nil
+	}
 	hostname, err := n.hostname()
 	if err != nil {
 		return err
 	}
 	text, err := templates.Render("singlevm/cluster.yaml", clusterFile{
 		Version: config.Version, Name: ClusterName, TimeScale: s.config.TimeScale, Address: hostAddress,
-		SSNTPPort: config.SSNTPPort, APIPort: config.APIPort, Placement: config.Spread, Docker: s.engine.DaemonHost(), Hostname: hostname, Number: n.number,
+		SSNTPPort: config.SSNTPPort, APIPort: config.APIPort, Placement: config.Spread, Docker: cmp.Or(s.config.Docker, s.engine.DaemonHost()), Hostname: hostname, Number: n.number,
 		PKI: n.files().pki(), Scheduler: s.layout.scheduler(), Controller: s.layout.controller(), Launcher: n.directory(),
 		Underlay: underlayBridge, Blocked: []string{underlayPrefix, underlayPrefix6},
 	})

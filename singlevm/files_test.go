@@ -3,7 +3,10 @@ package singlevm
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestNumbered(t *testing.T) {
@@ -15,6 +18,32 @@ func TestNumbered(t *testing.T) {
 		if got := numbered(c.hostname, c.number); got != c.want {
 			t.Errorf("node %d of %s is %s", c.number, c.hostname, got)
 		}
+	}
+}
+
+// A changed cluster file restarts every daemon and CNCI.
+func TestAddingANodeKeepsTheClusterFile(t *testing.T) {
+	directory := t.TempDir()
+	setup, err := New(Config{Directory: directory, TimeScale: 3, Docker: "unix://" + directory + "/docker.sock"})
+	require.NoError(t, err)
+	first := node{setup.layout, 1}
+	require.NoError(t, setup.writeClusterFile(first))
+	before, err := os.ReadFile(setup.layout.clusterFile())
+	require.NoError(t, err)
+	before = append(before, "# not what setup would write now\n"...)
+	require.NoError(t, os.WriteFile(setup.layout.clusterFile(), before, 0o600))
+
+	add, err := New(Config{Directory: directory})
+	require.NoError(t, err)
+	require.NoError(t, add.keepSettings())
+	require.NoError(t, add.writeClusterFile(first))
+	second := node{add.layout, 2}
+	require.NoError(t, add.writeClusterFile(second))
+	if text, _ := os.ReadFile(second.member().ClusterFile()); !strings.Contains(string(text), "time_scale: 3") || !strings.Contains(string(text), directory+"/docker.sock") {
+		t.Errorf("the new node has\n%s", text)
+	}
+	if after, _ := os.ReadFile(setup.layout.clusterFile()); string(after) != string(before) {
+		t.Errorf("it was\n%s\nand is\n%s", before, after)
 	}
 }
 

@@ -162,6 +162,9 @@ func (s *Setup) AddNode(ctx context.Context) (number int, err error) {
 	if s.config.Nodes > maxNodes {
 		return 0, terminal.Usage("there are %d nodes, which is the limit for one machine; remove one with `singlevm node remove`", maxNodes)
 	}
+	if err := s.keepSettings(); err != nil {
+		return 0, err
+	}
 	return number, s.steps(ctx, []step{
 		{fmt.Sprintf("cluster file of node %d", number), s.makeFiles},
 		{"daemons", s.startDaemons},

@@ -52,6 +52,8 @@ type Setup struct {
 	supervisor supervise.Supervisor
 	firewall   *firewall.Gateway
 	disks      map[string]string // of virtual machines: the file of each image, once it is made
+
+	keepFiles bool // see keepSettings
 }
 
 // New makes a harness. It changes nothing on the machine.

@@ -123,7 +123,7 @@ func (d *Driver) retire(ctx context.Context, c carrier) error {
 	if err != nil || !running || !c.outdated() {
 		return err
 	}
-	d.Logger.Info("replacing an agent whose program was upgraded", "cnci", c.ID)
+	d.Logger.Info("replacing an agent whose program or cluster file has changed", "cnci", c.ID)
 	return c.End(ctx, d.Scaled(retireGrace), d.Scaled(killWait))
 }
 

@@ -50,7 +50,7 @@ func (c carrier) status() (driver.Status, error) {
 	switch {
 	case status.Condition == driver.Running && c.outdated():
 		status.Condition, status.Interrupted = driver.Ended, !state.Asked
-		status.Finished, status.Reason = status.Started, "the agent's program was upgraded"
+		status.Finished, status.Reason = status.Started, "the agent's program or cluster file has changed"
 	case status.Condition == driver.Ended:
 		c.ending(&status, state)
 	}
