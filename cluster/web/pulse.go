@@ -13,7 +13,35 @@ const (
 	overdue   = 1500 * time.Millisecond // a probe that takes longer counts as unanswered
 )
 
-// pulse probes the controller for all open pages together. A watch cannot tell: it reconnects
+// pulses has one pulse for each session with open pages. A probe waits behind its tenant's other
+// requests, so a busy tenant's result must not count for others.
+type pulses struct {
+	mu        sync.Mutex
+	bySession map[string]*pulse
+}
+
+func (all *pulses) of(session string) *pulse {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.bySession[session] == nil {
+		kept := map[string]*pulse{session: {}}
+		for other, p := range all.bySession {
+			if !p.unused() {
+				kept[other] = p
+			}
+		}
+		all.bySession = kept
+	}
+	return all.bySession[session]
+}
+
+func (p *pulse) unused() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Since(p.began) > time.Minute
+}
+
+// pulse probes the controller for several pages together. A watch cannot tell: it reconnects
 // silently, and takes half a minute to notice a controller that hangs.
 type pulse struct {
 	mu              sync.Mutex

@@ -38,7 +38,7 @@ func (s *Site) handler(serve func(r *request) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, plain *http.Request) {
 		login := plain.Context().Value(loginKey{}).(Login)
 		r := &request{Request: plain, Client: login.Client, site: s, w: w, login: login}
-		if live.Requested(plain) && !s.pulse.answers(login.Client) { // identify could hang
+		if live.Requested(plain) && !s.pulses.of(login.Key).answers(login.Client) { // identify could hang
 			live.Refuse(w, "online", false)
 			return
 		}

@@ -41,7 +41,7 @@ type Site struct {
 	templates map[string]*template.Template // by file name
 	assets    map[string]asset              // by file name
 	notices   notices
-	pulse     pulse
+	pulses    pulses
 	streams   shares
 	requests  shares // other than streams
 	terminals screen.Terminals
@@ -84,7 +84,6 @@ func (s *Site) Handler(gate func(next http.Handler) http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		header := w.Header()
 		header.Set("Content-Security-Policy", Policy)
-		header.Set("Cross-Origin-Opener-Policy", "same-origin")
 		header.Set("Cross-Origin-Resource-Policy", "same-origin")
 		header.Set("Referrer-Policy", "same-origin")
 		header.Set("X-Content-Type-Options", "nosniff")

@@ -91,7 +91,7 @@ type follower struct {
 
 // report tells the browser whether the page is current. It is also the stream's heartbeat.
 func (f *follower) report() error {
-	return f.out.Send("online", f.site.pulse.answers(f.login.Client) && !f.behind.Load())
+	return f.out.Send("online", f.site.pulses.of(f.login.Key).answers(f.login.Client) && !f.behind.Load())
 }
 
 // follow closes its watch at the first change, and opens a new one after the pause. A busy cluster

@@ -13,8 +13,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/web/webtest"
 )
 
-// BenchmarkWebFirstView opens the overview with an empty cache. It reports the time until the page
-// is both painted and loaded, and the bytes of the page and its assets with their headers.
+// BenchmarkWebFirstView opens the overview with an empty cache, in a tab whose process is running.
+// It reports the time until the page is both painted and loaded, and the bytes of the page and its
+// assets with their headers.
 func BenchmarkWebFirstView(b *testing.B) {
 	owner, tab := webtest.New(b).Fill().AsOwner(apiservertest.Blue), NewTab(b)
 	var sum [3]float64
