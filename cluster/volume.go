@@ -34,6 +34,8 @@ type Volume struct {
 	Made     bool          `json:"made,omitempty"` // it has existed, so nobody may make it again
 	Instance string        `json:"instance,omitempty"`
 	Place    VolumePlace   `json:"place,omitzero"` // in Instance
+	// where it was mounted before it was last detached
+	LastTarget string `json:"last_target,omitempty"`
 	// of the last change while Instance ran; orders and reports carry it, so that late ones are
 	// recognised
 	Revision  uint64    `json:"revision,omitempty"`

@@ -43,8 +43,23 @@ func volumeOf(v cluster.Volume) api.Volume {
 		image = v.Image.Name
 	}
 	return api.Volume{
-		ID: v.ID, Name: v.Name, Tenant: v.Tenant, State: v.State, Content: v.Content, Storage: storageOf(v), SizeMiB: v.SizeMiB, Image: image, Source: v.Source, Node: v.Node,
-		Instance: v.Instance, Target: v.Place.Target, ReadOnly: v.Place.ReadOnly, Ephemeral: v.Ephemeral, Reason: v.Reason, Created: v.Created,
+		ID:         v.ID,
+		Name:       v.Name,
+		Tenant:     v.Tenant,
+		State:      v.State,
+		Content:    v.Content,
+		Storage:    storageOf(v),
+		SizeMiB:    v.SizeMiB,
+		Image:      image,
+		Source:     v.Source,
+		Node:       v.Node,
+		Instance:   v.Instance,
+		Target:     v.Place.Target,
+		LastTarget: v.LastTarget,
+		ReadOnly:   v.Place.ReadOnly,
+		Ephemeral:  v.Ephemeral,
+		Reason:     v.Reason,
+		Created:    v.Created,
 	}
 }
 

@@ -114,7 +114,7 @@ var Volumes = Noun[api.Volume]{
 	Tenant:  func(v api.Volume) string { return v.Tenant },
 	Order:   ByName(func(v api.Volume) string { return v.Name }),
 	Columns: "name, state, size, content, instance, target, age, id, reason",
-	Details: "name, state, size, content, storage, instance, target, read only, ephemeral, copy of, node, tenant, created, id, reason",
+	Details: "name, state, size, content, storage, instance, target, last target, read only, ephemeral, copy of, node, tenant, created, id, reason",
 	Values: map[string]func(api.Volume) string{
 		"size":      func(v api.Volume) string { return Size(v.SizeMiB << 20) },
 		"read only": func(v api.Volume) string { return Yes(v.ReadOnly) },

@@ -65,6 +65,7 @@ type instanceData struct {
 	SSH        string
 	Volumes    []api.Volume
 	LocalData  string // what it has on no volume
+	Discarded  *api.Event
 	Attachable []api.Volume
 	Usage      usageCharts
 }
@@ -89,6 +90,9 @@ func showInstance(r *request) (page, error) {
 	free := attachable(volumes, head.Kind)
 	data.Attachable = free[:min(len(free), maxAttachable)]
 	data.Volumes = slices.DeleteFunc(volumes, func(v api.Volume) bool { return v.Instance != head.ID })
+	if data.Discarded, err = r.discardedData(head.Instance); err != nil {
+		return p, err
+	}
 	limits := usageLimits{"requested", head.VCPUs, float64(head.MemoryMiB)}
 	if data.Usage, err = r.usageCharts(historyOf(r.Client.InstanceHistory, head.ID), limits, head.State == cluster.Active); err != nil {
 		return p, err

@@ -2,9 +2,12 @@ package web
 
 import (
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
@@ -88,5 +91,22 @@ func (r *request) detachedData(w api.Workload) ([]string, error) {
 		}
 		return v.Content == "" && v.Image == "" && v.Source == ""
 	})
-	return abridged(mapped(volumes, volumePages.Name)), err
+	return abridged(mapped(volumes, func(v api.Volume) string { // as the field Volumes takes it
+		return strings.TrimSuffix(volumePages.Name(v)+":"+v.LastTarget, ":")
+	})), err
+}
+
+// discardedData returns the event of the last week that says that the instance has lost its local
+// data, if there is one. The instance runs as if nothing had happened.
+func (r *request) discardedData(i api.Instance) (*api.Event, error) {
+	if i.LocalData == "" {
+		return nil, nil
+	}
+	found, err := r.Client.LatestEvents(r.Context(), client.EventFilter{Instance: i.ID}, string(cluster.Warning), "", maxRecentEvents)
+	for _, event := range found.Items {
+		if event.Reason == "DataDiscarded" && time.Since(event.Time) < 7*24*time.Hour {
+			return &event, nil
+		}
+	}
+	return nil, err
 }

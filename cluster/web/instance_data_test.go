@@ -67,7 +67,7 @@ func TestDeletionNamesTheData(t *testing.T) {
 	u.Post(instances, "do", "stop", "id", db.ID).Expect(t, http.StatusNotFound, "that instance was not found")
 
 	for _, form := range []string{"/t/blue/create?workload=db", "/t/blue/create/container"} {
-		expectIn(t, u.Get(form).Expect(t, http.StatusOK, `id="more" open`), "detached", "box", ">data<", "starts empty")
+		expectIn(t, u.Get(form).Expect(t, http.StatusOK, `id="more" open`), "detached", "box", ">data:/srv<", "starts empty")
 	}
 	if page := u.Get("/t/blue/create?workload=box"); strings.Contains(page.HTML, `id="detached"`) {
 		t.Error("a VM is offered a file system")
@@ -98,4 +98,11 @@ func TestEvacuationSaysWhatIsLost(t *testing.T) {
 	_, err := u.Client.Wait(t.Context(), []api.Instance{job}, func(i api.Instance, _ bool) (bool, error) { return i.Node == "", nil }, nil)
 	require.NoError(t, err)
 	u.Get("/t/blue/instances/job/log").Expect(t, http.StatusOK, "The log is gone")
+
+	box, err := u.Client.Instance(t.Context(), "box")
+	require.NoError(t, err)
+	operator.Post("/nodes/"+job.Node, "do", "discard", "confirmed", "yes").Expect(t, http.StatusOK)
+	_, err = u.Client.Wait(t.Context(), []api.Instance{box}, func(i api.Instance, _ bool) (bool, error) { return i.Node != job.Node && i.State == cluster.Active, nil }, nil)
+	require.NoError(t, err)
+	u.Get("/t/blue/instances/box").Expect(t, http.StatusOK, "Its local data was discarded")
 }

@@ -114,7 +114,7 @@ func (d *terminalData) explain(status screen.Status) {
 		d.Detail, _, _ = strings.Cut(api.ProblemOf(status.Err).Detail, ";")
 		d.Ending, d.Occupied = "The console is in use", true
 	case status.Err != nil && !closed:
-		d.Ending, d.Detail = "The connection has ended", api.ProblemOf(status.Err).Detail
+		d.Ending, d.Detail = "The connection has ended", "Cause: "+api.ProblemOf(status.Err).Detail
 	case d.Console:
 		d.Ending = "The console is disconnected"
 	case closed:

@@ -322,7 +322,7 @@ function terminal(keys, address) {
     if (keys.disabled) return;
     keys.disabled = true;
     element("#terminal-bar").textContent = "The connection has ended.";
-    complain("The connection has ended. You can reconnect when the cluster answers again.");
+    complain("You can reconnect when the cluster answers again.");
   });
 
   const focus = () => keys.focus({ preventScroll: true });

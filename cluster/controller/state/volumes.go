@@ -11,6 +11,7 @@ import (
 
 // DetachVolume takes a volume from its instance. A lost volume stays lost.
 func DetachVolume(v *cluster.Volume) {
+	v.LastTarget = cmp.Or(v.Place.Target, v.LastTarget)
 	v.Instance, v.Place = "", cluster.VolumePlace{}
 	if v.State != cluster.VolumeLost {
 		v.State = cluster.VolumeAvailable
