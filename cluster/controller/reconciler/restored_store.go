@@ -16,7 +16,7 @@ import (
 type restoredNotes struct {
 	// by node, the unknown instances that it keeps → when it was last told to stop them
 	held map[string]map[string]time.Time
-	// unknown instances with an event in a transaction that is not committed yet
+	// unknown instances, and keepers, with an event in a transaction that is not committed yet
 	announced map[string]store.Tx
 	absent    map[string]bool // instances that their own nodes do not have
 	claimants map[string]bool // nodes that claim instances of others

@@ -54,11 +54,14 @@ func (r *Reconciler) inspectVolumes(node string, ids []string) {
 
 // leaveStrays records once that a node keeps volumes that a restored store does not know.
 func (r *Reconciler) leaveStrays(tx store.Tx, node string, ids []string) (func(), error) {
-	if r.keepers[node] {
+	// Two inventories of one node may share a transaction, and a transaction may be repeated.
+	if r.keepers[node] || r.announced[node] == tx {
 		return nil, nil
 	}
+	r.announced[node] = tx
 	kept := func() {
 		r.keepers[node] = true
+		delete(r.announced, node)
 		r.log.Warn("a node keeps volumes that the restored store does not know", slog.String("node", node), slog.Any("volumes", ids))
 	}
 	return kept, state.PutEvent(tx, cluster.Event{Severity: cluster.Warning, Node: node, Reason: "Unknown",
