@@ -30,6 +30,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -60,18 +61,17 @@ type API struct {
 // patience is how long a test waits for what must come, on a machine that has much else to do.
 const patience = time.Minute
 
-// Until waits until something holds, which is looked at after each change of what the controller
-// knows. It ends the test if that does not come.
+// Until polls a condition, and ends the test if it times out. Watching the store would miss what is
+// only in memory, such as an upload's progress.
 func (a *API) Until(what string, holds func() bool) {
 	a.t.Helper()
 	ctx, cancel := context.WithTimeout(a.t.Context(), patience)
 	defer cancel()
-	for range a.db.Watch(ctx, store.WatchOptions{}) { // it begins with a look at what is there
-		if holds() {
-			return
+	for !holds() {
+		if wait.Sleep(ctx, 5*time.Millisecond) != nil {
+			a.t.Fatalf("timed out waiting until %s", what)
 		}
 	}
-	a.t.Fatalf("waited in vain until %s", what)
 }
 
 // Option changes how users log in: the URL of the web UI, and OIDC.

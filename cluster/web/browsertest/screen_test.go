@@ -78,7 +78,7 @@ func TestLogLeavesTheReaderAlone(t *testing.T) {
 	u := webtest.New(t).Fill().AsOwner(apiservertest.Blue)
 	tab := NewTab(t)
 	tab.Open(u.URL + "/t/blue/instances/analytics/log")
-	tab.WaitText("No log yet")
+	tab.WaitText("only nodes keep logs")
 	tab.Exec(`window.box = document.querySelector('.scroller')
 		// Lines from..to of the log, in a reading that began at line start.
 		window.lines = (start, from, to, prefix = '') => document.dispatchEvent(new CustomEvent('live', {detail: {name: 'log', data: {
