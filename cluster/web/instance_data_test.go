@@ -102,7 +102,9 @@ func TestEvacuationSaysWhatIsLost(t *testing.T) {
 	box, err := u.Client.Instance(t.Context(), "box")
 	require.NoError(t, err)
 	operator.Post("/nodes/"+job.Node, "do", "discard", "confirmed", "yes").Expect(t, http.StatusOK)
-	_, err = u.Client.Wait(t.Context(), []api.Instance{box}, func(i api.Instance, _ bool) (bool, error) { return i.Node != job.Node && i.State == cluster.Active, nil }, nil)
+	_, err = u.Client.Wait(t.Context(), []api.Instance{box}, func(i api.Instance, _ bool) (bool, error) {
+		return i.Node != job.Node && i.State == cluster.Active, nil
+	}, nil)
 	require.NoError(t, err)
 	u.Get("/t/blue/instances/box").Expect(t, http.StatusOK, "Its local data was discarded")
 }
