@@ -1,0 +1,153 @@
+package config
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+func (c *Cluster) validate() cluster.Problems {
+	var problems cluster.Problems
+	problems.AddIf(!cluster.ValidName(c.Name), "name", "%q is not a name; use lower-case letters, digits and hyphens", c.Name)
+	problems.AddIf(c.TimeScale < 1 || c.TimeScale > 100, "time_scale", "must be from 1 to 100")
+	c.validatePaths(&problems)
+	c.validateAddresses(&problems)
+	c.validateAmounts(&problems)
+	c.Storage.Ceph.validate(&problems)
+	problems.AddIf(c.Launcher.Hostname != "" && !cluster.ValidHostname(c.Launcher.Hostname),
+		"launcher.hostname", "%q is not a host name; use at most 253 letters, digits, hyphens and dots", c.Launcher.Hostname)
+	problems.AddLabels("launcher.labels", c.Launcher.Labels)
+	c.Controller.Store.validate(&problems)
+	c.Web.validate(&problems)
+	for i, role := range c.Launcher.Roles {
+		problems.AddIf(role != string(cluster.Compute) && role != string(cluster.Network), fmt.Sprintf("launcher.roles[%d]", i), "%q is not a role of a node; use compute or network", role)
+	}
+	c.Launcher.validateKinds(&problems)
+	problems.AddIf(c.Scheduler.Placement != FirstFit && c.Scheduler.Placement != Spread,
+		"scheduler.placement", "%q is not a placement policy; use first-fit or spread", c.Scheduler.Placement)
+	switch c.LogLevel {
+	case "debug", "info", "warn", "error":
+	default:
+		problems.Add("log_level", "%q is not a level; use debug, info, warn or error", c.LogLevel)
+	}
+	return problems
+}
+
+var cephName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
+
+func (c Ceph) validate(problems *cluster.Problems) {
+	if c.Pool == "" {
+		problems.AddIf(c != (Ceph{}), "storage.ceph.pool", "is missing: the pool for RBD images, which `ceph osd pool ls` lists")
+		return
+	}
+	for field, value := range map[string]string{"pool": c.Pool, "namespace": c.Namespace, "user": c.User} {
+		problems.AddIf(!cephName.MatchString(value) && (field != "namespace" || value != ""), "storage.ceph."+field, "%q must be letters, digits, hyphens, dots and underscores", value)
+	}
+	for field, value := range map[string]string{"configuration": c.Configuration, "keyring": c.Keyring} {
+		problems.AddIf(!filepath.IsAbs(value), "storage.ceph."+field, "%q must be an absolute path", value)
+	}
+}
+
+func (l Launcher) validateKinds(problems *cluster.Problems) {
+	for i, kind := range l.Kinds {
+		if !slices.Contains([]cluster.Kind{cluster.KindContainer, cluster.KindProcess, cluster.KindVM}, cluster.Kind(kind)) {
+			problems.Add(fmt.Sprintf("launcher.kinds[%d]", i), "%q is not a kind of instances; use container, process or vm", kind)
+		}
+	}
+	for i, path := range l.Processes.Paths {
+		problems.AddIf(!filepath.IsAbs(path) || filepath.Clean(path) != path || path == "/",
+			fmt.Sprintf("launcher.processes.paths[%d]", i), "%q must be the absolute path of a directory other than /", path)
+	}
+}
+
+func (c *Cluster) validatePaths(problems *cluster.Problems) {
+	for path, value := range map[string]string{
+		"pki.directory":        c.PKI.Directory,
+		"pki.revoked":          c.PKI.Revoked,
+		"scheduler.directory":  c.Scheduler.Directory,
+		"controller.directory": c.Controller.Directory,
+		"launcher.directory":   c.Launcher.Directory,
+	} {
+		problems.AddIf(!filepath.IsAbs(value), path, "%q must be an absolute path", value)
+	}
+}
+
+func (c *Cluster) validateAddresses(problems *cluster.Problems) {
+	checkHostPort(problems, "scheduler.listen", c.Scheduler.Listen)
+	checkHostPort(problems, "controller.listen", c.Controller.Listen)
+	if c.Controller.Address != "" {
+		checkHostPort(problems, "controller.address", c.Controller.Address)
+	}
+	for key, address := range map[string]string{"scheduler.metrics": c.Scheduler.Metrics, "launcher.metrics": c.Launcher.Metrics} {
+		if address != "" {
+			checkHostPort(problems, key, address)
+		}
+	}
+	problems.AddIf(len(c.Scheduler.Addresses) == 0, "scheduler.addresses", "needs at least one address, such as 198.51.100.1:%d", SSNTPPort)
+	for i, address := range c.Scheduler.Addresses {
+		checkHostPort(problems, fmt.Sprintf("scheduler.addresses[%d]", i), address)
+	}
+	problems.AddIf(c.Network.Underlay == "" || len(c.Network.Underlay) > 15 || strings.ContainsAny(c.Network.Underlay, "/ "),
+		"network.underlay", "%q is not the name of a network interface; `ip link` shows them", c.Network.Underlay)
+	if _, err := netip.ParsePrefix(c.Network.Address); c.Network.Address != "" && err != nil {
+		problems.Add("network.address", "%q is not an address with its prefix length, such as 198.51.100.2/24", c.Network.Address)
+	}
+	problems.AddIf(c.Network.External != OwnAddress && c.Network.External != SharedAddress,
+		"network.external", "%q is not an egress mode; use own or shared", c.Network.External)
+	problems.AddIf(c.Network.External == SharedAddress && c.Network.Isolated,
+		"network.external", "shared needs the machine's own address, which an isolated node does not use; remove network.isolated")
+	problems.AddIf(c.Network.MTU != 0 && (c.Network.MTU < MinMTU || c.Network.MTU > MaxMTU), "network.mtu", "must be from %d to %d", MinMTU, MaxMTU)
+	for i, port := range c.Network.Open {
+		number, protocol, _ := strings.Cut(port, "/")
+		_, err := strconv.ParseUint(number, 10, 16)
+		problems.AddIf(err != nil || number[0] == '0' || protocol != "tcp" && protocol != "udp",
+			fmt.Sprintf("network.open[%d]", i), "%q is not a port with its protocol, such as 8890/udp", port)
+	}
+	checkPrefixes("network.blocked", c.Network.Blocked, problems)
+	checkPrefixes("network.allowed", c.Network.Allowed, problems)
+}
+
+func checkPrefixes(key string, prefixes []string, problems *cluster.Problems) {
+	for i, prefix := range prefixes {
+		if _, err := netip.ParsePrefix(prefix); err != nil {
+			problems.Add(fmt.Sprintf("%s[%d]", key, i), "%q is not a prefix, such as 10.0.0.0/8", prefix)
+		}
+	}
+}
+
+func (c *Cluster) validateAmounts(problems *cluster.Problems) {
+	problems.AddIf(c.Scheduler.CPURatio < 0.1 || c.Scheduler.CPURatio > 1000, "scheduler.cpu_ratio", "must be from 0.1 to 1000")
+	problems.AddIf(c.Scheduler.MemoryRatio < 0.1 || c.Scheduler.MemoryRatio > 16, "scheduler.memory_ratio", "must be from 0.1 to 16")
+	problems.AddIf(c.Scheduler.DiskRatio < 0.1 || c.Scheduler.DiskRatio > 16, "scheduler.disk_ratio", "must be from 0.1 to 16")
+	problems.AddIf(c.Launcher.MaxParallelStarts < 0 || c.Launcher.MaxParallelStarts > 1024, "launcher.max_parallel_starts", "must be from 0 to 1024")
+	problems.AddIf(c.Controller.MaxImage < 1 || c.Controller.MaxImage > 16<<20, "controller.max_image_mib", "must be from 1 to %d", 16<<20)
+	problems.AddIf(c.Launcher.ImageCacheMiB < 1, "launcher.image_cache_mib", "must be at least 1")
+	problems.AddIf(c.Launcher.ReserveMemoryMiB < 0, "launcher.reserve_memory_mib", "must not be negative")
+	for path, value := range map[string]cluster.Duration{
+		"controller.cnci_idle":  c.Controller.CNCIIdle,
+		"controller.node_grace": c.Controller.NodeGrace,
+		"controller.queue":      c.Controller.Queue,
+		"launcher.statistics":   c.Launcher.Statistics,
+		"launcher.guest_grace":  c.Launcher.GuestGrace,
+	} {
+		problems.AddIf(value < cluster.Duration(100*time.Millisecond) || value > cluster.Duration(24*time.Hour), path, "must be from 100ms to 24h")
+	}
+}
+
+func checkHostPort(problems *cluster.Problems, path, value string) {
+	problems.AddIf(!validHostPort(value), path, "%q is not an address such as 198.51.100.1:%d", value, SSNTPPort)
+}
+
+func validHostPort(value string) bool {
+	host, port, err := net.SplitHostPort(value)
+	number, numberErr := strconv.ParseUint(port, 10, 16)
+	return err == nil && numberErr == nil && number != 0 && !strings.ContainsAny(host, " /")
+}
