@@ -1,6 +1,6 @@
 // Package api defines the requests, answers and errors of ciao's HTTP API. A caller sees and
 // changes only what the client certificate allows, and a change with If-Match is refused if
-// somebody else was faster. Start reading at types.go; a running controller serves the OpenAPI
+// somebody else was faster. Each noun has its own file; a running controller serves the OpenAPI
 // document.
 //
 // Resources are below /v1, as JSON over HTTPS on port 8889. The Organization of a certificate has

@@ -1,0 +1,100 @@
+package api
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Instance is one copy of a workload: running, stopped or still to be created.
+type Instance struct {
+	ID          string            `json:"id" doc:"UUID"`
+	Name        string            `json:"name" doc:"host and DNS name, unique among the tenant's instances"`
+	Tenant      string            `json:"tenant" doc:"id of its owner"`
+	Workload    string            `json:"workload" doc:"name of its workload"`
+	WorkloadID  string            `json:"workload_id" doc:"id of its workload"`
+	Kind        cluster.Kind      `json:"kind" doc:"vm, container or process"`
+	State       cluster.State     `json:"state" doc:"lifecycle state"`
+	Desired     cluster.Desired   `json:"desired" doc:"desired state: active, stopped or deleted"`
+	Node        string            `json:"node" doc:"id of its node, empty before it has one"`
+	MAC         string            `json:"mac"`
+	Addresses   []netip.Addr      `json:"addresses" nullable:"false" doc:"addresses in its tenant's network"`
+	ExternalIPs []netip.Addr      `json:"external_ips" nullable:"false" doc:"attached external IP addresses"`
+	SSH         *Endpoint         `json:"ssh,omitempty" doc:"SSH endpoint outside its network, if any"`
+	Ports       []PublishedPort   `json:"ports" nullable:"false" doc:"endpoints of its published ports"`
+	Subnet      string            `json:"subnet" doc:"id of its subnet"`
+	Labels      map[string]string `json:"labels" nullable:"false"`
+	Created     time.Time         `json:"created"`
+	Changed     time.Time         `json:"changed" doc:"when it entered its state"`
+	Reason      string            `json:"reason" doc:"human-readable reason for its state"`
+	Explanation string            `json:"explanation" doc:"why it was placed on its node"`
+	Refusals    []cluster.Refusal `json:"refusals" nullable:"false" doc:"the last five nodes that failed to start it since the last start request, with their errors"`
+	ExitCode    *int              `json:"exit_code,omitempty" doc:"exit code, if it exited on its own"`
+	Generation  uint64            `json:"generation" doc:"number of starts"`
+	Restarts    int               `json:"restarts" doc:"number of automatic restarts since its last start"`
+	VCPUs       float64           `json:"vcpus"`
+	MemoryMiB   int64             `json:"memory_mib"`
+	Replaces    string            `json:"replaces,omitempty" doc:"id of the instance that it replaces"`
+	DiskMiB     int64             `json:"disk_mib" doc:"disk space reserved on its node"`
+	Progress    *Progress         `json:"progress,omitempty" doc:"how far its start has come, while it starts"`
+	LocalData   string            `json:"local_data,omitempty" doc:"data on its node that is on no volume: disk (a VM's root disk), image-volumes (VOLUME directories of a container's image) or unreported (its node has not said whether it has such directories)"`
+}
+
+// Values of Instance.LocalData.
+const (
+	LocalDisk         = "disk"
+	LocalImageVolumes = "image-volumes"
+	LocalUnreported   = "unreported"
+)
+
+// Endpoint is a host and a port.
+type Endpoint struct {
+	Host string `json:"host"`
+	Port int    `json:"port"`
+	User string `json:"user,omitempty" doc:"login user, if the workload's cloud_init sets one (user: NAME); otherwise the image's default user applies"`
+}
+
+// PublishedPort is a port of an instance that can be reached from outside its network.
+type PublishedPort struct {
+	Host      string           `json:"host" doc:"the address of its CNCI, or an external IP"`
+	Published int              `json:"published" doc:"the port of that address"`
+	Port      int              `json:"port" doc:"the instance's port that it is forwarded to"`
+	Protocol  cluster.Protocol `json:"protocol" doc:"tcp or udp"`
+}
+
+// CreateInstances creates instances of one workload.
+type CreateInstances struct {
+	Workload string            `json:"workload" minLength:"1" maxLength:"64" doc:"name or id"`
+	Count    int               `json:"count,omitempty" minimum:"1" maximum:"10000" default:"1" doc:"number of instances"`
+	Name     string            `json:"name,omitempty" maxLength:"63" doc:"the name, or the prefix of the names NAME-1 to NAME-count; generated if empty"`
+	Labels   map[string]string `json:"labels,omitempty" maxProperties:"64"`
+	SSHKeys  []string          `json:"ssh_keys,omitempty" maxItems:"64" doc:"SSH public keys for a virtual machine, in addition to the workload's"`
+
+	SSHKeyNames []string `json:"ssh_key_names,omitempty" maxItems:"64" doc:"names or ids of the tenant's stored SSH keys to add"`
+
+	Volumes []InstanceVolume `json:"volumes,omitempty" maxItems:"16" doc:"existing volumes to attach in addition to the workload's; one instance only"`
+}
+
+// InstanceUsage is what an active instance uses, by its node's last sample.
+type InstanceUsage struct {
+	ID            string    `json:"id" doc:"refers to the instance"`
+	Name          string    `json:"name"`
+	Tenant        string    `json:"tenant"`
+	Node          string    `json:"node"`
+	VCPUs         float64   `json:"vcpus" doc:"requested amount"`
+	VCPUsUsed     float64   `json:"vcpus_used" doc:"usage since the previous sample; -1 if unknown"`
+	MemoryMiB     int64     `json:"memory_mib" doc:"requested amount"`
+	MemoryMiBUsed int64     `json:"memory_mib_used" doc:"-1 if unknown"`
+	DiskMiBUsed   int64     `json:"disk_mib_used" doc:"-1 if unknown"`
+	Pids          int64     `json:"pids" doc:"processes and threads; -1 if unknown"`
+	Time          time.Time `json:"time" doc:"time of the sample"`
+}
+
+// Hidden replaces the part of an instance's reason, or of an event, that viewers may not read.
+const Hidden = "(details hidden from viewers)"
+
+// Deleted answers a request that deletes several things.
+type Deleted struct {
+	Count int `json:"count" doc:"number of instances that are being deleted"`
+}

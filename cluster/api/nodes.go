@@ -1,0 +1,53 @@
+package api
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Node is a machine with a launcher.
+type Node struct {
+	ID                 string             `json:"id"`
+	Hostname           string             `json:"hostname"`
+	Roles              []cluster.NodeRole `json:"roles" nullable:"false"`
+	State              cluster.NodeState  `json:"state"`
+	Reason             string             `json:"reason" doc:"why it accepts no new instances; empty if it does"`
+	Kinds              []cluster.Kind     `json:"kinds" nullable:"false"`
+	Labels             map[string]string  `json:"labels" nullable:"false" doc:"labels set by the operator"`
+	Storages           []cluster.Storage  `json:"storages" nullable:"false" doc:"shared storage that the node can reach: ceph"`
+	Unreached          string             `json:"unreached" doc:"why configured storage is unreachable"`
+	VCPUs              float64            `json:"vcpus" doc:"physical resources"`
+	VCPUsLimit         float64            `json:"vcpus_limit" doc:"allocatable resources, including overcommit"`
+	VCPUsAllocated     float64            `json:"vcpus_allocated" doc:"resources allocated to its instances"`
+	MemoryMiB          int64              `json:"memory_mib"`
+	MemoryMiBLimit     int64              `json:"memory_mib_limit"`
+	MemoryMiBAllocated int64              `json:"memory_mib_allocated"`
+	DiskMiB            int64              `json:"disk_mib"`
+	DiskMiBLimit       int64              `json:"disk_mib_limit"`
+	DiskMiBAllocated   int64              `json:"disk_mib_allocated"`
+	Load               float64            `json:"load" doc:"one-minute load average; -1 if unknown"`
+	Evacuated          bool               `json:"evacuated" doc:"it is evacuated or being evacuated"`
+	DiscardData        bool               `json:"discard_data,omitempty" doc:"its evacuation also moves instances with local data, which is deleted"`
+	Instances          int                `json:"instances" doc:"tenants' instances that are placed on it"`
+	Running            int                `json:"running" doc:"number of active instances"`
+	Underlay           []netip.Addr       `json:"underlay" nullable:"false"`
+	Version            string             `json:"version"`
+	Staying            []cluster.Stay     `json:"staying" nullable:"false" doc:"instances that stay on the evacuated node, because they have local data or no other node is suitable"`
+	Seen               time.Time          `json:"seen" doc:"when it last reported"`
+}
+
+// CNCI is the network service of one subnet.
+type CNCI struct {
+	ID       string        `json:"id"`
+	Tenant   string        `json:"tenant"`
+	Subnet   string        `json:"subnet"`
+	Prefix   netip.Prefix  `json:"prefix"`
+	Prefix6  string        `json:"prefix6" doc:"its subnet's IPv6 prefix, empty before it has one"`
+	State    cluster.State `json:"state"`
+	Node     string        `json:"node"`
+	Underlay string        `json:"underlay" doc:"its address on the underlay, empty before it has one"`
+	Reason   string        `json:"reason"`
+	Created  time.Time     `json:"created"`
+}

@@ -1,0 +1,63 @@
+package api
+
+import (
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// VolumeSpec is a volume of each instance of a workload: an existing one, or a new one for each
+// instance.
+type VolumeSpec struct {
+	Volume    string          `json:"volume,omitempty" maxLength:"64" doc:"name or id of an existing volume"`
+	SizeMiB   int64           `json:"size_mib,omitempty" doc:"size of a volume that is created with the instance"`
+	Image     string          `json:"image,omitempty" maxLength:"64" doc:"uploaded image to copy"`
+	Target    string          `json:"target,omitempty" maxLength:"255" doc:"containers and processes: absolute mount path"`
+	ReadOnly  bool            `json:"read_only,omitempty"`
+	Ephemeral bool            `json:"ephemeral,omitempty" doc:"deleted with its instance"`
+	Storage   cluster.Storage `json:"storage,omitempty" enum:"local,ceph" doc:"storage of a volume that is created with the instance; the cluster's default if empty"`
+}
+
+// Volume is storage that outlives instances.
+type Volume struct {
+	ID         string                `json:"id" doc:"UUID"`
+	Name       string                `json:"name" doc:"empty if it was created with its instance"`
+	Tenant     string                `json:"tenant" doc:"id of its owner"`
+	State      cluster.VolumeState   `json:"state" doc:"creating, available, attaching, attached, detaching, deleting, failed or lost"`
+	Content    cluster.VolumeContent `json:"content" doc:"disk (VMs) or filesystem (containers, processes); empty until it is first attached"`
+	Storage    cluster.Storage       `json:"storage" doc:"local (on its node) or ceph (shared); if not specified, empty until it is first attached"`
+	SizeMiB    int64                 `json:"size_mib"`
+	Image      string                `json:"image" doc:"name of the image that it was copied from"`
+	Source     string                `json:"source" doc:"id of the volume that it was copied from"`
+	Node       string                `json:"node" doc:"id of the node that it is on; empty before its first instance is placed, and for a volume in Ceph"`
+	Instance   string                `json:"instance" doc:"id of the instance that it is attached to"`
+	Target     string                `json:"target" doc:"mount path in the instance"`
+	LastTarget string                `json:"last_target,omitempty" doc:"mount path that it had before it was last detached"`
+	ReadOnly   bool                  `json:"read_only"`
+	Ephemeral  bool                  `json:"ephemeral" doc:"deleted with its instance"`
+	Reason     string                `json:"reason" doc:"human-readable reason for its state"`
+	Created    time.Time             `json:"created"`
+}
+
+// CreateVolume creates a volume: empty, or a copy of an image or of a volume.
+type CreateVolume struct {
+	Name    string          `json:"name,omitempty" maxLength:"63" doc:"generated if empty"`
+	SizeMiB int64           `json:"size_mib,omitempty" doc:"defaults to the size of the source"`
+	Image   string          `json:"image,omitempty" maxLength:"64" doc:"name or id of an uploaded image"`
+	Volume  string          `json:"volume,omitempty" maxLength:"64" doc:"name or id of a detached volume"`
+	Storage cluster.Storage `json:"storage,omitempty" enum:"local,ceph" doc:"where it is stored; the cluster's default if empty"`
+}
+
+// AttachVolume attaches a volume to a running VM, or to an instance that does not run.
+type AttachVolume struct {
+	Instance string `json:"instance" minLength:"1" maxLength:"64" doc:"name or id"`
+	Target   string `json:"target,omitempty" maxLength:"255" doc:"containers and processes: absolute mount path"`
+	ReadOnly bool   `json:"read_only,omitempty"`
+}
+
+// InstanceVolume is an existing volume for a new instance.
+type InstanceVolume struct {
+	Volume   string `json:"volume" minLength:"1" maxLength:"64" doc:"name or id"`
+	Target   string `json:"target,omitempty" maxLength:"255" doc:"containers and processes: absolute mount path"`
+	ReadOnly bool   `json:"read_only,omitempty"`
+}
