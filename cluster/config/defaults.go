@@ -46,6 +46,7 @@ func (c *Cluster) setDefaults() {
 	}
 	setDefault(&c.Network.External, OwnAddress)
 	c.Web.setDefaults()
+	c.Edge.setDefaults()
 	if len(c.Launcher.Roles) == 0 {
 		c.Launcher.Roles = []string{string(cluster.Compute), string(cluster.Network)}
 	}

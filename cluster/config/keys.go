@@ -14,6 +14,7 @@ type Cluster struct {
 	Storage    Storage    `yaml:"storage,omitempty"`
 	CNCI       CNCI       `yaml:"cnci"`
 	Web        Web        `yaml:"web,omitempty"`
+	Edge       Edge       `yaml:"edge,omitempty"`
 	// multiplies every deadline; 1 on ordinary machines, more on emulated ones
 	TimeScale float64 `yaml:"time_scale"`
 	LogLevel  string  `yaml:"log_level"` // debug, info, warn or error

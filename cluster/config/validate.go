@@ -27,6 +27,7 @@ func (c *Cluster) validate() cluster.Problems {
 	problems.AddLabels("launcher.labels", c.Launcher.Labels)
 	c.Controller.Store.validate(&problems)
 	c.Web.validate(&problems)
+	c.Edge.validate(&problems)
 	for i, role := range c.Launcher.Roles {
 		problems.AddIf(role != string(cluster.Compute) && role != string(cluster.Network), fmt.Sprintf("launcher.roles[%d]", i), "%q is not a role of a node; use compute or network", role)
 	}
