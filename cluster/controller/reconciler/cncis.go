@@ -6,23 +6,12 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/ssntp"
 )
-
-// cnciSpec is what a CNCI needs of its node.
-func cnciSpec() cluster.WorkloadSpec {
-	return cluster.WorkloadSpec{
-		Kind:         cluster.KindCNCI,
-		Description:  "network service of a subnet",
-		Requirements: cluster.Requirements{VCPUs: cluster.VCPU / 4, MemoryMiB: 64},
-	}.WithDefaults()
-}
 
 func (r *Reconciler) observeSubnet(s cluster.Subnet) {
 	n := r.networks[s.ID]
@@ -93,12 +82,7 @@ func (r *Reconciler) createCNCI(n *network) {
 		if err != nil || subnet.CNCI != "" || len(subnet.Allocated) == 0 {
 			return nil, nil
 		}
-		now := time.Now().UTC()
-		spec := cnciSpec()
-		cnci := cluster.Instance{
-			ID: uuid.NewString(), Name: "cnci-" + id[:8], Tenant: subnet.Tenant, Kind: spec.Kind, Spec: spec, Subnet: id,
-			Desired: cluster.WantActive, State: cluster.Pending, Generation: 1, Created: now, Changed: now,
-		}
+		cnci := state.NewCNCI(subnet, time.Now().UTC())
 		subnet.CNCI = cnci.ID
 		return nil, errors.Join(state.Instances.Create(tx, cnci), state.Subnets.Put(tx, subnet))
 	}})

@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -15,7 +14,7 @@ import (
 
 // decideDirty decides what each instance needs to which something has happened.
 func (r *Reconciler) decideDirty(view store.Reader, now time.Time) {
-	var requests []payload.PlacementRequest
+	var cncis, requests []payload.PlacementRequest
 	for id := range r.dirty {
 		i, err := state.Instances.Get(view, id)
 		if err != nil {
@@ -27,12 +26,19 @@ func (r *Reconciler) decideDirty(view store.Reader, now time.Time) {
 		d := decide(i, *m, s, r.timing, now)
 		r.deadlines.set(subject{ofInstance, id}, d.wake)
 		if d.action == place {
-			requests = append(requests, request(i, m, s.company, volumesNode(view, id), state.SharedStorage(view, id)))
+			request := state.PlacementRequest(view, i, s.company.Company)
+			request.Avoid = slices.Clone(m.avoid)
+			if i.IsCNCI() {
+				cncis = append(cncis, request)
+			} else {
+				requests = append(requests, request)
+			}
 		}
 		r.perform(view, i, m, d, now)
 	}
 	clear(r.dirty)
-	r.orderPlaces(requests)
+	// CNCIs go first, so that their own instances cannot take the last room from them.
+	r.orderPlaces(append(cncis, requests...))
 }
 
 // note remembers when an instance began to wait. Waiting for its group to leave a node does not
@@ -47,18 +53,6 @@ func (m *memory) note(i cluster.Instance, s surroundings, now time.Time) {
 		m.isolated = noTime
 	} else if m.isolated.IsZero() {
 		m.isolated = now
-	}
-}
-
-// request describes the node that an instance needs: the one with its volumes if they are on a
-// node, and one that reaches the storage of the others.
-func request(i cluster.Instance, m *memory, c company, volumes string, shared cluster.Storage) payload.PlacementRequest {
-	needs := i.Spec.Requirements
-	return payload.PlacementRequest{
-		Instance: i.ID, Generation: i.Generation, Tenant: i.Tenant, Kind: i.Kind, Role: state.RoleOf(i), Resources: needs.Resources(),
-		Node: cmp.Or(volumes, needs.Node), Hostname: needs.Hostname, Labels: needs.Labels,
-		Together: needs.Together, Beside: c.beside, Others: c.others, Spread: needs.Spread, Storage: shared,
-		Avoid: slices.Clone(m.avoid), Features: i.Needs(),
 	}
 }
 

@@ -201,9 +201,6 @@ func (r *Reconciler) act(ctx context.Context) error {
 	for _, s := range r.deadlines.due(now.Add(-r.behind)) {
 		r.expire(s, now)
 	}
-	if err := r.unfoldOnce(ctx); err != nil {
-		return err
-	}
 	if r.roomier {
 		r.roomier = false
 		r.retryRefused()
@@ -217,6 +214,10 @@ func (r *Reconciler) act(ctx context.Context) error {
 	}
 	r.send(ctx)
 	if err := r.commit(ctx); err != nil {
+		return err
+	}
+	// This comes last, so that the CNCI of a new subnet is placed before the subnet's instances.
+	if err := r.unfoldOnce(ctx); err != nil {
 		return err
 	}
 	r.trim(ctx)

@@ -263,16 +263,6 @@ func bindVolumes(tx store.Tx, instance, node string) (bool, error) {
 	return true, nil
 }
 
-// volumesNode is the node that has the volumes of an instance; empty when any node will do.
-func volumesNode(view store.Reader, instance string) string {
-	for v := range state.Volumes.By(view, state.ByInstance, instance) {
-		if v.Node != "" {
-			return v.Node
-		}
-	}
-	return ""
-}
-
 // volumesOn are the volumes that a start gives to an instance, in order, without those that are
 // being detached.
 func (r *Reconciler) volumesOn(view store.Reader, instance string) (all []payload.Volume) {

@@ -16,6 +16,28 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
+// NewCNCI returns a pending CNCI for a subnet.
+func NewCNCI(subnet cluster.Subnet, now time.Time) cluster.Instance {
+	spec := cluster.WorkloadSpec{
+		Kind:         cluster.KindCNCI,
+		Description:  "network service of a subnet",
+		Requirements: cluster.Requirements{VCPUs: cluster.VCPU / 4, MemoryMiB: 64},
+	}
+	return cluster.Instance{
+		ID:         uuid.NewString(),
+		Name:       "cnci-" + subnet.ID[:8],
+		Tenant:     subnet.Tenant,
+		Kind:       spec.Kind,
+		Spec:       spec.WithDefaults(),
+		Subnet:     subnet.ID,
+		Desired:    cluster.WantActive,
+		State:      cluster.Pending,
+		Generation: 1,
+		Created:    now,
+		Changed:    now,
+	}
+}
+
 // RemoveCNCI removes a CNCI that is gone, and its subnet if nobody uses that. A subnet in use gets
 // a new CNCI.
 func RemoveCNCI(tx store.Tx, cnci cluster.Instance) error {

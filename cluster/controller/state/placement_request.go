@@ -1,0 +1,81 @@
+package state
+
+import (
+	"cmp"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// PlacementRequest describes the node that an instance needs: the one with its local volumes, if it
+// has any, and one that reaches the storage of its shared volumes.
+func PlacementRequest(r store.Reader, i cluster.Instance, c Company) payload.PlacementRequest {
+	needs := i.Spec.Requirements
+	return payload.PlacementRequest{
+		Instance:   i.ID,
+		Generation: i.Generation,
+		Tenant:     i.Tenant,
+		Kind:       i.Kind,
+		Role:       RoleOf(i),
+		Resources:  needs.Resources(),
+		Node:       cmp.Or(volumesNode(r, i.ID), needs.Node),
+		Hostname:   needs.Hostname,
+		Labels:     needs.Labels,
+		Together:   needs.Together,
+		Beside:     c.Beside,
+		Others:     c.Others,
+		Spread:     needs.Spread,
+		Storage:    SharedStorage(r, i.ID),
+		Features:   i.Needs(),
+	}
+}
+
+// volumesNode is the node that has an instance's volumes, or empty if any node will do.
+func volumesNode(r store.Reader, instance string) string {
+	for v := range Volumes.By(r, ByInstance, instance) {
+		if v.Node != "" {
+			return v.Node
+		}
+	}
+	return ""
+}
+
+// Company describes the other members of a group that must share a node.
+type Company struct {
+	Beside string            // their node
+	Others cluster.Resources // without a node: the resources of those that want one
+	// Leader is an older member that asks for a node on behalf of the group, or nil.
+	Leader *cluster.Instance
+}
+
+// CompanyOf looks up the group of an instance. The oldest member asks for a node with room for all,
+// and the others follow it.
+func CompanyOf(r store.Reader, i cluster.Instance) (c Company) {
+	group := i.Spec.Requirements.Together
+	if group == "" {
+		return Company{}
+	}
+	first := i
+	for other := range Instances.By(r, ByGroup, TogetherKey(i.Tenant, group)) {
+		switch {
+		case other.ID == i.ID || other.Desired == cluster.WantDeleted:
+		case other.Node != "":
+			return Company{Beside: other.Node}
+		case other.State == cluster.Pending && other.Desired == cluster.WantActive:
+			c.Others = c.Others.Add(other.Spec.Requirements.Resources())
+			if other.Created.Before(first.Created) || other.Created.Equal(first.Created) && other.ID < first.ID {
+				first = other
+			}
+		}
+	}
+	for batch := range Batches.By(r, ByTenant, i.Tenant) {
+		if needs := batch.Template.Spec.Requirements; needs.Together == group {
+			c.Others = c.Others.Add(needs.Resources().Times(batch.Count - batch.Unfolded))
+		}
+	}
+	if first.ID != i.ID {
+		c.Leader = new(first)
+	}
+	return c
+}
