@@ -13,7 +13,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -102,12 +101,12 @@ func (e Enrollment) security(host string) *tls.Config {
 // verify is called before anything is sent. An error ends the connection.
 func (e Enrollment) verify(host string, shown []*x509.Certificate) error {
 	stranger := fmt.Errorf("%w: what answers at %s is not this token's cluster, and was not sent the token: check the address, and where the token comes from", cluster.ErrPermission, host)
-	at := slices.IndexFunc(shown, func(c *x509.Certificate) bool { return certs.Inspect(c).Fingerprint == e.Token.Authority })
-	if at < 1 || shown[0].CheckSignatureFrom(shown[at]) != nil {
+	issuer := certs.PinnedIssuer(shown, e.Token.Authority)
+	if issuer == nil {
 		return stranger
 	}
 	server, roots := shown[0], x509.NewCertPool()
-	roots.AddCert(shown[at])
+	roots.AddCert(issuer)
 	_, err := server.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
 	var invalid x509.CertificateInvalidError
 	switch {

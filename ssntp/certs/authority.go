@@ -13,11 +13,13 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"math/big"
+	"slices"
 	"time"
 )
 
@@ -81,6 +83,34 @@ func LoadAuthority(certFile, keyFile string) (*Authority, error) {
 // Save writes the authority to PEM files, the key with mode 0600.
 func (a *Authority) Save(certFile, keyFile string) error {
 	return (&Pair{Certificate: a.Certificate, Key: a.key}).Save(certFile, keyFile)
+}
+
+// PEM returns the authority's certificate followed by its key. It is a secret.
+func (a *Authority) PEM() ([]byte, error) {
+	return (&Pair{Certificate: a.Certificate, Key: a.key}).PEM()
+}
+
+// ParseAuthority reads what [Authority.PEM] returns.
+func ParseAuthority(b []byte) (*Authority, error) {
+	pair, err := tls.X509KeyPair(b, b)
+	if err != nil {
+		return nil, fmt.Errorf("certs: read an authority: %w", err)
+	}
+	key, ok := pair.PrivateKey.(crypto.Signer)
+	if !ok || !pair.Leaf.IsCA {
+		return nil, errors.New("certs: read an authority: it cannot sign certificates")
+	}
+	return &Authority{Certificate: pair.Leaf, key: key}, nil
+}
+
+// PinnedIssuer returns the CA with the given [Summary.Fingerprint] from the chain that a TLS peer
+// presented, or nil unless that CA signed the peer's certificate. It does not check validity dates.
+func PinnedIssuer(chain []*x509.Certificate, fingerprint string) *x509.Certificate {
+	at := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return Inspect(c).Fingerprint == fingerprint })
+	if at < 1 || chain[0].CheckSignatureFrom(chain[at]) != nil {
+		return nil
+	}
+	return chain[at]
 }
 
 // Pool verifies peers against this authority alone.

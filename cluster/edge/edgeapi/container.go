@@ -3,7 +3,11 @@
 package edgeapi
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -38,6 +42,57 @@ type Container struct {
 	Colocate bool `json:"colocate,omitempty"`
 }
 
+// Spec returns the workload that runs the container, with its defaults.
+func (c Container) Spec() cluster.WorkloadSpec {
+	return cluster.WorkloadSpec{
+		Kind:         cluster.KindContainer,
+		Image:        c.Image,
+		Command:      c.Args,
+		Environment:  c.Environment,
+		Ports:        c.Ports,
+		Requirements: cluster.Requirements{VCPUs: c.CPUs, MemoryMiB: c.MemoryMiB},
+		OnExit:       cluster.RestartAlways,
+	}.WithDefaults()
+}
+
+// WithDefaults returns the container with all defaults filled in, except its name.
+func (c Container) WithDefaults() Container {
+	spec := c.Spec()
+	c.Ports, c.CPUs, c.MemoryMiB = spec.Ports, spec.Requirements.VCPUs, spec.Requirements.MemoryMiB
+	c.CPUClass = cmp.Or(c.CPUClass, Low)
+	return c
+}
+
+// Resources returns what the container takes of a member's offer.
+func (c Container) Resources() cluster.Resources { return c.Spec().Requirements.Resources() }
+
+// Validate reports all problems of the container as cluster.Problems. The name may be empty.
+func (c Container) Validate() error {
+	var problems cluster.Problems
+	c.validate("", &problems)
+	return problems.Err()
+}
+
+// fieldNames translates a workload's keys into a container's.
+var fieldNames = strings.NewReplacer("requirements.vcpus", "cpus", "requirements.memory_mib", "memory", "command", "args")
+
+func (c Container) validate(prefix string, problems *cluster.Problems) {
+	problems.AddIf(c.Name != "" && !cluster.ValidName(c.Name), prefix+"name",
+		"%.80q is not a valid name; use up to 63 lower-case letters, digits and hyphens", c.Name)
+	problems.AddIf(c.CPUClass != "" && c.CPUClass != Low && c.CPUClass != High, prefix+"cpu_class", "%.80q is not a CPU class; use low or high", c.CPUClass)
+	spec := c.Spec()
+	found, _ := errors.AsType[cluster.Problems](spec.Validate())
+	for _, problem := range found {
+		if !strings.HasPrefix(problem.Path, "environment") {
+			problem.Path = fieldNames.Replace(problem.Path)
+		}
+		*problems = append(*problems, cluster.FieldError{Path: prefix + problem.Path, Problem: problem.Problem})
+	}
+	for i, port := range spec.Ports {
+		problems.AddIf(port.Address == cluster.AtExternalIP, fmt.Sprintf("%sports[%d].address", prefix, i), "an edge has no external IPs; ports are published at the member's address")
+	}
+}
+
 // States that a container has in addition to those of an instance.
 const (
 	Placing = "placing" // no member has accepted it yet
@@ -55,6 +110,8 @@ type Status struct {
 	Member  netip.Addr      `json:"member,omitzero"` // address of its host
 	Ports   []PublishedPort `json:"ports,omitempty"`
 	Created time.Time       `json:"created"`
+	// Volumes are the paths that its image declares as VOLUME. Deleting it deletes their data.
+	Volumes []string `json:"volumes,omitempty"`
 }
 
 // PublishedPort is a port of the host's address that leads to a container.
@@ -66,6 +123,6 @@ type PublishedPort struct {
 
 // LogOptions select a container's output.
 type LogOptions struct {
-	Tail   int // number of last lines, as in client.Logs
+	Tail   int // number of last lines; negative means all
 	Follow bool
 }

@@ -1,0 +1,35 @@
+// Package edge is the daemon of a member of an edge, and its client. The daemon gossips with other
+// members, places containers on them, and remembers where they are. Start reading at [Run].
+package edge
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/netip"
+
+	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+)
+
+// Config configures a member's daemon.
+type Config struct {
+	Dir      string       // where Membership.Save wrote; may be relative
+	Address  netip.Addr   // at which other members dial this one
+	Listener net.Listener // on edgeapi.Port of Address
+	// Socket is the listener for Client. Whoever can connect controls the member: see ListenSocket.
+	Socket    net.Listener
+	Host      edgeapi.LocalHost
+	TimeScale float64      // stretches deadlines
+	Logger    *slog.Logger // may be nil
+
+	// Ready, if set, is called when the daemon serves both listeners.
+	Ready func()
+	// Verified, if set, is given the sorted addresses at which this member has itself met a member,
+	// whenever they change. Calls do not overlap, and a placement waits for the call that has its
+	// peers.
+	Verified func([]netip.Addr)
+
+	// Tests replace the network and the disk.
+	dial  func(context.Context, netip.AddrPort) (net.Conn, error)
+	write func(name string, write func() error) error
+}
