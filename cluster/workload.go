@@ -141,6 +141,8 @@ type Requirements struct {
 	Together string `json:"together,omitempty"`
 	// name of a group: no two of the tenant's instances in the group run on one node
 	Spread string `json:"spread,omitempty"`
+	// how its node is chosen; empty means the cluster's policy
+	Placement PlacementPolicy `json:"placement,omitempty"`
 }
 
 // Resources are the amounts that placement and quota count.
@@ -274,6 +276,7 @@ func (r Requirements) validate(problems *Problems) {
 	for _, group := range []struct{ path, name string }{{"requirements.together", r.Together}, {"requirements.spread", r.Spread}} {
 		problems.AddIf(group.name != "" && !ValidName(group.name), group.path, "%q is not a valid group name; use lower-case letters, digits and hyphens", group.name)
 	}
+	problems.AddIf(r.Placement != "" && r.Placement.Problem() != "", "requirements.placement", "%s", r.Placement.Problem())
 	problems.AddIf(r.Together != "" && r.Spread != "", "requirements.spread", "instances cannot be both on one node (together) and on different ones; remove one of the two")
 }
 

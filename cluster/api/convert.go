@@ -12,6 +12,7 @@ func NewWorkload(name string, visibility cluster.Visibility, spec cluster.Worklo
 			VCPUs: float64(spec.Requirements.VCPUs) / float64(cluster.VCPU), MemoryMiB: spec.Requirements.MemoryMiB,
 			DiskMiB: spec.Requirements.DiskMiB, Pids: spec.Requirements.Pids, Node: spec.Requirements.Node, Hostname: spec.Requirements.Hostname,
 			Labels: spec.Requirements.Labels, Together: spec.Requirements.Together, Spread: spec.Requirements.Spread,
+			Placement: spec.Requirements.Placement,
 		},
 		Ports: PortSpecs(spec.Ports), Volumes: VolumeSpecs(spec.Volumes),
 		Options: spec.Options,

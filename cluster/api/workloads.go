@@ -61,6 +61,8 @@ type Requirements struct {
 	Labels    map[string]string `json:"labels,omitempty" maxProperties:"64" doc:"run only on nodes that have all of these labels"`
 	Together  string            `json:"together,omitempty" doc:"name of a group: all of the tenant's instances of this group are on one node"`
 	Spread    string            `json:"spread,omitempty" doc:"name of a group: the tenant's instances of this group run on different nodes"`
+
+	Placement cluster.PlacementPolicy `json:"placement,omitempty" doc:"how its node is chosen: first-fit, round-robin, spread, pack or e-pvm; the cluster's policy if empty"`
 }
 
 // CreateWorkload is a new recipe. Empty fields take their defaults.

@@ -35,12 +35,12 @@ type Scheduler struct {
 	CPURatio    float64  `yaml:"cpu_ratio"`    // vCPUs that may be promised for each processor
 	MemoryRatio float64  `yaml:"memory_ratio"` // memory that may be promised for each byte
 	DiskRatio   float64  `yaml:"disk_ratio"`   // disk that may be promised for each byte
-	// first-fit fills one node after the other, spread uses all evenly
+	// a cluster.PlacementPolicy, for workloads that name none
 	Placement string `yaml:"placement"`
 	Metrics   string `yaml:"metrics"` // address of /metrics over HTTP; empty disables it
 }
 
-// How the scheduler chooses among the nodes that can take an instance; see package placement.
+// The placement policies of the first release. [cluster.PlacementPolicies] lists all.
 const (
 	FirstFit = "first-fit" // the default
 	Spread   = "spread"

@@ -32,8 +32,9 @@ func (c *Cluster) validate() cluster.Problems {
 		problems.AddIf(role != string(cluster.Compute) && role != string(cluster.Network), fmt.Sprintf("launcher.roles[%d]", i), "%q is not a role of a node; use compute or network", role)
 	}
 	c.Launcher.validateKinds(&problems)
-	problems.AddIf(c.Scheduler.Placement != FirstFit && c.Scheduler.Placement != Spread,
-		"scheduler.placement", "%q is not a placement policy; use first-fit or spread", c.Scheduler.Placement)
+	if problem := cluster.PlacementPolicy(c.Scheduler.Placement).Problem(); problem != "" {
+		problems.Add("scheduler.placement", "%s", problem)
+	}
 	switch c.LogLevel {
 	case "debug", "info", "warn", "error":
 	default:

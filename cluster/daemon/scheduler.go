@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
@@ -30,7 +31,11 @@ func runScheduler(ctx context.Context, e Environment) error {
 			Certificate: certs.Source(pki.CertificateFile(config.SchedulerCertificate), pki.KeyFile(config.SchedulerCertificate), logger),
 			Roots:       roots, Admit: revoked.Admit, Limits: e.limits(), Logger: logger,
 		},
-		Overcommit: e.overcommit(), Policy: policy(e.Config.Scheduler.Placement), TimeScale: e.Config.TimeScale, Logger: logger,
+		Overcommit:  e.overcommit(),
+		Policy:      placement.Named(cluster.PlacementPolicy(e.Config.Scheduler.Placement)),
+		Statistics:  time.Duration(e.Config.Launcher.Statistics),
+		TimeScale:   e.Config.TimeScale,
+		Logger:      logger,
 		Revocations: revoked,
 	})
 	if err != nil {
@@ -45,14 +50,6 @@ func runScheduler(ctx context.Context, e Environment) error {
 		func(ctx context.Context) error { return service.Run(ctx, listener) },
 		serveTap(e.Config.Scheduler, service.SetTap, logger),
 		serveMetrics("scheduler.metrics", e.Config.Scheduler.Metrics, logger, service.Metrics))
-}
-
-// policy is the one of the cluster file's name, which is valid.
-func policy(name string) placement.Policy {
-	if name == config.Spread {
-		return placement.Spread{}
-	}
-	return placement.FirstFit{}
 }
 
 // overcommit is the same for the scheduler, which chooses, and the launchers, which admit.

@@ -40,7 +40,7 @@ var Workloads = Noun[api.Workload]{
 	Name:    func(w api.Workload) string { return w.Name },
 	Columns: "name, kind, visibility, image, vcpus, memory, id, description",
 	Details: "id, name, description, tenant, visibility, kind, image, pull, entrypoint, command, user, directory, environment, vcpus, memory, disk, pids, " +
-		"node, hostname, node labels, ports, together, spread, privileged, new privileges, drain, restart, on exit, stop grace, stop signal, init, ipv4 only, created",
+		"node, hostname, node labels, ports, together, spread, placement, privileged, new privileges, drain, restart, on exit, stop grace, stop signal, init, ipv4 only, created",
 	Values: map[string]func(api.Workload) string{
 		"entrypoint":  func(w api.Workload) string { return unlessRedacted(w, Quoted(w.Entrypoint)) },
 		"command":     func(w api.Workload) string { return unlessRedacted(w, Quoted(w.Command)) },
@@ -54,6 +54,7 @@ var Workloads = Noun[api.Workload]{
 		"node labels": func(w api.Workload) string { return terminal.Text(w.Requirements.Labels) },
 		"together":    func(w api.Workload) string { return w.Requirements.Together },
 		"spread":      func(w api.Workload) string { return w.Requirements.Spread },
+		"placement":   func(w api.Workload) string { return string(w.Requirements.Placement) },
 		"ports":       func(w api.Workload) string { return PortSpecs(w.Ports) },
 	},
 	List:   (*client.Client).Workloads,

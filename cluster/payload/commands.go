@@ -37,6 +37,10 @@ type PlacementRequest struct {
 	Spread string `cbor:"11,keyasint,omitempty"`
 	// only nodes that know all of these can run it
 	Features []cluster.Feature `cbor:"15,keyasint,omitempty"`
+	// replaces the scheduler's policy, if the scheduler knows it
+	Placement cluster.PlacementPolicy `cbor:"16,keyasint,omitempty"`
+	// id of its workload, whose instances take turns under round-robin
+	Workload string `cbor:"17,keyasint,omitempty"`
 	// the storage of the instance's volumes, which its node has to reach
 	Storage cluster.Storage `cbor:"20,keyasint,omitempty"`
 }

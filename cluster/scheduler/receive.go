@@ -22,6 +22,8 @@ func (s *Scheduler) Receive(_ context.Context, f ssntp.Frame) {
 		err = receive(f, s.inventory)
 	case ssntp.InstanceState:
 		err = receive(f, s.report)
+	case ssntp.Statistics:
+		err = receive(f, s.statistics)
 	case ssntp.Ready:
 		err = receive(f, s.status(cluster.NodeReady))
 	case ssntp.Full:
@@ -88,6 +90,12 @@ func (s *Scheduler) report(node ssntp.ID, report payload.InstanceReport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cluster.Report(node.String(), report)
+}
+
+func (s *Scheduler) statistics(node ssntp.ID, body payload.Statistics) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cluster.Sample(node.String(), body.Sample, time.Now())
 }
 
 func (s *Scheduler) status(state cluster.NodeState) func(ssntp.ID, payload.NodeStatus) {

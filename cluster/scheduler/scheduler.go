@@ -25,9 +25,12 @@ type Config struct {
 	Reservation time.Duration
 	// Settle is how long nodes may take to connect after the scheduler's start. Until then no
 	// refusal is called permanent. Default 10 s.
-	Settle    time.Duration
-	TimeScale float64 // multiplies every duration; default 1
-	Logger    *slog.Logger
+	Settle time.Duration
+	// Statistics is the period of the nodes' samples. A sample counts for three periods, and for at
+	// least a minute.
+	Statistics time.Duration
+	TimeScale  float64 // multiplies every duration; default 1
+	Logger     *slog.Logger
 	// Revocations takes lists of revoked certificates, which Server.Admit checks. Nil ignores them.
 	Revocations Revocations
 }
@@ -82,6 +85,7 @@ func (c Config) placement(now time.Time) placement.Config {
 		Overcommit:  cmp.Or(c.Overcommit, cluster.DefaultOvercommit()),
 		Policy:      c.Policy,
 		Reservation: time.Duration(scale * float64(cmp.Or(c.Reservation, 90*time.Second))),
+		SampleLife:  time.Duration(scale * float64(max(3*c.Statistics, time.Minute))),
 		Settled:     now.Add(time.Duration(scale * float64(cmp.Or(c.Settle, 10*time.Second)))),
 	}
 }

@@ -12,9 +12,11 @@ var none cluster.Resources
 // Config says how a Cluster decides.
 type Config struct {
 	Overcommit cluster.Overcommit
-	Policy     Policy // nil is FirstFit
+	Policy     Policy // for requests that name none; nil is FirstFit
 	// Reservation is how long a decision counts until a node reports the instance.
 	Reservation time.Duration
+	// SampleLife is how long a node's measured load counts.
+	SampleLife time.Duration
 	// Settled is when every running node should have connected. Until then no refusal is called
 	// permanent.
 	Settled time.Time
@@ -26,9 +28,13 @@ type Cluster struct {
 	nodes    []*node
 	position map[string]int // of nodes, by id
 	home     map[string]int // instance → position of the node with its newest generation
-	last     int            // the node that was used last
-	expiring []reservation  // oldest first; ended ones are skipped
-	nodeView Nodes          // reused from request to request
+	known    int            // number of nodes with a complete inventory
+	// The node that each policy chose last. Policies share no cursor, so that a workload's own policy
+	// does not disturb the order in which the others are placed.
+	last     map[cluster.PlacementPolicy]int
+	turns    turns         // the cursors of RoundRobin
+	expiring []reservation // oldest first; ended ones are skipped
+	nodeView Nodes         // reused from request to request
 }
 
 type reservation struct {
@@ -42,20 +48,32 @@ func New(config Config) *Cluster {
 	if config.Policy == nil {
 		config.Policy = FirstFit{}
 	}
-	return &Cluster{config: config, position: map[string]int{}, home: map[string]int{}}
+	return &Cluster{config: config, position: map[string]int{}, home: map[string]int{}, last: map[cluster.PlacementPolicy]int{}}
 }
 
 // Connected records a node's new session and the roles of its certificate. The node gets nothing
 // until its inventory is complete.
 func (c *Cluster) Connected(id string, allowed []cluster.NodeRole) {
 	n := c.node(id)
-	n.state, n.known, n.allowed = cluster.NodeFull, false, bits(allowed, roleBits)
+	n.state, n.allowed = cluster.NodeFull, bits(allowed, roleBits)
+	c.setKnown(n, false)
 }
 
 // Disconnected notes that a node's session has ended.
 func (c *Cluster) Disconnected(id string) {
 	n := c.node(id)
-	n.state, n.known = cluster.NodeMissing, false
+	n.state, n.sample = cluster.NodeMissing, sample{}
+	c.setKnown(n, false)
+}
+
+func (c *Cluster) setKnown(n *node, known bool) {
+	switch {
+	case known && !n.known:
+		c.known++
+	case !known && n.known:
+		c.known--
+	}
+	n.known = known
 }
 
 // Inventory replaces everything that the node reported before. Reservations for other instances
@@ -71,7 +89,7 @@ func (c *Cluster) Inventory(id string, state cluster.NodeState, status payload.N
 	for _, report := range reports {
 		c.Report(id, report)
 	}
-	n.known = true
+	c.setKnown(n, true)
 	c.Status(id, state, status)
 }
 

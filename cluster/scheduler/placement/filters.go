@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"iter"
 	"slices"
 	"strings"
 
@@ -19,6 +20,26 @@ type candidate struct {
 	has     bool              // the node has the instance, or reserved room for it
 	// a node has exactly the wanted host name, so the name is not the short form of a longer one
 	exact bool
+}
+
+// newCandidate prepares the tests of a request against the nodes of a cluster.
+func newCandidate(request *payload.PlacementRequest, nodes iter.Seq[*node]) candidate {
+	return candidate{
+		request: request,
+		wanted:  request.Resources.Add(request.Others),
+		role:    roleBits[request.Role],
+		kind:    kindBits[request.Kind],
+		exact:   request.Hostname != "" && hasHostname(nodes, request.Hostname),
+	}
+}
+
+func hasHostname(nodes iter.Seq[*node], hostname string) bool {
+	for n := range nodes {
+		if strings.EqualFold(n.hostname, hostname) {
+			return true
+		}
+	}
+	return false
 }
 
 // filter is one reason to refuse a node.

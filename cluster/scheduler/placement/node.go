@@ -20,6 +20,7 @@ type node struct {
 	storages []cluster.Storage // shared ones that it reaches
 	limit    cluster.Resources // what may be promised to instances
 	taken    cluster.Resources // sum of its holds
+	sample   sample            // its latest measured load
 	holds    map[string]hold   // by instance
 	members  map[group]int     // holds of each group
 }
@@ -32,6 +33,7 @@ type group struct{ tenant, name string }
 // does.
 type hold struct {
 	group     group
+	why       string // explanation of the decision, if this scheduler made it
 	reported  bool
 	resources cluster.Resources // as reported
 	current   uint64            // generation as reported

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,16 +19,27 @@ func (c *Cluster) Place(request payload.PlacementRequest, now time.Time) (payloa
 		return payload.Decision{}, c.invalid(request)
 	}
 	if position, same := c.repeated(&request); same {
-		return c.decision(&request, position, "as decided before"), nil
+		return c.decision(&request, position, cmp.Or(c.nodes[position].holds[request.Instance].why, "as decided before")), nil
 	}
-	view := c.view(&request)
-	position := c.config.Policy.Choose(view)
+	view, position := c.choose(&request, now)
 	if position < 0 {
 		return payload.Decision{}, c.failure(&request, view.refused, now)
 	}
-	c.reserve(&request, position, now)
-	c.last = position
-	return c.decision(&request, position, c.config.Policy.Explain(view)), nil
+	why := view.why()
+	c.reserve(&request, position, why, now)
+	if view.policy == (RoundRobin{}) {
+		c.turns.advance(&request, position)
+	}
+	c.last[view.policy.Name()] = position
+	return c.decision(&request, position, why), nil
+}
+
+// choose applies the request's policy, and returns the position of the chosen node or -1. It
+// reserves nothing and moves no cursor. The view is valid until the next one is made.
+func (c *Cluster) choose(request *payload.PlacementRequest, now time.Time) (*Nodes, int) {
+	view := c.view(request)
+	view.now, view.policy = now, cmp.Or(Named(request.Placement), c.config.Policy)
+	return view, view.policy.Choose(view)
 }
 
 // repeated returns the node of an earlier decision or report for the same generation. It drops a
@@ -59,21 +71,20 @@ func (c *Cluster) view(request *payload.PlacementRequest) *Nodes {
 	if !found {
 		home = -1
 	}
-	c.nodeView = Nodes{cluster: c, home: home, candidate: candidate{
-		request: request,
-		wanted:  request.Resources.Add(request.Others),
-		role:    roleBits[request.Role],
-		kind:    kindBits[request.Kind],
-		exact:   request.Hostname != "" && slices.ContainsFunc(c.nodes, func(n *node) bool { return strings.EqualFold(n.hostname, request.Hostname) }),
-	}}
+	c.nodeView = Nodes{
+		cluster:   c,
+		home:      home,
+		candidate: newCandidate(request, slices.Values(c.nodes)),
+		scores:    c.nodeView.scores[:0],
+	}
 	return &c.nodeView
 }
 
-func (c *Cluster) reserve(request *payload.PlacementRequest, position int, now time.Time) {
+func (c *Cluster) reserve(request *payload.PlacementRequest, position int, why string, now time.Time) {
 	n := c.nodes[position]
 	h := n.holds[request.Instance]
 	h.until, h.reserved, h.requested = now.Add(c.config.Reservation), request.Resources, request.Generation
-	h.group = group{request.Tenant, request.Spread}
+	h.group, h.why = group{request.Tenant, request.Spread}, why
 	c.set(n, request.Instance, h)
 	c.expiring = append(c.expiring, reservation{position: position, instance: request.Instance, until: h.until})
 	if request.Together != "" {

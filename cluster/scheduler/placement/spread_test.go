@@ -97,8 +97,8 @@ func TestSpreadExplains(t *testing.T) {
 	join(c, "b", status("host-b"))
 	got = append(got, explained("j", 100), explained("k", 900), explained("l", 900))
 	if diff := cmp.Diff([]string{
-		"the only node with room", "the least used of 2 nodes with room", "the least used of 2 nodes with room",
-		"the only node with room; skipped: 1 without enough free memory",
+		"the only node with room (spread)", "the least used of 2 nodes with room (spread)", "the least used of 2 nodes with room (spread)",
+		"the only node with room (spread); skipped: 1 without enough free memory",
 	}, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}

@@ -1,0 +1,120 @@
+package placement
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// Nodes is what a Policy sees. It is only valid during the call.
+type Nodes struct {
+	cluster   *Cluster
+	candidate candidate
+	home      int // position of the node that already has the instance, or -1
+	refused   refusals
+	policy    Policy
+	now       time.Time
+	scores    []scored // the feasible nodes that the policy compared, in its order
+}
+
+// Len is the number of nodes. Positions are 0 to Len()-1 and never change.
+func (n *Nodes) Len() int { return len(n.cluster.nodes) }
+
+// Last is the position of the node that the policy chose last.
+func (n *Nodes) Last() int { return n.cluster.last[n.policy.Name()] }
+
+// Feasible says whether the node can take the request, and records the filter that refused it. Ask
+// once for each node.
+func (n *Nodes) Feasible(position int) bool {
+	c := &n.candidate
+	c.node, c.own, c.has = n.cluster.nodes[position], none, position == n.home
+	if c.has {
+		c.own = c.holds[c.request.Instance].counts()
+	}
+	if c.request.Together != "" {
+		c.own = c.own.Add(c.holds[kept(c.request)].counts())
+	}
+	if refusedBy := c.test(); refusedBy >= 0 {
+		n.refused[refusedBy]++
+		return false
+	}
+	return true
+}
+
+// Share is how much of the node that Feasible last accepted would be in use with the request: of
+// its memory, vCPUs or disk, whichever is scarcest. 1 is all that may be promised.
+func (n *Nodes) Share() float64 {
+	c := &n.candidate
+	taken := c.taken.Sub(c.own).Add(c.request.Resources)
+	return max(part(taken.MemoryMiB, c.limit.MemoryMiB), part(taken.CPU, c.limit.CPU), part(taken.DiskMiB, c.limit.DiskMiB))
+}
+
+func part[T ~int64](taken, limit T) float64 {
+	if limit <= 0 {
+		return 0
+	}
+	return float64(taken) / float64(limit)
+}
+
+// compared is how many feasible nodes a scoring policy compares. More are better and slower.
+const compared = 16
+
+// scored is a feasible node as a policy rated it.
+type scored struct {
+	position   int
+	share      float64 // see Nodes.Share
+	cost       float64 // the lowest wins
+	unmeasured bool    // the policy needs a sample and has none, so every other node ranks higher
+}
+
+func (a scored) compare(b scored) int {
+	switch {
+	case a.unmeasured == b.unmeasured:
+		return cmp.Compare(a.cost, b.cost)
+	case a.unmeasured:
+		return 1
+	}
+	return -1
+}
+
+// best rates the first limit feasible nodes from position start on, and returns the best one or -1.
+// Of equal nodes the first wins. rate sets the cost of the node that Feasible last accepted.
+func (n *Nodes) best(start, limit int, rate func(*scored)) int {
+	count := n.Len()
+	for i := 0; i < count && len(n.scores) < limit; i++ {
+		if position := (start + i) % count; n.Feasible(position) {
+			n.scores = append(n.scores, scored{position: position, share: n.Share()})
+			rate(&n.scores[len(n.scores)-1])
+		}
+	}
+	if len(n.scores) == 0 {
+		return -1
+	}
+	return slices.MinFunc(n.scores, scored.compare).position
+}
+
+// first returns the first feasible node from position start on, or -1.
+func (n *Nodes) first(start int) int { return n.best(start, 1, func(*scored) {}) }
+
+// ranking returns the nodes that the policy compared, best first.
+func (n *Nodes) ranking() []scored {
+	return slices.SortedStableFunc(slices.Values(n.scores), scored.compare)
+}
+
+// among words the choice of a scoring policy, such as "the fullest of 16 nodes with room".
+func (n *Nodes) among(superlative string) string {
+	if len(n.scores) == 1 {
+		return "the only node with room"
+	}
+	return "the " + superlative + " of " + strconv.Itoa(len(n.scores)) + " nodes with room"
+}
+
+// why explains the policy's choice. Tenants read it, so it does not say how full any node is.
+func (n *Nodes) why() string {
+	why := n.policy.Explain(n) + " (" + string(n.policy.Name()) + ")"
+	if refused := n.refused.String(); refused != "" {
+		why += "; skipped: " + refused
+	}
+	return why
+}
