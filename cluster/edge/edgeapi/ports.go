@@ -1,0 +1,34 @@
+package edgeapi
+
+import (
+	"fmt"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// MaxMemberPorts is how many ports one member publishes for all its containers.
+const MaxMemberPorts = 512
+
+// MemberPort is a port of a member's address.
+type MemberPort struct {
+	Number uint16 `json:"number"`
+	UDP    bool   `json:"udp,omitempty"` // otherwise TCP
+}
+
+func (p MemberPort) String() string {
+	if p.UDP {
+		return fmt.Sprintf("%d/%s", p.Number, cluster.UDP)
+	}
+	return fmt.Sprintf("%d/%s", p.Number, cluster.TCP)
+}
+
+// Ports that no container gets, even while nothing listens on them.
+const (
+	sshPort       = 22
+	firstCiaoPort = 8888 // ciao's ports end with Port
+)
+
+// Reserved reports whether the port belongs to SSH or to ciao.
+func (p MemberPort) Reserved() bool {
+	return p.Number == sshPort && !p.UDP || p.Number >= firstCiaoPort && p.Number <= Port
+}

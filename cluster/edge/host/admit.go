@@ -1,0 +1,104 @@
+package host
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+)
+
+// maxContainers keeps all guests in one subnet, where they reach each other by name.
+const maxContainers = 250
+
+// admit checks a new placement against the tenant's instances, and names its instances.
+func (h *Host) admit(ctx context.Context, k key, p edgeapi.Placement, all []api.Instance) ([]guest, error) {
+	if err := p.Validate(); err != nil {
+		return nil, &edgeapi.Refusal{Reason: err.Error(), Invalid: true}
+	}
+	if h.ledger.belowFloor(k) {
+		return nil, refuse("the request is older than the last %d that were refused or stopped; check the asking member's clock", maxEnded)
+	}
+	if _, recorded := h.ledger.open(); max(recorded, len(all))+len(p.Containers) > maxContainers {
+		return nil, refuse("a member hosts at most %d containers", maxContainers)
+	}
+	var need cluster.Resources
+	for _, c := range p.Containers {
+		if c.CPUClass == edgeapi.High && h.config.CPUClass != edgeapi.High {
+			return nil, refuse("%s needs the CPU class high, and the member's is %s", c.Name, h.config.CPUClass)
+		}
+		need = need.Add(c.Resources())
+	}
+	offer, err := h.unused(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if need.CPU > offer.Free.CPU || need.MemoryMiB > offer.Free.MemoryMiB {
+		return nil, refuse("it needs %s CPUs and %d MiB, and %s CPUs and %d MiB are free", need.CPU, need.MemoryMiB, offer.Free.CPU, offer.Free.MemoryMiB)
+	}
+	if err := checkPorts(p.Containers, all); err != nil {
+		return nil, err
+	}
+	return chooseNames(k, p.Containers, all)
+}
+
+// chooseNames gives instances the names of their containers. If the name is taken, a single
+// container gets a suffix. A group is refused, because its containers find each other by name.
+func chooseNames(k key, containers []edgeapi.Container, all []api.Instance) (guests []guest, err error) {
+	for _, c := range containers {
+		g := guest{Name: c.Name, Instance: c.Name, Image: c.Image}
+		// The API would take a name in the form of a UUID for an id.
+		if cluster.ValidID(c.Name) || slices.ContainsFunc(all, func(i api.Instance) bool { return i.Name == c.Name }) {
+			if len(containers) > 1 {
+				return nil, refuse("another container there is named %s", c.Name)
+			}
+			g.Instance = fmt.Sprintf("%s-%.8s", strings.TrimRight(fmt.Sprintf("%.54s", c.Name), "-"), k.digest(c.Name))
+		}
+		guests = append(guests, g)
+	}
+	return guests, nil
+}
+
+// checkPorts refuses ports that are reserved or in use. The controller knows the ports of other
+// tenants, but not those of the machine's programs.
+func checkPorts(containers []edgeapi.Container, all []api.Instance) error {
+	var wanted []edgeapi.MemberPort
+	count := 0
+	for _, c := range containers {
+		for _, spec := range c.Spec().Ports {
+			count += spec.Count()
+			for n := 0; spec.Named() && n < spec.Count(); n++ {
+				wanted = append(wanted, edgeapi.MemberPort{Number: uint16(spec.Published + n), UDP: spec.Protocol == cluster.UDP})
+			}
+		}
+	}
+	if count == 0 {
+		return nil
+	}
+	users, err := machinePorts()
+	if err != nil {
+		return refuse("the member cannot tell which ports its machine uses: %s", err)
+	}
+	for _, i := range all {
+		count += len(i.Ports)
+		for _, port := range i.Ports {
+			users[edgeapi.MemberPort{Number: uint16(port.Published), UDP: port.Protocol == cluster.UDP}] = "another container"
+		}
+	}
+	if count > edgeapi.MaxMemberPorts {
+		return refuse("a member publishes at most %d ports", edgeapi.MaxMemberPorts)
+	}
+	for _, port := range wanted {
+		if port.Reserved() {
+			return &edgeapi.Refusal{Reason: fmt.Sprintf("port %s is reserved for SSH or ciao; publish another", port), Invalid: true}
+		}
+		if user := users[port]; user != "" {
+			return refuse("port %s is in use by %s", port, user)
+		}
+		users[port] = "another container of the group"
+	}
+	return nil
+}

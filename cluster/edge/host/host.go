@@ -1,0 +1,142 @@
+// Package host runs the containers of an edge's members in the tenant edge of one member's own
+// cluster. It is an ordinary client of that cluster's API.
+//
+// A ledger on disk records each placement before the cluster is changed, and decides its outcome.
+// The cluster then follows the ledger: at once, or in the sweep if the daemon was killed. Start
+// reading at [Host.Place].
+package host
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+)
+
+// Config configures a Host. Client and Directory are required.
+type Config struct {
+	Client    *client.Client // acts for the tenant edge
+	Directory string         // of the ledger; it may be relative
+	CPUClass  edgeapi.CPUClass
+	// Machine is what the machine can give to containers. Zero means its processors, and its memory
+	// without ReserveMemoryMiB.
+	Machine          cluster.Resources
+	ReserveMemoryMiB int64
+	TimeScale        float64      // multiplies every deadline; default 1
+	Logger           *slog.Logger // nil logs nothing
+}
+
+// Host implements [edgeapi.LocalHost]. [Host.Run] must run beside it.
+type Host struct {
+	config Config
+	client *client.Client
+	ledger *ledger
+	locks  locks
+	// step is called after each step that changes the ledger or the cluster. Tests return an error
+	// from it to end a call as a kill would.
+	step func() error
+
+	mu       sync.Mutex
+	tenant   string // id; empty until the controller has answered
+	shortage shortage
+	readers  map[string]int // open logs, by asker
+}
+
+var _ edgeapi.LocalHost = (*Host)(nil)
+
+// New reads the ledger. It does not call the controller.
+func New(config Config) (*Host, error) {
+	config.CPUClass = cmp.Or(config.CPUClass, edgeapi.Low)
+	config.TimeScale = cmp.Or(config.TimeScale, 1)
+	config.Logger = cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
+	var err error
+	if config.Machine == (cluster.Resources{}) {
+		if config.Machine, err = measureMachine(config.ReserveMemoryMiB); err != nil {
+			return nil, err
+		}
+	}
+	h := &Host{config: config, client: config.Client, readers: map[string]int{}, step: func() error { return nil }}
+	h.ledger, err = openLedger(config.Directory, config.Logger)
+	return h, err
+}
+
+// Hosts reports whether an asker has containers here.
+func (h *Host) Hosts(asker string) bool { return h.ledger.hosts(asker) }
+
+// Tenant returns the id of the tenant that holds the containers.
+func (h *Host) Tenant(ctx context.Context) (string, error) {
+	h.mu.Lock()
+	id := h.tenant
+	h.mu.Unlock()
+	if id != "" {
+		return id, nil
+	}
+	tenant, err := h.client.Tenant(ctx, edgeapi.Tenant)
+	if err != nil {
+		return "", unavailable(err)
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.tenant = tenant.ID
+	return tenant.ID, nil
+}
+
+func (h *Host) scaled(d time.Duration) time.Duration {
+	return time.Duration(float64(d) * h.config.TimeScale)
+}
+
+// unavailable hides the class of the cluster's error, which the asker could mistake for an answer
+// about its container.
+func unavailable(err error) error {
+	if err == nil || errors.Is(err, cluster.ErrUnavailable) {
+		return err
+	}
+	return fmt.Errorf("the host's cluster is %w: %s", cluster.ErrUnavailable, err)
+}
+
+// locks are mutexes by name, whose waits a context can end. The zero value is ready.
+type locks struct {
+	mu   sync.Mutex
+	held map[string]chan struct{} // each is closed on release
+}
+
+// try takes a lock if it is free. Otherwise it returns a channel that is closed on release.
+func (l *locks) try(name string) (unlock func(), released <-chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if released, busy := l.held[name]; busy {
+		return nil, released
+	}
+	if l.held == nil {
+		l.held = map[string]chan struct{}{}
+	}
+	done := make(chan struct{})
+	l.held[name] = done
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.held, name)
+		close(done)
+	}, nil
+}
+
+func (l *locks) lock(ctx context.Context, name string) (unlock func(), err error) {
+	for {
+		unlock, released := l.try(name)
+		if unlock != nil {
+			return unlock, nil
+		}
+		select {
+		case <-released:
+		case <-ctx.Done():
+			return nil, fmt.Errorf("%w: the host is busy with an earlier request", cluster.ErrUnavailable)
+		}
+	}
+}
