@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -14,7 +15,7 @@ import (
 
 // decideDirty decides what each instance needs to which something has happened.
 func (r *Reconciler) decideDirty(view store.Reader, now time.Time) {
-	var cncis, requests []payload.PlacementRequest
+	var unplaced []placing
 	for id := range r.dirty {
 		i, err := state.Instances.Get(view, id)
 		if err != nil {
@@ -28,17 +29,38 @@ func (r *Reconciler) decideDirty(view store.Reader, now time.Time) {
 		if d.action == place {
 			request := state.PlacementRequest(view, i, s.company.Company)
 			request.Avoid = slices.Clone(m.avoid)
-			if i.IsCNCI() {
-				cncis = append(cncis, request)
-			} else {
-				requests = append(requests, request)
-			}
+			unplaced = append(unplaced, placing{request, i.Name, i.Created})
 		}
 		r.perform(view, i, m, d, now)
 	}
 	clear(r.dirty)
-	// CNCIs go first, so that their own instances cannot take the last room from them.
-	r.orderPlaces(append(cncis, requests...))
+	r.orderPlaces(inOrder(unplaced))
+}
+
+// placing is a request for a node, with what decides its turn.
+type placing struct {
+	request payload.PlacementRequest
+	name    string
+	created time.Time
+}
+
+// inOrder sorts requests. CNCIs go first, so that their own instances cannot take the last room from
+// them. The others follow by age and name, so that web-1, web-2 and web-3 get their nodes in turn.
+func inOrder(unplaced []placing) []payload.PlacementRequest {
+	rank := func(p placing) int {
+		if p.request.Kind == cluster.KindCNCI {
+			return 0
+		}
+		return 1
+	}
+	slices.SortFunc(unplaced, func(a, b placing) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), a.created.Compare(b.created), cmp.Compare(len(a.name), len(b.name)), cmp.Compare(a.name, b.name))
+	})
+	requests := make([]payload.PlacementRequest, len(unplaced))
+	for k := range unplaced {
+		requests[k] = unplaced[k].request
+	}
+	return requests
 }
 
 // note remembers when an instance began to wait. Waiting for its group to leave a node does not

@@ -3,10 +3,10 @@ package state
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/scheduler/placement"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -16,7 +16,7 @@ func ShortHost(name string) string {
 	return strings.ToLower(short)
 }
 
-// NodeName is how people are told of a node.
+// NodeName is the name of a node in messages.
 func NodeName(n cluster.Node) string { return cmp.Or(n.Hostname, n.ID) }
 
 // NoOtherNode says why an instance, with those that it must share a node with, cannot leave its
@@ -31,12 +31,13 @@ func NoOtherNode(r store.Reader, overcommit cluster.Overcommit, i cluster.Instan
 			return fmt.Sprintf("the %s of %s is on this node; `ciao evacuate --discard-data` moves it and deletes that data", data, mover.Name)
 		}
 	}
+	obstacle := obstacles(r, overcommit, movers)
 	refused, order := map[string]int{}, []string(nil)
 	for n := range Nodes.All(r) {
 		if n.ID == i.Node {
 			continue
 		}
-		why := unsuitable(r, overcommit, n, movers)
+		why := obstacle(n)
 		if why == "" {
 			return ""
 		}
@@ -64,38 +65,21 @@ func moversWith(r store.Reader, i cluster.Instance) []cluster.Instance {
 	return movers
 }
 
-// unsuitable says in a few words why a node will not do for all of the movers; empty when it will.
-func unsuitable(r store.Reader, overcommit cluster.Overcommit, n cluster.Node, movers []cluster.Instance) string {
-	if n.Evacuated || n.State != cluster.NodeReady && n.State != cluster.NodeFull {
-		return "not ready"
+// obstacles returns a function that says in a few words why a node cannot take all of the movers.
+// Its answer is empty for a node that can.
+func obstacles(r store.Reader, overcommit cluster.Overcommit, movers []cluster.Instance) func(cluster.Node) string {
+	move := placement.Move{
+		Overcommit: overcommit,
+		Nodes:      Nodes.All(r),
+		Crowded:    func(k int, node string) bool { return Crowded(r, movers[k], node) },
 	}
-	var sum cluster.Resources
-	for _, i := range movers {
-		needs := i.Spec.Requirements
-		switch {
-		case needs.Node != "" && needs.Node != n.ID:
-			return "not the wanted node"
-		case needs.Hostname != "" && needs.Hostname != n.Hostname:
-			return "without the wanted host name"
-		case !cluster.Labelled(n.Labels, needs.Labels):
-			return "without the wanted labels"
-		case !slices.Contains(n.Roles, RoleOf(i)):
-			return "without the role"
-		case !slices.Contains(n.Kinds, i.Kind):
-			return "unable to run its kind"
-		case cluster.Lacking(n.Features, i.Needs()) != "":
-			return "with too old a version of ciao"
-		case !n.Reaches(SharedStorage(r, i.ID)):
-			return "without access to the storage of its volumes"
-		case BoundVolume(r, i.ID) != "":
-			return "without its volume " + BoundVolume(r, i.ID)
-		case Crowded(r, i, n.ID):
-			return "with another instance of its group"
+	for _, mover := range movers {
+		if volume := BoundVolume(r, mover.ID); volume != "" {
+			return func(cluster.Node) string { return "without its volume " + volume }
 		}
-		sum = sum.Add(needs.Resources())
+		request := PlacementRequest(r, mover, Company{})
+		request.Node = mover.Spec.Requirements.Node // volumes that do not bind it move with it
+		move.Requests = append(move.Requests, request)
 	}
-	if !sum.Fits(overcommit.Of(n.Capacity)) {
-		return "too small"
-	}
-	return ""
+	return move.Obstacle
 }

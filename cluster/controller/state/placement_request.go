@@ -27,6 +27,8 @@ func PlacementRequest(r store.Reader, i cluster.Instance, c Company) payload.Pla
 		Others:     c.Others,
 		Spread:     needs.Spread,
 		Storage:    SharedStorage(r, i.ID),
+		Placement:  needs.Placement,
+		Workload:   i.Workload,
 		Features:   i.Needs(),
 	}
 }
