@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 
 	"github.com/urfave/cli/v2"
@@ -40,6 +39,8 @@ func (s *session) apply() *cli.Command {
   instances:
     - {name: front, workload: web, count: 2, labels: {tier: front}}
   END`,
+		Description: `It also reads workload files of Intel's ciao and the specs.json of valsov/orchestrator. For those,
+--dry-run -o yaml prints the translation instead, and needs no cluster.`,
 		Flags: append(wait.flags(),
 			terminal.Repeated(&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "read this `FILE`, or - for standard input; may be repeated"}, &names),
 			&cli.BoolFlag{Name: "dry-run", Destination: &dry, Usage: "run all checks and list what is missing, but change nothing"},
@@ -51,39 +52,21 @@ func (s *session) apply() *cli.Command {
 			if len(names) == 0 || slices.Contains(names, "") {
 				return terminal.Usage("name a file: -f FILE, or -f - for standard input")
 			}
-			files, err := interruptible(run.Context, func() (*config.Files, error) { return readManifests(unique(names), run.App.Reader) })
+			files, err := interruptible(run.Context, func() (*config.Files, error) {
+				files := &config.Files{Notify: notes(run.App.ErrWriter)}
+				return files, readFiles(files, unique(names), run.App.Reader)
+			})
 			if err != nil {
 				return err
+			}
+			if dry && files.Foreign() && s.output.Format != "table" {
+				return printManifest(run.App.Writer, s.output.Format, files.Manifest)
 			}
 			return s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 				return s.applyManifest(ctx, c, files, dry, wait, streams)
 			})(run)
 		},
 	}
-}
-
-// readManifests makes one manifest of several files, in their order.
-func readManifests(names []string, in io.Reader) (files *config.Files, err error) {
-	files = &config.Files{}
-	for _, name := range names {
-		if name == "-" {
-			err = files.Read(title(name), in)
-		} else {
-			err = files.Load(name)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	return files, nil
-}
-
-// title is what a file is called in messages.
-func title(name string) string {
-	if name == "-" {
-		return "standard input"
-	}
-	return name
 }
 
 // applyManifest runs every check before it changes anything.

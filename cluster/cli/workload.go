@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -25,6 +24,7 @@ var workloads = noun[api.Workload]{
 }
 
 func (s *session) createWorkload() *cli.Command {
+	var dry bool
 	return s.output.For(&cli.Command{
 		Name: "workload", ArgsUsage: "[FILE…]", Usage: "Create workloads from YAML files; - reads standard input",
 		UsageText: `  ciao create workload - <<END
@@ -34,6 +34,10 @@ func (s *session) createWorkload() *cli.Command {
   command: [httpd, -f]
   requirements: {vcpus: 0.5, memory_mib: 64}
   END`,
+		Description: "It also reads workload files of Intel's ciao.",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "dry-run", Destination: &dry, Usage: "check the files and print them in ciao's format; needs no cluster"},
+		},
 		Action: func(run *cli.Context) error {
 			args := run.Args().Slice()
 			if len(args) == 0 && s.templateIsFile() {
@@ -44,11 +48,20 @@ func (s *session) createWorkload() *cli.Command {
 			}
 			var files []config.Workload
 			for _, name := range unique(args) {
-				file, err := interruptible(run.Context, func() ([]config.Workload, error) { return workloadFiles(name, run.App.Reader) })
+				file, err := interruptible(run.Context, func() (*config.Files, error) {
+					file := &config.Files{OnlyWorkloads: true, Notify: notes(run.App.ErrWriter)}
+					return file, readFiles(file, []string{name}, run.App.Reader)
+				})
 				if err != nil {
 					return err
 				}
-				files = append(files, file...)
+				files = append(files, file.Workloads...)
+			}
+			if dry {
+				if s.output.Template != "" {
+					return terminal.Usage("--dry-run prints a file, so it takes no template; remove -f")
+				}
+				return printManifest(run.App.Writer, s.output.Format, config.Manifest{Workloads: files})
 			}
 			operator := files[0].Visibility == cluster.Public
 			if slices.ContainsFunc(files, func(w config.Workload) bool { return (w.Visibility == cluster.Public) != operator }) {
@@ -77,7 +90,7 @@ func (s *session) templateIsFile() bool {
 	return s.output.Template != "" && !strings.Contains(s.output.Template, "{{")
 }
 
-// createWorkloads makes all or, where one cannot be, none: those that were made are deleted again.
+// createWorkloads creates all workloads or none: after a failure, it deletes those that it created.
 func createWorkloads(ctx context.Context, c *client.Client, files []config.Workload) (created []api.Workload, err error) {
 	for _, file := range files {
 		one, err := c.CreateWorkload(ctx, api.NewWorkload(file.Name, file.Visibility, file.Spec))
@@ -95,11 +108,4 @@ func createWorkloads(ctx context.Context, c *client.Client, files []config.Workl
 		created = append(created, one)
 	}
 	return created, nil
-}
-
-func workloadFiles(name string, in io.Reader) ([]config.Workload, error) {
-	if name == "-" {
-		return config.ReadWorkloads(title(name), in)
-	}
-	return config.LoadWorkloads(name)
 }

@@ -16,6 +16,13 @@ const MaxFileInstances = 250_000
 // that later checks can name file and line. The zero value is empty; after an error it is unusable.
 type Files struct {
 	Manifest
+	// OnlyWorkloads refuses instances, and files without a workload.
+	OnlyWorkloads bool
+	// Notify enables the formats of Intel's ciao and valsov/orchestrator. It receives the name of
+	// the format, and a note for everything that the translation ignores or changes.
+	Notify func(note string)
+
+	translated           bool
 	workloads, instances []part
 
 	// the file that has each name
@@ -44,8 +51,11 @@ func (p part) problem(path, text string) yamlfile.Problem {
 
 // Load adds a file, in any form that [ParseManifest] reads.
 func (f *Files) Load(name string) error {
-	_, err := load(name, f.parse)
-	return err
+	data, err := ReadFile(name)
+	if err != nil {
+		return err
+	}
+	return f.add(name, data, true)
 }
 
 // Read adds a stream; name is used in messages.
@@ -55,11 +65,8 @@ func (f *Files) Read(name string, r io.Reader) error {
 }
 
 func (f *Files) parse(name string, data []byte) (Manifest, error) {
-	r, err := f.read(name, data, isWorkload)
-	if err != nil {
-		return Manifest{}, err
-	}
-	return f.Manifest, r.err()
+	err := f.add(name, data, false)
+	return f.Manifest, err
 }
 
 // InWorkload prefixes err with the file and line of a key of Workloads[n]. The key may be empty.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/config/foreign"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -71,23 +72,15 @@ func ParseManifest(name string, data []byte) (Manifest, error) {
 // ParseWorkloads reads the workloads of a file in any form that ParseManifest reads. There must be
 // at least one.
 func ParseWorkloads(name string, data []byte) ([]Workload, error) {
-	r, err := new(Files).read(name, data, func(document yamlfile.Document) bool { return !isManifest(document) })
-	if err != nil {
-		return nil, err
-	}
-	for n := range r.Instances {
-		r.add(r.instances[n], "", "instances are created by `ciao apply -f FILE`, together with the workloads")
-	}
-	if len(r.Workloads)+len(r.Instances) == 0 {
-		return nil, invalid(name, errors.New("the file has no workload"))
-	}
-	return r.Workloads, r.err()
+	manifest, err := (&Files{OnlyWorkloads: true}).parse(name, data)
+	return manifest.Workloads, err
 }
 
 // reading is a file that is being added to Files.
 type reading struct {
 	*Files
 	name      string
+	onDisk    bool
 	malformed yamlfile.Problems // of keys and types; values are not judged after one
 	problems  yamlfile.Problems // of values
 }
@@ -103,35 +96,55 @@ func (r *reading) add(in part, path, text string) {
 	}
 }
 
-// err returns the problems of the file.
-func (r *reading) err() error {
-	if len(r.problems) == 0 {
-		return nil
-	}
-	return invalid(r.name, r.problems)
-}
-
-// read reads all documents of a file. It leaves problems with their values in the result, so that
-// the caller reports them together with others.
-func (f *Files) read(name string, data []byte, workload func(yamlfile.Document) bool) (*reading, error) {
+// add reads all documents of a file. Only a file on disk may refer to other files.
+func (f *Files) add(name string, data []byte, onDisk bool) error {
 	documents, err := parse(name, data)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	r := &reading{Files: f, name: name}
+	r := &reading{Files: f, name: name, onDisk: onDisk}
 	if f.workloadFiles == nil {
 		f.workloadFiles, f.instanceFiles = map[workloadKey]string{}, map[string]string{}
 	}
+	before := len(f.Workloads)
 	for _, document := range documents {
-		if others := writtenFor(document); others != "" {
-			return nil, invalid(name, fmt.Errorf("%s: this is a file for %s; `ciao create workload --help` and `ciao apply --help` show what ciao reads", document.Place(), others))
+		if err := r.anyFormat(document); err != nil {
+			return err
 		}
-		r.document(document, workload)
 	}
 	if len(r.malformed) > 0 {
-		return nil, invalid(name, r.malformed)
+		return invalid(name, r.malformed)
 	}
-	return r, nil
+	if f.OnlyWorkloads {
+		for _, in := range f.instances {
+			r.add(in, "", "instances are created by `ciao apply -f FILE`, together with the workloads")
+		}
+		if len(f.Workloads)+len(f.Instances) == before {
+			return invalid(name, errors.New("the file has no workload"))
+		}
+	}
+	if len(r.problems) > 0 {
+		return invalid(name, r.problems)
+	}
+	return nil
+}
+
+// anyFormat reads a document of ciao or of another system, or says what it is for.
+func (r *reading) anyFormat(document yamlfile.Document) error {
+	if format := foreign.Recognize(document); format != "" {
+		return r.translate(format, document)
+	}
+	switch others := writtenFor(document); {
+	case others != "":
+		return invalid(r.name, fmt.Errorf("%s: this is a file for %s; `ciao create workload --help` and `ciao apply --help` show what ciao reads", document.Place(), others))
+	case foreign.IsRequest(document):
+		return invalid(r.name, fmt.Errorf("%s: this is a request file for an edge; use `ciao edge run FILE`", document.Place()))
+	case r.OnlyWorkloads:
+		r.document(document, func(document yamlfile.Document) bool { return !isManifest(document) })
+	default:
+		r.document(document, isWorkload)
+	}
+	return nil
 }
 
 // writtenFor names another program if the file is for that one.
@@ -216,7 +229,10 @@ func (r *reading) workload(file workloadFile, in part) {
 	if len(r.malformed) > 0 || r.stopped() {
 		return
 	}
-	w := file.workload(strings.TrimPrefix(in.path+".", "."), in.places)
+	r.addWorkload(file.workload(strings.TrimPrefix(in.path+".", "."), in.places), in)
+}
+
+func (r *reading) addWorkload(w Workload, in part) {
 	r.Workloads, r.workloads = append(r.Workloads, w), append(r.workloads, in)
 	r.validateWorkload(w, in)
 }

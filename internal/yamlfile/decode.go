@@ -25,8 +25,9 @@ type decoder struct {
 	root   reflect.Type
 }
 
-// Decode reads the document into a struct and says where each value was written. The keys are the
-// yaml tags of the fields, or their json tags. A field may say more:
+// Decode reads the document into a struct, or a list or map of structs, and says where each value
+// was written. The keys are the yaml tags of the fields, or their json tags. A field may say
+// more:
 //
 //	want:"a number from 1 to 65535"   what a wrong value is answered with
 //	null:"text"                       null is text here, and not a key that was left out

@@ -56,7 +56,9 @@ func list(keys []string) string { return strings.Join(keys, ", ") }
 // another way, or belong elsewhere.
 func (d *decoder) unknown(e entry, path string, t reflect.Type) string {
 	here, elsewhere := keysOf(t), map[string]string{}
-	collect(d.root, "", elsewhere)
+	if d.root.Kind() == reflect.Struct {
+		collect(d.root, "", elsewhere)
+	}
 	what := fmt.Sprintf("%.100q is not a key of %s", e.key, cmp.Or(path, "this file"))
 	if key, _, glued := strings.Cut(e.key, ":"); glued && slices.Contains(here, key) {
 		return what + ": a key needs a colon and a space after it"

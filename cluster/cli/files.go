@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// readFiles adds the named files in order; - is standard input.
+func readFiles(files *config.Files, names []string, in io.Reader) (err error) {
+	for _, name := range names {
+		if name == "-" {
+			err = files.Read(title(name), in)
+		} else {
+			err = files.Load(name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// title is a file's name in messages.
+func title(name string) string {
+	if name == "-" {
+		return "standard input"
+	}
+	return name
+}
+
+// notes returns a function that prints the notes about a file of another system.
+func notes(stderr io.Writer) func(note string) {
+	return func(note string) { fmt.Fprintln(stderr, "note:", terminal.Escape(note)) }
+}
+
+// printManifest prints a manifest that `ciao apply` reads back, as JSON if format says so and
+// otherwise as YAML.
+func printManifest(w io.Writer, format string, manifest config.Manifest) error {
+	type instances struct {
+		Name     string            `json:"name"`
+		Workload string            `json:"workload"`
+		Count    int               `json:"count"`
+		Labels   map[string]string `json:"labels,omitempty"`
+	}
+	var file struct {
+		Workloads []api.CreateWorkload `json:"workloads"`
+		Instances []instances          `json:"instances,omitempty"`
+	}
+	for _, w := range manifest.Workloads {
+		file.Workloads = append(file.Workloads, api.NewWorkload(w.Name, w.Visibility, w.Spec))
+	}
+	for _, i := range manifest.Instances {
+		file.Instances = append(file.Instances, instances(i))
+	}
+	if format != "json" {
+		format = "yaml"
+	}
+	return terminal.Show(w, terminal.Output{Format: format}, file, nil)
+}

@@ -1,0 +1,52 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/config/foreign"
+	"github.com/ciaocloud/ciao/internal/yamlfile"
+)
+
+// Foreign reports whether any file was translated from the format of another system.
+func (f *Files) Foreign() bool { return f.translated }
+
+// translate adds a document of another system, or says which command reads it.
+func (r *reading) translate(format foreign.Format, document yamlfile.Document) error {
+	refuse := func(err error) error { return invalid(r.name, fmt.Errorf("%s: %w", document.Place(), err)) }
+	var workloads []foreign.Workload
+	var notes []string
+	var err error
+	switch {
+	case r.Notify == nil, format == foreign.Caravela, format == foreign.Valsov && r.OnlyWorkloads:
+		return refuse(format.Misplaced())
+	case format == foreign.Valsov:
+		workloads, notes, err = foreign.ValsovTasks(r.name, document)
+	case !r.onDisk:
+		return refuse(errors.New("this is " + string(format) + ", which is named after its file and refers to another; give its path instead"))
+	default:
+		workloads = make([]foreign.Workload, 1)
+		workloads[0], notes, err = foreign.IntelWorkload(r.name, document, ReadFile)
+	}
+	if err != nil {
+		return err
+	}
+	r.translated = true
+	for _, note := range notes {
+		r.Notify(note)
+	}
+	for _, w := range workloads {
+		in := part{r.name, w.Places, ""}
+		r.addWorkload(Workload{Name: w.Name, Visibility: cluster.Private, Spec: w.Spec}, in)
+		if format == foreign.Valsov {
+			r.some(Instances{Name: w.Name, Workload: w.Name}, in)
+		}
+	}
+	return nil
+}
+
+// ReadFile reads a file of at most [MaxFile] bytes.
+func ReadFile(name string) ([]byte, error) {
+	return load(name, func(_ string, data []byte) ([]byte, error) { return data, nil })
+}
