@@ -19,6 +19,9 @@ type Hints struct {
 	// Flags are flags of other tools and what to use here, all with their hyphens. A key such as
 	// "exec -w" is for that command alone, and goes first.
 	Flags map[string]string
+	// Verbatim reports whether all that follows a command's first arguments is an argument too, even
+	// if it looks like a flag. command includes the program's name.
+	Verbatim func(command string, arguments []string) bool
 }
 
 // destroying are commands and flags that are never proposed: who follows a proposal without a

@@ -73,6 +73,8 @@ func (p *program) scan(ctx context.Context, args []string) (*line, error) {
 			l.behind, l.split, args = args, true, nil
 		case arg == "--":
 			l.behind, l.split, args = args[1:], true, nil
+		case p.hints.Verbatim != nil && p.hints.Verbatim(l.name(), l.words):
+			l.behind, l.split, args = args, true, nil
 		case len(arg) > 1 && arg[0] == '-':
 			args, err = l.flag(args)
 		case l.typeset(arg) != "":
