@@ -14,6 +14,9 @@ type Edge struct {
 	Directory string `yaml:"directory"` // only root can enter it
 }
 
+// EdgeSocket is the name of the daemon's Unix socket in [Edge.StateDirectory].
+const EdgeSocket = "member.sock"
+
 // Enabled reports whether the machine is a member of an edge.
 func (e Edge) Enabled() bool { return e.Address != "" }
 

@@ -44,6 +44,7 @@ func Roles() []Role {
 		{"launcher", "Run a launcher: a node that runs instances", runLauncher},
 		{"cnci", "Run the agent of one CNCI; a launcher starts it", runCNCI},
 		{"web", "Run the web UI that users log in to", runWeb},
+		{"member", "Run the daemon that makes this machine a member of an edge", runMember},
 	}
 }
 

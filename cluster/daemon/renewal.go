@@ -20,6 +20,7 @@ func (e Environment) ownCertificates() (files []string) {
 	pki := e.Config.PKI
 	for _, file := range []string{
 		pki.CertificateFile(config.SchedulerCertificate), pki.CertificateFile(config.ControllerCertificate), pki.CertificateFile(config.APICertificate), pki.AdminFile(),
+		pki.EdgeTenantFile(),
 	} {
 		if _, err := os.Stat(file); err == nil {
 			files = append(files, file)

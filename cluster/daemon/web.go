@@ -4,10 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/user"
-	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
@@ -65,8 +62,8 @@ func runWeb(ctx context.Context, e Environment) error {
 		return err
 	}
 	defer listener.Close()
-	if err := dropRoot(); err != nil {
-		return fmt.Errorf("cannot stop being root: %w; start the daemon as another user", err)
+	if err := dropRoot("ciao-web", ""); err != nil {
+		return err
 	}
 	if warning := e.Config.WebWarning(); warning != "" {
 		logger.Warn(warning)
@@ -99,40 +96,4 @@ func (e Environment) oidcProvider() (*login.Provider, error) {
 		return nil, err
 	}
 	return login.NewProvider(settings, secret, transport), nil
-}
-
-// nobody is the id of the user and the group that own nothing.
-const nobody = 65534
-
-// dropRoot switches for good to the user that systemd has allocated, or to ciao-web, or to nobody.
-func dropRoot() error {
-	if os.Geteuid() != 0 {
-		return nil
-	}
-	uid, gid, groups := nobody, nobody, []int{}
-	var runtime syscall.Stat_t
-	if syscall.Stat(os.Getenv("RUNTIME_DIRECTORY"), &runtime) == nil && runtime.Uid != 0 && runtime.Gid != 0 {
-		uid, gid = int(runtime.Uid), int(runtime.Gid) // only the C library can look a dynamic user up
-	} else if account, err := user.Lookup("ciao-web"); err == nil && account.Uid != "0" {
-		ids, err := account.GroupIds()
-		if err != nil {
-			return err
-		}
-		var numbers []int
-		for _, id := range append([]string{account.Uid, account.Gid}, ids...) {
-			number, err := strconv.Atoi(id)
-			if err != nil {
-				return err
-			}
-			numbers = append(numbers, number)
-		}
-		uid, gid, groups = numbers[0], numbers[1], numbers[2:]
-	}
-	if err := syscall.Setgroups(groups); err != nil {
-		return err
-	}
-	if err := syscall.Setgid(gid); err != nil {
-		return err
-	}
-	return syscall.Setuid(uid)
 }

@@ -23,11 +23,13 @@ const installCommand = "singlevm install"
 // neededSpace is the free space without which nothing is begun, in bytes.
 const neededSpace = 512 << 20
 
+var errNotRoot = fmt.Errorf("%w: this command changes the machine's daemons and network: run it as root (`sudo ciao …`)", cluster.ErrPermission)
+
 // check refuses what cannot work, with all problems at once, before anything is written. The ports
 // are those that daemons are about to listen on.
 func (m Machine) check(ctx context.Context, ports ...int) error {
 	if os.Geteuid() != 0 {
-		return fmt.Errorf("%w: this command changes the machine's daemons and network: run it as root (`sudo ciao …`)", cluster.ErrPermission)
+		return errNotRoot
 	}
 	var problems []error
 	for _, need := range packages.For(packages.Node) {

@@ -24,34 +24,32 @@ import (
 // DefaultName is the name of a cluster that is given none.
 const DefaultName = "cloud"
 
-// First is what the first machine of a cluster is made with.
+// First configures the first machine of a cluster. An empty field keeps the present value.
 type First struct {
-	Name string // of the cluster; empty is the present one, or DefaultName
-	// Address is a host name or address by which other machines reach this one. Empty is the
-	// present one, or that of the link with the default route.
+	Name string // of the cluster; defaults to DefaultName
+	// Address is the host name or address at which other machines reach this one. It defaults to
+	// that of the link with the default route.
 	Address string
 	// APINames are more names and addresses for the API's certificate. Earlier ones are kept.
 	APINames []string
-	// External is the way out of subnets, config.OwnAddress or config.SharedAddress. Empty is the
-	// present one, or what the network allows.
+	// External is the egress mode, config.OwnAddress or config.SharedAddress. It defaults to what
+	// the network allows.
 	External string
-	MTU      int                   // between the machines; zero is the present one, or that of this machine's link
-	WebURL   string                // where this machine serves the web UI; empty changes nothing
-	Tell     func(sentence string) // hears what was chosen; may be nil
+	MTU      int                   // between the machines; defaults to that of this machine's link
+	WebURL   string                // where this machine serves the web UI
+	Tell     func(sentence string) // reports the defaults that were chosen; may be nil
+
+	keys map[string]any // of the cluster file; they override the rest
 }
 
 // Init makes this machine the first one of a cluster: it runs a scheduler, a controller and a
-// launcher. It may be repeated after whatever went wrong, and repairs what is missing. It returns
-// the address for other machines, and a token with which they join.
+// launcher. It can be repeated after any failure, and repairs what is missing. It returns the
+// address for other machines, and a token with which they join.
 func (m Machine) Init(ctx context.Context, first First) (address string, token api.Token, err error) {
 	if err := m.mayInit(first); err != nil {
 		return "", token, err
 	}
-	var ports []int
-	if !m.has(config.ControllerCertificate) {
-		ports = []int{config.SSNTPPort, config.APIPort}
-	}
-	if err := m.check(ctx, ports...); err != nil {
+	if err := m.check(ctx, m.firstPorts()...); err != nil {
 		return "", token, err
 	}
 	unlock, err := m.lock(ctx)
@@ -59,15 +57,8 @@ func (m Machine) Init(ctx context.Context, first First) (address string, token a
 		return "", token, err
 	}
 	defer unlock()
-	settings, err := m.settle(ctx, first)
+	settings, _, err := m.found(ctx, first)
 	if err != nil {
-		return "", token, err
-	}
-	authority, err := m.member().Found(first.APINames...)
-	if err != nil {
-		return "", token, err
-	}
-	if err := IssueUser(authority, m.AdminFile(), certs.User("admin", api.Admin)); err != nil {
 		return "", token, err
 	}
 	if err := m.start(ctx); err != nil {
@@ -83,8 +74,32 @@ func (m Machine) Init(ctx context.Context, first First) (address string, token a
 	return address, token, err
 }
 
-// mayInit refuses what is no address, and what does not fit the cluster that the machine has.
+// firstPorts returns the ports that a first machine's daemons are about to take.
+func (m Machine) firstPorts() []int {
+	if m.has(config.ControllerCertificate) {
+		return nil
+	}
+	return []int{config.SSNTPPort, config.APIPort}
+}
+
+// found writes the cluster file and the certificates of a first machine.
+func (m Machine) found(ctx context.Context, first First) (config.Cluster, *certs.Authority, error) {
+	settings, err := m.settle(ctx, first)
+	if err != nil {
+		return settings, nil, err
+	}
+	authority, err := m.member().Found(first.APINames...)
+	if err != nil {
+		return settings, nil, err
+	}
+	return settings, authority, IssueUser(authority, m.AdminFile(), certs.User("admin", api.Admin))
+}
+
+// mayInit refuses invalid addresses, and settings that conflict with the machine's cluster.
 func (m Machine) mayInit(first First) error {
+	if m.OnEdge() {
+		return errOnEdge
+	}
 	if first.Address != "" && net.ParseIP(first.Address) == nil && !cluster.ValidHostname(first.Address) {
 		return fmt.Errorf("%w: --address %q is neither a host name nor an address such as 192.168.1.10, without a port", cluster.ErrInvalid, first.Address)
 	}
@@ -105,7 +120,7 @@ func (m Machine) mayInit(first First) error {
 	return nil
 }
 
-// settle writes the cluster file. One that is there keeps all but what is asked for.
+// settle writes the cluster file. An existing one changes only in the keys that are asked for.
 func (m Machine) settle(ctx context.Context, first First) (settings config.Cluster, err error) {
 	present, err := os.ReadFile(m.ClusterFile())
 	text := string(present)
@@ -129,12 +144,8 @@ func (m Machine) settle(ctx context.Context, first First) (settings config.Clust
 	if present == nil {
 		changes["time_scale"] = TimeScale()
 	}
-	data, err := json.Marshal(changes)
-	if err != nil {
+	if text, err = m.merge(text, changes); err != nil {
 		return settings, err
-	}
-	if text, err = yamlfile.Merge(text, data); err != nil {
-		return settings, fmt.Errorf("%s: %w", m.ClusterFile(), err)
 	}
 	if text, err = m.chooseNetwork(ctx, first, text, present == nil); err != nil {
 		return settings, err
@@ -142,7 +153,23 @@ func (m Machine) settle(ctx context.Context, first First) (settings config.Clust
 	if text, err = m.member().WithWeb(text, first.WebURL); err != nil {
 		return settings, err
 	}
+	if text, err = m.merge(text, first.keys); err != nil {
+		return settings, err
+	}
 	return WriteClusterFile(m.ClusterFile(), text)
+}
+
+// merge sets keys in the text of the cluster file.
+func (m Machine) merge(text string, keys map[string]any) (string, error) {
+	if len(keys) == 0 {
+		return text, nil
+	}
+	data, err := json.Marshal(keys)
+	if err != nil {
+		return "", err
+	}
+	text, err = yamlfile.Merge(text, data)
+	return text, cluster.Wrap(err, "%s", m.ClusterFile())
 }
 
 // newSettings is the cluster file of a machine that has none, without what the cluster decides.

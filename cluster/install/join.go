@@ -27,6 +27,9 @@ type Newcomer struct {
 // after whatever went wrong, and takes over what has changed in the cluster's settings. skew is how
 // far this machine's clock is ahead of the cluster's.
 func (m Machine) Join(ctx context.Context, n Newcomer) (node api.Node, skew time.Duration, err error) {
+	if m.OnEdge() {
+		return node, 0, errOnEdge
+	}
 	if exists(m.pki().CAKeyFile()) {
 		return node, 0, fmt.Errorf("%w: this machine is the first one of a cluster: run `ciao leave` first", cluster.ErrConflict)
 	}

@@ -39,6 +39,9 @@ func (m Machine) Leave(ctx context.Context, force bool, save SaveBackup) (backup
 	if err != nil {
 		return "", err
 	}
+	if settings.Edge.Enabled() {
+		return "", fmt.Errorf("%w: this machine is a member of an edge: use `ciao edge exit`", cluster.ErrConflict)
+	}
 	unlock, err := m.lock(ctx)
 	if err != nil {
 		return "", err
@@ -124,6 +127,11 @@ func (m Machine) dismantle(ctx context.Context, settings config.Cluster, tell, f
 	if err := m.removeRemains(ctx, settings); err != nil {
 		return err
 	}
+	if settings.Edge.Enabled() { // it has the edge's CA key, and may be elsewhere
+		if err := os.RemoveAll(settings.Edge.StateDirectory()); err != nil {
+			return err
+		}
+	}
 	return m.removeFiles()
 }
 
@@ -145,7 +153,7 @@ func (m Machine) removeRemains(ctx context.Context, settings config.Cluster) err
 // removeFiles removes the cluster file first: where that is missing, only files are left.
 func (m Machine) removeFiles() error {
 	problems := []error{os.RemoveAll(m.ClusterFile())}
-	for _, name := range []string{"scheduler", "controller", "launcher", "daemons", leaving, "lock"} {
+	for _, name := range []string{"scheduler", "controller", "launcher", "edge", "daemons", leaving, "lock"} {
 		problems = append(problems, os.RemoveAll(m.state(name)))
 	}
 	problems = append(problems, os.RemoveAll(m.AdminFile()), os.RemoveAll(m.pki().Directory))

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
@@ -41,8 +42,8 @@ func (m Member) ID() (string, error) {
 	return identity.ID.String(), err
 }
 
-// Daemons returns those whose certificate the member has, and the web daemon if it is enabled.
-// program is the path of ciao.
+// Daemons returns those whose certificate the member has, and the web and edge daemons if they are
+// enabled. program is the path of ciao.
 func (m Member) Daemons(program string) (all []supervise.Daemon, err error) {
 	identity, err := supervise.IdentityOf(program, m.ClusterFile(), m.PKI().CAFile())
 	if err != nil {
@@ -66,7 +67,11 @@ func (m Member) Daemons(program string) (all []supervise.Daemon, err error) {
 		all = append(all, d)
 	}
 	web, err := m.webDaemons(program)
-	return append(all, web...), err
+	if err != nil {
+		return nil, err
+	}
+	edge, err := m.edgeDaemons(program)
+	return slices.Concat(all, web, edge), err
 }
 
 // WriteClusterFile checks and writes a cluster file. A file that would not change is left alone,

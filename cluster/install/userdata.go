@@ -69,7 +69,7 @@ func (m Machine) endCluster(ctx context.Context, settings config.Cluster, save S
 	} else if err != nil {
 		return "", refuseLocalData(settings, err)
 	}
-	return m.saveStore(ctx, operator, settings.Name, save)
+	return m.saveStore(ctx, operator, settings.Name, save, "")
 }
 
 // last returns an error unless this machine is the only one of a cluster without instances, volumes
@@ -89,7 +89,7 @@ func (m Machine) last(ctx context.Context, operator *client.Client) error {
 			return fmt.Errorf("%w: %s belongs to this cluster, which ends with this machine: `ciao leave` there first", cluster.ErrConflict, node.Hostname)
 		}
 	}
-	items, err := clusterData(ctx, operator)
+	items, err := clusterData(ctx, operator, func(api.Instance) bool { return false })
 	if err == nil && len(items) == 0 && id != "" { // what only the node has
 		var self api.Self
 		if self, err = m.member().self(ctx); errors.Is(err, cluster.ErrNotFound) {
@@ -106,8 +106,8 @@ func (m Machine) last(ctx context.Context, operator *client.Client) error {
 	return nil
 }
 
-// clusterData lists the instances, volumes and images of all tenants.
-func clusterData(ctx context.Context, operator *client.Client) (items []string, err error) {
+// clusterData lists the instances, volumes and images of all tenants, except ignored instances.
+func clusterData(ctx context.Context, operator *client.Client, ignored func(api.Instance) bool) (items []string, err error) {
 	tenants, err := operator.Tenants(ctx)
 	if err != nil {
 		return nil, err
@@ -121,7 +121,7 @@ func clusterData(ctx context.Context, operator *client.Client) (items []string, 
 		return nil, err
 	}
 	for _, i := range instances {
-		if i.State != cluster.Deleting {
+		if i.State != cluster.Deleting && !ignored(i) {
 			items = append(items, "instance "+i.Name+owners[i.Tenant])
 		}
 	}
@@ -141,13 +141,18 @@ func clusterData(ctx context.Context, operator *client.Client) (items []string, 
 	return items, err
 }
 
-// saveStore saves a store that has tenants or workloads, and returns the name of the backup.
-func (m Machine) saveStore(ctx context.Context, operator *client.Client, name string, save SaveBackup) (string, error) {
+// saveStore saves a store that has tenants or workloads, and returns the name of the backup. The
+// ignored tenant and its workloads do not count.
+func (m Machine) saveStore(ctx context.Context, operator *client.Client, name string, save SaveBackup, ignored string) (string, error) {
 	tenants, err := operator.Tenants(ctx)
 	if err != nil {
 		return "", err
 	}
 	workloads, err := operator.Workloads(ctx)
+	if at := slices.IndexFunc(tenants, func(t api.Tenant) bool { return t.Name == ignored }); at >= 0 && ignored != "" {
+		workloads = slices.DeleteFunc(workloads, func(w api.Workload) bool { return w.Tenant == tenants[at].ID })
+		tenants = slices.Delete(tenants, at, at+1)
+	}
 	if err != nil || len(tenants)+len(workloads) == 0 {
 		return "", err
 	}

@@ -63,6 +63,12 @@ func ownerOf(i api.Instance) (key, bool) {
 	return k, i.Workload == k.workload(i.Labels[LabelName])
 }
 
+// Manages reports whether an instance is a guest, as opposed to one that the operator created.
+func Manages(i api.Instance) bool {
+	_, ours := ownerOf(i)
+	return ours
+}
+
 func (k key) owns(i api.Instance) bool {
 	owner, ours := ownerOf(i)
 	return ours && owner == k

@@ -36,6 +36,8 @@ type Daemon struct {
 	Children bool `json:"children,omitempty"`
 	// Confined daemons drop root by themselves. systemd gives them a user and a sandbox.
 	Confined bool `json:"confined,omitempty"`
+	// Writes is the directory that a confined daemon takes over as root, and then writes to.
+	Writes string `json:"writes,omitempty"`
 	// Identity changes when the daemon must be restarted although its command is the same: its
 	// program or its files are new.
 	Identity string `json:"identity"`

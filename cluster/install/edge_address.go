@@ -1,0 +1,74 @@
+package install
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// ownAddress is an IPv4 address of this machine.
+type ownAddress struct {
+	prefix    netip.Prefix
+	link      string
+	secondary bool // the link has another one before it
+}
+
+// chooseEdgeAddress returns the wanted address, or else the present one, or else the source address
+// of the route to contact or of the default route.
+func chooseEdgeAddress(wanted netip.Addr, present string, contact netip.Addr) (ownAddress, error) {
+	all, err := ownAddresses()
+	if err != nil {
+		return ownAddress{}, err
+	}
+	if !wanted.IsValid() {
+		if present == "" {
+			hosts := []string{"192.0.2.1"} // reserved for documentation, so only a default route leads there
+			if contact.IsValid() {
+				hosts[0] = contact.String()
+			}
+			_, present, _ = towards(hosts...) // without a route, the user has to choose
+		}
+		wanted, _ = netip.ParseAddr(present)
+	}
+	var usable []string
+	for _, own := range all {
+		if own.prefix.Addr() == wanted {
+			return own, nil
+		}
+		usable = append(usable, own.prefix.Addr().String())
+	}
+	remedy := "use one of " + strings.Join(usable, ", ")
+	if len(usable) == 0 {
+		remedy = "connect it to an IPv4 network"
+	}
+	if !wanted.IsValid() {
+		return ownAddress{}, fmt.Errorf("%w: no route shows this machine's address, so it must be the first argument; %s", cluster.ErrInvalid, remedy)
+	}
+	return ownAddress{}, fmt.Errorf("%w: %s is not an address at which others can reach this machine; %s", cluster.ErrInvalid, wanted, remedy)
+}
+
+// ownAddresses lists the machine's IPv4 addresses, except loopback and link-local ones.
+func ownAddresses() (all []ownAddress, err error) {
+	links, err := net.Interfaces()
+	for _, link := range links {
+		if link.Flags&net.FlagLoopback != 0 {
+			continue
+		}
+		addresses, _ := link.Addrs() // the link may be gone
+		secondary := false
+		for _, address := range addresses {
+			prefix, err := netip.ParsePrefix(address.String())
+			if err != nil || !prefix.Addr().Is4() {
+				continue
+			}
+			if prefix.Addr().IsGlobalUnicast() {
+				all = append(all, ownAddress{prefix, link.Name, secondary})
+			}
+			secondary = true
+		}
+	}
+	return all, err
+}
