@@ -24,10 +24,6 @@ type Config struct {
 
 	// Ready, if set, is called when the daemon serves both listeners.
 	Ready func()
-	// Verified, if set, is given the sorted addresses at which this member has itself met a member,
-	// whenever they change. Calls do not overlap, and a placement waits for the call that has its
-	// peers.
-	Verified func([]netip.Addr)
 
 	// Tests replace the network and the disk.
 	dial  func(context.Context, netip.AddrPort) (net.Conn, error)

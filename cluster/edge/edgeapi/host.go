@@ -3,7 +3,6 @@ package edgeapi
 import (
 	"context"
 	"io"
-	"net/netip"
 
 	"github.com/ciaocloud/ciao/cluster"
 )
@@ -14,10 +13,6 @@ type Placement struct {
 	// placement has the same ID.
 	ID         string      `json:"id"`
 	Containers []Container `json:"containers"`
-	// From is the asking member's address, at which it is told when the host moves or leaves.
-	From netip.Addr `json:"from,omitzero"`
-	// Peers are the hosts of the run's earlier containers, which these containers must reach.
-	Peers []netip.Addr `json:"peers,omitempty"`
 }
 
 // Refusal is a host's final answer to a placement: none of its containers runs there, or ever will.

@@ -49,7 +49,6 @@ func (p Placement) Validate() error {
 	var problems cluster.Problems
 	problems.AddIf(!cluster.ValidID(p.ID), "id", "must be a UUID")
 	problems.AddIf(slices.ContainsFunc(p.Containers, func(c Container) bool { return c.Name == "" }), "containers", "each needs a name")
-	problems.AddIf(len(p.Peers) > MaxContainers, "peers", "must be at most %d", MaxContainers)
 	validateContainers(p.Containers, &problems)
 	return problems.Err()
 }
@@ -141,6 +140,6 @@ type Member struct {
 	CPUClass CPUClass          `json:"cpu_class"`
 	Age      cluster.Duration  `json:"age"` // of this information
 	Self     bool              `json:"self,omitempty"`
-	// Unreachable is set for Self if the last member that tried could not dial it.
+	// Unreachable means that it cannot be dialled, so it hosts nothing for others.
 	Unreachable bool `json:"unreachable,omitempty"`
 }

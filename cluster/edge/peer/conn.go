@@ -47,7 +47,9 @@ var ErrBusy = edgeapi.Errorf(cluster.ErrUnavailable, "it is busy; try again")
 // Dialer opens connections to members.
 type Dialer struct {
 	Identity *Identity // nil for Join
-	Scale    Scale
+	// Source, if set, is the local address of connections. Members know each other by it.
+	Source netip.Addr
+	Scale  Scale
 	// Dial replaces TCP in tests.
 	Dial func(context.Context, netip.AddrPort) (net.Conn, error)
 }
@@ -112,7 +114,11 @@ func (d Dialer) dial(ctx context.Context, target netip.AddrPort) (net.Conn, erro
 	if d.Dial != nil {
 		return d.Dial(ctx, target)
 	}
-	return new(net.Dialer).DialContext(ctx, "tcp", target.String())
+	var dialer net.Dialer
+	if d.Source.IsValid() {
+		dialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(d.Source, 0))
+	}
+	return dialer.DialContext(ctx, "tcp", target.String())
 }
 
 // Close closes the connection.
@@ -143,8 +149,8 @@ func (c *Conn) post(ctx context.Context, path string, value any) (*http.Response
 	return nil, unanswered(fmt.Errorf("HTTP status %d", response.StatusCode))
 }
 
-// call makes one request, and reads at most limit bytes of its answer.
-func call[T any](ctx context.Context, c *Conn, path string, request any, limit int64) (zero T, err error) {
+// Call makes one request to a route of [Handle], and reads at most limit bytes of its answer.
+func Call[T any](ctx context.Context, c *Conn, path string, request any, limit int64) (zero T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.scale.Of(callTimeout))
 	defer cancel()
 	response, err := c.post(ctx, path, request)
@@ -156,18 +162,8 @@ func call[T any](ctx context.Context, c *Conn, path string, request any, limit i
 	if err != nil {
 		return zero, unanswered(err)
 	}
-	var a answer[T]
-	err = json.Unmarshal(text, &a)
-	switch {
-	case err == nil && a.Error != nil:
-		return zero, cleanProblem(a.Error)
-	case err == nil && a.Result != nil:
-		return *a.Result, nil
-	}
-	return zero, errNonsense
+	return parseAnswer[T](text)
 }
-
-var errNonsense = edgeapi.Errorf(cluster.ErrUnavailable, "its answer is malformed")
 
 func unanswered(err error) error { return edgeapi.Errorf(cluster.ErrUnavailable, "%v", plain(err)) }
 

@@ -1,5 +1,5 @@
 // Package peer is how the members of an edge trust and call each other: identities, tokens, joining,
-// and HTTPS between members. Start reading at [Identity], then [Dialer] and [Serve].
+// and HTTPS between members. Start reading at [Identity], then [Dialer] and [Server].
 package peer
 
 import (
@@ -10,6 +10,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -82,6 +83,11 @@ func (i *Identity) ID() string { return i.id }
 func idOf(c *x509.Certificate) string {
 	sum := sha256.Sum256(c.RawSubjectPublicKeyInfo)
 	return hex.EncodeToString(sum[:16])
+}
+
+// ValidID reports whether text has the form of a member's id.
+func ValidID(text string) bool {
+	return len(text) == 32 && strings.Trim(text, "0123456789abcdef") == ""
 }
 
 // verify returns the id of the member that presented a chain.

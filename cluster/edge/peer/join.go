@@ -9,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/cluster/edge/view"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
@@ -47,7 +48,7 @@ func (d Dialer) Join(ctx context.Context, contact netip.Addr, token cluster.Join
 			"cannot reach a member at %s (%v); check the address, and that firewalls allow TCP port %d", contact, err, edgeapi.Port)
 	}
 	defer conn.Close()
-	answer, err := call[joinAnswer](ctx, conn, joinPath, joinRequest{token.Secret}, smallMessage)
+	answer, err := Call[joinAnswer](ctx, conn, joinPath, joinRequest{token.Secret}, smallMessage)
 	if err != nil {
 		return nil, nil, cluster.Wrap(err, "join at %s", contact)
 	}
@@ -57,7 +58,7 @@ func (d Dialer) Join(ctx context.Context, contact netip.Addr, token cluster.Join
 	}
 	contacts := []netip.Addr{contact}
 	for _, address := range answer.Contacts {
-		if len(contacts) < MaxContacts && Usable(address) && !slices.Contains(contacts, address) {
+		if len(contacts) < MaxContacts && Reachable(contact, address) && !slices.Contains(contacts, address) {
 			contacts = append(contacts, address)
 		}
 	}
@@ -67,5 +68,18 @@ func (d Dialer) Join(ctx context.Context, contact netip.Addr, token cluster.Join
 
 // Usable reports whether an address can be a member's.
 func Usable(address netip.Addr) bool {
-	return (address.IsGlobalUnicast() || address.IsLoopback()) && address.Zone() == "" && !address.Is4In6()
+	return view.Routable(address) || address.IsLoopback() && address.Zone() == "" && !address.Is4In6()
+}
+
+// Reachable reports whether the member at one address may dial another that it has only heard of.
+// Hearsay must not lead to a machine's loopback interface.
+func Reachable(from, to netip.Addr) bool { return Usable(to) && to.IsLoopback() == from.IsLoopback() }
+
+func (s *Server) join(_ context.Context, _ Ref, r joinRequest) (joinAnswer, error) {
+	if err := s.dialer.Identity.checkSecret(r.Secret); err != nil {
+		return joinAnswer{}, err
+	}
+	authority, err := s.dialer.Identity.authority.PEM()
+	contacts := s.service.Contacts()
+	return joinAnswer{string(authority), contacts[:min(len(contacts), MaxContacts)]}, err
 }

@@ -1,8 +1,10 @@
 package peer
 
 import (
+	"encoding/json"
 	"strings"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -32,6 +34,26 @@ type answer[T any] struct {
 	Error  *edgeapi.Problem `json:"error,omitempty"`
 }
 
+func answerOf[T any](result T, err error) answer[T] {
+	if err != nil {
+		return answer[T]{Error: cleanProblem(edgeapi.ProblemOf(err))}
+	}
+	return answer[T]{Result: &result}
+}
+
+var errNonsense = edgeapi.Errorf(cluster.ErrUnavailable, "its answer is malformed")
+
+func parseAnswer[T any](text []byte) (zero T, err error) {
+	var a answer[T]
+	switch {
+	case json.Unmarshal(text, &a) != nil, (a.Error == nil) == (a.Result == nil):
+		return zero, errNonsense
+	case a.Error != nil:
+		return zero, cleanProblem(a.Error)
+	}
+	return *a.Result, nil
+}
+
 // clean makes another member's text short and safe for a terminal.
 func clean(text string) string {
 	if len(text) > maxText {
@@ -40,6 +62,6 @@ func clean(text string) string {
 	return terminal.Printable(text)
 }
 
-func cleanProblem(p *edgeapi.Problem) error {
+func cleanProblem(p *edgeapi.Problem) *edgeapi.Problem {
 	return edgeapi.ProblemOf(&edgeapi.Problem{Class: p.Class, Message: clean(p.Message)})
 }
