@@ -157,5 +157,5 @@ func daemonError(ctx context.Context, what string, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	return edgeapi.Errorf(cluster.ErrUnavailable, "this member's daemon %s (%v); see `systemctl status ciao-member`", what, err)
+	return edgeapi.Errorf(cluster.ErrUnavailable, "this member's daemon %s (%v); if this lasts, repair the member with `ciao edge create ADDRESS`", what, err)
 }
