@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"net"
 	"net/netip"
 	"sync"
 	"time"
@@ -27,7 +28,10 @@ type Config struct {
 	Link      Link
 	// destinations that tenants must not reach, in addition to the underlay
 	Blocked []netip.Prefix
-	Log     *slog.Logger // nil logs nothing
+	// DialMember connects to the machine's member of an edge, which sends network.Exceptions; nil if
+	// the machine is not a member.
+	DialMember func(context.Context) (net.Conn, error)
+	Log        *slog.Logger // nil logs nothing
 }
 
 // Limits of waiting.
@@ -44,6 +48,7 @@ const (
 type Agent struct {
 	config Config
 	wake   chan struct{} // signals that there is something to do
+	member memberLink
 
 	mu       sync.Mutex
 	received *payload.CNCI // the newest state that Run has not seen
@@ -57,12 +62,14 @@ type Agent struct {
 	facts   network.CNCIFacts
 	problem string
 	retry   time.Duration // until the next attempt; zero if nothing has failed
+
+	exceptions *network.Exceptions // the member's newest, which may be for another tenant
 }
 
 // New makes an agent; Run starts it.
 func New(config Config) *Agent {
 	config.Log = cmp.Or(config.Log, slog.New(slog.DiscardHandler))
-	return &Agent{config: config, facts: config.Facts, wake: make(chan struct{}, 1)}
+	return &Agent{config: config, facts: config.Facts, wake: make(chan struct{}, 1), member: memberLink{received: make(chan *network.Exceptions)}}
 }
 
 // Connected tells the agent that it is connected, for the first time or again, so that it reports

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -24,6 +25,12 @@ func (a *Agent) Run(ctx context.Context) error {
 	if err != nil {
 		a.config.Log.Warn("starting without the stored state; the controller sends it again", "err", err)
 	}
+	if a.config.DialMember != nil {
+		a.loadExceptions()
+		var following sync.WaitGroup
+		defer following.Wait()
+		following.Go(func() { a.follow(ctx) })
+	}
 	if stored != nil {
 		a.wanted = stored
 		a.apply(ctx)
@@ -34,6 +41,8 @@ func (a *Agent) Run(ctx context.Context) error {
 			return nil
 		case <-a.wake:
 			a.serve(ctx)
+		case exceptions := <-a.member.received:
+			a.except(ctx, exceptions)
 		case <-time.After(cmp.Or(a.retry, repairEvery)):
 			a.renew(ctx)
 		}
@@ -80,9 +89,11 @@ func (a *Agent) renew(ctx context.Context) {
 func (a *Agent) apply(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, applyLimit)
 	defer cancel()
-	facts, err := a.config.Network.Apply(limited, a.network())
+	wanted := a.network()
+	facts, err := a.config.Network.Apply(limited, wanted)
 	if err == nil {
 		a.applied, a.facts, a.problem = a.wanted.Revision, facts, ""
+		a.reportExceptions(wanted)
 		a.againLater(len(facts.Unclaimed)+len(facts.Unpublished) > 0)
 		return
 	}
@@ -113,6 +124,7 @@ func (a *Agent) network() network.CNCI {
 	wanted := network.CNCI{
 		Subnet: network.Subnet{ID: w.Subnet, Tenant: w.Tenant, Key: w.Key, Prefix: w.Prefix, Gateway: w.Gateway, Prefix6: w.Prefix6, Gateway6: w.Gateway6},
 		Domain: w.Domain, Blocked: a.config.Blocked, Machines: w.Machines, Lent: w.Lent,
+		Exceptions: a.ownExceptions(),
 	}
 	for _, m := range w.Mappings {
 		wanted.Mappings = append(wanted.Mappings, network.Mapping(m))

@@ -6,12 +6,15 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/cnci"
+	"github.com/ciaocloud/ciao/cluster/config"
 	driver "github.com/ciaocloud/ciao/cluster/driver/cnci"
+	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/kernel"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 	"github.com/ciaocloud/ciao/ssntp"
@@ -68,9 +71,26 @@ func runCNCI(ctx context.Context, e Environment) error {
 	if err != nil {
 		return fmt.Errorf("make the CNCI's link: %w", err)
 	}
-	agent := cnci.New(cnci.Config{Instance: own.Instance, Directory: own.Directory, Network: network, Facts: facts, Link: link, Blocked: blocked, Log: logger})
+	agent := cnci.New(cnci.Config{Instance: own.Instance, Directory: own.Directory, Network: network, Facts: facts, Link: link, Blocked: blocked, DialMember: memberDialer(e.Config.Edge), Log: logger})
 	late.agent = agent
 	return together(ctx, network.Run, agent.Run, link.Run)
+}
+
+// memberDialer connects to the socket of the machine's member of an edge; nil if there is none.
+func memberDialer(edge config.Edge) func(context.Context) (net.Conn, error) {
+	if !edge.Enabled() {
+		return nil
+	}
+	return func(ctx context.Context) (net.Conn, error) {
+		// The directory belongs to an unprivileged user, so a symbolic link is not followed. The
+		// descriptor also keeps the address short.
+		socket, err := os.OpenFile(filepath.Join(edge.StateDirectory(), network.ExceptionsSocket), unix.O_PATH|unix.O_NOFOLLOW, 0)
+		if err != nil {
+			return nil, err
+		}
+		defer socket.Close()
+		return new(net.Dialer).DialContext(ctx, "unix", fmt.Sprintf("/proc/self/fd/%d", socket.Fd()))
+	}
 }
 
 // openHome takes over the namespace from which the launcher speaks to the cluster. The agent's own

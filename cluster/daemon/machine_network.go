@@ -29,7 +29,12 @@ func (n node) openFirewall(ctx context.Context, roles ssntp.Role) []part {
 		steps = append(steps, ports.Apply)
 	}
 	if n.sharesPorts() && roles&ssntp.RoleNetAgent != 0 {
-		steps = append(steps, kernel.NewWayOut(kernel.WayOutConfig{Cluster: n.Config.Name, State: n.Config.Launcher.WayOutFile(), Log: n.logger}).Apply)
+		egress := kernel.WayOutConfig{Cluster: n.Config.Name, State: n.Config.Launcher.WayOutFile(), Log: n.logger}
+		if n.Config.Edge.Enabled() {
+			address, _ := netip.ParsePrefix(n.Config.Network.Address) // empty is the link's first
+			egress.Exceptions = &kernel.SharedAddress{Link: n.Config.Network.Underlay, Address: address.Addr()}
+		}
+		steps = append(steps, kernel.NewWayOut(egress).Apply)
 	}
 	if len(steps) == 0 {
 		return nil

@@ -121,6 +121,8 @@ type CNCI struct {
 	// Lent are the ranges of the underlay with instances' external addresses. Tenants may reach
 	// them.
 	Lent []netip.Prefix
+	// Exceptions open published ports on blocked addresses; nil opens none.
+	Exceptions *Exceptions
 }
 
 // Mapping makes a host reachable at an address of the underlay, and makes it send with that

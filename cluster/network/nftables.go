@@ -205,7 +205,7 @@ var neverRouted = []string{"0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.
 func gatewayTable(wanted CNCI, underlay netip.Prefix) Table {
 	return Table{
 		ID:   TableID{"ip", TableName},
-		Sets: []Set{machinesSet("ipv4_addr", wanted.Machines, netip.Addr.Is4)},
+		Sets: append([]Set{machinesSet("ipv4_addr", wanted.Machines, netip.Addr.Is4)}, wanted.Exceptions.sets()...),
 		Chains: []Chain{
 			{Name: "forward", Type: "filter", Hook: "forward", Priority: priorityFilter, Policy: "drop", Rules: forwardRules(wanted, underlay)},
 			{Name: "input", Type: "filter", Hook: "input", Priority: priorityFilter, Policy: "drop", Rules: inputRules(wanted)},
@@ -214,6 +214,7 @@ func gatewayTable(wanted CNCI, underlay netip.Prefix) Table {
 			)},
 			{Name: "translation", Type: "nat", Hook: "prerouting", Priority: priorityDestination, Policy: "accept", Rules: slices.Concat(
 				portRules(wanted.Endpoints, wanted.side4(), underlay.Addr()), destinationRules(wanted.side4()), loginRules(wanted.Endpoints, underlay.Addr()),
+				wanted.Exceptions.hairpinRules(wanted.Endpoints, wanted.side4()),
 			)},
 		},
 	}
@@ -221,7 +222,7 @@ func gatewayTable(wanted CNCI, underlay netip.Prefix) Table {
 
 func forwardRules(wanted CNCI, underlay netip.Prefix) []Rule {
 	blocked := append([]netip.Prefix{underlay}, wanted.Blocked...)
-	return append(slices.Concat(mappedRules(wanted.side4()), blockedRules("ip", neverRouted, blocked)),
+	return append(slices.Concat(mappedRules(wanted.side4()), wanted.Exceptions.acceptRules(wanted.Subnet.Prefix), blockedRules("ip", neverRouted, blocked)),
 		Rule{"out", fmt.Sprintf(`iifname "%s" oifname "%s" ip saddr %s accept`, SubnetLink, Underlay, wanted.Subnet.Prefix)},
 		Rule{"back", fmt.Sprintf(`iifname "%s" oifname "%s" ct state established,related accept`, Underlay, SubnetLink)},
 		Rule{Other, `counter drop`},

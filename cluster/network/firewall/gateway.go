@@ -34,6 +34,9 @@ type GatewayConfig struct {
 	Address6 netip.Addr // the same for IPv6
 	// others reach the underlay by ports of the machine that are translated
 	Published bool
+	// Filtered returns an IPv4 network that CNCIs block themselves, with exceptions. The machine
+	// forwards to it even if it is on a bridge. The function may be nil.
+	Filtered func() netip.Prefix
 	// file with the machine's settings from before; its directory exists
 	State     string
 	Namespace string       // path of the host's network namespace; empty is the process's own

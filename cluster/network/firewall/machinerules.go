@@ -71,6 +71,9 @@ func (g *Gateway) bridgeRules(family string, uplinks []uplink) []network.Rule {
 	for _, way := range uplinks {
 		to := fmt.Sprintf(`%soifname "%s" `, from, way.name)
 		for _, prefix := range way.local {
+			if g.config.Filtered != nil && prefix == g.config.Filtered() {
+				continue
+			}
 			rules = append(rules, network.Rule{Name: "bridge", Text: fmt.Sprintf(`%s%s daddr %s counter drop`, to, family, prefix)})
 		}
 		rules = append(rules, network.Rule{Name: "out", Text: to + `accept`})

@@ -45,6 +45,9 @@ func (s *shared) adapt(wanted network.CNCI) (network.CNCI, []network.Unclaimed) 
 			Problem: "external IPs do not work where subnets share their machine's address; publish a port, or ask the operator for network.external: own"})
 	}
 	wanted.Mappings, wanted.Lent = nil, nil
+	if wanted.Exceptions != nil { // while Blocked has only the operator's prefixes
+		wanted.Exceptions = wanted.Exceptions.On(s.address.last.Addr(), wanted)
+	}
 	wanted.Blocked = append(slices.Clone(wanted.Blocked), s.address.last.Masked())
 	if s.address.pointToPoint {
 		wanted.Blocked = append(wanted.Blocked, network.PrivateRanges(s.config.Allowed)...)

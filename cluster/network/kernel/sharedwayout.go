@@ -23,7 +23,9 @@ type WayOutConfig struct {
 	Cluster string
 	Host    string // path of the machine's namespace; empty is the process's own
 	State   string // file with the machine's settings from before
-	Log     *slog.Logger
+	// Exceptions is the machine's address, if a tenant may have network.Exceptions in its network.
+	Exceptions *SharedAddress
+	Log        *slog.Logger
 }
 
 // WayOut is a bridge in the machine's namespace, by which CNCIs leave that have no address of their
@@ -39,8 +41,22 @@ func NewWayOut(config WayOutConfig) *WayOut {
 	config.Log = cmp.Or(config.Log, slog.New(slog.DiscardHandler))
 	return &WayOut{config, firewall.NewGateway(firewall.GatewayConfig{
 		Cluster: config.Cluster, Interface: network.WayOutBridge(config.Cluster), Underlay: network.WayOutRange, Address: wayOutGateway, Published: true,
-		State: config.State, Namespace: config.Host, Log: config.Log,
+		State: config.State, Namespace: config.Host, Filtered: config.filtered, Log: config.Log,
 	})}
+}
+
+// filtered is the network in which CNCIs make exceptions; invalid if there is none.
+func (c WayOutConfig) filtered() netip.Prefix {
+	if c.Exceptions == nil {
+		return netip.Prefix{}
+	}
+	machine, err := openMachine(c.Host)
+	if err != nil {
+		return netip.Prefix{}
+	}
+	defer machine.close()
+	own, _, _ := (&machineAddress{links: machine.links, link: c.Exceptions.Link, wanted: c.Exceptions.Address}).look()
+	return own.Masked()
 }
 
 // wayOutGateway is the machine's address on the bridge.
