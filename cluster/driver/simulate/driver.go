@@ -67,6 +67,9 @@ func (d *Driver) Create(ctx context.Context, wanted driver.Instance, progress fu
 	})
 }
 
+// ImageWithVolume names an image that declares a VOLUME.
+const ImageWithVolume = "simulated/volume:1"
+
 // Start takes its time, then has the instance run, and end by itself when its command says so.
 func (d *Driver) Start(ctx context.Context, id string) error {
 	return d.step(ctx, id, Start, func(e *Engine, i *instance) error {
@@ -80,6 +83,7 @@ func (d *Driver) Start(ctx context.Context, id string) error {
 			return err
 		}
 		i.status = driver.Status{ID: id, Generation: i.status.Generation, Condition: driver.Running, Started: time.Now()}
+		i.status.ImageVolumes = i.wanted.Spec.Image == ImageWithVolume
 		if b, _ := parse(i.wanted.Spec.Command); b.exits {
 			e.endLater(i, b)
 		}
