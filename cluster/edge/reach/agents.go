@@ -1,0 +1,161 @@
+package reach
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/cluster/network"
+	"github.com/ciaocloud/ciao/internal/statefile"
+	"github.com/ciaocloud/ciao/internal/wait"
+)
+
+// agentGrace is how long the member's own ports are announced without an agent that confirms them.
+const agentGrace = time.Minute
+
+// publish saves the state, and gives the agents the exceptions that follow from it.
+func (r *Reach) publish() {
+	if err := statefile.WriteJSON(filepath.Join(r.config.Directory, stateFile), r.state, false); err != nil {
+		r.config.Logger.Warn("cannot save the ports of other members", "err", err)
+	}
+	r.dirty = false
+	if r.tenant == "" {
+		return
+	}
+	exceptions := network.Exceptions{Tenant: r.tenant}
+	for _, f := range r.state.Followed {
+		for _, port := range f.Ports[:min(len(f.Ports), network.MaxExceptions-len(exceptions.Destinations))] {
+			exceptions.Destinations = append(exceptions.Destinations, network.Destination{Address: f.Ref.Address, Port: network.MachinePort(port)})
+		}
+	}
+	text, _ := json.Marshal(exceptions) // it has only text, numbers and addresses
+	if exceptions.Version = fmt.Sprintf("%.16x", sha256.Sum256(text)); exceptions.Version != r.exceptions.Version {
+		r.exceptions = exceptions
+		r.broadcast()
+	}
+}
+
+func (r *Reach) broadcast() {
+	close(r.changed)
+	r.changed = make(chan struct{})
+}
+
+// awaitAgent waits until the tenant's CNCI has the current exceptions.
+func (r *Reach) awaitAgent(ctx context.Context) error {
+	for {
+		r.mu.Lock()
+		if r.dirty {
+			r.publish()
+		}
+		changed, applied := r.changed, false
+		for _, report := range r.agents {
+			applied = applied || report.Version == r.exceptions.Version
+		}
+		r.mu.Unlock()
+		if applied {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return edgeapi.Errorf(cluster.ErrTimeout, "its CNCI has not opened the ports yet")
+		}
+	}
+}
+
+// accept serves the agents of all of the machine's CNCIs. Only those of the tenant edge answer.
+func (r *Reach) accept(ctx context.Context, listener net.Listener, group *errgroup.Group) error {
+	context.AfterFunc(ctx, func() { _ = listener.Close() })
+	for {
+		conn, err := listener.Accept()
+		if err != nil { // the process may be out of descriptors
+			if wait.Sleep(ctx, tick) != nil {
+				return nil
+			}
+			continue
+		}
+		ctx, cancel := context.WithCancel(ctx)
+		context.AfterFunc(ctx, func() { _ = conn.Close() })
+		for _, half := range []func(context.Context, net.Conn){r.sendExceptions, r.readReports} {
+			group.Go(func() error {
+				defer cancel()
+				half(ctx, conn)
+				return nil
+			})
+		}
+	}
+}
+
+func (r *Reach) sendExceptions(ctx context.Context, conn net.Conn) {
+	for sent := ""; ; {
+		r.mu.Lock()
+		exceptions, changed := r.exceptions, r.changed
+		r.mu.Unlock()
+		if exceptions.Version != sent && json.NewEncoder(conn).Encode(exceptions) != nil {
+			return
+		}
+		sent = exceptions.Version
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (r *Reach) readReports(_ context.Context, conn net.Conn) {
+	for decoder := json.NewDecoder(conn); ; {
+		report := new(network.ExceptionsReport)
+		err := decoder.Decode(report)
+		r.mu.Lock()
+		if err != nil {
+			delete(r.agents, conn)
+			r.mu.Unlock()
+			return
+		}
+		r.agents[conn] = report
+		r.collectPorts()
+		r.broadcast()
+		r.mu.Unlock()
+	}
+}
+
+// collectPorts takes this member's ports from its agents' reports.
+func (r *Reach) collectPorts() {
+	var ports []edgeapi.MemberPort
+	for _, report := range r.agents {
+		for _, port := range report.Published {
+			ports = append(ports, edgeapi.MemberPort(port))
+		}
+	}
+	slices.SortFunc(ports, func(a, b edgeapi.MemberPort) int {
+		return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.String(), b.String()))
+	})
+	if ports = ports[:min(len(ports), edgeapi.MaxMemberPorts)]; slices.Equal(ports, r.state.Published) {
+		return
+	}
+	r.state.Published, r.dirty = ports, true
+	for _, w := range r.state.Watchers {
+		w.behind = true
+	}
+	r.poke()
+}
+
+// forgetPortsOfGoneAgent notices a CNCI that was deleted while this daemon was down.
+func (r *Reach) forgetPortsOfGoneAgent() {
+	if len(r.agents) > 0 {
+		r.agentSeen = time.Now()
+	} else if time.Since(r.agentSeen) > r.config.Scale.Of(agentGrace) {
+		r.collectPorts()
+	}
+}
