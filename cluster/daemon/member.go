@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/edge"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/cluster/edge/host"
+	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -54,6 +55,11 @@ func runMember(ctx context.Context, e Environment) error {
 		return err
 	}
 	defer listener.Close()
+	agents, err := edge.ListenSocket(network.ExceptionsSocket)
+	if err != nil {
+		return err
+	}
+	defer agents.Close()
 	local, err := host.New(host.Config{
 		Client:           tenant,
 		Directory:        "host",
@@ -71,6 +77,8 @@ func runMember(ctx context.Context, e Environment) error {
 		Listener:  listener,
 		Address:   address,
 		Host:      local,
+		Agents:    agents,
+		Guests:    local,
 		TimeScale: e.Config.TimeScale,
 		Logger:    logger,
 	}

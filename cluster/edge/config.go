@@ -9,6 +9,7 @@ import (
 	"net/netip"
 
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/cluster/edge/reach"
 )
 
 // Config configures a member's daemon.
@@ -17,8 +18,12 @@ type Config struct {
 	Address  netip.Addr   // at which other members dial this one
 	Listener net.Listener // on edgeapi.Port of Address
 	// Socket is the listener for Client. Whoever can connect controls the member: see ListenSocket.
-	Socket    net.Listener
-	Host      edgeapi.LocalHost
+	Socket net.Listener
+	Host   edgeapi.LocalHost
+	// Agents is the listener on network.ExceptionsSocket, and Guests is the Host again. Without them,
+	// containers do not reach other members.
+	Agents    net.Listener
+	Guests    reach.Local
 	TimeScale float64      // stretches deadlines
 	Logger    *slog.Logger // may be nil
 

@@ -194,4 +194,5 @@ func (m *member) farewellFrom(from peer.Ref) {
 		rs.edit(func(r record) bool { return r.Host.ID == from.ID }, func(r *record) { r.HostLeft = true })
 	})
 	m.book.forget(from)
+	m.reach.Left(from.ID)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/cluster/edge/peer"
+	"github.com/ciaocloud/ciao/cluster/edge/reach"
 	"github.com/ciaocloud/ciao/cluster/edge/view"
 )
 
@@ -28,6 +29,8 @@ type member struct {
 	logger     *slog.Logger
 	ledger     *ledger
 	book       *addressBook
+	reach      *reach.Reach
+	guests     reach.Local // nil if reach does not run
 
 	life      context.Context // ends with the daemon; cleaning up outlives a request, but not this
 	started   time.Time
@@ -58,6 +61,10 @@ func Run(ctx context.Context, config Config) error {
 		Farewell: m.farewellFrom,
 		Contacts: m.contacts,
 	}, m.logger)
+	if m.guests != nil {
+		server.HandleReach(m.reach.Serve)
+		group.Go(func() error { return m.reach.Run(ctx, config.Agents) })
+	}
 	group.Go(func() error { return server.Serve(ctx, config.Listener) })
 	group.Go(func() error { return m.serveSocket(ctx, config.Socket) })
 	for _, loop := range []func(context.Context){m.gossip, m.announce, m.repeatStops} {
@@ -99,6 +106,7 @@ func newMember(ctx context.Context, config Config) (*member, error) {
 		Seed:   rand.Uint64(),
 		Accept: func(id string, other netip.Addr) bool { return peer.ValidID(id) && peer.Reachable(address, other) },
 	})
+	m.reach, m.guests = m.newReach(config), config.Guests
 	m.book = openAddressBook(config.Dir, writer[addresses](config, addressesFile), m.logger)
 	m.ledger, err = openLedger(config.Dir, writer[records](config, recordsFile), m.logger)
 	return m, err

@@ -170,6 +170,7 @@ func (s *search) recordsOf(p placed) (all []record) {
 			Host:      p.host,
 			Image:     c.Image,
 			Created:   s.created,
+			Publishes: len(c.Ports) > 0,
 			Tentative: true,
 		})
 	}

@@ -22,6 +22,7 @@ type record struct {
 	Host      peer.Ref  `json:"host"`
 	Image     string    `json:"image"`
 	Created   time.Time `json:"created"`
+	Publishes bool      `json:"publishes,omitempty"` // it has published ports
 
 	// Tentative is set until all containers of its run have started. A daemon that finds it set
 	// when it starts deletes the container.

@@ -63,6 +63,9 @@ func (m *member) runContainers(ctx context.Context, request edgeapi.Run, progres
 	}
 	defer r.releaseNames()
 	statuses, err := r.start(ctx)
+	if err == nil {
+		r.connectContainers(ctx)
+	}
 	if err = cmp.Or(context.Cause(ctx), err); err == nil {
 		err = m.ledger.commit(func(rs *records) { rs.edit(r.owns, func(rec *record) { rec.Tentative = false }) })
 	}

@@ -33,6 +33,11 @@ type ReachAnswer struct {
 	Ports []edgeapi.MemberPort `json:"ports"`
 }
 
+// HandleReach adds the route of a ReachRequest. The handler validates it.
+func (s *Server) HandleReach(handle func(ctx context.Context, from Ref, r ReachRequest) (ReachAnswer, error)) {
+	Handle(s, reachPath, handle)
+}
+
 // Reach sends one ReachRequest on a connection of its own.
 func (d Dialer) Reach(ctx context.Context, to Ref, request ReachRequest) (ReachAnswer, error) {
 	conn, err := d.Open(ctx, to)
@@ -40,5 +45,5 @@ func (d Dialer) Reach(ctx context.Context, to Ref, request ReachRequest) (ReachA
 		return ReachAnswer{}, err
 	}
 	defer conn.Close()
-	return call[ReachAnswer](ctx, conn, reachPath, request, reachMessage)
+	return Call[ReachAnswer](ctx, conn, reachPath, request, reachMessage)
 }

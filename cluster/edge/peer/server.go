@@ -94,8 +94,11 @@ func caller(r *http.Request) Ref {
 // admit applies the limits before a body is read.
 func (s *Server) admit(w http.ResponseWriter, r *http.Request) {
 	from, limit := caller(r), int64(smallMessage)
-	if r.URL.Path == placePath {
+	switch r.URL.Path {
+	case placePath:
 		limit = edgeapi.MaxMessage
+	case reachPath:
+		limit = reachMessage
 	}
 	if from.ID == "" {
 		w.Header().Set("Connection", "close") // each guess costs a stranger a handshake

@@ -67,6 +67,25 @@ func (r *Reach) chooseFollowed(known []peer.Ref, full bool) {
 	}
 }
 
+// Heard repeats failed calls to a member that answers again, as it does when a partition heals.
+func (r *Reach) Heard(member peer.Ref) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, f := range r.state.Followed {
+		if f.Ref == member {
+			f.resume()
+		}
+	}
+	for _, w := range r.state.Watchers {
+		if w.Ref == member {
+			w.resume()
+		}
+	}
+	if told := r.told[member]; told != nil {
+		told.resume()
+	}
+}
+
 // Left closes the ports of a member that has left the edge.
 func (r *Reach) Left(id string) {
 	r.mu.Lock()

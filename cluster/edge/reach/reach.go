@@ -200,6 +200,13 @@ func (a *attempts) failed(scale peer.Scale) {
 	a.Failures++
 }
 
+// resume ends the pause after a failure.
+func (a *attempts) resume() {
+	if a.Failures > 0 {
+		a.next = time.Time{}
+	}
+}
+
 // Serve answers a member. from has its authenticated id, and the source address of the request.
 func (r *Reach) Serve(ctx context.Context, from peer.Ref, request peer.ReachRequest) (peer.ReachAnswer, error) {
 	if len(request.Hosts) > 0 {

@@ -263,6 +263,19 @@ func TestSmallEdge(t *testing.T) {
 		b.stop()
 		time.Sleep(30 * time.Minute)
 		a.cnci.opens("2:91", "")
+		b.start()
+		e.set(func() { e.known = []peer.Ref{b.Ref} })
+		a.cnci.opens("", "2:91")
+
+		// a long partition, which the member's gossip sees heal
+		e.set(func() { delete(e.members, b.Address) })
+		time.Sleep(40 * time.Minute)
+		e.set(func() { e.members[b.Address] = b; a.reach.Heard(b.Ref) })
+		a.cnci.opens("2:91", "", "2:91")
+
+		b.stop()
+		e.set(func() { e.known = nil })
+		time.Sleep(30 * time.Minute)
 		before := 0
 		e.set(func() { before = e.calls })
 		time.Sleep(time.Hour)
