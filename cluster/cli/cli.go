@@ -100,7 +100,7 @@ func (s *session) app(version string) *cli.App {
 			together("Attach volumes and external IPs to instances, and detach them", s.attach(), s.detach()),
 			together("Add addresses to a pool, and remove them (operator)", s.add(), s.remove()),
 			together("Drain nodes, and return them to service (operator)", s.evacuate(), s.restore()),
-			together("Create a cluster on this machine, join one, or leave it", initialise(), join(), leave()),
+			together("Create, join or leave a cluster; pool machines without a centre", initialise(), join(), leave(), s.edge()),
 			[]*cli.Command{s.store(), s.revoke()},
 			together("Trace commands, and inspect traffic between the daemons", s.trace(), s.ssntp()),
 			[]*cli.Command{simulate(), run(version)},

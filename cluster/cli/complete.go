@@ -65,6 +65,7 @@ func (s *session) completeQuota(run *cli.Context) {
 func (s *session) values() map[string]cli.BashCompleteFunc {
 	values := map[string]cli.BashCompleteFunc{
 		"context":    func(run *cli.Context) { terminal.Words(contextNames()...)(run) },
+		"cpu-class":  terminal.Words("low", "high"),
 		"state":      terminal.Words(storedStates()...),
 		"for":        terminal.Words(goalNames()...),
 		"format":     terminal.Words(imageFormats()...),

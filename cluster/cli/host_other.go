@@ -27,6 +27,9 @@ func leave() *cli.Command            { return linuxOnly("leave") }
 func simulate() *cli.Command         { return linuxOnly("simulate") }
 func run(string) *cli.Command        { return linuxOnly("run") }
 func (*session) ssntp() *cli.Command { return linuxOnly("ssntp") }
+func (*session) edge() *cli.Command  { return linuxOnly("edge") }
+
+func afterEdgeImage(string, []string) bool { return false }
 
 func controllerCommand(verb, _ string) *cli.Command { return linuxOnly(verb, "controller") }
 

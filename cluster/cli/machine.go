@@ -131,10 +131,7 @@ func leave() *cli.Command {
 		Name: "leave", Usage: "Move everything off this machine, and remove ciao's daemons and files from it", UsageText: "  sudo ciao leave",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "delete local volumes, disks and images; leave even an unreachable cluster"}, rootFlag(&machine)},
 		Action: onThisMachine(func(run *cli.Context) error {
-			backup, err := machine.Leave(run.Context, force, func(file string, write func(io.Writer) error) error {
-				_, err := backupfile.Save(file, write)
-				return err
-			})
+			backup, err := machine.Leave(run.Context, force, saveBackup)
 			switch {
 			case err != nil:
 			case backup != "":
@@ -145,6 +142,11 @@ func leave() *cli.Command {
 			return err
 		}, "context"),
 	}
+}
+
+func saveBackup(file string, write func(io.Writer) error) error {
+	_, err := backupfile.Save(file, write)
+	return err
 }
 
 // controllerCommand is `ciao start controller` or `ciao stop controller`.

@@ -11,7 +11,7 @@ const inDirectory = "sh -c 'cd DIRECTORY && COMMAND'"
 
 // hints complete flags, and help people who know Docker, Kubernetes, Nomad or Incus.
 func (s *session) hints() terminal.Hints {
-	return terminal.Hints{Values: s.values(), Command: meant, Flags: map[string]string{
+	return terminal.Hints{Values: s.values(), Command: meant, Verbatim: afterEdgeImage, Flags: map[string]string{
 		"--format": "-f TEMPLATE or -o json", "--quiet": "-f '{{.id}}'", "-q": "-f '{{.id}}'", "--namespace": "--tenant", "-n": "--tenant for a namespace",
 		"--all-namespaces": "--admin", "-A": "--admin", "--replicas": "--instances", "--count": "--instances", "--selector": "--label", "-l": "--label",
 		"--filter": "--label or --state", "--filename": "--file", "--json": "-o json", "--yaml": "-o yaml", "--watch": "`ciao list events --follow`", "-w": "`ciao list events --follow`",

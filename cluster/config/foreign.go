@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config/foreign"
@@ -49,4 +50,9 @@ func (r *reading) translate(format foreign.Format, document yamlfile.Document) e
 // ReadFile reads a file of at most [MaxFile] bytes.
 func ReadFile(name string) ([]byte, error) {
 	return load(name, func(_ string, data []byte) ([]byte, error) { return data, nil })
+}
+
+// ReadAll is [ReadFile] for a stream; name is used in messages.
+func ReadAll(name string, r io.Reader) ([]byte, error) {
+	return readAll(name, r, func(_ string, data []byte) ([]byte, error) { return data, nil })
 }
