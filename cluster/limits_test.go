@@ -120,7 +120,8 @@ func limitsTable(c constants) string {
 	of = "a request"
 	row("instances", count(".MaxBatch"))
 	row("new and existing subnets that they are spread over", count("controller/state.maxSubnetsPerRequest"))
-	row("JSON body", size("apiserver.MaxBody")+"; of a dry run "+size("api.MaxDryRunBytes"))
+	row("workloads of `ciao explain workload`", count("controller.maxExplained"))
+	row("JSON body", size("apiserver.MaxBody")+"; of a dry run or an explanation "+size("api.MaxDryRunBytes"))
 	row("command of `ciao exec`", size("controller.maxCommand"))
 	row("problems that an error lists", count(".MaxProblems"))
 
@@ -140,7 +141,8 @@ func limitsTable(c constants) string {
 	row("requests", count("apiserver.MaxRequests"))
 	row("requests with a body of more than "+size("apiserver.LargeBody"), count("apiserver.MaxLargeRequests"))
 	row("GET requests other than streams, watches and downloads; further ones wait", count("apiserver.MaxReads"))
-	row("dry runs, which `apply` makes first; further ones wait", count("apiserver.MaxBulkRequests"))
+	row("dry runs, which `apply` makes first, and `explain workload`; further ones wait", count("apiserver.MaxBulkRequests"))
+	row("instances explained in a second; a workload counts as "+count("controller/explain.questionCost")+" more", count("controller/explain.tokensPerSecond")+", after the first "+count("controller/explain.maxTokens"))
 	row("connections", count("apiserver.MaxConnections"))
 
 	of = "requests without a credential, such as log-ins"

@@ -39,6 +39,7 @@ var rules = []Rule{
 	{Operand: OpenStream, Name: "OpenStream", From: RoleController, To: nodes},
 	{Operand: Revoke, Name: "Revoke", From: RoleController, To: RoleScheduler | nodes, Multicast: true},
 	{Operand: Volume, Name: "Volume", From: RoleController, To: nodes},
+	{Operand: Explain, Name: "Explain", From: RoleController, To: RoleScheduler, Multicast: true},
 
 	{Operand: Ready, Name: "Ready", From: nodes, To: RoleScheduler | RoleController, Multicast: true},
 	{Operand: Full, Name: "Full", From: nodes, To: RoleScheduler | RoleController, Multicast: true},
@@ -56,6 +57,7 @@ var rules = []Rule{
 	{Operand: TraceReport, Name: "TraceReport", From: nodes, To: RoleController, Multicast: true},
 	{Operand: RequestPaths, Name: "RequestPaths", From: nodes, To: RoleController, Multicast: true},
 	{Operand: VolumeState, Name: "VolumeState", From: nodes, To: RoleController, Multicast: true},
+	{Operand: Explained, Name: "Explained", From: RoleScheduler, To: RoleController},
 
 	{Operand: Undeliverable, Name: "Undeliverable", From: hubs, To: everyone},
 	{Operand: InvalidFrame, Name: "InvalidFrame", From: hubs, To: everyone},

@@ -113,6 +113,13 @@ func dialTCP(ctx context.Context, address string) (net.Conn, error) {
 // Identity is the client's own.
 func (c *Client) Identity() Identity { return c.identity }
 
+// Connected reports whether the client has a connection to a server now.
+func (c *Client) Connected() bool {
+	c.endpoint.mu.Lock()
+	defer c.endpoint.mu.Unlock()
+	return c.endpoint.link != nil
+}
+
 // Run keeps the session until ctx ends. Then it sends what is queued, for at most Limits.Drain,
 // says goodbye, waits for all its goroutines and returns nil. It returns ErrSuperseded if another
 // process with the same identity took over. It retries after every other error. Call it once.

@@ -46,6 +46,8 @@ const (
 	Revoke Operand = 0x010b
 	// controller → node: make, copy or remove a volume, or attach or detach it
 	Volume Operand = 0x010c
+	// controller → scheduler: say where instances would go, and reserve nothing
+	Explain Operand = 0x010d
 )
 
 // Statuses of a node.
@@ -69,6 +71,7 @@ const (
 	TraceReport        Operand = 0x030a // node → controllers: the paths of traced commands
 	RequestPaths       Operand = 0x030b // node → controllers: send all paths of these subnets
 	VolumeState        Operand = 0x030c // node → controllers: answer to Volume
+	Explained          Operand = 0x030d // scheduler → controller: answer to Explain
 )
 
 // Errors. The payload of the first three is a [Refusal].

@@ -40,6 +40,10 @@ var least = map[string]Level{
 	"exec":             Member,
 	"join-console":     Member,
 
+	// Explanations. Only operators get the shares of nodes.
+	"explain-instance":  Viewer,
+	"explain-workloads": Member, // it tells what creating the instances would
+
 	// Search and usage history
 	"get-summary":          Viewer,
 	"get-history":          Viewer,

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/explain"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
 )
 
@@ -45,6 +46,7 @@ func frameworkProblem(status int, message string, causes []error) *api.Problem {
 var statuses = map[error]int{
 	controller.ErrChanged: http.StatusPreconditionFailed,
 	user.ErrDenied:        http.StatusUnauthorized,
+	explain.ErrThrottled:  http.StatusTooManyRequests,
 	user.ErrThrottled:     http.StatusTooManyRequests,
 }
 

@@ -182,7 +182,7 @@ func (l *limits) ofTenant(c *call) []need {
 	case op.MaxBodyBytes > MaxBody:
 		// Sessions share connections with other tenants, and the unread body of a waiting request
 		// would use up the flow-control window of HTTP/2.
-		return append(needs, of(&l.bulk, c.caller.By != cluster.BySession, "dry runs"))
+		return append(needs, of(&l.bulk, c.caller.By != cluster.BySession, "dry runs and explanations"))
 	case op.Method != http.MethodGet && (r.ContentLength > LargeBody || r.ContentLength < 0):
 		return append(needs, of(&l.large, false, "large requests"))
 	}

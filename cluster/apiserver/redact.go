@@ -34,6 +34,9 @@ func redactFor(ctx context.Context, value any) any {
 		return redactWorkload(value)
 	case api.Instance:
 		return redactInstance(value)
+	case api.InstanceExplanation:
+		value.Instance = redactInstance(value.Instance)
+		return value
 	case api.Event:
 		return redactEvent(value)
 	case api.List[api.Workload]:

@@ -29,13 +29,15 @@ var expected = map[string]string{
 	"anonymous":     `POST /join, POST /sessions, POST /invitations/check`,
 	"authenticated": `GET /caller, DELETE /caller/session, PUT /caller/password, GET /tenants, POST /names`,
 	"viewer": `GET /instances, GET /instances/{}, GET /instances/{}/traces, GET /instances/{}/history,
+		GET /instances/{}/explanation,
 		GET /usage, GET /summary, GET /history, GET /events, GET /watch, GET /workloads, GET /workloads/{},
 		GET /images, GET /images/{}, GET /volumes, GET /volumes/{}, GET /ssh-keys, GET /ssh-keys/{},
 		GET /external-ips, GET /external-ips/{}, GET /pools, GET /pools/{}, GET /cncis, GET /cncis/{},
 		GET /tenants/{}, GET /tenants/{}/quota`,
 	"member": `POST /instances, DELETE /instances, DELETE /instances/{}, POST /instances/{}/start,
 		POST /instances/{}/stop, GET /instances/{}/logs, GET /instances/{}/exec, GET /instances/{}/console,
-		POST /dry-runs, POST /workloads, DELETE /workloads/{}, POST /images, PATCH /images/{},
+		POST /dry-runs, POST /explanations,
+		POST /workloads, DELETE /workloads/{}, POST /images, PATCH /images/{},
 		DELETE /images/{}, GET /images/{}/content, PUT /images/{}/content, POST /volumes, DELETE /volumes/{},
 		POST /volumes/{}/attach, POST /volumes/{}/detach, POST /ssh-keys, DELETE /ssh-keys/{},
 		POST /external-ips, DELETE /external-ips/{}, POST /external-ips/{}/attach, POST /external-ips/{}/detach`,
@@ -334,7 +336,7 @@ func TestTenantsAndViewersSeeOnlyWhatIsTheirs(t *testing.T) {
 				}
 			}
 		}
-		if want := []string{"/events", "/instances", "/instances/{}", "/workloads", "/workloads/{}"}; !slices.Equal(holding, want) {
+		if want := []string{"/events", "/instances", "/instances/{}", "/instances/{}/explanation", "/workloads", "/workloads/{}"}; !slices.Equal(holding, want) {
 			t.Errorf("members read the password at %v, want %v", holding, want)
 		}
 	})

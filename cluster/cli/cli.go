@@ -93,7 +93,7 @@ func (s *session) app(version string) *cli.App {
 			together("Log in to clusters, and switch between them", s.login(), s.logout(), s.contexts(), s.whoami()),
 			[]*cli.Command{s.web(version)},
 			together("Create, change and delete instances, images, volumes, tenants, …", s.create(), s.update(), s.delete()),
-			together("List resources, or show their details", s.list(), s.show()),
+			together("List resources, show their details, or explain placement", s.list(), s.show(), s.explain()),
 			together("Start, stop and restart instances", s.start(), s.stop(), s.restart()),
 			[]*cli.Command{s.waitFor(), s.apply(), s.logs(), s.top()},
 			together("Run a command in an instance, or attach to a VM's console", s.exec(), s.console()),

@@ -42,7 +42,7 @@ var otherVerbs = map[string]string{
 	"create": "create", "new": "create", "add": "create", "launch": "create", "run": "create", "rm": "delete", "delete": "delete", "remove": "delete", "destroy": "delete",
 	"start": "start", "boot": "start", "resume": "start", "unpause": "start", "pause": "stop", "suspend": "stop", "stop": "stop", "kill": "stop", "halt": "stop", "poweroff": "stop", "shutdown": "stop",
 	"restart": "restart", "reboot": "restart", "rollout": "restart", "edit": "update", "set": "update", "rename": "update", "update": "update",
-	"attach": "attach", "detach": "detach", "wait": "wait", "trace": "trace",
+	"attach": "attach", "detach": "detach", "wait": "wait", "trace": "trace", "explain": "explain", "why": "explain",
 }
 
 // otherResources are words of other tools for our things, all without an s at their end.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/explain"
 	"github.com/ciaocloud/ciao/cluster/controller/history"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
@@ -39,7 +40,8 @@ type Config struct {
 	// Address is where nodes reach this controller's API, host:port; without it there are neither
 	// logs nor commands.
 	Address string
-	// JoinTimeout is how long a node may take to join a log or a command; 0 is DefaultJoinTimeout.
+	// JoinTimeout is how long a node may take to join a log or a command, and the scheduler to
+	// explain a placement; 0 is DefaultJoinTimeout.
 	JoinTimeout time.Duration
 	// Blobs keeps the contents of images; nil is a cluster without uploaded images.
 	Blobs Blobs
@@ -96,11 +98,12 @@ type Controller struct {
 	maxImage    int64
 	noteFailed  atomic.Pointer[time.Time] // when NoteCertificate last failed
 
-	streams  *streams
-	samples  *samples
-	history  *history.Recorder
-	progress progress
-	traces   traces
+	scheduler *explain.Scheduler
+	streams   *streams
+	samples   *samples
+	history   *history.Recorder
+	progress  progress
+	traces    traces
 
 	mu      sync.Mutex
 	refused map[string]time.Time // when a tenant's refusal was last recorded
@@ -115,17 +118,21 @@ func New(config Config) (*Controller, error) {
 		store: config.Store, logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)), meter: cmp.Or(config.Meter, &state.Meter{}),
 		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), site: state.Site{SharedPorts: config.SharedPorts, Disks: config.Disks}, address: config.Address, joinTimeout: cmp.Or(config.JoinTimeout, DefaultJoinTimeout),
 		blobs: config.Blobs, revocations: config.Revocations, revokedFile: config.RevokedFile, authority: config.Authority, maxImage: cmp.Or(config.MaxImage, DefaultMaxImage),
-		history: newHistory(config.Store),
-		streams: newStreams(), samples: &samples{latest: map[string]cluster.NodeStatistics{}}, refused: map[string]time.Time{},
+		history:   newHistory(config.Store),
+		scheduler: explain.NewScheduler(cmp.Or(config.JoinTimeout, DefaultJoinTimeout)),
+		streams:   newStreams(), samples: &samples{latest: map[string]cluster.NodeStatistics{}}, refused: map[string]time.Time{},
 	}, nil
 }
 
-// Attach gives the controller the link, over which it asks nodes for logs and commands. The link
-// itself wants Receive, so it is made later.
-func (c *Controller) Attach(link Link) { c.link = link }
+// Attach sets the link, over which the controller asks nodes for logs and commands, and the
+// scheduler for explanations. The link needs Receive, so it is created after the controller.
+func (c *Controller) Attach(link Link) {
+	c.link = link
+	c.scheduler.Attach(link)
+}
 
-// Receive takes in what only the use cases need to know: statistics, progress, traces and refusals.
-// It waits for nothing.
+// Receive handles the frames that only the use cases need: statistics, progress, traces,
+// explanations and refusals. It never blocks.
 func (c *Controller) Receive(_ context.Context, f ssntp.Frame) {
 	c.meter.Received(f.Operand)
 	c.notePresence(f)
@@ -142,7 +149,9 @@ func (c *Controller) Receive(_ context.Context, f ssntp.Frame) {
 		err = c.streams.refused(f)
 	case ssntp.TraceReport:
 		err = payload.Handle(f.Payload, func(body payload.TraceReport) { c.keepTraces(f.Source, body.Traces) })
-	case ssntp.InvalidFrame, ssntp.NotAuthorized:
+	case ssntp.Explained, ssntp.InvalidFrame:
+		err = c.scheduler.Receive(f)
+	case ssntp.NotAuthorized:
 		c.logger.Debug("frame", slog.Any("operand", f.Operand), slog.Any("source", f.Source))
 	}
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 // Names maps ids to the names that one of the scopes may see, and leaves other ids out.
 //
 // Every scope gets the name of a node whose id it knows. A tenant learns only the ids of nodes that
-// its own resources were placed on, and Traces names those nodes too.
+// its own resources were or would be placed on, and Traces names those nodes too.
 func (c *Controller) Names(ctx context.Context, scopes, ids []string) (map[string]string, error) {
 	return read(ctx, c, func(r store.Reader) (map[string]string, error) {
 		names := map[string]string{}

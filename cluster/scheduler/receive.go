@@ -16,6 +16,8 @@ func (s *Scheduler) Receive(_ context.Context, f ssntp.Frame) {
 	switch f.Operand {
 	case ssntp.Place:
 		err = receive(f, s.place)
+	case ssntp.Explain:
+		err = receive(f, s.explain)
 	case ssntp.Revoke:
 		err = receive(f, s.revoke)
 	case ssntp.Inventory:

@@ -3,11 +3,14 @@ package scheduler
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/scheduler/placement"
@@ -44,8 +47,9 @@ type Revocations interface {
 // Scheduler is the hub, the server of all daemons. Make it with New.
 type Scheduler struct {
 	*ssntp.Server
-	logger  *slog.Logger
-	revoked Revocations
+	logger     *slog.Logger
+	revoked    Revocations
+	rehearsals errgroup.Group // that compute explanations
 
 	mu          sync.Mutex
 	cluster     *placement.Cluster
@@ -62,6 +66,7 @@ func New(config Config) (*Scheduler, error) {
 		inventories: map[ssntp.ID]*inventory{},
 		revoked:     config.Revocations,
 	}
+	s.rehearsals.SetLimit(maxRehearsals)
 	config.Server.Owner = s
 	var err error
 	if s.Server, err = ssntp.NewServer(config.Server); err != nil {
@@ -73,7 +78,7 @@ func New(config Config) (*Scheduler, error) {
 // Run serves the listener until ctx ends, and waits for everything it started.
 func (s *Scheduler) Run(ctx context.Context, listener net.Listener) error {
 	s.logger.Info("scheduler listens", "address", listener.Addr().String())
-	return s.Server.Run(ctx, listener)
+	return errors.Join(s.Server.Run(ctx, listener), s.rehearsals.Wait())
 }
 
 // Present are the connected peers, in no order.

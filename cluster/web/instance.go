@@ -2,7 +2,9 @@ package web
 
 import (
 	"cmp"
+	"context"
 	"slices"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -58,8 +60,8 @@ const maxAttachable = 5 // volumes that an instance's page offers
 
 type instanceData struct {
 	Instance   instanceHead
-	Advice     string // what to do about an instance that does not run
-	Placement  string
+	Advice     string            // what to do about an instance that does not run
+	Present    []string          // how the scheduler sees it now
 	Refusals   []cluster.Refusal // with the names of nodes
 	Ports      []nouns.PortRange
 	SSH        string
@@ -79,10 +81,11 @@ func showInstance(r *request) (page, error) {
 	if err != nil {
 		return p, err
 	}
+	explanation := r.explanation(head.Instance)
 	data := instanceData{
 		Instance:  head,
-		Advice:    advice(head.instanceRow),
-		Placement: head.Explanation,
+		Advice:    nouns.Advice(explanation),
+		Present:   nouns.PresentLines(explanation),
 		Ports:     nouns.PortRanges(head.Ports),
 		SSH:       nouns.SSHCommand(head.SSH),
 		LocalData: localData[head.LocalData],
@@ -106,25 +109,22 @@ func showInstance(r *request) (page, error) {
 	return p, nil
 }
 
-// advice is the next step for an instance that does not run.
-func advice(i instanceRow) string {
-	switch {
-	case i.State == cluster.Failed && i.Node == "" && len(i.Refusals) == 0:
-		return "It has no node. Create it from a workload that needs less, or ask an operator for capacity and start it again."
-	case i.State == cluster.Failed:
-		return "Start it again once the cause is fixed."
-	case i.State == cluster.Exited && i.Troubled():
-		return "Its program ended on its own. The log usually says why."
-	case i.State == cluster.Exited:
-		return "Its program has finished. A server must stay in the foreground to keep an instance running."
-	case i.State == cluster.Missing:
-		return "Its node has stopped reporting, and the instance may still be running there. It returns with the node, unless an operator marks the node as lost."
-	case i.State == cluster.Stopped:
-		return "It was stopped on request, and keeps its name, addresses and disks."
-	case i.Troubled():
-		return "The cluster keeps trying."
+// explainTimeout keeps a page from waiting for a scheduler that hangs.
+const explainTimeout = 2 * time.Second
+
+// explanation adds the scheduler's present view to an instance, where the caller can get one.
+func (r *request) explanation(i api.Instance) api.InstanceExplanation {
+	var e api.InstanceExplanation
+	if i.Node == "" || r.Caller.Operator {
+		ctx, cancel := context.WithTimeout(r.Context(), explainTimeout)
+		defer cancel()
+		e, _ = r.Client.ExplainInstance(ctx, i.ID) // the page is useful without
 	}
-	return ""
+	if e.Instance.Node != i.Node { // it has moved meanwhile
+		return api.InstanceExplanation{Instance: i}
+	}
+	e.Instance = i
+	return e
 }
 
 func instanceEvents(r *request) (page, error) {

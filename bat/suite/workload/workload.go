@@ -64,6 +64,13 @@ func Suite() bat.Suite {
 			Run:         noSuchNode,
 		},
 		{
+			Name:        "Explain",
+			Summary:     "ciao explain says where an instance would go, and why it is there.",
+			Description: "Explains a workload that requires a node and one that requires an unknown host, then an instance of the first.",
+			Expected:    "The first fits on its node, and the second names the failed requirement. The instance's explanation has node, policy and shares.",
+			Run:         explain,
+		},
+		{
 			Name:        "TooMuchMemory",
 			Summary:     "An instance that fits no node fails, and says why.",
 			Description: "Creates an instance that requires more memory than any node has.",

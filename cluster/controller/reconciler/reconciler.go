@@ -116,7 +116,7 @@ func (r *Reconciler) Receive(ctx context.Context, f ssntp.Frame) {
 		} else { // it still proves that the node is alive
 			r.unreadable(f, err)
 		}
-	case ssntp.TraceReport, ssntp.InvalidFrame, ssntp.NotAuthorized:
+	case ssntp.TraceReport, ssntp.Explained, ssntp.InvalidFrame, ssntp.NotAuthorized:
 		return
 	}
 	r.box.post(ctx, m)

@@ -1,0 +1,173 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+func (s *session) explain() *cli.Command {
+	return &cli.Command{
+		Name:        "explain",
+		Usage:       "Explain where instances are placed, and why",
+		UsageText:   "  ciao explain instance web-1\n  ciao explain workload web.yaml --instances 3",
+		Subcommands: []*cli.Command{s.explainInstance(), s.explainWorkload()},
+	}
+}
+
+func (s *session) explainInstance() *cli.Command {
+	return s.output.For(&cli.Command{
+		Name:      "instance",
+		ArgsUsage: "INSTANCE",
+		Usage:     "Explain why an instance is on its node, or why it does not run",
+		UsageText: "  ciao explain instance web-1\n  ciao --admin explain instance web-1 -o json",
+		Description: `The reason for a placement is the one recorded at the time. Lines with "now" describe the cluster
+as it is. Operators also see how much of each node is allocated.`,
+		BashComplete: s.complete(instances),
+		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+			e, err := c.ExplainInstance(ctx, args[0])
+			switch {
+			case err != nil:
+				return instances.hint(ctx, c, args[0], unknownToController(err))
+			case !s.wantsText():
+				return terminal.Show(streams.Out, s.output, e, nil)
+			}
+			lines := nouns.InstanceStory(e)
+			if next := nextCommand(e); next != "" {
+				lines = append(lines, "next: `"+next+"`")
+			}
+			return s.writeLines(ctx, streams.Out, lines)
+		}),
+	})
+}
+
+// nextCommand is the command that goes with the advice about an instance.
+func nextCommand(e api.InstanceExplanation) string {
+	switch i := e.Instance; {
+	case e.Present != nil && e.Present.Refusal != "":
+		return "" // a start would find no node
+	case i.State == cluster.Exited:
+		return "ciao logs " + i.Name
+	case i.State == cluster.Failed, i.State == cluster.Stopped:
+		return "ciao start instance " + i.Name
+	}
+	return ""
+}
+
+func (s *session) explainWorkload() *cli.Command {
+	var count int
+	return s.output.For(&cli.Command{
+		Name:      "workload",
+		ArgsUsage: "FILE|WORKLOAD…",
+		Usage:     "Explain where new instances would go, without creating anything",
+		UsageText: "  ciao explain workload web.yaml\n  ciao explain workload web --instances 20\n  ciao explain workload db.yaml -f '{{.fits}}'",
+		Description: `Checks quotas, images, volumes and ports, and asks the scheduler. Nothing is reserved. Several
+workloads are explained as if their instances were created together. FILE is any file that
+ciao create workload or ciao apply reads, and - is standard input.
+The exit code is 0 even if the instances do not fit.`,
+		Flags:        []cli.Flag{&cli.IntFlag{Name: "instances", Value: 1, Destination: &count, Usage: "ask about this `NUMBER` of instances of each workload"}},
+		BashComplete: s.completeAll(workloads),
+		Action: func(run *cli.Context) error {
+			if count < 1 || count > cluster.MaxBatch {
+				return terminal.Usage("--instances must be from 1 to %d", cluster.MaxBatch)
+			}
+			asked, err := interruptible(run.Context, func() ([]api.ExplainWorkload, error) {
+				return workloadsToExplain(unique(run.Args().Slice()), terminal.StreamsOf(run))
+			})
+			if err != nil {
+				return err
+			}
+			if run.IsSet("instances") {
+				for i := range asked {
+					asked[i].Count = count
+				}
+			}
+			return s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
+				found, err := c.ExplainWorkloads(ctx, asked...)
+				switch {
+				case err != nil:
+					return workloads.hint(ctx, c, "", unknownToController(err))
+				case !s.wantsText():
+					return terminal.ShowAll(streams.Out, s.output, found, nil)
+				}
+				var lines []string
+				for _, e := range found {
+					lines = append(append(lines, ""), nouns.WorkloadStory(e)...)
+				}
+				return s.writeLines(ctx, streams.Out, lines[min(1, len(lines)):])
+			})(run)
+		},
+	})
+}
+
+// workloadsToExplain reads the arguments. One that could be a workload's name or id is taken as
+// that, unless there is such a file.
+func workloadsToExplain(args []string, streams terminal.Streams) (asked []api.ExplainWorkload, err error) {
+	for _, arg := range args {
+		if info, err := os.Stat(arg); (err != nil || info.IsDir()) && (cluster.ValidName(arg) || cluster.ValidID(arg)) {
+			asked = append(asked, api.ExplainWorkload{Workload: arg})
+			continue
+		}
+		file := &config.Files{Notify: notes(streams.Err)}
+		if err := readFiles(file, []string{arg}, streams.In); err != nil {
+			return nil, err
+		}
+		if len(file.Workloads)+len(file.Instances) == 0 {
+			return nil, fmt.Errorf("%s: %w: the file has no workload", title(arg), cluster.ErrInvalid)
+		}
+		asked = append(asked, workloadsOf(file.Manifest)...)
+	}
+	return asked, nil
+}
+
+// workloadsOf returns the workloads that a manifest defines or uses, each with the number of its
+// instances there.
+func workloadsOf(manifest config.Manifest) (asked []api.ExplainWorkload) {
+	index := map[string]int{}
+	for _, w := range manifest.Workloads {
+		index[w.Name] = len(asked)
+		asked = append(asked, api.ExplainWorkload{Definition: new(api.NewWorkload(w.Name, w.Visibility, w.Spec))})
+	}
+	for _, entry := range manifest.Instances {
+		if _, known := index[entry.Workload]; !known {
+			index[entry.Workload] = len(asked)
+			asked = append(asked, api.ExplainWorkload{Workload: entry.Workload})
+		}
+		asked[index[entry.Workload]].Count += entry.Count
+	}
+	return asked
+}
+
+// unknownToController rewords the answer of a controller that lacks the route.
+func unknownToController(err error) error {
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Status == http.StatusNotFound && p.Kind == "" {
+		return fmt.Errorf("%w: the controller is too old to explain placements; ask an operator to upgrade it", cluster.ErrUnavailable)
+	}
+	return err
+}
+
+func (s *session) wantsText() bool { return s.output.Format == "table" && s.output.Template == "" }
+
+// writeLines prints lines with names in place of ids.
+func (s *session) writeLines(ctx context.Context, out io.Writer, lines []string) error {
+	for i, line := range lines {
+		lines[i] = terminal.Printable(line)
+	}
+	text := strings.Join(lines, "\n")
+	s.names.rewrite(ctx, nil, &text)
+	_, err := fmt.Fprintln(out, terminal.Escape(text))
+	return err
+}
