@@ -4,8 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/mattn/go-shellwords"
-
+	"github.com/ciaocloud/ciao/internal/cmdline"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -62,10 +61,9 @@ func argument(text, placeholder string) string {
 
 // splitCommand splits a field into words as a shell does, because an image may have no shell.
 func splitCommand(line string) ([]string, error) {
-	parser := &shellwords.Parser{} // expands neither variables nor commands
-	words, err := parser.Parse(line)
-	if err != nil || parser.Position >= 0 {
-		return nil, invalid("the command has an unclosed quote or shell syntax, but no shell runs it; write sh -c '…' to use one")
+	words, err := cmdline.Split(line)
+	if err != nil {
+		return nil, invalid("the command is too long, or has an unclosed quote or shell syntax, but no shell runs it; write sh -c '…' to use one")
 	}
 	return words, nil
 }
