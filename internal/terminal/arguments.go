@@ -50,6 +50,9 @@ func (l *line) arguments() ([]string, error) {
 		return slices.Concat(l.words, []string{"--"}, l.behind), l.count(l.behind, []argument{{name: "COMMAND", several: true}})
 	}
 	all := slices.Concat(l.words, l.behind)
+	if err := l.surplus(all); err != nil {
+		return nil, err
+	}
 	return all, l.count(all, argumentsOf(l.command().ArgsUsage))
 }
 
@@ -78,6 +81,8 @@ func (l *line) count(words []string, wanted []argument) error {
 func (l *line) usage() string {
 	command, usage := l.command(), l.name()
 	switch {
+	case isGroup(command) && command.ArgsUsage != "":
+		usage += " COMMAND |"
 	case isGroup(command):
 		usage += " COMMAND"
 	case len(command.Subcommands) > 0:

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -48,6 +49,17 @@ func (p *program) complete(ctx context.Context, args []string, withHelp bool) er
 	return err
 }
 
+// Complete returns what the last of args, which may be empty, can become, and whether it may be a
+// file. The value of --flag=VALUE is returned without its flag. An app runs only once.
+func Complete(ctx context.Context, app *cli.App, args []string, hints Hints) (words []string, files bool) {
+	app.Writer, app.ErrWriter = io.Discard, io.Discard
+	words, files = prepare(app, hints).candidates(ctx, args[:len(args)-1], args[len(args)-1])
+	for i, word := range words {
+		words[i], _, _ = strings.Cut(word, "\t")
+	}
+	return words, files
+}
+
 // filesToo finds out whether an argument or a value may be the name of a file, by what it is
 // called.
 var filesToo = regexp.MustCompile("FILE|FOLDER|DIRECTORY|PATH|SOURCE")
@@ -71,6 +83,9 @@ func (p *program) candidates(ctx context.Context, before []string, begun string)
 	case len(command.Subcommands) > 0:
 		for _, below := range command.VisibleCommands() {
 			words = append(words, below.Name+"\t"+below.Usage)
+		}
+		if command.ArgsUsage != "" { // a subcommand may be implied
+			words, files = append(words, l.ask(ctx, command.BashComplete)...), filesToo.MatchString(command.ArgsUsage)
 		}
 	case len(l.words) < len(own) && !l.split || slices.ContainsFunc(own, func(a argument) bool { return a.several }):
 		words, files = l.ask(ctx, command.BashComplete), filesToo.MatchString(command.ArgsUsage)

@@ -22,4 +22,4 @@ func enableEscapes(*os.File) {}
 
 func rawOutput(*os.File) (restore func()) { return func() {} }
 
-func rawKeys(in *os.File) io.Reader { return in }
+func rawKeys(in io.Reader) io.Reader { return in }

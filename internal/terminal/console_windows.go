@@ -35,9 +35,9 @@ func addMode(out *os.File, bits uint32) (restore func()) {
 }
 
 // rawKeys forwards Ctrl-Z, which package os reports as the end of a console's input.
-func rawKeys(in *os.File) io.Reader { return consoleKeys{in} }
+func rawKeys(in io.Reader) io.Reader { return consoleKeys{in} }
 
-type consoleKeys struct{ in *os.File }
+type consoleKeys struct{ in io.Reader }
 
 // Read implements io.Reader.
 func (c consoleKeys) Read(p []byte) (int, error) {

@@ -22,6 +22,9 @@ type Hints struct {
 	// Verbatim reports whether all that follows a command's first arguments is an argument too, even
 	// if it looks like a flag. command includes the program's name.
 	Verbatim func(command string, arguments []string) bool
+	// Implied returns the subcommand that a top-level command means if it is followed by args, which
+	// do not begin with one and may be empty. "" is none.
+	Implied func(command string, args []string) string
 }
 
 // destroying are commands and flags that are never proposed: who follows a proposal without a
@@ -79,6 +82,18 @@ func (l *line) unknown(words []string) error {
 		hint = "did you mean " + strings.Join(near, " or ") + "?"
 	}
 	return Usage("%s has no command %q; %s", l.name(), words[0], hint)
+}
+
+// surplus returns the error for arguments of a top-level command that takes none, if other tools
+// give them a meaning.
+func (l *line) surplus(words []string) error {
+	if len(l.path) != 2 || l.command().ArgsUsage != "" || len(words) == 0 {
+		return nil
+	}
+	if use, sure := l.program.meant(append([]string{l.command().Name}, words...)); use != "" && sure {
+		return Usage("%s takes no arguments; use `%s %s`", l.name(), l.program.app.Name, use)
+	}
+	return nil
 }
 
 // once leaves one name of each command.

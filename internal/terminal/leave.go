@@ -4,9 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"os"
-
-	"golang.org/x/term"
 )
 
 // LeaveKey is Ctrl-], as of telnet(1) and virsh(1): no program that lives at a serial console needs
@@ -40,8 +37,8 @@ func (l *leaving) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Attended says that a person is at both ends: the keys and the screen.
+// Attended reports whether both input and output are terminals.
 func Attended(streams Streams) bool {
-	keys, ok := streams.In.(*os.File)
-	return ok && term.IsTerminal(int(keys.Fd())) && Interactive(streams.Out)
+	_, ok := Keyboard(streams.In)
+	return ok && Interactive(streams.Out)
 }

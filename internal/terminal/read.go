@@ -37,6 +37,9 @@ func (p *program) read(ctx context.Context, args []string) (*line, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !l.has(helpFlag) {
+		l.imply(l.behind)
+	}
 	// Only now is the command known to which flags before it belong.
 	for i, g := range l.flags {
 		flag := l.defined(g.name)
@@ -111,6 +114,8 @@ func (l *line) descend(args []string) ([]string, error) {
 	case top && args[0] == "version":
 		l.flags = append(l.flags, given{name: "--version"})
 		return nil, nil
+	case below == nil && l.imply(args):
+		return args, nil
 	case below == nil:
 		return nil, l.unknown(args)
 	case top && below.Name == help: // help list nodes is list nodes --help
@@ -119,6 +124,18 @@ func (l *line) descend(args []string) ([]string, error) {
 		l.path = append(l.path, below)
 	}
 	return args[1:], nil
+}
+
+// imply descends to the subcommand that the hints imply before args, if there is one.
+func (l *line) imply(args []string) bool {
+	if len(l.path) != 2 || l.program.hints.Implied == nil {
+		return false
+	}
+	below := l.command().Command(l.program.hints.Implied(l.command().Name, args))
+	if below != nil {
+		l.path = append(l.path, below)
+	}
+	return below != nil
 }
 
 // runs says whether the first word left is that of a command that this one runs.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"regexp"
 	"strconv"
 
@@ -14,14 +15,28 @@ import (
 // exitCode makes of the error. A wrong use is one sentence on standard error. When ctx ends, so
 // does the context of the command. hints may be left out.
 func Run(ctx context.Context, app *cli.App, args []string, streams Streams, exitCode func(error) int, hints ...Hints) int {
+	err := Execute(ctx, app, args, streams, append(hints, Hints{})[0])
+	Report(streams.Err, app.Name, err)
+	return ExitCode(err, exitCode)
+}
+
+// Execute runs a command line, and returns its error without printing it. An app runs only once.
+func Execute(ctx context.Context, app *cli.App, args []string, streams Streams, hints Hints) error {
 	app.Reader, app.Writer, app.ErrWriter = streams.In, streams.Out, streams.Err
-	p := prepare(app, append(hints, Hints{})[0])
-	err := p.run(ctx, args)
+	return prepare(app, hints).run(ctx, args)
+}
+
+// Report prints the error of a program, unless it is nil or silent.
+func Report(w io.Writer, program string, err error) {
+	if _, silent := errors.AsType[silentError](err); err != nil && !silent {
+		fmt.Fprintf(w, "%s: %s\n", program, message(err))
+	}
+}
+
+// ExitCode returns 0 for nil, ExitUsage for a usage error, and else what exitCode makes of err.
+func ExitCode(err error, exitCode func(error) int) int {
 	if err == nil {
 		return 0
-	}
-	if _, silent := errors.AsType[silentError](err); !silent {
-		fmt.Fprintf(streams.Err, "%s: %s\n", app.Name, message(err))
 	}
 	if _, usage := errors.AsType[usageError](err); usage {
 		return ExitUsage

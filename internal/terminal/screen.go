@@ -25,19 +25,19 @@ func OpenScreen(streams Streams, keys bool) (*Screen, error) {
 		return nil, Usage("standard output is not a terminal: leave --tty out")
 	}
 	s := &Screen{Keys: streams.In, out: streams.Out.(*os.File), restore: func() {}}
-	in, ok := streams.In.(*os.File)
-	if !keys || !ok || !term.IsTerminal(int(in.Fd())) {
+	in, ok := Keyboard(streams.In)
+	if !keys || !ok {
 		return s, nil
 	}
-	state, err := term.MakeRaw(int(in.Fd()))
+	state, err := term.MakeRaw(in)
 	if err != nil {
 		return nil, fmt.Errorf("put the terminal into raw mode: %w", err)
 	}
 	restoreOutput := rawOutput(s.out)
-	s.Keys = rawKeys(in)
+	s.Keys = rawKeys(streams.In)
 	s.restore = func() {
 		restoreOutput()
-		_ = term.Restore(int(in.Fd()), state) // fails only if the terminal is gone
+		_ = term.Restore(in, state) // fails only if the terminal is gone
 	}
 	return s, nil
 }

@@ -36,7 +36,8 @@
 //   - BashComplete prints what the next argument may be, a line each, for every shell; [Words] does
 //     so for fixed words. Flags take theirs from [Hints]. Files are offered as well where the
 //     name of an argument or of a flag's value has FILE, FOLDER, DIRECTORY, PATH or SOURCE in it.
-//   - A command with Subcommands and no Action shows its help.
+//   - A command with Subcommands and no Action shows its help, unless [Hints] imply a subcommand.
+//     Its ArgsUsage and BashComplete are then those of what may follow in place of one.
 //   - With SkipFlagParsing, everything after the command's name is an argument.
 //
 // Of flags, the long name comes first, the short one is an alias, and Usage has the name of the
@@ -72,6 +73,16 @@ func Standard() Streams {
 func Interactive(w io.Writer) bool {
 	file, ok := w.(*os.File)
 	return ok && term.IsTerminal(int(file.Fd()))
+}
+
+// Keyboard returns the file descriptor of r, and whether that is a terminal. r may be a file, or a
+// reader that stands for one.
+func Keyboard(r io.Reader) (fd int, ok bool) {
+	file, ok := r.(interface{ Fd() uintptr })
+	if !ok {
+		return 0, false
+	}
+	return int(file.Fd()), term.IsTerminal(int(file.Fd()))
 }
 
 // message is an error made safe for a terminal. Its further lines are set in, so that none looks
