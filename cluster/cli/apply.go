@@ -76,19 +76,8 @@ func (s *session) applyManifest(ctx context.Context, c *client.Client, files *co
 		return err
 	}
 	c = c.ForTenant(tenant)
-	workloads, err := c.Workloads(ctx)
+	p, err := checkedPlan(ctx, c, files, streams.Err)
 	if err != nil {
-		return err
-	}
-	instances, err := c.Instances(ctx, client.InstanceFilter{})
-	if err != nil {
-		return err
-	}
-	p, err := planOf(files, workloads, instances)
-	if err != nil {
-		return err
-	}
-	if err := p.check(ctx, c, streams.Err); err != nil {
 		return err
 	}
 	if !dry {

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"maps"
 	"reflect"
 	"slices"
@@ -9,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -33,6 +36,23 @@ type planned[T any] struct {
 }
 
 type thing struct{ kind, name string }
+
+// checkedPlan returns the plan for the client's tenant, if it passes every check.
+func checkedPlan(ctx context.Context, c *client.Client, files *config.Files, warnings io.Writer) (*plan, error) {
+	workloads, err := c.Workloads(ctx)
+	if err != nil {
+		return nil, err
+	}
+	instances, err := c.Instances(ctx, client.InstanceFilter{})
+	if err != nil {
+		return nil, err
+	}
+	p, err := planOf(files, workloads, instances)
+	if err != nil {
+		return nil, err
+	}
+	return p, p.check(ctx, c, warnings)
+}
 
 // planOf compares the files with what exists, in time linear in both.
 func planOf(files *config.Files, workloads []api.Workload, instances []api.Instance) (*plan, error) {

@@ -72,6 +72,9 @@ type session struct {
 	config client.Selection
 	output terminal.Output
 	names  *directory // set once a command is connected
+
+	shell    *shell // set for a line of `ciao shell`
+	offerIDs bool   // completion offers ids instead of names
 }
 
 func (s *session) app(version string) *cli.App {
@@ -91,7 +94,7 @@ func (s *session) app(version string) *cli.App {
 		},
 		Commands: slices.Concat(
 			together("Log in to clusters, and switch between them", s.login(), s.logout(), s.contexts(), s.whoami()),
-			[]*cli.Command{s.web(version)},
+			together("Open the web UI in your browser, or a prompt for these commands", s.web(version), s.shellCommand(version)),
 			together("Create, change and delete instances, images, volumes, tenants, …", s.create(), s.update(), s.delete()),
 			together("List resources, show their details, or explain placement", s.list(), s.show(), s.explain()),
 			together("Start, stop and restart instances", s.start(), s.stop(), s.restart()),

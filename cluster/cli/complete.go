@@ -36,7 +36,11 @@ func (s *session) offer(run *cli.Context, n namer, given []string) {
 		return
 	}
 	defer c.Close()
-	names, err := n.names(ctx, c)
+	list := n.names
+	if identified, ok := n.(resource); ok && s.offerIDs {
+		list = identified.ids
+	}
+	names, err := list(ctx, c)
 	if err != nil {
 		return
 	}

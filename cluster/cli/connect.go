@@ -49,6 +49,9 @@ func (s *session) client(operator bool) (*client.Client, error) {
 			return nil, terminal.Usage("no cluster is selected; %s", remedy)
 		}
 	}
+	if s.shell != nil {
+		return s.shell.connections.borrow(config)
+	}
 	return client.New(config)
 }
 

@@ -59,7 +59,7 @@ func (s *session) contexts() *cli.Command {
 				Usage:        "Make a context the current one",
 				UsageText:    "  ciao context use staging",
 				BashComplete: completeContexts,
-				Action:       withContexts(useContext),
+				Action:       withContexts(s.useContext),
 			},
 			{
 				Name:         "delete",
@@ -147,14 +147,24 @@ func roleOf(login client.Login) string {
 	return api.RoleTenant
 }
 
-func useContext(run *cli.Context, contexts client.Contexts) error {
+func (s *session) useContext(run *cli.Context, contexts client.Contexts) error {
 	name := run.Args().First()
 	if err := contexts.Use(run.Context, name); err != nil {
 		return err
 	}
 	tell(run.App.ErrWriter, "Context %q is now the current one.", name)
-	warnOfVariables(run.App.ErrWriter, name)
+	s.switchTo(run.App.ErrWriter, name)
 	return nil
+}
+
+// switchTo follows a change of the current context. A shell uses it whatever the variables say.
+func (s *session) switchTo(w io.Writer, name string) {
+	if s.shell == nil {
+		warnOfVariables(w, name)
+		return
+	}
+	s.shell.initial = client.Selection{Context: name}
+	s.shell.selection = s.shell.initial
 }
 
 func deleteContexts(run *cli.Context, contexts client.Contexts, names ...string) error {

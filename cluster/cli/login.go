@@ -58,6 +58,7 @@ func (s *session) login() *cli.Command {
 				return err
 			}
 			tellOfLogin(run.App.ErrWriter, name, login, existed)
+			s.switchTo(run.App.ErrWriter, name)
 			return nil
 		},
 	}
@@ -143,7 +144,6 @@ func tellOfLogin(w io.Writer, name string, login client.Login, existed bool) {
 	tell(w, "Logged in to %s as %s (%s) until %s.", login.Controller, login.Certificate.Subject.CommonName,
 		strings.Join(who, separator), login.Certificate.NotAfter.Local().Format(time.DateOnly))
 	tell(w, "Context %q was %s and is now the current one.", name, verb)
-	warnOfVariables(w, name)
 }
 
 // tell writes a line that may contain text from a file or a certificate.

@@ -63,6 +63,7 @@ type namer interface {
 type resource interface {
 	namer
 	Singular() string
+	ids(context.Context, *client.Client) ([]string, error)
 	command(s *session, verb string) *cli.Command
 	hint(ctx context.Context, c *client.Client, ref string, err error) error
 }
@@ -96,6 +97,16 @@ func (n noun[T]) connected(s *session, do action) cli.ActionFunc {
 func (n noun[T]) names(ctx context.Context, c *client.Client) ([]string, error) {
 	items, err := n.List(c, ctx)
 	return namesOf(items, n.Name), err
+}
+
+// ids returns nothing for a noun that shows none.
+func (n noun[T]) ids(ctx context.Context, c *client.Client) ([]string, error) {
+	id := terminal.Choose(n.DetailColumns(), "id")
+	if len(id) == 0 {
+		return nil, nil
+	}
+	items, err := n.List(c, ctx)
+	return namesOf(items, id[0].Value), err
 }
 
 func (n noun[T]) hint(ctx context.Context, c *client.Client, ref string, err error) error {

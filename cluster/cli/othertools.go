@@ -15,6 +15,7 @@ func (s *session) hints() terminal.Hints {
 		"--format": "-f TEMPLATE or -o json", "--quiet": "-f '{{.id}}'", "-q": "-f '{{.id}}'", "--namespace": "--tenant", "-n": "--tenant for a namespace",
 		"--all-namespaces": "--admin", "-A": "--admin", "--replicas": "--instances", "--count": "--instances", "--selector": "--label", "-l": "--label",
 		"--filter": "--label or --state", "--filename": "--file", "--json": "-o json", "--yaml": "-o yaml", "--watch": "`ciao list events --follow`", "-w": "`ciao list events --follow`",
+		"--host": "--controller HOST:PORT", "shell -p": "--controller HOST:PORT", "shell --port": "--controller HOST:PORT",
 		"exec -w": inDirectory, "exec --workdir": inDirectory,
 	}}
 }
@@ -27,6 +28,7 @@ var otherCommands = map[string]string{
 	"pull": "create image", "push": "create image", "build": "create image", "tag": "update image", "port": "show instance", "log": "logs", "tail": "logs",
 	"ssh": "exec -it", "shell": "exec -it", "sh": "exec -it", "enter": "exec -it", "connect": "console", "cp": "exec -i INSTANCE tee PATH", "copy": "exec -i INSTANCE tee PATH",
 	"drain": "evacuate", "cordon": "evacuate", "uncordon": "restore", "plan": "apply --dry-run", "diff": "apply --dry-run", "deploy": "apply", "backup": "store backup",
+	"client": "shell --controller HOST:PORT", "repl": "shell", "list-nodes": "list nodes",
 	"ui": "web", "dashboard": "web", "webui": "web", "gui": "web",
 }
 
@@ -69,6 +71,11 @@ func meant(words []string) (use string, sure bool) {
 	first, rest := words[0], words[1:]
 	if len(rest) > 0 && contextCommands[first+" "+rest[0]] != "" {
 		return strings.Join(append([]string{"context", contextCommands[first+" "+rest[0]]}, rest[1:]...), " "), true
+	}
+	if len(rest) == 1 && strings.ContainsAny(rest[0], `./\`) { // a file
+		if use := map[string]string{"start": "apply -f ", "shell": "shell < "}[first]; use != "" {
+			return use + terminal.Quote(rest[0]), true
+		}
 	}
 	if resource := resourceOf(first); resource != "" { // docker volume rm data; virsh pools
 		if len(rest) == 0 {

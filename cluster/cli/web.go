@@ -119,7 +119,7 @@ func (w *webCommand) serve(ctx context.Context, c *client.Client, caller api.Cal
 	}
 	if inForeground(streams) {
 		fmt.Fprintln(streams.Err, "Press Enter for another link.")
-		go func() { // a read cannot be cancelled, so this ends with the process
+		go func() { // a read cannot be cancelled, so this ends with the process or the shell's line
 			for lines := bufio.NewScanner(streams.In); lines.Scan(); {
 				fmt.Fprintln(streams.Out, newLink())
 			}

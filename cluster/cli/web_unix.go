@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"os"
 	"os/exec"
 	"os/signal"
 	"syscall"
@@ -16,12 +15,12 @@ import (
 // inForeground reports whether the command can read keys from a terminal. If it is moved to the
 // background later, reading fails instead of stopping the process.
 func inForeground(streams terminal.Streams) bool {
-	keys, ok := streams.In.(*os.File)
+	keys, ok := terminal.Keyboard(streams.In)
 	if !ok {
 		return false
 	}
 	signal.Ignore(syscall.SIGTTIN)
-	group, err := unix.IoctlGetInt(int(keys.Fd()), unix.TIOCGPGRP)
+	group, err := unix.IoctlGetInt(keys, unix.TIOCGPGRP)
 	return err == nil && group == syscall.Getpgrp()
 }
 

@@ -44,6 +44,7 @@ type Client struct {
 
 	bearer    string // a session's token or an API key
 	forwarded string // address of the browser that requests are made for
+	borrowed  bool   // another client owns the connections
 }
 
 // New returns a client. It sends nothing before the first call.
@@ -115,8 +116,19 @@ func (c *Client) ForTenant(tenant string) *Client {
 // ActsFor is the id or name of the tenant that the client was told to act for, if any.
 func (c *Client) ActsFor() string { return c.tenant }
 
+// Borrow returns the same client with a Close that does nothing, so that its connections stay open
+// for the next borrower.
+func (c *Client) Borrow() *Client {
+	other := *c
+	other.borrowed = true
+	return &other
+}
+
 // Close closes idle connections.
 func (c *Client) Close() {
+	if c.borrowed {
+		return
+	}
 	c.http.CloseIdleConnections()
 	c.stream.CloseIdleConnections()
 }

@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/cmdline"
+	"github.com/ciaocloud/ciao/internal/lineedit"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// secret matches commands that may hold a credential.
+var secret = regexp.MustCompile(`(?is)` + strings.Join([]string{
+	`ciao_(key|session|invitation)_|ciao1\.`, // our own
+	`passw|passphrase|secret|private.key|authorization|bearer `,
+	`(token|key|pass|pwd|auth)"?[=:]|-(token|api-?key|pass|auth) `,
+	`://[^/ ]*:[^/ ]*@`,
+	`(mysql|mariadb).* -p|redis-cli.* -a |curl.* (-u|--user)`,
+}, "|"))
+
+func (sh *shell) openHistory() *lineedit.History {
+	file := ""
+	if contexts, err := client.UserContexts(); err == nil {
+		file = filepath.Join(contexts.Directory, "history")
+	}
+	history, err := lineedit.OpenHistory(file)
+	sh.warnOfHistory(err)
+	return history
+}
+
+func (sh *shell) warnOfHistory(err error) {
+	if err != nil {
+		tell(sh.streams.Err, "warning: the history of this shell is not saved: %v", err)
+	}
+}
+
+// record adds a command to the history, without its here-document. The file gets only commands that
+// exist and hold no credential: a password that is pasted at the prompt is no command.
+func (sh *shell) record(history *lineedit.History, command cmdline.Command) {
+	line := command.Text
+	if strings.Contains(line, "\n") {
+		line = strings.Join(namesOf(command.Words, quoteOnOneLine), " ")
+	}
+	history.Remember(line)
+	words := withoutProgram(command.Words)
+	if len(words) == 0 || strings.HasPrefix(command.Text, " ") || secret.MatchString(line) || secret.MatchString(strings.Join(words, " ")) {
+		return
+	}
+	app, _ := sh.app()
+	flag, _, _ := strings.Cut(words[0], "=")
+	if known := app.Command(words[0]); known != nil && !known.Hidden || words[0] == "help" || isFlag.MatchString(flag) {
+		sh.warnOfHistory(history.Save(line))
+	}
+}
+
+var isFlag = regexp.MustCompile(`^(-[a-z]|--[a-z][a-z-]*)$`)
+
+func quoteOnOneLine(word string) string {
+	if !strings.Contains(word, "\n") {
+		return terminal.Quote(word)
+	}
+	quoted := strconv.Quote(word)
+	return "$'" + strings.NewReplacer(`\\`, `\\`, `\"`, `"`, `'`, `\'`).Replace(quoted[1:len(quoted)-1]) + "'"
+}
