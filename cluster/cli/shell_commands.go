@@ -40,6 +40,11 @@ func (sh *shell) appOf(s *session) (*cli.App, terminal.Hints) {
 			*command = *refused(command.Name, path)
 		}
 	}
+	for _, command := range app.Commands { // their shared line of the help describes refused commands
+		if command.Name == "web" || command.Name == "edge" {
+			command.Category = ""
+		}
+	}
 	hints := s.hints()
 	hints.Implied = impliedNoun
 	return app, hints

@@ -101,7 +101,7 @@ ids and data, and nothing is deleted.`,
 			c = c.ForTenant(tenant)
 			p, err := checkedPlan(ctx, c, files, streams.Err)
 			if errors.Is(err, cluster.ErrConflict) {
-				return fmt.Errorf("%w\nTo replace a task and discard its data, use `delete instance NAME --wait` and `delete workload NAME`.", err)
+				return fmt.Errorf("%w\nif you have changed a task, `delete instance NAME --wait` and `delete workload NAME` remove the old one, with its data", err)
 			}
 			if err == nil {
 				err = p.carryOut(ctx, c)
@@ -112,9 +112,7 @@ ids and data, and nothing is deleted.`,
 			started, problem := startAgain(ctx, c, p.there, wait, streams)
 			started = append(started, p.created...)
 			slices.SortFunc(started, nouns.ByName(instances.Name))
-			if active, err := wait.until(ctx, c, streams, "active", started, client.Active); err == nil {
-				started = active
-			} else {
+			if started, err = wait.until(ctx, c, streams, "active", started, client.Active); err != nil {
 				return also(problem, err)
 			}
 			return also(problem, terminal.List(streams.Out, s.output, started, startedColumns))

@@ -97,6 +97,9 @@ func TestShellRunsValsovsSession(t *testing.T) {
 	if want := "1 true\nstopped\n" + id + " active\nstopped\nactive\nfront\n" + id + "\n"; s.out != want {
 		t.Errorf("%+v, want %q", s, want)
 	}
+	if s := script(t, "start - <<END\n"+`[{"Name": "Front", "Image": "nginx"}]`+"\nEND"); s.code != 4 || !strings.Contains(s.err, "delete workload") {
+		t.Errorf("with a changed task: %+v", s)
+	}
 }
 
 func TestShellFollowsLoginDespiteVariables(t *testing.T) {
