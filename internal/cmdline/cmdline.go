@@ -102,8 +102,8 @@ func Split(text string) ([]string, error) {
 }
 
 // Last splits the text before the cursor for completion. The last word may be empty or have an open
-// quote, and begins at the byte start. A ~ is kept in that word. Nothing is returned for a cursor in
-// a comment, or after a syntax error.
+// quote, and begins at the byte start. A ~ is kept in that word. Nothing is returned for a cursor
+// in a comment, or after a syntax error.
 func (d Dialect) Last(text string) (words []string, start int) {
 	const cursor = "/" // a character that every word can end with
 	for _, closing := range []string{"", "'", `"`} {

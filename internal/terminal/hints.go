@@ -19,11 +19,11 @@ type Hints struct {
 	// Flags are flags of other tools and what to use here, all with their hyphens. A key such as
 	// "exec -w" is for that command alone, and goes first.
 	Flags map[string]string
-	// Verbatim reports whether all that follows a command's first arguments is an argument too, even
-	// if it looks like a flag. command includes the program's name.
+	// Verbatim reports whether all that follows a command's first arguments is an argument too,
+	// even if it looks like a flag. command includes the program's name.
 	Verbatim func(command string, arguments []string) bool
-	// Implied returns the subcommand that a top-level command means if it is followed by args, which
-	// do not begin with one and may be empty. "" is none.
+	// Implied returns the subcommand that a top-level command means if it is followed by args,
+	// which do not begin with one and may be empty. "" is none.
 	Implied func(command string, args []string) string
 }
 
