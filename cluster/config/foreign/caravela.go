@@ -71,7 +71,7 @@ func ParseRequest(file string, data []byte) (Request, []string, error) {
 		return request, nil, nil
 	}
 	var containers map[string]caravelaContainer
-	t := decode(document, &containers)
+	t := decode(document, &containers, func(p yamlfile.Problem) bool { return p.Other > 0 && document.Has(p.Path) }) // a container twice
 	if !t.failed() {
 		request.Containers = t.containers(containers)
 	}
@@ -141,19 +141,21 @@ func (t *translation) container(key string, c caravelaContainer) edgeapi.Contain
 	if !container.Colocate && c.GroupPolicy != "" && c.GroupPolicy != "spread" {
 		t.fail(key+".group_policy", "%q is not a group policy; use spread or co-location", c.GroupPolicy)
 	}
+	from := origins{
+		"": key, "image": key + ".image", "command": key + ".args", "ports": key + ".ports",
+		"requirements.vcpus": key + ".cpus", "requirements.memory_mib": key + ".memory",
+	}
 	for i, text := range c.Ports {
+		ours := fmt.Sprintf("ports[%d]", i)
+		from[ours] = key + "." + ours
 		port, err := ParsePort(text)
 		if err != nil {
-			t.fail(fmt.Sprintf("%s.ports[%d]", key, i), "%v", err)
+			t.fail(from[ours], "%v", err)
 		}
+		port.Published = t.hostPort(from[ours], port.Published)
 		container.Ports = append(container.Ports, port)
 	}
-	t.workload(container.Name, cluster.WorkloadSpec{
-		Kind:         cluster.KindContainer,
-		Image:        container.Image,
-		Command:      container.Args,
-		Requirements: cluster.Requirements{VCPUs: container.CPUs, MemoryMiB: container.MemoryMiB},
-	}, origins{"": key, "image": key + ".image", "command": key + ".args", "requirements.vcpus": key + ".cpus", "requirements.memory_mib": key + ".memory"})
+	t.workload(container.Name, container.Spec(), from)
 	return container
 }
 

@@ -36,7 +36,8 @@ type intelRequirements struct {
 func IntelWorkload(file string, document yamlfile.Document, read func(path string) ([]byte, error)) (Workload, []string, error) {
 	var f intelFile
 	var w Workload
-	t := decode(document, &f)
+	// A misspelt source or volume_id would make a disk empty.
+	t := decode(document, &f, func(p yamlfile.Problem) bool { return strings.Contains(p.Text, "is not a key of disks[") })
 	if kind := t.intelKind(f); !t.failed() {
 		spec := cluster.WorkloadSpec{Kind: kind, Description: f.Description}
 		from := origins{"": "", "description": "description", "cloud_init": "cloud_init", "command": "cloud_init"}

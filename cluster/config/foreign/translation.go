@@ -21,15 +21,15 @@ type translation struct {
 }
 
 // decode reads a document. Unknown and repeated keys are only noted, because all three systems
-// accept them.
-func decode(document yamlfile.Document, into any) *translation {
+// accept them, unless strict says that data would be lost.
+func decode(document yamlfile.Document, into any, strict func(yamlfile.Problem) bool) *translation {
 	t := &translation{names: map[string]string{}}
 	var err error
 	t.places, err = document.Decode(into)
 	found, _ := errors.AsType[yamlfile.Problems](err)
 	for _, p := range found {
 		switch {
-		case !p.Lenient:
+		case !p.Lenient, strict != nil && strict(p):
 			t.problems = append(t.problems, p)
 			continue
 		case p.Other > 0:
@@ -135,6 +135,15 @@ func (t *translation) memory(path string, mib, least int64) int64 {
 		mib = least
 	}
 	return mib
+}
+
+// hostPort returns a fixed host port, or 0 for one that ciao cannot fix and so must choose.
+func (t *translation) hostPort(path string, port int) int {
+	if port < cluster.FirstChosenPort {
+		return port
+	}
+	t.note(path, "published at a port that ciao chooses instead of %d; fixed ports must be below %d", port, cluster.FirstChosenPort)
+	return 0
 }
 
 var notInName = regexp.MustCompile(`[^a-z0-9-]+`)

@@ -40,7 +40,7 @@ func ValsovTasks(file string, document yamlfile.Document) ([]Workload, []string,
 	normalizeTasks(document.Root())
 	var tasks []valsovTask
 	var workloads []Workload
-	t := decode(document, &tasks)
+	t := decode(document, &tasks, nil)
 	if !t.failed() {
 		for i, name := range t.taskNames(tasks) {
 			workloads = append(workloads, t.task(tasks[i], name, fmt.Sprintf("[%d]", i)))

@@ -99,8 +99,7 @@ func (t *translation) binding(path, container, host string) (cluster.PortSpec, b
 		t.fail(path, "%d ports are bound to %d; use ranges of the same length", port.Count(), published.Count())
 		return port, false
 	case port.Last == 0 && published.Port >= cluster.FirstChosenPort:
-		t.note(path, "published at a port that ciao chooses, because fixed ports must be below %d", cluster.FirstChosenPort)
-		return port, true
+		published.Port = t.hostPort(path, published.Port)
 	case published.Count() > port.Count():
 		t.note(path, "published at %d, the first port of the range", published.Port)
 	}
