@@ -20,6 +20,8 @@ type Output struct {
 	// wide
 	Wide     bool
 	Template string // of text/template, applied to each item instead
+	// Aliases are other names for fields in templates, such as "SSHPort": "ssh.port".
+	Aliases map[string]string
 	// Rewrite may change the cells of a table before it is printed. JSON, YAML and templates are
 	// not affected.
 	Rewrite func(titles []string, rows [][]string)
@@ -61,7 +63,7 @@ func (o *Output) Check() error {
 func List[T any](w io.Writer, o Output, items []T, columns []Column[T]) error {
 	switch {
 	case o.Template != "":
-		return execute(w, o, items...)
+		return executeList(w, o, items)
 	case o.Format == "yaml" && len(items) > 0:
 		return listYAML(w, items)
 	case o.Format != "table":

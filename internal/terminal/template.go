@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -16,17 +17,24 @@ import (
 )
 
 func (o Output) parse() (*template.Template, error) {
-	parsed, err := template.New("-f").Option("missingkey=error").Funcs(template.FuncMap{"json": toJSON, "join": join, escaper: escapeValue}).Parse(unescaped(o.Template))
+	functions := template.FuncMap{"json": toJSON, "tojson": toJSON, "join": join, escaper: escapeValue, getter: o.field}
+	parsed, err := template.New("-f").Option("missingkey=error").Funcs(functions).Parse(unescaped(o.Template))
+	if err != nil && undefinedFunction.MatchString(err.Error()) {
+		return nil, Usage("invalid template: %w; besides Go's own there are json, tojson and join; for a table, omit -f", err)
+	}
 	if err != nil {
 		return nil, Usage("invalid template: %w", err)
 	}
 	for _, t := range parsed.Templates() {
+		resolveFields(t.Root)
 		escapeActions(t.Root)
 	}
 	return parsed, nil
 }
 
 const escaper = "_escape"
+
+var undefinedFunction = regexp.MustCompile(`function ".*" not defined`)
 
 // escapeActions pipes what each action prints through escapeValue. The template's own text and
 // string constants stay as they are, so that it can have colours.
@@ -64,7 +72,7 @@ func escapeValue(value any) any {
 // escapes finds \t and \n, and the actions, whose strings have escapes of their own.
 var escapes = regexp.MustCompile(`(?s)\{\{.*?\}\}|\\[tn]`)
 
-// unescaped has tabs and line ends for \t and \n between the actions, as docker's --format has.
+// unescaped turns \t and \n between actions into tabs and newlines, as docker's --format does.
 func unescaped(text string) string {
 	return escapes.ReplaceAllStringFunc(text, func(found string) string {
 		return cmp.Or(map[string]string{`\t`: "\t", `\n`: "\n"}[found], found)
@@ -84,8 +92,7 @@ func join(separator string, values []any) string {
 	return strings.Join(texts, separator)
 }
 
-// execute applies the template to each item as the HTTP interface shows it, so that the names are
-// the documented ones.
+// execute applies the template to each item's JSON, so that the field names are the API's.
 func execute[T any](w io.Writer, o Output, items ...T) error {
 	parsed, err := o.parse()
 	if err != nil {
@@ -96,21 +103,57 @@ func execute[T any](w io.Writer, o Output, items ...T) error {
 		if err != nil {
 			return fmt.Errorf("write the result: %w", err)
 		}
-		var line strings.Builder
-		if err := parsed.Execute(&line, fields); err != nil {
-			_, problem, _ := strings.Cut(err.Error(), `executing "-f" `)
-			return Usage("the template does not match the result: %s; the fields are %s", problem, strings.Join(slices.Sorted(maps.Keys(fields)), " "))
+		line, err := render(parsed, fields, fields)
+		if err != nil {
+			return err
 		}
-		if _, err := fmt.Fprintln(w, line.String()); err != nil {
+		if _, err := fmt.Fprintln(w, line); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// fieldsOf is an item, a struct, as its JSON. Fields that JSON leaves out when they are empty are
-// there and nil, so that a template need not know which have a value now, and a misspelt one is an
-// error all the same.
+// executeList applies a template to each item, or once to all if it is written for a list.
+func executeList[T any](w io.Writer, o Output, items []T) error {
+	parsed, err := o.parse()
+	if err != nil {
+		return err
+	}
+	if !takesList(parsed.Root) {
+		return execute(w, o, items...)
+	}
+	var fields map[string]any
+	list := make([]any, len(items))
+	for i, item := range items {
+		if fields, err = fieldsOf(item); err != nil {
+			return fmt.Errorf("write the result: %w", err)
+		}
+		list[i] = fields
+	}
+	text, err := render(parsed, list, fields)
+	if err == nil && text != "" {
+		_, err = fmt.Fprintln(w, strings.TrimSuffix(text, "\n"))
+	}
+	return err
+}
+
+// render executes a template. Its error lists the fields of an item.
+func render(parsed *template.Template, data any, fields map[string]any) (string, error) {
+	var text strings.Builder
+	err := parsed.Execute(&text, data)
+	if err == nil {
+		return text.String(), nil
+	}
+	_, problem, _ := strings.Cut(err.Error(), `executing "-f" `)
+	if missing, ok := errors.AsType[noField](err); ok {
+		problem = missing.Error()
+	}
+	return "", Usage("the template does not match the result: %s; the fields are %s", problem, strings.Join(slices.Sorted(maps.Keys(fields)), " "))
+}
+
+// fieldsOf returns a struct's JSON as a map. Fields that JSON omits are nil, so that only a
+// misspelt field is an error.
 func fieldsOf(item any) (map[string]any, error) {
 	data, err := json.Marshal(item)
 	if err != nil {

@@ -1,0 +1,34 @@
+package terminal
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestTemplatesWithGoNamesAndLists(t *testing.T) {
+	type item struct {
+		ID     string            `json:"id"`
+		Memory int               `json:"memory_mib"`
+		Labels map[string]string `json:"labels,omitempty"`
+	}
+	items := []item{{"a", 1, map[string]string{"Tier": "upper", "tier": "lower"}}, {"b\x1b", 2, nil}}
+	for template, want := range map[string]string{
+		`{{.ID}} {{$.MemoryMiB}}`:                      "a 1\nb\\u001b 2\n",
+		`{{with .Labels}}{{.Tier}}{{end}}`:             "upper\n\n",
+		`{{if .Level}}{{.Level | printf "%s"}}{{end}}`: "lower\n\n",
+		`{{.memory_mib.Int64}}`:                        "1\n2\n",
+		`{{range .}}{{.MemoryMiB}}\n{{end}}`:           "1\n2\n",
+		`{{range $i := .}}{{$i.MemoryMiB}},{{end}}`:    "1,2,\n",
+		`{{len .}} {{(index . 0).ID}}`:                 "2 a\n",
+		`{{range $key, $_ := .}}{{$key}},{{end}}`:      "id,labels,memory_mib,\nid,labels,memory_mib,\n",
+		`{{slice (tojson .) 0 10}}`:                    `[{"id":"a"` + "\n",
+		`{{.Nothing}}`:                                 `no field "Nothing"; the fields are id labels memory_mib`,
+		`{{table .}}`:                                  "for a table, omit -f",
+	} {
+		var out strings.Builder
+		err := List(&out, Output{Template: template, Aliases: map[string]string{"Level": "labels.tier"}}, items, nil)
+		if err != nil && !strings.HasSuffix(err.Error(), want) || err == nil && out.String() != want {
+			t.Errorf("%s: got %q, %v; want %q", template, out.String(), err, want)
+		}
+	}
+}
