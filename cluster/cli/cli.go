@@ -78,6 +78,7 @@ type session struct {
 }
 
 func (s *session) app(version string) *cli.App {
+	s.output.Aliases = intelFields
 	return &cli.App{
 		Name: "ciao", Version: version,
 		Usage: "Run VMs, containers and processes for many tenants, each on its own network",

@@ -29,8 +29,9 @@ func (s *session) listEvents() *cli.Command {
 	var wanted eventSelection
 	var follow bool
 	return s.output.For(&cli.Command{
-		Name: "events", Aliases: []string{"event"}, Usage: "List events, oldest first",
-		UsageText: "  ciao list events --instance web-1 --follow\n  ciao list events --severity warning --limit 20",
+		Name: "events", Aliases: []string{"event"}, ArgsUsage: "[TENANT]", Usage: "List events, oldest first",
+		UsageText:    "  ciao list events --instance web-1 --follow\n  ciao list events --severity warning --limit 20",
+		BashComplete: s.complete(tenants),
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "follow", Destination: &follow, Usage: "keep printing new events until Ctrl-C"},
 			&cli.StringFlag{Name: "instance", Destination: &wanted.Instance, Usage: "only events of this `INSTANCE` (name or id)"},
@@ -38,7 +39,14 @@ func (s *session) listEvents() *cli.Command {
 			&cli.StringFlag{Name: "severity", Destination: &wanted.severity, Usage: "only events of at least this `LEVEL`: info, warning or error"},
 			&cli.IntFlag{Name: "limit", Destination: &wanted.limit, Usage: "list only the newest `NUMBER` of events; 0 lists all"},
 		},
-		Action: s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (err error) {
+		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {
+			if len(args) == 1 {
+				tenant, err := c.Tenant(ctx, args[0])
+				if err != nil {
+					return tenants.hint(ctx, c, args[0], err)
+				}
+				c = c.ForTenant(tenant.ID)
+			}
 			if wanted.severity != "" && !slices.Contains(severities, wanted.severity) {
 				return terminal.Usage("%q is not a severity; use info, warning or error", wanted.severity)
 			}

@@ -36,20 +36,23 @@ func (s *session) createImage() *cli.Command {
 	var request api.CreateImage
 	var file, visibility, format string
 	return s.output.For(&cli.Command{
-		Name: "image", ArgsUsage: "NAME", Usage: "Upload a VM disk, a file system or a container image",
-		UsageText: `  ciao create image debian --file debian-12.qcow2 --digest sha256:9f0c…
-  docker save web:1 > web.tar && ciao create image web --file web.tar`,
+		Name: "image", ArgsUsage: "NAME [FILE]", Usage: "Upload a VM disk, a file system or a container image",
+		UsageText: `  ciao create image debian debian-12.qcow2 --digest sha256:9f0c…
+  docker save web:1 > web.tar && ciao create image web web.tar`,
 		Description: `VMs take a qcow2 or raw disk. Containers and processes take a tar of a file system, an OCI
 archive, or what docker save writes. The same command resumes an interrupted upload.`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "file", Destination: &file, Usage: "`FILE` with the image"},
+			&cli.StringFlag{Name: "file", Destination: &file, Usage: "`FILE` with the image, instead of the argument"},
 			&cli.StringFlag{Name: "visibility", Destination: &visibility, Usage: "`VISIBILITY`: private (default); operators can use public or internal"},
 			&cli.StringFlag{Name: "format", Destination: &format, Usage: "`FORMAT` of the file: " + strings.Join(imageFormats(), ", ")},
 			&cli.StringFlag{Name: "digest", Destination: &request.Digest, Usage: "verify the file against this SHA-256 or SHA-512 `DIGEST`"},
 		},
 		Action: func(run *cli.Context) error {
-			if file == "" {
-				return terminal.Usage("name the image file with --file")
+			if run.NArg() == 2 && file != "" {
+				return terminal.Usage("name the image file once: as the second argument, or with --file")
+			}
+			if file = cmp.Or(file, run.Args().Get(1)); file == "" {
+				return terminal.Usage("FILE is missing; use: ciao create image NAME FILE, or --file FILE")
 			}
 			if file == "-" {
 				return terminal.Usage("an image is read twice, so it cannot come from standard input; write it to a file first")
@@ -122,7 +125,7 @@ func measure(ctx context.Context, request *api.CreateImage, file *os.File, shown
 		return err
 	}
 	if !info.Mode().IsRegular() {
-		return terminal.Usage("--file %s is not a file", file.Name())
+		return terminal.Usage("%s is not a file", file.Name())
 	}
 	request.Bytes = info.Size()
 	algorithm, wanted, err := parseDigest(request.Digest)

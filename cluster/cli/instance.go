@@ -41,6 +41,7 @@ func (s *session) createInstance() *cli.Command {
 			terminal.Repeated(&cli.StringFlag{Name: "volume", Usage: "attach the volume `VOLUME[:TARGET[:ro]]`; may be repeated"}, &given),
 		}, wait.flags()...),
 		Action: listed(s, user, instances.ListColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created []api.Instance, err error) {
+			labels := traceLabels(labels, streams.Err)
 			if request.Labels, err = parseLabels(labels); err != nil {
 				return nil, err
 			}

@@ -17,6 +17,8 @@ func (s *session) hints() terminal.Hints {
 		"--filter": "--label or --state", "--filename": "--file", "--json": "-o json", "--yaml": "-o yaml", "--watch": "`ciao list events --follow`", "-w": "`ciao list events --follow`",
 		"--host": "--controller HOST:PORT", "shell -p": "--controller HOST:PORT", "shell --port": "--controller HOST:PORT",
 		"exec -w": inDirectory, "exec --workdir": inDirectory,
+		"image --id": "the image's name, also in workload files: ciao chooses the id", "instance --workload": "the workload as the argument",
+		"volume --description": "a telling --name: volumes have no description",
 	}}
 }
 

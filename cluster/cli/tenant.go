@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
@@ -24,12 +27,23 @@ func (s *session) createTenant() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name: "tenant", ArgsUsage: "NAME", Usage: "Create a tenant (operator)", UsageText: "  ciao create tenant acme",
 		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "name", Destination: &request.Name, Usage: "its `NAME`, if the argument is its UUID"},
 			&cli.StringFlag{Name: "id", Destination: &request.ID, Usage: "the tenant's `UUID` (default a new one)"},
 			&cli.IntFlag{Name: "cidr-prefix-size", Destination: &request.SubnetBits, Usage: "prefix `LENGTH` of its subnets, 16 to 29 (default 24)"},
 			&cli.BoolFlag{Name: "create-privileged-containers", Destination: &request.PrivilegedContainers, Usage: "allow privileged containers, which can control their node"},
 		},
 		Action: shown(s, operator, tenants.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Tenant, error) {
-			request.Name = args[0]
+			switch {
+			case request.Name == "":
+				request.Name = args[0]
+			case request.ID != "" || !cluster.ValidID(strings.ToLower(args[0])):
+				return api.Tenant{}, terminal.Usage("use either `ciao create tenant NAME --id UUID` or `ciao create tenant UUID --name NAME`")
+			default:
+				request.ID = strings.ToLower(args[0])
+			}
+			if cluster.ValidID(request.Name) {
+				request.ID = cmp.Or(request.ID, request.Name)
+			}
 			return c.CreateTenant(ctx, request)
 		}),
 	})

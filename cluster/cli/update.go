@@ -53,19 +53,23 @@ func (s *session) updateQuota() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name: "quota", ArgsUsage: "TENANT NAME VALUE|unlimited", Usage: "Change a tenant's quota (operator)",
 		UsageText:    "  ciao update quota acme instances 50",
-		Description:  "NAME is one of " + strings.Join(quotaNames[:7], ", ") + ",\n" + strings.Join(quotaNames[7:], ", ") + ",\nor another that `ciao list quotas --all` shows.",
+		Description:  "NAME is one of " + strings.Join(quotaNames[:7], ", ") + ",\n" + strings.Join(quotaNames[7:], ", ") + ",\nor another that `ciao list quotas --all` shows.\nThe names of Intel's ciao, such as tenant-vcpu-quota, work too.",
 		BashComplete: s.completeQuota,
-		Action: listed(s, operator, quotaColumns, func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) ([]api.QuotaItem, error) {
+		Action: listed(s, operator, quotaColumns, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) ([]api.QuotaItem, error) {
+			name, value, err := intelQuota(args[1], args[2], streams.Err)
+			if err != nil {
+				return nil, err
+			}
 			quota, err := updated(ctx, c, tenants, args[0], (*client.Client).Quota, func(c *client.Client) (api.Quota, error) {
-				return c.UpdateQuota(ctx, args[0], api.UpdateQuota{Limits: map[string]string{args[1]: args[2]}})
+				return c.UpdateQuota(ctx, args[0], api.UpdateQuota{Limits: map[string]string{name: value}})
 			})
-			others := func(bound api.QuotaItem) bool { return bound.Name != args[1] }
+			others := func(bound api.QuotaItem) bool { return bound.Name != name }
 			return append(quota.Items, slices.DeleteFunc(quota.Stored, others)...), err
 		}),
 	})
 }
 
-// updated looks a thing up and changes it, unless somebody else does so in between.
+// updated looks a resource up and changes it, unless somebody else changes it in between.
 func updated[T any](ctx context.Context, c *client.Client, n resource, name string, look fetch[T], change func(*client.Client) (T, error)) (T, error) {
 	c = c.Guarded()
 	if found, err := look(c, ctx, name); err != nil {
@@ -75,8 +79,7 @@ func updated[T any](ctx context.Context, c *client.Client, n resource, name stri
 	return changed, overtaken(err, cluster.ErrNotFound)
 }
 
-// overtaken makes an error of a class that can only come of a change since a command looked one
-// that says so.
+// overtaken turns an error of a class that only a concurrent change can cause into a conflict.
 func overtaken(err, class error) error {
 	if !errors.Is(err, class) {
 		return err

@@ -31,14 +31,14 @@ func (s *session) list() *cli.Command {
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "List instances, workloads, nodes, …",
 		UsageText:   "  ciao list instances --state failed\n  ciao list nodes -o wide",
-		Subcommands: s.subcommands("list", s.listQuotas(), s.listEvents(), s.listAudit()),
+		Subcommands: s.subcommands("list", s.listQuotas(), s.listTraces(), s.listEvents(), s.listAudit()),
 	}
 }
 
 func (s *session) show() *cli.Command {
 	return &cli.Command{
 		Name: "show", Usage: "Show details of instances, workloads, nodes, …", UsageText: "  ciao show instance web-1\n  ciao show volume data -o json",
-		Subcommands: s.subcommands("show"),
+		Subcommands: s.subcommands("show", s.showTrace()),
 	}
 }
 

@@ -23,19 +23,23 @@ var volumes = noun[api.Volume]{
 func (s *session) createVolume() *cli.Command {
 	var request api.CreateVolume
 	var wanted string
+	var intel intelVolume
 	return s.output.For(&cli.Command{
 		Name: "volume", ArgsUsage: "[NAME]", Usage: "Create a volume: empty, or a copy of an image or a volume",
 		UsageText: `  ciao create volume data --size 10GiB
   ciao create volume copy --volume data
   ciao create volume scratch --size 100GiB --storage local`,
-		Flags: []cli.Flag{
+		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "size", Destination: &wanted, Usage: "`SIZE`, such as 512MiB or 10GiB (default that of the original)"},
 			&cli.StringFlag{Name: "image", Destination: &request.Image, Usage: "copy this uploaded `IMAGE`"},
 			&cli.StringFlag{Name: "volume", Destination: &request.Volume, Usage: "copy this `VOLUME`, which must be detached"},
 			&cli.StringFlag{Name: "storage", Destination: (*string)(&request.Storage), Usage: "keep it in this `STORAGE`: local or ceph (default the cluster's)"},
-		},
-		Action: shown(s, user, volumes.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (created api.Volume, err error) {
+		}, intel.flags()...),
+		Action: shown(s, user, volumes.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created api.Volume, err error) {
 			request.Name = strings.Join(args, "") // one at most
+			if err := intel.apply(&request, &wanted, streams.Err); err != nil {
+				return created, err
+			}
 			if request.SizeMiB, err = parseSize(wanted); err != nil {
 				return created, err
 			}
@@ -49,6 +53,9 @@ func parseSize(text string) (mib int64, err error) {
 	if text == "" {
 		return 0, nil
 	}
+	if wholeNumber.MatchString(text) {
+		return 0, terminal.Usage("--size: %[1]s has no unit; write %[1]sGiB or %[1]sMiB", text)
+	}
 	bytes, err := terminal.Size(text, "")
 	if err != nil {
 		return 0, terminal.Usage("--size: %w", err)
@@ -58,6 +65,7 @@ func parseSize(text string) (mib int64, err error) {
 
 func (s *session) attachVolume() *cli.Command {
 	var request api.AttachVolume
+	var mode string
 	var wait waitFlags
 	return s.output.For(&cli.Command{
 		Name: "volume", ArgsUsage: "VOLUME INSTANCE", Usage: "Attach a volume to an instance",
@@ -67,11 +75,18 @@ func (s *session) attachVolume() *cli.Command {
 Containers and processes must be stopped.`,
 		BashComplete: s.complete(volumes, instances),
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "target", Destination: &request.Target, Usage: "absolute `MOUNTPOINT` in a container or process"},
+			&cli.StringFlag{Name: "target", Aliases: []string{"mountpoint"}, Destination: &request.Target, Usage: "absolute `PATH` in a container or process"},
 			&cli.BoolFlag{Name: "read-only", Destination: &request.ReadOnly, Usage: "attach it read-only"},
+			&cli.StringFlag{Name: "mode", Destination: &mode, Action: terminal.NotEmpty("mode"), Usage: "access `MODE`: rw (default), or ro for --read-only"},
 		}, wait.flags()...),
 		Action: shown(s, user, volumes.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Volume, error) {
-			request.Instance = args[1]
+			switch {
+			case mode != "" && mode != "rw" && mode != "ro":
+				return api.Volume{}, terminal.Usage("--mode is %q; use rw or ro", mode)
+			case mode == "rw" && request.ReadOnly:
+				return api.Volume{}, terminal.Usage("--mode rw contradicts --read-only; remove one of them")
+			}
+			request.Instance, request.ReadOnly = args[1], request.ReadOnly || mode == "ro"
 			attached, err := c.AttachVolume(ctx, args[0], request)
 			attached, err = settled(ctx, wait, attached, err, func(ctx context.Context) (api.Volume, error) {
 				return c.AwaitVolume(ctx, attached.ID, cluster.VolumeAttached)

@@ -1,0 +1,5 @@
+---
+#cloud-config
+runcmd:
+- [sh, -c, "cd /volumes/disk-1 && hostname > index.html && exec httpd -f"]
+...
