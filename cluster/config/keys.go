@@ -84,9 +84,11 @@ type Launcher struct {
 	// that workloads may require of the node, such as zone: a
 	Labels map[string]string `yaml:"labels,omitempty"`
 	// kinds of tenants' instances that the node runs; default all that it can
-	Kinds     []string  `yaml:"kinds,omitempty"`
-	Docker    string    `yaml:"docker"` // address of the Docker Engine
-	Processes Processes `yaml:"processes,omitempty"`
+	Kinds  []string `yaml:"kinds,omitempty"`
+	Docker string   `yaml:"docker"` // address of the Docker Engine
+	// path of its network namespace, if that is not the launcher's
+	DockerNetns string    `yaml:"docker_netns,omitempty"`
+	Processes   Processes `yaml:"processes,omitempty"`
 	// 0 is twice the number of processors, at least 8
 	MaxParallelStarts int `yaml:"max_parallel_starts"`
 	// Deprecated: Accepted and ignored. MaxParallelStarts bounds the starts.

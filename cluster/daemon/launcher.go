@@ -150,6 +150,7 @@ func (n node) ceph() (storage.Driver, error) {
 
 func (n node) network() (*kernel.Node, error) {
 	settings := kernel.NodeConfig{Cluster: n.Config.Name, Node: n.id, Parent: n.Config.Network.Underlay, Machine: !n.Config.Network.Isolated, MTU: n.Config.Network.MTU, Log: n.logger}
+	settings.Engine = n.Config.Launcher.DockerNetns
 	if n.Config.Network.Address != "" {
 		address, err := netip.ParsePrefix(n.Config.Network.Address)
 		if err != nil {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
-	"strings"
+	"slices"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/install"
@@ -72,6 +72,10 @@ func (c computer) command(ctx context.Context, args ...string) *exec.Cmd {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	number := strings.TrimPrefix(c.name, "node-")
-	return exec.CommandContext(ctx, "nsenter", append([]string{"--net=/run/netns/machine-" + number, program}, append(args, "--root", c.Root)...)...)
+	if args[0] == "edge" { // what follows an image belongs to the container
+		args = slices.Concat(args[:1], []string{"--root", c.Root}, args[1:])
+	} else {
+		args = append(args, "--root", c.Root)
+	}
+	return exec.CommandContext(ctx, "nsenter", append([]string{"--net=/run/netns/machine-" + c.number(), program}, args...)...)
 }

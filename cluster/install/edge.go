@@ -108,7 +108,7 @@ func (m Machine) becomeMember(ctx context.Context, wanted EdgeSettings, contact 
 	settings, authority, err := m.found(ctx, First{
 		Address:  own.prefix.Addr().String(),
 		External: config.SharedAddress,
-		keys:     edgeKeys(present, own, wanted.CPUClass),
+		keys:     m.edgeKeys(present, own, wanted.CPUClass),
 	})
 	if err != nil {
 		return nil, err
@@ -156,7 +156,7 @@ func (m Machine) edgePorts() []int {
 
 // edgeKeys returns the keys of the cluster file that differ from those of `ciao init`. The defaults
 // of a new member are the operator's to change afterwards.
-func edgeKeys(present config.Edge, own ownAddress, class edgeapi.CPUClass) map[string]any {
+func (m Machine) edgeKeys(present config.Edge, own ownAddress, class edgeapi.CPUClass) map[string]any {
 	scheduler := net.JoinHostPort("127.0.0.1", strconv.Itoa(config.SSNTPPort))
 	api := net.JoinHostPort("127.0.0.1", strconv.Itoa(config.APIPort))
 	controller := map[string]any{"listen": api, "address": api}
@@ -169,7 +169,7 @@ func edgeKeys(present config.Edge, own ownAddress, class edgeapi.CPUClass) map[s
 		network["open"] = []string{fmt.Sprint(edgeapi.Port, "/tcp")}
 		network["mtu"] = 0 // no tunnel leaves the machine, so it follows the link
 	}
-	return map[string]any{
+	keys := map[string]any{
 		"scheduler":  map[string]any{"listen": scheduler, "addresses": []string{scheduler}},
 		"controller": controller,
 		"network":    network,
@@ -179,6 +179,10 @@ func edgeKeys(present config.Edge, own ownAddress, class edgeapi.CPUClass) map[s
 			"directory": present.Directory,
 		},
 	}
+	if netns := m.sharedEngine(); netns != "" {
+		keys["launcher"] = map[string]any{"docker_netns": netns}
+	}
+	return keys
 }
 
 // startEdge starts the cluster, and then the member daemon, which needs its tenant.

@@ -1,0 +1,144 @@
+package install_test
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/cluster/install"
+	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/singlevm/machinetest"
+)
+
+const colocated = `
+queue:
+  image: busybox:1.36
+  args: [sh, -c, 'echo job >index.html && exec httpd -f -p 5672']
+  group_policy: co-location
+  memory: 32
+worker:
+  image: busybox:1.36
+  args: [sh, -c, 'until wget -qO- -T 2 http://queue:5672; do sleep 0.1; done; exec sleep 86400']
+  group_policy: co-location
+  memory: 32
+`
+
+// closedFirewall drops what the machine has not asked for, as ufw does.
+const closedFirewall = `
+iptables -A INPUT -i lo -j ACCEPT
+iptables -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT
+iptables -P INPUT DROP
+`
+
+// TestMachineEdge follows CARAVELA's README on five hosts, or on three with -short. Containers reach
+// each other before and after the first member is lost, and exit leaves nothing.
+func TestMachineEdge(t *testing.T) {
+	if require.RanOnOwnMachine(t) {
+		return
+	}
+	count := 5
+	if testing.Short() {
+		count = 3
+	}
+	machines, docker := computers(t, count), dockerEngine(t)
+	before := machinetest.Take(t)
+	t.Cleanup(func() { tellFailure(t, machines) })
+	first, fast, late := machines[0], machines[1], machines[count-1]
+	fast.inside(closedFirewall)
+
+	said := strings.Fields(first.edge("create", first.address))
+	token := said[slices.Index(said, "join")+2]
+	failedJoinsWriteNothing(t, late, first, fast, token)
+	modesExcludeEachOther(t, late, first, token)
+	inParallel(t, machines[1:count-1], func(c computer) []string {
+		args := []string{"join", c.address, first.address, token}
+		if c.name == fast.name {
+			args = append(args, "--cpu-class", "high", "--cpus", "4")
+		}
+		return args
+	})
+	fast.inside(`[ "$(ss -Hltn | awk '$4 !~ /^127\./ {print $4}')" = ` + fast.address + `:8895 ]`)
+	fast.inside(`[ "$(iptables -S INPUT | grep ciao/cloud/ports | grep -o 'dport [0-9]*')" = 'dport 8895' ]`)
+	shell(t, `grep -q '^Uid:.[1-9]' /proc/$1/status && grep -q '^CapPrm:.0*$' /proc/$1/status`, fmt.Sprint(fast.daemon("member").PID))
+	first.knows(fast)
+
+	first.edge("run", "-cpuClass", "1", "-cpus", "2", "-memory", "256", "-p", "8080:80", "-n", "web", busybox, "httpd", "-f")
+	web := first.containers()["web"]
+	if listed := first.edge("container", "ps"); web.Member.String() != fast.address || !strings.Contains(listed, "8080:80") {
+		t.Errorf("web is not on the only member of the class high, at port 8080:\n%s", listed)
+	}
+	serves(t, web, "404")
+	first.edge("container", "stop", web.ID)
+	if left := inEngine(t, docker, "httpd"); len(left) > 0 {
+		t.Errorf("the engine has %+v after stop", left)
+	}
+	containersReachEachOther(t, first)
+	first.edge("stop", "server", "client")
+
+	t.Log("the first member is lost, and another joins with its token")
+	first.losesPower()
+	shell(t, "ip link set port1 nomaster")
+	late.edge("join", fast.address, token)
+	containersReachEachOther(t, late)
+
+	t.Log("the first member leaves, which does not disturb the others' containers in the same engine")
+	first.edge("exit", "--force")
+	serves(t, late.containers()["server"], "hello")
+	late.edge("exit")
+	inParallel(t, machines[1:count-1], func(computer) []string { return []string{"exit"} })
+	for _, c := range machines {
+		if left := c.files(); len(left) > 0 {
+			t.Errorf("%s has %v left", c.name, left)
+		}
+		c.inside(`! { nft list ruleset; iptables-save; ip -d link; } | grep ciao`)
+	}
+	shell(t, "ip link set port1 master lan")
+	if diff := machinetest.Same(t, before, settleLimit); diff != "" {
+		t.Errorf("what is left on the machine (-before +after):\n%s", diff)
+	}
+}
+
+func failedJoinsWriteNothing(t *testing.T, c, member, closed computer, token string) {
+	t.Helper()
+	c.edgeRefuses(2, "own address", "join", c.address, c.address, token)
+	c.edgeRefuses(2, "use one of "+c.address, "join", closed.address, member.address, token)
+	c.edgeRefuses(8, "10.77.0.254", "join", c.address, "10.77.0.254", token) // the router is no member
+	authority := strings.Split(token, ".")[1]
+	c.edgeRefuses(5, member.address, "join", member.address, strings.Replace(token, authority, strings.Repeat("0", len(authority)), 1))
+	c.edgeRefuses(5, "ciao edge token", "join", member.address, "ciao1."+authority+"."+strings.Repeat("A", 32))
+	if written := c.files(); len(written) > 0 {
+		t.Errorf("failed joins have written %v", written)
+	}
+}
+
+func modesExcludeEachOther(t *testing.T, c, member computer, token string) {
+	t.Helper()
+	member.refuses(t.Context(), "`ciao edge exit`", "leave")
+	member.refuses(t.Context(), "`ciao edge create`", "init")
+	member.refuses(t.Context(), "`ciao edge exit`", "join", c.address, token)
+	_, err := install.WriteClusterFile(c.ClusterFile(), "{api_version: ciao/v1, name: cloud, scheduler: {addresses: ['127.0.0.1:8888']}, network: {underlay: eth0}}")
+	require.NoError(t, err)
+	c.edgeRefuses(4, "`ciao leave`", "create")
+	c.edgeRefuses(4, "`ciao leave`", "join", member.address, token)
+	c.edgeRefuses(4, "`ciao leave`", "exit")
+	require.NoError(t, os.RemoveAll(c.Root))
+}
+
+// containersReachEachOther runs a co-located pair, which it stops, and then the example's spread pair.
+func containersReachEachOther(t *testing.T, c computer) {
+	t.Helper()
+	pair := items[edgeapi.Status](c, "run", requestFile(t, colocated))
+	if len(pair) != 2 || pair[0].Member != pair[1].Member {
+		t.Fatalf("not on one member: %+v", pair)
+	}
+	c.logs("worker", "job")
+	c.edge("stop", "queue", "worker")
+	pair = items[edgeapi.Status](c, "run", "../../examples/edge-request.yml")
+	if len(pair) != 2 || pair[0].Member == pair[1].Member {
+		t.Fatalf("not on two members: %+v", pair)
+	}
+	c.logs("client", "hello")
+}
