@@ -65,8 +65,8 @@ func (c *Controller) ExplainWorkloads(ctx context.Context, who explain.Caller, r
 	return c.scheduler.Workloads(ctx, who, trial)
 }
 
-// explained returns the workload of a request. A new one is tried as the tenant's own. If the tenant
-// has one of that name, the new one takes its id, and with it its turn under round-robin.
+// explained returns the workload of a request. A new one is tried as the tenant's own. If the
+// tenant has one of that name, the new one takes its id, and with it its turn under round-robin.
 func (c *Controller) explained(tx store.Tx, tenant string, request ExplainRequest) (cluster.Workload, error) {
 	if request.New == nil {
 		return state.Workloads.Find(tx, tenant, request.Workload)

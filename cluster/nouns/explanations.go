@@ -103,7 +103,7 @@ func PresentLines(e api.InstanceExplanation) (lines []string) {
 	return lines
 }
 
-// Advice says what to do about an instance that does not run. It is empty if there is nothing to do.
+// Advice says what to do about an instance that does not run. It may be empty.
 func Advice(e api.InstanceExplanation) string {
 	i, p := e.Instance, e.Present
 	remedy := ""
