@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,7 +19,8 @@ const (
 	addressesFile  = "addresses.json"
 )
 
-// formatVersion is the version of all three files. See docs/develop/formats.md.
+// formatVersion is the version of all three files. A new field needs a new version, because unknown
+// fields count as damage. See docs/develop/formats.md.
 const formatVersion = 1
 
 type envelope[T any] struct {
@@ -44,7 +46,10 @@ func readFile[T any](dir, name string) (content T, err error) {
 	case file.Version < 1 || file.Content == nil:
 		err = errors.New("it has no version or no content")
 	default:
-		err = json.Unmarshal(*file.Content, &content)
+		// A key that is not known may be a damaged one, whose value would be lost.
+		decoder := json.NewDecoder(bytes.NewReader(*file.Content))
+		decoder.DisallowUnknownFields()
+		err = decoder.Decode(&content)
 	}
 	if err != nil {
 		return content, damaged(dir, name, err)

@@ -224,7 +224,7 @@ func (r *run) observe(ctx context.Context, p placed, wait bool) (statuses []edge
 	err = r.insist(ctx, p, func(ctx context.Context, host link) error {
 		if _, local := host.(localLink); local && wait {
 			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, peer.StatusWait)
+			ctx, cancel = context.WithTimeout(ctx, r.scale.StatusWait())
 			defer cancel()
 		}
 		reported, err := host.Status(ctx, r.self.ID, p.id, wait)

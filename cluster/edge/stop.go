@@ -61,7 +61,7 @@ func (m *member) stop(ctx context.Context, request edgeapi.StopRequest) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case failures[0].hasData():
-		return edgeapi.Errorf(cluster.ErrConflict, "%s keeps running on %s: %v", target.Name, address, err)
+		return edgeapi.Errorf(cluster.ErrConflict, "%s keeps running on %s, because it has data in a VOLUME of its image; to delete it with its data, add --discard-data", target.Name, address)
 	case unrecorded != nil:
 		return edgeapi.Errorf(cluster.ErrUnavailable, "%s has not deleted %s (%v), and the request cannot be recorded: %v", address, target.Name, err, unrecorded)
 	case request.Force:

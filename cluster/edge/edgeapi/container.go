@@ -5,8 +5,8 @@ package edgeapi
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -88,9 +88,8 @@ func (c Container) validate(prefix string, problems *cluster.Problems) {
 		}
 		*problems = append(*problems, cluster.FieldError{Path: prefix + problem.Path, Problem: problem.Problem})
 	}
-	for i, port := range spec.Ports {
-		problems.AddIf(port.Address == cluster.AtExternalIP, fmt.Sprintf("%sports[%d].address", prefix, i), "an edge has no external IPs; ports are published at the member's address")
-	}
+	problems.AddIf(slices.ContainsFunc(spec.Ports, func(p cluster.PortSpec) bool { return p.Address == cluster.AtExternalIP }),
+		prefix+"ports", "an edge has no external IPs; ports are published at the member's address")
 }
 
 // States that a container has in addition to those of an instance.

@@ -29,8 +29,12 @@ type Run struct {
 func (r Run) Validate() error {
 	var problems cluster.Problems
 	validateContainers(r.Containers, &problems)
-	encoded, _ := json.Marshal(r.Containers) // these types always encode
-	problems.AddIf(len(encoded) > maxRun, "containers", "must be at most %d KiB together; split the request", maxRun>>10)
+	size := 0
+	for _, c := range r.Containers {
+		encoded, _ := json.Marshal(c.WithDefaults()) // these types always encode
+		size += len(encoded)
+	}
+	problems.AddIf(size > maxRun, "containers", "must be at most %d KiB together; split the request", maxRun>>10)
 	problems.AddIf(r.Count < 0 || r.Count > MaxContainers, "count", "must be from 1 to %d", MaxContainers)
 	if r.Count > 1 && len(r.Containers) > 0 {
 		first := r.Containers[0]

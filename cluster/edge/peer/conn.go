@@ -61,7 +61,10 @@ type Dialer struct {
 // There is no pool and no automatic retry, which would blur that line.
 type Conn struct {
 	Ref
-	http  *http.ClientConn
+	http interface {
+		http.RoundTripper
+		io.Closer
+	}
 	scale Scale
 }
 

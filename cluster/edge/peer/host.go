@@ -13,8 +13,9 @@ import (
 // A Conn is the other member's Host. It ignores the asker, whom the certificate names.
 var _ edgeapi.Host = (*Conn)(nil)
 
-// StatusWait is the longest that Status waits for containers to start.
-const StatusWait = 5 * time.Second
+// StatusWait is the longest that Status waits for containers to start. It stays below the deadline
+// of a caller with another scale.
+func (s Scale) StatusWait() time.Duration { return min(s.Of(5*time.Second), callTimeout*2/3) }
 
 // maxVolumes bounds the paths that are kept of a status.
 const maxVolumes = 16
@@ -101,7 +102,7 @@ type statusAnswer struct {
 	Containers []edgeapi.Status `json:"containers"`
 }
 
-// Status implements edgeapi.Host. It waits for at most StatusWait.
+// Status implements edgeapi.Host. It waits for at most [Scale.StatusWait].
 func (c *Conn) Status(ctx context.Context, _, placement string, wait bool) ([]edgeapi.Status, error) {
 	a, err := Call[statusAnswer](ctx, c, statusPath, statusRequest{placement, wait}, edgeapi.MaxMessage)
 	if err != nil {
@@ -137,7 +138,7 @@ func (s *Server) status(ctx context.Context, from Ref, r statusRequest) (statusA
 	}
 	if r.Wait {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, StatusWait)
+		ctx, cancel = context.WithTimeout(ctx, s.dialer.Scale.StatusWait())
 		defer cancel()
 	}
 	containers, err := s.service.Host.Status(ctx, from.ID, r.Placement, r.Wait)
