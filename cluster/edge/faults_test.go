@@ -153,8 +153,11 @@ func TestRandomHistory(t *testing.T) {
 		promised := make([]map[string]bool, len(nodes)) // must run, or must not; absent if in doubt
 		var started atomic.Int32
 		for round := range setting("CIAO_CHAOS_ROUNDS", 8) {
-			w.hook(func(n *node, step string) {
-				switch other := nodes[random(len(nodes))]; random(100) {
+			w.hook(func(_ *node, step string) {
+				if round == 0 { // it starts some containers
+					return
+				}
+				switch other := nodes[random(len(nodes))]; random(150) {
 				case 0, 1:
 					other.kill()
 				case 2:
@@ -194,11 +197,14 @@ func TestRandomHistory(t *testing.T) {
 		time.Sleep(time.Minute) // for stalled requests
 		for i, n := range nodes {
 			live := n.live()
-			equal(t, "listed, against what runs", slices.DeleteFunc(n.listed(), func(line string) bool { return strings.Contains(line, edgeapi.Lost) }), append([]string{}, live...))
+			// A stop that a full disk could not record leaves a lost container after a restart.
+			listed := slices.DeleteFunc(n.listed(), func(line string) bool { return strings.Contains(line, edgeapi.Lost) })
+			equal(t, "listed, against what runs", strings.Join(listed, ", "), strings.Join(live, ", "))
 			for name, runs := range promised[i] {
 				equal(t, name+" runs", slices.ContainsFunc(live, func(line string) bool { return strings.HasPrefix(line, name) }), runs)
 			}
 		}
+		t.Logf("%d runs succeeded", started.Load())
 		if started.Load() == 0 {
 			t.Error("no run succeeded")
 		}

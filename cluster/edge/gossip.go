@@ -26,13 +26,10 @@ const (
 )
 
 // dialBack is what this member knows about being dialled.
-type dialBack int
-
-const (
-	untested dialBack = iota
-	dialable
-	undialable
-)
+type dialBack struct {
+	tested     bool
+	undialable bool // by the last test, and nobody has called since
+}
 
 type known = view.Known[string, netip.Addr]
 
@@ -67,8 +64,8 @@ func (m *member) round(ctx context.Context, tenth bool) {
 	var partner view.Entry[string, netip.Addr]
 	m.look(func(now time.Duration) {
 		partner, _ = m.view.Partner(now)
-		if tenth && m.dialed == undialable {
-			m.dialed = untested
+		if tenth && m.dialed.undialable {
+			m.dialed.tested = false
 		}
 	})
 	recalled := 0
@@ -137,7 +134,7 @@ func (m *member) exchange(ctx context.Context, with peer.Ref, fill func(time.Dur
 	}
 	defer conn.Close()
 	var test bool
-	m.look(func(time.Duration) { test = m.dialed == untested })
+	m.look(func(time.Duration) { test = !m.dialed.tested })
 	swapped, err := conn.Swap(ctx, m.compose(fill), test)
 	if err != nil {
 		return nil, err
@@ -150,15 +147,15 @@ func (m *member) exchange(ctx context.Context, with peer.Ref, fill func(time.Dur
 }
 
 func (m *member) dialedBack(from netip.Addr, failed bool) {
+	var news bool
 	m.look(func(time.Duration) {
-		if !failed {
-			m.dialed = dialable
-		} else if m.dialed == untested {
-			m.dialed = undialable
-		}
+		// Tests run in parallel at the start, and one success is enough.
+		failed = failed && (!m.dialed.tested || m.dialed.undialable)
+		news = failed && !m.dialed.undialable
+		m.dialed = dialBack{tested: true, undialable: failed}
 	})
-	if failed {
-		m.logger.Warn("another member cannot dial this one, which may therefore host nothing for others; check firewalls and NAT", "member", from, "port", edgeapi.Port)
+	if news {
+		m.logger.Warn("another member cannot dial this one, which therefore hosts nothing for others; check firewalls and NAT", "member", from, "port", edgeapi.Port)
 	}
 }
 
@@ -167,7 +164,7 @@ func (m *member) compose(fill func(time.Duration, *peer.Gossip)) *peer.Gossip {
 	out := new(peer.Gossip)
 	m.look(func(now time.Duration) {
 		fill(now, out)
-		out.From.Undialable = out.From.Undialable || m.dialed == undialable
+		out.From.Undialable = out.From.Undialable || m.dialed.undialable
 	})
 	return out
 }
@@ -183,7 +180,7 @@ func (m *member) answerSwap(ctx context.Context, in *peer.Gossip) (*peer.Gossip,
 	out := new(peer.Gossip)
 	m.look(func(now time.Duration) {
 		m.view.Answer(now, in, out)
-		m.dialed = dialable
+		m.dialed = dialBack{tested: true}
 	})
 	if !in.From.Undialable {
 		m.seenAt(peer.Ref{ID: in.From.ID, Address: in.From.Addr})

@@ -71,14 +71,19 @@ func (m *member) seenAt(at peer.Ref) {
 	}
 }
 
-// byHost groups records by the ids of their hosts.
+// byHost groups records by their hosts, and keeps their order. HostLeft is the same within a group.
 func byHost(all []record) (groups [][]record) {
-	index := map[string]int{}
+	type host struct {
+		id   string
+		left bool
+	}
+	index := map[host]int{}
 	for _, r := range all {
-		if _, found := index[r.Host.ID]; !found {
-			index[r.Host.ID], groups = len(groups), append(groups, nil)
+		key := host{r.Host.ID, r.HostLeft}
+		if _, found := index[key]; !found {
+			index[key], groups = len(groups), append(groups, nil)
 		}
-		groups[index[r.Host.ID]] = append(groups[index[r.Host.ID]], r)
+		groups[index[key]] = append(groups[index[key]], r)
 	}
 	return groups
 }

@@ -69,22 +69,21 @@ func (m *member) surveyHost(ctx context.Context, all []record) (results []survey
 	ctx, cancel := m.within(ctx, listTimeout+time.Duration(len(all))*listTimeoutEach)
 	defer cancel()
 	var host link
-	var unreachable error
-	if i := slices.IndexFunc(all, func(r record) bool { return !r.HostLeft }); i >= 0 {
-		if host, all[i].Host.Address, unreachable = m.open(ctx, all[i].Host); unreachable == nil {
+	var err error
+	address := all[0].Host.Address
+	if !all[0].HostLeft {
+		if host, address, err = m.open(ctx, all[0].Host); err == nil {
 			defer host.Close()
 		}
-		all[0].Host = all[i].Host
 	}
 	var reported []edgeapi.Status
-	err := unreachable
 	for i, r := range all {
 		// The records of a placement are adjacent.
 		if host != nil && (i == 0 || r.Placement != all[i-1].Placement) {
 			reported, err = host.Status(ctx, m.self.ID, r.Placement, false)
 		}
-		r.Host = all[0].Host
-		results = append(results, surveyed{r, r.status(reported, err), err != nil && !r.HostLeft})
+		r.Host.Address = address
+		results = append(results, surveyed{r, r.status(reported, err), err != nil})
 	}
 	return results
 }

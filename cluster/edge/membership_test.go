@@ -1,6 +1,13 @@
 package edge
 
 import (
+	"bytes"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -52,16 +59,22 @@ func TestJoinWritesNothingAndKeepsAnID(t *testing.T) {
 const recordsOfVersion1 = `{"version":1,"content":{"leaving":true,"containers":[
 	{"name":"db-kept-00000001","placement":"0190a6f2-7c3e-7b1a-8000-000000000001","container":"db",
 	 "host":{"id":"00112233445566778899aabbccddeeff","address":"192.0.2.2"},"image":"postgres","created":"2026-01-02T03:04:05Z",
-	 "stopping":true,"discard_data":true,"released":"2026-01-02T03:04:05Z","stop_refused":true,"host_left":true},
+	 "publishes":true,"stopping":true,"discard_data":true,"released":"2026-01-02T03:04:05Z","stop_refused":true,"host_left":true},
 	{"name":"web","placement":"0190a6f2-7c3e-7b1a-8000-000000000002","container":"web",
 	 "host":{"id":"00112233445566778899aabbccddeeff","address":"192.0.2.2"},"image":"nginx","created":"2026-01-02T03:04:05Z","tentative":true}]}}`
+
+func directoryWith(t *testing.T, name, content string) string {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
 
 func openRecords(t *testing.T, content string) (*ledger, error) {
 	dir := t.TempDir()
 	if content != "absent" {
-		if err := os.WriteFile(filepath.Join(dir, recordsFile), []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		dir = directoryWith(t, recordsFile, content)
 	}
 	return openLedger(dir, func(records) error { return nil }, slog.New(slog.DiscardHandler))
 }
@@ -69,13 +82,33 @@ func openRecords(t *testing.T, content string) (*ledger, error) {
 func TestRecordsOfVersion1(t *testing.T) {
 	got := must(openRecords(t, recordsOfVersion1)).read()
 	when, host := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), peer.Ref{ID: "00112233445566778899aabbccddeeff", Address: address(2)}
-	want := []record{
-		{"db-kept-00000001", "0190a6f2-7c3e-7b1a-8000-000000000001", "db", host, "postgres", when, false, true, true, when, true, true},
-		{"web", "0190a6f2-7c3e-7b1a-8000-000000000002", "web", host, "nginx", when, false, true, true, time.Time{}, false, false},
-	}
+	want := []record{{
+		Name: "db-kept-00000001", Placement: "0190a6f2-7c3e-7b1a-8000-000000000001", Container: "db", Host: host, Image: "postgres", Created: when,
+		Publishes: true, Stopping: true, DiscardData: true, Released: when, StopRefused: true, HostLeft: true,
+	}, {
+		Name: "web", Placement: "0190a6f2-7c3e-7b1a-8000-000000000002", Container: "web", Host: host, Image: "nginx", Created: when,
+		Stopping: true, DiscardData: true, // its run was not finished
+	}}
 	if !got.Leaving || !slices.Equal(got.Containers, want) {
 		t.Errorf("got %+v\nwant %+v", got, want)
 	}
+}
+
+// A member's id and its edge's tokens must not change with a release.
+func TestMembershipOfVersion1(t *testing.T) {
+	key := must(ecdsa.ParseRawPrivateKey(elliptic.P256(), bytes.Repeat([]byte{1}, 32)))
+	template := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, NotAfter: time.Now().Add(time.Hour)}
+	der := must(x509.MarshalPKCS8PrivateKey(key))
+	authority := slices.Concat(
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
+	m := must(Load(directoryWith(t, membershipFile, fmt.Sprintf(
+		`{"version":1,"content":{"identity":{"authority":%q,"key":%q},"contacts":["192.0.2.1"]}}`, authority, base64.StdEncoding.EncodeToString(der)))))
+	equal(t, "id", m.ID(), "f857ae4ed6e34e33761aea25caaee3fe")
+	equal(t, "secret", m.Identity.Token(time.Unix(1<<31, 0)).Secret, "AAAAAIAAAADnMpCQi1ELrFvEA1V7P2Je")
+
+	dir := directoryWith(t, addressesFile, `{"version":1,"content":{"members":["192.0.2.3"],"askers":{"id":"192.0.2.2"}}}`)
+	equal(t, "addresses", fmt.Sprint(m.Contacts, must(readFile[addresses](dir, addressesFile))), "[192.0.2.1] {[192.0.2.3] map[id:192.0.2.2]}")
 }
 
 func TestDamagedRecordsAreNeverEmpty(t *testing.T) {
@@ -93,10 +126,7 @@ func TestDamagedRecordsAreNeverEmpty(t *testing.T) {
 }
 
 func TestDamagedAddressesAreReportedAndLearntAgain(t *testing.T) {
-	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, addressesFile), []byte("{"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	dir := directoryWith(t, addressesFile, "{")
 	var log strings.Builder
 	book := openAddressBook(dir, func(addresses) error { return nil }, slog.New(slog.NewTextHandler(&log, nil)))
 	equal(t, "logged", strings.Contains(log.String(), addressesFile), true)

@@ -114,23 +114,19 @@ func (m *member) stopAll(ctx context.Context, targets []record) (failures []stop
 // stopOnHost uses one connection for containers of one host.
 func (m *member) stopOnHost(ctx context.Context, targets []record, outcome func(record, error)) {
 	var host link
-	var unreachable error
-	for _, r := range targets {
-		if host == nil && unreachable == nil && !r.HostLeft {
-			if host, _, unreachable = m.open(ctx, r.Host); unreachable == nil {
-				defer host.Close()
-			}
+	var err error
+	if !targets[0].HostLeft { // else it has deleted them all
+		if host, _, err = m.open(ctx, targets[0].Host); err == nil {
+			defer host.Close()
 		}
-		switch {
-		case r.HostLeft:
-			outcome(r, nil)
-		case unreachable != nil:
-			outcome(r, unreachable)
-		default:
+	}
+	for _, r := range targets {
+		if host != nil {
 			asking, cancel := m.within(ctx, requestTimeout)
-			outcome(r, host.Stop(asking, m.self.ID, edgeapi.Stop{Placement: r.Placement, Name: r.Container, DiscardData: r.DiscardData}))
+			err = host.Stop(asking, m.self.ID, edgeapi.Stop{Placement: r.Placement, Name: r.Container, DiscardData: r.DiscardData})
 			cancel()
 		}
+		outcome(r, err)
 	}
 }
 
