@@ -20,8 +20,8 @@ type Config struct {
 	// Socket is the listener for Client. Whoever can connect controls the member: see ListenSocket.
 	Socket net.Listener
 	Host   edgeapi.LocalHost
-	// Agents is the listener on network.ExceptionsSocket, and Guests is the Host again. Without them,
-	// containers do not reach other members.
+	// Agents is the listener on network.ExceptionsSocket, and Guests is the Host again. Without
+	// them, containers do not reach other members.
 	Agents    net.Listener
 	Guests    reach.Local
 	TimeScale float64      // stretches deadlines

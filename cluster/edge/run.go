@@ -207,7 +207,7 @@ func (r *run) await(ctx context.Context, p placed) ([]edgeapi.Status, error) {
 		if limit := r.scale.Of(startTimeout); time.Since(began) > limit {
 			return nil, edgeapi.Errorf(cluster.ErrTimeout, "%s is still %s on %s after %s", slow.Name, slow.State, slow.Member, limit)
 		}
-		if step := fmt.Sprintf("%s on %s: %s", slow.State, slow.Member, cmp.Or(slow.Reason, "pulling the image can take a while")); step != said {
+		if step := describeStep(*slow); step != said {
 			said = step
 			r.progress(edgeapi.Progress{Name: slow.Name, Message: step})
 		}
@@ -216,6 +216,17 @@ func (r *run) await(ctx context.Context, p placed) ([]edgeapi.Status, error) {
 			return nil, err
 		}
 	}
+}
+
+func describeStep(s edgeapi.Status) string {
+	step := fmt.Sprintf("%s on %s", s.State, s.Member)
+	switch {
+	case s.Reason != "":
+		return step + ": " + s.Reason
+	case s.State == string(cluster.Starting):
+		return step + ": pulling the image can take a while"
+	}
+	return step
 }
 
 // observe returns the status of each container of a placement.

@@ -27,7 +27,8 @@ func notFound(name string) error {
 	return edgeapi.Errorf(cluster.ErrNotFound, "this member has no container named %.80q; see `ciao edge list`", name)
 }
 
-// stop deletes a container. It records the wish first, so that it is repeated until the host answers.
+// stop deletes a container. It records the wish first, so that it is repeated until the host
+// answers.
 func (m *member) stop(ctx context.Context, request edgeapi.StopRequest) error {
 	starting := m.running()[request.Name]
 	if starting != nil {
@@ -130,8 +131,8 @@ func (m *member) stopOnHost(ctx context.Context, targets []record, outcome func(
 	}
 }
 
-// keep withdraws a stop that the host has refused because of the container's data. A container whose
-// name was freed gets a new one.
+// keep withdraws a stop that the host has refused because of the container's data. A container
+// whose name was freed gets a new one.
 func (rs *records) keep(kept record) {
 	rs.edit(func(r record) bool { return r.is(kept) && !r.DiscardData }, func(r *record) {
 		if !r.named() {

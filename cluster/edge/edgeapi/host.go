@@ -24,7 +24,8 @@ type Refusal struct {
 
 func (r *Refusal) Error() string { return r.Reason }
 
-// Stop asks a host to delete one container of a placement, whether or not it has seen the placement.
+// Stop asks a host to delete one container of a placement, whether or not it has seen the
+// placement.
 type Stop struct {
 	Placement string `json:"placement"`
 	Name      string `json:"name"`

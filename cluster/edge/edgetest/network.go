@@ -1,4 +1,5 @@
-// Package edgetest has an in-memory network for tests of edge mode. It works under testing/synctest.
+// Package edgetest has an in-memory network for tests of edge mode. It works under
+// testing/synctest.
 package edgetest
 
 import (
@@ -26,8 +27,8 @@ func NewNetwork() *Network {
 	return n
 }
 
-// Partition separates some addresses from all others; without any it heals the network. Dials across
-// it time out, and what open connections send is delivered after it heals.
+// Partition separates some addresses from all others; without any it heals the network. Dials
+// across it time out, and what open connections send is delivered after it heals.
 func (n *Network) Partition(side ...netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

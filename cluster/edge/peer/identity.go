@@ -1,5 +1,5 @@
-// Package peer is how the members of an edge trust and call each other: identities, tokens, joining,
-// and HTTPS between members. Start reading at [Identity], then [Dialer] and [Server].
+// Package peer is how the members of an edge trust and call each other: identities, tokens,
+// joining, and HTTPS between members. Start reading at [Identity], then [Dialer] and [Server].
 package peer
 
 import (

@@ -155,8 +155,8 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	return RunServer(ctx, server, tls.NewListener(limited, security))
 }
 
-// RunServer serves until ctx ends or the listener fails. It then closes all connections, and returns
-// when their handlers have.
+// RunServer serves until ctx ends or the listener fails. It then closes all connections, and
+// returns when their handlers have.
 func RunServer(ctx context.Context, server *http.Server, listener net.Listener) error {
 	serving, cancel := context.WithCancel(ctx)
 	var connections sync.WaitGroup
