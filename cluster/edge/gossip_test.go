@@ -79,6 +79,27 @@ func TestAddressChanges(t *testing.T) {
 	})
 }
 
+// In a large edge, a host and its asker are rarely among each other's 64 addresses.
+func TestMovedHostTellsItsAskers(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		nodes := w.edge(100, 0)
+		host, asker := nodes[0], nodes[1]
+		asker.mustRun(container("web", 100))
+		host.kill()
+		<-host.daemon.Load().done
+		stored := must(readFile[addresses](host.dir, addressesFile))
+		equal(t, "write", writeFile(host.dir, addressesFile, addresses{Askers: stored.Askers}), nil)
+		host.host.with(func() { host.address = address(9) })
+
+		w.network.Partition(asker.address) // the first attempt fails
+		host.start()
+		time.Sleep(time.Minute)
+		w.network.Partition()
+		time.Sleep(2 * time.Minute)
+		asker.wantRunning("web active 9")
+	})
+}
+
 func TestUndialableMemberAsksButHostsNothing(t *testing.T) {
 	for name, hide := range map[string]func(*node){
 		"NAT":      func(n *node) { n.source = address(99) },
