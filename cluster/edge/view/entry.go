@@ -60,6 +60,8 @@ type Entry[I, A comparable] struct {
 	ID   I    `json:"id"`
 	Addr A    `json:"addr"`
 	Room Room `json:"room"`
+	// CPUs is the most whole CPUs that the member has had free: an estimate of its size.
+	CPUs uint8 `json:"cpus,omitempty"`
 	// AgeMillis is the time since the member itself issued the entry. Members exchange ages and
 	// never times, so their clocks need not agree.
 	AgeMillis uint32 `json:"age_ms,omitempty"`

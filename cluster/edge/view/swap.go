@@ -1,6 +1,9 @@
 package view
 
-import "time"
+import (
+	"math/bits"
+	"time"
+)
 
 const (
 	// hopMillis is added to the age of an entry each time it is passed on. It stands for the time in
@@ -8,6 +11,13 @@ const (
 	hopMillis = 2000
 	// maxIntroduced bounds the entries in a view that one other member has introduced.
 	maxIntroduced = SwapSize - 1
+
+	// In a busy edge, a large room is taken before random gossip has spread it. So up to maxNews
+	// entries of each message are news: entries younger than newsMillis for each free CPU, up to
+	// newsCPUs. More news, or older news, would fill the views with rooms that are gone.
+	maxNews    = 4
+	newsMillis = 9000
+	newsCPUs   = 4
 )
 
 // Offer fills out with the first half of a swap. It reuses out.Entries.
@@ -37,28 +47,46 @@ func (v *View[I, A]) replied(now time.Duration, in *Message[I, A], want Room) {
 	v.merge(v.expire(now), in, want)
 }
 
-// fill writes this member's entry and a sample of the others, beginning with those that hold want.
+// fill writes this member's entry, then entries that hold want, then news, then random entries.
 func (v *View[I, A]) fill(now time.Duration, want Room, out *Message[I, A]) {
 	at := v.expire(now)
 	out.From, out.Entries, out.Want = v.Self(now), out.Entries[:0], Room{}
-	// An odd stride visits each of the Size slots once.
-	start, stride := v.intn(Size), v.intn(Size)|1
-	add := func(wanted bool) {
-		for step := 0; step < Size && len(out.Entries) < SwapSize-1; step++ {
-			i := (start + step*stride) & (Size - 1)
-			if s := &v.slots[i]; i < v.n && s.alive() && s.offers(want) == wanted {
-				out.Entries = append(out.Entries, v.entry(at, i))
-			}
-		}
+	// A small edge can verify every entry, so it never passes on an invented one.
+	passOn := uint8(1 << met)
+	if v.full() {
+		passOn |= 1 << heard
+	}
+	var usable, news, wanted uint64 // sets of slots
+	for i := range v.slots[:v.n] {
+		s := &v.slots[i]
+		usable |= bit(passOn>>s.status&1 != 0, i)
+		news |= bit(at.since(s.renewed) < min(s.room.MilliCPUs, newsCPUs*1000)*(newsMillis/1000), i)
 	}
 	if want != (Room{}) {
-		add(true)
+		for i := range v.n {
+			wanted |= bit(v.slots[i].hosts(want), i)
+		}
 	}
-	add(false)
+	// Slots are in random order, so a run of them is a random sample.
+	start := v.intn(v.n)
+	add := func(set uint64, limit int) {
+		for set = bits.RotateLeft64(set&usable, -start); set != 0 && len(out.Entries) < limit; set &= set - 1 {
+			i := (bits.TrailingZeros64(set) + start) % Size
+			out.Entries = append(out.Entries, v.slots[i].entry(at))
+			usable &^= 1 << i
+		}
+	}
+	add(wanted, SwapSize-1)
+	add(news, maxNews)
+	add(usable, SwapSize-1)
 }
 
-// offers reports whether something is wanted and the member can host it.
-func (s *slot[A]) offers(want Room) bool { return want != Room{} && s.hosts(want) }
+func bit(set bool, i int) (b uint64) {
+	if set {
+		b = 1
+	}
+	return b << (i % Size)
+}
 
 // merge takes in a message. Entries that hold want are kept even if they are old.
 func (v *View[I, A]) merge(at stamp, in *Message[I, A], want Room) {
@@ -68,101 +96,101 @@ func (v *View[I, A]) merge(at stamp, in *Message[I, A], want Room) {
 	}
 	v.meet(at, from)
 	introduced := 0
-	for i := range v.n {
-		if s := &v.slots[i]; s.source == from.Addr && v.keys[i].addr != from.Addr {
+	for i := range v.slots[:v.n] {
+		if s := &v.slots[i]; s.source == from.Addr && s.addr != from.Addr {
 			introduced++
 		}
 	}
 	for n := range min(len(in.Entries), SwapSize-1) {
 		e := &in.Entries[n]
-		if !v.admissible(e) || e.AgeMillis >= uint32(maxAgeMillis-hopMillis) {
+		if e.AgeMillis >= uint32(maxAgeMillis-hopMillis) || !v.admissible(e) {
 			continue
 		}
-		told := slot[A]{
-			room:       e.Room,
-			renewed:    at - stamp(e.AgeMillis+hopMillis),
-			source:     from.Addr,
-			undialable: e.Undialable,
+		told := slotOf(e, at-stamp(e.AgeMillis+hopMillis), from.Addr, heard)
+		place := v.vacancy(at)
+		if v.full() && v.slots[place].staleness(at) <= told.staleness(at) && (want == Room{} || !told.hosts(want)) {
+			continue
 		}
-		k := key[I, A]{e.ID, e.Addr}
-		if i := v.overlap(k, 0); i >= 0 {
-			v.update(i, k, told)
-		} else if introduced < maxIntroduced && v.insert(at, k, told, told.offers(want)) {
+		tag := tagsOf(e.ID, e.Addr)
+		if i := v.overlap(e.ID, e.Addr, tag); i >= 0 {
+			v.update(i, &told)
+		} else if introduced < maxIntroduced {
+			v.put(place, &told, tag)
 			introduced++
 		}
 	}
 }
 
+func slotOf[I, A comparable](e *Entry[I, A], renewed stamp, source A, s status) slot[I, A] {
+	return slot[I, A]{
+		id:         e.ID,
+		addr:       e.Addr,
+		source:     source,
+		room:       e.Room,
+		cpus:       e.CPUs,
+		renewed:    renewed,
+		status:     s,
+		undialable: e.Undialable,
+	}
+}
+
 func (v *View[I, A]) admissible(e *Entry[I, A]) bool {
-	return e.ID != v.self.id && e.Addr != v.self.addr && e.Room.valid() &&
-		(v.accept == nil || v.accept(e.ID, e.Addr))
+	return e.ID != v.id && e.Addr != v.addr && e.Room.valid() && (v.accept == nil || v.accept(e.ID, e.Addr))
 }
 
 // meet stores a member's own entry, in place of any that has its id or its address.
 func (v *View[I, A]) meet(at stamp, e *Entry[I, A]) {
-	k := key[I, A]{e.ID, e.Addr}
-	for i := v.overlap(k, 0); i >= 0; i = v.overlap(k, i) {
+	tag := tagsOf(e.ID, e.Addr)
+	for i := v.overlap(e.ID, e.Addr, tag); i >= 0; i = v.overlap(e.ID, e.Addr, tag) {
 		v.remove(i)
 	}
-	v.insert(at, k, slot[A]{room: e.Room, renewed: at, source: e.Addr, status: met, undialable: e.Undialable}, true)
+	own := slotOf(e, at, e.Addr, met)
+	v.put(v.vacancy(at), &own, tag)
 }
 
-// update applies hearsay about k to slot i, which has its id or its address.
-func (v *View[I, A]) update(i int, k key[I, A], told slot[A]) {
+// update applies hearsay to slot i, which has the same id or the same address.
+func (v *View[I, A]) update(i int, told *slot[I, A]) {
 	s := &v.slots[i]
-	switch {
-	case told.renewed.since(s.renewed) <= 0:
-	case s.alive():
-		// Hearsay cannot move a member, or take its address, before a call to it has failed.
-		if v.keys[i] == k {
-			s.room, s.renewed, s.undialable = told.room, told.renewed, told.undialable
-		}
-	case v.keys[i] == k:
-		if told.renewed.since(s.failed) > 0 {
-			told.source = s.source
-			*s = told
-		}
-	case s.status == silent:
-		// The member has moved or was replaced. The next message can introduce the new entry.
-		v.remove(i)
+	if told.renewed.since(s.renewed) <= 0 {
+		return
 	}
+	if s.id != told.id || s.addr != told.addr {
+		// Hearsay cannot move a member, or take its address, before a call to it has failed. After
+		// that, the next message can introduce the new entry.
+		if s.status == silent {
+			v.remove(i)
+		}
+		return
+	}
+	if !s.alive() {
+		if told.renewed.since(s.failed) <= 0 {
+			return
+		}
+		s.status = heard
+	}
+	s.room, s.cpus, s.renewed, s.undialable = told.room, told.cpus, told.renewed, told.undialable
 }
 
-// insert adds an entry. In a full view it replaces the worst of a few random ones, if it is better
-// or force is set. Always replacing the very worst would make neighbours' views alike.
-func (v *View[I, A]) insert(at stamp, k key[I, A], s slot[A], force bool) bool {
-	i := v.n
-	if v.full() {
-		worst := int32(-1 << 31)
-		for bits, n := v.random.Uint64(), 0; n < 3; bits, n = bits/Size, n+1 {
-			if cost := v.slots[bits%Size].staleness(at); cost > worst {
-				i, worst = int(bits%Size), cost
-			}
-		}
-		if !force && worst <= s.staleness(at) {
-			return false
-		}
-	} else {
-		v.n++
+// vacancy returns where a new entry goes. In a full view that is the stalest of three random slots:
+// always replacing the stalest of all would make the views of partners alike.
+func (v *View[I, A]) vacancy(at stamp) int {
+	if !v.full() {
+		return v.n
 	}
-	v.keys[i], v.slots[i] = k, s
-	return true
+	random := v.random.Uint64()
+	staler := func(a, b uint64) uint64 {
+		if v.slots[a%Size].staleness(at) < v.slots[b%Size].staleness(at) {
+			a = b
+		}
+		return a % Size
+	}
+	return int(staler(staler(random, random>>8), random>>16))
 }
 
 // staleness ranks entries for replacement.
-func (s *slot[A]) staleness(at stamp) int32 {
+func (s *slot[I, A]) staleness(at stamp) int32 {
 	if !s.alive() {
 		return maxAgeMillis
 	}
 	return at.since(s.renewed)
-}
-
-// overlap returns the first slot, from start on, that has the id or the address of k, or -1.
-func (v *View[I, A]) overlap(k key[I, A], start int) int {
-	for i, have := range v.keys[start:v.n] {
-		if have.id == k.id || have.addr == k.addr {
-			return start + i
-		}
-	}
-	return -1
 }

@@ -7,6 +7,7 @@
 package view
 
 import (
+	"math"
 	"math/rand/v2"
 	"time"
 )
@@ -25,43 +26,6 @@ const (
 	undialableAfter = 18
 )
 
-// stamp is a time in milliseconds. It wraps after 49 days, so only differences mean anything.
-type stamp uint32
-
-func stampOf(now time.Duration) stamp { return stamp(now / time.Millisecond) }
-
-// since returns the milliseconds from earlier to s.
-func (s stamp) since(earlier stamp) int32 { return int32(s - earlier) }
-
-const maxAgeMillis = int32(MaxAge / time.Millisecond)
-
-type status uint8
-
-const (
-	heard  status = iota // known by hearsay only
-	met                  // has exchanged a message with this member
-	silent               // the last call to it failed
-	left                 // said that it leaves; kept so that hearsay cannot bring it back
-)
-
-type key[I, A comparable] struct {
-	id   I
-	addr A
-}
-
-type slot[A comparable] struct {
-	room       Room
-	renewed    stamp // when the member issued the entry
-	failed     stamp // when it became silent or left
-	source     A     // who introduced it
-	status     status
-	undialable bool
-}
-
-func (s *slot[A]) alive() bool { return s.status <= met }
-
-func (s *slot[A]) hosts(need Room) bool { return s.room.Holds(need) && s.alive() && !s.undialable }
-
 // Config describes the member that owns a view.
 type Config[I, A comparable] struct {
 	ID   I
@@ -73,18 +37,19 @@ type Config[I, A comparable] struct {
 
 // View is one member's knowledge of up to Size others. No two entries share an id or an address.
 type View[I, A comparable] struct {
-	self   key[I, A]
+	id     I
+	addr   A
 	room   Room
+	cpus   uint8
 	accept func(I, A) bool
 	random rand.PCG
 
-	greetings  int           // how many more rounds may follow after greetPause
+	greetings  int           // how many more rounds may be greetings
+	greeted    bool          // the current round is a greeting
 	calls      int           // successful calls since lastCalled
 	lastCalled time.Duration // when another member last reached this one
 
-	n     int
-	keys  [Size]key[I, A] // apart from slots, because every received entry is looked up here
-	slots [Size]slot[A]
+	table[I, A]
 }
 
 // New returns an empty view of a member that has no room.
@@ -96,19 +61,23 @@ func New[I, A comparable](c Config[I, A]) *View[I, A] {
 
 // Reset makes v what New returns.
 func (v *View[I, A]) Reset(c Config[I, A]) {
-	*v = View[I, A]{self: key[I, A]{c.ID, c.Addr}, accept: c.Accept, greetings: Size}
+	*v = View[I, A]{id: c.ID, addr: c.Addr, accept: c.Accept, greetings: Size}
 	v.random.Seed(c.Seed, c.Seed*0x9e3779b97f4a7c15+1)
 }
 
 // SetRoom records what this member has free.
-func (v *View[I, A]) SetRoom(free Room) { v.room = free }
+func (v *View[I, A]) SetRoom(free Room) {
+	v.room = free
+	v.cpus = max(v.cpus, uint8(min(free.MilliCPUs/1000, math.MaxUint8)))
+}
 
 // Self returns this member's own entry.
 func (v *View[I, A]) Self(now time.Duration) Entry[I, A] {
 	return Entry[I, A]{
-		ID:         v.self.id,
-		Addr:       v.self.addr,
+		ID:         v.id,
+		Addr:       v.addr,
 		Room:       v.room,
+		CPUs:       v.cpus,
 		Undialable: v.calls >= undialableAfter && now-v.lastCalled >= undialableAfter*Interval,
 	}
 }
@@ -125,7 +94,7 @@ func (v *View[I, A]) Members(now time.Duration, list []Known[I, A]) []Known[I, A
 	at := v.expire(now)
 	for i := range v.n {
 		if s := v.slots[i].status; s != left {
-			list = append(list, Known[I, A]{Entry: v.entry(at, i), Met: s == met, Silent: s == silent})
+			list = append(list, Known[I, A]{Entry: v.slots[i].entry(at), Met: s == met, Silent: s == silent})
 		}
 	}
 	return list
@@ -138,25 +107,30 @@ func (v *View[I, A]) Members(now time.Duration, list []Known[I, A]) []Known[I, A
 func (v *View[I, A]) Partner(now time.Duration) (Entry[I, A], bool) {
 	at := v.expire(now)
 	i := -1
-	if v.greeting() {
+	switch {
+	case v.greeting():
 		v.greetings--
-		i = v.pick(func(s *slot[A]) bool { return s.status == heard })
-	} else if v.full() {
-		i = v.pick((*slot[A]).alive)
+		v.greeted = true
+		i = v.pick(func(s *slot[I, A]) bool { return s.status == heard })
+	case v.full():
+		i = v.pick((*slot[I, A]).alive)
+	case v.intn(4) > 0: // silent and invented members get at most every fourth round
+		i = v.pick(func(s *slot[I, A]) bool { return s.status == met })
 	}
 	if i < 0 {
-		i = v.pick(func(s *slot[A]) bool { return s.status != left })
+		i = v.pick(func(s *slot[I, A]) bool { return s.status != left })
 	}
 	if i < 0 {
 		return Entry[I, A]{}, false
 	}
-	return v.entry(at, i), true
+	return v.slots[i].entry(at), true
 }
 
-// Pause ends a round and returns the time until the next one. Each full Interval earns one
-// greeting, so invented members can at most double the long-term rate of rounds.
+// Pause ends a round and returns the time until the next one. Greetings are extra rounds. Each
+// Interval earns one, so invented members can at most double the long-term rate of rounds.
 func (v *View[I, A]) Pause() time.Duration {
-	if v.greeting() {
+	if v.greeted || v.greeting() {
+		v.greeted = false
 		return greetPause
 	}
 	v.greetings = min(v.greetings+1, Size)
@@ -178,59 +152,20 @@ func (v *View[I, A]) greeting() bool {
 // Failed records that a call to a member failed, or that another member answered at its address.
 // The entry is neither used nor passed on until the member has issued a newer one.
 func (v *View[I, A]) Failed(now time.Duration, id I) {
-	if i := v.index(id); i >= 0 && v.slots[i].status != left {
-		v.slots[i].status, v.slots[i].failed = silent, stampOf(now)
+	if s := v.byID(id); s != nil && s.status != left {
+		s.status, s.failed = silent, stampOf(now)
 	}
 }
 
 // Left records that a member has announced its own exit.
 func (v *View[I, A]) Left(now time.Duration, id I) {
-	if i := v.index(id); i >= 0 {
-		s := &v.slots[i]
+	if s := v.byID(id); s != nil {
 		s.status, s.failed, s.renewed = left, stampOf(now), stampOf(now)
 	}
 }
 
-func (v *View[I, A]) full() bool { return v.n == Size }
-
-func (v *View[I, A]) entry(at stamp, i int) Entry[I, A] {
-	s := &v.slots[i]
-	return Entry[I, A]{
-		ID:         v.keys[i].id,
-		Addr:       v.keys[i].addr,
-		Room:       s.room,
-		AgeMillis:  uint32(max(at.since(s.renewed), 0)),
-		Undialable: s.undialable,
-	}
-}
-
-func (v *View[I, A]) index(id I) int {
-	for i := range v.keys[:v.n] {
-		if v.keys[i].id == id {
-			return i
-		}
-	}
-	return -1
-}
-
-// expire drops the entries that have reached MaxAge, and returns now as a stamp.
-func (v *View[I, A]) expire(now time.Duration) stamp {
-	at := stampOf(now)
-	for i := v.n - 1; i >= 0; i-- {
-		if age := at.since(v.slots[i].renewed); age >= maxAgeMillis || age <= -maxAgeMillis {
-			v.remove(i)
-		}
-	}
-	return at
-}
-
-func (v *View[I, A]) remove(i int) {
-	v.n--
-	v.keys[i], v.slots[i] = v.keys[v.n], v.slots[v.n]
-}
-
 // pick returns the first slot that suits, from a random one on, or -1.
-func (v *View[I, A]) pick(suits func(*slot[A]) bool) int {
+func (v *View[I, A]) pick(suits func(*slot[I, A]) bool) int {
 	start := v.intn(v.n)
 	for step := range v.n {
 		if i := (start + step) % v.n; suits(&v.slots[i]) {
