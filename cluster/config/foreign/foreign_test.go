@@ -142,6 +142,7 @@ func TestIntel(t *testing.T) {
 			want: ourContainer + "command: [b]", says: []string{"working directory"},
 		},
 		{name: "no cloud-init file", text: command, says: []string{"dir/My_App.yaml", "line 4", `"c" does not exist`}},
+		{name: "empty cloud-init file", text: command, files: beside("\n"), says: []string{"the file is empty"}},
 		{name: "mapping in runcmd", text: command, files: beside("runcmd: [[echo, a: b]]"), says: []string{"quotes"}},
 		{name: "copy of a volume", text: vm + "disks:\n- " + boot + "\n- {size: 5, source: {type: volume, source: data}}", says: []string{"line 5", "ciao create volume COPY --volume data"}},
 		{name: "source without a type", text: vm + "disks: [" + boot + ", {size: 5, source: {source: data}}]", says: []string{"would be empty"}},
@@ -161,7 +162,7 @@ func TestValsov(t *testing.T) {
 	const ours, cnci = "name: a\nkind: container\nimage: app\n", "tenant's CNCI"
 	checkWorkloads(t, []example{
 		{
-			name: "any letter case, rounded up", text: "[\n\t{\"NAME\":\"A_b\",\"image\":\"r\\/app\",\"cpu\":0.2501,\"memory\":67108865,\"dISK\":1,\"restartpolicy\":\"unless-stopped\",\"portBindings\":null}\n]",
+			name: "any letter case, rounded up", text: "[\n\t{\"NAME\":\"Ä_b\",\"image\":\"r\\/app\",\"cpu\":0.2501,\"memory\":67108865,\"dISK\":1,\"restartpolicy\":\"unless-stopped\",\"portBindings\":null}\n]",
 			want: "name: a-b\nkind: container\nimage: r/app\non_exit: restart\nrequirements: {vcpus: 0.251, memory_mib: 65, disk_mib: 1}", says: []string{"becomes the name a-b"},
 		},
 		{name: "exact fraction, repeated key", text: task(`"cpu": 2.007`), want: ours + "requirements: {vcpus: 2.007}", says: []string{"the last one counts"}},

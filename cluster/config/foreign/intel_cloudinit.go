@@ -37,6 +37,9 @@ func (t *translation) intelCloudInit(file, name string, read func(string) ([]byt
 	if err == nil {
 		text, err = textfile.Decode(data)
 	}
+	if err == nil && strings.TrimSpace(text) == "" {
+		err = errors.New("the file is empty; fill it in, or remove cloud_init")
+	}
 	if err == nil && spec.Kind == cluster.KindContainer {
 		spec.Command, err = t.intelCommand(name, text)
 	} else {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/text/unicode/norm"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
@@ -146,12 +148,16 @@ func (t *translation) hostPort(path string, port int) int {
 	return 0
 }
 
-var notInName = regexp.MustCompile(`[^a-z0-9-]+`)
+var (
+	accents   = regexp.MustCompile(`\p{Mn}`)
+	notInName = regexp.MustCompile(`[^a-z0-9-]+`)
+)
 
 // nameFrom converts text to a valid name, or to "" if it has no ASCII letter or digit.
 func nameFrom(text string) string {
 	const maxName = 63
-	name := strings.Trim(notInName.ReplaceAllString(strings.ToLower(text), "-"), "-")
+	text = accents.ReplaceAllString(norm.NFD.String(strings.ToLower(text)), "")
+	name := strings.Trim(notInName.ReplaceAllString(text, "-"), "-")
 	return strings.TrimRight(name[:min(len(name), maxName)], "-")
 }
 
