@@ -26,15 +26,22 @@ type Config struct {
 type Cluster struct {
 	config   Config
 	nodes    []*node
-	position map[string]int // of nodes, by id
-	home     map[string]int // instance → position of the node with its newest generation
-	known    int            // number of nodes with a complete inventory
+	position map[string]int  // of nodes, by id
+	home     map[string]home // by instance
+	known    int             // number of nodes with a complete inventory
 	// The node that each policy chose last. Policies share no cursor, so that a workload's own policy
 	// does not disturb the order in which the others are placed.
 	last     map[cluster.PlacementPolicy]int
 	turns    turns         // the cursors of RoundRobin
 	expiring []reservation // oldest first; ended ones are skipped
-	nodeView Nodes         // reused from request to request
+	memo     memo
+	nodeView Nodes // reused from request to request
+}
+
+// home is the node with an instance's newest generation.
+type home struct {
+	position int
+	why      string // explanation, if this scheduler chose the node
 }
 
 type reservation struct {
@@ -48,7 +55,7 @@ func New(config Config) *Cluster {
 	if config.Policy == nil {
 		config.Policy = FirstFit{}
 	}
-	return &Cluster{config: config, position: map[string]int{}, home: map[string]int{}, last: map[cluster.PlacementPolicy]int{}}
+	return &Cluster{config: config, position: map[string]int{}, home: map[string]home{}, last: map[cluster.PlacementPolicy]int{}}
 }
 
 // Connected records a node's new session and the roles of its certificate. The node gets nothing
@@ -74,6 +81,7 @@ func (c *Cluster) setKnown(n *node, known bool) {
 		c.known--
 	}
 	n.known = known
+	c.memo.forget(n)
 }
 
 // Inventory replaces everything that the node reported before. Reservations for other instances
@@ -101,6 +109,7 @@ func (c *Cluster) Status(id string, state cluster.NodeState, status payload.Node
 	n.kinds = bits(status.Kinds, kindBits)
 	n.storages, n.features = status.Storages, status.Features
 	n.limit = c.config.Overcommit.Of(status.Capacity)
+	c.memo.forget(n)
 }
 
 // Report records a node's report on one instance, and ends the reservation that it answers.
@@ -125,6 +134,9 @@ func (c *Cluster) Expire(now time.Time) {
 	for ; done < len(c.expiring) && !c.expiring[done].until.After(now); done++ {
 		r := c.expiring[done]
 		n := c.nodes[r.position]
+		if n.reservations == 0 { // the usual case, which saves a cache miss
+			continue
+		}
 		if h, held := n.holds[r.instance]; held && h.until.Equal(r.until) {
 			h.until, h.reserved, h.requested = time.Time{}, none, 0
 			c.set(n, r.instance, h)
@@ -139,7 +151,7 @@ func (c *Cluster) node(id string) *node {
 	if !found {
 		position = len(c.nodes)
 		c.position[id] = position
-		c.nodes = append(c.nodes, &node{id: id, state: cluster.NodeMissing, holds: map[string]hold{}, members: map[group]int{}})
+		c.nodes = append(c.nodes, &node{id: id, position: position, state: cluster.NodeMissing, holds: map[string]hold{}, members: map[group]int{}})
 	}
 	return c.nodes[position]
 }
@@ -147,13 +159,15 @@ func (c *Cluster) node(id string) *node {
 // set changes a hold, and keeps home at the node with the instance's newest generation.
 func (c *Cluster) set(n *node, instance string, h hold) {
 	n.set(instance, h)
-	position := c.position[n.id]
-	home, found := c.home[instance]
+	c.memo.update(n)
+	at, found := c.home[instance]
 	switch {
-	case h.empty() && found && home == position:
-		delete(c.home, instance)
-	case !h.empty() && (!found || c.nodes[home].holds[instance].newest() <= h.newest()):
-		c.home[instance] = position
+	case found && at.position == n.position:
+		if h.empty() {
+			delete(c.home, instance)
+		}
+	case !h.empty() && (!found || c.nodes[at.position].holds[instance].newest() <= h.newest()):
+		c.home[instance] = home{position: n.position}
 	}
 }
 

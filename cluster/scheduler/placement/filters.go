@@ -54,7 +54,8 @@ type filter struct {
 }
 
 // filters are in the order in which they are asked. The request's own wishes come first, so that
-// the refusal of a named node says why.
+// the refusal of a named node says why. A field of the request that a filter reads must also be in
+// memo.class.
 var filters = [...]filter{
 	{name: "node", words: "not the wanted node", lasting: true, passes: func(c *candidate) bool {
 		return c.request.Node == "" || c.request.Node == c.id
@@ -99,15 +100,29 @@ var filters = [...]filter{
 	{name: "spread", words: "with another instance of its group", passes: func(c *candidate) bool {
 		return c.request.Spread == "" || c.alone()
 	}},
-	{name: "memory", words: "without enough free memory", passes: func(c *candidate) bool {
-		return c.wanted.MemoryMiB <= c.limit.MemoryMiB-c.taken.MemoryMiB+c.own.MemoryMiB
-	}},
-	{name: "cpu", words: "without enough free vCPUs", passes: func(c *candidate) bool {
-		return c.wanted.CPU <= c.limit.CPU-c.taken.CPU+c.own.CPU
-	}},
-	{name: "disk", words: "without enough free disk", passes: func(c *candidate) bool {
-		return c.wanted.DiskMiB == 0 || c.wanted.DiskMiB <= c.limit.DiskMiB-c.taken.DiskMiB+c.own.DiskMiB
-	}},
+	memoryFilter: {name: "memory", words: "without enough free memory"},
+	cpuFilter:    {name: "cpu", words: "without enough free vCPUs"},
+	diskFilter:   {name: "disk", words: "without enough free disk"},
+}
+
+// The last filters compare amounts. They have no function of their own: see lacking.
+const (
+	memoryFilter = 13 + iota
+	cpuFilter
+	diskFilter
+)
+
+// lacking returns the filter of the first resource of which too little is free, or -1.
+func lacking(wanted, free cluster.Resources) int {
+	switch {
+	case wanted.MemoryMiB > free.MemoryMiB:
+		return memoryFilter
+	case wanted.CPU > free.CPU:
+		return cpuFilter
+	case wanted.DiskMiB != 0 && wanted.DiskMiB > free.DiskMiB:
+		return diskFilter
+	}
+	return -1
 }
 
 // refusals counts refused nodes by filter.
@@ -115,12 +130,12 @@ type refusals [len(filters)]int
 
 // test returns the position of the first filter that refuses the candidate, or -1.
 func (c *candidate) test() int {
-	for i := range filters {
+	for i := range memoryFilter {
 		if !filters[i].passes(c) {
 			return i
 		}
 	}
-	return -1
+	return lacking(c.wanted, c.free().Add(c.own))
 }
 
 // alone says whether the node has no other instance of the request's group.

@@ -9,6 +9,7 @@ import (
 // node is what is known of one node.
 type node struct {
 	id       string
+	position int
 	hostname string
 	labels   map[string]string
 	state    cluster.NodeState
@@ -21,8 +22,10 @@ type node struct {
 	limit    cluster.Resources // what may be promised to instances
 	taken    cluster.Resources // sum of its holds
 	sample   sample            // its latest measured load
-	holds    map[string]hold   // by instance
-	members  map[group]int     // holds of each group
+	// number of holds with a reservation
+	reservations int
+	holds        map[string]hold // by instance
+	members      map[group]int   // holds of each group
 }
 
 // group is a group of one tenant whose instances must not share a node. Without a name there is no
@@ -30,10 +33,9 @@ type node struct {
 type group struct{ tenant, name string }
 
 // hold is an instance's share of a node: what the node reported, and what is reserved until it
-// does.
+// does. It has 128 bytes, the most that a map stores without an allocation.
 type hold struct {
 	group     group
-	why       string // explanation of the decision, if this scheduler made it
 	reported  bool
 	resources cluster.Resources // as reported
 	current   uint64            // generation as reported
@@ -60,6 +62,13 @@ func (h hold) counts() cluster.Resources {
 
 func (h hold) empty() bool { return !h.reported && h.until.IsZero() }
 
+func (h hold) reservations() int {
+	if h.until.IsZero() {
+		return 0
+	}
+	return 1
+}
+
 // newest is the highest known generation of the instance.
 func (h hold) newest() uint64 {
 	if h.until.IsZero() {
@@ -68,11 +77,15 @@ func (h hold) newest() uint64 {
 	return max(h.current, h.requested)
 }
 
+// free is what the node has left to promise.
+func (n *node) free() cluster.Resources { return n.limit.Sub(n.taken) }
+
 // set replaces an instance's hold.
 func (n *node) set(instance string, h hold) {
 	before := n.holds[instance]
 	n.taken = n.taken.Sub(before.counts()).Add(h.counts())
 	n.count(before.group, -1)
+	n.reservations += h.reservations() - before.reservations()
 	if h.empty() {
 		delete(n.holds, instance)
 		return

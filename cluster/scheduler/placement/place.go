@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
+	"strconv"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -19,7 +19,7 @@ func (c *Cluster) Place(request payload.PlacementRequest, now time.Time) (payloa
 		return payload.Decision{}, c.invalid(request)
 	}
 	if position, same := c.repeated(&request); same {
-		return c.decision(&request, position, cmp.Or(c.nodes[position].holds[request.Instance].why, "as decided before")), nil
+		return c.decision(&request, position, cmp.Or(c.home[request.Instance].why, "as decided before")), nil
 	}
 	view, position := c.choose(&request, now)
 	if position < 0 {
@@ -45,10 +45,11 @@ func (c *Cluster) choose(request *payload.PlacementRequest, now time.Time) (*Nod
 // repeated returns the node of an earlier decision or report for the same generation. It drops a
 // reservation on a node that cannot take the instance any more.
 func (c *Cluster) repeated(request *payload.PlacementRequest) (int, bool) {
-	position, found := c.home[request.Instance]
+	at, found := c.home[request.Instance]
 	if !found {
 		return 0, false
 	}
+	position := at.position
 	n := c.nodes[position]
 	h := n.holds[request.Instance]
 	if h.reported && h.current == request.Generation {
@@ -67,14 +68,15 @@ func (c *Cluster) repeated(request *payload.PlacementRequest) (int, bool) {
 
 // view prepares the nodes for a policy and one request.
 func (c *Cluster) view(request *payload.PlacementRequest) *Nodes {
-	home, found := c.home[request.Instance]
+	at, found := c.home[request.Instance]
 	if !found {
-		home = -1
+		at.position = -1
 	}
 	c.nodeView = Nodes{
 		cluster:   c,
-		home:      home,
+		home:      at.position,
 		candidate: newCandidate(request, slices.Values(c.nodes)),
+		class:     c.memo.class(request, len(c.nodes)),
 		scores:    c.nodeView.scores[:0],
 	}
 	return &c.nodeView
@@ -84,8 +86,11 @@ func (c *Cluster) reserve(request *payload.PlacementRequest, position int, why s
 	n := c.nodes[position]
 	h := n.holds[request.Instance]
 	h.until, h.reserved, h.requested = now.Add(c.config.Reservation), request.Resources, request.Generation
-	h.group, h.why = group{request.Tenant, request.Spread}, why
+	h.group = group{request.Tenant, request.Spread}
 	c.set(n, request.Instance, h)
+	if c.home[request.Instance].position == position {
+		c.home[request.Instance] = home{position, why}
+	}
 	c.expiring = append(c.expiring, reservation{position: position, instance: request.Instance, until: h.until})
 	if request.Together != "" {
 		c.keep(request, position, now)
@@ -112,6 +117,7 @@ func (c *Cluster) keep(request *payload.PlacementRequest, position int, now time
 		h.until = time.Time{}
 	}
 	n.set(name, h)
+	c.memo.update(n)
 }
 
 func (c *Cluster) decision(request *payload.PlacementRequest, position int, why string) payload.Decision {
@@ -125,14 +131,21 @@ func (c *Cluster) decision(request *payload.PlacementRequest, position int, why 
 }
 
 // String lists the refusals, such as "2 without enough free memory, 1 not connected".
-func (r refusals) String() string {
-	var parts []string
+func (r refusals) String() string { return string(r.append(nil)) }
+
+func (r *refusals) append(text []byte) []byte {
+	start := len(text)
 	for i, count := range r {
-		if count > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", count, filters[i].words))
+		if count == 0 {
+			continue
 		}
+		if len(text) > start {
+			text = append(text, ", "...)
+		}
+		text = append(strconv.AppendInt(text, int64(count), 10), ' ')
+		text = append(text, filters[i].words...)
 	}
-	return strings.Join(parts, ", ")
+	return text
 }
 
 func (c *Cluster) failure(request *payload.PlacementRequest, refused refusals, now time.Time) *payload.PlacementFailure {

@@ -20,7 +20,7 @@ func newCluster() *placement.Cluster { return newClusterWith(placement.FirstFit{
 
 func newClusterWith(policy placement.Policy) *placement.Cluster {
 	return placement.New(placement.Config{
-		Overcommit: cluster.Overcommit{CPU: 2, Memory: 1, Disk: 3}, Policy: policy, Reservation: 30 * time.Second, Settled: epoch,
+		Overcommit: cluster.Overcommit{CPU: 2, Memory: 1, Disk: 3}, Policy: policy, Reservation: 30 * time.Second, SampleLife: time.Minute, Settled: epoch,
 	})
 }
 
@@ -280,8 +280,12 @@ type model struct {
 
 // A long walk of everything that can happen never puts more on a node than it has.
 func TestRandomWalk(t *testing.T) {
-	for _, policy := range []placement.Policy{placement.FirstFit{}, placement.Spread{}} {
-		for seed := range uint64(20) {
+	for _, name := range cluster.PlacementPolicies() {
+		policy := placement.Named(name)
+		if policy == nil {
+			t.Fatalf("policy %s is not implemented", name)
+		}
+		for seed := range uint64(8) {
 			t.Run(fmt.Sprintf("%T, seed %d", policy, seed), func(t *testing.T) { walk(t, policy, rand.New(rand.NewPCG(seed, 7))) })
 		}
 	}

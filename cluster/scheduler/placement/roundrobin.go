@@ -43,11 +43,15 @@ var seed = maphash.MakeSeed()
 
 // path returns the keys of a request's cursors, from the top down.
 func path(r *payload.PlacementRequest) [4]uint64 {
-	class := maphash.Comparable(seed, [...]string{string(r.Kind), r.Node, r.Hostname, r.Beside})
-	for key, value := range r.Labels {
-		class += maphash.Comparable(seed, [...]string{key, value})
-	}
+	class := maphash.Comparable(seed, [...]string{string(r.Kind), r.Node, r.Hostname, r.Beside}) + hashLabels(r.Labels)
 	return [...]uint64{maphash.String(seed, string(r.Role)), maphash.String(seed, r.Tenant), class, maphash.String(seed, r.Workload)}
+}
+
+func hashLabels(labels map[string]string) (sum uint64) {
+	for key, value := range labels {
+		sum += maphash.Comparable(seed, [...]string{key, value})
+	}
+	return sum
 }
 
 func (t *turns) child(key uint64) *turns {
@@ -72,7 +76,7 @@ func (t *turns) next(request *payload.PlacementRequest) int {
 // advance records that a request went to the node at a position.
 func (t *turns) advance(request *payload.PlacementRequest, position int) {
 	keys := path(request)
-	t.move(keys[:], position+1)
+	t.use(keys[0]).move(keys[1:], position+1) // the root stays at the first node
 }
 
 // move sets the cursor at the end of a path, and reports whether t followed it.

@@ -11,7 +11,8 @@ import (
 type Nodes struct {
 	cluster   *Cluster
 	candidate candidate
-	home      int // position of the node that already has the instance, or -1
+	home      int    // position of the node that already has the instance, or -1
+	class     uint64 // the request's bit in the memo, or 0
 	refused   refusals
 	policy    Policy
 	now       time.Time
@@ -29,17 +30,46 @@ func (n *Nodes) Last() int { return n.cluster.last[n.policy.Name()] }
 func (n *Nodes) Feasible(position int) bool {
 	c := &n.candidate
 	c.node, c.own, c.has = n.cluster.nodes[position], none, position == n.home
+	var refusedBy int
+	if known := &n.cluster.memo.nodes[position]; known.passed&n.class != 0 && !c.has {
+		refusedBy = lacking(c.wanted, known.free)
+	} else {
+		refusedBy = n.test(known)
+	}
+	if refusedBy >= 0 {
+		n.refused[refusedBy]++
+	}
+	return refusedBy < 0
+}
+
+// test applies all filters to the candidate, and notes in the memo if only its room can be lacking.
+func (n *Nodes) test(known *memoized) (refusedBy int) {
+	c := &n.candidate
 	if c.has {
 		c.own = c.holds[c.request.Instance].counts()
 	}
 	if c.request.Together != "" {
 		c.own = c.own.Add(c.holds[kept(c.request)].counts())
 	}
-	if refusedBy := c.test(); refusedBy >= 0 {
-		n.refused[refusedBy]++
-		return false
+	refusedBy = c.test()
+	if !c.has && (refusedBy < 0 || refusedBy >= memoryFilter) {
+		known.passed, known.free = known.passed|n.class, c.free()
 	}
-	return true
+	return refusedBy
+}
+
+// skipFull counts the nodes from a position up to end that the memo knows to lack room, and returns
+// the position of the first other one. In a full cluster, a search spends most of its time here.
+func (n *Nodes) skipFull(position, end int) int {
+	known, wanted, class := n.cluster.memo.nodes[:end], n.candidate.wanted, n.class
+	for ; position < len(known) && known[position].passed&class != 0 && position != n.home; position++ {
+		refusedBy := lacking(wanted, known[position].free)
+		if refusedBy < 0 {
+			break
+		}
+		n.refused[refusedBy]++
+	}
+	return position
 }
 
 // Share is how much of the node that Feasible last accepted would be in use with the request: of
@@ -81,17 +111,26 @@ func (a scored) compare(b scored) int {
 // best rates the first limit feasible nodes from position start on, and returns the best one or -1.
 // Of equal nodes the first wins. rate sets the cost of the node that Feasible last accepted.
 func (n *Nodes) best(start, limit int, rate func(*scored)) int {
-	count := n.Len()
-	for i := 0; i < count && len(n.scores) < limit; i++ {
-		if position := (start + i) % count; n.Feasible(position) {
+	start, chosen := start%max(1, n.Len()), 0
+	for _, span := range [...][2]int{{start, n.Len()}, {0, start}} {
+		for position, end := span[0], span[1]; len(n.scores) < limit; position++ {
+			if position = n.skipFull(position, end); position == end {
+				break
+			}
+			if !n.Feasible(position) {
+				continue
+			}
 			n.scores = append(n.scores, scored{position: position, share: n.Share()})
-			rate(&n.scores[len(n.scores)-1])
+			last := len(n.scores) - 1
+			if rate(&n.scores[last]); n.scores[last].compare(n.scores[chosen]) < 0 {
+				chosen = last
+			}
 		}
 	}
 	if len(n.scores) == 0 {
 		return -1
 	}
-	return slices.MinFunc(n.scores, scored.compare).position
+	return n.scores[chosen].position
 }
 
 // first returns the first feasible node from position start on, or -1.
@@ -112,9 +151,10 @@ func (n *Nodes) among(superlative string) string {
 
 // why explains the policy's choice. Tenants read it, so it does not say how full any node is.
 func (n *Nodes) why() string {
-	why := n.policy.Explain(n) + " (" + string(n.policy.Name()) + ")"
-	if refused := n.refused.String(); refused != "" {
-		why += "; skipped: " + refused
+	why := append(make([]byte, 0, 256), n.policy.Explain(n)...)
+	why = append(append(append(why, " ("...), n.policy.Name()...), ')')
+	if n.refused != (refusals{}) {
+		why = n.refused.append(append(why, "; skipped: "...))
 	}
-	return why
+	return string(why)
 }
