@@ -153,6 +153,7 @@ type clusterFile struct {
 	Address            string // of the machine, for the cluster
 	SSNTPPort, APIPort int
 	Placement          string
+	MemoryStore        bool
 	Docker             string // address of the engine
 	Hostname           string // of the node
 	Number             int    // of the node
@@ -173,11 +174,14 @@ func (s *Setup) writeClusterFile(n node) error {
 	if err != nil {
 		return err
 	}
+	present, _ := config.Load(s.layout.clusterFile()) // a new cluster has none
 	text, err := templates.Render("singlevm/cluster.yaml", clusterFile{
 		Version: config.Version, Name: ClusterName, TimeScale: s.config.TimeScale, Address: hostAddress,
-		SSNTPPort: config.SSNTPPort, APIPort: config.APIPort, Placement: config.Spread, Docker: cmp.Or(s.config.Docker, s.engine.DaemonHost()), Hostname: hostname, Number: n.number,
+		SSNTPPort: config.SSNTPPort, APIPort: config.APIPort, Docker: cmp.Or(s.config.Docker, s.engine.DaemonHost()), Hostname: hostname, Number: n.number,
 		PKI: n.files().pki(), Scheduler: s.layout.scheduler(), Controller: s.layout.controller(), Launcher: n.directory(),
-		Underlay: underlayBridge, Blocked: []string{underlayPrefix, underlayPrefix6},
+		Placement:   cmp.Or(s.config.Placement, present.Scheduler.Placement, config.Spread),
+		MemoryStore: s.config.MemoryStore || present.Controller.Store.Memory,
+		Underlay:    underlayBridge, Blocked: []string{underlayPrefix, underlayPrefix6},
 	})
 	if err != nil {
 		return err

@@ -36,6 +36,10 @@ type Config struct {
 	TimeScale float64 // multiplies every deadline; 0 is what suits this machine
 	// APINames are further names and addresses by which the API is reached, for its certificate.
 	APINames []string
+	// Placement is the cluster's placement policy; empty is the present one, or spread.
+	Placement string
+	// MemoryStore keeps the cluster's state in memory; false changes nothing.
+	MemoryStore bool
 	// file with the part `storage` of the cluster file; empty leaves what an earlier setup was
 	// given
 	Storage  string
@@ -78,6 +82,9 @@ func New(config Config) (*Setup, error) {
 	}
 	if _, err := settings.WebOrigin(config.WebURL); config.WebURL != "" && err != nil {
 		return nil, fmt.Errorf("%w: --web-url: %w", cluster.ErrInvalid, err)
+	}
+	if problem := cluster.PlacementPolicy(config.Placement).Problem(); config.Placement != "" && problem != "" {
+		return nil, fmt.Errorf("%w: --placement: %s", cluster.ErrInvalid, problem)
 	}
 	if config.Progress == nil {
 		config.Progress = io.Discard

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -25,6 +26,8 @@ func (c *commands) setup() *cli.Command {
 			&cli.Float64Flag{Name: "time-scale", Destination: &c.config.TimeScale, Usage: "multiply every timeout by this `NUMBER` (default 1, or 5 if emulated)"},
 			terminal.Repeated(&cli.StringFlag{Name: "api-name", Usage: "additional host `NAME` or address of the API"}, &names),
 			&cli.StringFlag{Name: "web-url", Destination: &c.config.WebURL, Usage: "let users log in to the web UI at `URL`, such as http://localhost:8893"},
+			&cli.StringFlag{Name: "placement", Destination: &c.config.Placement, Usage: "`POLICY`: " + cluster.PlacementChoices},
+			&cli.BoolFlag{Name: "memory-store", Destination: &c.config.MemoryStore, Usage: "keep the state in memory: a restart deletes all instances"},
 			&cli.BoolFlag{Name: "build", Destination: &build, Usage: "first run make build in the current directory"},
 		},
 		Action: func(run *cli.Context) error {

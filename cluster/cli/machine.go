@@ -37,6 +37,8 @@ func initialise() *cli.Command {
 			&cli.StringFlag{Name: "name", Destination: &first.Name, Usage: "`NAME` of the cluster (" + install.DefaultName + ")"},
 			&cli.StringFlag{Name: "external", Destination: &first.External, Usage: "egress `MODE`: own or shared addresses (own if DHCP grants one)"},
 			&cli.IntFlag{Name: "mtu", Destination: &first.MTU, DefaultText: "the link's", Usage: "MTU between the machines, in `BYTES`"},
+			&cli.StringFlag{Name: "placement", Destination: &first.Placement, Usage: "`POLICY`: " + cluster.PlacementChoices},
+			&cli.BoolFlag{Name: "memory-store", Destination: &first.MemoryStore, Usage: "keep the state in memory: a restart deletes all instances"},
 			&cli.StringFlag{Name: "web-url", Destination: &first.WebURL, Usage: "let users log in to the web UI at `URL`, such as https://HOST:8893"},
 			rootFlag(&machine),
 		},

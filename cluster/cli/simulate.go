@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/simulation"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -36,6 +37,7 @@ func simulate() *cli.Command {
 			&cli.Uint64Flag{Name: "seed", Value: 1, Destination: &config.Seed, Usage: "random seed (a `NUMBER`) for delays and failures"},
 			&cli.DurationFlag{Name: "disconnect", Destination: &config.Disconnect, Usage: "disconnect all nodes this `TIME` after the first request"},
 			&cli.Float64Flag{Name: "time-scale", Value: 1, Destination: &config.TimeScale, Usage: "multiply all deadlines by this `NUMBER`, for a busy machine"},
+			&cli.StringFlag{Name: "placement", Destination: &config.Placement, Usage: "`POLICY`: " + cluster.PlacementChoices},
 			&cli.BoolFlag{Name: "memory", Destination: &config.Memory, Usage: "keep the store in memory, not in an embedded etcd"},
 			&cli.BoolFlag{Name: "verbose", Destination: &verbose, Usage: "print the daemons' logs"},
 		},

@@ -125,6 +125,8 @@ func TestBadClusterFiles(t *testing.T) {
 		{"authority without TLS", etcd("endpoints: ['http://[::1]:2379']\n    ca: /ca.pem"), "is for https endpoints"},
 		{"relative authority", etcd("endpoints: [https://a:2379]\n    ca: ca.pem"), "must be an absolute path"},
 		{"certificate without its key", etcd("endpoints: [https://a:2379]\n    certificate: /c.pem"), "name both files or none"},
+		{"memory with endpoints", etcd("memory: true\n    endpoints: [https://10.0.0.1:2379]"), "controller.store.memory: cannot be combined with controller.store.endpoints"},
+		{"memory with Ceph", etcd("memory: true") + "storage: {ceph: {pool: rbd}}\n", "controller.store.memory: cannot be combined with storage.ceph"},
 		{"prefix without endpoints", etcd("prefix: a"), "controller.store.prefix: belongs to an etcd cluster"},
 		{"prefix with a slash", etcd("endpoints: [https://a:2379]\n    prefix: /a"), "no slash at either end"},
 	} {

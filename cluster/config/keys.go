@@ -62,8 +62,10 @@ type Controller struct {
 	MaxImage int64            `yaml:"max_image_mib"` // largest uploaded image, in MiB
 }
 
-// Store says where the state is kept: in the embedded server, or in an external etcd cluster.
+// Store says where the state is kept: in the embedded server, in an etcd cluster, or in memory.
 type Store struct {
+	// keep the state in memory; a restart of the controller then deletes all instances
+	Memory bool `yaml:"memory,omitempty"`
 	// of an etcd cluster, such as https://10.0.0.1:2379; none means the embedded server
 	Endpoints []string `yaml:"endpoints"`
 	// of all keys; clusters that share an etcd need different ones

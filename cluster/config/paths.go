@@ -39,5 +39,11 @@ func (l Launcher) WayOutFile() string { return filepath.Join(l.Directory, "way-o
 // share this directory as well.
 func (c Controller) ImagesDirectory() string { return filepath.Join(c.Directory, "images") }
 
+// StoreDirectory has the embedded store.
+func (c Controller) StoreDirectory() string { return filepath.Join(c.Directory, "etcd") }
+
+// NodesFile lists the nodes of a store in memory.
+func (c Controller) NodesFile() string { return filepath.Join(c.Directory, "nodes.json") }
+
 // TapSocket shows the frames that pass the scheduler.
 func (s Scheduler) TapSocket() string { return filepath.Join(s.Directory, "tap.sock") }

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -17,6 +18,7 @@ const maxPrefix = 127
 func (s Store) validate(problems *cluster.Problems) {
 	const at = "controller.store."
 	files := map[string]string{"ca": s.CA, "certificate": s.Certificate, "key": s.Key}
+	problems.AddIf(s.Memory && len(s.Endpoints) > 0, at+"memory", "cannot be combined with controller.store.endpoints; remove one of the two")
 	secure := false
 	for i, endpoint := range s.Endpoints {
 		path := fmt.Sprintf("%sendpoints[%d]", at, i)
@@ -55,6 +57,22 @@ func (s Store) validatePrefix(problems *cluster.Problems, path string) {
 	case len(s.Prefix) > maxPrefix || strings.Trim(s.Prefix, "/") != s.Prefix || strings.ContainsFunc(s.Prefix, func(r rune) bool { return r <= ' ' || r > '~' }):
 		problems.Add(path, "%q is not a prefix; use at most %d letters, digits and punctuation, and no slash at either end", s.Prefix, maxPrefix)
 	}
+}
+
+// CheckStore refuses controller.store.memory where the controller's directory has the data of a
+// durable store, which a store in memory would hide or delete.
+func (c Controller) CheckStore() error {
+	if !c.Store.Memory {
+		return nil
+	}
+	if _, err := os.Lstat(c.StoreDirectory()); err == nil {
+		return fmt.Errorf("%w: controller.store.memory: %s has a store; keep using it, or move it away first", cluster.ErrConflict, c.StoreDirectory())
+	}
+	images, _ := os.ReadDir(filepath.Join(c.ImagesDirectory(), "blobs"))
+	if _, err := os.Lstat(c.NodesFile()); err != nil && len(images) > 0 {
+		return fmt.Errorf("%w: controller.store.memory: %s has the images of another store; keep using that store, or move them away first", cluster.ErrConflict, c.ImagesDirectory())
+	}
+	return nil
 }
 
 func loopback(host string) bool {

@@ -26,6 +26,8 @@ func (c *Cluster) validate() cluster.Problems {
 		"launcher.hostname", "%q is not a host name; use at most 253 letters, digits, hyphens and dots", c.Launcher.Hostname)
 	problems.AddLabels("launcher.labels", c.Launcher.Labels)
 	c.Controller.Store.validate(&problems)
+	problems.AddIf(c.Controller.Store.Memory && c.Storage.Ceph.Pool != "",
+		"controller.store.memory", "cannot be combined with storage.ceph, whose disks would be orphaned by a restart; remove one of the two")
 	c.Web.validate(&problems)
 	c.Edge.validate(&problems)
 	for i, role := range c.Launcher.Roles {

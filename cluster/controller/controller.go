@@ -49,6 +49,8 @@ type Config struct {
 	MaxImage int64
 	// Disks is where new disks of VMs are kept; empty is cluster.StorageLocal.
 	Disks cluster.Storage
+	// Volatile says that the store is in memory.
+	Volatile bool
 	// Revocations is the list of revoked certificates, which is shared with other controllers; nil
 	// is none.
 	Revocations Revocations
@@ -116,7 +118,7 @@ func New(config Config) (*Controller, error) {
 	}
 	return &Controller{
 		store: config.Store, logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)), meter: cmp.Or(config.Meter, &state.Meter{}),
-		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), site: state.Site{SharedPorts: config.SharedPorts, Disks: config.Disks}, address: config.Address, joinTimeout: cmp.Or(config.JoinTimeout, DefaultJoinTimeout),
+		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), site: state.Site{SharedPorts: config.SharedPorts, Disks: config.Disks, Volatile: config.Volatile}, address: config.Address, joinTimeout: cmp.Or(config.JoinTimeout, DefaultJoinTimeout),
 		blobs: config.Blobs, revocations: config.Revocations, revokedFile: config.RevokedFile, authority: config.Authority, maxImage: cmp.Or(config.MaxImage, DefaultMaxImage),
 		history:   newHistory(config.Store),
 		scheduler: explain.NewScheduler(cmp.Or(config.JoinTimeout, DefaultJoinTimeout)),

@@ -57,6 +57,9 @@ func (c *Controller) CreateVolume(ctx context.Context, tenant string, request Vo
 		if volume, err = newVolume(tx, tenant, request); err != nil {
 			return err
 		}
+		if err := c.site.CheckVolume(volume); err != nil {
+			return err
+		}
 		c.site.DecideStorage(&volume)
 		return state.Volumes.Add(tx, volume)
 	})

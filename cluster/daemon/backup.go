@@ -34,6 +34,9 @@ func (e Environment) StoreName() string {
 // existing gives raw access to a store, while no controller runs on it; it makes none where there
 // is none.
 func (e Environment) existing(ctx context.Context) (store.Backend, error) {
+	if e.Config.Controller.Store.Memory {
+		return nil, errInMemory
+	}
 	logger := e.logger()
 	ctx, cancel := context.WithTimeout(ctx, e.scaled(storeTimeout))
 	defer cancel()
@@ -97,6 +100,9 @@ func (e Environment) read(ctx context.Context, use func(write func(io.Writer) er
 // controller heeds. No controller may run. What the store held is kept in the file or folder of the
 // returned name; empty if there was nothing.
 func (e Environment) RestoreStore(ctx context.Context, name string, may backupfile.Restoring) (found Saved, kept string, err error) {
+	if e.Config.Controller.Store.Memory {
+		return found, "", errInMemory
+	}
 	file, err := os.Open(name)
 	if err != nil {
 		return found, "", err

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"log/slog"
 	"time"
@@ -41,11 +40,11 @@ func runController(ctx context.Context, e Environment) error {
 		return err
 	}
 	defer listener.Close()
-	db, err := e.openStore(ctx, logger)
+	db, running, err := e.startStore(ctx, logger)
 	if err != nil {
 		return err
 	}
-	defer db.Close()
+	defer running.Close()
 	both, err := e.halves(db, authority, logger)
 	if err != nil {
 		return err
@@ -67,7 +66,7 @@ func runController(ctx context.Context, e Environment) error {
 		func(ctx context.Context) error { return e.lead(ctx, both.leadership, db, link) },
 		func(ctx context.Context) error { return server.Run(ctx, listener) },
 		func(ctx context.Context) error { return e.renewOwn(ctx, authority, logger) },
-		func(ctx context.Context) error { return alive(ctx, db) })
+		running.Run)
 }
 
 // halves are a controller: its use cases, and the reconciler that carries out what they record.
@@ -80,16 +79,6 @@ type halves struct {
 func (h halves) Receive(ctx context.Context, f ssntp.Frame) {
 	h.Controller.Receive(ctx, f)
 	h.leadership.Receive(ctx, f)
-}
-
-// alive ends when the store can no longer work, as after a disk failure: a new process may.
-func alive(ctx context.Context, db *store.DB) error {
-	select {
-	case <-ctx.Done():
-		return nil
-	case <-db.Done():
-		return fmt.Errorf("the store has failed: %w", db.Err())
-	}
 }
 
 // uploadReserve is what uploads leave of the disk, which the embedded store is on, too: that takes
@@ -114,6 +103,7 @@ func (e Environment) halves(db *store.DB, authority *certs.Authority, logger *sl
 	both.Controller, err = controller.New(controller.Config{
 		Store: db, Revocations: revoked, Authority: authority, Logger: logger, Meter: meter, JoinTimeout: e.scaled(controller.DefaultJoinTimeout), Address: address,
 		Overcommit: e.overcommit(), SharedPorts: e.sharesPorts(), RevokedFile: e.Config.PKI.Revoked, Disks: e.Config.Storage.Disks(), Blobs: blobs, MaxImage: e.Config.Controller.MaxImage << 20,
+		Volatile: e.Config.Controller.Store.Memory,
 	})
 	if err != nil {
 		return both, err
@@ -128,7 +118,7 @@ func (e Environment) halves(db *store.DB, authority *certs.Authority, logger *sl
 	both.env = loop.Env{
 		StoreSize:  db.Size,
 		Logger:     logger,
-		Site:       state.Site{SharedPorts: e.sharesPorts(), Disks: e.Config.Storage.Disks()},
+		Site:       state.Site{SharedPorts: e.sharesPorts(), Disks: e.Config.Storage.Disks(), Volatile: e.Config.Controller.Store.Memory},
 		Overcommit: e.overcommit(),
 	}
 	return both, nil

@@ -3,12 +3,15 @@ package daemon
 import (
 	"context"
 	"crypto/tls"
+	"errors"
+	"fmt"
 	"io"
 	"log/slog"
-	"path/filepath"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/volatile"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
@@ -18,6 +21,53 @@ import (
 
 // storeTimeout is how long a controller waits for its store when it starts.
 const storeTimeout = 30 * time.Second
+
+// controllerStore is the store of a running controller.
+type controllerStore interface {
+	// Run does the store's background work until ctx ends.
+	Run(ctx context.Context) error
+	Close() error
+}
+
+// durable is a store in etcd.
+type durable struct{ *store.DB }
+
+// Run ends when the store can no longer work, as after a disk failure: a new process may.
+func (d durable) Run(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-d.Done():
+		return fmt.Errorf("the store has failed: %w", d.Err())
+	}
+}
+
+// startStore opens the store that the cluster file asks for.
+func (e Environment) startStore(ctx context.Context, logger *slog.Logger) (*store.DB, controllerStore, error) {
+	settings := e.Config.Controller
+	if err := settings.CheckStore(); err != nil {
+		return nil, nil, err
+	}
+	if settings.Store.Memory {
+		s, err := volatile.Open(ctx, settings.NodesFile(), logger)
+		if err != nil {
+			return nil, nil, err
+		}
+		return s.DB, s, nil
+	}
+	db, err := e.openStore(ctx, logger)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := volatile.Forget(settings.NodesFile()); err != nil {
+		return nil, nil, errors.Join(err, db.Close())
+	}
+	return db, durable{db}, nil
+}
+
+// errInMemory refuses commands that work on the store of a stopped controller.
+var errInMemory = fmt.Errorf("%w: the store is in memory, and exists only in a running controller; "+
+	"use `ciao store backup FILE` while it runs, or remove controller.store.memory from the cluster file to restore a backup", cluster.ErrConflict)
 
 // openStore opens the embedded etcd, or connects to the one that the cluster file names.
 func (e Environment) openStore(ctx context.Context, logger *slog.Logger) (*store.DB, error) {
@@ -44,11 +94,11 @@ func (e Environment) openStore(ctx context.Context, logger *slog.Logger) (*store
 	return etcdembed.Open(ctx, e.etcdServer(logger), schema)
 }
 
-// external says that the state is in an etcd cluster that somebody else runs.
+// external reports whether the state is in an external etcd cluster.
 func (e Environment) external() bool { return len(e.Config.Controller.Store.Endpoints) > 0 }
 
 func (e Environment) etcdServer(logger *slog.Logger) etcdembed.Config {
-	return etcdembed.Config{Dir: filepath.Join(e.Config.Controller.Directory, "etcd"), Log: logger}
+	return etcdembed.Config{Dir: e.Config.Controller.StoreDirectory(), Log: logger}
 }
 
 // etcdCluster is how the etcd cluster is reached. The certificate is read again for each
@@ -65,7 +115,7 @@ func (e Environment) etcdCluster(logger *slog.Logger) (etcdstore.Config, error) 
 	}
 	if c.Certificate != "" {
 		source := certs.Source(c.Certificate, c.Key, logger)
-		// now, rather than as a connection that never comes about
+		// Fail now: later, the error would look like a connection timeout.
 		if _, err := source(); err != nil {
 			return etcdstore.Config{}, err
 		}

@@ -35,9 +35,13 @@ type First struct {
 	// External is the egress mode, config.OwnAddress or config.SharedAddress. It defaults to what
 	// the network allows.
 	External string
-	MTU      int                   // between the machines; defaults to that of this machine's link
-	WebURL   string                // where this machine serves the web UI
-	Tell     func(sentence string) // reports the defaults that were chosen; may be nil
+	// Placement is the cluster's placement policy. It defaults to spread.
+	Placement string
+	// MemoryStore keeps the cluster's state in memory; false changes nothing.
+	MemoryStore bool
+	MTU         int                   // between the machines; defaults to that of this machine's link
+	WebURL      string                // where this machine serves the web UI
+	Tell        func(sentence string) // reports the defaults that were chosen; may be nil
 
 	keys map[string]any // of the cluster file; they override the rest
 }
@@ -111,6 +115,9 @@ func (m Machine) mayInit(first First) error {
 	if _, err := config.WebOrigin(first.WebURL); first.WebURL != "" && err != nil {
 		return fmt.Errorf("%w: --web-url: %w", cluster.ErrInvalid, err)
 	}
+	if problem := cluster.PlacementPolicy(first.Placement).Problem(); first.Placement != "" && problem != "" {
+		return fmt.Errorf("%w: --placement: %s", cluster.ErrInvalid, problem)
+	}
 	if exists(m.pki().CAFile()) && !exists(m.pki().CAKeyFile()) {
 		return fmt.Errorf("%w: this machine has joined another cluster: run `ciao leave` first", cluster.ErrConflict)
 	}
@@ -137,9 +144,21 @@ func (m Machine) settle(ctx context.Context, first First) (settings config.Clust
 	if first.Name != "" {
 		changes["name"] = first.Name
 	}
+	set := func(section, key string, value any) {
+		if changes[section] == nil {
+			changes[section] = map[string]any{}
+		}
+		changes[section].(map[string]any)[key] = value
+	}
 	if first.Address != "" {
-		changes["scheduler"] = map[string]any{"addresses": []string{net.JoinHostPort(first.Address, strconv.Itoa(config.SSNTPPort))}}
-		changes["controller"] = map[string]any{"address": net.JoinHostPort(first.Address, strconv.Itoa(config.APIPort))}
+		set("scheduler", "addresses", []string{net.JoinHostPort(first.Address, strconv.Itoa(config.SSNTPPort))})
+		set("controller", "address", net.JoinHostPort(first.Address, strconv.Itoa(config.APIPort)))
+	}
+	if first.Placement != "" {
+		set("scheduler", "placement", first.Placement)
+	}
+	if first.MemoryStore {
+		set("controller", "store", map[string]bool{"memory": true})
 	}
 	if present == nil {
 		changes["time_scale"] = TimeScale()

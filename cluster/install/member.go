@@ -81,6 +81,9 @@ func WriteClusterFile(file, text string) (config.Cluster, error) {
 	if err != nil {
 		return settings, err
 	}
+	if err := settings.Controller.CheckStore(); err != nil {
+		return settings, err
+	}
 	if present, err := os.ReadFile(file); err == nil && string(present) == text {
 		return settings, nil
 	}

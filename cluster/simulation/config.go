@@ -27,6 +27,8 @@ type Config struct {
 	// Disconnect cuts the connections of all nodes and CNCIs at once, so long after the first call
 	// of the API; 0 does not.
 	Disconnect time.Duration
+	// Placement is the scheduler's policy; default first-fit.
+	Placement string
 	// Memory has the store keep its state in memory, not in an embedded etcd.
 	Memory bool
 	// TimeScale multiplies every deadline of the daemons; default 1. More is for a machine that has
@@ -88,6 +90,9 @@ func (c Config) validate() error {
 	}
 	problems.AddIf(c.Failures < 0 || c.Failures >= 1, "failures", "%g must be a share, from 0 to less than 1", c.Failures)
 	problems.AddIf(c.Disconnect < 0, "disconnect", "%s must be above 0: how long after the first request all nodes lose their connections", c.Disconnect)
+	if problem := cluster.PlacementPolicy(c.Placement).Problem(); c.Placement != "" && problem != "" {
+		problems.Add("placement", "%s", problem)
+	}
 	problems.AddIf(c.TimeScale < 0, "time-scale", "%g must be above 0", c.TimeScale)
 	if most := descriptors(); c.Nodes > 0 && c.Tenants > 0 && c.descriptors() > most {
 		problems.Add("nodes", "%d nodes need %d open files and this process may have %d: raise `ulimit -n`, or simulate fewer", c.Nodes, c.descriptors(), most)

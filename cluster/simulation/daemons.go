@@ -27,6 +27,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/daemon"
 	"github.com/ciaocloud/ciao/cluster/scheduler"
+	"github.com/ciaocloud/ciao/cluster/scheduler/placement"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
@@ -74,6 +75,7 @@ func (s *simulation) startScheduler(ctx context.Context) error {
 	}
 	service, err := scheduler.New(scheduler.Config{
 		Server:    ssntp.ServerConfig{Certificate: certificate, Roots: s.authority.Pool(), Limits: s.limits(), Logger: s.logger},
+		Policy:    placement.Named(cluster.PlacementPolicy(s.config.Placement)),
 		TimeScale: s.config.TimeScale, Logger: s.logger,
 	})
 	if err != nil {

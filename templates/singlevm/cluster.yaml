@@ -1,4 +1,4 @@
-# Written by singlevm setup, which keeps only your changes to the section web.
+# Written by singlevm setup, which keeps only the section web, the placement and the kind of store.
 api_version: {{.Version}}
 name: {{.Name}}
 time_scale: {{.TimeScale}}
@@ -13,6 +13,9 @@ controller:
   listen: {{.Address}}:{{.APIPort}}
   directory: {{yaml .Controller}}
   cnci_idle: 30s # the user of a machine of his own wants to see it
+{{- if .MemoryStore}}
+  store: {memory: true}
+{{- end}}
 launcher:
   directory: {{yaml .Launcher}}
   docker: {{yaml .Docker}}

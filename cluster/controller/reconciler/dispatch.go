@@ -44,8 +44,8 @@ type placing struct {
 	created time.Time
 }
 
-// inOrder sorts requests. CNCIs go first, so that their own instances cannot take the last room from
-// them. The others follow by age and name, so that web-1, web-2 and web-3 get their nodes in turn.
+// inOrder sorts requests. CNCIs go first, so that their own instances cannot take the last room
+// from them. The others follow by age and name, so that web-1 and web-2 get their nodes in turn.
 func inOrder(unplaced []placing) []payload.PlacementRequest {
 	rank := func(p placing) int {
 		if p.request.Kind == cluster.KindCNCI {

@@ -22,6 +22,8 @@ type Site struct {
 	SharedPorts bool
 	// Disks is where new disks of VMs are kept; empty is cluster.StorageLocal.
 	Disks cluster.Storage
+	// Volatile says that the store is in memory, so that a restart deletes all volumes.
+	Volatile bool
 }
 
 // Template is a request for instances. Get one from [Site.Template] or [Site.Replacement].

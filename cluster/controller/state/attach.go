@@ -128,6 +128,9 @@ func (s Site) volumesOf(r store.Reader, workload cluster.Workload, tenant string
 				return nil, fmt.Errorf("image %q: %w: as a volume it is a %s, and a %s needs a %s", spec.Image, cluster.ErrInvalid, v.Content, kind, needed)
 			}
 		}
+		if err := s.CheckVolume(v); err != nil {
+			return nil, err
+		}
 		s.DecideStorage(&v)
 		made = append(made, v)
 	}

@@ -9,6 +9,15 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
+// CheckVolume refuses a new volume whose data the cluster could not keep.
+func (s Site) CheckVolume(v cluster.Volume) error {
+	if s.Volatile && !v.Ephemeral {
+		return fmt.Errorf("%w: this cluster keeps its state in memory, so a restart would delete the volume; "+
+			"use a workload's volume with `ephemeral: true`, or ask an operator to remove controller.store.memory", cluster.ErrConflict)
+	}
+	return nil
+}
+
 // DetachVolume takes a volume from its instance. A lost volume stays lost.
 func DetachVolume(v *cluster.Volume) {
 	v.LastTarget = cmp.Or(v.Place.Target, v.LastTarget)
