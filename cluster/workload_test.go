@@ -39,6 +39,7 @@ func TestValidateNamesEveryField(t *testing.T) {
 			[]string{"requirements.labels.zone"}},
 		{"group", func(s *WorkloadSpec) { s.Requirements.Spread = "A b" }, []string{"requirements.spread"}},
 		{"group that is together", func(s *WorkloadSpec) { s.Requirements.Together = "A b" }, []string{"requirements.together"}},
+		{"policy", func(s *WorkloadSpec) { s.Requirements.Placement = "epvm" }, []string{"requirements.placement"}},
 		{"together and apart", func(s *WorkloadSpec) { s.Requirements.Together, s.Requirements.Spread = "a", "b" }, []string{"requirements.spread"}},
 		{"drain", func(s *WorkloadSpec) { s.Drain = "never" }, []string{"drain"}},
 		{"together, starting elsewhere", func(s *WorkloadSpec) { s.Drain, s.Requirements.Together = StartFirst, "a" }, []string{"drain"}},

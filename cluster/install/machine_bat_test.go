@@ -28,7 +28,7 @@ func batIsHarmless(ctx context.Context, t *testing.T, how client.Config, operato
 	// These machines share a Docker Engine in another network namespace, so no container starts.
 	const harmless = "^(smoke/(Workloads|Nodes)|tenant/Operators|(process|vm)/DeleteStopped)$"
 	const disruptive = "^nodes/|Evacuation|Public|Visibility|AllWorkloads|ClusterWide"
-	said, code := bat("--run", harmless+"|"+disruptive, "--skip", "nodes/Straight")
+	said, code := bat("--run", harmless+"|"+disruptive, "--skip", "nodes/(Straight|Policies)")
 	if code != 0 || !strings.Contains(said, "5 passed, 0 failed") {
 		t.Errorf("bat exited with %d:\n%s", code, said)
 	}

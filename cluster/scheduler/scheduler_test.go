@@ -146,6 +146,28 @@ func TestPlaceManyInOneFrame(t *testing.T) {
 	}
 }
 
+func TestSamplesReachThePolicy(t *testing.T) {
+	h := newHub(t)
+	controller := h.peer(ssntp.RoleController)
+	var idle string
+	for _, load := range []float64{0, 8} { // without samples, the second node would get it
+		node := h.peer(ssntp.RoleAgent)
+		sample := cluster.NodeStatistics{Load: load, CPUs: 2, Memory: cluster.Amount{TotalMiB: 100, AvailableMiB: 100}}
+		node.send(ssntp.Inventory, payload.Inventory{State: cluster.NodeReady, Node: status(100)})
+		node.send(ssntp.Statistics, payload.Statistics{Sample: sample})
+		controller.log.Frame(t, ssntp.Statistics)
+		if load == 0 {
+			idle = node.Identity().ID.String()
+		}
+	}
+	place := requests(1, 1)
+	place.Requests[0].Placement = cluster.PlaceEPVM
+	controller.send(ssntp.Place, place)
+	if decision := hears[payload.Placed](controller, ssntp.Placed).Decisions[0]; decision.Node != idle {
+		t.Errorf("%+v, want the idle node %s", decision, idle)
+	}
+}
+
 func ids(requests []payload.PlacementRequest) []string {
 	var ids []string
 	for _, request := range requests {

@@ -35,6 +35,13 @@ func Suite() bat.Suite {
 			Run:         straight,
 		},
 		{
+			Name:        "Policies",
+			Summary:     "A workload's own placement policy chooses its nodes.",
+			Description: "Creates instances of two round-robin workloads alternately, then of one workload each with pack and e-pvm.",
+			Expected:    "Each round-robin workload alternates between nodes, the packed instances share a node, and every explanation names the policy.",
+			Run:         policies,
+		},
+		{
 			Name:        "Evacuate",
 			Summary:     "Evacuation empties a node, which takes no instances until it is restored.",
 			Description: "Starts four instances, stops one, and evacuates the first one's node. Creates more, starts the stopped one, and restores the node.",

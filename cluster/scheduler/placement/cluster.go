@@ -29,8 +29,8 @@ type Cluster struct {
 	position map[string]int  // of nodes, by id
 	home     map[string]home // by instance
 	known    int             // number of nodes with a complete inventory
-	// The node that each policy chose last. Policies share no cursor, so that a workload's own policy
-	// does not disturb the order in which the others are placed.
+	// The node that each policy chose last. Policies share no cursor, so that a workload's own
+	// policy does not disturb the order in which the others are placed.
 	last     map[cluster.PlacementPolicy]int
 	turns    turns         // the cursors of RoundRobin
 	expiring []reservation // oldest first; ended ones are skipped

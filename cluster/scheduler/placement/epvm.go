@@ -19,9 +19,7 @@ func (EPVM) Name() cluster.PlacementPolicy { return cluster.PlaceEPVM }
 // Choose implements Policy.
 func (EPVM) Choose(nodes *Nodes) int {
 	logBase := math.Log(float64(max(2, nodes.cluster.known))) // with a base of 1, all costs are 0
-	marginal := func(before, added float64) float64 {
-		return math.Exp(logBase*(before+added)) - math.Exp(logBase*before)
-	}
+	var cpuGrowth, memoryGrowth power
 	return nodes.best(nodes.Last()+1, compared, func(s *scored) {
 		c := &nodes.candidate
 		taken := c.taken.Sub(c.own)
@@ -33,12 +31,24 @@ func (EPVM) Choose(nodes *Nodes) int {
 			cpu = max(cpu, c.sample.cpu+part(since.CPU, c.limit.CPU))
 			memory = max(memory, c.sample.memory+part(since.MemoryMiB, c.limit.MemoryMiB))
 		}
-		s.cost = marginal(cpu, part(c.wanted.CPU, c.limit.CPU)) + marginal(memory, part(c.wanted.MemoryMiB, c.limit.MemoryMiB))
+		// n^(before+added) - n^before = n^before * (n^added - 1)
+		s.cost = c.cpuCost.exp(logBase*cpu)*(cpuGrowth.exp(logBase*part(c.wanted.CPU, c.limit.CPU))-1) +
+			c.memoryCost.exp(logBase*memory)*(memoryGrowth.exp(logBase*part(c.wanted.MemoryMiB, c.limit.MemoryMiB))-1)
 	})
 }
 
 // Explain implements Policy.
 func (EPVM) Explain(nodes *Nodes) string { return nodes.among("cheapest") }
+
+// power is math.Exp that remembers its last result. Few nodes change between two decisions.
+type power struct{ exponent, value float64 }
+
+func (p *power) exp(x float64) float64 {
+	if x != p.exponent || p.value == 0 {
+		*p = power{x, math.Exp(x)}
+	}
+	return p.value
+}
 
 // sample is a node's measured load.
 type sample struct {

@@ -8,20 +8,21 @@ import (
 
 // node is what is known of one node.
 type node struct {
-	id       string
-	position int
-	hostname string
-	labels   map[string]string
-	state    cluster.NodeState
-	known    bool // its inventory is complete since it connected
-	allowed  set  // roles that its certificate allows
-	roles    set  // allowed roles that it offers
-	kinds    set
-	features []cluster.Feature
-	storages []cluster.Storage // shared ones that it reaches
-	limit    cluster.Resources // what may be promised to instances
-	taken    cluster.Resources // sum of its holds
-	sample   sample            // its latest measured load
+	id                  string
+	position            int
+	hostname            string
+	labels              map[string]string
+	state               cluster.NodeState
+	known               bool // its inventory is complete since it connected
+	allowed             set  // roles that its certificate allows
+	roles               set  // allowed roles that it offers
+	kinds               set
+	features            []cluster.Feature
+	storages            []cluster.Storage // shared ones that it reaches
+	limit               cluster.Resources // what may be promised to instances
+	taken               cluster.Resources // sum of its holds
+	sample              sample            // its latest measured load
+	cpuCost, memoryCost power             // cached for EPVM
 	// number of holds with a reservation
 	reservations int
 	holds        map[string]hold // by instance

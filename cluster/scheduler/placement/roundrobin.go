@@ -22,9 +22,9 @@ func (RoundRobin) Choose(nodes *Nodes) int {
 // Explain implements Policy.
 func (RoundRobin) Explain(*Nodes) string { return "the next node in turn" }
 
-// turns is a tree of cursors: role, tenant, the class of nodes that a request can use, workload. One
-// cursor for all would put every instance of two alternating workloads on the same one of two nodes.
-// One for each workload would put all workloads with a single instance on the first node.
+// turns is a tree of cursors: role, tenant, the class of nodes that a request can use, workload.
+// With one cursor for all, two alternating workloads would each stay on one of two nodes. With one
+// for each workload, all workloads with a single instance would go to the first node.
 //
 // A new cursor starts at its parent, and a parent follows its newest child. So workloads that are
 // started one after the other form one unbroken rotation.
