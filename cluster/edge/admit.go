@@ -44,6 +44,20 @@ func (m *member) admit(ctx context.Context, from peer.Ref, p edgeapi.Placement) 
 	return nil
 }
 
+// gossipingHost makes the room that a Stop frees known before the next round.
+type gossipingHost struct {
+	edgeapi.Host
+	m *member
+}
+
+func (h gossipingHost) Stop(ctx context.Context, asker string, s edgeapi.Stop) error {
+	err := h.Host.Stop(ctx, asker, s)
+	if err == nil {
+		_, _ = h.m.refreshRoom(ctx) // without an offer there is no room
+	}
+	return err
+}
+
 // pruneAskers forgets the askers that have no containers here any more.
 func (m *member) pruneAskers(ctx context.Context) {
 	before := m.book.read().Askers

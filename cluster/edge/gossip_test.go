@@ -18,6 +18,16 @@ func TestFirstMemberMayDisappear(t *testing.T) {
 	})
 }
 
+func TestFreedRoomIsGossipedAtOnce(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		nodes := w.edge(0, 100)
+		nodes[0].mustRun(container("web", 100))
+		equal(t, "stop", nodes[0].stop("web"), nil)
+		nodes[0].restart() // it swaps before the host's next round
+		equal(t, "free MiB", must(nodes[0].Members(t.Context()))[1].Free.MemoryMiB, 100)
+	})
+}
+
 func TestLongPartitionHeals(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		nodes := w.edge(100, 0, 100, 0)

@@ -32,7 +32,7 @@ func (localLink) Close() {}
 // error, nothing was sent.
 func (m *member) open(ctx context.Context, to peer.Ref) (link, netip.Addr, error) {
 	if to.ID == m.self.ID {
-		return localLink{m.host, m}, m.self.Address, nil
+		return localLink{gossipingHost{m.host, m}, m}, m.self.Address, nil
 	}
 	conn, err := m.connect(ctx, to)
 	if err != nil {

@@ -55,7 +55,7 @@ func Run(ctx context.Context, config Config) error {
 		return err
 	}
 	server := peer.NewServer(m.dialer, peer.Service{
-		Host:     m.host,
+		Host:     gossipingHost{m.host, m},
 		Place:    m.admit,
 		Swap:     m.answerSwap,
 		Farewell: m.farewellFrom,
