@@ -50,7 +50,7 @@ func TestEditACopy(t *testing.T) {
 		{api.CreateWorkload{
 			Name: "app", Kind: cluster.KindContainer, Image: "app:1", Description: "no", Pull: "never", User: "1000", StopGrace: "0s",
 			Entrypoint: []string{""}, Command: []string{"a\r\nb", "</textarea>", " #", "null", ""}, Environment: map[string]string{"A": "1e3", "B": "", "C": "\u202e🦊\n\n"},
-			Requirements: api.Requirements{VCPUs: 0.125, MemoryMiB: 48, Pids: 99, Labels: map[string]string{"ssd": "true"}, Spread: "g"},
+			Requirements: api.Requirements{VCPUs: 0.125, MemoryMiB: 48, Pids: 99, Labels: map[string]string{"ssd": "true"}, Spread: "g", Placement: cluster.PlacePack},
 			Ports:        []api.PortSpec{{Port: 53, Protocol: "udp", Published: 5353}, {Port: 7000, Last: 7003}},
 			Volumes:      []api.VolumeSpec{{SizeMiB: 8, Target: "/data", Ephemeral: true}},
 			OnExit:       "restart", NewPrivileges: true, Options: cluster.Options{Init: true, StopSignal: "SIGINT", IPv4Only: true},

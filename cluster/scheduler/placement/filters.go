@@ -115,14 +115,23 @@ const (
 // lacking returns the filter of the first resource of which too little is free, or -1.
 func lacking(wanted, free cluster.Resources) int {
 	switch {
-	case wanted.MemoryMiB > free.MemoryMiB:
+	case short(wanted.MemoryMiB, free.MemoryMiB) == 1:
 		return memoryFilter
-	case wanted.CPU > free.CPU:
+	case short(wanted.CPU, free.CPU) == 1:
 		return cpuFilter
-	case wanted.DiskMiB != 0 && wanted.DiskMiB > free.DiskMiB:
+	case wanted.DiskMiB != 0 && short(wanted.DiskMiB, free.DiskMiB) == 1:
 		return diskFilter
 	}
 	return -1
+}
+
+// short is 1 if less is free than wanted, and else 0: a number, so that it can be counted without a
+// branch.
+func short[T ~int64](wanted, free T) int {
+	if wanted > free {
+		return 1
+	}
+	return 0
 }
 
 // refusals counts refused nodes by filter.

@@ -220,6 +220,25 @@ func TestEarlierRequestsDoNotHideFilters(t *testing.T) {
 	}
 }
 
+// A search counts full nodes alike with and without cached results, and does not take the room of
+// a restarted instance for used.
+func TestFullNodesAreCountedAgain(t *testing.T) {
+	c, busy := lettered(nil, 3), report("y", 1, cluster.Active, 1)
+	busy.Resources.CPU = 4 * cluster.VCPU
+	c.Report("a", report("x", 1, cluster.Active, 1000))
+	c.Report("b", busy)
+	c.Report("c", report("z", 1, cluster.Active, 1000))
+	for range 2 {
+		_, failure := c.Place(want("i", 1, 10), epoch)
+		if diff := cmp.Diff([]payload.Refusal{{Filter: "memory", Nodes: 2}, {Filter: "cpu", Nodes: 1}}, failure.Refusals); diff != "" {
+			t.Errorf("(-want +got):\n%s", diff)
+		}
+	}
+	if got := sequence(t, c, want("z", 2, 1000)); got != "c" {
+		t.Errorf("restarted on %s, want c", got)
+	}
+}
+
 func TestMoreClassesOfRequestsThanAreCached(t *testing.T) {
 	c := lettered(nil, 1)
 	sequence(t, c, want("plain", 1, 1))

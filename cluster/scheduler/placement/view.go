@@ -58,18 +58,25 @@ func (n *Nodes) test(known *memoized) (refusedBy int) {
 	return refusedBy
 }
 
-// skipFull counts the nodes from a position up to end that the memo knows to lack room, and returns
-// the position of the first other one. In a full cluster, a search spends most of its time here.
-func (n *Nodes) skipFull(position, end int) int {
-	known, wanted, class := n.cluster.memo.nodes[:end], n.candidate.wanted, n.class
-	for ; position < len(known) && known[position].passed&class != 0 && position != n.home; position++ {
-		refusedBy := lacking(wanted, known[position].free)
-		if refusedBy < 0 {
+// skipFull counts the nodes from start up to end that the memo knows to lack memory or vCPUs, and
+// returns the position of the first other one. In a full cluster, a search is mostly this loop.
+func (n *Nodes) skipFull(start, end int) int {
+	if start <= n.home {
+		end = min(end, n.home)
+	}
+	known, wanted, class := n.cluster.memo.nodes[start:end], n.candidate.wanted, n.class
+	skipped, forMemory := 0, 0
+	for ; skipped < len(known); skipped++ {
+		k := &known[skipped]
+		memory := short(wanted.MemoryMiB, k.free.MemoryMiB)
+		if memory|short(wanted.CPU, k.free.CPU) == 0 || k.passed&class == 0 {
 			break
 		}
-		n.refused[refusedBy]++
+		forMemory += memory
 	}
-	return position
+	n.refused[memoryFilter] += forMemory
+	n.refused[cpuFilter] += skipped - forMemory
+	return start + skipped
 }
 
 // Share is how much of the node that Feasible last accepted would be in use with the request: of
