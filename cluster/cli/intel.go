@@ -113,8 +113,8 @@ const traceLabel = "trace"
 
 var bareLabel = regexp.MustCompile(`^[\pL\pN_.-]+$`)
 
-// traceLabels turns Intel's --label LABEL into trace=LABEL. With several, a bare word is more likely
-// a mistake, so it is left to be refused.
+// traceLabels turns Intel's --label LABEL into trace=LABEL. With several, a bare word is more
+// likely a mistake, so it is left to be refused.
 func traceLabels(labels []string, stderr io.Writer) []string {
 	if len(labels) != 1 || !bareLabel.MatchString(labels[0]) {
 		return labels

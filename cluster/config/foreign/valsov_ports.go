@@ -34,7 +34,7 @@ const (
 	notTaskPort = `%q is not a port; write a number from 1 to 65535 and tcp or udp, such as "80/tcp"`
 )
 
-// taskPorts publishes the bound ports of a task, and then its other exposed ports at chosen numbers.
+// taskPorts publishes a task's bound ports, and then its other exposed ports at chosen numbers.
 func (t *translation) taskPorts(task valsovTask, at string, from origins) (ports []cluster.PortSpec) {
 	chosen := 0
 	add := func(path string, port cluster.PortSpec) {
