@@ -34,7 +34,7 @@ func (a addresses) clone() addresses {
 	return addresses{slices.Clone(a.Members), askers}
 }
 
-// addressBook keeps addresses in memory and on disk. Unlike the records they can be learnt again,
+// addressBook keeps addresses in memory and on disk. Unlike the records they can be learned again,
 // so failures are only logged.
 type addressBook struct {
 	write  func(addresses) error

@@ -40,7 +40,7 @@ func TestCountNeedsAMemberForEachCopy(t *testing.T) {
 		n := w.edge(1000, 1000)[0]
 		request := edgeapi.Run{Containers: []edgeapi.Container{container("web", 100)}, Count: 3}
 		_, err := n.Run(t.Context(), request, nil)
-		wantError(t, err, cluster.ErrNoCapacity, "web-3", "192.0.2.2: has another copy", "deleted again")
+		wantError(t, err, cluster.ErrNoCapacity, "web-3", "192.0.2.2: has another copy", "were deleted")
 		n.wantRunning()
 		request.Count = 2
 		must(n.Run(t.Context(), request, nil))
@@ -79,9 +79,39 @@ func TestRunIsAllOrNothing(t *testing.T) {
 		_, err := n.run(container("new", 100), container("old", 100))
 		wantError(t, err, cluster.ErrExists, "old")
 		_, err = n.run(image("data", "db"), image("typo", "bad"))
-		wantError(t, err, nil, "typo did not start", "no such image", "deleted again")
+		wantError(t, err, nil, "typo did not start", "no such image", "were deleted")
 		n.wantRunning("old active 1")
 	})
+}
+
+// A container with a VOLUME may have served for long when its run is undone.
+func TestUndoKeepsData(t *testing.T) {
+	for name, interrupt := range map[string]func(asker, host *node){
+		"cancelled late": func(asker, _ *node) {
+			time.Sleep(disposableFor)
+			_ = asker.stop("endless") // the run reports the outcome
+		},
+		"asker killed": func(asker, _ *node) { asker.kill() },
+		"host silent": func(asker, host *node) {
+			host.kill()
+			_ = asker.stop("endless")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				nodes := w.edge(0, 200)
+				failed := make(chan error, 1)
+				go func() { _, err := nodes[0].run(image("db", "db"), image("endless", "endless")); failed <- err }()
+				time.Sleep(time.Second)
+				interrupt(nodes[0], nodes[1])
+				if err := <-failed; name == "cancelled late" {
+					wantError(t, err, nil, "--discard-data`: db on 192.0.2.2")
+				}
+				w.repair()
+				nodes[0].wantRunning("db active 2")
+			})
+		})
+	}
 }
 
 func TestSlowStart(t *testing.T) {
@@ -197,6 +227,18 @@ func TestExitChecksFirst(t *testing.T) {
 		equal(t, "reason", must(other.List(t.Context()))[0].Reason, "its host left the edge")
 		equal(t, "stop without a host", other.stop("hosted"), nil)
 		equal(t, "still known", slices.Contains(other.knows(), 1), false)
+	})
+}
+
+func TestForcedExitAlsoDiscardsReleasedContainers(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		nodes := w.edge(0, 100)
+		nodes[0].mustRun(image("db", "db"))
+		nodes[1].kill()
+		equal(t, "forced stop", nodes[0].Stop(t.Context(), edgeapi.StopRequest{Name: "db", Force: true}), nil)
+		nodes[1].start()
+		equal(t, "exit", nodes[0].Exit(t.Context(), edgeapi.ExitRequest{Force: true}, nil), nil)
+		nodes[0].wantRunning()
 	})
 }
 

@@ -109,7 +109,7 @@ func (o obstacles) err() error {
 		items []string
 	}{
 		{"the data of these containers would be lost", o.data},
-		{"these would run on, because their hosts do not answer", o.silent},
+		{"these would keep running, because their hosts do not answer", o.silent},
 		{"these are still being started", o.starting},
 	} {
 		if len(kind.items) > 0 {
@@ -128,7 +128,9 @@ func (o obstacles) err() error {
 // stopOwn deletes the containers that this member asked for.
 func (m *member) stopOwn(ctx context.Context, force bool, progress func(edgeapi.Progress)) error {
 	m.ledger.note(func(rs *records) {
-		rs.edit(record.named, func(r *record) { r.Stopping, r.DiscardData = true, r.DiscardData || force })
+		for i, r := range rs.Containers {
+			rs.Containers[i].Stopping, rs.Containers[i].DiscardData = true, r.DiscardData || force
+		}
 	})
 	own := m.ledger.read().Containers
 	if len(own) > 0 {
@@ -136,7 +138,7 @@ func (m *member) stopOwn(ctx context.Context, force bool, progress func(edgeapi.
 	}
 	var left []string
 	for _, f := range m.stopAll(ctx, own) {
-		if f.named() || f.hasData() { // the user has given up the others already
+		if f.named() || f.hasData() { // `stop --force` has abandoned the others
 			left = append(left, fmt.Sprintf("%s on %s (%v)", f.Name, f.Host.Address, f.err))
 		}
 	}

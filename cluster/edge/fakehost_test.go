@@ -13,7 +13,7 @@ import (
 )
 
 // fakeHost keeps the contract of edgeapi.Host in memory. It acts even if the caller has given up.
-// The image "bad" fails, "slow" takes a minute to start, and "db" has a VOLUME.
+// The image "bad" fails, "slow" takes a minute to start, "endless" never does, and "db" has a VOLUME.
 type fakeHost struct {
 	node      *node
 	memoryMiB int64
@@ -109,7 +109,7 @@ func (g guest) status() edgeapi.Status {
 	switch {
 	case g.Image == "bad":
 		s.State, s.Reason = string(cluster.Failed), "no such image"
-	case g.Image == "slow" && time.Since(g.created) < time.Minute:
+	case g.Image == "slow" && time.Since(g.created) < time.Minute, g.Image == "endless":
 		s.State = string(cluster.Starting)
 	case g.Image == "db":
 		s.Volumes = []string{"/data"}

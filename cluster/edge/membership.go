@@ -34,6 +34,12 @@ func Load(dir string) (*Membership, error) {
 	if err == nil && m.Identity == nil {
 		err = damaged(dir, membershipFile, errors.New("it has no identity"))
 	}
+	if errors.Is(err, fs.ErrNotExist) {
+		// Under a new id, the recorded containers would keep running, and be listed as lost.
+		if rs, _ := readFile[records](dir, recordsFile); len(rs.Containers) > 0 {
+			err = damaged(dir, membershipFile, errors.New("it is missing"))
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -87,7 +87,7 @@ func TestRecordsOfVersion1(t *testing.T) {
 		Publishes: true, Stopping: true, DiscardData: true, Released: when, StopRefused: true, HostLeft: true,
 	}, {
 		Name: "web", Placement: "0190a6f2-7c3e-7b1a-8000-000000000002", Container: "web", Host: host, Image: "nginx", Created: when,
-		Stopping: true, DiscardData: true, // its run was not finished
+		Stopping: true, // its run was not finished
 	}}
 	if !got.Leaving || !slices.Equal(got.Containers, want) {
 		t.Errorf("got %+v\nwant %+v", got, want)
@@ -125,7 +125,12 @@ func TestDamagedRecordsAreNeverEmpty(t *testing.T) {
 	wantError(t, err, nil, "upgrade ciao")
 }
 
-func TestDamagedAddressesAreReportedAndLearntAgain(t *testing.T) {
+func TestLostMembershipIsNotReplaced(t *testing.T) {
+	_, err := Create(directoryWith(t, recordsFile, recordsOfVersion1))
+	wantError(t, err, nil, membershipFile+" is damaged")
+}
+
+func TestDamagedAddressesAreReportedAndLearnedAgain(t *testing.T) {
 	dir := directoryWith(t, addressesFile, "{")
 	var log strings.Builder
 	book := openAddressBook(dir, func(addresses) error { return nil }, slog.New(slog.NewTextHandler(&log, nil)))

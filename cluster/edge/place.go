@@ -109,7 +109,7 @@ func (s *search) ask(ctx context.Context, member peer.Ref) (placed, error) {
 		return placed{}, errNext
 	}
 	defer host.Close()
-	// Hosts rely on the order of version 7 to summarise old refusals.
+	// Hosts rely on the order of version 7 to summarize old refusals.
 	p := placed{s.group, uuid.Must(uuid.NewV7()).String(), peer.Ref{ID: member.ID, Address: address}}
 	if err := s.ledger.commit(func(rs *records) { rs.Containers = append(rs.Containers, s.recordsOf(p)...) }); err != nil {
 		return placed{}, err

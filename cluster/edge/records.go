@@ -25,7 +25,7 @@ type record struct {
 	Publishes bool      `json:"publishes,omitempty"` // it has published ports
 
 	// Tentative is set until all containers of its run have started. A daemon that finds it set
-	// when it starts deletes the container.
+	// when it starts stops the container.
 	Tentative   bool `json:"tentative,omitempty"`
 	Stopping    bool `json:"stopping,omitempty"`
 	DiscardData bool `json:"discard_data,omitempty"`
@@ -76,8 +76,9 @@ func (rs *records) remove(match func(record) bool) {
 	rs.Containers = slices.DeleteFunc(rs.Containers, match)
 }
 
-// undo marks the container of an unfinished run for deletion. Any data in it is that run's own.
-func (r *record) undo() { r.Tentative, r.Stopping, r.DiscardData = false, true, true }
+// undo marks the container of an unfinished run for deletion. It does not discard data, because the
+// container may have served for any time when its host gets the request.
+func (r *record) undo() { r.Tentative, r.Stopping = false, true }
 
 // ledger keeps the records in memory and on disk.
 type ledger struct {

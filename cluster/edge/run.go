@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -22,6 +24,9 @@ const (
 	repeatPause  = time.Second
 	startTimeout = time.Hour // includes pulling the image
 	maxAwaited   = 16        // placements of one run at a time
+	// disposableFor is how long the data of a new container is taken to be that of its image. After
+	// that, clients may have written to it, and a failed run keeps it.
+	disposableFor = time.Minute
 )
 
 // run is a request for containers that is in progress.
@@ -33,6 +38,7 @@ type run struct {
 	created    time.Time
 	cancel     context.CancelCauseFunc
 	done       chan struct{}
+	active     sync.Map // by name, the time.Time at which a container was first seen active
 }
 
 // placed is a group that a host has accepted.
@@ -195,6 +201,7 @@ func (r *run) await(ctx context.Context, p placed) ([]edgeapi.Status, error) {
 		for i, s := range statuses {
 			switch cluster.State(s.State) {
 			case cluster.Active:
+				r.active.LoadOrStore(s.Name, time.Now())
 			case cluster.Failed, cluster.Stopped, cluster.Deleting, edgeapi.Lost:
 				return nil, fmt.Errorf("%s did not start on %s: %s", s.Name, s.Member, cmp.Or(s.Reason, "it is "+s.State))
 			default:
@@ -281,14 +288,34 @@ func (r *run) undo(cause error) error {
 		return cause
 	}
 	r.progress(edgeapi.Progress{Message: "deleting the containers that this run started"})
-	var left []string
+	for i, rec := range started { // copies, so that only this attempt discards data
+		started[i].DiscardData = r.disposable(rec.Name)
+	}
+	var kept, left []string
 	for _, failure := range r.stopAll(r.life, started) {
-		left = append(left, fmt.Sprintf("%s on %s", failure.Name, failure.Host.Address))
+		if where := fmt.Sprintf("%s on %s", failure.Name, failure.Host.Address); failure.hasData() {
+			kept = append(kept, where)
+		} else {
+			left = append(left, where)
+		}
 	}
+	var exceptions []string
 	if len(left) > 0 {
-		return fmt.Errorf("%w; this run is undone, but these are deleted only when their hosts answer: %s", cause, listed(left, ", "))
+		exceptions = append(exceptions, "these are deleted only when their hosts answer: "+listed(left, ", "))
 	}
-	return fmt.Errorf("%w; the containers of this run were deleted again", cause)
+	if len(kept) > 0 {
+		exceptions = append(exceptions, "these may have data by now, and run until `ciao edge stop --discard-data`: "+listed(kept, ", "))
+	}
+	if len(exceptions) > 0 {
+		return fmt.Errorf("%w; this run is undone, but %s", cause, strings.Join(exceptions, "; "))
+	}
+	return fmt.Errorf("%w; the containers of this run were deleted", cause)
+}
+
+// disposable reports whether a container is too new to have data that matters.
+func (r *run) disposable(name string) bool {
+	since, seen := r.active.Load(name)
+	return !seen || time.Since(since.(time.Time)) < r.scale.Of(disposableFor)
 }
 
 func (r *run) say(g group, format string, args ...any) {

@@ -27,7 +27,7 @@ func notFound(name string) error {
 	return edgeapi.Errorf(cluster.ErrNotFound, "this member has no container named %.80q; see `ciao edge list`", name)
 }
 
-// stop deletes a container. It records the wish first, so that it is repeated until the host
+// stop deletes a container. It records the request first, so that it is repeated until the host
 // answers.
 func (m *member) stop(ctx context.Context, request edgeapi.StopRequest) error {
 	starting := m.running()[request.Name]
@@ -62,7 +62,7 @@ func (m *member) stop(ctx context.Context, request edgeapi.StopRequest) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case failures[0].hasData():
-		return edgeapi.Errorf(cluster.ErrConflict, "%s keeps running on %s, because it has data in a VOLUME of its image; to delete it with its data, add --discard-data", target.Name, address)
+		return edgeapi.Errorf(cluster.ErrConflict, "%s keeps running on %s, because it has data in a VOLUME of %s; to delete it with its data, add --discard-data", target.Name, address, target.Image)
 	case unrecorded != nil:
 		return edgeapi.Errorf(cluster.ErrUnavailable, "%s has not deleted %s (%v), and the request cannot be recorded: %v", address, target.Name, err, unrecorded)
 	case request.Force:

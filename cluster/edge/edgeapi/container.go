@@ -109,7 +109,7 @@ type Status struct {
 	Member  netip.Addr      `json:"member,omitzero"` // address of its host
 	Ports   []PublishedPort `json:"ports,omitempty"`
 	Created time.Time       `json:"created"`
-	// Volumes are the paths that its image declares as VOLUME. Deleting it deletes their data.
+	// Volumes describe the VOLUMEs of its image, for people. Deleting it deletes their data.
 	Volumes []string `json:"volumes,omitempty"`
 }
 

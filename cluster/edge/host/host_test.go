@@ -249,6 +249,36 @@ func TestSweepSparesWhatIsNotUnwanted(t *testing.T) {
 	}
 }
 
+// A store that is restored from an older backup and then from a newer one loses instances, and gets
+// them back.
+func TestSweepSparesInstancesThatReturn(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	db := container("db")
+	db.Image = simulate.ImageWithVolume
+	alone, _ := w.run(ann, container("alone"))
+	group, _ := w.run(ann, container("first"), container("second"))
+	givenUp, _ := w.run(ann, db)
+	lost := []edgeapi.Placement{alone, group, givenUp}
+	for _, p := range lost {
+		require.NoError(t, w.remove(w.ctx, key{ann, p.ID}, []string{p.Containers[0].Name}))
+	}
+	w.sweepLater()
+	require.NoError(t, w.stop(ann, givenUp)) // without DiscardData
+	for _, p := range lost {
+		k, c := key{ann, p.ID}, p.Containers[0]
+		require.NoError(t, w.createContainer(w.ctx, k, guest{Name: c.Name, Instance: c.Name}, c))
+		back, err := w.instances(w.ctx, k)
+		require.NoError(t, err)
+		_, err = w.client.Wait(w.ctx, back, client.Active, nil)
+		require.NoError(t, err)
+	}
+	w.sweepLater()
+	w.has("alone", "db", "first", "second")
+	require.NoError(t, errors.Join(w.stop(ann, alone), w.stop(ann, group)))
+	w.has("db")
+}
+
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

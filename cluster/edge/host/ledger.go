@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
@@ -26,7 +27,7 @@ const (
 	remember = time.Hour
 )
 
-// phase is how far a placement has come. It only moves forward.
+// phase is how far a placement has come. Only [record.with] moves it back.
 type phase string
 
 const (
@@ -75,6 +76,31 @@ func (r record) unwanted() (names []string) {
 func (r record) end(refusal edgeapi.Refusal) record {
 	r.Phase, r.Refusal = ended, refusal
 	r.Refusal.Reason = fmt.Sprintf("%.*s", maxReason, refusal.Reason)
+	return r
+}
+
+// vanished ends a placement whose instances are gone although nobody stopped them. Either the
+// operator has deleted them, or the cluster's store has lost them and may be restored.
+var vanished = edgeapi.Refusal{Reason: "the placement was deleted on its host"}
+
+// with adds the instances that the record lacks. Their asker may know of them if the ledger was
+// lost, or if they vanished. The others were stopped, and came back with a late request or a
+// restored store: those are deleted again, unless they have data.
+func (r record) with(instances []api.Instance) record {
+	unstopped := r.Phase == "" || r.Refusal == vanished
+	for _, i := range instances {
+		if _, known := r.guest(i.Labels[LabelName]); known {
+			continue
+		}
+		keep := unstopped || hasData(i)
+		if keep && r.Phase != placed {
+			for at := range r.Containers {
+				r.Containers[at].Stopped = r.Containers[at].Stopped || r.Phase == ended
+			}
+			r.Phase, r.Refusal = placed, edgeapi.Refusal{}
+		}
+		r.Containers = append(r.Containers, guest{Name: i.Labels[LabelName], Instance: i.Name, Stopped: !keep})
+	}
 	return r
 }
 

@@ -78,7 +78,7 @@ func (h *Host) create(ctx context.Context, k key, p edgeapi.Placement) error {
 	own := slices.DeleteFunc(slices.Clone(all), func(i api.Instance) bool { return !k.owns(i) })
 	r := h.ledger.get(k)
 	if r.Phase == "" && len(own) > 0 {
-		return h.put(k, adopted(own))
+		return h.put(k, r.with(own))
 	}
 	if r.Phase == "" {
 		r.Phase = placing
@@ -101,15 +101,6 @@ func (h *Host) create(ctx context.Context, k key, p edgeapi.Placement) error {
 		}
 	}
 	return nil
-}
-
-// adopted is the record of instances that the ledger has lost. Their asker may know of them.
-func adopted(instances []api.Instance) record {
-	r := record{Phase: placed}
-	for _, i := range instances {
-		r.Containers = append(r.Containers, guest{Name: i.Labels[LabelName], Instance: i.Name})
-	}
-	return r
 }
 
 // createContainer uses names that were fixed beforehand. So if a request of a killed daemon commits

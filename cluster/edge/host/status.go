@@ -102,7 +102,7 @@ func (h *Host) probe(ctx context.Context, i api.Instance) (longest time.Duration
 // keeps crashing has failed.
 func (h *Host) statuses(k key, instances []api.Instance, starting bool) (all []edgeapi.Status) {
 	r := h.ledger.get(k)
-	if r.Phase == placing || r.Phase == ended {
+	if r.Phase == placing || r.Phase == ended && r.Refusal != vanished {
 		return nil
 	}
 	for _, i := range instances {

@@ -41,17 +41,14 @@ func (h *Host) recordStop(ctx context.Context, k key, s edgeapi.Stop) (names []s
 		return nil, err
 	}
 	defer unlock()
-	r := h.ledger.get(k)
-	if r.Phase == ended {
+	if r := h.ledger.get(k); r.Phase == ended && r.Refusal != vanished {
 		return r.unwanted(), nil
 	}
 	instances, err := h.instances(ctx, k)
 	if err != nil {
 		return nil, err
 	}
-	if r.Phase == "" && len(instances) > 0 {
-		r = adopted(instances)
-	}
+	r := h.ledger.get(k).with(instances)
 	if r.Phase != placed {
 		r = r.end(stopped)
 		return r.unwanted(), h.put(k, r)

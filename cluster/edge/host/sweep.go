@@ -21,10 +21,12 @@ const (
 
 // Run sweeps until ctx ends: it finishes what interrupted calls have left.
 func (h *Host) Run(ctx context.Context) error {
-	for {
-		if err := h.sweep(ctx, time.Now()); err != nil && ctx.Err() == nil {
+	for failing := false; ; {
+		err := h.sweep(ctx, time.Now())
+		if err != nil && !failing && ctx.Err() == nil {
 			h.config.Logger.Warn("cannot collect unfinished placements; retrying", "err", err)
 		}
+		failing = err != nil
 		if wait.Sleep(ctx, sweepEvery) != nil {
 			return nil
 		}
@@ -85,24 +87,12 @@ func (h *Host) tidy(ctx context.Context, k key, now time.Time) error {
 		return err
 	}
 	before := h.ledger.get(k)
-	r := h.ledger.get(k)
+	r := h.ledger.get(k).with(instances)
 	switch {
-	case r.Phase == "" && len(instances) > 0:
-		r = adopted(instances)
 	case r.Phase == placing && now.Sub(r.changed) > h.scaled(abandonAfter):
 		r = r.end(edgeapi.Refusal{Reason: "the placement was interrupted, and not repeated in time"})
-	case r.Phase == placed:
-		for at, g := range r.Containers {
-			if _, exists := named(instances, g.Name); !exists { // the operator deleted it
-				r.Containers[at].Stopped = true
-			}
-		}
-	}
-	for _, g := range adopted(instances).Containers {
-		if _, known := r.guest(g.Name); !known { // a request committed after its container was stopped
-			g.Stopped = true
-			r.Containers = append(r.Containers, g)
-		}
+	case r.Phase == placed && len(instances) == 0 && len(r.unwanted()) == 0:
+		r = record{}.end(vanished) // it names no container, so nothing is deleted if they return
 	}
 	if r.Phase != before.Phase || !slices.Equal(r.Containers, before.Containers) {
 		if err := h.put(k, r); err != nil {

@@ -17,7 +17,7 @@ var _ edgeapi.Host = (*Conn)(nil)
 // of a caller with another scale.
 func (s Scale) StatusWait() time.Duration { return min(s.Of(5*time.Second), callTimeout*2/3) }
 
-// maxVolumes bounds the paths that are kept of a status.
+// maxVolumes bounds the volumes that are kept of a status.
 const maxVolumes = 16
 
 var errMalformed = edgeapi.Errorf(cluster.ErrInvalid, "the placement id or the name is malformed")
