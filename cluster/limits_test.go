@@ -160,6 +160,15 @@ func limitsTable(c constants) string {
 	row("operators' API keys", count("controller/user.MaxOperatorKeys"))
 	row("sessions of one user", count("controller/user.MaxSessions"))
 	row("traces", count("controller.keptTraces"))
+
+	of = "a member of an [edge](edge.md)"
+	row("containers in one `edge run`", count("edge/edgeapi.MaxContainers")+", "+size("edge/edgeapi.maxRun"))
+	row("containers that it has asked for", count("edge/edgeapi.MaxRequested"))
+	row("containers that it hosts", count("edge/host.maxContainers"))
+	row("ports that they publish", count("edge/edgeapi.MaxMemberPorts"))
+	row("members whose requests it hosts, or has refused or stopped in the last hour", count("edge/host.maxAskers"))
+	row("logs that it reads at one host", count("edge/host.maxReaders"))
+	row("other members that it knows", count("edge/view.Size"))
 	return table.String()
 }
 
