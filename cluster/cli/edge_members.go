@@ -18,13 +18,14 @@ var memberColumns = terminal.Columns("address, free cpus, free memory, cpu class
 	"free cpus":   func(m edgeapi.Member) string { return m.Free.CPU.String() },
 	"free memory": func(m edgeapi.Member) string { return fmt.Sprint(m.Free.MemoryMiB, " MiB") },
 	"seen": func(m edgeapi.Member) string {
-		switch {
-		case m.Unreachable:
-			return "self, unreachable"
-		case m.Self:
-			return "self"
+		seen := time.Duration(m.Age).Round(time.Second).String() + " ago"
+		if m.Self {
+			seen = "self"
 		}
-		return time.Duration(m.Age).Round(time.Second).String() + " ago"
+		if m.Unreachable {
+			seen += ", unreachable"
+		}
+		return seen
 	},
 })
 
