@@ -28,8 +28,8 @@ type Config struct {
 	Link      Link
 	// destinations that tenants must not reach, in addition to the underlay
 	Blocked []netip.Prefix
-	// DialMember connects to the machine's member of an edge, which sends network.Exceptions; nil if
-	// the machine is not a member.
+	// DialMember connects to the machine's member of an edge, which sends network.Exceptions; nil
+	// if the machine is not a member.
 	DialMember func(context.Context) (net.Conn, error)
 	Log        *slog.Logger // nil logs nothing
 }

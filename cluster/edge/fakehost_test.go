@@ -13,7 +13,8 @@ import (
 )
 
 // fakeHost keeps the contract of edgeapi.Host in memory. It acts even if the caller has given up.
-// The image "bad" fails, "slow" takes a minute to start, "endless" never does, and "db" has a VOLUME.
+// The image "bad" fails, "slow" takes a minute to start, "endless" never does, and "db" has a
+// VOLUME.
 type fakeHost struct {
 	node      *node
 	memoryMiB int64

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -27,6 +28,9 @@ type Membership struct {
 	Identity *peer.Identity `json:"identity"`
 	Contacts []netip.Addr   `json:"contacts,omitempty"` // members that were known at joining
 }
+
+// MembershipFile returns the file that Save writes. The daemon reads it only when it starts.
+func MembershipFile(dir string) string { return filepath.Join(dir, membershipFile) }
 
 // Load reads the membership in dir. The error is fs.ErrNotExist if there is none.
 func Load(dir string) (*Membership, error) {
@@ -97,6 +101,8 @@ func (m *Membership) Save(dir string) error {
 		err = prepare(dir)
 	case err == nil && present.ID() != m.ID():
 		err = edgeapi.Errorf(cluster.ErrConflict, "%s belongs to another member; run `ciao edge exit` first", dir)
+	case err == nil && slices.Equal(present.Contacts, m.Contacts):
+		return nil // a new file would restart the daemon
 	}
 	if err != nil {
 		return cluster.DiskFull(dir, err)

@@ -45,7 +45,10 @@ func TestJoinWritesNothingAndKeepsAnID(t *testing.T) {
 		}
 
 		equal(t, "Save", joined.Save(dir), nil)
-		equal(t, "mode", must(os.Stat(filepath.Join(dir, membershipFile))).Mode(), 0o600)
+		saved := must(os.Stat(MembershipFile(dir)))
+		equal(t, "mode", saved.Mode(), 0o600)
+		equal(t, "Save again", joined.Save(dir), nil)
+		equal(t, "the file is unchanged", os.SameFile(saved, must(os.Stat(MembershipFile(dir)))), true)
 		equal(t, "id after joining again", must(joinFrom(dir, 3, token)).ID(), joined.ID())
 		equal(t, "id after creating again", must(Create(dir)).ID(), joined.ID())
 		other := must(Create(t.TempDir()))

@@ -241,7 +241,11 @@ func (m Member) edgeDaemons(program string) ([]supervise.Daemon, error) {
 	if err != nil || !settings.Edge.Enabled() || !exists(settings.PKI.EdgeTenantFile()) {
 		return nil, err
 	}
-	identity, err := supervise.IdentityOf(program, m.ClusterFile(), m.PKI().CAFile(), settings.PKI.EdgeTenantFile())
+	reads := []string{program, m.ClusterFile(), m.PKI().CAFile(), settings.PKI.EdgeTenantFile()}
+	if membership := edge.MembershipFile(settings.Edge.StateDirectory()); exists(membership) {
+		reads = append(reads, membership) // a repeated join writes new contacts
+	}
+	identity, err := supervise.IdentityOf(reads...)
 	return []supervise.Daemon{{
 		Name:     "member",
 		Summary:  "member of an edge",

@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/edge/host"
 	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 )
@@ -142,17 +143,15 @@ func clusterData(ctx context.Context, operator *client.Client, ignored func(api.
 }
 
 // saveStore saves a store that has tenants or workloads, and returns the name of the backup. The
-// ignored tenant and its workloads do not count.
+// ignored tenant and the workloads of an edge's guests do not count.
 func (m Machine) saveStore(ctx context.Context, operator *client.Client, name string, save SaveBackup, ignored string) (string, error) {
 	tenants, err := operator.Tenants(ctx)
 	if err != nil {
 		return "", err
 	}
 	workloads, err := operator.Workloads(ctx)
-	if at := slices.IndexFunc(tenants, func(t api.Tenant) bool { return t.Name == ignored }); at >= 0 && ignored != "" {
-		workloads = slices.DeleteFunc(workloads, func(w api.Workload) bool { return w.Tenant == tenants[at].ID })
-		tenants = slices.Delete(tenants, at, at+1)
-	}
+	tenants = slices.DeleteFunc(tenants, func(t api.Tenant) bool { return t.Name == ignored })
+	workloads = slices.DeleteFunc(workloads, host.ManagesWorkload)
 	if err != nil || len(tenants)+len(workloads) == 0 {
 		return "", err
 	}

@@ -33,8 +33,8 @@ const ExceptionsSocket = "reach.sock"
 // ExceptionsReport is what the agent of the tenant answers after each change.
 type ExceptionsReport struct {
 	Version string // of the Exceptions in force
-	// Published are the machine's ports that really lead to the tenant, without those that a program
-	// of the machine has.
+	// Published are the machine's ports that really lead to the tenant, without those that a
+	// program of the machine has.
 	Published []MachinePort
 }
 

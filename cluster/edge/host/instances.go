@@ -69,6 +69,12 @@ func Manages(i api.Instance) bool {
 	return ours
 }
 
+// ManagesWorkload is Manages for a workload.
+func ManagesWorkload(w api.Workload) bool {
+	_, ours := ownerOfWorkload(w)
+	return ours
+}
+
 func (k key) owns(i api.Instance) bool {
 	owner, ours := ownerOf(i)
 	return ours && owner == k

@@ -132,7 +132,7 @@ func (h *Host) createContainer(ctx context.Context, k key, g guest, c edgeapi.Co
 	return h.step()
 }
 
-// refusalOf turns the controller's final answers into refusals. After others the outcome is unknown.
+// refusalOf turns the final answers of the controller into refusals. Others leave the outcome open.
 func refusalOf(err error) error {
 	for _, final := range []error{cluster.ErrOverQuota, cluster.ErrExists, cluster.ErrConflict, cluster.ErrInvalid, cluster.ErrTooLarge, cluster.ErrNoCapacity} {
 		if errors.Is(err, final) {
@@ -146,7 +146,7 @@ func refuse(format string, args ...any) error {
 	return &edgeapi.Refusal{Reason: fmt.Sprintf(format, args...)}
 }
 
-// awaitScheduler refuses a placement that the node does not take. The cluster would keep it pending.
+// awaitScheduler refuses a placement that the node does not take, which would stay pending.
 func (h *Host) awaitScheduler(ctx context.Context, k key) error {
 	r, deadline := h.ledger.get(k), time.Now().Add(h.scaled(scheduleLimit))
 	return h.follow(ctx, k, func(instances []api.Instance) (time.Duration, error) {

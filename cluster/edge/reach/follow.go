@@ -13,8 +13,9 @@ import (
 const (
 	maxNeighbours = 128
 	maxWatchers   = 1024
-	// maxFailures is the number of failed calls, about 20 minutes' worth, after which a member's ports
-	// are closed. Its containers may outlive its daemon, but its address may go to another machine.
+	// maxFailures is the number of failed calls, about 20 minutes' worth, after which a member's
+	// ports are closed. Its containers may outlive its daemon, but its address may go to another
+	// machine.
 	maxFailures = 12
 )
 
@@ -42,7 +43,8 @@ func (r *Reach) follow(member peer.Ref) *followed {
 }
 
 // chooseFollowed adds the members of a small edge. A full view is a random sample that changes all
-// the time, so it adds nobody. A neighbour stays while it answers, whether or not it is in the view.
+// the time, so it adds nobody. A neighbour stays while it answers, whether or not it is in the
+// view.
 func (r *Reach) chooseFollowed(known []peer.Ref, full bool) {
 	pinned, neighbours := r.pinned(), 0
 	r.state.Followed = slices.DeleteFunc(r.state.Followed, func(f *followed) bool {
