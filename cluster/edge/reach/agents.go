@@ -86,13 +86,8 @@ func (r *Reach) accept(ctx context.Context, listener net.Listener, group *errgro
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		context.AfterFunc(ctx, func() { _ = conn.Close() })
-		for _, half := range []func(context.Context, net.Conn){r.sendExceptions, r.readReports} {
-			group.Go(func() error {
-				defer cancel()
-				half(ctx, conn)
-				return nil
-			})
-		}
+		group.Go(func() error { defer cancel(); r.sendExceptions(ctx, conn); return nil })
+		group.Go(func() error { defer cancel(); r.readReports(conn); return nil })
 	}
 }
 
@@ -113,7 +108,7 @@ func (r *Reach) sendExceptions(ctx context.Context, conn net.Conn) {
 	}
 }
 
-func (r *Reach) readReports(_ context.Context, conn net.Conn) {
+func (r *Reach) readReports(conn net.Conn) {
 	for decoder := json.NewDecoder(conn); ; {
 		report := new(network.ExceptionsReport)
 		err := decoder.Decode(report)
