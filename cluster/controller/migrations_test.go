@@ -98,6 +98,7 @@ func putSamples(tx store.Tx, tenant string) error {
 	usage.Bounds = map[string]cluster.Limit{"stored_workloads": 2000}
 	for workload := range state.Workloads.All(tx) {
 		workload.Spec.Options = cluster.Options{Init: true, StopSignal: "SIGINT", IPv4Only: true}
+		workload.Spec.Requirements.Placement = cluster.PlacePack
 		err = errors.Join(err, state.Workloads.Put(tx, workload))
 	}
 	return errors.Join(err, state.Usages.Put(tx, usage), state.Images.Put(tx, activeImage(tenant)), state.Pools.Put(tx, pool), state.ExternalIPs.Put(tx, external))
