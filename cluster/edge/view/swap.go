@@ -60,7 +60,7 @@ func (v *View[I, A]) fill(now time.Duration, want Room, out *Message[I, A]) {
 	for i := range v.slots[:v.n] {
 		s := &v.slots[i]
 		usable |= bit(passOn>>s.status&1 != 0, i)
-		news |= bit(at.since(s.renewed) < min(s.room.MilliCPUs, newsCPUs*1000)*(newsMillis/1000), i)
+		news |= bit(at.since(s.renewed) < s.room.newsAge(), i)
 	}
 	if want != (Room{}) {
 		for i := range v.n {
@@ -79,6 +79,11 @@ func (v *View[I, A]) fill(now time.Duration, want Room, out *Message[I, A]) {
 	add(wanted, SwapSize-1)
 	add(news, maxNews)
 	add(usable, SwapSize-1)
+}
+
+// newsAge returns the milliseconds for which a room is news. A CPU counts only with 250 MiB.
+func (r Room) newsAge() int32 {
+	return min(r.MilliCPUs, min(r.MemoryMiB, newsCPUs*250)*4) * (newsMillis / 1000)
 }
 
 func bit(set bool, i int) (b uint64) {
