@@ -40,7 +40,9 @@ func (p *program) help(l *line) error {
 	}
 	about.Flags = flagEntries(append(visible(command.Flags), own...))
 	for _, above := range l.path[:len(l.path)-1] {
-		about.Shared = append(about.Shared, flagEntries(visible(above.Flags))...)
+		if isGroup(above) { // the flags of a command with an action are for that action
+			about.Shared = append(about.Shared, flagEntries(visible(above.Flags))...)
+		}
 	}
 	about.Shared = slices.DeleteFunc(about.Shared, func(e entry) bool { return slices.Contains(about.Flags, e) })
 	text, err := templates.Render("terminal/help.txt", about)
