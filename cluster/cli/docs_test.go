@@ -56,8 +56,9 @@ func commandRows(path string, commands []*cli.Command) string {
 	rows := ""
 	for _, command := range commands {
 		use := path + " " + command.Name
-		if len(command.Subcommands) > 0 {
-			rows += commandRows(use, command.Subcommands)
+		below := commandRows(use, command.Subcommands)
+		if command.Action == nil {
+			rows += below
 			continue
 		}
 		var flags []string
@@ -68,7 +69,7 @@ func commandRows(path string, commands []*cli.Command) string {
 		}
 		slices.Sort(flags)
 		use = strings.TrimSpace(use + " " + command.ArgsUsage)
-		rows += fmt.Sprintf("| `%s` | %s | %s |\n", strings.ReplaceAll(use, "|", `\|`), command.Usage, strings.Join(flags, " "))
+		rows += fmt.Sprintf("| `%s` | %s | %s |\n", strings.ReplaceAll(use, "|", `\|`), command.Usage, strings.Join(flags, " ")) + below
 	}
 	return rows
 }

@@ -27,7 +27,9 @@ func simulate() *cli.Command {
 		Name: "simulate", Usage: "Benchmark the real daemons with simulated instances",
 		UsageText: `  ciao simulate --nodes 1000 --instances 10000 --tenants 40
   ciao simulate --nodes 20 --instances 200 --start-delay 1ms-1s --failures 0.1 -o json
-  ciao simulate --nodes 1000 --instances 10000 --tenants 40 --disconnect 3s`,
+  ciao simulate --nodes 1000 --instances 10000 --tenants 40 --disconnect 3s
+  ciao simulate edge --members 131072 --use 0.8 --churn 0.1`,
+		Subcommands: []*cli.Command{simulateEdge()},
 		Flags: []cli.Flag{
 			&cli.IntFlag{Name: "nodes", Value: 2, Destination: &config.Nodes, Usage: "`NUMBER` of nodes that run instances"},
 			&cli.IntFlag{Name: "instances", Value: 4, Destination: &config.Instances, Usage: "`NUMBER` of instances that the tenants create"},

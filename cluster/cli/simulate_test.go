@@ -20,6 +20,21 @@ func TestSimulateNeedsNoCluster(t *testing.T) {
 	}
 }
 
+func TestSimulateEdge(t *testing.T) {
+	nobody(t)
+	if help := works(t, "simulate", "edge", "--help"); strings.Contains(help, "--nodes") {
+		t.Errorf("the help offers the flags of a simulated cluster: %s", help)
+	}
+	out := works(t, "simulate", "--seed", "2", "-o", "json", "edge", "--members", "100", "--use", "0.5", "--count-memory")
+	var report simulation.EdgeReport
+	if err := json.Unmarshal([]byte(out), &report); err != nil || report.Members != 100 || report.MemoryUsePercent < 45 || report.PeakMiB == 0 {
+		t.Errorf("%v, from %s", err, out)
+	}
+	if out := works(t, "simulate", "edge", "--members", "5"); !strings.Contains(out, "placed at once") || !strings.Contains(out, "CPU CLASS") {
+		t.Errorf("table: %s", out)
+	}
+}
+
 func TestSimulateRefuses(t *testing.T) {
 	nobody(t)
 	for _, test := range []struct{ args, says string }{
@@ -31,6 +46,14 @@ func TestSimulateRefuses(t *testing.T) {
 		{"simulate --disconnect -1s", "disconnect: -1s must be above 0"},
 		{"simulate --instances 3 --tenants 4", "for each of the 4 tenants"},
 		{"simulate more", "more"},
+		{"simulate --members 5", "--members"},
+		{"simulate edge --nodes 5", "--nodes is for a simulated cluster"},
+		{"simulate edge --members 0", "members: 0 must be from 1"},
+		{"simulate edge --use 80", "such as 0.8"},
+		{"simulate edge --churn NaN", "churn: NaN"},
+		{"simulate edge --loss 1", "loss: 1"},
+		{"simulate edge --duration 0s", "duration: 0s must be from 10s"},
+		{"simulate edge --warm-up -1m", "warm-up: -1m"},
 	} {
 		t.Run(test.args, func(t *testing.T) { refuses(t, 2, strings.Fields(test.args), test.says) })
 	}
