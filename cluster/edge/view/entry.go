@@ -65,7 +65,8 @@ type Entry[I, A comparable] struct {
 	// AgeMillis is the time since the member itself issued the entry. Members exchange ages and
 	// never times, so their clocks need not agree.
 	AgeMillis uint32 `json:"age_ms,omitempty"`
-	// Undialable means that the member reaches others but none reaches it. It hosts nothing for them.
+	// Undialable means that the member reaches others but none reaches it. It hosts nothing for
+	// them.
 	Undialable bool `json:"undialable,omitempty"`
 }
 

@@ -6,8 +6,9 @@ import (
 )
 
 const (
-	// hopMillis is added to the age of an entry each time it is passed on. It stands for the time in
-	// transit, which nobody can measure: without it, an entry that goes back and forth would not age.
+	// hopMillis is added to the age of an entry each time it is passed on. It stands for the time
+	// in transit, which nobody can measure: without it, an entry that goes back and forth would
+	// not age.
 	hopMillis = 2000
 	// maxIntroduced bounds the entries in a view that one other member has introduced.
 	maxIntroduced = SwapSize - 1

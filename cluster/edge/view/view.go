@@ -103,7 +103,8 @@ func (v *View[I, A]) Members(now time.Duration, list []Known[I, A]) []Known[I, A
 // Partner starts a round and returns the member to swap with, or false if none is known.
 //
 // A view that is not full holds the whole edge. Its owner first greets the members that it has not
-// met, which announces a newcomer to everyone, and keeps trying silent ones, which heals partitions.
+// met, which announces a newcomer to everyone, and keeps trying silent ones, which heals
+// partitions.
 func (v *View[I, A]) Partner(now time.Duration) (Entry[I, A], bool) {
 	at := v.expire(now)
 	i := -1
