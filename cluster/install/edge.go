@@ -129,13 +129,11 @@ func (m Machine) becomeMember(ctx context.Context, wanted EdgeSettings, contact 
 func (m Machine) presentEdge() (config.Edge, error) {
 	settings, err := config.Load(m.ClusterFile())
 	switch missing := errors.Is(err, fs.ErrNotExist); {
-	case err == nil && settings.Edge.Enabled():
-		return settings.Edge, nil
-	case missing && exists(m.state(leaving)):
+	case (missing || settings.Edge.Enabled()) && exists(m.state(leaving)):
 		return config.Edge{}, fmt.Errorf("%w: this machine was interrupted while leaving: finish that with `ciao edge exit`", cluster.ErrConflict)
-	case missing && !exists(m.pki().CAFile()):
-		return config.Edge{Directory: m.state("edge")}, nil
-	case missing && exists(m.state("edge")): // somebody has removed the cluster file
+	case settings.Edge.Enabled():
+		return settings.Edge, nil
+	case missing && (!exists(m.pki().CAFile()) || exists(m.state("edge"))): // new, or a member that lost the file
 		return config.Edge{Directory: m.state("edge")}, nil
 	case err == nil || missing:
 		return config.Edge{}, fmt.Errorf("%w: this machine belongs to a cluster: run `ciao leave` first", cluster.ErrConflict)

@@ -48,31 +48,27 @@ func (m Machine) ExitEdge(ctx context.Context, exit EdgeExit) (backup string, er
 		return "", err
 	}
 	defer unlock()
-	if !exists(m.state(leaving)) { // otherwise an interrupted attempt has done this
-		if backup, err = m.emptyMember(ctx, settings, exit); err != nil {
-			return "", err
-		}
+	switch {
+	case exists(m.state(leaving)): // an interrupted attempt has emptied the member
+	case exit.Force:
+		err = m.emptyMemberByForce(ctx, exit.Progress)
+	default:
+		backup, err = m.emptyMember(ctx, settings, exit)
+	}
+	if err != nil {
+		return "", err
 	}
 	return backup, m.dismantle(ctx, settings, false, exit.Force)
 }
 
-// emptyMember checks everything, and then has the daemon delete the containers.
+// emptyMember checks the member's cluster, and then has the daemon check and delete the containers.
 func (m Machine) emptyMember(ctx context.Context, settings config.Cluster, exit EdgeExit) (backup string, err error) {
 	if !exists(settings.PKI.EdgeTenantFile()) { // the set-up was interrupted before the daemon ran
-		if exit.Force {
-			return "", nil
-		}
 		return "", overridable(refuseLocalData(config.Cluster{Launcher: settings.Launcher}, nil))
 	}
 	daemon, err := m.Edge()
 	if err != nil {
 		return "", err
-	}
-	if exit.Force {
-		if err := daemon.Exit(ctx, edgeapi.ExitRequest{Force: true}, exit.Progress); err != nil && ctx.Err() == nil {
-			exit.Progress(edgeapi.Progress{Message: fmt.Sprintf("warning: containers on other members may keep running: %v", err)})
-		}
-		return "", ctx.Err()
 	}
 	how, _ := m.Operator() // client.New reports what is missing
 	operator, err := client.New(how)
@@ -83,10 +79,25 @@ func (m Machine) emptyMember(ctx context.Context, settings config.Cluster, exit 
 	if err := refuseOtherData(ctx, operator); err != nil {
 		return "", overridable(err)
 	}
+	if _, err := daemon.Members(ctx); err != nil {
+		return "", overridable(err)
+	}
 	if err := daemon.Exit(ctx, edgeapi.ExitRequest{}, exit.Progress); err != nil {
-		return "", err
+		return "", err // it names --force
 	}
 	return m.saveStore(ctx, operator, settings.Name, exit.Save, edgeapi.Tenant)
+}
+
+// emptyMemberByForce also succeeds without the daemon.
+func (m Machine) emptyMemberByForce(ctx context.Context, progress func(edgeapi.Progress)) error {
+	daemon, err := m.Edge()
+	if err != nil || !exists(m.pki().EdgeTenantFile()) {
+		return err
+	}
+	if daemon.Exit(ctx, edgeapi.ExitRequest{Force: true}, progress) != nil && ctx.Err() == nil {
+		progress(edgeapi.Progress{Message: "warning: this member's daemon has failed, so the containers that it asked for may keep running on other members"})
+	}
+	return ctx.Err()
 }
 
 // refuseOtherData refuses to delete what the operator has created in the member's cluster.

@@ -75,18 +75,25 @@ func TestMachineEdge(t *testing.T) {
 	if left := inEngine(t, docker, "httpd"); len(left) > 0 {
 		t.Errorf("the engine has %+v after stop", left)
 	}
-	containersReachEachOther(t, first)
+	if !testing.Short() {
+		colocatedPairWorks(t, first)
+	}
+	spreadPairWorks(t, first)
 	first.edge("stop", "server", "client")
 
 	t.Log("the first member is lost, and another joins with its token")
 	first.losesPower()
 	shell(t, "ip link set port1 nomaster")
 	late.edge("join", fast.address, token)
-	containersReachEachOther(t, late)
+	colocatedPairWorks(t, late)
+	server := spreadPairWorks(t, late)
+	// The client reaches published ports, but not the members themselves.
+	shell(t, `docker exec $1 sh -c "wget -qO- -T 5 http://$2:$3 && ! nc -w 1 $2 8895 </dev/null"`,
+		inEngine(t, docker, "SERVER_HOST")[0].ID, server.Member.String(), fmt.Sprint(server.Ports[0].Published))
 
 	t.Log("the first member leaves, which does not disturb the others' containers in the same engine")
 	first.edge("exit", "--force")
-	serves(t, late.containers()["server"], "hello")
+	serves(t, server, "hello")
 	late.edge("exit")
 	inParallel(t, machines[1:count-1], func(computer) []string { return []string{"exit"} })
 	for _, c := range machines {
@@ -127,8 +134,7 @@ func modesExcludeEachOther(t *testing.T, c, member computer, token string) {
 	require.NoError(t, os.RemoveAll(c.Root))
 }
 
-// containersReachEachOther runs a co-located pair, which it stops, and then the example's spread pair.
-func containersReachEachOther(t *testing.T, c computer) {
+func colocatedPairWorks(t *testing.T, c computer) {
 	t.Helper()
 	pair := items[edgeapi.Status](c, "run", requestFile(t, colocated))
 	if len(pair) != 2 || pair[0].Member != pair[1].Member {
@@ -136,9 +142,15 @@ func containersReachEachOther(t *testing.T, c computer) {
 	}
 	c.logs("worker", "job")
 	c.edge("stop", "queue", "worker")
-	pair = items[edgeapi.Status](c, "run", "../../examples/edge-request.yml")
+}
+
+// spreadPairWorks leaves the example's containers running.
+func spreadPairWorks(t *testing.T, c computer) (server edgeapi.Status) {
+	t.Helper()
+	pair := items[edgeapi.Status](c, "run", "../../examples/edge-request.yml")
 	if len(pair) != 2 || pair[0].Member == pair[1].Member {
 		t.Fatalf("not on two members: %+v", pair)
 	}
 	c.logs("client", "hello")
+	return pair[slices.IndexFunc(pair, func(c edgeapi.Status) bool { return c.Name == "server" })]
 }

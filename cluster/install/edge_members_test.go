@@ -65,6 +65,11 @@ func (c computer) try(args ...string) outcome {
 	defer cancel()
 	command := c.command(ctx, append([]string{"edge"}, args...)...)
 	command.Stdout, command.Stderr = &out, &complaint
+	defer func(begun time.Time) {
+		if took := time.Since(begun); took > 2*time.Second {
+			c.t.Logf("%s: %.60s took %.1f s", c.name, strings.Join(args, " "), took.Seconds())
+		}
+	}(time.Now())
 	if err := command.Run(); command.ProcessState == nil {
 		return outcome{err: err.Error(), code: -1}
 	}
@@ -176,9 +181,18 @@ func (c computer) inside(script string) {
 	shell(c.t, `nsenter --net=/run/netns/machine-$1 sh -ec "$2"`, c.number(), script)
 }
 
+// cluster runs a command as the operator of the member's own cluster.
+func (c computer) cluster(args ...string) {
+	c.t.Helper()
+	how, _ := c.Operator() // the command reports what is missing
+	shell(c.t, `exec nsenter "$@"`, slices.Concat([]string{
+		"--net=/run/netns/machine-" + c.number(), "../../bin/ciao", "--controller", how.Controller, "--cert", how.Certificate, "--ca-cert", how.CA,
+	}, args)...)
+}
+
 // files lists what ciao has written on the machine.
 func (c computer) files() (names []string) {
-	for _, pattern := range []string{"etc/*", "var/*/*"} {
+	for _, pattern := range []string{"etc/*", "var/lib/*"} {
 		found, _ := filepath.Glob(filepath.Join(c.Root, pattern)) // the pattern is valid
 		names = append(names, found...)
 	}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
@@ -76,6 +77,7 @@ func overridable(err error) error {
 // that file; if somebody else did, user data may still be there.
 func (m Machine) removeLeftovers(force bool) error {
 	if !exists(m.pki().Directory) {
+		m.removeEmptyDirectories()
 		return errNoMember
 	}
 	if !force && !exists(m.state(leaving)) {
@@ -157,8 +159,12 @@ func (m Machine) removeFiles() error {
 		problems = append(problems, os.RemoveAll(m.state(name)))
 	}
 	problems = append(problems, os.RemoveAll(m.AdminFile()), os.RemoveAll(m.pki().Directory))
-	for _, directory := range []string{m.file("var/lib/ciao"), filepath.Dir(m.ClusterFile())} {
-		_ = os.Remove(directory) // it fails where something else lives there, such as templates
-	}
+	m.removeEmptyDirectories()
 	return errors.Join(problems...)
+}
+
+func (m Machine) removeEmptyDirectories() {
+	for _, directory := range []string{m.file("var/lib/ciao"), filepath.Dir(m.ClusterFile())} {
+		_ = syscall.Rmdir(directory) // it fails if the operator keeps files there, such as templates
+	}
 }

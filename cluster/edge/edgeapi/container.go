@@ -104,7 +104,7 @@ type Status struct {
 	Name    string          `json:"name"`
 	ID      string          `json:"id"`    // of its instance on the host
 	State   string          `json:"state"` // a cluster.State, Placing, Missing or Lost
-	Reason  string          `json:"reason,omitempty"`
+	Reason  string          `json:"reason"`
 	Image   string          `json:"image"`
 	Member  netip.Addr      `json:"member,omitzero"` // address of its host
 	Ports   []PublishedPort `json:"ports,omitempty"`

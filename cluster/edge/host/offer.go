@@ -74,6 +74,9 @@ func (h *Host) unused(ctx context.Context) (edgeapi.Offer, error) {
 		}
 		switch item.Name {
 		case api.QuotaVCPUs:
+			if err == nil { // an explicit offer may overcommit
+				offer.Total.CPU *= cluster.CPU(cluster.DefaultOvercommit().CPU)
+			}
 			offer.Total.CPU = min(offer.Total.CPU, cluster.CPU(limit)*cluster.VCPU)
 			offer.Free.CPU = max(0, offer.Total.CPU-cpuOf(item.Used))
 		case api.QuotaMemoryMiB:

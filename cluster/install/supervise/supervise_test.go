@@ -324,6 +324,18 @@ func TestUnitText(t *testing.T) {
 	}
 }
 
+func TestConfinedUnitWritesOnlyWhereItMust(t *testing.T) {
+	for writes, want := range map[string]string{
+		"":          "CAP_DAC_READ_SEARCH\nNoNewPrivileges",
+		"/my state": "CAP_DAC_READ_SEARCH CAP_CHOWN\nReadWritePaths=\"/my state\"\nNoNewPrivileges",
+	} {
+		text, err := (&systemd{}).text(Daemon{Name: "member", Command: []string{"/bin/ciao"}, Confined: true, Writes: writes})
+		if err != nil || !strings.Contains(text, want) {
+			t.Errorf("unit lacks %q: %v\n%s", want, err, text)
+		}
+	}
+}
+
 func TestStatusOfUnit(t *testing.T) {
 	now := time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
 	got := statusOf("launcher", map[string]string{
