@@ -116,6 +116,9 @@ func (g guest) status() edgeapi.Status {
 		s.Volumes = []string{"/data"}
 	}
 	for i, p := range g.Ports {
+		if time.Since(g.created) < 1500*time.Millisecond { // the CNCI is still starting
+			break
+		}
 		if p.Published == 0 {
 			p.Published = cluster.FirstChosenPort + i
 		}

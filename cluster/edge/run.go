@@ -163,6 +163,9 @@ func (r *run) start(ctx context.Context) ([]edgeapi.Status, error) {
 		all = append(all, p)
 		if g.hasPorts() && i < len(groups)-1 {
 			statuses, err := r.observe(ctx, p, false)
+			if err == nil && slices.ContainsFunc(statuses, r.lacksPorts) {
+				statuses, err = r.await(ctx, p)
+			}
 			if err != nil {
 				return nil, err
 			}
@@ -189,7 +192,13 @@ func (r *run) awaitAll(ctx context.Context, all []placed) ([]edgeapi.Status, err
 	return started, waiting.Wait()
 }
 
-// await returns when all containers of a placement are active, or one has failed.
+// lacksPorts reports whether a container's ports are not published yet. A host knows them only once
+// its CNCI runs.
+func (r *run) lacksPorts(s edgeapi.Status) bool {
+	return len(s.Ports) == 0 && len(r.containers[r.index(s.Name)].Ports) > 0
+}
+
+// await returns when all containers of a placement are active with their ports, or one has failed.
 func (r *run) await(ctx context.Context, p placed) ([]edgeapi.Status, error) {
 	for began, said := time.Now(), ""; ; {
 		asked := time.Now()
@@ -202,6 +211,10 @@ func (r *run) await(ctx context.Context, p placed) ([]edgeapi.Status, error) {
 			switch cluster.State(s.State) {
 			case cluster.Active:
 				r.active.LoadOrStore(s.Name, time.Now())
+				if r.lacksPorts(s) {
+					slow = &statuses[i]
+					slow.Reason = "waiting for its ports to be published"
+				}
 			case cluster.Failed, cluster.Stopped, cluster.Deleting, edgeapi.Lost:
 				return nil, fmt.Errorf("%s did not start on %s: %s", s.Name, s.Member, cmp.Or(s.Reason, "it is "+s.State))
 			default:
