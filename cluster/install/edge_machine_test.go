@@ -83,7 +83,9 @@ func TestMachineEdge(t *testing.T) {
 
 	t.Log("the first member is lost, and another joins with its token")
 	first.losesPower()
-	shell(t, "ip link set port1 nomaster")
+	if !testing.Short() { // dials then time out instead of being refused
+		shell(t, "ip link set port1 nomaster")
+	}
 	late.edge("join", fast.address, token)
 	colocatedPairWorks(t, late)
 	server := spreadPairWorks(t, late)
