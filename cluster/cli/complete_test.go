@@ -93,6 +93,9 @@ func TestEveryNameCompletes(t *testing.T) {
 // ADDRESS one that the tenant does not have, but where the command's resource is what is meant. The
 // TOKEN of `ciao join` is its text, which no list has.
 func named(path []string, argument string, words map[string]string) (plurals []string) {
+	if path[0] == "edge" { // its tokens and images are not a cluster's
+		return nil
+	}
 	verb, resource := path[0], path[len(path)-1]
 	for word := range strings.SplitSeq(strings.TrimSuffix(argument, "…"), "|") {
 		plural := words[word]

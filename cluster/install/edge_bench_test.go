@@ -16,8 +16,8 @@ import (
 )
 
 // BenchmarkEdgeRun compares `ciao edge run`, which another member carries out, with `ciao create
-// instance --wait` in that member's own cluster. The two alternate, and their CNCI runs already. Run
-// it once, in bin/testmachine.
+// instance --wait` in that member's own cluster. The two alternate, and their CNCI runs already.
+// Run it once, in bin/testmachine.
 func BenchmarkEdgeRun(b *testing.B) {
 	require.Machine(b)
 	machines := computers(b, 2)

@@ -109,7 +109,7 @@ func (e faultyEdge) watchForCopies() (stop func()) {
 	return func() { cancel(); watching.Wait() }
 }
 
-// settles waits until the members list exactly the engine's containers, all active, and returns them.
+// settles waits until the members list just the engine's containers, all active. It returns them.
 func (e faultyEdge) settles(members ...computer) (listed []string) {
 	e.Helper()
 	var seen string

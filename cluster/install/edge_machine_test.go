@@ -33,8 +33,8 @@ iptables -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT
 iptables -P INPUT DROP
 `
 
-// TestMachineEdge follows CARAVELA's README on five hosts, or on three with -short. Containers reach
-// each other before and after the first member is lost, and exit leaves nothing.
+// TestMachineEdge follows CARAVELA's README on five hosts, or on three with -short. Containers
+// reach each other before and after the first member is lost, and exit leaves nothing.
 func TestMachineEdge(t *testing.T) {
 	if require.RanOnOwnMachine(t) {
 		return
