@@ -82,8 +82,15 @@ func (m Machine) emptyMember(ctx context.Context, settings config.Cluster, exit 
 	if _, err := daemon.Members(ctx); err != nil {
 		return "", overridable(err)
 	}
-	if err := daemon.Exit(ctx, edgeapi.ExitRequest{}, exit.Progress); err != nil {
+	if err := daemon.Exit(ctx, edgeapi.ExitRequest{Check: true}, nil); err != nil {
 		return "", err // it names --force
+	}
+	// Last, because the daemon describes containers better. This finds what a restored store lacks.
+	if err := m.refuseNodeData(ctx); err != nil {
+		return "", overridable(err)
+	}
+	if err := daemon.Exit(ctx, edgeapi.ExitRequest{}, exit.Progress); err != nil {
+		return "", err
 	}
 	return m.saveStore(ctx, operator, settings.Name, exit.Save, edgeapi.Tenant)
 }
@@ -107,4 +114,13 @@ func refuseOtherData(ctx context.Context, operator *client.Client) error {
 		return err
 	}
 	return cluster.WouldLose(items)
+}
+
+// refuseNodeData refuses to delete the data that the controller lists for this node.
+func (m Machine) refuseNodeData(ctx context.Context) error {
+	self, err := m.member().self(ctx)
+	if err != nil {
+		return err
+	}
+	return cluster.WouldLose(self.LocalData)
 }
