@@ -37,11 +37,18 @@ test: deps build bin/testmachine test-images ## Prove the main things in a few m
 	@printf '%s\n' '' \
 	  'Proven: the code of every package; and a real cluster, in which containers, processes and virtual' \
 	  'machines of two tenants worked and nobody reached what is not theirs, and which left nothing behind.' \
-	  'Before you push, `.ci/run` adds the linters, the race detector, the browser tests and the whole acceptance suite.' \
+	  'Before you push, `.ci/run` adds the linters, the race detector, the browser, an edge and the whole acceptance suite.' \
 	  '`make test-all` also has killed daemons, chaos, full disks, development VMs, Ceph and fuzzing.'
 
+# test-bat takes the longest, and often leaves a core idle.
+.PHONY: test-push
+test-push: build bin/testmachine test-images ## Run what CI adds to `make test`
+	@$(MAKE) $(SIDE_BY_SIDE) test-bat check test-race test-browser test-edge
+
 .PHONY: test-all
-test-all: check test-race test-pages test-bat test-release test-race-rest test-machine test-vm ## Prove what `make test` leaves out
+test-all: build bin/testmachine test-images ## Prove what `make test` leaves out
+	@$(MAKE) $(SIDE_BY_SIDE) test-bat check test-race test-pages test-slow test-release test-race-rest
+	@$(MAKE) --no-print-directory test-machine test-vm
 	@$(MAKE) $(SIDE_BY_SIDE) test-ceph test-fuzz
 
 # Tests run on a machine of their own, with a network and a Docker Engine that nobody else uses (internal/testmachine). It has no way
@@ -65,12 +72,19 @@ PACKAGES = ./...
 # These begin first, or the others would be done long before them.
 LONGEST = ./cluster/network/kernel ./cluster/driver/vm ./cluster/driver/container ./ssntp ./cluster/simulation ./cluster/store/etcdembed ./cluster/store/etcdstore ./cluster/storage/local
 
+# These kill a real program at every step, or repeat a change many times.
+SLOW = Test(ImageVolume.*|AnyNumberOfVolumeChanges|ImageConfiguration|ConformanceLoss|TinySeed|KilledAt(EveryStep|AnyMoment)|KilledWhileAttaching|KillWriting|KillStarting|RestoreKilled|RewritesDoNotFillTheQuota)
+
 .PHONY: test-code
-test-code: bin/testmachine test-images ## Test every package
-	@$(CODE) $(LONGEST) $(PACKAGES)
+test-code: bin/testmachine test-images ## Test every package, except for the tests of test-slow
+	@$(CODE) -skip '^$(SLOW)$$' $(LONGEST) $(PACKAGES)
+
+.PHONY: test-slow
+test-slow: bin/testmachine test-images ## Run the packages' slowest tests
+	@$(CODE) -run '^$(SLOW)$$' $$(git grep -lE '^func $(SLOW)\(' -- '*_test.go' | xargs dirname | sort -u | sed 's|^|./|')
 
 # Their goroutines share state: the control plane, and what carries its frames.
-CONCURRENT = ssntp|cluster/(apiserver|client|cnci|controller(/.*)?|daemon|imagecache|launcher|scheduler|simulation|store(/etcdstore|/memstore)?|stream)
+CONCURRENT = ssntp|cluster/(apiserver|client|cnci|controller(/.*)?|daemon|edge/(host|peer|reach)|imagecache|launcher|scheduler|simulation|store(/etcdstore|/memstore)?|stream)
 # Most tests of these packages are about the kernel or another program. What is concurrent in them
 # is driven by the suites of their contracts.
 ADAPTERS = network/kernel|network/firewall|driver/vm|driver/container|storage/local|store/etcdembed
@@ -116,10 +130,15 @@ MACHINE = REQUIRE=all $(GO) $(TEST) $(if $(SUDO),-exec "$(SUDO)") -count=1 -time
 MAIN = ^TestMachineSetupVerifyCleanup$$
 GATE = ^TestMachineReleaseGate$$
 DEBIAN = ^TestMachineProvesDebian$$
+EDGE = ^TestMachineEdge$$
 
 .PHONY: test-cluster
 test-cluster: build bin/testmachine ## Set a cluster up, have it prove all that it is for, and remove it without a trace
 	@$(MACHINE) -run '$(MAIN)' ./singlevm
+
+.PHONY: test-edge
+test-edge: build bin/testmachine ## Run containers on an edge of three hosts
+	@$(MACHINE) -short -run '$(EDGE)' ./cluster/install
 
 .PHONY: test-bat
 test-bat: build bin/testmachine test-images ## Run the release gate, which is all of bat, on clusters of three nodes
@@ -131,7 +150,8 @@ test-release: build bin/testmachine test-images ## Check that the release gate s
 
 .PHONY: test-machine
 test-machine: build bin/testmachine test-images ## Test clusters: several nodes, bad input, killed daemons, full disks, chaos
-	@$(MACHINE) -short -p 2 -parallel 2 -run '^TestMachine' -skip '$(MAIN)|$(DEBIAN)' ./singlevm ./cluster/install
+	@$(MACHINE) -short -p 2 -parallel 2 -run '^TestMachine' -skip '$(MAIN)|$(DEBIAN)|$(EDGE)' ./singlevm ./cluster/install
+	@$(MACHINE) -run '$(EDGE)' ./cluster/install
 	@REQUIRE=all $(OWN) $(GO) $(TEST) $(AS_ROOT) -count=1 -timeout 20m -run '^Test(PostgreSQLKeepsEveryRow|CrashWhileVolumesChange)$$' ./cluster/driver/container
 
 # The race detector takes too much memory and time for these.
@@ -172,7 +192,7 @@ test-long: build bin/testmachine ## Before a release: more random faults, `verif
 .PHONY: test-newest
 test-newest: ## Test drivers, a cluster and development VMs with the newest Docker Engine and QEMU, which are kept in bin/newest
 	@singlevm/systemtest/newest bin/newest
-	@PATH="$$PWD/bin/newest/bin:$$PATH" $(MAKE) --no-print-directory test-code test-cluster LONGEST= PACKAGES='./cluster/driver/... ./cluster/storage/local ./ccloudvm/...'
+	@PATH="$$PWD/bin/newest/bin:$$PATH" $(MAKE) --no-print-directory test-code test-cluster SLOW= LONGEST= PACKAGES='./cluster/driver/... ./cluster/storage/local ./ccloudvm/...'
 	@PATH="$$PWD/bin/newest/bin:$$PATH" REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '^TestDevelopmentVM(Debian12|Layer|Verbs|Network)$$' ./ccloudvm/{create,instance,cli}
 
 .PHONY: test-systems

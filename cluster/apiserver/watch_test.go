@@ -107,7 +107,8 @@ func TestWatchCoversEveryNounAndKeepsTenantsApart(t *testing.T) {
 
 	instances, err := blue.CreateInstances(ctx, api.CreateInstances{Workload: "s"})
 	made(nil, err)
-	if changes := released(instances[0].ID); len(changes) > 0 {
+	isCNCI := func(c api.Change) bool { return c.Type == api.ChangeCNCI } // it precedes the instance
+	if changes := slices.DeleteFunc(released(instances[0].ID), isCNCI); len(changes) > 0 {
 		t.Errorf("a watcher of the released types saw %+v", changes)
 	}
 	for _, err := range blue.Watch(ctx, "volumes") {
