@@ -3,6 +3,7 @@ package install_test
 import (
 	"fmt"
 	"os/exec"
+	"strings"
 	"sync"
 	"testing"
 
@@ -42,7 +43,11 @@ func TestMachineEdgePorts(t *testing.T) {
 		probe := fmt.Sprintf("nc -w 1 %v %d </dev/null", address, port)
 		return exec.CommandContext(t.Context(), "docker", "exec", inEngine(t, docker, "# "+from)[0].ID, "sh", "-c", probe).Run() == nil
 	}
-	pair := items[edgeapi.Status](first, "run", requestFile(t, twoServers))
+	if o := first.try("run", requestFile(t, twoServers)); o.code != 0 || strings.Contains(o.err, "may not reach") {
+		t.Fatalf("run: %+v", o)
+	}
+	listed := first.containers()
+	pair := []edgeapi.Status{listed["left"], listed["right"]}
 	for _, from := range pair {
 		for _, to := range pair {
 			for _, port := range to.Ports {
