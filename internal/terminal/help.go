@@ -40,9 +40,11 @@ func (p *program) help(l *line) error {
 	}
 	about.Flags = flagEntries(append(visible(command.Flags), own...))
 	for _, above := range l.path[:len(l.path)-1] {
-		if isGroup(above) { // the flags of a command with an action are for that action
-			about.Shared = append(about.Shared, flagEntries(visible(above.Flags))...)
-		}
+		// A command with an action shares only its output flags; the others are for that action.
+		shared := slices.DeleteFunc(slices.Clone(visible(above.Flags)), func(flag cli.Flag) bool {
+			return !isGroup(above) && !slices.Contains([]string{"output", "template"}, flag.Names()[0])
+		})
+		about.Shared = append(about.Shared, flagEntries(shared)...)
 	}
 	about.Shared = slices.DeleteFunc(about.Shared, func(e entry) bool { return slices.Contains(about.Flags, e) })
 	text, err := templates.Render("terminal/help.txt", about)
