@@ -17,17 +17,22 @@ type Move struct {
 	Nodes iter.Seq[cluster.Node]
 	// Crowded reports whether a node has another instance of the spread group of Requests[i].
 	Crowded func(i int, node string) bool
+
+	candidates []candidate // for each request; kept, because a host name costs a pass over all nodes
 }
 
 // Obstacle says in a few words why a node cannot take the instances; it is empty if the node can.
-func (m Move) Obstacle(stored cluster.Node) string {
+func (m *Move) Obstacle(stored cluster.Node) string {
 	if stored.Evacuated || stored.State != cluster.NodeReady && stored.State != cluster.NodeFull {
 		return "not ready"
 	}
 	var sum cluster.Resources
 	for i := range m.Requests {
 		request := &m.Requests[i]
-		c := newCandidate(request, m.all)
+		if i == len(m.candidates) {
+			m.candidates = append(m.candidates, newCandidate(request, m.all))
+		}
+		c := m.candidates[i]
 		c.node, c.wanted = m.empty(stored), none
 		if request.Spread != "" && m.Crowded(i, stored.ID) {
 			c.members = map[group]int{{request.Tenant, request.Spread}: 1}
@@ -43,7 +48,7 @@ func (m Move) Obstacle(stored cluster.Node) string {
 	return ""
 }
 
-func (m Move) all(yield func(*node) bool) {
+func (m *Move) all(yield func(*node) bool) {
 	for stored := range m.Nodes {
 		if !yield(m.empty(stored)) {
 			return
@@ -52,7 +57,7 @@ func (m Move) all(yield func(*node) bool) {
 }
 
 // empty returns a stored node as the scheduler would know it if it were ready and ran nothing.
-func (m Move) empty(stored cluster.Node) *node {
+func (m *Move) empty(stored cluster.Node) *node {
 	return &node{
 		id:       stored.ID,
 		hostname: stored.Hostname,
