@@ -35,7 +35,9 @@ type Cluster struct {
 	turns    turns         // the cursors of RoundRobin
 	expiring []reservation // oldest first; ended ones are skipped
 	memo     memo
-	nodeView Nodes // reused from request to request
+	// reused from request to request, which saves their allocation
+	nodeView Nodes
+	request  payload.PlacementRequest
 }
 
 // home is the node with an instance's newest generation.

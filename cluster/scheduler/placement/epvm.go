@@ -2,6 +2,7 @@ package placement
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -19,7 +20,9 @@ func (EPVM) Name() cluster.PlacementPolicy { return cluster.PlaceEPVM }
 // Choose implements Policy.
 func (EPVM) Choose(nodes *Nodes) int {
 	logBase := math.Log(float64(max(2, nodes.cluster.known))) // with a base of 1, all costs are 0
-	var cpuGrowth, memoryGrowth power
+	var cpuGrowth, memoryGrowth growth
+	wanted := nodes.candidate.wanted
+	cpuGrowth.exponent, memoryGrowth.exponent = logBase*float64(wanted.CPU), logBase*float64(wanted.MemoryMiB)
 	return nodes.best(nodes.Last()+1, compared, func(s *scored) {
 		c := &nodes.candidate
 		taken := c.taken.Sub(c.own)
@@ -32,13 +35,31 @@ func (EPVM) Choose(nodes *Nodes) int {
 			memory = max(memory, c.sample.memory+part(since.MemoryMiB, c.limit.MemoryMiB))
 		}
 		// n^(before+added) - n^before = n^before * (n^added - 1)
-		s.cost = c.cpuCost.exp(logBase*cpu)*(cpuGrowth.exp(logBase*part(c.wanted.CPU, c.limit.CPU))-1) +
-			c.memoryCost.exp(logBase*memory)*(memoryGrowth.exp(logBase*part(c.wanted.MemoryMiB, c.limit.MemoryMiB))-1)
+		s.cost = c.cpuCost.exp(logBase*cpu)*cpuGrowth.on(int64(c.limit.CPU)) +
+			c.memoryCost.exp(logBase*memory)*memoryGrowth.on(c.limit.MemoryMiB)
 	})
 }
 
 // Explain implements Policy.
 func (EPVM) Explain(nodes *Nodes) string { return nodes.among("cheapest") }
+
+// growth computes n^added - 1 for one request, once for each size of node. Clusters have few sizes.
+type growth struct {
+	exponent float64 // log(n) times the wanted amount
+	count    int
+	limits   [compared]int64
+	values   [compared]float64
+}
+
+func (g *growth) on(limit int64) float64 {
+	if i := slices.Index(g.limits[:g.count], limit); i >= 0 {
+		return g.values[i]
+	}
+	value := math.Exp(g.exponent*part(1, limit)) - 1
+	g.limits[g.count], g.values[g.count] = limit, value
+	g.count++
+	return value
+}
 
 // power is math.Exp that remembers its last result. Few nodes change between two decisions.
 type power struct{ exponent, value float64 }

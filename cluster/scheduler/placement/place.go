@@ -13,25 +13,27 @@ import (
 
 // Place finds a node for a request and reserves room there. Repeating a request returns the same
 // node as long as the reservation lasts. The failure is nil if and only if there is a decision.
-func (c *Cluster) Place(request payload.PlacementRequest, now time.Time) (payload.Decision, *payload.PlacementFailure) {
+func (c *Cluster) Place(asked payload.PlacementRequest, now time.Time) (payload.Decision, *payload.PlacementFailure) {
 	c.Expire(now)
+	c.request = asked
+	request := &c.request
 	if request.Resources != nonNegative(request.Resources) || request.Others != nonNegative(request.Others) {
-		return payload.Decision{}, c.invalid(request)
+		return payload.Decision{}, c.invalid(asked)
 	}
-	if position, same := c.repeated(&request); same {
-		return c.decision(&request, position, cmp.Or(c.home[request.Instance].why, "as decided before")), nil
+	if position, same := c.repeated(request); same {
+		return c.decision(request, position, cmp.Or(c.home[request.Instance].why, "as decided before")), nil
 	}
-	view, position := c.choose(&request, now)
+	view, position := c.choose(request, now)
 	if position < 0 {
-		return payload.Decision{}, c.failure(&request, view.refused, now)
+		return payload.Decision{}, c.failure(request, view.refused, now)
 	}
 	why := view.why()
-	c.reserve(&request, position, why, now)
+	c.reserve(request, position, why, now)
 	if view.policy == (RoundRobin{}) {
-		c.turns.advance(&request, position)
+		c.turns.advance(request, position)
 	}
 	c.last[view.policy.Name()] = position
-	return c.decision(&request, position, why), nil
+	return c.decision(request, position, why), nil
 }
 
 // choose applies the request's policy, and returns the position of the chosen node or -1. It
