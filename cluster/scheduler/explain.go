@@ -7,16 +7,24 @@ import (
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
-// maxRehearsals is how many explanations are computed at a time. Further ones wait.
-const maxRehearsals = 4
+const (
+	maxRehearsals = 4   // explanations that are computed at a time
+	maxExplains   = 256 // those and the waiting ones; further requests are dropped, and time out
+)
 
-// explain answers in the background, so that the controller's next Place does not wait for it.
+// explain answers in the background. It never blocks, because the controller's next Place arrives
+// on the same connection.
 func (s *Scheduler) explain(controller ssntp.ID, body payload.Explain) {
-	s.rehearsals.Go(func() error {
+	accepted := s.explains.TryGo(func() error {
+		s.rehearsing <- struct{}{}
+		defer func() { <-s.rehearsing }()
 		s.mu.Lock()
 		rehearsal := s.cluster.Rehearse(body.Questions, time.Now())
 		s.mu.Unlock()
 		s.send(controller, ssntp.Explained, payload.Explained{ID: body.ID, Answers: rehearsal.Answers()})
 		return nil
 	})
+	if !accepted {
+		s.logger.Warn("too many explanations are waiting; dropped a request", "controller", controller)
+	}
 }

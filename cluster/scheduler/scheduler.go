@@ -49,7 +49,8 @@ type Scheduler struct {
 	*ssntp.Server
 	logger     *slog.Logger
 	revoked    Revocations
-	rehearsals errgroup.Group // that compute explanations
+	explains   errgroup.Group // accepted requests for explanations
+	rehearsing chan struct{}  // one element for each that is being computed
 
 	mu          sync.Mutex
 	cluster     *placement.Cluster
@@ -65,8 +66,9 @@ func New(config Config) (*Scheduler, error) {
 		cluster:     placement.New(config.placement(time.Now())),
 		inventories: map[ssntp.ID]*inventory{},
 		revoked:     config.Revocations,
+		rehearsing:  make(chan struct{}, maxRehearsals),
 	}
-	s.rehearsals.SetLimit(maxRehearsals)
+	s.explains.SetLimit(maxExplains)
 	config.Server.Owner = s
 	var err error
 	if s.Server, err = ssntp.NewServer(config.Server); err != nil {
@@ -78,7 +80,7 @@ func New(config Config) (*Scheduler, error) {
 // Run serves the listener until ctx ends, and waits for everything it started.
 func (s *Scheduler) Run(ctx context.Context, listener net.Listener) error {
 	s.logger.Info("scheduler listens", "address", listener.Addr().String())
-	return errors.Join(s.Server.Run(ctx, listener), s.rehearsals.Wait())
+	return errors.Join(s.Server.Run(ctx, listener), s.explains.Wait())
 }
 
 // Present are the connected peers, in no order.

@@ -14,6 +14,7 @@ import (
 // mutable with the original, so it needs no lock.
 type Rehearsal struct {
 	cluster   *Cluster
+	nodes     []node // copies, which Answers adds to cluster
 	questions []payload.Question
 	now       time.Time
 	beside    map[string]string // the node chosen for each group that must share one
@@ -24,8 +25,9 @@ type Rehearsal struct {
 func (c *Cluster) Rehearse(questions []payload.Question, now time.Time) *Rehearsal {
 	c.Expire(now) // as Place would
 	fork := New(c.config)
-	fork.known, fork.last, fork.position = c.known, maps.Clone(c.last), maps.Clone(c.position)
+	fork.known, fork.last = c.known, maps.Clone(c.last)
 	var holds []string
+	var groups []group
 	for _, q := range questions {
 		fork.turns.copyPath(&c.turns, path(&q.Request))
 		if home, found := c.home[q.Request.Instance]; found {
@@ -35,23 +37,43 @@ func (c *Cluster) Rehearse(questions []payload.Question, now time.Time) *Rehears
 		if q.Request.Together != "" {
 			holds = append(holds, kept(&q.Request))
 		}
-	}
-	for _, original := range c.nodes {
-		n := *original
-		n.holds, n.members = map[string]hold{}, map[group]int{}
-		for _, name := range holds {
-			if h, held := original.holds[name]; held {
-				n.holds[name] = h
-			}
+		if q.Request.Spread != "" {
+			groups = append(groups, group{q.Request.Tenant, q.Request.Spread})
 		}
-		for _, q := range questions {
-			if g := (group{q.Request.Tenant, q.Request.Spread}); g.name != "" && original.members[g] > 0 {
-				n.members[g] = original.members[g]
-			}
-		}
-		fork.nodes = append(fork.nodes, &n)
 	}
-	return &Rehearsal{cluster: fork, questions: questions, now: now, beside: map[string]string{}}
+	nodes := make([]node, len(c.nodes))
+	for i, original := range c.nodes {
+		nodes[i] = *original
+		nodes[i].holds, nodes[i].members = subset(original.holds, holds), subset(original.members, groups)
+	}
+	return &Rehearsal{cluster: fork, nodes: nodes, questions: questions, now: now, beside: map[string]string{}}
+}
+
+// subset copies the entries with the given keys. It returns nil if there are none.
+func subset[K comparable, V any](all map[K]V, keys []K) (some map[K]V) {
+	for _, key := range keys {
+		if value, found := all[key]; found {
+			if some == nil {
+				some = map[K]V{}
+			}
+			some[key] = value
+		}
+	}
+	return some
+}
+
+// addNodes finishes the copy. Rehearse omits these allocations, because placement waits for it.
+func (r *Rehearsal) addNodes() {
+	for i := range r.nodes {
+		n := &r.nodes[i]
+		if n.holds == nil {
+			n.holds = map[string]hold{}
+		}
+		if n.members == nil {
+			n.members = map[group]int{}
+		}
+		r.cluster.nodes, r.cluster.position[n.id] = append(r.cluster.nodes, n), i
+	}
 }
 
 // copyPath copies the cursors along one path from another tree.
@@ -77,6 +99,7 @@ func (t *turns) copyPath(from *turns, keys [4]uint64) {
 
 // Answers answers the questions in order. Call it once.
 func (r *Rehearsal) Answers() []payload.Answer {
+	r.addNodes()
 	answers := make([]payload.Answer, len(r.questions))
 	for i, q := range r.questions {
 		if q.On != "" {
