@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,7 +78,8 @@ func (s *session) explainWorkload() *cli.Command {
 		Description: `Checks quotas, images, volumes and ports, and asks the scheduler. Nothing is reserved. Several
 workloads are explained as if their instances were created together. FILE is any file that
 ciao create workload or ciao apply reads, and - is standard input.
-The exit code is 0 even if the instances do not fit.`,
+If the instances do not fit, the answer is printed and the exit code is 7, or that of the refusal,
+such as 6 for a quota.`,
 		Flags:        []cli.Flag{&cli.IntFlag{Name: "instances", Value: 1, Destination: &count, Usage: "ask about this `NUMBER` of instances of each workload"}},
 		BashComplete: s.completeAll(workloads),
 		Action: func(run *cli.Context) error {
@@ -97,20 +99,39 @@ The exit code is 0 even if the instances do not fit.`,
 			}
 			return s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 				found, err := c.ExplainWorkloads(ctx, asked...)
-				switch {
-				case err != nil:
+				if err != nil {
 					return workloads.hint(ctx, c, "", unknownToController(err))
-				case !s.wantsText():
-					return terminal.ShowAll(streams.Out, s.output, found, nil)
 				}
-				var lines []string
-				for _, e := range found {
-					lines = append(append(lines, ""), nouns.WorkloadStory(e)...)
-				}
-				return s.writeLines(ctx, streams.Out, lines[min(1, len(lines)):])
+				return cmp.Or(s.writeExplanations(ctx, streams.Out, found), firstMisfit(found))
 			})(run)
 		},
 	})
+}
+
+func (s *session) writeExplanations(ctx context.Context, out io.Writer, found []api.WorkloadExplanation) error {
+	if !s.wantsText() {
+		return terminal.ShowAll(out, s.output, found, nil)
+	}
+	var lines []string
+	for _, e := range found {
+		lines = append(append(lines, ""), nouns.WorkloadStory(e)...)
+	}
+	return s.writeLines(ctx, out, lines[min(1, len(lines)):])
+}
+
+// firstMisfit returns an error with the exit code for the first workload that does not fit, or nil.
+// The answer has already given the reason.
+func firstMisfit(found []api.WorkloadExplanation) error {
+	for _, e := range found {
+		cause := cluster.ErrNoCapacity
+		if e.Problem != nil {
+			cause = e.Problem
+		}
+		if !e.Fits {
+			return reworded{commandEnded(exitCode(cause)), "the instances of " + e.Workload + " do not fit"}
+		}
+	}
+	return nil
 }
 
 // workloadsToExplain reads the arguments. One that could be a workload's name or id is taken as

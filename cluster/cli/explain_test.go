@@ -15,7 +15,16 @@ import (
 // explains checks that the output of a command has all of the texts, and none that begins with !.
 func explains(t *testing.T, command string, texts ...string) {
 	t.Helper()
-	out := works(t, strings.Fields(command)...)
+	explainsWithCode(t, 0, command, texts...)
+}
+
+func explainsWithCode(t *testing.T, code int, command string, texts ...string) {
+	t.Helper()
+	s := ciao(t, strings.Fields(command)...)
+	if s.code != code {
+		t.Errorf("ciao %s: exit code %d, want %d: %s", command, s.code, code, s.err)
+	}
+	out := s.out
 	t.Logf("ciao %s\n%s", command, out)
 	for _, text := range texts {
 		if text, absent := strings.CutPrefix(text, "!"); strings.Contains(out, text) == absent {
@@ -63,11 +72,11 @@ func TestExplainWorkload(t *testing.T) {
 	explains(t, "explain workload "+web, "busybox would go to simulated: ", "(first-fit)", "!%")
 	explains(t, "explain workload -o json "+web, `"fits": true`, "!share")
 	explains(t, "--admin --tenant blue explain workload "+web, "allocated, with it: simulated ")
-	explains(t, "explain workload --instances 3 "+file(t, container("apart", "requirements: {spread: g}")),
+	explainsWithCode(t, 7, "explain workload --instances 3 "+file(t, container("apart", "requirements: {spread: g}")),
 		"1 of 3 instances of apart would be placed", "the other 2 would get no node: 1 with another instance of its group", "requirements.spread")
 
 	port := "ports: [{port: 80, published: 8080}]"
-	explains(t, "explain workload "+file(t, strings.Join([]string{
+	explainsWithCode(t, 4, "explain workload "+file(t, strings.Join([]string{
 		container("first", port),
 		container("second", port),
 		container("far", "requirements: {labels: {zone: b}}"),
@@ -87,7 +96,7 @@ func TestExplainWorkload(t *testing.T) {
 	expectWords(t, "busybox 1", "explain", "workload", manifest, "--instances", "1", "-f", "{{.workload}} {{.placement.placed}}")
 	works(t, "update", "quota", "blue", "instances", "2")
 	expectWords(t, "true", "explain", "workload", "busybox", "--instances", "2", "-f", "{{.fits}}")
-	expectWords(t, "false over-quota", "explain", "workload", "busybox", "--instances", "3", "-f", "{{.fits}} {{.problem.code}}")
+	explainsWithCode(t, 6, "explain workload busybox --instances 3 -f {{.fits}},{{.problem.code}}", "false,over-quota")
 	refuses(t, 3, []string{"explain", "workload", "busybx"}, "did you mean busybox?")
 	refuses(t, 3, []string{"explain", "workload", "absent.yaml"}, "absent.yaml")
 	refuses(t, 2, []string{"explain", "workload", "busybox", "--instances", "0"}, "from 1 to 10000")

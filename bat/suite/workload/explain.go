@@ -2,6 +2,7 @@ package workload
 
 import (
 	"context"
+	"encoding/json"
 	"strings"
 
 	"github.com/ciaocloud/ciao/bat"
@@ -16,7 +17,11 @@ func explain(ctx context.Context, t *bat.T) {
 	tenant.Workload(ctx, nowhere)
 
 	var forecast api.List[api.WorkloadExplanation]
-	t.Ciao(ctx, tenant.ID, "explain", "workload", "pinned", "nowhere", "-o", "json").JSON(t, "explain the workloads", &forecast)
+	answer := t.Ciao(ctx, tenant.ID, "explain", "workload", "pinned", "nowhere", "-o", "json")
+	if answer.Code != 7 {
+		t.Fatalf("explain the workloads: exit code %d, expected 7: %s", answer.Code, answer.Err)
+	}
+	t.Need(json.Unmarshal([]byte(answer.Out), &forecast), "explain the workloads: the output is not JSON: %s", answer.Out)
 	if len(forecast.Items) != 2 || !forecast.Items[0].Fits || forecast.Items[1].Placement == nil {
 		t.Fatalf("expected two explanations, of which the first fits: %+v", forecast.Items)
 	}
