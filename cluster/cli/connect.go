@@ -22,12 +22,15 @@ func (s *session) settings(operator bool) (client.Config, error) {
 	if err != nil || selected(config) {
 		return config, err
 	}
-	if local, found := localOperator(); found && readable(local.Certificate) {
+	if local, found := findLocalOperator(); found && readable(local.Certificate) {
 		local.Tenant, local.Operator, local.Origin = config.Tenant, config.Operator, DefaultConfig
 		return local, nil
 	}
 	return config, nil
 }
+
+// findLocalOperator is a variable so that tests never use a cluster of the machine they run on.
+var findLocalOperator = localOperator
 
 func selected(config client.Config) bool {
 	return config.Controller != "" || config.Certificate != "" || config.APIKey != ""

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/ciaocloud/ciao/cluster/client"
 )
 
 func TestRemedyFitsTheMachine(t *testing.T) {
@@ -37,4 +39,8 @@ func TestDefaultAddressWorksElsewhere(t *testing.T) {
 			t.Errorf("%+v: got %s", test, got)
 		}
 	}
+}
+
+func init() {
+	findLocalOperator = func() (client.Config, bool) { return client.Config{}, false }
 }
