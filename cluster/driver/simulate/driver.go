@@ -62,6 +62,7 @@ func (d *Driver) Create(ctx context.Context, wanted driver.Instance, progress fu
 			i.end(143, "stopped for a newer generation")
 		}
 		i.wanted, i.status = wanted, driver.Status{ID: wanted.ID, Generation: wanted.Generation, Condition: driver.Created}
+		i.status.ImageVolumes = wanted.Spec.Image == ImageWithVolume
 		e.instances[wanted.ID] = i
 		return nil
 	})
@@ -82,8 +83,7 @@ func (d *Driver) Start(ctx context.Context, id string) error {
 		if err := e.fails(i, Start); err != nil {
 			return err
 		}
-		i.status = driver.Status{ID: id, Generation: i.status.Generation, Condition: driver.Running, Started: time.Now()}
-		i.status.ImageVolumes = i.wanted.Spec.Image == ImageWithVolume
+		i.status = driver.Status{ID: id, Generation: i.status.Generation, Condition: driver.Running, Started: time.Now(), ImageVolumes: i.status.ImageVolumes}
 		if b, _ := parse(i.wanted.Spec.Command); b.exits {
 			e.endLater(i, b)
 		}

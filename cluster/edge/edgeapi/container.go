@@ -90,6 +90,13 @@ func (c Container) validate(prefix string, problems *cluster.Problems) {
 	}
 	problems.AddIf(slices.ContainsFunc(spec.Ports, func(p cluster.PortSpec) bool { return p.Address == cluster.AtExternalIP }),
 		prefix+"ports", "an edge has no external IPs; ports are published at the member's address")
+	if len(found) > 0 { // the number of ports may be unbounded
+		return
+	}
+	ports := c.NamedPorts()
+	if at := slices.IndexFunc(ports, MemberPort.Reserved); at >= 0 {
+		problems.Add(prefix+"ports", "%s is reserved for SSH or ciao; publish another port", ports[at])
+	}
 }
 
 // States that a container has in addition to those of an instance.

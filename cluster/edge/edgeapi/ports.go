@@ -32,3 +32,13 @@ const (
 func (p MemberPort) Reserved() bool {
 	return p.Number == sshPort && !p.UDP || p.Number >= firstCiaoPort && p.Number <= Port
 }
+
+// NamedPorts returns the ports that a valid container asks for by number.
+func (c Container) NamedPorts() (ports []MemberPort) {
+	for _, spec := range c.Spec().Ports {
+		for n := 0; spec.Named() && n < spec.Count(); n++ {
+			ports = append(ports, MemberPort{Number: uint16(spec.Published + n), UDP: spec.Protocol == cluster.UDP})
+		}
+	}
+	return ports
+}

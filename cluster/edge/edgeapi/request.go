@@ -79,22 +79,18 @@ func validateContainers(containers []Container, problems *cluster.Problems) {
 
 // validateSharedPorts finds co-located containers that publish the same port.
 func validateSharedPorts(containers []Container, problems *cluster.Problems) {
-	type published struct {
-		number   int
-		protocol cluster.Protocol
-	}
-	owners := map[published]int{}
+	owners := map[MemberPort]int{}
 	for i, c := range containers {
-		for _, port := range c.Spec().Ports {
-			for n := 0; c.Colocate && port.Named() && n < port.Count(); n++ {
-				key := published{port.Published + n, port.Protocol}
-				if owner, taken := owners[key]; taken {
-					problems.Add(label(containers, i)+".ports", "%d/%s is also published by %s, which runs on the same member; change one of the two",
-						key.number, key.protocol, label(containers, owner))
-					break
-				}
-				owners[key] = i
+		if !c.Colocate {
+			continue
+		}
+		for _, port := range c.NamedPorts() {
+			if owner, taken := owners[port]; taken {
+				problems.Add(label(containers, i)+".ports", "%s is also published by %s, which runs on the same member; change one of the two",
+					port, label(containers, owner))
+				break
 			}
+			owners[port] = i
 		}
 	}
 }

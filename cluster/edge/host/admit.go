@@ -62,17 +62,15 @@ func chooseNames(k key, containers []edgeapi.Container, all []api.Instance) (gue
 	return guests, nil
 }
 
-// checkPorts refuses ports that are reserved or in use. The controller knows the ports of other
+// checkPorts refuses ports that are in use. The controller knows the ports of other
 // tenants, but not those of the machine's programs.
 func checkPorts(containers []edgeapi.Container, all []api.Instance) error {
 	var wanted []edgeapi.MemberPort
 	count := 0
 	for _, c := range containers {
+		wanted = append(wanted, c.NamedPorts()...)
 		for _, spec := range c.Spec().Ports {
 			count += spec.Count()
-			for n := 0; spec.Named() && n < spec.Count(); n++ {
-				wanted = append(wanted, edgeapi.MemberPort{Number: uint16(spec.Published + n), UDP: spec.Protocol == cluster.UDP})
-			}
 		}
 	}
 	if count == 0 {
@@ -92,9 +90,6 @@ func checkPorts(containers []edgeapi.Container, all []api.Instance) error {
 		return refuse("a member publishes at most %d ports", edgeapi.MaxMemberPorts)
 	}
 	for _, port := range wanted {
-		if port.Reserved() {
-			return &edgeapi.Refusal{Reason: fmt.Sprintf("port %s is reserved for SSH or ciao; publish another", port), Invalid: true}
-		}
 		if user := users[port]; user != "" {
 			return refuse("port %s is in use by %s", port, user)
 		}

@@ -379,7 +379,7 @@ func TestStatusReportsFailedStarts(t *testing.T) {
 		p := placement(c)
 		require.NoError(t, w.Place(w.ctx, ann, p))
 		statuses, err := w.Status(w.ctx, ann, p.ID, true)
-		for err == nil && statuses[0].State == "active" { // under load, the exit may be reported late
+		for err == nil && statuses[0].State == "active" { // it runs before it exits
 			statuses, err = w.Status(w.ctx, ann, p.ID, true)
 		}
 		if err != nil || statuses[0].State != "failed" || !strings.Contains(statuses[0].Reason, reason) {

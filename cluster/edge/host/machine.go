@@ -43,7 +43,9 @@ func machinePorts() (map[edgeapi.MemberPort]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	//lint:ignore SA1019 netlink needs the kernel's optional diag modules
 	tcp, tcpErr := proc.NetTCP()
+	//lint:ignore SA1019 as above
 	tcp6, tcp6Err := proc.NetTCP6()
 	udp, udpErr := proc.NetUDP()
 	udp6, udp6Err := proc.NetUDP6()

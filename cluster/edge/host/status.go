@@ -19,11 +19,9 @@ const (
 	// crashLoop is the number of restarts from which a new container has failed. One restart may be
 	// a reboot, or a race with a container that it depends on.
 	crashLoop = 2
-	// A new container is watched for a share of the time that its start took, and for all of that
-	// time after a restart. So the wait suits slow machines, and adds little to a good start.
-	settleShare = 16
-	minSettle   = 2 * time.Second // after a restart
-	maxSettle   = 15 * time.Second
+	// After a restart, a new container is watched for as long as its start took, within these bounds.
+	minSettle = 2 * time.Second
+	maxSettle = 15 * time.Second
 )
 
 // Status implements [edgeapi.Host].
@@ -44,14 +42,14 @@ func (h *Host) Status(ctx context.Context, asker, placement string, wait bool) (
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var latest []edgeapi.Status
-	looked, until := false, map[string]time.Time{}
+	looked := false
 	err := h.follow(waiting, k, func(instances []api.Instance) (pause time.Duration, _ error) {
 		latest, looked = h.statuses(k, instances, true), true
 		if slices.ContainsFunc(latest, func(s edgeapi.Status) bool { return s.State == string(cluster.Failed) }) {
 			return 0, nil
 		}
 		for _, i := range instances {
-			pause = max(pause, h.unsettled(waiting, i, until))
+			pause = max(pause, unsettled(i))
 		}
 		return pause, nil
 	})
@@ -61,41 +59,17 @@ func (h *Host) Status(ctx context.Context, asker, placement string, wait bool) (
 	return latest, err
 }
 
-// unsettled returns how much longer a starting instance has to be watched. until remembers the
-// deadlines of active ones, by id.
-func (h *Host) unsettled(ctx context.Context, i api.Instance, until map[string]time.Time) time.Duration {
+// unsettled returns how much longer an instance has to be watched. As with `docker run --detach`,
+// a program that runs has started; only one that has already crashed must prove itself.
+func unsettled(i api.Instance) time.Duration {
 	if i.State == cluster.Pending || i.State == cluster.Scheduled || i.State == cluster.Starting {
 		return lookAgain
 	}
-	took, age := i.Changed.Sub(i.Created), time.Since(i.Changed)
-	switch {
-	case i.State != cluster.Active || age < 0 || age >= maxSettle: // below 0, the clock was set back
+	age := time.Since(i.Changed) // negative if the clock was set back
+	if i.State != cluster.Active || i.Restarts == 0 || age < 0 {
 		return 0
-	case i.Restarts > 0:
-		return min(max(took, minSettle), maxSettle) - age
-	case until[i.ID].IsZero():
-		pause := max(h.probe(ctx, i), min(took/settleShare, minSettle)-time.Since(i.Changed))
-		until[i.ID] = time.Now().Add(pause)
-		return pause
 	}
-	return time.Until(until[i.ID])
-}
-
-// probe returns how long to wait for the news that a new container has exited.
-//
-// A program that exits at once is reported as active first, and the Docker Engine takes a few
-// hundred milliseconds to report its end. Waiting that long would slow down every start. But the
-// engine answers nothing about a container while it cleans it up, so a request for the log is slow
-// exactly then. The first request may come before the engine has noticed the exit.
-func (h *Host) probe(ctx context.Context, i api.Instance) (longest time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, maxSettle)
-	defer cancel()
-	for range 2 {
-		begun := time.Now()
-		_ = h.client.Logs(ctx, i.ID, client.Logs{Tail: 0}, io.Discard) // only its duration matters
-		longest = max(longest, time.Since(begun))
-	}
-	return longest
+	return min(max(i.Changed.Sub(i.Created), minSettle), maxSettle) - age
 }
 
 // statuses describes the instances that the asker may know of. With starting, a container that
