@@ -66,8 +66,9 @@ func (s Storage) Keeps(content VolumeContent) bool {
 // Shared says whether all nodes reach the volume. Such a volume never has a Node.
 func (v Volume) Shared() bool { return v.Storage == StorageCeph }
 
-// Stays says whether the volume may already exist on its node, and so must not be made on another.
-func (v Volume) Stays() bool { return !v.Shared() && (v.Made || v.Revision > 0) }
+// Stays reports whether the volume must not be created on another node: it may already exist on its
+// node, or its source is there.
+func (v Volume) Stays() bool { return !v.Shared() && (v.Made || v.Revision > 0 || v.Source != "") }
 
 // VolumePlace says where an instance finds a volume.
 type VolumePlace struct {
@@ -134,7 +135,7 @@ var volumeTransitions = map[VolumeState][]VolumeState{
 	VolumeCreating:  {VolumeAvailable, VolumeFailed, VolumeDeleting, VolumeLost},
 	VolumeAvailable: {VolumeAttaching, VolumeAttached, VolumeDeleting, VolumeLost},
 	VolumeAttaching: {VolumeAttached, VolumeDetaching, VolumeAvailable, VolumeDeleting, VolumeLost},
-	VolumeAttached:  {VolumeDetaching, VolumeAvailable, VolumeDeleting, VolumeLost},
+	VolumeAttached:  {VolumeDetaching, VolumeAvailable, VolumeCreating, VolumeDeleting, VolumeLost},
 	VolumeDetaching: {VolumeAvailable, VolumeAttached, VolumeDeleting, VolumeLost},
 	VolumeDeleting:  {VolumeGone},
 	VolumeFailed:    {VolumeDeleting},
@@ -164,6 +165,8 @@ type VolumeSpec struct {
 	Ephemeral bool `json:"ephemeral,omitempty"`
 	// of a new one; empty leaves the choice to the cluster
 	Storage Storage `json:"storage,omitempty"`
+	// name or id of the volume that a new one is copied from, in the instance's tenant
+	CopyOf string `json:"copy_of,omitempty"`
 }
 
 // Bounds of volumes.
@@ -187,15 +190,18 @@ func (s WorkloadSpec) validateVolumes(problems *Problems) {
 
 func (v VolumeSpec) validate(at string, kind Kind, problems *Problems) {
 	switch {
-	case v.Volume != "" && (v.SizeMiB != 0 || v.Image != "" || v.Ephemeral || v.Storage != ""):
-		problems.Add(at+"volume", "names an existing volume; remove size_mib, image, storage and ephemeral")
-	case v.Volume == "" && v.SizeMiB == 0 && v.Image == "":
-		problems.Add(at+"size_mib", "is required unless a volume or an image is given")
+	case v.Volume != "" && (v.SizeMiB != 0 || v.Image != "" || v.CopyOf != "" || v.Ephemeral || v.Storage != ""):
+		problems.Add(at+"volume", "names an existing volume; remove size_mib, image, copy_of, storage and ephemeral")
+	case v.Image != "" && v.CopyOf != "":
+		problems.Add(at+"copy_of", "a volume can be copied from an image or from a volume, not both")
+	case v.Volume == "" && v.SizeMiB == 0 && v.Image == "" && v.CopyOf == "":
+		problems.Add(at+"size_mib", "is required unless volume, image or copy_of is given")
 	case v.SizeMiB < 0 || v.SizeMiB > MaxVolumeMiB:
 		problems.Add(at+"size_mib", "must be from 1 to %d", MaxVolumeMiB)
 	}
 	const maxRef = 64 // characters of a name or id in the API
 	problems.AddIf(len(v.Volume) > maxRef, at+"volume", "is too long for the name or id of a volume")
+	problems.AddIf(len(v.CopyOf) > maxRef, at+"copy_of", "is too long for the name or id of a volume")
 	problems.AddIf(len(v.Image) > maxRef, at+"image", "is too long for the name or id of an image")
 	v.Storage.Check(at+"storage", problems)
 	problems.AddIf(!v.Storage.Keeps(ContentFor(kind)), at+"storage", "%s stores only VM disks; a %s's volumes are on its node", v.Storage, kind)

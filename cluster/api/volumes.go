@@ -16,6 +16,7 @@ type VolumeSpec struct {
 	ReadOnly  bool            `json:"read_only,omitempty"`
 	Ephemeral bool            `json:"ephemeral,omitempty" doc:"deleted with its instance"`
 	Storage   cluster.Storage `json:"storage,omitempty" enum:"local,ceph" doc:"storage of a volume that is created with the instance; the cluster's default if empty"`
+	CopyOf    string          `json:"copy_of,omitempty" maxLength:"64" doc:"name or id of a volume of the instance's tenant; each instance gets its own copy"`
 }
 
 // Volume is storage that outlives instances.

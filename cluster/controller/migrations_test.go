@@ -99,6 +99,7 @@ func putSamples(tx store.Tx, tenant string) error {
 	for workload := range state.Workloads.All(tx) {
 		workload.Spec.Options = cluster.Options{Init: true, StopSignal: "SIGINT", IPv4Only: true}
 		workload.Spec.Requirements.Placement = cluster.PlacePack
+		workload.Spec.Volumes = []cluster.VolumeSpec{{CopyOf: "data", Target: "/data"}}
 		err = errors.Join(err, state.Workloads.Put(tx, workload))
 	}
 	return errors.Join(err, state.Usages.Put(tx, usage), state.Images.Put(tx, activeImage(tenant)), state.Pools.Put(tx, pool), state.ExternalIPs.Put(tx, external))

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -98,59 +97,24 @@ func newVolume(tx store.Tx, tenant string, request VolumeRequest) (volume cluste
 	case request.Image != "":
 		return volume, state.BeginAsImage(tx, &volume, tenant, request.Image)
 	case request.Volume != "":
-		return volume, beginAsVolume(tx, &volume, request.Volume)
+		return volume, state.BeginAsVolume(tx, &volume, request.Volume)
 	}
 	return volume, nil
-}
-
-// beginAsVolume makes a volume a copy of another one. If that has no data yet, the copy begins in
-// the same way.
-func beginAsVolume(tx store.Tx, volume *cluster.Volume, ref string) error {
-	source, err := findOwn(tx, state.Volumes, volume.Tenant, ref)
-	if err != nil {
-		return err
-	}
-	if source.State != cluster.VolumeAvailable {
-		return fmt.Errorf("volume %q: %w: it is %s; only an available volume can be copied", ref, cluster.ErrConflict, source.State)
-	}
-	volume.Content, volume.Image = source.Content, source.Image
-	wanted, kept := volume.Storage, source.Storage
-	if source.Made {
-		kept = cmp.Or(kept, cluster.StorageLocal)
-	}
-	volume.Storage = cmp.Or(wanted, kept)
-	if source.Made {
-		if volume.Storage != kept {
-			return fmt.Errorf("volume %q: %w: it is in storage %s, and its copy must be there, too", ref, cluster.ErrInvalid, kept)
-		}
-		volume.Source, volume.Image, volume.Node, volume.State = source.ID, nil, source.Node, cluster.VolumeCreating
-	}
-	return state.Enlarge(volume, source.SizeMiB, "volume "+ref)
 }
 
 // DeleteVolume deletes a volume that is not attached. It stays in the list as deleting until its
 // node has confirmed.
 func (c *Controller) DeleteVolume(ctx context.Context, scope, ref string, match ...Tag) (cluster.Volume, error) {
 	return c.changeVolume(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) error {
-		switch {
-		case v.Instance != "":
+		if v.Instance != "" {
 			return fmt.Errorf("%w: it is attached to instance %s; detach it first", cluster.ErrConflict, state.InstanceName(tx, v.Instance))
-		case copying(tx, v.ID):
-			return fmt.Errorf("%w: it is being copied to another volume; wait until that has finished", cluster.ErrConflict)
+		}
+		if err := state.CheckNotCopied(tx, *v); err != nil {
+			return err
 		}
 		v.State, v.Reason = cluster.VolumeDeleting, ""
 		return nil
 	})
-}
-
-// copying reports whether a copy of a volume is being made.
-func copying(r store.Reader, id string) bool {
-	for v := range state.Volumes.By(r, state.ByState, string(cluster.VolumeCreating)) {
-		if v.Source == id {
-			return true
-		}
-	}
-	return false
 }
 
 // checkStorage adds a problem if the cluster does not have the wanted storage.

@@ -66,6 +66,21 @@ func fromVolume(ctx context.Context, t *bat.T) {
 	one.Target, other.Target = "/same", "/larger"
 	once(ctx, t, tenant, "[ $(cat /same/word) = first ] && [ $(cat /larger/word) = first ] && echo changed > /same/word && [ $(cat /data/word) = first ] && [ $(cat /larger/word) = first ]",
 		one, other, third)
+	copier := t.Cluster.Container("copier", "[ $(cat /data/word) = first ] && echo own > /data/word")
+	copier.Volumes = []api.VolumeSpec{{CopyOf: "data", Target: target, Ephemeral: true}}
+	tenant.Workload(ctx, copier)
+	copiers := tenant.Create(ctx, api.CreateInstances{Workload: "copier", Count: 2})
+	for _, i := range tenant.Await(ctx, copiers, bat.LaunchTime, bat.In(cluster.Exited, cluster.Failed)) {
+		if i.ExitCode == nil || *i.ExitCode != 0 {
+			t.Errorf("instance %s did not get its own copy (%s %s)", i.Name, i.State, i.Reason)
+		}
+	}
+	tenant.Delete(ctx, copiers...)
+	for _, v := range list(ctx, t, tenant) {
+		if v.Ephemeral {
+			tenant.VolumesGone(ctx, v.ID)
+		}
+	}
 	tenant.DeleteVolumes(ctx, "data") // its copies do not need it
 	once(ctx, t, tenant, "[ $(cat /same/word) = changed ] && [ $(cat /larger/word) = first ]", one, other)
 	counted(ctx, t, tenant, "with two copies", 2, 14)

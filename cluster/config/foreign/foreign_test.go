@@ -117,6 +117,10 @@ func TestIntel(t *testing.T) {
 			want: ourVM + "image: deb\nrequirements: {disk_mib: 900}\nvolumes: [{size_mib: 1024}, {size_mib: 1024, ephemeral: true}]",
 		},
 		{
+			name: "copies of volumes", text: vm + "disks: [{source: {service: volume, id: Data}}, {size: 5, bootable: true, ephemeral: true, source: {type: volume, source: root}}]",
+			want: ourVM + "volumes: [{copy_of: root, size_mib: 5120, ephemeral: true}, {copy_of: data}]",
+		},
+		{
 			name: "an existing volume is never ephemeral", text: vm + "disks: [{volume_id: root, bootable: true, ephemeral: true, size: 4}]",
 			want: ourVM + "volumes: [{volume: root}]", says: []string{"disks[0].ephemeral: ignored", "disks[0].size: ignored"},
 		},
@@ -144,7 +148,6 @@ func TestIntel(t *testing.T) {
 		{name: "no cloud-init file", text: command, says: []string{"dir/My_App.yaml", "line 4", `"c" does not exist`}},
 		{name: "empty cloud-init file", text: command, files: beside("\n"), says: []string{"the file is empty"}},
 		{name: "mapping in runcmd", text: command, files: beside("runcmd: [[echo, a: b]]"), says: []string{"quotes"}},
-		{name: "copy of a volume", text: vm + "disks:\n- " + boot + "\n- {size: 5, source: {type: volume, source: data}}", says: []string{"line 5", "ciao create volume COPY --volume data"}},
 		{name: "source without a type", text: vm + "disks: [" + boot + ", {size: 5, source: {source: data}}]", says: []string{"would be empty"}},
 		{name: "misspelt source", text: vm + "disks: [" + boot + ", {size: 5, sorce: {type: volume, source: data}}]", says: []string{"did you mean source?"}},
 		{name: "empty boot disk", text: vm + "disks: [{size: 5, bootable: true}]", says: []string{"cannot be booted"}},

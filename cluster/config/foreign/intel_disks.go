@@ -49,7 +49,7 @@ func (t *translation) intelDisks(disks []intelDisk, spec *cluster.WorkloadSpec, 
 		case !d.Bootable:
 		case spec.Kind == cluster.KindContainer:
 			t.fail(at+".bootable", "a container cannot boot from a disk; remove the key")
-		case v.Volume == "" && v.Image == "" && v.SizeMiB > 0:
+		case v.Volume == "" && v.Image == "" && v.CopyOf == "" && v.SizeMiB > 0:
 			t.fail(at+".bootable", "an empty disk cannot be booted; add source: {type: image, source: NAME}")
 		case i != boot:
 			t.ignore("the VM boots from the first bootable disk", at+".bootable")
@@ -96,8 +96,7 @@ func (t *translation) intelVolume(d intelDisk, at string) cluster.VolumeSpec {
 	case kind == "image":
 		v.Image = source
 	case kind == "volume":
-		t.fail(at, "a workload cannot copy a volume for each instance; copy it with `ciao create volume COPY --volume %s`, and write volume_id: COPY instead", nameFrom(source))
-		return cluster.VolumeSpec{}
+		v.CopyOf = strings.ToLower(source)
 	}
 	return v
 }

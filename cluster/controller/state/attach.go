@@ -28,7 +28,7 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 	if err := problems.Err(); err != nil {
 		return err
 	}
-	needed := cluster.ContentFor(i.Kind)
+	unsuited := checkContent(*v, i.Kind)
 	switch {
 	case i.Retired:
 		return fmt.Errorf("%w: instance %s is about to be deleted; attach it to %s, which has taken over", cluster.ErrConflict, i.Name, InstanceName(tx, i.Replacement))
@@ -36,17 +36,18 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 		return fmt.Errorf("%w: it is attached to instance %s; detach it first", cluster.ErrConflict, InstanceName(tx, v.Instance))
 	case v.State != cluster.VolumeAvailable:
 		return fmt.Errorf("%w: it is %s", cluster.ErrConflict, v.State)
-	case v.Content != "" && v.Content != needed:
-		return fmt.Errorf("%w: it is a %s, and a %s needs a %s; create another volume for it", cluster.ErrInvalid, v.Content, i.Kind, needed)
-	case !v.Storage.Keeps(needed):
-		return fmt.Errorf("%w: it is in storage %s, which holds only VM disks, and a %s needs a %s; create another volume for it", cluster.ErrInvalid, v.Storage, i.Kind, needed)
+	case unsuited != nil:
+		return unsuited
 	case v.Node != "" && i.Node != "" && v.Node != i.Node:
 		return fmt.Errorf("%w: it is on node %s, and instance %s belongs to node %s; attach it when you create an instance (`ciao create instance … --volume`)",
 			cluster.ErrConflict, v.Node, i.Name, i.Node)
 	case len(own) >= cluster.MaxVolumesPerInstance:
 		return fmt.Errorf("%w: instance %s has %d volumes, which is the limit", cluster.ErrConflict, i.Name, len(own))
 	}
-	v.State, v.Instance, v.Place, v.Content, v.Reason = cluster.VolumeAttached, i.ID, place, needed, ""
+	if err := checkNotAwaited(tx, *v); err != nil {
+		return err
+	}
+	v.State, v.Instance, v.Place, v.Content, v.Reason = cluster.VolumeAttached, i.ID, place, cluster.ContentFor(i.Kind), ""
 	s.DecideStorage(v)
 	switch {
 	case v.Shared():
@@ -58,6 +59,21 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 		return SerializeTenant(tx, i.Tenant) // so that the replacement cannot take over without seeing it
 	}
 	return nil
+}
+
+// checkContent returns ErrInvalid if instances of a kind cannot use a volume.
+func checkContent(v cluster.Volume, kind cluster.Kind) error {
+	switch needed := cluster.ContentFor(kind); {
+	case v.Content != "" && v.Content != needed:
+		return fmt.Errorf("%w: it is a %s, and a %s needs a %s; create another volume for it", cluster.ErrInvalid, v.Content, kind, needed)
+	case !v.Storage.Keeps(needed):
+		return fmt.Errorf("%w: it is in storage %s, which holds only VM disks, and a %s needs a %s; create another volume for it", cluster.ErrInvalid, v.Storage, kind, needed)
+	}
+	return nil
+}
+
+func onOtherNode(volume, its, needed string) error {
+	return fmt.Errorf("volume %q: %w: it is on node %s, and the instance's other requirements are on %s", volume, cluster.ErrConflict, its, needed)
 }
 
 // namedVolumes are the existing volumes of a new instance, in order: those of the workload, then
@@ -75,13 +91,17 @@ func namedVolumes(own []cluster.VolumeSpec, requested []Attachment) (named []Att
 	return named
 }
 
-// attachVolumes attaches existing volumes to the one instance of a batch.
+// attachVolumes attaches existing volumes to the one instance of a batch, and checks that all its
+// volumes are on one node.
 func (t Template) attachVolumes(tx store.Tx, batch cluster.Batch) error {
 	if len(t.attached) > 0 && batch.Count > 1 {
 		return fmt.Errorf("%w: a volume can be attached to one instance only; create one instance, or let the workload create a volume for each", cluster.ErrInvalid)
 	}
 	instance, _ := batch.Instance(0)
-	node := instance.Spec.Requirements.Node
+	node, err := nodeOfCopies(tx, batch)
+	if err != nil {
+		return err
+	}
 	for _, one := range t.attached {
 		v, err := Volumes.Find(tx, instance.Tenant, one.Volume)
 		if err != nil {
@@ -91,7 +111,7 @@ func (t Template) attachVolumes(tx store.Tx, batch cluster.Batch) error {
 			return fmt.Errorf("volume %q: %w", one.Volume, err)
 		}
 		if node != "" && v.Node != "" && v.Node != node {
-			return fmt.Errorf("volume %q: %w: it is on node %s, and the instance's other requirements are on %s", one.Volume, cluster.ErrConflict, v.Node, node)
+			return onOtherNode(one.Volume, v.Node, node)
 		}
 		if v.Node != "" {
 			node = v.Node
@@ -126,6 +146,11 @@ func (s Site) volumesOf(r store.Reader, workload cluster.Workload, tenant string
 			}
 			if needed := cluster.ContentFor(kind); v.Content != needed {
 				return nil, fmt.Errorf("image %q: %w: as a volume it is a %s, and a %s needs a %s", spec.Image, cluster.ErrInvalid, v.Content, kind, needed)
+			}
+		}
+		if spec.CopyOf != "" {
+			if err := beginAsInstanceCopy(r, &v, kind, spec.CopyOf); err != nil {
+				return nil, err
 			}
 		}
 		if err := s.CheckVolume(v); err != nil {

@@ -93,7 +93,7 @@ var migrations = []store.Migration{
 	}},
 	// It adds the tables of users, their credentials and the audit log.
 	{Number: 4, Name: "users", Apply: func(context.Context, *store.RawTables) error { return nil }},
-	// It adds requirements.placement, which an older program would drop from rows that it writes.
+	// It adds requirements.placement and copy_of, which an older program would drop from its rows.
 	{Number: 5, Name: "placement", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 

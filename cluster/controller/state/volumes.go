@@ -18,11 +18,16 @@ func (s Site) CheckVolume(v cluster.Volume) error {
 	return nil
 }
 
-// DetachVolume takes a volume from its instance. A lost volume stays lost.
+// DetachVolume takes a volume from its instance. A lost volume stays lost. A copy that the
+// instance never started with is completed now, so that it stops depending on its source.
 func DetachVolume(v *cluster.Volume) {
 	v.LastTarget = cmp.Or(v.Place.Target, v.LastTarget)
 	v.Instance, v.Place = "", cluster.VolumePlace{}
-	if v.State != cluster.VolumeLost {
+	switch {
+	case v.State == cluster.VolumeLost:
+	case uncopied(*v):
+		v.State = cluster.VolumeCreating
+	default:
 		v.State = cluster.VolumeAvailable
 	}
 }
@@ -36,7 +41,7 @@ func KeepsCoveredFiles(v cluster.Volume) bool {
 // AwaitsCopy reports whether a new, empty volume has yet to get a copy of the files that it covers
 // in its instance.
 func AwaitsCopy(v cluster.Volume, i cluster.Instance) bool {
-	return v.State == cluster.VolumeAttached && !v.Made && v.Image == nil && KeepsCoveredFiles(v) && HasLocalFiles(i)
+	return v.State == cluster.VolumeAttached && !v.Made && v.Image == nil && v.Source == "" && KeepsCoveredFiles(v) && HasLocalFiles(i)
 }
 
 // BoundVolume names a volume of an instance that has data on its node, and so keeps the instance
