@@ -8,7 +8,7 @@ func (c *commands) controller() *cli.Command {
 		Usage:     "Stop and start the controller, for example to restore a backup",
 		UsageText: "  singlevm controller stop",
 		Subcommands: []*cli.Command{
-			c.setController("stop", "Stop the controller; instances keep running"),
+			c.setController("stop", "Stop the controller; instances keep running, but a store in memory is lost"),
 			c.setController("start", "Start the controller, and wait until it answers"),
 		},
 	}
@@ -28,7 +28,10 @@ func (c *commands) setController(verb, usage string) *cli.Command {
 			if err := s.supervisor.SetRunning(run.Context, "controller", verb == "start"); err != nil || verb == "stop" {
 				return err
 			}
-			return first.member().AwaitController(run.Context, s.supervisor)
+			if err := first.member().AwaitController(run.Context, s.supervisor); err != nil || !s.inMemory() {
+				return err
+			}
+			return s.makeTenants(run.Context)
 		}),
 	}
 }

@@ -69,18 +69,34 @@ func (s *Setup) keepStorage() error {
 	if s.config.Storage == "" {
 		return nil
 	}
+	text, err := s.storageSection()
+	if err != nil {
+		return err
+	}
+	return replaceFile(s.layout.storageFile(), []byte(text), 0o600)
+}
+
+// storageSection returns the section of --storage, or else the saved one, which may be empty.
+func (s *Setup) storageSection() (string, error) {
+	if s.config.Storage == "" {
+		saved, err := os.ReadFile(s.layout.storageFile())
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return "", fmt.Errorf("read the storage section of the cluster file: %w", err)
+		}
+		return string(saved), nil
+	}
 	part, err := os.ReadFile(s.config.Storage)
 	if err != nil {
-		return fmt.Errorf("%w: --storage: %w", cluster.ErrInvalid, err)
+		return "", fmt.Errorf("%w: --storage: %w", cluster.ErrInvalid, err)
 	}
 	text, err := textfile.Decode(part)
 	if err != nil {
-		return fmt.Errorf("%w: --storage: %s: %w", cluster.ErrInvalid, s.config.Storage, err)
+		return "", fmt.Errorf("%w: --storage: %s: %w", cluster.ErrInvalid, s.config.Storage, err)
 	}
 	if !strings.HasPrefix(text, "storage:") {
-		return fmt.Errorf("%w: --storage: %s must begin with the line `storage:`; docs/operate/cluster-file.md has its keys", cluster.ErrInvalid, s.config.Storage)
+		return "", fmt.Errorf("%w: --storage: %s must begin with the line `storage:`; docs/operate/cluster-file.md has its keys", cluster.ErrInvalid, s.config.Storage)
 	}
-	return replaceFile(s.layout.storageFile(), []byte(text), 0o600)
+	return text, nil
 }
 
 // issueUsers gives the operator and each tenant a certificate, and the file of environment
@@ -170,9 +186,18 @@ func (s *Setup) writeClusterFile(n node) error {
 	if s.keepFiles && exists(n.member().ClusterFile()) {
 		return nil
 	}
+	text, err := s.clusterFileText(n)
+	if err == nil {
+		_, err = install.WriteClusterFile(n.member().ClusterFile(), text)
+	}
+	return err
+}
+
+// clusterFileText returns a node's cluster file as setup would write it.
+func (s *Setup) clusterFileText(n node) (string, error) {
 	hostname, err := n.hostname()
 	if err != nil {
-		return err
+		return "", err
 	}
 	present, _ := config.Load(s.layout.clusterFile()) // a new cluster has none
 	text, err := templates.Render("singlevm/cluster.yaml", clusterFile{
@@ -180,23 +205,22 @@ func (s *Setup) writeClusterFile(n node) error {
 		SSNTPPort: config.SSNTPPort, APIPort: config.APIPort, Docker: cmp.Or(s.config.Docker, s.engine.DaemonHost()), Hostname: hostname, Number: n.number,
 		PKI: n.files().pki(), Scheduler: s.layout.scheduler(), Controller: s.layout.controller(), Launcher: n.directory(),
 		Placement:   cmp.Or(s.config.Placement, present.Scheduler.Placement, config.Spread),
-		MemoryStore: s.config.MemoryStore || present.Controller.Store.Memory,
+		MemoryStore: *cmp.Or(s.config.MemoryStore, &present.Controller.Store.Memory),
 		Underlay:    underlayBridge, Blocked: []string{underlayPrefix, underlayPrefix6},
 	})
 	if err != nil {
-		return err
+		return "", err
 	}
-	storage, err := os.ReadFile(s.layout.storageFile())
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("read the part storage of the cluster file: %w", err)
+	storage, err := s.storageSection()
+	if err != nil {
+		return "", err
 	}
-	if n.number == 1 && !webLines.Match(storage) {
+	if n.number == 1 && !webLines.MatchString(storage) {
 		if text, err = n.member().WithWeb(text+webSection(n.member().ClusterFile()), s.config.WebURL); err != nil {
-			return err
+			return "", err
 		}
 	}
-	_, err = install.WriteClusterFile(n.member().ClusterFile(), text+string(storage))
-	return err
+	return text + storage, nil
 }
 
 var webLines = regexp.MustCompile(`(?m)^web:.*\n(?:(?:[ #].*)?\n)*`)

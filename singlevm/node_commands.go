@@ -165,6 +165,9 @@ func (s *Setup) AddNode(ctx context.Context) (number int, err error) {
 	if err := s.keepSettings(); err != nil {
 		return 0, err
 	}
+	if err := s.guardMemoryStore(ctx, true); err != nil {
+		return 0, err
+	}
 	return number, s.steps(ctx, []step{
 		{fmt.Sprintf("cluster file of node %d", number), s.makeFiles},
 		{"daemons", s.startDaemons},

@@ -55,6 +55,9 @@ func (s *Setup) Break(ctx context.Context, number int, wanted fault) error {
 		return err
 	}
 	defer unlock()
+	if err := s.guardMemoryStore(ctx, false); err != nil {
+		return err
+	}
 	if have := n.fault(); have != "" && have != wanted {
 		return fmt.Errorf("%w: node %d is %s; run `singlevm node heal %d` first", cluster.ErrConflict, number, have, number)
 	}
@@ -83,6 +86,9 @@ func (s *Setup) Heal(ctx context.Context, number int) error {
 	defer unlock()
 	if n.fault() == "" {
 		return fmt.Errorf("%w: node %d has no fault to heal; `singlevm node list` shows the faults", cluster.ErrConflict, number)
+	}
+	if err := s.guardMemoryStore(ctx, false); err != nil {
+		return err
 	}
 	if err := s.healNode(ctx, n); err != nil {
 		return err

@@ -28,6 +28,9 @@ func (s *Setup) RemoveNode(ctx context.Context, number int, force bool) error {
 	if id == "" { // it never joined
 		return os.RemoveAll(n.home())
 	}
+	if err := s.guardMemoryStore(ctx, false); err != nil {
+		return err
+	}
 	// without force it disconnects in an orderly way, so that nobody waits for it
 	order, end := []step{{"evacuating its instances", func(ctx context.Context) error { return n.member().HandOver(ctx, true) }}}, s.haltNode
 	if force {

@@ -28,7 +28,7 @@ func copyProgram(from, to string) (err error) {
 	if err != nil {
 		return err
 	}
-	if have, err := os.Stat(to); err == nil && have.Size() == wanted.Size() && have.ModTime().Equal(wanted.ModTime()) {
+	if isCopy(to, wanted) {
 		return nil
 	}
 	source, err := os.Open(from)
@@ -58,6 +58,12 @@ func copyProgram(from, to string) (err error) {
 		return err
 	}
 	return os.Rename(temporary, to)
+}
+
+// isCopy reports whether a file has the size and time of the original.
+func isCopy(file string, original os.FileInfo) bool {
+	have, err := os.Stat(file)
+	return err == nil && have.Size() == original.Size() && have.ModTime().Equal(original.ModTime())
 }
 
 // sealed says whether a name is a regular file of root with the mode 0555.

@@ -38,8 +38,8 @@ type Config struct {
 	APINames []string
 	// Placement is the cluster's placement policy; empty is the present one, or spread.
 	Placement string
-	// MemoryStore keeps the cluster's state in memory; false changes nothing.
-	MemoryStore bool
+	// MemoryStore keeps the cluster's state in memory; nil keeps the present store.
+	MemoryStore *bool
 	// file with the part `storage` of the cluster file; empty leaves what an earlier setup was
 	// given
 	Storage  string
@@ -124,6 +124,9 @@ func (s *Setup) Run(ctx context.Context) error {
 		return err
 	}
 	defer unlock()
+	if err := s.guardMemoryStore(ctx, true); err != nil {
+		return err
+	}
 	if source := s.staleSource(); source != "" {
 		s.progress.say("! %s is newer than the programs: run `make build` or `singlevm setup --build`", source)
 	}

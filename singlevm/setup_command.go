@@ -27,13 +27,16 @@ func (c *commands) setup() *cli.Command {
 			terminal.Repeated(&cli.StringFlag{Name: "api-name", Usage: "additional host `NAME` or address of the API"}, &names),
 			&cli.StringFlag{Name: "web-url", Destination: &c.config.WebURL, Usage: "let users log in to the web UI at `URL`, such as http://localhost:8893"},
 			&cli.StringFlag{Name: "placement", Destination: &c.config.Placement, Usage: "`POLICY`: " + cluster.PlacementChoices},
-			&cli.BoolFlag{Name: "memory-store", Destination: &c.config.MemoryStore, Usage: "keep the state in memory: a restart deletes all instances"},
+			&cli.BoolFlag{Name: "memory-store", Usage: "keep the state in memory: a restart deletes all instances"},
 			&cli.BoolFlag{Name: "build", Destination: &build, Usage: "first run make build in the current directory"},
 		},
 		Action: func(run *cli.Context) error {
 			// which is what the program takes where nothing is asked for
 			if run.IsSet("nodes") && c.config.Nodes == 0 {
 				return badNodes(0)
+			}
+			if run.IsSet("memory-store") {
+				c.config.MemoryStore = new(run.Bool("memory-store"))
 			}
 			c.config.APINames = names
 			if build {

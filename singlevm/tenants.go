@@ -81,19 +81,11 @@ func (s *Setup) makeTenants(ctx context.Context) error {
 // makeWorkloads makes the workloads that come with the program, except those whose image is
 // missing.
 func (s *Setup) makeWorkloads(ctx context.Context, operator *client.Client) error {
-	files, err := fs.Glob(workloads.Files, "cluster/*.yaml")
+	files, err := builtInWorkloads()
 	if err != nil {
-		return fmt.Errorf("find the workloads: %w", err)
+		return err
 	}
-	for _, name := range files {
-		data, err := fs.ReadFile(workloads.Files, name)
-		if err != nil {
-			return fmt.Errorf("read workload %s: %w", name, err)
-		}
-		file, err := config.ParseWorkload(name, data)
-		if err != nil {
-			return err
-		}
+	for _, file := range files {
 		if file.Spec.Kind == cluster.KindVM && s.disks[file.Spec.Image] == "" {
 			continue
 		}
@@ -102,6 +94,26 @@ func (s *Setup) makeWorkloads(ctx context.Context, operator *client.Client) erro
 		}
 	}
 	return nil
+}
+
+// builtInWorkloads returns the workloads that come with the program.
+func builtInWorkloads() (all []config.Workload, err error) {
+	files, err := fs.Glob(workloads.Files, "cluster/*.yaml")
+	if err != nil {
+		return nil, fmt.Errorf("find the workloads: %w", err)
+	}
+	for _, name := range files {
+		data, err := fs.ReadFile(workloads.Files, name)
+		if err != nil {
+			return nil, fmt.Errorf("read workload %s: %w", name, err)
+		}
+		file, err := config.ParseWorkload(name, data)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, file)
+	}
+	return all, nil
 }
 
 // client says how a user reaches the cluster.

@@ -56,6 +56,10 @@ func (s *Server) translate(ctx context.Context, err error) *api.Problem {
 		err = cluster.ErrUnavailable
 	}
 	problem := api.ProblemOf(err)
+	if problem.Kind == "tenant" && errors.Is(err, cluster.ErrNotFound) && s.config.Controller.StoreInMemory() {
+		problem.Detail += "; this cluster's store is in memory, so a restart of the controller deletes all tenants; " +
+			"an operator can create them again with `ciao create tenant` or `singlevm setup`"
+	}
 	for cause, status := range statuses {
 		if errors.Is(err, cause) {
 			problem.Status, problem.Title = status, http.StatusText(status)

@@ -38,11 +38,14 @@ func initialise() *cli.Command {
 			&cli.StringFlag{Name: "external", Destination: &first.External, Usage: "egress `MODE`: own or shared addresses (own if DHCP grants one)"},
 			&cli.IntFlag{Name: "mtu", Destination: &first.MTU, DefaultText: "the link's", Usage: "MTU between the machines, in `BYTES`"},
 			&cli.StringFlag{Name: "placement", Destination: &first.Placement, Usage: "`POLICY`: " + cluster.PlacementChoices},
-			&cli.BoolFlag{Name: "memory-store", Destination: &first.MemoryStore, Usage: "keep the state in memory: a restart deletes all instances"},
+			&cli.BoolFlag{Name: "memory-store", Usage: "keep the state in memory: a restart deletes all instances"},
 			&cli.StringFlag{Name: "web-url", Destination: &first.WebURL, Usage: "let users log in to the web UI at `URL`, such as https://HOST:8893"},
 			rootFlag(&machine),
 		},
 		Action: func(run *cli.Context) error {
+			if run.IsSet("memory-store") {
+				first.MemoryStore = new(run.Bool("memory-store"))
+			}
 			first.Tell = func(sentence string) { fmt.Fprintln(run.App.Writer, terminal.Printable(sentence)) }
 			address, token, err := machine.Init(run.Context, first)
 			if err != nil {

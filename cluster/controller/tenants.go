@@ -73,6 +73,9 @@ func findTenant(r store.Reader, scope, ref string, match ...Tag) (cluster.Tenant
 	return tenant, checkMatch("tenant", ref, tenant, match)
 }
 
+// StoreInMemory reports whether a restart of the controller deletes all tenants.
+func (c *Controller) StoreInMemory() bool { return c.site.Volatile }
+
 // UpdateTenant changes a tenant.
 func (c *Controller) UpdateTenant(ctx context.Context, ref string, update TenantUpdate, match ...Tag) (cluster.Tenant, error) {
 	return c.changeTenant(ctx, ref, match, func(tx store.Tx, tenant *cluster.Tenant) error {

@@ -37,8 +37,8 @@ type First struct {
 	External string
 	// Placement is the cluster's placement policy. It defaults to spread.
 	Placement string
-	// MemoryStore keeps the cluster's state in memory; false changes nothing.
-	MemoryStore bool
+	// MemoryStore keeps the cluster's state in memory; nil keeps the present store.
+	MemoryStore *bool
 	MTU         int                   // between the machines; defaults to that of this machine's link
 	WebURL      string                // where this machine serves the web UI
 	Tell        func(sentence string) // reports the defaults that were chosen; may be nil
@@ -157,8 +157,8 @@ func (m Machine) settle(ctx context.Context, first First) (settings config.Clust
 	if first.Placement != "" {
 		set("scheduler", "placement", first.Placement)
 	}
-	if first.MemoryStore {
-		set("controller", "store", map[string]bool{"memory": true})
+	if had, _ := config.Load(m.ClusterFile()); first.MemoryStore != nil && *first.MemoryStore != had.Controller.Store.Memory {
+		set("controller", "store", map[string]bool{"memory": *first.MemoryStore})
 	}
 	if present == nil {
 		changes["time_scale"] = TimeScale()
@@ -173,6 +173,9 @@ func (m Machine) settle(ctx context.Context, first First) (settings config.Clust
 		return settings, err
 	}
 	if text, err = m.merge(text, first.keys); err != nil {
+		return settings, err
+	}
+	if err := m.guardMemoryStore(ctx, text); err != nil {
 		return settings, err
 	}
 	return WriteClusterFile(m.ClusterFile(), text)

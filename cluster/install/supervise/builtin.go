@@ -53,6 +53,12 @@ func (c Config) daemons() ([]Daemon, error) {
 	return list, err
 }
 
+// applied reports whether the last Apply asked for the same process.
+func (c Config) applied(d Daemon) bool {
+	daemons, at, err := c.locate(d.Name)
+	return err == nil && same(daemons[at], d)
+}
+
 // locate returns the daemons that were applied last, and the index of one of them.
 func (c Config) locate(name string) (daemons []Daemon, at int, err error) {
 	if daemons, err = c.daemons(); err != nil {
@@ -114,6 +120,9 @@ func (b *builtin) Apply(ctx context.Context, daemons []Daemon) error {
 	_, err = b.call(ctx, request{Apply: daemons})
 	return err
 }
+
+// Keeps implements Supervisor.
+func (b *builtin) Keeps(d Daemon) bool { return b.config.applied(d) }
 
 // SetRunning implements Supervisor.
 func (b *builtin) SetRunning(ctx context.Context, daemon string, running bool) error {

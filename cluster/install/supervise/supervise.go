@@ -62,6 +62,8 @@ type Status struct {
 type Supervisor interface {
 	// Apply makes exactly these daemons run, and returns when each was started.
 	Apply(ctx context.Context, daemons []Daemon) error
+	// Keeps reports whether Apply would leave the daemon's process alone.
+	Keeps(daemon Daemon) bool
 	// SetRunning stops or starts one daemon, and returns when that is done. Apply starts it again.
 	SetRunning(ctx context.Context, daemon string, running bool) error
 	// Status describes the daemons that were applied last.

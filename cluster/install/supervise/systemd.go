@@ -82,6 +82,15 @@ func (s *systemd) Apply(ctx context.Context, daemons []Daemon) error {
 	return os.RemoveAll(s.config.file(applying))
 }
 
+// Keeps implements Supervisor.
+func (s *systemd) Keeps(d Daemon) bool {
+	_, err := os.Stat(s.config.file(applying))
+	interrupted := err == nil
+	text, err := s.text(d)
+	old, _ := os.ReadFile(s.unitFile(d.Name))
+	return !interrupted && err == nil && string(old) == text && s.config.applied(d)
+}
+
 // SetRunning implements Supervisor.
 func (s *systemd) SetRunning(ctx context.Context, daemon string, running bool) error {
 	if _, _, err := s.config.locate(daemon); err != nil {
