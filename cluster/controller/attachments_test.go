@@ -336,10 +336,25 @@ func TestVolumesOfAnInstanceThatRanUnreported(t *testing.T) {
 					})
 					return done
 				})
+				var removal payload.Delete
+				w.fake.with(func() {
+					drop := w.fake.drop
+					w.fake.drop = func(n int, f ssntp.Frame, up bool) bool {
+						if d, _ := payload.Decode[payload.Delete](f.Payload); f.Operand == ssntp.Delete && d.Instance == made[0].ID {
+							removal = d
+						}
+						return drop(n, f, up)
+					}
+				})
 				if _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, made[0].ID); err != nil {
 					t.Fatal(err)
 				}
 				v := w.untilVolume("data", cluster.VolumeAvailable)
+				w.fake.with(func() {
+					if !removal.Listed || len(removal.Unused) != 1 || removal.Unused[0] != v.ID {
+						t.Errorf("the delete does not list the volume as unused: %+v", removal)
+					}
+				})
 				if !ran {
 					node = ""
 				}

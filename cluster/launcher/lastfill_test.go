@@ -75,3 +75,23 @@ func TestDeleteFillsNewVolumes(t *testing.T) {
 		})
 	}
 }
+
+// A volume that was detached from a failed instance may hold another instance's data by now.
+func TestDeleteSparesDetachedVolumes(t *testing.T) {
+	n := newWorld(t).node()
+	kept := n.keeping()
+	s := newStart(1)
+	attached, detached := order(s, "attached", 0, false).Volume, order(s, "detached", 0, false).Volume
+	s.Volumes = []payload.Volume{attached, detached}
+	n.driver.broken[s.Name] = cluster.ErrInvalid
+	n.run()
+	n.send(ssntp.Start, n.id.String(), s)
+	n.becomes(s.Instance, cluster.Failed)
+	n.send(ssntp.Delete, n.id.String(), payload.Delete{Instance: s.Instance, Generation: 1, Listed: true, Unused: []string{attached.ID}})
+	n.becomes(s.Instance, cluster.Gone)
+	if _, err := kept.Find(t.Context(), attached.ID); err == nil {
+		t.Error("the unused volume is still there")
+	}
+	_, err := kept.Find(t.Context(), detached.ID)
+	require.NoError(t, err)
+}

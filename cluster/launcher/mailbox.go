@@ -12,10 +12,10 @@ import (
 type command struct {
 	want       cluster.Desired
 	generation uint64
-	grace      time.Duration    // stop
-	start      *payload.Start   // start
-	refused    *refusal         // start
-	last       []payload.Volume // delete: the volumes that the instance has by now
+	grace      time.Duration  // stop
+	start      *payload.Start // start
+	refused    *refusal       // start
+	removal    payload.Delete
 }
 
 // event is what an owner has to know.

@@ -125,7 +125,8 @@ func (o *owner) follow(ctx context.Context, w command) {
 	case w.want == cluster.WantStopped:
 		o.record.Grace = cluster.Duration(w.grace)
 	case w.want == cluster.WantDeleted && !o.orphan:
-		o.noteLastVolumes(w.last)
+		o.noteLastVolumes(w.removal.Volumes)
+		o.spareVolumes(w.removal)
 	}
 	if refused != nil {
 		o.act(ctx, o.machine.refuse(w.generation, refused.reason, refused.retry))

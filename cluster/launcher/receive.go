@@ -24,7 +24,7 @@ func (l *Launcher) receive(f ssntp.Frame) {
 		})
 	case ssntp.Delete:
 		err = payload.Handle(f.Payload, func(d payload.Delete) {
-			l.command(d.Instance, command{want: cluster.WantDeleted, generation: d.Generation, last: d.Volumes})
+			l.command(d.Instance, command{want: cluster.WantDeleted, generation: d.Generation, removal: d})
 		})
 	case ssntp.Evacuate:
 		err = l.setMaintenance(true)

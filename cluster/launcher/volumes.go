@@ -180,6 +180,18 @@ func (r records) used(one *record) (ids []string, err error) {
 	return ids, nil
 }
 
+// spareVolumes keeps dropVolumes from removing volumes that others may have written to since the
+// instance's last start.
+func (o *owner) spareVolumes(d payload.Delete) {
+	if !d.Listed {
+		return
+	}
+	o.record.Volumes = slices.Clone(o.record.Volumes)
+	for k, v := range o.record.Volumes {
+		o.record.Volumes[k].Made = v.Made || !slices.Contains(d.Unused, v.ID)
+	}
+}
+
 // dropVolumes removes volumes that were made for an instance that never ran with them. Another node
 // may get the instance and make them again.
 func (j *job) dropVolumes(ctx context.Context) error {

@@ -127,6 +127,10 @@ type Delete struct {
 	// The instance's volumes, if it has run and one of them outlives it. Those that it has never
 	// started with are filled first, if they are empty.
 	Volumes []Volume `cbor:"10,keyasint,omitempty"`
+	// If Listed is set, Unused has the ids of the only volumes that the node may remove with an
+	// instance that never ran. Others were detached since its start, and may hold data by now.
+	Listed bool     `cbor:"11,keyasint,omitempty"`
+	Unused []string `cbor:"12,keyasint,omitempty"`
 }
 
 // Configure is the wanted state of the receiver's networks: the one subnet of a CNCI (controller →
