@@ -34,8 +34,8 @@ type WorkloadExplanation struct {
 // Placement is what the scheduler would decide now.
 type Placement struct {
 	Policy      cluster.PlacementPolicy `json:"policy"`
-	Placed      int                     `json:"placed" doc:"number of instances that would get a node"`
-	Nodes       []PlacedOn              `json:"nodes" nullable:"false" doc:"where they would go; for an existing instance, shown to operators only"`
+	Placed      int                     `json:"placed" doc:"number of instances that would get a node; 0 for all but operators unless every instance would"`
+	Nodes       []PlacedOn              `json:"nodes" nullable:"false" doc:"where they would go; all but operators see only the first instance's node, and none for an existing instance"`
 	Explanation string                  `json:"explanation,omitempty" doc:"why the first one would go to its node"`
 	Refusal     string                  `json:"refusal,omitempty" doc:"why the others would get no node"`
 	Permanent   bool                    `json:"permanent,omitempty" doc:"no node could take one even if it were empty"`
@@ -47,7 +47,7 @@ type Placement struct {
 type PlacedOn struct {
 	Node      string `json:"node" doc:"id"`
 	Hostname  string `json:"hostname"`
-	Instances int    `json:"instances"`
+	Instances int    `json:"instances,omitempty" doc:"operators only, if several instances were asked about"`
 }
 
 // SkippedNodes counts the nodes that one filter refused. A node counts for the first such filter.

@@ -51,7 +51,9 @@ func (s *Server) explainWorkloads(ctx context.Context, in *creation[api.ExplainW
 		if w.CNCI != nil {
 			e.CNCIRefusal = w.CNCI.Refusal
 		}
-		e.Fits = e.Placement != nil && e.Placement.Placed == w.Count && e.CNCIRefusal == ""
+		if p := e.Placement; p != nil && p.Refusal == "" {
+			p.Placed, e.Fits = w.Count, e.CNCIRefusal == ""
+		}
 		return e
 	})
 	return list, err

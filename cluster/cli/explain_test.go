@@ -47,7 +47,7 @@ func TestExplainWorkloadAgreesWithPlacement(t *testing.T) {
 	for _, policy := range []string{"first-fit", "spread", "round-robin", "pack"} {
 		name := file(t, container(policy, "requirements: {vcpus: 0.1, memory_mib: 16, placement: "+policy+"}"))
 		for round := range 2 {
-			e := decode[api.WorkloadExplanation](t, works(t, "explain", "workload", name, "--instances", "2", "-o", "json"))
+			e := decode[api.WorkloadExplanation](t, works(t, "--admin", "--tenant", "blue", "explain", "workload", name, "--instances", "2", "-o", "json"))
 			if round == 0 {
 				works(t, "create", "workload", name)
 			}
@@ -72,8 +72,11 @@ func TestExplainWorkload(t *testing.T) {
 	explains(t, "explain workload "+web, "busybox would go to simulated: ", "(first-fit)", "!%")
 	explains(t, "explain workload -o json "+web, `"fits": true`, "!share")
 	explains(t, "--admin --tenant blue explain workload "+web, "allocated, with it: simulated ")
-	explainsWithCode(t, 7, "explain workload --instances 3 "+file(t, container("apart", "requirements: {spread: g}")),
-		"1 of 3 instances of apart would be placed", "the other 2 would get no node: 1 with another instance of its group", "requirements.spread")
+	apart := "explain workload --instances 3 " + file(t, container("apart", "requirements: {spread: g}"))
+	explainsWithCode(t, 7, "--admin --tenant blue "+apart, "1 of 3 instances of apart would be placed: 1 to simulated")
+	explainsWithCode(t, 7, apart, "not all 3 instances of apart would be placed\nthe first would go to simulated",
+		"the rest would get no node: 1 with another instance of its group", "requirements.spread")
+	explainsWithCode(t, 7, apart+" -o json", `"placed": 0`, `!"instances"`)
 
 	port := "ports: [{port: 80, published: 8080}]"
 	explainsWithCode(t, 4, "explain workload "+file(t, strings.Join([]string{

@@ -177,6 +177,14 @@ func WorkloadStory(e api.WorkloadExplanation) (lines []string) {
 		lines = append(lines, e.Workload+" would get no node: "+p.Refusal)
 	case e.Count == 1:
 		lines = append(lines, e.Workload+" would go to "+p.Nodes[0].Hostname+": "+why)
+	case p.Nodes[0].Instances == 0: // only operators get the numbers
+		all := "all"
+		if p.Refusal != "" {
+			all = "not all"
+		}
+		lines = append(lines,
+			fmt.Sprintf("%s %d instances of %s would be placed", all, e.Count, e.Workload),
+			"the first would go to "+p.Nodes[0].Hostname+": "+why)
 	default:
 		lines = append(lines,
 			fmt.Sprintf("%d of %d instances of %s would be placed: %s", p.Placed, e.Count, e.Workload, nodes),
@@ -189,7 +197,7 @@ func WorkloadStory(e api.WorkloadExplanation) (lines []string) {
 		lines = append(lines, "passed over: "+passedOver)
 	}
 	if p.Refusal != "" && len(p.Nodes) > 0 {
-		lines = append(lines, fmt.Sprintf("the other %d would get no node: %s", e.Count-p.Placed, skipped(p.Skipped)))
+		lines = append(lines, "the rest would get no node: "+skipped(p.Skipped))
 	}
 	if p.Refusal != "" {
 		lines = append(lines, remedyFor(p))

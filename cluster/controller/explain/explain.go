@@ -1,8 +1,8 @@
 // Package explain asks the scheduler where instances would be placed, and why. It sends the
 // requests that the reconciler would send, works on every controller, and changes nothing.
 //
-// Only operators get the shares of nodes, which reveal what other tenants use. Everybody else gets
-// no more than a real placement would tell them.
+// Only operators get the shares of nodes and the numbers of instances that fit, which reveal what
+// other tenants use. Everybody else gets the first instance's node, and whether all fit.
 package explain
 
 import (

@@ -100,7 +100,10 @@ func (s *Scheduler) ask(ctx context.Context, who Caller, questions []payload.Que
 	}
 	answers, err := s.exchange(ctx, questions)
 	for k := range answers {
-		answers[k].Compared = nil
+		a := &answers[k]
+		if a.Compared = nil; questions[k].Count > 1 && len(a.Nodes) > 0 {
+			a.Nodes = []payload.NodeCount{{Node: a.Nodes[0].Node}}
+		}
 	}
 	return answers, err
 }
