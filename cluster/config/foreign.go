@@ -34,6 +34,9 @@ func (r *reading) translate(format foreign.Format, document yamlfile.Document) e
 		return err
 	}
 	r.translated = true
+	if len(workloads) > 0 && workloads[0].Spec.Kind == cluster.KindContainer {
+		notes = append(notes, r.name+": if its node is evacuated, a container moves and loses its files, unless its image has a VOLUME")
+	}
 	for _, note := range notes {
 		r.Notify(note)
 	}
