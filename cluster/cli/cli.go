@@ -72,6 +72,8 @@ type session struct {
 	config client.Selection
 	output terminal.Output
 	names  *directory // set once a command is connected
+	// rename, if set, translates each argument.
+	rename func(string) string
 
 	shell    *shell // set for a line of `ciao shell`
 	offerIDs bool   // completion offers ids instead of names
@@ -138,6 +140,9 @@ func (s *session) as(operator bool, do action) cli.ActionFunc {
 		}
 		defer c.Close()
 		ctx, args := run.Context, run.Args().Slice()
+		if s.rename != nil {
+			args = namesOf(args, s.rename)
+		}
 		s.names = &directory{client: c}
 		s.output.Rewrite = func(titles []string, rows [][]string) { s.names.table(ctx, titles, rows) }
 		if err = do(ctx, c, args, terminal.StreamsOf(run)); !operator {

@@ -17,6 +17,7 @@ var secret = regexp.MustCompile(`(?is)` + strings.Join([]string{
 	`ciao_(key|session|invitation)_|ciao1\.`, // our own
 	`passw|passphrase|secret|private.key|authorization|bearer `,
 	`(token|key|pass|pwd|auth)"?[=:]|-(token|api-?key|pass|auth) `,
+	`\bauth["']? +\S|requirepass|masterauth|identified +by`, // Redis and SQL
 	`://[^/ ]*:[^/ ]*@`,
 	`(mysql|mariadb).* -p|redis-cli.* -a |curl.* (-u|--user)`,
 }, "|"))

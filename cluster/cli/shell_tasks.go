@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/config/foreign"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -31,6 +32,12 @@ func (s *session) addTaskCommands(app *cli.App) {
 	start, stop, list := app.Command("start"), app.Command("stop"), app.Command("list")
 	for _, command := range []*cli.Command{start, stop, get} {
 		command.ArgsUsage, command.BashComplete = "INSTANCE…", s.completeAll(instances)
+		ofInstance := command.Command("instance")
+		action := ofInstance.Action
+		ofInstance.Action = func(run *cli.Context) error {
+			s.rename = foreign.InstanceName
+			return action(run)
+		}
 	}
 	start.Subcommands = append(start.Subcommands, s.startFile())
 	start.ArgsUsage = "FILE… | INSTANCE…"

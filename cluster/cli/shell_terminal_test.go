@@ -119,6 +119,7 @@ func TestShellAtATerminal(t *testing.T) {
 
 	u.types("hunter2\r", shellPrompt)
 	u.types("exec web warn PGPASSWORD=hunter2\r", shellPrompt)
+	u.types("exec web warn AUTH hunter2\r", shellPrompt)
 	u.types("get ciao_key_hunter2\r", shellPrompt)
 	u.types("delete token ciao1."+strings.Repeat("a", 64)+".hunter2\r", shellPrompt)
 	u.types(" get hunter2\r", shellPrompt)

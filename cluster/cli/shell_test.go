@@ -90,11 +90,12 @@ func TestShellRunsValsovsSession(t *testing.T) {
 		list-nodes -f '{{.running}} {{len .hostname | lt 0}}'
 		stop ID -f '{{.desired}}'
 		START --wait -f '{{.id}} {{.state}}'
-		stop front --wait -f '{{.state}}'
+		stop Front --wait -f '{{.state}}'
 		start ID -f '{{.desired}}'
 		get ID -f '{{.name}}'
+		get Front -f '{{.name}}'
 		list -f '{{.id}}'`))
-	if want := "1 true\nstopped\n" + id + " active\nstopped\nactive\nfront\n" + id + "\n"; s.out != want {
+	if want := "1 true\nstopped\n" + id + " active\nstopped\nactive\nfront\nfront\n" + id + "\n"; s.out != want {
 		t.Errorf("%+v, want %q", s, want)
 	}
 	if s := script(t, "start - <<END\n"+`[{"Name": "Front", "Image": "nginx"}]`+"\nEND"); s.code != 4 || !strings.Contains(s.err, "delete workload") {

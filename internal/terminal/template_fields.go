@@ -39,7 +39,9 @@ func (o Output) field(value any, path ...string) (any, error) {
 		}
 		if nested {
 			fields, _ = value.(map[string]any)
-			value = fields[inner]
+			if value = fields[inner]; value == nil {
+				value = "" // the other system's field was always there
+			}
 		}
 	}
 	return value, nil

@@ -16,6 +16,7 @@ func TestTemplatesWithGoNamesAndLists(t *testing.T) {
 		`{{.ID}} {{$.MemoryMiB}}`:                      "a 1\nb\\u001b 2\n",
 		`{{with .Labels}}{{.Tier}}{{end}}`:             "upper\n\n",
 		`{{if .Level}}{{.Level | printf "%s"}}{{end}}`: "lower\n\n",
+		`[{{.Level}}]`:                                 "[lower]\n[]\n",
 		`{{.memory_mib.Int64}}`:                        "1\n2\n",
 		`{{range .}}{{.MemoryMiB}}\n{{end}}`:           "1\n2\n",
 		`{{range $i := .}}{{$i.MemoryMiB}},{{end}}`:    "1,2,\n",

@@ -134,6 +134,8 @@ func TestProblems(t *testing.T) {
 		{"no mapping at all", "- a\n", "must be a mapping of name, image"},
 		{"a no-break space", "limits:\n  cpus: 1\n\u00a0\u00a0memory_mib: 5\n", "line 3, column 1: the key"},
 		{"a no-break space behind a colon", "name:\u00a0a\nimage: b\n", "line 1, column 6: the blank here is a no-break space (U+00A0)"},
+		{"a comment in JSON", "[\n\t// db\n\t{\"a\": 1}\n]", "line 2, column 2: JSON has no comments: remove this one"},
+		{"a comment after JSON", "[\n\t{\"a\": \"b //\"}, // db\n\t{\"c\": 1}\n]", "line 2, column 17: JSON has no comments: remove this one"},
 		{"a tab", "limits:\n\tcpus: 1\n", "line 2, column 1: YAML does not allow tabs for indentation: use spaces"},
 		{"the same in a file of one line", "name:\u00a0a\n", "line 1, column 6: the blank here is a no-break space (U+00A0)"},
 		{"Markdown", "```yaml\nname: a\n```\n", "line 1, column 1: the line ``` belongs to Markdown"},

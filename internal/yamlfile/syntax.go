@@ -23,6 +23,14 @@ func syntax(text string, err error) error {
 	if at.Line > len(lines) { // the file ended too early
 		at = Place{len(lines), 1 + utf8.RuneCountInString(lines[len(lines)-1])}
 	}
+	if start := strings.TrimSpace(text); strings.HasPrefix(start, "[") || strings.HasPrefix(start, "{") {
+		// JSON may be indented with tabs, so a comment is the likelier cause.
+		for i, line := range lines[:at.Line] {
+			if before := jsonComment.FindStringSubmatch(line); before != nil {
+				return Problems{{Place: Place{i + 1, 1 + utf8.RuneCountInString(before[1])}, Text: "JSON has no comments: remove this one"}}
+			}
+		}
+	}
 	for _, number := range []int{failed.ContextMark.Line, at.Line - 1, at.Line, 1} {
 		if number < 1 || number > len(lines) {
 			continue
@@ -37,6 +45,9 @@ func syntax(text string, err error) error {
 	}
 	return Problems{problem}
 }
+
+// jsonComment matches a line with // or /* outside of strings, and captures what precedes it.
+var jsonComment = regexp.MustCompile(`^((?:(?:[^"'#]|"(?:[^"\\]|\\.)*")*?[\s,\[\]{}])??)(?://|/\* )`)
 
 const commented = "a comment begins with # in YAML, and not with //"
 
@@ -53,6 +64,9 @@ func habit(line string) (column int, cause string) {
 			return 1, start.cause
 		}
 	}
+	if rest := strings.TrimLeft(line, " \t"); strings.HasPrefix(rest, "//") {
+		return 1 + len(line) - len(rest), commented
+	}
 	column = 1
 	for _, r := range line {
 		switch {
@@ -60,8 +74,6 @@ func habit(line string) (column int, cause string) {
 			return column, "YAML does not allow tabs for indentation: use spaces"
 		case r != ' ' && blank(r):
 			return column, fmt.Sprintf("the blank here is %s and not a space: type the line's indentation again", named(r))
-		case r == '/' && strings.HasPrefix(strings.TrimSpace(line), "//"):
-			return column, commented
 		case r != ' ':
 			return afterKey(line)
 		}

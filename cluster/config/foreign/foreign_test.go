@@ -168,6 +168,7 @@ func TestValsov(t *testing.T) {
 			name: "any letter case, rounded up", text: "[\n\t{\"NAME\":\"Ä_b\",\"image\":\"r\\/app\",\"cpu\":0.2501,\"memory\":67108865,\"dISK\":1,\"restartpolicy\":\"unless-stopped\",\"portBindings\":null}\n]",
 			want: "name: a-b\nkind: container\nimage: r/app\non_exit: restart\nrequirements: {vcpus: 0.251, memory_mib: 65, disk_mib: 1}", says: []string{"becomes the name a-b"},
 		},
+		{name: "no brackets", text: `{"Name": "a", "Image": "app", "Cpu": 1, "Memory": 134217728}`, want: ours},
 		{name: "exact fraction, repeated key", text: task(`"cpu": 2.007`), want: ours + "requirements: {vcpus: 2.007}", says: []string{"the last one counts"}},
 		{
 			name: "tiny", text: `[{"Name": "a", "Image": "app", "Cpu": 0.0001, "Memory": 512}]`,

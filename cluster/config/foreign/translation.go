@@ -161,6 +161,17 @@ func nameFrom(text string) string {
 	return strings.TrimRight(name[:min(len(name), maxName)], "-")
 }
 
+var containerName = regexp.MustCompile(`^[\pL\pN][\pL\pN_. -]*$`)
+
+// InstanceName returns the name that a task of this name has here. It returns anything else, such
+// as a pattern, unchanged.
+func InstanceName(task string) string {
+	if cluster.ValidName(task) || !containerName.MatchString(task) {
+		return task
+	}
+	return cmp.Or(nameFrom(task), task)
+}
+
 // claim converts a name, and reports it if another entry has the same one.
 func (t *translation) claim(path, written string) string {
 	name := nameFrom(written)

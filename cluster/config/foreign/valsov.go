@@ -25,13 +25,28 @@ type valsovTask struct {
 	RestartPolicy string            `yaml:"RestartPolicy"`
 }
 
-// isValsov reports whether a document is a JSON array of tasks, rather than of ciao's workloads or
-// instances.
+// isValsov reports whether a document is a task or a JSON array of tasks, rather than of ciao's
+// workloads or instances.
 func isValsov(root *yaml.Node) bool {
+	if root.Kind == yaml.MappingNode {
+		return isTask(root)
+	}
 	some := func(key string) bool {
 		return slices.ContainsFunc(root.Content, func(item *yaml.Node) bool { return hasKey(item, key) })
 	}
 	return root.Kind == yaml.SequenceNode && root.Style&yaml.FlowStyle != 0 && (some("image") || some("name")) && !some("kind") && !some("workload")
+}
+
+// isTask reports whether a mapping is a single task in JSON: it names an image, and has a key of
+// tasks that ciao's workloads lack or spell differently.
+func isTask(n *yaml.Node) bool {
+	var image, foreign bool
+	for i, key := range keysOf(n) {
+		is := func(name string) bool { return strings.EqualFold(name, key.Value) }
+		image = image || is("image") && n.Content[2*i+1].Kind == yaml.ScalarNode
+		foreign = foreign || key.Value != "name" && key.Value != "image" && slices.ContainsFunc(yamlfile.Keys(valsovTask{}), is)
+	}
+	return n.Style&yaml.FlowStyle != 0 && image && foreign && !hasKey(n, "kind") && !hasKey(n, "workload")
 }
 
 // ValsovTasks translates a specs.json of valsov/orchestrator. Each task becomes a workload, and
@@ -51,8 +66,12 @@ func ValsovTasks(file string, document yamlfile.Document) ([]Workload, []string,
 }
 
 // normalizeTasks rewrites keys to their usual letter case, as encoding/json matches them, and ports
-// to the form of specs.json.
+// and a single task to the form of specs.json.
 func normalizeTasks(root *yaml.Node) {
+	if root.Kind == yaml.MappingNode {
+		task := *root
+		root.Kind, root.Tag, root.Content = yaml.SequenceNode, "!!seq", []*yaml.Node{&task}
+	}
 	known := yamlfile.Keys(valsovTask{})
 	for _, task := range root.Content {
 		for i, key := range keysOf(task) {

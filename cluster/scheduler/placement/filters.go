@@ -88,8 +88,11 @@ var filters = [...]filter{
 		wanted := c.request.Storage
 		return wanted == "" || wanted == cluster.StorageLocal || slices.Contains(c.storages, wanted)
 	}},
-	{name: "ready", words: "full or in maintenance", passes: func(c *candidate) bool {
-		return c.state == cluster.NodeReady || c.state == cluster.NodeFull && c.has
+	{name: "ready", words: "in maintenance", passes: func(c *candidate) bool {
+		return c.state == cluster.NodeReady || c.state == cluster.NodeFull
+	}},
+	{name: "full", words: "full", passes: func(c *candidate) bool {
+		return c.state != cluster.NodeFull || c.has
 	}},
 	{name: "avoid", words: "having just refused it", passes: func(c *candidate) bool {
 		return len(c.request.Avoid) == 0 || !slices.Contains(c.request.Avoid, c.id)
@@ -107,7 +110,7 @@ var filters = [...]filter{
 
 // The last filters compare amounts. They have no function of their own: see lacking.
 const (
-	memoryFilter = 13 + iota
+	memoryFilter = 14 + iota
 	cpuFilter
 	diskFilter
 )

@@ -170,7 +170,7 @@ func TestFilters(t *testing.T) {
 				c.Status("a", cluster.NodeFull, status("host-a"))
 				c.Status("b", cluster.NodeMaintenance, status("host-b"))
 			},
-			refusals: []payload.Refusal{{Filter: "ready", Nodes: 2}},
+			refusals: []payload.Refusal{{Filter: "ready", Nodes: 1}, {Filter: "full", Nodes: 1}},
 		},
 		"disconnected, and not heard of yet": {
 			prepare: func(c *placement.Cluster) {

@@ -207,7 +207,8 @@ func TestEarlierRequestsDoNotHideFilters(t *testing.T) {
 		"spread":    func(_ *placement.Cluster, r *request) { r.Spread = "g" },
 		"connected": func(c *placement.Cluster, _ *request) { c.Disconnected("a") },
 		"inventory": func(c *placement.Cluster, _ *request) { c.Connected("a", nil) },
-		"ready":     func(c *placement.Cluster, _ *request) { c.Status("a", cluster.NodeFull, status("a")) },
+		"ready":     func(c *placement.Cluster, _ *request) { c.Status("a", cluster.NodeMaintenance, status("a")) },
+		"full":      func(c *placement.Cluster, _ *request) { c.Status("a", cluster.NodeFull, status("a")) },
 		"memory":    func(c *placement.Cluster, _ *request) { c.Report("a", report("x", 1, cluster.Active, 990)) },
 	} {
 		c, member, r := lettered(nil, 1), want("member", 1, 1), want("i", 1, 10)
