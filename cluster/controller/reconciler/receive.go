@@ -253,7 +253,7 @@ func (r *Reconciler) deleteOrphan(node string, report payload.InstanceReport) {
 	r.meter.Count(func(n *state.Counters) { n.Orphans++ })
 	r.log.Info("a node has an instance that is not its own; it is told to delete it",
 		slog.String("node", node), slog.String("instance", report.Instance), slog.String("state", string(report.State)))
-	r.order(ssntp.Delete, node, payload.Delete{Instance: report.Instance, Generation: report.Generation})
+	r.order(ssntp.Delete, node, newDelete(r.store.Latest(), node, report.Instance, report.Generation))
 }
 
 func (r *Reconciler) nodeConnected(body payload.NodeConnected) {

@@ -279,12 +279,7 @@ func (r *Reconciler) volumesOn(view store.Reader, instance string) (all []payloa
 // was attached to a stopped instance only with the next command, and this one is its last chance to
 // copy the covered files. An instance that only moves takes its volumes along instead.
 func (r *Reconciler) deleteOf(view store.Reader, i cluster.Instance) payload.Delete {
-	command := payload.Delete{Instance: i.ID, Generation: i.Generation, Listed: true}
-	for v := range state.Volumes.By(view, state.ByInstance, i.ID) {
-		if !v.Made {
-			command.Unused = append(command.Unused, v.ID)
-		}
-	}
+	command := newDelete(view, i.Node, i.ID, i.Generation)
 	if i.Desired != cluster.WantDeleted || !i.Bound {
 		return command
 	}

@@ -19,7 +19,7 @@ const (
 	// crashLoop is the number of restarts from which a new container has failed. One restart may be
 	// a reboot, or a race with a container that it depends on.
 	crashLoop = 2
-	// After a restart, a new container is watched for as long as its start took, within these bounds.
+	// A restarted container is watched for as long as its start took, within these bounds.
 	minSettle = 2 * time.Second
 	maxSettle = 15 * time.Second
 )

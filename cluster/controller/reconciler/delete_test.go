@@ -1,0 +1,34 @@
+package reconciler
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+func TestDeleteListsOnlyVolumesWithoutDataOnTheNode(t *testing.T) {
+	db := openRows(t, memstore.New())
+	_, err := db.Update(t.Context(), func(tx store.Tx) (err error) {
+		for _, v := range []cluster.Volume{
+			{ID: "new", Instance: "i"},
+			{ID: "made-elsewhere", Instance: "i", Made: true, Node: "other"},
+			{ID: "made-here", Instance: "i", Made: true, Node: "here"},
+			{ID: "shared", Instance: "i", Made: true, Node: "other", Storage: cluster.StorageCeph},
+			{ID: "detached"},
+		} {
+			err = errors.Join(err, state.Volumes.Put(tx, v))
+		}
+		return err
+	})
+	require.NoError(t, err)
+	command := newDelete(db.Latest(), "here", "i", 1)
+	if slices.Sort(command.Unused); !command.Listed || !slices.Equal(command.Unused, []string{"made-elsewhere", "new"}) {
+		t.Errorf("got %+v", command)
+	}
+}
