@@ -120,7 +120,10 @@ func executeList[T any](w io.Writer, o Output, items []T) error {
 	if err != nil {
 		return err
 	}
-	if !takesList(parsed.Root) {
+	// tojson exists only for Intel's templates. Any other template may be meant for items, as
+	// `len .` and `range .` work on a map too, so it gets the list only if no item accepts it.
+	intel := callsToJSON(parsed)
+	if !takesList(parsed.Root) || !intel && len(items) == 0 {
 		return execute(w, o, items...)
 	}
 	var fields map[string]any
@@ -128,6 +131,9 @@ func executeList[T any](w io.Writer, o Output, items []T) error {
 	for i, item := range items {
 		if fields, err = fieldsOf(item); err != nil {
 			return fmt.Errorf("write the result: %w", err)
+		}
+		if !intel && parsed.Execute(io.Discard, fields) == nil {
+			return execute(w, o, items...)
 		}
 		list[i] = fields
 	}

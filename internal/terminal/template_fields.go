@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"text/template"
 	"text/template/parse"
 )
 
@@ -114,7 +115,16 @@ func eachCommand(node parse.Node, visit func(*parse.CommandNode)) {
 	}
 }
 
-// takesList reports whether a template treats its data as a list: it has `tojson .`, `len .` or
+// callsToJSON reports whether a template uses the function tojson.
+func callsToJSON(t *template.Template) (calls bool) {
+	eachCommand(t.Root, func(command *parse.CommandNode) {
+		name, ok := command.Args[0].(*parse.IdentifierNode)
+		calls = calls || ok && name.Ident == "tojson"
+	})
+	return calls
+}
+
+// takesList reports whether a template may treat its data as a list: it has `tojson .`, `len .` or
 // `index . NUMBER`, or uses fields inside `range .`.
 func takesList(root *parse.ListNode) (list bool) {
 	onList := func(command *parse.CommandNode) {

@@ -33,3 +33,33 @@ func TestTemplatesWithGoNamesAndLists(t *testing.T) {
 		}
 	}
 }
+
+// Released versions applied every template to each item.
+func TestTemplatesThatWorkOnItemsDoNotGetTheList(t *testing.T) {
+	type item struct {
+		ID     string            `json:"id"`
+		Labels map[string]string `json:"labels"`
+	}
+	items := []item{{"a", map[string]string{"tier": "web"}}, {"b", map[string]string{"tier": "db"}}, {"c", nil}}
+	const tier = `{{range $k, $v := .}}{{if eq (print $k) "labels"}}{{$v.tier}}{{end}}{{end}}`
+	for _, c := range []struct {
+		template string
+		items    []item
+		want     string
+		fails    bool
+	}{
+		{template: `{{len .}}`, items: items, want: "2\n2\n2\n"},
+		{template: `{{len .}}`},
+		{template: `{{if len .}}{{.id}}{{end}}`, items: items, want: "a\nb\nc\n"},
+		{template: `{{range .}}{{if eq (printf "%T" .) "map[string]interface {}"}}{{.tier}}{{end}}{{end}}`, items: items, want: "web\ndb\n\n"},
+		{template: tier, items: items[:2], want: "web\ndb\n"},
+		{template: tier, items: items, want: "web\ndb\n", fails: true},
+		{template: `{{(index . 0).id}}`},
+		{template: `{{tojson .}}`, want: "[]\n"},
+	} {
+		var out strings.Builder
+		if err := List(&out, Output{Template: c.template}, c.items, nil); (err != nil) != c.fails || out.String() != c.want {
+			t.Errorf("%s on %d items: got %q, %v; want %q", c.template, len(c.items), out.String(), err, c.want)
+		}
+	}
+}
