@@ -1,7 +1,7 @@
 // Package cmdline splits a command line into words by the quoting rules of a POSIX shell.
 //
 // It expands and executes nothing: variables, substitutions and patterns stay text. Pipes,
-// redirections and command lists are refused, because no shell is there to carry them out.
+// redirections and command lists are refused, because there is no shell to run them.
 package cmdline
 
 import (

@@ -106,3 +106,18 @@ func FuzzRead(f *testing.F) {
 		}
 	})
 }
+
+func TestEscapeAfterAWindowsSeparator(t *testing.T) {
+	d := cmdline.Dialect{Windows: true}
+	for _, path := range []string{`C:\$Recycle.Bin`, `files\(old)\#1`, `\\$host\a`} {
+		if words, _ := d.Last(d.Escape(path)); len(words) != 1 || words[0] != path {
+			t.Errorf("%s is written as %s, and read as %q", path, d.Escape(path), words)
+		}
+	}
+}
+
+func TestDoubleQuoteInCQuotes(t *testing.T) {
+	if words, err := cmdline.Split(`$'a\"b\\"'`); err != nil || len(words) != 1 || words[0] != `a"b\"` {
+		t.Errorf("got %q, %v", words, err)
+	}
+}

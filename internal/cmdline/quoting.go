@@ -57,6 +57,8 @@ func unescapeC(text string) string {
 	for text != "" {
 		r, multibyte, rest, err := strconv.UnquoteChar(text, '\'')
 		switch {
+		case strings.HasPrefix(text, `\"`): // Go allows it only in double quotes
+			plain, rest = append(plain, '"'), text[2:]
 		case err != nil:
 			plain, rest = append(plain, text[0]), text[1:]
 		case multibyte:
@@ -97,12 +99,15 @@ func (d Dialect) Path(path string) string {
 // Escape writes a word, or the start of one, so that it is read back. A ~ stays unquoted.
 func (d Dialect) Escape(word string) string {
 	var escaped strings.Builder
-	for _, r := range word {
+	for i, r := range word {
+		backslashes := i - len(strings.TrimRight(word[:i], `\`))
 		switch special := strings.ContainsRune(" \t\"'`$&|;<>()#*?[]!\\", r); {
 		case !special || d.Windows && r == '\\':
 			escaped.WriteRune(r)
 		case d.escapes(byte(r), false):
 			escaped.WriteString(`\` + string(r))
+		case backslashes%2 == 1: // the separator already escapes r, and would escape a quote instead
+			escaped.WriteRune(r)
 		default:
 			escaped.WriteString("'" + string(r) + "'")
 		}
