@@ -36,9 +36,9 @@ type Config struct {
 	TimeScale float64 // multiplies every deadline; 0 is what suits this machine
 	// APINames are further names and addresses by which the API is reached, for its certificate.
 	APINames []string
-	// Placement is the cluster's placement policy; empty is the present one, or spread.
+	// Placement is the cluster's placement policy; empty keeps the current one, or is spread.
 	Placement string
-	// MemoryStore keeps the cluster's state in memory; nil keeps the present store.
+	// MemoryStore keeps the cluster's state in memory; nil keeps the current store.
 	MemoryStore *bool
 	// file with the part `storage` of the cluster file; empty leaves what an earlier setup was
 	// given

@@ -15,7 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 )
 
-// askLimit is how long a controller may take to list what its store has.
+// askLimit is how long a controller may take to list the contents of its store.
 const askLimit = 30 * time.Second
 
 // MemoryGuard keeps a command from restarting a controller whose store is in memory and has user
@@ -80,7 +80,7 @@ func (g MemoryGuard) restartCause() string {
 	return ""
 }
 
-// userData lists what the store has, except what the command creates again.
+// userData lists the contents of the store, except what the command creates again.
 func (g MemoryGuard) userData(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
@@ -122,7 +122,7 @@ func (g MemoryGuard) userData(ctx context.Context) ([]string, error) {
 	return slices.DeleteFunc(items, func(item string) bool { return slices.Contains(g.Recreated, item) }), err
 }
 
-// guardMemoryStore checks that the cluster file can get this text, and the daemons be started.
+// guardMemoryStore checks that writing this cluster file and starting the daemons loses no data.
 func (m Machine) guardMemoryStore(ctx context.Context, text string) error {
 	settings, err := config.Parse(m.ClusterFile(), []byte(text))
 	if err != nil {

@@ -55,9 +55,9 @@ func stateLine(i api.Instance) string {
 	case i.State == cluster.Pending && i.Node != "":
 		reason = "it is leaving node " + i.Node
 	case i.State == cluster.Pending:
-		reason = "it waits for the scheduler to choose a node"
+		reason = "it is waiting for the scheduler to choose a node"
 	case i.State == cluster.Scheduled:
-		reason = "it waits for its network, and for its node to start it"
+		reason = "it is waiting for its network, and for its node to start it"
 	case i.State == cluster.Starting && i.Progress != nil:
 		reason = i.Progress.Message
 	}
@@ -85,7 +85,7 @@ func PresentLines(e api.InstanceExplanation) (lines []string) {
 	case p == nil:
 		return nil
 	case p.Refusal != "" && p.Refusal == e.Instance.Reason:
-		return []string{"now: that is still so"}
+		return []string{"now: that is still the case"}
 	case p.Refusal != "":
 		return []string{"now: " + strings.Replace(p.Refusal, "take it now", "take it", 1)}
 	case len(p.Nodes) > 0:
@@ -103,7 +103,7 @@ func PresentLines(e api.InstanceExplanation) (lines []string) {
 	return lines
 }
 
-// Advice says what to do about an instance that does not run. It may be empty.
+// Advice says what to do about an instance that is not running. It may be empty.
 func Advice(e api.InstanceExplanation) string {
 	i, p := e.Instance, e.Present
 	remedy := ""

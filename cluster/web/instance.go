@@ -112,13 +112,13 @@ func showInstance(r *request) (page, error) {
 // explainTimeout keeps a page from waiting for a scheduler that hangs.
 const explainTimeout = 2 * time.Second
 
-// explanation adds the scheduler's present view to an instance, where the caller can get one.
+// explanation adds the scheduler's current view to an instance, where the caller can get one.
 func (r *request) explanation(i api.Instance) api.InstanceExplanation {
 	var e api.InstanceExplanation
 	if i.Node == "" || r.Caller.Operator {
 		ctx, cancel := context.WithTimeout(r.Context(), explainTimeout)
 		defer cancel()
-		e, _ = r.Client.ExplainInstance(ctx, i.ID) // the page is useful without
+		e, _ = r.Client.ExplainInstance(ctx, i.ID) // the page is useful without it
 	}
 	if e.Instance.Node != i.Node { // it has moved meanwhile
 		return api.InstanceExplanation{Instance: i}

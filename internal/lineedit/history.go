@@ -21,7 +21,7 @@ const (
 	lockTimeout  = 2 * time.Second
 )
 
-// History holds earlier lines. Its file has one on each line, oldest first, and is shared by all
+// History holds earlier lines. Its file lists them oldest first, and is shared by all
 // processes. A file that is not a regular one, such as a link to /dev/null, is left alone.
 type History struct {
 	file  string
