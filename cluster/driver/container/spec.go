@@ -5,6 +5,7 @@ import (
 	"math"
 	"net/netip"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"time"
@@ -86,6 +87,8 @@ func (d *Driver) engineConfig(instance driver.Instance, from string) *container.
 // because tenants expect ping. The port drops forged frames.
 func hostConfig(instance driver.Instance, networkID string) *container.HostConfig {
 	spec, memory, pids := instance.Spec, driver.MemoryLimit(instance.Spec.Requirements), instance.Spec.Requirements.Pids
+	// An overcommitted node may promise more CPUs than it has, but the engine refuses such a limit.
+	cpu := min(spec.Requirements.VCPUs, cluster.CPU(runtime.NumCPU())*cluster.VCPU)
 	host := &container.HostConfig{
 		NetworkMode: container.NetworkMode(networkID),
 		Privileged:  spec.Privileged,
@@ -94,7 +97,7 @@ func hostConfig(instance driver.Instance, networkID string) *container.HostConfi
 		Resources: container.Resources{
 			Memory:     memory,
 			MemorySwap: memory, // memory and swap together, so there is no swap
-			NanoCPUs:   int64(spec.Requirements.VCPUs) * 1e6,
+			NanoCPUs:   int64(cpu) * 1e6,
 			PidsLimit:  &pids,
 		},
 	}
