@@ -90,10 +90,10 @@ func (c *Cluster) setKnown(n *node, known bool) {
 // stay.
 func (c *Cluster) Inventory(id string, state cluster.NodeState, status payload.NodeStatus, reports []payload.InstanceReport) {
 	n := c.node(id)
-	for instance, h := range n.holds {
-		if h.reported {
+	for instance, before := range n.holds {
+		if h := before; h.reported {
 			h.reported, h.resources, h.current = false, none, 0
-			c.set(n, instance, h)
+			c.set(n, instance, before, h, "")
 		}
 	}
 	for _, report := range reports {
@@ -117,7 +117,8 @@ func (c *Cluster) Status(id string, state cluster.NodeState, status payload.Node
 // Report records a node's report on one instance, and ends the reservation that it answers.
 func (c *Cluster) Report(id string, report payload.InstanceReport) {
 	n := c.node(id)
-	h := n.holds[report.Instance]
+	before := n.holds[report.Instance]
+	h := before
 	h.reported = report.State != cluster.Gone && report.State != cluster.Failed
 	h.resources, h.current = nonNegative(report.Resources), report.Generation
 	// the report on an ended instance does not name the group of a newer generation's reservation
@@ -125,9 +126,9 @@ func (c *Cluster) Report(id string, report payload.InstanceReport) {
 		h.group = group{report.Tenant, report.Spread}
 	}
 	if !h.until.IsZero() && report.Generation >= h.requested {
-		h.until, h.reserved, h.requested = time.Time{}, none, 0
+		h = h.unreserved()
 	}
-	c.set(n, report.Instance, h)
+	c.set(n, report.Instance, before, h, "")
 }
 
 // Expire ends the reservations whose deadline has passed. Place does that, too.
@@ -140,8 +141,7 @@ func (c *Cluster) Expire(now time.Time) {
 			continue
 		}
 		if h, held := n.holds[r.instance]; held && h.until.Equal(r.until) {
-			h.until, h.reserved, h.requested = time.Time{}, none, 0
-			c.set(n, r.instance, h)
+			c.set(n, r.instance, h, h.unreserved(), "")
 		}
 	}
 	c.expiring = c.expiring[done:]
@@ -158,18 +158,21 @@ func (c *Cluster) node(id string) *node {
 	return c.nodes[position]
 }
 
-// set changes a hold, and keeps home at the node with the instance's newest generation.
-func (c *Cluster) set(n *node, instance string, h hold) {
-	n.set(instance, h)
+// set changes a hold from before to h, and keeps home at the node with the instance's newest
+// generation. why explains a new decision, and is otherwise empty.
+func (c *Cluster) set(n *node, instance string, before, h hold, why string) {
+	n.set(instance, before, h)
 	c.memo.update(n)
 	at, found := c.home[instance]
 	switch {
 	case found && at.position == n.position:
 		if h.empty() {
 			delete(c.home, instance)
+		} else if why != "" {
+			c.home[instance] = home{n.position, why}
 		}
 	case !h.empty() && (!found || c.nodes[at.position].holds[instance].newest() <= h.newest()):
-		c.home[instance] = home{position: n.position}
+		c.home[instance] = home{n.position, why}
 	}
 }
 

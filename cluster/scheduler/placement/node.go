@@ -63,6 +63,11 @@ func (h hold) counts() cluster.Resources {
 
 func (h hold) empty() bool { return !h.reported && h.until.IsZero() }
 
+func (h hold) unreserved() hold {
+	h.until, h.reserved, h.requested = time.Time{}, none, 0
+	return h
+}
+
 func (h hold) reservations() int {
 	if h.until.IsZero() {
 		return 0
@@ -81,9 +86,8 @@ func (h hold) newest() uint64 {
 // free is what the node has left to promise.
 func (n *node) free() cluster.Resources { return n.limit.Sub(n.taken) }
 
-// set replaces an instance's hold.
-func (n *node) set(instance string, h hold) {
-	before := n.holds[instance]
+// set replaces an instance's hold. The caller has already looked up the present one.
+func (n *node) set(instance string, before, h hold) {
 	n.taken = n.taken.Sub(before.counts()).Add(h.counts())
 	n.count(before.group, -1)
 	n.reservations += h.reservations() - before.reservations()

@@ -63,8 +63,7 @@ func (c *Cluster) repeated(request *payload.PlacementRequest) (int, bool) {
 	if view := c.view(request); view.Feasible(position) && request.Resources == h.reserved {
 		return position, true
 	}
-	h.until, h.reserved, h.requested = time.Time{}, none, 0
-	c.set(n, request.Instance, h)
+	c.set(n, request.Instance, h, h.unreserved(), "")
 	return 0, false
 }
 
@@ -86,13 +85,11 @@ func (c *Cluster) view(request *payload.PlacementRequest) *Nodes {
 
 func (c *Cluster) reserve(request *payload.PlacementRequest, position int, why string, now time.Time) {
 	n := c.nodes[position]
-	h := n.holds[request.Instance]
+	before := n.holds[request.Instance]
+	h := before
 	h.until, h.reserved, h.requested = now.Add(c.config.Reservation), request.Resources, request.Generation
 	h.group = group{request.Tenant, request.Spread}
-	c.set(n, request.Instance, h)
-	if c.home[request.Instance].position == position {
-		c.home[request.Instance] = home{position, why}
-	}
+	c.set(n, request.Instance, before, h, why)
 	c.expiring = append(c.expiring, reservation{position: position, instance: request.Instance, until: h.until})
 	if request.Together != "" {
 		c.keep(request, position, now)
@@ -118,7 +115,7 @@ func (c *Cluster) keep(request *payload.PlacementRequest, position int, now time
 	if h.reserved == none {
 		h.until = time.Time{}
 	}
-	n.set(name, h)
+	n.set(name, n.holds[name], h)
 	c.memo.update(n)
 }
 
