@@ -202,6 +202,7 @@ func (w *world) hook(f func(n *node, step string)) { w.onStep.Store(&f) }
 // repair ends all faults, and leaves time for one round of repeated stops.
 func (w *world) repair() {
 	w.onStep.Store(nil)
+	synctest.Wait() // a command can fail before the kill that broke it has finished
 	w.network.Partition()
 	for _, n := range w.nodes {
 		if n.full.Store(false); !n.alive() {
