@@ -77,7 +77,8 @@ type ExternalIP struct {
 	Tenant  string     `json:"tenant"`
 	// id of the instance that it is attached to, or being detached from
 	Instance string          `json:"instance,omitempty"`
-	Subnet   string          `json:"subnet,omitempty"` // that instance's
+	Service  string          `json:"service,omitempty"` // id; in place of Instance
+	Subnet   string          `json:"subnet,omitempty"`  // of that instance or service
 	State    ExternalIPState `json:"state"`
 	// why it is in its state, for the user
 	Reason  string    `json:"reason,omitempty"`

@@ -19,6 +19,11 @@ const (
 	FeatureContainerUser  Feature = "container_user"
 	FeatureIPv4Only       Feature = "ipv4_only"
 	FeatureOCIArchive     Feature = "oci_archive"
+	FeatureHealthCommand  Feature = "health_command"
+	FeatureSecrets        Feature = "secrets"
+	FeatureFiles          Feature = "files"
+	FeatureCapabilities   Feature = "capabilities"
+	FeatureShm            Feature = "shm"
 )
 
 // Features are those of this program.
@@ -26,6 +31,7 @@ func Features() []Feature {
 	return []Feature{
 		FeatureMachineTunnels, FeatureEntrypoint, FeatureOnExit, FeatureNewPrivileges,
 		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only, FeatureOCIArchive,
+		FeatureHealthCommand, FeatureSecrets, FeatureFiles, FeatureCapabilities, FeatureShm,
 	}
 }
 

@@ -50,6 +50,18 @@ type Instance struct {
 	Changed     time.Time `json:"changed"` // of State
 	// cnci: its address on the underlay, as its agent reported it
 	Underlay netip.Addr `json:"underlay,omitzero"`
+	// cnci: since when its agent has not been connected; zero while it is
+	AgentLost time.Time `json:"agent_lost,omitzero"`
+
+	Service  string `json:"service,omitempty"`  // id of the service that it belongs to
+	Revision uint64 `json:"revision,omitempty"` // of that service
+	Job      string `json:"job,omitempty"`      // id of the job that it belongs to
+	Run      uint64 `json:"run,omitempty"`      // number of that job's run
+	Number   int    `json:"number,omitempty"`   // in its service or run, from 1
+
+	// results of its checks since its program last started; see Ready
+	Probe Verdict `json:"probe,omitzero"` // by its CNCI
+	Check Verdict `json:"check,omitzero"` // by its node
 }
 
 // ImageVolumes says whether a container has anonymous volumes on its node for the VOLUME

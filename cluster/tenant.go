@@ -46,7 +46,9 @@ type Subnet struct {
 	Prefix6  netip.Prefix `json:"prefix6,omitzero"`
 	Gateway6 netip.Addr   `json:"gateway6,omitzero"`
 	// instance id of its CNCI; empty before it has one
-	CNCI      string         `json:"cnci"`
+	CNCI string `json:"cnci"`
+	// instance id of the CNCI that serves while the node of the first one is missing
+	StandIn   string         `json:"stand_in,omitempty"`
 	Allocated []AddressRange `json:"allocated,omitempty"` // host numbers in use, sorted, merged
 	Created   time.Time      `json:"created"`
 }

@@ -7,9 +7,20 @@ type Options struct {
 	Init       bool   `json:"init,omitempty" doc:"container: run an init as PID 1, which forwards signals and reaps orphans; a process always has one"`
 	StopSignal Signal `json:"stop_signal,omitempty" doc:"container, process: the signal that asks it to stop, such as SIGINT; the default is the image's, or SIGTERM"`
 	IPv4Only   bool   `json:"ipv4_only,omitempty" doc:"its instances get no IPv6 address and no AAAA record"`
+
+	Health       *Health       `json:"health,omitempty" doc:"the check that an instance must pass to be ready"`
+	Secrets      []string      `json:"secrets,omitempty" maxItems:"32" doc:"names of the tenant's secrets that its instances find in /run/secrets"`
+	Files        []File        `json:"files,omitempty" maxItems:"32" doc:"files that are put into its instances, at most 64 KiB in all"`
+	Capabilities *Capabilities `json:"capabilities,omitempty" doc:"container: Linux capabilities to add and to drop"`
+	ShmMiB       int64         `json:"shm_mib,omitempty" doc:"container, process: size of /dev/shm; half its memory by default, and at least 64"`
 }
 
 func (o Options) validate(kind Kind, problems *Problems) {
+	if o.Health != nil {
+		o.Health.WithDefaults().validate(kind, problems)
+	}
+	o.validateSecrets(problems)
+	problems.AddIf(len(o.Files) > MaxFiles, "files", "must be at most %d", MaxFiles)
 	if kind == KindVM {
 		problems.AddIf(o.Init, "init", "is for containers; a virtual machine runs the init of its image")
 		problems.AddIf(o.StopSignal != "", "stop_signal", "is for containers and processes; a virtual machine is stopped by its power button")
@@ -29,6 +40,21 @@ func (o Options) features() (needs []Feature) {
 	}
 	if o.IPv4Only {
 		needs = append(needs, FeatureIPv4Only)
+	}
+	if o.Health != nil && len(o.Health.Command) > 0 {
+		needs = append(needs, FeatureHealthCommand)
+	}
+	if len(o.Secrets) > 0 {
+		needs = append(needs, FeatureSecrets)
+	}
+	if len(o.Files) > 0 {
+		needs = append(needs, FeatureFiles)
+	}
+	if o.Capabilities != nil {
+		needs = append(needs, FeatureCapabilities)
+	}
+	if o.ShmMiB != 0 {
+		needs = append(needs, FeatureShm)
 	}
 	return needs
 }

@@ -74,6 +74,15 @@ var least = map[string]Level{
 	"delete-volume": Member,
 
 	// SSH keys
+	"list-services": Viewer,
+	"get-service":   Viewer,
+
+	"list-jobs": Viewer,
+	"get-job":   Viewer,
+
+	"list-secrets": Viewer,
+	"get-secret":   Viewer,
+
 	"list-ssh-keys":  Viewer,
 	"get-ssh-key":    Viewer,
 	"create-ssh-key": Member,

@@ -14,11 +14,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/uuid"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/access"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/stream"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -32,6 +36,7 @@ var expected = map[string]string{
 		GET /instances/{}/explanation,
 		GET /usage, GET /summary, GET /history, GET /events, GET /watch, GET /workloads, GET /workloads/{},
 		GET /images, GET /images/{}, GET /volumes, GET /volumes/{}, GET /ssh-keys, GET /ssh-keys/{},
+		GET /services, GET /services/{}, GET /jobs, GET /jobs/{}, GET /secrets, GET /secrets/{},
 		GET /external-ips, GET /external-ips/{}, GET /pools, GET /pools/{}, GET /cncis, GET /cncis/{},
 		GET /tenants/{}, GET /tenants/{}/quota`,
 	"member": `POST /instances, DELETE /instances, DELETE /instances/{}, POST /instances/{}/start,
@@ -266,7 +271,22 @@ func furnish(t *testing.T, a *apiservertest.API, tenant string) map[string]strin
 	instance := sure(c.CreateInstances(ctx, api.CreateInstances{Workload: "web", Name: "web"}))(t)[0]
 	a.Until("the instance fails", func() bool { return sure(c.Instance(ctx, "web"))(t).State == cluster.Failed })
 	const key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIM1b9APNZdHfq+0wN+Qm9lnqYSbPpK7h13Iheh5Qq4O5"
+	service, job, secret := uuid.NewString(), uuid.NewString(), uuid.NewString()
+	a.Change(func(tx store.Tx) error {
+		return state.Services.Add(tx, cluster.Service{ID: service, Name: "web", Tenant: tenant})
+	})
+
+	a.Change(func(tx store.Tx) error {
+		return state.Jobs.Add(tx, cluster.Job{ID: job, Name: "web", Tenant: tenant})
+	})
+
+	a.Change(func(tx store.Tx) error {
+		return state.Secrets.Add(tx, cluster.Secret{ID: secret, Name: "web", Tenant: tenant})
+	})
 	return map[string]string{
+		"services":     service,
+		"jobs":         job,
+		"secrets":      secret,
 		"tenants":      tenant,
 		"workloads":    workload.ID,
 		"instances":    instance.ID,

@@ -197,6 +197,9 @@ func newAPI(mux *http.ServeMux, version string) huma.API {
 func (s *Server) register(to audiences) {
 	s.registerInstances(to)
 	s.registerWorkloads(to)
+	s.registerServices(to)
+	s.registerJobs(to)
+	s.registerSecrets(to)
 	s.registerImages(to)
 	s.registerVolumes(to)
 	s.registerSSHKeys(to)

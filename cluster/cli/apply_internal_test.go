@@ -38,6 +38,8 @@ func set(t *testing.T, field reflect.Value) {
 		field.SetFloat(7)
 	case reflect.Slice:
 		field.Set(reflect.MakeSlice(field.Type(), 1, 1))
+	case reflect.Pointer:
+		field.Set(reflect.New(field.Type().Elem()))
 	case reflect.Map:
 		field.Set(reflect.MakeMap(field.Type()))
 		field.SetMapIndex(reflect.ValueOf("key"), reflect.ValueOf("value"))

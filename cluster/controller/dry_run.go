@@ -46,7 +46,7 @@ func (c *Controller) DryRun(ctx context.Context, tenant string, workloads []Work
 	err := c.afterDeletions(ctx, tenant, func(tx store.Tx) error {
 		t = trial{}
 		for i := 0; i < len(workloads) && t.goesOn(ctx); i++ {
-			workload, err := c.newWorkload(tenant, workloads[i])
+			workload, err := c.NewWorkload(tenant, workloads[i])
 			if err == nil {
 				err = state.Workloads.Add(tx, workload)
 			}

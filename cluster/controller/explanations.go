@@ -71,7 +71,7 @@ func (c *Controller) explained(tx store.Tx, tenant string, request ExplainReques
 	if request.New == nil {
 		return state.Workloads.Find(tx, tenant, request.Workload)
 	}
-	workload, err := c.newWorkload(tenant, WorkloadRequest{Name: request.New.Name, Spec: request.New.Spec})
+	workload, err := c.NewWorkload(tenant, WorkloadRequest{Name: request.New.Name, Spec: request.New.Spec})
 	if err != nil {
 		return workload, fmt.Errorf("workload %q: %w", workload.Name, err)
 	}

@@ -18,15 +18,15 @@ import (
 
 // CreateWorkload adds a recipe. ErrPermission: a tenant may not make public ones.
 func (c *Controller) CreateWorkload(ctx context.Context, scope string, request WorkloadRequest) (cluster.Workload, error) {
-	workload, err := c.newWorkload(scope, request)
+	workload, err := c.NewWorkload(scope, request)
 	if err != nil {
 		return workload, err
 	}
 	return workload, Of(c, state.Workloads).Add(ctx, workload)
 }
 
-// newWorkload validates a request and returns the row for it.
-func (c *Controller) newWorkload(scope string, request WorkloadRequest) (cluster.Workload, error) {
+// NewWorkload validates a request and returns the row for it, which it does not store.
+func (c *Controller) NewWorkload(scope string, request WorkloadRequest) (cluster.Workload, error) {
 	workload := cluster.Workload{
 		ID: uuid.NewString(), Name: request.Name, Tenant: scope, Visibility: request.Visibility,
 		Spec: request.Spec.WithDefaults(), Created: time.Now().UTC(),
@@ -79,6 +79,12 @@ func (c *Controller) Workloads(ctx context.Context, scope string, p Page) ([]clu
 func (c *Controller) WorkloadName(id string) string {
 	return state.WorkloadName(c.store.Latest(), id)
 }
+
+// ServiceName is the name of a service, or its id when it is gone.
+func (c *Controller) ServiceName(id string) string { return state.ServiceName(c.store.Latest(), id) }
+
+// JobName is the name of a job, or its id when it is gone.
+func (c *Controller) JobName(id string) string { return state.JobName(c.store.Latest(), id) }
 
 // Workload looks a workload up by id or name; a tenant's own goes before a public one of the same
 // name.

@@ -59,6 +59,8 @@ type Start struct {
 	Volumes    []Volume `cbor:"10,keyasint,omitempty"`
 	// the uploaded image that it starts from; nil: the node finds the image by its name
 	Image *Image `cbor:"9,keyasint,omitempty"`
+	// host:port of the controller from which the node fetches the values of Spec.Secrets
+	SecretsAt string `cbor:"11,keyasint,omitempty"`
 }
 
 // Image is the content of an uploaded image, and the controller from which the node downloads it.

@@ -248,3 +248,9 @@ func (a *API) Get(certificate, path string) *http.Response {
 	response.Body = io.NopCloser(bytes.NewReader(text))
 	return response
 }
+
+// Change writes to the store, for rows that no request can make.
+func (a *API) Change(change func(store.Tx) error) {
+	_, err := a.db.Update(a.t.Context(), change)
+	must(a.t, err)
+}

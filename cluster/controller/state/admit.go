@@ -32,6 +32,8 @@ type Template struct {
 	// generated. Admit keeps every field but those of an instance's identity and status.
 	Instance cluster.Instance
 	Count    int
+	// Subnet is the id of the subnet that the instances are put into if it has room.
+	Subnet string
 
 	site     Site
 	volumes  []cluster.Volume  // created with each instance
@@ -46,6 +48,10 @@ func (s Site) Template(r store.Reader, tenant string, workload cluster.Workload,
 	if err != nil {
 		return Template{}, err
 	}
+	return s.template(r, tenant, workload, image, more)
+}
+
+func (s Site) template(r store.Reader, tenant string, workload cluster.Workload, image *cluster.ImageContent, more []Attachment) (Template, error) {
 	volumes, err := s.volumesOf(r, workload, tenant)
 	if err != nil {
 		return Template{}, fmt.Errorf("workload %q: %w", workload.Name, err)
@@ -84,15 +90,11 @@ func (s Site) Replacement(r store.Reader, original cluster.Instance, name string
 // Errors: ErrOverQuota, ErrExists (a name), ErrConflict (a port or a volume), ErrNotFound,
 // ErrInvalid, ErrPermission, ErrTooLarge, ErrNoCapacity. After an error the transaction must fail.
 func Admit(tx store.Tx, t Template) (cluster.Batch, error) {
-	tenant, err := Tenants.Get(tx, t.Instance.Tenant)
+	tenant, err := t.permitted(tx)
 	if err != nil {
-		return cluster.Batch{}, NoSuch("tenant", t.Instance.Tenant)
+		return cluster.Batch{}, err
 	}
 	workload := WorkloadName(tx, t.Instance.Workload)
-	if t.Instance.Spec.Privileged && !tenant.Permissions.PrivilegedContainers {
-		return cluster.Batch{}, fmt.Errorf("workload %q: %w: tenant %s may not run privileged instances; an operator can allow it",
-			workload, cluster.ErrPermission, tenant.Name)
-	}
 	batch := t.batch(time.Now().UTC())
 	if err := reserveQuota(tx, tenant, batch); err != nil {
 		return cluster.Batch{}, err
@@ -109,6 +111,21 @@ func Admit(tx store.Tx, t Template) (cluster.Batch, error) {
 	return batch, t.attachVolumes(tx, batch)
 }
 
+// permitted returns the tenant if it may run the instances and has their secrets.
+func (t Template) permitted(r store.Reader) (cluster.Tenant, error) {
+	tenant, err := Tenants.Get(r, t.Instance.Tenant)
+	if err != nil {
+		return tenant, NoSuch("tenant", t.Instance.Tenant)
+	}
+	workload := WorkloadName(r, t.Instance.Workload)
+	if t.Instance.Spec.Privileged && !tenant.Permissions.PrivilegedContainers {
+		return tenant, fmt.Errorf("workload %q: %w: tenant %s may not run privileged instances; an operator can allow it",
+			workload, cluster.ErrPermission, tenant.Name)
+	}
+	_, err = SecretVersions(r, tenant.ID, t.Instance.Spec.Secrets)
+	return tenant, cluster.Wrap(err, "workload %q", workload)
+}
+
 // batch clears what identifies an instance and what records its life. Other fields are kept, so
 // that a replacement inherits those that are added later.
 func (t Template) batch(now time.Time) cluster.Batch {
@@ -117,6 +134,7 @@ func (t Template) batch(now time.Time) cluster.Batch {
 	i.Desired, i.State, i.Generation = cluster.WantActive, cluster.Pending, 1
 	i.Node, i.Bound, i.Underlay, i.Explanation = "", false, netip.Addr{}, ""
 	i.ImageVolumes = ""
+	i.Probe, i.Check, i.AgentLost = cluster.Verdict{}, cluster.Verdict{}, time.Time{}
 	i.Reason, i.Refusals, i.ExitCode, i.Restarts = "", nil, nil, 0
 	i.Replaces, i.Replacement, i.Retired = "", "", false
 	i.Created, i.Changed = now, now
@@ -151,7 +169,7 @@ func reserveQuota(tx store.Tx, tenant cluster.Tenant, batch cluster.Batch) error
 // original if that has room, because subnets do not reach each other. There it takes over the
 // original's ports.
 func (t Template) reserveNetwork(tx store.Tx, tenant cluster.Tenant, now time.Time) ([]cluster.BatchSegment, error) {
-	preferred := ""
+	preferred := t.Subnet
 	if t.original != nil {
 		preferred = t.original.Subnet
 	}

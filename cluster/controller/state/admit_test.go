@@ -95,7 +95,7 @@ func TestReplacementEqualsItsOriginal(t *testing.T) {
 	identity := []string{"ID", "Name", "MAC", "Addresses", "FirstPort", "Created", "Replaces"}
 	status := []string{
 		"Desired", "State", "Changed", "Generation", "Node", "Bound", "Underlay", "Replacement", "Retired",
-		"Reason", "Refusals", "ExitCode", "Restarts", "Explanation", "ImageVolumes",
+		"Reason", "Refusals", "ExitCode", "Restarts", "Explanation", "ImageVolumes", "AgentLost", "Probe", "Check",
 	}
 	f := newFixture(t)
 	f.red.Permissions.PrivilegedContainers = true
@@ -104,6 +104,9 @@ func TestReplacementEqualsItsOriginal(t *testing.T) {
 	original.Desired, original.State, original.Generation = "", "", 0
 	fill(t, reflect.ValueOf(&original).Elem())
 	f.must(func(tx store.Tx) error { return Instances.Put(tx, original) })
+	f.must(func(tx store.Tx) error {
+		return Secrets.Add(tx, cluster.Secret{ID: "secret", Tenant: f.red.ID, Name: original.Spec.Secrets[0]})
+	})
 
 	next := f.replacement(original)
 	for field, want := range reflect.ValueOf(original).Fields() {

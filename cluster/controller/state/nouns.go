@@ -20,6 +20,8 @@ var Instances = own(Noun[cluster.Instance]{
 		index(bySubnet, func(i cluster.Instance) string { return i.Subnet }),
 		index(ByWorkload, func(i cluster.Instance) string { return i.Workload }),
 		index(ByState, func(i cluster.Instance) string { return string(i.State) }),
+		index(ByService, func(i cluster.Instance) string { return i.Service }),
+		index(ByJob, func(i cluster.Instance) string { return i.Job }),
 		{Name: ByGroup, Keys: groupsOf},
 		byTenantState,
 		inReplacement,

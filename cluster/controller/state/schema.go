@@ -21,6 +21,8 @@ const (
 	ByGroup    = "group" // of instances: see TogetherKey
 	ByPool     = "pool"
 	ByInstance = "instance"
+	ByService  = "service"
+	ByJob      = "job"
 
 	ByTenantState = "tenant-state" // of instances: TENANT/STATE, with a count
 	ByTopic       = "topic"        // of events: see eventsByTopic
@@ -95,6 +97,8 @@ var migrations = []store.Migration{
 	{Number: 4, Name: "users", Apply: func(context.Context, *store.RawTables) error { return nil }},
 	// It adds requirements.placement and copy_of, which an older program would drop from its rows.
 	{Number: 5, Name: "placement", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// It adds the tables of services, jobs and secrets, and fields of instances and workloads.
+	{Number: 6, Name: "services", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.

@@ -1,0 +1,92 @@
+package api
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Service keeps a number of instances of a workload running behind one name and one address.
+type Service struct {
+	ID          string               `json:"id" doc:"UUID"`
+	Name        string               `json:"name" doc:"its DNS name; its instances are NAME-1, NAME-2, …"`
+	Tenant      string               `json:"tenant" doc:"id of its owner"`
+	Project     string               `json:"project" doc:"name of the manifest that it belongs to, if any"`
+	Workload    string               `json:"workload" doc:"name of its workload"`
+	Kind        cluster.Kind         `json:"kind"`
+	Image       string               `json:"image" doc:"image of its current revision"`
+	Labels      map[string]string    `json:"labels" nullable:"false"`
+	Count       int                  `json:"count" doc:"number of instances that it should have"`
+	Ready       int                  `json:"ready" doc:"number of its instances that are ready"`
+	Updated     int                  `json:"updated" doc:"number of its instances that run the current revision and are ready"`
+	Ended       int                  `json:"ended" doc:"number of its instances that have exited with code 0 and stay so, as their on_exit allows"`
+	State       ServiceState         `json:"state" doc:"ready, degraded, updating, rolling-back, paused, failed, ended or deleting"`
+	Reason      string               `json:"reason" doc:"what it waits for, or why its last update failed"`
+	Address     netip.Addr           `json:"address" doc:"virtual address in its tenant's network"`
+	ExternalIPs []netip.Addr         `json:"external_ips" nullable:"false"`
+	Ports       []PublishedPort      `json:"ports" nullable:"false" doc:"endpoints of its published ports"`
+	Revision    uint64               `json:"revision" doc:"number of the revision that its instances should run"`
+	Previous    uint64               `json:"previous_revision,omitempty" doc:"number of the revision that a rollback returns to"`
+	Rollout     cluster.RolloutState `json:"rollout" doc:"state of its last update: updating, paused, rolling-back, rolled-back, complete or failed"`
+	Update      cluster.UpdatePolicy `json:"update" doc:"with its defaults"`
+	OnLost      cluster.LostPolicy   `json:"on_lost" doc:"replace or wait: what it does about instances on a missing node"`
+	Created     time.Time            `json:"created"`
+}
+
+// ServiceState sums a service up in one word.
+type ServiceState string
+
+// States of a service.
+const (
+	ServiceReady       ServiceState = "ready"    // count instances are ready, and no others exist
+	ServiceDegraded    ServiceState = "degraded" // it has more or fewer, and no update is under way
+	ServiceUpdating    ServiceState = "updating" // also to its first revision
+	ServiceRollingBack ServiceState = "rolling-back"
+	ServicePaused      ServiceState = "paused"
+	ServiceFailed      ServiceState = "failed" // a first revision or a rollback missed its deadline
+	ServiceEnded       ServiceState = "ended"  // all its instances have ended with code 0
+	ServiceDeleting    ServiceState = "deleting"
+)
+
+// PutService creates a service, or makes it match. Empty fields take their defaults.
+type PutService struct {
+	Workload string               `json:"workload" minLength:"1" maxLength:"64" doc:"name or id"`
+	Recipe   *CreateWorkload      `json:"recipe,omitempty" doc:"creates or replaces the tenant's workload of that name in the same transaction"`
+	Project  string               `json:"project,omitempty" doc:"name of the manifest that it belongs to; services of one project share a subnet"`
+	Count    *int                 `json:"count,omitempty" doc:"number of instances; if absent, it keeps its count, or starts with 1"`
+	Labels   map[string]string    `json:"labels,omitempty" maxProperties:"64"`
+	Update   cluster.UpdatePolicy `json:"update,omitzero" required:"false"`
+	OnLost   cluster.LostPolicy   `json:"on_lost,omitempty" doc:"replace or wait; the default is replace for containers and processes without volumes or requirements.together"`
+	Force    bool                 `json:"force,omitempty" doc:"allow the change to discard data that is on no volume, such as a VM's root disk"`
+}
+
+// Applied says what a PUT did, or would do.
+type Applied struct {
+	Result   PutResult      `json:"result" doc:"created, changed or unchanged"`
+	Fields   []string       `json:"fields" nullable:"false" doc:"keys that differ, such as count or image"`
+	Effect   cluster.Effect `json:"effect,omitempty" doc:"what happens to a service's instances: none, restart or replace"`
+	Revision uint64         `json:"revision,omitempty" doc:"the service's revision afterwards"`
+}
+
+// PutResult is the result of a PUT.
+type PutResult string
+
+// Results of a PUT.
+const (
+	PutCreated   PutResult = "created"
+	PutChanged   PutResult = "changed"
+	PutUnchanged PutResult = "unchanged"
+)
+
+// ScaleService sets the number of a service's instances.
+type ScaleService struct {
+	Count int  `json:"count" minimum:"0"`
+	Force bool `json:"force,omitempty" doc:"allow it to discard data that is on no volume"`
+}
+
+// RestartService restarts a service's instances as an update does.
+type RestartService struct {
+	Pull  bool `json:"pull,omitempty" doc:"pull the image again, and replace the instances"`
+	Force bool `json:"force,omitempty" doc:"allow it to discard data that is on no volume"`
+}

@@ -1,0 +1,64 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+)
+
+func servicePath(ref string) string { return "services/" + url.PathEscape(ref) }
+
+// Services lists the tenant's services.
+func (c *Client) Services(ctx context.Context) ([]api.Service, error) {
+	return all[api.Service](ctx, c, "services", nil)
+}
+
+// Service shows one, by id or name.
+func (c *Client) Service(ctx context.Context, ref string) (api.Service, error) {
+	return get[api.Service](ctx, c, servicePath(ref), nil)
+}
+
+// PutService creates a service or makes it match, and says what that changed.
+func (c *Client) PutService(ctx context.Context, name string, request api.PutService) (api.Applied, error) {
+	return exchange[api.Applied](ctx, c, http.MethodPut, servicePath(name), nil, request)
+}
+
+// ScaleService sets the number of a service's instances.
+func (c *Client) ScaleService(ctx context.Context, ref string, request api.ScaleService) (api.Service, error) {
+	return exchange[api.Service](ctx, c, http.MethodPost, servicePath(ref)+"/scale", nil, request)
+}
+
+// RestartService restarts a service's instances as an update does.
+func (c *Client) RestartService(ctx context.Context, ref string, request api.RestartService) (api.Service, error) {
+	return exchange[api.Service](ctx, c, http.MethodPost, servicePath(ref)+"/restart", nil, request)
+}
+
+// RollBackService returns a service to its last good revision. With force that may discard data
+// that is on no volume.
+func (c *Client) RollBackService(ctx context.Context, ref string, force bool) (api.Service, error) {
+	return exchange[api.Service](ctx, c, http.MethodPost, servicePath(ref)+"/rollback", forced(force), nil)
+}
+
+// PauseService pauses a service's update.
+func (c *Client) PauseService(ctx context.Context, ref string) (api.Service, error) {
+	return exchange[api.Service](ctx, c, http.MethodPost, servicePath(ref)+"/pause", nil, nil)
+}
+
+// ResumeService continues a paused or failed update.
+func (c *Client) ResumeService(ctx context.Context, ref string) (api.Service, error) {
+	return exchange[api.Service](ctx, c, http.MethodPost, servicePath(ref)+"/resume", nil, nil)
+}
+
+// DeleteService begins to delete a service and its instances. Volumes and secrets stay.
+func (c *Client) DeleteService(ctx context.Context, ref string) error {
+	return c.call(ctx, http.MethodDelete, servicePath(ref), nil, nil, nil)
+}
+
+func forced(force bool) url.Values {
+	if force {
+		return url.Values{"force": {"true"}}
+	}
+	return nil
+}

@@ -1,0 +1,47 @@
+package controller
+
+import (
+	"errors"
+	"net/netip"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+func init() {
+	sampleRows = append(sampleRows, func(tx store.Tx, tenant string) error {
+		now, second := time.Now().UTC(), cluster.Duration(time.Second)
+		labels := map[string]string{"tier": "front"}
+		recipe := cluster.Recipe{Workload: "bbbbbbbb-0000-4000-8000-000000000000", Name: "shop", Spec: cluster.WorkloadSpec{
+			Kind: cluster.KindContainer, Image: "shop:1",
+			Options: cluster.Options{
+				Health:       &cluster.Health{Port: 80, Path: "/", Interval: second, Timeout: second, Retries: 1, StartPeriod: second, NoRestart: true},
+				Secrets:      []string{"password"},
+				Files:        []cluster.File{{Target: "/etc/shop", Content: "AA==", Base64: true, Mode: "0600"}},
+				Capabilities: &cluster.Capabilities{Add: []string{"CHOWN"}, Drop: []string{"ALL"}},
+				ShmMiB:       64,
+			},
+		}}
+		revision := cluster.Revision{Number: 1, Recipe: recipe, Secrets: map[string]uint64{"password": 1}, Restarts: 1, Pulls: 1, Created: now}
+		return errors.Join(
+			state.Secrets.Add(tx, cluster.Secret{
+				ID: "bbbbbbbb-0000-4000-8000-000000000001", Name: "password", Tenant: tenant, Version: 1, Sealed: []byte{1}, Created: now, Changed: now,
+			}),
+			state.Services.Add(tx, cluster.Service{
+				ID: "bbbbbbbb-0000-4000-8000-000000000002", Name: "shop", Tenant: tenant, Current: revision, Previous: &revision,
+				Spec: cluster.ServiceSpec{
+					Project: "shop", Labels: labels, OnLost: cluster.WaitForLost,
+					Update: cluster.UpdatePolicy{Parallel: 2, Stable: &second, Deadline: second, OnFailure: cluster.PauseOnFailure},
+				},
+				Rollout: cluster.Rollout{State: cluster.RolloutPaused, Reason: "on request", Started: now, Changed: now},
+				Address: netip.MustParseAddr("172.16.0.250"), Created: now,
+			}),
+			state.Jobs.Add(tx, cluster.Job{
+				ID: "bbbbbbbb-0000-4000-8000-000000000003", Name: "report", Tenant: tenant, Recipe: recipe, Scheduled: now, Created: now,
+				Spec: cluster.JobSpec{Project: "shop", Labels: labels, Schedule: "@daily", TimeZone: "UTC", Count: 1, Parallel: 1, Retries: 1, Timeout: second, Keep: 1},
+				Runs: []cluster.Run{{ID: "bbbbbbbb-0000-4000-8000-000000000004", Number: 1, State: cluster.RunSucceeded, Scheduled: now, Started: now, Finished: now, Created: 1, Succeeded: 1, ExitCode: new(int)}},
+			}))
+	})
+}

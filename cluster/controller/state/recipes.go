@@ -1,0 +1,77 @@
+package state
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// RecipeOf returns a workload as it is now, for a service or job of the tenant. If edited is not
+// nil, that validated workload first takes the place of the tenant's own of the same name, or is
+// created. Instances of the old one keep their recipe.
+func (s Site) RecipeOf(tx store.Tx, tenant, ref string, edited *cluster.Workload) (cluster.Recipe, error) {
+	if edited != nil {
+		if edited.Name != ref {
+			return cluster.Recipe{}, fmt.Errorf("%w: the recipe is named %q, and the workload %q; give both the same name", cluster.ErrInvalid, edited.Name, ref)
+		}
+		if err := putWorkload(tx, *edited); err != nil {
+			return cluster.Recipe{}, err
+		}
+	}
+	workload, err := Workloads.Find(tx, tenant, ref)
+	if err != nil {
+		return cluster.Recipe{}, err
+	}
+	t, err := s.Template(tx, tenant, workload)
+	if err != nil {
+		return cluster.Recipe{}, err
+	}
+	if _, err := t.permitted(tx); err != nil {
+		return cluster.Recipe{}, err
+	}
+	return cluster.Recipe{Workload: workload.ID, Name: workload.Name, Spec: workload.Spec, Image: t.Instance.Image}, nil
+}
+
+func putWorkload(tx store.Tx, edited cluster.Workload) error {
+	old, err := Workloads.Find(tx, edited.Tenant, edited.Name)
+	switch {
+	case errors.Is(err, cluster.ErrNotFound), err == nil && old.Tenant != edited.Tenant:
+		return Workloads.Add(tx, edited)
+	case err != nil || len(Differences(old.Spec, edited.Spec)) == 0:
+		return err
+	}
+	old.Spec = edited.Spec
+	return Workloads.Update(tx, old)
+}
+
+// TemplateOf describes one instance of a recipe. It starts from the recipe's image, whatever has
+// that name by now.
+func (s Site) TemplateOf(r store.Reader, tenant string, recipe cluster.Recipe) (Template, error) {
+	workload, _ := Workloads.Get(r, recipe.Workload) // its owner decides which images are meant
+	workload.ID, workload.Name, workload.Spec = recipe.Workload, recipe.Name, recipe.Spec
+	return s.template(r, tenant, workload, recipe.Image, nil)
+}
+
+// Differences lists the top-level JSON keys in which two structs differ, in alphabetical order.
+func Differences[T any](a, b T) (keys []string) {
+	fields := func(value T) (all map[string]any) {
+		text, _ := json.Marshal(value) // it is stored as JSON
+		_ = json.Unmarshal(text, &all)
+		return all
+	}
+	one, other := fields(a), fields(b)
+	both := maps.Clone(one)
+	maps.Copy(both, other)
+	for _, key := range slices.Sorted(maps.Keys(both)) {
+		if !reflect.DeepEqual(one[key], other[key]) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}

@@ -1,0 +1,79 @@
+package cluster
+
+import "time"
+
+// Job runs a workload to its end, on request or on a schedule.
+type Job struct {
+	ID     string  `json:"id"`
+	Name   string  `json:"name"`
+	Tenant string  `json:"tenant"`
+	Spec   JobSpec `json:"spec"`
+	Recipe Recipe  `json:"recipe"`
+	// the run that is under way, if any, and those that are kept; the oldest comes first
+	Runs []Run `json:"runs,omitempty"`
+	// scheduled times up to this one have been run or skipped
+	Scheduled time.Time `json:"scheduled,omitzero"`
+	// it is removed when its instances are gone
+	Deleting bool      `json:"deleting,omitempty"`
+	Created  time.Time `json:"created"`
+}
+
+// JobSpec is what a user says about a job beside its workload.
+type JobSpec struct {
+	Project  string            `json:"project,omitempty" doc:"name of the manifest that it belongs to; it runs in the subnet of that project's services"`
+	Labels   map[string]string `json:"labels,omitempty" maxProperties:"64" doc:"its instances have them, too"`
+	Schedule string            `json:"schedule,omitempty" doc:"five fields as in crontab(5), or a word such as @daily; without one it runs on request"`
+	TimeZone string            `json:"time_zone,omitempty" doc:"IANA time zone of the schedule, such as Europe/Dublin; UTC by default"`
+	Count    int               `json:"count,omitempty" doc:"number of instances in a run; 1 by default"`
+	Parallel int               `json:"parallel,omitempty" doc:"how many of them run at a time; 1 by default"`
+	Retries  int               `json:"retries,omitempty" doc:"how often an instance that fails is restarted"`
+	Timeout  Duration          `json:"timeout,omitempty" doc:"time after which a run is stopped and fails; none by default"`
+	Keep     int               `json:"keep,omitempty" doc:"number of finished runs that are kept with their logs; 3 by default"`
+}
+
+// Run is one execution of a job.
+type Run struct {
+	ID        string    `json:"id" doc:"UUID; that of a scheduled run follows from the job and the time"`
+	Number    uint64    `json:"number" doc:"counts the job's runs from 1"`
+	State     RunState  `json:"state" doc:"running, succeeded or failed"`
+	Reason    string    `json:"reason,omitempty" doc:"why it failed, or what it waits for"`
+	Scheduled time.Time `json:"scheduled,omitzero" doc:"the time of the schedule that it is for; absent if it was requested"`
+	Started   time.Time `json:"started"`
+	Finished  time.Time `json:"finished,omitzero"`
+	Created   int       `json:"created_instances" doc:"number of instances created so far"`
+	Succeeded int       `json:"succeeded" doc:"number of instances that exited with code 0"`
+	ExitCode  *int      `json:"exit_code,omitempty" doc:"0, or the exit code of the instance that made it fail"`
+}
+
+// RunState is the state of a run.
+type RunState string
+
+// States of a run.
+const (
+	RunRunning   RunState = "running"
+	RunSucceeded RunState = "succeeded"
+	RunFailed    RunState = "failed"
+)
+
+// Defaults and bounds of jobs.
+const (
+	DefaultKeep   = 3
+	MaxKeep       = 100
+	MaxJobCount   = 1000
+	MaxJobRetries = 100
+)
+
+// Validate checks all but the schedule and its time zone, which package schedule checks. The error
+// is of class ErrInvalid.
+func (s JobSpec) Validate() error {
+	var problems Problems
+	problems.addProject(s.Project)
+	problems.AddLabels("labels", s.Labels)
+	problems.AddIf(s.Count < 0 || s.Count > MaxJobCount, "count", "must be from 1 to %d", MaxJobCount)
+	problems.AddIf(s.Parallel < 0 || s.Parallel > MaxJobCount, "parallel", "must be from 1 to %d", MaxJobCount)
+	problems.AddIf(s.Retries < 0 || s.Retries > MaxJobRetries, "retries", "must be from 0 to %d", MaxJobRetries)
+	problems.AddIf(s.Timeout < 0, "timeout", "must not be negative")
+	problems.AddIf(s.Keep < 0 || s.Keep > MaxKeep, "keep", "must be from 1 to %d", MaxKeep)
+	problems.AddIf(s.TimeZone != "" && s.Schedule == "", "time_zone", "needs a schedule; add one, or remove time_zone")
+	return problems.Err()
+}

@@ -1,0 +1,170 @@
+package cluster
+
+import (
+	"cmp"
+	"net/netip"
+	"time"
+)
+
+// Service keeps a number of instances of a workload running behind one name and one address.
+type Service struct {
+	ID     string      `json:"id"`
+	Name   string      `json:"name"` // its DNS name; its instances are NAME-1, NAME-2, …
+	Tenant string      `json:"tenant"`
+	Spec   ServiceSpec `json:"spec"`
+	// Current is what its instances should run. Its ports are the service's.
+	Current Revision `json:"current"`
+	// Previous is the last revision before Current that was rolled out completely.
+	Previous *Revision  `json:"previous,omitempty"`
+	Rollout  Rollout    `json:"rollout,omitzero"`
+	Subnet   string     `json:"subnet"`  // of its address and all its instances
+	Address  netip.Addr `json:"address"` // virtual, IPv4
+	// it is removed when its instances are gone
+	Deleting bool      `json:"deleting,omitempty"`
+	Created  time.Time `json:"created"`
+}
+
+// ServiceSpec is what a user says about a service beside its workload.
+type ServiceSpec struct {
+	// name of the manifest that it belongs to; services of one project share a subnet
+	Project string            `json:"project,omitempty"`
+	Count   int               `json:"count"`
+	Labels  map[string]string `json:"labels,omitempty"` // its instances have them, too
+	Update  UpdatePolicy      `json:"update,omitzero"`
+	// empty chooses by the workload; see Service.Lost
+	OnLost LostPolicy `json:"on_lost,omitempty"`
+}
+
+// Recipe is a workload as it was at one time.
+type Recipe struct {
+	Workload string        `json:"workload"` // id
+	Name     string        `json:"name"`     // of the workload
+	Spec     WorkloadSpec  `json:"spec"`
+	Image    *ImageContent `json:"image,omitempty"` // the uploaded image that Spec named
+}
+
+// Revision is one version of what a service runs.
+type Revision struct {
+	Number uint64 `json:"number"` // from 1
+	Recipe
+	// versions of the recipe's secrets, by name
+	Secrets map[string]uint64 `json:"secrets,omitempty"`
+	// Restarts counts requests to restart the service, and Pulls those to pull its image again.
+	Restarts uint64    `json:"restarts,omitempty"`
+	Pulls    uint64    `json:"pulls,omitempty"`
+	Created  time.Time `json:"created"`
+}
+
+// UpdatePolicy says how a service goes from one revision to the next.
+type UpdatePolicy struct {
+	Parallel int `json:"parallel,omitempty" doc:"number of instances that are updated at a time; 1 by default"`
+	// a pointer, because 0s is a choice
+	Stable    *Duration     `json:"stable,omitempty" doc:"how long an updated instance must stay ready before the next one is updated; 10s by default"`
+	Deadline  Duration      `json:"deadline,omitempty" doc:"time in which an updated instance must become ready; 5m by default"`
+	OnFailure FailurePolicy `json:"on_failure,omitempty" doc:"rollback or pause; the default is rollback, and pause for a workload with volumes"`
+}
+
+// FailurePolicy says what follows an update that failed.
+type FailurePolicy string
+
+// Policies for failed updates.
+const (
+	RollBackOnFailure FailurePolicy = "rollback"
+	PauseOnFailure    FailurePolicy = "pause"
+)
+
+// LostPolicy says what a service does about an instance whose node is missing.
+type LostPolicy string
+
+// Policies for instances on missing nodes.
+const (
+	ReplaceLost LostPolicy = "replace"
+	WaitForLost LostPolicy = "wait"
+)
+
+// Rollout is the progress of a service's latest update.
+type Rollout struct {
+	State   RolloutState `json:"state,omitempty"`
+	Reason  string       `json:"reason,omitempty"` // why it is in its state, for the user
+	Started time.Time    `json:"started,omitzero"`
+	Changed time.Time    `json:"changed,omitzero"` // of State
+}
+
+// RolloutState is the state of an update.
+type RolloutState string
+
+// States of an update.
+const (
+	RolloutUpdating    RolloutState = "updating"
+	RolloutPaused      RolloutState = "paused" // by a user, or after a failure
+	RolloutRollingBack RolloutState = "rolling-back"
+	RolloutRolledBack  RolloutState = "rolled-back"
+	RolloutComplete    RolloutState = "complete"
+	// a first revision or a rollback has missed its deadline
+	RolloutFailed RolloutState = "failed"
+)
+
+// Effect says what a change of a workload does to the instances of its service.
+type Effect string
+
+// Effects, from the least to the most.
+const (
+	EffectNone    Effect = "none"    // they keep running
+	EffectRestart Effect = "restart" // they restart, and keep their root file system or disk
+	EffectReplace Effect = "replace" // new instances take their place
+)
+
+// Defaults and bounds of services.
+const (
+	DefaultStable   = Duration(10 * time.Second)
+	DefaultDeadline = Duration(5 * time.Minute)
+	MaxServiceCount = 1000
+	// leaves room for the numbers of instances and runs in a DNS label
+	MaxOwnerName    = 50
+	maxUpdatePeriod = Duration(24 * time.Hour)
+)
+
+// Policy is the service's update policy with its defaults.
+func (s Service) Policy() UpdatePolicy {
+	p, stable, onFailure := s.Spec.Update, DefaultStable, RollBackOnFailure
+	if len(s.Current.Spec.Volumes) > 0 {
+		onFailure = PauseOnFailure // the new revision may have migrated the data
+	}
+	p.Parallel, p.Stable = cmp.Or(p.Parallel, 1), cmp.Or(p.Stable, &stable)
+	p.Deadline, p.OnFailure = cmp.Or(p.Deadline, DefaultDeadline), cmp.Or(p.OnFailure, onFailure)
+	return p
+}
+
+// Lost is the service's policy for instances on missing nodes. By default it replaces only what has
+// no data or partner on its node.
+func (s Service) Lost() LostPolicy {
+	spec := s.Current.Spec
+	if spec.Kind == KindVM || len(spec.Volumes) > 0 || spec.Requirements.Together != "" {
+		return cmp.Or(s.Spec.OnLost, WaitForLost)
+	}
+	return cmp.Or(s.Spec.OnLost, ReplaceLost)
+}
+
+// Validate checks what does not depend on the workload; the error is of class ErrInvalid.
+func (s ServiceSpec) Validate() error {
+	var problems Problems
+	problems.addProject(s.Project)
+	problems.AddIf(s.Count < 0 || s.Count > MaxServiceCount, "count", "must be from 0 to %d", MaxServiceCount)
+	problems.AddLabels("labels", s.Labels)
+	problems.AddIf(s.OnLost != "" && s.OnLost != ReplaceLost && s.OnLost != WaitForLost, "on_lost", "%.40q is not known; use replace or wait", s.OnLost)
+	u := s.Update
+	problems.AddIf(u.Parallel < 0 || u.Parallel > MaxServiceCount, "update.parallel", "must be from 1 to %d", MaxServiceCount)
+	problems.AddIf(u.Stable != nil && (*u.Stable < 0 || *u.Stable > maxUpdatePeriod), "update.stable", "must be from 0s to %s", maxUpdatePeriod)
+	problems.AddIf(u.Deadline != 0 && (u.Deadline < Duration(time.Second) || u.Deadline > maxUpdatePeriod), "update.deadline", "must be from 1s to %s", maxUpdatePeriod)
+	problems.AddIf(u.OnFailure != "" && u.OnFailure != RollBackOnFailure && u.OnFailure != PauseOnFailure, "update.on_failure", "%.40q is not known; use rollback or pause", u.OnFailure)
+	return problems.Err()
+}
+
+// AddOwnerName adds a problem if a service or job cannot have the name.
+func (p *Problems) AddOwnerName(path, name string) {
+	p.AddIf(!ValidName(name) || len(name) > MaxOwnerName || ValidID(name), path, "%.70q is not a name; use at most %d lower-case letters, digits and hyphens", name, MaxOwnerName)
+}
+
+func (p *Problems) addProject(name string) {
+	p.AddIf(name != "" && !ValidName(name), "project", "%.70q is not a name; use lower-case letters, digits and hyphens", name)
+}
