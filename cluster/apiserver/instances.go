@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/catalog"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
 // Chosen is the part of an input that selects instances.
@@ -28,8 +29,10 @@ type listInstances struct {
 	ForTenant
 	Page
 	Chosen
-	Sort   string `query:"sort" maxLength:"64" doc:"name, state, workload, age, address, tenant or node; a leading - reverses the order. The default is name with search or offset, and otherwise the order of ids"`
-	Offset int    `query:"offset" minimum:"0" maximum:"1000000000" doc:"number of items to skip"`
+	Service string `query:"service" maxLength:"64" doc:"only the instances of this service: id or name"`
+	Job     string `query:"job" maxLength:"64" doc:"only the instances of this job: id or name"`
+	Sort    string `query:"sort" maxLength:"64" doc:"name, state, workload, age, address, tenant or node; a leading - reverses the order. The default is name with search or offset, and otherwise the order of ids"`
+	Offset  int    `query:"offset" minimum:"0" maximum:"1000000000" doc:"number of items to skip"`
 }
 
 type deleteInstances struct {
@@ -79,6 +82,12 @@ func instanceRequestOf(body api.CreateInstances) controller.InstanceRequest {
 
 func (s *Server) listInstances(ctx context.Context, in *listInstances) (api.List[api.Instance], error) {
 	filter, err := s.filter(ctx, in.Chosen)
+	if err == nil {
+		filter.Service, err = ownerID(ctx, s, state.Services, in.Service)
+	}
+	if err == nil {
+		filter.Job, err = ownerID(ctx, s, state.Jobs, in.Job)
+	}
 	if err != nil {
 		return api.List[api.Instance]{}, err
 	}
@@ -88,6 +97,15 @@ func (s *Server) listInstances(ctx context.Context, in *listInstances) (api.List
 	filter.Page = controller.Page(in.Page)
 	found, next, err := s.config.Controller.Instances(ctx, scopeOf(ctx), filter)
 	return api.List[api.Instance]{Items: each(found, s.instanceOf), Next: next}, err
+}
+
+// ownerID returns the id of a service or job, or nothing for an empty reference.
+func ownerID[T any](ctx context.Context, s *Server, noun *state.Owned[T], ref string) (string, error) {
+	if ref == "" {
+		return "", nil
+	}
+	row, err := controller.Of(s.config.Controller, noun).Get(ctx, scopeOf(ctx), ref)
+	return noun.Meta(row).ID, err
 }
 
 // searchInstances answers with a sorted page. Its cursor is the offset of the next page.

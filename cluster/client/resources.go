@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
@@ -14,10 +15,12 @@ type InstanceFilter struct {
 	Workload string // name or id
 	Node     string // id
 	Labels   []string
+	// names or ids; only for lists, because an owner replaces its deleted instances
+	Service, Job string
 }
 
 func (f InstanceFilter) values() url.Values {
-	return labelled(values("state", f.State, "workload", f.Workload, "node", f.Node), f.Labels)
+	return labelled(values("state", f.State, "workload", f.Workload, "node", f.Node, "service", f.Service, "job", f.Job), f.Labels)
 }
 
 // labelled adds labels, KEY=VALUE, of which things must have all.
@@ -36,7 +39,24 @@ func (c *Client) CreateInstances(ctx context.Context, request api.CreateInstance
 
 // Instances lists instances.
 func (c *Client) Instances(ctx context.Context, filter InstanceFilter) ([]api.Instance, error) {
-	return all[api.Instance](ctx, c, "instances", filter.values())
+	found, err := all[api.Instance](ctx, c, "instances", filter.values())
+	if err == nil && filter.ignoredBy(found) {
+		return nil, c.tooOld("services and jobs")
+	}
+	return found, err
+}
+
+// ignoredBy reports whether a list comes from a controller that knows no services and jobs.
+func (f InstanceFilter) ignoredBy(found []api.Instance) bool {
+	return len(found) > 0 && (f.Service != "" && found[0].Service == "" || f.Job != "" && found[0].Job == "")
+}
+
+// checkDeletion refuses the filters that a deletion would ignore.
+func (f InstanceFilter) checkDeletion() error {
+	if f.Service != "" || f.Job != "" {
+		return failed(cluster.ErrInvalid, "instances cannot be deleted by service or job; scale the service, or delete the service or job")
+	}
+	return nil
 }
 
 // Instance shows one, by id or name.
@@ -71,6 +91,9 @@ func (c *Client) DeleteInstance(ctx context.Context, ref string) (api.Instance, 
 
 // DeleteInstances deletes all chosen instances of the tenant and says how many.
 func (c *Client) DeleteInstances(ctx context.Context, filter InstanceFilter) (int, error) {
+	if err := filter.checkDeletion(); err != nil {
+		return 0, err
+	}
 	deleted, err := exchange[api.Deleted](ctx, c, http.MethodDelete, "instances", filter.values(), nil)
 	return deleted.Count, err
 }

@@ -31,12 +31,18 @@ func (c *Client) SearchInstances(ctx context.Context, filter InstanceFilter, q Q
 	if err == nil && page.Total < len(page.Items) { // the controller has ignored the query
 		return api.List[api.Instance]{}, c.cannotSearch()
 	}
+	if filter.ignoredBy(page.Items) {
+		return api.List[api.Instance]{}, c.tooOld("services and jobs")
+	}
 	return page, err
 }
 
 // DeleteMatchingInstances deletes the tenant's instances that SearchInstances finds with the same
 // filter and search, and returns their number.
 func (c *Client) DeleteMatchingInstances(ctx context.Context, filter InstanceFilter, search string) (int, error) {
+	if err := filter.checkDeletion(); err != nil {
+		return 0, err
+	}
 	if search == "" {
 		return c.DeleteInstances(ctx, filter)
 	}
@@ -71,6 +77,10 @@ func noSuchRoute(err error) bool {
 
 func (c *Client) cannotSearch() error {
 	return failed(cluster.ErrInvalid, "the controller at %s is too old to search and sort; ask an operator to upgrade it", c.base.Host)
+}
+
+func (c *Client) tooOld(feature string) error {
+	return failed(cluster.ErrInvalid, "the controller at %s is too old for %s; ask an operator to upgrade it", c.base.Host, feature)
 }
 
 // Summary counts instances.

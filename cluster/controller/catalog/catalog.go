@@ -18,6 +18,8 @@ type Filter struct {
 	States   []cluster.State   // any of these
 	Node     string            // id
 	Workload string            // id
+	Service  string            // id
+	Job      string            // id
 	Labels   map[string]string // all of these
 	// Search has words that must each occur, in any case, in the name, the id, the workload's name,
 	// a label as KEY=VALUE, or an address.
@@ -76,6 +78,8 @@ func (f *Filter) Admits(s cluster.State, node string) bool {
 func (f *Filter) matches(e *entry, words []word) bool {
 	if !f.Admits(e.state.Value(), e.node.Value()) ||
 		f.Workload != "" && f.Workload != e.workload.Value() ||
+		f.Service != "" && f.Service != e.service.Value() ||
+		f.Job != "" && f.Job != e.job.Value() ||
 		len(f.Labels) > 0 && !cluster.Labelled(e.labels, f.Labels) {
 		return false
 	}
