@@ -33,8 +33,8 @@ func (c *Controller) CNCI(ctx context.Context, scope, id string) (found CNCI, er
 	return found, state.NoSuch("CNCI", id)
 }
 
-// cnciOf is the CNCI of a subnet; false while it has none.
+// cnciOf is the CNCI that serves a subnet; false while it has none.
 func cnciOf(r store.Reader, subnet cluster.Subnet) (CNCI, bool) {
-	instance, err := state.Instances.Get(r, subnet.CNCI)
-	return CNCI{instance, subnet}, err == nil
+	instance, ok := state.ServingCNCI(r, subnet)
+	return CNCI{instance, subnet}, ok
 }

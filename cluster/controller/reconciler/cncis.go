@@ -23,6 +23,7 @@ func (r *Reconciler) observeSubnet(s cluster.Subnet) {
 		n.touch()
 	}
 	n.subnet = s
+	n.follow()
 	n.due = true
 }
 
@@ -64,7 +65,9 @@ func (r *Reconciler) tendNetworks(view store.Reader, now time.Time) {
 		case !used:
 			r.retire(view, n, now)
 		}
-		r.configure(n, now)
+		for _, a := range n.agents {
+			r.configure(n, a, now)
+		}
 		r.tendExternalIPs(n)
 		r.newPaths(view, n, news)
 	}
@@ -118,88 +121,89 @@ const patience = 4
 
 // configure sends a CNCI its newest configuration, one at a time, and repeats it until the CNCI
 // reports that it is applied.
-func (r *Reconciler) configure(n *network, now time.Time) {
-	reachable := n.heard || n.cnci.State == cluster.Active || n.cnci.Underlay.IsValid()
-	if n.cnci.ID == "" || n.cnci.Desired != cluster.WantActive || !r.linked || !reachable {
+func (r *Reconciler) configure(n *network, a *agent, now time.Time) {
+	reachable := a.heard || a.cnci.State == cluster.Active || a.cnci.Underlay.IsValid()
+	if a.cnci.Desired != cluster.WantActive || !r.linked || !reachable {
 		return
 	}
-	if n.flight != nil {
-		due := n.flight.sent.Add(r.timing.Answer * time.Duration(min(n.flight.tries, patience)))
+	if a.flight != nil {
+		due := a.flight.sent.Add(r.timing.Answer * time.Duration(min(a.flight.tries, patience)))
 		switch {
 		case now.Before(due):
-			r.deadlines.set(subject{ofSubnet, n.subnet.ID}, due)
+			r.deadlines.advance(subject{ofSubnet, n.subnet.ID}, due)
 			return
-		case n.flight.tries < patience || n.changed.IsZero():
-			r.sendConfiguration(n, n.flight, now)
+		case a.flight.tries < patience || a.changed.IsZero():
+			r.sendConfiguration(n, a, a.flight, now)
 			return
 		}
-		n.flight = nil
+		a.flight = nil
 	}
-	if n.changed.IsZero() && n.applied != nil {
+	if a.changed.IsZero() && a.applied != nil {
 		return
 	}
-	n.changed = noTime
-	next := n.build(uint64(r.revision), r.domain, r.poolRanges)
+	a.changed = noTime
+	next := n.build(max(uint64(r.revision), a.newest+1), r.domain, r.poolRanges)
 	next.body.Machines = r.machines
-	if next.equal(n.applied) {
+	if next.equal(a.applied) {
 		return
 	}
-	r.sendConfiguration(n, next, now)
+	r.sendConfiguration(n, a, next, now)
 }
 
-func (r *Reconciler) sendConfiguration(n *network, w *wanted, now time.Time) {
+func (r *Reconciler) sendConfiguration(n *network, a *agent, w *wanted, now time.Time) {
 	w.sent = now
 	w.tries++
-	n.flight = w
-	r.order(ssntp.Configure, n.cnci.ID, payload.Configure{CNCI: &w.body})
-	r.deadlines.set(subject{ofSubnet, n.subnet.ID}, now.Add(r.timing.Answer*time.Duration(min(w.tries, patience))))
+	a.flight = w
+	r.order(ssntp.Configure, a.cnci.ID, payload.Configure{CNCI: &w.body})
+	r.deadlines.advance(subject{ofSubnet, n.subnet.ID}, now.Add(r.timing.Answer*time.Duration(min(w.tries, patience))))
 }
 
 // cnciState handles a CNCI's report.
 func (r *Reconciler) cnciState(source string, body payload.CNCIState) {
 	n := r.networks[r.cncis[source]]
-	if n == nil || n.cnci.ID != source || body.CNCI != source {
+	if n == nil || n.agents[source] == nil || body.CNCI != source {
 		return
 	}
-	n.heard, n.newest, n.problem, n.due = true, body.Revision, state.Clip(body.Problem), true
-	n.unclaimed = map[netip.Addr]string{}
+	a := n.agents[source]
+	a.heard, a.newest, a.problem, n.due = true, body.Revision, state.Clip(body.Problem), true
+	a.unclaimed = map[netip.Addr]string{}
 	for _, u := range body.Unclaimed {
-		n.unclaimed[u.External] = state.Clip(u.Problem)
+		a.unclaimed[u.External] = state.Clip(u.Problem)
 	}
-	r.tellUnpublished(n, body.Unpublished)
-	if body.Underlay.IsValid() && body.Underlay != n.cnci.Underlay {
+	r.tellUnpublished(n, a, body.Unpublished)
+	if body.Underlay.IsValid() && body.Underlay != a.cnci.Underlay {
 		r.editInstance(source, func(i *cluster.Instance) bool {
 			i.Underlay = body.Underlay
 			return true
 		})
 	}
 	switch {
-	case n.flight != nil && body.Revision == n.flight.body.Revision:
-		n.applied, n.flight = n.flight, nil
+	case a.flight != nil && body.Revision == a.flight.body.Revision:
+		a.applied, a.flight = a.flight, nil
 		r.wakeScheduled(n)
-	case body.Revision > n.revision(): // another controller has sent a newer one
-		n.flight, n.applied = nil, nil
-		n.touch()
-	case n.applied != nil && body.Revision < n.applied.body.Revision: // its agent has restarted
-		n.applied = nil
-		if n.flight != nil {
-			n.flight.sent = noTime
+	case body.Revision > a.revision(): // another controller has sent a newer one
+		a.flight, a.applied = nil, nil
+		a.outdate()
+	case a.applied != nil && body.Revision < a.applied.body.Revision: // its agent has restarted
+		a.applied = nil
+		if a.flight != nil {
+			a.flight.sent = noTime
 		}
-		n.touch()
-	case n.flight != nil && body.Connected: // it may have missed the configuration
-		n.flight.sent = noTime
-	case n.applied == nil && n.flight == nil:
-		n.touch()
+		a.outdate()
+	case a.flight != nil && body.Connected: // it may have missed the configuration
+		a.flight.sent = noTime
+	case a.applied == nil && a.flight == nil:
+		a.outdate()
 	}
 }
 
 // tellUnpublished tells a tenant once of each published port that a program of the machine has.
-func (r *Reconciler) tellUnpublished(n *network, ports []payload.Unpublished) {
-	told := n.unpublished
-	n.unpublished = map[payload.Unpublished]bool{}
+func (r *Reconciler) tellUnpublished(n *network, a *agent, ports []payload.Unpublished) {
+	told := a.unpublished
+	a.unpublished = map[payload.Unpublished]bool{}
 	for _, u := range ports {
 		u.Problem = state.Clip(u.Problem)
-		n.unpublished[u] = true
+		a.unpublished[u] = true
 		instance := n.publisher(u)
 		if told[u] || instance == "" {
 			continue
@@ -209,7 +213,7 @@ func (r *Reconciler) tellUnpublished(n *network, ports []payload.Unpublished) {
 			if err != nil {
 				return nil, nil // it is gone
 			}
-			message := fmt.Sprintf("Port %d of %s is not forwarded to instance %s: %s; publish another one.", u.Port, n.cnci.Underlay, i.Name, u.Problem)
+			message := fmt.Sprintf("Port %d of %s is not forwarded to instance %s: %s; publish another one.", u.Port, a.cnci.Underlay, i.Name, u.Problem)
 			return nil, state.PutEvent(tx, state.InstanceEvent(i, cluster.Warning, "NotPublished", message))
 		}})
 	}

@@ -44,6 +44,13 @@ func (d *deadlines) set(s subject, at time.Time) {
 	}
 }
 
+// advance sets the deadline of a subject unless it has an earlier one.
+func (d *deadlines) advance(s subject, at time.Time) {
+	if present, ok := d.at[s]; !ok || at.Before(present) {
+		d.set(s, at)
+	}
+}
+
 // due removes and returns the subjects whose deadline has passed.
 func (d *deadlines) due(now time.Time) (subjects []subject) {
 	for {

@@ -93,7 +93,7 @@ func (n *network) judge(e cluster.ExternalIP) (now cluster.ExternalIPState, reas
 		return m.External == e.Address && (!e.Attached() || m.Internal == state.AddressFor(e.Address, n.endpoints[e.Instance].Addresses))
 	})
 	problem, unclaimed := n.unclaimed[e.Address]
-	switch working := n.cnci.ID == n.subnet.CNCI && n.cnci.State == cluster.Active && n.problem == ""; {
+	switch working := n.cnci.State == cluster.Active && n.problem == ""; {
 	case e.State == cluster.ExternalUnmapping && (n.subnet.CNCI == "" || n.applied != nil && !held):
 		return cluster.ExternalReserved, ""
 	case e.State == cluster.ExternalUnmapping && n.broken():

@@ -14,7 +14,8 @@ import (
 // network is what the reconciler knows of one subnet and its CNCI.
 type network struct {
 	subnet    cluster.Subnet
-	cnci      cluster.Instance // zero without one
+	*agent                      // of the CNCI that serves; empty without one
+	agents    map[string]*agent // of all its CNCIs, by id
 	endpoints map[string]payload.Endpoint
 	at        map[string]string // instance → node; empty: none yet
 	// node → number of instances; those without a node are under the empty key
@@ -23,19 +24,8 @@ type network struct {
 
 	external map[netip.Addr]cluster.ExternalIP
 
-	due bool // something is to be done
-	// when the configuration began to differ from what was sent; zero: it does not
-	changed time.Time
-	flight  *wanted // sent and not yet applied
-	applied *wanted // known to be applied
-	newest  uint64  // revision that the CNCI reported last
-	heard   bool    // its agent has reported to this controller
-	problem string  // reported by its agent
-	// applied external addresses that the CNCI could not take, and why
-	unclaimed map[netip.Addr]string
-	// published ports that the CNCI could not take
-	unpublished map[payload.Unpublished]bool
-	idle        time.Time // when the last address was given back; zero: some are in use
+	due  bool      // something is to be done
+	idle time.Time // when the last address was given back; zero: some are in use
 }
 
 // wanted is one configuration of a CNCI.
@@ -47,7 +37,7 @@ type wanted struct {
 }
 
 func newNetwork() *network {
-	n := &network{}
+	n := &network{agent: &agent{}, agents: map[string]*agent{}}
 	n.clear()
 	return n
 }
@@ -56,7 +46,6 @@ func newNetwork() *network {
 func (n *network) clear() {
 	n.endpoints, n.at, n.nodes = map[string]payload.Endpoint{}, map[string]string{}, map[string]int{}
 	n.external = map[netip.Addr]cluster.ExternalIP{}
-	n.cnci = cluster.Instance{}
 	n.touch()
 }
 
@@ -64,8 +53,8 @@ func (n *network) clear() {
 func (n *network) touch() {
 	n.due = true
 	n.paths.stale = true
-	if n.changed.IsZero() {
-		n.changed = time.Now()
+	for _, a := range n.agents {
+		a.outdate()
 	}
 }
 
@@ -104,25 +93,18 @@ func (n *network) depart(node string) {
 
 // has reports whether a node has the subnet: for an instance, or for the CNCI.
 func (n *network) has(node string) bool {
-	return n.nodes[node] > 0 || n.cnci.Node == node && node != ""
+	return n.nodes[node] > 0 || n.hosts(node)
 }
 
 // sites are the nodes that have the subnet.
 func (n *network) sites() []string {
 	sites := slices.Collect(maps.Keys(n.nodes))
-	if n.nodes[n.cnci.Node] == 0 {
-		sites = append(sites, n.cnci.Node)
+	for _, a := range n.agents {
+		if !slices.Contains(sites, a.cnci.Node) {
+			sites = append(sites, a.cnci.Node)
+		}
 	}
 	return slices.DeleteFunc(sites, func(node string) bool { return node == "" })
-}
-
-// observeCNCI follows the CNCI's row.
-func (n *network) observeCNCI(i cluster.Instance) {
-	if n.cnci.ID != i.ID {
-		n.flight, n.applied, n.heard, n.newest, n.problem, n.unclaimed, n.unpublished = nil, nil, false, 0, "", nil, nil
-	}
-	n.cnci = i
-	n.touch()
 }
 
 // publisher is the instance to which a port of the CNCI's address leads.
@@ -159,22 +141,11 @@ func (n *network) trouble() string {
 	return "its CNCI has not yet applied the instance's entry"
 }
 
-// revision is the newest one that this controller has sent.
-func (n *network) revision() uint64 {
-	switch {
-	case n.flight != nil:
-		return n.flight.body.Revision
-	case n.applied != nil:
-		return n.applied.body.Revision
-	}
-	return 0
-}
-
 // build makes the configuration that the CNCI should have now.
 func (n *network) build(revision uint64, domain string, lent []netip.Prefix) *wanted {
 	w := &wanted{endpoints: map[string]bool{}}
 	w.body = payload.CNCI{
-		Revision: max(revision, n.newest+1), Subnet: n.subnet.ID, Tenant: n.subnet.Tenant, Key: n.subnet.Key,
+		Revision: revision, Subnet: n.subnet.ID, Tenant: n.subnet.Tenant, Key: n.subnet.Key,
 		Prefix: n.subnet.Prefix, Gateway: n.subnet.Gateway,
 		Prefix6: n.subnet.Prefix6, Gateway6: n.subnet.Gateway6, Domain: domain,
 		Mappings: n.mappings(), Lent: lent,

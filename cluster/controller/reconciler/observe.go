@@ -84,6 +84,11 @@ func (r *Reconciler) resync(view store.Reader) {
 	}
 	for _, n := range r.networks {
 		n.clear()
+		for id := range n.agents {
+			if !state.Instances.Has(view, id) {
+				n.dropCNCI(id)
+			}
+		}
 	}
 	known := map[string]bool{}
 	for subnet := range state.Subnets.All(view) {
@@ -120,7 +125,9 @@ func (r *Reconciler) observeInstance(before, i cluster.Instance, deleted bool) {
 		delete(r.memories, before.ID)
 		r.deadlines.set(subject{ofInstance, before.ID}, noTime)
 		delete(r.cncis, before.ID)
-		if n := r.networks[before.Subnet]; n != nil && !before.IsCNCI() {
+		if n := r.networks[before.Subnet]; n != nil && before.IsCNCI() {
+			n.dropCNCI(before.ID)
+		} else if n != nil {
 			n.leave(before.ID)
 		}
 		r.roomier = true

@@ -134,7 +134,9 @@ func (r *Reconciler) resendPaths(node string, body payload.RequestPaths) {
 		}
 		delete(r.node(node).told, id)
 		n.due = true
-		r.repeatStart(n.cnci.ID, n.cnci.Node == node)
+		for id, a := range n.agents {
+			r.repeatStart(id, a.cnci.Node == node)
+		}
 		for instance, at := range n.at {
 			r.repeatStart(instance, at == node)
 		}
