@@ -6,9 +6,10 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// PublishedPort is where a port of an instance is reached from outside its network.
+// PublishedPort is where a port of an instance or a service is reached from outside its network.
 type PublishedPort struct {
 	At       netip.AddrPort
 	Protocol cluster.Protocol
@@ -17,18 +18,40 @@ type PublishedPort struct {
 
 // PublishedPorts are where the ports of an instance are reached, as far as it has a CNCI or
 // external IPs.
-func (c *Controller) PublishedPorts(i cluster.Instance) (published []PublishedPort) {
+func (c *Controller) PublishedPorts(i cluster.Instance) []PublishedPort {
 	if len(i.Spec.Ports) == 0 {
 		return nil
 	}
 	r := c.store.Latest()
 	subnet, err := state.Subnets.Get(r, i.Subnet)
 	if err != nil {
-		return // it has none yet
+		return nil // it has none yet
 	}
+	return locatePorts(r, subnet, state.EndpointPorts(i, subnet.Prefix), state.ExternalAddresses(r, i.ID))
+}
+
+// ServicePorts are where the ports of a service are reached, as far as it has a CNCI or external
+// IPs.
+func (c *Controller) ServicePorts(s cluster.Service) []PublishedPort {
+	if len(s.Current.Spec.Ports) == 0 {
+		return nil
+	}
+	r := c.store.Latest()
+	subnet, err := state.Subnets.Get(r, s.Subnet)
+	if err != nil {
+		return nil // it has none yet
+	}
+	return locatePorts(r, subnet, state.ServicePorts(s), state.ServiceAddresses(r, s.ID))
+}
+
+// ServiceAddresses are the external IPs that are attached to a service.
+func (c *Controller) ServiceAddresses(id string) []netip.Addr {
+	return state.ServiceAddresses(c.store.Latest(), id)
+}
+
+func locatePorts(r store.Reader, subnet cluster.Subnet, ports []payload.EndpointPort, external []netip.Addr) (published []PublishedPort) {
 	cnci, _ := cnciOf(r, subnet)
-	external := state.ExternalAddresses(r, i.ID)
-	for _, port := range state.EndpointPorts(i, subnet.Prefix) {
+	for _, port := range ports {
 		at := []netip.Addr{cnci.Underlay}
 		if port.External {
 			at = external

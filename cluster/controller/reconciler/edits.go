@@ -134,7 +134,7 @@ func removeInstance(tx store.Tx, i cluster.Instance) error {
 	return errors.Join(
 		state.ReleaseAddress(tx, i),
 		state.ReleasePorts(tx, i),
-		detachAll(tx, i.ID),
+		state.DetachInstanceIPs(tx, i.ID),
 		leaveVolumes(tx, i),
 		state.Instances.Remove(tx, i),
 		state.PutEvent(tx, state.InstanceEvent(i, cluster.Info, "Deleted", "Instance "+i.Name+" was deleted.")))

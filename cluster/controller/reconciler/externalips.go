@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"errors"
 	"maps"
 	"net/netip"
 	"slices"
@@ -11,18 +10,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
-
-// detachAll detaches the external IPs of an instance that is being removed.
-func detachAll(tx store.Tx, instance string) (err error) {
-	for row := range state.ExternalIPs.By(tx, state.ByInstance, instance) {
-		if !row.Attached() {
-			continue
-		}
-		row.State, row.Reason = cluster.ExternalUnmapping, ""
-		err = errors.Join(err, state.ExternalIPs.Put(tx, row))
-	}
-	return err
-}
 
 // observeExternalIP keeps what the CNCI of a subnet must map.
 func (r *Reconciler) observeExternalIP(before, e cluster.ExternalIP, deleted bool) {

@@ -177,7 +177,7 @@ func (t Template) reserveNetwork(tx store.Tx, tenant cluster.Tenant, now time.Ti
 	if err != nil || t.original != nil && segments[0].Subnet == preferred {
 		return segments, err
 	}
-	return segments, ClaimPorts(tx, t.Instance.Spec, tenant.ID, segments, t.site.SharedPorts)
+	return segments, ClaimPorts(tx, t.Instance, segments, t.site.SharedPorts)
 }
 
 // createBatch stores a batch if its instances and volumes are within the tenant's bounds. A

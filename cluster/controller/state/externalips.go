@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
 
@@ -11,14 +12,52 @@ import (
 )
 
 // ExternalAddresses are the external IPs that are attached to an instance, in order.
-func ExternalAddresses(r store.Reader, instance string) (addresses []netip.Addr) {
-	for e := range ExternalIPs.By(r, ByInstance, instance) {
+func ExternalAddresses(r store.Reader, instance string) []netip.Addr {
+	return attachedAddresses(ExternalIPs.By(r, ByInstance, instance))
+}
+
+// ServiceAddresses are the external IPs that are attached to a service, in order.
+func ServiceAddresses(r store.Reader, service string) []netip.Addr {
+	return attachedAddresses(ExternalIPs.By(r, ByService, service))
+}
+
+func attachedAddresses(rows iter.Seq[cluster.ExternalIP]) (addresses []netip.Addr) {
+	for e := range rows {
 		if e.Attached() {
 			addresses = append(addresses, e.Address)
 		}
 	}
 	slices.SortFunc(addresses, netip.Addr.Compare)
 	return addresses
+}
+
+// DetachInstanceIPs detaches the external IPs of an instance that is being removed.
+func DetachInstanceIPs(tx store.Tx, instance string) error {
+	return detach(tx, ExternalIPs.By(tx, ByInstance, instance))
+}
+
+// DetachServiceIPs detaches the external IPs of a service that is being deleted. The tenant keeps
+// them. It writes at most cluster.MaxExternalIPsPerInstance rows.
+func DetachServiceIPs(tx store.Tx, service string) error {
+	return detach(tx, ExternalIPs.By(tx, ByService, service))
+}
+
+func detach(tx store.Tx, rows iter.Seq[cluster.ExternalIP]) (err error) {
+	for row := range rows {
+		if row.Attached() {
+			row.State, row.Reason = cluster.ExternalUnmapping, ""
+			err = errors.Join(err, ExternalIPs.Put(tx, row))
+		}
+	}
+	return err
+}
+
+// ExternalIPTarget names what an external IP is attached to, for messages: "service web".
+func ExternalIPTarget(r store.Reader, row cluster.ExternalIP) string {
+	if row.Service != "" {
+		return "service " + ServiceName(r, row.Service)
+	}
+	return "instance " + InstanceName(r, row.Instance)
 }
 
 // IPv4Of is the IPv4 address of an instance, or of a node on the underlay, where its tunnels end;
@@ -48,7 +87,7 @@ func releaseExternalIPs(tx store.Tx, subnet string) error {
 }
 
 func unmapped(row cluster.ExternalIP) cluster.ExternalIP {
-	row.Instance, row.Subnet, row.State, row.Reason = "", "", cluster.ExternalReserved, ""
+	row.Instance, row.Service, row.Subnet, row.State, row.Reason = "", "", "", cluster.ExternalReserved, ""
 	return row
 }
 
@@ -84,9 +123,9 @@ func SettleExternalIP(tx store.Tx, row cluster.ExternalIP, state cluster.Externa
 		row = unmapped(before)
 		event.Severity, event.Reason, event.Message = cluster.Info, "Unmapped", fmt.Sprintf("External IP %s was detached.", row.Address)
 	case state == cluster.ExternalMapped && before.State != state:
-		event.Severity, event.Reason, event.Message = cluster.Info, "Mapped", fmt.Sprintf("External IP %s reaches instance %s.", row.Address, InstanceName(tx, row.Instance))
+		event.Severity, event.Reason, event.Message = cluster.Info, "Mapped", fmt.Sprintf("External IP %s reaches %s.", row.Address, ExternalIPTarget(tx, row))
 	case state == cluster.ExternalFailed && (before.State != state || before.Reason != reason):
-		event.Reason, event.Message = "MappingFailed", fmt.Sprintf("External IP %s does not reach instance %s: %s", row.Address, InstanceName(tx, row.Instance), reason)
+		event.Reason, event.Message = "MappingFailed", fmt.Sprintf("External IP %s does not reach %s: %s", row.Address, ExternalIPTarget(tx, row), reason)
 	case state == cluster.ExternalUnmapping && reason != "":
 		event.Reason, event.Message = "UnmappingFailed", fmt.Sprintf("External IP %s is not detached yet: %s", row.Address, reason)
 	}

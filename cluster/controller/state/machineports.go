@@ -81,32 +81,37 @@ func ReleasePorts(tx store.Tx, i cluster.Instance) error {
 	return Claims.Delete(tx, blockClaim(i.FirstPort))
 }
 
-// namedPortsClaim is written by every transaction that names ports of the machines. So two at once
-// conflict, and no two instances get the same port.
+// namedPortsClaim is written by every transaction that names ports of the machines, so that two
+// concurrent ones conflict.
 const namedPortsClaim = "named-ports"
 
-// claimMachinePorts refuses ports that an instance of another subnet has.
-func claimMachinePorts(tx store.Tx, named []cluster.PortSpec, tenant string) error {
-	refuse := func(other cluster.Instance) error {
-		p, taken := shared(named, other.Spec.Ports)
+// takeOnMachines refuses ports that anything else in the cluster has.
+func (o portOwner) takeOnMachines(tx store.Tx) error {
+	refuse := func(other portOwner) error {
+		p, taken := o.shares(other)
 		if !taken {
 			return nil
 		}
 		whose := "another tenant has it"
-		if other.Tenant == tenant {
-			whose = "it is forwarded to instance " + other.Name
+		if other.tenant == o.tenant {
+			whose = "it is forwarded to " + other.what
 		}
 		return fmt.Errorf("port %d/%s of the machines: %w: %s; use a workload with another published port, or none", p.Published, p.Protocol, cluster.ErrConflict, whose)
 	}
+	for other := range Services.All(tx) {
+		if err := refuse(servicePorts(other)); err != nil {
+			return err
+		}
+	}
 	for other := range Instances.All(tx) {
-		if err := refuse(other); err != nil {
+		if err := refuse(instancePorts(other)); err != nil {
 			return err
 		}
 	}
 	for batch := range Batches.All(tx) {
-		if err := refuse(batch.Template); err != nil {
+		if err := refuse(instancePorts(batch.Template)); err != nil {
 			return err
 		}
 	}
-	return Claims.Put(tx, Claim{Key: namedPortsClaim, Owner: tenant})
+	return Claims.Put(tx, Claim{Key: namedPortsClaim, Owner: o.tenant})
 }

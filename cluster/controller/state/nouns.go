@@ -61,6 +61,7 @@ var ExternalIPs = own(Noun[cluster.ExternalIP]{
 		index(ByPool, func(e cluster.ExternalIP) string { return e.Pool }),
 		index(bySubnet, func(e cluster.ExternalIP) string { return e.Subnet }),
 		index(ByInstance, func(e cluster.ExternalIP) string { return e.Instance }),
+		index(ByService, func(e cluster.ExternalIP) string { return e.Service }),
 	},
 	Usage: func(cluster.ExternalIP) cluster.Usage { return cluster.Usage{ExternalIPs: 1} },
 })

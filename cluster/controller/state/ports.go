@@ -15,10 +15,9 @@ import (
 // firstLoginPort is the login port of host number 0 of a subnet.
 const firstLoginPort = 33000
 
-// LoginPort is the port of the CNCI that leads to the SSH server of a VM; 0 for other kinds. Unless
-// numbers were drawn for the instance, it is for an
-// address a.b.c.d it is 33000+256*c+d if that is a valid port for all of the subnet, and otherwise
-// 33000 plus the host number. Both are unique in a subnet, and follow from the address alone.
+// LoginPort is the port of the CNCI that leads to a VM's SSH server, and 0 for other kinds. Unless
+// the instance has a block of ports, it follows from the address: for a.b.c.d it is 33000+256*c+d
+// if that is a valid port for the whole subnet, and otherwise 33000 plus the host number.
 func LoginPort(i cluster.Instance, prefix netip.Prefix) uint16 {
 	host, ok := cluster.HostNumber(prefix, IPv4Of(i.Addresses))
 	if i.Kind != cluster.KindVM || !ok {
@@ -35,17 +34,17 @@ func LoginPort(i cluster.Instance, prefix netip.Prefix) uint16 {
 	return uint16(firstLoginPort + offset + host)
 }
 
-// Published ports need no rows of their own. A port that is chosen for an instance follows from its
-// address, as its login port does. A port that a workload names belongs to one instance of a
-// subnet: ClaimPorts refuses a second one.
+// Published ports need no rows of their own. A chosen port follows from the instance's address, as
+// its login port does. A named port belongs to one instance or service of a subnet: ClaimPorts and
+// ClaimServicePorts refuse a second one.
 
 // chosenPort is the port of the CNCI for port n of those that a workload leaves to the cluster.
 func chosenPort(host uint32, n int) uint16 {
 	return uint16(cluster.FirstChosenPort + host*cluster.MaxChosenPorts + uint32(n))
 }
 
-// EndpointPorts are the ports that lead to an instance. While an instance is being replaced, a port
-// that the workload names leads to the one that counts.
+// EndpointPorts are the ports that lead to an instance. During a replacement, a named port leads to
+// only one of the two. An instance of a service has only its chosen ports; see ServicePorts.
 func EndpointPorts(i cluster.Instance, prefix netip.Prefix) (ports []payload.EndpointPort) {
 	host, ok := cluster.HostNumber(prefix, IPv4Of(i.Addresses))
 	if !ok {
@@ -53,83 +52,143 @@ func EndpointPorts(i cluster.Instance, prefix netip.Prefix) (ports []payload.End
 	}
 	chosen := 0
 	for _, p := range i.Spec.Ports {
-		port := payload.EndpointPort{Published: uint16(p.Published), Port: uint16(p.Port), UDP: p.Protocol == cluster.UDP, External: p.Address == cluster.AtExternalIP}
 		switch {
 		case p.Chosen():
-			port.Published = chosenPort(host, chosen)
+			p.Published = int(chosenPort(host, chosen))
 			if i.FirstPort != 0 {
-				port.Published = i.FirstPort + uint16(chosen)
+				p.Published = int(i.FirstPort) + chosen
 			}
 			chosen++
-		case p.Named() && (i.Retired || i.Replaces != ""):
+		case i.Service != "", p.Named() && (i.Retired || i.Replaces != ""):
 			continue
 		}
-		for range p.Count() {
-			ports = append(ports, port)
-			port.Published++
-			port.Port++
+		ports = appendPorts(ports, p)
+	}
+	return ports
+}
+
+// ServicePorts are the ports that lead to a service's virtual address. A service that is being
+// deleted has none, so that another can take them at once.
+func ServicePorts(s cluster.Service) (ports []payload.EndpointPort) {
+	for _, p := range s.Current.Spec.Ports {
+		if !p.Chosen() && !s.Deleting {
+			ports = appendPorts(ports, p)
 		}
 	}
 	return ports
 }
 
-// ClaimPorts refuses instances whose workload names ports that others of the same subnet have, or
-// of the whole cluster if CNCIs publish on their machines' addresses. The same transaction must
-// write the usage row of the tenant.
-func ClaimPorts(tx store.Tx, spec cluster.WorkloadSpec, tenant string, segments []cluster.BatchSegment, onMachines bool) error {
-	named := slices.DeleteFunc(slices.Clone(spec.Ports), func(p cluster.PortSpec) bool { return !p.Named() })
-	if len(named) == 0 {
-		return nil
+// appendPorts appends each port of a range.
+func appendPorts(ports []payload.EndpointPort, p cluster.PortSpec) []payload.EndpointPort {
+	for n := range p.Count() {
+		ports = append(ports, payload.EndpointPort{
+			Published: uint16(p.Published + n),
+			Port:      uint16(p.Port + n),
+			UDP:       p.Protocol == cluster.UDP,
+			External:  p.Address == cluster.AtExternalIP,
+		})
 	}
-	if onMachines {
-		if err := claimMachinePorts(tx, named, tenant); err != nil {
-			return err
-		}
-	}
+	return ports
+}
+
+// ClaimPorts refuses new instances whose named ports are taken in their subnet, or in the cluster
+// if CNCIs publish on their machines' addresses. The same transaction must write the tenant's usage
+// row.
+func ClaimPorts(tx store.Tx, template cluster.Instance, segments []cluster.BatchSegment, onMachines bool) error {
+	claim := instancePorts(template)
 	count := 0
 	for _, segment := range segments {
 		count += segment.Range.Len()
-		for other := range inSubnet(tx, tenant, segment.Subnet) {
-			if p, taken := shared(named, other.Spec.Ports); taken {
-				return fmt.Errorf("port %d/%s of the CNCI: %w: it is forwarded to instance %s; delete that first, or use a workload with another published port, or none",
-					p.Published, p.Protocol, cluster.ErrConflict, other.Name)
-			}
+		if err := claim.take(tx, segment.Subnet, onMachines); err != nil {
+			return err
 		}
 	}
-	if count > 1 {
-		return fmt.Errorf("port %d/%s of the CNCI: %w: it can be forwarded to one instance only; create one, or remove published from the workload",
-			named[0].Published, named[0].Protocol, cluster.ErrInvalid)
+	if count > 1 && len(claim.ports) > 0 {
+		return fmt.Errorf("port %d/%s of the CNCI: %w: it can be forwarded to one instance only; create one, use a service, or remove published from the workload",
+			claim.ports[0].Published, claim.ports[0].Protocol, cluster.ErrInvalid)
 	}
 	return nil
 }
 
-// shared is a port of the CNCI that both lists name.
-func shared(named, others []cluster.PortSpec) (cluster.PortSpec, bool) {
-	for _, p := range named {
-		if slices.ContainsFunc(others, func(o cluster.PortSpec) bool {
-			return o.Named() && o.Meets(p)
-		}) {
+// ClaimServicePorts refuses a service whose current revision names ports that others have, like
+// ClaimPorts. Call it whenever the ports change, before or after the service is stored. The same
+// transaction must write the tenant's usage row.
+func ClaimServicePorts(tx store.Tx, service cluster.Service, onMachines bool) error {
+	return servicePorts(service).take(tx, service.Subnet, onMachines)
+}
+
+// portOwner is an instance or a service with its named ports.
+type portOwner struct {
+	id, tenant string
+	what       string // for messages: "service web"
+	ports      []cluster.PortSpec
+}
+
+func instancePorts(i cluster.Instance) portOwner {
+	if i.Service != "" || len(i.Spec.Ports) == 0 {
+		return portOwner{}
+	}
+	return portOwner{tenant: i.Tenant, what: "instance " + i.Name, ports: namedPorts(i.Spec)}
+}
+
+func servicePorts(s cluster.Service) portOwner {
+	if s.Deleting {
+		return portOwner{}
+	}
+	return portOwner{id: s.ID, tenant: s.Tenant, what: "service " + s.Name, ports: namedPorts(s.Current.Spec)}
+}
+
+func namedPorts(spec cluster.WorkloadSpec) []cluster.PortSpec {
+	return slices.DeleteFunc(slices.Clone(spec.Ports), func(p cluster.PortSpec) bool { return !p.Named() })
+}
+
+// take returns ErrConflict if another owner has one of the ports.
+func (o portOwner) take(tx store.Tx, subnet string, onMachines bool) error {
+	if len(o.ports) == 0 {
+		return nil
+	}
+	if onMachines {
+		return o.takeOnMachines(tx)
+	}
+	for other := range portOwners(tx, o.tenant, subnet) {
+		if p, taken := o.shares(other); taken {
+			return fmt.Errorf("port %d/%s of the CNCI: %w: it is forwarded to %s; delete that first, or use a workload with another published port, or none",
+				p.Published, p.Protocol, cluster.ErrConflict, other.what)
+		}
+	}
+	return nil
+}
+
+// shares returns a port that another owner names, too.
+func (o portOwner) shares(other portOwner) (cluster.PortSpec, bool) {
+	for _, p := range o.ports {
+		if (o.id == "" || o.id != other.id) && slices.ContainsFunc(other.ports, p.Meets) {
 			return p, true
 		}
 	}
 	return cluster.PortSpec{}, false
 }
 
-// inSubnet yields the instances of a subnet that publish ports, also those that are still in
+// portOwners yields the services and instances of a subnet, including instances that are still in
 // batches.
-func inSubnet(r store.Reader, tenant, subnet string) iter.Seq[cluster.Instance] {
-	return func(yield func(cluster.Instance) bool) {
+func portOwners(r store.Reader, tenant, subnet string) iter.Seq[portOwner] {
+	return func(yield func(portOwner) bool) {
+		for service := range Services.By(r, ByTenant, tenant) {
+			if service.Subnet == subnet && !yield(servicePorts(service)) {
+				return
+			}
+		}
 		for instance := range Instances.By(r, bySubnet, subnet) {
-			if len(instance.Spec.Ports) > 0 && !yield(instance) {
+			if !yield(instancePorts(instance)) {
 				return
 			}
 		}
 		for batch := range Batches.By(r, ByTenant, tenant) {
-			if len(batch.Template.Spec.Ports) == 0 {
+			if len(instancePorts(batch.Template).ports) == 0 {
 				continue
 			}
 			for instance := range batch.Instances(batch.Unfolded) {
-				if instance.Subnet == subnet && !yield(instance) {
+				if instance.Subnet == subnet && !yield(instancePorts(instance)) {
 					return
 				}
 			}
