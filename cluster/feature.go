@@ -24,6 +24,7 @@ const (
 	FeatureFiles          Feature = "files"
 	FeatureCapabilities   Feature = "capabilities"
 	FeatureShm            Feature = "shm"
+	FeatureVMEnvironment  Feature = "vm_environment"
 )
 
 // Features are those of this program.
@@ -32,6 +33,7 @@ func Features() []Feature {
 		FeatureMachineTunnels, FeatureEntrypoint, FeatureOnExit, FeatureNewPrivileges,
 		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only, FeatureOCIArchive,
 		FeatureHealthCommand, FeatureSecrets, FeatureFiles, FeatureCapabilities, FeatureShm,
+		FeatureVMEnvironment,
 	}
 }
 
@@ -48,6 +50,9 @@ func (i Instance) Needs() (needs []Feature) {
 	}
 	if i.Spec.Kind == KindContainer && i.Spec.User != "" {
 		needs = append(needs, FeatureContainerUser)
+	}
+	if i.Spec.Kind == KindVM && len(i.Spec.Environment) > 0 {
+		needs = append(needs, FeatureVMEnvironment)
 	}
 	needs = append(needs, i.Spec.Options.features()...)
 	// With OCI archives, processes also learned to start from those of docker save.

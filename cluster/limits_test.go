@@ -95,6 +95,7 @@ func limitsTable(c constants) string {
 	row("environment variables", count(".MaxEnvironment"))
 	row("`command` and `entrypoint`, each", count(".maxArguments")+" arguments, "+size(".maxArgumentBytes"))
 	row("both, with the environment", bytesText(2*c.number(".maxArgumentBytes")))
+	row("`files`", count(".MaxFiles")+", "+size(".MaxFileBytes")+" in all")
 	row("`cloud_init`", size(".MaxCloudInit"))
 	row("SSH keys", count(".MaxSSHKeys")+" of "+size(".maxSSHKey"))
 	row("published ports with a named number", count(".MaxNamedPorts"))

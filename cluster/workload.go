@@ -204,6 +204,9 @@ func (s WorkloadSpec) Validate() error {
 	s.validateCommand(&problems)
 	s.validateVolumes(&problems)
 	s.validatePorts(&problems)
+	s.validateFiles(&problems)
+	s.validateCapabilities(&problems)
+	s.validateShm(&problems)
 	s.Options.validate(s.Kind, &problems)
 	s.Requirements.validate(&problems)
 	problems.AddIf(s.Restart != RestartOnNode, "restart", "%q is not a restart policy; use on-node, or on_exit: restart (or restart-on-failure) to restart an instance when it exits", s.Restart)
@@ -240,16 +243,7 @@ func (s WorkloadSpec) validateKind(problems *Problems) {
 
 func (s WorkloadSpec) validateCommand(problems *Problems) {
 	bytes := validateArguments("command", s.Command, problems) + validateArguments("entrypoint", s.Entrypoint, problems)
-	if len(s.Environment) > MaxEnvironment {
-		problems.Add("environment", "must have at most %d variables", MaxEnvironment)
-		return
-	}
-	for name, value := range s.Environment {
-		problems.AddIf(!environmentName.MatchString(name), "environment."+name, "is not the name of an environment variable")
-		bytes += len(name) + len(value)
-		problems.AddIf(strings.ContainsRune(value, 0), "environment."+name, "must not contain a NUL byte")
-	}
-	problems.AddIf(bytes > 2*maxArgumentBytes, "environment", "command and environment must be at most %d bytes", 2*maxArgumentBytes)
+	s.validateEnvironment(bytes, problems)
 }
 
 // validateArguments returns how many bytes the arguments have.
@@ -281,9 +275,8 @@ func (r Requirements) validate(problems *Problems) {
 }
 
 var (
-	environmentName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]{0,255}$`)
-	resourceName    = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
-	uuidText        = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$`)
+	resourceName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+	uuidText     = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$`)
 )
 
 // ValidName says whether a tenant, workload or instance can have a name: a DNS label (RFC 1123,

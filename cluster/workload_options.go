@@ -1,5 +1,7 @@
 package cluster
 
+import "cmp"
+
 // Options are the workload keys that have the same form in files, the API, the store and frames.
 // WorkloadSpec, api.Workload and api.CreateWorkload embed them, so a new key is declared only here.
 // The zero value of each key must mean what workloads without it did before.
@@ -20,7 +22,6 @@ func (o Options) validate(kind Kind, problems *Problems) {
 		o.Health.WithDefaults().validate(kind, problems)
 	}
 	o.validateSecrets(problems)
-	problems.AddIf(len(o.Files) > MaxFiles, "files", "must be at most %d", MaxFiles)
 	if kind == KindVM {
 		problems.AddIf(o.Init, "init", "is for containers; a virtual machine runs the init of its image")
 		problems.AddIf(o.StopSignal != "", "stop_signal", "is for containers and processes; a virtual machine is stopped by its power button")
@@ -28,6 +29,23 @@ func (o Options) validate(kind Kind, problems *Problems) {
 	}
 	problems.AddIf(o.StopSignal != "" && o.StopSignal.Number() == 0,
 		"stop_signal", "%.40q is not a signal; use a name such as SIGTERM, SIGINT or SIGQUIT", o.StopSignal)
+}
+
+// minShmMiB is the Docker Engine's default size of /dev/shm.
+const minShmMiB = 64
+
+// ShmBytes is the size of /dev/shm. Its content counts against the memory limit.
+func (s WorkloadSpec) ShmBytes() int64 {
+	return cmp.Or(s.ShmMiB<<20, max(minShmMiB<<20, s.Requirements.MemoryMiB<<20/2))
+}
+
+func (s WorkloadSpec) validateShm(problems *Problems) {
+	switch most := max(minShmMiB, s.Requirements.MemoryMiB); {
+	case s.ShmMiB != 0 && s.Kind == KindVM:
+		problems.Add("shm_mib", "is for containers and processes; a virtual machine sizes its own /dev/shm")
+	case s.ShmMiB < 0 || s.ShmMiB > most:
+		problems.Add("shm_mib", "must be from 1 to %d, because /dev/shm counts against the memory limit; for more, raise requirements.memory_mib", most)
+	}
 }
 
 // features lists what a node must know to honour the options.

@@ -33,7 +33,7 @@ func (s WorkloadSpec) validateVM(problems *Problems) {
 	}
 	problems.AddIf(s.Pull != "", "pull", "is for containers; a virtual machine uses an uploaded image")
 	for path, there := range map[string]bool{
-		"command": len(s.Command) > 0, "entrypoint": len(s.Entrypoint) > 0, "environment": len(s.Environment) > 0, "user": s.User != "", "directory": s.Directory != "",
+		"command": len(s.Command) > 0, "entrypoint": len(s.Entrypoint) > 0, "user": s.User != "", "directory": s.Directory != "",
 	} {
 		problems.AddIf(there, path, "is for containers and processes; for a virtual machine, use runcmd in cloud_init")
 	}

@@ -74,6 +74,7 @@ func instanceRequestOf(body api.CreateInstances) controller.InstanceRequest {
 		Count:       body.Count,
 		Name:        body.Name,
 		Labels:      body.Labels,
+		Environment: body.Environment,
 		SSHKeys:     body.SSHKeys,
 		SSHKeyNames: body.SSHKeyNames,
 		Volumes:     each(body.Volumes, attachmentOf),

@@ -27,19 +27,20 @@ var instanceWide = terminal.Columns("name, state, restarts, kind, workload, node
 func (s *session) createInstance() *cli.Command {
 	var request api.CreateInstances
 	var labels, keys, given []string
+	var environment environmentFlags
 	var wait waitFlags
 	return s.output.For(&cli.Command{
 		Name: "instance", Aliases: []string{"instances"}, ArgsUsage: "WORKLOAD", Usage: "Create instances of a workload, atomically",
 		UsageText: `  ciao create instance busybox --instances 3 --wait
   ciao create instance debian-12 --name db --ssh-key ~/.ssh/id_ed25519.pub --volume data`,
 		BashComplete: s.complete(workloads),
-		Flags: append([]cli.Flag{
+		Flags: slices.Concat([]cli.Flag{
 			&cli.IntFlag{Name: "instances", Value: 1, Destination: &request.Count, Usage: "create this `NUMBER` of instances"},
 			&cli.StringFlag{Name: "name", Destination: &request.Name, Usage: "`NAME` of the instance; several are called NAME-1, NAME-2, …"},
 			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "add the label `KEY=VALUE`; may be repeated"}, &labels),
 			terminal.Repeated(&cli.StringFlag{Name: "ssh-key", Usage: "authorize this key in VMs: `NAME|./FILE`; may be repeated"}, &keys),
 			terminal.Repeated(&cli.StringFlag{Name: "volume", Usage: "attach the volume `VOLUME[:TARGET[:ro]]`; may be repeated"}, &given),
-		}, wait.flags()...),
+		}, environment.flags(), wait.flags()),
 		Action: listed(s, user, instances.ListColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created []api.Instance, err error) {
 			labels := traceLabels(labels, streams.Err)
 			if request.Labels, err = parseLabels(labels); err != nil {
@@ -50,6 +51,9 @@ func (s *session) createInstance() *cli.Command {
 				return nil, err
 			}
 			if request.Volumes, err = parseVolumes(given); err != nil {
+				return nil, err
+			}
+			if request.Environment, err = environment.read(ctx); err != nil {
 				return nil, err
 			}
 			if request.Count < 1 {

@@ -64,6 +64,9 @@ func (c *Controller) template(r store.Reader, tenant string, request InstanceReq
 	if workload.Spec, err = withKeys(workload, keys); err != nil {
 		return state.Template{}, err
 	}
+	if workload.Spec, err = workload.Spec.WithEnvironment(request.Environment); err != nil {
+		return state.Template{}, err
+	}
 	template, err := c.site.Template(r, tenant, workload, request.Volumes...)
 	template.Count = request.Count
 	template.Instance.Name, template.Instance.Labels = request.Name, request.Labels

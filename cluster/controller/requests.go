@@ -56,6 +56,8 @@ type InstanceRequest struct {
 	Labels   map[string]string // at most 64, keys of 1 to 63 and values of up to 255 bytes
 	SSHKeys  []string          // of virtual machines, in addition to the workload's
 
+	Environment map[string]string // extends the workload's
+
 	SSHKeyNames []string // names or ids of keys that the tenant keeps, for the same
 	// existing ones of the one instance, beside those of the workload
 	Volumes []VolumeAttachment

@@ -34,6 +34,10 @@ type Config struct {
 	Streams StreamDialer
 	// Images fetches uploaded images; nil refuses instances that start from them.
 	Images ImageCache
+	// Secrets fetches the values of an instance's secrets, by name, from a controller (host:port).
+	// An error of class cluster.ErrUnavailable or cluster.ErrTimeout is retried without limit. nil
+	// refuses instances that have secrets.
+	Secrets func(ctx context.Context, controller, instance string) (map[string][]byte, error)
 	// Revocations takes lists of revoked certificates; nil ignores them.
 	Revocations Revocations
 	// Storage keeps the node's own volumes; nil if the node has none.

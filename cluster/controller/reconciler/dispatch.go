@@ -182,7 +182,7 @@ func (r *Reconciler) startOf(view store.Reader, i cluster.Instance) payload.Star
 	body := payload.Start{
 		Instance: i.ID, Generation: i.Generation, Name: i.Name, Tenant: i.Tenant, Kind: i.Kind, Spec: i.Spec,
 		Network:    payload.Attachment{MAC: i.MAC, Addresses: i.Addresses},
-		Privileged: i.Spec.Privileged && privileged(view, i.Tenant),
+		Privileged: i.Spec.NeedsPrivilege() && privileged(view, i.Tenant),
 	}
 	body.Volumes = r.volumesOn(view, i.ID)
 	if i.Image != nil {

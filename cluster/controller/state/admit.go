@@ -122,6 +122,10 @@ func (t Template) permitted(r store.Reader) (cluster.Tenant, error) {
 		return tenant, fmt.Errorf("workload %q: %w: tenant %s may not run privileged instances; an operator can allow it",
 			workload, cluster.ErrPermission, tenant.Name)
 	}
+	if extra := t.Instance.Spec.Capabilities.Privileged(); len(extra) > 0 && !tenant.Permissions.PrivilegedContainers {
+		return tenant, fmt.Errorf("workload %q: %w: adding the capability %s needs permission to run privileged instances, which tenant %s lacks; an operator can allow it",
+			workload, cluster.ErrPermission, extra[0], tenant.Name)
+	}
 	_, err = SecretVersions(r, tenant.ID, t.Instance.Spec.Secrets)
 	return tenant, cluster.Wrap(err, "workload %q", workload)
 }

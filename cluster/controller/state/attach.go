@@ -20,6 +20,8 @@ type Attachment struct {
 func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, place cluster.VolumePlace) error {
 	var problems cluster.Problems
 	place.Check("", i.Kind, &problems)
+	problem := i.Spec.MountProblem(place.Target, place.ReadOnly)
+	problems.AddIf(problem != "", "target", "%s", problem)
 	own := slices.Collect(Volumes.By(tx, ByInstance, i.ID))
 	for _, other := range own {
 		problems.AddIf(other.Place.Target != "" && other.Place.Target == place.Target, "target", "%q is where instance %s mounts volume %s", place.Target, i.Name, VolumeName(other))

@@ -50,7 +50,7 @@ func check(instance driver.Instance) error {
 	if err := problems.Err(); err != nil {
 		return fmt.Errorf("container of instance %s: %w", instance.ID, err)
 	}
-	if instance.Spec.Privileged && !instance.Privileged {
+	if instance.Spec.NeedsPrivilege() && !instance.Privileged {
 		return fmt.Errorf("instance %s: the tenant is not allowed to run privileged containers; an operator can allow it: %w", instance.Name, cluster.ErrPermission)
 	}
 	return nil

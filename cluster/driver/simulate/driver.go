@@ -36,7 +36,7 @@ func (d *Driver) Kind() cluster.Kind { return d.engine.config.Kind }
 
 // Create takes its time, then notes the instance; a call that is given up before notes nothing.
 func (d *Driver) Create(ctx context.Context, wanted driver.Instance, progress func(step, message string)) error {
-	if wanted.Spec.Privileged && !wanted.Privileged {
+	if wanted.Spec.NeedsPrivilege() && !wanted.Privileged {
 		return fmt.Errorf("instance %s: the tenant may not run privileged instances; an operator can allow it: %w", wanted.Name, cluster.ErrPermission)
 	}
 	if _, err := parse(wanted.Spec.Command); err != nil {
