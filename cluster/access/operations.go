@@ -80,8 +80,11 @@ var least = map[string]Level{
 	"list-jobs": Viewer,
 	"get-job":   Viewer,
 
-	"list-secrets": Viewer,
-	"get-secret":   Viewer,
+	"list-secrets":  Viewer,
+	"get-secret":    Viewer,
+	"create-secret": Member,
+	"update-secret": Member,
+	"delete-secret": Member,
 
 	"list-ssh-keys":  Viewer,
 	"get-ssh-key":    Viewer,
@@ -157,13 +160,14 @@ var least = map[string]Level{
 	"join-cluster":        Anonymous, // the body has a token
 
 	// Routes that are not in the OpenAPI document
-	"get-openapi": Authenticated,
-	"get-metrics": Operator,
-	"join-stream": Node,
-	"read-blob":   Node,
-	"get-self":    Node,
-	"delete-self": Node,
-	"get-witness": Node,
+	"get-openapi":       Authenticated,
+	"get-metrics":       Operator,
+	"join-stream":       Node,
+	"read-node-secrets": Node,
+	"read-blob":         Node,
+	"get-self":          Node,
+	"delete-self":       Node,
+	"get-witness":       Node,
 }
 
 // Least returns the level that an operation requires, and whether the operation is known.

@@ -11,3 +11,19 @@ type Secret struct {
 	Created time.Time `json:"created"`
 	Changed time.Time `json:"changed" doc:"when it got its present value"`
 }
+
+// SecretValue is the value of a secret in a request.
+type SecretValue struct {
+	Value  string `json:"value" doc:"1 byte to 64 KiB"`
+	Base64 bool   `json:"base64,omitempty" doc:"value is in base64 (RFC 4648)"`
+}
+
+// CreateSecret stores a new secret.
+type CreateSecret struct {
+	Name string `json:"name" minLength:"1" maxLength:"63" doc:"letters, digits, dots, hyphens and underscores"`
+	SecretValue
+}
+
+// NodeSecretsPath is where the node of an instance, and nobody else, gets the values of its secrets.
+// The instance's id follows. The response is a JSON object of values in base64, by name.
+const NodeSecretsPath = Version + "/node-secrets/"

@@ -45,6 +45,7 @@ var expected = map[string]string{
 		POST /workloads, DELETE /workloads/{}, POST /images, PATCH /images/{},
 		DELETE /images/{}, GET /images/{}/content, PUT /images/{}/content, POST /volumes, DELETE /volumes/{},
 		POST /volumes/{}/attach, POST /volumes/{}/detach, POST /ssh-keys, DELETE /ssh-keys/{},
+		POST /secrets, PATCH /secrets/{}, DELETE /secrets/{},
 		POST /external-ips, DELETE /external-ips/{}, POST /external-ips/{}/attach, POST /external-ips/{}/detach`,
 	"owner": `GET /users, POST /users, GET /users/{}, PATCH /users/{}, DELETE /users/{},
 		POST /users/{}/invitation, GET /api-keys, POST /api-keys, GET /api-keys/{}, DELETE /api-keys/{},
@@ -64,6 +65,7 @@ var bodies = map[string]string{
 	"POST /workloads":              `{"name": "-", "kind": "container"}`,
 	"POST /images":                 `{"name": "-", "bytes": 1}`,
 	"PATCH /images/{}":             `{"name": "renamed"}`,
+	"PATCH /secrets/{}":            `{"value": "new"}`,
 	"PATCH /users/{}":              `{"role": "viewer"}`,
 	"POST /volumes/{}/attach":      `{"instance": "web"}`,
 	"POST /external-ips/{}/attach": `{"instance": "web"}`,
@@ -151,7 +153,7 @@ func routesOf(t *testing.T, a *apiservertest.API) (routes []route) {
 		}
 	}
 	sure(0, json.NewDecoder(a.Get(a.Operator(), "/openapi.json").Body).Decode(&document))(t)
-	ids := []string{"get-openapi", "get-metrics", "join-stream", "read-blob", "get-self", "delete-self", "get-witness"}
+	ids := []string{"get-openapi", "get-metrics", "join-stream", "read-blob", "read-node-secrets", "get-self", "delete-self", "get-witness"}
 	for _, path := range slices.Sorted(maps.Keys(document.Paths)) {
 		for method, op := range document.Paths[path] {
 			r := route{

@@ -31,6 +31,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/audit"
+	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/stream"
 )
@@ -44,11 +45,12 @@ const (
 	maxHeaderBytes  = 64 << 10
 )
 
-// Config configures a server. Its first six fields are required.
+// Config configures a server. Its first seven fields are required.
 type Config struct {
 	Controller *controller.Controller
 	Snapshot   Snapshot
 	Users      *user.Directory
+	Secrets    *secret.Vault
 	Audit      *audit.Log // the server runs it
 	// called for each handshake, so that the certificate can be renewed
 	Certificate func() (tls.Certificate, error)
@@ -103,6 +105,7 @@ func New(config Config) *Server {
 	s.route(mux, "get-metrics", http.MethodGet, "/metrics", s.metrics().ServeHTTP)
 	s.route(mux, "join-stream", http.MethodGet, stream.Path+"{id}", forNode(s.joinStream))
 	s.route(mux, "read-blob", http.MethodGet, api.BlobPath+"{digest}", forNode(s.readBlob))
+	s.route(mux, "read-node-secrets", http.MethodGet, api.NodeSecretsPath+"{instance}", forNode(s.deliverSecrets))
 	s.route(mux, "get-self", http.MethodGet, api.SelfPath, forNode(s.showSelf))
 	s.route(mux, "delete-self", http.MethodDelete, api.SelfPath, forNode(s.leaveSelf))
 	s.route(mux, "get-witness", http.MethodGet, api.WitnessPath, forNode(s.showWitness))

@@ -21,6 +21,7 @@ func entries() []entry {
 		{workloads, verbs{"create": (*session).createWorkload}},
 		{images, verbs{"create": (*session).createImage, "update": (*session).updateImage}},
 		{volumes, verbs{"create": (*session).createVolume, "attach": (*session).attachVolume, "detach": (*session).detachVolume}},
+		{secrets, verbs{"create": (*session).createSecret, "update": (*session).updateSecret}},
 		{sshKeys, verbs{"create": (*session).createSSHKey}},
 		{nodes, verbs{"list": (*session).listNodes}},
 		{tenants, verbs{"create": (*session).createTenant, "update": (*session).updateTenant}},

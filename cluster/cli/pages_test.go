@@ -80,6 +80,7 @@ func exampleFiles(t *testing.T) fstest.MapFS {
 	return fstest.MapFS{
 		"debian-12.qcow2": {Data: bytes.Repeat([]byte("disk"), 1024)},
 		"id_ed25519.pub":  {Data: ssh.MarshalAuthorizedKey(key)},
+		"password.txt":    {Data: []byte("opensesame")},
 		"workload.yaml":   {Data: []byte(busybox)},
 	}
 }

@@ -42,6 +42,11 @@ func TagOf[T any](thing T) Tag {
 // ErrChanged is of class cluster.ErrConflict: the thing has changed after its caller looked at it.
 var ErrChanged = fmt.Errorf("%w: it has changed since you read it; read it again and retry", cluster.ErrConflict)
 
+// CheckMatch is checkMatch for the use cases of other packages.
+func CheckMatch[T any](what, ref string, thing T, match []Tag) error {
+	return checkMatch(what, ref, thing, match)
+}
+
 // checkMatch refuses the change of a thing that has none of these tags. Without tags it allows any.
 func checkMatch[T any](what, ref string, thing T, match []Tag) error {
 	if len(match) == 0 || slices.Contains(match, TagOf(thing)) {

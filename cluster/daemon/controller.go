@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/audit"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
+	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/backup"
@@ -153,7 +154,12 @@ func (e Environment) apiServer(service *controller.Controller, db *store.DB, aut
 	if err != nil {
 		return nil, err
 	}
+	secrets, err := secret.New(db, authority)
+	if err != nil {
+		return nil, err
+	}
 	return apiserver.New(apiserver.Config{
+		Secrets:    secrets,
 		Users:      users,
 		Audit:      audit.New(db, logger),
 		Controller: service, Certificate: certificate(source), ClientCAs: clients, Admit: revoked.Check, Version: e.Version, Logger: logger, Full: db.Full, StoreSize: db.Size, Settings: e.shared(),

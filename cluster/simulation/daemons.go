@@ -23,6 +23,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/audit"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
+	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/daemon"
@@ -156,7 +157,12 @@ func (s *simulation) startAPI(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	secrets, err := secret.New(s.store, s.authority)
+	if err != nil {
+		return err
+	}
 	server := apiserver.New(apiserver.Config{
+		Secrets:    secrets,
 		Users:      user.New(user.Config{Store: s.store, Logger: s.logger}),
 		Audit:      audit.New(s.store, s.logger),
 		Controller: s.controller, Certificate: func() (tls.Certificate, error) { return *pair.TLS(), nil },

@@ -131,8 +131,9 @@ func pressAll(t *testing.T, user *webtest.User, pages []webtest.Page, text strin
 			}
 			if text != "" && response.Status != http.StatusOK {
 				for _, name := range button.Typed {
-					if !slices.ContainsFunc(response.Buttons(), func(b webtest.Button) bool { return keeps(b, name) }) {
-						t.Errorf("%s: the refused form has lost the field %s", what, name)
+					secret := name == "value" && strings.Contains(p.Route, "secret")
+					if kept := slices.ContainsFunc(response.Buttons(), func(b webtest.Button) bool { return keeps(b, name) }); kept == secret {
+						t.Errorf("%s: the refused form keeps the field %s: %t", what, name, kept)
 					}
 				}
 			}

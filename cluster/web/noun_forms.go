@@ -11,6 +11,7 @@ func (s *Site) nounRoutes() {
 	s.volumeRoutes()
 	s.imageRoutes()
 	s.sshKeyRoutes()
+	s.secretRoutes()
 	s.externalIPRoutes()
 }
 

@@ -46,6 +46,7 @@ var (
 		{"external-ips", "External IPs", "list-external-ips", true},
 		{"volumes", "Volumes", "list-volumes", true},
 		{"images", "Images", "list-images", true},
+		{"secrets", "Secrets", "list-secrets", false},
 		{"ssh-keys", "SSH keys", "list-ssh-keys", false},
 		{"events", "Events", "list-events", true},
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/audit"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
+	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -135,7 +136,10 @@ func newAPI(t testing.TB, memory *memstore.Memory, options ...Option) *API {
 		option(&users)
 	}
 	a.Users, a.issuer = user.New(users), users.OIDC.Issuer
+	secrets, err := secret.New(db, authority)
+	must(t, err)
 	server := apiserver.New(apiserver.Config{
+		Secrets:    secrets,
 		Users:      a.Users,
 		Audit:      audit.New(db, nil),
 		Controller: service, Snapshot: snapshots(db), ClientCAs: authority.Pool(), Admit: revoked.Check, JudgeAgain: 20 * time.Millisecond, Version: "test",

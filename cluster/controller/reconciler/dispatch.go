@@ -188,6 +188,9 @@ func (r *Reconciler) startOf(view store.Reader, i cluster.Instance) payload.Star
 	if i.Image != nil {
 		body.Image = &payload.Image{Content: *i.Image, Controller: r.address}
 	}
+	if len(i.Spec.Secrets) > 0 {
+		body.SecretsAt = r.address
+	}
 	if n := r.networks[i.Subnet]; n != nil {
 		body.Network.Subnet = r.attach(view, n, i.Node)
 	}

@@ -1,0 +1,59 @@
+package secret
+
+import (
+	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"fmt"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// purpose names the key among those derived from the CA's. Stored secrets depend on it.
+const purpose = "ciao secrets 1"
+
+// A value is padded to a multiple of padTo bytes, so that a backup does not show how long a
+// password is. The padding is padMark and then zeros (ISO/IEC 7816-4).
+const (
+	padTo   = 128
+	padMark = 0x80
+)
+
+// A KeySource derives keys; *certs.Authority is one.
+type KeySource interface {
+	DeriveKey(purpose string) ([]byte, error)
+}
+
+// sealer encrypts with AES-256-GCM and a random nonce, which comes first in the result.
+type sealer struct{ aead cipher.AEAD }
+
+func newSealer(keys KeySource) (sealer, error) {
+	key, err := keys.DeriveKey(purpose)
+	if err != nil {
+		return sealer{}, err
+	}
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return sealer{}, err
+	}
+	aead, err := cipher.NewGCMWithRandomNonce(block)
+	return sealer{aead}, err
+}
+
+// binding ties a value to its row, so that it cannot be copied into another tenant's.
+func binding(s cluster.Secret) []byte { return fmt.Appendf(nil, "%s/%s/%d", s.Tenant, s.ID, s.Version) }
+
+func (k sealer) seal(s cluster.Secret, value []byte) []byte {
+	padded := slices.Concat(value, []byte{padMark}, make([]byte, padTo-1-len(value)%padTo))
+	return k.aead.Seal(nil, nil, padded, binding(s))
+}
+
+func (k sealer) open(s cluster.Secret) ([]byte, error) {
+	padded, err := k.aead.Open(nil, nil, s.Sealed, binding(s))
+	if err != nil {
+		return nil, fmt.Errorf("secret %s: %w: it was encrypted under another CA's key; restore a backup that was made with --keys, or set it again with `ciao update secret %[1]s`",
+			s.Name, cluster.ErrConflict)
+	}
+	return padded[:bytes.LastIndexByte(padded, padMark)], nil
+}

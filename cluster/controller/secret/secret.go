@@ -1,0 +1,166 @@
+// Package secret holds the use cases of secrets. Values are encrypted in the store, and only the
+// node of an instance gets them back. Start reading at [Vault].
+package secret
+
+import (
+	"context"
+	"crypto/subtle"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Vault creates, rotates, deletes and delivers secrets.
+type Vault struct {
+	store  store.Store
+	sealer sealer
+}
+
+// New returns the vault of a store. All controllers of a cluster must have the same key source.
+func New(db store.Store, keys KeySource) (*Vault, error) {
+	sealer, err := newSealer(keys)
+	return &Vault{db, sealer}, cluster.Wrap(err, "make the key of secrets")
+}
+
+// A Precondition may refuse to change a secret as it is found.
+type Precondition func(cluster.Secret) error
+
+// Create stores a new secret of a tenant.
+func (v *Vault) Create(ctx context.Context, tenant, name string, value []byte) (cluster.Secret, error) {
+	var problems cluster.Problems
+	problems.AddIf(tenant == state.Operator, "tenant", "secrets belong to a tenant; act as one")
+	problems.AddSecretName("name", name)
+	checkValue(value, &problems)
+	if err := problems.Err(); err != nil {
+		return cluster.Secret{}, err
+	}
+	now := time.Now().UTC()
+	s := cluster.Secret{ID: uuid.NewString(), Name: name, Tenant: tenant, Version: 1, Created: now, Changed: now}
+	s.Sealed = v.sealer.seal(s, value)
+	return s, v.update(ctx, func(tx store.Tx) error {
+		if _, err := state.Secrets.Find(tx, tenant, name); err == nil {
+			return cluster.NameTaken("secret", name, "`ciao update secret "+name+"` changes its value")
+		}
+		return errors.Join(state.Secrets.Add(tx, s), event(tx, s, "SecretCreated", "was created"))
+	})
+}
+
+// Rotate gives a secret a new value, which makes the services that use it restart their instances.
+// The value that it already has changes nothing, so that a deployment script can be repeated.
+func (v *Vault) Rotate(ctx context.Context, scope, ref string, value []byte, check Precondition) (s cluster.Secret, err error) {
+	var problems cluster.Problems
+	checkValue(value, &problems)
+	if err := problems.Err(); err != nil {
+		return s, err
+	}
+	err = v.update(ctx, func(tx store.Tx) error {
+		if s, err = find(tx, scope, ref, check); err != nil {
+			return err
+		}
+		if old, err := v.sealer.open(s); err == nil && subtle.ConstantTimeCompare(old, value) == 1 {
+			return nil
+		}
+		s.Version++
+		s.Sealed, s.Changed = v.sealer.seal(s, value), time.Now().UTC()
+		return errors.Join(state.Secrets.Update(tx, s), event(tx, s, "SecretRotated", fmt.Sprintf("is now at version %d", s.Version)))
+	})
+	return s, err
+}
+
+// Delete deletes a secret. ErrConflict: an instance, a service or a job uses it.
+func (v *Vault) Delete(ctx context.Context, scope, ref string, check Precondition) error {
+	return v.update(ctx, func(tx store.Tx) error {
+		s, err := find(tx, scope, ref, check)
+		if err != nil {
+			return err
+		}
+		if user := firstUser(tx, s); user != "" {
+			return fmt.Errorf("secret %q: %w: %s uses it; delete that first, or remove the secret from its workload", s.Name, cluster.ErrConflict, user)
+		}
+		// SerializeTenant conflicts with the admission of a new user
+		return errors.Join(state.SerializeTenant(tx, s.Tenant), state.Secrets.Remove(tx, s), event(tx, s, "SecretDeleted", "was deleted"))
+	})
+}
+
+// Deliver returns the values of an instance's secrets, by name. ErrPermission: the instance is not
+// to run on that node.
+func (v *Vault) Deliver(ctx context.Context, node, instance string) (map[string][]byte, error) {
+	// another controller may have placed the instance, or rotated a secret, a moment ago
+	if err := v.store.Sync(ctx); err != nil {
+		return nil, state.Classify(err)
+	}
+	r := v.store.Latest()
+	i, err := state.Instances.Get(r, instance)
+	if err != nil || i.Node != node || i.Desired == cluster.WantDeleted {
+		return nil, fmt.Errorf("secrets of instance %.40q: %w: it is not to run on this node", instance, cluster.ErrPermission)
+	}
+	values := map[string][]byte{}
+	for _, name := range i.Spec.Secrets {
+		s, err := state.Secrets.Find(r, i.Tenant, name)
+		if err == nil {
+			values[name], err = v.sealer.open(s)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return values, nil
+}
+
+func (v *Vault) update(ctx context.Context, change func(store.Tx) error) error {
+	_, err := v.store.Update(ctx, change)
+	return state.Classify(err)
+}
+
+func find(r store.Reader, scope, ref string, check Precondition) (cluster.Secret, error) {
+	s, err := state.Secrets.FindOwn(r, scope, ref)
+	if err != nil {
+		return s, err
+	}
+	return s, check(s)
+}
+
+// checkValue refuses an empty value, which is what a pipe delivers when its first command fails.
+func checkValue(value []byte, problems *cluster.Problems) {
+	problems.AddIf(len(value) == 0, "value", "is empty; check the file or command that it comes from")
+	problems.AddIf(len(value) > cluster.MaxSecretBytes, "value", "must be at most %d KiB; put larger data on a volume", cluster.MaxSecretBytes>>10)
+}
+
+// firstUser names something that needs a secret now or later; empty if nothing does.
+func firstUser(r store.Reader, s cluster.Secret) string {
+	uses := func(spec cluster.WorkloadSpec) bool { return slices.Contains(spec.Secrets, s.Name) }
+	for service := range state.Services.By(r, state.ByTenant, s.Tenant) {
+		mayReturn := service.Previous != nil && service.Rollout.State != cluster.RolloutComplete && service.Rollout.State != cluster.RolloutRolledBack
+		if !service.Deleting && (uses(service.Current.Spec) || mayReturn && uses(service.Previous.Spec)) {
+			return "service " + service.Name
+		}
+	}
+	for job := range state.Jobs.By(r, state.ByTenant, s.Tenant) {
+		if !job.Deleting && uses(job.Recipe.Spec) {
+			return "job " + job.Name
+		}
+	}
+	for i := range state.Instances.By(r, state.ByTenant, s.Tenant) {
+		finished := i.Job != "" && state.Ended(i.State)
+		if uses(i.Spec) && i.Desired != cluster.WantDeleted && !finished {
+			return "instance " + i.Name
+		}
+	}
+	for batch := range state.Batches.By(r, state.ByTenant, s.Tenant) {
+		if uses(batch.Template.Spec) {
+			return "instance " + batch.InstanceName(batch.Unfolded)
+		}
+	}
+	return ""
+}
+
+func event(tx store.Tx, s cluster.Secret, reason, what string) error {
+	return state.PutEvent(tx, cluster.Event{Severity: cluster.Info, Tenant: s.Tenant, Reason: reason, Message: "Secret " + s.Name + " " + what + "."})
+}

@@ -1,0 +1,61 @@
+package web
+
+import (
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+)
+
+var secretPages = nounPages[api.Secret]{
+	Noun:    nouns.Secrets,
+	word:    "secret",
+	about:   "A secret is a password or key that instances read from /run/secrets. Nobody can display it again.",
+	example: []string{"create", "secret", "db-password", "--file", "password.txt"},
+	create:  "Create secret",
+	buttons: func(r *request, s api.Secret) []button {
+		return []button{{Label: "Change value", Path: r.Path("secrets", s.Name, "update"), operation: "update-secret"}}
+	},
+	loss: func(api.Secret) string { return "Its value cannot be recovered." },
+}
+
+func (s *Site) secretRoutes() {
+	secretPages.register(s)
+	s.form("/new/secret", newSecretForm, createSecret)
+	s.form("/secrets/{ref}/update", updateSecretForm, updateSecret)
+}
+
+func newSecretForm(r *request) (page, error) {
+	command := r.command("create", "secret", argument(r.text("name"), "db-password"), "--file", "password.txt")
+	p, err := secretPages.newForm(r, "Create a secret", command, nil)
+	p.watch = nil // a preview would put the value into a URL
+	return p, err
+}
+
+func updateSecretForm(r *request) (page, error) {
+	if err := r.need("update-secret"); err != nil {
+		return page{}, err
+	}
+	secret, err := secretPages.get(r)
+	p := secretPages.itemForm(r, "update", secret, r.command("update", "secret", secret.Name, "--file", "password.txt"), nil)
+	p.watch = nil
+	return p, err
+}
+
+func createSecret(r *request) (outcome, error) {
+	secret, err := r.Client.CreateSecret(r.Context(), r.text("name"), takeSecret(r))
+	return secretPages.done(r, secret, "was created"), err
+}
+
+func updateSecret(r *request) (outcome, error) {
+	secret, err := r.Client.UpdateSecret(r.Context(), r.PathValue("ref"), takeSecret(r))
+	return secretPages.done(r, secret, "has the value that you entered"), err
+}
+
+// takeSecret removes the value from the form, so that no page shows it again. Browsers send each
+// line break as CRLF.
+func takeSecret(r *request) []byte {
+	value := strings.ReplaceAll(r.Value("value"), "\r\n", "\n")
+	r.Form.Del("value")
+	return []byte(value)
+}
