@@ -32,8 +32,7 @@ const (
 	maxHealthPath         = 1024
 )
 
-// WithDefaults returns the check with its defaults. Those of a nil check apply to the ARP probe of
-// a service's instances.
+// WithDefaults returns the check with its defaults; h may be nil.
 func (h *Health) WithDefaults() (filled Health) {
 	if h != nil {
 		filled = *h
@@ -88,8 +87,12 @@ const (
 type Verdict struct {
 	Status HealthStatus `json:"status,omitempty"`
 	Reason string       `json:"reason,omitempty"` // why the last check failed
+	Output string       `json:"output,omitempty"` // the end of what a failed command printed
 	Since  time.Time    `json:"since,omitzero"`   // when the controller recorded Status
 }
+
+// Fails reports whether the check has failed often enough to count.
+func (v Verdict) Fails() bool { return v.Status == HealthFailing || v.Status == HealthFailed }
 
 // Probed reports whether the instance's CNCI checks it: by its TCP or HTTP check, or by ARP if it
 // belongs to a service and has neither.
@@ -107,6 +110,20 @@ func (i Instance) Ready() bool {
 	return i.State == Active && i.Desired == WantActive &&
 		(!i.Probed() || i.Probe.Status == HealthPassing) &&
 		(!i.ChecksByCommand() || i.Check.Status == HealthPassing)
+}
+
+// Unready says why an active instance does not pass its checks, without quoting its program. It is
+// empty if the instance passes them, or is not active.
+func (i Instance) Unready() string {
+	switch {
+	case i.State != Active || i.Desired != WantActive || i.Ready():
+		return ""
+	case i.Probe.Fails():
+		return cmp.Or(i.Probe.Reason, "it fails its health check")
+	case i.Check.Fails():
+		return cmp.Or(i.Check.Reason, "it fails its health check")
+	}
+	return cmp.Or(i.Check.Reason, i.Probe.Reason, "it has not passed its health check yet")
 }
 
 // ReadySince is when a ready instance became ready.

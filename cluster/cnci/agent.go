@@ -32,6 +32,8 @@ type Config struct {
 	// if the machine is not a member.
 	DialMember func(context.Context) (net.Conn, error)
 	Log        *slog.Logger // nil logs nothing
+	// Prober makes the health checks; nil lets every endpoint pass without one.
+	Prober Prober
 }
 
 // Limits of waiting.
@@ -49,6 +51,7 @@ type Agent struct {
 	config Config
 	wake   chan struct{} // signals that there is something to do
 	member memberLink
+	probes *probes
 
 	mu       sync.Mutex
 	received *payload.CNCI // the newest state that Run has not seen
@@ -62,6 +65,7 @@ type Agent struct {
 	facts   network.CNCIFacts
 	problem string
 	retry   time.Duration // until the next attempt; zero if nothing has failed
+	repair  *time.Timer   // for the next attempt or repair
 
 	exceptions *network.Exceptions // the member's newest, which may be for another tenant
 }
@@ -69,7 +73,7 @@ type Agent struct {
 // New makes an agent; Run starts it.
 func New(config Config) *Agent {
 	config.Log = cmp.Or(config.Log, slog.New(slog.DiscardHandler))
-	return &Agent{config: config, facts: config.Facts, wake: make(chan struct{}, 1), member: memberLink{received: make(chan *network.Exceptions)}}
+	return &Agent{config: config, probes: newProbes(config), repair: time.NewTimer(repairEvery), facts: config.Facts, wake: make(chan struct{}, 1), member: memberLink{received: make(chan *network.Exceptions)}}
 }
 
 // Connected tells the agent that it is connected, for the first time or again, so that it reports

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/network"
@@ -31,8 +30,11 @@ func (a *Agent) Run(ctx context.Context) error {
 		defer following.Wait()
 		following.Go(func() { a.follow(ctx) })
 	}
+	defer a.probes.stop()
+	defer a.repair.Stop()
 	if stored != nil {
 		a.wanted = stored
+		a.probes.resume(ctx, stored)
 		a.apply(ctx)
 	}
 	for {
@@ -41,9 +43,13 @@ func (a *Agent) Run(ctx context.Context) error {
 			return nil
 		case <-a.wake:
 			a.serve(ctx)
+		case <-a.probes.changed:
+			a.verdictsChanged(ctx)
+		case <-a.probes.repeat.C:
+			a.repeatVerdicts(ctx)
 		case exceptions := <-a.member.received:
 			a.except(ctx, exceptions)
-		case <-time.After(cmp.Or(a.retry, repairEvery)):
+		case <-a.repair.C:
 			a.renew(ctx)
 		}
 	}
@@ -69,6 +75,7 @@ func (a *Agent) advance(ctx context.Context) {
 		return
 	}
 	a.wanted, a.next, a.retry = a.next, nil, 0
+	a.probes.follow(ctx, a.wanted, nil)
 	a.apply(ctx)
 }
 
@@ -111,11 +118,12 @@ func (a *Agent) fails(what string, state *payload.CNCI, err error) {
 
 // againLater waits longer after each failure.
 func (a *Agent) againLater(wanting bool) {
-	if !wanting {
+	if wanting {
+		a.retry = min(max(2*a.retry, firstRetry), lastRetry)
+	} else {
 		a.retry = 0
-		return
 	}
-	a.retry = min(max(2*a.retry, firstRetry), lastRetry)
+	a.repair.Reset(cmp.Or(a.retry, repairEvery))
 }
 
 // network is the wanted state in the form of package network.
@@ -152,6 +160,7 @@ func (a *Agent) send(ctx context.Context) {
 	for _, u := range a.facts.Unpublished {
 		state.Unpublished = append(state.Unpublished, payload.Unpublished{Port: u.Port.Number, UDP: u.Port.UDP, Problem: bounded(u.Problem)})
 	}
+	a.probes.report(&state)
 	body, err := payload.Encode(state)
 	if err == nil {
 		limited, cancel := context.WithTimeout(ctx, reportLimit)

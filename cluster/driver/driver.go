@@ -256,6 +256,8 @@ type Execution struct {
 	Stdin  io.Reader
 	Stdout io.Writer
 	Stderr io.Writer
+	// Kill means that the command and its children are killed as soon as ctx ends.
+	Kill bool
 }
 
 // Classify gives an error a class of package cluster, which tells the launcher whether a retry or

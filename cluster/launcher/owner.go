@@ -41,6 +41,7 @@ type owner struct {
 	used  []string  // volumes that it may have written to; set by forget
 
 	atPidsLimit atomic.Bool // by the last sample
+	check       *check      // of the present run; nil without one
 
 	reported payload.InstanceReport // guarded by launcher.mu
 	heard    bool                   // as in the record; guarded by launcher.mu
@@ -141,7 +142,7 @@ func (o *owner) accept(s *payload.Start) *refusal {
 	next.Generation, next.Want = s.Generation, cluster.WantActive
 	next.Name, next.Tenant, next.Kind, next.Spec, next.Privileged, next.Image, next.Volumes = s.Name, s.Tenant, s.Kind, s.Spec, s.Privileged, s.Image, s.Volumes
 	next.Subnet, next.MAC, next.Addresses = s.Network.Subnet.ID, s.Network.MAC, s.Network.Addresses
-	next.Changed, next.Heard = nil, false
+	next.Changed, next.Heard, next.Check = nil, false, ""
 	next.Restarts, next.Row, next.Again = 0, 0, time.Time{}
 	next.Boot, next.Settled, next.ExitCode, next.Reason, next.Failure, next.Retry = "", "", nil, "", "", false
 	if err := o.launcher.records.save(next, true); err != nil {
@@ -155,6 +156,7 @@ func (o *owner) accept(s *payload.Start) *refusal {
 
 // act records and reports what changed, then carries out the action.
 func (o *owner) act(ctx context.Context, a action) {
+	o.tendCheck(ctx)
 	o.keep()
 	o.noteActive()
 	o.tellStart()
@@ -204,7 +206,7 @@ func (o *owner) keep() {
 func sameLasting(a, b record) bool {
 	return a.Want == b.Want && a.Generation == b.Generation && a.Grace == b.Grace && a.Settled == b.Settled && a.Boot == b.Boot &&
 		a.Failure == b.Failure && a.Retry == b.Retry && a.Heard == b.Heard && a.Reason == b.Reason &&
-		a.Restarts == b.Restarts && a.Again.Equal(b.Again) && a.ImageVolumes == b.ImageVolumes
+		a.Restarts == b.Restarts && a.Again.Equal(b.Again) && a.ImageVolumes == b.ImageVolumes && a.Check == b.Check
 }
 
 // port is the instance's port in its network.
@@ -238,6 +240,9 @@ func (o *owner) report() payload.InstanceReport {
 	case cluster.Gone:
 	default:
 		report.Resources, report.Spread = o.record.Spec.Requirements.Resources(), o.record.Spec.Requirements.Spread
+	}
+	if report.State == cluster.Active {
+		report.Check = o.verdict()
 	}
 	if report.State == cluster.Exited {
 		report.ExitCode = m.carrier.ExitCode

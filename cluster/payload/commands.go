@@ -161,6 +161,10 @@ type CNCI struct {
 	Lent     []netip.Prefix `cbor:"21,keyasint,omitempty"`
 	// addresses of the cluster's machines, which tenants must not reach
 	Machines []netip.Addr `cbor:"22,keyasint,omitempty"`
+	// the endpoints to check
+	Probes []Probe `cbor:"30,keyasint,omitempty"`
+	// a new value other than zero makes the agent replace its verdicts by the probes' seeds
+	ProbeEpoch int64 `cbor:"31,keyasint,omitempty"`
 }
 
 // Mapping gives an endpoint an external address.

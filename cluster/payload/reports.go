@@ -100,6 +100,8 @@ type InstanceReport struct {
 	Restarts int `cbor:"12,keyasint,omitempty"`
 	// of a container; empty if the node does not know
 	ImageVolumes cluster.ImageVolumes `cbor:"13,keyasint,omitempty"`
+	// of an active instance's health command
+	Check Verdict `cbor:"30,keyasint,omitzero"`
 }
 
 // VolumeReport is the state of one volume, in the body of VolumeState (agent → controllers).
@@ -168,6 +170,11 @@ type CNCIState struct {
 	Connected bool `cbor:"6,keyasint,omitempty"`
 	// Unpublished are the ports of the applied revision that lead nowhere.
 	Unpublished []Unpublished `cbor:"7,keyasint,omitempty"`
+	// Probing means that the agent's version checks health. Probes then has one entry for each
+	// probe of its configuration, and ProbeEpoch is the last one that it has received.
+	Probing    bool          `cbor:"30,keyasint,omitempty"`
+	Probes     []ProbeReport `cbor:"31,keyasint,omitempty"`
+	ProbeEpoch int64         `cbor:"32,keyasint,omitempty"`
 }
 
 // Unpublished is a port of the machine that a CNCI could not take, and why.

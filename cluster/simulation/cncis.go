@@ -80,7 +80,7 @@ func (s *simulation) startAgent(ctx context.Context, directory, instance string,
 	facts := network.CNCIFacts{Underlay: s.underlay.next()}
 	a.agent = cnci.New(cnci.Config{
 		Instance: instance, Directory: filepath.Join(directory, instance), Network: cnciNetwork{facts}, Facts: facts,
-		Link: a.client, Log: s.logger,
+		Link: a.client, Prober: prober{}, Log: s.logger,
 	})
 	ctx, end := context.WithCancel(ctx)
 	var running sync.WaitGroup

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"sync/atomic"
 
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/health"
 	"github.com/ciaocloud/ciao/cluster/network"
 )
 
@@ -40,3 +42,22 @@ func (n cnciNetwork) Apply(context.Context, network.CNCI) (network.CNCIFacts, er
 
 // Remove implements network.CNCINetwork.
 func (n cnciNetwork) Remove(context.Context) error { return nil }
+
+// FailingPath is the path of an HTTP health check that simulated instances never pass.
+const FailingPath = "/fail"
+
+// prober lets all other probes pass without making them.
+type prober struct{}
+
+// ARP implements cnci.Prober.
+func (prober) ARP(health.Target) health.Check { return nil }
+
+// Port implements cnci.Prober.
+func (prober) Port(_ health.Target, h cluster.Health) health.Check {
+	if h.Path != FailingPath {
+		return nil
+	}
+	return func(context.Context) health.Result {
+		return health.Result{Outcome: health.Fail, Reason: "its simulated health check fails"}
+	}
+}

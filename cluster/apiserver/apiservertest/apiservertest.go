@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -57,6 +58,8 @@ type API struct {
 	db         *store.DB
 	meter      *state.Meter
 	t          testing.TB
+	verdicts   sync.Map // cluster.HealthStatus by instance name; see SetProbe
+	agents     sync.Map // *agent by CNCI
 }
 
 // patience is how long a test waits for what must come, on a machine that has much else to do.

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -153,12 +154,13 @@ func (d agents) Start(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	agent := &agent{id: id}
+	agent := &agent{id: id, api: d.api}
 	link, err := ssntp.NewClient(d.api.peer(d.hub, d.api.issue(certs.Node(parsed, ssntp.RoleCNCIAgent)), agent))
 	if err != nil {
 		return err
 	}
 	agent.link = link
+	d.api.agents.Store(id, agent)
 	d.api.background(func(ctx context.Context) error {
 		// A simulated stop leaves the agent running, until its CNCI starts again.
 		if err := link.Run(ctx); !errors.Is(err, ssntp.ErrSuperseded) {
@@ -170,8 +172,10 @@ func (d agents) Start(ctx context.Context, id string) error {
 }
 
 type agent struct {
-	id   string
-	link *ssntp.Client
+	id     string
+	link   *ssntp.Client
+	api    *API
+	wanted atomic.Pointer[payload.CNCI]
 }
 
 func (a *agent) Connected(ctx context.Context, _ ssntp.Identity, _ bool) { a.report(ctx, 0, true) }
@@ -180,12 +184,13 @@ func (a *agent) Disconnected(context.Context, error) {}
 
 func (a *agent) Receive(ctx context.Context, f ssntp.Frame) {
 	if wanted, err := payload.Decode[payload.Configure](f.Payload); err == nil && wanted.CNCI != nil {
+		a.wanted.Store(wanted.CNCI)
 		a.report(ctx, wanted.CNCI.Revision, false)
 	}
 }
 
 func (a *agent) report(ctx context.Context, revision uint64, connected bool) {
-	data, err := payload.Encode(payload.CNCIState{CNCI: a.id, Revision: revision, Underlay: netip.MustParseAddr("192.0.2.8"), Connected: connected})
+	data, err := payload.Encode(a.probed(payload.CNCIState{CNCI: a.id, Revision: revision, Underlay: netip.MustParseAddr("192.0.2.8"), Connected: connected}))
 	if err == nil {
 		// a lost report is asked for again
 		_ = a.link.Send(ctx, ssntp.Frame{Operand: ssntp.ConcentratorState, Payload: data})

@@ -71,6 +71,9 @@ func (n *network) follow() {
 		serving = &agent{}
 	}
 	if serving.cnci.ID != n.cnci.ID {
+		if n.cnci.ID != "" {
+			n.probes.epoch = time.Now().UnixNano()
+		}
 		n.touch()
 	}
 	n.agent = serving

@@ -171,6 +171,7 @@ func (r *Reconciler) cnciState(source string, body payload.CNCIState) {
 		a.unclaimed[u.External] = state.Clip(u.Problem)
 	}
 	r.tellUnpublished(n, a, body.Unpublished)
+	r.probeReports(n, a, body)
 	if body.Underlay.IsValid() && body.Underlay != a.cnci.Underlay {
 		r.editInstance(source, func(i *cluster.Instance) bool {
 			i.Underlay = body.Underlay

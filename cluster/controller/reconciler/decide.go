@@ -53,6 +53,7 @@ type memory struct {
 	stays     bool     // it stays on a node that is being evacuated
 	awaits    bool     // it waits for others of its group before it asks for a node
 	revivals  int      // starts of a CNCI since it was last active
+	flaps     flaps
 }
 
 // command is the latest one that was sent for an instance.

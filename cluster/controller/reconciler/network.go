@@ -19,8 +19,9 @@ type network struct {
 	endpoints map[string]payload.Endpoint
 	at        map[string]string // instance → node; empty: none yet
 	// node → number of instances; those without a node are under the empty key
-	nodes map[string]int
-	paths paths
+	nodes  map[string]int
+	paths  paths
+	probes probes
 
 	external map[netip.Addr]cluster.ExternalIP
 
@@ -46,6 +47,7 @@ func newNetwork() *network {
 func (n *network) clear() {
 	n.endpoints, n.at, n.nodes = map[string]payload.Endpoint{}, map[string]string{}, map[string]int{}
 	n.external = map[netip.Addr]cluster.ExternalIP{}
+	n.probes.wanted = map[string]probed{}
 	n.touch()
 }
 
@@ -82,6 +84,7 @@ func (n *network) leave(id string) {
 	n.depart(node)
 	delete(n.at, id)
 	delete(n.endpoints, id)
+	delete(n.probes.wanted, id)
 	n.touch()
 }
 
@@ -149,6 +152,7 @@ func (n *network) build(revision uint64, domain string, lent []netip.Prefix) *wa
 		Prefix: n.subnet.Prefix, Gateway: n.subnet.Gateway,
 		Prefix6: n.subnet.Prefix6, Gateway6: n.subnet.Gateway6, Domain: domain,
 		Mappings: n.mappings(), Lent: lent,
+		Probes: n.probes.list(), ProbeEpoch: n.probes.epoch,
 	}
 	for _, id := range slices.Sorted(maps.Keys(n.endpoints)) {
 		w.endpoints[id] = true
@@ -160,7 +164,7 @@ func (n *network) build(revision uint64, domain string, lent []netip.Prefix) *wa
 // equal reports whether two configurations differ only in their revisions. An endpoint keeps its
 // name and addresses, but can change its ports.
 func (w *wanted) equal(o *wanted) bool {
-	return o != nil && w.body.Prefix6 == o.body.Prefix6 && maps.Equal(w.endpoints, o.endpoints) &&
+	return o != nil && sameProbes(w.body, o.body) && w.body.Prefix6 == o.body.Prefix6 && maps.Equal(w.endpoints, o.endpoints) &&
 		slices.Equal(w.body.Mappings, o.body.Mappings) && slices.Equal(w.body.Lent, o.body.Lent) && slices.Equal(w.body.Machines, o.body.Machines) &&
 		slices.EqualFunc(w.body.Endpoints, o.body.Endpoints, func(a, b payload.Endpoint) bool { return slices.Equal(a.Ports, b.Ports) })
 }

@@ -150,6 +150,7 @@ func (r *Reconciler) observeInstance(before, i cluster.Instance, deleted bool) {
 		r.wakeScheduled(n)
 	default:
 		n.join(i)
+		n.observeProbe(i)
 	}
 }
 
@@ -169,7 +170,7 @@ func (m *memory) settle(i cluster.Instance) {
 	if i.State == cluster.Active {
 		revivals = 0
 	}
-	*m = memory{last: m.last, revivals: revivals}
+	*m = memory{last: m.last, revivals: revivals, flaps: m.flaps}
 }
 
 // retryRefused decides again the instances that found no room, and those that no other node suited:

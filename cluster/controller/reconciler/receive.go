@@ -204,6 +204,7 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 		}
 		return func() { r.answered(node, report, came) }, nil
 	}})
+	r.checkReport(node, report)
 }
 
 // stillInBatch reports whether an instance is still in a batch. Only after a restore can a node

@@ -71,6 +71,9 @@ func record(i cluster.Instance, node string, report payload.InstanceReport, leav
 	}
 	state.Enter(&i, next, state.Clip(report.Reason), now)
 	i.ExitCode, i.Restarts = nil, report.Restarts
+	if i.Restarts != before.Restarts || i.Generation != before.Generation { // a new run
+		i.Probe, i.Check = cluster.Verdict{}, cluster.Verdict{}
+	}
 	switch next {
 	case cluster.Pending:
 		if report.State == cluster.Failed && before.State != cluster.Stopping {

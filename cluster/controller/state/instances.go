@@ -86,10 +86,11 @@ func WantDeleted(i *cluster.Instance, now time.Time) {
 	}
 }
 
-// Enter brings an instance to a state.
+// Enter brings an instance to a state. Results of health checks end with the old state.
 func Enter(i *cluster.Instance, state cluster.State, reason string, now time.Time) {
 	if i.State != state {
 		i.State, i.Changed = state, now
+		i.Probe, i.Check = cluster.Verdict{}, cluster.Verdict{}
 	}
 	i.Reason = reason
 }

@@ -1,0 +1,73 @@
+package health
+
+import (
+	"context"
+	"io"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Runner executes the command of a check in one instance.
+type Runner interface {
+	// Run returns the command's exit code. When ctx ends, it kills the command.
+	Run(ctx context.Context, output io.Writer) (exitCode int, err error)
+	// Alive returns an error unless the engine answers and the instance runs.
+	Alive(ctx context.Context) error
+}
+
+// Command returns the check that a command exits with code 0 in time. A failure of the engine is
+// not held against the instance.
+func Command(runner Runner, timeout cluster.Duration) Check {
+	return func(ctx context.Context) Result {
+		limited, cancel := context.WithTimeout(ctx, time.Duration(timeout))
+		defer cancel()
+		var output tail
+		code, err := runner.Run(limited, &output)
+		var result Result
+		switch {
+		case err == nil && code == 0:
+			return Result{}
+		case timedOut(limited):
+			result = failure("its health command does not finish within %s", timeout)
+		case err != nil:
+			return unknown(err)
+		default:
+			result = failure("its health command exits with code %d", code)
+		}
+		if err := runner.Alive(ctx); err != nil {
+			return unknown(err)
+		}
+		result.Output = output.String()
+		return result
+	}
+}
+
+// maxOutput bounds how many bytes of a command's output are kept.
+const maxOutput = 256
+
+// tail keeps the end of what is written to it.
+type tail struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+func (t *tail) Write(p []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.text = append(t.text, p[max(0, len(p)-maxOutput):]...)
+	t.text = t.text[max(0, len(t.text)-maxOutput):]
+	return len(p), nil
+}
+
+// String is the text on one line, without control characters.
+func (t *tail) String() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(string(t.text), ""), func(r rune) bool {
+		return r == ' ' || !unicode.IsPrint(r)
+	}), " ")
+}

@@ -1,0 +1,48 @@
+package payload
+
+import (
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Probe asks a CNCI to check an active endpoint: by ARP, and by TCP or HTTP if Port is set.
+type Probe struct {
+	Instance string `cbor:"1,keyasint"`
+	// differs each time that the instance becomes active or its program restarts
+	Run         string        `cbor:"2,keyasint"`
+	Guest       bool          `cbor:"3,keyasint,omitempty"` // it is a virtual machine
+	Port        int           `cbor:"4,keyasint,omitempty"`
+	Path        string        `cbor:"5,keyasint,omitempty"`
+	Interval    time.Duration `cbor:"6,keyasint,omitempty"`
+	Timeout     time.Duration `cbor:"7,keyasint,omitempty"`
+	Retries     int           `cbor:"8,keyasint,omitempty"`
+	StartPeriod time.Duration `cbor:"9,keyasint,omitempty"`
+	// the status that the controller has recorded, for an agent that has none of its own
+	Seed cluster.HealthStatus `cbor:"10,keyasint,omitempty"`
+}
+
+// Same reports whether two probes differ at most in their seeds.
+func (p Probe) Same(o Probe) bool {
+	p.Seed = o.Seed
+	return p == o
+}
+
+// ProbeReport is a CNCI's verdict about one run of an instance.
+type ProbeReport struct {
+	Instance string  `cbor:"1,keyasint"`
+	Run      string  `cbor:"2,keyasint"`
+	Verdict  Verdict `cbor:"3,keyasint"`
+}
+
+// Verdict is the result of an instance's checks; it is zero while there is nothing to report.
+type Verdict struct {
+	Status cluster.HealthStatus `cbor:"1,keyasint,omitempty"`
+	Reason string               `cbor:"2,keyasint,omitempty"`
+	Output string               `cbor:"3,keyasint,omitempty"` // of a command
+}
+
+// VerdictOf converts a verdict for a frame.
+func VerdictOf(v cluster.Verdict) Verdict {
+	return Verdict{Status: v.Status, Reason: v.Reason, Output: v.Output}
+}
