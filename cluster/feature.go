@@ -23,6 +23,7 @@ const (
 	FeatureSecrets        Feature = "secrets"
 	FeatureFiles          Feature = "files"
 	FeatureCapabilities   Feature = "capabilities"
+	FeaturePullAlways     Feature = "pull_always"
 	FeatureShm            Feature = "shm"
 	FeatureVMEnvironment  Feature = "vm_environment"
 )
@@ -33,7 +34,7 @@ func Features() []Feature {
 		FeatureMachineTunnels, FeatureEntrypoint, FeatureOnExit, FeatureNewPrivileges,
 		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only, FeatureOCIArchive,
 		FeatureHealthCommand, FeatureSecrets, FeatureFiles, FeatureCapabilities, FeatureShm,
-		FeatureVMEnvironment,
+		FeatureVMEnvironment, FeaturePullAlways,
 	}
 }
 
@@ -44,6 +45,9 @@ func (i Instance) Needs() (needs []Feature) {
 	}
 	if i.Spec.OnExit != "" && i.Spec.OnExit != StayExited {
 		needs = append(needs, FeatureOnExit)
+	}
+	if i.Spec.Pull == PullAlways {
+		needs = append(needs, FeaturePullAlways)
 	}
 	if i.Spec.NewPrivileges {
 		needs = append(needs, FeatureNewPrivileges)

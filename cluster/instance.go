@@ -59,6 +59,8 @@ type Instance struct {
 	Run      uint64 `json:"run,omitempty"`      // number of that job's run
 	Number   int    `json:"number,omitempty"`   // in its service or run, from 1
 
+	Member Membership `json:"member,omitzero"` // of its service
+
 	// results of its checks since its program last started; see Ready
 	Probe Verdict `json:"probe,omitzero"` // by its CNCI
 	Check Verdict `json:"check,omitzero"` // by its node

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"net/netip"
+	"strconv"
 	"time"
 )
 
@@ -14,9 +15,15 @@ type Service struct {
 	Spec   ServiceSpec `json:"spec"`
 	// Current is what its instances should run. Its ports are the service's.
 	Current Revision `json:"current"`
-	// Previous is the last revision before Current that was rolled out completely.
-	Previous *Revision  `json:"previous,omitempty"`
-	Rollout  Rollout    `json:"rollout,omitzero"`
+	// Previous is the last good revision before Current.
+	Previous *Revision `json:"previous,omitempty"`
+	// Revisions is the highest revision number so far. A rollback lowers only Current's.
+	Revisions uint64  `json:"revisions,omitempty"`
+	Rollout   Rollout `json:"rollout,omitzero"`
+	// Numbers are those that should have an instance, in ascending order. A number outlives its
+	// instance, so that the next one gets the same name and volumes.
+	Numbers  []int      `json:"numbers,omitempty"`
+	Obstacle Obstacle   `json:"obstacle,omitzero"`
 	Subnet   string     `json:"subnet"`  // of its address and all its instances
 	Address  netip.Addr `json:"address"` // virtual, IPv4
 	// it is removed when its instances are gone
@@ -49,10 +56,51 @@ type Revision struct {
 	Recipe
 	// versions of the recipe's secrets, by name
 	Secrets map[string]uint64 `json:"secrets,omitempty"`
-	// Restarts counts requests to restart the service, and Pulls those to pull its image again.
-	Restarts uint64    `json:"restarts,omitempty"`
-	Pulls    uint64    `json:"pulls,omitempty"`
-	Created  time.Time `json:"created"`
+	// Restarts is the number of the last revision that asked for a restart, and Pulls that of the
+	// last one that asked to pull the image again.
+	Restarts uint64 `json:"restarts,omitempty"`
+	Pulls    uint64 `json:"pulls,omitempty"`
+	// Cohort is the number of the last revision that needed new instances.
+	Cohort uint64 `json:"cohort,omitempty"`
+	// Good says that it was rolled out completely, and its instances were ready.
+	Good    bool      `json:"good,omitempty"`
+	Created time.Time `json:"created"`
+}
+
+// Membership is what a service records in each of its instances.
+type Membership struct {
+	// those of the revision that it last started with
+	Secrets  map[string]uint64 `json:"secrets,omitempty"`
+	Restarts uint64            `json:"restarts,omitempty"`
+	Pulls    uint64            `json:"pulls,omitempty"`
+	Cohort   uint64            `json:"cohort,omitempty"`
+	// Trial is when its update began. It is zero once the instance has passed the gate.
+	Trial time.Time `json:"trial,omitzero"`
+	// Served says that it has been ready, so that its local data counts as a user's.
+	Served bool `json:"served,omitempty"`
+	// Restarting says that its service has stopped it, and will start it again.
+	Restarting bool `json:"restarting,omitempty"`
+	// Retries counts the recent restarts after failures; Retried is the time of the last.
+	Retries int       `json:"retries,omitempty"`
+	Retried time.Time `json:"retried,omitzero"`
+	// Kept says that its service no longer needs it, and has only stopped it because of its data.
+	Kept bool `json:"kept,omitempty"`
+}
+
+// Peers names the instances that placement spreads over the nodes together with this one. It is
+// empty for an instance without a service, and never a valid name of a group. Instances that an
+// update will replace are not among them.
+func (i Instance) Peers() string {
+	if i.Service == "" {
+		return ""
+	}
+	return i.Service + "/" + strconv.FormatUint(i.Member.Cohort, 10)
+}
+
+// Obstacle is why a service cannot take its next step, such as a full quota.
+type Obstacle struct {
+	Reason string    `json:"reason,omitempty"`
+	Since  time.Time `json:"since,omitzero"`
 }
 
 // UpdatePolicy says how a service goes from one revision to the next.
@@ -88,7 +136,19 @@ type Rollout struct {
 	Reason  string       `json:"reason,omitempty"` // why it is in its state, for the user
 	Started time.Time    `json:"started,omitzero"`
 	Changed time.Time    `json:"changed,omitzero"` // of State
+	// Back says that it is a rollback, also while it is paused or has failed.
+	Back bool `json:"back,omitempty"`
+	// Held says that a user has paused it.
+	Held bool `json:"held,omitempty"`
+	// Force allows it to discard the local data of outdated instances.
+	Force bool `json:"force,omitempty"`
 }
+
+// Active reports whether an update or a rollback is under way.
+func (r Rollout) Active() bool { return r.State == RolloutUpdating || r.State == RolloutRollingBack }
+
+// Halted reports whether an update or a rollback has stopped before its end.
+func (r Rollout) Halted() bool { return r.State == RolloutPaused || r.State == RolloutFailed }
 
 // RolloutState is the state of an update.
 type RolloutState string

@@ -71,6 +71,11 @@ type PullPolicy string
 const (
 	PullMissing PullPolicy = "missing" // when the node's engine does not have it; the default
 	PullNever   PullPolicy = "never"
+
+	// Workloads cannot name the following two. A service gives them to its instances after a
+	// request to pull its image again.
+	PullAlways PullPolicy = "always"
+	PullNewer  PullPolicy = "newer" // like PullAlways, but a failed pull uses the node's image
 )
 
 // Workload is the recipe of instances.

@@ -70,6 +70,20 @@ func Allocate(prefix netip.Prefix, used []cluster.AddressRange, n int) (taken, a
 	return taken, merge(slices.Concat(used, taken))
 }
 
+// AllocateLast assigns the highest free host number of a prefix; false if there is none.
+func AllocateLast(prefix netip.Prefix, used []cluster.AddressRange) (host uint32, after []cluster.AddressRange, ok bool) {
+	host = lastHost(prefix)
+	for _, r := range slices.Backward(used) {
+		if r.First <= host && host <= r.Last {
+			host = r.First - 1
+		}
+	}
+	if host < firstHost {
+		return 0, used, false
+	}
+	return host, merge(append(slices.Clone(used), cluster.AddressRange{First: host, Last: host})), true
+}
+
 // Release releases host numbers. If one of them was not in use, it returns an error and releases
 // nothing.
 func Release(used []cluster.AddressRange, released ...cluster.AddressRange) ([]cluster.AddressRange, error) {

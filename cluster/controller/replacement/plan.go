@@ -8,7 +8,7 @@
 //
 // If the original stays after all, the replacement is deleted. If no replacement can be admitted,
 // the original stops first and moves itself. That includes every instance with a volume, so a
-// replacement never costs a volume's data.
+// replacement never costs a volume's data. Instances of services are left to their service.
 package replacement
 
 import (

@@ -39,7 +39,7 @@ func candidates(r store.Reader) []string {
 	}
 	for node := range state.EvacuatedNodes(r) {
 		for i := range state.Instances.By(r, state.ByNode, node.ID) {
-			if state.StartsFirst(i) {
+			if state.StartsFirst(i) && i.Service == "" {
 				ids[i.ID] = true
 			}
 		}

@@ -32,8 +32,11 @@ type Template struct {
 	// generated. Admit keeps every field but those of an instance's identity and status.
 	Instance cluster.Instance
 	Count    int
-	// Subnet is the id of the subnet that the instances are put into if it has room.
+	// Subnet is the id of the subnet that the instances are put into if it has room. Those of a
+	// service never go into another.
 	Subnet string
+	// BeyondQuota charges the instances even if that exceeds the tenant's quota.
+	BeyondQuota bool
 
 	site     Site
 	volumes  []cluster.Volume  // created with each instance
@@ -96,6 +99,9 @@ func Admit(tx store.Tx, t Template) (cluster.Batch, error) {
 	}
 	workload := WorkloadName(tx, t.Instance.Workload)
 	batch := t.batch(time.Now().UTC())
+	if t.BeyondQuota {
+		tenant.Quota = cluster.Quota{}
+	}
 	if err := reserveQuota(tx, tenant, batch); err != nil {
 		return cluster.Batch{}, err
 	}
@@ -177,6 +183,11 @@ func (t Template) reserveNetwork(tx store.Tx, tenant cluster.Tenant, now time.Ti
 	if t.original != nil {
 		preferred = t.original.Subnet
 	}
+	if t.Instance.Service != "" {
+		if err := checkAddresses(tx, t.Subnet, t.Count); err != nil {
+			return nil, err
+		}
+	}
 	segments, err := reserveAddresses(tx, tenant, t.Count, preferred, now)
 	if err != nil || t.original != nil && segments[0].Subnet == preferred {
 		return segments, err
@@ -221,7 +232,7 @@ func chooseNames(r store.Reader, batch cluster.Batch, workload string) (string, 
 		if name := TakenName(r, batch, taken); name != "" {
 			return "", cluster.NameTaken("instance", name, remedy(r, batch.Template.Tenant, name))
 		}
-		return stem, nil
+		return stem, checkNotReserved(r, batch)
 	}
 	const letters = "bcdfghjkmnpqrstvwxz23456789"
 	base := workload[:min(len(workload), 50)]
@@ -235,6 +246,19 @@ func chooseNames(r store.Reader, batch cluster.Batch, workload string) (string, 
 			return batch.Template.Name, nil
 		}
 	}
+}
+
+// checkNotReserved refuses the name of a service, and the names that its instances may get.
+func checkNotReserved(r store.Reader, batch cluster.Batch) error {
+	if batch.Template.Service != "" || Services.Len(r) == 0 {
+		return nil
+	}
+	for i := range batch.Count {
+		if s, found := serviceOfName(r, batch.Template.Tenant, batch.InstanceName(i)); found {
+			return cluster.NameTaken("instance", batch.InstanceName(i), "it belongs to service "+s.Name+"; choose another")
+		}
+	}
+	return nil
 }
 
 // remedy says what to do about a name that is in use.

@@ -19,6 +19,22 @@ func ShortHost(name string) string {
 // NodeName is the name of a node in messages.
 func NodeName(n cluster.Node) string { return cmp.Or(n.Hostname, n.ID) }
 
+// MostNodesMissing reports whether more than half of the nodes are missing, not counting those that
+// an operator has marked as lost. The controller is then probably the one that is cut off, so
+// nothing is replaced automatically.
+func MostNodesMissing(r store.Reader) bool {
+	balance := 0
+	for n := range Nodes.All(r) {
+		switch {
+		case n.State != cluster.NodeMissing:
+			balance--
+		case !n.Evacuated:
+			balance++
+		}
+	}
+	return balance > 0
+}
+
 // NoOtherNode says why an instance, with those that it must share a node with, cannot leave its
 // node; empty when they keep no local data and another node suits them. It ignores what is free on
 // the other nodes, because an instance may wait for room.

@@ -8,7 +8,7 @@ import (
 )
 
 // StartsFirst reports whether an instance leaves an evacuated node by being replaced. The
-// reconciler leaves such an instance to package replacement while it is active.
+// reconciler leaves such an instance to package replacement, or to its service, while it is active.
 func StartsFirst(i cluster.Instance) bool {
 	return i.Spec.Drain == cluster.StartFirst && i.Desired == cluster.WantActive && i.Replaces == "" && !i.Retired
 }
@@ -35,7 +35,7 @@ func InReplacement(r store.Reader) iter.Seq[cluster.Instance] {
 func EvacuatedNodes(r store.Reader) iter.Seq[cluster.Node] { return flagged(r, Nodes, evacuated) }
 
 var (
-	inReplacement = flag("in-replacement", func(i cluster.Instance) bool { return i.Replaces != "" || i.Retired })
+	inReplacement = flag("in-replacement", func(i cluster.Instance) bool { return i.Service == "" && (i.Replaces != "" || i.Retired) })
 	evacuated     = flag("evacuated", func(n cluster.Node) bool { return n.Evacuated })
 )
 

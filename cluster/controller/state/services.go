@@ -2,6 +2,9 @@ package state
 
 import (
 	"cmp"
+	"iter"
+	"slices"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -14,7 +17,80 @@ var Services = own(Noun[cluster.Service]{
 	Meta:    func(s cluster.Service) Meta { return Meta{ID: s.ID, Tenant: s.Tenant, Name: s.Name} },
 	Bound:   Bound{Rows: 2000, Bytes: 32 << 20},
 	Cascade: BlockTenant,
+	Indexes: []store.Index[cluster.Service]{
+		index(byProject, func(s cluster.Service) string { return projectKey(s.Tenant, s.Spec.Project) }),
+		{Name: byResource, Keys: resourcesOf},
+	},
 })
+
+const (
+	byProject  = "project"
+	byResource = "resource" // what a service uses
+)
+
+func projectKey(tenant, project string) string {
+	if project == "" {
+		return ""
+	}
+	return tenant + "/" + project
+}
+
+// ProjectSubnet is the id of the subnet of a project's services; empty if it has none.
+func ProjectSubnet(r store.Reader, tenant, project string) string {
+	for s := range Services.By(r, byProject, projectKey(tenant, project)) {
+		return s.Subnet
+	}
+	return ""
+}
+
+// resourcesOf lists a service's subnet, and the workloads and uploaded images of its revisions. It
+// adds the named volumes and the secrets of its current one.
+func resourcesOf(s cluster.Service) []string {
+	keys := known(s.Subnet)
+	for _, revision := range []*cluster.Revision{&s.Current, s.Previous} {
+		if revision == nil {
+			continue
+		}
+		keys = append(keys, known(revision.Workload)...)
+		if revision.Image != nil {
+			keys = append(keys, known(revision.Image.ID)...)
+		}
+	}
+	for _, v := range s.Current.Spec.Volumes {
+		if v.Volume != "" {
+			keys = append(keys, s.Tenant+"/volume/"+v.Volume)
+		}
+	}
+	for _, name := range s.Current.Spec.Secrets {
+		keys = append(keys, s.Tenant+"/secret/"+name)
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// ServicesUsing yields the services that use the subnet, workload or image with an id.
+func ServicesUsing(r store.Reader, id string) iter.Seq[cluster.Service] {
+	return Services.By(r, byResource, id)
+}
+
+// ServicesWithSecret yields the services whose current revision names a secret.
+func ServicesWithSecret(r store.Reader, secret cluster.Secret) iter.Seq[cluster.Service] {
+	return Services.By(r, byResource, secret.Tenant+"/secret/"+secret.Name)
+}
+
+// serviceOfName returns the service that has a name, or that reserves it for its instances.
+func serviceOfName(r store.Reader, tenant, name string) (cluster.Service, bool) {
+	names := []string{name}
+	if stem := strings.TrimRight(name, "0123456789"); stem != name && strings.HasSuffix(stem, "-") {
+		names = append(names, stem[:len(stem)-1])
+	}
+	for _, name := range names {
+		for s := range Services.By(r, ByName, tenant+"/"+name) {
+			return s, true
+		}
+	}
+	return cluster.Service{}, false
+}
 
 // ServiceName is the name of a service, or its id when it is gone.
 func ServiceName(r store.Reader, id string) string {

@@ -67,7 +67,7 @@ func reserveAddresses(tx store.Tx, tenant cluster.Tenant, n int, preferred strin
 	if err != nil {
 		return nil, err
 	}
-	own := slices.SortedFunc(Subnets.By(tx, ByTenant, tenant.ID), func(a, b cluster.Subnet) int { return a.Prefix.Addr().Compare(b.Prefix.Addr()) })
+	own := subnetsOf(tx, tenant.ID)
 	if at := slices.IndexFunc(own, func(s cluster.Subnet) bool { return s.ID == preferred }); at > 0 {
 		own = slices.Concat(own[at:at+1], own[:at], own[at+1:])
 	}
@@ -112,6 +112,68 @@ func reserveAddresses(tx store.Tx, tenant cluster.Tenant, n int, preferred strin
 		}
 	}
 	return segments, nil
+}
+
+// subnetsOf lists a tenant's subnets in order of their prefixes.
+func subnetsOf(r store.Reader, tenant string) []cluster.Subnet {
+	return slices.SortedFunc(Subnets.By(r, ByTenant, tenant), func(a, b cluster.Subnet) int { return a.Prefix.Addr().Compare(b.Prefix.Addr()) })
+}
+
+func freeAddresses(s cluster.Subnet) int { return ipam.Capacity(s.Prefix) - ipam.Used(s.Allocated) }
+
+// checkAddresses returns ErrNoCapacity if a service's subnet has fewer than n free addresses.
+func checkAddresses(r store.Reader, id string, n int) error {
+	subnet, err := Subnets.Get(r, id)
+	if err != nil || freeAddresses(subnet) >= n {
+		return err
+	}
+	return subnetFull(subnet, n)
+}
+
+func subnetFull(subnet cluster.Subnet, needed int) error {
+	return fmt.Errorf("%w: subnet %s has %d free addresses and the service needs %d, because it cannot span subnets; "+
+		"lower the count, or ask an operator for a tenant with a smaller --cidr-prefix-size",
+		cluster.ErrNoCapacity, subnet.Prefix, freeAddresses(subnet), needed)
+}
+
+// projectSpare is how many addresses a subnet must have left for the later services of a project.
+const projectSpare = 16
+
+// reserveVirtualAddress gives a new service its subnet and address. The subnet is its project's, or
+// else the tenant's first with room for its instances. Virtual addresses are taken from the top,
+// where neighbours are unlikely to have cached the MAC address of a deleted instance.
+func reserveVirtualAddress(tx store.Tx, tenant cluster.Tenant, s *cluster.Service) error {
+	within, err := ownRange6(tx)
+	if err != nil {
+		return err
+	}
+	own, needed := subnetsOf(tx, tenant.ID), 1+s.Spec.Count
+	project := ProjectSubnet(tx, tenant.ID, s.Spec.Project)
+	at := slices.IndexFunc(own, func(subnet cluster.Subnet) bool {
+		switch {
+		case project != "":
+			return subnet.ID == project
+		case s.Spec.Project != "":
+			return freeAddresses(subnet) >= min(needed+projectSpare, ipam.Capacity(subnet.Prefix))
+		}
+		return freeAddresses(subnet) >= needed
+	})
+	var subnet cluster.Subnet
+	if at >= 0 {
+		subnet, err = Subnets.Get(tx, own[at].ID)
+	} else {
+		subnet, err = newSubnet(tx, tenant, own, s.Created)
+	}
+	if err != nil {
+		return err
+	}
+	host, after, ok := ipam.AllocateLast(subnet.Prefix, subnet.Allocated)
+	if !ok || freeAddresses(subnet) < needed {
+		return subnetFull(subnet, needed)
+	}
+	subnet.Allocated = after
+	s.Subnet, s.Address = subnet.ID, cluster.HostAddress(subnet.Prefix, host)
+	return Subnets.Put(tx, withIPv6(within, subnet))
 }
 
 // maxKey is the highest VXLAN network identifier (RFC 7348: 24 bits).
@@ -177,19 +239,23 @@ func withIPv6(within netip.Prefix, subnet cluster.Subnet) cluster.Subnet {
 	return subnet
 }
 
-// ReleaseAddress gives an instance's host number back.
+// ReleaseAddress releases an instance's host number.
 func ReleaseAddress(tx store.Tx, instance cluster.Instance) error {
-	subnet, err := Subnets.Get(tx, instance.Subnet)
+	return releaseAddresses(tx, instance.Subnet, instance.Addresses...)
+}
+
+func releaseAddresses(tx store.Tx, id string, addresses ...netip.Addr) error {
+	subnet, err := Subnets.Get(tx, id)
 	if err != nil {
 		return err
 	}
-	for _, address := range instance.Addresses {
+	for _, address := range addresses {
 		if address.Is6() {
 			continue // it has the same host number
 		}
 		host, ok := cluster.HostNumber(subnet.Prefix, address)
 		if !ok {
-			return fmt.Errorf("instance %s: %s is not in %s", instance.ID, address, subnet.Prefix)
+			return fmt.Errorf("release an address: %s is not in %s", address, subnet.Prefix)
 		}
 		if subnet.Allocated, err = ipam.Release(subnet.Allocated, cluster.AddressRange{First: host, Last: host}); err != nil {
 			return err

@@ -1,0 +1,165 @@
+package state
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"sort"
+	"strconv"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/quota"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// MemberName is the name of a service's instance.
+func MemberName(s cluster.Service, number int) string { return s.Name + "-" + strconv.Itoa(number) }
+
+// NameHolder says what has a name in the tenant's DNS, such as "instance web-2"; empty if nothing
+// but an instance of the service does.
+func NameHolder(r store.Reader, s cluster.Service, name string) string {
+	for i := range Instances.By(r, ByName, s.Tenant+"/"+name) {
+		if i.Service != s.ID {
+			return "instance " + name
+		}
+	}
+	for range Services.By(r, ByName, s.Tenant+"/"+name) {
+		return "service " + name
+	}
+	return ""
+}
+
+// AddService stores a new service, and gives it its subnet and virtual address. The errors are
+// those of [Owned.Add], and ErrNoCapacity.
+func AddService(tx store.Tx, s *cluster.Service) error {
+	tenant, err := Tenants.Get(tx, s.Tenant)
+	if err != nil {
+		return NoSuch("tenant", s.Tenant)
+	}
+	if other, found := serviceOfName(tx, s.Tenant, s.Name); found {
+		return cluster.NameTaken("service", s.Name, "it belongs to the instances of service "+other.Name+"; choose another")
+	}
+	pending := PendingNames(tx, s.Tenant)
+	for number := range s.Spec.Count + 1 {
+		name := s.Name
+		if number > 0 {
+			name = MemberName(*s, number)
+		}
+		if holder := NameHolder(tx, *s, name); holder != "" || pending[name] {
+			return fmt.Errorf("%w: %s has a name that the service needs, and services adopt no instances; delete it, or choose another name",
+				cluster.ErrExists, cmp.Or(holder, "instance "+name))
+		}
+	}
+	if err := reserveVirtualAddress(tx, tenant, s); err != nil {
+		return err
+	}
+	return Services.Add(tx, *s)
+}
+
+// RemoveService removes a service that has no instances left, and releases its address.
+func RemoveService(tx store.Tx, s cluster.Service) error {
+	return errors.Join(DetachServiceIPs(tx, s.ID), releaseAddresses(tx, s.Subnet, s.Address), Services.Remove(tx, s))
+}
+
+// CheckServiceFits refuses a service whose tenant or subnet cannot hold an instance of its current
+// revision for each of the numbers, or whose volumes cannot be used. It reserves nothing.
+func (s Site) CheckServiceFits(r store.Reader, service cluster.Service, numbers []int) error {
+	tenant, usage, err := quotaOf(r, service.Tenant)
+	if err != nil {
+		return err
+	}
+	each := service.Current.Spec.Requirements.Resources()
+	if _, err := quota.Reserve(tenant.Quota, cluster.Usage{}, each, 0); err != nil { // the limits of one instance
+		return err
+	}
+	volumes, err := s.missingVolumes(r, service, numbers)
+	if err != nil {
+		return err
+	}
+	asked := quota.Of(each, len(numbers))
+	asked.Volumes, asked.DiskMiB = volumes.Volumes, asked.DiskMiB+volumes.DiskMiB
+	for i := range Instances.By(r, ByService, service.ID) {
+		if !i.Member.Kept {
+			asked = quota.Sub(asked, Instances.usage(i))
+		}
+	}
+	if _, err := quota.Add(tenant.Quota, usage, asked); err != nil {
+		return fmt.Errorf("tenant %s: %w", tenant.Name, err)
+	}
+	return checkAddresses(r, service.Subnet, int(asked.Instances))
+}
+
+func quotaOf(r store.Reader, id string) (cluster.Tenant, cluster.Usage, error) {
+	tenant, missing := Tenants.Get(r, id)
+	row, err := Usages.Get(r, id)
+	if missing != nil || err != nil {
+		return tenant, row.Usage, NoSuch("tenant", id)
+	}
+	return tenant, row.Usage, nil
+}
+
+// RoomFor is how many more instances of a service the tenant's quota and the subnet hold.
+func RoomFor(r store.Reader, s cluster.Service) int {
+	tenant, usage, err := quotaOf(r, s.Tenant)
+	subnet, missing := Subnets.Get(r, s.Subnet)
+	if err != nil || missing != nil {
+		return 0
+	}
+	each := s.Current.Spec.Requirements.Resources()
+	return sort.Search(freeAddresses(subnet), func(n int) bool {
+		_, err := quota.Reserve(tenant.Quota, usage, each, n+1)
+		return err != nil
+	})
+}
+
+// AdmitMember creates an instance of a service's current revision, with the volumes of its number.
+// The member has what its service decides: Number, Revision, Member, Labels and Spec.
+func (s Site) AdmitMember(tx store.Tx, service cluster.Service, member cluster.Instance, beyondQuota bool) error {
+	t, err := s.memberTemplate(tx, service, member.Number)
+	if err != nil {
+		return err
+	}
+	t.Subnet, t.BeyondQuota = service.Subnet, beyondQuota
+	i := &t.Instance
+	i.Name, i.Service, i.Number = MemberName(service, member.Number), service.ID, member.Number
+	i.Revision, i.Member, i.Labels, i.Spec = member.Revision, member.Member, member.Labels, member.Spec
+	batch, err := Admit(tx, t)
+	if err != nil {
+		return err
+	}
+	_, err = Unfold(tx, batch.ID, s.SharedPorts)
+	return err
+}
+
+// ReviseMember stores an instance whose recipe its service has changed. The tenant's usage follows
+// its requirements, and it gets published ports if it needs them now.
+func (s Site) ReviseMember(tx store.Tx, i cluster.Instance) error {
+	if s.SharedPorts && i.FirstPort == 0 {
+		if err := DrawPorts(tx, &i); err != nil {
+			return err
+		}
+	}
+	return Instances.Update(tx, i)
+}
+
+// Fits reports whether an instance's node has room for its requirements beside the others there.
+func Fits(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) bool {
+	node, err := Nodes.Get(r, i.Node)
+	if err != nil {
+		return true
+	}
+	free := overcommit.Of(node.Capacity)
+	for other := range Instances.By(r, ByNode, i.Node) {
+		if other.ID != i.ID && other.State != cluster.Failed {
+			free = free.Sub(other.Spec.Requirements.Resources())
+		}
+	}
+	return i.Spec.Requirements.Resources().Fits(free)
+}
+
+// Relocate has an instance that was just restarted placed anew. Its node first deletes it, with all
+// that it wrote outside its volumes.
+func Relocate(i *cluster.Instance, reason string, now time.Time) {
+	Enter(i, cluster.Pending, reason, now)
+}

@@ -1,0 +1,243 @@
+package state
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// The volumes of a service's instances are found by name alone, so they outlive revisions,
+// instances and the service. A file system is named after its target: db-1-var-lib-data. A VM's
+// disks have no target, and are db-1-disk0, db-1-disk1 and so on.
+
+// PerNumber reports whether each number of a service has a lasting volume for this entry.
+func PerNumber(v cluster.VolumeSpec) bool { return v.Volume == "" && !v.Ephemeral }
+
+// plainTarget matches the targets that no other target shares a name with.
+var plainTarget = regexp.MustCompile(`^(/[a-z0-9]+)+$`)
+
+var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+
+// targetVolumeName appends a hash if the name would be too long or ambiguous.
+func targetVolumeName(instance, target string) string {
+	const longest, hashed = 63, 7
+	name := instance + notInName.ReplaceAllString(strings.ToLower(target), "-")
+	if plainTarget.MatchString(target) && len(name) <= longest {
+		return name
+	}
+	sum := sha256.Sum256([]byte(target))
+	return fmt.Sprintf("%s-%x", strings.TrimRight(name[:min(len(name), longest-hashed)], "-"), sum[:hashed/2])
+}
+
+func volumeNamed(r store.Reader, tenant, name string) (cluster.Volume, bool) {
+	for v := range Volumes.By(r, ByName, tenant+"/"+name) {
+		return v, true
+	}
+	return cluster.Volume{}, false
+}
+
+// volumeNames names the volume of each entry of an instance's recipe; empty where the entry is not
+// PerNumber.
+func volumeNames(r store.Reader, tenant, instance string, spec cluster.WorkloadSpec) []string {
+	if spec.Kind == cluster.KindVM {
+		return diskNames(r, tenant, instance, spec.Volumes)
+	}
+	names := make([]string, len(spec.Volumes))
+	for k, v := range spec.Volumes {
+		if PerNumber(v) {
+			names[k] = targetVolumeName(instance, v.Target)
+		}
+	}
+	return names
+}
+
+// diskNames gives each entry the first existing disk that is as it describes, so that disks follow
+// their entries when the list is reordered. The other entries take the disk of their position, or
+// else a new one.
+func diskNames(r store.Reader, tenant, instance string, entries []cluster.VolumeSpec) []string {
+	name := func(n int) string { return instance + "-disk" + strconv.Itoa(n) }
+	names := make([]string, len(entries))
+	assign := func(suits func(k, n int, disk cluster.Volume, exists bool) bool) {
+		for k := range entries {
+			for n := 0; PerNumber(entries[k]) && names[k] == "" && n < maxDisks; n++ {
+				disk, exists := volumeNamed(r, tenant, name(n))
+				if !slices.Contains(names, name(n)) && suits(k, n, disk, exists) {
+					names[k] = name(n)
+				}
+			}
+		}
+	}
+	assign(func(k, _ int, disk cluster.Volume, exists bool) bool { return exists && describes(entries[k], disk) })
+	assign(func(k, n int, _ cluster.Volume, _ bool) bool { return n == k })
+	assign(func(_, _ int, _ cluster.Volume, exists bool) bool { return !exists })
+	assign(func(int, int, cluster.Volume, bool) bool { return true })
+	return names
+}
+
+// maxDisks bounds the names of one number's disks, including those that left the workload.
+const maxDisks = 4 * cluster.MaxVolumesPerInstance
+
+// describes reports whether a disk may have been created for an entry.
+func describes(entry cluster.VolumeSpec, disk cluster.Volume) bool {
+	switch {
+	case entry.SizeMiB != 0 && entry.SizeMiB != disk.SizeMiB:
+		return false
+	case entry.CopyOf != "":
+		return entry.SizeMiB != 0 || disk.Source != "" || disk.Image != nil
+	case disk.Image == nil:
+		return entry.Image == ""
+	}
+	return entry.Image == disk.Image.Name || entry.Image == disk.Image.ID
+}
+
+// memberTemplate describes the instance of a number. It attaches the number's volumes that exist,
+// and creates the others.
+func (s Site) memberTemplate(r store.Reader, service cluster.Service, number int) (Template, error) {
+	recipe := service.Current.Recipe
+	names := volumeNames(r, service.Tenant, MemberName(service, number), recipe.Spec)
+	recipe.Spec.Volumes = slices.Clone(recipe.Spec.Volumes)
+	for k, name := range names {
+		if _, exists := volumeNamed(r, service.Tenant, name); name != "" && exists {
+			entry := &recipe.Spec.Volumes[k]
+			*entry = cluster.VolumeSpec{Volume: name, Target: entry.Target, ReadOnly: entry.ReadOnly}
+		}
+	}
+	t, err := s.TemplateOf(r, service.Tenant, recipe)
+	for k := range t.volumes {
+		t.volumes[k].Name = names[t.volumes[k].Place.Number]
+	}
+	return t, err
+}
+
+// missingVolumes returns what the volumes that the numbers still need count against the quota. It
+// refuses existing volumes that the service cannot use.
+func (s Site) missingVolumes(r store.Reader, service cluster.Service, numbers []int) (usage cluster.Usage, err error) {
+	if len(service.Current.Spec.Volumes) == 0 {
+		return usage, nil
+	}
+	own, filled := map[string]bool{}, map[int]bool{}
+	for i := range Instances.By(r, ByService, service.ID) {
+		own[i.ID], filled[i.Number] = true, true
+	}
+	for _, number := range numbers {
+		t, err := s.memberTemplate(r, service, number)
+		if err != nil {
+			return usage, err
+		}
+		for _, v := range t.volumes {
+			if !v.Ephemeral || !filled[number] {
+				usage.Volumes, usage.DiskMiB = usage.Volumes+1, usage.DiskMiB+v.SizeMiB
+			}
+		}
+		for _, one := range t.attached {
+			if err := checkUsable(r, service, own, one); err != nil {
+				return usage, err
+			}
+		}
+	}
+	return usage, nil
+}
+
+// checkUsable refuses an existing volume that an instance of the service could never get.
+func checkUsable(r store.Reader, service cluster.Service, own map[string]bool, one Attachment) error {
+	v, found := volumeNamed(r, service.Tenant, one.Volume) // a lookup by name costs no operation
+	if !found {
+		var err error
+		if v, err = Volumes.Find(r, service.Tenant, one.Volume); err != nil {
+			return err
+		}
+	}
+	refuse := func(format string, arguments ...any) error {
+		return fmt.Errorf("volume %q: %w: %s", one.Volume, cluster.ErrConflict, fmt.Sprintf(format, arguments...))
+	}
+	for _, ref := range []string{v.ID, v.Name} {
+		for other := range Services.By(r, byResource, service.Tenant+"/volume/"+ref) {
+			if other.ID != service.ID && !other.Deleting {
+				return refuse("service %s uses it, and a volume cannot be shared; use another", other.Name)
+			}
+		}
+	}
+	spec := service.Current.Spec
+	switch size, node := spec.Volumes[one.Place.Number].SizeMiB, spec.Requirements.Node; {
+	case v.Instance != "" && !own[v.Instance]:
+		return refuse("it is attached to instance %s; detach it first", InstanceName(r, v.Instance))
+	case size > v.SizeMiB:
+		return refuse("it has %d MiB, and volumes cannot grow; keep size_mib: %d, or add another volume", v.SizeMiB, v.SizeMiB)
+	case node != "" && v.Stays() && v.Node != node:
+		return onOtherNode(one.Volume, v.Node, node)
+	}
+	return cluster.Wrap(checkContent(v, spec.Kind), "volume %q", one.Volume)
+}
+
+// ArrangeVolumes gives an instance of the current revision the volumes that its recipe lists now,
+// before it starts again. Volumes that left the list are detached and kept. Its ephemeral volumes
+// must be those of the recipe.
+func (s Site) ArrangeVolumes(tx store.Tx, service cluster.Service, i cluster.Instance) error {
+	t, err := s.memberTemplate(tx, service, i.Number)
+	if err != nil {
+		return err
+	}
+	held := slices.SortedFunc(Volumes.By(tx, ByInstance, i.ID), func(a, b cluster.Volume) int { return a.Place.Number - b.Place.Number })
+	places := map[string]cluster.VolumePlace{} // by id
+	var added []cluster.Volume
+	for _, v := range t.volumes {
+		at := slices.IndexFunc(held, func(h cluster.Volume) bool { _, taken := places[h.ID]; return h.Ephemeral && !taken })
+		if v.Ephemeral && at >= 0 {
+			places[held[at].ID] = v.Place
+			continue
+		}
+		v.ID, v.Created = uuid.NewString(), time.Now().UTC()
+		places[v.ID] = v.Place
+		v.State, v.Place = cluster.VolumeAvailable, cluster.VolumePlace{}
+		if err := Volumes.Add(tx, v); err != nil {
+			return err
+		}
+		added = append(added, v)
+	}
+	for _, one := range t.attached {
+		v, err := Volumes.Find(tx, i.Tenant, one.Volume)
+		if err != nil {
+			return err
+		}
+		if places[v.ID] = one.Place; v.Instance != i.ID {
+			added = append(added, v)
+		}
+	}
+	for _, v := range held {
+		if err := moveOrDetach(tx, v, i, places); err != nil {
+			return err
+		}
+	}
+	for _, v := range added {
+		if err := s.AttachVolume(tx, &v, i, places[v.ID]); err != nil {
+			return fmt.Errorf("volume %q: %w", VolumeName(v), err)
+		}
+		v.Place = places[v.ID] // and not the last
+		if err := errors.Join(Volumes.Put(tx, v), PutEvent(tx, HandoverEvent(v, i, true))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func moveOrDetach(tx store.Tx, v cluster.Volume, i cluster.Instance, places map[string]cluster.VolumePlace) error {
+	switch place, stays := places[v.ID]; {
+	case !stays:
+		DetachVolume(&v)
+		return errors.Join(Volumes.Put(tx, v), PutEvent(tx, HandoverEvent(v, i, false)))
+	case place != v.Place:
+		v.Place = place
+		return Volumes.Put(tx, v)
+	}
+	return nil
+}
