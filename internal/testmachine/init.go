@@ -130,6 +130,9 @@ func furnish(dir, program string) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("keep mounts to ourselves: %w", err)
 	}
+	if err := hideUselessKVM(); err != nil {
+		return err
+	}
 	if err := enterGroups(filepath.Base(dir)); err != nil {
 		return err
 	}
