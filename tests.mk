@@ -75,13 +75,16 @@ LONGEST = ./cluster/network/kernel ./cluster/driver/vm ./cluster/driver/containe
 # These kill a real program at every step, or repeat a change many times.
 SLOW = Test(ImageVolume.*|AnyNumberOfVolumeChanges|ImageConfiguration|ConformanceLoss|TinySeed|KilledAt(EveryStep|AnyMoment)|KilledWhileAttaching|KillWriting|KillStarting|RestoreKilled|RewritesDoNotFillTheQuota)
 
+# The packages that have a test of these names.
+having = $$(git grep -lE '^func $(1)[(]' -- '*_test.go' | xargs dirname | sort -u | sed 's|^|./|')
+
 .PHONY: test-code
 test-code: bin/testmachine test-images ## Test every package, except for the tests of test-slow
 	@$(CODE) -skip '^$(SLOW)$$' $(LONGEST) $(PACKAGES)
 
 .PHONY: test-slow
 test-slow: bin/testmachine test-images ## Run the packages' slowest tests
-	@$(CODE) -run '^$(SLOW)$$' $$(git grep -lE '^func $(SLOW)\(' -- '*_test.go' | xargs dirname | sort -u | sed 's|^|./|')
+	@$(CODE) -run '^$(SLOW)$$' $(call having,$(SLOW))
 
 # Their goroutines share state: the control plane, and what carries its frames.
 CONCURRENT = ssntp|cluster/(apiserver|client|cnci|controller(/.*)?|daemon|edge/(host|peer|reach)|imagecache|launcher|scheduler|simulation|store(/etcdstore|/memstore)?|stream)
@@ -92,17 +95,21 @@ CONTRACTS = Conformance$$|Suite|AtOnce|FollowsDocker|DelayOthers
 # These compute a lot, and start no goroutine.
 SEQUENTIAL = scheduler/placement|cluster/config|cluster/payload|internal/(released|yamlfile|tree)
 
+# These repeat one thing thousands of times. `make test` runs them, and test-race-rest with the race detector.
+EXHAUSTIVE = Test(ThousandsOfInstances|EveryByteOfTheHandshake|EveryBitOfTheHeader|IdleConnections|GroupsHoldUnderRandomRequests|AnyFrameMayBeLost|ManySubnetsOnManyNodes|TokensAreForgotten)
+
 # Without GORACE, each program that a test starts would sleep for a second at its end.
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(CODE) -race -p 4
 
 # Most tests wait more than they compute: several packages at a time keep two processors busy.
 .PHONY: test-race
 test-race: bin/testmachine ## Test the concurrent packages with the race detector
-	@$(RACE) -short $$($(GO) list ./... | grep -E '/($(CONCURRENT))$$')
+	@$(RACE) -short -skip '^$(EXHAUSTIVE)$$' $$($(GO) list ./... | grep -E '/($(CONCURRENT))$$')
 
 .PHONY: test-race-rest
 test-race-rest: bin/testmachine test-images ## Test the other packages with the race detector
 	@$(RACE) -short $$($(GO) list ./... | grep -vE '/($(CONCURRENT)|$(ADAPTERS)|$(SEQUENTIAL))$$')
+	@$(RACE) -short -run '^$(EXHAUSTIVE)$$' $(call having,$(EXHAUSTIVE))
 	@$(RACE) -run '$(CONTRACTS)' $$($(GO) list ./... | grep -E '/($(ADAPTERS))$$')
 
 # The build tag keeps chromedp out of the other targets.
