@@ -24,6 +24,7 @@ const (
 	FeatureFiles          Feature = "files"
 	FeatureCapabilities   Feature = "capabilities"
 	FeaturePullAlways     Feature = "pull_always"
+	FeatureRunOnce        Feature = "run_once"
 	FeatureShm            Feature = "shm"
 	FeatureVMEnvironment  Feature = "vm_environment"
 )
@@ -32,7 +33,7 @@ const (
 func Features() []Feature {
 	return []Feature{
 		FeatureMachineTunnels, FeatureEntrypoint, FeatureOnExit, FeatureNewPrivileges,
-		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only, FeatureOCIArchive,
+		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only, FeatureOCIArchive, FeatureRunOnce,
 		FeatureHealthCommand, FeatureSecrets, FeatureFiles, FeatureCapabilities, FeatureShm,
 		FeatureVMEnvironment, FeaturePullAlways,
 	}
@@ -48,6 +49,9 @@ func (i Instance) Needs() (needs []Feature) {
 	}
 	if i.Spec.Pull == PullAlways {
 		needs = append(needs, FeaturePullAlways)
+	}
+	if i.Spec.OnExit == RunOnce {
+		needs = append(needs, FeatureRunOnce)
 	}
 	if i.Spec.NewPrivileges {
 		needs = append(needs, FeatureNewPrivileges)

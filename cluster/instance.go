@@ -58,6 +58,10 @@ type Instance struct {
 	Job      string `json:"job,omitempty"`      // id of the job that it belongs to
 	Run      uint64 `json:"run,omitempty"`      // number of that job's run
 	Number   int    `json:"number,omitempty"`   // in its service or run, from 1
+	// how often its job has restarted it
+	Retries int `json:"retries,omitempty"`
+	// its job keeps it only for its log and exit code; see Resources
+	Released bool `json:"released,omitempty"`
 
 	Member Membership `json:"member,omitzero"` // of its service
 
@@ -80,6 +84,15 @@ const (
 type Refusal struct {
 	Node   string `json:"node" doc:"id of the node"`
 	Reason string `json:"reason" doc:"the node's error message"`
+}
+
+// Resources are what the instance holds of its node and of its tenant's quota. A released one holds
+// only its disk space.
+func (i Instance) Resources() Resources {
+	if i.Released {
+		return Resources{DiskMiB: i.Spec.Requirements.DiskMiB}
+	}
+	return i.Spec.Requirements.Resources()
 }
 
 // IsCNCI reports whether the instance is a CNCI, which belongs to the cluster: tenants neither see

@@ -1,6 +1,9 @@
 package cluster
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Job runs a workload to its end, on request or on a schedule.
 type Job struct {
@@ -13,6 +16,9 @@ type Job struct {
 	Runs []Run `json:"runs,omitempty"`
 	// scheduled times up to this one have been run or skipped
 	Scheduled time.Time `json:"scheduled,omitzero"`
+	// Lease is above 0 for the temporary job of `ciao run`. Its client keeps raising it, and the job
+	// is deleted when that stops.
+	Lease uint64 `json:"lease,omitempty"`
 	// it is removed when its instances are gone
 	Deleting bool      `json:"deleting,omitempty"`
 	Created  time.Time `json:"created"`
@@ -35,14 +41,17 @@ type JobSpec struct {
 type Run struct {
 	ID        string    `json:"id" doc:"UUID; that of a scheduled run follows from the job and the time"`
 	Number    uint64    `json:"number" doc:"counts the job's runs from 1"`
-	State     RunState  `json:"state" doc:"running, succeeded or failed"`
+	State     RunState  `json:"state" doc:"running, succeeded, failed or stopped"`
 	Reason    string    `json:"reason,omitempty" doc:"why it failed, or what it waits for"`
 	Scheduled time.Time `json:"scheduled,omitzero" doc:"the time of the schedule that it is for; absent if it was requested"`
 	Started   time.Time `json:"started"`
 	Finished  time.Time `json:"finished,omitzero"`
+	Count     int       `json:"count" doc:"number of instances that must succeed"`
 	Created   int       `json:"created_instances" doc:"number of instances created so far"`
 	Succeeded int       `json:"succeeded" doc:"number of instances that exited with code 0"`
 	ExitCode  *int      `json:"exit_code,omitempty" doc:"0, or the exit code of the instance that made it fail"`
+	Ending    RunState  `json:"ending,omitempty" doc:"the state that it gets when its instances have stopped"`
+	Restored  bool      `json:"restored,omitempty" doc:"it was under way in a backup that was restored, so it starts no more instances"`
 }
 
 // RunState is the state of a run.
@@ -53,7 +62,19 @@ const (
 	RunRunning   RunState = "running"
 	RunSucceeded RunState = "succeeded"
 	RunFailed    RunState = "failed"
+	RunStopped   RunState = "stopped" // on request
 )
+
+// LastRun returns the job's newest run; false before the first.
+func (j Job) LastRun() (Run, bool) {
+	if len(j.Runs) == 0 {
+		return Run{}, false
+	}
+	return j.Runs[len(j.Runs)-1], true
+}
+
+// JobLease is how long a temporary job outlives the last renewal of its lease.
+const JobLease = 2 * time.Minute
 
 // Defaults and bounds of jobs.
 const (
@@ -61,7 +82,15 @@ const (
 	MaxKeep       = 100
 	MaxJobCount   = 1000
 	MaxJobRetries = 100
+	// A job keeps at most this many finished instances, because each has an address.
+	MaxKeptInstances = 100
 )
+
+// WithDefaults returns the spec with its defaults filled in.
+func (s JobSpec) WithDefaults() JobSpec {
+	s.Count, s.Parallel, s.Keep = cmp.Or(s.Count, 1), cmp.Or(s.Parallel, 1), cmp.Or(s.Keep, DefaultKeep)
+	return s
+}
 
 // Validate checks all but the schedule and its time zone, which package schedule checks. The error
 // is of class ErrInvalid.

@@ -36,7 +36,7 @@ type RestartPolicy string
 const RestartOnNode RestartPolicy = "on-node"
 
 // ExitPolicy says what a node does when an instance has ended by itself. An instance that was
-// interrupted, because its engine or machine went down, is always restarted.
+// interrupted, because its engine or machine went down, is restarted under all but RunOnce.
 type ExitPolicy string
 
 // Policies for instances that have ended by themselves.
@@ -45,6 +45,9 @@ const (
 	// it is restarted unless its exit code was 0
 	RestartOnFailure ExitPolicy = "restart-on-failure"
 	RestartAlways    ExitPolicy = "restart" // it is always restarted
+	// RunOnce is for the instances of jobs, and no workload can name it. The program starts at most
+	// once in each generation, and an interruption fails the instance.
+	RunOnce ExitPolicy = "once"
 )
 
 // Restarts says whether an instance with an exit code is restarted; nil is an unknown code.

@@ -77,8 +77,14 @@ var least = map[string]Level{
 	"list-services": Viewer,
 	"get-service":   Viewer,
 
-	"list-jobs": Viewer,
-	"get-job":   Viewer,
+	"list-jobs":  Viewer,
+	"get-job":    Viewer,
+	"put-job":    Member,
+	"delete-job": Member,
+	"start-job":  Member,
+	"stop-job":   Member,
+	"renew-job":  Member,
+	"create-run": Member,
 
 	"list-secrets":  Viewer,
 	"get-secret":    Viewer,

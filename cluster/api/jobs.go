@@ -8,16 +8,41 @@ import (
 
 // Job runs a workload to its end, on request or on a schedule.
 type Job struct {
-	ID       string `json:"id" doc:"UUID"`
-	Name     string `json:"name"`
-	Tenant   string `json:"tenant" doc:"id of its owner"`
-	Workload string `json:"workload" doc:"name of its workload"`
+	ID       string       `json:"id" doc:"UUID"`
+	Name     string       `json:"name"`
+	Tenant   string       `json:"tenant" doc:"id of its owner"`
+	Workload string       `json:"workload" doc:"name of its workload; empty for a temporary job that runs an image"`
+	Kind     cluster.Kind `json:"kind"`
+	Image    string       `json:"image"`
 	cluster.JobSpec
-	State   string        `json:"state" doc:"that of its last run; idle before the first; or deleting"`
-	Reason  string        `json:"reason" doc:"that of its last run"`
-	Next    time.Time     `json:"next,omitzero" doc:"time of its next scheduled run"`
-	Runs    []cluster.Run `json:"runs" nullable:"false" doc:"the runs that are kept, oldest first"`
-	Created time.Time     `json:"created"`
+	Temporary bool          `json:"temporary" doc:"it was created for one run, and is deleted unless its lease is renewed"`
+	State     string        `json:"state" doc:"that of its last run; idle before the first; or deleting"`
+	Reason    string        `json:"reason" doc:"that of its last run"`
+	Next      time.Time     `json:"next,omitzero" doc:"time of its next scheduled run"`
+	Runs      []cluster.Run `json:"runs" nullable:"false" doc:"the runs that are kept, oldest first"`
+	Created   time.Time     `json:"created"`
+}
+
+// Values of Job.State beside those of cluster.RunState.
+const (
+	JobIdle     = "idle"
+	JobDeleting = "deleting"
+)
+
+// ChangeJob is the type of a job's changes in a watch.
+const ChangeJob = "job"
+
+// CreateRun runs a command once. It needs either Image or Workload.
+type CreateRun struct {
+	Image       string            `json:"image,omitempty" doc:"run a container of this image"`
+	Workload    string            `json:"workload,omitempty" maxLength:"64" doc:"name or id; it runs without its ports and health check"`
+	Command     []string          `json:"command,omitempty" doc:"replaces the command of the image or workload"`
+	Environment map[string]string `json:"environment,omitempty" doc:"extends the workload's"`
+	Secrets     []string          `json:"secrets,omitempty" maxItems:"32" doc:"in addition to the workload's"`
+	MemoryMiB   int64             `json:"memory_mib,omitempty" doc:"replaces the workload's"`
+	Project     string            `json:"project,omitempty" doc:"run in the subnet of this project's services"`
+	Labels      map[string]string `json:"labels,omitempty" maxProperties:"64"`
+	Timeout     cluster.Duration  `json:"timeout,omitempty" doc:"time after which it is stopped; none by default"`
 }
 
 // PutJob creates a job, or makes it match. Empty fields take their defaults.

@@ -1,16 +1,182 @@
 package apiserver
 
 import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/job"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
 )
 
+type putJob struct {
+	ForTenant
+	Named
+	Matching
+	IfNoneMatch string `header:"If-None-Match" enum:"*" doc:"* refuses the request if the job exists"`
+	Body        api.PutJob
+}
+
 func (s *Server) registerJobs(to audiences) {
+	const tag = "jobs"
+	start := func(tx store.Tx, j cluster.Job) (cluster.Job, error) {
+		return job.Start(tx, s.config.Controller.Site(), j)
+	}
+	remove := s.changingJob(func(tx store.Tx, j cluster.Job) (cluster.Job, error) { return j, job.Delete(tx, j) })
 	serveReads(s, to, controller.Of(s.config.Controller, state.Jobs), jobOf)
+	handle(s, to.tenants, operation("put-job", http.MethodPut, "/jobs/{ref}", "Create a job, or make it match", tag), s.putJob)
+	handleEmpty(s, to.tenants, operation("delete-job", http.MethodDelete, "/jobs/{ref}", "Delete a job with its runs and their logs", tag),
+		func(ctx context.Context, in *changeOfTenant) error {
+			_, err := remove(ctx, in)
+			return err
+		})
+	handleThing(s, to.tenants, action("start-job", "/jobs/{ref}/start", "Start a run of a job", tag), s.changingJob(start), jobOf)
+	handleThing(s, to.tenants, action("stop-job", "/jobs/{ref}/stop", "Stop the run that is under way", tag), s.changingJob(job.Stop), jobOf)
+	handleThing(s, to.oneTenant, operation("create-run", http.MethodPost, "/runs", "Run a command once, as a temporary job", tag), s.createRun, jobOf)
+	handleThing(s, to.tenants, action("renew-job", "/jobs/{ref}/renew", "Renew the lease of a temporary job", tag), s.changingJob(job.Renew), jobOf)
+}
+
+func (s *Server) putJob(ctx context.Context, in *putJob) (applied api.Applied, err error) {
+	tenant, err := s.oneTenant(ctx, in.Tenant)
+	if err != nil {
+		return applied, err
+	}
+	err = s.config.Controller.Transact(ctx, tenant, func(tx store.Tx) error {
+		old, missing := state.Jobs.Find(tx, tenant, in.Ref)
+		switch {
+		case missing != nil && (len(in.match()) > 0 || cluster.ValidID(in.Ref)):
+			return missing
+		case missing != nil:
+		case in.IfNoneMatch != "":
+			return cluster.NameTaken("job", old.Name, "choose another, or change it with `ciao update job`")
+		}
+		if err := controller.CheckMatch("job", in.Ref, old, in.match()); err != nil {
+			return err
+		}
+		applied, err = s.putJobIn(tx, tenant, cmp.Or(old.Name, in.Ref), in.Body)
+		return err
+	})
+	return applied, err
+}
+
+// putJobIn creates a job or makes it match. After an error the transaction must fail.
+func (s *Server) putJobIn(tx store.Tx, tenant, name string, request api.PutJob) (api.Applied, error) {
+	wanted := job.Request{Tenant: tenant, Name: name, Spec: request.JobSpec, Workload: request.Workload}
+	if recipe := request.Recipe; recipe != nil {
+		spec, err := specOf(*recipe)
+		if err != nil {
+			return api.Applied{}, err
+		}
+		edited, err := s.config.Controller.NewWorkload(tenant, controller.WorkloadRequest{Name: recipe.Name, Visibility: recipe.Visibility, Spec: spec})
+		if err != nil {
+			return api.Applied{}, err
+		}
+		wanted.Edited = &edited
+	}
+	created, changed, err := job.Put(tx, s.config.Controller.Site(), wanted)
+	applied := api.Applied{Result: api.PutUnchanged, Fields: append([]string{}, changed...)}
+	switch {
+	case created:
+		applied.Result = api.PutCreated
+	case len(changed) > 0:
+		applied.Result = api.PutChanged
+	}
+	return applied, err
+}
+
+// changingJob makes the handler of a use case that changes one job.
+func (s *Server) changingJob(change func(store.Tx, cluster.Job) (cluster.Job, error)) func(context.Context, *changeOfTenant) (cluster.Job, error) {
+	return func(ctx context.Context, in *changeOfTenant) (j cluster.Job, err error) {
+		err = s.config.Controller.Transact(ctx, scopeOf(ctx), func(tx store.Tx) (err error) {
+			if j, err = state.Jobs.FindOwn(tx, scopeOf(ctx), in.Ref); err != nil {
+				return err
+			}
+			if err := controller.CheckMatch("job", in.Ref, j, in.match()); err != nil {
+				return err
+			}
+			j, err = change(tx, j)
+			return err
+		})
+		return j, err
+	}
+}
+
+func (s *Server) createRun(ctx context.Context, in *creation[api.CreateRun]) (j cluster.Job, err error) {
+	tenant, request := scopeOf(ctx), in.Body
+	if (request.Image == "") == (request.Workload == "") {
+		return j, fmt.Errorf("%w: give either image or workload", cluster.ErrInvalid)
+	}
+	err = s.config.Controller.Transact(ctx, tenant, func(tx store.Tx) (err error) {
+		workload := job.ImageWorkload(tenant, request.Image)
+		if request.Workload != "" {
+			if workload, err = state.Workloads.Find(tx, tenant, request.Workload); err != nil {
+				return err
+			}
+		}
+		if workload.Spec, err = overridden(workload.Spec, request); err != nil {
+			return err
+		}
+		spec := cluster.JobSpec{Project: request.Project, Labels: request.Labels, Timeout: request.Timeout}
+		j, err = job.StartTemporary(tx, s.config.Controller.Site(), tenant, workload, spec)
+		return err
+	})
+	return j, err
+}
+
+// overridden applies a request to a workload's spec, and validates the result.
+func overridden(spec cluster.WorkloadSpec, request api.CreateRun) (cluster.WorkloadSpec, error) {
+	if len(request.Command) > 0 {
+		spec.Command = request.Command
+	}
+	spec.Secrets = slices.Compact(slices.Sorted(slices.Values(slices.Concat(spec.Secrets, request.Secrets))))
+	spec.Requirements.MemoryMiB = cmp.Or(request.MemoryMiB, spec.Requirements.MemoryMiB)
+	spec, err := spec.WithDefaults().WithEnvironment(request.Environment)
+	return spec, cmp.Or(err, spec.Validate())
 }
 
 func jobOf(row cluster.Job) api.Job {
-	return api.Job{ID: row.ID, Name: row.Name, Tenant: row.Tenant, Created: row.Created}
+	j := api.Job{
+		ID:        row.ID,
+		Name:      row.Name,
+		Tenant:    row.Tenant,
+		Workload:  row.Recipe.Name,
+		Kind:      row.Recipe.Spec.Kind,
+		Image:     row.Recipe.Spec.Image,
+		JobSpec:   row.Spec,
+		Temporary: row.Lease > 0,
+		State:     api.JobIdle,
+		Next:      job.Next(row),
+		Runs:      append([]cluster.Run{}, row.Runs...),
+		Created:   row.Created,
+	}
+	if run, ok := row.LastRun(); ok {
+		j.State, j.Reason = string(run.State), run.Reason
+	}
+	if row.Deleting {
+		j.State = api.JobDeleting
+	}
+	return j
+}
+
+// redactJob hides what the reasons of runs quote of their instances.
+func redactJob(j api.Job) api.Job {
+	redact := func(reason string) string {
+		if what, quoted, found := strings.Cut(reason, ": "); found && strings.HasPrefix(what, "instance ") {
+			return what + ": " + redactReason(quoted)
+		}
+		return reason
+	}
+	j.Reason = redact(j.Reason)
+	j.Runs = each(j.Runs, func(run cluster.Run) cluster.Run {
+		run.Reason = redact(run.Reason)
+		return run
+	})
+	return j
 }

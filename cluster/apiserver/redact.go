@@ -39,6 +39,10 @@ func redactFor(ctx context.Context, value any) any {
 		return value
 	case api.Event:
 		return redactEvent(value)
+	case api.Job:
+		return redactJob(value)
+	case api.List[api.Job]:
+		return redactList(value, redactJob)
 	case api.List[api.Workload]:
 		return redactList(value, redactWorkload)
 	case api.List[api.Instance]:

@@ -99,9 +99,11 @@ func (l *Ledger) Check() error {
 	var wrong []error
 	for i := range l.Visible {
 		u := usage[i.Tenant]
-		u.Instances++
-		u.CPU += i.Spec.Requirements.VCPUs
-		u.MemoryMiB += i.Spec.Requirements.MemoryMiB
+		if !i.Released {
+			u.Instances++
+		}
+		u.CPU += i.Resources().CPU
+		u.MemoryMiB += i.Resources().MemoryMiB
 		usage[i.Tenant] = u
 		for _, address := range i.Addresses {
 			wrong = append(wrong, l.hold(held, i, address))

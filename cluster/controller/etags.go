@@ -26,6 +26,8 @@ func TagOf[T any](thing T) Tag {
 		recorded = thing
 	case cluster.Node:
 		recorded = uncounted(thing)
+	case cluster.Job: // only what users declare
+		recorded = []any{thing.ID, thing.Spec, thing.Recipe}
 	case ImageUpload:
 		recorded = thing.Image
 	case ExternalIP:

@@ -227,6 +227,9 @@ func abandonInstance(tx store.Tx, i cluster.Instance, node string) error {
 	state.LeaveNode(&i)
 	switch {
 	case state.Ended(i.State) || i.State == cluster.Deleting:
+	case i.Spec.OnExit == cluster.RunOnce: // it may have finished, so its job must not retry it
+		i.Desired = cluster.WantStopped
+		state.Enter(&i, cluster.Stopped, reason, now)
 	case i.Desired == cluster.WantActive && state.BoundVolume(tx, i.ID) != "":
 		state.Enter(&i, cluster.Failed, reason+", and volume "+state.BoundVolume(tx, i.ID)+" with it", now)
 	case i.Desired == cluster.WantActive:

@@ -28,7 +28,7 @@ func (c *Controller) Holdings() Holdings {
 	promised := map[string]cluster.Resources{}
 	for i := range state.Instances.All(r) {
 		now.Instances[InstanceGroup{i.Kind, i.State}]++
-		promised[i.Node] = promised[i.Node].Add(i.Spec.Requirements.Resources())
+		promised[i.Node] = promised[i.Node].Add(i.Resources())
 		if i.State == cluster.Active && i.Desired == cluster.WantActive && i.Reason != "" {
 			now.ImpairedInstances++
 		}

@@ -363,6 +363,11 @@ func unusedImage(r store.Reader, image cluster.Image) error {
 			return usedImage(image, "instance", instance.Name)
 		}
 	}
+	for j := range state.Jobs.All(r) {
+		if j.Recipe.Image != nil && j.Recipe.Image.ID == image.ID {
+			return usedImage(image, "job", j.Name)
+		}
+	}
 	if err := unnamedImage(r, image); err != nil {
 		return err
 	}

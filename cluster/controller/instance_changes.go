@@ -70,6 +70,9 @@ func (c *Controller) changeInstance(ctx context.Context, scope, ref string, matc
 // startAlone starts an instance, elsewhere if its node got another instance of a group that must be
 // spread.
 func startAlone(r store.Reader, i *cluster.Instance, now time.Time) error {
+	if i.Job != "" && !state.Runs(*i) {
+		return fmt.Errorf("%w: it belongs to a run of a job; start a new run with `ciao start job %s`", cluster.ErrConflict, state.JobName(r, i.Job))
+	}
 	if err := state.CheckDiskStays(r, *i); err != nil {
 		return err
 	}

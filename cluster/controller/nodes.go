@@ -76,7 +76,7 @@ func nodeCalled(r store.Reader, ref string) (string, error) {
 func (c *Controller) counted(r store.Reader, node cluster.Node) cluster.Node {
 	node.Instances, node.Running, node.Allocated = 0, 0, cluster.Resources{}
 	for instance := range state.Instances.By(r, state.ByNode, node.ID) {
-		node.Allocated = node.Allocated.Add(instance.Spec.Requirements.Resources())
+		node.Allocated = node.Allocated.Add(instance.Resources())
 		if instance.IsCNCI() {
 			continue
 		}

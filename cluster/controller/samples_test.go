@@ -39,9 +39,9 @@ func init() {
 				Address: netip.MustParseAddr("172.16.0.250"), Created: now,
 			}),
 			state.Jobs.Add(tx, cluster.Job{
-				ID: "bbbbbbbb-0000-4000-8000-000000000003", Name: "report", Tenant: tenant, Recipe: recipe, Scheduled: now, Created: now,
+				ID: "bbbbbbbb-0000-4000-8000-000000000003", Name: "report", Tenant: tenant, Recipe: recipe, Scheduled: now, Lease: 1, Created: now,
 				Spec: cluster.JobSpec{Project: "shop", Labels: labels, Schedule: "@daily", TimeZone: "UTC", Count: 1, Parallel: 1, Retries: 1, Timeout: second, Keep: 1},
-				Runs: []cluster.Run{{ID: "bbbbbbbb-0000-4000-8000-000000000004", Number: 1, State: cluster.RunSucceeded, Scheduled: now, Started: now, Finished: now, Created: 1, Succeeded: 1, ExitCode: new(int)}},
+				Runs: []cluster.Run{{ID: "bbbbbbbb-0000-4000-8000-000000000004", Number: 1, State: cluster.RunSucceeded, Scheduled: now, Started: now, Finished: now, Count: 1, Created: 1, Succeeded: 1, ExitCode: new(int), Ending: cluster.RunSucceeded, Restored: true}},
 			}))
 	})
 }

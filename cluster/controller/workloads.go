@@ -118,6 +118,11 @@ func unused(r store.Reader, workload cluster.Workload) error {
 	for instance := range state.Instances.By(r, state.ByWorkload, workload.ID) {
 		use(instance)
 	}
+	for j := range state.Jobs.All(r) {
+		if j.Recipe.Workload == workload.ID && !j.Deleting {
+			return fmt.Errorf("workload %q: %w: job %s uses it; delete the job first", workload.Name, cluster.ErrConflict, j.Name)
+		}
+	}
 	for batch := range state.Batches.All(r) {
 		if batch.Template.Workload == workload.ID {
 			for instance := range batch.Instances(batch.Unfolded) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/election"
+	"github.com/ciaocloud/ciao/cluster/controller/job"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/replacement"
@@ -19,6 +20,7 @@ import (
 
 // loops are the control loops that the leader runs beside the reconciler.
 var loops = []loop.Func{
+	job.Run,
 	replacement.Run,
 	storeguard.Run,
 	user.Run,

@@ -142,7 +142,7 @@ func (o *owner) accept(s *payload.Start) *refusal {
 	next.Generation, next.Want = s.Generation, cluster.WantActive
 	next.Name, next.Tenant, next.Kind, next.Spec, next.Privileged, next.Image, next.Volumes = s.Name, s.Tenant, s.Kind, s.Spec, s.Privileged, s.Image, s.Volumes
 	next.Subnet, next.MAC, next.Addresses = s.Network.Subnet.ID, s.Network.MAC, s.Network.Addresses
-	next.Changed, next.Heard, next.Check = nil, false, ""
+	next.Changed, next.Heard, next.Check, next.Launched = nil, false, "", false
 	next.Restarts, next.Row, next.Again = 0, 0, time.Time{}
 	next.Boot, next.Settled, next.ExitCode, next.Reason, next.Failure, next.Retry = "", "", nil, "", "", false
 	if err := o.launcher.records.save(next, true); err != nil {
@@ -171,6 +171,8 @@ func (o *owner) act(ctx context.Context, a action) {
 		o.timer.Reset(a.wait)
 	case a.run == forget:
 		o.act(ctx, o.machine.ended(o.forget()))
+	case a.run == start && o.machine.launched && !o.kept.Launched: // the next launcher would run it again
+		o.act(ctx, o.machine.ended(outcome{operation: start, generation: o.machine.generation, failed: refused, reason: "the node cannot write the instance's record"}))
 	case a.run != idle:
 		o.begin(ctx, a.run)
 	}
@@ -180,7 +182,8 @@ func (o *owner) act(ctx context.Context, a action) {
 // controller repeats its commands.
 func (o *owner) keep() {
 	m, r := &o.machine, &o.record
-	durable := r.Want != m.want || r.Generation != m.generation
+	durable := r.Want != m.want || r.Generation != m.generation || o.kept.Launched != m.launched
+	r.Launched = m.launched
 	r.Want, r.Generation, r.Settled, r.Boot, r.Failure, r.Retry = m.want, m.generation, m.settled, m.ran, m.failure, m.retry
 	r.keepRestarts(&m.restarts)
 	if r.Kind == cluster.KindContainer {
@@ -205,7 +208,7 @@ func (o *owner) keep() {
 
 func sameLasting(a, b record) bool {
 	return a.Want == b.Want && a.Generation == b.Generation && a.Grace == b.Grace && a.Settled == b.Settled && a.Boot == b.Boot &&
-		a.Failure == b.Failure && a.Retry == b.Retry && a.Heard == b.Heard && a.Reason == b.Reason &&
+		a.Launched == b.Launched && a.Failure == b.Failure && a.Retry == b.Retry && a.Heard == b.Heard && a.Reason == b.Reason &&
 		a.Restarts == b.Restarts && a.Again.Equal(b.Again) && a.ImageVolumes == b.ImageVolumes && a.Check == b.Check
 }
 
@@ -243,6 +246,9 @@ func (o *owner) report() payload.InstanceReport {
 	}
 	if report.State == cluster.Active {
 		report.Check = o.verdict()
+	}
+	if m.once() && (report.State == cluster.Exited || report.State == cluster.Stopped) { // it is kept only for its log
+		report.Resources, report.Spread = cluster.Resources{DiskMiB: report.Resources.DiskMiB}, ""
 	}
 	if report.State == cluster.Exited {
 		report.ExitCode = m.carrier.ExitCode

@@ -57,6 +57,8 @@ type record struct {
 	Again   time.Time `json:"again,omitzero"`
 	Failure string    `json:"failure,omitempty"`
 	Retry   bool      `json:"retry,omitempty"`
+	// it runs once, and this generation's program may have started
+	Launched bool `json:"launched,omitempty"`
 	// status of the health command in the present run
 	Check cluster.HealthStatus `json:"check,omitempty"`
 }

@@ -47,7 +47,26 @@ func pauseOf(row int, interrupted bool) time.Duration {
 // startsAgain says whether the carrier has ended and will be restarted.
 func (m *machine) startsAgain() bool {
 	c := m.carrier
-	return c.Condition == driver.Ended && c.Generation == m.generation && (c.Interrupted || m.restarts.policy.Restarts(c.ExitCode))
+	return c.Condition == driver.Ended && c.Generation == m.generation && !m.once() && (c.Interrupted || m.restarts.policy.Restarts(c.ExitCode))
+}
+
+// once says whether the program must start at most once in a generation.
+func (m *machine) once() bool { return m.restarts.policy == cluster.RunOnce }
+
+// interruption says why a program that runs once has no result although it may have started. It is
+// empty if the program was not launched, still runs, or has exited. The carrier must be known.
+func (m *machine) interruption() string {
+	switch {
+	case !m.launched, m.isActive(), m.settled == cluster.Exited:
+		return ""
+	case m.lastTry != "":
+		return m.lastTry
+	case m.carrier.Condition == driver.Ended && m.carrier.Reason != "":
+		return m.carrier.Reason
+	case m.carrier.Condition == driver.Created:
+		return "it ended without a result, because its start was interrupted"
+	}
+	return "it ended without a result"
 }
 
 // pausing counts an end that leads to a restart, once, and says whether the restart has to wait.

@@ -12,7 +12,8 @@ func (m *machine) isActive() bool {
 }
 
 func (m *machine) isExited() bool {
-	return m.carrier.Condition == driver.Ended && m.carrier.Generation == m.generation && !m.startsAgain()
+	c := m.carrier
+	return c.Condition == driver.Ended && c.Generation == m.generation && !c.Interrupted && !m.startsAgain()
 }
 
 // settle notes a lasting state. It outlives the launcher, so that a one-shot instance does not run

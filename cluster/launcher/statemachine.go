@@ -65,6 +65,7 @@ type machine struct {
 	lastTry   string // why the last attempt of the present start failed
 
 	restarts restarts
+	launched bool // it runs once, and the start of this generation has begun; on disk
 
 	carrier  driver.Status // Condition "" is unknown
 	stale    bool          // the carrier may have changed since then
@@ -128,7 +129,7 @@ func (m *machine) command(want cluster.Desired, generation uint64) action {
 func (m *machine) setWanted(want cluster.Desired, generation uint64) {
 	m.restarts = restarts{policy: m.restarts.policy, count: m.restarts.count}
 	if generation != m.generation {
-		m.restarts.count = 0
+		m.restarts.count, m.launched = 0, false
 	}
 	m.want, m.generation = want, generation
 	m.settled, m.ran, m.failure, m.killed, m.retry = "", "", "", "", false
@@ -203,7 +204,7 @@ func (m *machine) failed(o outcome) action {
 				return action{wait: lastPause}
 			}
 			m.waiting = false
-			return m.fail(o.reason, o.failed == noRoom)
+			return m.fail(o.reason, o.failed == noRoom && !m.launched)
 		}
 		return action{wait: backoff(m.attempts)}
 	case look:
@@ -280,6 +281,8 @@ func (m *machine) next() action {
 		return m.begin(look)
 	case m.want == cluster.WantStopped, m.failure != "": // a failed instance must not run
 		return m.begin(m.stopping())
+	case m.interruption() != "":
+		return m.fail(m.interruption(), false)
 	case m.pausing():
 		m.waiting = true
 		return action{wait: m.restarts.pause}
@@ -295,6 +298,7 @@ func (m *machine) holdsSlot() bool {
 
 func (m *machine) begin(o operation) action {
 	m.running = o
+	m.launched = m.launched || o == start && m.once()
 	return action{run: o}
 }
 

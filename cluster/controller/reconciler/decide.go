@@ -307,6 +307,9 @@ func (d decider) leave() (next decision, leaves bool) {
 	wanted := d.i.Desired == cluster.WantActive
 	switch d.i.State {
 	case cluster.Scheduled, cluster.Starting:
+		if d.i.Spec.OnExit == cluster.RunOnce { // it may have started already
+			return d.mark(cluster.Stopping, reason), wanted
+		}
 		return d.mark(cluster.Pending, reason), wanted
 	case cluster.Active:
 		return d.mark(cluster.Stopping, reason), wanted && !state.StartsFirst(d.i)

@@ -59,6 +59,9 @@ func record(i cluster.Instance, node string, report payload.InstanceReport, leav
 		return i, nothing
 	}
 	next, ok := reported(i, report)
+	if ok && i.Spec.OnExit == cluster.RunOnce {
+		next, report.Reason, ok = reportedOnce(before, report, next)
+	}
 	if !gone {
 		i.ImageVolumes = report.ImageVolumes
 	}
@@ -137,6 +140,25 @@ func reported(i cluster.Instance, report payload.InstanceReport) (cluster.State,
 		return absent(i)
 	}
 	return "", false
+}
+
+// reportedOnce corrects the next state of an instance that runs once: where another instance would
+// start again or move, it fails. It also returns the reason.
+func reportedOnce(i cluster.Instance, report payload.InstanceReport, next cluster.State) (cluster.State, string, bool) {
+	leaving := next == cluster.Pending && (i.State == cluster.Stopping || i.State == cluster.Missing)
+	switch {
+	case state.Ended(i.State) && state.Ended(next) && report.Generation == i.Generation:
+		return "", "", false // a late stop must not replace its result
+	case leaving && report.State == cluster.Exited:
+		return cluster.Exited, report.Reason, true
+	case leaving && report.State != cluster.Failed:
+		return cluster.Failed, fmt.Sprintf("node %s is being evacuated", i.Node), true
+	case leaving && !report.Retry:
+		return cluster.Failed, report.Reason, true
+	case report.State == cluster.Gone && !state.Ended(next):
+		return cluster.Failed, fmt.Sprintf("node %s has no record of it", i.Node), true
+	}
+	return next, report.Reason, true
 }
 
 // absent is the state of an instance that its node does not have.

@@ -214,6 +214,9 @@ func (t Template) event(batch cluster.Batch, workload string) cluster.Event {
 	case t.original != nil:
 		event.Instance, event.Reason = batch.InstanceID(0), "Replacing"
 		event.Message = fmt.Sprintf("Instance %s is to take over from %s, which leaves node %s.", first, t.original.Name, t.original.Node)
+	case workload == "": // a temporary job runs an image
+		event.Instance = batch.InstanceID(0)
+		event.Message = fmt.Sprintf("Instance %s of image %s was created.", first, batch.Template.Spec.Image)
 	case batch.Count == 1:
 		event.Instance = batch.InstanceID(0)
 		event.Message = fmt.Sprintf("Instance %s of workload %s was created.", first, workload)

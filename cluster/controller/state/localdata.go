@@ -10,9 +10,9 @@ import (
 )
 
 // HasLocalFiles reports whether an instance may have written to a root file system or root disk
-// that only its node has.
+// that only its node has. What the instance of a job writes there is scratch data.
 func HasLocalFiles(i cluster.Instance) bool {
-	return i.Node != "" && i.Bound && !i.IsCNCI() && !i.Spec.BootsFromVolume() && i.Desired != cluster.WantDeleted
+	return i.Node != "" && i.Bound && !i.IsCNCI() && i.Job == "" && !i.Spec.BootsFromVolume() && i.Desired != cluster.WantDeleted
 }
 
 // localData names what an instance has on its node beside scratch space: a VM's root disk, or a

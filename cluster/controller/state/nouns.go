@@ -25,11 +25,19 @@ var Instances = own(Noun[cluster.Instance]{
 		{Name: ByGroup, Keys: groupsOf},
 		byTenantState,
 		inReplacement,
+		unreleased,
 		portHolders,
 	},
-	Usage:    func(i cluster.Instance) cluster.Usage { return quota.Of(i.Spec.Requirements.Resources(), 1) },
+	Usage:    instanceUsage,
 	Reserved: func(r store.Reader, tenant string) store.Tally { return Batches.Tally(r, ByTenant, tenant) },
 })
+
+func instanceUsage(i cluster.Instance) cluster.Usage {
+	if i.Released {
+		return cluster.Usage{DiskMiB: i.Resources().DiskMiB}
+	}
+	return quota.Of(i.Resources(), 1)
+}
 
 // Volumes hold users' data, so they are never deleted with their tenant.
 var Volumes = own(Noun[cluster.Volume]{

@@ -26,7 +26,8 @@ const lastRestoration = "last"
 var Restorations = table("restorations", func(r Restoration) string { return r.Key })
 
 // MarkRestored adds a Restoration to the rows of a backup, in order of their paths. of is when the
-// backup was made. It leaves sessions out, because some may have been ended since.
+// backup was made. It leaves sessions out, because some may have been ended since, and keeps jobs
+// from repeating what they may have done since.
 func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.Seq2[store.RawRow, error] {
 	value, err := json.Marshal(Restoration{lastRestoration, now.UTC(), of.UTC()})
 	mark := store.RawRow{Path: Restorations.Name() + "/" + lastRestoration, Value: value}
@@ -38,6 +39,9 @@ func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.S
 				if !yield(mark, err) {
 					return
 				}
+			}
+			if rowErr == nil && strings.HasPrefix(r.Path, Jobs.Name()+"/") {
+				r.Value, rowErr = restoredJob(r.Value, now)
 			}
 			dropped := r.Path == mark.Path || strings.HasPrefix(r.Path, Sessions.Name()+"/")
 			if (rowErr != nil || !dropped) && !yield(r, rowErr) {

@@ -1,0 +1,208 @@
+package job
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/schedule"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// The use cases work in the caller's transaction, which must fail after an error. Those that take a
+// job expect that the transaction has read it by its key.
+
+// Request declares a job.
+type Request struct {
+	Tenant   string
+	Name     string
+	Spec     cluster.JobSpec
+	Workload string            // name or id
+	Edited   *cluster.Workload // replaces that workload; may be nil
+}
+
+// Put creates a job or makes it match. For an existing job it returns the keys that changed. A run
+// that is under way keeps its count and the instances that it has.
+func Put(tx store.Tx, site state.Site, request Request) (created bool, changed []string, err error) {
+	var problems, more cluster.Problems
+	problems.AddOwnerName("name", request.Name)
+	errors.As(schedule.Validate(request.Spec), &more)
+	if err := append(problems, more...).Err(); err != nil {
+		return false, nil, err
+	}
+	spec := request.Spec.WithDefaults()
+	recipe, err := site.RecipeOf(tx, request.Tenant, request.Workload, request.Edited)
+	if err != nil {
+		return false, nil, err
+	}
+	if err := checkRecipe(tx, request.Tenant, spec, recipe); err != nil {
+		return false, nil, err
+	}
+	now := time.Now().UTC()
+	j, err := state.Jobs.Find(tx, request.Tenant, request.Name)
+	if err != nil {
+		return true, nil, state.Jobs.Add(tx, cluster.Job{
+			ID:        uuid.NewString(),
+			Name:      request.Name,
+			Tenant:    request.Tenant,
+			Spec:      spec,
+			Recipe:    recipe,
+			Scheduled: now,
+			Created:   now,
+		})
+	}
+	if err := checkLasting(j); err != nil {
+		return false, nil, err
+	}
+	if changed = differences(j, spec, recipe); len(changed) == 0 {
+		return false, nil, nil
+	}
+	if spec.Schedule != j.Spec.Schedule || spec.TimeZone != j.Spec.TimeZone {
+		skipUntil(&j, now)
+	}
+	j.Spec, j.Recipe = spec, recipe
+	return false, changed, state.Jobs.Update(tx, j)
+}
+
+// skipUntil keeps a job from making up scheduled times until now.
+func skipUntil(j *cluster.Job, now time.Time) {
+	if now.After(j.Scheduled) {
+		j.Scheduled = now
+	}
+}
+
+func differences(j cluster.Job, spec cluster.JobSpec, recipe cluster.Recipe) []string {
+	keys := slices.Concat(state.Differences(j.Spec, spec), state.Differences(j.Recipe.Spec, recipe.Spec))
+	for _, key := range state.Differences(j.Recipe, recipe) {
+		if key == "workload" || key == "image" {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// checkRecipe refuses a workload with which every run would fail, or leave something behind.
+func checkRecipe(r store.Reader, tenant string, spec cluster.JobSpec, recipe cluster.Recipe) error {
+	var problems cluster.Problems
+	together := min(spec.Count, spec.Parallel) > 1
+	for n, v := range recipe.Spec.Volumes {
+		problems.AddIf(v.Volume == "" && !v.Ephemeral, "workload",
+			"volumes[%d] of %s would leave a new volume behind for each run; set `ephemeral: true`, or create a volume and name it with `volume:`", n, recipe.Name)
+		problems.AddIf(v.Volume != "" && together, "parallel", "must be 1, because volume %s can be attached to one instance at a time", v.Volume)
+		if v.Volume != "" {
+			if _, err := state.Volumes.Find(r, tenant, v.Volume); err != nil {
+				return cluster.Wrap(err, "workload %q", recipe.Name)
+			}
+		}
+	}
+	problems.AddIf(together && slices.ContainsFunc(recipe.Spec.Ports, cluster.PortSpec.Named), "parallel",
+		"must be 1, because a published port of %s can be forwarded to one instance at a time", recipe.Name)
+	return problems.Err()
+}
+
+// checkLasting refuses a job that is about to go away.
+func checkLasting(j cluster.Job) error {
+	switch {
+	case j.Deleting:
+		return fmt.Errorf("job %q: %w: it is being deleted; wait until it is gone", j.Name, cluster.ErrConflict)
+	case j.Lease > 0:
+		return fmt.Errorf("job %q: %w: it is the temporary job of a `ciao run`; create a job of another name", j.Name, cluster.ErrConflict)
+	}
+	return nil
+}
+
+// Start starts a run with its first instance. The errors are those of [state.Admit], and
+// ErrConflict if a run is under way.
+func Start(tx store.Tx, site state.Site, j cluster.Job) (cluster.Job, error) {
+	if err := checkLasting(j); err != nil {
+		return j, err
+	}
+	if run, ok := underWay(j); ok {
+		return j, fmt.Errorf("job %q: %w: run %d is under way; wait for it, or stop it with `ciao stop job %s`", j.Name, cluster.ErrConflict, run.Number, j.Name)
+	}
+	j, err := start(tx, site, j)
+	return j, cluster.Wrap(err, "job %q", j.Name)
+}
+
+func start(tx store.Tx, site state.Site, j cluster.Job) (cluster.Job, error) {
+	c := newChange(tx, site, j)
+	err := errors.Join(c.begin(uuid.NewString(), time.Time{}), c.create(), c.save())
+	return c.job, err
+}
+
+// Stop ends the run that is under way, if there is one. Scheduled times that it has overrun are not
+// made up.
+func Stop(tx store.Tx, j cluster.Job) (cluster.Job, error) {
+	if run, ok := underWay(j); !ok || run.Ending != "" {
+		return j, nil
+	}
+	c := newChange(tx, state.Site{}, j)
+	c.run().Ending, c.run().Reason = cluster.RunStopped, ""
+	skipUntil(&c.job, c.now)
+	return c.job, errors.Join(c.save(), c.runEvent(cluster.Info, "RunStopped", "", "is stopped on request."))
+}
+
+// Delete begins to delete a job with its runs and their instances. Named volumes stay.
+func Delete(tx store.Tx, j cluster.Job) error {
+	if j.Deleting {
+		return nil
+	}
+	j.Deleting = true
+	return state.Jobs.Put(tx, j)
+}
+
+// ImageWorkload is the unstored workload of a temporary job that runs a container image. Its grace
+// time is short, because most commands ignore SIGTERM as process 1, and a user waits for them.
+func ImageWorkload(tenant, image string) cluster.Workload {
+	spec := cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: image, StopGrace: cluster.Duration(3 * time.Second)}
+	return cluster.Workload{Tenant: tenant, Spec: spec}
+}
+
+// StartTemporary creates a job for one run of a validated workload, and starts it. The workload
+// need not be stored. The job is deleted unless [Renew] is called within each cluster.JobLease.
+func StartTemporary(tx store.Tx, site state.Site, tenant string, workload cluster.Workload, spec cluster.JobSpec) (cluster.Job, error) {
+	if err := spec.Validate(); err != nil {
+		return cluster.Job{}, err
+	}
+	if spec.Project != "" && state.ProjectSubnet(tx, tenant, spec.Project) == "" {
+		return cluster.Job{}, fmt.Errorf("project %q: %w: it has no services; `ciao list services` shows the projects", spec.Project, cluster.ErrNotFound)
+	}
+	if _, err := state.SecretVersions(tx, tenant, workload.Spec.Secrets); err != nil {
+		return cluster.Job{}, err
+	}
+	// The workload's other instances have its ports.
+	workload.Spec.Ports, workload.Spec.Health = nil, nil
+	t, err := site.Template(tx, tenant, workload)
+	if err != nil {
+		return cluster.Job{}, err
+	}
+	id := uuid.NewString()
+	j := cluster.Job{
+		ID:      id,
+		Name:    "run-" + id[:8],
+		Tenant:  tenant,
+		Spec:    spec.WithDefaults(),
+		Recipe:  cluster.Recipe{Workload: workload.ID, Name: workload.Name, Spec: workload.Spec, Image: t.Instance.Image},
+		Lease:   1,
+		Created: time.Now().UTC(),
+	}
+	if err := state.Jobs.Add(tx, j); err != nil {
+		return j, err
+	}
+	return start(tx, site, j)
+}
+
+// Renew extends the lease of a temporary job.
+func Renew(tx store.Tx, j cluster.Job) (cluster.Job, error) {
+	if j.Lease == 0 {
+		return j, fmt.Errorf("job %q: %w: only a temporary job has a lease", j.Name, cluster.ErrConflict)
+	}
+	j.Lease++
+	return j, state.Jobs.Put(tx, j)
+}

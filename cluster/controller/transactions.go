@@ -1,0 +1,21 @@
+package controller
+
+import (
+	"context"
+
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Site returns the settings that the use cases of other packages need to admit instances.
+func (c *Controller) Site() state.Site { return c.site }
+
+// Transact runs a use case of another package in a transaction. Like the controller's own, it waits
+// for deletions in the scope that are in its way, and records a refusal by the quota.
+func (c *Controller) Transact(ctx context.Context, scope string, change func(store.Tx) error) error {
+	err := c.afterDeletions(ctx, scope, change)
+	if scope != Operator {
+		c.noteRefusal(ctx, scope, err)
+	}
+	return err
+}
