@@ -137,7 +137,8 @@ func limitsTable(c constants) string {
 	row("instances with chosen ports or SSH, with `external: shared`", humanize.Comma(state.MaxPortBlocks))
 
 	of = "what a tenant has open at one controller"
-	row("logs, commands and consoles", count("controller.MaxStreams"))
+	row("logs, commands, consoles and copies", count("controller.MaxStreams"))
+	row("connections of `ciao port-forward`", count("controller.MaxForwards"))
 	row("watches (`--wait`, `--follow` of events, `/v1/watch`)", count("apiserver.MaxWatches"))
 	row("requests", count("apiserver.MaxRequests"))
 	row("requests with a body of more than "+size("apiserver.LargeBody"), count("apiserver.MaxLargeRequests"))

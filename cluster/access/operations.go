@@ -40,6 +40,12 @@ var least = map[string]Level{
 	"exec":             Member,
 	"join-console":     Member,
 
+	// Files and ports of instances
+	"copy-from-instance":  Member,
+	"copy-to-instance":    Member,
+	"forward-to-instance": Member,
+	"forward-to-service":  Member,
+
 	// Explanations. Only operators get the shares of nodes.
 	"explain-instance":  Viewer,
 	"explain-workloads": Member, // it tells what creating the instances would

@@ -22,24 +22,29 @@ import (
 type readLogs struct {
 	ForTenant
 	Named
-	Tail    int  `query:"tail" default:"-1" minimum:"-1" maximum:"1000000000" doc:"number of lines from the end; -1 returns all"`
-	Follow  bool `query:"follow" doc:"follow the log until the instance exits"`
-	Trailer bool `query:"trailer" doc:"if the caller loses the right to the log, do not abort the response, but end it with the problem as JSON in the trailer Ciao-Problem"`
+	Tail       int       `query:"tail" default:"-1" minimum:"-1" maximum:"1000000000" doc:"number of lines from the end; -1 returns all"`
+	Follow     bool      `query:"follow" doc:"follow the log until the instance exits"`
+	Since      time.Time `query:"since" doc:"begin at the first line that was printed at this time or later; applied after tail"`
+	Timestamps bool      `query:"timestamps" doc:"begin each line with its time in UTC (RFC 3339, nine decimals) and a space"`
+	Trailer    bool      `query:"trailer" doc:"if the caller loses the right to the log, do not abort the response, but end it with the problem as JSON in the trailer Ciao-Problem"`
 }
 
 func (s *Server) registerStreams(to audiences) {
 	logs := streaming("read-logs", "/instances/{ref}/logs", "Read an instance's log as plain text; an aborted response is incomplete")
 	logs.Responses = map[string]*huma.Response{"200": {Description: "OK", Content: map[string]*huma.MediaType{logType: {}}}}
 	register(s, to.tenants, logs, s.logs)
-	exec := streaming("exec", "/instances/{ref}/exec", "Execute a command in an active instance, over a WebSocket")
-	exec.Description = streamDescription
-	exec.DefaultStatus = http.StatusSwitchingProtocols
-	register(s, to.tenants, exec, s.exec)
-	console := streaming("join-console", "/instances/{ref}/console", "Connect to the serial console of an active virtual machine, over a WebSocket")
-	console.Description = "The stream ends when the machine stops, not at the end of the input. " +
-		"Only one caller can use a console at a time. " + streamDescription
-	console.DefaultStatus = http.StatusSwitchingProtocols
-	register(s, to.tenants, console, s.console)
+	register(s, to.tenants, socket("exec", "/instances/{ref}/exec", "Execute a command in an active instance, over a WebSocket", ""), s.exec)
+	register(s, to.tenants, socket("join-console", "/instances/{ref}/console", "Connect to the serial console of an active virtual machine, over a WebSocket",
+		"The stream ends when the machine stops, not at the end of the input. Only one caller can use a console at a time. "), s.console)
+	s.registerCopies(to)
+	s.registerForwards(to)
+}
+
+// socket declares a streaming operation over a WebSocket.
+func socket(id, path, summary, description string) huma.Operation {
+	op := streaming(id, path, summary)
+	op.Description, op.DefaultStatus = description+streamDescription, http.StatusSwitchingProtocols
+	return op
 }
 
 // streaming declares an operation that reaches into an instance.
@@ -54,12 +59,16 @@ func streaming(id, path, summary string) huma.Operation {
 const logType = "text/plain"
 
 func (s *Server) logs(ctx context.Context, in *readLogs) (*huma.StreamResponse, error) {
-	node, err := s.config.Controller.OpenLogs(ctx, scopeOf(ctx), in.Ref, controller.LogsRequest{Lines: in.Tail, Follow: in.Follow})
+	request := controller.LogsRequest{Lines: in.Tail, Follow: in.Follow, Since: in.Since, Timestamps: in.Timestamps}
+	node, err := s.config.Controller.OpenLogs(ctx, scopeOf(ctx), in.Ref, request)
 	if err != nil {
 		return nil, err
 	}
 	return &huma.StreamResponse{Body: func(answer huma.Context) {
 		_, w := humago.Unwrap(answer)
+		if request.Timed() {
+			w.Header().Set(stream.TimedHeader, "true")
+		}
 		s.printLogs(answer.Context(), w, node, in.Trailer)
 	}}, nil
 }

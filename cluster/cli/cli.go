@@ -102,7 +102,7 @@ func (s *session) app(version string) *cli.App {
 			together("List resources, show their details, or explain placement", s.list(), s.show(), s.explain()),
 			together("Start, stop and restart instances", s.start(), s.stop(), s.restart()),
 			[]*cli.Command{s.waitFor(), s.apply(), s.logs(), s.top()},
-			together("Run a command in an instance, or attach to a VM's console", s.exec(), s.console()),
+			together("Reach into instances: commands, consoles, files and ports", s.exec(), s.console(), s.cp(), s.portForward()),
 			together("Attach volumes and external IPs to instances, and detach them", s.attach(), s.detach()),
 			together("Add addresses to a pool, and remove them (operator)", s.add(), s.remove()),
 			together("Drain nodes, and return them to service (operator)", s.evacuate(), s.restore()),

@@ -20,7 +20,7 @@ func (s *session) console() *cli.Command {
 		Description: `All keys go to the VM, including Ctrl-C. Only new output is shown; ` + "`ciao logs INSTANCE`" + ` has
 earlier output. Only one user can be attached at a time. If standard input or output is not a
 terminal, ciao forwards the input unchanged, and exits on Ctrl-C or when the VM stops.`,
-		BashComplete: s.complete(instances),
+		BashComplete: s.complete(targets{}),
 		Flags:        []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &console.Takeover, Usage: "take the console over from its current user"}},
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			err := sit(ctx, c, args[0], console, streams)

@@ -33,7 +33,7 @@ func (s *session) listEvents() *cli.Command {
 		UsageText:    "  ciao list events --instance web-1 --follow\n  ciao list events --severity warning --limit 20",
 		BashComplete: s.complete(tenants),
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "follow", Destination: &follow, Usage: "keep printing new events until Ctrl-C"},
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"watch", "w"}, Destination: &follow, Usage: "keep printing new events until Ctrl-C"},
 			&cli.StringFlag{Name: "instance", Destination: &wanted.Instance, Usage: "only events of this `INSTANCE` (name or id)"},
 			&cli.StringFlag{Name: "node", Destination: &wanted.Node, Usage: "only events of this `NODE` (name or id)"},
 			&cli.StringFlag{Name: "severity", Destination: &wanted.severity, Usage: "only events of at least this `LEVEL`: info, warning or error"},

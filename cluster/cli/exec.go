@@ -26,7 +26,7 @@ func (s *session) exec() *cli.Command {
 		UsageText: `  ciao exec web-1 ls -l /etc
   ciao exec -it web-1 sh
   tar c . | ciao exec -i web-1 tar x -C /srv`,
-		BashComplete: s.complete(instances),
+		BashComplete: s.complete(targets{}),
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "stdin", Aliases: []string{"i"}, Destination: &input, Usage: "forward standard input"},
 			&cli.BoolFlag{Name: "tty", Aliases: []string{"t"}, Destination: &tty, Usage: "allocate a terminal; with -i, forward all keys including Ctrl-C"},

@@ -80,13 +80,14 @@ func instanceFilterFlags(filter *client.InstanceFilter) []cli.Flag {
 func (s *session) listInstances() *cli.Command {
 	var filter client.InstanceFilter
 	var query client.Query
+	var watch bool
 	return s.output.For(&cli.Command{
 		Name: "instances", Aliases: []string{"instance"}, ArgsUsage: "[WORKLOAD]", Usage: "List instances, all or those of a workload",
-		UsageText: `  ciao list instances web --state active
+		UsageText: `  ciao list instances web --state active --watch
   ciao list instances --search 'web tier=front' --sort age --limit 20
   ciao list instances --label tier=front -f '{{.name}} {{join "," .addresses}}'`,
 		BashComplete: s.complete(workloads),
-		Flags:        append(instanceFilterFlags(&filter), queryFlags(&query)...),
+		Flags:        slices.Concat(instanceFilterFlags(&filter), queryFlags(&query), []cli.Flag{watchFlag(&watch)}),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			if len(args) == 1 {
 				filter.Workload = args[0]
@@ -95,13 +96,16 @@ func (s *session) listInstances() *cli.Command {
 			if err := resolveFilter(ctx, c, &filter); err != nil {
 				return err
 			}
-			items, err := findInstances(ctx, c, filter, query)
-			if err != nil {
-				return err
-			}
 			columns := instances.ListColumns()
 			if s.output.Wide {
 				columns = instanceWide
+			}
+			if watch {
+				return watchInstances(ctx, c, &watchPrinter[api.Instance]{noun: instances, output: s.output, streams: streams, columns: columns}, filter, query)
+			}
+			items, err := findInstances(ctx, c, filter, query)
+			if err != nil {
+				return err
 			}
 			return terminal.List(streams.Out, s.output, items, instances.withTenant(columns, items))
 		}),
@@ -168,11 +172,12 @@ func (s *session) deleteInstance() *cli.Command {
 	allFlag := &cli.BoolFlag{Name: "all", Destination: &all, Usage: "delete all instances of the tenant that match the filters"}
 	return &cli.Command{
 		Name: "instance", Aliases: []string{"instances"}, ArgsUsage: "[INSTANCE…]", Usage: "Delete instances and their ephemeral volumes",
-		UsageText:    "  ciao delete instance web-1 web-2 --wait\n  ciao delete instance --all\n  ciao delete instance --all --state failed",
+		UsageText:    "  ciao delete instance web-1 web-2 --wait\n  ciao delete instance --label tier=front\n  ciao delete instance --all --state failed",
 		BashComplete: s.completeAll(instances),
 		Flags:        slices.Concat(wait.flags(), []cli.Flag{allFlag}, filters),
 		Action: func(run *cli.Context) error {
-			if err := checkDeleteFilters(run, filters, map[string][]string{"label": filter.Labels, "search": words}, all); err != nil {
+			byLabel := !all && len(filter.Labels) > 0
+			if err := checkDeleteFilters(run, filters, map[string][]string{"label": filter.Labels, "search": words}, all || byLabel); err != nil {
 				return err
 			}
 			return s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
@@ -180,8 +185,13 @@ func (s *session) deleteInstance() *cli.Command {
 				var count int
 				var problem error
 				switch {
-				case all == (len(args) > 0):
-					return terminal.Usage("name the instances to delete, or use --all")
+				case (all || byLabel) == (len(args) > 0):
+					return terminal.Usage("name the instances to delete, or use --all or --label")
+				case byLabel:
+					if _, err := labelled(ctx, c, filter, strings.Join(words, " "), streams); err != nil {
+						return err
+					}
+					fallthrough
 				case all:
 					count, deleting, problem = deleteMatching(ctx, c, filter, strings.Join(words, " "), wait.wait)
 				default:
@@ -200,8 +210,8 @@ func (s *session) deleteInstance() *cli.Command {
 	}
 }
 
-// checkDeleteFilters refuses a filter without --all, and an empty one: an unset shell variable must
-// not widen a deletion to all instances.
+// checkDeleteFilters refuses a filter without --all or --label, and an empty one: an unset shell
+// variable must not widen a deletion to all instances.
 func checkDeleteFilters(run *cli.Context, filters []cli.Flag, repeated map[string][]string, all bool) error {
 	for _, flag := range filters {
 		name := flag.Names()[0]

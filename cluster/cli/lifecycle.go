@@ -42,7 +42,7 @@ func (s *session) each(verb, usage string, flags []cli.Flag, do action) *cli.Com
 // change is a command that wants another state of instances.
 func (s *session) change(verb, usage, goal string, reached client.Reached, do changeOne) *cli.Command {
 	var wait waitFlags
-	return s.each(verb, usage, wait.flags(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+	return s.byLabel(verb, usage, wait.flags(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 		changed, problem := eachInstance(ctx, c, args, do)
 		changed, err := wait.until(ctx, c, streams, goal, changed, reached)
 		if err != nil {
@@ -55,7 +55,7 @@ func (s *session) change(verb, usage, goal string, reached client.Reached, do ch
 func (s *session) restart() *cli.Command {
 	wait := waitFlags{wait: true}
 	flags := []cli.Flag{wait.limit(2*time.Minute, "longest `TIME` to wait for each of the two steps")}
-	return s.each("restart", "Stop instances, wait, and start them again", flags, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+	return s.byLabel("restart", "Stop instances, wait, and start them again", flags, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 		stopping, problem := eachInstance(ctx, c, args, (*client.Client).StopInstance)
 		stopped, err := wait.until(ctx, c, streams, "stopped", stopping, client.Inactive)
 		if err != nil {

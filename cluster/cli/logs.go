@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strconv"
+	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -16,18 +20,23 @@ import (
 func (s *session) logs() *cli.Command {
 	logs := client.Logs{}
 	return &cli.Command{
-		Name: "logs", ArgsUsage: "INSTANCE…", Usage: "Print the logs of instances; with several, each line has a name",
-		UsageText: "  ciao logs web-1 --tail 20\n  ciao logs -f web-1 web-2", BashComplete: s.completeAll(instances),
+		Name: "logs", ArgsUsage: "INSTANCE…", Usage: "Print the logs of instances, services or jobs",
+		UsageText: "  ciao logs web-1 --tail 20\n  ciao logs web --since 10m --timestamps --follow\n  ciao logs job/report",
+		Description: `With several instances, each line begins with a name. A service stands for its instances, and a
+job for those of its last run; their lines are merged in order of time. With --follow, instances
+that start later or restart are included. Write service/NAME or job/NAME if a name is ambiguous.`,
+		BashComplete: s.completeAll(targets{jobs: true}),
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Destination: &logs.Follow, Usage: "keep printing new output until they exit, or until Ctrl-C"},
-			&cli.IntFlag{Name: "tail", Aliases: []string{"n"}, Value: -1, Destination: &logs.Tail, Usage: "only the last `LINES`, or all"},
+			&cli.IntFlag{Name: "tail", Aliases: []string{"n"}, Value: -1, Destination: &logs.Tail, Usage: "only the last `LINES` of each instance, or all"},
+			&cli.StringFlag{Name: "since", Usage: "only lines since this `TIME`: 10m, 2d, 2026-01-31T08:00:00Z", Action: func(_ *cli.Context, text string) (err error) {
+				logs.Since, err = parseSince(text, time.Now())
+				return err
+			}},
+			&cli.BoolFlag{Name: "timestamps", Aliases: []string{"t"}, Destination: &logs.Timestamps, Usage: "begin each line with its time in UTC"},
 		},
-		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {
-			if args = unique(args); len(args) == 1 {
-				err = instances.hint(ctx, c, args[0], c.Logs(ctx, args[0], logs, streams.Out))
-			} else {
-				err = logsOfSeveral(ctx, c, args, logs, streams.Out)
-			}
+		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+			err := printLogs(ctx, c, unique(args), logs, streams)
 			if logs.Follow && errors.Is(err, context.Canceled) {
 				return terminal.Silent(err) // Ctrl-C is how it ends
 			}
@@ -36,19 +45,64 @@ func (s *session) logs() *cli.Command {
 	}
 }
 
-// logsOfSeveral prints one log after the other, or follows all at the same time.
-func logsOfSeveral(ctx context.Context, c *client.Client, names []string, logs client.Logs, out io.Writer) error {
-	there, problem := found(ctx, c, instances, names, (*client.Client).Instance)
-	if problem != nil {
-		return problem
+// parseSince reads a duration before now, or a time. A time without a zone is in now's.
+func parseSince(text string, now time.Time) (time.Time, error) {
+	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+		return now.Add(-ago), nil
 	}
-	writers := terminal.Labelled(out, namesOf(there, func(i api.Instance) string { return i.Name }))
+	if number, found := strings.CutSuffix(text, "d"); found {
+		if days, err := strconv.ParseUint(number, 10, 16); err == nil {
+			return now.Add(-time.Duration(days) * 24 * time.Hour), nil
+		}
+	}
+	// Shorter numbers are more likely durations without a unit than Unix times.
+	if seconds, err := strconv.ParseUint(text, 10, 33); err == nil && len(text) == 10 {
+		return time.Unix(int64(seconds), 0), nil
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if at, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), now.Location()); err == nil {
+			return at, nil
+		}
+	}
+	return time.Time{}, terminal.Usage("--since %q is neither a duration, such as 10m, nor a time, such as 2026-01-31T08:00:00Z", text)
+}
+
+func printLogs(ctx context.Context, c *client.Client, names []string, logs client.Logs, streams terminal.Streams) error {
+	var sources []target
+	var plain []api.Instance
+	var problem error
+	for _, name := range names {
+		source, err := targets{jobs: true}.find(ctx, c, name)
+		if problem, sources = also(problem, err), append(sources, source); source.instance != nil {
+			plain = append(plain, *source.instance)
+		}
+	}
+	switch {
+	case problem != nil:
+		return problem
+	case len(plain) < len(sources):
+		return mergeLogs(ctx, c, sources, logs, streams)
+	case len(plain) == 1:
+		return c.Logs(ctx, plain[0].ID, logs, streams.Out)
+	}
+	return logsOfSeveral(ctx, c, plain, logs, streams.Out)
+}
+
+// logsOfSeveral prints one log after the other, or follows all at the same time.
+func logsOfSeveral(ctx context.Context, c *client.Client, several []api.Instance, logs client.Logs, out io.Writer) error {
+	writers := terminal.Labelled(out, namesOf(several, instances.Name))
 	reading, ctx := errgroup.WithContext(ctx)
 	if !logs.Follow {
 		reading.SetLimit(1)
 	}
-	for i, instance := range there {
+	for i, instance := range several {
 		reading.Go(func() error { return also(c.Logs(ctx, instance.ID, logs, writers[i]), writers[i].Close()) })
 	}
 	return reading.Wait()
+}
+
+// temporary reports whether an error depends on the present state of an instance or the cluster.
+func temporary(err error) bool {
+	return errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrTimeout) ||
+		errors.Is(err, cluster.ErrConflict) || errors.Is(err, cluster.ErrNotFound)
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"io"
 	"slices"
 	"strings"
 
@@ -136,6 +137,10 @@ func (n noun[T]) listCommand(s *session) *cli.Command {
 // listOf returns a list command that searches, sorts and pages the items from source.
 func (n noun[T]) listOf(s *session, source work[[]T], flags ...cli.Flag) *cli.Command {
 	var query client.Query
+	var watch bool
+	if n.watchTypes() != nil {
+		flags = append(flags, watchFlag(&watch))
+	}
 	return s.output.For(&cli.Command{
 		Name:      n.Plural,
 		Aliases:   []string{n.Singular()},
@@ -147,6 +152,17 @@ func (n noun[T]) listOf(s *session, source work[[]T], flags ...cli.Flag) *cli.Co
 				return terminal.Usage("--sort: %w", err)
 			}
 			return n.connected(s, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+				if watch {
+					printer := &watchPrinter[T]{noun: n, output: s.output, streams: streams, columns: n.ListColumns()}
+					return printer.watch(ctx, c, func() ([]T, error) {
+						items, err := source(ctx, c, args, streams)
+						if err == nil {
+							streams.Err = io.Discard // its warnings would repeat
+							items, _, err = n.Select(ctx, c, items, query)
+						}
+						return items, err
+					})
+				}
 				items, err := source(ctx, c, args, streams)
 				if err != nil {
 					return err

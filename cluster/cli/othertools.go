@@ -14,7 +14,7 @@ func (s *session) hints() terminal.Hints {
 	return terminal.Hints{Values: s.values(), Command: meant, Verbatim: afterEdgeImage, Flags: map[string]string{
 		"--format": "-f TEMPLATE or -o json", "--quiet": "-f '{{.id}}'", "-q": "-f '{{.id}}'", "--namespace": "--tenant", "-n": "--tenant for a namespace",
 		"--all-namespaces": "--admin", "-A": "--admin", "--replicas": "--instances", "--count": "--instances", "--selector": "--label", "-l": "--label",
-		"--filter": "--label or --state", "--filename": "--file", "--json": "-o json", "--yaml": "-o yaml", "--watch": "`ciao list events --follow`", "-w": "`ciao list events --follow`",
+		"--filter": "--label or --state", "--filename": "--file", "--json": "-o json", "--yaml": "-o yaml",
 		"--host": "--controller HOST:PORT", "shell -p": "--controller HOST:PORT", "shell --port": "--controller HOST:PORT",
 		"exec -w": inDirectory, "exec --workdir": inDirectory,
 		"image --id": "the image's name, also in workload files: ciao chooses the id", "instance --workload": "the workload as the argument",
@@ -28,7 +28,7 @@ var otherCommands = map[string]string{
 	"ps": "list instances", "events": "list events", "status": "list nodes", "info": "list nodes", "cluster-info": "list nodes",
 	"rmi": "delete image", "stats": "top", "scale": "apply -f FILE", "load": "create image", "import": "create image", "upload": "create image",
 	"pull": "create image", "push": "create image", "build": "create image", "tag": "update image", "port": "show instance", "log": "logs", "tail": "logs",
-	"ssh": "exec -it", "shell": "exec -it", "sh": "exec -it", "enter": "exec -it", "connect": "console", "cp": "exec -i INSTANCE tee PATH", "copy": "exec -i INSTANCE tee PATH",
+	"ssh": "exec -it", "shell": "exec -it", "sh": "exec -it", "enter": "exec -it", "connect": "console", "copy": "cp", "scp": "cp", "forward": "port-forward", "tunnel": "port-forward",
 	"drain": "evacuate", "cordon": "evacuate", "uncordon": "restore", "plan": "apply --dry-run", "diff": "apply --dry-run", "deploy": "apply", "backup": "store backup",
 	"client": "shell --controller HOST:PORT", "repl": "shell", "list-nodes": "list nodes",
 	"ui": "web", "dashboard": "web", "webui": "web", "gui": "web",

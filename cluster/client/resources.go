@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -44,6 +46,18 @@ func (c *Client) Instances(ctx context.Context, filter InstanceFilter) ([]api.In
 		return nil, c.tooOld("services and jobs")
 	}
 	return found, err
+}
+
+// Matches reports whether the filter selects an instance. Service and Job must be names.
+func (f InstanceFilter) Matches(i api.Instance) bool {
+	is := func(wanted string, values ...string) bool { return wanted == "" || slices.Contains(values, wanted) }
+	labels := map[string]string{}
+	for _, label := range f.Labels {
+		key, value, _ := strings.Cut(label, "=")
+		labels[key] = value
+	}
+	return (f.State == "" || slices.Contains(strings.Split(f.State, ","), string(i.State))) && cluster.Labelled(i.Labels, labels) &&
+		is(f.Workload, i.Workload, i.WorkloadID) && is(f.Node, i.Node) && is(f.Service, i.Service) && is(f.Job, i.Job)
 }
 
 // ignoredBy reports whether a list comes from a controller that knows no services and jobs.

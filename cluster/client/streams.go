@@ -19,16 +19,28 @@ import (
 type Logs struct {
 	Tail   int  // only the last so many lines; negative is all
 	Follow bool // go on until the instance ends, or ctx does
+	// only from the first line that was printed at this time or later; applied after Tail
+	Since      time.Time
+	Timestamps bool // begin each line with its time, in the layout stream.Timestamp
 }
 
 // Logs writes what an instance printed to out. It has no deadline but that of ctx.
 func (c *Client) Logs(ctx context.Context, ref string, logs Logs, out io.Writer) error {
 	query := values("tail", strconv.Itoa(logs.Tail), "follow", strconv.FormatBool(logs.Follow), "trailer", "true")
+	if logs.Timestamps {
+		query.Set("timestamps", "true")
+	}
+	if !logs.Since.IsZero() {
+		query.Set("since", logs.Since.UTC().Format(time.RFC3339Nano))
+	}
 	response, err := c.send(ctx, http.MethodGet, "instances/"+url.PathEscape(ref)+"/logs", query, nil)
 	if err != nil {
 		return err
 	}
 	defer response.Body.Close()
+	if (logs.Timestamps || !logs.Since.IsZero()) && response.Header.Get(stream.TimedHeader) == "" {
+		return c.tooOld("the times of log lines")
+	}
 	into := &sink{Writer: out}
 	_, err = io.Copy(into, response.Body)
 	switch {

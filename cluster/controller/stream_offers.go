@@ -18,16 +18,29 @@ import (
 type streams struct {
 	mu      sync.Mutex
 	waiting map[string]*offer
-	open    map[string]int
+	open    map[allowance]int
 }
 
-func newStreams() *streams { return &streams{waiting: map[string]*offer{}, open: map[string]int{}} }
+func newStreams() *streams { return &streams{waiting: map[string]*offer{}, open: map[allowance]int{}} }
+
+// allowance is a bound of one tenant's streams.
+type allowance struct {
+	tenant, what string
+	most         int
+}
+
+func allowanceOf(tenant string, open payload.OpenStream) allowance {
+	if open.Forward != nil {
+		return allowance{tenant, "forwarded connections", MaxForwards}
+	}
+	return allowance{tenant, "logs and commands", MaxStreams}
+}
 
 // offer is a stream that waits for its node.
 type offer struct {
 	id, secret string
 	node       string
-	tenant     string
+	counts     allowance
 	joined     chan stream.Conn
 	failed     chan error    // has room for one
 	over       chan struct{} // closed when the user has left
@@ -42,15 +55,15 @@ func (o *offer) fail(err error) {
 }
 
 // offer reserves one of the tenant's streams.
-func (s *streams) offer(instance cluster.Instance) (*offer, error) {
+func (s *streams) offer(node string, counts allowance) (*offer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.open[instance.Tenant] >= MaxStreams {
-		return nil, fmt.Errorf("%w: the tenant has %d logs and commands open, which is the limit; close one first", cluster.ErrOverQuota, MaxStreams)
+	if s.open[counts] >= counts.most {
+		return nil, fmt.Errorf("%w: the tenant has %d %s open, which is the limit; close one first", cluster.ErrOverQuota, counts.most, counts.what)
 	}
-	s.open[instance.Tenant]++
+	s.open[counts]++
 	o := &offer{
-		id: uuid.NewString(), secret: rand.Text(), node: instance.Node, tenant: instance.Tenant,
+		id: uuid.NewString(), secret: rand.Text(), node: node, counts: counts,
 		joined: make(chan stream.Conn), failed: make(chan error, 1), over: make(chan struct{}),
 	}
 	s.waiting[o.id] = o
@@ -75,8 +88,8 @@ func (s *streams) end(o *offer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.waiting, o.id)
-	if s.open[o.tenant]--; s.open[o.tenant] == 0 {
-		delete(s.open, o.tenant)
+	if s.open[o.counts]--; s.open[o.counts] == 0 {
+		delete(s.open, o.counts)
 	}
 }
 

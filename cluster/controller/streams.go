@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -13,7 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
-// MaxStreams is how many logs and commands a tenant may have open at one time.
+// MaxStreams is how many logs, commands and copies a tenant may have open at one time.
 const MaxStreams = 64
 
 // maxCommand is the most bytes of a command with its arguments, because it is part of a frame, and
@@ -22,9 +23,14 @@ const maxCommand = 32 << 10
 
 // LogsRequest is how a log is to be read.
 type LogsRequest struct {
-	Lines  int  // from the end; negative is all
-	Follow bool // go on until the instance ends
+	Lines      int       // from the end; negative is all
+	Follow     bool      // go on until the instance ends
+	Since      time.Time // leave out earlier lines; zero is none
+	Timestamps bool      // begin each line with its time
 }
+
+// Timed reports whether the request needs the times of lines.
+func (r LogsRequest) Timed() bool { return r.Timestamps || !r.Since.IsZero() }
 
 // ExecRequest is a command to be executed.
 type ExecRequest struct {
@@ -47,6 +53,11 @@ func (c *Controller) OpenLogs(ctx context.Context, scope, ref string, request Lo
 	case instance.State == cluster.Missing:
 		return nil, nodeMissing(instance)
 	}
+	if request.Timed() {
+		// Sub saturates where UnixNano would overflow.
+		since := max(0, int64(request.Since.Sub(time.Unix(0, 0))))
+		return c.open(ctx, instance, payload.OpenStream{TimedLogs: &payload.TimedLogs{Lines: request.Lines, Follow: request.Follow, Since: since, Timestamps: request.Timestamps}})
+	}
 	return c.open(ctx, instance, payload.OpenStream{Logs: &payload.Logs{Lines: request.Lines, Follow: request.Follow}})
 }
 
@@ -56,15 +67,12 @@ func (c *Controller) OpenExec(ctx context.Context, scope, ref string, request Ex
 	if err := request.validate(); err != nil {
 		return nil, err
 	}
-	instance, err := c.Instance(ctx, scope, ref)
-	switch {
-	case err != nil:
+	instance, err := c.target(ctx, scope, ref)
+	if err == nil {
+		err = needsActive(instance, "commands run only in an active one")
+	}
+	if err != nil {
 		return nil, err
-	case instance.State == cluster.Missing:
-		return nil, nodeMissing(instance)
-	case instance.State != cluster.Active:
-		return nil, fmt.Errorf("%w: instance %s is %s, and commands run only in an active one; start it (`ciao start instance`) or wait for it (`ciao wait instance`)",
-			cluster.ErrConflict, instance.Name, instance.State)
 	}
 	return c.open(ctx, instance, payload.OpenStream{Exec: &payload.Exec{
 		Command: request.Command, Input: request.Input, TTY: request.TTY, Width: request.Size.Width, Height: request.Size.Height,
@@ -74,7 +82,7 @@ func (c *Controller) OpenExec(ctx context.Context, scope, ref string, request Ex
 // OpenConsole connects the named user to the console of a virtual machine; takeover disconnects its
 // current user. The caller joins the connection with the user's.
 func (c *Controller) OpenConsole(ctx context.Context, scope, ref, user string, takeover bool) (stream.Conn, error) {
-	instance, err := c.Instance(ctx, scope, ref)
+	instance, err := c.target(ctx, scope, ref)
 	switch {
 	case err != nil:
 		return nil, err
@@ -104,6 +112,16 @@ func (r ExecRequest) validate() error {
 	return nil
 }
 
+func needsActive(i cluster.Instance, rule string) error {
+	switch i.State {
+	case cluster.Active:
+		return nil
+	case cluster.Missing:
+		return nodeMissing(i)
+	}
+	return fmt.Errorf("%w: instance %s is %s, and %s; start it (`ciao start instance`) or wait for it (`ciao wait instance`)", cluster.ErrConflict, i.Name, i.State, rule)
+}
+
 func nodeMissing(i cluster.Instance) error {
 	return fmt.Errorf("%w: instance %s is missing: its node is unreachable; `ciao list events` shows since when", cluster.ErrConflict, i.Name)
 }
@@ -113,7 +131,7 @@ func (c *Controller) open(ctx context.Context, instance cluster.Instance, open p
 	if c.address == "" {
 		return nil, fmt.Errorf("%w: nodes cannot reach this controller: an operator must set controller.address in the cluster file", cluster.ErrUnavailable)
 	}
-	o, err := c.streams.offer(instance)
+	o, err := c.streams.offer(instance.Node, allowanceOf(instance.Tenant, open))
 	if err != nil {
 		return nil, err
 	}

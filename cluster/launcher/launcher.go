@@ -32,10 +32,11 @@ type Launcher struct {
 	fabric  *fabric
 	busy    sync.Map // volumes with an order in progress
 
-	life    context.Context // of Run; every owner ends with it
-	group   sync.WaitGroup  // of owners, engines and streams
-	streams atomic.Int32    // that are open
-	tally   tally           // for metrics
+	life     context.Context // of Run; every owner ends with it
+	group    sync.WaitGroup  // of owners, engines and streams
+	streams  atomic.Int32    // that are open
+	forwards atomic.Int32    // open forwarded connections
+	tally    tally           // for metrics
 
 	mu         sync.Mutex
 	owners     map[string]*owner

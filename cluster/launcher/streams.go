@@ -21,7 +21,8 @@ type StreamDialer interface {
 const (
 	streamDial = 10 * time.Second // before the time scale
 	// of a node; far more than the controller allows one tenant
-	maxStreams = 1024
+	maxStreams  = 1024
+	maxForwards = 4096
 )
 
 // openStream joins a stream in its own goroutine.
@@ -45,11 +46,15 @@ func (l *Launcher) join(ctx context.Context, o payload.OpenStream) error {
 	if err != nil {
 		return err
 	}
-	defer l.streams.Add(-1)
-	open := l.streams.Add(1)
+	count, most, what := &l.streams, maxStreams, "logs, commands and copies"
+	if o.Forward != nil {
+		count, most, what = &l.forwards, maxForwards, "forwarded connections"
+	}
+	defer count.Add(-1)
+	open := int(count.Add(1))
 	return stream.Serve(ctx, conn, func(ctx context.Context, ends stream.Ends) (int, error) {
-		if open > maxStreams {
-			return 0, fmt.Errorf("%w: the instance's node has %d logs and commands open, which is the limit; try again later", cluster.ErrUnavailable, maxStreams)
+		if open > most {
+			return 0, fmt.Errorf("%w: the node has %d %s open, which is the limit; try again later", cluster.ErrUnavailable, most, what)
 		}
 		return l.stream(ctx, o, ends)
 	})
@@ -68,6 +73,12 @@ func (l *Launcher) stream(ctx context.Context, o payload.OpenStream, ends stream
 			return 0, fmt.Errorf("%w: instances of kind %s keep no log", cluster.ErrInvalid, d.Kind())
 		}
 		return 0, logger.Logs(ctx, o.Instance, o.Logs.Lines, o.Logs.Follow, ends.Output)
+	case o.TimedLogs != nil:
+		return 0, timedLogs(ctx, d, o.Instance, *o.TimedLogs, ends.Output)
+	case o.Copy != nil:
+		return 0, l.copyFiles(ctx, d, o.Instance, *o.Copy, ends)
+	case o.Forward != nil:
+		return 0, l.forward(ctx, d, o.Instance, *o.Forward, ends)
 	case o.Exec != nil && len(o.Exec.Command) > 0:
 		executor, able := d.(driver.Executor)
 		if !able {

@@ -209,8 +209,8 @@ type Revoke struct {
 }
 
 // OpenStream makes the node dial the controller's API and join a stream to an instance (controller
-// → agent, netagent). Exactly one of Logs, Exec and Console is set. A node that cannot serve the
-// stream joins as well, and says why.
+// → agent, netagent). Exactly one of the pointers is set. A node that cannot serve the stream joins
+// as well, and says why; so does an older one that knows none of them.
 type OpenStream struct {
 	Stream     string   `cbor:"1,keyasint"` // id
 	Secret     string   `cbor:"2,keyasint"` // proves, once, that the node was asked to join
@@ -219,6 +219,33 @@ type OpenStream struct {
 	Logs       *Logs    `cbor:"5,keyasint,omitempty"`
 	Exec       *Exec    `cbor:"6,keyasint,omitempty"`
 	Console    *Console `cbor:"7,keyasint,omitempty"`
+
+	TimedLogs *TimedLogs `cbor:"50,keyasint,omitempty"`
+	Copy      *Copy      `cbor:"51,keyasint,omitempty"`
+	Forward   *Forward   `cbor:"52,keyasint,omitempty"` // Instance is a CNCI
+}
+
+// TimedLogs is Logs with times. It has its own key, because an older node would ignore new fields
+// of Logs and send the wrong lines.
+type TimedLogs struct {
+	Lines      int   `cbor:"1,keyasint"`
+	Follow     bool  `cbor:"2,keyasint"`
+	Since      int64 `cbor:"3,keyasint,omitempty"` // Unix time in nanoseconds
+	Timestamps bool  `cbor:"4,keyasint,omitempty"` // begin each line with its time
+}
+
+// Copy sends files of an instance as a tar archive, or receives one. See driver.Copy.
+type Copy struct {
+	Path       string `cbor:"1,keyasint"`
+	In         bool   `cbor:"2,keyasint,omitempty"`
+	FollowLink bool   `cbor:"3,keyasint,omitempty"`
+	Extract    bool   `cbor:"4,keyasint,omitempty"`
+}
+
+// Forward opens a TCP connection from a CNCI to the first of the addresses that accepts it.
+type Forward struct {
+	Addresses []netip.Addr `cbor:"1,keyasint"`
+	Port      uint16       `cbor:"2,keyasint"`
 }
 
 // Logs reads what an instance printed.

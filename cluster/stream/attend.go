@@ -15,6 +15,8 @@ type Terminal struct {
 	Output io.Writer
 	Errors io.Writer
 	Sizes  <-chan cluster.TerminalSize // later sizes; may be nil
+	// CloseOutput is called when a forwarded connection has no more output; may be nil
+	CloseOutput func() error
 }
 
 // Attend is the user's end of a stream. It sends input and terminal sizes to the node and writes
@@ -61,6 +63,9 @@ func Attend(ctx context.Context, conn Conn, t Terminal) (exitCode int, err error
 func (t Terminal) receive(m Message, room *credit) (result Result, last bool, err error) {
 	switch m.Channel {
 	case Output:
+		if len(m.Data) == 0 && t.CloseOutput != nil {
+			return result, false, t.CloseOutput()
+		}
 		_, err = t.Output.Write(m.Data)
 	case Errors:
 		_, err = t.Errors.Write(m.Data)

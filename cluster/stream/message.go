@@ -18,7 +18,7 @@ type Channel byte
 // Channels.
 const (
 	Input  Channel = iota // user → node: input of the command; an empty message ends the input
-	Output                // node → user
+	Output                // node → user; an empty message ends the output of a forwarded connection
 	Errors                // node → user: the error output
 	// user → node: the terminal's width and height, two bytes each, big-endian
 	Resized
@@ -33,6 +33,13 @@ const (
 	MaxData = 32 << 10  // of one message
 	Window  = 128 << 10 // of input that was sent but not taken
 )
+
+// Timestamp is the layout of the UTC time that begins each line of a log with timestamps.
+const Timestamp = "2006-01-02T15:04:05.000000000Z "
+
+// TimedHeader is set in the response to a request for a log with since or timestamps. An older
+// controller ignores both.
+const TimedHeader = "Ciao-Timed"
 
 // Message is one message of a stream.
 type Message struct {

@@ -17,6 +17,8 @@ type Ends struct {
 	Output io.Writer
 	Errors io.Writer
 	Sizes  <-chan cluster.TerminalSize // of the user's terminal; only the latest counts
+
+	endOutput func() error
 }
 
 // Serve is the node's end of a stream. It calls run, sends the exit code or error to the user, and
@@ -30,7 +32,8 @@ func Serve(ctx context.Context, conn Conn, run func(context.Context, Ends) (exit
 	defer listening.Wait()
 	defer cancel(nil)
 	defer conn.Close()
-	code, err := run(ctx, Ends{in, writer{ctx, conn, Output}, writer{ctx, conn, Errors}, sizes})
+	endOutput := func() error { return conn.Write(ctx, Message{Channel: Output}) }
+	code, err := run(ctx, Ends{in, writer{ctx, conn, Output}, writer{ctx, conn, Errors}, sizes, endOutput})
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}

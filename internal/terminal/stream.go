@@ -42,14 +42,28 @@ func (s *Stream[T]) Write(item T) error {
 	return s.row(item)
 }
 
+// Begin writes the titles of a table, with columns that are wide enough for the given items.
+// Without it the first Write does so.
+func (s *Stream[T]) Begin(items []T) error {
+	if s.form.Template != "" || s.form.Format == "json" || s.form.Format == "yaml" {
+		return nil
+	}
+	titles := make([]string, len(s.columns))
+	s.widths = make([]int, len(s.columns))
+	for i, column := range s.columns {
+		titles[i] = strings.ToUpper(column.Title)
+	}
+	for _, row := range tableOf(s.form, s.columns, items...).rows {
+		for i, cell := range row {
+			s.widths[i] = max(s.widths[i], utf8.RuneCountInString(cell))
+		}
+	}
+	return s.line(titles)
+}
+
 func (s *Stream[T]) row(item T) error {
 	if s.widths == nil {
-		cells := make([]string, len(s.columns))
-		s.widths = make([]int, len(s.columns))
-		for i, column := range s.columns {
-			cells[i] = strings.ToUpper(column.Title)
-		}
-		if err := s.line(cells); err != nil {
+		if err := s.Begin([]T{item}); err != nil {
 			return err
 		}
 	}

@@ -110,6 +110,13 @@ func Suite() bat.Suite {
 			Run:         logsAndExec,
 		},
 		{
+			Name:        "CopyAndForward",
+			Summary:     "Files can be copied to and from an instance, and its ports can be forwarded.",
+			Description: "Copies a directory into a web server and a file back, and fetches that file through a forwarded port. Tries all three as another tenant. A VM refuses copies.",
+			Expected:    "The file arrives unchanged each time. Another tenant gets not found.",
+			Run:         copyAndForward,
+		},
+		{
 			Name:        "BadInput",
 			Summary:     "Invalid CLI usage gets a one-line error and the right exit code.",
 			Description: "Passes unknown workloads, instances, tenants and commands, invalid counts, labels, names, templates and states, and an unreachable controller.",

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/versions"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/shim"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -35,7 +36,33 @@ func logConfig() container.LogConfig {
 // Logs writes what the container printed on both streams, in the order in which the engine received
 // it, including unfinished lines.
 func (d *Driver) Logs(ctx context.Context, id string, lines int, follow bool, w io.Writer) error {
-	err := d.logs(ctx, id, lines, follow, w)
+	return d.logs(ctx, id, driver.LogQuery{Lines: lines, Follow: follow}, func(s *screen, u update) (err error) {
+		var text []byte
+		if u.missed {
+			text = s.missed()
+		}
+		text = append(text, s.add(u.records, u.after)...)
+		if u.quiet {
+			text = append(text, s.unfinished(u.before, u.after)...)
+		}
+		if text = shim.LastLines(text, u.lines); len(text) > 0 {
+			_, err = w.Write(text)
+		}
+		return err
+	})
+}
+
+// update is what one look at a log found.
+type update struct {
+	records       []record
+	lines         int           // how many of the last lines are wanted; negative is all
+	before, after [2]unfinished // around reading the records
+	missed        bool          // records before these were rotated away
+	quiet         bool          // no record is about to come, so unfinished lines may be shown
+}
+
+func (d *Driver) logs(ctx context.Context, id string, q driver.LogQuery, show func(*screen, update) error) error {
+	err := (&follower{driver: d, id: id, show: show}).run(ctx, q)
 	if cerrdefs.IsNotFound(err) {
 		return fmt.Errorf("logs of instance %s: this node does not have its container: %w", id, cluster.ErrNotFound)
 	}
@@ -45,35 +72,35 @@ func (d *Driver) Logs(ctx context.Context, id string, lines int, follow bool, w 
 	return classify("logs of instance "+id, err)
 }
 
-func (d *Driver) logs(ctx context.Context, id string, lines int, follow bool, w io.Writer) error {
-	if err := d.ready(ctx); err != nil {
+func (f *follower) run(ctx context.Context, q driver.LogQuery) error {
+	if err := f.driver.ready(ctx); err != nil {
 		return err
 	}
-	f := &follower{driver: d, id: id}
 	running, err := f.look(ctx)
 	if err != nil {
 		return err
 	}
 	before, _ := f.tail.now()
 	count := 0
-	if lines >= 0 {
-		count = lines + 2 // the first line may be incomplete, and so may the last
+	if q.Lines >= 0 {
+		count = q.Lines + 2 // the first line may be incomplete, and so may the last
+	} else if !q.Since.IsZero() {
+		count = 256
 	}
-	records, err := f.read(ctx, count, func(records []record) bool { return countLines(records) >= count })
+	records, err := f.read(ctx, count, func(records []record) bool {
+		// The times of the two streams are only roughly in order.
+		return countLines(records) >= count && (q.Lines >= 0 || records[0].parsedTime().Before(q.Since.Add(-time.Second)))
+	})
 	if err != nil {
 		return err
 	}
 	after, _ := f.tail.now()
-	text := f.screen.add(records, after)
-	if !follow {
-		text = append(text, f.screen.unfinished(before, after)...)
-	}
-	if _, err := w.Write(shim.LastLines(text, lines)); err != nil || !follow {
+	if err := f.show(&f.screen, update{records: records, lines: q.Lines, before: before, after: after, quiet: !q.Follow}); err != nil || !q.Follow {
 		return err
 	}
 	f.at = endOf(records)
 	for running && err == nil {
-		running, err = f.poll(ctx, w)
+		running, err = f.poll(ctx)
 	}
 	if cerrdefs.IsNotFound(err) || cerrdefs.IsConflict(err) {
 		return nil // the container is being removed
@@ -85,6 +112,7 @@ func (d *Driver) logs(ctx context.Context, id string, lines int, follow bool, w 
 type follower struct {
 	driver *Driver
 	id     string
+	show   func(*screen, update) error
 	tail   *tail
 	at     position
 	screen screen
@@ -119,7 +147,7 @@ func (f *follower) read(ctx context.Context, count int, enough func([]record) bo
 }
 
 // poll writes new output, and waits until there may be more.
-func (f *follower) poll(ctx context.Context, w io.Writer) (running bool, err error) {
+func (f *follower) poll(ctx context.Context) (running bool, err error) {
 	before, _ := f.tail.now()
 	if err := wait.Sleep(ctx, followPace); err != nil {
 		return false, err
@@ -132,22 +160,12 @@ func (f *follower) poll(ctx context.Context, w io.Writer) (running bool, err err
 		return false, err
 	}
 	after, changed := f.tail.now()
-	var text []byte
 	next, found := f.at.next(records)
-	if !found {
-		text = f.screen.missed()
-	}
-	text = append(text, f.screen.add(records[next:], after)...)
 	f.at = endOf(records)
 	f.fresh = len(records) - next
 	quiet := running && f.fresh == 0 && before[0].kept == after[0].kept && before[1].kept == after[1].kept
-	if quiet {
-		text = append(text, f.screen.unfinished(before, after)...)
-	}
-	if len(text) > 0 {
-		if _, err := w.Write(text); err != nil {
-			return false, err
-		}
+	if err := f.show(&f.screen, update{records: records[next:], lines: -1, before: before, after: after, missed: !found, quiet: quiet}); err != nil {
+		return false, err
 	}
 	if quiet {
 		select {

@@ -22,11 +22,20 @@ const leaveWait = 2 * time.Second
 
 // Logs implements driver.Logger.
 func (d *Driver) Logs(ctx context.Context, id string, lines int, follow bool, w io.Writer) error {
+	return d.withLog(id, func(c carrier) error { return c.Logs(ctx, lines, follow, w) })
+}
+
+// TimedLogs implements driver.TimedLogger.
+func (d *Driver) TimedLogs(ctx context.Context, id string, q driver.LogQuery, emit func([]driver.LogChunk) error) error {
+	return d.withLog(id, func(c carrier) error { return c.TimedLogs(ctx, q, emit) })
+}
+
+func (d *Driver) withLog(id string, read func(carrier) error) error {
 	c := d.carrier(id)
 	if _, err := c.describe(); missing(err) {
 		return fmt.Errorf("%w: this node does not have a process of instance %s", cluster.ErrNotFound, id)
 	}
-	return driver.Classify(c.Logs(ctx, lines, follow, w))
+	return driver.Classify(read(c))
 }
 
 // Exec implements driver.Executor. The command runs as the process's user, in its namespaces and

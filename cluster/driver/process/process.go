@@ -36,11 +36,12 @@ type Driver struct {
 }
 
 var (
-	_ driver.Driver   = (*Driver)(nil)
-	_ driver.Logger   = (*Driver)(nil)
-	_ driver.Executor = (*Driver)(nil)
-	_ driver.Sampler  = (*Driver)(nil)
-	_ driver.Storer   = (*Driver)(nil)
+	_ driver.Driver      = (*Driver)(nil)
+	_ driver.TimedLogger = (*Driver)(nil)
+	_ driver.Logger      = (*Driver)(nil)
+	_ driver.Executor    = (*Driver)(nil)
+	_ driver.Sampler     = (*Driver)(nil)
+	_ driver.Storer      = (*Driver)(nil)
 )
 
 // New checks the configuration and looks for the necessary programs. A machine without them is
@@ -57,7 +58,7 @@ func New(config Config) (*Driver, error) {
 		return nil, fmt.Errorf("process driver: %w", err)
 	}
 	d := &Driver{config: config, Carriers: shim.Carriers{
-		Instances: config.Instances, Part: "process", Mark: config.Mark, Noun: "instance",
+		Instances: config.Instances, Part: "process", Mark: config.Mark, Noun: "instance", Timed: true,
 		TimeScale: cmp.Or(config.TimeScale, 1), Logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
 	}}
 	var err error

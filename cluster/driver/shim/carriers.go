@@ -27,6 +27,7 @@ type Carriers struct {
 	Noun      string  // what an instance is called in errors
 	TimeScale float64 // multiplies every deadline
 	Logger    *slog.Logger
+	Timed     bool // a watch marks the times of output, for TimedLogs
 
 	meter    cgroup.Meter
 	mu       sync.Mutex

@@ -8,8 +8,11 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
 const maxOutput = 1 << 20 // bytes of output, and of output.1
@@ -21,7 +24,7 @@ func (s Shim) Bound() {
 	if err != nil || info.Size() <= maxOutput {
 		return
 	}
-	if data, err := s.tail(maxOutput); err == nil && os.WriteFile(s.File(outputFile+".1"), data, 0o600) == nil {
+	if data, err := s.tail(maxOutput); err == nil && os.WriteFile(s.File(olderFile), data, 0o600) == nil {
 		os.Truncate(s.File(outputFile), 0) // on an error it stays too long until the next call
 	}
 }
@@ -60,27 +63,41 @@ const followEvery = 50 * time.Millisecond
 // Logs writes the last lines of the kept output to w; all of them if lines is negative. With follow
 // it continues until the program or ctx ends.
 func (s Shim) Logs(ctx context.Context, lines int, follow bool, w io.Writer) error {
-	reader, err := s.openOutput()
-	if err != nil {
-		return err
+	return s.read(ctx, lines, follow, restOf, func(chunks []driver.LogChunk) error {
+		for _, chunk := range chunks {
+			if _, err := w.Write(chunk.Text); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func restOf(file *os.File) ([]driver.LogChunk, error) {
+	text, err := io.ReadAll(file)
+	if len(text) == 0 {
+		return nil, err
 	}
-	defer reader.close()
-	kept, err := reader.kept()
-	if err != nil {
-		return err
-	}
-	if _, err := w.Write(LastLines(kept, lines)); err != nil || !follow {
-		return err
-	}
+	return []driver.LogChunk{{Text: text}}, err
+}
+
+// read emits the output. rest reads an output file from its offset to its end.
+func (s Shim) read(ctx context.Context, lines int, follow bool, rest func(*os.File) ([]driver.LogChunk, error), emit func([]driver.LogChunk) error) error {
+	r := &reader{shim: s, rest: rest}
+	defer func() { r.file.Close() }()
 	tick := time.NewTicker(followEvery)
 	defer tick.Stop()
-	for {
+	for ; ; lines = -1 {
 		// before reading, so that the last output is not missed
 		running, err := s.Running()
 		if err != nil {
 			return err
 		}
-		if err := reader.more(w); err != nil || !running {
+		chunks, err := r.more()
+		if err != nil {
+			return fmt.Errorf("read the output of %s: %w", s.Owner, err)
+		}
+		if err := emit(LastChunks(chunks, lines)); err != nil || !follow || !running {
 			return err
 		}
 		select {
@@ -91,107 +108,69 @@ func (s Shim) Logs(ctx context.Context, lines int, follow bool, w io.Writer) err
 	}
 }
 
-// reader is a position in the output. The file stays open when it becomes output.1, so nothing is
-// read twice.
+// reader is a position in the output. Its file stays open when it is rotated, so nothing is read
+// twice.
 type reader struct {
 	shim Shim
-	file *os.File // nil when there is no output
-}
-
-func (s Shim) openOutput() (*reader, error) {
-	file, err := os.Open(s.File(outputFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return &reader{shim: s}, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the output of %s: %w", s.Owner, err)
-	}
-	return &reader{s, file}, nil
-}
-
-func (r *reader) close() {
-	if r.file != nil {
-		r.file.Close()
-	}
-}
-
-// kept reads everything up to the end of the open file.
-func (r *reader) kept() ([]byte, error) {
-	older, err := os.ReadFile(r.shim.File(outputFile + ".1"))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read the output of %s: %w", r.shim.Owner, err)
-	}
-	if r.file == nil {
-		return older, nil
-	}
-	newer, err := io.ReadAll(r.file)
-	return append(older, newer...), err
-}
-
-// more passes on new output, from the open file and from those after it.
-func (r *reader) more(w io.Writer) error {
-	if r.file != nil {
-		if _, err := io.Copy(w, r.file); err != nil {
-			return err
-		}
-	}
-	next, err := r.shim.openOutput()
-	if err != nil || next.file == nil {
-		return err
-	}
-	if r.same(next) {
-		next.close()
-		return nil
-	}
-	if r.file != nil { // written between the two looks
-		if _, err := io.Copy(w, r.file); err != nil {
-			next.close()
-			return err
-		}
-		if err := r.skipped(next, w); err != nil {
-			next.close()
-			return err
-		}
-	}
-	r.close()
-	r.file = next.file
-	_, err = io.Copy(w, r.file)
-	return err
+	rest func(*os.File) ([]driver.LogChunk, error)
+	file *os.File // nil until there is output
 }
 
 // Missed is the line that stands for output that a slow follower did not get.
 const Missed = "[ciao: some output is missing here: it was rotated away before it could be shown]\n"
 
-// skipped passes on what lies between the open file and the next one, if the output was rotated
-// more than once meanwhile. Only the last of those files is left, and nothing tells whether it was
-// the only one.
-func (r *reader) skipped(next *reader, w io.Writer) error {
-	file, err := os.Open(r.shim.File(outputFile + ".1"))
-	if err != nil {
-		return nil // it was never rotated
+// more returns the new output: the rest of the open file, and the files after it.
+func (r *reader) more() (chunks []driver.LogChunk, err error) {
+	files, err := r.shim.openOutput()
+	defer func() {
+		for _, file := range files {
+			if file != r.file {
+				file.Close()
+			}
+		}
+	}()
+	if err == nil && r.file != nil {
+		chunks, err = r.rest(r.file)
 	}
-	defer file.Close()
-	between := &reader{r.shim, file}
-	if r.same(between) {
-		return nil
+	at := slices.IndexFunc(files, func(file *os.File) bool { return sameFile(file, r.file) })
+	// After two rotations nothing tells whether there were more.
+	gap := r.file != nil && at < 0
+	for _, file := range files[at+1:] {
+		if err != nil {
+			break
+		}
+		r.file.Close()
+		r.file = file
+		var next []driver.LogChunk
+		if next, err = r.rest(file); gap && len(next) > 0 {
+			next[0].Text, gap = slices.Concat([]byte("\n"+Missed), next[0].Text), false
+		}
+		chunks = append(chunks, next...)
 	}
-	if _, err := io.WriteString(w, "\n"+Missed); err != nil || next.same(between) {
-		return err
-	}
-	_, err = io.Copy(w, file)
-	return err
+	return chunks, err
 }
 
-func (r *reader) same(other *reader) bool {
-	if r.file == nil {
-		return false
+// openOutput opens the output files, oldest first.
+func (s Shim) openOutput() (files []*os.File, err error) {
+	for _, name := range []string{outputFile, olderFile} {
+		file, err := os.Open(s.File(name))
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			return files, err
+		case len(files) > 0 && sameFile(file, files[0]): // rotated just now
+			file.Close()
+		default:
+			files = slices.Insert(files, 0, file)
+		}
 	}
-	mine, err := r.file.Stat()
-	if err != nil {
-		return false
-	}
-	its, err := other.file.Stat()
-	return err == nil && os.SameFile(mine, its)
+	return files, nil
+}
+
+func sameFile(a, b *os.File) bool {
+	one, _ := a.Stat()
+	other, _ := b.Stat()
+	return os.SameFile(one, other)
 }
 
 // LastLines returns the last lines of a text; all of them if the number is negative.

@@ -43,18 +43,19 @@ func TestFollowerIsToldOfMissedOutput(t *testing.T) {
 		}
 	}
 	rotate("a")
-	follower, err := s.openOutput()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer follower.close()
+	follower := &reader{shim: s, rest: restOf}
+	defer func() { follower.file.Close() }()
 	var got bytes.Buffer
-	for _, files := range []string{"b", "cde"} {
+	for _, files := range []string{"", "b", "cde"} {
 		for _, text := range files {
 			rotate(string(text))
 		}
-		if err := follower.more(&got); err != nil {
+		chunks, err := follower.more()
+		if err != nil {
 			t.Fatal(err)
+		}
+		for _, chunk := range chunks {
+			got.Write(chunk.Text)
 		}
 	}
 	if want := "ab\n" + Missed + "de"; got.String() != want {

@@ -35,6 +35,7 @@ var script string
 //	stopped    exists if the program was asked to end
 //	killed     exists if it did not end within the grace time
 //	output     what the program printed; output.1 has what came before
+//	times-*    when it was printed; see times.go
 const (
 	lockFile    = "lock"
 	noteFile    = "processes"
@@ -42,6 +43,7 @@ const (
 	stoppedFile = "stopped"
 	killedFile  = "killed"
 	outputFile  = "output"
+	olderFile   = "output.1"
 )
 
 // Shim runs one program. All methods may be called from many goroutines and processes.

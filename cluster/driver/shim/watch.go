@@ -20,6 +20,7 @@ type endWatch struct {
 	list    func(ctx context.Context) ([]driver.Status, error)
 	changes chan string
 	awaited map[string]pidfd.ID // by instance
+	marked  map[string]mark     // by instance
 	group   sync.WaitGroup
 }
 
@@ -28,7 +29,7 @@ type endWatch struct {
 // List. upkeep is called every minute with the running instances; it may be nil.
 func (c *Carriers) Watch(ctx context.Context, list func(context.Context) ([]driver.Status, error), upkeep func(ctx context.Context, running []string)) <-chan string {
 	out := make(chan string)
-	watch := &endWatch{Carriers: c, ctx: ctx, list: list, changes: make(chan string, 64), awaited: map[string]pidfd.ID{}}
+	watch := &endWatch{Carriers: c, ctx: ctx, list: list, changes: make(chan string, 64), awaited: map[string]pidfd.ID{}, marked: map[string]mark{}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.watchers == nil {
@@ -46,10 +47,18 @@ func (w *endWatch) run(upkeep func(ctx context.Context, running []string), out c
 	w.all()
 	tick := time.NewTicker(upkeepEvery)
 	defer tick.Stop()
+	var marks <-chan time.Time
+	if w.Timed {
+		marks = time.Tick(markEvery)
+	}
 	for {
 		select {
 		case <-w.ctx.Done():
 			return
+		case <-marks:
+			for id := range w.awaited {
+				w.marked[id] = w.Carrier(id).markOutput(w.marked[id])
+			}
 		case <-tick.C:
 			if upkeep != nil {
 				upkeep(w.ctx, w.running())
@@ -104,6 +113,7 @@ func (w *endWatch) look(id string) {
 	script, _ := carrier.processes()
 	if script.PID == 0 {
 		delete(w.awaited, id)
+		delete(w.marked, id)
 		return
 	}
 	if w.awaited[id] == script {

@@ -18,7 +18,15 @@ import (
 // Logs writes one line for each thing that has happened to the instance, and with follow waits for
 // its end.
 func (d *Driver) Logs(ctx context.Context, id string, lines int, follow bool, w io.Writer) error {
-	written := 0
+	return d.TimedLogs(ctx, id, driver.LogQuery{Lines: lines, Follow: follow}, func(chunks []driver.LogChunk) error {
+		_, err := w.Write(chunks[0].Text)
+		return err
+	})
+}
+
+// TimedLogs implements driver.TimedLogger. It emits one line at a time.
+func (d *Driver) TimedLogs(ctx context.Context, id string, q driver.LogQuery, emit func([]driver.LogChunk) error) error {
+	lines, follow, written := q.Lines, q.Follow, 0
 	for {
 		printed, status, err := d.printed(ctx, id)
 		if err != nil {
@@ -28,7 +36,7 @@ func (d *Driver) Logs(ctx context.Context, id string, lines int, follow bool, w 
 			written = max(0, len(printed)-lines)
 		}
 		for _, line := range printed[min(written, len(printed)):] {
-			if _, err := fmt.Fprintln(w, line); err != nil {
+			if err := emit([]driver.LogChunk{line}); err != nil {
 				return err
 			}
 		}
@@ -46,7 +54,7 @@ func (d *Driver) Logs(ctx context.Context, id string, lines int, follow bool, w 
 const lookAgain = 50 * time.Millisecond
 
 // printed is what the instance would have printed.
-func (d *Driver) printed(ctx context.Context, id string) ([]string, driver.Status, error) {
+func (d *Driver) printed(ctx context.Context, id string) ([]driver.LogChunk, driver.Status, error) {
 	status, err := d.Status(ctx, id)
 	if err != nil {
 		return nil, status, err
@@ -54,12 +62,12 @@ func (d *Driver) printed(ctx context.Context, id string) ([]string, driver.Statu
 	if status.Condition == driver.Absent {
 		return nil, status, fmt.Errorf("logs of instance %s: it has no carrier here: %w", id, cluster.ErrNotFound)
 	}
-	var lines []string
+	var lines []driver.LogChunk
 	if !status.Started.IsZero() {
-		lines = append(lines, "started")
+		lines = append(lines, driver.LogChunk{Time: status.Started, Text: []byte("started\n")})
 	}
 	if status.Condition == driver.Ended {
-		lines = append(lines, status.Reason)
+		lines = append(lines, driver.LogChunk{Time: status.Finished, Text: []byte(status.Reason + "\n")})
 	}
 	return lines, status, nil
 }

@@ -92,9 +92,18 @@ const maxOutput = 4 << 20
 // Logs implements driver.Logger. The log has what the guest printed on its serial console, and
 // QEMU's own errors.
 func (d *Driver) Logs(ctx context.Context, id string, lines int, follow bool, w io.Writer) error {
+	return d.withLog(id, func(c carrier) error { return c.Logs(ctx, lines, follow, w) })
+}
+
+// TimedLogs implements driver.TimedLogger.
+func (d *Driver) TimedLogs(ctx context.Context, id string, q driver.LogQuery, emit func([]driver.LogChunk) error) error {
+	return d.withLog(id, func(c carrier) error { return c.TimedLogs(ctx, q, emit) })
+}
+
+func (d *Driver) withLog(id string, read func(carrier) error) error {
 	c := d.carrier(id)
 	if !c.Has(machineFile) {
 		return fmt.Errorf("%w: this node does not have instance %s", cluster.ErrNotFound, id)
 	}
-	return c.Logs(ctx, lines, follow, w)
+	return read(c)
 }

@@ -55,11 +55,12 @@ type Driver struct {
 }
 
 var (
-	_ driver.Driver   = (*Driver)(nil)
-	_ driver.Attacher = (*Driver)(nil)
-	_ driver.Consoler = (*Driver)(nil)
-	_ driver.Logger   = (*Driver)(nil)
-	_ driver.Sampler  = (*Driver)(nil)
+	_ driver.Driver      = (*Driver)(nil)
+	_ driver.Attacher    = (*Driver)(nil)
+	_ driver.Consoler    = (*Driver)(nil)
+	_ driver.TimedLogger = (*Driver)(nil)
+	_ driver.Logger      = (*Driver)(nil)
+	_ driver.Sampler     = (*Driver)(nil)
 )
 
 // New checks the configuration. A machine that lacks something for virtual machines is
@@ -79,7 +80,7 @@ func New(config Config) (*Driver, error) {
 		return nil, err
 	}
 	return &Driver{config: config, Carriers: shim.Carriers{
-		Instances: config.Instances, Part: "vm", Mark: config.Mark, Noun: "instance",
+		Instances: config.Instances, Part: "vm", Mark: config.Mark, Noun: "instance", Timed: true,
 		TimeScale: cmp.Or(config.TimeScale, 1), Logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
 	}}, nil
 }

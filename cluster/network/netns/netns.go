@@ -44,7 +44,7 @@ func Open(path string) (*os.File, error) {
 // locked.
 func Inside(namespace *os.File, f func() error) error {
 	var err error
-	onThreadOfItsOwn(func() {
+	OnThreadOfItsOwn(func() {
 		if err = unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET); err != nil {
 			err = fmt.Errorf("enter the network namespace: %w", err)
 			return
@@ -64,16 +64,16 @@ func InsidePath(path string, f func() error) error {
 	return Inside(namespace, f)
 }
 
-// onThreadOfItsOwn runs f on a thread that ends with f. It avoids the process's first thread, which
+// OnThreadOfItsOwn runs f on a thread that ends with f. It avoids the process's first thread, which
 // cannot end, and whose namespace counts as the whole process's (/proc/PID/ns). While that thread
 // is blocked here, the next goroutine gets another one.
-func onThreadOfItsOwn(f func()) {
+func OnThreadOfItsOwn(f func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		runtime.LockOSThread()
 		if unix.Gettid() == unix.Getpid() {
-			onThreadOfItsOwn(f)
+			OnThreadOfItsOwn(f)
 			runtime.UnlockOSThread()
 			return
 		}
@@ -107,7 +107,7 @@ func Make(name string, prepare func(namespace *os.File) error) (*os.File, error)
 func New() (*os.File, error) {
 	var file *os.File
 	var err error
-	onThreadOfItsOwn(func() {
+	OnThreadOfItsOwn(func() {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			err = fmt.Errorf("make a network namespace; this needs root: %w", err)
 			return

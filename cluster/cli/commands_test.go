@@ -1,0 +1,112 @@
+package cli_test
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster/cli"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// inBackground runs a command until the test ends. The result skips its output to the next line
+// that matches a pattern, and returns what it has read.
+func inBackground(t *testing.T, args ...string) (until func(pattern string) string) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	r, w := io.Pipe()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		cli.Run(ctx, "1.2.3", args, terminal.Streams{In: strings.NewReader(""), Out: w, Err: w})
+		w.Close()
+	}()
+	t.Cleanup(func() { cancel(); r.Close(); <-ended })
+	lines := bufio.NewScanner(r)
+	return func(pattern string) (read string) {
+		t.Helper()
+		for lines.Scan() {
+			if read += lines.Text() + "\n"; regexp.MustCompile(pattern).MatchString(lines.Text()) {
+				return read
+			}
+		}
+		t.Fatalf("ciao %s printed no %s, only %q", args, pattern, read)
+		return ""
+	}
+}
+
+// echoes sends data and a half-close to a forwarded echo port, and wants all of it back.
+func echoes(t *testing.T, address string) {
+	t.Helper()
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	sent := bytes.Repeat([]byte("0123456789"), 50_000)
+	go func() { conn.Write(sent); conn.(*net.TCPConn).CloseWrite() }()
+	if got, err := io.ReadAll(conn); err != nil || !bytes.Equal(got, sent) {
+		t.Errorf("%d of %d bytes came back: %v", len(got), len(sent), err)
+	}
+}
+
+func TestPortForward(t *testing.T) {
+	startCluster(t)
+	until := inBackground(t, "port-forward", "--address", "127.0.0.1", "web", ":7", ":8")
+	open, closed := strings.Fields(until("web:7"))[1], strings.Fields(until("web:8"))[1]
+	echoes(t, open)
+	conn, err := net.Dial("tcp", closed)
+	if err == nil {
+		defer conn.Close()
+		_, err = io.ReadAll(conn)
+	}
+	if until("port 8 refused"); err == nil {
+		t.Error("a refused connection ended like a complete one")
+	}
+	works(t, "delete", "instance", "web", "--wait")
+	works(t, "create", "instance", "idle", "--name", "web", "--wait")
+	echoes(t, open)
+	refuses(t, 4, []string{"port-forward", "web", open[len("127.0.0.1:"):] + ":7"}, "cannot listen", "LOCAL:7")
+	refuses(t, 2, []string{"port-forward", "web", "53/udp"}, "TCP")
+	refuses(t, 3, []string{"port-forward", "wob", "80"}, "did you mean web")
+}
+
+func TestByLabel(t *testing.T) {
+	startCluster(t)
+	works(t, "create", "instance", "idle", "--name", "front", "--instances", "2", "--label", "tier=front", "--wait")
+	for _, verb := range []string{"start", "stop", "restart", "delete"} {
+		for _, args := range [][]string{{}, {"--label", ""}, {"--label", "tier"}, {"--label", "=front"}, {"--label", "tier=front", "web"}, {"--label", "tier=back", "--label", "tier=front"}} {
+			refuses(t, 2, append([]string{verb, "instance"}, args...))
+		}
+		refuses(t, 3, []string{verb, "instance", "--label", "tier="}, "no instance matches")
+	}
+	if out := works(t, "stop", "instance", "--label", "tier=front", "--wait", "-f", "{{.name}} {{.state}}"); out != "front-1 stopped\nfront-2 stopped\n" {
+		t.Errorf("stopped %q", out)
+	}
+	works(t, "delete", "instance", "--label", "tier=front", "--wait")
+	if out := works(t, "list", "instances", "-f", "{{.name}} {{.state}}"); out != "web active\n" {
+		t.Errorf("left %q", out)
+	}
+}
+
+func TestListWatch(t *testing.T) {
+	startCluster(t)
+	active := inBackground(t, "list", "instances", "--state", "active", "--watch")
+	recipes := inBackground(t, "list", "workloads", "-w", "-o", "json")
+	active(`^CHANGE +NAME`)
+	active(`^added +web +active`)
+	recipes(`^\{"change":"added",.*"name":"idle"`)
+	works(t, "stop", "instance", "web", "--wait")
+	active(`^removed +web `)
+	works(t, "start", "instance", "web")
+	active(`^added +web +active`)
+	works(t, "create", "workload", file(t, busybox))
+	recipes(`"added",.*"name":"busybox"`)
+	works(t, "delete", "workload", "busybox")
+	recipes(`"removed",.*"name":"busybox"`)
+}

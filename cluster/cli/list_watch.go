@@ -1,0 +1,204 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+func watchFlag(watch *bool) cli.Flag {
+	return &cli.BoolFlag{Name: "watch", Aliases: []string{"w"}, Destination: watch, Usage: "keep printing changes until Ctrl-C"}
+}
+
+// watchTypes returns the types of changes that can alter the noun's list; nil if it has no watch.
+func (n noun[T]) watchTypes() []string {
+	switch own := n.Singular(); own {
+	case "certificate":
+		return nil
+	case "service", "node": // they count instances
+		return []string{own, api.ChangeInstance}
+	default:
+		return []string{own}
+	}
+}
+
+// watched is a line of `list --watch`.
+type watched[T any] struct {
+	change string // added, changed or removed
+	item   T
+}
+
+// MarshalJSON adds the field change to those of the item.
+func (w watched[T]) MarshalJSON() ([]byte, error) {
+	item, err := json.Marshal(w.item)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat([]byte(`{"change":"`+w.change+`",`), item[1:]), nil
+}
+
+// watchPrinter prints how a list differs from what it has printed before.
+type watchPrinter[T any] struct {
+	noun    noun[T]
+	output  terminal.Output
+	streams terminal.Streams
+	columns []column[T]
+	write   func(watched[T]) error // nil before the first list
+	known   map[string]printed[T]  // by id
+}
+
+type printed[T any] struct {
+	item T
+	text string // what must differ for the item to be printed again
+}
+
+// watch prints a list and then its changes.
+func (p *watchPrinter[T]) watch(ctx context.Context, c *client.Client, list func() ([]T, error)) error {
+	return endOfWatch(c.OnChange(ctx, p.noun.watchTypes(), func() (bool, error) {
+		items, err := list()
+		if err != nil {
+			return false, err
+		}
+		return false, p.replace(items)
+	}))
+}
+
+func endOfWatch(err error) error {
+	if err == nil || errors.Is(err, context.Canceled) {
+		return terminal.Silent(context.Canceled) // Ctrl-C is how it ends
+	}
+	return err
+}
+
+// begin chooses the columns and their widths by the first list.
+func (p *watchPrinter[T]) begin(items []T) error {
+	p.known, p.columns = map[string]printed[T]{}, p.noun.withTenant(p.columns, items)
+	if p.output.Template != "" { // it has no place for the kind of change
+		stream := terminal.NewStream(p.streams.Out, p.output, p.columns)
+		p.write = func(w watched[T]) error {
+			if w.change == "removed" {
+				return nil
+			}
+			return stream.Write(w.item)
+		}
+		return nil
+	}
+	columns := []column[watched[T]]{{Title: "change", Value: func(w watched[T]) string { return w.change }}}
+	for _, c := range p.columns {
+		columns = append(columns, column[watched[T]]{Title: c.Title, Value: func(w watched[T]) string { return c.Value(w.item) }})
+	}
+	var widest []watched[T]
+	for _, item := range items {
+		widest = append(widest, watched[T]{"removed", item})
+	}
+	stream := terminal.NewStream(p.streams.Out, p.output, columns)
+	p.write = stream.Write
+	return stream.Begin(widest)
+}
+
+func (p *watchPrinter[T]) replace(items []T) error {
+	if p.write == nil {
+		if err := p.begin(items); err != nil {
+			return err
+		}
+	}
+	gone := maps.Clone(p.known)
+	for _, item := range items {
+		id, err := p.put(item)
+		if err != nil {
+			return err
+		}
+		delete(gone, id)
+	}
+	for _, id := range slices.Sorted(maps.Keys(gone)) {
+		if err := p.remove(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *watchPrinter[T]) put(item T) (id string, err error) {
+	data, err := json.Marshal(item)
+	if err != nil {
+		return "", err
+	}
+	var fields struct{ ID, Tenant string }
+	_ = json.Unmarshal(data, &fields) // not every noun has them
+	id, text := cmp.Or(fields.ID, fields.Tenant+"/"+p.noun.Name(item)), string(data)
+	if p.output.Template == "" && p.output.Format == "table" {
+		text = strings.Join(namesOf(p.columns, func(c column[T]) string {
+			if c.Title == "age" {
+				return ""
+			}
+			return c.Value(item)
+		}), "\t")
+	}
+	before, known := p.known[id]
+	p.known[id] = printed[T]{item, text}
+	switch {
+	case !known:
+		return id, p.write(watched[T]{"added", item})
+	case before.text != text:
+		return id, p.write(watched[T]{"changed", item})
+	}
+	return id, nil
+}
+
+func (p *watchPrinter[T]) remove(id string) error {
+	before, known := p.known[id]
+	if !known {
+		return nil
+	}
+	delete(p.known, id)
+	return p.write(watched[T]{"removed", before.item})
+}
+
+// watchInstances takes instances from the changes themselves. That shows every state, and does not
+// list thousands of instances again and again. Only the controller can search and page, though.
+func watchInstances(ctx context.Context, c *client.Client, p *watchPrinter[api.Instance], filter client.InstanceFilter, query client.Query) error {
+	list := func() ([]api.Instance, error) { return findInstances(ctx, c, filter, query) }
+	if query != (client.Query{Sort: query.Sort}) {
+		return p.watch(ctx, c, list)
+	}
+	relist := func() error {
+		items, err := list()
+		if err != nil {
+			return err
+		}
+		return p.replace(items)
+	}
+	err := relist()
+	for err == nil || p.write != nil && errors.Is(err, cluster.ErrUnavailable) && ctx.Err() == nil {
+		for change, failure := range c.Watch(ctx, api.ChangeInstance) {
+			switch err = failure; {
+			case err != nil:
+			case change.Type == api.ChangeResync:
+				err = relist()
+			case change.Instance != nil && !change.Deleted && filter.Matches(*change.Instance):
+				_, err = p.put(*change.Instance)
+			default:
+				if before, known := p.known[change.ID]; known && change.Instance != nil {
+					p.known[change.ID] = printed[api.Instance]{*change.Instance, before.text}
+				}
+				err = p.remove(change.ID)
+			}
+			if err != nil {
+				break
+			}
+		}
+		err = cmp.Or(err, ctx.Err())
+	}
+	return endOfWatch(err)
+}

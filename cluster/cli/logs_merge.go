@@ -1,0 +1,278 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/stream"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+const (
+	logReaders = 8 // logs that are read at the same time before following
+	// New lines wait this long for earlier ones of other instances, unless there are mergeLines.
+	mergeWindow = 200 * time.Millisecond
+	mergeLines  = 10_000
+	logRetry    = time.Second // before the log of an instance that should be running is read again
+	lastRetries = 5           // of an unreachable log that will not grow
+)
+
+// merger prints the logs of a changing set of instances in order of time.
+type merger struct {
+	client  *client.Client
+	sources []target
+	logs    client.Logs
+	streams terminal.Streams
+	readers map[string]*logReader // by instance id
+
+	mu      sync.Mutex
+	pending []mergedLine
+	live    bool  // the earlier lines have been printed
+	width   int   // of the longest name
+	failure error // of writing
+}
+
+type mergedLine struct {
+	client.LogLine
+	name  string
+	order time.Time // never before that of the instance's previous line
+}
+
+// logReader reads the log of one instance.
+type logReader struct {
+	cursor   client.LogCursor
+	instance atomic.Pointer[api.Instance]
+	changed  chan struct{} // closed when the instance is gone or will not start again
+	order    time.Time
+}
+
+func mergeLogs(ctx context.Context, c *client.Client, sources []target, logs client.Logs, streams terminal.Streams) error {
+	for _, source := range sources {
+		if source.job != nil && len(source.job.Runs) == 0 {
+			return fmt.Errorf("%w: job %s has not run yet; `ciao start job %[2]s` runs it", cluster.ErrConflict, source.job.Name)
+		}
+	}
+	m := &merger{client: c, sources: sources, logs: logs, streams: streams, readers: map[string]*logReader{}}
+	members, _, err := m.members(ctx)
+	if err != nil {
+		return err
+	}
+	if err := also(m.readEarlier(ctx, members), m.flush()); err != nil || !logs.Follow {
+		return err
+	}
+	return m.follow(ctx)
+}
+
+func (m *merger) members(ctx context.Context) (all []api.Instance, over bool, err error) {
+	over, seen := true, map[string]bool{}
+	for _, source := range m.sources {
+		members, ended, err := source.members(ctx, m.client)
+		if err != nil {
+			return nil, false, err
+		}
+		over = over && ended
+		for _, member := range members {
+			if !seen[member.ID] {
+				all, seen[member.ID] = append(all, member), true
+			}
+		}
+	}
+	slices.SortFunc(all, nouns.ByName(instances.Name))
+	return all, over, nil
+}
+
+func (m *merger) add(instance api.Instance, tail int) *logReader {
+	r := &logReader{cursor: client.LogCursor{Instance: instance.ID, Tail: tail, Since: m.logs.Since}, changed: make(chan struct{}, 1)}
+	r.instance.Store(&instance)
+	m.readers[instance.ID] = r
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.width = max(m.width, len(instance.Name))
+	return r
+}
+
+// readEarlier reads what was printed so far. One unreachable log does not hide the others.
+func (m *merger) readEarlier(ctx context.Context, members []api.Instance) (problem error) {
+	var reading errgroup.Group
+	reading.SetLimit(logReaders)
+	failures := make([]error, len(members))
+	for i, member := range members {
+		tail, mode := m.logs.Tail, client.WholeLog
+		if member.Node == "" || member.State == cluster.Pending || member.State == cluster.Scheduled {
+			m.add(member, -1)
+			continue
+		}
+		if m.logs.Follow {
+			mode = client.FinishedLines
+		}
+		r := m.add(member, tail)
+		reading.Go(func() error { failures[i] = m.read(ctx, r, mode); return nil })
+	}
+	_ = reading.Wait()
+	for i, err := range failures {
+		// An instance that is being created or deleted has no log.
+		if err != nil && !errors.Is(err, cluster.ErrNotFound) && !(m.logs.Follow && temporary(err)) && problem == nil {
+			problem = fmt.Errorf("the log of %s is missing: %w", members[i].Name, err)
+		}
+	}
+	return problem
+}
+
+func (m *merger) read(ctx context.Context, r *logReader, mode client.LogMode) error {
+	name := r.instance.Load().Name
+	return r.cursor.Read(ctx, m.client, mode, func(line client.LogLine) {
+		if line.Time.After(r.order) {
+			r.order = line.Time
+		}
+		m.mu.Lock()
+		m.pending = append(m.pending, mergedLine{line, name, r.order})
+		full := m.live && len(m.pending) >= mergeLines
+		m.mu.Unlock()
+		if full {
+			_ = m.flush() // the next periodic one returns the error
+		}
+	})
+}
+
+// flush prints the pending lines. A slow output makes the readers wait.
+func (m *merger) flush() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	slices.SortStableFunc(m.pending, func(a, b mergedLine) int { return a.order.Compare(b.order) })
+	out := bufio.NewWriter(m.streams.Out)
+	for _, line := range m.pending {
+		stamp := ""
+		if m.logs.Timestamps {
+			stamp = line.Time.Format(stream.Timestamp)
+		}
+		fmt.Fprintf(out, "%-*s | %s%s\n", m.width, line.name, stamp, line.Text)
+	}
+	m.pending, m.live = nil, true
+	if m.failure == nil {
+		m.failure = out.Flush()
+	}
+	return m.failure
+}
+
+// follow prints new lines until all sources are over.
+func (m *merger) follow(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var reading, printer sync.WaitGroup
+	printer.Go(func() {
+		for tick := time.Tick(mergeWindow); ctx.Err() == nil; {
+			select {
+			case <-tick:
+				if err := m.flush(); err != nil {
+					cancel(err)
+				}
+			case <-ctx.Done():
+			}
+		}
+	})
+	start := func(r *logReader) {
+		reading.Go(func() {
+			if err := m.followOne(ctx, r); err != nil {
+				cancel(err)
+			}
+		})
+	}
+	for _, r := range m.readers {
+		start(r)
+	}
+	err := m.client.OnChange(ctx, []string{api.ChangeInstance, "service", "job"}, func() (bool, error) {
+		members, over, err := m.members(ctx)
+		if err == nil {
+			m.update(members, start)
+		}
+		return over, err
+	})
+	if err != nil {
+		cancel(err)
+	}
+	m.update(nil, nil)
+	reading.Wait()
+	err = context.Cause(ctx)
+	cancel(nil)
+	printer.Wait()
+	if failure := m.flush(); err == nil {
+		return failure
+	}
+	return err
+}
+
+// update starts readers for new instances, and tells the others what has changed.
+func (m *merger) update(members []api.Instance, start func(*logReader)) {
+	present := map[string]bool{}
+	for _, now := range members {
+		present[now.ID] = true
+		r := m.readers[now.ID]
+		if r == nil {
+			start(m.add(now, -1))
+		} else if was := r.instance.Swap(&now); was.State != now.State || was.Generation != now.Generation || was.Restarts != now.Restarts {
+			select {
+			case r.changed <- struct{}{}:
+			default:
+			}
+		}
+	}
+	for id, r := range m.readers {
+		if !present[id] {
+			close(r.changed)
+			delete(m.readers, id)
+		}
+	}
+}
+
+// followOne reads an instance's log after each change, and once more when changes have ended.
+func (m *merger) followOne(ctx context.Context, r *logReader) error {
+	for more, failures := true, 0; ; {
+		instance := *r.instance.Load()
+		var err error
+		if instance.Node != "" && instance.State != cluster.Pending && instance.State != cluster.Scheduled {
+			err = m.read(ctx, r, client.FollowLog)
+		}
+		unreachable := temporary(err) && !errors.Is(err, cluster.ErrNotFound)
+		if failures++; !unreachable {
+			failures = 0
+		}
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil && !temporary(err), !more && failures > lastRetries:
+			return fmt.Errorf("the log of %s is incomplete: %w", instance.Name, err)
+		case !more && !unreachable:
+			return nil
+		case failures == lastRetries && more:
+			m.mu.Lock()
+			fmt.Fprintf(m.streams.Err, "warning: waiting for the log of %s: %s\n", instance.Name, terminal.Printable(err.Error()))
+			m.mu.Unlock()
+		}
+		var retry <-chan time.Time
+		if unreachable || printing(instance) {
+			retry = time.After(logRetry * time.Duration(1+min(failures, lastRetries)/2))
+		}
+		changed := r.changed
+		if !more {
+			changed = nil
+		}
+		select {
+		case _, more = <-changed:
+		case <-retry:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}

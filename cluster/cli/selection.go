@@ -1,0 +1,70 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// byLabel is a command on instances that are named, or selected with --label.
+func (s *session) byLabel(verb, usage string, flags []cli.Flag, do action) *cli.Command {
+	var labels []string
+	flag := terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "all instances with the label `KEY=VALUE`; may be repeated"}, &labels)
+	command := s.each(verb, usage, append(flags, flag), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {
+		if (len(labels) > 0) == (len(args) > 0) {
+			return terminal.Usage("name the instances, or select them with --label KEY=VALUE")
+		}
+		if len(labels) > 0 {
+			if args, err = labelled(ctx, c, client.InstanceFilter{Labels: labels}, "", streams); err != nil {
+				return err
+			}
+		}
+		return do(ctx, c, args, streams)
+	})
+	instance := command.Subcommands[0]
+	instance.ArgsUsage = "[INSTANCE…]"
+	instance.UsageText += "\n  ciao " + verb + " instance --label tier=front"
+	return command
+}
+
+// labelled returns the ids of the instances that a filter with labels selects. To select none is an
+// error, as is to select those of several tenants.
+func labelled(ctx context.Context, c *client.Client, filter client.InstanceFilter, search string, streams terminal.Streams) (ids []string, err error) {
+	wanted, err := parseLabels(filter.Labels)
+	if err != nil {
+		return nil, err
+	}
+	for _, label := range filter.Labels {
+		if key, value, _ := strings.Cut(label, "="); wanted[key] != value {
+			return nil, terminal.Usage("--label gives %q two values, and no instance can have both; run the command once for each", key)
+		}
+	}
+	noteSelectors(streams.Err, filter.Labels)
+	if err := resolveFilter(ctx, c, &filter); err != nil {
+		return nil, err
+	}
+	found, err := findInstances(ctx, c, filter, client.Query{Search: search})
+	if err != nil {
+		return nil, err
+	}
+	var tenant string
+	for _, instance := range found {
+		if instance.State == cluster.Deleting {
+			continue
+		}
+		if tenant != "" && instance.Tenant != tenant {
+			return nil, terminal.Usage("instances of several tenants have this label; choose one with --tenant")
+		}
+		ids, tenant = append(ids, instance.ID), instance.Tenant
+	}
+	if len(ids) == 0 {
+		return nil, fmt.Errorf("%w: no instance matches --label %s; `ciao show instance NAME` shows an instance's labels", cluster.ErrNotFound, strings.Join(filter.Labels, " --label "))
+	}
+	return ids, nil
+}

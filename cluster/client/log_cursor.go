@@ -1,0 +1,114 @@
+package client
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/stream"
+)
+
+// LogLine is a line of a log, without its newline. A line of more than 64 KiB comes in pieces.
+type LogLine struct {
+	Time time.Time
+	Text string
+}
+
+// LogCursor reads an instance's log over any number of requests, and returns each line once.
+type LogCursor struct {
+	Instance string    // id
+	Tail     int       // of the first request; negative is all
+	Since    time.Time // of the first request
+
+	// A node begins at the first line that is not older than since. So the position is the newest
+	// time so far, and the number of bytes read from the start of the first line with that time.
+	begun   bool
+	newest  time.Time
+	offset  int
+	midLine bool
+	last    time.Time // of the last line
+}
+
+// LogMode says how far a LogCursor reads.
+type LogMode int
+
+// Modes of reading.
+const (
+	WholeLog      LogMode = iota // all that was printed so far
+	FinishedLines                // the same without an unfinished last line
+	FollowLog                    // until the instance exits
+)
+
+// Read calls emit for the lines that it has not returned yet. After an error it can be called
+// again.
+func (l *LogCursor) Read(ctx context.Context, c *Client, mode LogMode, emit func(LogLine)) error {
+	logs := Logs{Tail: l.Tail, Since: l.Since, Follow: mode == FollowLog, Timestamps: true}
+	if l.begun {
+		logs.Tail, logs.Since = -1, l.newest
+	} else if l.Tail == 0 { // the last line gives the position
+		logs.Tail, logs.Follow = 1, false
+		return l.request(ctx, c, logs, FinishedLines, func(LogLine) {})
+	}
+	return l.request(ctx, c, logs, mode, emit)
+}
+
+func (l *LogCursor) request(ctx context.Context, c *Client, logs Logs, mode LogMode, emit func(LogLine)) error {
+	r, w := io.Pipe()
+	defer r.Close()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() { w.CloseWithError(c.Logs(ctx, l.Instance, logs, w)) }()
+	err := l.parse(bufio.NewReaderSize(r, 64<<10), mode, emit)
+	if err != io.EOF {
+		return err
+	}
+	if !l.begun { // the log is empty so far
+		l.begun, l.newest = true, l.Since
+	}
+	return nil
+}
+
+// parse returns io.EOF at the end of a complete response.
+func (l *LogCursor) parse(in *bufio.Reader, mode LogMode, emit func(LogLine)) error {
+	const stampSize = len(stream.Timestamp)
+	first, err := in.Peek(stampSize)
+	if err != nil {
+		return err
+	}
+	if at, _ := time.Parse(stream.Timestamp, string(first)); !at.Equal(l.newest) {
+		l.offset, l.midLine = 0, false // that line has been rotated away
+	} else if _, err := in.Discard(l.offset); err != nil {
+		return err
+	}
+	for {
+		text, err := in.ReadSlice('\n')
+		if err != nil && !errors.Is(err, bufio.ErrBufferFull) && (err != io.EOF || len(text) == 0) {
+			return err
+		}
+		size, continues := len(text), l.midLine
+		if !continues {
+			var failure error
+			if l.last, failure = time.Parse(stream.Timestamp, string(text[:min(size, stampSize)])); failure != nil {
+				return failed(cluster.ErrInvalid, "a line of the log has no time; check that the program versions are compatible")
+			}
+			text = text[stampSize:]
+		}
+		held := err == io.EOF && mode == FinishedLines
+		if !l.begun || l.last.After(l.newest) {
+			l.begun, l.newest, l.offset = true, l.last, 0
+		}
+		if held {
+			return err
+		}
+		l.offset, l.midLine = l.offset+size, err != nil
+		if !l.midLine {
+			text = text[:len(text)-1]
+		}
+		if !continues || len(text) > 0 {
+			emit(LogLine{l.last, string(text)})
+		}
+	}
+}

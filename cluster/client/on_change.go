@@ -1,0 +1,60 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"github.com/ciaocloud/ciao/internal/wait"
+)
+
+// Pauses between two calls by OnChange.
+const (
+	leastPause = 50 * time.Millisecond
+	retryPause = time.Second
+)
+
+// OnChange calls look at once, and again after changes of the given types, until it is done or ctx
+// ends. Changes that come close together share a call, and look takes at most a fifth of the time.
+// After the first call, an unreachable controller is waited for.
+func (c *Client) OnChange(ctx context.Context, types []string, look func() (done bool, err error)) error {
+	if done, err := look(); done || err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	changed := make(chan struct{}, 1)
+	notify := func() {
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	}
+	go func() {
+		for _, err := range c.Watch(ctx, types...) {
+			if err != nil {
+				cancel(err)
+			}
+			notify()
+		}
+	}()
+	for {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		began := time.Now()
+		done, err := look()
+		pause := max(leastPause, 4*time.Since(began))
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case passing(err):
+			pause = retryPause
+			notify()
+		case done || err != nil:
+			return err
+		}
+		_ = wait.Sleep(ctx, pause)
+	}
+}

@@ -1,0 +1,198 @@
+package container
+
+import (
+	"archive/tar"
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"strings"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/container"
+	"golang.org/x/sys/unix"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/filecopy"
+)
+
+// Archives pass through a temporary file in both directions. The engine locks a container while it
+// copies, so a slow user would block its stop. It also overwrites files in place, so it must not
+// see an incomplete archive.
+
+var _ driver.Copier = (*Driver)(nil)
+
+// CopyOut implements driver.Copier.
+func (d *Driver) CopyOut(ctx context.Context, id string, c driver.Copy, archive io.Writer) error {
+	found, err := d.toCopy(ctx, id)
+	if err != nil {
+		return err
+	}
+	source := path.Clean(c.Path)
+	if c.FollowLink || filecopy.WantsDirectory(c.Path) {
+		var directory bool
+		if source, directory, err = d.look(ctx, found.ID, source); err != nil {
+			return err
+		}
+		if !directory && filecopy.WantsDirectory(c.Path) {
+			return fmt.Errorf("%w: the source %q is not a directory", cluster.ErrInvalid, c.Path)
+		}
+	}
+	file, err := spool(c.Scratch, func(w io.Writer) error {
+		ctx, cancel := context.WithTimeout(ctx, loadCall)
+		defer cancel()
+		content, _, err := d.engine.CopyFromContainer(ctx, found.ID, source)
+		if err != nil {
+			return pathError(c.Path, err)
+		}
+		defer content.Close()
+		tree, err := filecopy.Open(content, false, c.Skipped)
+		if err != nil {
+			return err
+		}
+		tree.Rename(filecopy.Name(c.Path))
+		return tree.Rewrite(w, nil)
+	})
+	if err != nil {
+		return driver.Classify(err)
+	}
+	defer file.Close()
+	_, err = io.Copy(archive, file)
+	return err
+}
+
+// CopyIn implements driver.Copier.
+func (d *Driver) CopyIn(ctx context.Context, id string, c driver.Copy, archive io.Reader) error {
+	found, err := d.toCopy(ctx, id)
+	if err != nil {
+		return err
+	}
+	user, err := d.userOf(ctx, found)
+	if err != nil {
+		return err
+	}
+	entries, err := filecopy.Open(archive, c.Extract, c.Skipped)
+	if err != nil {
+		return err
+	}
+	look := func(name string) (string, bool, error) { return d.look(ctx, found.ID, name) }
+	directory, err := entries.Place(c.Path, look)
+	if err != nil {
+		return err
+	}
+	added := "" // the last new directory; nothing below it exists
+	file, err := spool(c.Scratch, func(w io.Writer) error {
+		return entries.Rewrite(w, func(h *tar.Header) (keep bool, err error) {
+			h.Uid, h.Gid = user.UID, user.GID
+			if h.Typeflag != tar.TypeDir || strings.HasPrefix(h.Name, added+"/") {
+				return true, nil
+			}
+			// The engine would change the owner and mode of an existing directory.
+			_, exists, err := look(path.Join(directory, h.Name))
+			if errors.Is(err, cluster.ErrNotFound) {
+				added, err = h.Name, nil
+			}
+			return !exists, err
+		})
+	})
+	if err != nil {
+		return driver.Classify(err)
+	}
+	defer file.Close()
+	finishing, cancel := context.WithTimeout(d.life, loadCall) // even if the user leaves
+	defer cancel()
+	return pathError(c.Path, d.engine.CopyToContainer(finishing, found.ID, directory, file, container.CopyToContainerOptions{}))
+}
+
+func (d *Driver) toCopy(ctx context.Context, id string) (found container.InspectResponse, err error) {
+	if err := d.ready(ctx); err != nil {
+		return found, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, quickCall)
+	defer cancel()
+	if found, err = d.engine.ContainerInspect(ctx, d.name(id)); cerrdefs.IsNotFound(err) {
+		return found, fmt.Errorf("%w: the node does not have the instance's container; start the instance first", cluster.ErrNotFound)
+	}
+	return found, classify("copy files", err)
+}
+
+// look is a filecopy.Look in a container.
+func (d *Driver) look(ctx context.Context, containerID, name string) (target string, directory bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, quickCall)
+	defer cancel()
+	target = path.Clean(name)
+	about, err := d.engine.ContainerStatPath(ctx, containerID, target)
+	if err == nil && about.Mode&os.ModeSymlink != 0 {
+		target = about.LinkTarget // the engine has followed all links
+		about, err = d.engine.ContainerStatPath(ctx, containerID, target)
+	}
+	// The answer to a HEAD request has no message. A file in place of a parent is the usual cause.
+	if cerrdefs.IsInternal(err) && target != "/" {
+		if _, isDirectory, failure := d.look(ctx, containerID, path.Dir(target)); !isDirectory {
+			return "", false, cmp.Or(failure, noSuchFile(name))
+		}
+	}
+	return target, about.Mode.IsDir(), pathError(name, err)
+}
+
+func noSuchFile(name string) error {
+	return fmt.Errorf("%w: %q: no such file or directory", cluster.ErrNotFound, name)
+}
+
+// pathError classifies the problems of a path, most of which the engine calls internal errors.
+func pathError(name string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case cerrdefs.IsNotFound(err), strings.HasSuffix(err.Error(), "not a directory"):
+		return noSuchFile(name)
+	case strings.Contains(err.Error(), "read-only"):
+		return fmt.Errorf("%w: %q: read-only file system", cluster.ErrPermission, name)
+	case strings.Contains(err.Error(), "cannot overwrite"), strings.Contains(err.Error(), "resource busy"):
+		return fmt.Errorf("%w: %q: %w", cluster.ErrInvalid, name, err)
+	}
+	return classify(fmt.Sprintf("copy %q", name), err)
+}
+
+// spool returns a file without a name that holds what fill wrote.
+func spool(directory string, fill func(io.Writer) error) (*os.File, error) {
+	file, err := os.CreateTemp(directory, "copy-")
+	if err != nil {
+		return nil, err
+	}
+	buffered := bufio.NewWriterSize(&modest{file: file}, 256<<10)
+	if err = os.Remove(file.Name()); err == nil {
+		err = fill(buffered)
+	}
+	if err == nil {
+		err = buffered.Flush()
+	}
+	if err == nil {
+		_, err = file.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		file.Close()
+		return nil, err
+	}
+	return file, nil
+}
+
+// modest writes a file that leaves at least as much of its disk free as it takes.
+type modest struct {
+	file *os.File
+	size uint64
+}
+
+func (m *modest) Write(data []byte) (int, error) {
+	m.size += uint64(len(data))
+	var disk unix.Statfs_t
+	if unix.Fstatfs(int(m.file.Fd()), &disk) == nil && disk.Bavail*uint64(disk.Bsize) < m.size+enoughRoom {
+		return 0, fmt.Errorf("%w: the node's disk has no room for a temporary copy; copy fewer files at a time", cluster.ErrNoCapacity)
+	}
+	return m.file.Write(data)
+}
