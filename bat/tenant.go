@@ -226,11 +226,11 @@ func (n *Tenant) List(ctx context.Context) []api.Instance {
 	return found
 }
 
-// CNCI is the tenant's only one.
+// CNCI is the one that serves the tenant's only subnet.
 func (n *Tenant) CNCI(ctx context.Context) api.CNCI {
 	cncis, err := n.API.CNCIs(ctx)
 	n.t.Need(err, "list CNCIs")
-	if len(cncis) != 1 {
+	if cncis = slices.DeleteFunc(cncis, func(c api.CNCI) bool { return c.Standby }); len(cncis) != 1 {
 		n.t.Fatalf("the tenant has %d CNCIs, expected 1", len(cncis))
 	}
 	return cncis[0]

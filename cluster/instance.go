@@ -50,7 +50,7 @@ type Instance struct {
 	Changed     time.Time `json:"changed"` // of State
 	// cnci: its address on the underlay, as its agent reported it
 	Underlay netip.Addr `json:"underlay,omitzero"`
-	// cnci: since when its agent has not been connected; zero while it is
+	// cnci: when its agent and node were both found absent; zero once the agent has caught up
 	AgentLost time.Time `json:"agent_lost,omitzero"`
 
 	Service  string `json:"service,omitempty"`  // id of the service that it belongs to

@@ -48,7 +48,9 @@ type Subnet struct {
 	// instance id of its CNCI; empty before it has one
 	CNCI string `json:"cnci"`
 	// instance id of the CNCI that serves while the node of the first one is missing
-	StandIn   string         `json:"stand_in,omitempty"`
+	StandIn string `json:"stand_in,omitempty"`
+	// why no CNCI serves it after the death of a node; empty while one does
+	Outage    string         `json:"outage,omitempty"`
 	Allocated []AddressRange `json:"allocated,omitempty"` // host numbers in use, sorted, merged
 	Created   time.Time      `json:"created"`
 }

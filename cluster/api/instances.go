@@ -24,6 +24,7 @@ type Instance struct {
 	SSH         *Endpoint         `json:"ssh,omitempty" doc:"SSH endpoint outside its network, if any"`
 	Ports       []PublishedPort   `json:"ports" nullable:"false" doc:"endpoints of its published ports"`
 	Subnet      string            `json:"subnet" doc:"id of its subnet"`
+	Outage      string            `json:"outage,omitempty" doc:"why its subnet has no gateway or DNS after the death of a node"`
 	Labels      map[string]string `json:"labels" nullable:"false"`
 	Created     time.Time         `json:"created"`
 	Changed     time.Time         `json:"changed" doc:"when it entered its state"`

@@ -48,6 +48,9 @@ type CNCI struct {
 	State    cluster.State `json:"state"`
 	Node     string        `json:"node"`
 	Underlay string        `json:"underlay" doc:"its address on the underlay, empty before it has one"`
+	StandIn  bool          `json:"stand_in" doc:"it stands in for a CNCI whose node is dead"`
+	Standby  bool          `json:"standby" doc:"it does not serve its subnet at present"`
+	Outage   string        `json:"outage,omitempty" doc:"why its subnet has no gateway or DNS after the death of a node"`
 	Reason   string        `json:"reason"`
 	Created  time.Time     `json:"created"`
 }

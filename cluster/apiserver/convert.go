@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"net/netip"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -14,8 +15,13 @@ import (
 
 func (s *Server) instanceOf(i cluster.Instance) api.Instance {
 	cases := s.config.Controller
+	outage := cases.Outage(i)
+	if outage != "" && state.Runs(i) && i.Reason == "" {
+		i.Reason = "it has no gateway or DNS: " + outage
+	}
 	return api.Instance{
-		ID: i.ID, Name: i.Name, Tenant: i.Tenant, Workload: cases.WorkloadName(i.Workload), WorkloadID: i.Workload, Kind: i.Kind, State: i.State,
+		Outage: outage,
+		ID:     i.ID, Name: i.Name, Tenant: i.Tenant, Workload: cases.WorkloadName(i.Workload), WorkloadID: i.Workload, Kind: i.Kind, State: i.State,
 		Desired: i.Desired, Node: i.Node, MAC: i.MAC, Addresses: list(i.Addresses), ExternalIPs: list(cases.ExternalAddresses(i.ID)), SSH: endpointOf(cases.Login(i), i.Spec.LoginUser()), Ports: portsOf(cases.PublishedPorts(i)), Subnet: i.Subnet, Labels: dictionary(i.Labels),
 		Created: i.Created, Changed: i.Changed, Reason: i.Reason, Explanation: i.Explanation, Refusals: list(i.Refusals), ExitCode: i.ExitCode, Restarts: i.Restarts,
 		Ready: i.Ready(), Service: cases.ServiceName(i.Service), Revision: i.Revision, Job: cases.JobName(i.Job), Run: i.Run,
@@ -160,7 +166,10 @@ func (s *Server) nodeOf(n cluster.Node) api.Node {
 func cnciOf(c controller.CNCI) api.CNCI {
 	cnci := api.CNCI{
 		ID: c.ID, Tenant: c.Tenant, Subnet: c.Subnet, Prefix: c.Network.Prefix, State: c.State, Node: c.Node, Underlay: text(c.Underlay),
-		Reason: c.Reason, Created: c.Created,
+		Reason: c.Reason, Created: c.Created, StandIn: c.ID == c.Network.StandIn, Standby: c.Standby, Outage: c.Network.Outage,
+	}
+	if cnci.Reason == "" && !c.AgentLost.IsZero() {
+		cnci.Reason = "its agent has been unreachable since " + c.AgentLost.Format(time.RFC3339)
 	}
 	if c.Network.Prefix6.IsValid() {
 		cnci.Prefix6 = c.Network.Prefix6.String()

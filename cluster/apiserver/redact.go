@@ -74,7 +74,7 @@ func redactInstance(i api.Instance) api.Instance {
 }
 
 // harmlessEvents are the events of instances whose text after a colon is not the instance's reason.
-var harmlessEvents = []string{"Placed", "Impaired", "VolumeNotAttached", "VolumeNotDetached", "MappingFailed", "UnmappingFailed"}
+var harmlessEvents = []string{"Placed", "Impaired", "VolumeNotAttached", "VolumeNotDetached", "MappingFailed", "UnmappingFailed", "GatewayLost", "StandInRemoved"}
 
 func redactEvent(e api.Event) api.Event {
 	if e.Instance == "" || slices.Contains(harmlessEvents, e.Reason) {
@@ -89,7 +89,7 @@ func redactEvent(e api.Event) api.Event {
 // harmlessReason matches the beginnings of reasons that are known to quote neither a workload nor a
 // program's output. It is an allow list, because runtimes can put anything into their errors.
 var harmlessReason = regexp.MustCompile(`^(?:` + strings.Join([]string{
-	`(?:no node |node \S+ (?:has|is) |the version of node |its CNCI |it has no CNCI|the agent of its CNCI ).*`,
+	`(?:no node |node \S+ (?:has|is) |the version of node |its CNCI |it has no (?:CNCI|gateway or DNS)|the agent of its CNCI ).*`,
 	`waits (?:for|until) [^:]*`,
 	`(?:retrying; last attempt: )?(?:[a-z]+: )?image \S+: .*`,
 	`(?:exited with code|ended by signal) \d+(?:; a child process was killed [a-z ]+)?(?:; starts again [a-z0-9. ]+)?`,

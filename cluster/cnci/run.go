@@ -133,6 +133,7 @@ func (a *Agent) network() network.CNCI {
 		Subnet: network.Subnet{ID: w.Subnet, Tenant: w.Tenant, Key: w.Key, Prefix: w.Prefix, Gateway: w.Gateway, Prefix6: w.Prefix6, Gateway6: w.Gateway6},
 		Domain: w.Domain, Blocked: a.config.Blocked, Machines: w.Machines, Lent: w.Lent,
 		Exceptions: a.ownExceptions(),
+		Standby:    w.Standby,
 	}
 	for _, m := range w.Mappings {
 		wanted.Mappings = append(wanted.Mappings, network.Mapping(m))

@@ -159,7 +159,7 @@ func needSubstitute(r store.Reader, leaving cluster.Node) error {
 }
 
 // abandonsPerTransaction keeps each transaction within the store's limits.
-const abandonsPerTransaction = 30
+const abandonsPerTransaction = 24
 
 // abandon takes all instances and volumes from a lost node, some at a time, and stops if the node
 // comes back. By then the node has reported what it has, and nobody would tell it to delete what is
@@ -216,8 +216,8 @@ func abandonSteps(tx store.Tx, node, name string) (steps []func() error) {
 }
 
 // abandonInstance takes an instance from a lost node. Its new generation outdates whatever the node
-// may still report. Subnets get new CNCIs, because the agent of a lost one may still run, and two
-// agents must not share an identity.
+// may still report. Subnets keep their stand-ins or get new CNCIs, because the agent of a lost one
+// may still run, and two agents must not share an identity.
 func abandonInstance(tx store.Tx, i cluster.Instance, node string) error {
 	if i.IsCNCI() {
 		return state.RemoveCNCI(tx, i)

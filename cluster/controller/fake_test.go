@@ -72,12 +72,14 @@ type fakeNode struct {
 	lacks     cluster.Feature
 	connected bool
 	closed    bool // in maintenance
-	instances map[string]*fakeInstance
-	graves    map[string]uint64
-	paths     map[string]payload.SubnetPaths
-	volumes   map[string]string // of running instances → instance
-	changes   map[string]payload.VolumeReport
-	kept      []string // volumes on its disk, by no order; deleting one takes it away
+	// its agents stay connected without it
+	agentsLive bool
+	instances  map[string]*fakeInstance
+	graves     map[string]uint64
+	paths      map[string]payload.SubnetPaths
+	volumes    map[string]string // of running instances → instance
+	changes    map[string]payload.VolumeReport
+	kept       []string // volumes on its disk, by no order; deleting one takes it away
 }
 
 type fakeInstance struct {
@@ -211,8 +213,10 @@ func (f *fakeCluster) deliver(frame ssntp.Frame) {
 		f.place(decoded[payload.Place](frame))
 		return
 	}
-	if agent := f.agents[to]; agent != nil && f.nodes[agent.node].connected {
-		f.applied(to, agent, *decoded[payload.Configure](frame).CNCI)
+	if agent := f.agents[to]; agent != nil && (f.nodes[agent.node].connected || f.nodes[agent.node].agentsLive) {
+		if wanted := decoded[payload.Configure](frame).CNCI; wanted != nil {
+			f.applied(to, agent, *wanted)
+		}
 		return
 	}
 	node := f.nodes[to]
@@ -566,7 +570,7 @@ func (f *fakeCluster) applied(id string, agent *fakeAgent, wanted payload.CNCI) 
 			agent.revision, agent.hosts, agent.mappings = wanted.Revision, len(wanted.Endpoints), wanted.Mappings
 			agent.ports = f.portsOf(wanted.Endpoints)
 		}
-		if f.nodes[agent.node].connected {
+		if node := f.nodes[agent.node]; node.connected || node.agentsLive {
 			f.agentReport(id, agent, false)
 		}
 	})

@@ -13,6 +13,8 @@ type Holdings struct {
 	ImpairedInstances int
 	FailedExternalIPs int
 	FailedVolumes     int
+	StandIns          int
+	Outages           int // subnets without a gateway
 }
 
 // InstanceGroup is by what instances are counted.
@@ -44,6 +46,14 @@ func (c *Controller) Holdings() Holdings {
 	}
 	for range state.Volumes.By(r, state.ByState, string(cluster.VolumeFailed)) {
 		now.FailedVolumes++
+	}
+	for subnet := range state.InFailover(r) {
+		if subnet.StandIn != "" {
+			now.StandIns++
+		}
+		if subnet.Outage != "" {
+			now.Outages++
+		}
 	}
 	return now
 }

@@ -211,8 +211,10 @@ func ownAddresses(r store.Reader) map[netip.Addr]string {
 		}
 	}
 	for s := range state.Subnets.All(r) {
-		if cnci, ok := cnciOf(r, s); ok && cnci.Underlay.IsValid() {
-			own[cnci.Underlay] = "the CNCI of a subnet"
+		for cnci := range state.CNCIsOf(r, s.ID) {
+			if cnci.Underlay.IsValid() {
+				own[cnci.Underlay] = "the CNCI of a subnet"
+			}
 		}
 	}
 	return own

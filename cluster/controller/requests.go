@@ -82,6 +82,7 @@ type EventFilter struct {
 type CNCI struct {
 	cluster.Instance
 	Network cluster.Subnet
+	Standby bool // the subnet's paths do not lead to it
 }
 
 // Paged returns one page of a list that is in order of ids; next is empty at the end.

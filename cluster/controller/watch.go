@@ -211,9 +211,8 @@ func cnciChanges(c *Controller, commit store.Commit, scope string) (changes []Ch
 			continue
 		}
 		change := Change{ID: row.Key, Deleted: row.Deleted}
-		subnet, _ := state.Subnets.Get(r, row.New.Subnet)
-		if cnci, ok := cnciOf(r, subnet); ok {
-			change.CNCI = &cnci
+		if subnet, err := state.Subnets.Get(r, row.New.Subnet); err == nil {
+			change.CNCI = new(describeCNCI(r, row.New, subnet))
 		}
 		changes = append(changes, change)
 	}

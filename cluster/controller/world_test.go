@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/failover"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/replacement"
@@ -32,6 +34,7 @@ type world struct {
 	authority *certs.Authority
 	timing    reconciler.Timing
 	maxEvents int
+	lone      []netip.Addr
 	disks     cluster.Storage
 	// published ports are ports of the machines
 	sharedPorts bool
@@ -83,7 +86,7 @@ func (w *world) open(backend store.Backend) {
 	if w.c, err = New(Config{Store: db, Meter: meter, Address: address, Disks: w.disks, Authority: w.authority, SharedPorts: w.sharedPorts}); err != nil {
 		w.t.Fatal(err)
 	}
-	if w.r, err = reconciler.New(reconciler.Config{Store: db, Meter: meter, Address: address, Timing: w.timing, Authority: w.authority, MaxEvents: w.maxEvents, SharedPorts: w.sharedPorts}); err != nil {
+	if w.r, err = reconciler.New(reconciler.Config{Store: db, Meter: meter, Address: address, Timing: w.timing, Authority: w.authority, MaxEvents: w.maxEvents, Lone: w.lone, SharedPorts: w.sharedPorts}); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -99,6 +102,7 @@ func (w *world) lead() {
 	go func() {
 		var loops sync.WaitGroup
 		loops.Go(func() { _ = replacement.Run(ctx, env) }) // it fails only if the store closes
+		loops.Go(func() { _ = failover.Run(ctx, env) })
 		err := r.Run(ctx, w.fake)
 		cancel()
 		loops.Wait()

@@ -111,6 +111,7 @@ func (e Environment) halves(db *store.DB, authority *certs.Authority, logger *sl
 	}
 	both.leadership = &leadership{config: reconciler.Config{
 		Store: db, Revocations: revoked, Authority: authority, Logger: logger, Meter: meter, Address: address, Overcommit: e.overcommit(), SharedPorts: e.sharesPorts(),
+		Lone: e.loneAddresses(),
 		Timing: reconciler.Timing{
 			Scale: e.Config.TimeScale, NodeGrace: time.Duration(e.Config.Controller.NodeGrace),
 			Queue: time.Duration(e.Config.Controller.Queue), CNCIIdle: time.Duration(e.Config.Controller.CNCIIdle),

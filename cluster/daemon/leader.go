@@ -3,11 +3,14 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/election"
+	"github.com/ciaocloud/ciao/cluster/controller/failover"
 	"github.com/ciaocloud/ciao/cluster/controller/job"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
@@ -21,6 +24,7 @@ import (
 // loops are the control loops that the leader runs beside the reconciler.
 var loops = []loop.Func{
 	job.Run,
+	failover.Run,
 	replacement.Run,
 	storeguard.Run,
 	user.Run,
@@ -63,6 +67,20 @@ func (e Environment) lead(ctx context.Context, l *leadership, db *store.DB, link
 		config.Store, config.Leads = term, term.Confirm
 		return l.run(ctx, config, link)
 	})
+}
+
+// loneAddresses are the addresses of this machine if its controller is the only one.
+func (e Environment) loneAddresses() (own []netip.Addr) {
+	if e.external() {
+		return nil
+	}
+	all, _ := net.InterfaceAddrs() // without them, CNCIs only lose a preference
+	for _, address := range all {
+		if prefix, err := netip.ParsePrefix(address.String()); err == nil {
+			own = append(own, prefix.Addr())
+		}
+	}
+	return own
 }
 
 func (l *leadership) run(ctx context.Context, config reconciler.Config, link reconciler.Link) error {

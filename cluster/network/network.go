@@ -123,6 +123,9 @@ type CNCI struct {
 	Lent []netip.Prefix
 	// Exceptions open published ports on blocked addresses; nil opens none.
 	Exceptions *Exceptions
+	// Standby keeps the link to the subnet down while another CNCI serves it. Both have the same
+	// MAC, so any frame of this one would mislead the nodes' bridges.
+	Standby bool
 }
 
 // Mapping makes a host reachable at an address of the underlay, and makes it send with that

@@ -157,12 +157,24 @@ var CNCIs = Noun[api.CNCI]{
 	Plural:  "cncis",
 	Name:    func(c api.CNCI) string { return c.ID },
 	Order:   ByName(func(c api.CNCI) string { return c.Tenant }),
-	Columns: "id, state, prefix, prefix6, underlay, tenant, node, age, reason",
+	Columns: "id, state, role, prefix, prefix6, underlay, tenant, node, age, reason",
 	Values: map[string]func(api.CNCI) string{
-		"age": func(c api.CNCI) string { return Age(c.Created) },
+		"age":  func(c api.CNCI) string { return Age(c.Created) },
+		"role": CNCIRole,
 	},
 	List: (*client.Client).CNCIs,
 	Get:  (*client.Client).CNCI,
+}
+
+// CNCIRole says in one word what a CNCI is to its subnet.
+func CNCIRole(c api.CNCI) string {
+	switch {
+	case c.StandIn:
+		return "stand-in"
+	case c.Standby:
+		return "standby"
+	}
+	return "gateway"
 }
 
 // ParseVolume reads VOLUME[:TARGET[:ro]].

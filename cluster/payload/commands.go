@@ -24,7 +24,7 @@ type PlacementRequest struct {
 	Node string `cbor:"7,keyasint,omitempty"`
 	// host name of the only node that can run it
 	Hostname string   `cbor:"8,keyasint,omitempty"`
-	Avoid    []string `cbor:"9,keyasint,omitempty"` // nodes that have just refused it
+	Avoid    []string `cbor:"9,keyasint,omitempty"` // such as nodes that have just refused it
 	// only nodes with all of these labels can run it
 	Labels map[string]string `cbor:"10,keyasint,omitempty"`
 	// the tenant's group whose instances all share one node
@@ -165,6 +165,8 @@ type CNCI struct {
 	Probes []Probe `cbor:"30,keyasint,omitempty"`
 	// a new value other than zero makes the agent replace its verdicts by the probes' seeds
 	ProbeEpoch int64 `cbor:"31,keyasint,omitempty"`
+	// another CNCI serves the subnet, so this one must send nothing into it
+	Standby bool `cbor:"45,keyasint,omitempty"`
 }
 
 // Mapping gives an endpoint an external address.

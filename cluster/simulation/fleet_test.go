@@ -343,6 +343,11 @@ func (f *fleet) unsettled() error {
 	if len(l.Folded) > 0 {
 		problems = append(problems, fmt.Errorf("%d instances are still in batches", len(l.Folded)))
 	}
+	for _, s := range l.Subnets {
+		if s.StandIn != "" || s.Outage != "" {
+			problems = append(problems, fmt.Errorf("subnet %s has stand-in %q and outage %q", s.Prefix, s.StandIn, s.Outage))
+		}
+	}
 	for _, i := range l.Instances {
 		if i.State != lasting[i.Desired] {
 			problems = append(problems, fmt.Errorf("%s is %s, wanted %s, generation %d, node %q: %s",

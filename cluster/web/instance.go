@@ -29,7 +29,7 @@ func (r *request) instanceTab(tab string) (instanceHead, page, error) {
 	p := page{
 		Title:  instance.Name,
 		Crumbs: []link{{Title: "Instances", Path: r.Path("instances")}},
-		watch:  []string{api.ChangeInstance, api.ChangeProgress},
+		watch:  []string{api.ChangeInstance, api.ChangeCNCI, api.ChangeProgress},
 	}
 	terminal := section{path: "terminal", title: "Terminal", operation: "exec"}
 	if instance.Kind == cluster.KindVM {

@@ -152,7 +152,7 @@ func listInstances(r *request) (page, error) {
 		Title:    "Instances",
 		Command:  r.listCommand(data.Pager, append(words, flags("--state", filter.State)...)...),
 		Data:     data,
-		watch:    []string{api.ChangeInstance, api.ChangeProgress},
+		watch:    []string{api.ChangeInstance, api.ChangeCNCI, api.ChangeProgress},
 	}, nil
 }
 

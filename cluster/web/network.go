@@ -17,8 +17,14 @@ func (s *Site) networkRoutes() { s.everywhere("/network", networkMap) }
 type subnet struct {
 	api.CNCI
 	TenantName, NodeName string
+	Others               []otherCNCI // those of the subnet that do not serve
 	ExternalIPs          []api.ExternalIP
 	Hosts                []host
+}
+
+type otherCNCI struct {
+	api.CNCI
+	NodeName string
 }
 
 type host struct {
@@ -49,8 +55,16 @@ func networkMap(r *request) (page, error) {
 		}
 	}
 	names, rows := r.names(ids...), r.instanceRows(instances.Items)
-	subnets := mapped(cncis, func(c api.CNCI) subnet {
-		s := subnet{CNCI: c, TenantName: cmp.Or(r.Tenant.Name, names[c.Tenant], c.Tenant), NodeName: names[c.Node]}
+	others := map[string][]otherCNCI{}
+	for _, c := range cncis {
+		if c.Standby {
+			others[c.Subnet] = append(others[c.Subnet], otherCNCI{c, names[c.Node]})
+		}
+	}
+	serving := slices.DeleteFunc(cncis, func(c api.CNCI) bool { return c.Standby })
+	subnets := mapped(serving, func(c api.CNCI) subnet {
+		s := subnet{CNCI: c, TenantName: cmp.Or(r.Tenant.Name, names[c.Tenant], c.Tenant), NodeName: names[c.Node], Others: others[c.Subnet]}
+		s.Reason = named(cmp.Or(c.Outage, c.Reason), names)
 		for _, row := range rows {
 			if row.Subnet == c.Subnet {
 				s.Hosts = append(s.Hosts, host{row, nouns.PortRanges(row.Ports)})

@@ -24,6 +24,10 @@ type agent struct {
 	unclaimed map[netip.Addr]string
 	// published ports that it could not bind
 	unpublished map[payload.Unpublished]bool
+
+	// since when neither it nor its node is connected; zero: that is not known
+	absent   time.Time
+	nextPing time.Time
 }
 
 // outdate notes that the configuration may differ from what was sent.

@@ -66,6 +66,7 @@ func (r *Reconciler) tendNetworks(view store.Reader, now time.Time) {
 			r.retire(view, n, now)
 		}
 		for _, a := range n.agents {
+			r.tendAgent(n, a, now)
 			r.configure(n, a, now)
 		}
 		r.tendExternalIPs(n)
@@ -104,7 +105,7 @@ func (r *Reconciler) retire(view store.Reader, n *network, now time.Time) {
 		if err != nil || len(subnet.Allocated) > 0 {
 			return nil, nil
 		}
-		if subnet.CNCI == "" {
+		if !state.HasCNCIs(tx, id) {
 			return nil, state.RemoveSubnet(tx, subnet)
 		}
 		cnci, err := state.Instances.Get(tx, subnet.CNCI)
@@ -123,7 +124,8 @@ const patience = 4
 // reports that it is applied.
 func (r *Reconciler) configure(n *network, a *agent, now time.Time) {
 	reachable := a.heard || a.cnci.State == cluster.Active || a.cnci.Underlay.IsValid()
-	if a.cnci.Desired != cluster.WantActive || !r.linked || !reachable {
+	standby := a != n.agent && a.cnci.ID != n.subnet.StandIn // a stand-in serves once it has reported
+	if !r.linked || !reachable || !standby && a.cnci.Desired != cluster.WantActive {
 		return
 	}
 	if a.flight != nil {
@@ -144,6 +146,9 @@ func (r *Reconciler) configure(n *network, a *agent, now time.Time) {
 	a.changed = noTime
 	next := n.build(max(uint64(r.revision), a.newest+1), r.domain, r.poolRanges)
 	next.body.Machines = r.machines
+	if standby {
+		next.body.Standby, next.body.Mappings, next.body.Probes = true, nil, nil
+	}
 	if next.equal(a.applied) {
 		return
 	}
@@ -165,6 +170,7 @@ func (r *Reconciler) cnciState(source string, body payload.CNCIState) {
 		return
 	}
 	a := n.agents[source]
+	a.expect()
 	a.heard, a.newest, a.problem, n.due = true, body.Revision, state.Clip(body.Problem), true
 	a.unclaimed = map[netip.Addr]string{}
 	for _, u := range body.Unclaimed {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"log/slog"
+	"net/netip"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -45,6 +46,8 @@ type Config struct {
 	MaxEvents int
 	// Address is where nodes reach this controller's API, host:port: they fetch images there.
 	Address string
+	// Lone are the addresses of this machine if no other controller can take over. CNCIs avoid it.
+	Lone []netip.Addr
 	// Revocations is the list that the scheduler and the nodes are told of; nil is none.
 	Revocations RevocationList
 	// Leads is asked between deciding orders and sending them; nil says that nobody else can lead.

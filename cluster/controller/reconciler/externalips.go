@@ -80,7 +80,12 @@ func (n *network) judge(e cluster.ExternalIP) (now cluster.ExternalIPState, reas
 		return m.External == e.Address && (!e.Attached() || m.Internal == state.AddressFor(e.Address, n.endpoints[e.Instance].Addresses))
 	})
 	problem, unclaimed := n.unclaimed[e.Address]
+	other := n.unconfirmed(e)
 	switch working := n.cnci.State == cluster.Active && n.problem == ""; {
+	case e.State == cluster.ExternalUnmapping && other != nil && !other.cnci.AgentLost.IsZero():
+		return e.State, "the CNCI on node " + other.cnci.Node + " is unreachable and may still have it"
+	case e.State == cluster.ExternalUnmapping && other != nil:
+		return e.State, ""
 	case e.State == cluster.ExternalUnmapping && (n.subnet.CNCI == "" || n.applied != nil && !held):
 		return cluster.ExternalReserved, ""
 	case e.State == cluster.ExternalUnmapping && n.broken():
@@ -90,6 +95,8 @@ func (n *network) judge(e cluster.ExternalIP) (now cluster.ExternalIPState, reas
 	case n.subnet.CNCI == "", n.cnci.Node == "" && !n.broken():
 		// the CNCI is new or moves, so nothing is applied
 		return cluster.ExternalMapping, ""
+	case held && unclaimed && other != nil && other.cnci.AgentLost.IsZero():
+		return cluster.ExternalMapping, "" // the other one is about to release it
 	case held && unclaimed:
 		return cluster.ExternalFailed, problem
 	case held && working:
@@ -105,4 +112,23 @@ func (n *network) judge(e cluster.ExternalIP) (now cluster.ExternalIPState, reas
 // broken reports whether the CNCI has failed, rather than just not come up yet.
 func (n *network) broken() bool {
 	return n.problem != "" || n.cnci.State == cluster.Failed || n.cnci.State == cluster.Missing || n.cnci.State == cluster.Exited
+}
+
+// mayMap reports whether the CNCI may have an external address, as far as its agent has confirmed.
+func (a *agent) mayMap(e cluster.ExternalIP) bool {
+	has := func(w *wanted) bool {
+		return w != nil && slices.ContainsFunc(w.body.Mappings, func(m payload.Mapping) bool { return m.External == e.Address })
+	}
+	return a.applied == nil || has(a.applied) || has(a.flight)
+}
+
+// unconfirmed returns a CNCI that does not serve and may still have an external address, or nil.
+// It may be cut off rather than dead, so the address must not go to another subnet yet.
+func (n *network) unconfirmed(e cluster.ExternalIP) *agent {
+	for _, id := range slices.Sorted(maps.Keys(n.agents)) {
+		if a := n.agents[id]; a != n.agent && a.cnci.Underlay.IsValid() && a.mayMap(e) {
+			return a
+		}
+	}
+	return nil
 }

@@ -124,7 +124,7 @@ func (n *network) publisher(port payload.Unpublished) string {
 
 // serves reports whether the CNCI has applied an instance.
 func (n *network) serves(instance string) bool {
-	return n.applied != nil && n.cnci.Underlay.IsValid() && n.applied.endpoints[instance]
+	return n.applied != nil && !n.applied.body.Standby && n.cnci.Underlay.IsValid() && n.applied.endpoints[instance]
 }
 
 // trouble tells the user why the network is not ready.
@@ -132,6 +132,8 @@ func (n *network) trouble() string {
 	switch {
 	case n.cnci.ID == "":
 		return "it has no CNCI yet"
+	case n.subnet.Outage != "":
+		return n.subnet.Outage
 	case n.cnci.Reason != "":
 		return "its CNCI is " + string(n.cnci.State) + ": " + n.cnci.Reason
 	case n.cnci.State != cluster.Active:
@@ -152,7 +154,7 @@ func (n *network) build(revision uint64, domain string, lent []netip.Prefix) *wa
 		Prefix: n.subnet.Prefix, Gateway: n.subnet.Gateway,
 		Prefix6: n.subnet.Prefix6, Gateway6: n.subnet.Gateway6, Domain: domain,
 		Mappings: n.mappings(), Lent: lent,
-		Probes: n.probes.list(), ProbeEpoch: n.probes.epoch,
+		Probes: n.doubtDead(n.probes.list()), ProbeEpoch: n.probes.epoch,
 	}
 	for _, id := range slices.Sorted(maps.Keys(n.endpoints)) {
 		w.endpoints[id] = true
@@ -164,7 +166,7 @@ func (n *network) build(revision uint64, domain string, lent []netip.Prefix) *wa
 // equal reports whether two configurations differ only in their revisions. An endpoint keeps its
 // name and addresses, but can change its ports.
 func (w *wanted) equal(o *wanted) bool {
-	return o != nil && sameProbes(w.body, o.body) && w.body.Prefix6 == o.body.Prefix6 && maps.Equal(w.endpoints, o.endpoints) &&
+	return o != nil && w.body.Standby == o.body.Standby && sameProbes(w.body, o.body) && w.body.Prefix6 == o.body.Prefix6 && maps.Equal(w.endpoints, o.endpoints) &&
 		slices.Equal(w.body.Mappings, o.body.Mappings) && slices.Equal(w.body.Lent, o.body.Lent) && slices.Equal(w.body.Machines, o.body.Machines) &&
 		slices.EqualFunc(w.body.Endpoints, o.body.Endpoints, func(a, b payload.Endpoint) bool { return slices.Equal(a.Ports, b.Ports) })
 }

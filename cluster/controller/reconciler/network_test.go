@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -58,5 +59,18 @@ func TestWantedStateWithOtherPortsIsAnother(t *testing.T) {
 	before, again := build(), build()
 	if i.Retired = true; !again.equal(before) || build().equal(before) {
 		t.Error("the two are taken for the same")
+	}
+}
+
+func TestStandInDoesNotTrustInstancesOfTheDeadNode(t *testing.T) {
+	n := newNetwork()
+	n.observeCNCI(cluster.Instance{ID: "first", Node: "dead", AgentLost: time.Now()})
+	for _, node := range []string{"dead", "live"} {
+		i := cluster.Instance{ID: node, Node: node, State: cluster.Active, Service: "web", Probe: cluster.Verdict{Status: cluster.HealthPassing}}
+		n.join(i)
+		n.observeProbe(i)
+	}
+	if p := n.build(1, "tenant.ciao", nil).body.Probes; len(p) != 2 || p[0].Seed != cluster.HealthFailing || p[1].Seed != cluster.HealthPassing {
+		t.Errorf("the probes are %+v", p)
 	}
 }

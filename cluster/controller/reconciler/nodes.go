@@ -116,6 +116,7 @@ func (r *Reconciler) lose(node string, now time.Time) {
 	known.lost = now
 	r.deadlines.set(subject{ofNode, node}, now.Add(r.timing.NodeGrace))
 	r.wakeNode(node, false)
+	r.wakeAgents(node)
 }
 
 // wakeNode has all instances of a node decided. With anew, commands to it are repeated at once.

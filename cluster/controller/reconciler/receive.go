@@ -43,6 +43,9 @@ func (r *Reconciler) linkUp(resumed bool) {
 		r.refresh()
 	}
 	r.watchSilence()
+	for _, n := range r.networks {
+		n.due = true
+	}
 	view := r.store.Latest()
 	r.resumeVolumes(view, "")
 	for i := range state.Instances.All(view) {
@@ -267,8 +270,8 @@ func (r *Reconciler) nodeConnected(body payload.NodeConnected) {
 	r.roomier = true
 }
 
-// undeliverable notes that a node is not connected, as the scheduler says. If it is connected after
-// all, it is heard of soon.
+// undeliverable notes that a node or agent is not connected, as the scheduler says. If it is
+// connected after all, it is heard of soon.
 func (r *Reconciler) undeliverable(f ssntp.Frame, now time.Time) error {
 	refusal, err := ssntp.ParseRefusal(f.Payload)
 	if err != nil {
@@ -276,6 +279,8 @@ func (r *Reconciler) undeliverable(f ssntp.Frame, now time.Time) error {
 	}
 	if id := refusal.Destination.String(); r.nodes[id] != nil {
 		r.lose(id, now)
+	} else {
+		r.missAgent(id, now)
 	}
 	return nil
 }

@@ -32,6 +32,7 @@ type Reconciler struct {
 	domain      string
 	maxEvents   int
 	address     string
+	lone        []netip.Addr
 	revocations RevocationList
 	meter       *state.Meter
 	log         *slog.Logger
@@ -76,7 +77,7 @@ func New(config Config) (*Reconciler, error) {
 	return &Reconciler{
 		store: config.Store, box: newMailbox(), timing: config.Timing.withDefaults(), authority: config.Authority,
 		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), sharedPorts: config.SharedPorts, domain: cmp.Or(config.Domain, DefaultDomain), maxEvents: cmp.Or(config.MaxEvents, DefaultMaxEvents),
-		address: config.Address, revocations: config.Revocations, leads: config.Leads,
+		address: config.Address, lone: config.Lone, revocations: config.Revocations, leads: config.Leads,
 		meter: cmp.Or(config.Meter, &state.Meter{}), log: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
 		memories: map[string]*memory{}, nodes: map[string]*node{}, networks: map[string]*network{}, cncis: map[string]string{},
 		version: rand.Uint64() >> 1, doubted: map[string]bool{}, folded: map[string]bool{}, dirty: map[string]bool{}, volumes: map[string]bool{}, ordered: map[string]time.Time{}, restoredNotes: newRestoredNotes(), deadlines: newDeadlines(), asked: map[order]bool{},

@@ -99,7 +99,7 @@ func Enter(i *cluster.Instance, state cluster.State, reason string, now time.Tim
 // address elsewhere.
 func LeaveNode(i *cluster.Instance) {
 	i.Node, i.Bound, i.Underlay, i.Restarts = "", false, netip.Addr{}, 0
-	i.ImageVolumes = ""
+	i.ImageVolumes, i.AgentLost = "", time.Time{}
 }
 
 // Ended says that nothing of an instance in this state runs, nor will unless it is started.

@@ -26,6 +26,8 @@ var Instances = own(Noun[cluster.Instance]{
 		byTenantState,
 		inReplacement,
 		unreleased,
+		cncisBySubnet,
+		agentLost,
 		portHolders,
 	},
 	Usage:    instanceUsage,

@@ -66,7 +66,8 @@ var (
 		store.Index[cluster.Batch]{Name: ByTenant, Keys: func(b cluster.Batch) []string { return []string{b.Template.Tenant} }, Weigh: foldedInstances})
 
 	Subnets = table("subnets", func(s cluster.Subnet) string { return s.ID },
-		store.Index[cluster.Subnet]{Name: ByTenant, Keys: func(s cluster.Subnet) []string { return []string{s.Tenant} }})
+		store.Index[cluster.Subnet]{Name: ByTenant, Keys: func(s cluster.Subnet) []string { return []string{s.Tenant} }},
+		inFailover)
 
 	OwnRanges = table("ranges", func(r RangeRow) string { return r.Name })
 

@@ -38,20 +38,25 @@ func NewCNCI(subnet cluster.Subnet, now time.Time) cluster.Instance {
 	}
 }
 
-// RemoveCNCI removes a CNCI that is gone, and its subnet if nobody uses that. A subnet in use gets
-// a new CNCI.
+// RemoveCNCI removes a CNCI that is gone. Its stand-in succeeds it, or else a subnet in use gets a
+// new one. An unused subnet is removed with its last CNCI.
 func RemoveCNCI(tx store.Tx, cnci cluster.Instance) error {
 	if err := Instances.Delete(tx, cnci.ID); err != nil {
 		return err
 	}
 	subnet, err := Subnets.Get(tx, cnci.Subnet)
-	if err != nil || subnet.CNCI != cnci.ID {
+	switch {
+	case err != nil:
 		return nil
-	}
-	if len(subnet.Allocated) == 0 {
+	case len(subnet.Allocated) == 0 && !HasCNCIs(tx, subnet.ID):
 		return RemoveSubnet(tx, subnet)
+	case subnet.CNCI == cnci.ID && subnet.StandIn != "":
+		return PromoteStandIn(tx, &subnet)
+	case subnet.CNCI == cnci.ID:
+		subnet.CNCI = ""
+	case subnet.StandIn == cnci.ID:
+		subnet.StandIn = ""
 	}
-	subnet.CNCI = ""
 	return Subnets.Put(tx, subnet)
 }
 

@@ -173,6 +173,11 @@ func (c *CNCI) apply(ctx context.Context, wanted network.CNCI) (facts network.CN
 	if err := c.opened.converger.Apply(ctx, image); err != nil {
 		return facts, err
 	}
+	if wanted.Standby {
+		c.opened.subnet = 0 // so that it sets its addresses again and announces them when it serves
+		clear(c.opened.announce)
+		return facts, c.disconnect()
+	}
 	// after its filter is there
 	if err := c.opened.space.links.LinkSetUp(link); err != nil {
 		return facts, network.Unavailable("bring the link to the subnet up", err)

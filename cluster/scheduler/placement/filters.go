@@ -94,7 +94,7 @@ var filters = [...]filter{
 	{name: "full", words: "full", passes: func(c *candidate) bool {
 		return c.state != cluster.NodeFull || c.has
 	}},
-	{name: "avoid", words: "having just refused it", passes: func(c *candidate) bool {
+	{name: "avoid", words: "that it avoids", passes: func(c *candidate) bool {
 		return len(c.request.Avoid) == 0 || !slices.Contains(c.request.Avoid, c.id)
 	}},
 	{name: "together", words: "without the others of its group", passes: func(c *candidate) bool {
