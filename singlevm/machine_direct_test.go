@@ -104,7 +104,7 @@ func (m *machine) tool(name string, args ...string) string {
 func (m *machine) concentrator(ctx context.Context, subnet string) api.CNCI {
 	m.Helper()
 	all, err := m.user(operatorName).CNCIs(ctx)
-	at := slices.IndexFunc(all, func(c api.CNCI) bool { return c.Subnet == subnet })
+	at := slices.IndexFunc(all, func(c api.CNCI) bool { return c.Subnet == subnet && !c.Standby })
 	if err != nil || at < 0 {
 		m.Fatalf("subnet %s has no CNCI: %v, %v", subnet, all, err)
 	}

@@ -5,11 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -44,9 +41,10 @@ func TestMachineNodes(t *testing.T) {
 	m.must("node", "freeze", "3")
 	m.nodeState(ctx, 3, cluster.NodeMissing)
 	m.reach(ctx, []api.Instance{pinned[0], pinned[2]}, false)
+	if got := m.singlevm("node", "stop", "3"); got.code != 4 || !strings.Contains(got.err, "heal 3") {
+		t.Errorf("a second fault is answered with %d: %s", got.code, got.err)
+	}
 	m.mends(ctx, blue, 3, pinned)
-
-	m.losesPower(ctx, blue, pinned)
 
 	if _, err := blue.DeleteInstances(ctx, client.InstanceFilter{}); err != nil {
 		t.Fatal(err)
@@ -85,91 +83,6 @@ func debianInCache(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-// losesPower pulls the plug of the node that has the CNCI, while an instance of another node is
-// reached by an external IP and a published port of it. That they lead nowhere is told; when the
-// node is back, they lead there again without anybody's help.
-func (m *machine) losesPower(ctx context.Context, c *client.Client, pinned []api.Instance) {
-	m.Helper()
-	home := m.concentrator(ctx, pinned[0].Subnet).Node
-	number := m.numberOf(home)
-	m.configure("controller", "node_grace: 2s") // what a node has is missing as soon as the node is
-	m.nodeState(ctx, number, cluster.NodeReady)
-	server := pinned[slices.IndexFunc(pinned, func(i api.Instance) bool { return i.Node != home })]
-	lent, err := c.CreateExternalIP(ctx, api.CreateExternalIP{Pool: poolName, Instance: server.ID})
-	if err != nil {
-		m.Fatal(err)
-	}
-	m.served(ctx, c, server, lent)
-
-	m.must("node", "stop", fmt.Sprint(number))
-	m.nodeState(ctx, number, cluster.NodeMissing)
-	if got := m.singlevm("node", "freeze", fmt.Sprint(number)); got.code != 4 || !strings.Contains(got.err, fmt.Sprint("heal ", number)) {
-		m.Errorf("a second fault is answered with %d: %s", got.code, got.err)
-	}
-	if _, err := c.AwaitExternalIP(ctx, lent.Address.String(), cluster.ExternalFailed); err != nil {
-		m.Fatalf("without its CNCI the external IP is not said to have failed: %v", err)
-	}
-	m.must("node", "heal", fmt.Sprint(number))
-	m.nodeState(ctx, number, cluster.NodeReady)
-	m.active(ctx, c, pinned)
-	m.served(ctx, c, server, lent)
-	m.reach(ctx, pinned, true)
-	m.toldOf(ctx, c, lent, "Mapped", "MappingFailed", "Mapped")
-	if now, err := c.Instance(ctx, server.ID); err != nil || now.Generation != server.Generation {
-		m.Errorf("the server, whose node was well, was generation %d and is %d, %v", server.Generation, now.Generation, err)
-	}
-	if _, err := c.DetachExternalIP(ctx, lent.Address.String()); err != nil {
-		m.Fatal(err)
-	}
-}
-
-// served waits until the instance answers at its external IP and at the port that is published on
-// its CNCI's address.
-func (m *machine) served(ctx context.Context, c *client.Client, server api.Instance, lent api.ExternalIP) {
-	m.Helper()
-	var last error
-	defer func() {
-		if m.Failed() {
-			m.Logf("%s is not served: %v", server.Name, last)
-		}
-	}()
-	machinetest.Eventually(m, server.Name+" is reached from outside its network", commandLimit, func() bool {
-		var now api.Instance
-		if now, last = c.Instance(ctx, server.ID); last != nil || len(now.Ports) != 1 {
-			return false
-		}
-		port := now.Ports[0]
-		last = errors.Join(
-			answersHTTP(ctx, netip.AddrPortFrom(lent.Address, webPort).String()),
-			answersHTTP(ctx, net.JoinHostPort(port.Host, strconv.Itoa(port.Published))))
-		return last == nil
-	})
-}
-
-// toldOf waits until the events tell of an external IP what happened to it, and nothing else.
-func (m *machine) toldOf(ctx context.Context, c *client.Client, lent api.ExternalIP, want ...string) {
-	m.Helper()
-	var told []string
-	defer func() {
-		if m.Failed() {
-			m.Logf("of %s is told %q, not %q", lent.Address, told, want)
-		}
-	}()
-	machinetest.Eventually(m, "the events tell of the external IP", settleLimit, func() bool {
-		events, err := c.Events(ctx, client.EventFilter{})
-		if err != nil {
-			m.Fatal(err)
-		}
-		told = nil
-		for _, event := range events {
-			if strings.Contains(event.Message, lent.Address.String()) {
-				told = append(told, event.Reason)
-			}
-		}
-		return slices.Equal(told, want)
-	})
 }
 
 // onEachNode has one instance on each node, in the order of the nodes' numbers: a web server, whose

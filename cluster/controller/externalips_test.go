@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/payload"
@@ -144,21 +145,22 @@ func TestExternalIPsFollowTheCNCI(t *testing.T) {
 		w.create(1, "web")
 		first, address := w.fake.order[0], w.lendTo("web")
 		w.untilExternal(address, cluster.ExternalMapped)
-		w.fake.addNode(2)
 		w.fake.disconnect(first)
 		w.untilExternal(address, cluster.ExternalFailed)
 		w.fake.reconnect(first)
 		w.untilExternal(address, cluster.ExternalMapped)
+		w.fake.addNode(2)
+		time.Sleep(time.Second)
 		w.evacuate(first, false)
 		w.until("it has moved", func() bool { return len(w.heldBy(first)) == 0 })
 		w.untilState(cluster.Active, 1)
 		w.untilExternal(address, cluster.ExternalMapped)
-		w.fake.addNode(3)
 		second := w.instance("web").Node
 		w.fake.disconnect(second)
 		w.untilState(cluster.Missing, 1)
 		w.fake.with(func() { clear(w.fake.nodes[second].instances); clear(w.fake.agents) })
 		w.evacuate(second, true)
+		w.fake.addNode(3)
 		w.untilState(cluster.Active, 1)
 		w.untilExternal(address, cluster.ExternalMapped)
 		if got := w.mapped(); len(got) != 1 {

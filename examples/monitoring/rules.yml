@@ -76,6 +76,16 @@ groups:
     labels: {severity: warning}
     annotations: {summary: "no node can take some instances: `ciao list events --admin` says why"}
 
+  - alert: CiaoSubnetWithoutGateway
+    expr: max(ciao_controller_subnets_without_gateway) > 0
+    for: 1m
+    labels: {severity: critical}
+    annotations: {summary: "{{ $value }} subnets have no gateway or DNS"}
+  - alert: CiaoStandIn
+    expr: max(ciao_controller_stand_ins) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations: {summary: "{{ $value }} subnets have stand-in CNCIs; repair their nodes, or mark them as lost"}
   - alert: CiaoExternalIPFailed
     expr: max(ciao_controller_failed_external_ips) > 0
     for: 5m

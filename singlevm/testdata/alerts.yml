@@ -20,6 +20,8 @@ tests:
   - {series: ciao_controller_waiting_instances, values: 1x30}
   - {series: ciao_launcher_failed_starts_total, values: 0+1x30}
   - {series: ciao_scheduler_refused_placements_total, values: 0+1x30}
+  - {series: ciao_controller_subnets_without_gateway, values: 1x30}
+  - {series: ciao_controller_stand_ins, values: 1x30}
   - {series: ciao_controller_failed_external_ips, values: 1x30}
   - {series: ciao_controller_failed_volumes, values: 0+1x30}
   - {series: ciao_controller_orphans_total, values: 0x30}
@@ -41,6 +43,8 @@ tests:
     - {labels: '{alertname="CiaoInstancesWait"}', value: 1}
     - {labels: '{alertname="CiaoStartsFail"}', value: 1}
     - {labels: '{alertname="CiaoNoRoom"}', value: 1}
+    - {labels: '{alertname="CiaoSubnetWithoutGateway"}', value: 1}
+    - {labels: '{alertname="CiaoStandIn"}', value: 1}
     - {labels: '{alertname="CiaoExternalIPFailed"}', value: 1}
     - {labels: '{alertname="CiaoVolumeFailed"}', value: 1}
     - {labels: '{alertname="CiaoUnknownFound"}', value: 1}
@@ -64,6 +68,8 @@ tests:
   - {series: ciao_controller_waiting_instances, values: 9x10 0 9x18}
   - {series: ciao_launcher_failed_starts_total, values: 0x15 1x15}
   - {series: ciao_scheduler_refused_placements_total, values: 7x30}
+  - {series: ciao_controller_subnets_without_gateway, values: 0x30}
+  - {series: ciao_controller_stand_ins, values: 0x30}
   - {series: ciao_controller_failed_external_ips, values: 0x30}
   - {series: ciao_controller_failed_volumes, values: 2x30}
   - {series: ciao_controller_orphans_total, values: 4x30}

@@ -1,0 +1,102 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ciaocloud/ciao/bat/outside"
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/driver/container"
+	"github.com/ciaocloud/ciao/internal/wait"
+)
+
+// BenchmarkFailover pulls the plug of the node that has a tenant's CNCI and one of a service's three
+// instances. It times, from then on: names and egress, the balancer without that instance, and the
+// restored count. Each is seen up to half a second late.
+func BenchmarkFailover(b *testing.B) {
+	m := newMachine(b)
+	var took medians
+	for b.Loop() {
+		m.run(m.program("singlevm"), "setup", "--nodes", "3")
+		m.failOver(&took)
+		m.singlevm("cleanup")
+	}
+	took.report(b)
+}
+
+func (m *machine) failOver(took *medians) {
+	ctx, cancel := context.WithTimeout(context.Background(), commandLimit)
+	defer cancel()
+	need := func(err error) {
+		m.Helper()
+		if err != nil {
+			m.Fatal(err)
+		}
+	}
+	away, err := outside.New()
+	need(err)
+	defer func() { need(away.Close()) }()
+	operator := m.operator()
+	c := operator.ForTenant("blue")
+	web := api.CreateWorkload{
+		Name: "failover", Kind: cluster.KindContainer, Image: recipe.Image, Pull: cluster.PullNever,
+		Command:      []string{"sh", "-c", "hostname >/tmp/index.html; exec httpd -f -h /tmp"},
+		Requirements: api.Requirements{VCPUs: 0.1, MemoryMiB: 64},
+	}
+	web.Health = &cluster.Health{Port: 80}
+	_, err = c.PutService(ctx, "web", api.PutService{Workload: web.Name, Recipe: &web, Count: new(3)})
+	need(err)
+
+	begun, dead := time.Now(), ""
+	until := func(what string, holds func() bool) float64 {
+		m.Helper()
+		for !holds() {
+			if wait.Sleep(ctx, 50*time.Millisecond) != nil {
+				m.Fatalf("timed out waiting for %s", what)
+			}
+		}
+		return time.Since(begun).Seconds()
+	}
+	var ready []api.Instance
+	threeReady := func() bool {
+		all, err := c.Instances(ctx, client.InstanceFilter{Service: "web"})
+		need(err)
+		ready = slices.DeleteFunc(all, func(i api.Instance) bool { return !i.Ready || i.Node == dead })
+		return len(ready) == 3
+	}
+	until("the service", threeReady)
+	cncis, err := c.CNCIs(ctx)
+	need(err)
+	dead = cncis[0].Node
+	if threeReady(); len(ready) != 2 {
+		m.Fatalf("%d of the service's instances are on the CNCI's node, want 1", 3-len(ready))
+	}
+	node, err := operator.Node(ctx, dead)
+	need(err)
+	from := container.Name(ready[0].Node, ready[0].ID)
+	fetches := func(urls ...string) func() bool {
+		script := fmt.Sprintf("exec timeout 2 wget -q -O /dev/null %s", strings.Join(urls, " "))
+		return func() bool {
+			attempt, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+			defer cancel()
+			return exec.CommandContext(attempt, "docker", "exec", from, "sh", "-c", script).Run() == nil
+		}
+	}
+	names := fetches("http://"+ready[1].Name+"/", away.Ways[0].URL())
+	// with a dead backend of three, so many requests in a row succeed once in 3,000 attempts at most
+	balanced := fetches(slices.Repeat([]string{"http://web/"}, 20)...)
+	until("names, egress and the balancer", func() bool { return names() && balanced() })
+
+	begun = time.Now()
+	m.run(m.program("singlevm"), "node", "stop", node.Labels["number"])
+	took.add("names-egress-s", until("names and egress", names))
+	took.add("balancer-s", until("the balancer", balanced))
+	took.add("count-s", until("the count", threeReady))
+}
