@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/cnci"
 	"github.com/ciaocloud/ciao/cluster/config"
 	driver "github.com/ciaocloud/ciao/cluster/driver/cnci"
+	"github.com/ciaocloud/ciao/cluster/health"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/kernel"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
@@ -71,7 +72,9 @@ func runCNCI(ctx context.Context, e Environment) error {
 	if err != nil {
 		return fmt.Errorf("make the CNCI's link: %w", err)
 	}
-	agent := cnci.New(cnci.Config{Instance: own.Instance, Directory: own.Directory, Network: network, Facts: facts, Link: link, Blocked: blocked, DialMember: memberDialer(e.Config.Edge), Log: logger})
+	probes := &kernel.ProbeNetwork{}
+	defer probes.Close()
+	agent := cnci.New(cnci.Config{Instance: own.Instance, Directory: own.Directory, Network: network, Facts: facts, Link: link, Prober: health.NewProber(probes), Blocked: blocked, DialMember: memberDialer(e.Config.Edge), Log: logger})
 	late.agent = agent
 	return together(ctx, network.Run, agent.Run, link.Run)
 }

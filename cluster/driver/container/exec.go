@@ -48,7 +48,7 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 	e.Stdout = complaint
 	if err := d.attend(ctx, made.ID, e, &attached); err != nil {
 		// Before the connection is closed: an engine that cannot write calls the command ended.
-		d.endLeft(context.WithoutCancel(ctx), made.ID, e.TTY)
+		d.endLeft(context.WithoutCancel(ctx), made.ID, e)
 		return 0, classify(doing, err)
 	}
 	code, err := d.executed(ctx, made.ID, doing)
@@ -144,8 +144,8 @@ const (
 
 // endLeft ends a command whose caller left. The engine cannot do that. So the command's process is
 // asked to end and then killed, if it is visible from here and certainly the command's. Its
-// children may go on.
-func (d *Driver) endLeft(ctx context.Context, execution string, terminal bool) {
+// children may go on, unless e.Kill is set.
+func (d *Driver) endLeft(ctx context.Context, execution string, e driver.Execution) {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
 	process, err := d.processOf(ctx, execution)
@@ -156,8 +156,12 @@ func (d *Driver) endLeft(ctx context.Context, execution string, terminal bool) {
 		return
 	}
 	defer process.Close()
+	if e.Kill {
+		pidfd.KillTree(ctx, process.PID)
+		return
+	}
 	signal := unix.SIGTERM
-	if terminal {
+	if e.TTY {
 		signal = unix.SIGHUP // a shell at a terminal ignores SIGTERM
 	}
 	if !process.End(ctx, signal, leaveWait) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/pidfd"
 )
 
 // leaveWait is how long a command may take to end after its caller has left.
@@ -74,6 +75,9 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 	command := exec.CommandContext(ctx, arguments[0], arguments[1:]...)
 	// the runtime passes the signal on
 	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) }
+	if e.Kill {
+		command.Cancel = func() error { pidfd.KillTree(context.WithoutCancel(ctx), command.Process.Pid); return nil }
+	}
 	command.WaitDelay = leaveWait
 	if e.TTY {
 		err = attend(ctx, command, e)
