@@ -1,12 +1,27 @@
 package api
 
-import "github.com/ciaocloud/ciao/cluster"
+import (
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
 
 // InstanceExplanation says why an instance is where it is, or has no node.
 type InstanceExplanation struct {
 	Instance     Instance   `json:"instance" doc:"its explanation was recorded when it was placed; its reason says what it waits for, or what went wrong"`
 	Present      *Placement `json:"present,omitempty" doc:"without a node: whether one could take it now; with a node, for operators: how that node compares with the others now"`
 	PresentError string     `json:"present_error,omitempty" doc:"why present is missing, if the scheduler could not be asked"`
+
+	CheckOutput string         `json:"check_output,omitempty" doc:"the end of what its failing health command printed, or why the check cannot be made; hidden from viewers"`
+	Restarted   bool           `json:"restarted_if_failed,omitempty" doc:"its service restarts it when its health is failed"`
+	Update      *WaitingUpdate `json:"update,omitempty" doc:"the update of its service, if that waits for it"`
+}
+
+// WaitingUpdate is an update of a service that an instance holds up by not being ready.
+type WaitingUpdate struct {
+	State      cluster.RolloutState `json:"state" doc:"updating, rolling-back, paused or failed"`
+	Deadline   time.Time            `json:"deadline,omitzero" required:"false" doc:"when the update fails unless the instance is ready"`
+	RollbackTo uint64               `json:"rollback_to,omitempty" doc:"the revision that the service then returns to; without one, the update stops"`
 }
 
 // ExplainWorkloads asks what would happen if instances of these workloads were created at once.

@@ -41,12 +41,13 @@ type Instance struct {
 	Progress    *Progress         `json:"progress,omitempty" doc:"how far its start has come, while it starts"`
 	LocalData   string            `json:"local_data,omitempty" doc:"data on its node that is on no volume: disk (a VM's root disk), image-volumes (VOLUME directories of a container's image) or unreported (its node has not said whether it has such directories)"`
 
-	Ready    bool   `json:"ready" doc:"it runs and passes its health check"`
-	Unready  string `json:"unready,omitempty" doc:"why an active instance is not ready"`
-	Service  string `json:"service,omitempty" doc:"name of the service that it belongs to"`
-	Revision uint64 `json:"revision,omitempty" doc:"the revision of that service that it runs"`
-	Job      string `json:"job,omitempty" doc:"name of the job that it belongs to"`
-	Run      uint64 `json:"run,omitempty" doc:"number of that job's run"`
+	Ready    bool                 `json:"ready" doc:"it runs and passes its health check"`
+	Unready  string               `json:"unready,omitempty" doc:"why an active instance is not ready"`
+	Health   cluster.HealthStatus `json:"health,omitempty" doc:"of an active instance that is checked: starting, passing, failing (not ready), or failed (twice as many failures as its retries)"`
+	Service  string               `json:"service,omitempty" doc:"name of the service that it belongs to"`
+	Revision uint64               `json:"revision,omitempty" doc:"the revision of that service that it runs"`
+	Job      string               `json:"job,omitempty" doc:"name of the job that it belongs to"`
+	Run      uint64               `json:"run,omitempty" doc:"number of that job's run"`
 }
 
 // Values of Instance.LocalData.

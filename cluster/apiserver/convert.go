@@ -24,10 +24,26 @@ func (s *Server) instanceOf(i cluster.Instance) api.Instance {
 		ID:     i.ID, Name: i.Name, Tenant: i.Tenant, Workload: cases.WorkloadName(i.Workload), WorkloadID: i.Workload, Kind: i.Kind, State: i.State,
 		Desired: i.Desired, Node: i.Node, MAC: i.MAC, Addresses: list(i.Addresses), ExternalIPs: list(cases.ExternalAddresses(i.ID)), SSH: endpointOf(cases.Login(i), i.Spec.LoginUser()), Ports: portsOf(cases.PublishedPorts(i)), Subnet: i.Subnet, Labels: dictionary(i.Labels),
 		Created: i.Created, Changed: i.Changed, Reason: i.Reason, Explanation: i.Explanation, Refusals: list(i.Refusals), ExitCode: i.ExitCode, Restarts: i.Restarts,
-		Ready: i.Ready(), Service: cases.ServiceName(i.Service), Revision: i.Revision, Job: cases.JobName(i.Job), Run: i.Run,
+		Ready: i.Ready(), Unready: i.Unready(), Health: healthOf(i),
+		Service: cases.ServiceName(i.Service), Revision: i.Revision, Job: cases.JobName(i.Job), Run: i.Run,
 		Progress: progressOf(cases.Progress(i)), LocalData: localDataOf(i),
 		Replaces: i.Replaces, Generation: i.Generation, VCPUs: vcpus(i.Spec.Requirements.VCPUs), MemoryMiB: i.Spec.Requirements.MemoryMiB, DiskMiB: i.Spec.Requirements.DiskMiB,
 	}
+}
+
+// healthOf is the worse of an instance's two verdicts; empty if it is not checked.
+func healthOf(i cluster.Instance) cluster.HealthStatus {
+	switch {
+	case !state.Runs(i) || !i.Probed() && !i.ChecksByCommand():
+		return ""
+	case i.Ready():
+		return cluster.HealthPassing
+	case i.Probe.Status == cluster.HealthFailed || i.Check.Status == cluster.HealthFailed:
+		return cluster.HealthFailed
+	case i.Probe.Fails() || i.Check.Fails():
+		return cluster.HealthFailing
+	}
+	return cluster.HealthStarting
 }
 
 // localDataOf ignores the drain policy, which matters to an evacuation but not to a deletion.

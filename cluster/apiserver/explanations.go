@@ -1,6 +1,7 @@
 package apiserver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -13,7 +14,7 @@ import (
 )
 
 func (s *Server) registerExplanations(to audiences) {
-	handle(s, to.tenants, operation("explain-instance", http.MethodGet, "/instances/{ref}/explanation", "Explain why an instance is on its node, or has none", "instances"), s.explainInstance)
+	handle(s, to.tenants, operation("explain-instance", http.MethodGet, "/instances/{ref}/explanation", "Explain why an instance is on its node, has none, or is not ready", "instances"), s.explainInstance)
 	op := action("explain-workloads", "/explanations", "Explain where instances of workloads would be placed, and create nothing", "workloads")
 	op.MaxBodyBytes = api.MaxDryRunBytes
 	handle(s, to.oneTenant, op, s.explainWorkloads)
@@ -29,6 +30,11 @@ func (s *Server) explainInstance(ctx context.Context, in *ofTenant) (api.Instanc
 		return api.InstanceExplanation{}, err
 	}
 	explanation := api.InstanceExplanation{Instance: s.instanceOf(found.Instance), Present: s.placementOf(found.Present)}
+	if i := found.Instance; i.Unready() != "" {
+		explanation.CheckOutput = cmp.Or(i.Check.Output, i.Probe.Output)
+		explanation.Restarted = i.Service != "" && !i.Spec.Health.WithDefaults().NoRestart
+	}
+	explanation.Update = (*api.WaitingUpdate)(found.Update)
 	if found.Err != nil {
 		explanation.PresentError = s.translate(ctx, found.Err).Detail
 	}

@@ -74,6 +74,7 @@ func (s *Server) reportHoldings(r metrics.Report) {
 		instances(float64(n), string(group.Kind), string(group.State))
 	}
 	r.Gauge("ciao_controller_impaired_instances", "Active instances that are impaired.")(float64(now.ImpairedInstances))
+	r.Gauge("ciao_controller_unready_instances", "Active instances that do not pass their health checks.")(float64(now.UnreadyInstances))
 	r.Gauge("ciao_controller_failed_external_ips", "External IPs that do not reach their instances.")(float64(now.FailedExternalIPs))
 	r.Gauge("ciao_controller_stand_ins", "CNCIs that stand in for those of dead nodes.")(float64(now.StandIns))
 	r.Gauge("ciao_controller_subnets_without_gateway", "Subnets whose CNCI is on a dead node, and for which no stand-in serves.")(float64(now.Outages))

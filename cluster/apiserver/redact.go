@@ -36,6 +36,9 @@ func redactFor(ctx context.Context, value any) any {
 		return redactInstance(value)
 	case api.InstanceExplanation:
 		value.Instance = redactInstance(value.Instance)
+		if value.CheckOutput != "" {
+			value.CheckOutput = api.Hidden
+		}
 		return value
 	case api.Event:
 		return redactEvent(value)
@@ -60,6 +63,13 @@ func redactList[T any](all api.List[T], redact func(T) T) api.List[T] {
 
 func redactWorkload(w api.Workload) api.Workload {
 	w.Entrypoint, w.Command, w.Environment, w.CloudInit = []string{}, []string{}, map[string]string{}, ""
+	if w.Health != nil {
+		health := *w.Health
+		if health.Path, _, _ = strings.Cut(health.Path, "?"); len(health.Command) > 0 {
+			health.Command = []string{api.Hidden}
+		}
+		w.Health = &health
+	}
 	w.Redacted = true
 	return w
 }
@@ -74,7 +84,7 @@ func redactInstance(i api.Instance) api.Instance {
 }
 
 // harmlessEvents are the events of instances whose text after a colon is not the instance's reason.
-var harmlessEvents = []string{"Placed", "Impaired", "VolumeNotAttached", "VolumeNotDetached", "MappingFailed", "UnmappingFailed", "GatewayLost", "StandInRemoved"}
+var harmlessEvents = []string{"Placed", "Impaired", "Unready", "Ready", "VolumeNotAttached", "VolumeNotDetached", "MappingFailed", "UnmappingFailed", "GatewayLost", "StandInRemoved"}
 
 func redactEvent(e api.Event) api.Event {
 	if e.Instance == "" || slices.Contains(harmlessEvents, e.Reason) {

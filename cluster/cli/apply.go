@@ -85,7 +85,7 @@ func (s *session) applyManifest(ctx context.Context, c *client.Client, files *co
 			return err
 		}
 		if wait.wait {
-			if _, err := wait.until(ctx, c, streams, "active", append(p.created, p.there...), client.Active); err != nil {
+			if _, err := wait.until(ctx, c, streams, "active", append(p.created, p.there...), client.Ready); err != nil {
 				return err
 			}
 		}

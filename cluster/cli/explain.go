@@ -23,9 +23,9 @@ import (
 func (s *session) explain() *cli.Command {
 	return &cli.Command{
 		Name:        "explain",
-		Usage:       "Explain where instances are placed, and why",
+		Usage:       "Explain where instances are placed, or why they are not ready",
 		UsageText:   "  ciao explain instance web-1\n  ciao explain workload web.yaml --instances 3",
-		Subcommands: []*cli.Command{s.explainInstance(), s.explainWorkload()},
+		Subcommands: []*cli.Command{s.explainInstance(), s.explainService(), s.explainWorkload()},
 	}
 }
 
@@ -33,7 +33,7 @@ func (s *session) explainInstance() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name:      "instance",
 		ArgsUsage: "INSTANCE",
-		Usage:     "Explain why an instance is on its node, or why it does not run",
+		Usage:     "Explain why an instance is on its node, does not run, or is not ready",
 		UsageText: "  ciao explain instance web-1\n  ciao --admin explain instance web-1 -o json",
 		Description: `The reason for a placement is the one recorded at the time. Lines with "now" describe the cluster
 as it is. Operators also see how much of each node is allocated.`,
@@ -46,7 +46,7 @@ as it is. Operators also see how much of each node is allocated.`,
 			case !s.wantsText():
 				return terminal.Show(streams.Out, s.output, e, nil)
 			}
-			lines := nouns.InstanceStory(e)
+			lines := nouns.InstanceStory(e, lastLogLine(ctx, c, e.Instance))
 			if next := nextCommand(e); next != "" {
 				lines = append(lines, "next: `"+next+"`")
 			}
@@ -60,7 +60,7 @@ func nextCommand(e api.InstanceExplanation) string {
 	switch i := e.Instance; {
 	case e.Present != nil && e.Present.Refusal != "":
 		return "" // a start would find no node
-	case i.State == cluster.Exited:
+	case i.State == cluster.Exited, i.Unready != "":
 		return "ciao logs " + i.Name
 	case i.State == cluster.Failed, i.State == cluster.Stopped:
 		return "ciao start instance " + i.Name

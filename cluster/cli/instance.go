@@ -63,7 +63,7 @@ func (s *session) createInstance() *cli.Command {
 			if created, err = c.CreateInstances(ctx, request); err != nil {
 				return nil, hintCreate(ctx, c, request, err)
 			}
-			return wait.until(ctx, c, streams, "active", created, client.Active)
+			return wait.until(ctx, c, streams, "active", created, client.Ready)
 		}),
 	})
 }

@@ -16,7 +16,7 @@ import (
 )
 
 func (s *session) start() *cli.Command {
-	start := s.change("start", "Start stopped, exited or failed instances on their nodes", "active", client.Active, (*client.Client).StartInstance)
+	start := s.change("start", "Start stopped, exited or failed instances on their nodes", "active", client.Ready, (*client.Client).StartInstance)
 	start.Subcommands = append(start.Subcommands, controllerCommand("start", "Start this machine's controller, and wait until it answers"))
 	return start
 }
@@ -63,7 +63,7 @@ func (s *session) restart() *cli.Command {
 		}
 		starting, err := eachInstance(ctx, c, namesOf(stopped, func(i api.Instance) string { return i.ID }), (*client.Client).StartInstance)
 		problem = also(problem, err)
-		started, err := wait.until(ctx, c, streams, "active", starting, client.Active)
+		started, err := wait.until(ctx, c, streams, "active", starting, client.Ready)
 		if err != nil {
 			return also(problem, err)
 		}

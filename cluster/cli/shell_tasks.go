@@ -119,7 +119,7 @@ ids and data, and nothing is deleted.`,
 			started, problem := startAgain(ctx, c, p.there, wait, streams)
 			started = append(started, p.created...)
 			slices.SortFunc(started, nouns.ByName(instances.Name))
-			if started, err = wait.until(ctx, c, streams, "active", started, client.Active); err != nil {
+			if started, err = wait.until(ctx, c, streams, "active", started, client.Ready); err != nil {
 				return also(problem, err)
 			}
 			return also(problem, terminal.List(streams.Out, s.output, started, startedColumns))

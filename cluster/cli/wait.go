@@ -19,7 +19,7 @@ import (
 )
 
 // goals are what `ciao wait` can wait for.
-var goals = map[string]client.Reached{"active": client.Active, "stopped": client.Inactive, "succeeded": client.Succeeded, "deleted": client.Deleted}
+var goals = map[string]client.Reached{"active": client.Active, "ready": client.Ready, "stopped": client.Inactive, "succeeded": client.Succeeded, "deleted": client.Deleted}
 
 func goalNames() []string { return slices.Sorted(maps.Keys(goals)) }
 
@@ -29,7 +29,7 @@ func (s *session) waitFor() *cli.Command {
 		&cli.StringFlag{Name: "for", Value: "active", Destination: &goal, Usage: "`STATE` to wait for: " + strings.Join(goalNames(), ", ")},
 		wait.limit(5*time.Minute, "longest `TIME` to wait"),
 	}
-	return s.each("wait", "Wait until instances are active, stopped, deleted or finished", flags, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+	return s.each("wait", "Wait until instances are active, ready, stopped, deleted or finished", flags, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 		reached, known := goals[goal]
 		if !known {
 			return terminal.Usage("--for %q: it is %s", goal, strings.Join(goalNames(), ", "))
@@ -96,6 +96,9 @@ func settled[T any](ctx context.Context, w waitFlags, changed T, err error, awai
 	return await(ctx)
 }
 
+// unready stands for the state of an active instance that does not pass its health check.
+const unready cluster.State = "not ready"
+
 // count counts instances by state while they are waited for.
 type count struct {
 	*progress
@@ -114,6 +117,9 @@ func newCount(out io.Writer, goal string, instances []api.Instance) *count {
 
 func (c *count) see(instance api.Instance) {
 	c.states[instance.ID] = instance.State
+	if instance.Unready != "" {
+		c.states[instance.ID] = unready
+	}
 	c.show()
 }
 
@@ -126,7 +132,7 @@ func (c *count) show() {
 		numbers[state]++
 	}
 	line := fmt.Sprintf("waiting for %s to be %s:", plural(len(c.states), "instance"), c.goal)
-	for _, state := range cluster.States() {
+	for _, state := range append(cluster.States(), unready) {
 		if numbers[state] > 0 {
 			line += fmt.Sprintf(" %d %s", numbers[state], state)
 		}

@@ -27,6 +27,16 @@ func Active(instance api.Instance, gone bool) (bool, error) {
 	return instance.State == cluster.Active, nil
 }
 
+// Ready waits for an instance to run and to pass its health check, if it has one. It gives up when
+// the check has failed twice as often as its retries allow.
+func Ready(instance api.Instance, gone bool) (bool, error) {
+	active, err := Active(instance, gone)
+	if active && instance.Health == cluster.HealthFailed {
+		return false, failed(cluster.ErrConflict, "instance %s runs, but is not ready: %s; see `ciao explain instance %s`", instance.Name, instance.Unready, instance.Name)
+	}
+	return active && instance.Unready == "", err // older controllers do not send Ready
+}
+
 // Inactive waits for an instance to have stopped, however.
 func Inactive(instance api.Instance, gone bool) (bool, error) {
 	return gone || instance.State == cluster.Stopped || instance.State == cluster.Exited || instance.State == cluster.Failed, nil
@@ -178,5 +188,8 @@ func (w *waiting) late(ctx context.Context) error {
 }
 
 func reason(instance api.Instance) string {
+	if instance.Unready != "" {
+		return "not ready: " + instance.Unready
+	}
 	return cmp.Or(instance.Reason, "no reason is known; see `ciao list events`")
 }

@@ -207,7 +207,7 @@ func (p *probe) latest() payload.Verdict {
 	if p.Port == 0 || v.Status == cluster.HealthPassing {
 		v = p.arp
 	}
-	v.Reason = bounded(v.Reason)
+	v.Output = bounded(v.Output)
 	return payload.VerdictOf(v)
 }
 

@@ -22,7 +22,12 @@ func (c *Controller) ExplainInstance(ctx context.Context, who explain.Caller, re
 	if err != nil {
 		return explain.Instance{}, err
 	}
-	return c.scheduler.Instance(ctx, who, c.store.Latest(), instance), nil
+	r := c.store.Latest()
+	found := c.scheduler.Instance(ctx, who, r, instance)
+	if service, err := state.Services.Get(r, instance.Service); err == nil {
+		found.Update = explain.UpdateOf(service, instance)
+	}
+	return found, nil
 }
 
 // ExplainRequest asks about new instances of a stored workload, or of one that is not stored.

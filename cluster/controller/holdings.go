@@ -11,6 +11,7 @@ type Holdings struct {
 	Instances map[InstanceGroup]int
 	// active instances that are kept from their work
 	ImpairedInstances int
+	UnreadyInstances  int // active instances that do not pass their health checks
 	FailedExternalIPs int
 	FailedVolumes     int
 	StandIns          int
@@ -33,6 +34,9 @@ func (c *Controller) Holdings() Holdings {
 		promised[i.Node] = promised[i.Node].Add(i.Resources())
 		if i.State == cluster.Active && i.Desired == cluster.WantActive && i.Reason != "" {
 			now.ImpairedInstances++
+		}
+		if i.Unready() != "" {
+			now.UnreadyInstances++
 		}
 	}
 	for n := range state.Nodes.All(r) {

@@ -171,5 +171,5 @@ func failure(format string, arguments ...any) Result {
 }
 
 func unknown(err error) Result {
-	return Result{Outcome: Unknown, Reason: "it cannot be checked: " + err.Error()}
+	return Result{Outcome: Unknown, Reason: "its health check cannot be made", Output: err.Error()}
 }

@@ -55,7 +55,7 @@ func (o *owner) verdict() payload.Verdict {
 		return payload.Verdict{}
 	}
 	v := payload.VerdictOf(*o.check.verdict.Load())
-	v.Reason = bounded(v.Reason)
+	v.Output = bounded(v.Output)
 	return v
 }
 

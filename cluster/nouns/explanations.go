@@ -12,12 +12,15 @@ import (
 // shownNodes is how many nodes a line lists. JSON has the rest.
 const shownNodes = 8
 
-// InstanceStory explains an instance in lines of text, which refer to nodes by id.
-func InstanceStory(e api.InstanceExplanation) []string {
+// InstanceStory explains an instance in lines of text, which refer to nodes by id. lastLine is
+// the end of its log, if that is known.
+func InstanceStory(e api.InstanceExplanation, lastLine string) []string {
 	i := e.Instance
 	var lines []string
 	placed := i.Node != "" && i.State != cluster.Pending
-	if i.State != cluster.Active || i.Reason != "" || !placed {
+	if NotReady(i) {
+		lines = ReadinessLines(e, lastLine)
+	} else if i.State != cluster.Active || i.Reason != "" || !placed {
 		lines = append(lines, stateLine(i))
 	}
 	for _, refusal := range i.Refusals {
@@ -64,10 +67,7 @@ func stateLine(i api.Instance) string {
 	if reason != "" {
 		line += ": " + reason
 	}
-	if i.Restarts > 0 {
-		line += fmt.Sprintf(" (automatic restarts: %d)", i.Restarts)
-	}
-	return line
+	return line + restarts(i)
 }
 
 // cutSkipped splits the scheduler's explanation into its choice and the nodes that it filtered out.

@@ -17,10 +17,11 @@ var Instances = Noun[api.Instance]{
 	Name:    func(i api.Instance) string { return i.Name },
 	Tenant:  func(i api.Instance) string { return i.Tenant },
 	Columns: "name, state, kind, workload, addresses, age, id, reason",
-	Details: "id, name, tenant, workload, kind, state, desired, reason, restarts, exit code, node, placement, refused by, addresses, " +
+	Details: "id, name, tenant, workload, kind, state, ready, health, desired, reason, restarts, exit code, node, placement, refused by, addresses, " +
 		"external ips, mac, subnet, replaces, ssh, ports, labels, vcpus, memory, disk, generation, created, age, changed",
 	Values: map[string]func(api.Instance) string{
 		"placement":  func(i api.Instance) string { return i.Explanation },
+		"reason":     InstanceReason,
 		"refused by": func(i api.Instance) string { return Refusals(i.Refusals) },
 		"ssh":        func(i api.Instance) string { return SSHCommand(i.SSH) },
 		"ports":      func(i api.Instance) string { return PublishedPorts(i.Ports) },
@@ -40,7 +41,7 @@ var Workloads = Noun[api.Workload]{
 	Name:    func(w api.Workload) string { return w.Name },
 	Columns: "name, kind, visibility, image, vcpus, memory, id, description",
 	Details: "id, name, description, tenant, visibility, kind, image, pull, entrypoint, command, user, directory, environment, vcpus, memory, disk, pids, " +
-		"node, hostname, node labels, ports, together, spread, placement, privileged, new privileges, drain, restart, on exit, stop grace, stop signal, init, ipv4 only, created",
+		"node, hostname, node labels, ports, together, spread, placement, privileged, new privileges, drain, restart, on exit, stop grace, stop signal, health, init, ipv4 only, created",
 	Values: map[string]func(api.Workload) string{
 		"entrypoint":  func(w api.Workload) string { return unlessRedacted(w, Quoted(w.Entrypoint)) },
 		"command":     func(w api.Workload) string { return unlessRedacted(w, Quoted(w.Command)) },
@@ -48,6 +49,7 @@ var Workloads = Noun[api.Workload]{
 		"vcpus":       func(w api.Workload) string { return terminal.Text(w.Requirements.VCPUs) },
 		"memory":      func(w api.Workload) string { return MiB(w.Requirements.MemoryMiB) },
 		"disk":        func(w api.Workload) string { return MiB(w.Requirements.DiskMiB) },
+		"health":      func(w api.Workload) string { return HealthCheck(w.Health) },
 		"pids":        func(w api.Workload) string { return terminal.Text(w.Requirements.Pids) },
 		"node":        func(w api.Workload) string { return w.Requirements.Node },
 		"hostname":    func(w api.Workload) string { return w.Requirements.Hostname },

@@ -70,6 +70,8 @@ type instanceData struct {
 	Discarded  *api.Event
 	Attachable []api.Volume
 	Usage      usageCharts
+
+	CheckOutput, ServiceAction string // of an instance that is not ready
 }
 
 func showInstance(r *request) (page, error) {
@@ -89,6 +91,9 @@ func showInstance(r *request) (page, error) {
 		Ports:     nouns.PortRanges(head.Ports),
 		SSH:       nouns.SSHCommand(head.SSH),
 		LocalData: localData[head.LocalData],
+
+		CheckOutput:   explanation.CheckOutput,
+		ServiceAction: nouns.ServiceAction(explanation),
 	}
 	free := attachable(volumes, head.Kind)
 	data.Attachable = free[:min(len(free), maxAttachable)]
@@ -115,7 +120,7 @@ const explainTimeout = 2 * time.Second
 // explanation adds the scheduler's current view to an instance, where the caller can get one.
 func (r *request) explanation(i api.Instance) api.InstanceExplanation {
 	var e api.InstanceExplanation
-	if i.Node == "" || r.Caller.Operator {
+	if i.Node == "" || i.Unready != "" || r.Caller.Operator {
 		ctx, cancel := context.WithTimeout(r.Context(), explainTimeout)
 		defer cancel()
 		e, _ = r.Client.ExplainInstance(ctx, i.ID) // the page is useful without it

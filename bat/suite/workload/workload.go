@@ -50,6 +50,13 @@ func Suite() bat.Suite {
 			Run:         command,
 		},
 		{
+			Name:        "Health",
+			Summary:     "An instance is ready while it passes its health check.",
+			Description: "Starts web servers with a TCP, an HTTP and a command check, and then breaks each.",
+			Expected:    "All become ready, and then unready with a reason.",
+			Run:         health,
+		},
+		{
 			Name:        "Node",
 			Summary:     "A workload can require a node by id, hostname or label.",
 			Description: "Starts instances that require an existing node.",

@@ -26,6 +26,7 @@ type Instance struct {
 	// Present is nil if there was nothing to ask, or if asking failed with Err.
 	Present *payload.Answer
 	Err     error
+	Update  *Update // of its service, if that waits for it
 }
 
 // Instance asks whether a node could take an instance that has none. For operators it also asks how

@@ -98,6 +98,7 @@ func tests() map[string]func(*suite) {
 		"Logs":               inTurn(logs, timedLogs),
 		"LogsLines":          longLines,
 		"Exec":               inTurn(execute, copyFiles),
+		"ExecKilled":         executionKilled,
 		"ExecLeft":           executionLeft,
 		"Console":            console,
 		"Memory":             inTurn(memory, childOutOfMemory),

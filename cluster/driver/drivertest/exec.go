@@ -100,6 +100,34 @@ func executionLeft(s *suite) {
 	}
 }
 
+// executionKilled: with Kill, a command that its caller leaves ends with its children, even if they
+// ignore SIGTERM.
+func executionKilled(s *suite) {
+	executor, ok := s.Driver.(driver.Executor)
+	s.needs(s.Shell && ok, "a shell for commands in its instances")
+	instance := s.instance()
+	s.run(instance)
+	ctx, leave := context.WithCancel(s.ctx)
+	defer leave()
+	begun := &signalled{text: "begun", seen: make(chan struct{})}
+	go func() {
+		select {
+		case <-begun.seen:
+			leave()
+		case <-ctx.Done():
+		}
+	}()
+	e := execution(`trap '' TERM; sh -c 'sleep 987650 & echo begun; wait'; exit 1`)
+	e.Kill, e.Stdout = true, begun
+	_, _ = executor.Exec(ctx, instance.ID, e)
+	var found bytes.Buffer
+	e = execution(`cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\000' ' ' | grep '[s]leep 987650'`)
+	e.Stdout = &found
+	if code, err := executor.Exec(s.ctx, instance.ID, e); code != 1 || err != nil {
+		s.Errorf("after the command was killed there is %q (code %d, %v)", found.String(), code, err)
+	}
+}
+
 // signalled is an output in which a text is waited for.
 type signalled struct {
 	text string

@@ -1,0 +1,38 @@
+package cli_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+)
+
+func TestHealth(t *testing.T) {
+	a := apiservertest.NewCluster(t)
+	become(t, a)
+	for check, says := range map[string]string{
+		"{port: 80, interval: 5}":     "duration",
+		"{port: 80, timeout: 1h}":     "health.timeout",
+		"{port: 80, path: healthz}":   "health.path",
+		"{port: 80, command: [true]}": "health.command",
+		"{prot: 80}":                  "prot",
+		"{}":                          "checks nothing",
+	} {
+		refuses(t, 2, []string{"create", "workload", file(t, container("bad", "health: "+check))}, ":4:", says)
+	}
+	works(t, "create", "workload", file(t, container("web", "health: {port: 80, path: /ok, start_period: 90s, no_restart: true}")))
+	shown := works(t, "show", "workload", "web", "-o", "yaml")
+	works(t, "create", "workload", file(t, strings.Replace(shown, "name: web", "name: copy", 1)))
+	explains(t, "show workload copy", "GET /ok on port 80; interval 5s, timeout 3s, retries 3, start period 1m30s, no restart")
+
+	explains(t, "create instance web --name web --wait -o json", `"ready": true`, `"health": "passing"`)
+	a.SetProbe("web", cluster.HealthFailed)
+	a.Until("it is not ready", func() bool { return strings.Contains(works(t, "list", "instances"), "not ready: its simulated") })
+	refuses(t, 5, []string{"wait", "instance", "web", "--for", "ready"}, "web runs, but is not ready")
+	explains(t, "list events", "Instance web is not ready: its simulated")
+
+	works(t, "create", "workload", file(t, container("job", `health: {command: [exit, "3"], interval: 1s, retries: 1}`)))
+	refuses(t, 5, []string{"create", "instance", "job", "--name", "job", "--wait"}, "exits with code 3")
+	explains(t, "explain instance job", "job is not ready: its health command exits with code 3\nlast log line: started\n")
+}

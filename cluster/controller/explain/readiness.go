@@ -1,0 +1,39 @@
+package explain
+
+import (
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Update is an unfinished update of a service that one of its instances holds up.
+type Update struct {
+	State      cluster.RolloutState
+	Deadline   time.Time // zero if the update has stopped
+	RollbackTo uint64    // the revision that follows a missed deadline; zero: the update stops
+}
+
+// UpdateOf returns the update that waits for an instance of the service, or nil.
+func UpdateOf(s cluster.Service, i cluster.Instance) *Update {
+	if i.Ready() || i.Desired != cluster.WantActive || i.Revision != s.Current.Number {
+		return nil
+	}
+	u, policy := &Update{State: s.Rollout.State}, s.Policy()
+	switch u.State {
+	case cluster.RolloutPaused, cluster.RolloutFailed:
+		return u
+	case cluster.RolloutUpdating:
+		if policy.OnFailure == cluster.RollBackOnFailure && s.Previous != nil {
+			u.RollbackTo = s.Previous.Number
+		}
+	case cluster.RolloutRollingBack:
+	default:
+		return nil
+	}
+	begun := s.Rollout.Changed
+	if i.Created.After(begun) {
+		begun = i.Created
+	}
+	u.Deadline = begun.Add(time.Duration(policy.Deadline))
+	return u
+}

@@ -1,0 +1,80 @@
+package reconciler
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+func TestVerdictsAreRecorded(t *testing.T) {
+	db, err := memstore.Open(t.Context(), state.Schema(), nil)
+	require.NoError(t, err)
+	defer db.Close()
+	i := cluster.Instance{ID: "i", Name: "web", Tenant: "t", Node: "node", Subnet: "s", Service: "v", State: cluster.Active, Desired: cluster.WantActive, Generation: 2, Restarts: 1}
+	i.Spec.Health = &cluster.Health{Command: []string{"true"}}
+	_, err = db.Update(t.Context(), func(tx store.Tx) error { return state.Instances.Put(tx, i) })
+	require.NoError(t, err)
+	r, err := New(Config{Store: db})
+	require.NoError(t, err)
+	n, other, run := newNetwork(), newNetwork(), runOf(i)
+	n.observeProbe(i)
+	probe := func(n *network, a *agent, run string, status cluster.HealthStatus) {
+		r.probeReports(n, a, payload.CNCIState{Probing: true, Probes: []payload.ProbeReport{{Instance: "i", Run: run, Verdict: payload.Verdict{Status: status}}}})
+	}
+	check := func(node string, generation uint64, restarts int, status cluster.HealthStatus) {
+		r.checkReport(node, payload.InstanceReport{Instance: "i", Generation: generation, Restarts: restarts, Check: payload.Verdict{Status: status}})
+	}
+	commit := func() store.Revision {
+		require.NoError(t, r.commit(t.Context()))
+		i, _ = state.Instances.Get(db.Latest(), "i")
+		return db.Latest().Revision()
+	}
+
+	r.probeReports(n, n.agent, payload.CNCIState{})
+	if commit(); i.Unready() != agentTooOld {
+		t.Errorf("with an old agent: %q", i.Unready())
+	}
+	probe(n, n.agent, run, cluster.HealthPassing)
+	check("node", 2, 1, cluster.HealthPassing)
+	ready := commit()
+	for name, report := range map[string]func(){
+		"a repetition":          func() { check("node", 2, 1, cluster.HealthPassing) },
+		"an earlier run":        func() { probe(n, n.agent, "old", cluster.HealthFailed); check("node", 2, 0, cluster.HealthFailed) },
+		"an earlier generation": func() { check("node", 1, 1, cluster.HealthFailed) },
+		"another node":          func() { check("other", 2, 1, cluster.HealthFailed) },
+		"another subnet":        func() { probe(other, other.agent, run, cluster.HealthFailed) },
+		"a CNCI on standby":     func() { probe(n, &agent{}, run, cluster.HealthFailed) },
+		"an earlier epoch":      func() { n.probes.epoch = 1; probe(n, n.agent, run, cluster.HealthFailed); n.probes.epoch = 0 },
+		"a restarted checker":   func() { probe(n, n.agent, run, cluster.HealthStarting) },
+		"an unknown status":     func() { probe(n, n.agent, run, "odd") },
+	} {
+		if report(); commit() != ready || !i.Ready() {
+			t.Fatalf("%s has changed it: %+v, %+v", name, i.Probe, i.Check)
+		}
+	}
+
+	for range maxFlaps {
+		probe(n, n.agent, run, cluster.HealthFailing)
+		commit()
+		probe(n, n.agent, run, cluster.HealthPassing)
+		commit()
+	}
+	events := 0
+	for range state.Events.All(db.Latest()) {
+		events++
+	}
+	if events != maxFlaps {
+		t.Errorf("a flapping instance has %d events", events)
+	}
+
+	restarted, _ := record(i, "node", payload.InstanceReport{Generation: 2, Restarts: 2, State: cluster.Active}, false, time.Now())
+	if restarted.Probe.Status != "" || restarted.Check.Status != "" {
+		t.Errorf("after a restart by its node: %+v, %+v", restarted.Probe, restarted.Check)
+	}
+}
