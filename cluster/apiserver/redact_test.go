@@ -1,8 +1,10 @@
 package apiserver
 
 import (
+	"slices"
 	"testing"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/driver"
 )
@@ -33,5 +35,13 @@ func TestViewersReadOnlyHarmlessReasons(t *testing.T) {
 		if got := redactReason(reason); got != kept+api.Hidden {
 			t.Errorf("%q became %q", reason, got)
 		}
+	}
+}
+
+func TestViewersDoNotReadHealthCommands(t *testing.T) {
+	var w api.Workload
+	w.Health = &cluster.Health{Command: []string{"mysql", "-psecret"}, Path: "/ok?token=secret"}
+	if got := redactWorkload(w).Health; slices.Contains(got.Command, "-psecret") || got.Path != "/ok" || len(w.Health.Command) != 2 {
+		t.Errorf("a viewer reads %+v, and the stored check is %+v", got, w.Health)
 	}
 }

@@ -29,10 +29,10 @@ func TestHealth(t *testing.T) {
 	explains(t, "create instance web --name web --wait -o json", `"ready": true`, `"health": "passing"`)
 	a.SetProbe("web", cluster.HealthFailed)
 	a.Until("it is not ready", func() bool { return strings.Contains(works(t, "list", "instances"), "not ready: its simulated") })
-	refuses(t, 5, []string{"wait", "instance", "web", "--for", "ready"}, "web runs, but is not ready")
+	refuses(t, 4, []string{"wait", "instance", "web", "--for", "ready"}, "web runs, but is not ready")
 	explains(t, "list events", "Instance web is not ready: its simulated")
 
 	works(t, "create", "workload", file(t, container("job", `health: {command: [exit, "3"], interval: 1s, retries: 1}`)))
-	refuses(t, 5, []string{"create", "instance", "job", "--name", "job", "--wait"}, "exits with code 3")
+	refuses(t, 4, []string{"create", "instance", "job", "--name", "job", "--wait"}, "exits with code 3")
 	explains(t, "explain instance job", "job is not ready: its health command exits with code 3\nlast log line: started\n")
 }

@@ -107,7 +107,7 @@ func TestPort(t *testing.T) {
 		"redirect":     {network: fakeNetwork{response: "HTTP/1.1 302\r\nLocation: http://elsewhere/\r\n\r\n"}},
 		"interim":      {network: fakeNetwork{response: "HTTP/1.1 103 Hints\r\nLink: x\r\n\r\nHTTP/1.1 503 Busy\r\n"}, want: Fail, says: "status 503"},
 		"not HTTP":     {network: fakeNetwork{response: "SSH-2.0\r\n"}, want: Fail, says: "plain HTTP"},
-		"endless line": {network: fakeNetwork{response: strings.Repeat("x", 2*maxResponse)}, want: Fail, says: "plain HTTP"},
+		"endless line": {network: fakeNetwork{response: strings.Repeat("x", 2*maxResponse)}, want: Fail, says: "without an HTTP response"},
 		"hangs":        {want: Fail, says: "no response within 3s"},
 		"refused":      {network: fakeNetwork{dial: syscall.ECONNREFUSED}, want: Fail, says: "refuses"},
 		"full backlog": {network: fakeNetwork{dial: silent}, want: Fail, says: "does not answer within"},
