@@ -19,7 +19,7 @@ func TestHealth(t *testing.T) {
 		"{prot: 80}":                  "prot",
 		"{}":                          "checks nothing",
 	} {
-		refuses(t, 2, []string{"create", "workload", file(t, container("bad", "health: "+check))}, ":4:", says)
+		refuses(t, 2, []string{"create", "workload", file(t, container("bad", "health: "+check))}, "line 4,", says)
 	}
 	works(t, "create", "workload", file(t, container("web", "health: {port: 80, path: /ok, start_period: 90s, no_restart: true}")))
 	shown := works(t, "show", "workload", "web", "-o", "yaml")
