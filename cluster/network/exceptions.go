@@ -12,10 +12,9 @@ type Destination struct {
 	Port    MachinePort
 }
 
-// Exceptions let one tenant reach published ports, although they are on blocked addresses: the
-// ports of its own CNCI, and the listed ones of other machines. They apply only to a CNCI that
-// shares its machine's address. A member of an edge sends them to the CNCI agents of its machine,
-// as JSON on a Unix socket.
+// Exceptions let one tenant reach the listed published ports of other machines, although they are on
+// blocked addresses. They apply only to a CNCI that shares its machine's address. A member of an
+// edge sends them to the CNCI agents of its machine, as JSON on a Unix socket.
 type Exceptions struct {
 	Version      string // changes with the other fields
 	Tenant       string // id
@@ -82,22 +81,6 @@ func (e *Exceptions) acceptRules(subnet netip.Prefix) (rules []Rule) {
 	for _, protocol := range []string{"tcp", "udp"} {
 		rules = append(rules, Rule{"exception", fmt.Sprintf(`iifname "%s" oifname "%s" ip saddr %s ip daddr . %s dport @open_%[4]s accept`,
 			SubnetLink, Underlay, subnet, protocol)})
-	}
-	return rules
-}
-
-// hairpinRules translate the machine's published ports inside the CNCI, so that the machine itself
-// stays closed to the tenant.
-func (e *Exceptions) hairpinRules(hosts []Endpoint, s side) (rules []Rule) {
-	if !e.active() {
-		return nil
-	}
-	for _, host := range hosts {
-		for _, port := range host.Ports {
-			if to := s.of(host); to.IsValid() && !port.External {
-				rules = append(rules, Rule{"hairpin", fmt.Sprintf(`iifname "%s" ip daddr %s %s`, SubnetLink, e.machine, port.leadsTo(to))})
-			}
-		}
 	}
 	return rules
 }

@@ -79,20 +79,34 @@ func sortedMappings(mappings []Mapping) []Mapping {
 // sshPort is where SSH servers listen (RFC 4253, section 4.1).
 const sshPort = 22
 
+// ownAddresses are where the CNCI's ports are published: its address on the underlay, and that of
+// its machine if it shares that. The subnet's packets to the machine's address are translated inside
+// the CNCI, so that the machine itself stays closed to the tenant.
+func (c CNCI) ownAddresses(underlay netip.Addr) []netip.Addr {
+	if c.Public.IsValid() {
+		return []netip.Addr{underlay, c.Public}
+	}
+	return []netip.Addr{underlay}
+}
+
 // loginRules translate a host's login port to its SSH server.
-func loginRules(hosts []Endpoint, own netip.Addr) (rules []Rule) {
+func loginRules(hosts []Endpoint, own []netip.Addr) (rules []Rule) {
 	for _, host := range hosts {
 		at := slices.IndexFunc(host.Addresses, netip.Addr.Is4)
-		if host.LoginPort != 0 && at >= 0 {
-			rules = append(rules, Rule{"login", fmt.Sprintf(`iifname "%s" ip daddr %s tcp dport %d dnat to %s:%d`, Underlay, own, host.LoginPort, host.Addresses[at], sshPort)})
+		if host.LoginPort == 0 || at < 0 {
+			continue
+		}
+		login := EndpointPort{Published: host.LoginPort, Port: sshPort}
+		for _, address := range own {
+			rules = append(rules, Rule{"login", fmt.Sprintf("ip daddr %s %s", address, login.leadsTo(host.Addresses[at]))})
 		}
 	}
 	return rules
 }
 
-// portRules translate published ports to their hosts. The ports of the CNCI's own address need an
-// address of the family. External addresses are reachable from everywhere, and so are their ports.
-func portRules(hosts []Endpoint, s side, own netip.Addr) (rules []Rule) {
+// portRules translate published ports to their hosts, for the underlay and for the subnet itself.
+// own are the CNCI's addresses in the family.
+func portRules(hosts []Endpoint, s side, own []netip.Addr) (rules []Rule) {
 	external := map[netip.Addr][]netip.Addr{}
 	for _, m := range s.mappings {
 		external[m.Internal] = append(external[m.Internal], m.External)
@@ -103,13 +117,11 @@ func portRules(hosts []Endpoint, s side, own netip.Addr) (rules []Rule) {
 			continue
 		}
 		for _, port := range host.Ports {
-			if !port.External {
-				if own.IsValid() {
-					rules = append(rules, Rule{"port", fmt.Sprintf(`iifname "%s" %s daddr %s %s`, Underlay, s.family, own, port.leadsTo(to))})
-				}
-				continue
+			addresses := own
+			if port.External {
+				addresses = external[to]
 			}
-			for _, address := range external[to] {
+			for _, address := range addresses {
 				rules = append(rules, Rule{"port", fmt.Sprintf("%s daddr %s %s", s.family, address, port.leadsTo(to))})
 			}
 		}
@@ -125,8 +137,10 @@ func (p EndpointPort) protocol() string {
 	return "tcp"
 }
 
+func (p EndpointPort) match() string { return fmt.Sprintf("%s dport %d", p.protocol(), p.Published) }
+
 func (p EndpointPort) leadsTo(host netip.Addr) string {
-	return fmt.Sprintf("%s dport %d dnat to %s", p.protocol(), p.Published, netip.AddrPortFrom(host, p.Port))
+	return fmt.Sprintf("%s dnat to %s", p.match(), netip.AddrPortFrom(host, p.Port))
 }
 
 // checkPorts checks that each port of the CNCI's own address leads to one host.

@@ -98,7 +98,8 @@ type Table struct {
 	Chains []Chain
 }
 
-// Set is a named set of an nftables table.
+// Set is a named set or map of an nftables table. The type and the elements of a map have the form
+// KEY : VALUE.
 type Set struct {
 	Name     string
 	Type     string // as nft writes it, such as ifname . ether_addr

@@ -111,6 +111,10 @@ type CNCI struct {
 	Subnet    Subnet // Peers and Neighbours are ignored: the CNCI's node knows them
 	Domain    string // DNS domain of the hosts
 	Endpoints []Endpoint
+	Services  []Service
+	// Public is the machine's address, where a CNCI that shares it publishes its ports. Package
+	// kernel sets it.
+	Public netip.Addr
 	// Blocked are destinations that tenants must not reach. The underlay's own range and addresses
 	// that are never routed (loopback, link-local, multicast) are always blocked.
 	Blocked []netip.Prefix
@@ -129,7 +133,8 @@ type CNCI struct {
 }
 
 // Mapping makes a host reachable at an address of the underlay, and makes it send with that
-// address. If it has several, it sends with the lowest.
+// address. If it has several, it sends with the lowest. A mapping to the address of a service is for
+// inbound connections only.
 type Mapping struct {
 	External netip.Addr
 	Internal netip.Addr

@@ -29,6 +29,8 @@ const (
 	Stranger = "stranger" // VXLAN from an address that is not a peer of that network
 	Blocked  = "blocked"  // a tenant's packet to the underlay
 	Refused  = "refused"  // a tenant's packet to the CNCI itself
+
+	NoBackend = "no-backend" // a connection to a service that has no ready instance
 )
 
 // Priorities of base chains, as nft names them.
@@ -203,18 +205,19 @@ var neverRouted = []string{"0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.
 
 // gatewayTable has the filter and NAT rules of a CNCI.
 func gatewayTable(wanted CNCI, underlay netip.Prefix) Table {
+	own := wanted.ownAddresses(underlay.Addr())
 	return Table{
 		ID:   TableID{"ip", TableName},
-		Sets: append([]Set{machinesSet("ipv4_addr", wanted.Machines, netip.Addr.Is4)}, wanted.Exceptions.sets()...),
+		Sets: append([]Set{wanted.backendsSet(), machinesSet("ipv4_addr", wanted.Machines, netip.Addr.Is4)}, wanted.Exceptions.sets()...),
 		Chains: []Chain{
 			{Name: "forward", Type: "filter", Hook: "forward", Priority: priorityFilter, Policy: "drop", Rules: forwardRules(wanted, underlay)},
-			{Name: "input", Type: "filter", Hook: "input", Priority: priorityFilter, Policy: "drop", Rules: inputRules(wanted)},
+			{Name: "input", Type: "filter", Hook: "input", Priority: priorityFilter, Policy: "drop", Rules: append(refusalRules(), inputRules(wanted)...)},
 			{Name: "postrouting", Type: "nat", Hook: "postrouting", Priority: prioritySource, Policy: "accept", Rules: append(sourceRules(wanted.side4()),
 				Rule{"masquerade", fmt.Sprintf(`oifname "%s" ip saddr %s masquerade`, Underlay, wanted.Subnet.Prefix)},
 			)},
 			{Name: "translation", Type: "nat", Hook: "prerouting", Priority: priorityDestination, Policy: "accept", Rules: slices.Concat(
-				portRules(wanted.Endpoints, wanted.side4(), underlay.Addr()), destinationRules(wanted.side4()), loginRules(wanted.Endpoints, underlay.Addr()),
-				wanted.Exceptions.hairpinRules(wanted.Endpoints, wanted.side4()),
+				portRules(wanted.Endpoints, wanted.side4(), own), loginRules(wanted.Endpoints, own),
+				wanted.serviceRules(underlay.Addr()), destinationRules(wanted.side4()),
 			)},
 		},
 	}
@@ -244,7 +247,8 @@ func machinesSet(kind string, machines []netip.Addr, is func(netip.Addr) bool) S
 	return set
 }
 
-// blockedRules drop packets from a tenant to destinations of one family, ip or ip6.
+// blockedRules drop packets from a tenant to destinations of one family, ip or ip6. Over IPv4, where
+// other CNCIs publish their ports, the sender is told, so that it does not wait for a timeout.
 func blockedRules(family string, never []string, blocked []netip.Prefix) []Rule {
 	destinations := append(slices.Clone(never), "@machines")
 	for _, prefix := range blocked {
@@ -255,7 +259,12 @@ func blockedRules(family string, never []string, blocked []netip.Prefix) []Rule 
 	slices.Sort(destinations)
 	var rules []Rule
 	for _, destination := range slices.Compact(destinations) {
-		rules = append(rules, Rule{Blocked, fmt.Sprintf(`iifname "%s" %s daddr %s counter drop`, SubnetLink, family, destination)})
+		match := fmt.Sprintf(`iifname "%s" %s daddr %s `, SubnetLink, family, destination)
+		if family == "ip" && !slices.Contains(never, destination) {
+			rules = append(rules, Rule{Blocked, match + `ip protocol tcp counter reject with tcp reset`}, Rule{Blocked, match + `counter reject`})
+		} else {
+			rules = append(rules, Rule{Blocked, match + `counter drop`})
+		}
 	}
 	return rules
 }

@@ -73,7 +73,7 @@ func gatewayTable6(wanted CNCI, underlay []netip.Prefix) Table {
 	s := wanted.side6()
 	forward, source := &table.Chains[0], &table.Chains[2]
 	forward.Rules, source.Rules = mappedRules(s), sourceRules(s)
-	table.Chains[3].Rules = append(portRules(wanted.Endpoints, s, netip.Addr{}), destinationRules(s)...)
+	table.Chains[3].Rules = append(portRules(wanted.Endpoints, s, nil), destinationRules(s)...)
 	if len(underlay) > 0 {
 		forward.Rules = append(forward.Rules, forwardRules6(wanted, underlay)...)
 		source.Rules = append(source.Rules, Rule{"masquerade", fmt.Sprintf(`oifname "%s" ip6 saddr %s masquerade`, Underlay, wanted.Subnet.Prefix6)})

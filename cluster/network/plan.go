@@ -58,7 +58,7 @@ func planTables(current, wanted Image) []Step {
 	}
 	for _, id := range sortedTables(wanted.Tables) {
 		have, ok := current.Tables[id]
-		if change := changeTable(have, wanted.Tables[id]); !ok || change.Replace || len(change.Add)+len(change.Del) > 0 {
+		if change := changeTable(have, wanted.Tables[id]); !ok || change.Replace || len(change.Add)+len(change.Del)+len(change.Rewrite) > 0 {
 			change.Replace = change.Replace || !ok
 			changes = append(changes, change)
 		}
@@ -69,13 +69,19 @@ func planTables(current, wanted Image) []Step {
 	return []Step{Filter{changes}}
 }
 
-// changeTable changes only the elements of sets if that is enough, because a new port must not
-// rewrite the rules of all others.
+// changeTable changes as little as it can. A new port must not rewrite the rules of all others.
+// Replacing a table is the last resort: its old chains are empty and still hooked for a moment, so
+// their policy drops packets.
 func changeTable(have, want Table) TableChange {
 	change := TableChange{Table: want}
-	if !sameRules(have, want) {
+	if !sameShape(have, want) {
 		change.Replace = true
 		return change
+	}
+	for i, chain := range want.Chains {
+		if !slices.Equal(chain.Rules, have.Chains[i].Rules) {
+			change.Rewrite = append(change.Rewrite, chain)
+		}
 	}
 	for i, set := range want.Sets {
 		if add := missing(set.Elements, have.Sets[i].Elements, cmp.Compare[string]); len(add) > 0 {
@@ -88,12 +94,11 @@ func changeTable(have, want Table) TableChange {
 	return change
 }
 
-// sameRules compares everything except the elements of sets.
-func sameRules(a, b Table) bool {
+// sameShape compares everything except rules and the elements of sets.
+func sameShape(a, b Table) bool {
 	return slices.EqualFunc(a.Sets, b.Sets, func(a, b Set) bool { return a.Name == b.Name && a.Type == b.Type && a.Noted == b.Noted }) &&
 		slices.EqualFunc(a.Chains, b.Chains, func(a, b Chain) bool {
-			return a.Name == b.Name && a.Type == b.Type && a.Hook == b.Hook && a.Priority == b.Priority && a.Policy == b.Policy &&
-				slices.Equal(a.Rules, b.Rules)
+			return a.Name == b.Name && a.Type == b.Type && a.Hook == b.Hook && a.Priority == b.Priority && a.Policy == b.Policy
 		})
 }
 

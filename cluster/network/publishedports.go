@@ -16,18 +16,24 @@ func (p MachinePort) String() string {
 	return fmt.Sprintf("%d/%s", p.Number, EndpointPort{UDP: p.UDP}.protocol())
 }
 
-// MachinePorts are the ports of its own address that a CNCI leads to hosts.
+// MachinePorts are the ports of its own address that a CNCI forwards to hosts and services.
 func (c CNCI) MachinePorts() map[MachinePort]bool {
 	ports := map[MachinePort]bool{}
-	for _, host := range c.Endpoints {
-		if host.LoginPort != 0 {
-			ports[MachinePort{Number: host.LoginPort}] = true
-		}
-		for _, port := range host.Ports {
+	add := func(published []EndpointPort) {
+		for _, port := range published {
 			if !port.External {
 				ports[MachinePort{port.Published, port.UDP}] = true
 			}
 		}
+	}
+	for _, host := range c.Endpoints {
+		if host.LoginPort != 0 {
+			ports[MachinePort{Number: host.LoginPort}] = true
+		}
+		add(host.Ports)
+	}
+	for _, s := range c.Services {
+		add(s.Ports)
 	}
 	return ports
 }

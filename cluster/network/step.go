@@ -59,13 +59,14 @@ type (
 // nothing.
 type Filter struct{ Changes []TableChange }
 
-// TableChange replaces a table, or changes elements of its sets.
+// TableChange replaces a table, or changes its rules and the elements of its sets.
 type TableChange struct {
 	Table   Table // as wanted; with Remove only its ID counts
 	Remove  bool  // remove the table
 	Replace bool  // replace what exists by Table
 	Del     []SetElements
 	Add     []SetElements
+	Rewrite []Chain // whose rules are replaced
 }
 
 // SetElements are some elements of a set, sorted.
@@ -133,6 +134,9 @@ func (c TableChange) lines() []string {
 	}
 	for _, add := range c.Add {
 		lines = append(lines, fmt.Sprintf("nft add element %s %s { %s }", id, add.Set, strings.Join(add.Elements, ", ")))
+	}
+	for _, chain := range c.Rewrite {
+		lines = append(lines, fmt.Sprintf("nft replace chain %s %s", id, chain.Name))
 	}
 	return lines
 }
@@ -206,6 +210,10 @@ func (c TableChange) on(i *Image) {
 		for _, element := range add.Elements {
 			set(add.Set)[element] = true
 		}
+	}
+	if len(c.Rewrite) > 0 {
+		table.Chains = c.Table.Chains
+		i.Tables[c.Table.ID] = table
 	}
 }
 

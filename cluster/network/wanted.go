@@ -75,6 +75,7 @@ func CNCIImage(site Site, wanted CNCI) (Image, error) {
 	checkHosts(&problems, wanted)
 	checkPorts(&problems, wanted.Endpoints)
 	checkMappings(&problems, wanted)
+	checkServices(&problems, wanted)
 	if err := problems.Err(); err != nil {
 		return Image{}, err
 	}
@@ -88,6 +89,9 @@ func CNCIImage(site Site, wanted CNCI) (Image, error) {
 	}
 	for _, m := range wanted.Mappings {
 		image.Addresses[Address{Underlay, netip.PrefixFrom(m.External, m.External.BitLen())}] = true
+	}
+	for _, s := range wanted.Services { // so that the kernel answers ARP for it
+		image.Addresses[Address{SubnetLink, netip.PrefixFrom(s.Address, s.Address.BitLen())}] = true
 	}
 	image.addTable(gatewayTable(wanted, site.Underlay))
 	image.addTable(gatewayTable6(wanted, site.Underlay6))

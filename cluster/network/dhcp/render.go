@@ -22,6 +22,7 @@ type Subnet struct {
 	Domain   string
 	MTU      int
 	Hosts    []network.Endpoint
+	Services []network.Service
 	Servers  []netip.Addr // DNS servers of the underlay; nil keeps the known ones
 }
 
@@ -68,12 +69,18 @@ func renderHosts(hosts []network.Endpoint) string {
 }
 
 // renderNames puts the full name first, because reverse queries return the first one.
-func renderNames(hosts []network.Endpoint, domain string) string {
+func renderNames(s Subnet) string {
 	var lines []string
-	for _, host := range hosts {
+	add := func(address netip.Addr, name string) {
+		lines = append(lines, fmt.Sprintf("%s %s.%s %s\n", address, name, s.Domain, name))
+	}
+	for _, host := range s.Hosts {
 		for _, address := range host.Addresses {
-			lines = append(lines, fmt.Sprintf("%s %s.%s %s\n", address, host.Name, domain, host.Name))
+			add(address, host.Name)
 		}
+	}
+	for _, service := range s.Services {
+		add(service.Address, service.Name)
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "")

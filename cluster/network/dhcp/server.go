@@ -92,7 +92,7 @@ func (s *Server) apply(ctx context.Context) error {
 
 // writeTables writes the files that dnsmasq can read again.
 func (s *Server) writeTables() (changed bool, err error) {
-	files := map[string]string{hostsFile: renderHosts(s.wanted.Hosts), namesFile: renderNames(s.wanted.Hosts, s.wanted.Domain)}
+	files := map[string]string{hostsFile: renderHosts(s.wanted.Hosts), namesFile: renderNames(*s.wanted)}
 	if _, err := os.Stat(filepath.Join(s.directory, serversFile)); err != nil || s.wanted.Servers != nil {
 		files[serversFile] = renderServers(s.wanted.Servers)
 	}

@@ -15,8 +15,8 @@ import (
 
 // Compile turns a rule in nft's syntax into the kernel's expressions. It supports the fields below
 // (compared with a value, a wildcard name, a prefix or a set), concatenations with a set, and the
-// statements counter, accept, drop, masquerade, dnat, snat, notrack and add. family is bridge, ip
-// or ip6.
+// statements counter, accept, drop, reject, masquerade, dnat, snat, notrack and add. family is
+// bridge, ip or ip6.
 func Compile(family, text string) ([]expr.Any, error) {
 	c := compiler{family: family, words: strings.Fields(text)}
 	for len(c.words) > 0 {
@@ -144,6 +144,8 @@ func (c *compiler) next() error {
 		c.emit(&expr.Notrack{})
 	case "ct":
 		return c.connection()
+	case "reject":
+		return c.reject()
 	case "dnat", "snat":
 		return c.translate()
 	case "add":
@@ -191,11 +193,44 @@ func (c *compiler) connection() error {
 // destinationTranslated is IPS_DST_NAT (linux/netfilter/nf_conntrack_common.h).
 const destinationTranslated = 1 << 5
 
+// reject compiles reject, which answers "port unreachable", and reject with tcp reset.
+func (c *compiler) reject() error {
+	const portUnreachable = 3 // RFC 792
+	switch rest := strings.Join(c.words[1:], " "); {
+	case c.family != "ip":
+		return fmt.Errorf("reject is supported only for IPv4")
+	case rest == "":
+		c.emit(&expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: portUnreachable})
+	case rest == "with tcp reset" && c.transport == unix.IPPROTO_TCP:
+		c.emit(&expr.Reject{Type: unix.NFT_REJECT_TCP_RST})
+	default:
+		return fmt.Errorf("after reject, only \"with tcp reset\" is supported, in a rule that matches TCP")
+	}
+	c.words = nil
+	return nil
+}
+
+// balance compiles dnat to numgen random mod N offset N map @MAP [: PORT], for IPv4.
+func (c *compiler) balance() error {
+	statement, port, withPort := strings.Cut(strings.Join(c.words, " "), mapsTo)
+	pick := &expr.Numgen{Register: register, Type: unix.NFT_NG_RANDOM}
+	lookup := &expr.Lookup{SourceRegister: register, DestRegister: register, IsDestRegSet: true}
+	if _, err := fmt.Sscanf(statement+"\n", "dnat to numgen random mod %d offset %d map @%s\n", &pick.Modulus, &pick.Offset, &lookup.SetName); err != nil {
+		return fmt.Errorf("after numgen, want random mod N offset N map @MAP: %w", err)
+	}
+	c.words = nil
+	c.emit(pick, lookup)
+	return c.nat(&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: register}, port, withPort)
+}
+
 // translate compiles dnat to ADDRESS[:PORT] and snat to ADDRESS[:PORT]. An IPv6 address with a port
 // needs brackets.
 func (c *compiler) translate() error {
 	if len(c.words) < 3 || c.words[1] != "to" {
 		return fmt.Errorf("after %s, an address is missing", c.words[0])
+	}
+	if c.words[2] == "numgen" {
+		return c.balance()
 	}
 	nat := &expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: register}
 	if c.words[0] == "snat" {
@@ -215,6 +250,11 @@ func (c *compiler) translate() error {
 	}
 	c.words = c.words[3:]
 	c.emit(&expr.Immediate{Register: register, Data: address})
+	return c.nat(nat, port, withPort)
+}
+
+// nat ends a translation whose address is in the register.
+func (c *compiler) nat(nat *expr.NAT, port string, withPort bool) error {
 	if withPort {
 		number, err := parsePort(port)
 		if err != nil {

@@ -57,6 +57,10 @@ var rules = map[string][]string{
 		`oifname "underlay" ip saddr 172.16.0.2 snat to 198.51.100.20`,
 		`iifname "underlay" oifname "cb0123456789ab" ct status dnat accept`,
 		`ip daddr 172.16.0.1 tcp dport 53 accept`,
+		`ip daddr 172.16.0.250 dnat to numgen random mod 2 offset 4096 map @backends`,
+		`tcp dport 80 dnat to numgen random mod 2 offset 4096 map @backends : 8080`,
+		`ct status dnat ip protocol tcp counter reject with tcp reset`,
+		`ct status dnat counter reject`,
 		`iifname "underlay" ip saddr 198.51.100.1 tcp sport 8888 accept`,
 		`ip saddr 198.51.100.0/24 oifname != "ciaovlan" masquerade`,
 		`iifname "ciaovlan" ip saddr 198.51.100.0/24 masquerade`,
@@ -96,7 +100,10 @@ func testTable(family string) network.Table {
 			{Name: "targets", Type: "ifname . ether_addr . ipv6_addr", Elements: map[string]bool{}},
 		}
 	case "ip":
-		table.Sets = []network.Set{{Name: "peers", Type: "ipv4_addr . ipv4_addr", Elements: map[string]bool{}}}
+		table.Sets = []network.Set{
+			{Name: "backends", Type: "mark : ipv4_addr", Elements: map[string]bool{"4096 : 172.16.0.2": true}},
+			{Name: "peers", Type: "ipv4_addr . ipv4_addr", Elements: map[string]bool{}},
+		}
 	}
 	for i, rule := range rules[family] {
 		chain := network.Chain{Name: fmt.Sprintf("chain%02d", i), Type: "filter", Hook: "prerouting", Priority: -300, Policy: "accept"}
@@ -117,22 +124,25 @@ func testTable(family string) network.Table {
 
 // typeOf has the sets that nft(8) would not compare with bytes that have no name unless they are
 // declared so.
-var typeOf = map[string]string{"targets": "iifname . ether saddr . @th,64,128", "peers": "ip saddr . @th,96,24"}
+var typeOf = map[string]string{"targets": "iifname . ether saddr . @th,64,128", "peers": "ip saddr . @th,96,24", "backends": "numgen random mod 2 : ip daddr"}
 
 // script writes the table for nft(8).
 func script(table network.Table) string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "table %s {\n", table.ID)
 	for _, set := range table.Sets {
+		kind, flags := "set", ""
+		if strings.Contains(set.Type, mapsTo) {
+			kind = "map"
+		}
 		if of, ok := typeOf[set.Name]; ok {
-			fmt.Fprintf(&text, "set %s { typeof %s; }\n", set.Name, of)
+			fmt.Fprintf(&text, "%s %s { typeof %s; }\n", kind, set.Name, of)
 			continue
 		}
-		flags := ""
 		if set.Noted {
 			flags = "size 65535; flags dynamic; "
 		}
-		fmt.Fprintf(&text, "set %s { type %s; %s}\n", set.Name, set.Type, flags)
+		fmt.Fprintf(&text, "%s %s { type %s; %s}\n", kind, set.Name, set.Type, flags)
 	}
 	for _, chain := range table.Chains {
 		fmt.Fprintf(&text, "chain %s { type %s hook %s priority %d; policy %s;\n", chain.Name, chain.Type, chain.Hook, chain.Priority, chain.Policy)
@@ -172,7 +182,7 @@ func TestCompileAsNftDoes(t *testing.T) {
 // bridged frame from what the kernel knows of it where we read the frame: to us a frame with a VLAN
 // tag is not IP. It also shows a set as it was declared.
 var (
-	handles  = regexp.MustCompile(`(?m)( # handle \d+|^(bridge|ip6?) ciao chain\d+ \d+ ?\d*|^ *userdata = .*\n|^\t\ttype(of)? (ip|ifname|iifname).*\n)`)
+	handles  = regexp.MustCompile(`(?m)( # handle \d+|^(bridge|ip6?) ciao chain\d+ \d+ ?\d*|^ *userdata = .*\n|^\t\telements = \{ \w+ : .*\n|^\t\ttype(of)? (ip|ifname|iifname|mark|numgen).*\n)`)
 	protocol = regexp.MustCompile(`meta load protocol`)
 )
 
@@ -234,6 +244,8 @@ func TestCompileRefuses(t *testing.T) {
 		"add to nothing":          `add @heard iifname`,
 		"add of what is not":      `add @heard { iffname }`,
 		"unknown route":           `fib daddr type lokal drop`,
+		"reset without TCP":       `reject with tcp reset`,
+		"numgen without a map":    `dnat to numgen random mod 2`,
 		"port too large":          `udp dport 65536 accept`,
 	} {
 		t.Run(name, func(t *testing.T) {

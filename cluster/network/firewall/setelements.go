@@ -25,6 +25,36 @@ var elementTypes = map[string]struct {
 	"inet_service": {nftables.TypeInetService, parsePort, func(part []byte) string {
 		return strconv.Itoa(int(binary.BigEndian.Uint16(part)))
 	}},
+	// nft's only named type for the 32-bit numbers of numgen
+	"mark": {nftables.TypeMark, parseMark, func(part []byte) string {
+		return strconv.FormatUint(uint64(binary.NativeEndian.Uint32(part)), 10)
+	}},
+}
+
+func parseMark(text string) ([]byte, error) {
+	number, err := strconv.ParseUint(text, 10, 32)
+	return binary.NativeEndian.AppendUint32(nil, uint32(number)), err
+}
+
+// mapsTo separates key and value in the type and in the elements of a map.
+const mapsTo = " : "
+
+// encodeElement encodes an element of a set or a map.
+func encodeElement(kind, element string) (encoded nftables.SetElement, err error) {
+	keys, values, isMap := strings.Cut(kind, mapsTo)
+	key, value, _ := strings.Cut(element, mapsTo)
+	if encoded.Key, err = encode(keys, key); err == nil && isMap {
+		encoded.Val, err = encode(values, value)
+	}
+	return encoded, err
+}
+
+// decodeElement is the inverse of encodeElement.
+func decodeElement(kind string, element nftables.SetElement) string {
+	if keys, values, isMap := strings.Cut(kind, mapsTo); isMap {
+		return decode(keys, element.Key) + mapsTo + decode(values, element.Val)
+	}
+	return decode(kind, element.Key)
 }
 
 func printAddress(part []byte) string {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/userdata"
 	"github.com/mdlayher/netlink"
@@ -84,13 +85,16 @@ func (t *Tables) readTable(id network.TableID, table *nftables.Table) (network.T
 	}
 	for _, set := range sets {
 		found := network.Set{Name: set.Name, Type: set.KeyType.Name, Noted: set.Dynamic, Elements: map[string]bool{}}
+		if set.IsMap {
+			found.Type += mapsTo + set.DataType.Name
+		}
 		if !found.Noted {
 			elements, err := t.conn.GetSetElements(set)
 			if err != nil {
 				return read, err
 			}
 			for _, element := range elements {
-				found.Elements[decode(found.Type, element.Key)] = true
+				found.Elements[decodeElement(found.Type, element)] = true
 			}
 		}
 		read.Sets = append(read.Sets, found)
@@ -188,7 +192,7 @@ func (t *Tables) stage(change network.TableChange) error {
 		return t.stageTable(table, change.Table)
 	}
 	for _, del := range change.Del {
-		if err := t.stageElements(table, change.Table, del, t.conn.SetDeleteElements); err != nil {
+		if err := t.stageElements(table, change.Table, del, t.deleteElements); err != nil {
 			return err
 		}
 	}
@@ -197,16 +201,40 @@ func (t *Tables) stage(change network.TableChange) error {
 			return err
 		}
 	}
+	for _, wanted := range change.Rewrite {
+		chain := &nftables.Chain{Name: wanted.Name, Table: table}
+		t.conn.FlushChain(chain)
+		if err := t.stageRules(chain, id.Family, wanted.Rules); err != nil {
+			return err
+		}
+	}
 	return nil
+}
+
+// deleteElements deletes by key alone, so that a map's element goes whatever its value.
+func (t *Tables) deleteElements(set *nftables.Set, elements []nftables.SetElement) error {
+	for i := range elements {
+		elements[i].Val = nil
+	}
+	return t.conn.SetDeleteElements(set, elements)
 }
 
 func (t *Tables) stageTable(table *nftables.Table, wanted network.Table) error {
 	for i, set := range wanted.Sets {
-		key, err := keyType(set.Type)
+		keys, values, isMap := strings.Cut(set.Type, mapsTo)
+		key, err := keyType(keys)
 		if err != nil {
 			return err
 		}
 		made := &nftables.Set{Table: table, Name: set.Name, ID: uint32(i + 1), KeyType: key, Concatenation: strings.Contains(set.Type, " . ")}
+		if key == nftables.TypeMark {
+			made.KeyByteOrder = binaryutil.NativeEndian // for nft list
+		}
+		if made.IsMap = isMap; isMap {
+			if made.DataType, err = keyType(values); err != nil {
+				return err
+			}
+		}
 		if set.Noted {
 			made.Dynamic, made.Size = true, maxNoted
 		}
@@ -266,14 +294,18 @@ func (t *Tables) stageChain(table *nftables.Table, family string, wanted network
 	priority := nftables.ChainPriority(wanted.Priority)
 	chain := t.conn.AddChain(&nftables.Chain{Name: wanted.Name, Table: table, Type: nftables.ChainType(wanted.Type),
 		Hooknum: &hook, Priority: &priority, Policy: &policy})
-	for _, rule := range wanted.Rules {
+	return t.stageRules(chain, family, wanted.Rules)
+}
+
+func (t *Tables) stageRules(chain *nftables.Chain, family string, rules []network.Rule) error {
+	for _, rule := range rules {
 		exprs, err := Compile(family, rule.Text)
 		if err != nil {
 			return err
 		}
 		data := userdata.AppendString(nil, userdata.TypeComment, rule.Name)
 		data = userdata.Append(data, textData, []byte(rule.Text))
-		t.conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: exprs, UserData: data})
+		t.conn.AddRule(&nftables.Rule{Table: chain.Table, Chain: chain, Exprs: exprs, UserData: data})
 	}
 	return nil
 }
@@ -285,11 +317,11 @@ func (t *Tables) stageElements(table *nftables.Table, wanted network.Table, chan
 	for some := range slices.Chunk(change.Elements, elementsPerMessage) {
 		var elements []nftables.SetElement
 		for _, element := range some {
-			key, err := encode(kind, element)
+			encoded, err := encodeElement(kind, element)
 			if err != nil {
 				return err
 			}
-			elements = append(elements, nftables.SetElement{Key: key})
+			elements = append(elements, encoded)
 		}
 		if err := send(&nftables.Set{Table: table, Name: change.Set, ID: uint32(at + 1)}, elements); err != nil {
 			return err

@@ -67,6 +67,7 @@ type openedCNCI struct {
 	announce  map[netip.Addr]int // how many announcements of each address are left
 	prefixes6 []netip.Prefix     // of the underlay, as in the filter
 	hosts     []network.Endpoint // those of the last successful Apply
+	services  []network.Service  // likewise
 }
 
 // NewCNCI does not touch the kernel; Apply and Remove do. Run must run beside it.
@@ -186,6 +187,9 @@ func (c *CNCI) apply(ctx context.Context, wanted network.CNCI) (facts network.CN
 		return facts, err
 	}
 	c.opened.hosts = wanted.Endpoints
+	if err := c.followServices(wanted, prefix.Addr()); err != nil {
+		return facts, err
+	}
 	if fresh {
 		// where another CNCI was the gateway before, frames still go there
 		c.opened.subnet, c.opened.announce[wanted.Subnet.Gateway] = link.Attrs().Index, announcements
@@ -213,7 +217,7 @@ func (c *CNCI) apply(ctx context.Context, wanted network.CNCI) (facts network.CN
 		}
 	}
 	return facts, c.dhcp.Apply(ctx, dhcp.Subnet{Link: network.SubnetLink, Prefix: wanted.Subnet.Prefix, Gateway: wanted.Subnet.Gateway,
-		Prefix6: wanted.Subnet.Prefix6, Gateway6: wanted.Subnet.Gateway6, Domain: wanted.Domain, MTU: link.Attrs().MTU, Hosts: wanted.Endpoints, Servers: servers},
+		Prefix6: wanted.Subnet.Prefix6, Gateway6: wanted.Subnet.Gateway6, Domain: wanted.Domain, MTU: link.Attrs().MTU, Hosts: wanted.Endpoints, Services: wanted.Services, Servers: servers},
 		link.Attrs().Index)
 }
 

@@ -327,6 +327,9 @@ func (e *executor) changeAddress(address network.Address, change func(netlink.Li
 	if address.Link == network.Underlay && address.Prefix.Addr().Is4() {
 		wanted.Label = externalLabel
 	}
+	if address.Link == network.SubnetLink && address.Prefix.IsSingleIP() {
+		wanted.Label = virtualLabel
+	}
 	return change(link, wanted)
 }
 

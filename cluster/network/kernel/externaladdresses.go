@@ -66,11 +66,6 @@ func (s *space) endConnectionsOfGone(before, now []network.Endpoint) error {
 
 // endTranslations ends the connections that have an address in one of two places.
 func (s *space) endTranslations(address netip.Addr, one, other netlink.ConntrackFilterType) error {
-	handle, err := openHandle(s.namespace, unix.NETLINK_NETFILTER)
-	if err != nil {
-		return err
-	}
-	defer handle.Close()
 	to, by := &netlink.ConntrackFilter{}, &netlink.ConntrackFilter{}
 	if err := errors.Join(to.AddIP(one, address.AsSlice()), by.AddIP(other, address.AsSlice())); err != nil {
 		return err
@@ -79,12 +74,22 @@ func (s *space) endTranslations(address netip.Addr, one, other netlink.Conntrack
 	if address.Is6() {
 		family = unix.AF_INET6
 	}
+	return cluster.Wrap(s.deleteFlows(family, to, by), "end the connections of %s", address)
+}
+
+// deleteFlows deletes the tracked connections that match any of the filters.
+func (s *space) deleteFlows(family netlink.InetFamily, filters ...netlink.CustomConntrackFilter) error {
+	handle, err := openHandle(s.namespace, unix.NETLINK_NETFILTER)
+	if err != nil {
+		return err
+	}
+	defer handle.Close()
 	for range 10 { // the list may change while it is being read
-		if _, err = handle.ConntrackDeleteFilters(netlink.ConntrackTable, family, to, by); !errors.Is(err, netlink.ErrDumpInterrupted) {
+		if _, err = handle.ConntrackDeleteFilters(netlink.ConntrackTable, family, filters...); !errors.Is(err, netlink.ErrDumpInterrupted) {
 			break
 		}
 	}
-	return cluster.Wrap(err, "end the connections of %s", address)
+	return err
 }
 
 // externals are the external addresses on the link to the underlay.
