@@ -44,7 +44,9 @@ type ExternalIP struct {
 	State      cluster.ExternalIPState `json:"state" doc:"reserved, mapping, mapped, failed or unmapping"`
 	Instance   string                  `json:"instance" doc:"name of the instance that it is attached to, empty without one"`
 	InstanceID string                  `json:"instance_id"`
-	Internal   string                  `json:"internal" doc:"that instance's address in its subnet"`
+	Service    string                  `json:"service" doc:"name of the service that it is attached to, empty without one"`
+	ServiceID  string                  `json:"service_id"`
+	Internal   string                  `json:"internal" doc:"the address of that instance or service in its subnet"`
 	Reason     string                  `json:"reason" doc:"human-readable reason for its state"`
 	Created    time.Time               `json:"created"`
 }
@@ -52,10 +54,10 @@ type ExternalIP struct {
 // CreateExternalIP asks for an address of a pool.
 type CreateExternalIP struct {
 	Pool     string `json:"pool,omitempty" maxLength:"64" doc:"name or id; optional if there is only one pool, or only one IPv4 pool"`
-	Instance string `json:"instance,omitempty" maxLength:"64" doc:"name or id of the instance to attach it to"`
+	Instance string `json:"instance,omitempty" maxLength:"64" doc:"name or id of the instance or service to attach it to"`
 }
 
-// AttachExternalIP names the instance for an external IP.
+// AttachExternalIP names the instance or service for an external IP.
 type AttachExternalIP struct {
-	Instance string `json:"instance" minLength:"1" maxLength:"64" doc:"name or id"`
+	Instance string `json:"instance" minLength:"1" maxLength:"64" doc:"name or id of an instance or a service"`
 }

@@ -52,7 +52,7 @@ func (s *Server) registerExternalIPs(to audiences) {
 			return cases.DeletePool(ctx, in.Ref, in.match()...)
 		})
 
-	handle(s, to.oneTenant, operation("create-external-ip", http.MethodPost, "/external-ips", "Reserve an address from a pool, and attach it if an instance is named", tag), s.createExternalIP)
+	handle(s, to.oneTenant, operation("create-external-ip", http.MethodPost, "/external-ips", "Reserve an address from a pool, and attach it if an instance or a service is named", tag), s.createExternalIP)
 	handle(s, to.tenants, operation("list-external-ips", http.MethodGet, "/external-ips", "List the tenant's external IPs", tag), listing(cases.ExternalIPs, externalIPOf))
 	handleThing(s, to.tenants, operation("get-external-ip", http.MethodGet, "/external-ips/{address}", "Show an external IP", tag),
 		func(ctx context.Context, in *oneExternalIP) (controller.ExternalIP, error) {
@@ -62,11 +62,11 @@ func (s *Server) registerExternalIPs(to audiences) {
 		func(ctx context.Context, in *changeExternalIP) error {
 			return cases.DeleteExternalIP(ctx, scopeOf(ctx), in.Address, in.match()...)
 		})
-	handleThing(s, to.tenants, action("attach-external-ip", "/external-ips/{address}/attach", "Attach an external IP to an instance", tag),
+	handleThing(s, to.tenants, action("attach-external-ip", "/external-ips/{address}/attach", "Attach an external IP to an instance or a service", tag),
 		func(ctx context.Context, in *attachExternalIP) (controller.ExternalIP, error) {
 			return cases.AttachExternalIP(ctx, scopeOf(ctx), in.Address, in.Body.Instance, in.match()...)
 		}, externalIPOf)
-	handleThing(s, to.tenants, action("detach-external-ip", "/external-ips/{address}/detach", "Detach an external IP from its instance; the tenant keeps it", tag),
+	handleThing(s, to.tenants, action("detach-external-ip", "/external-ips/{address}/detach", "Detach an external IP; the tenant keeps it", tag),
 		func(ctx context.Context, in *changeExternalIP) (controller.ExternalIP, error) {
 			return cases.DetachExternalIP(ctx, scopeOf(ctx), in.Address, in.match()...)
 		}, externalIPOf)
@@ -144,6 +144,6 @@ func wholePool(p cluster.Pool) api.Pool {
 func externalIPOf(e controller.ExternalIP) api.ExternalIP {
 	return api.ExternalIP{
 		Address: e.Address, Pool: e.PoolName, Tenant: e.Tenant, State: e.State, Instance: e.InstanceName, InstanceID: e.Instance,
-		Internal: text(e.Internal), Reason: e.Reason, Created: e.Created,
+		Service: e.ServiceName, ServiceID: e.Service, Internal: text(e.Internal), Reason: e.Reason, Created: e.Created,
 	}
 }

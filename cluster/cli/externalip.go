@@ -95,7 +95,7 @@ func (s *session) createExternalIP() *cli.Command {
 func (s *session) attachExternalIP() *cli.Command {
 	var wait waitFlags
 	return s.output.For(&cli.Command{
-		Name: "external-ip", ArgsUsage: "ADDRESS|POOL INSTANCE", Usage: "Attach an external IP, or a new one from a pool, to an instance",
+		Name: "external-ip", ArgsUsage: "ADDRESS|POOL INSTANCE|SERVICE", Usage: "Attach an external IP, or a new one from a pool, to an instance or service",
 		UsageText: "  ciao attach external-ip lab web-1 --wait", BashComplete: s.complete(addressOrPool{}, instances), Flags: wait.flags(),
 		Action: shown(s, user, externalIPs.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
 			attached, err := attachTo(ctx, c, args[0], args[1])
@@ -118,7 +118,7 @@ func attachTo(ctx context.Context, c *client.Client, ref, instance string) (api.
 func (s *session) detachExternalIP() *cli.Command {
 	var wait waitFlags
 	return s.output.For(&cli.Command{
-		Name: "external-ip", ArgsUsage: "ADDRESS…", Usage: "Detach external IPs from their instances; the tenant keeps them",
+		Name: "external-ip", ArgsUsage: "ADDRESS…", Usage: "Detach external IPs; the tenant keeps them",
 		UsageText: "  ciao detach external-ip 198.51.100.17", BashComplete: s.completeAll(externalIPs), Flags: wait.flags(),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			detach := func(c *client.Client, ctx context.Context, name string) (api.ExternalIP, error) {

@@ -51,12 +51,12 @@ func (c *Client) ExternalIP(ctx context.Context, address string) (api.ExternalIP
 	return get[api.ExternalIP](ctx, c, "external-ips/"+url.PathEscape(address), nil)
 }
 
-// AttachExternalIP attaches an external IP to an instance.
+// AttachExternalIP attaches an external IP to an instance or a service.
 func (c *Client) AttachExternalIP(ctx context.Context, address, instance string) (api.ExternalIP, error) {
 	return exchange[api.ExternalIP](ctx, c, http.MethodPost, "external-ips/"+url.PathEscape(address)+"/attach", nil, api.AttachExternalIP{Instance: instance})
 }
 
-// DetachExternalIP detaches an external IP from its instance.
+// DetachExternalIP detaches an external IP from its instance or service.
 func (c *Client) DetachExternalIP(ctx context.Context, address string) (api.ExternalIP, error) {
 	return exchange[api.ExternalIP](ctx, c, http.MethodPost, "external-ips/"+url.PathEscape(address)+"/detach", nil, nil)
 }

@@ -132,20 +132,20 @@ func (a *Agent) network() network.CNCI {
 	wanted := network.CNCI{
 		Subnet: network.Subnet{ID: w.Subnet, Tenant: w.Tenant, Key: w.Key, Prefix: w.Prefix, Gateway: w.Gateway, Prefix6: w.Prefix6, Gateway6: w.Gateway6},
 		Domain: w.Domain, Blocked: a.config.Blocked, Machines: w.Machines, Lent: w.Lent,
-		Exceptions: a.ownExceptions(),
 		Standby:    w.Standby,
+		Exceptions: a.ownExceptions(), Services: a.services(),
 	}
 	for _, m := range w.Mappings {
 		wanted.Mappings = append(wanted.Mappings, network.Mapping(m))
 	}
 	for _, host := range w.Endpoints {
-		wanted.Endpoints = append(wanted.Endpoints, network.Endpoint{Name: host.Name, MAC: host.MAC, Addresses: host.Addresses, LoginPort: host.LoginPort, Ports: portsOf(host)})
+		wanted.Endpoints = append(wanted.Endpoints, network.Endpoint{Name: host.Name, MAC: host.MAC, Addresses: host.Addresses, LoginPort: host.LoginPort, Ports: portsOf(host.Ports)})
 	}
 	return wanted
 }
 
-func portsOf(host payload.Endpoint) (ports []network.EndpointPort) {
-	for _, port := range host.Ports {
+func portsOf(published []payload.EndpointPort) (ports []network.EndpointPort) {
+	for _, port := range published {
 		ports = append(ports, network.EndpointPort(port))
 	}
 	return ports

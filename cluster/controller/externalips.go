@@ -18,24 +18,25 @@ import (
 // ExternalIPRequest asks for an address of a pool.
 type ExternalIPRequest struct {
 	Pool     string // name or id; empty: the only one there is, or the only one of IPv4
-	Instance string // name or id of what to attach it to; empty: nothing
+	Instance string // name or id of the instance or service to attach it to; empty: nothing
 }
 
 // ExternalIP is an external IP as shown to people.
 type ExternalIP struct {
 	cluster.ExternalIP
 	PoolName     string
-	InstanceName string // empty when it is attached to nothing
-	// that instance's address in its subnet; invalid when it is attached to nothing
+	InstanceName string // empty unless it is attached to an instance
+	ServiceName  string // empty unless it is attached to a service
+	// the address of that instance or service in its subnet; invalid when it is attached to nothing
 	Internal netip.Addr
 }
 
 // CreateExternalIP gives a tenant a free address of a pool, and attaches it if the request names an
-// instance. Errors: ErrOverQuota, ErrNoCapacity (the pool is used up), ErrNotFound. After an error
-// nothing remains.
+// instance or a service. Errors: ErrOverQuota, ErrNoCapacity (the pool is used up), ErrNotFound.
+// After an error nothing remains.
 func (c *Controller) CreateExternalIP(ctx context.Context, tenantID string, request ExternalIPRequest) (created ExternalIP, err error) {
 	if request.Instance != "" {
-		if err := c.unfoldFor(ctx, tenantID, request.Instance); err != nil {
+		if err := c.unfoldTarget(ctx, tenantID, request.Instance); err != nil {
 			return ExternalIP{}, err
 		}
 	}
@@ -110,9 +111,35 @@ func freeAddress(r store.Reader, pool cluster.Pool) (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("pool %q: %w: all of its %d addresses are taken; delete an external IP, or ask an operator for more", pool.Name, cluster.ErrNoCapacity, pool.Size())
 }
 
-// attach has an external IP mapped to an instance. It writes the usage row of the tenant, as the
-// removal of an instance does, so that an instance that is being removed gets no external IP.
+// unfoldTarget is unfoldFor where ref may name a service, too.
+func (c *Controller) unfoldTarget(ctx context.Context, scope, ref string) error {
+	if err := c.unfoldFor(ctx, scope, ref); !errors.Is(err, cluster.ErrNotFound) {
+		return err
+	}
+	return nil
+}
+
+// attachToService writes the service's row, so that it conflicts with the service's deletion.
+func attachToService(tx store.Tx, service cluster.Service, row *cluster.ExternalIP) error {
+	switch {
+	case service.Deleting:
+		return fmt.Errorf("service %q: %w: it is being deleted", service.Name, cluster.ErrConflict)
+	case !row.Address.Is4():
+		return fmt.Errorf("service %q: %w: services have no IPv6 address to map %s to; attach an IPv4 address", service.Name, cluster.ErrConflict, row.Address)
+	case len(state.ServiceAddresses(tx, service.ID)) >= cluster.MaxExternalIPsPerInstance:
+		return fmt.Errorf("service %q: %w: it has %d external IPs, which is the limit; detach one first", service.Name, cluster.ErrTooLarge, cluster.MaxExternalIPsPerInstance)
+	}
+	row.Service, row.Subnet, row.State, row.Reason = service.ID, service.Subnet, cluster.ExternalMapping, ""
+	return state.Services.Put(tx, service)
+}
+
+// attach maps an external IP to an instance or a service; the two never share a name in a tenant.
+// It writes the tenant's usage row, as the removal of an instance does, so that an instance that is
+// being removed gets no external IP.
 func attach(tx store.Tx, scope, ref string, row *cluster.ExternalIP) error {
+	if service, err := state.Services.Find(tx, row.Tenant, ref); err == nil {
+		return attachToService(tx, service, row)
+	}
 	instance, _, err := findInstance(tx, scope, ref)
 	if err != nil {
 		return err
@@ -135,16 +162,16 @@ func attach(tx store.Tx, scope, ref string, row *cluster.ExternalIP) error {
 	return state.SerializeTenant(tx, row.Tenant)
 }
 
-// AttachExternalIP maps an external IP to an instance. ErrConflict: it is attached, or still being
-// detached.
+// AttachExternalIP maps an external IP to an instance or a service. ErrConflict: it is attached, or
+// still being detached.
 func (c *Controller) AttachExternalIP(ctx context.Context, scope, ref, instance string, match ...Tag) (ExternalIP, error) {
-	if err := c.unfoldFor(ctx, scope, instance); err != nil {
+	if err := c.unfoldTarget(ctx, scope, instance); err != nil {
 		return ExternalIP{}, err
 	}
 	return c.changeExternalIP(ctx, scope, ref, match, func(tx store.Tx, row *cluster.ExternalIP) error {
 		switch {
 		case row.Attached():
-			return fmt.Errorf("%w: it is attached to instance %s; detach it first", cluster.ErrConflict, state.InstanceName(tx, row.Instance))
+			return fmt.Errorf("%w: it is attached to %s; detach it first", cluster.ErrConflict, state.ExternalIPTarget(tx, *row))
 		case row.State == cluster.ExternalUnmapping:
 			return fmt.Errorf("%w: it is still being detached; try again in a moment", cluster.ErrConflict)
 		}
@@ -152,8 +179,7 @@ func (c *Controller) AttachExternalIP(ctx context.Context, scope, ref, instance 
 	})
 }
 
-// DetachExternalIP detaches an external IP from its instance; the tenant keeps it. ErrConflict: it
-// is not attached.
+// DetachExternalIP detaches an external IP; the tenant keeps it. ErrConflict: it is not attached.
 func (c *Controller) DetachExternalIP(ctx context.Context, scope, ref string, match ...Tag) (ExternalIP, error) {
 	return c.changeExternalIP(ctx, scope, ref, match, func(tx store.Tx, row *cluster.ExternalIP) error {
 		if row.State == cluster.ExternalReserved {
@@ -176,7 +202,7 @@ func (c *Controller) DeleteExternalIP(ctx context.Context, scope, ref string, ma
 		}
 		switch {
 		case row.Attached():
-			return fmt.Errorf("external IP %s: %w: it is attached to instance %s; detach it first", ref, cluster.ErrConflict, state.InstanceName(tx, row.Instance))
+			return fmt.Errorf("external IP %s: %w: it is attached to %s; detach it first", ref, cluster.ErrConflict, state.ExternalIPTarget(tx, row))
 		case row.State == cluster.ExternalUnmapping:
 			return fmt.Errorf("external IP %s: %w: it is still being detached; try again in a moment", ref, cluster.ErrConflict)
 		}
@@ -243,6 +269,9 @@ func describeExternalIP(r store.Reader, row cluster.ExternalIP) ExternalIP {
 	if instance, err := state.Instances.Get(r, row.Instance); err == nil && row.Instance != "" {
 		described.InstanceName = instance.Name
 		described.Internal = state.AddressFor(row.Address, instance.Addresses)
+	}
+	if service, err := state.Services.Get(r, row.Service); err == nil && row.Service != "" {
+		described.ServiceName, described.Internal = service.Name, service.Address
 	}
 	return described
 }

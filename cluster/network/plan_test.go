@@ -133,7 +133,7 @@ link set port-a alias ciao/test/instance/a
 link set port-a master bridge-red
 link set port-a up`},
 		{"rules were changed", tampered(one), one, `
-nft replace table bridge ciao`},
+nft replace chain bridge ciao forward`},
 		{"everything goes", nodeImage(t, []network.Subnet{red}), network.NewImage(), `
 link del vxlan-red
 link del bridge-red
@@ -275,14 +275,14 @@ func TestCNCIImagePublishesPorts(t *testing.T) {
 		}
 	}
 	want := []string{
-		`port: iifname "underlay" ip daddr 198.51.100.60 tcp dport 16008 dnat to 172.16.0.2:80`,
-		`port: iifname "underlay" ip daddr 198.51.100.60 udp dport 53 dnat to 172.16.0.2:5353`,
+		`port: ip daddr 198.51.100.60 tcp dport 16008 dnat to 172.16.0.2:80`,
+		`port: ip daddr 198.51.100.60 udp dport 53 dnat to 172.16.0.2:5353`,
 		`port: ip daddr 198.51.100.20 tcp dport 80 dnat to 172.16.0.2:8080`,
 		`port: ip daddr 198.51.100.21 tcp dport 80 dnat to 172.16.0.2:8080`,
-		`port: iifname "underlay" ip daddr 198.51.100.60 tcp dport 53 dnat to 172.16.0.3:53`,
+		`port: ip daddr 198.51.100.60 tcp dport 53 dnat to 172.16.0.3:53`,
+		`login: ip daddr 198.51.100.60 tcp dport 33002 dnat to 172.16.0.2:22`,
 		`external: ip daddr 198.51.100.20 dnat to 172.16.0.2`,
 		`external: ip daddr 198.51.100.21 dnat to 172.16.0.2`,
-		`login: iifname "underlay" ip daddr 198.51.100.60 tcp dport 33002 dnat to 172.16.0.2:22`,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("rules (-want +got):\n%s", diff)

@@ -148,7 +148,7 @@ var ExternalIPs = Noun[api.ExternalIP]{
 	Plural:  "external-ips",
 	Name:    func(e api.ExternalIP) string { return e.Address.String() },
 	Order:   func(a, b api.ExternalIP) int { return a.Address.Compare(b.Address) },
-	Columns: "address, state, instance, internal, pool, tenant, reason",
+	Columns: "address, state, instance, service, internal, pool, tenant, reason",
 	List:    (*client.Client).ExternalIPs,
 	Get:     (*client.Client).ExternalIP,
 	Remove:  (*client.Client).DeleteExternalIP,

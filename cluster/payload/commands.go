@@ -161,6 +161,7 @@ type CNCI struct {
 	Lent     []netip.Prefix `cbor:"21,keyasint,omitempty"`
 	// addresses of the cluster's machines, which tenants must not reach
 	Machines []netip.Addr `cbor:"22,keyasint,omitempty"`
+	Services []Service    `cbor:"35,keyasint,omitempty"`
 	// the endpoints to check
 	Probes []Probe `cbor:"30,keyasint,omitempty"`
 	// a new value other than zero makes the agent replace its verdicts by the probes' seeds
@@ -169,7 +170,7 @@ type CNCI struct {
 	Standby bool `cbor:"45,keyasint,omitempty"`
 }
 
-// Mapping gives an endpoint an external address.
+// Mapping gives an endpoint or a service an external address.
 type Mapping struct {
 	External netip.Addr `cbor:"1,keyasint"`
 	Internal netip.Addr `cbor:"2,keyasint"`

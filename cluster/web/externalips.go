@@ -13,12 +13,12 @@ import (
 var externalIPPages = nounPages[api.ExternalIP]{
 	Noun:    nouns.ExternalIPs,
 	word:    "external IP",
-	about:   "An external IP makes an instance reachable from outside, at an address that you can move to another instance.",
+	about:   "An external IP makes an instance or a service reachable from outside, at an address that you can move to another one.",
 	example: []string{"create", "external-ip"},
 	create:  "Get external IP",
 	buttons: func(r *request, e api.ExternalIP) []button {
-		if e.InstanceID != "" {
-			return []button{{Label: "Detach", Path: r.Path("external-ips", e.Address.String(), "detach") + "?from=" + e.InstanceID, Post: true, operation: "detach-external-ip"}}
+		if target := cmp.Or(e.InstanceID, e.ServiceID); target != "" {
+			return []button{{Label: "Detach", Path: r.Path("external-ips", e.Address.String(), "detach") + "?from=" + target, Post: true, operation: "detach-external-ip"}}
 		}
 		return []button{{Label: "Attach", Path: r.Path("external-ips", e.Address.String(), "attach"), Class: "primary", operation: "attach-external-ip"}}
 	},
@@ -50,7 +50,7 @@ func newExternalIPForm(r *request) (p page, err error) {
 		return p, err
 	}
 	slices.SortFunc(form.Pools, nouns.ByName(nouns.Pools.Name))
-	if form.Instances, err = r.suggestedInstances(); err != nil {
+	if form.Instances, err = r.suggestedTargets(); err != nil {
 		return p, err
 	}
 	if i := slices.IndexFunc(form.Pools, func(p api.Pool) bool { return p.Free > 0 }); i >= 0 {
@@ -81,7 +81,17 @@ func createExternalIP(r *request) (outcome, error) {
 	if instance == "" {
 		return externalIPPages.done(r, address, "is reserved"), err
 	}
-	return externalIPPages.done(r, address, "is being attached to "+address.Instance), err
+	return externalIPPages.done(r, address, "is being attached to "+cmp.Or(address.Instance, address.Service)), err
+}
+
+// suggestedTargets are the names of services and instances that an address can be attached to.
+func (r *request) suggestedTargets() ([]string, error) {
+	services, err := r.Client.Services(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	instances, err := r.suggestedInstances()
+	return append(mapped(services[:min(len(services), pageSize)], func(s api.Service) string { return s.Name }), instances...), err
 }
 
 func attachExternalIPForm(r *request) (page, error) {
@@ -92,7 +102,7 @@ func attachExternalIPForm(r *request) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	instances, err := r.suggestedInstances()
+	instances, err := r.suggestedTargets()
 	command := r.command("attach", "external-ip", address.Address.String(), argument(r.text("instance"), "INSTANCE"))
 	return externalIPPages.itemForm(r, "attach", address, command, map[string]any{"Instances": instances}), err
 }
@@ -101,12 +111,12 @@ func attachExternalIP(r *request) (outcome, error) { return attachAddress(r, r.P
 
 func attachAddress(r *request, ref string) (outcome, error) {
 	address, err := r.Client.AttachExternalIP(r.Context(), ref, r.text("instance"))
-	return externalIPPages.done(r, address, "is being attached to "+address.Instance), err
+	return externalIPPages.done(r, address, "is being attached to "+cmp.Or(address.Instance, address.Service)), err
 }
 
 func detachExternalIP(r *request) (outcome, error) {
 	address, err := r.Client.ExternalIP(r.Context(), r.PathValue("ref"))
-	if err = cmp.Or(err, r.sameInstance(address.InstanceID)); err != nil {
+	if err = cmp.Or(err, r.sameInstance(cmp.Or(address.InstanceID, address.ServiceID))); err != nil {
 		return outcome{}, err
 	}
 	address, err = r.Client.DetachExternalIP(r.Context(), r.PathValue("ref"))

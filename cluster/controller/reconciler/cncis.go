@@ -69,6 +69,7 @@ func (r *Reconciler) tendNetworks(view store.Reader, now time.Time) {
 			r.tendAgent(n, a, now)
 			r.configure(n, a, now)
 		}
+		r.tendDrains(n, now)
 		r.tendExternalIPs(n)
 		r.newPaths(view, n, news)
 	}
@@ -211,17 +212,22 @@ func (r *Reconciler) tellUnpublished(n *network, a *agent, ports []payload.Unpub
 	for _, u := range ports {
 		u.Problem = state.Clip(u.Problem)
 		a.unpublished[u] = true
-		instance := n.publisher(u)
-		if told[u] || instance == "" {
+		if told[u] {
 			continue
 		}
+		instance, service := n.publisher(u), n.balancer.publisher(u)
+		message := func(target string) string {
+			return fmt.Sprintf("Port %d of %s is not forwarded to %s: %s; publish another one.", u.Port, a.cnci.Underlay, target, u.Problem)
+		}
 		r.edits = append(r.edits, edit{cost: 1, apply: func(tx store.Tx) (func(), error) {
+			if service != "" {
+				return nil, state.PutEvent(tx, cluster.Event{Severity: cluster.Warning, Tenant: n.subnet.Tenant, Reason: "NotPublished", Message: message("service " + service)})
+			}
 			i, err := state.Instances.Get(tx, instance)
 			if err != nil {
 				return nil, nil // it is gone
 			}
-			message := fmt.Sprintf("Port %d of %s is not forwarded to instance %s: %s; publish another one.", u.Port, a.cnci.Underlay, i.Name, u.Problem)
-			return nil, state.PutEvent(tx, state.InstanceEvent(i, cluster.Warning, "NotPublished", message))
+			return nil, state.PutEvent(tx, state.InstanceEvent(i, cluster.Warning, "NotPublished", message("instance "+i.Name)))
 		}})
 	}
 }

@@ -80,6 +80,9 @@ type Timing struct {
 	CNCIRestart time.Duration
 	// how often nodes are told their paths and asked for their inventory; 60 s
 	Refresh time.Duration
+	// longest wait for a CNCI to drop a backend that is to be stopped or deleted; 5 s
+	Drain  time.Duration
+	Linger time.Duration // further wait once it has; 500 ms
 }
 
 func (t Timing) withDefaults() Timing {
@@ -94,6 +97,7 @@ func (t Timing) withDefaults() Timing {
 		{&t.Answer, 5 * time.Second}, {&t.Poll, 15 * time.Second}, {&t.PlaceAgain, time.Second}, {&t.Queue, 30 * time.Second},
 		{&t.NodeGrace, 30 * time.Second}, {&t.Network, time.Minute},
 		{&t.CNCIIdle, 5 * time.Minute}, {&t.CNCIRestart, 5 * time.Second}, {&t.Refresh, time.Minute},
+		{&t.Drain, 5 * time.Second}, {&t.Linger, 500 * time.Millisecond},
 	} {
 		if *d.value <= 0 {
 			*d.value = d.usual

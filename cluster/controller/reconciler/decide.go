@@ -99,6 +99,7 @@ type surroundings struct {
 	obstacle    string        // why it is not ready
 	tooOld      string        // why its node's version cannot start it
 	settling    time.Time     // nothing may be placed or started before
+	drained     time.Time     // it may get its service's connections until then
 }
 
 const unansweredTries = 3
@@ -230,8 +231,11 @@ func (d decider) start() decision {
 }
 
 // tell sends a command to the instance's node. It resends only after learning that the node never
-// received it.
+// received it. A backend is stopped or deleted only when it is drained.
 func (d decider) tell(a action, what string) decision {
+	if a != start && d.now.Before(d.s.drained) {
+		return decision{wake: d.s.drained}
+	}
 	last := d.m.last
 	if last.action != a || last.generation != d.i.Generation || last.node != d.i.Node || last.sent.IsZero() || last.lost {
 		return d.command(a, d.t.Answer, what)

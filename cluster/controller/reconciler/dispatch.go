@@ -93,7 +93,7 @@ func (m *memory) note(i cluster.Instance, s surroundings, now time.Time) {
 }
 
 func (r *Reconciler) surroundings(view store.Reader, i cluster.Instance) surroundings {
-	s := surroundings{linked: r.linked, behind: r.behind, settling: r.placeable()}
+	s := surroundings{linked: r.linked, behind: r.behind, settling: r.placeable(), drained: r.drainedAt(i)}
 	s.lost, s.unreachable = r.silence(i.Node)
 	if known := r.nodes[i.Node]; known != nil {
 		s.asked, s.asks = known.asked, known.asks

@@ -24,7 +24,7 @@ func (r *Reconciler) observeExternalIP(before, e cluster.ExternalIP, deleted boo
 	had, known := n.external[e.Address]
 	n.external[e.Address] = e
 	n.due = true
-	if !known || had.Attached() != e.Attached() || had.Instance != e.Instance {
+	if !known || had.Attached() != e.Attached() || had.Instance != e.Instance || had.Service != e.Service {
 		n.touch()
 	}
 }
@@ -49,11 +49,19 @@ func (r *Reconciler) observePools(view store.Reader) {
 func (n *network) mappings() (list []payload.Mapping) {
 	for _, address := range slices.SortedFunc(maps.Keys(n.external), netip.Addr.Compare) {
 		e := n.external[address]
-		if internal := state.AddressFor(address, n.endpoints[e.Instance].Addresses); e.Attached() && internal.IsValid() {
+		if internal := n.internal(e); e.Attached() && internal.IsValid() {
 			list = append(list, payload.Mapping{External: address, Internal: internal})
 		}
 	}
 	return list
+}
+
+// internal is the address in the subnet to which an external IP leads; invalid if there is none.
+func (n *network) internal(e cluster.ExternalIP) netip.Addr {
+	if e.Service != "" {
+		return n.balancer.services[e.Service].Address
+	}
+	return state.AddressFor(e.Address, n.endpoints[e.Instance].Addresses)
 }
 
 // tendExternalIPs records the new states of a subnet's external IPs.
@@ -65,7 +73,7 @@ func (r *Reconciler) tendExternalIPs(n *network) {
 		}
 		r.edits = append(r.edits, edit{cost: 2, apply: func(tx store.Tx) (func(), error) {
 			row, err := state.ExternalIPs.Get(tx, e.Address.String())
-			if err != nil || row.State != e.State || row.Instance != e.Instance || row.Reason != e.Reason {
+			if err != nil || row.State != e.State || row.Instance != e.Instance || row.Service != e.Service || row.Reason != e.Reason {
 				return nil, nil // its tenant has changed it meanwhile
 			}
 			return nil, state.SettleExternalIP(tx, row, next, reason)
@@ -77,7 +85,7 @@ func (r *Reconciler) tendExternalIPs(n *network) {
 func (n *network) judge(e cluster.ExternalIP) (now cluster.ExternalIPState, reason string) {
 	held := n.applied != nil && slices.ContainsFunc(n.applied.body.Mappings, func(m payload.Mapping) bool {
 		// and it does not lead to the previous instance any more
-		return m.External == e.Address && (!e.Attached() || m.Internal == state.AddressFor(e.Address, n.endpoints[e.Instance].Addresses))
+		return m.External == e.Address && (!e.Attached() || m.Internal == n.internal(e))
 	})
 	problem, unclaimed := n.unclaimed[e.Address]
 	other := n.unconfirmed(e)

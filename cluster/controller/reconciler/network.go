@@ -24,6 +24,7 @@ type network struct {
 	probes probes
 
 	external map[netip.Addr]cluster.ExternalIP
+	balancer balancer
 
 	due  bool      // something is to be done
 	idle time.Time // when the last address was given back; zero: some are in use
@@ -32,7 +33,8 @@ type network struct {
 // wanted is one configuration of a CNCI.
 type wanted struct {
 	body      payload.CNCI
-	endpoints map[string]bool // by instance
+	endpoints map[string]bool   // by instance
+	members   map[string]member // of services, by instance
 	sent      time.Time
 	tries     int
 }
@@ -47,6 +49,7 @@ func newNetwork() *network {
 func (n *network) clear() {
 	n.endpoints, n.at, n.nodes = map[string]payload.Endpoint{}, map[string]string{}, map[string]int{}
 	n.external = map[netip.Addr]cluster.ExternalIP{}
+	n.balancer.clear()
 	n.probes.wanted = map[string]probed{}
 	n.touch()
 }
@@ -84,6 +87,7 @@ func (n *network) leave(id string) {
 	n.depart(node)
 	delete(n.at, id)
 	delete(n.endpoints, id)
+	n.balancer.forget(id)
 	delete(n.probes.wanted, id)
 	n.touch()
 }
@@ -113,9 +117,7 @@ func (n *network) sites() []string {
 // publisher is the instance to which a port of the CNCI's address leads.
 func (n *network) publisher(port payload.Unpublished) string {
 	for id, host := range n.endpoints {
-		if !port.UDP && host.LoginPort == port.Port || slices.ContainsFunc(host.Ports, func(p payload.EndpointPort) bool {
-			return !p.External && p.Published == port.Port && p.UDP == port.UDP
-		}) {
+		if !port.UDP && host.LoginPort == port.Port || publishes(host.Ports, port) {
 			return id
 		}
 	}
@@ -148,13 +150,13 @@ func (n *network) trouble() string {
 
 // build makes the configuration that the CNCI should have now.
 func (n *network) build(revision uint64, domain string, lent []netip.Prefix) *wanted {
-	w := &wanted{endpoints: map[string]bool{}}
+	w := &wanted{endpoints: map[string]bool{}, members: maps.Clone(n.balancer.members)}
 	w.body = payload.CNCI{
 		Revision: revision, Subnet: n.subnet.ID, Tenant: n.subnet.Tenant, Key: n.subnet.Key,
 		Prefix: n.subnet.Prefix, Gateway: n.subnet.Gateway,
 		Prefix6: n.subnet.Prefix6, Gateway6: n.subnet.Gateway6, Domain: domain,
-		Mappings: n.mappings(), Lent: lent,
 		Probes: n.doubtDead(n.probes.list()), ProbeEpoch: n.probes.epoch,
+		Mappings: n.mappings(), Lent: lent, Services: n.balancer.list(),
 	}
 	for _, id := range slices.Sorted(maps.Keys(n.endpoints)) {
 		w.endpoints[id] = true
@@ -168,5 +170,6 @@ func (n *network) build(revision uint64, domain string, lent []netip.Prefix) *wa
 func (w *wanted) equal(o *wanted) bool {
 	return o != nil && w.body.Standby == o.body.Standby && sameProbes(w.body, o.body) && w.body.Prefix6 == o.body.Prefix6 && maps.Equal(w.endpoints, o.endpoints) &&
 		slices.Equal(w.body.Mappings, o.body.Mappings) && slices.Equal(w.body.Lent, o.body.Lent) && slices.Equal(w.body.Machines, o.body.Machines) &&
+		slices.EqualFunc(w.body.Services, o.body.Services, payload.Service.Equal) &&
 		slices.EqualFunc(w.body.Endpoints, o.body.Endpoints, func(a, b payload.Endpoint) bool { return slices.Equal(a.Ports, b.Ports) })
 }

@@ -35,6 +35,9 @@ func (r *Reconciler) observe(ctx context.Context, batch store.Commit) {
 			r.observeSubnet(row.New)
 		}
 	}
+	for row := range state.Services.Changes(batch) {
+		r.observeService(row.Old, row.New, row.Deleted)
+	}
 	for row := range state.Instances.Changes(batch) {
 		r.observeInstance(row.Old, row.New, row.Deleted)
 		r.wakeVolumes(row.Old, row.New)
@@ -103,6 +106,9 @@ func (r *Reconciler) resync(view store.Reader) {
 	for node := range state.Nodes.All(view) {
 		r.observeNode(node)
 	}
+	for service := range state.Services.All(view) {
+		r.observeService(cluster.Service{}, service, false)
+	}
 	for instance := range state.Instances.All(view) {
 		r.observeInstance(cluster.Instance{}, instance, false)
 	}
@@ -150,6 +156,7 @@ func (r *Reconciler) observeInstance(before, i cluster.Instance, deleted bool) {
 		r.wakeScheduled(n)
 	default:
 		n.join(i)
+		r.observeMember(n, before, i)
 		n.observeProbe(i)
 	}
 }

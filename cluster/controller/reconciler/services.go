@@ -1,0 +1,156 @@
+package reconciler
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/payload"
+)
+
+// balancer is what a subnet's CNCI must know of services.
+type balancer struct {
+	services map[string]payload.Service // by id, without their instances
+	members  map[string]member          // by instance
+	// drains are the former members that may still get connections, with the time from which they
+	// may be stopped.
+	drains map[string]time.Time
+}
+
+// member is an instance of a service that runs, and is to keep running.
+type member struct {
+	service   string
+	address   netip.Addr
+	candidate bool // its health command passes, or it has none
+}
+
+// clear forgets what follows from the store. Drains keep their times.
+func (b *balancer) clear() {
+	b.services, b.members = map[string]payload.Service{}, map[string]member{}
+	if b.drains == nil {
+		b.drains = map[string]time.Time{}
+	}
+}
+
+// observeService follows the row of a service, whose subnet never changes.
+func (r *Reconciler) observeService(before, s cluster.Service, deleted bool) {
+	if n := r.networks[before.Subnet]; n != nil && deleted {
+		delete(n.balancer.services, before.ID)
+		n.touch()
+	}
+	n := r.networks[s.Subnet]
+	if n == nil || deleted {
+		return
+	}
+	next := payload.Service{Name: s.Name, Address: s.Address, Single: s.Spec.Count == 1, Ports: state.ServicePorts(s)}
+	if !next.Equal(n.balancer.services[s.ID]) {
+		n.balancer.services[s.ID] = next
+		n.touch()
+	}
+}
+
+// observeMember follows the row of one of a subnet's instances. before is zero at a resync, when
+// the CNCI may still have any instance that is on its way out.
+func (r *Reconciler) observeMember(n *network, before, i cluster.Instance) {
+	if i.Service == "" {
+		return
+	}
+	b := &n.balancer
+	was, known := b.members[i.ID]
+	if state.Runs(i) && !i.Retired {
+		m := member{i.Service, state.IPv4Of(i.Addresses), !i.ChecksByCommand() || i.Check.Status == cluster.HealthPassing}
+		if b.members[i.ID] = m; m != was {
+			delete(b.drains, i.ID)
+			n.touch()
+		}
+		return
+	}
+	if known {
+		delete(b.members, i.ID)
+		n.touch()
+	}
+	mayRun := i.State == cluster.Active || i.State == cluster.Stopping || i.State == cluster.Deleting
+	if _, draining := b.drains[i.ID]; mayRun && !draining && (known || before.ID == "") {
+		b.drains[i.ID] = time.Now().Add(r.timing.Drain)
+	}
+}
+
+// forget forgets an instance whose row was deleted.
+func (b *balancer) forget(instance string) {
+	delete(b.members, instance)
+	delete(b.drains, instance)
+}
+
+// list returns the services with their instances, in a fixed order.
+func (b *balancer) list() []payload.Service {
+	services := maps.Clone(b.services)
+	for _, m := range b.members {
+		s, known := services[m.service]
+		if !known {
+			continue
+		}
+		if m.candidate {
+			s.Candidates = append(s.Candidates, m.address)
+		} else {
+			s.Unready = append(s.Unready, m.address)
+		}
+		services[m.service] = s
+	}
+	for _, s := range services {
+		slices.SortFunc(s.Candidates, netip.Addr.Compare)
+		slices.SortFunc(s.Unready, netip.Addr.Compare)
+	}
+	return slices.SortedFunc(maps.Values(services), func(a, b payload.Service) int { return a.Address.Compare(b.Address) })
+}
+
+// tendDrains shortens the drains of instances that the serving CNCI has dropped. They linger for a
+// moment: a connection that was balanced just before may not have sent its request yet, and a
+// server that is stopped resets it.
+func (r *Reconciler) tendDrains(n *network, now time.Time) {
+	soon := now.Add(r.timing.Linger)
+	for id, until := range n.balancer.drains {
+		switch {
+		case !now.Before(until):
+			delete(n.balancer.drains, id)
+		case until.After(soon) && n.applied != nil && !n.applied.balances(id) && !n.flight.balances(id):
+			n.balancer.drains[id] = soon
+			r.dirty[id] = true
+		}
+	}
+}
+
+// balances reports whether a configuration, which may be nil, sends connections to an instance.
+func (w *wanted) balances(instance string) bool {
+	return w != nil && w.members[instance].service != ""
+}
+
+// drainedAt is when an instance may be stopped or deleted; zero is at once.
+func (r *Reconciler) drainedAt(i cluster.Instance) time.Time {
+	n := r.networks[i.Subnet]
+	if n == nil || i.Service == "" {
+		return noTime
+	}
+	if _, is := n.balancer.members[i.ID]; is { // the row is newer than what was observed
+		return time.Now().Add(r.timing.Drain)
+	}
+	return n.balancer.drains[i.ID]
+}
+
+// publisher is the service to which a port of the CNCI's address leads; empty if there is none.
+func (b *balancer) publisher(port payload.Unpublished) (name string) {
+	for _, s := range b.services {
+		if publishes(s.Ports, port) {
+			return s.Name
+		}
+	}
+	return ""
+}
+
+func publishes(ports []payload.EndpointPort, port payload.Unpublished) bool {
+	return slices.ContainsFunc(ports, func(p payload.EndpointPort) bool {
+		return !p.External && p.Published == port.Port && p.UDP == port.UDP
+	})
+}
