@@ -95,6 +95,7 @@ type fakeAgent struct {
 	underlay netip.Addr
 	mappings []payload.Mapping                 // applied
 	ports    map[string][]payload.EndpointPort // applied, by names of hosts
+	services []payload.Service                 // applied
 }
 
 func newFakeCluster(ctx context.Context) *fakeCluster {
@@ -568,7 +569,7 @@ func (f *fakeCluster) applied(id string, agent *fakeAgent, wanted payload.CNCI) 
 		}
 		if wanted.Revision > agent.revision && f.problem == "" {
 			agent.revision, agent.hosts, agent.mappings = wanted.Revision, len(wanted.Endpoints), wanted.Mappings
-			agent.ports = f.portsOf(wanted.Endpoints)
+			agent.ports, agent.services = f.portsOf(wanted.Endpoints), wanted.Services
 		}
 		if node := f.nodes[agent.node]; node.connected || node.agentsLive {
 			f.agentReport(id, agent, false)

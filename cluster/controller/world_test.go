@@ -278,6 +278,9 @@ func checkTenant(t *testing.T, r store.Reader, tenant cluster.Tenant) {
 		names[i.Name] = true
 		addresses[i.Subnet]++
 	}
+	for s := range state.Services.By(r, state.ByTenant, tenant.ID) {
+		addresses[s.Subnet]++
+	}
 	for range state.ExternalIPs.By(r, state.ByTenant, tenant.ID) {
 		sum.ExternalIPs++
 	}

@@ -71,7 +71,7 @@ func networkMap(r *request) (page, error) {
 			}
 		}
 		for _, ip := range external {
-			if slices.ContainsFunc(s.Hosts, func(h host) bool { return h.ID == ip.InstanceID }) {
+			if slices.ContainsFunc(s.Hosts, func(h host) bool { return h.ID == ip.InstanceID || ip.ServiceID != "" && h.Service == ip.Service }) {
 				s.ExternalIPs = append(s.ExternalIPs, ip)
 			}
 		}

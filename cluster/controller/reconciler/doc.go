@@ -28,4 +28,6 @@
 //     restore; a second copy is stopped as soon as its node reports it.
 //   - An external IP is mapped to another instance only when the CNCI that had it has let it go, or
 //     is gone itself.
+//   - An instance of a service is stopped or deleted only after its CNCI has dropped it from the
+//     balancer, or has had Timing.Drain to do so.
 package reconciler
