@@ -277,7 +277,7 @@ func inputRules(wanted CNCI) []Rule {
 		{"dns", fmt.Sprintf(`iifname "%s" ip daddr %s udp dport 53 accept`, SubnetLink, gateway)},
 		{"dns", fmt.Sprintf(`iifname "%s" ip daddr %s tcp dport 53 accept`, SubnetLink, gateway)},
 		{"echo", fmt.Sprintf(`iifname "%s" ip daddr %s icmp type echo-request accept`, SubnetLink, gateway)},
-		{"probed", fmt.Sprintf(`iifname "%s" ip daddr %s ct direction reply accept`, SubnetLink, gateway)},
+		{"probed", fmt.Sprintf(`iifname "%s" ip daddr %s ct state established accept`, SubnetLink, gateway)},
 		{Refused, fmt.Sprintf(`iifname "%s" counter drop`, SubnetLink)},
 		{"back", `ct state established,related accept`},
 		{"echo", fmt.Sprintf(`iifname "%s" icmp type echo-request accept`, Underlay)},
