@@ -55,7 +55,11 @@ type shownInstance struct {
 }
 
 // LoadManifest reads a manifest.
-func LoadManifest(name string) (Manifest, error) { return load(name, ParseManifest) }
+func LoadManifest(name string) (Manifest, error) {
+	var files Files
+	err := files.Load(name)
+	return files.Manifest, err
+}
 
 // ReadManifest reads a manifest from a stream; name is used in messages.
 func ReadManifest(name string, r io.Reader) (Manifest, error) {
@@ -81,6 +85,7 @@ type reading struct {
 	*Files
 	name      string
 	onDisk    bool
+	side      sideFiles
 	malformed yamlfile.Problems // of keys and types; values are not judged after one
 	problems  yamlfile.Problems // of values
 }
@@ -103,6 +108,9 @@ func (f *Files) add(name string, data []byte, onDisk bool) error {
 		return err
 	}
 	r := &reading{Files: f, name: name, onDisk: onDisk}
+	if onDisk {
+		r.side = beside(name)
+	}
 	if f.workloadFiles == nil {
 		f.workloadFiles, f.instanceFiles = map[workloadKey]string{}, map[string]string{}
 	}
@@ -229,7 +237,7 @@ func (r *reading) workload(file workloadFile, in part) {
 	if len(r.malformed) > 0 || r.stopped() {
 		return
 	}
-	r.addWorkload(file.workload(strings.TrimPrefix(in.path+".", "."), in.places), in)
+	r.addWorkload(file.workload(strings.TrimPrefix(in.path+".", "."), in.places, r.side), in)
 }
 
 func (r *reading) addWorkload(w Workload, in part) {

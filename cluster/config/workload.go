@@ -30,6 +30,8 @@ type workloadFile struct {
 	Ports     []workloadPort       `yaml:"ports" like:"{port: 80, published: 8080}"`
 	Volumes   []cluster.VolumeSpec `yaml:"volumes" like:"{volume: data, target: /data}"`
 	StopGrace grace                `yaml:"stop_grace"`
+	EnvFile   []string             `yaml:"env_file" single:"true"`
+	Files     []workloadFileItem   `yaml:"files" like:"{source: app.conf, target: /etc/app.conf}"`
 
 	Shown yamlfile.Ignored `yaml:"id tenant created"` // what `ciao show workload` adds
 }
@@ -52,7 +54,9 @@ type workloadPort struct {
 }
 
 // LoadWorkload reads a workload file.
-func LoadWorkload(name string) (Workload, error) { return load(name, ParseWorkload) }
+func LoadWorkload(name string) (Workload, error) {
+	return load(name, func(name string, data []byte) (Workload, error) { return parseWorkload(name, data, beside(name)) })
+}
 
 // ReadWorkload reads a workload file from a stream; name is used in messages.
 func ReadWorkload(name string, r io.Reader) (Workload, error) {
@@ -60,7 +64,11 @@ func ReadWorkload(name string, r io.Reader) (Workload, error) {
 }
 
 // LoadWorkloads reads all workloads of a file.
-func LoadWorkloads(name string) ([]Workload, error) { return load(name, ParseWorkloads) }
+func LoadWorkloads(name string) ([]Workload, error) {
+	files := &Files{OnlyWorkloads: true}
+	err := files.Load(name)
+	return files.Workloads, err
+}
 
 // ReadWorkloads reads all workloads of a stream; name is used in messages.
 func ReadWorkloads(name string, r io.Reader) ([]Workload, error) {
@@ -68,7 +76,9 @@ func ReadWorkloads(name string, r io.Reader) ([]Workload, error) {
 }
 
 // ParseWorkload reads a workload file from memory; name is used in messages.
-func ParseWorkload(name string, data []byte) (Workload, error) {
+func ParseWorkload(name string, data []byte) (Workload, error) { return parseWorkload(name, data, "") }
+
+func parseWorkload(name string, data []byte, side sideFiles) (Workload, error) {
 	document, err := parseOne(name, data)
 	if err != nil {
 		return Workload{}, err
@@ -78,15 +88,16 @@ func ParseWorkload(name string, data []byte) (Workload, error) {
 	if err != nil {
 		return Workload{}, invalid(name, err)
 	}
-	workload := file.workload("", places)
+	workload := file.workload("", places, side)
 	if err := workload.validate(); err != nil {
 		return Workload{}, locate(name, places, err)
 	}
 	return workload, nil
 }
 
-// workload fills in defaults; at is the workload's position in the file.
-func (f workloadFile) workload(at string, places yamlfile.Places) Workload {
+// workload fills in defaults and reads the files that the workload names; at is its position in
+// the file.
+func (f workloadFile) workload(at string, places yamlfile.Places, side sideFiles) Workload {
 	visibility := f.Visibility
 	if visibility == "" {
 		visibility = cluster.Private
@@ -96,6 +107,8 @@ func (f workloadFile) workload(at string, places yamlfile.Places) Workload {
 	spec.Entrypoint, spec.Ports, spec.Volumes, spec.StopGrace = f.entrypoint(shown), f.ports(), f.Volumes, cluster.Duration(f.StopGrace)
 	w := Workload{Name: f.Name, Visibility: visibility, Spec: spec.WithDefaults()}
 	f.checkPorts(&w.problems)
+	w.addEnvFiles(f.EnvFile, side)
+	w.addFiles(f.Files, side, func(path string) bool { _, written := places[at+path]; return written })
 	keepZeros(places, at+"requirements", reflect.ValueOf(f.Requirements), reflect.ValueOf(&w.Spec.Requirements).Elem())
 	return w
 }

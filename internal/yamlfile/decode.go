@@ -32,6 +32,7 @@ type decoder struct {
 //	want:"a number from 1 to 65535"   what a wrong value is answered with
 //	null:"text"                       null is text here, and not a key that was left out
 //	like:"{port: 80}"                 an item of the list, for those who write something else
+//	single:"true"                     one item of the list may be written without the list
 //
 // The error is of type [Problems]; with one, the struct is filled in part and must not be used.
 func (d Document) Decode(into any) (Places, error) {
@@ -89,8 +90,9 @@ func (d Document) Place() Place { return placeOf(d.root) }
 
 // hints are what a field's tag says about wrong values.
 type hints struct {
-	want string // in words
-	like string // an item of a list
+	want   string // in words
+	like   string // an item of a list
+	single bool   // a scalar stands for a list of one
 }
 
 // value reads a node whose aliases were followed; at is where it, or its alias, was written.
@@ -124,6 +126,11 @@ func (d *decoder) value(n *yaml.Node, at Place, path string, into reflect.Value,
 			d.names(n, path, into)
 		}
 	case reflect.Slice:
+		if hint.single && n.Kind == yaml.ScalarNode {
+			into.Set(reflect.MakeSlice(into.Type(), 1, 1))
+			d.element(n, at, path+"[0]", into.Index(0), hints{})
+			return
+		}
 		if !d.is(n, yaml.SequenceNode, at, path, want, "a list, such as ["+cmp.Or(hint.like, "a, b")+"]") {
 			return
 		}
@@ -178,7 +185,7 @@ func (d *decoder) fields(n *yaml.Node, path string, into reflect.Value) {
 		case field.Type.Kind() == reflect.String && d.slipped(e.value, e.at, join(path, e.key), bareAnchor, bareTag, bareComment):
 		case e.value.Kind == yaml.ScalarNode && e.value.Style == 0 && isNull(e.value.Value, field):
 		default:
-			d.value(e.value, e.at, join(path, e.key), into.FieldByIndex(field.Index), hints{field.Tag.Get("want"), field.Tag.Get("like")})
+			d.value(e.value, e.at, join(path, e.key), into.FieldByIndex(field.Index), hints{field.Tag.Get("want"), field.Tag.Get("like"), field.Tag.Get("single") != ""})
 		}
 	}
 }

@@ -1,0 +1,143 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/yamlfile"
+)
+
+// maxEnvFiles bounds the env files of a workload.
+const maxEnvFiles = 32
+
+// workloadFileItem is an item of a workload's files. It has content, or the name of a file with it.
+type workloadFileItem struct {
+	Source  string `yaml:"source"`
+	Content string `yaml:"content" null:"text"`
+	Base64  bool   `yaml:"base64"`
+	Target  string `yaml:"target"`
+	Mode    string `yaml:"mode"`
+}
+
+// sideFiles reads the files that a workload file refers to. It is the directory of that file. The
+// zero value reads nothing: it stands for text from a stream or from the web UI, which must not
+// reach the files of the machine that parses it.
+type sideFiles string
+
+// beside returns the side files of a file that was opened by name. A name for a stream, such as
+// /dev/stdin or that of a process substitution, has none.
+func beside(name string) sideFiles {
+	directory, err := filepath.Abs(filepath.Dir(name))
+	if err != nil || directory == "/dev" || directory == "/dev/fd" || strings.HasPrefix(directory, "/proc/") {
+		return ""
+	}
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	return sideFiles(filepath.Dir(name))
+}
+
+// read returns a regular file of at most limit bytes, and its path for messages. The error is a
+// sentence for the key that names the file; instead is what to write in a stream.
+func (s sideFiles) read(name string, limit int64, instead string) (path string, data []byte, err error) {
+	switch path = filepath.FromSlash(name); {
+	case s == "":
+		return "", nil, fmt.Errorf("only a workload in a file on disk can refer to other files; give that file's path to `ciao`, or use %s", instead)
+	case name == "":
+		return "", nil, errors.New("is empty; name a file")
+	case !filepath.IsAbs(path):
+		path = filepath.Join(string(s), path)
+	}
+	switch data, err = readRegular(path, limit+1); {
+	case errors.Is(err, fs.ErrNotExist):
+		err = fmt.Errorf("there is no file %s; a relative path begins at the directory of this file", path)
+	case int64(len(data)) > limit:
+		err = fmt.Errorf("%s has more than %d KiB; put large files into the image or a volume", path, limit>>10)
+	}
+	return path, data, err
+}
+
+// readRegular does not open anything else, because a pipe or a device could block.
+func readRegular(path string, limit int64) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s is not a regular file; name each file by itself", path)
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return io.ReadAll(io.LimitReader(file, limit))
+}
+
+// addEnvFiles merges env files into the environment. Later files override earlier ones, and the
+// workload's own variables override all.
+func (w *Workload) addEnvFiles(names []string, from sideFiles) {
+	if len(names) > maxEnvFiles {
+		w.problems.Add("env_file", "must be at most %d files", maxEnvFiles)
+		return
+	}
+	merged := map[string]string{}
+	for n, name := range names {
+		at := fmt.Sprintf("env_file[%d]", n)
+		path, data, err := from.read(name, MaxFile, "environment")
+		if err != nil {
+			w.problems.Add(at, "%s", err)
+			continue
+		}
+		variables, problems := parseEnvFile(data)
+		for _, v := range variables {
+			if len(problems) > yamlfile.MaxProblems || len(merged) > cluster.MaxEnvironment {
+				break // it is refused in any case
+			}
+			if _, overridden := w.Spec.Environment[v.Name]; overridden {
+				continue
+			}
+			// Check it here, where its line is known.
+			_, err := cluster.WorkloadSpec{Kind: w.Spec.Kind}.WithEnvironment(map[string]string{v.Name: v.Value})
+			if found, bad := errors.AsType[cluster.Problems](err); bad {
+				problems = append(problems, fmt.Sprintf("line %d: %s: %s", v.Line, v.Name, found[0].Problem))
+				continue
+			}
+			merged[v.Name] = v.Value
+		}
+		for _, problem := range problems {
+			w.problems.Add(at, "%s: %s", path, problem)
+		}
+	}
+	if len(merged) > 0 {
+		maps.Copy(merged, w.Spec.Environment)
+		w.Spec.Environment = merged
+	}
+}
+
+// addFiles reads the workload's files; written reports whether the file has a key.
+func (w *Workload) addFiles(items []workloadFileItem, from sideFiles, written func(path string) bool) {
+	if len(items) > cluster.MaxFiles {
+		w.problems.Add("files", "must be at most %d", cluster.MaxFiles)
+		return
+	}
+	for n, item := range items {
+		at := fmt.Sprintf("files[%d]", n)
+		file := cluster.File{Target: item.Target, Content: item.Content, Base64: item.Base64, Mode: item.Mode}
+		switch hasSource, hasContent := written(at+".source"), written(at+".content"); {
+		case hasSource && (hasContent || item.Base64):
+			w.problems.Add(at+".source", "excludes content and base64; remove either")
+		case hasSource:
+			_, data, err := from.read(item.Source, cluster.MaxFileBytes, "content")
+			if w.problems.AddIf(err != nil, at+".source", "%s", err); err == nil {
+				file.SetBytes(data)
+			}
+		case !hasContent && !written("created"): // `ciao show workload` omits empty content
+			w.problems.Add(at, `needs source or content; write content: "" for an empty file`)
+		}
+		w.Spec.Files = append(w.Spec.Files, file)
+	}
+}
