@@ -43,6 +43,9 @@ type Seed struct {
 	// knows. Without any, the machine gets the template seed/user-data.yaml.
 	UserData []byte
 
+	// VendorData is what the cloud adds to UserData, in any of the same forms. It is optional.
+	VendorData []byte
+
 	// Accepted says that UserData was validated when it was stored, perhaps by an earlier release
 	// with other rules. [Write] does not validate it again.
 	Accepted bool
@@ -104,6 +107,9 @@ func (s Seed) files() (map[string]string, error) {
 		if files[name], err = templates.Render("seed/"+name+".yaml", s); err != nil {
 			return nil, err
 		}
+	}
+	if len(s.VendorData) > 0 {
+		files["vendor-data"] = string(s.VendorData)
 	}
 	s.UserData = []byte(files["user-data"])
 	return files, s.check()

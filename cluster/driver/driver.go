@@ -32,6 +32,10 @@ type Instance struct {
 	Image *Image
 	// in order; a newer generation may have others
 	Volumes []Volume
+	// Secrets is a directory in memory with a world-readable file for each of Spec.Secrets; empty
+	// without any. It is the same in every generation, and is filled from Create to the last run.
+	// The driver shows it at cluster.SecretsDirectory, and must not copy it to a disk.
+	Secrets string `json:",omitempty"`
 }
 
 // Image is the content of an uploaded image on the node. The file never changes, is readable by

@@ -24,6 +24,17 @@ func (d *Driver) Create(ctx context.Context, instance driver.Instance, progress 
 	if progress == nil {
 		progress = func(string, string) {}
 	}
+	// The engine refuses a mount without a source, but only the container can tell who its user is.
+	if err := driver.WriteFiles(instance, 0, 0); err != nil {
+		return driver.Classify(err)
+	}
+	if err := d.create(ctx, instance, progress); err != nil {
+		return err
+	}
+	return d.giveFiles(ctx, instance)
+}
+
+func (d *Driver) create(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
 	doing := "create the container of instance " + instance.Name
 	if err := d.awaitPending(ctx, instance.ID); err != nil {
 		return classify(doing, err)
@@ -68,7 +79,7 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 		progress("create", "making the container")
 	}
 	host := hostConfig(instance, on)
-	host.Mounts = mounts
+	host.Mounts = append(mounts, configurationMounts(instance)...)
 	networks := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{on: endpoint(instance, "")}}
 	return d.request(ctx, instance.ID, d.engineConfig(instance, reference), host, networks)
 }
@@ -153,7 +164,7 @@ func (d *Driver) adopt(ctx context.Context, instance driver.Instance, on string,
 			return false, err
 		}
 	}
-	if !sameVolumes(found, instance) {
+	if !sameVolumes(found, instance) || !sameConfiguration(found, instance) {
 		progress("volume", "saving the container's files")
 		return false, d.retire(ctx, instance, found)
 	}

@@ -22,6 +22,9 @@ func explainStart(err error) error {
 	if found := noUser.FindStringSubmatch(err.Error()); found != nil {
 		return unknownUser(found[1])
 	}
+	if refusal := misplacedConfiguration(err); refusal != nil {
+		return refusal
+	}
 	switch found := noDirectory.FindStringSubmatch(err.Error()); {
 	case found == nil:
 		return missingProgram(err)

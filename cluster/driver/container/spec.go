@@ -51,7 +51,7 @@ func check(instance driver.Instance) error {
 		return fmt.Errorf("container of instance %s: %w", instance.ID, err)
 	}
 	if instance.Spec.NeedsPrivilege() && !instance.Privileged {
-		return fmt.Errorf("instance %s: the tenant is not allowed to run privileged containers; an operator can allow it: %w", instance.Name, cluster.ErrPermission)
+		return fmt.Errorf("instance %s: the tenant is not allowed to run privileged containers, or to add capabilities beyond the default set; an operator can allow it: %w", instance.Name, cluster.ErrPermission)
 	}
 	return nil
 }
@@ -83,8 +83,8 @@ func (d *Driver) engineConfig(instance driver.Instance, from string) *container.
 	}
 }
 
-// hostConfig is what the container may use of the node. It has the engine's usual capabilities,
-// because tenants expect ping. The port drops forged frames.
+// hostConfig is what the container may use of the node. By default it has the engine's usual
+// capabilities, because tenants expect ping. The port drops forged frames.
 func hostConfig(instance driver.Instance, networkID string) *container.HostConfig {
 	spec, memory, pids := instance.Spec, driver.MemoryLimit(instance.Spec.Requirements), instance.Spec.Requirements.Pids
 	// An overcommitted node may promise more CPUs than it has, but the engine refuses such a limit.
@@ -94,12 +94,16 @@ func hostConfig(instance driver.Instance, networkID string) *container.HostConfi
 		Privileged:  spec.Privileged,
 		SecurityOpt: []string{"no-new-privileges"},
 		LogConfig:   logConfig(),
+		ShmSize:     spec.ShmBytes(),
 		Resources: container.Resources{
 			Memory:     memory,
 			MemorySwap: memory, // memory and swap together, so there is no swap
 			NanoCPUs:   int64(cpu) * 1e6,
 			PidsLimit:  &pids,
 		},
+	}
+	if spec.Capabilities != nil {
+		host.CapAdd, host.CapDrop = spec.Capabilities.Add, spec.Capabilities.Drop
 	}
 	if spec.Init { // otherwise the engine's default applies
 		host.Init = &spec.Init

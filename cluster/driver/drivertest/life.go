@@ -126,6 +126,10 @@ func privileged(s *suite) {
 	instance := s.instance()
 	instance.Spec.Privileged = true
 	s.refused("create a privileged instance without permission", s.Driver.Create(s.ctx, instance, nil), cluster.ErrPermission)
+	if instance.Kind == cluster.KindContainer {
+		instance.Spec.Privileged, instance.Spec.Capabilities = false, &cluster.Capabilities{Add: []string{"SYS_ADMIN"}}
+		s.refused("add SYS_ADMIN without permission", s.Driver.Create(s.ctx, instance, nil), cluster.ErrPermission)
+	}
 	s.is(instance, driver.Absent)
 }
 

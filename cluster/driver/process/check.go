@@ -37,9 +37,13 @@ func (d *Driver) prepare(ctx context.Context, c carrier, instance driver.Instanc
 		}
 	}
 	unfilled := toFill(before)
+	var configuration []driver.Volume
+	if err == nil {
+		configuration, err = configurationOf(c, instance)
+	}
 	if err == nil {
 		// A volume that is about to be filled will have the files that it covers.
-		err = described.identify(v.with(slices.DeleteFunc(slices.Clone(instance.Volumes), unfilled)))
+		err = described.identify(v.with(slices.DeleteFunc(slices.Clone(instance.Volumes), unfilled)).with(accountFiles(configuration)))
 	}
 	if err == nil && spec.Image == "" {
 		err = d.furnish(v, described)
@@ -47,6 +51,10 @@ func (d *Driver) prepare(ctx context.Context, c carrier, instance driver.Instanc
 	if err == nil {
 		v, err = arrangeVolumes(ctx, v, described, unfilled)
 		described.Mounted = v.volumes
+	}
+	if err == nil {
+		described.Bound, err = arrangeConfiguration(v, configuration)
+		v = v.with(described.Bound)
 	}
 	if err == nil {
 		err = v.directory(spec.Directory)

@@ -61,7 +61,7 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 	defer os.Remove(log.Name())
 	defer log.Close()
 	arguments := append(d.options(c, log.Name()), "exec")
-	v := view{root: c.File("root"), shared: d.shared(described.Spec), volumes: described.mounted()}
+	v := view{root: c.File("root"), shared: d.shared(described.Spec), volumes: described.mounted()}.with(described.Bound)
 	direct := e.Stdin != nil && !e.TTY && v.executable(shell) == nil
 	switch {
 	case e.TTY:

@@ -12,6 +12,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
@@ -21,15 +22,7 @@ const (
 	cpuPeriod = 100_000     // microseconds
 
 	maxOpenFiles = 1 << 20
-	minShm       = 64 << 20 // bytes of /dev/shm, as in a container
 )
-
-// privileges are the capabilities of a privileged process: the same as the Docker Engine gives
-// every container.
-var privileges = []string{
-	"CAP_AUDIT_WRITE", "CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FOWNER", "CAP_FSETID", "CAP_KILL", "CAP_MKNOD", "CAP_NET_BIND_SERVICE",
-	"CAP_NET_RAW", "CAP_SETFCAP", "CAP_SETGID", "CAP_SETPCAP", "CAP_SETUID", "CAP_SYS_CHROOT",
-}
 
 // spec is the runtime's configuration. home is where the node's control groups are.
 func (d *Driver) spec(c carrier, described description, home string) (*specs.Spec, error) {
@@ -72,6 +65,7 @@ func (d *Driver) process(described description) *specs.Process {
 		Rlimits:         rlimits(),
 	}
 	if described.Spec.Privileged {
+		privileges := cluster.DefaultCapabilities()
 		process.NoNewPrivileges = false
 		process.Capabilities = &specs.LinuxCapabilities{Bounding: privileges, Effective: privileges, Permitted: privileges}
 	}
@@ -132,10 +126,11 @@ func resources(described description) *specs.LinuxResources {
 }
 
 // mounts are, in this order, the kernel's own file systems, the process's private ones, the node's
-// shared paths, the volumes, and the files that describe its network.
+// shared paths, the volumes, the files that describe its network, and the workload's files and
+// secrets.
 func (d *Driver) mounts(c carrier, described description) ([]specs.Mount, error) {
 	hidden := []string{"nosuid", "noexec", "nodev"}
-	shm := fmt.Sprintf("size=%d", max(minShm, tmpfsSize(described.Spec.Requirements)))
+	shm := fmt.Sprintf("size=%d", described.Spec.ShmBytes())
 	mounts := []specs.Mount{
 		{Destination: "/proc", Type: "proc", Source: "proc", Options: hidden},
 		{Destination: "/dev", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "strictatime", "mode=755", "size=64k"}},
@@ -164,7 +159,8 @@ func (d *Driver) mounts(c carrier, described description) ([]specs.Mount, error)
 		// root may edit them until the next start, as in a container
 		mounts = append(mounts, specs.Mount{Destination: "/etc/" + name, Type: "bind", Source: c.File(name), Options: []string{"bind", "nosuid", "nodev"}})
 	}
-	return mounts, nil
+	configuration, err := configurationMounts(c, described)
+	return append(mounts, configuration...), err
 }
 
 // readable mounts a file or directory of the node for reading, without anything mounted below it.

@@ -33,7 +33,9 @@ type description struct {
 	Home   string   `json:"home"`
 	// Mounted are the volumes in mount order, with the links in their targets resolved.
 	Mounted []driver.Volume `json:"mounted,omitempty"`
-	Layout  int             `json:"layout,omitempty"`
+	// Bound are the workload's files and secrets, likewise.
+	Bound  []driver.Volume `json:"bound,omitempty"`
+	Layout int             `json:"layout,omitempty"`
 	// TmpOnDisk keeps what a process with an image stored in /tmp under layout 0.
 	TmpOnDisk bool `json:"tmp_on_disk,omitempty"`
 }

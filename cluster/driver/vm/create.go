@@ -57,7 +57,7 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 	described := description{
 		Generation: instance.Generation, Tenant: instance.Tenant, Name: instance.Name, VCPUs: instance.Spec.Requirements.VCPUs,
 		MemoryMiB: instance.Spec.Requirements.MemoryMiB, Pids: instance.Spec.Requirements.Pids, Firmware: instance.Spec.Firmware, Base: before.Base,
-		Port: instance.Network.Port, MAC: instance.Network.MAC, Volumes: instance.Volumes,
+		Port: instance.Network.Port, MAC: instance.Network.MAC, Volumes: instance.Volumes, Secrets: instance.Secrets,
 	}
 	if err := reachable(instance.Volumes); err != nil {
 		return err
@@ -73,7 +73,11 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 	if err := makeVariables(c, instance.Spec.Firmware); err != nil {
 		return err
 	}
-	if err := seed.Write(c.File(seedFile), seedOf(instance)); errors.As(err, new(*fs.PathError)) || errors.As(err, new(*os.LinkError)) {
+	configured, err := configure(seedOf(instance), instance.Spec)
+	if err != nil {
+		return fmt.Errorf("%w: %w", cluster.ErrInvalid, err)
+	}
+	if err := seed.Write(c.File(seedFile), configured); errors.As(err, new(*fs.PathError)) || errors.As(err, new(*os.LinkError)) {
 		return err // of the write
 	} else if err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrInvalid, err)

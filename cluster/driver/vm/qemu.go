@@ -77,6 +77,11 @@ func (c carrier) open(described description, accelerator qemu.Accelerator, tap *
 		disk.Removable = !described.boots(v.ID)
 		m.Disks = append(m.Disks, disk)
 	}
+	if described.Secrets != "" {
+		errs = append(errs, withSecretsDisk(described.Secrets, func(path string) {
+			m.Disks = append(m.Disks, qemu.Disk{Path: open(path, os.O_RDONLY), Format: "raw", Flat: true, Serial: secretsSerial, ReadOnly: true})
+		}))
+	}
 	m.Seed = file(seedFile, os.O_RDONLY)
 	if described.Firmware == cluster.UEFI {
 		parts, err := findUEFI()

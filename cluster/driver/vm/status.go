@@ -41,6 +41,7 @@ type description struct {
 	Port    string          `json:"port,omitempty"`
 	MAC     string          `json:"mac,omitempty"`
 	Volumes []driver.Volume `json:"volumes,omitempty"`
+	Secrets string          `json:"secrets,omitempty"` // their directory
 }
 
 // threads is how many processors the guest sees.
