@@ -108,7 +108,7 @@ func (s *Setup) removeContainers(ctx context.Context) error {
 // removeProcesses removes what nodes have of instances that are processes.
 func (s *Setup) removeProcesses(ctx context.Context) error {
 	return s.eachNode(func(id string, n node) error {
-		return s.remains(id, n).Carriers(func(c install.Carriers) error { return c.Clean(ctx) })
+		return s.remains(id, n).Instances(ctx)
 	})
 }
 

@@ -151,7 +151,7 @@ func (s *Setup) haltNode(ctx context.Context, n node, id string) error {
 		return s.containersOf(ctx, id, remove, engine.StateRunning, engine.StatePaused)
 	})
 	crash := func(c install.Carriers) error { return c.Crash(ctx) }
-	return errors.Join(err, remains.Carriers(crash), remains.Networks(ctx))
+	return errors.Join(err, remains.Carriers(crash), remains.Secrets(), remains.Networks(ctx))
 }
 
 // freezeNode cuts the node off first, because its kernel runs on and would answer. The launcher

@@ -7,7 +7,6 @@ import (
 	"os"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -52,6 +51,5 @@ func (s *Setup) endNode(ctx context.Context, n node, id string, how func(context
 	if err := how(ctx, n, id); err != nil {
 		return err
 	}
-	clean := func(c install.Carriers) error { return c.Clean(ctx) }
-	return errors.Join(s.cleanNode(ctx, id, n), s.remains(id, n).Carriers(clean))
+	return errors.Join(s.cleanNode(ctx, id, n), s.remains(id, n).Instances(ctx))
 }

@@ -103,3 +103,7 @@ func (n node) machines() (driver.Driver, part, error) {
 	}
 	return made, made.Run, nil
 }
+
+func (n node) secretStore() *launcher.SecretStore {
+	return launcher.NewSecretStore(network.NodeNamespace(n.Config.Name, n.id))
+}

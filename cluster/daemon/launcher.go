@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/driver/cnci"
 	"github.com/ciaocloud/ciao/cluster/driver/vm"
@@ -121,6 +122,7 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 	}
 	service, err := launcher.New(launcher.Config{
 		Link: n.link, Directory: n.Config.Launcher.Directory, Drivers: drivers, Network: network, Watch: n.watch(network), Streams: n.streams, Images: images, Revocations: n.revoked, Storage: volumes, Ceph: disks,
+		Secrets: client.Node{Transport: n.streams.HTTP()}.Secrets, SecretStore: n.secretStore(),
 		Hostname: n.Config.Launcher.Hostname, Version: n.Version, Labels: n.Config.Launcher.Labels,
 		ReserveMemoryMiB: n.Config.Launcher.ReserveMemoryMiB, Overcommit: n.overcommit(),
 		MaxParallelStarts: n.Config.Launcher.MaxParallelStarts,

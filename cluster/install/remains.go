@@ -128,11 +128,22 @@ func (r Remains) Networks(ctx context.Context) error {
 	return err
 }
 
+// Instances removes the node's processes and virtual machines, and the secrets of all its
+// instances.
+func (r Remains) Instances(ctx context.Context) error {
+	return errors.Join(r.Carriers(func(c Carriers) error { return c.Clean(ctx) }), r.Secrets())
+}
+
+// Secrets removes the secrets of the node's instances, as a reboot does.
+func (r Remains) Secrets() error {
+	return launcher.NewSecretStore(network.NodeNamespace(r.Cluster, r.Node)).Remove()
+}
+
 // Remove removes everything but the launcher's directory.
 func (r Remains) Remove(ctx context.Context) error {
 	return errors.Join(
 		r.Containers(ctx, nil),
-		r.Carriers(func(c Carriers) error { return c.Clean(ctx) }),
+		r.Instances(ctx),
 		r.Networks(ctx),
 	)
 }

@@ -38,6 +38,8 @@ type Config struct {
 	// An error of class cluster.ErrUnavailable or cluster.ErrTimeout is retried without limit. nil
 	// refuses instances that have secrets.
 	Secrets func(ctx context.Context, controller, instance string) (map[string][]byte, error)
+	// SecretStore keeps the values. nil discards them, which suits only simulated drivers.
+	SecretStore *SecretStore
 	// Revocations takes lists of revoked certificates; nil ignores them.
 	Revocations Revocations
 	// Storage keeps the node's own volumes; nil if the node has none.

@@ -93,6 +93,9 @@ func (j *job) createToFill(ctx context.Context) error {
 	if instance.Image, err = j.image(ctx, quiet); err != nil {
 		return err
 	}
+	if instance.Secrets, err = j.secretsDirectory(); err != nil {
+		return err
+	}
 	return j.driver.Create(ctx, instance, quiet)
 }
 

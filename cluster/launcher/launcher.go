@@ -48,6 +48,8 @@ type Launcher struct {
 
 	reach reach
 
+	controller atomic.Pointer[string] // host:port of the leader, as last heard
+
 	maintenance bool // an operator wants the node empty; see maintenance.go
 }
 

@@ -100,7 +100,7 @@ func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 	case disconnect:
 		return status, j.launcher.fabric.disconnect(ctx, j.record.ID)
 	}
-	if errors.Is(err, cluster.ErrUnavailable) {
+	if errors.Is(err, cluster.ErrUnavailable) && !errors.Is(err, errNoSecrets) {
 		j.launcher.engines[j.record.Kind].recheck()
 	}
 	return status, err
@@ -120,15 +120,15 @@ func (j *job) connect(ctx context.Context) error {
 }
 
 // create waits for a free slot. It gives the slot to another instance while it downloads an image
-// or waits for a certificate, because that does not use this node's processors, and while it copies
-// files for a volume, because a tenant decides how long that takes.
+// or waits for a certificate or secrets, because that does not use this node's processors, and
+// while it copies files for a volume, because a tenant decides how long that takes.
 func (j *job) create(ctx context.Context) error {
 	if err := j.owner.acquire(ctx); err != nil {
 		return err
 	}
 	tell := func(step, message string) {
 		j.progress(step, message)
-		if step == "pull" || step == "certificate" || step == "volume" {
+		if step == "pull" || step == "certificate" || step == "volume" || step == "secrets" {
 			j.owner.release()
 		} else if err := j.owner.acquire(ctx); err != nil {
 			j.launcher.logger.Debug("start cancelled while it waited for a free slot", "instance", j.record.ID, "error", err)
@@ -140,6 +140,9 @@ func (j *job) create(ctx context.Context) error {
 		return err
 	}
 	if instance.Volumes, err = j.volumes(ctx, tell); err != nil {
+		return err
+	}
+	if instance.Secrets, err = j.secrets(ctx, tell); err != nil {
 		return err
 	}
 	tell(string(create), "")
@@ -232,7 +235,7 @@ func (o *owner) release() {
 func (o *owner) forget() outcome {
 	result := outcome{operation: forget, generation: o.machine.generation}
 	used, err := o.launcher.records.used(&o.record)
-	if err == nil {
+	if err = errors.Join(err, o.removeSecrets()); err == nil {
 		o.used = used
 		err = o.launcher.records.remove(o.id)
 	}
@@ -245,6 +248,8 @@ func (o *owner) forget() outcome {
 // classify says what can help against an error.
 func classify(op operation, err error) failure {
 	switch {
+	case errors.Is(err, errNoSecrets):
+		return blocked
 	case errors.Is(err, cluster.ErrUnavailable), errors.Is(err, cluster.ErrTimeout), errors.Is(err, context.DeadlineExceeded):
 		return unavailable
 	case errors.Is(err, cluster.ErrNoCapacity):

@@ -42,6 +42,9 @@ func (l *Launcher) receive(f ssntp.Frame) {
 	case ssntp.Revoke:
 		err = payload.Handle(f.Payload, l.revoke)
 	case ssntp.RequestInventory:
+		if len(f.Payload) > 0 { // older controllers send none
+			err = payload.Handle(f.Payload, func(r payload.RequestInventory) { l.noteController(r.Controller) })
+		}
 		l.outbox.requested(f.Source)
 	case ssntp.Undeliverable:
 		l.logger.Debug("no controller received a report", "source", f.Source)
@@ -73,6 +76,7 @@ func (l *Launcher) start(s payload.Start) {
 		l.logger.Warn("start dropped: the instance's id is not a UUID", "instance", bounded(s.Instance))
 		return
 	}
+	l.noteController(s.SecretsAt)
 	// a start without a valid attachment is refused below
 	if checkAttachment(&s) == nil && !l.updateSubnets([]payload.SubnetPaths{s.Network.Subnet}) {
 		return // the controller sends it again with the missing paths

@@ -33,6 +33,8 @@ type record struct {
 	Privileged bool                 `json:"privileged,omitempty"`
 	Image      *payload.Image       `json:"image,omitempty"`
 	Volumes    []payload.Volume     `json:"volumes,omitempty"`
+	// host:port of the controller that sent the start; the values of secrets are never recorded
+	SecretsAt string `json:"secrets_at,omitempty"`
 	// the volumes to create the carrier with once more before it is deleted; see fillVolumes
 	Fill []payload.Volume `json:"fill,omitempty"`
 	// how the last change of each volume ended, in this generation

@@ -23,6 +23,7 @@ func (l *Launcher) restore(ctx context.Context) error {
 		l.logger.Error("some instances cannot be read and are left alone", "error", err)
 		l.noteUnreadable(kept)
 	}
+	l.collectSecrets(kept)
 	carried := map[cluster.Kind]map[string]driver.Status{}
 	for kind, e := range l.engines {
 		if carried[kind], err = e.firstList(ctx); err != nil {

@@ -75,6 +75,8 @@ func (m *machine) reason() string {
 		}
 	case cluster.Starting:
 		switch {
+		case m.blocked != "":
+			return m.blocked
 		case m.lastTry != "":
 			return "retrying; last attempt: " + m.lastTry
 		case m.restarts.underway:

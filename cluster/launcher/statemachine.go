@@ -40,6 +40,7 @@ const (
 	unavailable         // retrying may help
 	refused             // retrying does not help
 	noRoom              // another node may have room
+	blocked             // it waits for a controller, however long that takes
 )
 
 // action is what the owner has to do next.
@@ -63,6 +64,8 @@ type machine struct {
 	setbacks  int    // failures in a row of operations other than starts
 	problem   string // what was unavailable
 	lastTry   string // why the last attempt of the present start failed
+	blocked   string // what the present start waits for
+	blocks    int    // how often in a row it was blocked
 
 	restarts restarts
 	launched bool // it runs once, and the start of this generation has begun; on disk
@@ -134,6 +137,7 @@ func (m *machine) setWanted(want cluster.Desired, generation uint64) {
 	m.want, m.generation = want, generation
 	m.settled, m.ran, m.failure, m.killed, m.retry = "", "", "", "", false
 	m.attempts, m.setbacks, m.waiting, m.problem, m.lastTry = 0, 0, false, "", ""
+	m.blocked, m.blocks = "", 0
 	m.prepared, m.removed, m.detached, m.changes = fresh, false, false, false
 }
 
@@ -198,7 +202,12 @@ func (m *machine) failed(o outcome) action {
 	switch o.operation {
 	case connect, create, start:
 		m.prepared, m.carrier.Condition, m.lastTry = fresh, "", o.reason
-		m.attempts++
+		if o.failed == blocked { // the reason is the whole story, and no attempt is used up
+			m.lastTry, m.blocked = "", o.reason
+			m.blocks++
+			return action{wait: backoff(m.blocks)}
+		}
+		m.attempts, m.blocked = m.attempts+1, ""
 		if o.failed != unavailable || m.attempts >= maxAttempts {
 			if m.restarts.retriesForever() {
 				return action{wait: lastPause}
@@ -229,6 +238,7 @@ func (m *machine) succeed(o outcome) {
 	case connect:
 		m.prepared = connected
 	case create:
+		m.blocked, m.blocks = "", 0
 		m.prepared, m.imageVolumes = created, imageVolumesOf(o.status, "")
 		m.carrier = driver.Status{Condition: driver.Created, Generation: o.generation}
 	case start:

@@ -63,6 +63,13 @@ type Start struct {
 	SecretsAt string `cbor:"11,keyasint,omitempty"`
 }
 
+// RequestInventory asks a node to report all its instances (controller → agent, netagent). Older
+// controllers send no body.
+type RequestInventory struct {
+	// host:port from which the node fetches secrets; a new leader tells its address this way
+	Controller string `cbor:"55,keyasint,omitempty"`
+}
+
 // Image is the content of an uploaded image, and the controller from which the node downloads it.
 type Image struct {
 	Content    cluster.ImageContent `cbor:"1,keyasint"`

@@ -99,6 +99,8 @@ func (s *simulation) newLauncher(settings ssntp.ClientConfig, number, slots int,
 		Drivers: []driver.Driver{d}, Hostname: fmt.Sprintf("node-%d", number),
 		Capacity:  cluster.Resources{CPU: size.CPU * cluster.CPU(slots), MemoryMiB: size.MemoryMiB * int64(slots), DiskMiB: 1 << 20},
 		TimeScale: s.config.TimeScale, Logger: s.logger,
+		// Simulated instances read no secrets.
+		Secrets: func(context.Context, string, string) (map[string][]byte, error) { return nil, nil },
 	})
 }
 

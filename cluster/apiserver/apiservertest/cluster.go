@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/driver"
@@ -128,6 +129,7 @@ func (a *API) launch(hub string) {
 		Labels:     map[string]string{"zone": "a"},
 		Drivers:    []driver.Driver{simulate.New(simulate.NewEngine(simulate.Config{})), machines, agents{Driver: cncis, api: a, hub: hub}},
 		Statistics: 50 * time.Millisecond, Streams: streams, Images: images, Storage: volumes,
+		Secrets: client.Node{Transport: transport}.Secrets,
 	})
 	must(a.t, err)
 	a.background(service.Run)

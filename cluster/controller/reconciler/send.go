@@ -86,6 +86,9 @@ func (r *Reconciler) transmit(ctx context.Context, o order) (err error) {
 			return err
 		}
 	}
+	if o.operand == ssntp.RequestInventory {
+		o.body = payload.RequestInventory{Controller: r.address}
+	}
 	if o.body != nil {
 		if frame.Payload, err = payload.Encode(o.body); err != nil {
 			return err
