@@ -45,7 +45,7 @@ type Workload struct {
 
 	NewPrivileges bool `json:"new_privileges" doc:"allows programs in a container, such as sudo, to switch users"`
 
-	Redacted bool `json:"redacted,omitempty" doc:"entrypoint, command, environment and cloud_init were left out, because the caller is a viewer"`
+	Redacted bool `json:"redacted,omitempty" doc:"entrypoint, command, environment, files and cloud_init were left out, because the caller is a viewer"`
 
 	cluster.Options
 }

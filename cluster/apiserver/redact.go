@@ -70,6 +70,7 @@ func redactWorkload(w api.Workload) api.Workload {
 		}
 		w.Health = &health
 	}
+	w.Files = nil
 	w.Redacted = true
 	return w
 }

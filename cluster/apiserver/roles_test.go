@@ -272,6 +272,7 @@ func furnish(t *testing.T, a *apiservertest.API, tenant string) map[string]strin
 		Entrypoint:  []string{password},
 		Command:     []string{password},
 		Environment: map[string]string{"PASSWORD": password},
+		Options:     cluster.Options{Files: []cluster.File{{Target: "/etc/web.conf", Content: password}}},
 	}))(t)
 	instance := sure(c.CreateInstances(ctx, api.CreateInstances{Workload: "web", Name: "web"}))(t)[0]
 	a.Until("the instance fails", func() bool { return sure(c.Instance(ctx, "web"))(t).State == cluster.Failed })

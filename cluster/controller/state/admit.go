@@ -199,6 +199,9 @@ func (t Template) reserveNetwork(tx store.Tx, tenant cluster.Tenant, now time.Ti
 // replacement is exempt: it adds one row for a short time, and must not depend on what else the
 // tenant stores.
 func (t Template) createBatch(tx store.Tx, batch cluster.Batch) error {
+	if err := checkUnfolds(batch); err != nil {
+		return err
+	}
 	tenant := batch.Template.Tenant
 	instances, volumes := Instances.Held(tx, tenant), Volumes.Held(tx, tenant)
 	if err := Batches.Create(tx, batch); err != nil || t.original != nil {

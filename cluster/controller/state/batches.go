@@ -3,6 +3,7 @@ package state
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -55,6 +56,20 @@ func unfoldStep(batch cluster.Batch, drawn bool) int {
 		rows++ // its numbers
 	}
 	return max(1, min(unfoldInstances, unfoldBytes/(len(row)+more))/rows)
+}
+
+// checkUnfolds refuses a batch that Unfold could not write together with one of its instances. Only
+// a recipe that JSON has to escape throughout can be that large.
+func checkUnfolds(batch cluster.Batch) error {
+	if batch.Count == 1 { // its batch is deleted, not written again
+		return nil
+	}
+	const most = store.MaxTransactionBytes/2 - 4<<10
+	if row, _ := json.Marshal(batch); len(row) > most { // Create reports an error
+		return fmt.Errorf("%w: the workload takes %d KiB in the store, too much for several instances at once; shorten its files, environment or cloud_init, or create one at a time",
+			cluster.ErrTooLarge, len(row)>>10)
+	}
+	return nil
 }
 
 // createVolumes stores the volumes that are made with instance i.
