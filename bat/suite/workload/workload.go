@@ -57,6 +57,13 @@ func Suite() bat.Suite {
 			Run:         health,
 		},
 		{
+			Name:        "Configuration",
+			Summary:     "A container gets its env files, --env and files.",
+			Description: "Creates a workload that names an env file and a source file, and an instance of it with --env-file and --env.",
+			Expected:    "Later sources of variables override earlier ones, nothing is interpolated, and the file has its bytes and mode.",
+			Run:         configuration,
+		},
+		{
 			Name:        "Node",
 			Summary:     "A workload can require a node by id, hostname or label.",
 			Description: "Starts instances that require an existing node.",
