@@ -80,8 +80,15 @@ var least = map[string]Level{
 	"delete-volume": Member,
 
 	// SSH keys
-	"list-services": Viewer,
-	"get-service":   Viewer,
+	"list-services":    Viewer,
+	"get-service":      Viewer,
+	"put-service":      Member,
+	"delete-service":   Member,
+	"scale-service":    Member,
+	"restart-service":  Member,
+	"rollback-service": Member,
+	"pause-service":    Member,
+	"resume-service":   Member,
 
 	"list-jobs":  Viewer,
 	"get-job":    Viewer,

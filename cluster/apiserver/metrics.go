@@ -9,7 +9,7 @@ import (
 
 // metrics serves what the controller counted, in the format of Prometheus, to operators.
 func (s *Server) metrics() http.Handler {
-	return metrics.Handler(s.reportCounters, s.reportStore, s.reportHoldings)
+	return metrics.Handler(s.reportCounters, s.reportStore, s.reportHoldings, s.reportServices)
 }
 
 // reportCounters reports what the controller itself did.

@@ -50,6 +50,10 @@ func redactFor(ctx context.Context, value any) any {
 		return redactList(value, redactWorkload)
 	case api.List[api.Instance]:
 		return redactList(value, redactInstance)
+	case api.Service:
+		return redactService(value)
+	case api.List[api.Service]:
+		return redactList(value, redactService)
 	case api.List[api.Event]:
 		return redactList(value, redactEvent)
 	}

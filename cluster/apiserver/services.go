@@ -1,16 +1,232 @@
 package apiserver
 
 import (
+	"cmp"
+	"context"
+	"net/http"
+	"strings"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/metrics"
+	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-func (s *Server) registerServices(to audiences) {
-	serveReads(s, to, controller.Of(s.config.Controller, state.Services), serviceOf)
+type putService struct {
+	ForTenant
+	Named
+	Matching
+	IfNoneMatch string `header:"If-None-Match" enum:"*" doc:"* refuses the request if the service exists"`
+	Body        api.PutService
 }
 
-func serviceOf(row cluster.Service) api.Service {
-	return api.Service{ID: row.ID, Name: row.Name, Tenant: row.Tenant, Created: row.Created}
+type scaleService struct {
+	ForTenant
+	Named
+	Matching
+	Body api.ScaleService
+}
+
+type restartService struct {
+	ForTenant
+	Named
+	Matching
+	Body *api.RestartService
+}
+
+type rollBackService struct {
+	ForTenant
+	Named
+	Matching
+	Force bool `query:"force" doc:"allow it to discard data that is on no volume"`
+}
+
+func (s *Server) registerServices(to audiences) {
+	const tag = "services"
+	changing := func(change func(store.Tx, *cluster.Service) error) func(context.Context, *changeOfTenant) (cluster.Service, error) {
+		return func(ctx context.Context, in *changeOfTenant) (cluster.Service, error) {
+			return s.changeService(ctx, in.Ref, in.Matching, change)
+		}
+	}
+	serveReads(s, to, controller.Of(s.config.Controller, state.Services), s.serviceOf)
+	handle(s, to.tenants, operation("put-service", http.MethodPut, "/services/{ref}", "Create a service, or make it match", tag), s.putService)
+	handleEmpty(s, to.tenants, operation("delete-service", http.MethodDelete, "/services/{ref}", "Delete a service and its instances, and keep its volumes", tag),
+		func(ctx context.Context, in *changeOfTenant) error {
+			_, err := changing(service.Delete)(ctx, in)
+			return err
+		})
+	handleThing(s, to.tenants, action("scale-service", "/services/{ref}/scale", "Set the number of a service's instances", tag), s.scaleService, s.serviceOf)
+	handleThing(s, to.tenants, action("restart-service", "/services/{ref}/restart", "Restart a service's instances as an update does", tag), s.restartService, s.serviceOf)
+	handleThing(s, to.tenants, action("rollback-service", "/services/{ref}/rollback", "Return a service to its last good revision", tag), s.rollBackService, s.serviceOf)
+	handleThing(s, to.tenants, action("pause-service", "/services/{ref}/pause", "Pause a service's update", tag), changing(service.Pause), s.serviceOf)
+	handleThing(s, to.tenants, action("resume-service", "/services/{ref}/resume", "Continue a paused or failed update", tag), changing(service.Resume), s.serviceOf)
+}
+
+func (s *Server) putService(ctx context.Context, in *putService) (applied api.Applied, err error) {
+	tenant, err := s.oneTenant(ctx, in.Tenant)
+	if err != nil {
+		return applied, err
+	}
+	err = s.config.Controller.Transact(ctx, tenant, func(tx store.Tx) error {
+		old, missing := state.Services.Find(tx, tenant, in.Ref)
+		switch {
+		case missing != nil && (len(in.match()) > 0 || cluster.ValidID(in.Ref)):
+			return missing
+		case missing == nil && in.IfNoneMatch != "" && !old.Deleting:
+			return cluster.NameTaken("service", old.Name, "choose another, or change it with `ciao update service`")
+		}
+		if err := controller.CheckMatch("service", in.Ref, old, in.match()); err != nil {
+			return err
+		}
+		applied, err = s.putServiceIn(tx, tenant, cmp.Or(old.Name, in.Ref), in.Body)
+		return err
+	})
+	return applied, err
+}
+
+// putServiceIn creates a service or makes it match. After an error the transaction must fail.
+func (s *Server) putServiceIn(tx store.Tx, tenant, name string, request api.PutService) (api.Applied, error) {
+	wanted := service.Request{
+		Tenant:    tenant,
+		Name:      name,
+		Workload:  request.Workload,
+		Spec:      cluster.ServiceSpec{Project: request.Project, Labels: request.Labels, Update: request.Update, OnLost: request.OnLost},
+		KeepCount: request.Count == nil,
+		Force:     request.Force,
+	}
+	if request.Count != nil {
+		wanted.Spec.Count = *request.Count
+	}
+	if recipe := request.Recipe; recipe != nil {
+		spec, err := specOf(*recipe)
+		if err != nil {
+			return api.Applied{}, err
+		}
+		spec.OnExit = cmp.Or(spec.OnExit, cluster.RestartAlways)
+		edited, err := s.config.Controller.NewWorkload(tenant, controller.WorkloadRequest{Name: recipe.Name, Visibility: recipe.Visibility, Spec: spec})
+		if err != nil {
+			return api.Applied{}, err
+		}
+		wanted.Recipe = &edited
+	}
+	result, err := service.Put(tx, s.config.Controller.Site(), wanted)
+	applied := api.Applied{Result: api.PutUnchanged, Fields: list(result.Fields), Effect: result.Effect, Revision: result.Service.Current.Number}
+	switch {
+	case result.Created:
+		applied.Result = api.PutCreated
+	case len(result.Fields) > 0:
+		applied.Result = api.PutChanged
+	}
+	return applied, err
+}
+
+func (s *Server) scaleService(ctx context.Context, in *scaleService) (cluster.Service, error) {
+	return s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
+		return service.Scale(tx, s.config.Controller.Site(), row, in.Body.Count, in.Body.Force)
+	})
+}
+
+func (s *Server) restartService(ctx context.Context, in *restartService) (cluster.Service, error) {
+	how := cmp.Or(in.Body, &api.RestartService{})
+	return s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
+		return service.Restart(tx, s.config.Controller.Site(), row, how.Pull, how.Force)
+	})
+}
+
+func (s *Server) rollBackService(ctx context.Context, in *rollBackService) (cluster.Service, error) {
+	return s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
+		return service.RollBack(tx, s.config.Controller.Site(), row, in.Force)
+	})
+}
+
+// changeService runs a use case that changes one service.
+func (s *Server) changeService(ctx context.Context, ref string, m Matching, change func(store.Tx, *cluster.Service) error) (row cluster.Service, err error) {
+	err = s.config.Controller.Transact(ctx, scopeOf(ctx), func(tx store.Tx) (err error) {
+		if row, err = state.Services.FindOwn(tx, scopeOf(ctx), ref); err != nil {
+			return err
+		}
+		if err := controller.CheckMatch("service", ref, row, m.match()); err != nil {
+			return err
+		}
+		return cluster.Wrap(change(tx, &row), "service %q", row.Name)
+	})
+	return row, err
+}
+
+func (s *Server) serviceOf(row cluster.Service) api.Service {
+	cases := s.config.Controller
+	status := service.StatusOf(cases.Snapshot(), row)
+	shown := api.Service{
+		ID:          row.ID,
+		Name:        row.Name,
+		Tenant:      row.Tenant,
+		Project:     row.Spec.Project,
+		Workload:    row.Current.Name,
+		Kind:        row.Current.Spec.Kind,
+		Image:       row.Current.Spec.Image,
+		Labels:      dictionary(row.Spec.Labels),
+		Count:       row.Spec.Count,
+		Ready:       status.Ready,
+		Updated:     status.Updated,
+		Ended:       status.Ended,
+		State:       serviceStateOf(row, status),
+		Reason:      status.Reason,
+		Address:     row.Address,
+		ExternalIPs: list(cases.ServiceAddresses(row.ID)),
+		Ports:       portsOf(cases.ServicePorts(row)),
+		Revision:    row.Current.Number,
+		Rollout:     row.Rollout.State,
+		Update:      row.Policy(),
+		OnLost:      row.Lost(),
+		Created:     row.Created,
+	}
+	if row.Previous != nil {
+		shown.Previous = row.Previous.Number
+	}
+	return shown
+}
+
+func serviceStateOf(row cluster.Service, status service.Status) api.ServiceState {
+	switch rollout := row.Rollout.State; {
+	case row.Deleting:
+		return api.ServiceDeleting
+	case rollout == cluster.RolloutUpdating:
+		return api.ServiceUpdating
+	case rollout == cluster.RolloutRollingBack:
+		return api.ServiceRollingBack
+	case rollout == cluster.RolloutPaused:
+		return api.ServicePaused
+	case rollout == cluster.RolloutFailed:
+		return api.ServiceFailed
+	case !status.Settled:
+		return api.ServiceDegraded
+	case status.Ended > 0 && status.Ready == 0:
+		return api.ServiceEnded
+	}
+	return api.ServiceReady
+}
+
+func redactService(s api.Service) api.Service {
+	if what, quote, found := strings.Cut(s.Reason, ": "); found {
+		s.Reason = what + ": " + redactReason(quote)
+	}
+	return s
+}
+
+// reportServices reports the count and the state of each service.
+func (s *Server) reportServices(r metrics.Report) {
+	wanted := r.Gauge("ciao_controller_service_wanted_instances", "The count of a service.", "tenant", "service")
+	ready := r.Gauge("ciao_controller_service_ready_instances", "Ready instances of a service.", "tenant", "service")
+	inState := r.Gauge("ciao_controller_service_state", "1 for the state that a service is in.", "tenant", "service", "state")
+	snapshot := s.config.Controller.Snapshot()
+	for row := range state.Services.All(snapshot) {
+		tenant, _ := state.Tenants.Get(snapshot, row.Tenant)
+		status := service.StatusOf(snapshot, row)
+		wanted(float64(row.Spec.Count), tenant.Name, row.Name)
+		ready(float64(status.Ready), tenant.Name, row.Name)
+		inState(1, tenant.Name, row.Name, string(serviceStateOf(row, status)))
+	}
 }

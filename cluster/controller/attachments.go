@@ -46,6 +46,8 @@ func changeable(tx store.Tx, tenant, ref string) (cluster.Instance, error) {
 		return i, state.NoSuch("instance", ref)
 	}
 	switch {
+	case i.Service != "" && !i.Member.Kept:
+		return i, fmt.Errorf("%w: instance %s gets its volumes from service %s; edit the volumes of its workload", cluster.ErrConflict, i.Name, state.ServiceName(tx, i.Service))
 	case state.Ended(i.State), i.Kind == cluster.KindVM && state.Runs(i):
 		return i, nil
 	case i.Kind == cluster.KindVM:

@@ -30,6 +30,8 @@ func TagOf[T any](thing T) Tag {
 		recorded = []any{thing.ID, thing.Spec, thing.Recipe}
 	case ImageUpload:
 		recorded = thing.Image
+	case cluster.Service: // only what users declare
+		recorded = []any{thing.ID, thing.Spec, thing.Current.Recipe}
 	case ExternalIP:
 		recorded = thing.ExternalIP
 	}

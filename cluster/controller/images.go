@@ -368,6 +368,9 @@ func unusedImage(r store.Reader, image cluster.Image) error {
 			return usedImage(image, "job", j.Name)
 		}
 	}
+	for s := range state.ServicesUsing(r, image.ID) {
+		return usedImage(image, "the current or previous revision of service", s.Name)
+	}
 	if err := unnamedImage(r, image); err != nil {
 		return err
 	}

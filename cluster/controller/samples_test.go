@@ -24,7 +24,7 @@ func init() {
 				ShmMiB:       64,
 			},
 		}}
-		revision := cluster.Revision{Number: 1, Recipe: recipe, Secrets: map[string]uint64{"password": 1}, Restarts: 1, Pulls: 1, Created: now}
+		revision := cluster.Revision{Number: 1, Recipe: recipe, Secrets: map[string]uint64{"password": 1}, Restarts: 1, Pulls: 1, Cohort: 1, Good: true, Created: now}
 		return errors.Join(
 			state.Secrets.Add(tx, cluster.Secret{
 				ID: "bbbbbbbb-0000-4000-8000-000000000001", Name: "password", Tenant: tenant, Version: 1, Sealed: []byte{1}, Created: now, Changed: now,
@@ -35,7 +35,8 @@ func init() {
 					Project: "shop", Labels: labels, OnLost: cluster.WaitForLost,
 					Update: cluster.UpdatePolicy{Parallel: 2, Stable: &second, Deadline: second, OnFailure: cluster.PauseOnFailure},
 				},
-				Rollout: cluster.Rollout{State: cluster.RolloutPaused, Reason: "on request", Started: now, Changed: now},
+				Rollout:   cluster.Rollout{State: cluster.RolloutPaused, Reason: "on request", Started: now, Changed: now, Back: true, Held: true, Force: true},
+				Revisions: 1, Numbers: []int{1}, Obstacle: cluster.Obstacle{Reason: "quota", Since: now},
 				Address: netip.MustParseAddr("172.16.0.250"), Created: now,
 			}),
 			state.Jobs.Add(tx, cluster.Job{

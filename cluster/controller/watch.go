@@ -49,7 +49,7 @@ type source struct {
 	changes func(c *Controller, commit store.Commit, scope string) []Change
 }
 
-// sources has one entry for each kind that is stored.
+// sources has at least one entry for each kind that is stored.
 func sources() []source {
 	all := []source{
 		{ChangeInstance, state.Instances, instanceChanges},
@@ -66,13 +66,18 @@ func sources() []source {
 			all = append(all, nounSource(noun))
 		}
 	}
+	all = append(all,
+		serviceSource(state.Instances.Table, func(i cluster.Instance) string { return i.Service }),
+		serviceSource(state.ExternalIPs.Table, func(e cluster.ExternalIP) string { return e.Service }))
 	return append(all, source{ChangeEvent, state.Events, eventChanges}, source{ChangeAudit, state.Audit, auditChanges})
 }
 
 // ChangeKinds lists the kinds that a watcher can ask for.
 func ChangeKinds() (kinds []ChangeKind) {
 	for _, s := range sources() {
-		kinds = append(kinds, s.kind)
+		if !slices.Contains(kinds, s.kind) {
+			kinds = append(kinds, s.kind)
+		}
 	}
 	return append(kinds, ChangeProgress)
 }

@@ -107,6 +107,9 @@ func (c *Controller) DeleteWorkload(ctx context.Context, scope, ref string, matc
 
 // unused refuses a workload with instances, and names some.
 func unused(r store.Reader, workload cluster.Workload) error {
+	for s := range state.ServicesUsing(r, workload.ID) {
+		return fmt.Errorf("workload %q: %w: the current or previous revision of service %s uses it; delete the service first", workload.Name, cluster.ErrConflict, s.Name)
+	}
 	const shown = 5
 	var users []string
 	count := 0

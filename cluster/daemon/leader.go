@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/replacement"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/storeguard"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -26,6 +27,7 @@ var loops = []loop.Func{
 	job.Run,
 	failover.Run,
 	replacement.Run,
+	service.Run,
 	storeguard.Run,
 	user.Run,
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
@@ -18,7 +19,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/simulate"
 	"github.com/ciaocloud/ciao/cluster/imagecache"
@@ -47,6 +50,8 @@ func NewCluster(t testing.TB, options ...Option) *API {
 	both.Attach(link)
 	a.background(func(ctx context.Context) error { return both.Run(ctx, link) })
 	a.background(link.Run)
+	env := loop.Env{Store: a.db, Logger: slog.New(slog.DiscardHandler), Site: a.Controller.Site(), Overcommit: cluster.DefaultOvercommit()}
+	a.background(func(ctx context.Context) error { return service.Run(ctx, env) })
 	a.hub = hub
 	a.AddNode()
 	return a

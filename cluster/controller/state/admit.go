@@ -100,7 +100,7 @@ func Admit(tx store.Tx, t Template) (cluster.Batch, error) {
 	workload := WorkloadName(tx, t.Instance.Workload)
 	batch := t.batch(time.Now().UTC())
 	if t.BeyondQuota {
-		tenant.Quota = cluster.Quota{}
+		tenant.Quota = cluster.NoQuota()
 	}
 	if err := reserveQuota(tx, tenant, batch); err != nil {
 		return cluster.Batch{}, err
@@ -183,7 +183,7 @@ func (t Template) reserveNetwork(tx store.Tx, tenant cluster.Tenant, now time.Ti
 	if t.original != nil {
 		preferred = t.original.Subnet
 	}
-	if t.Instance.Service != "" {
+	if t.Instance.Service != "" && t.original == nil {
 		if err := checkAddresses(tx, t.Subnet, t.Count); err != nil {
 			return nil, err
 		}

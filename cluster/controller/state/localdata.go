@@ -36,6 +36,13 @@ func localData(i cluster.Instance) string {
 	return ""
 }
 
+// DataOutsideVolumes names what deleting an instance would discard beside scratch space, whatever
+// its drain order; empty if nothing.
+func DataOutsideVolumes(i cluster.Instance) string {
+	i.Spec.Drain = cluster.StopFirst
+	return localData(i)
+}
+
 func wantedRunning(i cluster.Instance) bool {
 	return i.Desired == cluster.WantActive && !Ended(i.State)
 }

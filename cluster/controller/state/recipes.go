@@ -58,6 +58,13 @@ func (s Site) TemplateOf(r store.Reader, tenant string, recipe cluster.Recipe) (
 	return s.template(r, tenant, workload, recipe.Image, nil)
 }
 
+// NewestImage returns the uploaded image that has a recipe's image name now; nil if there is none.
+func NewestImage(r store.Reader, recipe cluster.Recipe) (*cluster.ImageContent, error) {
+	workload, _ := Workloads.Get(r, recipe.Workload)
+	workload.Name, workload.Spec = recipe.Name, recipe.Spec
+	return resolveImage(r, workload)
+}
+
 // Differences lists the top-level JSON keys in which two structs differ, in alphabetical order.
 func Differences[T any](a, b T) (keys []string) {
 	fields := func(value T) (all map[string]any) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"sort"
 	"strconv"
-	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/quota"
@@ -156,10 +155,4 @@ func Fits(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) boo
 		}
 	}
 	return i.Spec.Requirements.Resources().Fits(free)
-}
-
-// Relocate has an instance that was just restarted placed anew. Its node first deletes it, with all
-// that it wrote outside its volumes.
-func Relocate(i *cluster.Instance, reason string, now time.Time) {
-	Enter(i, cluster.Pending, reason, now)
 }

@@ -1,0 +1,128 @@
+package service
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// The use cases below change a service that the transaction has read. After an error the
+// transaction must fail.
+
+func checkLives(s cluster.Service) error {
+	if s.Deleting {
+		return fmt.Errorf("%w: it is being deleted; wait until it is gone", cluster.ErrConflict)
+	}
+	return nil
+}
+
+// Scale sets the count of a service. With force it may discard data that is on no volume.
+func Scale(tx store.Tx, site state.Site, s *cluster.Service, count int, force bool) error {
+	old := *s
+	s.Spec.Count = count
+	if err := cmp.Or(checkLives(old), s.Spec.Validate()); err != nil || count == old.Spec.Count {
+		return err
+	}
+	_, err := save(tx, site, old, s, force)
+	return err
+}
+
+// Restart restarts the instances of a service as an update does. With pull it looks for a new image
+// under the same name, which needs new instances.
+func Restart(tx store.Tx, site state.Site, s *cluster.Service, pull, force bool) error {
+	if err := checkLives(*s); err != nil {
+		return err
+	}
+	old, next := *s, s.Current
+	next.Restarts = s.Revisions + 1
+	if pull {
+		if err := pullAgain(tx, &next); err != nil {
+			return err
+		}
+	}
+	revise(s, next, time.Now().UTC())
+	if _, err := save(tx, site, old, s, force); err != nil {
+		return err
+	}
+	return state.PutEvent(tx, eventOf(*s, cluster.Info, "ServiceUpdating", "is restarting as revision %d.", s.Current.Number))
+}
+
+func pullAgain(r store.Reader, next *cluster.Revision) (err error) {
+	if next.Image, err = state.NewestImage(r, next.Recipe); err != nil || next.Image != nil || next.Spec.Kind != cluster.KindContainer {
+		return err
+	}
+	if next.Spec.Pull == cluster.PullNever {
+		return fmt.Errorf("%w: its workload has pull: never; remove that, or restart it without --pull", cluster.ErrConflict)
+	}
+	next.Pulls = next.Restarts
+	return nil
+}
+
+// RollBack returns a service to its last good revision. Instances that still run that are left
+// alone.
+func RollBack(tx store.Tx, site state.Site, s *cluster.Service, force bool) error {
+	old := *s
+	switch {
+	case s.Deleting:
+		return checkLives(*s)
+	case s.Rollout.Back && s.Rollout.State != cluster.RolloutRolledBack && force && awaitsForce(tx, *s):
+		resume(&s.Rollout, time.Now().UTC())
+		_, err := save(tx, site, old, s, force)
+		return err
+	case s.Rollout.Back && s.Rollout.State != cluster.RolloutRolledBack:
+		return fmt.Errorf("%w: it is already rolling back to revision %d; resume that if it has stopped, or apply another workload", cluster.ErrConflict, s.Current.Number)
+	case s.Previous == nil:
+		return fmt.Errorf("%w: it has no good revision before revision %d; apply another workload instead", cluster.ErrConflict, s.Current.Number)
+	}
+	secrets, err := state.SecretVersions(tx, s.Tenant, s.Previous.Spec.Secrets)
+	if err != nil {
+		return err
+	}
+	revert(s, secrets, "", time.Now().UTC())
+	if _, err := save(tx, site, old, s, force); err != nil {
+		return err
+	}
+	return state.PutEvent(tx, eventOf(*s, cluster.Info, "ServiceRollingBack", "is rolling back to revision %d on request.", s.Current.Number))
+}
+
+// Pause pauses a service's update or rollback. Instances that are being updated carry on.
+func Pause(tx store.Tx, s *cluster.Service) error {
+	switch r := &s.Rollout; {
+	case s.Deleting:
+		return checkLives(*s)
+	case r.State == cluster.RolloutPaused:
+		return nil
+	case !r.Active() && !r.Halted():
+		return fmt.Errorf("%w: it has no update under way", cluster.ErrConflict)
+	default:
+		r.State, r.Reason, r.Held, r.Changed = cluster.RolloutPaused, "paused on request", true, time.Now().UTC()
+	}
+	event := eventOf(*s, cluster.Info, "ServicePaused", "has paused its update to revision %d on request.", s.Current.Number)
+	return errors.Join(state.Services.Put(tx, *s), state.PutEvent(tx, event))
+}
+
+// Resume continues an update or rollback that is paused or has failed, with new deadlines. It does
+// nothing if there is none.
+func Resume(tx store.Tx, s *cluster.Service) error {
+	if err := checkLives(*s); err != nil || !s.Rollout.Halted() {
+		return err
+	}
+	resume(&s.Rollout, time.Now().UTC())
+	event := eventOf(*s, cluster.Info, "ServiceResumed", "has resumed its update to revision %d.", s.Current.Number)
+	return errors.Join(state.Services.Put(tx, *s), state.PutEvent(tx, event))
+}
+
+// Delete begins to delete a service. The loop stops and deletes its instances, and then removes it.
+// Its volumes stay.
+func Delete(tx store.Tx, s *cluster.Service) error {
+	if s.Deleting {
+		return nil
+	}
+	s.Deleting = true
+	return errors.Join(state.DetachServiceIPs(tx, s.ID), state.Services.Put(tx, *s))
+}

@@ -1,0 +1,193 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// stepsPerTransaction fits the store's limits unless instances have volumes or large recipes.
+const stepsPerTransaction = 32
+
+// refusal is a step that the store's rules do not allow now.
+type refusal struct {
+	number int
+	error
+}
+
+// advance plans a service and commits the plan, inside one transaction. It plans again with fewer
+// steps if they are too many, and without a step that is refused. base has what all services share.
+func advance(ctx context.Context, env loop.Env, id string, base situation) (d decision, err error) {
+	base.limit, base.refused = stepsPerTransaction, map[int]bool{}
+	for {
+		_, err = env.Store.Update(ctx, func(tx store.Tx) error {
+			s, found := observe(tx, env, id, base)
+			if d = (decision{}); !found {
+				return nil
+			}
+			d = plan(s)
+			return commit(tx, env, s.service, d)
+		})
+		var refused refusal
+		switch {
+		case errors.As(err, &refused) && !base.refused[refused.number]:
+			if base.refused[refused.number] = true; base.refusal == "" {
+				base.refusal = state.Clip(refused.Error())
+			}
+		case errors.Is(err, store.ErrTooLarge) && base.limit > 1:
+			base.limit /= 2
+		default:
+			return d, err
+		}
+	}
+}
+
+// observe reads the situation of a service; false if it is gone. Only the service and its instances
+// come from the transaction, so that changes of other rows neither conflict with it nor count
+// against its size.
+func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool) {
+	service, err := state.Services.Get(tx, id)
+	if err != nil {
+		return s, false
+	}
+	r := env.Store.Latest()
+	s.service, s.members, s.now = service, membersOf(tx, id), time.Now().UTC()
+	s.secrets, s.room, s.taken = newestSecrets(r, service), state.RoomFor(r, service), takenNumbers(r, service)
+	subnet, _ := state.Subnets.Get(r, service.Subnet)
+	cnci, _ := state.ServingCNCI(r, subnet)
+	cnciAway := cnci.State != cluster.Active || !cnci.AgentLost.IsZero()
+	for k := range s.members {
+		m := &s.members[k]
+		node := locate(r, m)
+		m.unjudged = m.away || node.Impaired || cnciAway
+		m.evacuating = state.Leaving(node) && state.StartsFirst(m.Instance) && m.State == cluster.Active &&
+			state.NoOtherNode(r, env.Overcommit, m.Instance) == ""
+	}
+	return s, true
+}
+
+func membersOf(r store.Reader, service string) (members []member) {
+	for i := range state.Instances.By(r, state.ByService, service) {
+		members = append(members, member{Instance: i})
+	}
+	return members
+}
+
+// locate returns a member's node, which is zero if it has none, and notes whether that is away.
+func locate(r store.Reader, m *member) (node cluster.Node) {
+	if m.Node != "" {
+		node, _ = state.Nodes.Get(r, m.Node)
+	}
+	m.away = node.State == cluster.NodeMissing
+	return node
+}
+
+// newestSecrets returns the versions of the secrets that a service's revisions name.
+func newestSecrets(r store.Reader, s cluster.Service) map[string]uint64 {
+	names := s.Current.Spec.Secrets
+	if s.Previous != nil {
+		names = slices.Concat(names, s.Previous.Spec.Secrets)
+	}
+	versions := map[string]uint64{}
+	for _, name := range names {
+		for secret := range state.Secrets.By(r, state.ByName, s.Tenant+"/"+name) {
+			versions[name] = secret.Version
+		}
+	}
+	return versions
+}
+
+func takenNumbers(r store.Reader, s cluster.Service) func(int) bool {
+	return func(number int) bool { return state.NameHolder(r, s, state.MemberName(s, number)) != "" }
+}
+
+// commit writes a decision.
+func commit(tx store.Tx, env loop.Env, before cluster.Service, d decision) error {
+	if d.gone {
+		return errors.Join(state.RemoveService(tx, before), state.PutEvent(tx, eventOf(before, cluster.Info, "ServiceDeleted", "was deleted.")))
+	}
+	for _, event := range d.events {
+		if err := state.PutEvent(tx, event); err != nil {
+			return err
+		}
+	}
+	for _, step := range d.steps {
+		if err := step.take(tx, env, d.row); err != nil {
+			return err
+		}
+	}
+	if reflect.DeepEqual(before, d.row) {
+		return nil
+	}
+	if err := keepPortsIfTaken(tx, env.Site, before, &d.row); err != nil {
+		return err
+	}
+	return state.Services.Put(tx, d.row)
+}
+
+// keepPortsIfTaken claims the ports of the revision that a service has returned to. If another has
+// taken one since, the service keeps its present ports, because that must not stop a rollback.
+func keepPortsIfTaken(tx store.Tx, site state.Site, before cluster.Service, s *cluster.Service) error {
+	if slices.Equal(before.Current.Spec.Ports, s.Current.Spec.Ports) {
+		return nil
+	}
+	err := state.ClaimServicePorts(tx, *s, site.SharedPorts)
+	if errors.Is(err, cluster.ErrConflict) {
+		s.Current.Spec.Ports = before.Current.Spec.Ports
+		return state.PutEvent(tx, eventOf(*s, cluster.Warning, "PortsKept", "keeps the ports of revision %d: %v", before.Current.Number, err))
+	}
+	return errors.Join(err, state.SerializeTenant(tx, s.Tenant))
+}
+
+// take writes a step, with what it needs of quota, volumes and ports.
+func (s step) take(tx store.Tx, env loop.Env, service cluster.Service) error {
+	i := s.after
+	refuse := func(verb string, err error) error {
+		if err == nil {
+			return nil
+		}
+		return refusal{i.Number, fmt.Errorf("cannot %s %s: %w", verb, i.Name, err)}
+	}
+	if i.ID == "" {
+		return refuse("create", env.Site.AdmitMember(tx, service, i, s.beyondQuota))
+	}
+	if i.Generation > s.before.Generation {
+		if err := prepareStart(tx, env, service, s.before, &i); err != nil {
+			return refuse("start", err)
+		}
+	}
+	if i.Revision != s.before.Revision {
+		return refuse("update", env.Site.ReviseMember(tx, i))
+	}
+	return state.Instances.Put(tx, i)
+}
+
+// prepareStart gives an instance the volumes of its recipe. It sends the instance to another node if
+// its own cannot run it, unless it has data there.
+func prepareStart(tx store.Tx, env loop.Env, service cluster.Service, before cluster.Instance, i *cluster.Instance) error {
+	if slices.Equal(i.Spec.Volumes, service.Current.Spec.Volumes) && i.Kind == service.Current.Spec.Kind {
+		if err := env.Site.ArrangeVolumes(tx, service, *i); err != nil {
+			return err
+		}
+	}
+	r := env.Store.Latest()
+	failed, crowded := before.State == cluster.Failed, state.Crowded(r, *i, i.Node)
+	switch {
+	case i.Node == "":
+	case state.DataOutsideVolumes(before) != "" || state.BoundVolume(tx, i.ID) != "":
+		if failed && crowded {
+			return fmt.Errorf("%w: its data is on a node that has another instance of group %q; delete one of the two", cluster.ErrConflict, i.Spec.Requirements.Spread)
+		}
+	case failed, !state.Fits(r, env.Overcommit, *i):
+		state.Enter(i, cluster.Pending, before.Reason, i.Changed) // its node deletes it first
+	}
+	return state.SerializeGroup(tx, *i)
+}

@@ -1,0 +1,148 @@
+package service
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+)
+
+// change is what an instance needs in order to run another revision, from the least to the most.
+type change int
+
+const (
+	relabel change = iota // only its row changes, at once
+	recheck               // only its row changes, but it must pass the gate with its new check
+	restart               // a new generation with the same root
+	replace               // a new instance
+)
+
+func (c change) effect() cluster.Effect {
+	switch c {
+	case restart:
+		return cluster.EffectRestart
+	case replace:
+		return cluster.EffectReplace
+	}
+	return cluster.EffectNone
+}
+
+// changes has the least that an edit of each key of a workload needs; changeOfKey knows when it is
+// more.
+var changes = map[string]change{
+	"description":            relabel,
+	"drain":                  relabel,
+	"ports":                  relabel,
+	"pull":                   relabel,
+	"restart":                relabel,
+	"stop_grace":             relabel,
+	"requirements.placement": relabel,
+
+	"health": recheck,
+
+	"on_exit":                 restart,
+	"volumes":                 restart,
+	"requirements.disk_mib":   restart,
+	"requirements.memory_mib": restart,
+	"requirements.pids":       restart,
+	"requirements.vcpus":      restart,
+
+	"capabilities":          replace,
+	"cloud_init":            replace,
+	"command":               replace,
+	"directory":             replace,
+	"entrypoint":            replace,
+	"environment":           replace,
+	"files":                 replace,
+	"firmware":              replace,
+	"image":                 replace,
+	"init":                  replace,
+	"ipv4_only":             replace,
+	"kind":                  replace,
+	"new_privileges":        replace,
+	"privileged":            replace,
+	"secrets":               replace,
+	"shm_mib":               replace,
+	"ssh_keys":              replace,
+	"stop_signal":           replace,
+	"user":                  replace,
+	"requirements.hostname": replace,
+	"requirements.labels":   replace,
+	"requirements.node":     replace,
+	"requirements.spread":   replace,
+	"requirements.together": replace,
+}
+
+func changeOfKey(key string, from, to cluster.WorkloadSpec) change {
+	switch {
+	case key == "health" && (hasCommand(from.Health) || hasCommand(to.Health)):
+		return restart // the node gets the command with the start
+	case key == "volumes" && !slices.Equal(ephemeral(from), ephemeral(to)):
+		return replace
+	case key == "requirements.disk_mib" && to.Kind == cluster.KindVM && !to.BootsFromVolume():
+		return replace // a root disk gets its size when it is created
+	}
+	if c, sorted := changes[key]; sorted {
+		return c
+	}
+	return replace
+}
+
+func hasCommand(h *cluster.Health) bool { return h != nil && len(h.Command) > 0 }
+
+func ephemeral(spec cluster.WorkloadSpec) []cluster.VolumeSpec {
+	return slices.DeleteFunc(slices.Clone(spec.Volumes), func(v cluster.VolumeSpec) bool { return !v.Ephemeral })
+}
+
+// hasLastingVolumes reports whether instances have volumes that outlive them.
+func hasLastingVolumes(spec cluster.WorkloadSpec) bool {
+	return len(ephemeral(spec)) < len(spec.Volumes)
+}
+
+// compare returns the keys in which two recipes differ, and what going from one to the other needs.
+func compare(from, to cluster.Recipe) (keys []string, needed change) {
+	for _, key := range state.Differences(from.Spec, to.Spec) {
+		if key != "requirements" {
+			keys = append(keys, key)
+			continue
+		}
+		for _, inner := range state.Differences(from.Spec.Requirements, to.Spec.Requirements) {
+			keys = append(keys, key+"."+inner)
+		}
+	}
+	if digestOf(from.Image) != digestOf(to.Image) && !slices.Contains(keys, "image") {
+		keys = append(keys, "image")
+	}
+	for _, key := range keys {
+		needed = max(needed, changeOfKey(key, from.Spec, to.Spec))
+	}
+	return keys, needed
+}
+
+func digestOf(image *cluster.ImageContent) string {
+	if image == nil {
+		return ""
+	}
+	return image.Digest
+}
+
+// changesTo returns a function that says what an instance needs in order to run a revision. It
+// compares the recipe of each other revision once.
+func changesTo(to cluster.Revision) func(*cluster.Instance) change {
+	known := map[uint64]change{to.Number: relabel}
+	return func(i *cluster.Instance) change {
+		needed, ok := known[i.Revision]
+		if !ok {
+			_, needed = compare(cluster.Recipe{Spec: i.Spec, Image: i.Image}, to.Recipe)
+			known[i.Revision] = needed
+		}
+		switch {
+		case i.Member.Pulls < to.Pulls:
+			return replace
+		case i.Member.Restarts < to.Restarts, !maps.Equal(i.Member.Secrets, to.Secrets):
+			return max(needed, restart)
+		}
+		return needed
+	}
+}

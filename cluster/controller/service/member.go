@@ -1,0 +1,94 @@
+package service
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+)
+
+// member is an instance of a service, with what its surroundings say about it.
+type member struct {
+	cluster.Instance
+	away       bool // its node is not connected
+	unjudged   bool // its node is away or impaired, or its CNCI is away, so failed checks prove nothing
+	evacuating bool // it starts first, and can and must leave its node
+
+	needs change // to run the current revision
+}
+
+// leaving reports whether it is on its way out.
+func (m *member) leaving() bool { return m.Retired || m.Desired == cluster.WantDeleted }
+
+// stopped reports whether a user has stopped it.
+func (m *member) stopped() bool {
+	return m.Desired == cluster.WantStopped && !m.Retired && !m.Member.Restarting
+}
+
+// ended reports whether it has done its work, as its on_exit allows.
+func (m *member) ended() bool { return m.exitedForGood() && m.ExitCode != nil && *m.ExitCode == 0 }
+
+func (m *member) exitedForGood() bool {
+	return m.State == cluster.Exited && m.Desired == cluster.WantActive && !m.Spec.OnExit.Restarts(m.ExitCode)
+}
+
+// good reports whether it counts towards the service's count.
+func (m *member) good() bool { return !m.leaving() && (m.Ready() || m.ended()) }
+
+func (m *member) onTrial() bool { return !m.Member.Trial.IsZero() }
+
+func (m *member) outdated() bool { return m.needs > relabel }
+
+// excused reports whether it may be working although it cannot be seen to.
+func (m *member) excused() bool {
+	return m.away || m.State == cluster.Missing || m.unjudged && m.State == cluster.Active && !m.good()
+}
+
+// data names what its deletion would discard; empty if nothing.
+func (m *member) data() string {
+	if what := state.DataOutsideVolumes(m.Instance); what != "" {
+		return fmt.Sprintf("the %s of %s", what, m.Name)
+	}
+	return ""
+}
+
+// protected reports whether only a user may have it deleted.
+func (m *member) protected() bool { return (m.Member.Served || m.good()) && m.data() != "" }
+
+// lostTo reports whether a service creates another instance in its place. By default it does not do
+// that for an instance with data, because an empty copy would answer in its name.
+func (m *member) lostTo(s *cluster.Service) bool {
+	gone := m.State == cluster.Missing && !m.stopped() || m.leaving() && m.away
+	return gone && s.Lost() == cluster.ReplaceLost && (s.Spec.OnLost != "" || !m.protected())
+}
+
+// trouble says why it is not ready. Only what follows a colon may quote the instance's program.
+func (m *member) trouble() string {
+	switch {
+	case m.leaving():
+		return "is being deleted"
+	case m.Member.Restarting:
+		return "is restarting"
+	case m.stopped():
+		return "is stopped; `ciao start instance " + m.Name + "` starts it"
+	case m.State == cluster.Active:
+		return "is not ready: " + cmp.Or(m.Unready(), m.Reason)
+	case m.State == cluster.Failed, m.State == cluster.Exited:
+		return fmt.Sprintf("has %s: %s", m.State, m.Reason)
+	case m.Reason != "":
+		return fmt.Sprintf("is %s: %s", m.State, m.Reason)
+	}
+	return "is " + string(m.State)
+}
+
+// first orders true before false.
+func first(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}

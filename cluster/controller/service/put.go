@@ -1,0 +1,223 @@
+package service
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Request says what a service should be.
+type Request struct {
+	Tenant, Name string
+	Workload     string // name or id
+	// Recipe, if set, is a validated workload that takes the place of the one named Workload.
+	Recipe *cluster.Workload
+	Spec   cluster.ServiceSpec
+	// KeepCount ignores Spec.Count: a service keeps its count, and a new one starts with 1.
+	KeepCount bool
+	Force     bool // allow it to discard data that is on no volume
+}
+
+// Result says what Put did.
+type Result struct {
+	Service cluster.Service
+	Created bool
+	Fields  []string // that differ; none if nothing has changed
+	Effect  cluster.Effect
+}
+
+// Put creates a service or makes it match. It refuses what can never work, and after an error the
+// transaction must fail.
+func Put(tx store.Tx, site state.Site, request Request) (Result, error) {
+	result, err := put(tx, site, request)
+	if errors.As(err, new(cluster.Problems)) {
+		return Result{}, err
+	}
+	return result, cluster.Wrap(err, "service %q", request.Name)
+}
+
+func put(tx store.Tx, site state.Site, request Request) (Result, error) {
+	var problems cluster.Problems
+	problems.AddOwnerName("name", request.Name)
+	if err := cmp.Or(problems.Err(), request.Spec.Validate()); err != nil {
+		return Result{}, err
+	}
+	now := time.Now().UTC()
+	old, err := state.Services.Find(tx, request.Tenant, request.Name)
+	created := errors.Is(err, cluster.ErrNotFound)
+	if created {
+		old, err = cluster.Service{ID: uuid.NewString(), Name: request.Name, Tenant: request.Tenant, Spec: cluster.ServiceSpec{Count: 1}, Created: now}, nil
+	}
+	if err = cmp.Or(err, checkLives(old)); err != nil {
+		return Result{}, err
+	}
+	s := old
+	if s.Spec = request.Spec; request.KeepCount {
+		s.Spec.Count = old.Spec.Count
+	}
+	next, err := revisionFor(tx, site, old, request)
+	if err != nil {
+		return Result{}, err
+	}
+	keys, _ := compare(old.Current.Recipe, next.Recipe)
+	if slices.Contains(keys, "image") {
+		next.Pulls = 0
+	}
+	if next.Workload != old.Current.Workload {
+		keys = append(keys, "workload")
+	}
+	if len(keys) > 0 {
+		revise(&s, next, now)
+	}
+	if created {
+		return create(tx, site, s)
+	}
+	result := Result{Service: s, Fields: slices.Concat(state.Differences(old.Spec, s.Spec), keys), Effect: cluster.EffectNone}
+	if len(keys) == 0 && request.Force && awaitsForce(tx, s) {
+		resume(&s.Rollout, now)
+		result.Fields = append(result.Fields, "force")
+	}
+	if len(result.Fields) == 0 {
+		return result, nil
+	}
+	needed, err := save(tx, site, old, &s, request.Force)
+	result.Service, result.Effect = s, needed.effect()
+	if len(keys) > 0 {
+		err = cmp.Or(err, state.PutEvent(tx, eventOf(s, cluster.Info, "ServiceUpdating", "is updating to revision %d.", s.Current.Number)))
+	}
+	return result, err
+}
+
+// revisionFor returns the current revision with the workload of a request.
+func revisionFor(tx store.Tx, site state.Site, old cluster.Service, request Request) (next cluster.Revision, err error) {
+	next = old.Current
+	if next.Recipe, err = site.RecipeOf(tx, request.Tenant, request.Workload, request.Recipe); err != nil {
+		return next, err
+	}
+	// A stored workload does not tell a chosen on_exit: stay from the default. Only a recipe does.
+	chosen := request.Recipe != nil || old.Current.Workload == next.Workload && old.Current.Spec.OnExit == cluster.StayExited
+	if onExit := next.Spec.OnExit; onExit == "" || onExit == cluster.StayExited && !chosen {
+		next.Spec.OnExit = cluster.RestartAlways
+	}
+	next.Secrets, err = state.SecretVersions(tx, request.Tenant, next.Spec.Secrets)
+	return next, err
+}
+
+func create(tx store.Tx, site state.Site, s cluster.Service) (Result, error) {
+	if err := cmp.Or(checkWorkload(s), state.AddService(tx, &s)); err != nil {
+		return Result{}, err
+	}
+	err := cmp.Or(
+		state.ClaimServicePorts(tx, s, site.SharedPorts),
+		site.CheckServiceFits(tx, s, newRoster(s, nil).eventual(takenNumbers(tx, s))),
+		state.PutEvent(tx, eventOf(s, cluster.Info, "ServiceCreated", "was created with a count of %d.", s.Spec.Count)))
+	return Result{Service: s, Created: true}, err
+}
+
+// awaitsForce reports whether a service's update is held up only by the data of its instances.
+func awaitsForce(r store.Reader, s cluster.Service) bool {
+	return s.Rollout.Halted() && !s.Rollout.Force && !s.Rollout.Held && len(newRoster(s, membersOf(r, s.ID)).replacedData()) > 0
+}
+
+// save checks and stores a change of a service. It returns the most that an instance needs for it.
+func save(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service, force bool) (needed change, err error) {
+	if err := checkWorkload(*s); err != nil {
+		return 0, err
+	}
+	if shared := state.ProjectSubnet(tx, s.Tenant, s.Spec.Project); shared != "" && shared != s.Subnet {
+		return 0, fmt.Errorf("%w: the services of project %s are in another subnet, and a service cannot move; delete it first", cluster.ErrConflict, s.Spec.Project)
+	}
+	r := newRoster(*s, membersOf(tx, s.ID))
+	var discarded []string
+	if s.Spec.Count < old.Spec.Count {
+		discarded = r.scaleDown()
+	}
+	updates := s.Current.Number != old.Current.Number || s.Rollout.Active() && old.Rollout.Halted()
+	if updates {
+		discarded = append(discarded, r.replacedData()...)
+		s.Rollout.Force = force
+		for _, m := range r.staying() {
+			needed = max(needed, m.needs)
+		}
+	}
+	if err := cluster.WouldLose(discarded); err != nil && !force {
+		return 0, fmt.Errorf("%w; first add a volume for it to the workload and move the data there, or use --force to discard it", err)
+	}
+	s.Numbers = r.service.Numbers
+	if updates || s.Spec.Count > old.Spec.Count {
+		if err := site.CheckServiceFits(tx, *s, r.eventual(takenNumbers(tx, *s))); err != nil {
+			return 0, err
+		}
+	}
+	if !slices.Equal(s.Current.Spec.Ports, old.Current.Spec.Ports) {
+		if err := state.ClaimServicePorts(tx, *s, site.SharedPorts); err != nil {
+			return 0, err
+		}
+	}
+	if s.Spec.Count != old.Spec.Count {
+		err = state.PutEvent(tx, eventOf(*s, cluster.Info, "ServiceScaled", "was scaled from %d to %d.", old.Spec.Count, s.Spec.Count))
+	}
+	return needed, cmp.Or(err, state.Services.Update(tx, *s))
+}
+
+// checkWorkload refuses a workload that a service with this count and these policies cannot run.
+func checkWorkload(s cluster.Service) error {
+	var problems cluster.Problems
+	spec := s.Current.Spec
+	named := slices.IndexFunc(spec.Volumes, func(v cluster.VolumeSpec) bool { return v.Volume != "" })
+	if named >= 0 {
+		volume := spec.Volumes[named].Volume
+		problems.AddIf(s.Spec.Count > 1, "count", "must be at most 1, because volume %s can be attached to one instance only; use size_mib to give each instance its own", volume)
+		problems.AddIf(s.Spec.OnLost == cluster.ReplaceLost, "on_lost", "a replacement cannot have volume %s while the missing instance does; use wait", volume)
+	}
+	problems.AddIf(spec.Drain == cluster.StartFirst && hasLastingVolumes(spec), "workload",
+		"%s has volumes and drain: start-first, but the old and the new instance cannot share a volume; use stop-first", s.Current.Name)
+	pinned := spec.Requirements.Node != "" || spec.Requirements.Hostname != ""
+	problems.AddIf(pinned && spec.Requirements.Spread != "" && s.Spec.Count > 1, "count",
+		"must be at most 1, because workload %s names one node and requirements.spread allows one instance there", s.Current.Name)
+	return problems.Err()
+}
+
+// scaleDown gives up the numbers beyond the count, and lists the data of their instances. Lost
+// instances keep theirs until they return, unless there are more of them than the count.
+func (r *roster) scaleDown() (data []string) {
+	counted := r.counted()
+	lost := slices.DeleteFunc(slices.Clone(r.service.Numbers), func(number int) bool { return slices.Contains(counted, number) })
+	for _, numbers := range [][]int{counted, lost} {
+		for _, number := range r.expendable(numbers)[:max(0, len(numbers)-r.service.Spec.Count)] {
+			if r.drop(number); !r.vacant(number) && r.byNumber[number].data() != "" {
+				data = append(data, r.byNumber[number].data())
+			}
+		}
+	}
+	return data
+}
+
+// replacedData lists the data of the instances that the current revision replaces.
+func (r *roster) replacedData() (data []string) {
+	for _, m := range r.members {
+		if r.wants(m.Number) && m.needs == replace && m.data() != "" {
+			data = append(data, m.data())
+		}
+	}
+	return data
+}
+
+// eventual are the numbers that the service will have when it has reached its count.
+func (r *roster) eventual(taken func(int) bool) []int {
+	numbers := r.service.Numbers[:min(len(r.service.Numbers), r.service.Spec.Count)]
+	numbers = slices.Clone(numbers)
+	for number := 0; len(numbers) < r.service.Spec.Count; {
+		number = r.nextNumber(number, taken)
+		numbers = append(numbers, number)
+	}
+	return numbers
+}

@@ -1,0 +1,98 @@
+package service
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+)
+
+// The pause before a restart doubles with each one. Restarts that are further apart than
+// forgetRetries do not add up.
+const (
+	firstPause     = 5 * time.Second
+	longestFailed  = time.Minute
+	longestUnready = 5 * time.Minute
+	forgetRetries  = 15 * time.Minute
+)
+
+// repair starts instances again: those that the service has stopped, those that have failed, and
+// those that keep failing their health check.
+func (p *planner) repair() {
+	var unhealthy []*member
+	busy := false
+	for _, m := range p.staying() {
+		failed := m.Desired == cluster.WantActive && state.Ended(m.State) && !m.exitedForGood()
+		switch {
+		case m.Member.Restarting && m.Desired == cluster.WantActive && p.edit(m): // a user was faster
+			m.Desired = cluster.WantStopped
+		case m.Member.Restarting && state.Ended(m.State) && p.attempt(m):
+			p.start(m)
+		case failed && !m.Member.Restarting && p.reached(m.Changed.Add(pause(p.retries(m), longestFailed))) && p.attempt(m):
+			p.retry(m)
+			p.start(m)
+		case p.unhealthy(m):
+			unhealthy = append(unhealthy, m)
+		}
+		busy = busy || m.Member.Restarting || p.recovering(m)
+	}
+	if !busy && !p.s.cutOff {
+		p.restartOne(unhealthy)
+	}
+}
+
+func pause(retries int, longest time.Duration) time.Duration {
+	return min(firstPause<<min(retries, 10), longest)
+}
+
+func (p *planner) retries(m *member) int {
+	if p.s.now.Sub(m.Member.Retried) > forgetRetries {
+		return 0
+	}
+	return m.Member.Retries
+}
+
+func (p *planner) retry(m *member) { m.Member.Retries, m.Member.Retried = p.retries(m)+1, p.s.now }
+
+// start starts an instance that has ended. The time that it took to stop does not count against its
+// deadline.
+func (p *planner) start(m *member) {
+	if m.Member.Restarting && m.onTrial() {
+		m.Member.Trial = p.s.now
+	}
+	m.Member.Restarting = false
+	state.Restart(&m.Instance, p.s.now)
+}
+
+// unhealthy reports whether an instance needs a restart for its health. An update decides about its
+// own instances.
+func (p *planner) unhealthy(m *member) bool {
+	return state.Runs(m.Instance) && failsForGood(m) && !m.excused() && !m.Spec.Health.WithDefaults().NoRestart &&
+		!(m.onTrial() && p.service.Rollout.Active())
+}
+
+func failsForGood(m *member) bool {
+	return m.Probe.Status == cluster.HealthFailed || m.Check.Status == cluster.HealthFailed
+}
+
+// recovering reports whether the outcome of an instance's last restart is still open. Others wait
+// for that, but no longer than an update would.
+func (p *planner) recovering(m *member) bool {
+	open := m.Desired == cluster.WantActive && !state.Ended(m.State) && m.State != cluster.Pending && !m.good() && !failsForGood(m)
+	return open && !p.reached(m.Member.Retried.Add(time.Duration(p.policy.Deadline)))
+}
+
+// restartOne stops the unhealthy instance whose last restart is the longest ago.
+func (p *planner) restartOne(unhealthy []*member) {
+	slices.SortStableFunc(unhealthy, func(a, b *member) int { return a.Member.Retried.Compare(b.Member.Retried) })
+	for _, m := range unhealthy {
+		if n := p.retries(m); n > 0 && !p.reached(m.Member.Retried.Add(pause(n, longestUnready))) || !p.edit(m) {
+			continue
+		}
+		p.tell(m, cluster.Warning, "Unhealthy", "Service %s restarts instance %s, which %s", p.service.Name, m.Name, m.trouble())
+		p.retry(m)
+		m.Member.Restarting, m.Desired = true, cluster.WantStopped
+		return
+	}
+}

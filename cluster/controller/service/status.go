@@ -1,0 +1,82 @@
+package service
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Status is what a service's instances say about it.
+type Status struct {
+	Ready   int
+	Updated int // ready, and of the current revision
+	Ended   int
+	// Settled says that it has exactly its count of instances, each ready or ended. Instances that
+	// it has given up on a missing node, or keeps for their data, are left out.
+	Settled bool
+	// Reason says what it waits for, or why its last update failed. Only what follows the first
+	// colon may quote an instance's program.
+	Reason string
+}
+
+// StatusOf derives the status of a service.
+func StatusOf(r store.Reader, s cluster.Service) (status Status) {
+	members := membersOf(r, s.ID)
+	for k := range members {
+		locate(r, &members[k])
+	}
+	all := newRoster(s, members)
+	for _, m := range all.members {
+		switch {
+		case m.ended():
+			status.Ended++
+		case m.Ready() && m.outdated():
+			status.Ready++
+		case m.Ready():
+			status.Ready++
+			status.Updated++
+		}
+	}
+	staying := all.staying()
+	leaving := count(all.members, func(m *member) bool { return !m.away && (m.leaving() || !all.wants(m.Number) && !m.Member.Kept) })
+	status.Settled = len(staying) == s.Spec.Count && count(staying, (*member).good) == s.Spec.Count && leaving == 0
+	status.Reason = all.reason(status)
+	return status
+}
+
+func (r *roster) reason(status Status) string {
+	s := r.service
+	find := func(members []*member, holds func(*member) bool) *member {
+		if at := slices.IndexFunc(members, holds); at >= 0 {
+			return members[at]
+		}
+		return nil
+	}
+	unready := find(r.staying(), func(m *member) bool { return !m.good() && m.onTrial() && !m.outdated() })
+	if unready == nil {
+		unready = find(r.members, func(m *member) bool {
+			return !m.good() && !m.Member.Kept && (!m.away || r.wants(m.Number) && !m.lostTo(&s) || s.Deleting)
+		})
+	}
+	progress := ""
+	if s.Rollout.Active() && !s.Deleting {
+		progress = fmt.Sprintf("%d of %d; ", min(status.Updated+status.Ended, s.Spec.Count), s.Spec.Count)
+	}
+	trial := find(r.staying(), (*member).onTrial)
+	kept := find(r.members, func(m *member) bool { return m.Member.Kept && !m.leaving() })
+	switch {
+	case s.Rollout.Reason != "" && !s.Deleting && (s.Rollout.State != cluster.RolloutRolledBack || status.Settled):
+		return s.Rollout.Reason
+	case s.Obstacle.Reason != "" && !s.Deleting:
+		return s.Obstacle.Reason
+	case unready != nil:
+		return fmt.Sprintf("%swaits for %s, which %s", progress, unready.Name, unready.trouble())
+	case trial != nil && s.Rollout.Active():
+		return fmt.Sprintf("%swaits for %s to stay ready for %s", progress, trial.Name, s.Policy().Stable)
+	case kept != nil:
+		return keeps(kept)
+	}
+	return ""
+}
