@@ -255,9 +255,8 @@ func TestLoginPort(t *testing.T) {
 	}
 }
 
-// Published ports lead to their hosts, from the underlay those of the CNCI's address, from
-// everywhere those of external addresses, and the rest of an external address goes on to where it
-// went.
+// Ports of the CNCI's address are open to the underlay and the subnet, and those of external
+// addresses to everybody. The other ports of an external address still reach its host.
 func TestPublishedPorts(t *testing.T) {
 	m := newMachine(t)
 	red, blue := m.tenant("red", 5301), m.tenant("blue", 5302)
@@ -287,7 +286,7 @@ func TestPublishedPorts(t *testing.T) {
 		{red3.Space, "198.51.100.20", "80", "red-2 on 8080"},
 		{red2.Space, "198.51.100.20", "80", "red-2 on 8080"},
 		{blue2.Space, "198.51.100.20", "80", "red-2 on 8080"},
-		{red3.Space, cnci, "16008", ""}, // the CNCI's address is not for tenants
+		{red3.Space, cnci, "16008", "red-2"},
 		{blue2.Space, cnci, "16008", ""},
 	} {
 		if got := asks(c.from, c.address, c.port); got != c.want {

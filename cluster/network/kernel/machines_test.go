@@ -140,7 +140,7 @@ func TestMachinesWithOneAddress(t *testing.T) {
 			{l.Space, "16008", "red-2"},
 			{m3.host.Space, "16008", "red-2"},
 			{m1.host.Space, "16008", "red-2"}, // the machine itself
-			{two.Space, "16008", ""},          // it is not for tenants
+			{two.Space, "16008", "red-2"},     // its own subnet
 			{l.Space, "8443", "a program of the machine"},
 		} {
 			if got := asks(c.from, l.address(1), c.port); got != c.want {
