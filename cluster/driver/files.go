@@ -32,8 +32,8 @@ func (i Instance) filePath(n int) string {
 	return filepath.Join(i.Directory, FilesDirectory, strconv.Itoa(n))
 }
 
-// WriteFiles writes the sources of the instance's files for an owner. It does not sync them, so call
-// it before each start. A running instance keeps the files that it has.
+// WriteFiles writes the sources of the instance's files for an owner. It does not sync them, so
+// call it before each start. A running instance keeps the files that it has.
 func WriteFiles(instance Instance, uid, gid int) error {
 	for n, file := range instance.Spec.Files {
 		if err := writeFile(instance.filePath(n), file, uid, gid); err != nil {

@@ -324,6 +324,25 @@ func TestStartGivesUp(t *testing.T) {
 	}
 }
 
+// An outage of the controllers, however long, uses up no attempt of a start that needs secrets.
+func TestBlockedStartNeverGivesUp(t *testing.T) {
+	m := newly()
+	m.command(cluster.WantActive, 1)
+	for range 10 * maxAttempts {
+		switch m.running {
+		case idle:
+			m.passed()
+		case look:
+			found(nothing)(&m)
+		default:
+			failed(blocked, "waits")(&m)
+		}
+	}
+	if m.state() != cluster.Starting || m.reason() != "waits" || m.attempts != 0 {
+		t.Errorf("after %d attempts it is %s: %q", m.attempts, m.state(), m.reason())
+	}
+}
+
 func TestNewer(t *testing.T) {
 	order := []struct {
 		want       cluster.Desired

@@ -10,7 +10,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
-	"github.com/ciaocloud/ciao/cluster/storage"
 )
 
 // A workload's files and secrets are read-only bind mounts, which a view treats like volumes. The
@@ -27,7 +26,9 @@ func inCarrier(c carrier, instance driver.Instance) driver.Instance {
 func configurationOf(c carrier, instance driver.Instance) (all []driver.Volume, err error) {
 	instance = inCarrier(c, instance)
 	for _, bind := range instance.Binds() {
-		all = append(all, driver.Volume{Place: storage.Place{Directory: bind.Source}, Target: bind.Target, ReadOnly: true})
+		volume := driver.Volume{Target: bind.Target, ReadOnly: true}
+		volume.Place.Directory = bind.Source
+		all = append(all, volume)
 	}
 	return all, driver.WriteFiles(instance, 0, 0)
 }
