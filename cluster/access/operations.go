@@ -31,6 +31,7 @@ var least = map[string]Level{
 	"list-traces":      Viewer,
 	"list-usage":       Viewer,
 	"create-instances": Member,
+	"plan":             Member,
 	"dry-run":          Member,
 	"start-instance":   Member,
 	"stop-instance":    Member,

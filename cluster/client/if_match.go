@@ -15,10 +15,19 @@ func (c *Client) Guarded() *Client {
 	return &other
 }
 
+// IfUnchanged returns a client whose changes apply only to a resource that has this ETag, and
+// otherwise fail with cluster.ErrConflict. With an empty tag, a PUT only creates.
+func (c *Client) IfUnchanged(tag string) *Client {
+	other := *c
+	other.seen = &seen{tags: map[string]string{}, expected: &tag}
+	return &other
+}
+
 // seen has the ETag of each thing as it was last answered.
 type seen struct {
-	mu   sync.Mutex
-	tags map[string]string
+	mu       sync.Mutex
+	tags     map[string]string
+	expected *string // if set, it counts instead
 }
 
 // guard makes a change conditional.
@@ -28,7 +37,12 @@ func (s *seen) guard(request *http.Request) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if tag := s.tags[thing(request)]; tag != "" {
+	switch tag := s.tags[thing(request)]; {
+	case s.expected != nil && *s.expected == "":
+		request.Header.Set("If-None-Match", "*")
+	case s.expected != nil:
+		request.Header.Set("If-Match", *s.expected)
+	case tag != "":
 		request.Header.Set("If-Match", tag)
 	}
 }

@@ -25,6 +25,14 @@ func (c *Client) PutService(ctx context.Context, name string, request api.PutSer
 	return exchange[api.Applied](ctx, c, http.MethodPut, servicePath(name), nil, request)
 }
 
+// CreateService creates a service. ErrExists: the name is taken.
+func (c *Client) CreateService(ctx context.Context, name string, request api.PutService) (api.Service, error) {
+	if _, err := c.IfUnchanged("").PutService(ctx, name, request); err != nil {
+		return api.Service{}, err
+	}
+	return c.Service(ctx, name)
+}
+
 // ScaleService sets the number of a service's instances.
 func (c *Client) ScaleService(ctx context.Context, ref string, request api.ScaleService) (api.Service, error) {
 	return exchange[api.Service](ctx, c, http.MethodPost, servicePath(ref)+"/scale", nil, request)

@@ -21,10 +21,20 @@ const (
 
 // A Refusal is a request of a dry run that would fail.
 type Refusal struct {
-	Workload bool // the index is into the workloads, and not the instances
-	Index    int
-	Err      error
+	List  string // that contains the request
+	Index int
+	Err   error
 }
+
+// The lists of a dry run, by their names in the API.
+const (
+	RefusedPruning   = "prune"
+	RefusedWorkload  = "workloads"
+	RefusedRecipe    = "recipes"
+	RefusedService   = "services"
+	RefusedJob       = "jobs"
+	RefusedInstances = "instances"
+)
 
 // errDiscard ends the transaction of a dry run.
 var errDiscard = errors.New("discard the transaction")
@@ -32,11 +42,21 @@ var errDiscard = errors.New("discard the transaction")
 // DryRun returns the refusals that CreateWorkload and then CreateInstances would give for these
 // requests, at most one more than cluster.MaxProblems. It stores nothing.
 func (c *Controller) DryRun(ctx context.Context, tenant string, workloads []WorkloadRequest, instances []InstanceRequest) ([]Refusal, error) {
+	return c.try(ctx, tenant, len(workloads), instances, func(t *trial) {
+		t.createWorkloads(workloads)
+		t.stopIfRefused() // instances would only miss those workloads
+		t.createInstances(instances)
+	})
+}
+
+// try runs steps in a transaction that it discards, and returns their refusals. It may run them
+// more than once. The steps make the given requests for instances, and a number of others.
+func (c *Controller) try(ctx context.Context, tenant string, others int, instances []InstanceRequest, steps func(*trial)) ([]Refusal, error) {
 	count := 0
 	for _, request := range instances {
 		count += min(max(request.Count, 1), cluster.MaxBatch)
 	}
-	if len(workloads)+len(instances) > maxDryRunRequests || count > maxDryRunInstances {
+	if others+len(instances) > maxDryRunRequests || count > maxDryRunInstances {
 		return nil, fmt.Errorf("%w: a dry run has at most %d requests for %d instances; send fewer at a time", cluster.ErrTooLarge, maxDryRunRequests, maxDryRunInstances)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, dryRunTimeout,
@@ -44,19 +64,8 @@ func (c *Controller) DryRun(ctx context.Context, tenant string, workloads []Work
 	defer cancel()
 	var t trial
 	err := c.afterDeletions(ctx, tenant, func(tx store.Tx) error {
-		t = trial{}
-		for i := 0; i < len(workloads) && t.goesOn(ctx); i++ {
-			workload, err := c.NewWorkload(tenant, workloads[i])
-			if err == nil {
-				err = state.Workloads.Add(tx, workload)
-			}
-			t.note(Refusal{Workload: true, Index: i, Err: err})
-		}
-		t.stopped = t.stopped || len(t.refusals) > 0 // instances would only miss those workloads
-		admissions := state.DryRun{Tx: tx}
-		for i := 0; i < len(instances) && t.goesOn(ctx); i++ {
-			t.note(Refusal{Index: i, Err: c.tryInstances(&admissions, tenant, instances[i])})
-		}
+		t = trial{DryRun: state.DryRun{Tx: tx}, c: c, ctx: ctx, tenant: tenant}
+		steps(&t)
 		if len(t.refusals) > 0 {
 			return t.refusals[0].Err // it may pass when a deletion has finished
 		}
@@ -82,11 +91,38 @@ func (c *Controller) tryInstances(admissions *state.DryRun, tenant string, reque
 
 // trial collects the refusals of a dry run.
 type trial struct {
+	state.DryRun
+	c        *Controller
+	ctx      context.Context
+	tenant   string
 	refusals []Refusal
 	stopped  bool
 }
 
-func (t *trial) goesOn(ctx context.Context) bool { return !t.stopped && ctx.Err() == nil }
+func (t *trial) goesOn() bool { return !t.stopped && t.ctx.Err() == nil }
+
+func (t *trial) stopIfRefused() { t.stopped = t.stopped || len(t.refusals) > 0 }
+
+// each tries the n requests of a list.
+func (t *trial) each(list string, n int, try func(int) error) {
+	for i := 0; i < n && t.goesOn(); i++ {
+		t.note(Refusal{List: list, Index: i, Err: try(i)})
+	}
+}
+
+func (t *trial) createWorkloads(requests []WorkloadRequest) {
+	t.each(RefusedWorkload, len(requests), func(i int) error {
+		workload, err := t.c.NewWorkload(t.tenant, requests[i])
+		if err != nil {
+			return err
+		}
+		return state.Workloads.Add(t.Tx, workload)
+	})
+}
+
+func (t *trial) createInstances(requests []InstanceRequest) {
+	t.each(RefusedInstances, len(requests), func(i int) error { return t.c.tryInstances(&t.DryRun, t.tenant, requests[i]) })
+}
 
 // note ignores a request without an error. A full quota would refuse every later request, too.
 func (t *trial) note(r Refusal) {

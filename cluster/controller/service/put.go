@@ -80,7 +80,7 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 	if created {
 		return create(tx, site, s)
 	}
-	result := Result{Service: s, Fields: slices.Concat(state.Differences(old.Spec, s.Spec), keys), Effect: cluster.EffectNone}
+	result := Result{Service: s, Fields: slices.Concat(specChanges(old, s), keys), Effect: cluster.EffectNone}
 	if len(keys) == 0 && request.Force && awaitsForce(tx, s) {
 		resume(&s.Rollout, now)
 		result.Fields = append(result.Fields, "force")
@@ -94,6 +94,13 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 		err = cmp.Or(err, state.PutEvent(tx, eventOf(s, cluster.Info, "ServiceUpdating", "is updating to revision %d.", s.Current.Number)))
 	}
 	return result, err
+}
+
+// specChanges lists the keys of the spec that differ. Spelling out a default changes nothing.
+func specChanges(old, s cluster.Service) []string {
+	return slices.DeleteFunc(state.Differences(old.Spec, s.Spec), func(key string) bool {
+		return key == "update" && len(state.Differences(old.Policy(), s.Policy())) == 0 || key == "on_lost" && old.Lost() == s.Lost()
+	})
 }
 
 // revisionFor returns the current revision with the workload of a request.

@@ -72,21 +72,31 @@ func (s Site) CheckServiceFits(r store.Reader, service cluster.Service, numbers 
 	if _, err := quota.Reserve(tenant.Quota, cluster.Usage{}, each, 0); err != nil { // the limits of one instance
 		return err
 	}
-	volumes, err := s.missingVolumes(r, service, numbers)
+	asked, err := s.demandOf(r, service, numbers)
 	if err != nil {
 		return err
 	}
-	asked := quota.Of(each, len(numbers))
+	if _, err := quota.Add(tenant.Quota, usage, asked); err != nil {
+		return fmt.Errorf("tenant %s: %w", tenant.Name, err)
+	}
+	return checkAddresses(r, service.Subnet, int(asked.Instances))
+}
+
+// demandOf is what the instances of the numbers need beyond what the service holds. Its amounts may
+// be negative.
+func (s Site) demandOf(r store.Reader, service cluster.Service, numbers []int) (cluster.Usage, error) {
+	volumes, err := s.missingVolumes(r, service, numbers)
+	if err != nil {
+		return cluster.Usage{}, err
+	}
+	asked := quota.Of(service.Current.Spec.Requirements.Resources(), len(numbers))
 	asked.Volumes, asked.DiskMiB = volumes.Volumes, asked.DiskMiB+volumes.DiskMiB
 	for i := range Instances.By(r, ByService, service.ID) {
 		if !i.Member.Kept {
 			asked = quota.Sub(asked, Instances.usage(i))
 		}
 	}
-	if _, err := quota.Add(tenant.Quota, usage, asked); err != nil {
-		return fmt.Errorf("tenant %s: %w", tenant.Name, err)
-	}
-	return checkAddresses(r, service.Subnet, int(asked.Instances))
+	return asked, nil
 }
 
 func quotaOf(r store.Reader, id string) (cluster.Tenant, cluster.Usage, error) {

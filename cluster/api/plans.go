@@ -1,0 +1,63 @@
+package api
+
+// PlanRequest asks what applying a manifest would do. Nothing is stored. The parts are tried in
+// this order, each after the earlier ones: pruning, workloads, services, jobs, instances.
+type PlanRequest struct {
+	Prune     string            `json:"prune,omitempty" doc:"a project whose services and jobs are deleted unless they are listed here"`
+	Workloads []CreateWorkload  `json:"workloads,omitempty" doc:"created"`
+	Recipes   []CreateWorkload  `json:"recipes,omitempty" doc:"workloads that are created or replaced; each is the recipe of the services and jobs that name it"`
+	Services  []PlannedService  `json:"services,omitempty"`
+	Jobs      []PlannedJob      `json:"jobs,omitempty"`
+	Instances []CreateInstances `json:"instances,omitempty" doc:"created"`
+	Force     bool              `json:"force,omitempty" doc:"allow pruning to discard data that is on no volume"`
+	TakeOver  bool              `json:"take_over,omitempty" doc:"allow changes of services and jobs that belong to another project"`
+}
+
+// PlannedService is a PUT of a service.
+type PlannedService struct {
+	Name string `json:"name"`
+	PutService
+}
+
+// PlannedJob is a PUT of a job.
+type PlannedJob struct {
+	Name string `json:"name"`
+	PutJob
+}
+
+// Plan is the response to a [PlanRequest]. If anything is refused, it has no steps.
+type Plan struct {
+	Refusals []PlanRefusal `json:"refusals" nullable:"false"`
+	Prune    []PlanStep    `json:"prune" nullable:"false" doc:"the services and jobs to delete"`
+	Services []PlanStep    `json:"services" nullable:"false" doc:"one for each service of the request, in its order"`
+	Jobs     []PlanStep    `json:"jobs" nullable:"false" doc:"one for each job of the request, in its order"`
+}
+
+// PlanStep says what would happen to one service or job.
+type PlanStep struct {
+	Kind string `json:"kind" enum:"service,job"`
+	Name string `json:"name"`
+	ETag string `json:"etag,omitempty" doc:"its version now, for If-Match; absent if it does not exist"`
+	Applied
+	Count    int    `json:"count,omitempty" doc:"the service's count afterwards"`
+	WasCount int    `json:"was_count,omitempty" doc:"the service's count now"`
+	WasIn    string `json:"was_in,omitempty" doc:"the project that it is taken over from"`
+}
+
+// PlanDeleted is the result of a step that prunes.
+const PlanDeleted PutResult = "deleted"
+
+// Lists of a [PlanRequest], beside those that a [DryRun] has.
+const (
+	PlanPrune    = "prune"
+	PlanRecipes  = "recipes"
+	PlanServices = "services"
+	PlanJobs     = "jobs"
+)
+
+// PlanRefusal is a part of a [PlanRequest] that would fail.
+type PlanRefusal struct {
+	List    string  `json:"list" enum:"prune,workloads,recipes,services,jobs,instances" doc:"the list that contains the request"`
+	Index   int     `json:"index" doc:"index of the request in its list, from 0"`
+	Problem Problem `json:"problem" doc:"the error that the request would get"`
+}

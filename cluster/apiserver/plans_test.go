@@ -1,0 +1,69 @@
+package apiserver_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Pruning frees a service's port and quota for its successor, but needs force for a VM's disk.
+func TestPlanPrunes(t *testing.T) {
+	a := apiservertest.New(t)
+	ctx, owner := t.Context(), a.Client(a.Tenant(apiservertest.Blue))
+	recipe := sleeper("web")
+	recipe.Ports = []api.PortSpec{{Port: 80, Published: 80}}
+	put := api.PutService{Workload: "web", Recipe: &recipe, Project: "shop"}
+	sure(owner.PutService(ctx, "old", put))(t)
+	sure(a.Client(a.Operator()).UpdateQuota(ctx, "blue", api.UpdateQuota{Limits: map[string]string{"instances": "1"}}))(t)
+	a.Change(func(tx store.Tx) error { // as if the loop had created it, and a VM had run
+		s, err := state.Services.Find(tx, apiservertest.Blue, "old")
+		if err == nil {
+			err = a.Controller.Site().AdmitMember(tx, s, cluster.Instance{Number: 1, Spec: s.Current.Spec}, false)
+		}
+		i, missing := state.Instances.Find(tx, apiservertest.Blue, "old-1")
+		i.Kind, i.Node, i.Bound = cluster.KindVM, "node", true
+		return errors.Join(err, missing, state.Instances.Put(tx, i))
+	})
+	request := api.PlanRequest{Prune: "shop", Services: []api.PlannedService{{Name: "new", PutService: put}}}
+	if plan := sure(owner.Plan(ctx, request))(t); len(plan.Refusals) != 1 || !strings.Contains(plan.Refusals[0].Problem.Detail, "disk of instance old-1") {
+		t.Errorf("without force, the plan is %+v", plan)
+	}
+	request.Force = true
+	if plan := sure(owner.Plan(ctx, request))(t); len(plan.Prune) != 1 || plan.Prune[0].Name != "old" || plan.Services[0].Result != api.PutCreated {
+		t.Errorf("with force, the plan is %+v", plan)
+	}
+}
+
+// BenchmarkPlan plans a manifest of 1,000 services, each with its own workload.
+func BenchmarkPlan(b *testing.B) {
+	a := apiservertest.New(b)
+	ctx, operator := b.Context(), a.Client(a.Operator())
+	owner := operator.ForTenant(sure(operator.CreateTenant(ctx, api.CreateTenant{Name: "large", SubnetBits: 16}))(b).ID)
+	var request api.PlanRequest
+	for n := range 1000 {
+		name := fmt.Sprint("web", n)
+		request.Recipes = append(request.Recipes, sleeper(name))
+		request.Services = append(request.Services, api.PlannedService{Name: name, PutService: api.PutService{Workload: name, Project: "shop", Count: new(10)}})
+	}
+	plan := func(b *testing.B) {
+		for b.Loop() {
+			if plan := sure(owner.Plan(ctx, request))(b); len(plan.Refusals) > 0 {
+				b.Fatal(plan.Refusals[0].Problem.Detail)
+			}
+		}
+	}
+	b.Run("all-new", plan)
+	for n, s := range request.Services {
+		s.Recipe = &request.Recipes[n]
+		sure(owner.PutService(ctx, s.Name, s.PutService))(b)
+	}
+	request.Recipes[0].Image = "other"
+	b.Run("one-image", plan)
+}

@@ -1,0 +1,184 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/wait"
+)
+
+// ServiceGoal is what a service is waited for.
+type ServiceGoal struct {
+	Name string
+	// Revision is the one that must be rolled out. With 0, it suffices that the service has its
+	// count of ready instances.
+	Revision uint64
+	Gone     bool // it must have been deleted instead
+}
+
+const (
+	// Polls begin quickly, and slow down as the wait gets longer.
+	firstPoll, servicePoll = 10 * time.Millisecond, 200 * time.Millisecond
+	// stallMargin is added to an update's own limits, so that its failure is reported, and not a
+	// time-out. It covers stopping the old instance.
+	stallMargin = time.Duration(cluster.MaxStopGrace) + time.Minute
+)
+
+// WaitServices follows services until each has reached its goal or failed, and returns those that
+// still exist, as they were then. progress, which may be nil, is called with each service that has
+// changed. A rolled back, paused or failed update is an error of class cluster.ErrConflict, with
+// its reason. The error is of class cluster.ErrTimeout when ctx ends first, or when no service has
+// advanced for longer than its update policy allows.
+//
+// It polls, and slows down when responses are slow. A watch would send a service again for each
+// change of each of its instances.
+func (c *Client) WaitServices(ctx context.Context, goals []ServiceGoal, progress func(api.Service)) ([]api.Service, error) {
+	w := serviceWait{progress: progress, stalls: time.Now().Add(stallMargin)}
+	for _, goal := range goals {
+		w.all = append(w.all, &followed{goal: goal})
+	}
+	pause := firstPoll
+	for w.open = slices.Clone(w.all); len(w.open) > 0; {
+		began := time.Now()
+		switch found, err := c.servicesOf(ctx, w.open); {
+		case err == nil:
+			w.see(found)
+		case ctx.Err() == nil && !passing(err):
+			return nil, err
+		}
+		if len(w.open) == 0 {
+			break
+		}
+		if errors.Is(ctx.Err(), context.Canceled) {
+			return nil, context.Cause(ctx)
+		}
+		if ctx.Err() != nil || time.Now().After(w.stalls) {
+			w.failures = append(w.failures, w.late())
+			break
+		}
+		wait.Sleep(ctx, min(max(pause, 5*time.Since(began)), reconnectTo))
+		pause = min(2*pause, servicePoll)
+	}
+	return w.result()
+}
+
+// servicesOf returns at least the given services that exist, by name.
+func (c *Client) servicesOf(ctx context.Context, open []*followed) (map[string]api.Service, error) {
+	if name := open[0].goal.Name; len(open) == 1 {
+		service, err := c.Service(ctx, name)
+		if errors.Is(err, cluster.ErrNotFound) {
+			return nil, nil
+		}
+		return map[string]api.Service{name: service}, err
+	}
+	services, err := c.Services(ctx)
+	found := make(map[string]api.Service, len(services))
+	for _, service := range services {
+		found[service.Name], found[service.ID] = service, service
+	}
+	return found, err
+}
+
+type serviceWait struct {
+	all, open []*followed
+	progress  func(api.Service)
+	failures  []error
+	stalls    time.Time
+}
+
+type followed struct {
+	goal   ServiceGoal
+	latest api.Service // empty before the first look, and when it is gone
+	best   int         // most updated instances of its revision so far
+}
+
+func (w *serviceWait) see(found map[string]api.Service) {
+	w.open = slices.DeleteFunc(w.open, func(f *followed) bool {
+		now, exists := found[f.goal.Name]
+		before := f.latest
+		f.latest = now
+		if now.Revision != before.Revision || now.Updated > f.best {
+			f.best = now.Updated
+			w.advanced(now.Update)
+		}
+		if exists && w.progress != nil && now.Status() != before.Status() {
+			w.progress(now)
+		}
+		done, err := f.goal.reached(now, exists)
+		if err != nil {
+			w.failures = append(w.failures, err)
+		}
+		return done || err != nil
+	})
+}
+
+// advanced gives the next step of an update its time.
+func (w *serviceWait) advanced(policy cluster.UpdatePolicy) {
+	limit := stallMargin + time.Duration(policy.Deadline+*cmp.Or(policy.Stable, new(cluster.Duration)))
+	if next := time.Now().Add(limit); next.After(w.stalls) {
+		w.stalls = next
+	}
+}
+
+func (g ServiceGoal) reached(s api.Service, exists bool) (bool, error) {
+	settled := s.State == api.ServiceReady || s.State == api.ServiceEnded
+	stuck := s.State == api.ServicePaused || s.State == api.ServiceFailed
+	switch {
+	case g.Gone:
+		return !exists || s.State != api.ServiceDeleting, nil // another may have its name by now
+	case !exists || s.State == api.ServiceDeleting:
+		return false, failed(cluster.ErrNotFound, "service %s was deleted meanwhile", cmp.Or(s.Name, g.Name))
+	case g.Revision == 0 && (settled || stuck && s.Ready+s.Ended == s.Count):
+		return true, nil
+	case s.State == api.ServicePaused:
+		return false, failed(cluster.ErrConflict, "the update of service %s is paused: %s; use `ciao update service %[1]s --resume` or `ciao rollback service %[1]s`", s.Name, serviceReason(s))
+	case s.State == api.ServiceFailed:
+		return false, failed(cluster.ErrConflict, "service %s has failed: %s", s.Name, serviceReason(s))
+	case g.Revision != 0 && s.Revision != g.Revision && s.Rollout == cluster.RolloutRolledBack:
+		return false, failed(cluster.ErrConflict, "service %s was rolled back to revision %d: %s", s.Name, s.Revision, serviceReason(s))
+	}
+	return settled, nil
+}
+
+func (w *serviceWait) late() error {
+	first := w.open[0]
+	if first.latest.ID == "" {
+		return failed(cluster.ErrTimeout, "timed out waiting for service %s: the controller does not answer", first.goal.Name)
+	}
+	others := ""
+	if len(w.open) > 1 {
+		others = fmt.Sprintf(" and %d more", len(w.open)-1)
+	}
+	return failed(cluster.ErrTimeout, "timed out waiting for service %s%s: it is %s", first.latest.Name, others, first.latest.Status())
+}
+
+func (w *serviceWait) result() (services []api.Service, err error) {
+	for _, f := range w.all {
+		if f.latest.ID != "" {
+			services = append(services, f.latest)
+		}
+	}
+	for n, failure := range w.failures {
+		switch {
+		case n == 0:
+			err = failure
+		case n == maxServiceFailures:
+			return services, fmt.Errorf("%w; and %d more, which `ciao list services` shows", err, len(w.failures)-n)
+		default:
+			err = fmt.Errorf("%w; %v", err, failure) // the first one decides the class
+		}
+	}
+	return services, err
+}
+
+const maxServiceFailures = 5
+
+func serviceReason(s api.Service) string {
+	return cmp.Or(s.Reason, "no reason is known; see `ciao list events`")
+}

@@ -1,0 +1,158 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// PlanRequest is what applying a manifest would request, in the order of its fields.
+type PlanRequest struct {
+	Prune              string // a project whose other services and jobs are deleted
+	Workloads, Recipes []WorkloadRequest
+	Services, Jobs     []PlannedPut
+	Instances          []InstanceRequest
+
+	Force    bool // pruning may discard local data
+	TakeOver bool // services and jobs may leave their project
+}
+
+// PlannedPut creates or changes a service or job.
+type PlannedPut struct {
+	Name, Project string
+	Put           func(store.Tx) (changed bool, err error)
+}
+
+// Plan is what a request would do. It is incomplete if there are refusals.
+type Plan struct {
+	Refusals               []Refusal
+	Pruned, Services, Jobs []Step
+}
+
+// Step describes a service or job before its change.
+type Step struct {
+	Kind, Name      string
+	Tag             Tag // empty if it does not exist
+	Project         string
+	Count, NewCount int // of a service
+}
+
+// Plan tries a request in one transaction, which it discards. It returns at most one refusal more
+// than cluster.MaxProblems.
+func (c *Controller) Plan(ctx context.Context, tenant string, request PlanRequest) (plan Plan, err error) {
+	others := len(request.Workloads) + len(request.Recipes) + len(request.Services) + len(request.Jobs)
+	plan.Refusals, err = c.try(ctx, tenant, others, request.Instances, func(t *trial) {
+		plan = Plan{}
+		p := planning{trial: t, request: request, plan: &plan}
+		p.prune()
+		t.createWorkloads(request.Workloads)
+		t.each(RefusedRecipe, len(request.Recipes), p.putRecipe)
+		t.stopIfRefused() // the others would only miss those workloads
+		t.each(RefusedService, len(request.Services), p.putService)
+		t.each(RefusedJob, len(request.Jobs), p.putJob)
+		t.createInstances(request.Instances)
+	})
+	return plan, err
+}
+
+type planning struct {
+	*trial
+	request PlanRequest
+	plan    *Plan
+}
+
+func serviceStep(s cluster.Service) Step {
+	return Step{Kind: "service", Name: s.Name, Tag: TagOf(s), Project: s.Spec.Project, Count: s.Spec.Count}
+}
+
+func jobStep(j cluster.Job) Step {
+	return Step{Kind: "job", Name: j.Name, Tag: TagOf(j), Project: j.Spec.Project}
+}
+
+func (p planning) prune() {
+	if p.request.Prune == "" {
+		return
+	}
+	listed := map[string]bool{}
+	for _, put := range p.request.Services {
+		listed["service "+put.Name] = true
+	}
+	for _, put := range p.request.Jobs {
+		listed["job "+put.Name] = true
+	}
+	for _, s := range slices.Collect(state.Services.By(p.Tx, state.ByTenant, p.tenant)) {
+		if s.Spec.Project == p.request.Prune && !listed["service "+s.Name] && p.goesOn() {
+			p.remove(serviceStep(s), state.Instances.By(p.Tx, state.ByService, s.ID))
+			p.note(Refusal{List: RefusedPruning, Err: p.RemoveService(s)})
+		}
+	}
+	for j := range state.Jobs.By(p.Tx, state.ByTenant, p.tenant) {
+		if j.Spec.Project == p.request.Prune && !listed["job "+j.Name] && j.Lease == 0 && p.goesOn() {
+			p.remove(jobStep(j), state.Instances.By(p.Tx, state.ByJob, j.ID))
+		}
+	}
+	slices.SortFunc(p.plan.Pruned, func(a, b Step) int { return cmp.Or(cmp.Compare(b.Kind, a.Kind), cmp.Compare(a.Name, b.Name)) })
+}
+
+func (p planning) remove(step Step, instances iter.Seq[cluster.Instance]) {
+	p.plan.Pruned = append(p.plan.Pruned, step)
+	for i := range instances {
+		if data := state.DataOutsideVolumes(i); data != "" && !p.request.Force {
+			p.note(Refusal{List: RefusedPruning, Err: fmt.Errorf(
+				"%w: pruning %s %s would discard the %s of instance %s; use --force to allow that", cluster.ErrConflict, step.Kind, step.Name, data, i.Name)})
+			return
+		}
+	}
+}
+
+func (p planning) putRecipe(n int) error {
+	workload, err := p.c.NewWorkload(p.tenant, p.request.Recipes[n])
+	if err == nil {
+		_, err = p.c.site.RecipeOf(p.Tx, p.tenant, workload.Name, &workload)
+	}
+	return err
+}
+
+func (p planning) putService(n int) error {
+	put := p.request.Services[n]
+	step := Step{Kind: "service", Name: put.Name}
+	if old, err := state.Services.Find(p.Tx, p.tenant, put.Name); err == nil {
+		step = serviceStep(old)
+	}
+	changed, err := p.put(step, put)
+	if err != nil {
+		return err
+	}
+	now, err := state.Services.Find(p.Tx, p.tenant, put.Name)
+	step.NewCount = now.Spec.Count
+	p.plan.Services = append(p.plan.Services, step)
+	if err != nil || !changed {
+		return err
+	}
+	return cluster.Wrap(p.Reserve(p.c.site, now), "service %q", put.Name)
+}
+
+func (p planning) putJob(n int) error {
+	put := p.request.Jobs[n]
+	step := Step{Kind: "job", Name: put.Name}
+	if old, err := state.Jobs.Find(p.Tx, p.tenant, put.Name); err == nil {
+		step = jobStep(old)
+	}
+	p.plan.Jobs = append(p.plan.Jobs, step)
+	_, err := p.put(step, put)
+	return err
+}
+
+func (p planning) put(old Step, put PlannedPut) (changed bool, err error) {
+	if old.Project != "" && old.Project != put.Project && !p.request.TakeOver {
+		return false, fmt.Errorf("%w: %s %s belongs to the manifest named %s; give this one another name, or use --take-over",
+			cluster.ErrConflict, old.Kind, old.Name, old.Project)
+	}
+	return put.Put(p.Tx)
+}
