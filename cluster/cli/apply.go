@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -15,39 +18,45 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// applied is one line of the result.
-type applied struct {
-	Kind   string `json:"kind"` // workload or instance
-	Name   string `json:"name"`
-	Result string `json:"result"` // created, unchanged or, of a dry run, missing
+// applyOptions say how a manifest is applied.
+type applyOptions struct {
+	dry, prune, force, takeOver bool
+	wait                        serviceWait
 }
 
-var appliedColumns = terminal.Columns[applied]("kind, name, result", nil)
+// instanceTimeout bounds the wait for a manifest's instances, unless --timeout does.
+const instanceTimeout = 5 * time.Minute
 
 func (s *session) apply() *cli.Command {
 	var names []string
-	var dry bool
-	var wait waitFlags
+	var options applyOptions
 	return &cli.Command{
-		Name: "apply", ArgsUsage: "[FILE…]", Usage: "Create the missing workloads and instances of YAML files",
+		Name: "apply", ArgsUsage: "[FILE…]", Usage: "Make workloads, services, jobs and instances match YAML files",
 		UsageText: `  ciao apply --wait -f - <<END
+  name: shop
   workloads:
     - name: web
       kind: container
       image: busybox
       command: [httpd, -f]
-  instances:
-    - {name: front, workload: web, count: 2, labels: {tier: front}}
+  services:
+    - {name: web, workload: web, count: 2}
   END`,
-		Description: `It also reads workload files of Intel's ciao and the specs.json of valsov/orchestrator. For those,
+		Description: `It creates and updates services, jobs and the workloads that they run. Other workloads and
+instances are only created. If any check fails, nothing is changed.
+
+It also reads workload files of Intel's ciao and the specs.json of valsov/orchestrator. For those,
 --dry-run -o yaml prints the translation instead, and needs no cluster.`,
-		Flags: append(wait.flags(),
+		Flags: append(options.wait.flags(),
 			terminal.Repeated(&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "read this `FILE`, or - for standard input; may be repeated"}, &names),
-			&cli.BoolFlag{Name: "dry-run", Destination: &dry, Usage: "run all checks and list what is missing, but change nothing"},
+			&cli.BoolFlag{Name: "dry-run", Destination: &options.dry, Usage: "run all checks and list what would change, but change nothing"},
+			&cli.BoolFlag{Name: "prune", Destination: &options.prune, Usage: "delete the services and jobs that have left the named manifest"},
+			forceFlag(&options.force),
+			&cli.BoolFlag{Name: "take-over", Destination: &options.takeOver, Usage: "also change services and jobs of a manifest with another name"},
 			s.output.FormatFlag()),
 		Before: func(*cli.Context) error { return s.output.Check() },
 		Action: func(run *cli.Context) error {
-			// where the shell makes several files of one: -f *.yaml
+			// the shell expands -f *.yaml to several arguments
 			names = append(names, run.Args().Slice()...)
 			if len(names) == 0 || slices.Contains(names, "") {
 				return terminal.Usage("name a file: -f FILE, or -f - for standard input")
@@ -59,47 +68,74 @@ func (s *session) apply() *cli.Command {
 			if err != nil {
 				return err
 			}
-			if dry && files.Foreign() && s.output.Format != "table" {
+			if options.prune && files.Name == "" {
+				return terminal.Usage("--prune needs a manifest with a name, which tells its services and jobs from others; add `name: NAME` at the top")
+			}
+			if options.dry && files.Foreign() && s.output.Format != "table" {
 				return printManifest(run.App.Writer, s.output.Format, files.Manifest)
 			}
 			return s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
-				return s.applyManifest(ctx, c, files, dry, wait, streams)
+				return s.applyManifest(ctx, c, files, options, streams)
 			})(run)
 		},
 	}
 }
 
 // applyManifest runs every check before it changes anything.
-func (s *session) applyManifest(ctx context.Context, c *client.Client, files *config.Files, dry bool, wait waitFlags, streams terminal.Streams) error {
-	tenant, err := actingTenant(ctx, c, nil) // what others have is not to be compared with
+func (s *session) applyManifest(ctx context.Context, c *client.Client, files *config.Files, options applyOptions, streams terminal.Streams) error {
+	tenant, err := actingTenant(ctx, c, nil) // an operator must not compare with other tenants
 	if err != nil {
 		return err
 	}
 	c = c.ForTenant(tenant)
-	p, err := checkedPlan(ctx, c, files, streams.Err)
+	p, err := checkedPlan(ctx, c, files, options, streams.Err)
 	if err != nil {
 		return err
 	}
-	if !dry {
-		if err := p.carryOut(ctx, c); err != nil {
+	if options.dry {
+		return p.print(streams.Out, s.output, true)
+	}
+	if err := p.carryOut(ctx, c, streams.Err); err != nil {
+		return err
+	}
+	if p.deployment == nil {
+		if err := p.awaitInstances(ctx, c, options.wait, streams); err != nil {
 			return err
 		}
-		if wait.wait {
-			if _, err := wait.until(ctx, c, streams, "active", append(p.created, p.there...), client.Ready); err != nil {
-				return err
-			}
-		}
+		return p.print(streams.Out, s.output, false)
 	}
-	return terminal.List(streams.Out, terminal.Output{Format: s.output.Format, Rewrite: s.output.Rewrite}, p.results(dry), appliedColumns)
+	// An update can take long and can fail, so the results come first.
+	if err := p.print(streams.Out, s.output, false); err != nil {
+		return err
+	}
+	if _, err := options.wait.until(ctx, c, streams.Err, p.deployment.goals()); err != nil {
+		return err
+	}
+	return p.awaitInstances(ctx, c, options.wait, streams)
 }
 
-// carryOut fails only if the cluster has changed since the check, or cannot be reached.
-func (p *plan) carryOut(ctx context.Context, c *client.Client) error {
+func (p *plan) awaitInstances(ctx context.Context, c *client.Client, flags serviceWait, streams terminal.Streams) error {
+	wait := waitFlags{wait: flags.wait, timeout: cmp.Or(flags.timeout, instanceTimeout)}
+	_, err := wait.until(ctx, c, streams, "active", append(p.created, p.there...), client.Ready)
+	return err
+}
+
+// carryOut takes the steps in the order in which they were checked. It fails only if the cluster
+// has changed since the check, or cannot be reached.
+func (p *plan) carryOut(ctx context.Context, c *client.Client, log io.Writer) error {
 	failed := func(err error, workloads int) error {
-		if workloads+len(p.created) == 0 {
+		switch changes := p.done + workloads + len(p.created); {
+		case changes == 0:
 			return err
+		case p.deployment != nil:
+			return fmt.Errorf("%w; apply stopped after %s, and continues when you repeat it", err, plural(changes, "change"))
 		}
 		return fmt.Errorf("%w; %s and %s were already created and are kept", err, plural(workloads, "workload"), plural(len(p.created), "instance"))
+	}
+	if p.deployment != nil {
+		if err := p.prune(ctx, c, log); err != nil {
+			return failed(err, 0)
+		}
 	}
 	for n, w := range p.workloads {
 		created, err := c.CreateWorkload(ctx, w.request)
@@ -108,6 +144,11 @@ func (p *plan) carryOut(ctx context.Context, c *client.Client) error {
 			return failed(p.files.InWorkload(w.entry, "", err), n)
 		}
 		p.recipes[w.request.Name] = created.ID
+	}
+	if p.deployment != nil {
+		if err := p.deploy(ctx, c); err != nil {
+			return failed(err, len(p.workloads))
+		}
 	}
 	for _, r := range p.requests {
 		created, err := p.createInstances(ctx, c, r.request)
@@ -136,29 +177,4 @@ func (p *plan) createInstances(ctx context.Context, c *client.Client, request ap
 		}
 	}
 	return created, err
-}
-
-// results are in the order of the file.
-func (p *plan) results(dry bool) (list []applied) {
-	add := func(kind, name string) {
-		result := "unchanged"
-		switch missing := p.missing[thing{kind, name}]; {
-		case missing && dry:
-			result = "missing"
-		case missing:
-			result = "created"
-		}
-		list = append(list, applied{kind, name, result})
-	}
-	for _, w := range p.files.Workloads {
-		if w.Visibility == cluster.Public {
-			list = append(list, applied{"workload", w.Name, "unchanged"})
-			continue
-		}
-		add("workload", w.Name)
-	}
-	for _, name := range p.names {
-		add("instance", name)
-	}
-	return list
 }

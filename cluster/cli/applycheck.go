@@ -23,6 +23,9 @@ func (p *plan) check(ctx context.Context, c *client.Client, warnings io.Writer) 
 	for _, r := range requests {
 		trial.Instances = append(trial.Instances, r.request)
 	}
+	if p.deployment != nil {
+		return p.checkDeployment(ctx, c, trial, requests)
+	}
 	if len(trial.Workloads)+len(trial.Instances) == 0 {
 		return nil
 	}
@@ -39,21 +42,29 @@ func (p *plan) check(ctx context.Context, c *client.Client, warnings io.Writer) 
 	}
 	var problems config.Errors
 	for _, refusal := range refusals {
-		problem, n := &refusal.Problem, refusal.Index
-		key := ""
-		if len(problem.Errors) > 0 {
-			key = problem.Errors[0].Path
-		}
-		switch {
-		case refusal.List == api.DryRunWorkloads && n >= 0 && n < len(p.workloads):
-			problems = append(problems, p.files.InWorkload(p.workloads[n].entry, key, overtaken(problem, cluster.ErrExists)))
-		case refusal.List == api.DryRunInstances && n >= 0 && n < len(requests):
-			problems = append(problems, p.files.InInstances(requests[n].entry, key, workloads.hint(ctx, c, "", problem)))
-		default:
-			problems = append(problems, problem)
-		}
+		problems = append(problems, p.locate(ctx, c, refusal, requests))
 	}
 	return unchanged(problems)
+}
+
+// locate adds file and line to the refusal of a workload or of instances.
+func (p *plan) locate(ctx context.Context, c *client.Client, refusal api.DryRunRefusal, requests []planned[api.CreateInstances]) error {
+	problem, n, key := &refusal.Problem, refusal.Index, keyOf(refusal.Problem)
+	switch {
+	case refusal.List == api.DryRunWorkloads && within(n, p.workloads):
+		return p.files.InWorkload(p.workloads[n].entry, key, overtaken(problem, cluster.ErrExists))
+	case refusal.List == api.DryRunInstances && within(n, requests):
+		return p.files.InInstances(requests[n].entry, key, workloads.hint(ctx, c, "", problem))
+	}
+	return problem
+}
+
+// keyOf returns the first key that a problem names, if any.
+func keyOf(problem api.Problem) string {
+	if len(problem.Errors) == 0 {
+		return ""
+	}
+	return problem.Errors[0].Path
 }
 
 // maxCombined instances fit into the subnets that one request may use, however small they are.

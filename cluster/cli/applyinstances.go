@@ -40,6 +40,9 @@ func familiesOf(entries []config.Instances, instances []api.Instance) families {
 		}
 	}
 	for i := range instances {
+		if instances[i].Service != "" || instances[i].Job != "" {
+			continue
+		}
 		name := instances[i].Name
 		for end := len(name); end > 0; end = strings.LastIndexByte(name[:end], '-') {
 			parts := numberedName.FindStringSubmatch(name[end:])

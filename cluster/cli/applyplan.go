@@ -16,7 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// plan is what must be created so that everything in the files exists.
+// plan is what must be done so that the cluster matches the files.
 type plan struct {
 	files     *config.Files
 	workloads []planned[api.CreateWorkload]
@@ -27,6 +27,9 @@ type plan struct {
 	there     []api.Instance
 	created   []api.Instance
 	problems  config.Errors
+
+	deployment *deployment // nil without services and jobs
+	done       int         // of its steps
 }
 
 // planned is a request, with the index of its entry in the manifest.
@@ -38,16 +41,18 @@ type planned[T any] struct {
 type thing struct{ kind, name string }
 
 // checkedPlan returns the plan for the client's tenant, if it passes every check.
-func checkedPlan(ctx context.Context, c *client.Client, files *config.Files, warnings io.Writer) (*plan, error) {
+func checkedPlan(ctx context.Context, c *client.Client, files *config.Files, options applyOptions, warnings io.Writer) (*plan, error) {
 	workloads, err := c.Workloads(ctx)
 	if err != nil {
 		return nil, err
 	}
-	instances, err := c.Instances(ctx, client.InstanceFilter{})
-	if err != nil {
-		return nil, err
+	var instances []api.Instance
+	if len(files.Instances) > 0 {
+		if instances, err = c.Instances(ctx, client.InstanceFilter{}); err != nil {
+			return nil, err
+		}
 	}
-	p, err := planOf(files, workloads, instances)
+	p, err := planOf(files, deploymentOf(files, options), workloads, instances)
 	if err != nil {
 		return nil, err
 	}
@@ -55,9 +60,10 @@ func checkedPlan(ctx context.Context, c *client.Client, files *config.Files, war
 }
 
 // planOf compares the files with what exists, in time linear in both.
-func planOf(files *config.Files, workloads []api.Workload, instances []api.Instance) (*plan, error) {
-	p := &plan{files: files, recipes: map[string]string{}, missing: map[thing]bool{}}
+func planOf(files *config.Files, d *deployment, workloads []api.Workload, instances []api.Instance) (*plan, error) {
+	p := &plan{files: files, deployment: d, recipes: map[string]string{}, missing: map[thing]bool{}}
 	known := p.planWorkloads(workloads)
+	p.checkWorkloadsOfOwners(known)
 	families := familiesOf(files.Instances, instances)
 	for n, wanted := range files.Instances {
 		if p.problems.Full() {
@@ -103,10 +109,16 @@ func (p *plan) planWorkloads(workloads []api.Workload) (known map[string]bool) {
 	for n, wanted := range p.files.Workloads {
 		known[wanted.Name] = true
 		request := api.NewWorkload(wanted.Name, wanted.Visibility, wanted.Spec)
+		recipe := p.deployment.recipeOf(wanted)
 		switch have, exists := existing[thing{string(wanted.Visibility), wanted.Name}]; {
 		case exists && have.Redacted:
 			p.problems = append(p.problems, p.files.InWorkload(n, "name", fmt.Errorf(
 				"%w: comparing workload %s needs the role member, and yours is viewer; ask an owner of the tenant", cluster.ErrPermission, wanted.Name)))
+		case recipe != nil && exists:
+			recipe.compare(have)
+			p.recipes[wanted.Name] = have.ID
+		case recipe != nil:
+			delete(p.recipes, wanted.Name)
 		case exists:
 			if fields := differences(request, have); fields != nil {
 				p.problems = append(p.problems, p.files.InWorkload(n, fields[0], conflict(

@@ -55,7 +55,7 @@ func (s *session) change(verb, usage, goal string, reached client.Reached, do ch
 func (s *session) restart() *cli.Command {
 	wait := waitFlags{wait: true}
 	flags := []cli.Flag{wait.limit(2*time.Minute, "longest `TIME` to wait for each of the two steps")}
-	return s.byLabel("restart", "Stop instances, wait, and start them again", flags, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+	restart := s.byLabel("restart", "Stop instances, wait, and start them again", flags, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 		stopping, problem := eachInstance(ctx, c, args, (*client.Client).StopInstance)
 		stopped, err := wait.until(ctx, c, streams, "stopped", stopping, client.Inactive)
 		if err != nil {
@@ -69,6 +69,8 @@ func (s *session) restart() *cli.Command {
 		}
 		return s.changed(streams, started, problem)
 	})
+	restart.Usage, restart.Subcommands = "Restart instances or services", append(restart.Subcommands, s.restartService())
+	return restart
 }
 
 type changeOne = fetch[api.Instance]

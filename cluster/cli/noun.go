@@ -19,6 +19,7 @@ import (
 func entries() []entry {
 	return []entry{
 		{instances, verbs{"create": (*session).createInstance, "list": (*session).listInstances, "delete": (*session).deleteInstance}},
+		{services, verbs{"create": (*session).createService, "update": (*session).updateService, "delete": (*session).deleteService}},
 		{workloads, verbs{"create": (*session).createWorkload}},
 		{images, verbs{"create": (*session).createImage, "update": (*session).updateImage}},
 		{volumes, verbs{"create": (*session).createVolume, "attach": (*session).attachVolume, "detach": (*session).detachVolume}},

@@ -17,7 +17,7 @@ func (s *session) hints() terminal.Hints {
 		"--filter": "--label or --state", "--filename": "--file", "--json": "-o json", "--yaml": "-o yaml",
 		"--host": "--controller HOST:PORT", "shell -p": "--controller HOST:PORT", "shell --port": "--controller HOST:PORT",
 		"exec -w": inDirectory, "exec --workdir": inDirectory,
-		"image --id": "the image's name, also in workload files: ciao chooses the id", "instance --workload": "the workload as the argument",
+		"service --replicas": "--count", "service --instances": "--count", "image --id": "the image's name, also in workload files: ciao chooses the id", "instance --workload": "the workload as the argument",
 		"volume --description": "a telling --name: volumes have no description",
 	}}
 }
@@ -26,7 +26,7 @@ func (s *session) hints() terminal.Hints {
 // unless that is complete: then it has words in capitals.
 var otherCommands = map[string]string{
 	"ps": "list instances", "events": "list events", "status": "list nodes", "info": "list nodes", "cluster-info": "list nodes",
-	"rmi": "delete image", "stats": "top", "scale": "apply -f FILE", "load": "create image", "import": "create image", "upload": "create image",
+	"rmi": "delete image", "stats": "top", "load": "create image", "import": "create image", "upload": "create image",
 	"pull": "create image", "push": "create image", "build": "create image", "tag": "update image", "port": "show instance", "log": "logs", "tail": "logs",
 	"ssh": "exec -it", "shell": "exec -it", "sh": "exec -it", "enter": "exec -it", "connect": "console", "copy": "cp", "scp": "cp", "forward": "port-forward", "tunnel": "port-forward",
 	"drain": "evacuate", "cordon": "evacuate", "uncordon": "restore", "plan": "apply --dry-run", "diff": "apply --dry-run", "deploy": "apply", "backup": "store backup",
@@ -52,7 +52,7 @@ var otherVerbs = map[string]string{
 // otherResources are words of other tools for our things, all without an s at their end.
 var otherResources = map[string]string{
 	"pod": "instance", "po": "instance", "container": "instance", "vm": "instance", "machine": "instance", "server": "instance", "alloc": "instance", "proces": "instance", "processe": "instance",
-	"deployment": "workload", "job": "workload", "template": "workload", "flavor": "workload", "service": "workload", "svc": "workload",
+	"deployment": "service", "job": "workload", "template": "workload", "flavor": "workload", "svc": "service",
 	"disk": "volume", "pvc": "volume", "pv": "volume", "no": "node", "host": "node", "namespace": "tenant", "ns": "tenant", "project": "tenant",
 	"key": "ssh-key", "keypair": "ssh-key", "ip": "external-ip", "floating-ip": "external-ip", "network": "cnci", "quota": "quota", "event": "event",
 }

@@ -46,6 +46,7 @@ func TestCommandsOnPagesWork(t *testing.T) {
 				_, query, _ := strings.Cut(p.Path, "?")
 				// Only an active instance is sure to have a log and a shell.
 				inactive := strings.Contains(p.Route, "/instances/") && !strings.HasSuffix(p.Kind(), " good")
+				inactive = inactive || strings.Contains(p.Path, "/instances/sessions-") // its service is restarted here
 				if !seen[p.Route+query] && !inactive && !strings.Contains(p.Path, "/t/green") {
 					seen[p.Route+query] = true
 					lines = append(lines, p.Commands()...)

@@ -36,7 +36,7 @@ func TestPlanIsLinear(t *testing.T) {
 		"a lower count":   {filesOf(config.Instances{Name: "web", Workload: "web", Count: 2}), "web-12 … web-2000`"},
 	} {
 		var err error
-		if allocations := testing.AllocsPerRun(1, func() { _, err = planOf(test.files, onlyWeb, there) }); allocations > 50*n {
+		if allocations := testing.AllocsPerRun(1, func() { _, err = planOf(test.files, nil, onlyWeb, there) }); allocations > 50*n {
 			t.Errorf("%s: %g allocations", name, allocations)
 		}
 		if said := fmt.Sprint(err); (err != nil) != (test.refused != "") || !strings.Contains(said, test.refused) || len(said) > 500 {
@@ -50,11 +50,11 @@ func TestPlanIsLinear(t *testing.T) {
 func TestPlanIgnoresInstancesBeingDeleted(t *testing.T) {
 	manifest := filesOf(config.Instances{Name: "back", Workload: "web", Count: 1})
 	there := api.Instance{Name: "back", Workload: "web", State: cluster.Stopped}
-	if _, err := planOf(manifest, onlyWeb, []api.Instance{there}); err != nil {
+	if _, err := planOf(manifest, nil, onlyWeb, []api.Instance{there}); err != nil {
 		t.Fatal(err)
 	}
 	there.State = cluster.Deleting
-	_, err := planOf(manifest, onlyWeb, []api.Instance{there})
+	_, err := planOf(manifest, nil, onlyWeb, []api.Instance{there})
 	if !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), "instance back is being deleted") {
 		t.Errorf("%v, want a conflict", err)
 	}
@@ -92,7 +92,7 @@ func TestPlanOfAnotherCount(t *testing.T) {
 			for _, name := range strings.Fields(test.there) {
 				there = append(there, api.Instance{Name: name, Workload: "web", State: cluster.Active})
 			}
-			p, err := planOf(manifest, onlyWeb, there)
+			p, err := planOf(manifest, nil, onlyWeb, there)
 			if test.refused != "" {
 				if !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), test.refused) {
 					t.Errorf("%v, want a refusal with %q", err, test.refused)

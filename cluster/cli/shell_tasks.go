@@ -96,6 +96,9 @@ ids and data, and nothing is deleted.`,
 			if err != nil {
 				return err
 			}
+			if len(files.Services)+len(files.Jobs) > 0 {
+				return terminal.Usage("%s has services or jobs; use `apply -f FILE`", title(args[0]))
+			}
 			if len(files.Instances) == 0 {
 				return terminal.Usage("%s has no instances to start; use `create workload FILE`, and then `create instance WORKLOAD`", title(args[0]))
 			}
@@ -106,12 +109,12 @@ ids and data, and nothing is deleted.`,
 				return err
 			}
 			c = c.ForTenant(tenant)
-			p, err := checkedPlan(ctx, c, files, streams.Err)
+			p, err := checkedPlan(ctx, c, files, applyOptions{}, streams.Err)
 			if errors.Is(err, cluster.ErrConflict) {
 				return fmt.Errorf("%w\nif you have changed a task, `delete instance NAME --wait` and `delete workload NAME` remove the old one, with its data", err)
 			}
 			if err == nil {
-				err = p.carryOut(ctx, c)
+				err = p.carryOut(ctx, c, streams.Err)
 			}
 			if err != nil {
 				return err

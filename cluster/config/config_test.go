@@ -192,7 +192,7 @@ func TestManifests(t *testing.T) {
 	}
 	for _, test := range []struct{ name, file, want string }{
 		{"empty", "", "the file is empty"},
-		{"unknown key", good + "further: 1\n", `line 5, column 1: "further" is not a key of this file, which has workloads, instances`},
+		{"unknown key", good + "further: 1\n", `line 5, column 1: "further" is not a key of this file, which has name, workloads, instances, services, jobs`},
 		{"of Kubernetes", "apiVersion: v1\nkind: Pod\nmetadata: {name: web}\n", "line 1, column 1: this is a file for Kubernetes"},
 		{"of Docker Compose", "services: {web: {image: nginx}}\n", "this is a file for Docker Compose"},
 		{"workloads by name", "workloads: {web: {image: b}}\n", "line 1, column 12: workloads: must be a list, such as [{name: web, kind: container, image: busybox}], and is a mapping"},

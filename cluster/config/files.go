@@ -16,18 +16,19 @@ const MaxFileInstances = 250_000
 // that later checks can name file and line. The zero value is empty; after an error it is unusable.
 type Files struct {
 	Manifest
-	// OnlyWorkloads refuses instances, and files without a workload.
+	// OnlyWorkloads refuses instances, services and jobs, and files without a workload.
 	OnlyWorkloads bool
 	// Notify enables the formats of Intel's ciao and valsov/orchestrator. It receives the name of
 	// the format, and a note for everything that the translation ignores or changes.
 	Notify func(note string)
 
-	translated           bool
-	workloads, instances []part
+	translated                           bool
+	workloads, instances, services, jobs []part
 
 	// the file that has each name
 	workloadFiles map[workloadKey]string
 	instanceFiles map[string]string
+	ownerFiles    map[string]string // by "service NAME" or "job NAME"
 }
 
 // workloadKey identifies a workload: a public and a private one may have the same name.
@@ -36,7 +37,7 @@ type workloadKey struct {
 	visibility cluster.Visibility
 }
 
-// part is the position of a workload or of instances in a file.
+// part is the position of an entry in a file.
 type part struct {
 	file   string
 	places yamlfile.Places // of the document

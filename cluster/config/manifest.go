@@ -14,8 +14,11 @@ import (
 
 // Manifest is a file with everything that a tenant wants to exist.
 type Manifest struct {
+	Name      string // of the project that its services and jobs belong to; may be empty
 	Workloads []Workload
 	Instances []Instances
+	Services  []Service
+	Jobs      []Job
 }
 
 // Instances are instances of one workload. A single one has the name itself; several have NAME-1,
@@ -38,12 +41,14 @@ func (i Instances) Names() []string {
 }
 
 type manifestFile struct {
+	Name      string         `yaml:"name"`
 	Workloads []workloadFile `yaml:"workloads" like:"{name: web, kind: container, image: busybox}"`
 	Instances []Instances    `yaml:"instances" like:"{name: front, workload: web, count: 2}"`
+	Services  []Service      `yaml:"services" like:"{name: web, workload: web, count: 3}"`
+	Jobs      []Job          `yaml:"jobs" like:"{name: report, workload: report, schedule: '@daily'}"`
 }
 
-// shownList is the answer of `ciao list workloads` or `ciao list instances`. Its items are read one
-// by one.
+// shownList is the output of `ciao list`. Its items are read one by one.
 type shownList struct {
 	Shown yamlfile.Ignored `yaml:"items next"`
 }
@@ -113,6 +118,7 @@ func (f *Files) add(name string, data []byte, onDisk bool) error {
 	}
 	if f.workloadFiles == nil {
 		f.workloadFiles, f.instanceFiles = map[workloadKey]string{}, map[string]string{}
+		f.ownerFiles = map[string]string{}
 	}
 	before := len(f.Workloads)
 	for _, document := range documents {
@@ -127,13 +133,17 @@ func (f *Files) add(name string, data []byte, onDisk bool) error {
 		for _, in := range f.instances {
 			r.add(in, "", "instances are created by `ciao apply -f FILE`, together with the workloads")
 		}
-		if len(f.Workloads)+len(f.Instances) == before {
+		for _, in := range slices.Concat(f.services, f.jobs) {
+			r.add(in, "", "services and jobs are created by `ciao apply -f FILE`, together with the workloads")
+		}
+		if len(f.Workloads)+len(f.Instances)+len(f.Services)+len(f.Jobs) == before {
 			return invalid(name, errors.New("the file has no workload"))
 		}
 	}
 	if len(r.problems) > 0 {
 		return invalid(name, r.problems)
 	}
+	f.completeServices()
 	return nil
 }
 
@@ -160,14 +170,14 @@ func writtenFor(document yamlfile.Document) string {
 	switch {
 	case document.Has("apiVersion") && document.Has("kind"):
 		return "Kubernetes"
-	case document.Has("services"):
+	case document.IsMapping("services") && !document.Has("workloads"): // ours are a list
 		return "Docker Compose"
 	}
 	return ""
 }
 
 func isManifest(document yamlfile.Document) bool {
-	return slices.ContainsFunc([]string{"workloads", "instances", "items"}, document.Has)
+	return slices.ContainsFunc([]string{"workloads", "instances", "services", "jobs", "items"}, document.Has)
 }
 
 func isWorkload(document yamlfile.Document) bool {
@@ -193,6 +203,14 @@ func (r *reading) document(document yamlfile.Document, workload func(yamlfile.Do
 		var file shownInstance
 		places := r.decode(document, &file)
 		r.some(file.Instances, part{r.name, places, ""})
+	case document.Has("rollout"):
+		var file shownService
+		places := r.decode(document, &file)
+		r.service(file.Service, part{r.name, places, ""})
+	case document.Has("runs") && document.Has("workload"):
+		var file shownJob
+		places := r.decode(document, &file)
+		r.job(file.Job, part{r.name, places, ""})
 	case isInstances(document):
 		var file Instances
 		places := r.decode(document, &file)
@@ -204,11 +222,18 @@ func (r *reading) document(document yamlfile.Document, workload func(yamlfile.Do
 	default:
 		var file manifestFile
 		places := r.decode(document, &file)
+		r.project(file.Name, part{r.name, places, ""})
 		for i, w := range file.Workloads {
 			r.workload(w, part{r.name, places, fmt.Sprintf("workloads[%d]", i)})
 		}
 		for i, some := range file.Instances {
 			r.some(some, part{r.name, places, fmt.Sprintf("instances[%d]", i)})
+		}
+		for i, s := range file.Services {
+			r.service(s, part{r.name, places, fmt.Sprintf("services[%d]", i)})
+		}
+		for i, j := range file.Jobs {
+			r.job(j, part{r.name, places, fmt.Sprintf("jobs[%d]", i)})
 		}
 	}
 }
@@ -226,7 +251,7 @@ func (r *reading) some(instances Instances, in part) {
 	if len(r.malformed) > 0 || r.stopped() {
 		return
 	}
-	if _, written := in.places[strings.TrimPrefix(in.path+".count", ".")]; !written {
+	if !in.has("count") {
 		instances.Count = 1
 	}
 	r.Instances, r.instances = append(r.Instances, instances), append(r.instances, in)

@@ -17,16 +17,18 @@ func TestLinkCannotAddAFlagToACommand(t *testing.T) {
 	copied := regexp.MustCompile(`(?s)id="cli".*data-copy="([^"]*)"`)
 	flag := regexp.MustCompile(`(\S+) --evil`)
 	for path, fields := range map[string]string{
-		"/t/blue/create/container": "name image labels",
-		"/t/blue/new/volume":       "name size",
-		"/t/blue/new/image":        "name",
-		"/t/blue/new/ssh-key":      "name",
-		"/t/blue/new/external-ip":  "source instance",
-		"/t/blue/new/user":         "name",
-		"/t/blue/new/role":         "name",
-		"/t/blue/new/api-key":      "name days",
-		"/new/tenant":              "name",
-		"/new/pool":                "name addresses",
+		"/t/blue/create/container":        "name image labels",
+		"/t/blue/new/volume":              "name size",
+		"/t/blue/new/service":             "name workload count labels",
+		"/t/blue/services/sessions/scale": "count",
+		"/t/blue/new/image":               "name",
+		"/t/blue/new/ssh-key":             "name",
+		"/t/blue/new/external-ip":         "source instance",
+		"/t/blue/new/user":                "name",
+		"/t/blue/new/role":                "name",
+		"/t/blue/new/api-key":             "name days",
+		"/new/tenant":                     "name",
+		"/new/pool":                       "name addresses",
 	} {
 		query := url.Values{}
 		for field := range strings.FieldsSeq(fields) {

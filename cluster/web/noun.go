@@ -17,9 +17,10 @@ type nounPages[T any] struct {
 	word        string // singular, as in a sentence: volume, SSH key
 	clusterOnly bool   // it belongs to no tenant, so there are no pages below /t/
 
-	about   string   // what the noun is for, shown while there are none
-	example []string // the command that creates one, without "ciao"
-	create  string   // label of the link to the form at /t/TENANT/new/SINGULAR, if there is one
+	about    string   // what the noun is for, shown while there are none
+	example  []string // the command that creates one, without "ciao"
+	create   string   // label of the link to the form at /t/TENANT/new/SINGULAR, if there is one
+	creation string   // the operation of that form; the default is create-SINGULAR
 
 	columns string   // of the list; the default is the noun's without id
 	watch   []string // types of changes besides the noun's own
@@ -61,6 +62,8 @@ func (n nounPages[T]) register(s *Site) {
 }
 
 func (n nounPages[T]) title() string { return capitalized(n.word) + "s" }
+
+func (n nounPages[T]) createOperation() string { return cmp.Or(n.creation, "create-"+n.Singular()) }
 
 func (n nounPages[T]) crumbs(r *request) []link {
 	return []link{{Title: n.title(), Path: r.Path(n.Plural)}}
@@ -121,7 +124,7 @@ func (n nounPages[T]) get(r *request) (T, error) {
 func (n nounPages[T]) newForm(r *request, title, command string, data any) (page, error) {
 	p := page{template: "new-" + n.Singular() + ".html", Title: title, Section: n.Plural, Crumbs: n.crumbs(r), Command: command, Data: data}
 	p.watch = []string{n.Singular()} // the stream also updates the command while one types
-	return p, r.need("create-" + n.Singular())
+	return p, r.need(n.createOperation())
 }
 
 // itemForm returns the page of a form that changes an item.

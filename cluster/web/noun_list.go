@@ -76,7 +76,7 @@ func (n nounPages[T]) offerCreation(r *request, data *nounList) {
 	if n.create == "" || r.Tenant.ID == "" && !n.clusterOnly {
 		return
 	}
-	if data.Denied = !r.May("create-" + n.Singular()); data.Denied {
+	if data.Denied = !r.May(n.createOperation()); data.Denied {
 		return
 	}
 	data.Create = &link{Title: n.create, Path: r.Path("new", n.Singular())}

@@ -53,6 +53,12 @@ func (d Document) Text(key string) string {
 // Has says whether the document has a key at its top.
 func (d Document) Has(key string) bool { return d.find(key) != nil }
 
+// IsMapping reports whether the value of a top-level key is a mapping.
+func (d Document) IsMapping(key string) bool {
+	value := d.find(key)
+	return value != nil && value.Kind == yaml.MappingNode
+}
+
 func (d Document) find(key string) *yaml.Node {
 	if d.root.Kind != yaml.MappingNode {
 		return nil

@@ -64,6 +64,9 @@ func (c *Cluster) FillHostile() *Cluster {
 	worst(func(text string) (any, error) {
 		return as.CreateInstances(ctx, api.CreateInstances{Workload: "failing", Name: "failing", Volumes: []api.InstanceVolume{{Volume: LongName, Target: "/" + text}}})
 	})
+	worst(func(text string) (any, error) { // it quotes its failing instance in its reason
+		return as.PutService(ctx, strings.Repeat("w", cluster.MaxOwnerName), api.PutService{Workload: "failing", Project: LongName, Labels: map[string]string{LongName: text}})
+	})
 	c.must(as.CreateImage(ctx, api.CreateImage{Name: LongName, Bytes: 1 << 20}))
 	c.must(as.CreateUser(ctx, api.CreateUser{Name: LongName}))
 	c.must(as.CreateAPIKey(ctx, api.CreateAPIKey{Name: LongName}))
@@ -74,6 +77,6 @@ func (c *Cluster) FillHostile() *Cluster {
 	_, _ = c.Anonymous().CreateSession(ctx, api.CreateSession{Name: Markup + Controls + "@" + LongName, Password: "wrong"})
 	instances, err := as.Instances(ctx, client.InstanceFilter{})
 	c.must(nil, err)
-	c.must(as.Wait(ctx, instances, func(i api.Instance, _ bool) (bool, error) { return i.State.Settled(), nil }, nil))
+	c.must(as.Wait(ctx, instances, func(i api.Instance, _ bool) (bool, error) { return i.State.Settled() || i.Service != "", nil }, nil))
 	return c
 }

@@ -57,6 +57,18 @@ func (c *Cluster) fill(as *client.Client) {
 	c.must(nil, err)
 	c.must(as.Wait(ctx, []api.Instance{cache}, client.Inactive, nil))
 	c.must(as.CreateExternalIP(ctx, api.CreateExternalIP{Instance: "web-1"}))
+	c.fillService(as, "sessions", api.PutService{Workload: "redis", Project: "shop"})
+}
+
+// fillService adds a service with a second revision, so that it can be rolled back.
+func (c *Cluster) fillService(as *client.Client, name string, request api.PutService) {
+	c.t.Helper()
+	ctx := c.t.Context()
+	request.Update.Stable = new(cluster.Duration)
+	c.must(as.PutService(ctx, name, request))
+	c.must(as.WaitServices(ctx, []client.ServiceGoal{{Name: name, Revision: 1}}, nil))
+	c.must(as.RestartService(ctx, name, api.RestartService{}))
+	c.must(as.WaitServices(ctx, []client.ServiceGoal{{Name: name, Revision: 2}}, nil))
 }
 
 // fillAccess adds an active user, an invited one, an API key, and a refusal for the audit log.

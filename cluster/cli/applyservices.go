@@ -1,0 +1,214 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/config"
+)
+
+// deployment is the part of a plan that concerns services and jobs. Unlike the rest, it changes and
+// deletes things, and the controller works it out.
+type deployment struct {
+	request api.PlanRequest // without workloads and instances
+	// index in the manifest of each of request.Recipes
+	entries []int
+	recipes map[string]*recipe // by name
+	steps   api.Plan
+}
+
+// recipe is a private workload of the manifest that a service or job runs. Each PUT carries it, so
+// that workload and service change in one transaction.
+type recipe struct {
+	request api.CreateWorkload
+	result  api.PutResult
+	fields  []string // in which the stored workload differs
+	sent    bool
+}
+
+// deploymentOf returns nil if the files have neither services nor jobs, and nothing is pruned.
+func deploymentOf(files *config.Files, options applyOptions) *deployment {
+	if len(files.Services)+len(files.Jobs) == 0 && !options.prune {
+		return nil
+	}
+	d := &deployment{request: api.PlanRequest{Force: options.force, TakeOver: options.takeOver}, recipes: map[string]*recipe{}}
+	if options.prune {
+		d.request.Prune = files.Name
+	}
+	used := map[string]bool{}
+	for _, s := range files.Services {
+		used[s.Workload] = true
+		d.request.Services = append(d.request.Services, api.PlannedService{Name: s.Name, PutService: api.PutService{
+			Workload: s.Workload,
+			Project:  s.Project,
+			Count:    s.Count,
+			Labels:   s.Labels,
+			Update:   s.Update,
+			OnLost:   s.OnLost,
+			Force:    options.force,
+		}})
+	}
+	for _, j := range files.Jobs {
+		used[j.Workload] = true
+		d.request.Jobs = append(d.request.Jobs, api.PlannedJob{Name: j.Name, PutJob: api.PutJob{Workload: j.Workload, JobSpec: j.JobSpec}})
+	}
+	for n, w := range files.Workloads {
+		if used[w.Name] && w.Visibility == cluster.Private {
+			request := api.NewWorkload(w.Name, w.Visibility, w.Spec)
+			d.request.Recipes, d.entries = append(d.request.Recipes, request), append(d.entries, n)
+			d.recipes[w.Name] = &recipe{request: request, result: api.PutCreated}
+		}
+	}
+	return d
+}
+
+// recipeOf returns nil for a workload that no service or job runs.
+func (d *deployment) recipeOf(w config.Workload) *recipe {
+	if d == nil || w.Visibility != cluster.Private {
+		return nil
+	}
+	return d.recipes[w.Name]
+}
+
+// compare records how the stored workload differs.
+func (r *recipe) compare(have api.Workload) {
+	r.result = api.PutUnchanged
+	if r.fields = differences(r.request, have); r.fields != nil {
+		r.result = api.PutChanged
+	}
+}
+
+// checkWorkloadsOfOwners refuses services and jobs whose workload is not known.
+func (p *plan) checkWorkloadsOfOwners(known map[string]bool) {
+	for n, s := range p.files.Services {
+		if !known[s.Workload] && !p.problems.Full() {
+			p.problems = append(p.problems, p.files.InService(n, "workload", noWorkload(s.Workload, known)))
+		}
+	}
+	for n, j := range p.files.Jobs {
+		if !known[j.Workload] && !p.problems.Full() {
+			p.problems = append(p.problems, p.files.InJob(n, "workload", noWorkload(j.Workload, known)))
+		}
+	}
+}
+
+// checkDeployment has the controller try the whole plan in one transaction, and records its steps.
+func (p *plan) checkDeployment(ctx context.Context, c *client.Client, trial api.DryRun, requests []planned[api.CreateInstances]) (err error) {
+	d := p.deployment
+	request := d.request
+	request.Workloads, request.Instances = trial.Workloads, trial.Instances
+	if d.steps, err = c.Plan(ctx, request); errors.Is(err, cluster.ErrTooLarge) {
+		return fmt.Errorf("nothing was changed: %w: the files are too large to check in one request; apply fewer services and jobs at a time", cluster.ErrTooLarge)
+	} else if err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	var problems config.Errors
+	for _, r := range d.steps.Refusals {
+		problem, key := workloads.hint(ctx, c, "", &r.Problem), keyOf(r.Problem)
+		switch n := r.Index; {
+		case r.List == api.PlanRecipes && within(n, d.entries):
+			problem = p.files.InWorkload(d.entries[n], key, problem)
+		case r.List == api.PlanServices && within(n, request.Services):
+			problem = p.files.InService(n, key, problem)
+		case r.List == api.PlanJobs && within(n, request.Jobs):
+			problem = p.files.InJob(n, key, problem)
+		default:
+			problem = p.locate(ctx, c, api.DryRunRefusal(r), requests)
+		}
+		problems = append(problems, problem)
+	}
+	if len(problems) == 0 && (len(d.steps.Services) != len(request.Services) || len(d.steps.Jobs) != len(request.Jobs)) {
+		return errors.New("nothing was changed: the controller's plan is incomplete")
+	}
+	return unchanged(problems)
+}
+
+func within[T any](n int, list []T) bool { return n >= 0 && n < len(list) }
+
+// prune deletes what has left the manifest. If anything is to be created or changed afterwards, it
+// waits until the names, ports, volumes and quota are free.
+func (p *plan) prune(ctx context.Context, c *client.Client, log io.Writer) error {
+	d := p.deployment
+	for _, step := range d.steps.Prune {
+		remove := c.IfUnchanged(step.ETag).DeleteService
+		if step.Kind == "job" {
+			remove = c.IfUnchanged(step.ETag).DeleteJob
+		}
+		if err := remove(ctx, step.Name); err != nil && !errors.Is(err, cluster.ErrNotFound) {
+			return fmt.Errorf("delete %s %s: %w", step.Kind, step.Name, err)
+		}
+		p.done++
+	}
+	changes := func(step api.PlanStep) bool { return step.Result != api.PutUnchanged }
+	if len(p.requests) == 0 && !slices.ContainsFunc(d.steps.Services, changes) && !slices.ContainsFunc(d.steps.Jobs, changes) {
+		return nil
+	}
+	_, err := serviceWait{wait: true}.until(ctx, c, log, d.pruned())
+	return err
+}
+
+// deploy sends the services and jobs that differ, on condition that they are as they were planned.
+func (p *plan) deploy(ctx context.Context, c *client.Client) error {
+	d := p.deployment
+	for n, s := range d.request.Services {
+		err := p.put(&d.steps.Services[n], s.Workload, c, func(c *client.Client, recipe *api.CreateWorkload) (api.Applied, error) {
+			s.Recipe = recipe
+			return c.PutService(ctx, s.Name, s.PutService)
+		})
+		if err != nil {
+			return p.files.InService(n, "", err)
+		}
+	}
+	for n, j := range d.request.Jobs {
+		err := p.put(&d.steps.Jobs[n], j.Workload, c, func(c *client.Client, recipe *api.CreateWorkload) (api.Applied, error) {
+			j.Recipe = recipe
+			return c.PutJob(ctx, j.Name, j.PutJob)
+		})
+		if err != nil {
+			return p.files.InJob(n, "", err)
+		}
+	}
+	return nil
+}
+
+// put sends a service or job if it differs, or if it is the first to run a workload that does.
+func (p *plan) put(step *api.PlanStep, workload string, c *client.Client, send func(*client.Client, *api.CreateWorkload) (api.Applied, error)) (err error) {
+	r := p.deployment.recipes[workload]
+	if step.Result == api.PutUnchanged && (r == nil || r.sent || r.result == api.PutUnchanged) {
+		return nil
+	}
+	var request *api.CreateWorkload
+	if r != nil {
+		request, r.sent = &r.request, true
+	}
+	if step.Applied, err = send(c.IfUnchanged(step.ETag), request); err != nil {
+		return fmt.Errorf("%s %s: %w", step.Kind, step.Name, err)
+	}
+	p.done++
+	return nil
+}
+
+func (d *deployment) pruned() (goals []client.ServiceGoal) {
+	for _, step := range d.steps.Prune {
+		if step.Kind == "service" {
+			goals = append(goals, client.ServiceGoal{Name: step.Name, Gone: true})
+		}
+	}
+	return goals
+}
+
+// goals include the unchanged services, so that a repeated apply follows an update that an
+// interrupted one began.
+func (d *deployment) goals() []client.ServiceGoal {
+	goals := d.pruned()
+	for _, step := range d.steps.Services {
+		goals = append(goals, client.ServiceGoal{Name: step.Name, Revision: step.Revision})
+	}
+	return goals
+}

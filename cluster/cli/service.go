@@ -1,0 +1,167 @@
+package cli
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+var services = noun[api.Service]{
+	Noun:      nouns.Services,
+	example:   "web",
+	listUsage: "List services and the progress of their updates",
+}
+
+func forceFlag(into *bool) cli.Flag {
+	return &cli.BoolFlag{Name: "force", Destination: into, Usage: "allow discarding data that is on no volume, such as a VM's root disk"}
+}
+
+func (s *session) createService() *cli.Command {
+	request, labels, wait := api.PutService{Count: new(int)}, []string{}, serviceWait{}
+	return s.output.For(&cli.Command{
+		Name: "service", Aliases: []string{"services"}, ArgsUsage: "NAME", Usage: "Keep instances of a workload running behind one name",
+		UsageText:   "  ciao create service web --workload web --count 3 --wait",
+		Description: "To update a service, describe it in a manifest and use `ciao apply`.",
+		Flags: append(wait.flags(),
+			&cli.StringFlag{Name: "workload", Destination: &request.Workload, Usage: "`WORKLOAD` to run; the default is the one named NAME"},
+			&cli.IntFlag{Name: "count", Value: 1, Destination: request.Count, Usage: "`NUMBER` of instances"},
+			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "`KEY=VALUE` for the service and its instances; may be repeated"}, &labels)),
+		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {
+			if request.Labels, err = parseLabels(labels); err != nil {
+				return err
+			}
+			if request.Workload == "" {
+				request.Workload = args[0]
+			}
+			created, err := c.CreateService(ctx, args[0], request)
+			if err != nil {
+				return workloads.hint(ctx, c, request.Workload, err)
+			}
+			return s.changedServices(ctx, c, streams, wait, []api.Service{created}, rolledOut)
+		}),
+	})
+}
+
+func (s *session) deleteService() *cli.Command {
+	var wait serviceWait
+	command := services.withNames(s, "delete", "Delete services and their instances; volumes and secrets stay", s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+		if err := allThere(ctx, c, services, args, services.Get); err != nil {
+			return err
+		}
+		goals, problem := found(ctx, c, services, args, func(c *client.Client, ctx context.Context, ref string) (client.ServiceGoal, error) {
+			return client.ServiceGoal{Name: ref, Gone: true}, c.DeleteService(ctx, ref)
+		})
+		_, err := wait.until(ctx, c, streams.Err, goals)
+		return also(problem, err)
+	}))
+	command.Flags = wait.flags()
+	return command
+}
+
+func (s *session) scale() *cli.Command {
+	var request api.ScaleService
+	var wait serviceWait
+	return s.output.For(&cli.Command{
+		Name: "scale", ArgsUsage: "SERVICE COUNT", Usage: "Set the number of a service's instances",
+		UsageText:    "  ciao scale web 5 --wait",
+		Description:  "The next `ciao apply` keeps this number, unless the manifest has a count.",
+		Flags:        append(wait.flags(), forceFlag(&request.Force)),
+		BashComplete: s.complete(services),
+		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {
+			if request.Count, err = strconv.Atoi(args[1]); err != nil || request.Count < 0 || request.Count > cluster.MaxServiceCount {
+				return terminal.Usage("COUNT is %q; it must be a number from 0 to %d", args[1], cluster.MaxServiceCount)
+			}
+			scaled, err := c.ScaleService(ctx, args[0], request)
+			if err != nil {
+				return services.hint(ctx, c, args[0], err)
+			}
+			return s.changedServices(ctx, c, streams, wait, []api.Service{scaled}, func(s api.Service) client.ServiceGoal {
+				return client.ServiceGoal{Name: s.Name}
+			})
+		}),
+	})
+}
+
+func (s *session) rollback() *cli.Command {
+	const usage = "Return services to their last good revision"
+	var force bool
+	service := s.changeServices("rollback", usage, []cli.Flag{forceFlag(&force)}, func(c *client.Client, ctx context.Context, ref string) (api.Service, error) {
+		return c.RollBackService(ctx, ref, force)
+	})
+	return &cli.Command{Name: "rollback", Usage: usage, UsageText: service.UsageText, Subcommands: []*cli.Command{service}}
+}
+
+func (s *session) restartService() *cli.Command {
+	var request api.RestartService
+	flags := []cli.Flag{
+		&cli.BoolFlag{Name: "pull", Destination: &request.Pull, Usage: "pull the image again, and replace the instances"},
+		forceFlag(&request.Force),
+	}
+	return s.changeServices("restart", "Restart the instances of services by a rolling update", flags, func(c *client.Client, ctx context.Context, ref string) (api.Service, error) {
+		return c.RestartService(ctx, ref, request)
+	})
+}
+
+func (s *session) updateService() *cli.Command {
+	var pause, resume bool
+	flags := []cli.Flag{
+		&cli.BoolFlag{Name: "pause", Destination: &pause, Usage: "update no further instances"},
+		&cli.BoolFlag{Name: "resume", Destination: &resume, Usage: "continue a paused or failed update"},
+	}
+	command := s.changeServices("update", "Pause or resume the updates of services", flags, func(c *client.Client, ctx context.Context, ref string) (api.Service, error) {
+		if pause {
+			return c.PauseService(ctx, ref)
+		}
+		return c.ResumeService(ctx, ref)
+	})
+	command.UsageText = "  ciao update service web --pause\n  ciao update service web --resume --wait"
+	command.Description = "To start an update, edit the service's manifest and use `ciao apply`."
+	change := command.Action
+	command.Action = func(run *cli.Context) error {
+		switch {
+		case pause == resume:
+			return terminal.Usage("use either --pause or --resume; to change a service, edit its manifest and use `ciao apply`")
+		case pause && run.Bool("wait"):
+			return terminal.Usage("--pause takes effect at once; remove --wait")
+		}
+		return change(run)
+	}
+	return command
+}
+
+// changeServices returns a command that starts or steers the updates of the named services.
+func (s *session) changeServices(verb, usage string, flags []cli.Flag, do fetch[api.Service]) *cli.Command {
+	var wait serviceWait
+	command := services.withNames(s, verb, usage, s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+		return each(ctx, c, services, args, services.Get, do, func(changed []api.Service) error {
+			return s.changedServices(ctx, c, streams, wait, changed, rolledOut)
+		})
+	}))
+	command.Flags = append(flags, wait.flags()...)
+	return s.output.For(command)
+}
+
+func rolledOut(s api.Service) client.ServiceGoal {
+	return client.ServiceGoal{Name: s.Name, Revision: s.Revision}
+}
+
+// changedServices waits for services if that was asked for, and lists them.
+func (s *session) changedServices(ctx context.Context, c *client.Client, streams terminal.Streams, wait serviceWait, changed []api.Service, goal func(api.Service) client.ServiceGoal) (err error) {
+	if wait.wait {
+		var goals []client.ServiceGoal
+		for _, service := range changed {
+			goals = append(goals, goal(service))
+		}
+		if changed, err = wait.until(ctx, c, streams.Err, goals); err != nil {
+			return err
+		}
+	}
+	return terminal.List(streams.Out, s.output, changed, services.ListColumns())
+}

@@ -1,0 +1,139 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/schedule"
+	"github.com/ciaocloud/ciao/internal/yamlfile"
+)
+
+// Service is an entry of a manifest's services.
+type Service struct {
+	Name     string               `yaml:"name"`
+	Workload string               `yaml:"workload"` // name
+	Count    *int                 `yaml:"count"`    // nil keeps the count that the service has
+	Labels   map[string]string    `yaml:"labels"`
+	Update   cluster.UpdatePolicy `yaml:"update"`
+	OnLost   cluster.LostPolicy   `yaml:"on_lost"`
+	// Project is the manifest's name, unless the entry names another.
+	Project string `yaml:"project"`
+}
+
+// Job is an entry of a manifest's jobs. Its Project is as that of a [Service].
+type Job struct {
+	Name     string `yaml:"name"`
+	Workload string `yaml:"workload"` // name
+	cluster.JobSpec
+}
+
+// shownService is the output of `ciao show service`. Fields that no user chooses are ignored.
+type shownService struct {
+	Service
+	Shown yamlfile.Ignored `yaml:"id tenant kind image ready updated ended state reason address external_ips ports revision previous_revision rollout created"`
+}
+
+// shownJob is the output of `ciao show job`.
+type shownJob struct {
+	Job
+	Shown yamlfile.Ignored `yaml:"id tenant kind image temporary state reason next runs created"`
+}
+
+// InService prefixes err with the file and line of a key of Services[n]. The key may be empty.
+func (f *Files) InService(n int, key string, err error) error { return in(f.services, n, key, err) }
+
+// InJob prefixes err with the file and line of a key of Jobs[n]. The key may be empty.
+func (f *Files) InJob(n int, key string, err error) error { return in(f.jobs, n, key, err) }
+
+// project records the name of a manifest. Files that are read together have at most one.
+func (r *reading) project(name string, in part) {
+	switch {
+	case len(r.malformed) > 0 || !in.has("name"):
+	case !cluster.ValidName(name):
+		r.add(in, "name", fmt.Sprintf("%q is not a name; use lower-case letters, digits and hyphens", name))
+	case r.Name != "" && r.Name != name:
+		r.add(in, "name", fmt.Sprintf("an earlier manifest is named %s; apply manifests with different names separately", r.Name))
+	default:
+		r.Name = name
+	}
+}
+
+func (r *reading) service(s Service, in part) {
+	if len(r.malformed) > 0 || r.stopped() {
+		return
+	}
+	r.Services, r.services = append(r.Services, s), append(r.services, in)
+	spec := cluster.ServiceSpec{Project: s.Project, Labels: s.Labels, Update: s.Update, OnLost: s.OnLost}
+	if s.Count != nil {
+		spec.Count = *s.Count
+	}
+	r.validateOwner("service", s.Name, s.Workload, in, spec.Validate())
+	r.refuseZero(in, "update.parallel", s.Update.Parallel == 0, "1")
+	r.refuseZero(in, "update.deadline", s.Update.Deadline == 0, "1s")
+}
+
+func (r *reading) job(j Job, in part) {
+	if len(r.malformed) > 0 || r.stopped() {
+		return
+	}
+	r.Jobs, r.jobs = append(r.Jobs, j), append(r.jobs, in)
+	r.validateOwner("job", j.Name, j.Workload, in, schedule.Validate(j.JobSpec))
+	r.refuseZero(in, "count", j.Count == 0, "1")
+	r.refuseZero(in, "parallel", j.Parallel == 0, "1")
+	r.refuseZero(in, "keep", j.Keep == 0, "1")
+}
+
+// refuseZero refuses a written 0 that the API would take for the default.
+func (r *reading) refuseZero(in part, key string, zero bool, least string) {
+	if zero && in.has(key) {
+		r.add(in, key, "must be at least "+least+"; leave it out for the default")
+	}
+}
+
+// validateOwner checks the name and workload of a service or job, and adds the problems of its spec.
+func (r *reading) validateOwner(kind, name, workload string, in part, ofSpec error) {
+	var problems cluster.Problems
+	problems.AddOwnerName("name", name)
+	switch other, taken := r.ownerFiles[kind+" "+name]; {
+	case taken && other == r.name:
+		problems.Add("name", "%q is the name of another %s in this file", name, kind)
+	case taken:
+		problems.Add("name", "%s %s is in %s, too; remove one of them", kind, name, other)
+	}
+	r.ownerFiles[kind+" "+name] = r.name
+	problems.AddIf(workload == "", "workload", "is missing; name a workload of this file, or one that exists")
+	more, _ := errors.AsType[cluster.Problems](ofSpec)
+	for _, p := range append(problems, more...) {
+		r.add(in, p.Path, p.Problem)
+	}
+}
+
+// completeServices fills in the defaults that depend on other entries, which may be in other files.
+func (f *Files) completeServices() {
+	used := map[string]bool{}
+	for n := range f.Services {
+		used[f.Services[n].Workload] = true
+		if !f.services[n].has("project") {
+			f.Services[n].Project = f.Name
+		}
+	}
+	for n := range f.Jobs {
+		if !f.jobs[n].has("project") {
+			f.Jobs[n].Project = f.Name
+		}
+	}
+	for n := range f.Workloads {
+		w := &f.Workloads[n]
+		if used[w.Name] && w.Visibility == cluster.Private && w.Spec.OnExit == cluster.StayExited && !f.workloads[n].has("on_exit") {
+			w.Spec.OnExit = cluster.RestartAlways
+		}
+	}
+}
+
+// has reports whether a key was written.
+func (p part) has(key string) bool {
+	_, written := p.places[strings.TrimPrefix(p.path+"."+key, ".")]
+	return written
+}

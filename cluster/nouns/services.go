@@ -1,0 +1,41 @@
+package nouns
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// Services keep instances of a workload running.
+var Services = Noun[api.Service]{
+	Plural:  "services",
+	Name:    func(s api.Service) string { return s.Name },
+	Tenant:  func(s api.Service) string { return s.Tenant },
+	Columns: "name, state, ready, updated, revision, address, ports, age, reason",
+	Details: "name, state, reason, ready, updated, workload, kind, image, revision, previous revision, rollout, address, ports, " +
+		"external ips, update policy, on lost, labels, project, tenant, created, age, id",
+	Values: map[string]func(api.Service) string{
+		"ready":   func(s api.Service) string { return fmt.Sprintf("%d/%d", s.Ready, s.Count) },
+		"updated": func(s api.Service) string { return fmt.Sprintf("%d/%d", s.Updated, s.Count) },
+		"previous revision": func(s api.Service) string {
+			if s.Previous == 0 {
+				return ""
+			}
+			return terminal.Text(s.Previous)
+		},
+		"ports":         func(s api.Service) string { return PublishedPorts(s.Ports) },
+		"update policy": func(s api.Service) string { return updatePolicy(s.Update) },
+		"age":           func(s api.Service) string { return Age(s.Created) },
+	},
+	List:   (*client.Client).Services,
+	Get:    (*client.Client).Service,
+	Remove: (*client.Client).DeleteService,
+}
+
+func updatePolicy(p cluster.UpdatePolicy) string {
+	return fmt.Sprintf("parallel %d, stable %s, deadline %s, on failure %s", p.Parallel, *cmp.Or(p.Stable, new(cluster.Duration)), p.Deadline, p.OnFailure)
+}
