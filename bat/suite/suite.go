@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/bat/suite/quota"
 	"github.com/ciaocloud/ciao/bat/suite/recovery"
 	"github.com/ciaocloud/ciao/bat/suite/secret"
+	"github.com/ciaocloud/ciao/bat/suite/service"
 	"github.com/ciaocloud/ciao/bat/suite/smoke"
 	"github.com/ciaocloud/ciao/bat/suite/tenant"
 	"github.com/ciaocloud/ciao/bat/suite/volume"
@@ -25,6 +26,6 @@ func All() []bat.Suite {
 	return []bat.Suite{
 		smoke.Suite(), api.Suite(), tenant.Suite(), access.Suite(), workload.Suite(), instance.Suite(), instance.SuiteOf(cluster.KindProcess),
 		instance.SuiteOf(cluster.KindVM), quota.Suite(), image.Suite(), volume.Suite(), secret.Suite(),
-		programs.Suite(), network.Suite(), network.Isolation(), recovery.Suite(), nodes.Suite(),
+		programs.Suite(), network.Suite(), network.Isolation(), service.Suite(), recovery.Suite(), nodes.Suite(),
 	}
 }
