@@ -5,7 +5,9 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 func TestHealth(t *testing.T) {
@@ -35,4 +37,24 @@ func TestHealth(t *testing.T) {
 	works(t, "create", "workload", file(t, container("job", `health: {command: [exit, "3"], interval: 1s, retries: 1}`)))
 	refuses(t, 4, []string{"create", "instance", "job", "--name", "job", "--wait"}, "exits with code 3")
 	explains(t, "explain instance job", "job is not ready: its health command exits with code 3\nlast log line: started\n")
+}
+
+func TestExplainService(t *testing.T) {
+	a := apiservertest.NewCluster(t)
+	become(t, a)
+	c := a.Client(a.Tenant(apiservertest.Blue))
+	put := func(image string) {
+		recipe := api.CreateWorkload{Name: "web", Kind: cluster.KindContainer, Image: image, Drain: cluster.StartFirst}
+		_, err := c.PutService(t.Context(), "web", api.PutService{Workload: "web", Recipe: &recipe, Update: cluster.UpdatePolicy{Stable: new(cluster.Duration)}})
+		require.NoError(t, err)
+	}
+	says := func(text string) {
+		a.Until(text, func() bool { return strings.Contains(ciao(t, "explain", "service", "web").out, text) })
+	}
+	put("good")
+	says("web is ready, with 1 of 1 instances ready")
+	a.SetProbe("web-2", cluster.HealthFailing)
+	put("broken")
+	says("web-2 is not ready: its simulated health check fails\nlast log line: started\nThe update of web waits for it, and rolls back to revision 1 at ")
+	explains(t, "explain service web -o json", `"unready": 1`, `"rollback_to": 1`)
 }

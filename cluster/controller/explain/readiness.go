@@ -15,7 +15,7 @@ type Update struct {
 
 // UpdateOf returns the update that waits for an instance of the service, or nil.
 func UpdateOf(s cluster.Service, i cluster.Instance) *Update {
-	if i.Ready() || i.Desired != cluster.WantActive || i.Revision != s.Current.Number {
+	if i.Ready() || i.Desired != cluster.WantActive || i.Revision != s.Current.Number || i.Member.Trial.IsZero() {
 		return nil
 	}
 	u, policy := &Update{State: s.Rollout.State}, s.Policy()
@@ -31,8 +31,8 @@ func UpdateOf(s cluster.Service, i cluster.Instance) *Update {
 		return nil
 	}
 	begun := s.Rollout.Changed
-	if i.Created.After(begun) {
-		begun = i.Created
+	if i.Member.Trial.After(begun) {
+		begun = i.Member.Trial
 	}
 	u.Deadline = begun.Add(time.Duration(policy.Deadline))
 	return u

@@ -58,11 +58,14 @@ func plan(s situation) step {
 	switch {
 	case s.replacement == nil && leaving && !s.stays:
 		return replace
-	case s.replacement != nil && s.replacement.State == cluster.Active && !s.hasVolumes && (leaving || lost):
+	case s.replacement != nil && s.replacement.State == cluster.Active && !s.hasVolumes && (leaving && !s.awaitsReadiness() || lost):
 		return retire
 	}
 	return wait
 }
+
+// awaitsReadiness reports whether a ready original would make way for one that is not.
+func (s situation) awaitsReadiness() bool { return s.Ready() && s.replacement.Unready() != "" }
 
 // needed reports whether an original still needs this replacement.
 func needed(original *member, replacement cluster.Instance) bool {

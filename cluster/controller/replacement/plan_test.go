@@ -13,9 +13,14 @@ func TestPlan(t *testing.T) {
 		change                func(original, next *member)
 		original, replacement step
 	}{
-		"the replacement is active":   {func(_, _ *member) {}, retire, wait},
-		"the replacement is starting": {func(_, next *member) { next.State = cluster.Starting }, wait, wait},
-		"a volume was attached":       {func(original, _ *member) { original.hasVolumes = true }, wait, dismiss},
+		"the replacement is active":    {func(_, _ *member) {}, retire, wait},
+		"the replacement is starting":  {func(_, next *member) { next.State = cluster.Starting }, wait, wait},
+		"the replacement is not ready": {func(_, next *member) { next.Spec.Health = &cluster.Health{Port: 80} }, wait, wait},
+		"neither is ready": {func(original, next *member) {
+			next.Spec.Health = &cluster.Health{Port: 80}
+			original.Spec.Health = next.Spec.Health
+		}, retire, wait},
+		"a volume was attached": {func(original, _ *member) { original.hasVolumes = true }, wait, dismiss},
 		"the node is silent": {func(original, _ *member) {
 			original.State, original.node.State = cluster.Missing, cluster.NodeMissing
 		}, wait, wait},
