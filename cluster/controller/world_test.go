@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/replacement"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
@@ -38,6 +39,7 @@ type world struct {
 	disks     cluster.Storage
 	// published ports are ports of the machines
 	sharedPorts bool
+	services    bool // their loop runs; without it, tests write their rows
 	stop        func()
 	done        chan error
 	tenant      cluster.Tenant
@@ -103,6 +105,9 @@ func (w *world) lead() {
 		var loops sync.WaitGroup
 		loops.Go(func() { _ = replacement.Run(ctx, env) }) // it fails only if the store closes
 		loops.Go(func() { _ = failover.Run(ctx, env) })
+		if w.services {
+			loops.Go(func() { _ = service.Run(ctx, env) })
+		}
 		err := r.Run(ctx, w.fake)
 		cancel()
 		loops.Wait()

@@ -143,7 +143,7 @@ func (o *owner) accept(s *payload.Start) *refusal {
 	next.Name, next.Tenant, next.Kind, next.Spec, next.Privileged, next.Image, next.Volumes = s.Name, s.Tenant, s.Kind, s.Spec, s.Privileged, s.Image, s.Volumes
 	next.Subnet, next.MAC, next.Addresses = s.Network.Subnet.ID, s.Network.MAC, s.Network.Addresses
 	next.Changed, next.Heard, next.Check, next.Launched = nil, false, "", false
-	next.SecretsAt = s.SecretsAt
+	next.SecretsAt, next.Peers = s.SecretsAt, s.Peers
 	next.Restarts, next.Row, next.Again = 0, 0, time.Time{}
 	next.Boot, next.Settled, next.ExitCode, next.Reason, next.Failure, next.Retry = "", "", nil, "", "", false
 	if err := o.launcher.records.save(next, true); err != nil {
@@ -244,7 +244,7 @@ func (o *owner) report() payload.InstanceReport {
 		report.Retry = m.retry
 	case cluster.Gone:
 	default:
-		report.Resources, report.Spread = o.record.Spec.Requirements.Resources(), o.record.Spec.Requirements.Spread
+		report.Resources, report.Spread = o.record.Spec.Requirements.Resources(), cmp.Or(o.record.Spec.Requirements.Spread, o.record.Peers)
 	}
 	if report.State == cluster.Active {
 		report.Check = o.verdict()

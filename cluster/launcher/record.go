@@ -35,6 +35,7 @@ type record struct {
 	Volumes    []payload.Volume     `json:"volumes,omitempty"`
 	// host:port of the controller that sent the start; the values of secrets are never recorded
 	SecretsAt string `json:"secrets_at,omitempty"`
+	Peers     string `json:"peers,omitempty"` // see payload.Start
 	// the volumes to create the carrier with once more before it is deleted; see fillVolumes
 	Fill []payload.Volume `json:"fill,omitempty"`
 	// how the last change of each volume ended, in this generation

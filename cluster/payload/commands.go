@@ -43,6 +43,8 @@ type PlacementRequest struct {
 	Workload string `cbor:"17,keyasint,omitempty"`
 	// the storage of the instance's volumes, which its node has to reach
 	Storage cluster.Storage `cbor:"20,keyasint,omitempty"`
+	// without Spread: the nodes with the fewest of these are preferred; see cluster.Instance.Peers
+	Peers string `cbor:"60,keyasint,omitempty"`
 }
 
 // Start makes the receiving node start an instance (controller → agent, netagent).
@@ -61,6 +63,8 @@ type Start struct {
 	Image *Image `cbor:"9,keyasint,omitempty"`
 	// host:port of the controller from which the node fetches the values of Spec.Secrets
 	SecretsAt string `cbor:"11,keyasint,omitempty"`
+	// as in PlacementRequest; the node reports it as Spread, so that a new scheduler learns it
+	Peers string `cbor:"60,keyasint,omitempty"`
 }
 
 // RequestInventory asks a node to report all its instances (controller → agent, netagent). Older

@@ -198,7 +198,7 @@ func (r *Reconciler) startOf(view store.Reader, i cluster.Instance) payload.Star
 		Network:    payload.Attachment{MAC: i.MAC, Addresses: i.Addresses},
 		Privileged: i.Spec.NeedsPrivilege() && privileged(view, i.Tenant),
 	}
-	body.Volumes = r.volumesOn(view, i.ID)
+	body.Volumes, body.Peers = r.volumesOn(view, i.ID), i.Peers()
 	if i.Image != nil {
 		body.Image = &payload.Image{Content: *i.Image, Controller: r.address}
 	}

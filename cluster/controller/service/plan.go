@@ -189,7 +189,7 @@ func (p *planner) shrink() {
 			continue // update takes it down when its turn comes
 		case m.good() && !p.spares(m, p.running()), !p.edit(m):
 			return
-		case m.protected() && !(m.outdated() && p.service.Rollout.Force):
+		case m.protected() && !(m.needs == replace && p.service.Rollout.Force):
 			m.Member.Kept, m.Member.Restarting, m.Desired = true, false, cluster.WantStopped
 			p.tell(m, cluster.Warning, "InstanceKept", "Service %s %s.", p.service.Name, keeps(m))
 		default:

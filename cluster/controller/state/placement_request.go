@@ -26,6 +26,7 @@ func PlacementRequest(r store.Reader, i cluster.Instance, c Company) payload.Pla
 		Beside:     c.Beside,
 		Others:     c.Others,
 		Spread:     needs.Spread,
+		Peers:      i.Peers(),
 		Storage:    SharedStorage(r, i.ID),
 		Placement:  needs.Placement,
 		Workload:   i.Workload,

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/distribution/reference"
@@ -18,6 +19,9 @@ import (
 // image that the instance may not use is treated as missing, so a tenant cannot tell the two apart.
 func (d *Driver) baseImage(ctx context.Context, instance driver.Instance, progress func(step, message string)) (image.InspectResponse, error) {
 	name := d.reference(instance)
+	if err := d.pullAgain(ctx, instance, progress); err != nil {
+		return image.InspectResponse{}, fmt.Errorf("image %s: %w", instance.Spec.Image, err)
+	}
 	for fetched := false; ; fetched = true {
 		found, err := d.inspectImage(ctx, name)
 		switch {
@@ -34,6 +38,34 @@ func (d *Driver) baseImage(ctx context.Context, instance driver.Instance, progre
 			return image.InspectResponse{}, fmt.Errorf("image %s: %w", instance.Spec.Image, err)
 		}
 	}
+}
+
+// optionalPull is how long an instance waits for a pull that it can do without.
+const optionalPull = 5 * time.Second
+
+// pullAgain follows a tag that may have moved, if the instance's service asks for that.
+func (d *Driver) pullAgain(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
+	switch {
+	case instance.Image != nil:
+	case instance.Spec.Pull == cluster.PullAlways:
+		return d.fetch(ctx, instance, progress)
+	case instance.Spec.Pull == cluster.PullNewer:
+		// A registry that is down must not delay a repair. One that has begun to send is awaited.
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		silence := time.AfterFunc(optionalPull, cancel)
+		defer silence.Stop()
+		err := d.fetch(ctx, instance, func(step, message string) {
+			if strings.HasPrefix(message, "downloading") {
+				silence.Stop()
+			}
+			progress(step, message)
+		})
+		if err != nil {
+			d.log.Warn("cannot pull the image again; using the node's", "image", instance.Spec.Image, "error", err)
+		}
+	}
+	return nil
 }
 
 // pinned replaces a prefix of an image's id with the id, so that it cannot come to mean another.

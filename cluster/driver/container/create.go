@@ -164,11 +164,29 @@ func (d *Driver) adopt(ctx context.Context, instance driver.Instance, on string,
 			return false, err
 		}
 	}
-	if !sameVolumes(found, instance) || !sameConfiguration(found, instance) {
+	// The default size of /dev/shm follows the memory, and the engine cannot change that in place.
+	wanted := hostConfig(instance, on)
+	resized := found.HostConfig.Memory != 0 && found.HostConfig.Memory != wanted.Memory && found.HostConfig.ShmSize != wanted.ShmSize
+	if resized || !sameVolumes(found, instance) || !sameConfiguration(found, instance) {
 		progress("volume", "saving the container's files")
 		return false, d.retire(ctx, instance, found)
 	}
+	if err := d.limit(ctx, instance, found, wanted.Resources); err != nil {
+		return false, err
+	}
 	return true, d.renew(ctx, instance, found, on)
+}
+
+// limit gives a stopped container the limits of its new generation.
+func (d *Driver) limit(ctx context.Context, instance driver.Instance, found container.InspectResponse, wanted container.Resources) error {
+	has := found.HostConfig.Resources
+	if has.Memory == wanted.Memory && has.NanoCPUs == wanted.NanoCPUs && (has.PidsLimit == nil || *has.PidsLimit == *wanted.PidsLimit) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, quickCall)
+	defer cancel()
+	_, err := d.engine.ContainerUpdate(ctx, found.ID, container.UpdateConfig{Resources: wanted})
+	return classify("change the limits of instance "+instance.Name, err)
 }
 
 // stopped stops the instance's container and looks at it again.

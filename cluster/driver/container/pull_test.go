@@ -141,6 +141,19 @@ func TestPull(t *testing.T) {
 	if told.Load() == 0 {
 		t.Error("nobody was told of the pull")
 	}
+	// The engine has the image now. Only a service's request makes it ask the registry again.
+	var asked atomic.Int32
+	down := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { asked.Add(1); w.WriteHeader(http.StatusNotFound) })
+	r.fault.Store(&down)
+	for _, policy := range []cluster.PullPolicy{cluster.PullMissing, cluster.PullNewer, cluster.PullAlways} {
+		again := n.instance(t, "")
+		again.Spec.Image, again.Spec.Command, again.Spec.Pull = reference, nil, policy
+		err := n.driver.Create(t.Context(), again, nil)
+		if got := asked.Swap(0); (got > 0) != (policy != cluster.PullMissing) || (err != nil) != (policy == cluster.PullAlways) {
+			t.Errorf("with pull: %s, the registry was asked %d times, and the error is %v", policy, got, err)
+		}
+	}
+	r.fault.Store(nil)
 	unknown := n.instance(t, "")
 	unknown.Spec.Image = host + "/nested/busybox:2"
 	err := n.driver.Create(t.Context(), unknown, nil)

@@ -103,6 +103,7 @@ func tests() map[string]func(*suite) {
 		"Console":            console,
 		"Memory":             inTurn(memory, childOutOfMemory),
 		"Pids":               inTurn(pids, pidsLimitHit, orphans),
+		"NewLimits":          newLimits,
 		"CPU":                cpu,
 	}
 }

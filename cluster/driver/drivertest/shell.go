@@ -172,6 +172,23 @@ func memory(s *suite) {
 	}
 }
 
+// A service changes the requirements of an instance in a new generation.
+func newLimits(s *suite) {
+	s.needs(s.Shell, "a shell in its instances")
+	instance := shell(s.instance(), "echo $("+
+		cgroup("memory/memory.limit_in_bytes", "memory.max")+cgroup("pids/pids.max", "pids.max")+")")
+	for n, memory := range []int64{40, 60, 200} { // the last also changes the size of /dev/shm
+		needs := &instance.Spec.Requirements
+		needs.MemoryMiB, needs.Pids = memory, memory+1
+		s.run(instance)
+		s.becomes(instance, driver.Ended)
+		if got, want := s.printed(instance), fmt.Sprintln(memory<<20, memory+1); !strings.HasSuffix(got, want) {
+			s.Errorf("run %d printed %q, want the limits %q", n+1, got, want)
+		}
+		instance.Generation++
+	}
+}
+
 func pids(s *suite) {
 	s.needs(s.Shell, "a shell in its instances")
 	instance := s.instance()

@@ -101,7 +101,7 @@ var filters = [...]filter{
 		return c.request.Beside == "" || c.request.Beside == c.id
 	}},
 	{name: "spread", words: "with another instance of its group", passes: func(c *candidate) bool {
-		return c.request.Spread == "" || c.alone()
+		return c.request.Spread == "" || c.others(c.request.Spread) == 0
 	}},
 	memoryFilter: {name: "memory", words: "without enough free memory"},
 	cpuFilter:    {name: "cpu", words: "without enough free vCPUs"},
@@ -150,14 +150,14 @@ func (c *candidate) test() int {
 	return lacking(c.wanted, c.free().Add(c.own))
 }
 
-// alone says whether the node has no other instance of the request's group.
-func (c *candidate) alone() bool {
-	wanted := group{c.request.Tenant, c.request.Spread}
+// others is how many other instances of a group the node has.
+func (c *candidate) others(name string) int {
+	wanted := group{c.request.Tenant, name}
 	others := c.members[wanted]
 	if c.holds[c.request.Instance].group == wanted {
 		others--
 	}
-	return others == 0
+	return others
 }
 
 // suits says whether the node is of the wanted kind, whatever its present state.

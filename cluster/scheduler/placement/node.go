@@ -29,8 +29,8 @@ type node struct {
 	members      map[group]int   // holds of each group
 }
 
-// group is a group of one tenant whose instances must not share a node. Without a name there is no
-// group.
+// group is a group of one tenant whose instances must not share a node, or should not because they
+// belong to one service. Without a name there is no group.
 type group struct{ tenant, name string }
 
 // hold is an instance's share of a node: what the node reported, and what is reserved until it

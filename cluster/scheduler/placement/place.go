@@ -39,9 +39,20 @@ func (c *Cluster) Place(asked payload.PlacementRequest, now time.Time) (payload.
 // choose applies the request's policy, and returns the position of the chosen node or -1. It
 // reserves nothing and moves no cursor. The view is valid until the next one is made.
 func (c *Cluster) choose(request *payload.PlacementRequest, now time.Time) (*Nodes, int) {
-	view := c.view(request)
-	view.now, view.policy = now, cmp.Or(Named(request.Placement), c.config.Policy)
-	return view, view.policy.Choose(view)
+	peers := anyPeers
+	if request.Peers != "" && request.Spread == "" && request.Placement != cluster.PlacePack {
+		peers = 0
+	}
+	// If every node with room has peers, the first search has found the fewest that one has.
+	for {
+		view := c.view(request)
+		view.now, view.policy, view.peers = now, cmp.Or(Named(request.Placement), c.config.Policy), peers
+		position := view.policy.Choose(view)
+		if position >= 0 || view.fewest == anyPeers {
+			return view, position
+		}
+		peers = view.fewest
+	}
 }
 
 // repeated returns the node of an earlier decision or report for the same generation. It drops a
@@ -79,6 +90,8 @@ func (c *Cluster) view(request *payload.PlacementRequest) *Nodes {
 		candidate: newCandidate(request, slices.Values(c.nodes)),
 		class:     c.memo.class(request, len(c.nodes)),
 		scores:    c.nodeView.scores[:0],
+		peers:     anyPeers,
+		fewest:    anyPeers,
 	}
 	return &c.nodeView
 }
@@ -88,7 +101,7 @@ func (c *Cluster) reserve(request *payload.PlacementRequest, position int, why s
 	before := n.holds[request.Instance]
 	h := before
 	h.until, h.reserved, h.requested = now.Add(c.config.Reservation), request.Resources, request.Generation
-	h.group = group{request.Tenant, request.Spread}
+	h.group = group{request.Tenant, cmp.Or(request.Spread, request.Peers)}
 	c.set(n, request.Instance, before, h, why)
 	c.expiring = append(c.expiring, reservation{position: position, instance: request.Instance, until: h.until})
 	if request.Together != "" {

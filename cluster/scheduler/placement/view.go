@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -17,7 +18,11 @@ type Nodes struct {
 	policy    Policy
 	now       time.Time
 	scores    []scored // the feasible nodes that the policy compared, in its order
+	peers     int      // the most instances of the request's service that a feasible node has
+	fewest    int      // the fewest on a node that was passed over for them
 }
+
+const anyPeers = math.MaxInt
 
 // Len is the number of nodes. Positions are 0 to Len()-1 and never change.
 func (n *Nodes) Len() int { return len(n.cluster.nodes) }
@@ -39,7 +44,17 @@ func (n *Nodes) Feasible(position int) bool {
 	if refusedBy >= 0 {
 		n.refused[refusedBy]++
 	}
-	return refusedBy < 0
+	return refusedBy < 0 && (n.peers == anyPeers || n.fewPeers())
+}
+
+// fewPeers reports whether the candidate has no more instances of the service than this search
+// allows.
+func (n *Nodes) fewPeers() bool {
+	others := n.candidate.others(n.candidate.request.Peers)
+	if others > n.peers {
+		n.fewest = min(n.fewest, others)
+	}
+	return others <= n.peers
 }
 
 // test applies all filters to the candidate, and notes in the memo if only its room can be lacking.
@@ -160,6 +175,9 @@ func (n *Nodes) among(superlative string) string {
 func (n *Nodes) why() string {
 	why := append(make([]byte, 0, 256), n.policy.Explain(n)...)
 	why = append(append(append(why, " ("...), n.policy.Name()...), ')')
+	if n.fewest != anyPeers {
+		why = append(why, "; nodes with more instances of its service were passed over"...)
+	}
 	if n.refused != (refusals{}) {
 		why = n.refused.append(append(why, "; skipped: "...))
 	}

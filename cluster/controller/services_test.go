@@ -1,0 +1,100 @@
+package controller
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/ssntp"
+)
+
+// rollOut puts a service of two instances, and follows its update to the end. It calls each after
+// every change of the store. The fake CNCIs do not probe, so it records their verdicts itself.
+func (w *world) rollOut(spec cluster.WorkloadSpec, each func()) {
+	w.t.Helper()
+	recipe, err := w.c.NewWorkload(w.tenant.ID, WorkloadRequest{Name: "shop", Spec: spec})
+	if err == nil {
+		err = w.c.Transact(w.ctx, w.tenant.ID, func(tx store.Tx) error {
+			_, err := service.Put(tx, w.c.site, service.Request{
+				Tenant: w.tenant.ID, Name: "shop", Workload: "shop", Recipe: &recipe,
+				Spec: cluster.ServiceSpec{Count: 2, Update: cluster.UpdatePolicy{Stable: new(cluster.Duration)}},
+			})
+			return err
+		})
+	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	var seen store.Revision
+	w.until("the update is complete", func() bool {
+		if now := w.db.Latest().Revision(); now != seen {
+			seen = now
+			each()
+		}
+		if _, err := w.db.Update(w.ctx, passProbes); err != nil {
+			w.t.Fatal(err)
+		}
+		s, _ := state.Services.Find(w.db.Latest(), w.tenant.ID, "shop")
+		return s.Rollout.State == cluster.RolloutComplete && service.StatusOf(w.db.Latest(), s).Settled && len(w.instances()) == 2 && w.fake.live() == 2
+	})
+}
+
+func passProbes(tx store.Tx) error {
+	for i := range state.Instances.All(tx) {
+		if i.Service != "" && state.Runs(i) && !i.Ready() {
+			i.Probe = cluster.Verdict{Status: cluster.HealthPassing, Since: time.Now()}
+			return state.Instances.Put(tx, i)
+		}
+	}
+	return nil
+}
+
+func TestUpdateSurvivesAFaultAtEveryStep(t *testing.T) {
+	faults := map[string]func(w *world, node string){
+		"controller": func(w *world, _ string) { w.restart() },
+		"scheduler": func(w *world, _ string) {
+			w.fake.with(func() { w.fake.queue = nil })
+			w.r.Disconnected(w.ctx, ssntp.ErrSuperseded)
+			w.fake.attach(halves{w.c, w.r})
+		},
+		"node": func(w *world, node string) {
+			w.fake.disconnect(node)
+			time.Sleep(time.Minute) // beyond the grace period
+			w.fake.reconnect(node)
+		},
+	}
+	for name, fault := range faults {
+		for drain, floor := range map[cluster.DrainOrder]int{cluster.StopFirst: 1, cluster.StartFirst: 2} {
+			for at, more := 1, true; more && !t.Failed(); at++ {
+				inWorld(t, func(w *world) {
+					w.fake.with(func() { w.fake.pace = 25 * time.Millisecond }) // so that each step is seen
+					w.fake.addNode(2)
+					w.services = true
+					w.restart()
+					spec := containerSpec()
+					spec.Drain = drain
+					w.rollOut(spec, func() {})
+					node, step := w.instance("shop-1").Node, 0
+					spec.Image = "busybox:2"
+					w.rollOut(spec, func() {
+						if step++; step == at {
+							fault(w, node)
+						}
+						ready := slices.DeleteFunc(w.instances(), func(i cluster.Instance) bool { return !i.Ready() })
+						if len(ready) < floor && (name != "node" || step < at) {
+							t.Errorf("%s, %s fails at step %d: %d are ready at step %d", drain, name, at, len(ready), step)
+						}
+					})
+					more = step >= at
+					if slices.ContainsFunc(w.instances(), func(i cluster.Instance) bool { return i.Spec.Image != spec.Image }) || name == "controller" && step < 5 {
+						t.Errorf("%s, %s fails at step %d of %d: %+v", drain, name, at, step, w.instances())
+					}
+				})
+			}
+		}
+	}
+}
