@@ -92,7 +92,7 @@ func (r *reading) refuseZero(in part, key string, zero bool, least string) {
 	}
 }
 
-// validateOwner checks the name and workload of a service or job, and adds the problems of its spec.
+// validateOwner checks the name and workload of a service or job, and adds its spec's problems.
 func (r *reading) validateOwner(kind, name, workload string, in part, ofSpec error) {
 	var problems cluster.Problems
 	problems.AddOwnerName("name", name)
