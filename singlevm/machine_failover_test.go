@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -51,6 +52,9 @@ func TestMachineFailover(t *testing.T) {
 		t.Logf("names and egress work %v after `node %s`", time.Since(begun), fault)
 		if fault == "stop" { // a partitioned node still answers ARP for the external IP
 			m.served(ctx, blue, survivors[0], lent)
+		} else {
+			m.losesStandIn(ctx, blue, survivors)
+			m.haveGateway(ctx, survivors, away)
 		}
 
 		m.must("node", "heal", home)
@@ -76,6 +80,21 @@ func TestMachineFailover(t *testing.T) {
 	require.NoError(t, away.Close())
 	m.cleanup()
 	m.restored("two failovers and cleanup")
+}
+
+// losesStandIn cuts the second of three nodes off for a while. Nothing stands in for it, and an
+// instance says why.
+func (m *machine) losesStandIn(ctx context.Context, c *client.Client, survivors []api.Instance) {
+	m.Helper()
+	node := m.concentrator(ctx, survivors[0].Subnet).Node
+	i := survivors[slices.IndexFunc(survivors, func(i api.Instance) bool { return i.Node != node })]
+	number := strconv.Itoa(m.numberOf(node))
+	m.must("node", "partition", number)
+	machinetest.Eventually(m, i.Name+" tells of the outage", settleLimit, func() bool {
+		now, err := c.Instance(ctx, i.ID)
+		return err == nil && strings.Contains(now.Outage, "more than half") && strings.HasSuffix(now.Reason, now.Outage)
+	})
+	m.must("node", "heal", number)
 }
 
 // haveGateway waits until each instance resolves the next one's name, and reaches the outside by

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -142,6 +143,7 @@ func TestMachineJoinAndLeave(t *testing.T) {
 		}
 	}
 
+	failsOver(ctx, t, operator, tenants["blue"])
 	batIsHarmless(ctx, t, how, operator)
 
 	for _, c := range []computer{machines[2], machines[1]} {
@@ -172,6 +174,34 @@ func TestMachineJoinAndLeave(t *testing.T) {
 	if diff := machinetest.Same(t, before, settleLimit); diff != "" {
 		t.Errorf("what is left on the machine (-before +after):\n%s", diff)
 	}
+}
+
+// failsOver cuts off the machine of blue's CNCI, which is not the controller's. With shared
+// addresses, egress then moves to another machine and back.
+func failsOver(ctx context.Context, t *testing.T, operator *client.Client, instances []api.Instance) {
+	blue := operator.ForTenant("blue")
+	cncis, err := blue.CNCIs(ctx)
+	require.NoError(t, err)
+	home, err := operator.Node(ctx, cncis[0].Node)
+	require.NoError(t, err)
+	number := strings.TrimPrefix(home.Hostname, "node-")
+	if number == "1" {
+		t.Fatal("the CNCI is on the controller's machine")
+	}
+	others := slices.DeleteFunc(slices.Clone(instances), func(i api.Instance) bool { return i.Node == home.ID })
+	haveEgress := func(count int, instances []api.Instance) {
+		machinetest.Eventually(t, fmt.Sprintf("egress with %d CNCIs", count), settleLimit, func() bool {
+			cncis, err := blue.CNCIs(ctx)
+			return err == nil && len(cncis) == count && !slices.ContainsFunc(instances, func(i api.Instance) bool {
+				code, err := blue.Exec(ctx, i.ID, client.Execution{Command: []string{"ping", "-c", "1", "-W", "1", "203.0.113.2"}, Output: io.Discard, Errors: io.Discard})
+				return code != 0 || err != nil
+			})
+		})
+	}
+	shell(t, `nft "add table bridge cut; add chain bridge cut from { type filter hook prerouting priority 0; }; add rule bridge cut from iifname port$1 drop"`, number)
+	haveEgress(2, others)
+	shell(t, "nft delete table bridge cut")
+	haveEgress(1, instances)
 }
 
 // leaves repeats an interrupted leave until there is nothing to leave any more.

@@ -327,7 +327,8 @@ func partition(ctx context.Context, t *bat.T) {
 	if now.Generation != there.Generation || now.Node != there.Node {
 		t.Errorf("it was generation %d on %s and is generation %d on %s", there.Generation, there.Node, now.Generation, now.Node)
 	}
-	tenant.Probe(ctx, bat.Works("it answers", "ping -c 1 -W 2 there"))
+	// the node may be the CNCI's, which is about to take over from its stand-in
+	tenant.Probe(ctx, bat.Step{Name: "it answers", Script: "within 20 ping -c 1 -W 2 there"})
 }
 
 func lost(ctx context.Context, t *bat.T) {

@@ -177,6 +177,7 @@ func (c *CNCI) apply(ctx context.Context, wanted network.CNCI) (facts network.CN
 	if wanted.Standby {
 		c.opened.subnet = 0 // so that it sets its addresses again and announces them when it serves
 		clear(c.opened.announce)
+		c.opened.prefixes6 = prefixes6
 		return facts, c.disconnect()
 	}
 	// after its filter is there
