@@ -48,7 +48,7 @@ func (m *machine) failOver(took *medians) {
 	web := api.CreateWorkload{
 		Name: "failover", Kind: cluster.KindContainer, Image: recipe.Image, Pull: cluster.PullNever,
 		Command:      []string{"sh", "-c", "hostname >/tmp/index.html; exec httpd -f -h /tmp"},
-		Requirements: api.Requirements{VCPUs: 0.1, MemoryMiB: 64},
+		Requirements: api.Requirements{VCPUs: 0.1, MemoryMiB: 64, Placement: cluster.PlaceRoundRobin},
 	}
 	web.Health = &cluster.Health{Port: 80}
 	_, err = c.PutService(ctx, "web", api.PutService{Workload: web.Name, Recipe: &web, Count: new(3)})
