@@ -2,10 +2,8 @@ package bench
 
 import (
 	"context"
-	"fmt"
 	"os/exec"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -17,9 +15,9 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// BenchmarkFailover pulls the plug of the node that has a tenant's CNCI and one of a service's three
-// instances. It times, from then on: names and egress, the balancer without that instance, and the
-// restored count. Each is seen up to half a second late.
+// BenchmarkFailover pulls the plug of the node that has a tenant's CNCI and one of the three
+// instances of a service. It times, from then on: names and egress, the balancer without that
+// instance, and the restored count. The first two are seen up to a second late.
 func BenchmarkFailover(b *testing.B) {
 	m := newMachine(b)
 	var took medians
@@ -62,6 +60,7 @@ func (m *machine) failOver(took *medians) {
 				m.Fatalf("timed out waiting for %s", what)
 			}
 		}
+		m.Logf("%s: %v", what, time.Since(begun))
 		return time.Since(begun).Seconds()
 	}
 	var ready []api.Instance
@@ -81,16 +80,15 @@ func (m *machine) failOver(took *medians) {
 	node, err := operator.Node(ctx, dead)
 	need(err)
 	from := container.Name(ready[0].Node, ready[0].ID)
+	// fetches returns when all URLs in a row have answered within a second each
 	fetches := func(urls ...string) func() bool {
-		script := fmt.Sprintf("exec timeout 2 wget -q -O /dev/null %s", strings.Join(urls, " "))
-		return func() bool {
-			attempt, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-			defer cancel()
-			return exec.CommandContext(attempt, "docker", "exec", from, "sh", "-c", script).Run() == nil
-		}
+		script := `all() { for url; do timeout 1 wget -q -O /dev/null "$url" || return; done; }
+			until all "$@"; do sleep 0.1; done`
+		args := append([]string{"exec", from, "sh", "-c", script, "sh"}, urls...)
+		return func() bool { return exec.CommandContext(ctx, "docker", args...).Run() == nil }
 	}
 	names := fetches("http://"+ready[1].Name+"/", away.Ways[0].URL())
-	// with a dead backend of three, so many requests in a row succeed once in 3,000 attempts at most
+	// with one dead backend of three, at most one such row in 3,000 succeeds
 	balanced := fetches(slices.Repeat([]string{"http://web/"}, 20)...)
 	until("names, egress and the balancer", func() bool { return names() && balanced() })
 

@@ -173,6 +173,6 @@ func recordOutage(tx store.Tx, subnet cluster.Subnet, s situation) error {
 		event.Severity, event.Reason = cluster.Warning, "GatewayLost"
 		event.Message = fmt.Sprintf("Subnet %s has no gateway or DNS: %s.", subnet.Prefix, subnet.Outage)
 	}
-	// Watchers of CNCIs follow the instances' table, so the row is written although it is unchanged.
+	// Watchers of CNCIs follow the instances' table, so the unchanged row is written, too.
 	return errors.Join(state.PutEvent(tx, event), state.Instances.Put(tx, s.first.Instance))
 }
