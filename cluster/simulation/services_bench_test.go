@@ -16,8 +16,8 @@ import (
 )
 
 // BenchmarkServices runs services of 10 instances. It measures the time from the PUT of one changed
-// image to the update's first step, and the CPU that the whole idle simulation uses, with its nodes'
-// reports and its CNCIs' probes. It also counts the store's commits while it is idle.
+// image to the update's first step, and the CPU that the whole idle simulation uses, with its
+// nodes' reports and its CNCIs' probes. It also counts the store's commits while it is idle.
 func BenchmarkServices(b *testing.B) {
 	for _, services := range []int{10, 1000} {
 		b.Run(fmt.Sprint("services=", services), func(b *testing.B) { benchmarkServices(b, services) })

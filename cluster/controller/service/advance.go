@@ -170,8 +170,8 @@ func (s step) take(tx store.Tx, env loop.Env, service cluster.Service) error {
 	return state.Instances.Put(tx, i)
 }
 
-// prepareStart gives an instance the volumes of its recipe. It sends the instance to another node if
-// its own cannot run it, unless it has data there.
+// prepareStart gives an instance the volumes of its recipe. It sends the instance to another node
+// if its own cannot run it, unless it has data there.
 func prepareStart(tx store.Tx, env loop.Env, service cluster.Service, before cluster.Instance, i *cluster.Instance) error {
 	if slices.Equal(i.Spec.Volumes, service.Current.Spec.Volumes) && i.Kind == service.Current.Spec.Kind {
 		if err := env.Site.ArrangeVolumes(tx, service, *i); err != nil {

@@ -136,7 +136,7 @@ func (w *world) instance(name string) cluster.Instance {
 	return i
 }
 
-// expect compares the instances, each as NUMBER:REVISION.GENERATION and its state unless it is ready.
+// expect compares the instances, each as NUMBER:REVISION.GENERATION, with its state if unready.
 func (w *world) expect(want string) {
 	w.Helper()
 	if got := w.summary(); got != want {
@@ -226,7 +226,7 @@ func (w *world) run(seconds int) {
 	}
 }
 
-// settle runs until nothing has changed for longer than a deadline, or the update has ended.
+// settle runs until the update has ended in a state.
 func (w *world) settle(want cluster.RolloutState) {
 	w.Helper()
 	for range 300 {
