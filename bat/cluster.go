@@ -124,6 +124,9 @@ func (c *Cluster) Sweep(ctx context.Context, prefix string) (int, error) {
 // remove deletes a tenant with everything that it owns, and waits until it is gone.
 func (c *Cluster) remove(ctx context.Context, tenant string) error {
 	acting := c.Operator.ForTenant(tenant)
+	if err := removeServices(ctx, acting); err != nil {
+		return err
+	}
 	instances, err := acting.Instances(ctx, client.InstanceFilter{})
 	if errors.Is(err, cluster.ErrNotFound) {
 		return nil
@@ -144,6 +147,21 @@ func (c *Cluster) remove(ctx context.Context, tenant string) error {
 		return err
 	}
 	return nil
+}
+
+// removeServices deletes a tenant's services, which would replace deleted instances, and waits
+// until they are gone.
+func removeServices(ctx context.Context, acting *client.Client) error {
+	services, _ := acting.Services(ctx) // an older cluster has none
+	var goals []client.ServiceGoal
+	for _, s := range services {
+		if err := acting.DeleteService(ctx, s.ID); err != nil && !errors.Is(err, cluster.ErrNotFound) {
+			return err
+		}
+		goals = append(goals, client.ServiceGoal{Name: s.Name, Gone: true})
+	}
+	_, err := acting.WaitServices(ctx, goals, nil)
+	return err
 }
 
 // releaseExternalIPs returns the external IPs of a tenant without instances to their pools.
