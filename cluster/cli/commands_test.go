@@ -7,11 +7,15 @@ import (
 	"io"
 	"net"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/cli"
+	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -94,6 +98,18 @@ func TestByLabel(t *testing.T) {
 	}
 }
 
+func TestEveryWatchedNounHasAWatch(t *testing.T) {
+	for plural := range strings.FieldsSeq(works(t, "__completeNoDesc", "list", "")) {
+		kind := controller.ChangeKind(strings.TrimSuffix(plural, "s"))
+		if plural == ":4" || kind == controller.ChangeAudit {
+			continue
+		}
+		if has := strings.Contains(works(t, "list", plural, "--help"), "--watch"); has != slices.Contains(controller.ChangeKinds(), kind) {
+			t.Errorf("list %s has --watch: %t", plural, has)
+		}
+	}
+}
+
 func TestListWatch(t *testing.T) {
 	startCluster(t)
 	active := inBackground(t, "list", "instances", "--state", "active", "--watch")
@@ -109,4 +125,44 @@ func TestListWatch(t *testing.T) {
 	recipes(`"added",.*"name":"busybox"`)
 	works(t, "delete", "workload", "busybox")
 	recipes(`"removed",.*"name":"busybox"`)
+}
+
+func TestServiceInPlaceOfAnInstance(t *testing.T) {
+	a := apiservertest.NewCluster(t)
+	become(t, a)
+	works(t, "create", "workload", file(t, "name: busybox\nkind: container\nimage: busybox\n"))
+	blue := a.Client(a.Tenant(apiservertest.Blue))
+	scale := func(count int) {
+		if _, err := blue.PutService(t.Context(), "shop", api.PutService{Workload: "busybox", Count: &count}); err != nil {
+			t.Fatal(err)
+		}
+		a.Until("the instances are ready", func() bool {
+			service, _ := blue.Service(t.Context(), "shop")
+			return service.Ready == count
+		})
+	}
+	scale(1)
+	if out := works(t, "exec", "shop", "hello"); out != "hello\n" {
+		t.Errorf("exec printed %q", out)
+	}
+	address := strings.Fields(inBackground(t, "port-forward", "--address", "127.0.0.1", "shop", ":7")("shop:7"))[1]
+	until := inBackground(t, "logs", "shop", "--follow")
+	followed := until("started")
+	scale(2)
+	followed += until("started")
+	refuses(t, 4, []string{"exec", "shop", "hello"}, "shop-1, shop-2")
+	works(t, "stop", "instance", "shop-1", "--wait")
+	followed += until("stopped")
+	echoes(t, address)
+	works(t, "start", "instance", "shop-1", "--wait")
+	if followed += until("started"); followed != "shop-1 | started\nshop-2 | started\nshop-1 | stopped\nshop-1 | started\n" {
+		t.Errorf("followed %q", followed)
+	}
+	// A simulated instance has only the lines of its last start.
+	if out := works(t, "logs", "shop", "-t"); !regexp.MustCompile(`^shop-2 \| \S+Z started\nshop-1 \| \S+Z started\n$`).MatchString(out) {
+		t.Errorf("merged %q", out)
+	}
+	if out := works(t, "logs", "shop", "--since", "2999-01-01"); out != "" {
+		t.Errorf("lines of the future: %q", out)
+	}
 }

@@ -27,13 +27,14 @@ type eventSelection struct {
 
 func (s *session) listEvents() *cli.Command {
 	var wanted eventSelection
-	var follow bool
+	var follow, watch bool
 	return s.output.For(&cli.Command{
 		Name: "events", Aliases: []string{"event"}, ArgsUsage: "[TENANT]", Usage: "List events, oldest first",
 		UsageText:    "  ciao list events --instance web-1 --follow\n  ciao list events --severity warning --limit 20",
 		BashComplete: s.complete(tenants),
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "follow", Aliases: []string{"watch", "w"}, Destination: &follow, Usage: "keep printing new events until Ctrl-C"},
+			&cli.BoolFlag{Name: "follow", Destination: &follow, Usage: "keep printing new events until Ctrl-C"},
+			watchFlag(&watch),
 			&cli.StringFlag{Name: "instance", Destination: &wanted.Instance, Usage: "only events of this `INSTANCE` (name or id)"},
 			&cli.StringFlag{Name: "node", Destination: &wanted.Node, Usage: "only events of this `NODE` (name or id)"},
 			&cli.StringFlag{Name: "severity", Destination: &wanted.severity, Usage: "only events of at least this `LEVEL`: info, warning or error"},
@@ -56,7 +57,7 @@ func (s *session) listEvents() *cli.Command {
 			if wanted.Node, err = nodeID(ctx, c, wanted.Node); err != nil {
 				return err
 			}
-			if follow {
+			if follow || watch {
 				return s.followEvents(ctx, c, wanted, streams)
 			}
 			items, err := wanted.list(ctx, c)

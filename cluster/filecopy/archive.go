@@ -5,13 +5,10 @@ package filecopy
 import (
 	"archive/tar"
 	"errors"
-	"fmt"
 	"io"
 	"path"
 	"slices"
 	"strings"
-
-	"github.com/ciaocloud/ciao/cluster"
 )
 
 // Reader reads an untrusted archive. It returns only directories, regular files and links, with
@@ -161,11 +158,7 @@ func (e endless) Read(p []byte) (int, error) {
 	case err == io.EOF && n > 0:
 		err = nil
 	case err == io.EOF:
-		err = invalid("the tar archive ends too early")
+		err = invalid("the data is not a complete tar archive")
 	}
 	return n, err
-}
-
-func invalid(format string, args ...any) error {
-	return fmt.Errorf("%w: %s", cluster.ErrInvalid, fmt.Sprintf(format, args...))
 }

@@ -3,7 +3,6 @@ package filecopy
 import (
 	"archive/tar"
 	"bufio"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -85,7 +84,7 @@ func (p packer) addFile(file string, h *tar.Header) error {
 		return err
 	}
 	if _, err = io.CopyN(p.out, content, h.Size); err == io.EOF {
-		return fmt.Errorf("%w: %q shrank while it was read; copy it again", cluster.ErrConflict, file)
+		return failed(cluster.ErrConflict, "%q shrank while it was read; copy it again", file)
 	}
 	return classified(file, err)
 }

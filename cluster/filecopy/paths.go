@@ -61,7 +61,7 @@ func (r *Reader) Place(dest string, look Look) (directory string, err error) {
 }
 
 func noDirectory(name string) error {
-	return fmt.Errorf("%w: the destination directory %q does not exist; create it first", cluster.ErrNotFound, name)
+	return failed(cluster.ErrNotFound, "the destination directory %q does not exist; create it first", name)
 }
 
 // classified gives an error of the file system its class, and names the file by what the user
@@ -80,5 +80,20 @@ func classified(name string, err error) error {
 	case errno == syscall.ENOSPC, errno == syscall.EDQUOT:
 		class = cluster.ErrNoCapacity
 	}
-	return fmt.Errorf("%w: %q: %w", class, filepath.ToSlash(name), errno)
+	return failed(class, "%q: %v", filepath.ToSlash(name), errno)
 }
+
+// failure is a sentence for the user, with a class of package cluster.
+type failure struct {
+	class error
+	text  string
+}
+
+func (f failure) Error() string { return f.text }
+func (f failure) Unwrap() error { return f.class }
+
+func failed(class error, format string, args ...any) error {
+	return failure{class, fmt.Sprintf(format, args...)}
+}
+
+func invalid(format string, args ...any) error { return failed(cluster.ErrInvalid, format, args...) }

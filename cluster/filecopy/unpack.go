@@ -107,7 +107,7 @@ func (u *unpacker) add(h *tar.Header, content io.Reader) error {
 }
 
 func (u *unpacker) inTheWay(name, why string) error {
-	return invalid("the destination %q exists and %s; remove it, or copy to another place", filepath.Join(u.root.Name(), name), why)
+	return invalid("the destination %q exists and %s; choose another one", filepath.Join(u.root.Name(), name), why)
 }
 
 // reach returns an entry's name on this system, once all its parents are real directories.

@@ -153,7 +153,9 @@ func pathError(name string, err error) error {
 		return noSuchFile(name)
 	case strings.Contains(err.Error(), "read-only"):
 		return fmt.Errorf("%w: %q: read-only file system", cluster.ErrPermission, name)
-	case strings.Contains(err.Error(), "cannot overwrite"), strings.Contains(err.Error(), "resource busy"):
+	case strings.Contains(err.Error(), "resource busy"):
+		return fmt.Errorf("%w: %q: a mounted file, such as /etc/hosts, cannot be replaced; change it with `ciao exec`", cluster.ErrInvalid, name)
+	case strings.Contains(err.Error(), "cannot overwrite"):
 		return fmt.Errorf("%w: %q: %w", cluster.ErrInvalid, name, err)
 	}
 	return classify(fmt.Sprintf("copy %q", name), err)
