@@ -22,8 +22,8 @@ import (
 
 const (
 	logReaders = 8 // logs that are read at the same time before following
-	// New lines wait this long for earlier ones of other instances, unless there are mergeLines.
-	mergeWindow = 200 * time.Millisecond
+	// New lines wait at least this long for earlier ones, unless there are mergeLines.
+	mergeWindow = 300 * time.Millisecond
 	mergeLines  = 10_000
 	logRetry    = time.Second // before the log of an instance that should be running is read again
 	lastRetries = 5           // of an unreachable log that will not grow
@@ -39,9 +39,10 @@ type merger struct {
 
 	mu      sync.Mutex
 	pending []mergedLine
-	live    bool  // the earlier lines have been printed
-	width   int   // of the longest name
-	failure error // of writing
+	due     time.Time // of the newest line that was pending at the last flush
+	live    bool      // the earlier lines have been printed
+	width   int       // of the longest name
+	failure error     // of writing
 }
 
 type mergedLine struct {
@@ -69,7 +70,7 @@ func mergeLogs(ctx context.Context, c *client.Client, sources []target, logs cli
 	if err != nil {
 		return err
 	}
-	if err := also(m.readEarlier(ctx, members), m.flush()); err != nil || !logs.Follow {
+	if err := also(m.readEarlier(ctx, members), m.flush(true)); err != nil || !logs.Follow {
 		return err
 	}
 	return m.follow(ctx)
@@ -141,25 +142,30 @@ func (m *merger) read(ctx context.Context, r *logReader, mode client.LogMode) er
 		full := m.live && len(m.pending) >= mergeLines
 		m.mu.Unlock()
 		if full {
-			_ = m.flush() // the next periodic one returns the error
+			_ = m.flush(true) // the next periodic one returns the error
 		}
 	})
 }
 
-// flush prints the pending lines. A slow output makes the readers wait.
-func (m *merger) flush() error {
+// flush prints the pending lines: all, or those that are due. A slow output makes the readers wait.
+func (m *merger) flush(all bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	slices.SortStableFunc(m.pending, func(a, b mergedLine) int { return a.order.Compare(b.order) })
 	out := bufio.NewWriter(m.streams.Out)
-	for _, line := range m.pending {
+	var later []mergedLine
+	for i, line := range m.pending {
+		if !all && line.order.After(m.due) {
+			later, m.due = m.pending[i:], m.pending[len(m.pending)-1].order
+			break
+		}
 		stamp := ""
 		if m.logs.Timestamps {
 			stamp = line.Time.Format(stream.Timestamp)
 		}
 		fmt.Fprintf(out, "%-*s | %s%s\n", m.width, line.name, stamp, line.Text)
 	}
-	m.pending, m.live = nil, true
+	m.pending, m.live = later, true
 	if m.failure == nil {
 		m.failure = out.Flush()
 	}
@@ -175,7 +181,7 @@ func (m *merger) follow(ctx context.Context) error {
 		for tick := time.Tick(mergeWindow); ctx.Err() == nil; {
 			select {
 			case <-tick:
-				if err := m.flush(); err != nil {
+				if err := m.flush(false); err != nil {
 					cancel(err)
 				}
 			case <-ctx.Done():
@@ -207,7 +213,7 @@ func (m *merger) follow(ctx context.Context) error {
 	err = context.Cause(ctx)
 	cancel(nil)
 	printer.Wait()
-	if failure := m.flush(); err == nil {
+	if failure := m.flush(true); err == nil {
 		return failure
 	}
 	return err
