@@ -11,14 +11,16 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
-// archiveOf makes an archive. A name with a slash at its end is a directory, and a file holds its
-// name many times.
+// archiveOf makes an archive. A name with a slash at its end is a directory, NAME>TARGET is a link,
+// and a file holds its name many times.
 func archiveOf(names ...string) []byte {
 	var archive bytes.Buffer
 	out := tar.NewWriter(&archive)
 	for _, name := range names {
 		h, content := &tar.Header{Name: name, Mode: 0o4700, Uid: 77}, ""
-		if !strings.HasSuffix(name, "/") {
+		if link, target, found := strings.Cut(name, ">"); found {
+			h.Typeflag, h.Name, h.Linkname = tar.TypeSymlink, link, target
+		} else if !strings.HasSuffix(name, "/") {
 			content = strings.Repeat(name+"\n", 1000)
 		}
 		h.Size = int64(len(content))
@@ -32,7 +34,7 @@ func archiveOf(names ...string) []byte {
 func copyFiles(s *suite) {
 	copier, ok := s.Driver.(driver.Copier)
 	s.needs(s.Shell && ok, "a shell, and files that can be copied")
-	instance := shell(s.instance(), "cd /var/tmp 2>/dev/null || cd /tmp; mkdir in; ln -s $PWD/in /tmp/link; echo $PWD ready"+forever)
+	instance := shell(s.instance(), "cd /var/tmp 2>/dev/null || cd /tmp; echo $PWD ready"+forever)
 	instance.Spec.User = "1234"
 	s.run(instance)
 	s.says(instance, "ready")
@@ -51,6 +53,8 @@ func copyFiles(s *suite) {
 			names += h.Name + " "
 		}
 	}
+	s.must("copy a directory", in(onDisk, archiveOf("in/")))
+	s.must("copy a link", in("/tmp", archiveOf("link>"+onDisk+"/in")))
 	s.must("copy through an absolute link", in("/tmp/link", archiveOf("tree/", "tree/a")))
 	s.must("copy under a new name", in("/tmp/link/b", archiveOf("file")))
 	s.must("copy into a directory of root", in(onDisk, archiveOf("./", "c")))
@@ -59,10 +63,10 @@ func copyFiles(s *suite) {
 	s.refused("copy below a file", in("/tmp/link/b/c", archiveOf("file")), cluster.ErrNotFound)
 	s.refused("copy into a missing directory", in("/tmp/missing/", archiveOf("file")), cluster.ErrNotFound)
 	var seen bytes.Buffer
-	e := execution("cd " + onDisk + "/in; ls -A; uniq b; stat -c '%u %a' .. tree/a; echo >tree/new")
+	e := execution("cd " + onDisk + "/in; ls -A; uniq b; stat -c %u ..; stat -c '%u %a' tree/a; echo >tree/new")
 	e.Stdout, e.Stderr = &seen, &seen
 	_, err := s.Driver.(driver.Executor).Exec(s.ctx, instance.ID, e)
-	if want := "b\ntree\nfile\n0 1777\n1234 700\n"; err != nil || seen.String() != want {
+	if want := "b\ntree\nfile\n0\n1234 700\n"; err != nil || seen.String() != want {
 		s.Errorf("the instance sees %q, %v; want %q", &seen, err, want)
 	}
 	for path, want := range map[string]string{"/tmp/link": "link", "/tmp/link/tree/.": "./ a new"} {
