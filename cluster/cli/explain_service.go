@@ -31,16 +31,17 @@ type serviceExplanation struct {
 
 func (s *session) explainService() *cli.Command {
 	return s.output.For(&cli.Command{
-		Name:        "service",
-		ArgsUsage:   "SERVICE",
-		Usage:       "Explain why instances of a service are not ready",
-		UsageText:   "  ciao explain service web",
-		Description: fmt.Sprintf("Explains up to %d instances, each with its last log line if you may read logs.", maxExplainedInstances),
+		Name:         "service",
+		ArgsUsage:    "SERVICE",
+		Usage:        "Explain why instances of a service are not ready",
+		UsageText:    "  ciao explain service web",
+		Description:  fmt.Sprintf("Explains up to %d instances, each with its last log line if you may read logs.", maxExplainedInstances),
+		BashComplete: s.complete(services),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			e, err := explainService(ctx, c, args[0])
 			switch {
 			case err != nil:
-				return err
+				return services.hint(ctx, c, args[0], err)
 			case !s.wantsText():
 				return terminal.Show(streams.Out, s.output, e, nil)
 			}
