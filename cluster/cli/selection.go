@@ -17,9 +17,6 @@ func (s *session) byLabel(verb, usage string, flags []cli.Flag, do action) *cli.
 	var labels []string
 	flag := terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "all instances with the label `KEY=VALUE`; may be repeated"}, &labels)
 	command := s.each(verb, usage, append(flags, flag), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {
-		if (len(labels) > 0) == (len(args) > 0) {
-			return terminal.Usage("name the instances, or select them with --label KEY=VALUE")
-		}
 		if len(labels) > 0 {
 			if args, err = labelled(ctx, c, client.InstanceFilter{Labels: labels}, "", streams); err != nil {
 				return err
@@ -30,6 +27,16 @@ func (s *session) byLabel(verb, usage string, flags []cli.Flag, do action) *cli.
 	instance := command.Subcommands[0]
 	instance.ArgsUsage = "[INSTANCE…]"
 	instance.UsageText += "\n  ciao " + verb + " instance --label tier=front"
+	connected := instance.Action
+	instance.Action = func(run *cli.Context) error {
+		switch named := run.Args().Present(); {
+		case !named && len(labels) == 0:
+			return terminal.Usage("INSTANCE is missing; name the instances, or select them with --label KEY=VALUE")
+		case named && len(labels) > 0:
+			return terminal.Usage("name the instances or use --label, not both")
+		}
+		return connected(run)
+	}
 	return command
 }
 
