@@ -110,7 +110,7 @@ func (s *session) app(version string) *cli.App {
 			together("Create, join or leave a cluster; pool machines without a centre", initialise(), join(), leave(), s.edge()),
 			[]*cli.Command{s.store(), s.revoke()},
 			together("Trace commands, and inspect traffic between the daemons", s.trace(), s.ssntp()),
-			[]*cli.Command{simulate(), run(version)},
+			[]*cli.Command{simulate(), s.run(version)},
 		),
 	}
 }

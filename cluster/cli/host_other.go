@@ -25,9 +25,15 @@ func initialise() *cli.Command       { return linuxOnly("init") }
 func join() *cli.Command             { return linuxOnly("join") }
 func leave() *cli.Command            { return linuxOnly("leave") }
 func simulate() *cli.Command         { return linuxOnly("simulate") }
-func run(string) *cli.Command        { return linuxOnly("run") }
 func (*session) ssntp() *cli.Command { return linuxOnly("ssntp") }
 func (*session) edge() *cli.Command  { return linuxOnly("edge") }
+
+func daemonCommands(string) (commands []*cli.Command, shared []cli.Flag) {
+	for name := range strings.FieldsSeq("controller scheduler launcher cnci web member machine") {
+		commands = append(commands, linuxOnly("run", name))
+	}
+	return commands, nil
+}
 
 func afterEdgeImage(string, []string) bool { return false }
 

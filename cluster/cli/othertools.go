@@ -9,6 +9,8 @@ import (
 
 const inDirectory = "sh -c 'cd DIRECTORY && COMMAND'"
 
+const interactive = "`ciao exec -it` in an instance: `ciao run` has no input"
+
 // hints complete flags, and help people who know Docker, Kubernetes, Nomad or Incus.
 func (s *session) hints() terminal.Hints {
 	return terminal.Hints{Values: s.values(), Command: meant, Verbatim: afterEdgeImage, Flags: map[string]string{
@@ -16,6 +18,8 @@ func (s *session) hints() terminal.Hints {
 		"--all-namespaces": "--admin", "-A": "--admin", "--replicas": "--instances", "--count": "--instances", "--selector": "--label", "-l": "--label",
 		"--filter": "--label or --state", "--filename": "--file", "--json": "-o json", "--yaml": "-o yaml",
 		"--host": "--controller HOST:PORT", "shell -p": "--controller HOST:PORT", "shell --port": "--controller HOST:PORT",
+		"run -e": "--env", "run -m": "--memory-mib", "run --rm": "the command without it: it always deletes its instance",
+		"run -i": interactive, "run -t": interactive, "run -d": "`ciao create instance`", "job --instances": "--count", "job --cron": "--schedule",
 		"exec -w": inDirectory, "exec --workdir": inDirectory,
 		"service --replicas": "--count", "service --instances": "--count", "image --id": "the image's name, also in workload files: ciao chooses the id", "instance --workload": "the workload as the argument",
 		"volume --description": "a telling --name: volumes have no description",
@@ -52,7 +56,7 @@ var otherVerbs = map[string]string{
 // otherResources are words of other tools for our things, all without an s at their end.
 var otherResources = map[string]string{
 	"pod": "instance", "po": "instance", "container": "instance", "vm": "instance", "machine": "instance", "server": "instance", "alloc": "instance", "proces": "instance", "processe": "instance",
-	"deployment": "service", "job": "workload", "template": "workload", "flavor": "workload", "svc": "service",
+	"deployment": "service", "cronjob": "job", "template": "workload", "flavor": "workload", "svc": "service",
 	"disk": "volume", "pvc": "volume", "pv": "volume", "no": "node", "host": "node", "namespace": "tenant", "ns": "tenant", "project": "tenant",
 	"key": "ssh-key", "keypair": "ssh-key", "ip": "external-ip", "floating-ip": "external-ip", "network": "cnci", "quota": "quota", "event": "event",
 }
@@ -87,6 +91,9 @@ func meant(words []string) (use string, sure bool) {
 			return sentence(verb, resource, rest[1:]), true
 		}
 	}
+	if first == "run" && len(rest) > 0 {
+		return meantByRun(rest)
+	}
 	verb := otherVerbs[first]
 	if verb != "" && len(rest) > 0 { // kubectl get pods
 		if resource := resourceOf(rest[0]); resource != "" {
@@ -110,8 +117,21 @@ func meant(words []string) (use string, sure bool) {
 	return sentence(verb, "instance", rest), otherVerbs[first] != first && !slices.Contains(ambiguousVerbs, first)
 }
 
+// meantByRun answers `ciao run WORD`, where the word is not a daemon.
+func meantByRun(words []string) (use string, sure bool) {
+	switch resource := resourceOf(words[0]); {
+	case resource == "job" && len(words) > 1:
+		return sentence("start", resource, words[1:]), true
+	case resource != "" && len(words) > 1:
+		return sentence("create", resource, words[1:]), true
+	case len(words) > 1:
+		return "run --image " + terminal.Quote(words[0]) + " -- COMMAND", false
+	}
+	return "run --image " + terminal.Quote(words[0]), false
+}
+
 // ambiguousVerbs are ours as well, for other things.
-var ambiguousVerbs = []string{"add", "remove", "run"}
+var ambiguousVerbs = []string{"add", "remove"}
 
 // sentence is a command of ciao's. Things that are named are shown, others are listed.
 func sentence(verb, resource string, names []string) string {

@@ -1,49 +1,120 @@
-//go:build linux && !clientonly
-
 package cli
 
 import (
-	"errors"
+	"context"
 	"fmt"
-	"io/fs"
+	"io"
+	"regexp"
+	"slices"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/daemon"
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// run runs a daemon in the foreground until it is told to end; something else supervises it.
-func run(version string) *cli.Command {
-	var file string
-	group := &cli.Command{Name: "run", Usage: "Run a daemon of the cluster in the foreground", UsageText: "  ciao run controller", Flags: []cli.Flag{configFlag(&file)}}
-	for _, role := range daemon.Roles() {
-		group.Subcommands = append(group.Subcommands, &cli.Command{
-			Name: role.Name, Usage: role.Summary, UsageText: "  ciao run " + role.Name + " --config " + DefaultConfig,
-			Action: func(run *cli.Context) error {
-				load := config.Load
-				if role.Name == "web" {
-					load = config.LoadWeb
-				}
-				cluster, err := loadWith(load, file)
-				if err != nil {
-					return err
-				}
-				return role.Run(run.Context, daemon.Environment{Config: cluster, Version: version, Log: run.App.ErrWriter})
-			},
-		})
+// run runs a command in the cluster. With a subcommand it runs a daemon on this machine instead.
+func (s *session) run(version string) *cli.Command {
+	var request api.CreateRun
+	var environment environmentFlags
+	var timeout time.Duration
+	own := slices.Concat([]cli.Flag{
+		&cli.StringFlag{Name: "image", Destination: &request.Image, Usage: "run a container of this `IMAGE`"},
+		&cli.StringFlag{Name: "workload", Destination: &request.Workload, Usage: "run this `WORKLOAD`, without its ports and health check"},
+	}, environment.flags(), []cli.Flag{
+		terminal.Repeated(&cli.StringFlag{Name: "secret", Usage: "provide `SECRET` in /run/secrets; may be repeated"}, &request.Secrets),
+		&cli.Int64Flag{Name: "memory-mib", Destination: &request.MemoryMiB, Usage: "memory in `MIB`; the workload's by default, or 128"},
+		&cli.StringFlag{Name: "project", Destination: &request.Project, Usage: "run in the subnet of this `PROJECT`'s services"},
+		&cli.DurationFlag{Name: "timeout", Destination: &timeout, Usage: "stop the command after this `TIME`"},
+	})
+	daemons, daemonFlags := daemonCommands(version)
+	for _, daemon := range daemons {
+		daemon.Before = func(run *cli.Context) error {
+			if at := slices.IndexFunc(own, func(f cli.Flag) bool { return run.IsSet(f.Names()[0]) }); at >= 0 {
+				return terminal.Usage("`ciao run %s` runs a daemon, which has no --%s; to run a command of that name, put -- before it", daemon.Name, own[at].Names()[0])
+			}
+			return nil
+		}
 	}
-	group.Subcommands = append(group.Subcommands, runMachine())
-	return group
+	execute := s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {
+		request.Command, request.Timeout = args[1:], cluster.Duration(timeout) // after the --
+		if request.Environment, err = environment.read(ctx); err != nil {
+			return err
+		}
+		return runOnce(ctx, c, request, streams)
+	})
+	return &cli.Command{
+		Name: "run", ArgsUsage: "-- [COMMAND…]", Usage: "Run a command once in the cluster, or a daemon on this machine",
+		UsageText: `  ciao run --image debian:12 -- sh -c 'echo hello; exit 3'
+  ciao run --workload web --env DEBUG=1 -- ./manage.py migrate`,
+		Flags:       slices.Concat(own, daemonFlags),
+		Subcommands: daemons,
+		Action: func(run *cli.Context) error {
+			if (request.Image == "") == (request.Workload == "") {
+				return terminal.Usage("give either --image or --workload: ciao run --image IMAGE -- COMMAND")
+			}
+			return execute(run)
+		},
+	}
 }
 
-// loadCluster reads the cluster file of commands that work on the machine they run on.
-func loadCluster(file string) (config.Cluster, error) { return loadWith(config.Load, file) }
+// plainExit matches the reason of a run whose exit code says it all.
+var plainExit = regexp.MustCompile(`: exited with code \d+$`)
 
-func loadWith(load func(string) (config.Cluster, error), file string) (config.Cluster, error) {
-	cluster, err := load(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return cluster, fmt.Errorf("there is no cluster file: %w; run this on a machine of the cluster, or name the file with --config", err)
+// runOnce writes the command's output, and returns its exit code as an error.
+func runOnce(ctx context.Context, c *client.Client, request api.CreateRun, streams terminal.Streams) error {
+	start := startProgress{progress: newProgress(streams.Err), log: streams.Err}
+	run, err := c.Run(ctx, client.Run{Request: request, Output: streams.Out, Starting: start.see})
+	if start.end(); err != nil {
+		if ctx.Err() != nil {
+			return terminal.Silent(ctx.Err())
+		}
+		return workloads.hint(ctx, c, request.Workload, err)
 	}
-	return cluster, err
+	noteKeptVolumes(ctx, c, request.Workload, streams.Err)
+	if err = runError("the command", run); err != nil && plainExit.MatchString(run.Reason) {
+		return terminal.Silent(err)
+	}
+	return err
+}
+
+// noteKeptVolumes says so if a workload has created volumes that outlive its instance.
+func noteKeptVolumes(ctx context.Context, c *client.Client, ref string, out io.Writer) {
+	if ref == "" {
+		return
+	}
+	w, _ := c.Workload(ctx, ref) // it is only a note
+	if slices.ContainsFunc(w.Volumes, func(v api.VolumeSpec) bool { return v.Volume == "" && !v.Ephemeral }) {
+		fmt.Fprintf(out, "ciao: the volumes that %s created for this command are kept; `ciao list volumes` shows them\n", w.Name)
+	}
+}
+
+// startProgress shows an instance's start on a terminal. Elsewhere it writes only why it waits.
+type startProgress struct {
+	*progress
+	log    io.Writer
+	reason string
+}
+
+func (p *startProgress) see(i api.Instance) {
+	starting := i.State == cluster.Pending || i.State == cluster.Scheduled || i.State == cluster.Starting
+	switch {
+	case !starting:
+		p.end()
+	case i.Reason != "" && i.Reason != p.reason:
+		p.end()
+		p.reason = i.Reason
+		fmt.Fprintf(p.log, "ciao: %s is %s: %s\n", i.Name, i.State, terminal.Escape(i.Reason))
+	case p.out != nil:
+		p.draw("%s is %s", i.Name, i.State)
+	}
+}
+
+// end clears the line once, because the command's output follows.
+func (p *startProgress) end() {
+	p.progress.end()
+	p.drawn = time.Time{}
 }

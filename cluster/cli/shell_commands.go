@@ -16,7 +16,7 @@ import (
 
 // notInShell are the commands that run daemons or change this machine.
 var notInShell = []string{
-	"shell", "run", "init", "join", "leave", "simulate", "start controller", "stop controller", "store restore",
+	"shell", "init", "join", "leave", "simulate", "start controller", "stop controller", "store restore",
 	"edge create", "edge join", "edge exit",
 }
 
@@ -39,6 +39,9 @@ func (sh *shell) appOf(s *session) (*cli.App, terminal.Hints) {
 		if command := commandAt(app, path); command != nil {
 			*command = *refused(command.Name, path)
 		}
+	}
+	for _, daemon := range commandAt(app, "run").Subcommands {
+		*daemon = *refused(daemon.Name, "run "+daemon.Name)
 	}
 	for _, command := range app.Commands { // their shared line of the help describes refused commands
 		if command.Name == "web" || command.Name == "edge" {

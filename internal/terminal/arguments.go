@@ -33,16 +33,26 @@ func (l *line) own() (own []argument, runs bool) {
 	return own, false
 }
 
+// runsOrDescends says whether the command has both subcommands and a COMMAND… behind a --.
+func (l *line) runsOrDescends() bool {
+	_, runs := l.own()
+	return runs && len(l.command().Subcommands) > 0
+}
+
 // optionalName says whether a -- tells the name from the command that follows.
 func optionalName(own []argument) bool { return len(own) == 1 && own[0].optional }
 
 // arguments are those for the command's action, if their number is right. Where a name may be left
-// out before a COMMAND…, a -- stands between the two.
+// out before a COMMAND…, a -- stands between the two. It comes first where there are subcommands.
 func (l *line) arguments() ([]string, error) {
-	if words := slices.Concat(l.words, l.behind); len(l.command().Subcommands) > 0 && len(words) > 0 { // behind a --
+	own, runs := l.own()
+	switch words := slices.Concat(l.words, l.behind); {
+	case len(l.command().Subcommands) == 0:
+	case runs: // the -- keeps the library from taking the first word for a subcommand
+		return append([]string{"--"}, words...), nil
+	case len(words) > 0: // behind a --
 		return nil, l.unknown(words)
 	}
-	own, runs := l.own()
 	if runs && optionalName(own) {
 		if err := l.count(l.words, own); err != nil {
 			return nil, err
@@ -81,7 +91,7 @@ func (l *line) count(words []string, wanted []argument) error {
 func (l *line) usage() string {
 	command, usage := l.command(), l.name()
 	switch {
-	case isGroup(command) && command.ArgsUsage != "":
+	case (isGroup(command) || l.runsOrDescends()) && command.ArgsUsage != "":
 		usage += " COMMAND |"
 	case isGroup(command):
 		usage += " COMMAND"

@@ -40,9 +40,9 @@ func (p *program) help(l *line) error {
 	}
 	about.Flags = flagEntries(append(visible(command.Flags), own...))
 	for _, above := range l.path[:len(l.path)-1] {
-		// A command with an action shares only its output flags; the others are for that action.
+		// A command with an action shares only its output flags and --config; the rest are its own.
 		shared := slices.DeleteFunc(slices.Clone(visible(above.Flags)), func(flag cli.Flag) bool {
-			return !isGroup(above) && !slices.Contains([]string{"output", "template"}, flag.Names()[0])
+			return !isGroup(above) && !slices.Contains([]string{"output", "template", "config"}, flag.Names()[0])
 		})
 		about.Shared = append(about.Shared, flagEntries(shared)...)
 	}

@@ -75,6 +75,8 @@ func (l *line) unknown(words []string) error {
 		said = said[:at]
 	}
 	switch use, sure := l.program.meant(said); {
+	case l.runsOrDescends() && len(near) == 0 && slices.ContainsFunc(l.flags, func(g given) bool { return flagOf(l.command(), g.name) != nil }):
+		hint = "put -- before the command that it should run"
 	case use == "" && sure: // it is no slip
 	case use != "" && (sure || len(near) == 0):
 		hint = "use `" + l.program.app.Name + " " + use + "`"
@@ -122,7 +124,7 @@ func (p *program) meant(words []string) (use string, sure bool) {
 		}
 		command = below
 	}
-	if command == p.root || len(command.Subcommands) > 0 {
+	if command == p.root || isGroup(command) {
 		return "", sure
 	}
 	return use, sure

@@ -94,7 +94,7 @@ func (p *program) run(ctx context.Context, args []string) error {
 	case l.has(versionFlag):
 		_, err = fmt.Fprintf(p.app.Writer, "%s version %s\n", p.app.Name, p.app.Version)
 		return err
-	case l.has(helpFlag) || isGroup(l.command()) && len(l.behind) == 0:
+	case l.has(helpFlag) || (isGroup(l.command()) || l.runsOrDescends() && len(l.flags) == 0) && len(l.behind) == 0:
 		return p.help(l)
 	}
 	words, err := l.arguments()

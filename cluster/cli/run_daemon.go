@@ -1,0 +1,48 @@
+//go:build linux && !clientonly
+
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/daemon"
+)
+
+// daemonCommands returns the subcommands of `ciao run`, and the flags that they share. Each runs a
+// daemon in the foreground until it is told to end.
+func daemonCommands(version string) (commands []*cli.Command, shared []cli.Flag) {
+	var file string
+	for _, role := range daemon.Roles() {
+		commands = append(commands, &cli.Command{
+			Name: role.Name, Usage: role.Summary, UsageText: "  ciao run " + role.Name + " --config " + DefaultConfig,
+			Action: func(run *cli.Context) error {
+				load := config.Load
+				if role.Name == "web" {
+					load = config.LoadWeb
+				}
+				cluster, err := loadWith(load, file)
+				if err != nil {
+					return err
+				}
+				return role.Run(run.Context, daemon.Environment{Config: cluster, Version: version, Log: run.App.ErrWriter})
+			},
+		})
+	}
+	return append(commands, runMachine()), []cli.Flag{configFlag(&file)}
+}
+
+// loadCluster reads the cluster file of commands that work on the machine they run on.
+func loadCluster(file string) (config.Cluster, error) { return loadWith(config.Load, file) }
+
+func loadWith(load func(string) (config.Cluster, error), file string) (config.Cluster, error) {
+	cluster, err := load(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return cluster, fmt.Errorf("there is no cluster file: %w; run this on a machine of the cluster, or name the file with --config", err)
+	}
+	return cluster, err
+}
