@@ -134,6 +134,12 @@ func (c *Cluster) remove(ctx context.Context, tenant string) error {
 	if err != nil {
 		return err
 	}
+	jobs, _ := acting.Jobs(ctx) // an older cluster has none
+	for _, job := range jobs {
+		if err := acting.DeleteJob(ctx, job.ID); err != nil && !errors.Is(err, cluster.ErrNotFound) {
+			return err
+		}
+	}
 	if _, err := acting.DeleteInstances(ctx, client.InstanceFilter{}); err != nil {
 		return err
 	}

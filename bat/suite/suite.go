@@ -7,6 +7,7 @@ import (
 	"github.com/ciaocloud/ciao/bat/suite/api"
 	"github.com/ciaocloud/ciao/bat/suite/image"
 	"github.com/ciaocloud/ciao/bat/suite/instance"
+	"github.com/ciaocloud/ciao/bat/suite/job"
 	"github.com/ciaocloud/ciao/bat/suite/network"
 	"github.com/ciaocloud/ciao/bat/suite/nodes"
 	"github.com/ciaocloud/ciao/bat/suite/programs"
@@ -26,6 +27,6 @@ func All() []bat.Suite {
 	return []bat.Suite{
 		smoke.Suite(), api.Suite(), tenant.Suite(), access.Suite(), workload.Suite(), instance.Suite(), instance.SuiteOf(cluster.KindProcess),
 		instance.SuiteOf(cluster.KindVM), quota.Suite(), image.Suite(), volume.Suite(), secret.Suite(),
-		programs.Suite(), network.Suite(), network.Isolation(), service.Suite(), recovery.Suite(), nodes.Suite(),
+		programs.Suite(), network.Suite(), network.Isolation(), service.Suite(), job.Suite(), recovery.Suite(), nodes.Suite(),
 	}
 }

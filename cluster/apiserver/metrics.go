@@ -1,9 +1,11 @@
 package apiserver
 
 import (
+	"cmp"
 	"net/http"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/metrics"
 )
 
@@ -79,6 +81,11 @@ func (s *Server) reportHoldings(r metrics.Report) {
 	r.Gauge("ciao_controller_stand_ins", "CNCIs that stand in for those of dead nodes.")(float64(now.StandIns))
 	r.Gauge("ciao_controller_subnets_without_gateway", "Subnets whose CNCI is on a dead node, and for which no stand-in serves.")(float64(now.Outages))
 	r.Gauge("ciao_controller_failed_volumes", "Volumes that could not be created.")(float64(now.FailedVolumes))
+	jobs := r.Gauge("ciao_controller_jobs", "Jobs, by the state of their last run.", "state")
+	for state, n := range now.Jobs {
+		jobs(float64(n), cmp.Or(string(state), api.JobIdle))
+	}
+	r.Gauge("ciao_controller_failed_runs", "Kept runs of jobs that have failed within the last hour.")(float64(now.FailedRuns))
 }
 
 // resources begins a metric with the resources of nodes.

@@ -157,7 +157,9 @@ func (s *session) writeJob(out io.Writer, job api.Job) error {
 
 func (s *session) startJob() *cli.Command {
 	return s.changeJob("start", "Start a run of a job now", "wait until the run has finished, and exit with its exit code", (*client.Client).StartJob,
-		func(job api.Job, run cluster.Run) error { return runError(fmt.Sprintf("run %d of job %s", run.Number, job.Name), run) })
+		func(job api.Job, run cluster.Run) error {
+			return runError(fmt.Sprintf("run %d of job %s", run.Number, job.Name), run)
+		})
 }
 
 func (s *session) stopJob() *cli.Command {

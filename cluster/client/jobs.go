@@ -79,23 +79,18 @@ func (c *Client) WaitRun(ctx context.Context, job api.Job) (api.Job, cluster.Run
 // followJob passes each version of a job to done, until that returns true. ErrNotFound: the job is
 // gone.
 func (c *Client) followJob(ctx context.Context, id string, done func(api.Job) bool) error {
-	for ctx.Err() == nil {
-		// Without a watch, which the tenant may have none left of, this polls.
-		for change, lost := range c.Watch(ctx, api.ChangeJob) {
-			if lost == nil && change.Type != api.ChangeResync && change.ID != id {
-				continue
-			}
+	for {
+		err := c.OnChange(ctx, []string{api.ChangeJob}, func() (bool, error) {
 			limited, cancel := context.WithTimeout(ctx, defaultTimeout)
+			defer cancel()
 			job, err := c.Job(limited, id)
-			cancel()
-			if passing(err) || ctx.Err() != nil {
-				break
-			}
-			if err != nil || done(job) {
-				return err
-			}
+			return err == nil && done(job), err
+		})
+		if !passing(err) && !errors.Is(err, cluster.ErrOverQuota) { // if the tenant has no watch left, poll
+			return err
 		}
-		wait.Sleep(ctx, reconnectTo)
+		if wait.Sleep(ctx, reconnectTo); ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
 	}
-	return context.Cause(ctx)
 }

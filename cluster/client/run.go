@@ -124,7 +124,7 @@ func startEnded(i api.Instance, gone bool) (bool, error) {
 type resumed struct {
 	to      io.Writer
 	written int64
-	skip    int64     // bytes that are still to be dropped
+	skip    int64 // bytes that are still to be dropped
 }
 
 func (w *resumed) Write(data []byte) (int, error) {

@@ -33,7 +33,7 @@ func (c *Controller) afterDeletions(ctx context.Context, scope string, change fu
 	}
 	waiting, cancel := context.WithTimeout(ctx, leavingWait)
 	defer cancel()
-	options := store.WatchOptions{Tables: []string{state.Instances.Name(), state.Volumes.Name()}, Owners: state.Owners(scope)}
+	options := store.WatchOptions{Tables: []string{state.Instances.Name(), state.Volumes.Name(), state.Jobs.Name()}, Owners: state.Owners(scope)}
 	for commit := range c.store.Watch(waiting, options) {
 		if !commit.Resync && !anyLeft(commit, scope) {
 			continue
@@ -58,6 +58,11 @@ func anyLeaving(r store.Reader, scope string) bool {
 			return true
 		}
 	}
+	for job := range scoped(r, state.Jobs, scope) {
+		if job.Deleting {
+			return true
+		}
+	}
 	for volume := range scoped(r, state.Volumes, scope) {
 		if volume.State == cluster.VolumeDeleting {
 			return true
@@ -69,6 +74,11 @@ func anyLeaving(r store.Reader, scope string) bool {
 // anyLeft reports whether a commit removed something in a scope.
 func anyLeft(commit store.Commit, scope string) bool {
 	for row := range state.Instances.Changes(commit) {
+		if row.Deleted && (scope == Operator || row.Old.Tenant == scope) {
+			return true
+		}
+	}
+	for row := range state.Jobs.Changes(commit) {
 		if row.Deleted && (scope == Operator || row.Old.Tenant == scope) {
 			return true
 		}

@@ -1,8 +1,11 @@
 package controller
 
 import (
+	"time"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 // Holdings is what there is in the cluster, counted for metrics.
@@ -16,6 +19,10 @@ type Holdings struct {
 	FailedVolumes     int
 	StandIns          int
 	Outages           int // subnets without a gateway
+	// Jobs are counted by the state of their last run, which is empty before the first. Neither they
+	// nor FailedRuns include temporary jobs.
+	Jobs       map[cluster.RunState]int
+	FailedRuns int // that have finished within the last hour, and are kept
 }
 
 // InstanceGroup is by what instances are counted.
@@ -59,5 +66,23 @@ func (c *Controller) Holdings() Holdings {
 			now.Outages++
 		}
 	}
+	now.Jobs, now.FailedRuns = countJobs(r)
 	return now
+}
+
+func countJobs(r store.Reader) (jobs map[cluster.RunState]int, failed int) {
+	jobs = map[cluster.RunState]int{"": 0, cluster.RunRunning: 0, cluster.RunSucceeded: 0, cluster.RunFailed: 0, cluster.RunStopped: 0}
+	for j := range state.Jobs.All(r) {
+		if j.Lease > 0 {
+			continue
+		}
+		last, _ := j.LastRun()
+		jobs[last.State]++
+		for _, run := range j.Runs {
+			if run.State == cluster.RunFailed && time.Since(run.Finished) < time.Hour {
+				failed++
+			}
+		}
+	}
+	return jobs, failed
 }

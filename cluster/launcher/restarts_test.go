@@ -92,3 +92,28 @@ func TestPauseOutlivesTheLauncher(t *testing.T) {
 		}
 	})
 }
+
+// Whatever a launcher finds after it may have started a program that runs once, it starts nothing.
+func TestProgramThatRunsOnceIsNotStartedAgain(t *testing.T) {
+	for name, test := range map[string]struct {
+		found driver.Status
+		ran   string // the boot
+		want  cluster.State
+	}{
+		"still runs":        {running1, "now", cluster.Active},
+		"has exited":        {done1, "now", cluster.Exited},
+		"engine went down":  {driver.Status{Condition: driver.Ended, Generation: 1, Interrupted: true}, "now", cluster.Failed},
+		"machine went down": {done1, "before", cluster.Failed},
+		"start was cut off": {driver.Status{Condition: driver.Created, Generation: 1}, "", cluster.Failed},
+		"carrier is gone":   {driver.Status{Condition: driver.Absent}, "now", cluster.Failed},
+	} {
+		m := restored(record{Generation: 1, Want: cluster.WantActive, Launched: true, Boot: test.ran, Spec: cluster.WorkloadSpec{OnExit: cluster.RunOnce}}, "now")
+		m.observe(test.found)
+		if a := m.next(); a != (action{}) || m.state() != test.want || m.retry {
+			t.Errorf("%s: %+v, %s (%s), want %s", name, a, m.state(), m.reason(), test.want)
+		}
+		if m.command(cluster.WantActive, 2); m.launched || m.running == idle {
+			t.Errorf("%s: a retry does not begin", name)
+		}
+	}
+}

@@ -111,6 +111,8 @@ func Advice(e api.InstanceExplanation) string {
 		remedy = remedyFor(p)
 	}
 	switch {
+	case i.Job != "" && (i.State == cluster.Exited || i.State == cluster.Failed || i.State == cluster.Stopped):
+		return strings.TrimSpace(remedy + " It has ended, and job " + i.Job + " keeps it for its log. Only a retry or a new run starts the program again.")
 	case i.State == cluster.Failed && remedy != "":
 		return remedy + " Then start it again, or create an instance of the corrected workload."
 	case i.State == cluster.Failed && i.Node == "" && len(i.Refusals) == 0 && p != nil:

@@ -35,6 +35,7 @@ type fleet struct {
 	ctx     context.Context // of all parts
 	rows    *memstore.Memory
 	history *chaostest.History
+	noted   atomic.Pointer[func(driver.Status)] // if set, it sees what the history does
 
 	hub       *process      // the scheduler
 	address   atomic.Value  // its, a string
@@ -176,7 +177,12 @@ func (f *fleet) must(what string, err error) {
 // equip gives a machine an empty engine.
 func (f *fleet) equip(m *machine) {
 	settings := simulate.Config{
-		Seed: f.config.Seed, Changed: func(s driver.Status) { f.history.Note(m.String(), s) },
+		Seed: f.config.Seed, Changed: func(s driver.Status) {
+			f.history.Note(m.String(), s)
+			if noted := f.noted.Load(); noted != nil {
+				(*noted)(s)
+			}
+		},
 		// ends are slow, so that who does not wait for them is seen
 		Takes: map[simulate.Step]simulate.Range{
 			simulate.Create: {Max: 30 * time.Millisecond}, simulate.Start: {Max: 30 * time.Millisecond},

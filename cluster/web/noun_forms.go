@@ -10,6 +10,7 @@ func (s *Site) nounRoutes() {
 	s.serviceRoutes()
 	s.workloadRoutes()
 	s.volumeRoutes()
+	s.jobRoutes()
 	s.imageRoutes()
 	s.sshKeyRoutes()
 	s.secretRoutes()

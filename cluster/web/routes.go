@@ -44,6 +44,7 @@ var (
 		{"services", "Services", "list-services", true},
 		{"workloads", "Workloads", "list-workloads", true},
 		{"network", "Network", "list-cncis", true},
+		{"jobs", "Jobs", "list-jobs", true},
 		{"external-ips", "External IPs", "list-external-ips", true},
 		{"volumes", "Volumes", "list-volumes", true},
 		{"images", "Images", "list-images", true},

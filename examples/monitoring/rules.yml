@@ -95,6 +95,10 @@ groups:
     expr: max(delta(ciao_controller_failed_volumes[15m])) > 0
     labels: {severity: warning}
     annotations: {summary: "volumes could not be made"}
+  - alert: CiaoJobFailed
+    expr: max(ciao_controller_failed_runs) > 0
+    labels: {severity: warning}
+    annotations: {summary: "{{ $value }} runs of jobs have failed within the last hour"}
   - alert: CiaoUnknownFound
     expr: increase(ciao_controller_orphans_total[15m]) + increase(ciao_controller_stray_volumes_total[15m]) > 0
     labels: {severity: warning}

@@ -24,6 +24,7 @@ tests:
   - {series: ciao_controller_stand_ins, values: 1x30}
   - {series: ciao_controller_failed_external_ips, values: 1x30}
   - {series: ciao_controller_failed_volumes, values: 0+1x30}
+  - {series: ciao_controller_failed_runs, values: 1x30}
   - {series: ciao_controller_orphans_total, values: 0x30}
   - {series: ciao_controller_stray_volumes_total, values: 0+1x30}
   promql_expr_test:
@@ -47,6 +48,7 @@ tests:
     - {labels: '{alertname="CiaoStandIn"}', value: 1}
     - {labels: '{alertname="CiaoExternalIPFailed"}', value: 1}
     - {labels: '{alertname="CiaoVolumeFailed"}', value: 1}
+    - {labels: '{alertname="CiaoJobFailed"}', value: 1}
     - {labels: '{alertname="CiaoUnknownFound"}', value: 1}
 
 - name: a busy cluster that is well has none
@@ -72,6 +74,7 @@ tests:
   - {series: ciao_controller_stand_ins, values: 0x30}
   - {series: ciao_controller_failed_external_ips, values: 0x30}
   - {series: ciao_controller_failed_volumes, values: 2x30}
+  - {series: ciao_controller_failed_runs, values: 0x30}
   - {series: ciao_controller_orphans_total, values: 4x30}
   - {series: ciao_controller_stray_volumes_total, values: 4x30}
   promql_expr_test:

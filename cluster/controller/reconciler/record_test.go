@@ -181,3 +181,32 @@ func TestEventOfRestart(t *testing.T) {
 		}
 	}
 }
+
+// Where another instance would start again or move, one that runs once has a result.
+func TestRecordOfAnInstanceThatRunsOnce(t *testing.T) {
+	for _, test := range []struct {
+		name   string
+		state  cluster.State
+		report payload.InstanceReport
+		want   cluster.State
+	}{
+		{"vanished", cluster.Active, payload.InstanceReport{State: cluster.Gone}, cluster.Failed},
+		{"its node is back without it", cluster.Missing, payload.InstanceReport{State: cluster.Gone}, cluster.Failed},
+		{"evacuated", cluster.Stopping, payload.InstanceReport{State: cluster.Stopped}, cluster.Failed},
+		{"finished just before the evacuation", cluster.Stopping, payload.InstanceReport{State: cluster.Exited, ExitCode: new(0)}, cluster.Exited},
+		{"and then the stop arrives", cluster.Exited, payload.InstanceReport{State: cluster.Stopped}, cluster.Exited},
+		{"refused before it ran", cluster.Starting, payload.InstanceReport{State: cluster.Failed, Retry: true}, cluster.Pending},
+	} {
+		i := cluster.Instance{Node: "n1", State: test.state, Desired: cluster.WantActive, Spec: cluster.WorkloadSpec{OnExit: cluster.RunOnce}}
+		if test.state == cluster.Exited {
+			i.ExitCode = new(0)
+		}
+		if got, _ := record(i, "n1", test.report, false, time.Now()); got.State != test.want || (got.ExitCode != nil) != (test.want == cluster.Exited) {
+			t.Errorf("%s: %s with exit code %v, want %s", test.name, got.State, got.ExitCode, test.want)
+		}
+	}
+	sent := cluster.Instance{Node: "n1", State: cluster.Scheduled, Desired: cluster.WantActive, Spec: cluster.WorkloadSpec{OnExit: cluster.RunOnce}}
+	if next := decide(sent, memory{}, surroundings{leaving: true}, Timing{}, time.Now()); next.state != cluster.Stopping {
+		t.Errorf("an evacuation moves an instance that may have started: %+v", next)
+	}
+}

@@ -67,6 +67,12 @@ func (c *Cluster) FillHostile() *Cluster {
 	worst(func(text string) (any, error) { // it quotes its failing instance in its reason
 		return as.PutService(ctx, strings.Repeat("w", cluster.MaxOwnerName), api.PutService{Workload: "failing", Project: LongName, Labels: map[string]string{LongName: text}})
 	})
+	var job api.PutJob
+	worst(func(text string) (any, error) {
+		job = api.PutJob{Workload: "failing", JobSpec: cluster.JobSpec{Project: LongName, Labels: map[string]string{LongName: text}}}
+		return as.PutJob(ctx, LongName[:cluster.MaxOwnerName], job)
+	})
+	c.runJob(as, LongName[:cluster.MaxOwnerName], job)
 	c.must(as.CreateImage(ctx, api.CreateImage{Name: LongName, Bytes: 1 << 20}))
 	c.must(as.CreateUser(ctx, api.CreateUser{Name: LongName}))
 	c.must(as.CreateAPIKey(ctx, api.CreateAPIKey{Name: LongName}))

@@ -58,6 +58,17 @@ func (c *Cluster) fill(as *client.Client) {
 	c.must(as.Wait(ctx, []api.Instance{cache}, client.Inactive, nil))
 	c.must(as.CreateExternalIP(ctx, api.CreateExternalIP{Instance: "web-1"}))
 	c.fillService(as, "sessions", api.PutService{Workload: "redis", Project: "shop"})
+	c.runJob(as, "nightly", api.PutJob{Workload: "report", JobSpec: cluster.JobSpec{Schedule: "0 3 29 2 *", TimeZone: "Europe/Dublin"}})
+}
+
+// runJob creates a job, and waits for the end of one run.
+func (c *Cluster) runJob(as *client.Client, name string, request api.PutJob) {
+	c.t.Helper()
+	c.must(as.PutJob(c.t.Context(), name, request))
+	job, err := as.StartJob(c.t.Context(), name)
+	c.must(nil, err)
+	_, _, err = as.WaitRun(c.t.Context(), job)
+	c.must(nil, err)
 }
 
 // fillService adds a service with a second revision, so that it can be rolled back.
