@@ -285,7 +285,7 @@ func TestQuota(t *testing.T) {
 		w.limit(1)
 		w.put(cluster.JobSpec{Schedule: "@hourly", Count: 2, Parallel: 2})
 		w.pass(time.Hour)
-		w.expect(1, cluster.RunRunning, "waits: tenant red: over quota")
+		w.expect(1, cluster.RunRunning, "waits: tenant red: quota instances")
 		w.report(w.live()[0], cluster.Exited, 0)
 		w.report(w.live()[0], cluster.Exited, 0)
 		w.expect(1, cluster.RunSucceeded, "")
@@ -295,7 +295,7 @@ func TestQuota(t *testing.T) {
 			t.Errorf("a start on request: %v", err)
 		}
 		w.pass(time.Hour)
-		w.expect(2, cluster.RunFailed, "refused: tenant red: over quota")
+		w.expect(2, cluster.RunFailed, "refused: tenant red: quota instances")
 	})
 }
 
