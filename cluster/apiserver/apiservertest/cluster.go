@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/job"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
@@ -52,6 +53,7 @@ func NewCluster(t testing.TB, options ...Option) *API {
 	a.background(link.Run)
 	env := loop.Env{Store: a.db, Logger: slog.New(slog.DiscardHandler), Site: a.Controller.Site(), Overcommit: cluster.DefaultOvercommit()}
 	a.background(func(ctx context.Context) error { return service.Run(ctx, env) })
+	a.background(func(ctx context.Context) error { return job.Run(ctx, env) })
 	a.hub = hub
 	a.AddNode()
 	return a
