@@ -31,15 +31,15 @@ var externalIPs = noun[api.ExternalIP]{
 	removeUsage: "Release detached external IPs to their pools",
 }
 
-// addressOrPool names what can be attached: one of the tenant's external IPs, or a pool.
-type addressOrPool struct{}
+// eitherNoun completes the names of two of a tenant's nouns.
+type eitherNoun [2]namer
 
-func (addressOrPool) asOperator() bool { return false }
+func (eitherNoun) asOperator() bool { return false }
 
-func (addressOrPool) names(ctx context.Context, c *client.Client) ([]string, error) {
-	addresses, err := externalIPs.names(ctx, c)
-	names, err2 := pools.names(ctx, c)
-	return append(addresses, names...), errors.Join(err, err2)
+func (e eitherNoun) names(ctx context.Context, c *client.Client) ([]string, error) {
+	first, err := e[0].names(ctx, c)
+	second, err2 := e[1].names(ctx, c)
+	return append(first, second...), errors.Join(err, err2)
 }
 
 func (s *session) createPool() *cli.Command {
@@ -96,7 +96,7 @@ func (s *session) attachExternalIP() *cli.Command {
 	var wait waitFlags
 	return s.output.For(&cli.Command{
 		Name: "external-ip", ArgsUsage: "ADDRESS|POOL INSTANCE|SERVICE", Usage: "Attach an external IP, or a new one from a pool, to an instance or service",
-		UsageText: "  ciao attach external-ip lab web-1 --wait", BashComplete: s.complete(addressOrPool{}, instances), Flags: wait.flags(),
+		UsageText: "  ciao attach external-ip lab web-1 --wait", BashComplete: s.complete(eitherNoun{externalIPs, pools}, eitherNoun{instances, services}), Flags: wait.flags(),
 		Action: shown(s, user, externalIPs.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.ExternalIP, error) {
 			attached, err := attachTo(ctx, c, args[0], args[1])
 			attached, err = settled(ctx, wait, attached, err, func(ctx context.Context) (api.ExternalIP, error) {

@@ -52,6 +52,7 @@ func (w *world) balanced() (s payload.Service) {
 func TestBackendsAreDrained(t *testing.T) {
 	stop := func(w *world) error { _, err := w.c.StopInstance(w.ctx, w.tenant.ID, "app-1"); return err }
 	remove := func(w *world) error { _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "app-1"); return err }
+	evacuate := func(w *world) error { w.evacuate(w.instance("app-1").Node, false); return nil }
 	const linger, limit = 500 * time.Millisecond, 5 * time.Second
 	for _, c := range []struct {
 		name          string
@@ -61,6 +62,7 @@ func TestBackendsAreDrained(t *testing.T) {
 	}{
 		{name: "stop", act: stop, after: linger},
 		{name: "delete", act: remove, after: linger},
+		{name: "evacuation", act: evacuate, deaf: true, after: limit},
 		{name: "restart of the controller", act: stop, restart: true, after: linger},
 		{name: "silent CNCI", act: stop, deaf: true, after: limit},
 		{name: "silent CNCI and restart", act: remove, deaf: true, restart: true, after: limit},
@@ -70,10 +72,13 @@ func TestBackendsAreDrained(t *testing.T) {
 				_, err := w.addService(w.tenant.ID, "app", 2)
 				require.NoError(w.t, err)
 				w.until("two candidates", func() bool { return len(w.balanced().Candidates) == 2 })
+				w.fake.addNode(2)
+				w.until("a second node", func() bool { return state.Nodes.Has(reader(w), w.fake.order[1]) })
 				var sent time.Time
+				id := w.instance("app-1").ID
 				w.fake.with(func() {
 					w.fake.drop = func(_ int, f ssntp.Frame, _ bool) bool {
-						if (f.Operand == ssntp.Stop || f.Operand == ssntp.Delete) && sent.IsZero() {
+						if (f.Operand == ssntp.Stop || f.Operand == ssntp.Delete) && sent.IsZero() && decoded[payload.Delete](f).Instance == id {
 							sent = time.Now()
 						}
 						return c.deaf && f.Operand == ssntp.Configure

@@ -13,8 +13,8 @@ type Service struct {
 	Name     string
 	Address  netip.Addr   // IPv4, in the subnet
 	Backends []netip.Addr // the instances that are ready
-	// Unready are the running instances that are not ready. Without any backend, each reaches itself
-	// at Address, because health checks often call their own service.
+	// Unready are the running instances that are not ready. Without any backend, each reaches
+	// itself at Address, because health checks often call their own service.
 	Unready []netip.Addr
 	// Single marks a service of one instance. An unready instance then reaches itself even beside a
 	// backend, and without a backend the rest of the subnet reaches it, too.
@@ -128,9 +128,9 @@ func (c CNCI) addressesOf(port EndpointPort, own netip.Addr, externals []netip.A
 	return c.ownAddresses(own)
 }
 
-// StaleFlows returns a test for tracked UDP flows: it is true if the flow was sent to a service, and
-// leads to an instance that would not get it now. Such a flow must be forgotten, because it lasts
-// as long as its client keeps sending. own is the CNCI's address on the underlay.
+// StaleFlows returns a test for tracked UDP flows: it is true if the flow was sent to a service,
+// and leads to an instance that would not get it now. Such a flow must be forgotten, because it
+// lasts as long as its client keeps sending. own is the CNCI's address on the underlay.
 func (c CNCI) StaleFlows(own netip.Addr) func(client netip.Addr, to netip.AddrPort, backend netip.Addr) bool {
 	services := map[netip.AddrPort]Service{} // port zero stands for all
 	for _, s := range c.Services {

@@ -12,8 +12,8 @@ type Destination struct {
 	Port    MachinePort
 }
 
-// Exceptions let one tenant reach the listed published ports of other machines, although they are on
-// blocked addresses. They apply only to a CNCI that shares its machine's address. A member of an
+// Exceptions let one tenant reach the listed published ports of other machines, although they are
+// on blocked addresses. They apply only to a CNCI that shares its machine's address. A member of an
 // edge sends them to the CNCI agents of its machine, as JSON on a Unix socket.
 type Exceptions struct {
 	Version      string // changes with the other fields

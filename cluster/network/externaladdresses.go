@@ -80,8 +80,8 @@ func sortedMappings(mappings []Mapping) []Mapping {
 const sshPort = 22
 
 // ownAddresses are where the CNCI's ports are published: its address on the underlay, and that of
-// its machine if it shares that. The subnet's packets to the machine's address are translated inside
-// the CNCI, so that the machine itself stays closed to the tenant.
+// its machine if it shares that. The subnet's packets to the machine's address are translated
+// inside the CNCI, so that the machine itself stays closed to the tenant.
 func (c CNCI) ownAddresses(underlay netip.Addr) []netip.Addr {
 	if c.Public.IsValid() {
 		return []netip.Addr{underlay, c.Public}

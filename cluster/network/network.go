@@ -133,8 +133,8 @@ type CNCI struct {
 }
 
 // Mapping makes a host reachable at an address of the underlay, and makes it send with that
-// address. If it has several, it sends with the lowest. A mapping to the address of a service is for
-// inbound connections only.
+// address. If it has several, it sends with the lowest. A mapping to the address of a service is
+// for inbound connections only.
 type Mapping struct {
 	External netip.Addr
 	Internal netip.Addr

@@ -247,8 +247,9 @@ func machinesSet(kind string, machines []netip.Addr, is func(netip.Addr) bool) S
 	return set
 }
 
-// blockedRules drop packets from a tenant to destinations of one family, ip or ip6. Over IPv4, where
-// other CNCIs publish their ports, the sender is told, so that it does not wait for a timeout.
+// blockedRules drop packets from a tenant to destinations of one family, ip or ip6. Over IPv4,
+// where other CNCIs publish their ports, the sender is told, so that it does not wait for a
+// timeout.
 func blockedRules(family string, never []string, blocked []netip.Prefix) []Rule {
 	destinations := append(slices.Clone(never), "@machines")
 	for _, prefix := range blocked {

@@ -110,8 +110,8 @@ func (c *cell) showTime(title string, t time.Time) {
 // or name as the API returns it.
 func (r *request) pathOf(tenant, title, value, name string) string {
 	switch {
-	case title == "instance" && tenant != "":
-		return pathIn(tenant, "instances", name)
+	case (title == "instance" || title == "service") && tenant != "":
+		return pathIn(tenant, title+"s", name)
 	case title == "copy of" && tenant != "" && cluster.ValidID(value) && name != value:
 		return pathIn(tenant, "volumes", name)
 	case title == "tenant" && cluster.ValidID(value) && name != value:
