@@ -50,6 +50,7 @@ func serviceButtons(r *request, s api.Service) (buttons []button) {
 		return buttons
 	}
 	add("Restart…", "restart", false)
+	buttons = append(buttons, button{Label: "Attach external IP…", Path: r.Path("new", "external-ip") + "?instance=" + s.Name, operation: "create-external-ip"})
 	if s.Previous != 0 {
 		add("Roll back…", "rollback", false)
 	}
