@@ -41,7 +41,8 @@ func TestPlanPrunes(t *testing.T) {
 	}
 }
 
-// BenchmarkPlan plans a manifest of 1,000 services, each with its own workload.
+// BenchmarkPlan plans a manifest of 1,000 services, each with its own workload. They have no
+// project, because one subnet cannot hold their 10,000 instances.
 func BenchmarkPlan(b *testing.B) {
 	a := apiservertest.New(b)
 	ctx, operator := b.Context(), a.Client(a.Operator())
@@ -50,7 +51,7 @@ func BenchmarkPlan(b *testing.B) {
 	for n := range 1000 {
 		name := fmt.Sprint("web", n)
 		request.Recipes = append(request.Recipes, sleeper(name))
-		request.Services = append(request.Services, api.PlannedService{Name: name, PutService: api.PutService{Workload: name, Project: "shop", Count: new(10)}})
+		request.Services = append(request.Services, api.PlannedService{Name: name, PutService: api.PutService{Workload: name, Count: new(10)}})
 	}
 	plan := func(b *testing.B) {
 		for b.Loop() {

@@ -67,6 +67,9 @@ func NewestImage(r store.Reader, recipe cluster.Recipe) (*cluster.ImageContent, 
 
 // Differences lists the top-level JSON keys in which two structs differ, in alphabetical order.
 func Differences[T any](a, b T) (keys []string) {
+	if reflect.DeepEqual(a, b) { // the usual case, and much cheaper
+		return nil
+	}
 	fields := func(value T) (all map[string]any) {
 		text, _ := json.Marshal(value) // it is stored as JSON
 		_ = json.Unmarshal(text, &all)
