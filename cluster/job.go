@@ -16,8 +16,8 @@ type Job struct {
 	Runs []Run `json:"runs,omitempty"`
 	// scheduled times up to this one have been run or skipped
 	Scheduled time.Time `json:"scheduled,omitzero"`
-	// Lease is above 0 for the temporary job of `ciao run`. Its client keeps raising it, and the job
-	// is deleted when that stops.
+	// Lease is above 0 for the temporary job of `ciao run`. Its client keeps raising it, and the
+	// job is deleted when that stops.
 	Lease uint64 `json:"lease,omitempty"`
 	// it is removed when its instances are gone
 	Deleting bool      `json:"deleting,omitempty"`

@@ -25,8 +25,8 @@ const (
 type Run struct {
 	Request api.CreateRun
 	Output  io.Writer
-	// Starting is called with each change of the instance, up to the one that ends its start. It may
-	// be nil.
+	// Starting is called with each change of the instance, up to the one that ends its start. It
+	// may be nil.
 	Starting func(api.Instance)
 }
 

@@ -45,8 +45,8 @@ func Unreleased(r store.Reader) iter.Seq[cluster.Instance] {
 	return flagged(r, Instances.Table, unreleased)
 }
 
-// Release stores a job's ended instance without what the next run may need: quota, groups, ports and
-// volumes. Ephemeral volumes are deleted. The instance keeps its name, address and disk space.
+// Release stores a job's ended instance without what the next run may need: quota, groups, ports
+// and volumes. Ephemeral volumes are deleted. The instance keeps its name, address and disk space.
 func Release(tx store.Tx, i cluster.Instance) error {
 	held := instanceUsage(i)
 	err := ReleasePorts(tx, i)
