@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"unicode"
 	"unicode/utf8"
 
@@ -81,11 +80,11 @@ func (s *session) secretCommand(command *cli.Command, store func(*client.Client,
 // readSecret reads a file, or standard input if the name is empty or "-".
 func readSecret(ctx context.Context, name string, streams terminal.Streams) (value []byte, err error) {
 	const limit = cluster.MaxSecretBytes + 1 // enough for the controller to refuse it
-	switch in, _ := streams.In.(*os.File); {
+	switch fd, typed := terminal.Keyboard(streams.In); {
 	case name != "" && name != "-":
 		value, err = interruptible(ctx, func() ([]byte, error) { return readStart(name, limit) })
-	case in != nil && term.IsTerminal(int(in.Fd())):
-		value, err = promptSecret(ctx, in, streams.Err)
+	case typed:
+		value, err = promptSecret(ctx, fd, streams)
 	default:
 		value, err = interruptible(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(streams.In, limit)) })
 	}
@@ -97,16 +96,16 @@ func readSecret(ctx context.Context, name string, streams terminal.Streams) (val
 
 // promptSecret reads one line without echo. The rest of a pasted text would reach the user's shell,
 // so it is read, too, and refused.
-func promptSecret(ctx context.Context, in *os.File, prompt io.Writer) ([]byte, error) {
-	before, err := term.MakeRaw(int(in.Fd()))
+func promptSecret(ctx context.Context, fd int, streams terminal.Streams) ([]byte, error) {
+	before, err := term.MakeRaw(fd)
 	if err != nil {
 		return nil, err
 	}
 	const bracketPastes, plainPastes = "\x1b[?2004h", "\x1b[?2004l"
-	fmt.Fprint(prompt, "Value: "+bracketPastes)
-	defer fmt.Fprintln(prompt, plainPastes)
-	defer term.Restore(int(in.Fd()), before)
-	return interruptible(ctx, func() ([]byte, error) { return readHiddenLine(in) })
+	fmt.Fprint(streams.Err, "Value: "+bracketPastes)
+	defer fmt.Fprintln(streams.Err, plainPastes)
+	defer term.Restore(fd, before)
+	return interruptible(ctx, func() ([]byte, error) { return readHiddenLine(streams.In) })
 }
 
 // readHiddenLine reads the keys of a raw terminal up to an Enter that was not pasted.

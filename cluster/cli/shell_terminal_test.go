@@ -66,16 +66,23 @@ func (u *typist) types(keys string, texts ...string) {
 	u.Helper()
 	io.WriteString(u.person, keys)
 	for _, text := range texts {
-		for !strings.Contains(u.unseen, text) {
-			select {
-			case more := <-u.output:
-				u.unseen += more
-			case <-time.After(30 * time.Second):
-				u.Fatalf("after %q, the terminal does not show %q:\n%q", keys, text, u.unseen)
-			}
-		}
-		_, u.unseen, _ = strings.Cut(u.unseen, text)
+		u.skipTo(text)
 	}
+}
+
+// skipTo waits until the terminal has shown a text, and returns what came before it.
+func (u *typist) skipTo(text string) (before string) {
+	u.Helper()
+	for !strings.Contains(u.unseen, text) {
+		select {
+		case more := <-u.output:
+			u.unseen += more
+		case <-time.After(30 * time.Second):
+			u.Fatalf("the terminal does not show %q:\n%q", text, u.unseen)
+		}
+	}
+	before, u.unseen, _ = strings.Cut(u.unseen, text)
+	return before
 }
 
 func TestShellAtATerminal(t *testing.T) {
@@ -116,6 +123,13 @@ func TestShellAtATerminal(t *testing.T) {
 	u.types("", shellPrompt)
 	u.types("exec -it web exit 0\r", shellPrompt)
 	u.types("\x1b[200~get web \\\r -f '{{.name}}\r!'\rexec -it web exit 0\rget web -f '{{.state}}?'\r\x1b[201~", "web\r\n!\r\n", "active?", shellPrompt)
+
+	// A secret is neither echoed nor saved in the history.
+	u.types("create secret db --stdin\r", "Value: ")
+	if u.types("hunter2\r"); strings.Contains(u.skipTo(shellPrompt), "hunter2") {
+		t.Error("the terminal echoed a secret")
+	}
+	u.types("update secret db hunter2\r", shellPrompt)
 
 	u.types("hunter2\r", shellPrompt)
 	u.types("exec web warn PGPASSWORD=hunter2\r", shellPrompt)
