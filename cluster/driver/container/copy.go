@@ -2,7 +2,6 @@ package container
 
 import (
 	"archive/tar"
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -14,7 +13,6 @@ import (
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
-	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
@@ -159,42 +157,4 @@ func pathError(name string, err error) error {
 		return fmt.Errorf("%w: %q: %w", cluster.ErrInvalid, name, err)
 	}
 	return classify(fmt.Sprintf("copy %q", name), err)
-}
-
-// spool returns a file without a name that holds what fill wrote.
-func spool(directory string, fill func(io.Writer) error) (*os.File, error) {
-	file, err := os.CreateTemp(directory, "copy-")
-	if err != nil {
-		return nil, err
-	}
-	buffered := bufio.NewWriterSize(&modest{file: file}, 256<<10)
-	if err = os.Remove(file.Name()); err == nil {
-		err = fill(buffered)
-	}
-	if err == nil {
-		err = buffered.Flush()
-	}
-	if err == nil {
-		_, err = file.Seek(0, io.SeekStart)
-	}
-	if err != nil {
-		file.Close()
-		return nil, err
-	}
-	return file, nil
-}
-
-// modest writes a file that leaves at least as much of its disk free as it takes.
-type modest struct {
-	file *os.File
-	size uint64
-}
-
-func (m *modest) Write(data []byte) (int, error) {
-	m.size += uint64(len(data))
-	var disk unix.Statfs_t
-	if unix.Fstatfs(int(m.file.Fd()), &disk) == nil && disk.Bavail*uint64(disk.Bsize) < m.size+enoughRoom {
-		return 0, fmt.Errorf("%w: the node's disk has no room for a temporary copy; copy fewer files at a time", cluster.ErrNoCapacity)
-	}
-	return m.file.Write(data)
 }

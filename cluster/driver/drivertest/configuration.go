@@ -24,7 +24,8 @@ func (s *suite) withSecret(instance driver.Instance, value string) driver.Instan
 }
 
 // configuration checks files, secrets, /dev/shm and capabilities as an ordinary user. The command
-// is itself one of the files. A later generation with a volume sees the secret's new value.
+// is itself one of the files. A later generation with volumes sees the secret's new value, and the
+// volumes get neither the secret nor a file's content.
 func configuration(s *suite) {
 	instance := s.withSecret(s.instance(), "first")
 	checks := map[string]string{
@@ -53,9 +54,14 @@ func configuration(s *suite) {
 	s.becomes(instance, driver.Ended)
 	first := s.printed(instance)
 	instance = s.withSecret(instance, "second")
-	instance.Generation, instance.Volumes = 2, []driver.Volume{s.files("/data")}
+	instance.Generation, instance.Volumes = 2, []driver.Volume{s.files("/data"), s.files("/run")}
 	s.run(instance)
 	s.becomes(instance, driver.Ended)
+	for i, name := range []string{"conf", "secrets/key"} {
+		if content, _ := os.ReadFile(filepath.Join(instance.Volumes[i].Place.Directory, name)); len(content) > 0 {
+			s.Errorf("a volume has %s with %q", name, content)
+		}
+	}
 	// A container that is replaced starts a new log.
 	if second := strings.TrimPrefix(s.printed(instance), first); first != "secret first\n" || second != "secret second\n" {
 		s.Errorf("the generations printed %q and %q", first, second)
