@@ -64,12 +64,16 @@ func child(dir, address string) error {
 	if err != nil {
 		return err
 	}
-	made, err := launcher.New(launcher.Config{
+	config := launcher.Config{
 		Storage: volumes,
 		Link:    link, Directory: filepath.Join(dir, "launcher"), Drivers: []driver.Driver{d}, Network: &fileNetwork{file: filepath.Join(dir, "ports")},
 		Hostname: "child", Capacity: cluster.Resources{CPU: 2 * cluster.VCPU, MemoryMiB: 1 << 20},
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})),
-	})
+	}
+	if mark := os.Getenv(childSecrets); mark != "" {
+		pausing{d, dir, mark}.configure(&config)
+	}
+	made, err := launcher.New(config)
 	if err != nil {
 		return err
 	}
@@ -104,6 +108,7 @@ func (n *fileNetwork) Apply(ctx context.Context, wanted network.Node) (network.N
 type mortal struct {
 	*node
 	process *exec.Cmd
+	env     []string
 }
 
 func (w *world) mortal() *mortal {
@@ -124,7 +129,7 @@ func (w *world) mortal() *mortal {
 
 func (m *mortal) live() {
 	m.process = exec.Command(os.Args[0])
-	m.process.Env = append(os.Environ(), childDirectory+"="+m.dir, childAddress+"="+m.address)
+	m.process.Env = append(slices.Concat(os.Environ(), m.env), childDirectory+"="+m.dir, childAddress+"="+m.address)
 	m.process.Stderr = os.Stderr
 	if err := m.process.Start(); err != nil {
 		m.Fatal(err)
