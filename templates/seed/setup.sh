@@ -7,21 +7,26 @@ state=/var/lib/ciao-setup
 
 decode() { echo "$1" | base64 -d; }
 
-failed() {
-  echo "ciao: $1" | tee /dev/console >&2
-  incomplete=yes
+failed() { echo "ciao: $1" | tee /dev/console >&2; }
+
+# begin STAMP: the stamp stands for the instance and its configuration. The state has the stamp and
+# the numbers of the steps that have succeeded, so one that fails does not make the others repeat.
+begin() {
+  step=0 saved=$(cat $state 2>/dev/null)
+  progress=$saved
+  [ "${saved%% *}" = "$1" ] || progress=$1
 }
 
-# begin STAMP: the stamp stands for the instance and its configuration.
-begin() {
-  stamp=$1 first=yes incomplete=
-  [ "$(cat $state 2>/dev/null)" != "$stamp" ] || first=
+# next_step fails if the step has succeeded in an earlier boot.
+next_step() {
+  step=$((step + 1))
+  case "$progress " in *" $step "*) return 1 ;; esac
 }
 
 finish() {
-  [ -n "$first" ] && [ -z "$incomplete" ] || return 0
+  [ "$progress" != "$saved" ] || return 0
   sync
-  mkdir -p "${state%/*}" && echo "$stamp" >$state
+  mkdir -p "${state%/*}" && echo "$progress" >$state.new && sync && mv -f $state.new $state
 }
 
 # unpack_secrets SERIAL
@@ -40,20 +45,21 @@ unpack_secrets() {
 # put_file PATH MODE CONTENT: changes that were made in the guest survive later boots.
 put_file() {
   path=$(decode "$1")
-  [ -n "$first" ] || [ ! -e "$path" ] || return 0
+  if next_step; then mark=" $step"; elif [ -e "$path" ]; then return; else mark=; fi
   new=${path%/*}/.ciao-new
   [ ! -d "$path" ] && mkdir -p "${path%/*}/" && rm -f "$new" &&
-    (umask 077 && decode "$3" >"$new") && chmod "$2" "$new" && mv -f "$new" "$path" && return
+    (umask 077 && decode "$3" >"$new") && chmod "$2" "$new" && mv -f "$new" "$path" &&
+    progress=$progress$mark && return
   failed "cannot write the file $path"
 }
 
 # put_environment LINES: replaces our own block, and keeps the other lines.
 put_environment() {
-  [ -n "$first" ] || return 0
+  next_step || return 0
   path=/etc/environment
   {
     [ ! -e $path ] || awk '/^# begin ciao$/ {ours = 1} !ours {print} /^# end ciao$/ {ours = 0}' $path
     echo '# begin ciao' && decode "$1" && echo '# end ciao'
-  } >$path.ciao-new && mv -f $path.ciao-new $path && return
+  } >$path.ciao-new && mv -f $path.ciao-new $path && progress="$progress $step" && return
   failed "cannot write $path"
 }
