@@ -24,6 +24,6 @@ type CreateSecret struct {
 	SecretValue
 }
 
-// NodeSecretsPath is where the node of an instance, and nobody else, gets the values of its secrets.
+// NodeSecretsPath is where only the node of an instance gets the values of its secrets.
 // The instance's id follows. The response is a JSON object of values in base64, by name.
 const NodeSecretsPath = Version + "/node-secrets/"

@@ -50,8 +50,8 @@ type Node struct{ Transport http.RoundTripper }
 
 const nodeSecretsTimeout = 30 * time.Second
 
-// Secrets fetches the values of an instance's secrets from a controller (host:port). ErrUnavailable:
-// another attempt may succeed.
+// Secrets fetches the values of an instance's secrets from a controller (host:port).
+// ErrUnavailable: another attempt may succeed.
 func (n Node) Secrets(ctx context.Context, controller, instance string) (values map[string][]byte, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+controller+api.NodeSecretsPath+url.PathEscape(instance), nil)
 	if err != nil {
