@@ -248,8 +248,13 @@ func TestIdleSubnetIsRemovedWithItsStandIn(t *testing.T) {
 func TestCNCIsAvoidALoneController(t *testing.T) {
 	for name, c := range map[string]struct {
 		nodes, want int
-		full        bool // the other node refuses
-	}{"one node": {1, 0, false}, "two nodes": {2, 1, false}, "the other is full": {2, 0, true}} {
+		full, old   bool // the other node
+	}{
+		"one node":           {nodes: 1},
+		"two nodes":          {nodes: 2, want: 1},
+		"the other is full":  {nodes: 2, full: true},
+		"the other is older": {nodes: 2, old: true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
 				w.lone = []netip.Addr{w.fake.nodes[w.fake.order[0]].underlay}
@@ -258,7 +263,15 @@ func TestCNCIsAvoidALoneController(t *testing.T) {
 					w.fake.addNode(2)
 				}
 				w.fake.with(func() {
+					if c.old {
+						other := w.fake.nodes[w.fake.order[1]]
+						other.lacks = cluster.FeatureHealthCommand
+						w.fake.announce(other)
+					}
 					w.fake.refuse = func(request payload.PlacementRequest) *payload.PlacementFailure {
+						if request.Kind == cluster.KindCNCI && !c.full && !slices.Contains(request.Features, cluster.FeatureHealthCommand) {
+							t.Error("the CNCI may land on an older node")
+						}
 						if c.full && len(request.Avoid) > 0 {
 							return &payload.PlacementFailure{Reason: "no room"}
 						}

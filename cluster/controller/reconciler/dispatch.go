@@ -28,27 +28,19 @@ func (r *Reconciler) decideDirty(view store.Reader, now time.Time) {
 		r.deadlines.set(subject{ofInstance, id}, d.wake)
 		if d.action == place {
 			request := state.PlacementRequest(view, i, s.company.Company)
-			request.Avoid = r.avoided(view, i, m)
+			request.Avoid = slices.Clone(m.avoid)
+			if i.IsCNCI() {
+				request.Avoid = append(request.Avoid, state.TakenNodes(view, i)...)
+				if m.refusal == "" { // later attempts take any node
+					state.PreferForCNCI(view, &request, r.lone)
+				}
+			}
 			unplaced = append(unplaced, placing{request, i.Name, i.Created})
 		}
 		r.perform(view, i, m, d, now)
 	}
 	clear(r.dirty)
 	r.orderPlaces(inOrder(unplaced))
-}
-
-// avoided are the nodes that an instance must not be placed on next. A CNCI's first attempt also
-// avoids a lone controller's machine, whose death would leave nobody to start a stand-in.
-func (r *Reconciler) avoided(view store.Reader, i cluster.Instance, m *memory) []string {
-	nodes := slices.Clone(m.avoid)
-	if !i.IsCNCI() {
-		return nodes
-	}
-	nodes = append(nodes, state.TakenNodes(view, i)...)
-	if m.refusal == "" && len(r.lone) > 0 {
-		nodes = append(nodes, state.ControllerNodes(view, r.lone, nodes)...)
-	}
-	return nodes
 }
 
 // placing is a request for a node, with what decides its turn.

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -86,19 +87,34 @@ func TakenNodes(r store.Reader, cnci cluster.Instance) (nodes []string) {
 	return nodes
 }
 
-// ControllerNodes are the nodes that have one of the controller's addresses. It returns none unless
-// a node that is neither one of them nor excluded is ready for a CNCI.
-func ControllerNodes(r store.Reader, addresses []netip.Addr, excluded []string) (nodes []string) {
-	choice := false
+// PreferForCNCI narrows a CNCI's request to the best of the ready nodes. It prefers those whose
+// version can probe and balance, and among them those that are not the machine of a lone controller,
+// whose death would leave nobody to start a stand-in. lone are that machine's addresses.
+func PreferForCNCI(r store.Reader, request *payload.PlacementRequest, lone []netip.Addr) {
+	const balancing = cluster.FeatureHealthCommand // of the same release
+	var current, older struct {
+		controllers []string
+		others      bool
+	}
 	for n := range Nodes.All(r) {
-		if slices.ContainsFunc(n.Underlay, func(a netip.Addr) bool { return slices.Contains(addresses, a) }) {
-			nodes = append(nodes, n.ID)
-		} else if TakesCNCIs(n) && n.State == cluster.NodeReady && !slices.Contains(excluded, n.ID) {
-			choice = true
+		if !TakesCNCIs(n) || n.State != cluster.NodeReady || slices.Contains(request.Avoid, n.ID) {
+			continue
+		}
+		nodes := &older
+		if slices.Contains(n.Features, balancing) {
+			nodes = &current
+		}
+		if slices.ContainsFunc(n.Underlay, func(a netip.Addr) bool { return slices.Contains(lone, a) }) {
+			nodes.controllers = append(nodes.controllers, n.ID)
+		} else {
+			nodes.others = true
 		}
 	}
-	if !choice {
-		return nil
+	best := older
+	if current.others || len(current.controllers) > 0 {
+		best, request.Features = current, append(request.Features, balancing)
 	}
-	return nodes
+	if best.others {
+		request.Avoid = append(request.Avoid, best.controllers...)
+	}
 }
