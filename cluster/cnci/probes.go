@@ -75,6 +75,19 @@ func (a *Agent) verdictsChanged(ctx context.Context) {
 	a.send(ctx)
 	a.probes.pause = firstRepeat
 	a.probes.repeat.Reset(firstRepeat)
+	a.saveVerdicts()
+}
+
+// followProbes makes the probes those of the wanted state. Verdicts that it discards must not return
+// with the next agent.
+func (a *Agent) followProbes(ctx context.Context) {
+	had := len(a.probes.all) > 0
+	if a.probes.follow(ctx, a.wanted, nil); had {
+		a.saveVerdicts()
+	}
+}
+
+func (a *Agent) saveVerdicts() {
 	if err := a.probes.save(); err != nil {
 		a.config.Log.Warn("cannot store the results of health checks; after a restart they are made anew", "err", err)
 	}

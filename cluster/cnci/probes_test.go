@@ -69,7 +69,7 @@ func TestVerdictsOutliveAgentsButNotRuns(t *testing.T) {
 		is("at once", cluster.HealthPassing)
 		prober.dead.Store(true)
 		end()
-		defer start()()
+		end = start()
 		agent.Connected()
 		is("after a restart", cluster.HealthPassing)
 		prober.dead.Store(false)
@@ -83,6 +83,13 @@ func TestVerdictsOutliveAgentsButNotRuns(t *testing.T) {
 		wanted.ProbeEpoch = 7
 		configure()
 		is("when the CNCI begins to serve", cluster.HealthPassing)
+		wanted.ProbeEpoch = 0 // the controller has restarted
+		configure()
+		synctest.Wait()
+		end()
+		defer start()()
+		agent.Connected()
+		is("after another restart", cluster.HealthPassing)
 		wanted.Probes[0].Run, wanted.Probes[0].Seed = "2", ""
 		configure()
 		is("in a new run", "")

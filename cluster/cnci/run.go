@@ -75,7 +75,7 @@ func (a *Agent) advance(ctx context.Context) {
 		return
 	}
 	a.wanted, a.next, a.retry = a.next, nil, 0
-	a.probes.follow(ctx, a.wanted, nil)
+	a.followProbes(ctx)
 	a.apply(ctx)
 }
 

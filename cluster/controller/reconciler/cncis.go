@@ -178,7 +178,6 @@ func (r *Reconciler) cnciState(source string, body payload.CNCIState) {
 		a.unclaimed[u.External] = state.Clip(u.Problem)
 	}
 	r.tellUnpublished(n, a, body.Unpublished)
-	r.probeReports(n, a, body)
 	if body.Underlay.IsValid() && body.Underlay != a.cnci.Underlay {
 		r.editInstance(source, func(i *cluster.Instance) bool {
 			i.Underlay = body.Underlay
@@ -203,6 +202,7 @@ func (r *Reconciler) cnciState(source string, body payload.CNCIState) {
 	case a.applied == nil && a.flight == nil:
 		a.outdate()
 	}
+	r.probeReports(n, a, body) // after a.applied is known
 }
 
 // tellUnpublished tells a tenant once of each published port that a program of the machine has.

@@ -69,7 +69,8 @@ const agentTooOld = "its CNCI's version cannot check health; upgrade the network
 
 // probeReports records the verdicts of the CNCI that serves a subnet.
 func (r *Reconciler) probeReports(n *network, a *agent, body payload.CNCIState) {
-	if body.Probing && a.applied != nil && body.Revision == a.applied.body.Revision && len(body.Probes) != len(a.applied.body.Probes) {
+	settled := a.flight == nil && a.applied != nil && body.Revision == a.applied.body.Revision
+	if body.Probing && settled && len(body.Probes) != len(a.applied.body.Probes) {
 		a.applied = nil // an older agent has stored the configuration without its probes
 		a.outdate()
 	}
@@ -117,7 +118,8 @@ func judged(recorded cluster.Verdict, report payload.Verdict, now time.Time) clu
 	switch report.Status {
 	case cluster.HealthPassing, cluster.HealthFailing, cluster.HealthFailed:
 	case cluster.HealthStarting:
-		if recorded.Status != "" && recorded.Status != cluster.HealthStarting {
+		// An older agent does not balance either, so another CNCI's verdict must not stand.
+		if recorded.Status != "" && recorded.Status != cluster.HealthStarting && report.Reason != agentTooOld {
 			return recorded // the checker has lost its state, and knows less
 		}
 	default:

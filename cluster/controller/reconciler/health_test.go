@@ -36,11 +36,13 @@ func TestVerdictsAreRecorded(t *testing.T) {
 		return db.Latest().Revision()
 	}
 
-	r.probeReports(n, n.agent, payload.CNCIState{})
-	if commit(); i.Unready() != agentTooOld {
-		t.Errorf("with an old agent: %q", i.Unready())
+	for _, when := range []string{"at first", "after a newer one"} {
+		r.probeReports(n, n.agent, payload.CNCIState{})
+		if commit(); i.Unready() != agentTooOld {
+			t.Errorf("with an old agent %s: %q", when, i.Unready())
+		}
+		probe(n, n.agent, run, cluster.HealthPassing)
 	}
-	probe(n, n.agent, run, cluster.HealthPassing)
 	check("node", 2, 1, cluster.HealthPassing)
 	ready := commit()
 	for name, report := range map[string]func(){
@@ -76,5 +78,23 @@ func TestVerdictsAreRecorded(t *testing.T) {
 	restarted, _ := record(i, "node", payload.InstanceReport{Generation: 2, Restarts: 2, State: cluster.Active}, false, time.Now())
 	if restarted.Probe.Status != "" || restarted.Check.Status != "" {
 		t.Errorf("after a restart by its node: %+v, %+v", restarted.Probe, restarted.Check)
+	}
+}
+
+// An older agent drops the probes and services from what it stores, and its successor starts from that.
+func TestUpgradedAgentIsConfiguredAgain(t *testing.T) {
+	db, err := memstore.Open(t.Context(), state.Schema(), nil)
+	require.NoError(t, err)
+	defer db.Close()
+	r, err := New(Config{Store: db})
+	require.NoError(t, err)
+	n, sent := newNetwork(), &wanted{body: payload.CNCI{Revision: 7, Probes: []payload.Probe{{Instance: "i"}}}}
+	r.networks["s"], r.cncis["c"] = n, "s"
+	for name, a := range map[string]*agent{"confirmed": {applied: sent}, "not confirmed": {flight: sent}} {
+		n.agents["c"] = a
+		r.cnciState("c", payload.CNCIState{CNCI: "c", Revision: 7, Probing: true, Connected: true})
+		if a.applied != nil || a.changed.IsZero() {
+			t.Errorf("%s by the older agent: the configuration counts as applied", name)
+		}
 	}
 }
