@@ -3,6 +3,7 @@ package controller
 import (
 	"errors"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -37,12 +38,45 @@ func init() {
 				},
 				Rollout:   cluster.Rollout{State: cluster.RolloutPaused, Reason: "on request", Started: now, Changed: now, Back: true, Held: true, Force: true},
 				Revisions: 1, Numbers: []int{1}, Obstacle: cluster.Obstacle{Reason: "quota", Since: now},
-				Address: netip.MustParseAddr("172.16.0.250"), Created: now,
+				Address: netip.MustParseAddr("172.16.0.250"), Deleting: true, Created: now,
 			}),
 			state.Jobs.Add(tx, cluster.Job{
-				ID: "bbbbbbbb-0000-4000-8000-000000000003", Name: "report", Tenant: tenant, Recipe: recipe, Scheduled: now, Lease: 1, Created: now,
+				ID: "bbbbbbbb-0000-4000-8000-000000000003", Name: "report", Tenant: tenant, Recipe: recipe, Scheduled: now, Lease: 1, Deleting: true, Created: now,
 				Spec: cluster.JobSpec{Project: "shop", Labels: labels, Schedule: "@daily", TimeZone: "UTC", Count: 1, Parallel: 1, Retries: 1, Timeout: second, Keep: 1},
-				Runs: []cluster.Run{{ID: "bbbbbbbb-0000-4000-8000-000000000004", Number: 1, State: cluster.RunSucceeded, Scheduled: now, Started: now, Finished: now, Count: 1, Created: 1, Succeeded: 1, ExitCode: new(int), Ending: cluster.RunSucceeded, Restored: true}},
-			}))
+				Runs: []cluster.Run{{ID: "bbbbbbbb-0000-4000-8000-000000000004", Number: 1, State: cluster.RunSucceeded, Reason: "none", Scheduled: now, Started: now, Finished: now, Count: 1, Created: 1, Succeeded: 1, ExitCode: new(int), Ending: cluster.RunSucceeded, Restored: true}},
+			}),
+			addServiceFields(tx, now))
 	})
+}
+
+// addServiceFields sets the fields that schema 6 has added to rows of older tables. Their values
+// need not make sense together.
+func addServiceFields(tx store.Tx, now time.Time) (err error) {
+	const service, job, standIn = "bbbbbbbb-0000-4000-8000-000000000002", "bbbbbbbb-0000-4000-8000-000000000003", "bbbbbbbb-0000-4000-8000-000000000005"
+	verdict := cluster.Verdict{Status: cluster.HealthFailing, Reason: "it exits with code 1", Output: "no", Since: now}
+	for _, i := range slices.Collect(state.Instances.All(tx)) {
+		switch {
+		case i.IsCNCI():
+			i.AgentLost = now
+		case i.State == cluster.Active:
+			i.Service, i.Revision, i.Number, i.Probe, i.Check = service, 1, 1, verdict, verdict
+			i.Spec.Health = &cluster.Health{Command: []string{"false"}}
+			i.Member = cluster.Membership{
+				Secrets: map[string]uint64{"password": 1}, Restarts: 1, Pulls: 1, Cohort: 1,
+				Trial: now, Served: true, Restarting: true, Retries: 1, Retried: now, Kept: true,
+			}
+		default:
+			i.Job, i.Run, i.Number, i.Retries, i.Released = job, 1, 1, 1, true
+		}
+		err = errors.Join(err, state.Instances.Put(tx, i))
+	}
+	for _, subnet := range slices.Collect(state.Subnets.All(tx)) {
+		subnet.StandIn, subnet.Outage = standIn, "a stand-in is starting"
+		err = errors.Join(err, state.Subnets.Put(tx, subnet))
+	}
+	for _, external := range slices.Collect(state.ExternalIPs.All(tx)) {
+		external.Service = service
+		err = errors.Join(err, state.ExternalIPs.Put(tx, external))
+	}
+	return err
 }
