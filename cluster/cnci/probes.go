@@ -78,8 +78,8 @@ func (a *Agent) verdictsChanged(ctx context.Context) {
 	a.saveVerdicts()
 }
 
-// followProbes makes the probes those of the wanted state. Verdicts that it discards must not return
-// with the next agent.
+// followProbes makes the probes those of the wanted state. Verdicts that it discards must not
+// return with the next agent.
 func (a *Agent) followProbes(ctx context.Context) {
 	had := len(a.probes.all) > 0
 	if a.probes.follow(ctx, a.wanted, nil); had {

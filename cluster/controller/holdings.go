@@ -19,8 +19,8 @@ type Holdings struct {
 	FailedVolumes     int
 	StandIns          int
 	Outages           int // subnets without a gateway
-	// Jobs are counted by the state of their last run, which is empty before the first. Neither they
-	// nor FailedRuns include temporary jobs.
+	// Jobs are counted by the state of their last run, which is empty before the first. Neither
+	// they nor FailedRuns include temporary jobs.
 	Jobs       map[cluster.RunState]int
 	FailedRuns int // that have finished within the last hour, and are kept
 }

@@ -81,7 +81,7 @@ func TestVerdictsAreRecorded(t *testing.T) {
 	}
 }
 
-// An older agent drops the probes and services from what it stores, and its successor starts from that.
+// An older agent stores no probes or services, and its successor starts from what it has stored.
 func TestUpgradedAgentIsConfiguredAgain(t *testing.T) {
 	db, err := memstore.Open(t.Context(), state.Schema(), nil)
 	require.NoError(t, err)

@@ -88,8 +88,8 @@ func TakenNodes(r store.Reader, cnci cluster.Instance) (nodes []string) {
 }
 
 // PreferForCNCI narrows a CNCI's request to the best of the ready nodes. It prefers those whose
-// version can probe and balance, and among them those that are not the machine of a lone controller,
-// whose death would leave nobody to start a stand-in. lone are that machine's addresses.
+// version can probe and balance, and among them those that are not the machine of a lone
+// controller, whose death would leave nobody to start a stand-in. lone are its addresses.
 func PreferForCNCI(r store.Reader, request *payload.PlacementRequest, lone []netip.Addr) {
 	const balancing = cluster.FeatureHealthCommand // of the same release
 	var current, older struct {
