@@ -34,7 +34,7 @@ func runOf(i cluster.Instance) string {
 // observeProbe follows the row of one of the subnet's instances.
 func (n *network) observeProbe(i cluster.Instance) {
 	before, known := n.probes.wanted[i.ID]
-	if i.State != cluster.Active || !i.Probed() {
+	if (i.State != cluster.Active || !i.Probed()) && !mayServe(i) {
 		if known {
 			delete(n.probes.wanted, i.ID)
 			n.touch()
@@ -42,6 +42,9 @@ func (n *network) observeProbe(i cluster.Instance) {
 		return
 	}
 	p := payload.Probe{Instance: i.ID, Run: runOf(i), Guest: i.Kind == cluster.KindVM, Seed: i.Probe.Status}
+	if known && mayServe(i) {
+		p.Run = before.Run // so that its CNCI keeps the verdict
+	}
 	if h := i.Spec.Health.WithDefaults(); h.Port != 0 {
 		p.Port, p.Path, p.Retries = h.Port, h.Path, h.Retries
 		p.Interval, p.Timeout, p.StartPeriod = time.Duration(h.Interval), time.Duration(h.Timeout), time.Duration(h.StartPeriod)

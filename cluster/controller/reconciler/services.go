@@ -14,6 +14,7 @@ import (
 // balancer is what a subnet's CNCI must know of services.
 type balancer struct {
 	services map[string]payload.Service // by id, without their instances
+	counts   map[string]int             // by id
 	members  map[string]member          // by instance
 	// drains are the former members that may still get connections, with the time from which they
 	// may be stopped.
@@ -25,11 +26,19 @@ type member struct {
 	service   string
 	address   netip.Addr
 	candidate bool // its health command passes, or it has none
+	missing   bool
+}
+
+// mayServe reports whether a service's instance is missing, and may run all the same: only its
+// launcher may be down. Its CNCI's probes then decide.
+func mayServe(i cluster.Instance) bool {
+	return i.Service != "" && i.State == cluster.Missing && i.Desired == cluster.WantActive
 }
 
 // clear forgets what follows from the store. Drains keep their times.
 func (b *balancer) clear() {
 	b.services, b.members = map[string]payload.Service{}, map[string]member{}
+	b.counts = map[string]int{}
 	if b.drains == nil {
 		b.drains = map[string]time.Time{}
 	}
@@ -39,6 +48,7 @@ func (b *balancer) clear() {
 func (r *Reconciler) observeService(before, s cluster.Service, deleted bool) {
 	if n := r.networks[before.Subnet]; n != nil && deleted {
 		delete(n.balancer.services, before.ID)
+		delete(n.balancer.counts, before.ID)
 		n.touch()
 	}
 	n := r.networks[s.Subnet]
@@ -46,8 +56,8 @@ func (r *Reconciler) observeService(before, s cluster.Service, deleted bool) {
 		return
 	}
 	next := payload.Service{Name: s.Name, Address: s.Address, Single: s.Spec.Count == 1, Ports: state.ServicePorts(s)}
-	if !next.Equal(n.balancer.services[s.ID]) {
-		n.balancer.services[s.ID] = next
+	if !next.Equal(n.balancer.services[s.ID]) || n.balancer.counts[s.ID] != s.Spec.Count {
+		n.balancer.services[s.ID], n.balancer.counts[s.ID] = next, s.Spec.Count
 		n.touch()
 	}
 }
@@ -60,8 +70,9 @@ func (r *Reconciler) observeMember(n *network, before, i cluster.Instance) {
 	}
 	b := &n.balancer
 	was, known := b.members[i.ID]
-	if state.Runs(i) && !i.Retired {
-		m := member{i.Service, state.IPv4Of(i.Addresses), !i.ChecksByCommand() || i.Check.Status == cluster.HealthPassing}
+	if (state.Runs(i) || mayServe(i)) && !i.Retired {
+		m := member{service: i.Service, address: state.IPv4Of(i.Addresses), missing: mayServe(i)}
+		m.candidate = !i.ChecksByCommand() || i.Check.Status == cluster.HealthPassing || m.missing && was.candidate
 		if b.members[i.ID] = m; m != was {
 			delete(b.drains, i.ID)
 			n.touch()
@@ -84,12 +95,19 @@ func (b *balancer) forget(instance string) {
 	delete(b.drains, instance)
 }
 
-// list returns the services with their instances, in a fixed order.
+// list returns the services with their instances, in a fixed order. Missing instances are left out
+// once they have been replaced, because two copies of a database must not share an address.
 func (b *balancer) list() []payload.Service {
 	services := maps.Clone(b.services)
+	present := map[string]int{}
+	for _, m := range b.members {
+		if !m.missing {
+			present[m.service]++
+		}
+	}
 	for _, m := range b.members {
 		s, known := services[m.service]
-		if !known {
+		if !known || m.missing && present[m.service] >= b.counts[m.service] {
 			continue
 		}
 		if m.candidate {
