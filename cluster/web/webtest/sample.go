@@ -37,7 +37,7 @@ func (c *Cluster) fill(as *client.Client) {
 		c.must(as.CreateWorkload(ctx, w))
 	}
 	c.must(as.CreateVolume(ctx, api.CreateVolume{Name: "data", SizeMiB: 64}))
-	c.must(as.CreateSecret(ctx, "db-password", []byte(Password)))
+	c.must(as.CreateSecret(ctx, "orders-password", []byte(Password)))
 	var all []api.Instance
 	for _, request := range []api.CreateInstances{
 		{Workload: "web", Name: "web", Count: 3, Labels: map[string]string{"tier": "front"}},
