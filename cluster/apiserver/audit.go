@@ -102,7 +102,11 @@ func (s *Server) audit(ctx context.Context, c *call) {
 	for _, about := range s.subjectsOf(c) {
 		record.Tenant, record.Object, record.Count, record.Role = about.tenant, about.name, about.count, about.role
 		record.Objects = about.names
-		s.config.Audit.Add(record)
+		if c.repeating {
+			s.config.Audit.AddRepeating(record)
+		} else {
+			s.config.Audit.Add(record)
+		}
 	}
 }
 

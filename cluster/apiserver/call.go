@@ -35,6 +35,7 @@ type call struct {
 	subject   *subject            // nil before the input is read
 	destroyed map[string][]string // names by tenant, if the operation destroys several objects
 	options   string              // that selected them
+	repeating bool                // one command makes this request again and again
 	lapsed    *access.Lapsed      // the credential that was refused, if it is known
 }
 

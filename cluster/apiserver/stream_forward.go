@@ -28,7 +28,8 @@ func (s *Server) registerForwards(to audiences) {
 
 func (s *Server) forwarding(open func(ctx context.Context, scope, ref string, port uint16) (stream.Conn, error)) func(context.Context, *forwardPort) (*huma.StreamResponse, error) {
 	return func(ctx context.Context, in *forwardPort) (*huma.StreamResponse, error) {
-		callOf(ctx).options = fmt.Sprint("port ", in.Port)
+		c := callOf(ctx)
+		c.options, c.repeating = fmt.Sprint("port ", in.Port), true
 		if err := wantsSocket(in.Upgrade, "a port is forwarded", "port-forward"); err != nil {
 			return nil, err
 		}

@@ -60,6 +60,7 @@ const logType = "text/plain"
 
 func (s *Server) logs(ctx context.Context, in *readLogs) (*huma.StreamResponse, error) {
 	request := controller.LogsRequest{Lines: in.Tail, Follow: in.Follow, Since: in.Since, Timestamps: in.Timestamps}
+	callOf(ctx).repeating = request.Timed() // a client.LogCursor polls and resumes
 	node, err := s.config.Controller.OpenLogs(ctx, scopeOf(ctx), in.Ref, request)
 	if err != nil {
 		return nil, err

@@ -59,9 +59,10 @@ type Log struct {
 	anonymous *rate.Limiter
 
 	mu       sync.Mutex
-	queues   map[string][]Record // by group, oldest first; a record stays until it is stored
-	last     string              // the newest id
-	unlogged int                 // anonymous records since the last that was logged
+	queues   map[string][]Record  // by group, oldest first; a record stays until it is stored
+	last     string               // the newest id
+	repeats  map[repeat]time.Time // when each was last stored
+	unlogged int                  // anonymous records since the last that was logged
 }
 
 // New returns a log that stores nothing until Start. The logger may be nil.
@@ -72,6 +73,7 @@ func New(db store.Store, logger *slog.Logger) *Log {
 		wake:      make(chan struct{}, 1),
 		anonymous: rate.NewLimiter(1, 100),
 		queues:    map[string][]Record{},
+		repeats:   map[repeat]time.Time{},
 	}
 }
 
@@ -79,7 +81,7 @@ func New(db store.Store, logger *slog.Logger) *Log {
 // record's tenant does not exist, the record is the cluster's. Many Objects make several records.
 func (l *Log) Add(record Record) {
 	if len(record.Objects) == 0 {
-		l.add(record)
+		l.add(record, false)
 		return
 	}
 	for names := range slices.Chunk(record.Objects, namesPerRecord) {
@@ -87,11 +89,11 @@ func (l *Log) Add(record Record) {
 		for i, name := range names {
 			record.Objects[i] = clip(name, maxName)
 		}
-		l.add(record)
+		l.add(record, false)
 	}
 }
 
-func (l *Log) add(record Record) {
+func (l *Log) add(record Record, repeating bool) {
 	latest := l.store.Latest()
 	tenant, _ := state.Tenants.Get(latest, record.Tenant)
 	record.Tenant = tenant.ID
@@ -101,7 +103,9 @@ func (l *Log) add(record Record) {
 	l.mu.Lock()
 	l.last = state.IDAfter(max(l.last, stored.ID))
 	record.ID, record.Time = l.last, time.Now().UTC()
-	l.enqueue(record)
+	if !repeating || !l.repeated(record) {
+		l.enqueue(record)
+	}
 	unlogged, logged := l.admitToLog(record)
 	l.mu.Unlock()
 

@@ -258,3 +258,21 @@ func TestListPagesAndFilters(t *testing.T) {
 		}
 	})
 }
+
+func TestRepeatedRequestsAreStoredOnceAnHour(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		l, _ := w.start()
+		for hour := 1; hour <= 2; hour++ {
+			for range 3 {
+				for _, user := range []string{"ann", "bob"} {
+					l.AddRepeating(Record{Tenant: blue, Class: state.AuditChange, User: user, Operation: "forward"})
+				}
+			}
+			time.Sleep(repeatEvery)
+			records, _ := w.stored(blue, state.AuditChange)
+			if logged := strings.Count(w.output.String(), "forward"); len(records) != 2*hour || logged != 6*hour {
+				t.Errorf("hour %d: %d are stored and %d logged", hour, len(records), logged)
+			}
+		}
+	})
+}
