@@ -33,7 +33,7 @@ func allowanceOf(tenant string, open payload.OpenStream) allowance {
 	if open.Forward != nil {
 		return allowance{tenant, "forwarded connections", MaxForwards}
 	}
-	return allowance{tenant, "logs and commands", MaxStreams}
+	return allowance{tenant, "logs, commands and copies", MaxStreams}
 }
 
 // offer is a stream that waits for its node.

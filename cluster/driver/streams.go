@@ -44,6 +44,7 @@ type Copy struct {
 	FollowLink bool // out: if Path is a symbolic link, copy its target
 	// in: the archive has any number of files, and Path is an existing directory
 	Extract bool
+	Tenant  string            // of the instance; its copies share a bound on temporary files
 	Scratch string            // a directory for temporary files
 	Skipped func(name string) // called for each special file, which is not copied
 }

@@ -4,9 +4,11 @@ import (
 	"archive/tar"
 	"bytes"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -150,5 +152,27 @@ func TestCutArchiveFailsAndTruncatesNothing(t *testing.T) {
 		if got := news(t, to); err == nil || got != "" && len(got) != len("file=")+600 {
 			t.Errorf("cut at %d: %.30q, %v", size, got, err)
 		}
+	}
+}
+
+func TestPackLargeDirectory(t *testing.T) {
+	const files = 1030 // more than are listed at once
+	source := t.TempDir()
+	for n := range files {
+		if err := os.WriteFile(filepath.Join(source, strconv.Itoa(n)), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var archive bytes.Buffer
+	err := filecopy.Pack(&archive, source, false, nil)
+	names := map[string]bool{}
+	for entries := tar.NewReader(&archive); err == nil; {
+		var h *tar.Header
+		if h, err = entries.Next(); err == nil {
+			names[h.Name] = true
+		}
+	}
+	if err != io.EOF || len(names) != 1+files {
+		t.Errorf("the archive has %d names: %v", len(names), err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"syscall"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -69,8 +70,14 @@ func (p packer) add(file, name string, info fs.FileInfo) (err error) {
 	return writeHeader(p.out, h)
 }
 
+// open opens what was a file or directory. An instance may have replaced it with a pipe, which
+// would block, or with a terminal, which would become the launcher's controlling one.
+func open(name string) (*os.File, error) {
+	return os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0)
+}
+
 func (p packer) addFile(file string, h *tar.Header) error {
-	content, err := os.OpenFile(file, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may be a pipe by now
+	content, err := open(file)
 	if err != nil {
 		return classified(file, err)
 	}
@@ -90,10 +97,11 @@ func (p packer) addFile(file string, h *tar.Header) error {
 }
 
 func (p packer) addDirectory(directory, name string, h *tar.Header) error {
-	entries, err := os.ReadDir(directory)
+	list, err := open(directory)
 	if err != nil {
 		return classified(directory, err)
 	}
+	defer list.Close()
 	h.Typeflag = tar.TypeDir
 	if err := writeHeader(p.out, h); err != nil {
 		return err
@@ -101,14 +109,33 @@ func (p packer) addDirectory(directory, name string, h *tar.Header) error {
 	if !os.IsPathSeparator(directory[len(directory)-1]) {
 		directory += string(filepath.Separator) // filepath.Join would resolve .. without its links
 	}
+	for {
+		entries, err := list.Readdirnames(namesAtOnce)
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return classified(directory, err)
+		}
+		slices.Sort(entries)
+		if err := p.addEntries(directory, name, entries); err != nil {
+			return err
+		}
+	}
+}
+
+// namesAtOnce bounds the memory for a directory. The entries of a larger one are not in order.
+const namesAtOnce = 1024
+
+func (p packer) addEntries(directory, name string, entries []string) error {
 	for _, entry := range entries {
-		info, err := entry.Info()
+		info, err := os.Lstat(directory + entry)
 		switch {
 		case os.IsNotExist(err): // deleted in the meantime
 		case err != nil:
-			return classified(directory+entry.Name(), err)
+			return classified(directory+entry, err)
 		default:
-			if err := p.add(directory+entry.Name(), path.Join(name, entry.Name()), info); err != nil {
+			if err := p.add(directory+entry, path.Join(name, entry), info); err != nil {
 				return err
 			}
 		}

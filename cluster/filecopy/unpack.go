@@ -21,7 +21,7 @@ func (r *Reader) Unpack(dest string) error {
 	if err != nil {
 		return err
 	}
-	root, err := os.OpenRoot(directory)
+	root, err := os.OpenRoot(strings.TrimSuffix(directory, "/") + "/.") // a pipe in its place must not block
 	if err != nil {
 		return classified(directory, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
@@ -23,15 +24,50 @@ func (l *Launcher) copyFiles(ctx context.Context, d driver.Driver, id string, re
 		Path:       request.Path,
 		FollowLink: request.FollowLink,
 		Extract:    request.Extract,
+		Tenant:     l.tenantOf(id),
 		Scratch:    l.records.path(id),
 		Skipped:    func(name string) { fmt.Fprintf(ends.Errors, "warning: skipped the special file %q\n", name) },
 	}
 	if !request.In {
 		return copier.CopyOut(ctx, id, c, ends.Output)
 	}
-	if err := copier.CopyIn(ctx, id, c, ends.Input); err != nil {
+	input := withIdleTimeout(ends.Input)
+	defer input.Close()
+	if err := copier.CopyIn(ctx, id, c, input); err != nil {
 		return err
 	}
-	_, _ = io.CopyN(io.Discard, ends.Input, maxPadding) // or its writer would get SIGPIPE
+	_, _ = io.CopyN(io.Discard, input, maxPadding) // or its writer would get SIGPIPE
 	return nil
+}
+
+func (l *Launcher) tenantOf(instance string) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if o := l.owners[instance]; o != nil {
+		return o.reported.Tenant
+	}
+	return ""
+}
+
+// idleReader fails when a read has waited for stream.Patience. A stalled upload would otherwise
+// keep its temporary file, or the mounts of its volumes, for ever.
+type idleReader struct {
+	*io.PipeReader
+	w *io.PipeWriter
+}
+
+func withIdleTimeout(input io.Reader) idleReader {
+	r, w := io.Pipe()
+	go func() { // it ends with the stream at the latest
+		_, err := io.Copy(w, input)
+		w.CloseWithError(err)
+	}()
+	return idleReader{r, w}
+}
+
+func (r idleReader) Read(p []byte) (int, error) {
+	defer time.AfterFunc(stream.Patience, func() {
+		r.w.CloseWithError(fmt.Errorf("%w: no data has arrived for %s; copy the files again", cluster.ErrTimeout, stream.Patience))
+	}).Stop()
+	return r.PipeReader.Read(p)
 }

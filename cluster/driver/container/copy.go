@@ -41,7 +41,7 @@ func (d *Driver) CopyOut(ctx context.Context, id string, c driver.Copy, archive 
 			return fmt.Errorf("%w: the source %q is not a directory", cluster.ErrInvalid, c.Path)
 		}
 	}
-	file, err := spool(c.Scratch, func(w io.Writer) error {
+	file, err := d.spools.spool(c, func(w io.Writer) error {
 		ctx, cancel := context.WithTimeout(ctx, loadCall)
 		defer cancel()
 		content, _, err := d.engine.CopyFromContainer(ctx, found.ID, source)
@@ -84,7 +84,7 @@ func (d *Driver) CopyIn(ctx context.Context, id string, c driver.Copy, archive i
 		return err
 	}
 	added := "" // the last new directory; nothing below it exists
-	file, err := spool(c.Scratch, func(w io.Writer) error {
+	file, err := d.spools.spool(c, func(w io.Writer) error {
 		return entries.Rewrite(w, func(h *tar.Header) (keep bool, err error) {
 			h.Uid, h.Gid = user.UID, user.GID
 			if h.Typeflag != tar.TypeDir || strings.HasPrefix(h.Name, added+"/") {

@@ -57,6 +57,7 @@ type Driver struct {
 	meter      cgroup.Meter
 	seen       observedEnds
 	room       room
+	spools     spoolBudget
 }
 
 // New makes the driver of a node. It does not call the engine.

@@ -5,27 +5,30 @@ import (
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/rand"
-	"fmt"
 	"io"
 	"os"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
 // spooled reads a temporary file.
 type spooled struct {
 	io.Reader
-	file *os.File
+	file  *os.File
+	claim *spoolClaim
 }
 
 // Close deletes the file.
-func (s spooled) Close() error { return s.file.Close() }
+func (s spooled) Close() error {
+	defer s.claim.release()
+	return s.file.Close()
+}
 
 // spool returns what fill wrote, from a file without a name. An archive may hold secrets, which
 // must not reach a disk, so the file is encrypted under a key that exists only in memory.
-func spool(directory string, fill func(io.Writer) error) (spooled, error) {
+func (b *spoolBudget) spool(c driver.Copy, fill func(io.Writer) error) (spooled, error) {
 	key := make([]byte, 32)
 	_, _ = rand.Read(key) // it never fails
 	block, err := aes.NewCipher(key)
@@ -34,11 +37,13 @@ func spool(directory string, fill func(io.Writer) error) (spooled, error) {
 	}
 	// The key is used for one file, so the counter may start at zero.
 	stream := func() cipher.Stream { return cipher.NewCTR(block, make([]byte, aes.BlockSize)) }
-	file, err := os.CreateTemp(directory, "copy-")
+	file, err := os.CreateTemp(c.Scratch, "copy-")
 	if err != nil {
 		return spooled{}, err
 	}
-	buffered := bufio.NewWriterSize(cipher.StreamWriter{S: stream(), W: &modest{file: file}}, 256<<10)
+	claim := &spoolClaim{budget: b, tenant: c.Tenant}
+	s := spooled{cipher.StreamReader{S: stream(), R: file}, file, claim}
+	buffered := bufio.NewWriterSize(cipher.StreamWriter{S: stream(), W: budgeted{file, claim}}, 256<<10)
 	if err = os.Remove(file.Name()); err == nil {
 		err = fill(buffered)
 	}
@@ -49,23 +54,25 @@ func spool(directory string, fill func(io.Writer) error) (spooled, error) {
 		_, err = file.Seek(0, io.SeekStart)
 	}
 	if err != nil {
-		file.Close()
+		s.Close()
 		return spooled{}, err
 	}
-	return spooled{cipher.StreamReader{S: stream(), R: file}, file}, nil
+	return s, nil
 }
 
-// modest writes a file that leaves at least as much of its disk free as it takes.
-type modest struct {
-	file *os.File
-	size uint64
+// budgeted writes a file as far as its claim can grow.
+type budgeted struct {
+	file  *os.File
+	claim *spoolClaim
 }
 
-func (m *modest) Write(data []byte) (int, error) {
-	m.size += uint64(len(data))
+func (b budgeted) Write(data []byte) (int, error) {
 	var disk unix.Statfs_t
-	if unix.Fstatfs(int(m.file.Fd()), &disk) == nil && disk.Bavail*uint64(disk.Bsize) < m.size+enoughRoom {
-		return 0, fmt.Errorf("%w: the node's disk has no room for a temporary copy; copy fewer files at a time", cluster.ErrNoCapacity)
+	if err := unix.Fstatfs(int(b.file.Fd()), &disk); err != nil {
+		return 0, err
 	}
-	return m.file.Write(data)
+	if err := b.claim.grow(int64(len(data)), int64(disk.Bavail)*int64(disk.Bsize)); err != nil {
+		return 0, err
+	}
+	return b.file.Write(data)
 }

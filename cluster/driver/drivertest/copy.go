@@ -74,6 +74,12 @@ func copyFiles(s *suite) {
 			s.Errorf("%s has %q, %v; want %q", path, got, err, want)
 		}
 	}
+	if instance.Kind == cluster.KindProcess {
+		links, err := out("/proc/sys/net/ipv4/neigh/.")
+		if err != nil || !strings.Contains(links, "eth0/") || strings.Count(links, "/ ") != len([]string{".", "eth0", "lo"}) {
+			s.Errorf("the copy does not see the instance's links, but %.200q: %v", links, err)
+		}
+	}
 	_, err = out("/tmp/missing")
 	s.refused("copy a missing file", err, cluster.ErrNotFound)
 	s.stop(instance)

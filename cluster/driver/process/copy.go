@@ -33,6 +33,7 @@ func (d *Driver) CopyIn(_ context.Context, id string, c driver.Copy, archive io.
 
 // asProcess calls do on a thread with the process's root directory and file permissions. So the
 // kernel resolves links inside that root, and protects the node's shared files as it does for Exec.
+// The thread ends afterwards. Goroutines that do starts are not confined.
 func (d *Driver) asProcess(id string, do func() error) error {
 	c := d.carrier(id)
 	described, err := c.describe()
@@ -43,7 +44,7 @@ func (d *Driver) asProcess(id string, do func() error) error {
 		return driver.Classify(err)
 	}
 	netns.OnThreadOfItsOwn(func() {
-		if err = c.enterRoot(described); err == nil {
+		if err = c.enterRoot(described, netns.Path(d.Group(id))); err == nil {
 			err = takePermissions(described)
 		}
 		if err = cluster.Wrap(err, "open the files of instance %s", id); err == nil {
@@ -53,24 +54,39 @@ func (d *Driver) asProcess(id string, do func() error) error {
 	return driver.Classify(err)
 }
 
-// enterRoot changes the root directory of this thread.
-func (c carrier) enterRoot(described description) error {
+// enterRoot changes the root directory of this thread. network is the process's namespace.
+func (c carrier) enterRoot(described description, network string) error {
 	if err := unix.Unshare(unix.CLONE_FS); err != nil {
 		return err
 	}
 	unix.Umask(0)
 	root, err := c.runningRoot()
-	if root == nil && err == nil {
+	running := root != nil
+	if !running && err == nil {
 		root, err = c.stoppedRoot(described)
 	}
 	if err != nil {
 		return err
 	}
 	defer root.Close()
+	if running { // /proc/sys/net shows the namespace of its reader, and the node's has other tenants' links
+		if err := joinNetwork(network); err != nil {
+			return err
+		}
+	}
 	if err := root.Chdir(); err != nil {
 		return err
 	}
 	return unix.Chroot(".")
+}
+
+func joinNetwork(path string) error {
+	namespace, err := netns.Open(path)
+	if err != nil {
+		return err
+	}
+	defer namespace.Close()
+	return unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET)
 }
 
 // runningRoot opens the root directory of the process, with its mounts; nil if it does not run.
