@@ -83,7 +83,7 @@ func TestPortForward(t *testing.T) {
 func TestByLabel(t *testing.T) {
 	startCluster(t)
 	works(t, "create", "instance", "idle", "--name", "front", "--instances", "2", "--label", "tier=front", "--wait")
-	for _, verb := range []string{"start", "stop", "restart", "delete"} {
+	for _, verb := range []string{"start", "stop", "restart"} {
 		for _, args := range [][]string{{}, {"--label", ""}, {"--label", "tier"}, {"--label", "=front"}, {"--label", "tier=front", "web"}, {"--label", "tier=back", "--label", "tier=front"}} {
 			refuses(t, 2, append([]string{verb, "instance"}, args...))
 		}
@@ -92,7 +92,8 @@ func TestByLabel(t *testing.T) {
 	if out := works(t, "stop", "instance", "--label", "tier=front", "--wait", "-f", "{{.name}} {{.state}}"); out != "front-1 stopped\nfront-2 stopped\n" {
 		t.Errorf("stopped %q", out)
 	}
-	works(t, "delete", "instance", "--label", "tier=front", "--wait")
+	refuses(t, 2, []string{"delete", "instance", "--label", "tier=front"}, "needs --all")
+	works(t, "delete", "instance", "--all", "--label", "tier=front", "--wait")
 	if out := works(t, "list", "instances", "-f", "{{.name}} {{.state}}"); out != "web active\n" {
 		t.Errorf("left %q", out)
 	}
@@ -165,4 +166,24 @@ func TestServiceInPlaceOfAnInstance(t *testing.T) {
 	if out := works(t, "logs", "shop", "--since", "2999-01-01"); out != "" {
 		t.Errorf("lines of the future: %q", out)
 	}
+}
+
+func TestFollowMoreLogsThanStreams(t *testing.T) {
+	a := apiservertest.NewCluster(t)
+	become(t, a)
+	works(t, "create", "workload", file(t, "name: small\nkind: container\nimage: busybox\nrequirements: {vcpus: 0.01, memory_mib: 6}\n"))
+	blue, count := a.Client(a.Tenant(apiservertest.Blue)), 1
+	scale := func() {
+		if _, err := blue.PutService(t.Context(), "shop", api.PutService{Workload: "small", Count: &count}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	scale()
+	until := inBackground(t, "logs", "shop", "--follow")
+	seen := map[string]bool{strings.Fields(until("started"))[0]: true}
+	count = controller.MaxStreams + 2
+	for scale(); len(seen) < count; {
+		seen[strings.Fields(until("started"))[0]] = true
+	}
+	works(t, "exec", "shop-1", "hello") // streams are left for other commands
 }

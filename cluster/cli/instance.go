@@ -172,12 +172,11 @@ func (s *session) deleteInstance() *cli.Command {
 	allFlag := &cli.BoolFlag{Name: "all", Destination: &all, Usage: "delete all instances of the tenant that match the filters"}
 	return &cli.Command{
 		Name: "instance", Aliases: []string{"instances"}, ArgsUsage: "[INSTANCE…]", Usage: "Delete instances and their ephemeral volumes",
-		UsageText:    "  ciao delete instance web-1 web-2 --wait\n  ciao delete instance --label tier=front\n  ciao delete instance --all --state failed",
+		UsageText:    "  ciao delete instance web-1 web-2 --wait\n  ciao delete instance --all --label tier=front\n  ciao delete instance --all --state failed",
 		BashComplete: s.completeAll(instances),
 		Flags:        slices.Concat(wait.flags(), []cli.Flag{allFlag}, filters),
 		Action: func(run *cli.Context) error {
-			byLabel := !all && len(filter.Labels) > 0
-			if err := checkDeleteFilters(run, filters, map[string][]string{"label": filter.Labels, "search": words}, all || byLabel); err != nil {
+			if err := checkDeleteFilters(run, filters, map[string][]string{"label": filter.Labels, "search": words}, all); err != nil {
 				return err
 			}
 			return s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
@@ -185,13 +184,8 @@ func (s *session) deleteInstance() *cli.Command {
 				var count int
 				var problem error
 				switch {
-				case (all || byLabel) == (len(args) > 0):
-					return terminal.Usage("name the instances to delete, or use --all or --label")
-				case byLabel:
-					if _, err := labelled(ctx, c, filter, strings.Join(words, " "), streams); err != nil {
-						return err
-					}
-					fallthrough
+				case all == (len(args) > 0):
+					return terminal.Usage("name the instances to delete, or use --all")
 				case all:
 					count, deleting, problem = deleteMatching(ctx, c, filter, strings.Join(words, " "), wait.wait)
 				default:
@@ -210,8 +204,8 @@ func (s *session) deleteInstance() *cli.Command {
 	}
 }
 
-// checkDeleteFilters refuses a filter without --all or --label, and an empty one: an unset shell
-// variable must not widen a deletion to all instances.
+// checkDeleteFilters refuses a filter without --all, and an empty one: an unset shell variable, in
+// place of a name or of a filter's value, must not widen a deletion.
 func checkDeleteFilters(run *cli.Context, filters []cli.Flag, repeated map[string][]string, all bool) error {
 	for _, flag := range filters {
 		name := flag.Names()[0]

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 func watchFlag(watch *bool) cli.Flag {
@@ -198,7 +200,9 @@ func watchInstances(ctx context.Context, c *client.Client, p *watchPrinter[api.I
 				break
 			}
 		}
-		err = cmp.Or(err, ctx.Err())
+		if err = cmp.Or(err, ctx.Err()); errors.Is(err, cluster.ErrUnavailable) {
+			_ = wait.Sleep(ctx, time.Second) // the controller may watch, and still be unable to list
+		}
 	}
 	return endOfWatch(err)
 }

@@ -104,5 +104,5 @@ func logsOfSeveral(ctx context.Context, c *client.Client, several []api.Instance
 // temporary reports whether an error depends on the present state of an instance or the cluster.
 func temporary(err error) bool {
 	return errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrTimeout) ||
-		errors.Is(err, cluster.ErrConflict) || errors.Is(err, cluster.ErrNotFound)
+		errors.Is(err, cluster.ErrConflict) || errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrOverQuota)
 }

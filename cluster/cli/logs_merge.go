@@ -1,7 +1,7 @@
 package cli
 
 import (
-	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -21,10 +22,12 @@ import (
 )
 
 const (
-	logReaders = 8 // logs that are read at the same time before following
-	// New lines wait at least this long for earlier ones, unless there are mergeLines.
+	// Two commands together stay within the streams that a tenant may have open.
+	logReaders   = 8  // logs that are read to their present end at the same time
+	logFollowers = 24 // logs that are followed; the others are polled
+
+	// New lines wait at least this long for earlier ones, unless there are mergeBytes.
 	mergeWindow = 300 * time.Millisecond
-	mergeLines  = 10_000
 	logRetry    = time.Second // before the log of an instance that should be running is read again
 	lastRetries = 5           // of an unreachable log that will not grow
 )
@@ -37,18 +40,10 @@ type merger struct {
 	streams terminal.Streams
 	readers map[string]*logReader // by instance id
 
-	mu      sync.Mutex
-	pending []mergedLine
-	due     time.Time // of the newest line that was pending at the last flush
-	live    bool      // the earlier lines have been printed
-	width   int       // of the longest name
-	failure error     // of writing
-}
-
-type mergedLine struct {
-	client.LogLine
-	name  string
-	order time.Time // never before that of the instance's previous line
+	lines              lineSorter
+	following, polling *semaphore.Weighted
+	width              atomic.Int64 // of the longest name
+	warning            sync.Mutex   // guards streams.Err
 }
 
 // logReader reads the log of one instance.
@@ -56,7 +51,7 @@ type logReader struct {
 	cursor   client.LogCursor
 	instance atomic.Pointer[api.Instance]
 	changed  chan struct{} // closed when the instance is gone or will not start again
-	order    time.Time
+	order    int64         // of its last line
 }
 
 func mergeLogs(ctx context.Context, c *client.Client, sources []target, logs client.Logs, streams terminal.Streams) error {
@@ -65,12 +60,16 @@ func mergeLogs(ctx context.Context, c *client.Client, sources []target, logs cli
 			return fmt.Errorf("%w: job %s has not run yet; `ciao start job %[2]s` runs it", cluster.ErrConflict, source.job.Name)
 		}
 	}
-	m := &merger{client: c, sources: sources, logs: logs, streams: streams, readers: map[string]*logReader{}}
+	m := &merger{
+		client: c, sources: sources, logs: logs, streams: streams, readers: map[string]*logReader{},
+		lines: lineSorter{out: streams.Out, limit: mergeBytes}, following: semaphore.NewWeighted(logFollowers), polling: semaphore.NewWeighted(logReaders),
+	}
 	members, _, err := m.members(ctx)
 	if err != nil {
 		return err
 	}
-	if err := also(m.readEarlier(ctx, members), m.flush(true)); err != nil || !logs.Follow {
+	problem := m.readEarlier(ctx, members)
+	if err := cmp.Or(m.lines.printEarlier(ctx), problem); err != nil || !logs.Follow {
 		return err
 	}
 	return m.follow(ctx)
@@ -90,6 +89,9 @@ func (m *merger) members(ctx context.Context) (all []api.Instance, over bool, er
 			}
 		}
 	}
+	for _, member := range all {
+		m.width.Store(max(m.width.Load(), int64(len(member.Name))))
+	}
 	slices.SortFunc(all, nouns.ByName(instances.Name))
 	return all, over, nil
 }
@@ -98,9 +100,6 @@ func (m *merger) add(instance api.Instance, tail int) *logReader {
 	r := &logReader{cursor: client.LogCursor{Instance: instance.ID, Tail: tail, Since: m.logs.Since}, changed: make(chan struct{}, 1)}
 	r.instance.Store(&instance)
 	m.readers[instance.ID] = r
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.width = max(m.width, len(instance.Name))
 	return r
 }
 
@@ -131,45 +130,38 @@ func (m *merger) readEarlier(ctx context.Context, members []api.Instance) (probl
 	return problem
 }
 
+// read passes the new lines of a log to the sorter.
 func (m *merger) read(ctx context.Context, r *logReader, mode client.LogMode) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	name := r.instance.Load().Name
 	return r.cursor.Read(ctx, m.client, mode, func(line client.LogLine) {
-		if line.Time.After(r.order) {
-			r.order = line.Time
-		}
-		m.mu.Lock()
-		m.pending = append(m.pending, mergedLine{line, name, r.order})
-		full := m.live && len(m.pending) >= mergeLines
-		m.mu.Unlock()
-		if full {
-			_ = m.flush(true) // the next periodic one returns the error
-		}
-	})
-}
-
-// flush prints the pending lines: all, or those that are due. A slow output makes the readers wait.
-func (m *merger) flush(all bool) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	slices.SortStableFunc(m.pending, func(a, b mergedLine) int { return a.order.Compare(b.order) })
-	out := bufio.NewWriter(m.streams.Out)
-	var later []mergedLine
-	for i, line := range m.pending {
-		if !all && line.order.After(m.due) {
-			later, m.due = m.pending[i:], m.pending[len(m.pending)-1].order
-			break
-		}
+		r.order = max(r.order, line.Time.UnixNano())
 		stamp := ""
 		if m.logs.Timestamps {
 			stamp = line.Time.Format(stream.Timestamp)
 		}
-		fmt.Fprintf(out, "%-*s | %s%s\n", m.width, line.name, stamp, line.Text)
+		if m.lines.add(mergedLine{r.order, fmt.Sprintf("%-*s | %s%s\n", int(m.width.Load()), name, stamp, line.Text)}) != nil {
+			cancel() // the next print returns the error
+		}
+	})
+}
+
+// readNew follows a running instance's log if a stream is free. Otherwise it waits for its turn,
+// and reads what has been printed so far.
+func (m *merger) readNew(ctx context.Context, r *logReader, running bool) error {
+	if running && m.following.TryAcquire(1) {
+		defer m.following.Release(1)
+		return m.read(ctx, r, client.FollowLog)
 	}
-	m.pending, m.live = later, true
-	if m.failure == nil {
-		m.failure = out.Flush()
+	if err := m.polling.Acquire(ctx, 1); err != nil {
+		return err
 	}
-	return m.failure
+	defer m.polling.Release(1)
+	if running {
+		return m.read(ctx, r, client.FinishedLines)
+	}
+	return m.read(ctx, r, client.WholeLog)
 }
 
 // follow prints new lines until all sources are over.
@@ -181,7 +173,7 @@ func (m *merger) follow(ctx context.Context) error {
 		for tick := time.Tick(mergeWindow); ctx.Err() == nil; {
 			select {
 			case <-tick:
-				if err := m.flush(false); err != nil {
+				if err := m.lines.printDue(false); err != nil {
 					cancel(err)
 				}
 			case <-ctx.Done():
@@ -213,7 +205,7 @@ func (m *merger) follow(ctx context.Context) error {
 	err = context.Cause(ctx)
 	cancel(nil)
 	printer.Wait()
-	if failure := m.flush(true); err == nil {
+	if failure := m.lines.printDue(true); err == nil {
 		return failure
 	}
 	return err
@@ -248,7 +240,7 @@ func (m *merger) followOne(ctx context.Context, r *logReader) error {
 		instance := *r.instance.Load()
 		var err error
 		if instance.Node != "" && instance.State != cluster.Pending && instance.State != cluster.Scheduled {
-			err = m.read(ctx, r, client.FollowLog)
+			err = m.readNew(ctx, r, more && printing(instance))
 		}
 		unreachable := temporary(err) && !errors.Is(err, cluster.ErrNotFound)
 		if failures++; !unreachable {
@@ -262,9 +254,9 @@ func (m *merger) followOne(ctx context.Context, r *logReader) error {
 		case !more && !unreachable:
 			return nil
 		case failures == lastRetries && more:
-			m.mu.Lock()
+			m.warning.Lock()
 			fmt.Fprintf(m.streams.Err, "warning: waiting for the log of %s: %s\n", instance.Name, terminal.Printable(err.Error()))
-			m.mu.Unlock()
+			m.warning.Unlock()
 		}
 		var retry <-chan time.Time
 		if unreachable || printing(instance) {

@@ -18,7 +18,7 @@ func (s *session) byLabel(verb, usage string, flags []cli.Flag, do action) *cli.
 	flag := terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "all instances with the label `KEY=VALUE`; may be repeated"}, &labels)
 	command := s.each(verb, usage, append(flags, flag), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {
 		if len(labels) > 0 {
-			if args, err = labelled(ctx, c, client.InstanceFilter{Labels: labels}, "", streams); err != nil {
+			if args, err = labelled(ctx, c, labels, streams); err != nil {
 				return err
 			}
 		}
@@ -40,23 +40,20 @@ func (s *session) byLabel(verb, usage string, flags []cli.Flag, do action) *cli.
 	return command
 }
 
-// labelled returns the ids of the instances that a filter with labels selects. To select none is an
+// labelled returns the ids of the instances that have all the labels. To select none is an
 // error, as is to select those of several tenants.
-func labelled(ctx context.Context, c *client.Client, filter client.InstanceFilter, search string, streams terminal.Streams) (ids []string, err error) {
-	wanted, err := parseLabels(filter.Labels)
+func labelled(ctx context.Context, c *client.Client, labels []string, streams terminal.Streams) (ids []string, err error) {
+	wanted, err := parseLabels(labels)
 	if err != nil {
 		return nil, err
 	}
-	for _, label := range filter.Labels {
+	for _, label := range labels {
 		if key, value, _ := strings.Cut(label, "="); wanted[key] != value {
 			return nil, terminal.Usage("--label gives %q two values, and no instance can have both; run the command once for each", key)
 		}
 	}
-	noteSelectors(streams.Err, filter.Labels)
-	if err := resolveFilter(ctx, c, &filter); err != nil {
-		return nil, err
-	}
-	found, err := findInstances(ctx, c, filter, client.Query{Search: search})
+	noteSelectors(streams.Err, labels)
+	found, err := findInstances(ctx, c, client.InstanceFilter{Labels: labels}, client.Query{})
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +68,7 @@ func labelled(ctx context.Context, c *client.Client, filter client.InstanceFilte
 		ids, tenant = append(ids, instance.ID), instance.Tenant
 	}
 	if len(ids) == 0 {
-		return nil, fmt.Errorf("%w: no instance matches --label %s; `ciao show instance NAME` shows an instance's labels", cluster.ErrNotFound, strings.Join(filter.Labels, " --label "))
+		return nil, fmt.Errorf("%w: no instance matches --label %s; `ciao show instance NAME` shows an instance's labels", cluster.ErrNotFound, strings.Join(labels, " --label "))
 	}
 	return ids, nil
 }
