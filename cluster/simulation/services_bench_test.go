@@ -18,6 +18,9 @@ import (
 // BenchmarkServices runs services of 10 instances. It measures the time from the PUT of one changed
 // image to the update's first step, and the CPU that the whole idle simulation uses, with its
 // nodes' reports and its CNCIs' probes. It also counts the store's commits while it is idle.
+//
+// Each tenant's instances are packed. Spread out, every subnet would reach all 200 simulated nodes,
+// and their work on its paths would take most of the run's CPU time.
 func BenchmarkServices(b *testing.B) {
 	for _, services := range []int{10, 1000} {
 		b.Run(fmt.Sprint("services=", services), func(b *testing.B) { benchmarkServices(b, services) })
@@ -56,7 +59,7 @@ func benchmarkServices(b *testing.B, services int) {
 
 	put := func(c *client.Client, n int, image string) {
 		name := fmt.Sprint("app", n)
-		needs := api.Requirements{VCPUs: float64(size.CPU) / float64(cluster.VCPU), MemoryMiB: size.MemoryMiB}
+		needs := api.Requirements{VCPUs: float64(size.CPU) / float64(cluster.VCPU), MemoryMiB: size.MemoryMiB, Placement: "pack"}
 		recipe := api.CreateWorkload{Name: name, Kind: cluster.KindContainer, Image: image, Requirements: needs}
 		_, err := c.PutService(ctx, name, api.PutService{Workload: name, Recipe: &recipe, Count: new(count), Update: cluster.UpdatePolicy{Stable: new(cluster.Duration)}})
 		must(err)
@@ -75,7 +78,7 @@ func benchmarkServices(b *testing.B, services int) {
 		return true
 	}
 	for n := range services {
-		put(operator.ForTenant(tenants[n%len(tenants)]), n, "app:1")
+		put(operator.ForTenant(tenants[n*len(tenants)/services]), n, "app:1")
 	}
 	until(100*time.Millisecond, complete)
 
