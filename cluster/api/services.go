@@ -30,7 +30,7 @@ type Service struct {
 	Previous    uint64               `json:"previous_revision,omitempty" doc:"number of the revision that a rollback returns to"`
 	Rollout     cluster.RolloutState `json:"rollout" doc:"state of its last update: updating, paused, rolling-back, rolled-back, complete or failed"`
 	Update      cluster.UpdatePolicy `json:"update" doc:"with its defaults"`
-	OnLost      cluster.LostPolicy   `json:"on_lost" doc:"replace or wait: what it does about instances on a missing node"`
+	OnLost      cluster.LostPolicy   `json:"on_lost,omitempty" doc:"replace or wait: what it does about instances on a missing node; absent if the workload and its data decide"`
 	Created     time.Time            `json:"created"`
 }
 

@@ -54,8 +54,8 @@ func (s *Server) putJob(ctx context.Context, in *putJob) (applied api.Applied, e
 		case missing != nil && (len(in.match()) > 0 || cluster.ValidID(in.Ref)):
 			return missing
 		case missing != nil:
-		case in.IfNoneMatch != "":
-			return cluster.NameTaken("job", old.Name, "choose another, or change it with `ciao update job`")
+		case in.IfNoneMatch != "" && !old.Deleting:
+			return state.Final(cluster.NameTaken("job", old.Name, "choose another, or change it with `ciao update job`"))
 		}
 		if err := controller.CheckMatch("job", in.Ref, old, in.match()); err != nil {
 			return err

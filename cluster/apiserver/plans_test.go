@@ -41,6 +41,29 @@ func TestPlanPrunes(t *testing.T) {
 	}
 }
 
+func TestPlanKeepsTheWorkloadsOfOthers(t *testing.T) {
+	a := apiservertest.New(t)
+	ctx, owner := t.Context(), a.Client(a.Tenant(apiservertest.Blue))
+	sure(owner.CreateWorkload(ctx, sleeper("unused")))(t)
+	sure(owner.CreateWorkload(ctx, sleeper("plain")))(t)
+	sure(owner.CreateInstances(ctx, api.CreateInstances{Workload: "plain", Name: "mine"}))(t)
+	sure(owner.PutService(ctx, "blog", api.PutService{Workload: "theirs", Recipe: new(sleeper("theirs")), Project: "blog"}))(t)
+	sure(owner.PutService(ctx, "shop", api.PutService{Workload: "shared", Recipe: new(sleeper("shared")), Project: "shop"}))(t)
+	sure(owner.PutService(ctx, "guest", api.PutService{Workload: "shared", Project: "blog"}))(t)
+	for workload, user := range map[string]string{"unused": "", "shared": "", "plain": "instance mine", "theirs": "service blog"} {
+		recipe := sleeper(workload)
+		recipe.Description = "edited"
+		request := api.PlanRequest{Recipes: []api.CreateWorkload{recipe}, Services: []api.PlannedService{{Name: "new", PutService: api.PutService{Workload: workload, Project: "shop"}}}}
+		if got := sure(owner.Plan(ctx, request))(t).Refusals; (len(got) > 0) != (user != "") || user != "" && !strings.Contains(got[0].Problem.Detail, user) {
+			t.Errorf("editing workload %s: %+v", workload, got)
+		}
+		request.TakeOver = true
+		if got := sure(owner.Plan(ctx, request))(t).Refusals; len(got) > 0 {
+			t.Errorf("taking over workload %s: %+v", workload, got)
+		}
+	}
+}
+
 // BenchmarkPlan plans a manifest of 1,000 services, each with its own workload. They have no
 // project, because one subnet cannot hold their 10,000 instances.
 func BenchmarkPlan(b *testing.B) {

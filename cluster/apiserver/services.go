@@ -76,7 +76,7 @@ func (s *Server) putService(ctx context.Context, in *putService) (applied api.Ap
 		case missing != nil && (len(in.match()) > 0 || cluster.ValidID(in.Ref)):
 			return missing
 		case missing == nil && in.IfNoneMatch != "" && !old.Deleting:
-			return cluster.NameTaken("service", old.Name, "choose another, or change it with `ciao apply`")
+			return state.Final(cluster.NameTaken("service", old.Name, "choose another, or change it with `ciao apply`"))
 		}
 		if err := controller.CheckMatch("service", in.Ref, old, in.match()); err != nil {
 			return err
@@ -180,7 +180,7 @@ func (s *Server) serviceOf(row cluster.Service) api.Service {
 		Revision:    row.Current.Number,
 		Rollout:     row.Rollout.State,
 		Update:      row.Policy(),
-		OnLost:      row.Lost(),
+		OnLost:      row.Spec.OnLost,
 		Created:     row.Created,
 	}
 	if row.Previous != nil {

@@ -33,7 +33,7 @@ func (c *Controller) afterDeletions(ctx context.Context, scope string, change fu
 	}
 	waiting, cancel := context.WithTimeout(ctx, leavingWait)
 	defer cancel()
-	options := store.WatchOptions{Tables: []string{state.Instances.Name(), state.Volumes.Name(), state.Jobs.Name()}, Owners: state.Owners(scope)}
+	options := store.WatchOptions{Tables: []string{state.Instances.Name(), state.Volumes.Name(), state.Services.Name(), state.Jobs.Name()}, Owners: state.Owners(scope)}
 	for commit := range c.store.Watch(waiting, options) {
 		if !commit.Resync && !anyLeft(commit, scope) {
 			continue
@@ -47,24 +47,21 @@ func (c *Controller) afterDeletions(ctx context.Context, scope string, change fu
 
 // mayPass reports whether a deletion may be the reason of a refusal.
 func mayPass(err error) bool {
-	return !errors.Is(err, ErrChanged) &&
+	return !errors.Is(err, ErrChanged) && !state.IsFinal(err) &&
 		(errors.Is(err, cluster.ErrExists) || errors.Is(err, cluster.ErrConflict) || errors.Is(err, cluster.ErrOverQuota))
 }
 
 // anyLeaving reports whether something in a scope is being deleted.
 func anyLeaving(r store.Reader, scope string) bool {
-	for instance := range scoped(r, state.Instances, scope) {
-		if instance.State == cluster.Deleting {
-			return true
-		}
-	}
-	for job := range scoped(r, state.Jobs, scope) {
-		if job.Deleting {
-			return true
-		}
-	}
-	for volume := range scoped(r, state.Volumes, scope) {
-		if volume.State == cluster.VolumeDeleting {
+	return anyRow(r, state.Services, scope, func(s cluster.Service) bool { return s.Deleting }) ||
+		anyRow(r, state.Jobs, scope, func(j cluster.Job) bool { return j.Deleting }) ||
+		anyRow(r, state.Instances, scope, func(i cluster.Instance) bool { return i.State == cluster.Deleting }) ||
+		anyRow(r, state.Volumes, scope, func(v cluster.Volume) bool { return v.State == cluster.VolumeDeleting })
+}
+
+func anyRow[T any](r store.Reader, table *state.Owned[T], scope string, holds func(T) bool) bool {
+	for row := range scoped(r, table, scope) {
+		if holds(row) {
 			return true
 		}
 	}
@@ -73,18 +70,13 @@ func anyLeaving(r store.Reader, scope string) bool {
 
 // anyLeft reports whether a commit removed something in a scope.
 func anyLeft(commit store.Commit, scope string) bool {
-	for row := range state.Instances.Changes(commit) {
-		if row.Deleted && (scope == Operator || row.Old.Tenant == scope) {
-			return true
-		}
-	}
-	for row := range state.Jobs.Changes(commit) {
-		if row.Deleted && (scope == Operator || row.Old.Tenant == scope) {
-			return true
-		}
-	}
-	for row := range state.Volumes.Changes(commit) {
-		if row.Deleted && (scope == Operator || row.Old.Tenant == scope) {
+	return removes(commit, state.Instances, scope) || removes(commit, state.Volumes, scope) ||
+		removes(commit, state.Services, scope) || removes(commit, state.Jobs, scope)
+}
+
+func removes[T any](commit store.Commit, table *state.Owned[T], scope string) bool {
+	for row := range table.Changes(commit) {
+		if row.Deleted && (scope == Operator || table.Meta(row.Old).Tenant == scope) {
 			return true
 		}
 	}

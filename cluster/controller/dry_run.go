@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -66,8 +67,9 @@ func (c *Controller) try(ctx context.Context, tenant string, others int, instanc
 	err := c.afterDeletions(ctx, tenant, func(tx store.Tx) error {
 		t = trial{DryRun: state.DryRun{Tx: tx}, c: c, ctx: ctx, tenant: tenant}
 		steps(&t)
-		if len(t.refusals) > 0 {
-			return t.refusals[0].Err // it may pass when a deletion has finished
+		if len(t.refusals) > 0 { // waiting for deletions helps only if they may lift every refusal
+			at := slices.IndexFunc(t.refusals, func(r Refusal) bool { return !mayPass(r.Err) })
+			return t.refusals[max(at, 0)].Err
 		}
 		return cmp.Or(context.Cause(ctx), errDiscard)
 	})

@@ -3,7 +3,6 @@ package controller
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"iter"
 	"slices"
 
@@ -20,7 +19,7 @@ type PlanRequest struct {
 	Instances          []InstanceRequest
 
 	Force    bool // pruning may discard local data
-	TakeOver bool // services and jobs may leave their project
+	TakeOver bool // services and jobs may leave their project, and recipes replace the workloads of others
 }
 
 // PlannedPut creates or changes a service or job.
@@ -50,6 +49,7 @@ func (c *Controller) Plan(ctx context.Context, tenant string, request PlanReques
 	plan.Refusals, err = c.try(ctx, tenant, others, request.Instances, func(t *trial) {
 		plan = Plan{}
 		p := planning{trial: t, request: request, plan: &plan}
+		p.noteWorkloads()
 		p.prune()
 		t.createWorkloads(request.Workloads)
 		t.each(RefusedRecipe, len(request.Recipes), p.putRecipe)
@@ -65,6 +65,44 @@ type planning struct {
 	*trial
 	request PlanRequest
 	plan    *Plan
+
+	own     map[string]bool   // ids of the workloads that the manifest's services and jobs run
+	foreign map[string]string // by workload id, a service or job of another project that runs it
+}
+
+// noteWorkloads records who runs each workload before anything changes.
+func (p *planning) noteWorkloads() {
+	p.own, p.foreign = map[string]bool{}, map[string]string{}
+	listed, projects := p.request.listed(), map[string]bool{p.request.Prune: true}
+	for _, put := range slices.Concat(p.request.Services, p.request.Jobs) {
+		projects[put.Project] = true
+	}
+	note := func(owner, project, workload string) {
+		switch {
+		case listed[owner], project != "" && projects[project]:
+			p.own[workload] = true
+		case project != "":
+			p.foreign[workload] = owner + " of the manifest named " + project
+		}
+	}
+	for s := range state.Services.By(p.Tx, state.ByTenant, p.tenant) {
+		note("service "+s.Name, s.Spec.Project, s.Current.Workload)
+	}
+	for j := range state.Jobs.By(p.Tx, state.ByTenant, p.tenant) {
+		note("job "+j.Name, j.Spec.Project, j.Recipe.Workload)
+	}
+}
+
+// listed has the services and jobs of a request, as "service NAME" and "job NAME".
+func (r PlanRequest) listed() map[string]bool {
+	listed := map[string]bool{}
+	for _, put := range r.Services {
+		listed["service "+put.Name] = true
+	}
+	for _, put := range r.Jobs {
+		listed["job "+put.Name] = true
+	}
+	return listed
 }
 
 func serviceStep(s cluster.Service) Step {
@@ -79,13 +117,7 @@ func (p planning) prune() {
 	if p.request.Prune == "" {
 		return
 	}
-	listed := map[string]bool{}
-	for _, put := range p.request.Services {
-		listed["service "+put.Name] = true
-	}
-	for _, put := range p.request.Jobs {
-		listed["job "+put.Name] = true
-	}
+	listed := p.request.listed()
 	for _, s := range slices.Collect(state.Services.By(p.Tx, state.ByTenant, p.tenant)) {
 		if s.Spec.Project == p.request.Prune && !listed["service "+s.Name] && p.goesOn() {
 			p.remove(serviceStep(s), state.Instances.By(p.Tx, state.ByService, s.ID))
@@ -104,8 +136,8 @@ func (p planning) remove(step Step, instances iter.Seq[cluster.Instance]) {
 	p.plan.Pruned = append(p.plan.Pruned, step)
 	for i := range instances {
 		if data := state.DataOutsideVolumes(i); data != "" && !p.request.Force {
-			p.note(Refusal{List: RefusedPruning, Err: fmt.Errorf(
-				"%w: pruning %s %s would discard the %s of instance %s; use --force to allow that", cluster.ErrConflict, step.Kind, step.Name, data, i.Name)})
+			p.note(Refusal{List: RefusedPruning, Err: state.Conflictf(
+				"pruning %s %s would discard the %s of instance %s; use --force to allow that", step.Kind, step.Name, data, i.Name)})
 			return
 		}
 	}
@@ -113,10 +145,29 @@ func (p planning) remove(step Step, instances iter.Seq[cluster.Instance]) {
 
 func (p planning) putRecipe(n int) error {
 	workload, err := p.c.NewWorkload(p.tenant, p.request.Recipes[n])
-	if err == nil {
-		_, err = p.c.site.RecipeOf(p.Tx, p.tenant, workload.Name, &workload)
+	if err != nil {
+		return err
 	}
+	if user := p.overwrites(workload); user != "" && !p.request.TakeOver {
+		return state.Conflictf("workload %s exists with other values, and %s uses it; give this one another name, or use --take-over to replace it", workload.Name, user)
+	}
+	_, err = p.c.site.RecipeOf(p.Tx, p.tenant, workload.Name, &workload)
 	return err
+}
+
+// overwrites names a user of the workload that a recipe would change, if only others than the
+// manifest's services and jobs use it.
+func (p planning) overwrites(recipe cluster.Workload) string {
+	old, err := state.Workloads.Find(p.Tx, p.tenant, recipe.Name)
+	if err != nil || old.Tenant != p.tenant || p.own[old.ID] || len(state.Differences(old.Spec, recipe.Spec)) == 0 {
+		return ""
+	}
+	for i := range state.Instances.By(p.Tx, state.ByWorkload, old.ID) {
+		if i.Service == "" && i.Job == "" && i.Desired != cluster.WantDeleted {
+			return "instance " + i.Name
+		}
+	}
+	return p.foreign[old.ID]
 }
 
 func (p planning) putService(n int) error {
@@ -151,8 +202,8 @@ func (p planning) putJob(n int) error {
 
 func (p planning) put(old Step, put PlannedPut) (changed bool, err error) {
 	if old.Project != "" && old.Project != put.Project && !p.request.TakeOver {
-		return false, fmt.Errorf("%w: %s %s belongs to the manifest named %s; give this one another name, or use --take-over",
-			cluster.ErrConflict, old.Kind, old.Name, old.Project)
+		return false, state.Conflictf("%s %s belongs to the manifest named %s; give this one another name, or use --take-over",
+			old.Kind, old.Name, old.Project)
 	}
 	return put.Put(p.Tx)
 }

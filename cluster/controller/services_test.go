@@ -53,6 +53,26 @@ func passProbes(tx store.Tx) error {
 	return nil
 }
 
+// A request waits for a service that is being deleted, unless that cannot help it.
+func TestPutRightAfterDelete(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.fake.with(func() { w.fake.pace = 25 * time.Millisecond })
+		w.services = true
+		w.restart()
+		w.rollOut(containerSpec(), func() {})
+		old, _ := state.Services.Find(w.db.Latest(), w.tenant.ID, "shop")
+		if err := w.c.Transact(w.ctx, w.tenant.ID, func(tx store.Tx) error { return service.Delete(tx, new(old)) }); err != nil {
+			t.Fatal(err)
+		}
+		begun := time.Now()
+		err := w.c.Transact(w.ctx, w.tenant.ID, func(tx store.Tx) error { return service.RollBack(tx, w.c.site, new(old), false) })
+		if waited := time.Since(begun); err == nil || waited > 0 {
+			t.Errorf("a rollback without a previous revision: %v after %s", err, waited)
+		}
+		w.rollOut(containerSpec(), func() {})
+	})
+}
+
 func TestUpdateSurvivesAFaultAtEveryStep(t *testing.T) {
 	faults := map[string]func(w *world, node string){
 		"controller": func(w *world, _ string) { w.restart() },

@@ -57,7 +57,7 @@ func pullAgain(r store.Reader, next *cluster.Revision) (err error) {
 		return err
 	}
 	if next.Spec.Pull == cluster.PullNever {
-		return fmt.Errorf("%w: its workload has pull: never; remove that, or restart it without --pull", cluster.ErrConflict)
+		return state.Conflictf("its workload has pull: never; remove that, or restart it without --pull")
 	}
 	next.Pulls = next.Restarts
 	return nil
@@ -75,9 +75,9 @@ func RollBack(tx store.Tx, site state.Site, s *cluster.Service, force bool) erro
 		_, err := save(tx, site, old, s, force)
 		return err
 	case s.Rollout.Back && s.Rollout.State != cluster.RolloutRolledBack:
-		return fmt.Errorf("%w: it is already rolling back to revision %d; resume that if it has stopped, or apply another workload", cluster.ErrConflict, s.Current.Number)
+		return state.Conflictf("it is already rolling back to revision %d; resume that if it has stopped, or apply another workload", s.Current.Number)
 	case s.Previous == nil:
-		return fmt.Errorf("%w: it has no good revision before revision %d; apply another workload instead", cluster.ErrConflict, s.Current.Number)
+		return state.Conflictf("it has no good revision before revision %d; apply another workload instead", s.Current.Number)
 	}
 	secrets, err := state.SecretVersions(tx, s.Tenant, s.Previous.Spec.Secrets)
 	if err != nil {
@@ -98,7 +98,7 @@ func Pause(tx store.Tx, s *cluster.Service) error {
 	case r.State == cluster.RolloutPaused:
 		return nil
 	case !r.Active() && !r.Halted():
-		return fmt.Errorf("%w: it has no update under way", cluster.ErrConflict)
+		return state.Conflictf("it has no update under way")
 	default:
 		r.State, r.Reason, r.Held, r.Changed = cluster.RolloutPaused, "paused on request", true, time.Now().UTC()
 	}

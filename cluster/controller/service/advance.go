@@ -64,8 +64,10 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 	subnet, _ := state.Subnets.Get(r, service.Subnet)
 	cnci, _ := state.ServingCNCI(r, subnet)
 	cnciAway := cnci.State != cluster.Active || !cnci.AgentLost.IsZero()
+	restoration, restored := state.LastRestoration(r)
 	for k := range s.members {
 		m := &s.members[k]
+		m.restored = restored && m.Created.Before(restoration.Time)
 		node := locate(r, m)
 		m.unjudged = m.away || node.Impaired || cnciAway
 		m.evacuating = state.Leaving(node) && state.StartsFirst(m.Instance) && m.State == cluster.Active &&
@@ -170,6 +172,16 @@ func (s step) take(tx store.Tx, env loop.Env, service cluster.Service) error {
 	return state.Instances.Put(tx, i)
 }
 
+// hasDataOnNode reports whether an instance would lose more than scratch files by moving.
+func hasDataOnNode(r store.Reader, i cluster.Instance) bool {
+	for v := range state.Volumes.By(r, state.ByInstance, i.ID) {
+		if v.Stays() || state.AwaitsCopy(v, i) {
+			return true
+		}
+	}
+	return state.DataOutsideVolumes(i) != ""
+}
+
 // prepareStart gives an instance the volumes of its recipe. It sends the instance to another node
 // if its own cannot run it, unless it has data there.
 func prepareStart(tx store.Tx, env loop.Env, service cluster.Service, before cluster.Instance, i *cluster.Instance) error {
@@ -182,7 +194,7 @@ func prepareStart(tx store.Tx, env loop.Env, service cluster.Service, before clu
 	failed, crowded := before.State == cluster.Failed, state.Crowded(r, *i, i.Node)
 	switch {
 	case i.Node == "":
-	case state.DataOutsideVolumes(before) != "" || state.BoundVolume(tx, i.ID) != "":
+	case hasDataOnNode(tx, before) || state.Restored(r): // a backup does not know of newer data
 		if failed && crowded {
 			return fmt.Errorf("%w: its data is on a node that has another instance of group %q; delete one of the two", cluster.ErrConflict, i.Spec.Requirements.Spread)
 		}

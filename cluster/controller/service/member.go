@@ -14,6 +14,7 @@ type member struct {
 	away       bool // its node is not connected
 	unjudged   bool // its node is away or impaired, or its CNCI is away, so failed checks prove nothing
 	evacuating bool // it starts first, and can and must leave its node
+	restored   bool // its row is from a backup, so it may have been ready since
 
 	needs change // to run the current revision
 }
@@ -54,7 +55,9 @@ func (m *member) data() string {
 }
 
 // protected reports whether only a user may have it deleted.
-func (m *member) protected() bool { return (m.Member.Served || m.good()) && m.data() != "" }
+func (m *member) protected() bool {
+	return (m.Member.Served || m.restored || m.good()) && m.data() != ""
+}
 
 // lostTo reports whether a service creates another instance in its place. By default it does not do
 // that for an instance with data, because an empty copy would answer in its name.

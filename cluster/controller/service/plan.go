@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -204,20 +205,28 @@ func keeps(m *member) string {
 	return fmt.Sprintf("has stopped an extra instance, and keeps %s; `ciao delete instance %s` discards it", m.data(), m.Name)
 }
 
-// surplusOrder is expendable, but keeps the oldest of the instances with data: the one that was
-// lost, and not its stand-in.
+// surplusOrder is expendable, but keeps the oldest of the ready instances, and above all of those
+// with data: the one that was lost or restarted, and not its stand-in.
 func (p *planner) surplusOrder(numbers []int) []int {
 	order := p.expendable(numbers)
 	if hasLastingVolumes(p.service.Current.Spec) {
 		return order
 	}
-	age := func(number int) time.Time {
-		if m := p.byNumber[number]; m != nil && m.protected() && !m.outdated() {
-			return m.Created
+	worth := func(number int) (rank int, created time.Time) {
+		switch m := p.byNumber[number]; {
+		case m == nil || m.outdated():
+		case m.protected():
+			return 2, m.Created
+		case m.good() && !m.evacuating:
+			return 1, m.Created
 		}
-		return p.s.now
+		return 0, time.Time{}
 	}
-	slices.SortStableFunc(order, func(a, b int) int { return age(b).Compare(age(a)) })
+	slices.SortStableFunc(order, func(a, b int) int {
+		x, xCreated := worth(a)
+		y, yCreated := worth(b)
+		return cmp.Or(x-y, yCreated.Compare(xCreated))
+	})
 	return order
 }
 

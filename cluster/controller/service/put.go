@@ -23,7 +23,7 @@ type Request struct {
 	Spec   cluster.ServiceSpec
 	// KeepCount ignores Spec.Count: a service keeps its count, and a new one starts with 1.
 	KeepCount bool
-	Force     bool // allow it to discard data that is on no volume
+	Force     bool // allow it to discard data that is on no volume, or to swap volumes for empty ones
 }
 
 // Result says what Put did.
@@ -96,10 +96,12 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 	return result, err
 }
 
-// specChanges lists the keys of the spec that differ. Spelling out a default changes nothing.
+// specChanges lists the keys of the spec that differ. Spelling out a default changes nothing,
+// except for on_lost: replace, which then also covers instances with data.
 func specChanges(old, s cluster.Service) []string {
 	return slices.DeleteFunc(state.Differences(old.Spec, s.Spec), func(key string) bool {
-		return key == "update" && len(state.Differences(old.Policy(), s.Policy())) == 0 || key == "on_lost" && old.Lost() == s.Lost()
+		return key == "update" && len(state.Differences(old.Policy(), s.Policy())) == 0 ||
+			key == "on_lost" && old.Lost() == cluster.WaitForLost && s.Lost() == cluster.WaitForLost
 	})
 }
 
@@ -156,11 +158,17 @@ func save(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service,
 		}
 	}
 	if err := cluster.WouldLose(discarded); err != nil && !force {
-		return 0, fmt.Errorf("%w; first add a volume for it to the workload and move the data there, or use --force to discard it", err)
+		return 0, state.Final(fmt.Errorf("%w; first add a volume for it to the workload and move the data there, or use --force to discard it", err))
 	}
 	s.Numbers = r.service.Numbers
+	numbers := r.eventual(takenNumbers(tx, *s))
+	if !force {
+		if err := state.CheckVolumesStay(tx, *s, old.Current.Spec, numbers); err != nil {
+			return 0, err
+		}
+	}
 	if updates || s.Spec.Count > old.Spec.Count {
-		if err := site.CheckServiceFits(tx, *s, r.eventual(takenNumbers(tx, *s))); err != nil {
+		if err := site.CheckServiceFits(tx, *s, numbers); err != nil {
 			return 0, err
 		}
 	}

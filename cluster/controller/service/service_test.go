@@ -1,12 +1,14 @@
 package service
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -134,6 +136,101 @@ func TestDisksFollowTheirEntries(t *testing.T) {
 		w.deploy(complete, vm(10, 10, 20), 1)
 		w.deploy(complete, vm(30, 20, 10, 10), 1)
 		w.expectVolumes("web-1-disk0@web-1/2 web-1-disk1@web-1/3 web-1-disk2@web-1/1 web-1-disk3@web-1/0")
+	})
+}
+
+func TestSwappingAVolumeNeedsForce(t *testing.T) {
+	at := func(target string) cluster.VolumeSpec { return cluster.VolumeSpec{SizeMiB: 10, Target: target} }
+	vm := func(a, b int64) cluster.WorkloadSpec {
+		return cluster.WorkloadSpec{Kind: cluster.KindVM, Volumes: []cluster.VolumeSpec{{SizeMiB: a}, {SizeMiB: b}}}
+	}
+	for swap, specs := range map[string][2]cluster.WorkloadSpec{
+		"web-1-db in place of web-1-db-data":  {container("v1", stopFirst, at("/db/data")), container("v1", stopFirst, at("/db"))},
+		"web-1-disk2 in place of web-1-disk0": {vm(10, 20), vm(20, 20)},
+	} {
+		inWorld(t, func(w *world) {
+			w.deploy(complete, specs[0], 1)
+			for v := range state.Volumes.All(w.db.Latest()) {
+				edit(w, state.Volumes.Table, v.ID, func(v *cluster.Volume) { v.Made = true })
+			}
+			before := w.volumes()
+			w.refused(w.put(specs[1], 1), swap)
+			w.refused(w.put(specs[1], 0), swap)
+			w.deploy(complete, specs[1], 1, forced)
+			w.deploy(complete, specs[0], 1) // its volumes exist
+			for _, volume := range strings.Fields(before) {
+				if !strings.Contains(w.volumes(), volume) {
+					t.Errorf("the volumes were %q, and are %q", before, w.volumes())
+				}
+			}
+		})
+	}
+}
+
+func TestServicesShareNoVolumeName(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.ok(w.put(container("v1", stopFirst, cluster.VolumeSpec{SizeMiB: 1, Target: "/db/1/data"}), 1))
+		w.ok(w.put(container("v1", stopFirst, cluster.VolumeSpec{SizeMiB: 1, Target: "/data"}), 1, func(r *Request) { r.Name = "web-1-db" }))
+		for s := range state.Services.All(w.db.Latest()) {
+			_, err := advance(w.Context(), w.env, s.ID, situation{})
+			w.ok(err)
+		}
+		if n := state.Volumes.Len(w.db.Latest()); n != 2 {
+			t.Errorf("the volumes are %q", w.volumes())
+		}
+	})
+}
+
+// The temporary instance of a restart goes again, even if its number is the lowest.
+func TestRestartKeepsItsInstances(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.deploy(complete, container("v1", startFirst), 1)
+		w.deploy(complete, container("v2", startFirst), 1)
+		w.expect("2:2.1")
+		w.rotate()
+		w.settle(complete)
+		w.expect("2:3.2")
+	})
+}
+
+// Instances may have written data since the backup, whatever their rows say.
+func TestRestoredStoreDiscardsNoData(t *testing.T) {
+	restore := func(w *world) {
+		time.Sleep(time.Second)
+		value, err := json.Marshal(w.service())
+		rows := func(yield func(store.RawRow, error) bool) {
+			yield(store.RawRow{Path: "services/id", Value: value}, err)
+		}
+		for row, err := range state.MarkRestored(rows, time.Now(), time.Now()) {
+			w.ok(err)
+			if strings.HasPrefix(row.Path, "services/") {
+				edit(w, state.Services.Table, w.service().ID, func(s *cluster.Service) { *s = cluster.Service{}; w.ok(json.Unmarshal(row.Value, s)) })
+			}
+		}
+		w.must(func(tx store.Tx) error { return state.Unsettle(tx, "a") })
+	}
+	inWorld(t, func(w *world) {
+		w.deploy(complete, container("postgres:1", stopFirst), 1)
+		w.ok(w.put(container("postgres:2", stopFirst), 1, forced))
+		restore(w)
+		w.settle(paused)
+		w.expect("1:1.1")
+
+		w.ok(w.put(container("postgres:2", stopFirst), 1, forced))
+		for w.sick["web-1"] = true; w.summary() != "1:2.1/active"; {
+			w.run(1)
+		}
+		w.must(func(tx store.Tx) error { _, err := state.Settle(tx); return err })
+		restore(w)
+		w.settle(paused) // and not rolled back
+
+		i := w.instance("web-1")
+		edit(w, state.Instances.Table, i.ID, func(i *cluster.Instance) { i.State, i.Bound, i.ImageVolumes = cluster.Failed, false, "" })
+		time.Sleep(time.Minute)
+		w.plan()
+		if now := w.instance("web-1"); now.State != cluster.Scheduled || now.Node != i.Node {
+			t.Errorf("the failed instance is %s on node %q, want it to start on %q", now.State, now.Node, i.Node)
+		}
 	})
 }
 

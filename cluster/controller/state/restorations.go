@@ -26,8 +26,8 @@ const lastRestoration = "last"
 var Restorations = table("restorations", func(r Restoration) string { return r.Key })
 
 // MarkRestored adds a Restoration to the rows of a backup, in order of their paths. of is when the
-// backup was made. It leaves sessions out, because some may have been ended since, and keeps jobs
-// from repeating what they may have done since.
+// backup was made. It leaves sessions out, because some may have been ended since. It keeps jobs
+// from repeating what they may have done since, and services from discarding newer data.
 func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.Seq2[store.RawRow, error] {
 	value, err := json.Marshal(Restoration{lastRestoration, now.UTC(), of.UTC()})
 	mark := store.RawRow{Path: Restorations.Name() + "/" + lastRestoration, Value: value}
@@ -43,6 +43,9 @@ func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.S
 			if rowErr == nil && strings.HasPrefix(r.Path, Jobs.Name()+"/") {
 				r.Value, rowErr = restoredJob(r.Value, now)
 			}
+			if rowErr == nil && strings.HasPrefix(r.Path, Services.Name()+"/") {
+				r.Value, rowErr = restoredService(r.Value)
+			}
 			dropped := r.Path == mark.Path || strings.HasPrefix(r.Path, Sessions.Name()+"/")
 			if (rowErr != nil || !dropped) && !yield(r, rowErr) {
 				return
@@ -56,6 +59,12 @@ func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.S
 
 // Restored reports whether the store is a restored one that is not settled.
 func Restored(r store.Reader) bool { return Restorations.Has(r, lastRestoration) }
+
+// LastRestoration returns the Restoration; false if the store is settled.
+func LastRestoration(r store.Reader) (Restoration, bool) {
+	row, err := Restorations.Get(r, lastRestoration)
+	return row, err == nil
+}
 
 // Unsettle treats the store like a restored one, because a node that is new to it has user data
 // that it does not know.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -23,8 +24,9 @@ import (
 // PerNumber reports whether each number of a service has a lasting volume for this entry.
 func PerNumber(v cluster.VolumeSpec) bool { return v.Volume == "" && !v.Ephemeral }
 
-// plainTarget matches the targets that no other target shares a name with.
-var plainTarget = regexp.MustCompile(`^(/[a-z0-9]+)+$`)
+// plainTarget matches the targets that give a name which no other target or instance does. A
+// segment of only digits could pass for the number of another service's instance: app-1-db-2-data.
+var plainTarget = regexp.MustCompile(`^(/[0-9]*[a-z][a-z0-9]*)+$`)
 
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 
@@ -82,6 +84,52 @@ func diskNames(r store.Reader, tenant, instance string, entries []cluster.Volume
 	assign(func(_, _ int, _ cluster.Volume, exists bool) bool { return !exists })
 	assign(func(int, int, cluster.Volume, bool) bool { return true })
 	return names
+}
+
+// CheckVolumesStay refuses a revision with which one of the numbers would lose a volume that has
+// data and get a new one, as after an edit of a target. A service without instances is judged by
+// its first number.
+func CheckVolumesStay(r store.Reader, service cluster.Service, before cluster.WorkloadSpec, numbers []int) error {
+	if slices.Equal(before.Volumes, service.Current.Spec.Volumes) {
+		return nil
+	}
+	if len(numbers) == 0 {
+		numbers = []int{1}
+	}
+	for _, number := range numbers {
+		instance := MemberName(service, number)
+		had, _ := lastingVolumes(r, service.Tenant, instance, before)
+		has, missing := lastingVolumes(r, service.Tenant, instance, service.Current.Spec)
+		for _, v := range had {
+			if v.Made && len(missing) > 0 && !slices.ContainsFunc(has, func(kept cluster.Volume) bool { return kept.ID == v.ID }) {
+				return Conflictf("%s would get the new volume %s in place of %s, which has its data; undo that edit, or use --force, which keeps the old volume detached",
+					instance, missing[0], VolumeName(v))
+			}
+		}
+	}
+	return nil
+}
+
+// lastingVolumes returns the existing volumes that a recipe gives an instance, and the names of the
+// lasting ones that it would create.
+func lastingVolumes(r store.Reader, tenant, instance string, spec cluster.WorkloadSpec) (existing []cluster.Volume, missing []string) {
+	for k, name := range volumeNames(r, tenant, instance, spec) {
+		switch v, err := findVolume(r, tenant, cmp.Or(name, spec.Volumes[k].Volume)); {
+		case err == nil:
+			existing = append(existing, v)
+		case name != "":
+			missing = append(missing, name)
+		}
+	}
+	return existing, missing
+}
+
+// findVolume is Volumes.Find, but a lookup by name costs the transaction no operation.
+func findVolume(r store.Reader, tenant, ref string) (cluster.Volume, error) {
+	if v, found := volumeNamed(r, tenant, ref); found {
+		return v, nil
+	}
+	return Volumes.Find(r, tenant, ref)
 }
 
 // maxDisks bounds the names of one number's disks, including those that left the workload.
@@ -150,15 +198,16 @@ func (s Site) missingVolumes(r store.Reader, service cluster.Service, numbers []
 
 // checkUsable refuses an existing volume that an instance of the service could never get.
 func checkUsable(r store.Reader, service cluster.Service, own map[string]bool, one Attachment) error {
-	v, found := volumeNamed(r, service.Tenant, one.Volume) // a lookup by name costs no operation
-	if !found {
-		var err error
-		if v, err = Volumes.Find(r, service.Tenant, one.Volume); err != nil {
-			return err
-		}
+	v, err := findVolume(r, service.Tenant, one.Volume)
+	if err != nil {
+		return err
 	}
 	refuse := func(format string, arguments ...any) error {
-		return fmt.Errorf("volume %q: %w: %s", one.Volume, cluster.ErrConflict, fmt.Sprintf(format, arguments...))
+		err := fmt.Errorf("volume %q: %w: %s", one.Volume, cluster.ErrConflict, fmt.Sprintf(format, arguments...))
+		if own[v.Instance] { // no pending deletion will change it
+			return Final(err)
+		}
+		return err
 	}
 	for _, ref := range []string{v.ID, v.Name} {
 		for other := range Services.By(r, byResource, service.Tenant+"/volume/"+ref) {

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"encoding/json"
 	"iter"
 	"slices"
 	"strings"
@@ -90,6 +91,19 @@ func serviceOfName(r store.Reader, tenant, name string) (cluster.Service, bool) 
 		}
 	}
 	return cluster.Service{}, false
+}
+
+// restoredService rewrites a service of a backup. Its --force was given for the data of that time.
+func restoredService(value []byte) ([]byte, error) {
+	var s cluster.Service
+	if err := json.Unmarshal(value, &s); err != nil {
+		return nil, cluster.Wrap(err, "read a service of the backup")
+	}
+	if !s.Rollout.Force {
+		return value, nil
+	}
+	s.Rollout.Force = false
+	return json.Marshal(s)
 }
 
 // ServiceName is the name of a service, or its id when it is gone.
