@@ -96,6 +96,7 @@ type fakeAgent struct {
 	mappings []payload.Mapping                 // applied
 	ports    map[string][]payload.EndpointPort // applied, by names of hosts
 	services []payload.Service                 // applied
+	probes   int                               // applied; it never has a verdict
 }
 
 func newFakeCluster(ctx context.Context) *fakeCluster {
@@ -547,6 +548,7 @@ func (f *fakeCluster) startAgent(node *fakeNode, s payload.Start) {
 
 func (f *fakeCluster) agentReport(id string, agent *fakeAgent, connected bool) {
 	state := payload.CNCIState{CNCI: id, Revision: agent.revision, Underlay: agent.underlay, Problem: f.problem, Connected: connected}
+	state.Probing, state.Probes = true, make([]payload.ProbeReport, agent.probes)
 	for _, m := range agent.mappings {
 		if f.elsewhere[m.External] {
 			state.Unclaimed = append(state.Unclaimed, payload.Unclaimed{External: m.External, Problem: "in use elsewhere"})
@@ -569,7 +571,7 @@ func (f *fakeCluster) applied(id string, agent *fakeAgent, wanted payload.CNCI) 
 		}
 		if wanted.Revision > agent.revision && f.problem == "" {
 			agent.revision, agent.hosts, agent.mappings = wanted.Revision, len(wanted.Endpoints), wanted.Mappings
-			agent.ports, agent.services = f.portsOf(wanted.Endpoints), wanted.Services
+			agent.ports, agent.services, agent.probes = f.portsOf(wanted.Endpoints), wanted.Services, len(wanted.Probes)
 		}
 		if node := f.nodes[agent.node]; node.connected || node.agentsLive {
 			f.agentReport(id, agent, false)
