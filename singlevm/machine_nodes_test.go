@@ -182,17 +182,23 @@ const webPort = 80
 
 // answersHTTP asks for a page once.
 func answersHTTP(ctx context.Context, at string) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	_, _, err := getHTTP(ctx, "http://"+at+"/", 2*time.Second)
+	return err
+}
+
+// getHTTP sends one request on a new connection.
+func getHTTP(ctx context.Context, url string, limit time.Duration) (status int, body string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at+"/", nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return err
+		return 0, "", err
 	}
 	transport := &http.Transport{DisableKeepAlives: true} // without the machine's proxies
 	answer, err := transport.RoundTrip(request)
 	if err != nil {
-		return err
+		return 0, "", err
 	}
-	_, err = io.Copy(io.Discard, answer.Body)
-	return errors.Join(err, answer.Body.Close())
+	text, err := io.ReadAll(answer.Body)
+	return answer.StatusCode, string(text), errors.Join(err, answer.Body.Close())
 }
