@@ -135,12 +135,8 @@ func (w *world) obey() {
 		for _, i := range w.instances() {
 			switch {
 			case i.Desired == cluster.WantDeleted:
-				w.write(func(tx store.Tx) (err error) {
-					for _, v := range slices.Collect(state.Volumes.By(tx, state.ByInstance, i.ID)) {
-						state.DetachVolume(&v)
-						err = errors.Join(err, state.Volumes.Put(tx, v))
-					}
-					return errors.Join(err, state.ReleaseAddress(tx, i), state.Instances.Remove(tx, i))
+				w.write(func(tx store.Tx) error {
+					return errors.Join(state.LeaveVolumes(tx, i), state.ReleaseAddress(tx, i), state.Instances.Remove(tx, i))
 				})
 			case i.Desired == cluster.WantStopped && !state.Ended(i.State) && i.State != cluster.Missing:
 				w.report(i, cluster.Stopped, 0)
@@ -187,6 +183,56 @@ func TestNightlyRunsShareVolumePortAndQuota(t *testing.T) {
 			if (v.State == cluster.VolumeDeleting) != v.Ephemeral {
 				t.Errorf("after the job: %+v", v)
 			}
+		}
+	})
+}
+
+// onNode starts a run with a new named volume, and places both on a node that it fills.
+func (w *world) onNode() (cluster.Instance, func() cluster.Volume) {
+	const id, node = "aaaaaaaa-0000-4000-8000-000000000002", "aaaaaaaa-0000-4000-8000-000000000003"
+	volume := func() cluster.Volume {
+		v, _ := state.Volumes.Get(w.db.Latest(), id)
+		return v
+	}
+	w.write(func(tx store.Tx) error {
+		return errors.Join(
+			state.Nodes.Put(tx, cluster.Node{ID: node, Capacity: w.spec.Requirements.Resources()}),
+			state.Volumes.Add(tx, cluster.Volume{ID: id, Name: "results", Tenant: tenant, State: cluster.VolumeAvailable}))
+	})
+	w.spec.Volumes = []cluster.VolumeSpec{{Volume: "results", Target: "/results"}}
+	w.put(cluster.JobSpec{})
+	require.NoError(w.t, w.change(startNow))
+	i, v := w.live()[0], volume()
+	i.Node, v.Node = node, node
+	w.write(func(tx store.Tx) error { return errors.Join(state.Instances.Put(tx, i), state.Volumes.Put(tx, v)) })
+	return i, volume
+}
+
+func TestFinishedInstanceLeavesItsDataAndFreesItsNode(t *testing.T) {
+	inWorld(t, func(w *world) {
+		i, volume := w.onNode()
+		i.ExitCode = new(1)
+		w.report(i, cluster.Stopped, 0) // it was never reported as active
+		if v := volume(); v.Instance != "" || !v.Made || v.Node != i.Node {
+			t.Errorf("the volume is %+v", v)
+		}
+		if i.ID = "another"; !state.Fits(w.db.Latest(), cluster.Overcommit{CPU: 1, Memory: 1, Disk: 1}, i) {
+			t.Error("the finished instance still fills its node")
+		}
+	})
+}
+
+// Only the answer to its deletion says whether it has written to the volume.
+func TestInstanceThatMayHaveRunKeepsItsNewVolume(t *testing.T) {
+	inWorld(t, func(w *world) {
+		i, volume := w.onNode()
+		w.report(i, cluster.Failed, 0)
+		w.pass(longestDeletion - time.Second)
+		if run, _ := w.job().LastRun(); run.State != cluster.RunRunning || volume().Instance != i.ID || w.instances()[0].State != cluster.Deleting {
+			t.Errorf("before the node has answered: %+v, %+v, %+v", run, volume(), w.instances())
+		}
+		if w.pass(time.Second); w.job().Runs[0].State != cluster.RunFailed {
+			t.Errorf("the run waits for a silent node: %+v", w.job().Runs)
 		}
 	})
 }

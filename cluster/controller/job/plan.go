@@ -54,6 +54,8 @@ const (
 	// The pause before a retry doubles from the first to the longest.
 	firstPause   = 2 * time.Second
 	longestPause = 5 * time.Minute
+	// A run that is ending waits this long for an instance that is being deleted.
+	longestDeletion = 30 * time.Second
 	// A job does not repeat scheduled times after the clock is set back. If it would have to wait
 	// for longer than this, the earlier clock is taken to have been wrong.
 	longestRewind = 7 * 24 * time.Hour
@@ -146,16 +148,12 @@ func expiredRun(j cluster.Job) uint64 {
 
 // running advances the run that is under way.
 func (s situation) running(run cluster.Run) step {
+	if run.Ending != "" || run.Succeeded == run.Count {
+		return s.ending(run)
+	}
 	live := slices.DeleteFunc(slices.Clone(s.instances), func(i cluster.Instance) bool {
 		return i.Run != run.Number || i.Released || i.Desired == cluster.WantDeleted
 	})
-	if run.Ending != "" || run.Succeeded == run.Count {
-		// a missing node may never confirm that it has stopped an instance
-		if slices.ContainsFunc(live, func(i cluster.Instance) bool { return i.State != cluster.Missing }) {
-			return step{}
-		}
-		return step{action: finish}
-	}
 	for _, i := range live {
 		if reason := s.failure(run, i); reason != "" {
 			return step{action: fail, instance: i, reason: reason}
@@ -187,6 +185,21 @@ func (s situation) running(run cluster.Run) step {
 		next.action = create
 	}
 	return next
+}
+
+// ending finishes a run once its instances have given back what the next run needs. It does not
+// depend on a node that may never answer.
+func (s situation) ending(run cluster.Run) step {
+	for _, i := range s.instances {
+		switch until := i.Changed.Add(longestDeletion); {
+		case i.Run != run.Number || i.Released || i.State == cluster.Missing:
+		case i.Desired != cluster.WantDeleted:
+			return step{}
+		case s.now.Before(until) && !s.now.Before(i.Changed): // unless the clock was set back
+			return step{at: until}
+		}
+	}
+	return step{action: finish}
 }
 
 const restoredReason = "the store was restored from a backup, and the rest of the run may have been done since"

@@ -62,7 +62,7 @@ func (c *change) take(s step) error {
 		if run, ok := underWay(c.job); ok && run.Number == i.Run && succeeded(i) {
 			c.run().Succeeded++
 		}
-		return errors.Join(state.Release(c.tx, i), c.save())
+		return errors.Join(state.Release(c.tx, i, c.now), c.save())
 	case finish:
 		return c.finish()
 	case remove:

@@ -135,7 +135,7 @@ func removeInstance(tx store.Tx, i cluster.Instance) error {
 		state.ReleaseAddress(tx, i),
 		state.ReleasePorts(tx, i),
 		state.DetachInstanceIPs(tx, i.ID),
-		leaveVolumes(tx, i),
+		state.LeaveVolumes(tx, i),
 		state.Instances.Remove(tx, i),
 		state.PutEvent(tx, state.InstanceEvent(i, cluster.Info, "Deleted", "Instance "+i.Name+" was deleted.")))
 }

@@ -308,23 +308,6 @@ func removeVolume(tx store.Tx, v cluster.Volume) error {
 	return errors.Join(state.Volumes.Remove(tx, v), state.PutEvent(tx, event))
 }
 
-// leaveVolumes detaches the volumes of an instance that is gone, and deletes the ephemeral ones. A
-// volume that was never created is nowhere.
-func leaveVolumes(tx store.Tx, i cluster.Instance) (err error) {
-	for _, v := range slices.Collect(state.Volumes.By(tx, state.ByInstance, i.ID)) {
-		ephemeral := v.Ephemeral
-		state.DetachVolume(&v)
-		switch {
-		case ephemeral:
-			v.State = cluster.VolumeDeleting
-		case !v.Stays():
-			v.Node = ""
-		}
-		err = errors.Join(err, state.Volumes.Put(tx, v))
-	}
-	return err
-}
-
 // wakeVolumes looks again at volumes that are being attached to or detached from a changed
 // instance.
 func (r *Reconciler) wakeVolumes(before, i cluster.Instance) {

@@ -47,18 +47,25 @@ func Unreleased(r store.Reader) iter.Seq[cluster.Instance] {
 
 // Release stores a job's ended instance without what the next run may need: quota, groups, ports
 // and volumes. Ephemeral volumes are deleted. The instance keeps its name, address and disk space.
-func Release(tx store.Tx, i cluster.Instance) error {
+//
+// If only the node knows whether the program has written to a new volume, the instance is deleted
+// instead, because the node says so when it confirms that.
+func Release(tx store.Tx, i cluster.Instance, now time.Time) (err error) {
+	for _, v := range slices.Collect(Volumes.By(tx, ByInstance, i.ID)) {
+		switch {
+		case v.Made || v.Ephemeral || i.Node == "":
+		case i.ExitCode == nil:
+			WantDeleted(&i, now)
+			return Instances.Put(tx, i)
+		default:
+			v.Made = true
+			err = errors.Join(err, Volumes.Put(tx, v))
+		}
+	}
 	held := instanceUsage(i)
-	err := ReleasePorts(tx, i)
+	err = errors.Join(err, ReleasePorts(tx, i), LeaveVolumes(tx, i))
 	i.Released, i.FirstPort, i.Spec.Ports = true, 0, nil
 	i.Spec.Requirements.Together, i.Spec.Requirements.Spread = "", ""
-	for _, v := range slices.Collect(Volumes.By(tx, ByInstance, i.ID)) {
-		ephemeral := v.Ephemeral
-		if DetachVolume(&v); ephemeral {
-			v.State = cluster.VolumeDeleting
-		}
-		err = errors.Join(err, Volumes.Put(tx, v))
-	}
 	return errors.Join(err, GiveBack(tx, i.Tenant, quota.Sub(held, instanceUsage(i))), Instances.Put(tx, i))
 }
 

@@ -161,7 +161,7 @@ func Fits(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) boo
 	free := overcommit.Of(node.Capacity)
 	for other := range Instances.By(r, ByNode, i.Node) {
 		if other.ID != i.ID && other.State != cluster.Failed {
-			free = free.Sub(other.Spec.Requirements.Resources())
+			free = free.Sub(other.Resources())
 		}
 	}
 	return i.Spec.Requirements.Resources().Fits(free)

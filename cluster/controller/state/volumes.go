@@ -2,7 +2,9 @@ package state
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -30,6 +32,23 @@ func DetachVolume(v *cluster.Volume) {
 	default:
 		v.State = cluster.VolumeAvailable
 	}
+}
+
+// LeaveVolumes detaches the volumes of an instance that will never start again, and deletes the
+// ephemeral ones. A volume that was never created is free to go to any node.
+func LeaveVolumes(tx store.Tx, i cluster.Instance) (err error) {
+	for _, v := range slices.Collect(Volumes.By(tx, ByInstance, i.ID)) {
+		ephemeral := v.Ephemeral
+		DetachVolume(&v)
+		switch {
+		case ephemeral:
+			v.State = cluster.VolumeDeleting
+		case !v.Stays():
+			v.Node = ""
+		}
+		err = errors.Join(err, Volumes.Put(tx, v))
+	}
+	return err
 }
 
 // KeepsCoveredFiles reports whether an attached volume, if it is empty, gets a copy of the files at
