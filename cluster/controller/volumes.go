@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -102,8 +103,8 @@ func newVolume(tx store.Tx, tenant string, request VolumeRequest) (volume cluste
 	return volume, nil
 }
 
-// DeleteVolume deletes a volume that is not attached. It stays in the list as deleting until its
-// node has confirmed.
+// DeleteVolume deletes a volume that is not attached, and that no service or job names. It stays in
+// the list as deleting until its node has confirmed.
 func (c *Controller) DeleteVolume(ctx context.Context, scope, ref string, match ...Tag) (cluster.Volume, error) {
 	return c.changeVolume(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) error {
 		if v.Instance != "" {
@@ -112,9 +113,21 @@ func (c *Controller) DeleteVolume(ctx context.Context, scope, ref string, match 
 		if err := state.CheckNotCopied(tx, *v); err != nil {
 			return err
 		}
+		// A volume that cannot be used must be deletable, so that a new one can take its name.
+		if user := state.RecipeUser(tx, v.Tenant, namesVolume(*v)); user != "" && v.State == cluster.VolumeAvailable {
+			return fmt.Errorf("%w: %s uses it; delete that first, or remove the volume from its workload", cluster.ErrConflict, user)
+		}
 		v.State, v.Reason = cluster.VolumeDeleting, ""
 		return nil
 	})
+}
+
+func namesVolume(v cluster.Volume) func(cluster.WorkloadSpec) bool {
+	return func(spec cluster.WorkloadSpec) bool {
+		return slices.ContainsFunc(spec.Volumes, func(entry cluster.VolumeSpec) bool {
+			return entry.Volume != "" && (entry.Volume == v.Name || entry.Volume == v.ID)
+		})
+	}
 }
 
 // checkStorage adds a problem if the cluster does not have the wanted storage.

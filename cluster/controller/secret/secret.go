@@ -136,16 +136,8 @@ func checkValue(value []byte, problems *cluster.Problems) {
 // firstUser names something that needs a secret now or later; empty if nothing does.
 func firstUser(r store.Reader, s cluster.Secret) string {
 	uses := func(spec cluster.WorkloadSpec) bool { return slices.Contains(spec.Secrets, s.Name) }
-	for service := range state.Services.By(r, state.ByTenant, s.Tenant) {
-		mayReturn := service.Previous != nil && service.Rollout.State != cluster.RolloutComplete && service.Rollout.State != cluster.RolloutRolledBack
-		if !service.Deleting && (uses(service.Current.Spec) || mayReturn && uses(service.Previous.Spec)) {
-			return "service " + service.Name
-		}
-	}
-	for job := range state.Jobs.By(r, state.ByTenant, s.Tenant) {
-		if !job.Deleting && uses(job.Recipe.Spec) {
-			return "job " + job.Name
-		}
+	if user := state.RecipeUser(r, s.Tenant, uses); user != "" {
+		return user
 	}
 	for i := range state.Instances.By(r, state.ByTenant, s.Tenant) {
 		finished := i.Job != "" && state.Ended(i.State)
