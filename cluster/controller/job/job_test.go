@@ -237,6 +237,26 @@ func TestInstanceThatMayHaveRunKeepsItsNewVolume(t *testing.T) {
 	})
 }
 
+func TestScheduledRunWaitsForItsVolume(t *testing.T) {
+	inWorld(t, func(w *world) {
+		free := cluster.Volume{ID: "aaaaaaaa-0000-4000-8000-000000000002", Name: "backups", Tenant: tenant, State: cluster.VolumeAvailable}
+		held := free
+		held.State, held.Instance = cluster.VolumeAttached, "restore"
+		w.write(func(tx store.Tx) error { return state.Volumes.Add(tx, held) })
+		w.spec.Volumes = []cluster.VolumeSpec{{Volume: "backups", Target: "/backups"}}
+		w.spec = w.spec.WithDefaults()
+		w.put(cluster.JobSpec{Schedule: "@daily"})
+		w.pass(24*time.Hour + longestVolumeWait)
+		w.expect(1, cluster.RunFailed, "instance restore")
+		w.pass(23 * time.Hour)
+		w.expect(2, cluster.RunRunning, "waits")
+		w.write(func(tx store.Tx) error { return state.Volumes.Put(tx, free) })
+		if len(w.live()) != 1 {
+			t.Errorf("with the volume free: %+v", w.job().Runs)
+		}
+	})
+}
+
 func TestWorkloadsThatCannotWorkAreRefused(t *testing.T) {
 	inWorld(t, func(w *world) {
 		for want, volume := range map[string]cluster.VolumeSpec{"would leave a new volume behind": {SizeMiB: 1}, "not found": {Volume: "none"}} {

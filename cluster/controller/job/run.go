@@ -19,7 +19,7 @@ const longestSleep = time.Minute
 // Run is the loop.
 func Run(ctx context.Context, env loop.Env) error {
 	r := runner{env: env}
-	return loop.Follow(ctx, env, r.round, state.Jobs, state.Instances)
+	return loop.Follow(ctx, env, r.round, state.Jobs, state.Instances, state.Volumes)
 }
 
 // summary is what a round reads of every job. The store caches it, so an idle job is neither
@@ -113,6 +113,7 @@ func (r *runner) advance(ctx context.Context, id string) (time.Time, error) {
 			}
 			return c.refuse(refusal)
 		})
+		next.at = earlier(next.at, time.Now().Add(longestSleep)) // its wait may have a limit
 	}
 	return next.at, err
 }

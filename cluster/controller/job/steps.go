@@ -190,10 +190,11 @@ func (c *change) fail(i cluster.Instance, reason string) error {
 }
 
 // refuse records that the next instance of the last run was not admitted. The run waits while its
-// other instances may free what is lacking.
+// other instances may free what is lacking, and for a volume that another instance has.
 func (c *change) refuse(refusal error) error {
 	run := c.run()
-	if run.Created == run.Succeeded {
+	patient := c.volumeInUse() && c.now.Sub(run.Started) < longestVolumeWait
+	if run.Created == run.Succeeded && !patient {
 		return c.fail(cluster.Instance{}, "its next instance was refused: "+refusal.Error())
 	}
 	reason := state.Clip("its next instance waits: " + refusal.Error())
@@ -202,6 +203,19 @@ func (c *change) refuse(refusal error) error {
 	}
 	run.Reason = reason
 	return c.save()
+}
+
+// longestVolumeWait is how long after its start a run still waits for a volume.
+const longestVolumeWait = time.Hour
+
+func (c *change) volumeInUse() bool {
+	return slices.ContainsFunc(c.job.Recipe.Spec.Volumes, func(entry cluster.VolumeSpec) bool {
+		if entry.Volume == "" {
+			return false
+		}
+		v, err := state.Volumes.Find(c.tx, c.job.Tenant, entry.Volume)
+		return err == nil && v.Instance != ""
+	})
 }
 
 func (c *change) finish() (err error) {

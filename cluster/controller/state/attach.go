@@ -31,9 +31,15 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 		return err
 	}
 	unsuited := checkContent(*v, i.Kind)
+	var holder cluster.Instance
+	if v.Instance != "" {
+		holder, _ = Instances.Get(tx, v.Instance)
+	}
 	switch {
 	case i.Retired:
 		return fmt.Errorf("%w: instance %s is about to be deleted; attach it to %s, which has taken over", cluster.ErrConflict, i.Name, InstanceName(tx, i.Replacement))
+	case v.State == cluster.VolumeAttached && holder.Job != "":
+		return fmt.Errorf("%w: instance %s is using it; wait until that has finished, or stop it with `ciao stop job %s`", cluster.ErrConflict, holder.Name, JobName(tx, holder.Job))
 	case v.State == cluster.VolumeAttached || v.State == cluster.VolumeAttaching:
 		return fmt.Errorf("%w: it is attached to instance %s; detach it first", cluster.ErrConflict, InstanceName(tx, v.Instance))
 	case v.State != cluster.VolumeAvailable:
