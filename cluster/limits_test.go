@@ -109,6 +109,7 @@ func limitsTable(c constants) string {
 	row("external IPs", count(".MaxExternalIPsPerInstance"))
 	text := func(name string) string { return constant.StringVal(c.value(name)) }
 	row("log of a container", text("driver/container.logFiles")+" files of "+strings.Replace(text("driver/container.logFileSize"), "m", " MB", 1))
+	row("log of a job's container", text("driver/container.jobLogFiles")+" files of "+strings.Replace(text("driver/container.jobLogFileSize"), "m", " MB", 1))
 	row("log of a process", "2 files of "+size("driver/process.maxOutput"))
 	row("log of a VM", "2 files of "+size("driver/vm.maxOutput"))
 

@@ -26,7 +26,8 @@ type readLogs struct {
 	Follow     bool      `query:"follow" doc:"follow the log until the instance exits"`
 	Since      time.Time `query:"since" doc:"begin at the first line that was printed at this time or later; applied after tail"`
 	Timestamps bool      `query:"timestamps" doc:"begin each line with its time in UTC (RFC 3339, nine decimals) and a space"`
-	Trailer    bool      `query:"trailer" doc:"if the caller loses the right to the log, do not abort the response, but end it with the problem as JSON in the trailer Ciao-Problem"`
+	Whole      bool      `query:"whole" doc:"fail at the end if some output may have been dropped, instead of marking gaps in the text"`
+	Trailer    bool      `query:"trailer" doc:"if the caller loses the right to the log, or a whole log is incomplete, do not abort the response, but end it with the problem as JSON in the trailer Ciao-Problem"`
 }
 
 func (s *Server) registerStreams(to audiences) {
@@ -59,7 +60,7 @@ func streaming(id, path, summary string) huma.Operation {
 const logType = "text/plain"
 
 func (s *Server) logs(ctx context.Context, in *readLogs) (*huma.StreamResponse, error) {
-	request := controller.LogsRequest{Lines: in.Tail, Follow: in.Follow, Since: in.Since, Timestamps: in.Timestamps}
+	request := controller.LogsRequest{Lines: in.Tail, Follow: in.Follow, Since: in.Since, Timestamps: in.Timestamps, Whole: in.Whole}
 	callOf(ctx).repeating = request.Timed() // a client.LogCursor polls and resumes
 	node, err := s.config.Controller.OpenLogs(ctx, scopeOf(ctx), in.Ref, request)
 	if err != nil {
@@ -87,8 +88,8 @@ func (s *Server) printLogs(ctx context.Context, w http.ResponseWriter, node stre
 		log.begin()
 	case !log.begun:
 		writeProblem(w, s.translate(ctx, cmp.Or(revoked, err)))
-	case revoked != nil && trailer:
-		problem, _ := json.Marshal(s.translate(ctx, revoked)) // it has only strings and numbers
+	case trailer && (revoked != nil || errors.Is(err, cluster.ErrTooLarge)):
+		problem, _ := json.Marshal(s.translate(ctx, cmp.Or(revoked, err))) // it has only strings and numbers
 		w.Header().Set(http.TrailerPrefix+api.ProblemTrailer, string(problem))
 	default:
 		s.logger.Debug("log broken off", "caller", callerOf(ctx).Name, "error", err)

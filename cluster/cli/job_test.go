@@ -37,6 +37,16 @@ func TestJobCommands(t *testing.T) {
 	}
 }
 
+func TestVolumeOfAJob(t *testing.T) {
+	startCluster(t)
+	works(t, strings.Fields("create volume backups --size 1MiB")...)
+	works(t, "create", "workload", file(t, "name: dump\nkind: container\nimage: busybox\ncommand: [exit, '0']\nvolumes: [{volume: backups, target: /b}]\n"))
+	works(t, strings.Fields("create job nightly --workload dump")...)
+	refuses(t, 4, strings.Fields("delete volume backups"), "job nightly uses it")
+	works(t, strings.Fields("start job nightly --wait")...)
+	refuses(t, 4, []string{"cp", file(t, "x"), "nightly-1-1:/b/f"}, "given back its volumes")
+}
+
 // interrupter presses Ctrl-C at the first output.
 type interrupter context.CancelFunc
 
@@ -46,6 +56,9 @@ func TestRunOneCommand(t *testing.T) {
 	startCluster(t)
 	if s := ciao(t, "run", "--image", "busybox", "--env", "A=1", "--", "exit", "3"); s.code != 3 || s.err != "" || !strings.HasPrefix(s.out, "started\n") {
 		t.Errorf("a command that ends at once: %+v", s)
+	}
+	if s := ciao(t, "run", "--image", "busybox", "--", "flood"); s.code != 1 || !strings.Contains(s.err, "may be incomplete") || !strings.Contains(s.err, "`ciao exec`") {
+		t.Errorf("lost output: %+v", s)
 	}
 	// Behind --, the name of a daemon is a command, which the simulated engine does not know.
 	refuses(t, 1, strings.Fields("run --image busybox -- scheduler"), "simulated command")

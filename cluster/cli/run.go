@@ -66,6 +66,9 @@ var plainExit = regexp.MustCompile(`: exited with code \d+$`)
 
 // runOnce writes the command's output, and returns its exit code as an error.
 func runOnce(ctx context.Context, c *client.Client, request api.CreateRun, streams terminal.Streams) error {
+	if !warnOfInput(streams) {
+		defer warnOfInput(streams) // the writer of a pipe may be slow
+	}
 	start := startProgress{progress: newProgress(streams.Err), log: streams.Err}
 	run, err := c.Run(ctx, client.Run{Request: request, Output: streams.Out, Starting: start.see})
 	if start.end(); err != nil {

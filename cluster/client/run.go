@@ -21,6 +21,8 @@ const (
 	cleanupTimeout = 30 * time.Second
 )
 
+var errNoLog = errors.New("its instance was deleted before its log was read")
+
 // Run is a command to run once, with where its output goes.
 type Run struct {
 	Request api.CreateRun
@@ -32,7 +34,7 @@ type Run struct {
 
 // Run runs a command as a temporary job, copies its output from the first line to the last, and
 // returns the finished run. It deletes the job before it returns, also if ctx ends. It waits for a
-// controller that is away for up to cluster.JobLease.
+// controller that is away for up to cluster.JobLease. It is an error if any output may be missing.
 func (c *Client) Run(ctx context.Context, r Run) (run cluster.Run, err error) {
 	// not cancelled, because only the answer says what there is to delete
 	job, err := exchange[api.Job](context.WithoutCancel(ctx), c, http.MethodPost, "runs", nil, r.Request)
@@ -54,12 +56,12 @@ func (c *Client) Run(ctx context.Context, r Run) (run cluster.Run, err error) {
 	if ctx.Err() != nil {
 		return run, context.Cause(ctx)
 	}
-	if _, ok := errors.AsType[*api.Problem](unread); unread != nil && !ok && !passing(unread) {
+	if _, ok := errors.AsType[*api.Problem](unread); unread != nil && !ok && !passing(unread) && unread != errNoLog {
 		return run, unread // the output cannot be written
 	}
 	_, run, err = c.WaitRun(ctx, job)
 	if err == nil && unread != nil && run.ExitCode != nil {
-		err = fmt.Errorf("the command exited with code %d, but its output is incomplete: %w", *run.ExitCode, unread)
+		err = fmt.Errorf("the command exited with code %d, but its output may be incomplete: %v", *run.ExitCode, unread)
 	}
 	return run, err
 }
@@ -99,10 +101,13 @@ func (c *Client) copyOutput(ctx context.Context, job api.Job, r Run) error {
 		if err == nil {
 			found, err = c.Wait(ctx, found, startEnded, r.Starting)
 		}
-		if err == nil && len(found) > 0 {
+		if err == nil && len(found) == 0 {
+			return errNoLog
+		}
+		if err == nil {
 			i := found[0]
 			r.Starting, out.skip = nil, out.written
-			err = c.Logs(ctx, i.ID, Logs{Tail: -1, Follow: true}, out)
+			err = c.Logs(ctx, i.ID, Logs{Tail: -1, Follow: true, Whole: true}, out)
 			switch {
 			case i.ExitCode != nil:
 				exited = cmp.Or(exited, time.Now())

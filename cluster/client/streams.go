@@ -22,11 +22,16 @@ type Logs struct {
 	// only from the first line that was printed at this time or later; applied after Tail
 	Since      time.Time
 	Timestamps bool // begin each line with its time, in the layout stream.Timestamp
+	// fail at the end with cluster.ErrTooLarge if the node may have dropped some output
+	Whole bool
 }
 
 // Logs writes what an instance printed to out. It has no deadline but that of ctx.
 func (c *Client) Logs(ctx context.Context, ref string, logs Logs, out io.Writer) error {
 	query := values("tail", strconv.Itoa(logs.Tail), "follow", strconv.FormatBool(logs.Follow), "trailer", "true")
+	if logs.Whole {
+		query.Set("whole", "true")
+	}
 	if logs.Timestamps {
 		query.Set("timestamps", "true")
 	}

@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/stream"
 )
 
@@ -27,6 +29,18 @@ func (c *Controller) OpenCopy(ctx context.Context, scope, ref string, request pa
 		return nil, nodeMissing(instance)
 	case instance.Node == "" || !instance.State.Settled():
 		return nil, fmt.Errorf("%w: instance %s is %s, so its files are not available; copy them when it is active", cluster.ErrConflict, instance.Name, instance.State)
+	case instance.Released && len(instance.Spec.Volumes) > 0: // its carrier would still mount them
+		return nil, fmt.Errorf("%w: instance %s has finished and given back its volumes, so its files cannot be copied; "+
+			"keep results on a named volume, and copy them through an instance that has it", cluster.ErrConflict, instance.Name)
+	}
+	request.Volumes, err = read(ctx, c, func(r store.Reader) (ids []string, _ error) {
+		for v := range state.Volumes.By(r, state.ByInstance, instance.ID) {
+			ids = append(ids, v.ID)
+		}
+		return ids, nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return c.open(ctx, instance, payload.OpenStream{Copy: &request})
 }

@@ -27,6 +27,7 @@ type LogsRequest struct {
 	Follow     bool      // go on until the instance ends
 	Since      time.Time // leave out earlier lines; zero is none
 	Timestamps bool      // begin each line with its time
+	Whole      bool      // all lines, and an error at the end if some may have been dropped
 }
 
 // Timed reports whether the request needs the times of lines.
@@ -48,6 +49,8 @@ func (c *Controller) OpenLogs(ctx context.Context, scope, ref string, request Lo
 		return nil, err
 	}
 	switch {
+	case request.Whole && (request.Timed() || request.Lines >= 0):
+		return nil, fmt.Errorf("%w: whole cannot be combined with tail, since or timestamps", cluster.ErrInvalid)
 	case instance.Node == "" || instance.State == cluster.Pending || instance.State == cluster.Scheduled:
 		return nil, fmt.Errorf("%w: instance %s is %s and has printed nothing yet; read its log when it is active", cluster.ErrConflict, instance.Name, instance.State)
 	case instance.State == cluster.Missing:
@@ -58,7 +61,7 @@ func (c *Controller) OpenLogs(ctx context.Context, scope, ref string, request Lo
 		since := max(0, int64(request.Since.Sub(time.Unix(0, 0))))
 		return c.open(ctx, instance, payload.OpenStream{TimedLogs: &payload.TimedLogs{Lines: request.Lines, Follow: request.Follow, Since: since, Timestamps: request.Timestamps}})
 	}
-	return c.open(ctx, instance, payload.OpenStream{Logs: &payload.Logs{Lines: request.Lines, Follow: request.Follow}})
+	return c.open(ctx, instance, payload.OpenStream{Logs: &payload.Logs{Lines: request.Lines, Follow: request.Follow, Whole: request.Whole}})
 }
 
 // OpenExec has an instance's node execute a command. The caller joins the connection with the

@@ -224,6 +224,14 @@ type Logger interface {
 	Logs(ctx context.Context, id string, lines int, follow bool, w io.Writer) error
 }
 
+// WholeLog, as the lines of Logs, asks for the output from its first byte, without notices of gaps.
+// If some may have been dropped, Logs writes the rest and then returns ErrLogIncomplete.
+const WholeLog = -2
+
+// ErrLogIncomplete is the result of a WholeLog that may have a gap.
+var ErrLogIncomplete = fmt.Errorf("%w: the instance printed faster than its log was read, and a node keeps only the last few MiB; "+
+	"write large output to a volume, or use `ciao exec`, which loses nothing", cluster.ErrTooLarge)
+
 // Executor is a driver that executes commands in running instances.
 type Executor interface {
 	// Exec executes a command in the instance and returns its exit code. When ctx ends, the command

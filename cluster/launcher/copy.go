@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -19,6 +20,9 @@ func (l *Launcher) copyFiles(ctx context.Context, d driver.Driver, id string, re
 	copier, able := d.(driver.Copier)
 	if !able {
 		return fmt.Errorf("%w: this node cannot copy files of instances of kind %s", cluster.ErrInvalid, d.Kind())
+	}
+	if err := l.checkVolumes(id, request.Volumes); err != nil {
+		return err
 	}
 	c := driver.Copy{
 		Path:       request.Path,
@@ -37,6 +41,20 @@ func (l *Launcher) copyFiles(ctx context.Context, d driver.Driver, id string, re
 		return err
 	}
 	_, _ = io.CopyN(io.Discard, input, maxPadding) // or its writer would get SIGPIPE
+	return nil
+}
+
+// checkVolumes refuses a copy if the carrier would mount a volume that the instance no longer has.
+func (l *Launcher) checkVolumes(instance string, attached []string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if o := l.owners[instance]; o != nil {
+		for _, v := range o.volumes {
+			if !slices.Contains(attached, v.ID) {
+				return fmt.Errorf("%w: volume %s was detached after the instance last started; start the instance, and copy the files then", cluster.ErrConflict, v.Name)
+			}
+		}
+	}
 	return nil
 }
 

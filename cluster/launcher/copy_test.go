@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/stream"
 )
 
@@ -27,4 +28,14 @@ func TestStalledUploadEnds(t *testing.T) {
 			t.Errorf("read %q, %v", got, err)
 		}
 	})
+}
+
+func TestNoCopyThroughADetachedVolume(t *testing.T) {
+	l := &Launcher{owners: map[string]*owner{"i": {volumes: []payload.Volume{{ID: "a"}, {ID: "b"}}}}}
+	if err := l.checkVolumes("i", []string{"a"}); !errors.Is(err, cluster.ErrConflict) {
+		t.Errorf("b is detached: %v", err)
+	}
+	if err := l.checkVolumes("i", []string{"b", "a"}); err != nil {
+		t.Error(err)
+	}
 }

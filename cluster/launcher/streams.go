@@ -72,7 +72,11 @@ func (l *Launcher) stream(ctx context.Context, o payload.OpenStream, ends stream
 		if !able {
 			return 0, fmt.Errorf("%w: instances of kind %s keep no log", cluster.ErrInvalid, d.Kind())
 		}
-		return 0, logger.Logs(ctx, o.Instance, o.Logs.Lines, o.Logs.Follow, ends.Output)
+		lines := max(o.Logs.Lines, -1)
+		if o.Logs.Whole {
+			lines = driver.WholeLog
+		}
+		return 0, logger.Logs(ctx, o.Instance, lines, o.Logs.Follow, ends.Output)
 	case o.TimedLogs != nil:
 		return 0, timedLogs(ctx, d, o.Instance, *o.TimedLogs, ends.Output)
 	case o.Copy != nil:

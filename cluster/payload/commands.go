@@ -254,6 +254,8 @@ type Copy struct {
 	In         bool   `cbor:"2,keyasint,omitempty"`
 	FollowLink bool   `cbor:"3,keyasint,omitempty"`
 	Extract    bool   `cbor:"4,keyasint,omitempty"`
+	// ids of the volumes that the instance has now; a node is not told when an ended one loses any
+	Volumes []string `cbor:"5,keyasint,omitempty"`
 }
 
 // Forward opens a TCP connection from a CNCI to the first of the addresses that accepts it.
@@ -266,6 +268,8 @@ type Forward struct {
 type Logs struct {
 	Lines  int  `cbor:"1,keyasint"` // how many of the last lines; negative is all
 	Follow bool `cbor:"2,keyasint"` // go on until the instance ends
+	// all lines, and an error at the end if some may have been dropped
+	Whole bool `cbor:"3,keyasint,omitempty"`
 }
 
 // Exec executes a command in an instance.

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -40,6 +41,9 @@ func (d *Driver) CopyOut(ctx context.Context, id string, c driver.Copy, archive 
 		if !directory && filecopy.WantsDirectory(c.Path) {
 			return fmt.Errorf("%w: the source %q is not a directory", cluster.ErrInvalid, c.Path)
 		}
+	}
+	if err := checkVisible(found, source); err != nil {
+		return err
 	}
 	file, err := d.spools.spool(c, func(w io.Writer) error {
 		ctx, cancel := context.WithTimeout(ctx, loadCall)
@@ -83,9 +87,15 @@ func (d *Driver) CopyIn(ctx context.Context, id string, c driver.Copy, archive i
 	if err != nil {
 		return err
 	}
+	if err := checkVisible(found, directory); err != nil {
+		return err
+	}
 	added := "" // the last new directory; nothing below it exists
 	file, err := d.spools.spool(c, func(w io.Writer) error {
 		return entries.Rewrite(w, func(h *tar.Header) (keep bool, err error) {
+			if err := checkVisible(found, path.Dir(path.Join(directory, h.Name))); err != nil {
+				return false, err
+			}
 			h.Uid, h.Gid = user.UID, user.GID
 			if h.Typeflag != tar.TypeDir || strings.HasPrefix(h.Name, added+"/") {
 				return true, nil
@@ -105,6 +115,17 @@ func (d *Driver) CopyIn(ctx context.Context, id string, c driver.Copy, archive i
 	finishing, cancel := context.WithTimeout(d.life, loadCall) // even if the user leaves
 	defer cancel()
 	return pathError(c.Path, d.engine.CopyToContainer(finishing, found.ID, directory, file, container.CopyToContainerOptions{}))
+}
+
+// checkVisible refuses a path in a file system that only the running container has. The engine
+// would use the directory that is hidden beneath it.
+func checkVisible(found container.InspectResponse, name string) error {
+	under := func(directory string) bool { return strings.HasPrefix(name+"/", directory+"/") }
+	mounted := slices.ContainsFunc(found.Mounts, func(m container.MountPoint) bool { return under(m.Destination) })
+	if !mounted && slices.ContainsFunc([]string{"/dev", "/proc", "/sys"}, under) {
+		return fmt.Errorf("%w: %q is in a file system in memory, which `ciao cp` cannot reach in a container; use `ciao exec` with cat or tar", cluster.ErrInvalid, name)
+	}
+	return nil
 }
 
 func (d *Driver) toCopy(ctx context.Context, id string) (found container.InspectResponse, err error) {

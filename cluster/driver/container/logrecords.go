@@ -33,6 +33,24 @@ func countLines(records []record) (lines int) {
 	return lines
 }
 
+// storedBytes is at least the size of records in the files of the engine's local driver.
+func storedBytes(records []record) (size int) {
+	const (
+		framing = 32 // two lengths, the stream's name, the time, and the text's tag and length
+		partial = 96 // the id and number of a piece of a long line, or of an unfinished one
+	)
+	var split [2]bool
+	for _, r := range records {
+		size += len(r.text) + framing
+		piece := !strings.HasSuffix(r.text, "\n")
+		if piece || split[r.stream] {
+			size += partial
+		}
+		split[r.stream] = piece
+	}
+	return size
+}
+
 // lastRecords reads the last records of a container's log; all of them if count is not positive.
 func (d *Driver) lastRecords(ctx context.Context, id string, count int) (records []record, err error) {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)

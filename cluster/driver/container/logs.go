@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strconv"
+	"strings"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -26,19 +28,33 @@ const (
 
 // logConfig selects the engine's local driver, which keeps bytes as they are; json-file replaces
 // invalid UTF-8. The engine reads each container's log with the driver that it was created with.
-func logConfig() container.LogConfig {
+func logConfig(spec cluster.WorkloadSpec) container.LogConfig {
+	size, files := logFileSize, logFiles
+	if spec.OnExit == cluster.RunOnce {
+		size, files = jobLogFileSize, jobLogFiles
+	}
 	return container.LogConfig{
 		Type:   "local",
-		Config: map[string]string{"max-size": logFileSize, "max-file": logFiles, "compress": "false"},
+		Config: map[string]string{"max-size": size, "max-file": files, "compress": "false"},
 	}
+}
+
+// fullLog is the least size of a log from which the engine has dropped a file.
+func fullLog(config container.LogConfig) int {
+	megabytes, _ := strconv.Atoi(strings.TrimSuffix(config.Config["max-size"], "m"))
+	files, _ := strconv.Atoi(config.Config["max-file"])
+	return (files - 1) * megabytes * 1e6
 }
 
 // Logs writes what the container printed on both streams, in the order in which the engine received
 // it, including unfinished lines.
 func (d *Driver) Logs(ctx context.Context, id string, lines int, follow bool, w io.Writer) error {
-	return d.logs(ctx, id, driver.LogQuery{Lines: lines, Follow: follow}, func(s *screen, u update) (err error) {
+	whole, incomplete := lines == driver.WholeLog, false
+	err := d.logs(ctx, id, driver.LogQuery{Lines: lines, Follow: follow}, func(s *screen, u update) (err error) {
 		var text []byte
-		if u.missed {
+		if whole {
+			incomplete = incomplete || u.missed || u.doubtful
+		} else if u.missed {
 			text = s.missed()
 		}
 		text = append(text, s.add(u.records, u.after)...)
@@ -50,6 +66,10 @@ func (d *Driver) Logs(ctx context.Context, id string, lines int, follow bool, w 
 		}
 		return err
 	})
+	if err == nil && incomplete {
+		return driver.ErrLogIncomplete
+	}
+	return err
 }
 
 // update is what one look at a log found.
@@ -58,6 +78,7 @@ type update struct {
 	lines         int           // how many of the last lines are wanted; negative is all
 	before, after [2]unfinished // around reading the records
 	missed        bool          // records before these were rotated away
+	doubtful      bool          // they may have been: the log is full, and has no known position
 	quiet         bool          // no record is about to come, so unfinished lines may be shown
 }
 
@@ -95,14 +116,14 @@ func (f *follower) run(ctx context.Context, q driver.LogQuery) error {
 		return err
 	}
 	after, _ := f.tail.now()
-	if err := f.show(&f.screen, update{records: records, lines: q.Lines, before: before, after: after, quiet: !q.Follow}); err != nil || !q.Follow {
+	if err := f.show(&f.screen, update{records: records, lines: q.Lines, before: before, after: after, doubtful: f.doubtful(records), quiet: !q.Follow}); err != nil || !q.Follow {
 		return err
 	}
 	f.at = endOf(records)
 	for running && err == nil {
 		running, err = f.poll(ctx)
 	}
-	if cerrdefs.IsNotFound(err) || cerrdefs.IsConflict(err) {
+	if (cerrdefs.IsNotFound(err) || cerrdefs.IsConflict(err)) && q.Lines != driver.WholeLog {
 		return nil // the container is being removed
 	}
 	return err
@@ -117,6 +138,12 @@ type follower struct {
 	at     position
 	screen screen
 	fresh  int // records that the last poll found
+	full   int // see fullLog
+}
+
+// doubtful reports whether output between the position and the records may have been dropped.
+func (f *follower) doubtful(records []record) bool {
+	return !f.at.within(records) && storedBytes(records) >= f.full
 }
 
 // look says whether the container runs. If it does not, its log is complete.
@@ -127,6 +154,7 @@ func (f *follower) look(ctx context.Context) (running bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	f.full = fullLog(found.HostConfig.LogConfig)
 	// API 1.42 is Docker 23.
 	f.screen.lacksNewlines = found.HostConfig.LogConfig.Type == "local" && versions.LessThan(f.driver.engine.ClientVersion(), "1.42")
 	if f.tail = f.driver.tailOf(f.id); !found.State.Running {
@@ -161,10 +189,11 @@ func (f *follower) poll(ctx context.Context) (running bool, err error) {
 	}
 	after, changed := f.tail.now()
 	next, found := f.at.next(records)
+	doubtful := f.doubtful(records)
 	f.at = endOf(records)
 	f.fresh = len(records) - next
 	quiet := running && f.fresh == 0 && before[0].kept == after[0].kept && before[1].kept == after[1].kept
-	if err := f.show(&f.screen, update{records: records[next:], lines: -1, before: before, after: after, missed: !found, quiet: quiet}); err != nil {
+	if err := f.show(&f.screen, update{records: records[next:], lines: -1, before: before, after: after, missed: !found, doubtful: doubtful, quiet: quiet}); err != nil {
 		return false, err
 	}
 	if quiet {

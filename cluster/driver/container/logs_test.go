@@ -3,11 +3,14 @@ package container_test
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
 	engine "github.com/docker/docker/api/types/container"
 
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/cluster/driver/shim"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -83,6 +86,28 @@ func TestSlowFollower(t *testing.T) {
 		}
 		if announced != missed || (rest != all.String()) != missed || len(rest) < 1<<20 || !strings.HasSuffix(all.String(), rest) {
 			t.Errorf("%d lines: %d of %d bytes, a gap is announced: %t", lines, len(rest), all.Len(), announced)
+		}
+	}
+}
+
+// The follower connects when the program has ended.
+func TestWholeLog(t *testing.T) {
+	require.Docker(t)
+	require.Root(t)
+	n := newNode(t, "")
+	for script, want := range map[string]error{
+		"head -c 14000000 /dev/zero":                nil,
+		"head -c 16100000 /dev/zero":                driver.ErrLogIncomplete,
+		"yes $(printf %0200d 0) | head -c 14000000": driver.ErrLogIncomplete, // with the framing of each line
+	} {
+		instance := n.instance(t, script)
+		instance.Spec.OnExit = cluster.RunOnce
+		n.run(t, instance)
+		require.NoError(t, n.driver.Logs(t.Context(), instance.ID, 0, true, io.Discard))
+		var out bytes.Buffer
+		err := n.driver.Logs(t.Context(), instance.ID, driver.WholeLog, true, &out)
+		if err != want || err == nil && !bytes.Equal(out.Bytes(), make([]byte, 14e6)) {
+			t.Errorf("%s: %d bytes, %v", script, out.Len(), err)
 		}
 	}
 }

@@ -30,6 +30,9 @@ const optionEnded = "ciao.ended"
 const (
 	logFileSize = "4m"
 	logFiles    = "2"
+	// `ciao run` must get all output. A reader holds the whole log in memory, so it cannot be large.
+	jobLogFileSize = "1m"
+	jobLogFiles    = "16"
 )
 
 // check refuses instances that must never reach the engine.
@@ -93,7 +96,7 @@ func hostConfig(instance driver.Instance, networkID string) *container.HostConfi
 		NetworkMode: container.NetworkMode(networkID),
 		Privileged:  spec.Privileged,
 		SecurityOpt: []string{"no-new-privileges"},
-		LogConfig:   logConfig(),
+		LogConfig:   logConfig(spec),
 		ShmSize:     spec.ShmBytes(),
 		Resources: container.Resources{
 			Memory:     memory,

@@ -80,6 +80,12 @@ func copyFiles(s *suite) {
 			s.Errorf("the copy does not see the instance's links, but %.200q: %v", links, err)
 		}
 	}
+	if instance.Kind == cluster.KindContainer {
+		s.refused("copy into a tmpfs", in("/dev/shm/", archiveOf("file")), cluster.ErrInvalid)
+		s.refused("copy into a tmpfs from above", in("/", archiveOf("dev/", "dev/shm/", "dev/shm/file")), cluster.ErrInvalid)
+		_, err = out("/dev/shm")
+		s.refused("copy from a tmpfs", err, cluster.ErrInvalid)
+	}
 	_, err = out("/tmp/missing")
 	s.refused("copy a missing file", err, cluster.ErrNotFound)
 	s.stop(instance)

@@ -83,7 +83,7 @@ func restOf(file *os.File) ([]driver.LogChunk, error) {
 
 // read emits the output. rest reads an output file from its offset to its end.
 func (s Shim) read(ctx context.Context, lines int, follow bool, rest func(*os.File) ([]driver.LogChunk, error), emit func([]driver.LogChunk) error) error {
-	r := &reader{shim: s, rest: rest}
+	r := &reader{shim: s, rest: rest, whole: lines == driver.WholeLog}
 	defer func() { r.file.Close() }()
 	tick := time.NewTicker(followEvery)
 	defer tick.Stop()
@@ -97,8 +97,14 @@ func (s Shim) read(ctx context.Context, lines int, follow bool, rest func(*os.Fi
 		if err != nil {
 			return fmt.Errorf("read the output of %s: %w", s.Owner, err)
 		}
-		if err := emit(LastChunks(chunks, lines)); err != nil || !follow || !running {
+		if err := emit(LastChunks(chunks, lines)); err != nil {
 			return err
+		}
+		switch done := !follow || !running; {
+		case done && r.incomplete:
+			return driver.ErrLogIncomplete
+		case done:
+			return nil
 		}
 		select {
 		case <-tick.C:
@@ -114,6 +120,8 @@ type reader struct {
 	shim Shim
 	rest func(*os.File) ([]driver.LogChunk, error)
 	file *os.File // nil until there is output
+
+	whole, incomplete bool // see driver.WholeLog
 }
 
 // Missed is the line that stands for output that a slow follower did not get.
@@ -135,6 +143,9 @@ func (r *reader) more() (chunks []driver.LogChunk, err error) {
 	at := slices.IndexFunc(files, func(file *os.File) bool { return sameFile(file, r.file) })
 	// After two rotations nothing tells whether there were more.
 	gap := r.file != nil && at < 0
+	if r.whole { // the same goes for a rotation before the first look
+		r.incomplete, gap = r.incomplete || gap || r.file == nil && len(files) > 1, false
+	}
 	for _, file := range files[at+1:] {
 		if err != nil {
 			break

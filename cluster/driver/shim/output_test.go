@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"os"
 	"testing"
+
+	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
 func TestOutputIsBounded(t *testing.T) {
@@ -60,5 +62,21 @@ func TestFollowerIsToldOfMissedOutput(t *testing.T) {
 	}
 	if want := "ab\n" + Missed + "de"; got.String() != want {
 		t.Errorf("the follower got %q, want %q", got.String(), want)
+	}
+}
+
+func TestWholeLogFailsIfItsStartMayBeGone(t *testing.T) {
+	s := Shim{Directory: t.TempDir(), Owner: "i"}
+	for _, step := range []struct {
+		file, text string
+		want       error
+	}{{outputFile, "x", nil}, {olderFile, "xx", driver.ErrLogIncomplete}} {
+		if err := os.WriteFile(s.File(step.file), []byte("x"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var got bytes.Buffer
+		if err := s.Logs(t.Context(), driver.WholeLog, true, &got); err != step.want || got.String() != step.text {
+			t.Errorf("with %s: %q, %v", step.file, &got, err)
+		}
 	}
 }

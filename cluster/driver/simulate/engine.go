@@ -169,7 +169,7 @@ func (i *instance) end(code int, reason string) {
 
 // behaviour is what an instance's command makes it do. Without a command it runs until it is
 // stopped. "exit N" ends at once with code N, and "exit N after D" after a time such as 10s.
-// "ignore stop" runs until it is killed.
+// "ignore stop" runs until it is killed. "flood" exits with code 0, and overflows its log.
 type behaviour struct {
 	exits    bool
 	code     int
@@ -188,16 +188,20 @@ func parse(command []string) (behaviour, error) {
 	case len(words) == 0:
 	case strings.Join(words, " ") == "ignore stop":
 		b.stubborn = true
+	case floods(command):
+		b.exits = true
 	case words[0] == "exit" && (len(words) == 2 || len(words) == 4 && words[2] == "after"):
 		b.exits = true
 		if b.code, err = strconv.Atoi(words[1]); err == nil && len(words) == 4 {
 			b.after, err = time.ParseDuration(words[3])
 		}
 	default:
-		err = fmt.Errorf("use `exit N`, `exit N after D`, `ignore stop`, or no command")
+		err = fmt.Errorf("use `exit N`, `exit N after D`, `ignore stop`, `flood`, or no command")
 	}
 	if err != nil {
 		return b, fmt.Errorf("simulated command %q: %w: %w", command, cluster.ErrInvalid, err)
 	}
 	return b, nil
 }
+
+func floods(command []string) bool { return len(command) == 1 && command[0] == "flood" }

@@ -18,10 +18,16 @@ import (
 // Logs writes one line for each thing that has happened to the instance, and with follow waits for
 // its end.
 func (d *Driver) Logs(ctx context.Context, id string, lines int, follow bool, w io.Writer) error {
-	return d.TimedLogs(ctx, id, driver.LogQuery{Lines: lines, Follow: follow}, func(chunks []driver.LogChunk) error {
+	err := d.TimedLogs(ctx, id, driver.LogQuery{Lines: lines, Follow: follow}, func(chunks []driver.LogChunk) error {
 		_, err := w.Write(chunks[0].Text)
 		return err
 	})
+	d.engine.mu.Lock()
+	defer d.engine.mu.Unlock()
+	if i := d.engine.instances[id]; err == nil && lines == driver.WholeLog && i != nil && floods(i.wanted.Spec.Command) {
+		return driver.ErrLogIncomplete
+	}
+	return err
 }
 
 // TimedLogs implements driver.TimedLogger. It emits one line at a time.
