@@ -30,7 +30,7 @@ const optionEnded = "ciao.ended"
 const (
 	logFileSize = "4m"
 	logFiles    = "2"
-	// `ciao run` must get all output. A reader holds the whole log in memory, so it cannot be large.
+	// Larger, for `ciao run`. A reader holds the whole log in memory, which limits it.
 	jobLogFileSize = "1m"
 	jobLogFiles    = "16"
 )
