@@ -22,7 +22,7 @@ type mergedLine struct {
 }
 
 // lineSorter prints lines in order of time, in bounded memory. It holds all lines back until
-// printEarlier, and after that only until the second call of printDue. A slow output makes add wait.
+// printEarlier, and after that only until the second call of printDue. Slow output makes add wait.
 type lineSorter struct {
 	out   io.Writer
 	limit int // of size
