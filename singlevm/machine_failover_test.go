@@ -43,6 +43,9 @@ func TestMachineFailover(t *testing.T) {
 	lent, err := blue.CreateExternalIP(ctx, api.CreateExternalIP{Pool: poolName, Instance: survivors[0].ID})
 	require.NoError(t, err)
 	m.served(ctx, blue, survivors[0], lent)
+	for _, i := range pinned {
+		require.NoError(t, execute(ctx, i, "touch", "/tmp/kept"))
+	}
 
 	for _, fault := range []string{"stop", "partition"} {
 		begun := time.Now()
@@ -70,6 +73,11 @@ func TestMachineFailover(t *testing.T) {
 		t.Logf("all works %v after `node heal`", time.Since(begun))
 		if now := m.concentrator(ctx, first.Subnet); now.Underlay != first.Underlay {
 			t.Errorf("the CNCI's address was %s and is %s", first.Underlay, now.Underlay)
+		}
+	}
+	for _, i := range pinned {
+		if err := execute(ctx, i, "test", "-e", "/tmp/kept"); err != nil {
+			t.Errorf("%s has lost its files: %v", i.Name, err)
 		}
 	}
 	for _, then := range survivors {

@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/cluster/install"
+	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/firewall"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
@@ -136,19 +137,21 @@ func (s *Setup) stopNode(ctx context.Context, n node, id string) error {
 	return s.haltNode(ctx, n, id)
 }
 
-// haltNode ends everything of a node that is marked as stopped. Its network, processes and running
-// containers go, as they would with the machine's memory. The engine stays up, and could not tell a
-// power failure from the end of a program.
+// haltNode ends everything of a node that is marked as stopped. Its network and processes go, as
+// they would with the machine's memory. Its containers are killed, and keep their files.
 func (s *Setup) haltNode(ctx context.Context, n node, id string) error {
 	if err := s.startDaemons(ctx); err != nil { // all but this one
 		return err
 	}
+	if err := launcher.SimulateReboot(n.directory()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
 	remains := s.remains(id, n)
 	err := remains.AsPlugin(ctx, func() error {
-		remove := func(ctx context.Context, container string) error {
-			return s.engine.ContainerRemove(ctx, container, engine.RemoveOptions{Force: true})
+		kill := func(ctx context.Context, container string) error {
+			return s.engine.ContainerKill(ctx, container, "KILL") // it returns when the container has ended
 		}
-		return s.containersOf(ctx, id, remove, engine.StateRunning, engine.StatePaused)
+		return s.containersOf(ctx, id, kill, engine.StateRunning, engine.StatePaused)
 	})
 	crash := func(c install.Carriers) error { return c.Crash(ctx) }
 	return errors.Join(err, remains.Carriers(crash), remains.Secrets(), remains.Networks(ctx))

@@ -208,6 +208,6 @@ func (c *Config) probe() error {
 		}
 		c.Hostname = name
 	}
-	c.Boot = cmp.Or(c.Boot, bootOf())
+	c.Boot = cmp.Or(c.Boot, bootOf(c.Directory))
 	return c.probeCapacity()
 }

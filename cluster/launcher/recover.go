@@ -3,6 +3,7 @@ package launcher
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -114,13 +115,22 @@ func (l *Launcher) noteUnreadable(readable []record) {
 
 // bootOf identifies the machine's present boot: by the kernel's boot id and the start of process 1,
 // which changes when a machine that is itself a container restarts. Empty is unknown.
-func bootOf() string {
+func bootOf(directory string) string {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	first := pidfd.Begun(1)
 	if err != nil || first == "" {
 		return ""
 	}
-	return string(bytes.TrimSpace(boot)) + "/" + first
+	simulated, _ := os.ReadFile(filepath.Join(directory, simulatedBootFile)) // real nodes have none
+	return string(bytes.TrimSpace(boot)) + "/" + first + string(simulated)
+}
+
+const simulatedBootFile = "simulated-boot"
+
+// SimulateReboot makes the next launcher in a directory act as after a reboot. It is for nodes that
+// share one machine.
+func SimulateReboot(directory string) error {
+	return os.WriteFile(filepath.Join(directory, simulatedBootFile), []byte("/"+rand.Text()), 0o600)
 }
 
 // unknownBoot stands for an earlier boot that the record does not name.
