@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"path"
 	"reflect"
 	"regexp"
 	"slices"
@@ -78,6 +79,9 @@ var bodies = map[string]string{
 	"POST /external-ips/{}/attach": `{"instance": "web"}`,
 }
 
+// queries are the required parameters of routes, by the last element of their paths.
+var queries = map[string]string{"copy-in": "&path=/a", "copy-out": "&path=/a", "forward": "&port=80"}
+
 type route struct {
 	method, path string // {} stands for the path's parameter
 	level        string // in expected
@@ -140,7 +144,8 @@ func (p prober) call(r route, ref, tenant string) (*http.Response, string) {
 	if body == "" && r.method != http.MethodGet && r.method != http.MethodDelete {
 		body = "{}"
 	}
-	return p.send(r.method, api.Version+strings.Replace(r.path, "{}", ref, 1)+"?tenant="+tenant, body)
+	query := "?tenant=" + tenant + queries[path.Base(r.path)]
+	return p.send(r.method, api.Version+strings.Replace(r.path, "{}", ref, 1)+query, body)
 }
 
 // routesOf returns the operations of the OpenAPI document, and checks the roles that it states.

@@ -48,7 +48,7 @@ func TestWaitForInstances(t *testing.T) {
 	refuses(t, 9, []string{"wait", "instance", "web-2", "--timeout", "100ms"}, "web-2 is not there yet: it is pending")
 	refuses(t, 9, []string{"wait", "instance", "web-2", "--for", "deleted", "--timeout", "100ms"}, "web-2 is not there yet")
 	refuses(t, 3, []string{"wait", "instance", "nobody"}, `"nobody"`)
-	refuses(t, 2, []string{"wait", "instance", "web-1", "--for", "gone"}, "it is active, deleted, stopped, succeeded")
+	refuses(t, 2, []string{"wait", "instance", "web-1", "--for", "gone"}, "it is active, deleted, ready, stopped, succeeded")
 	refuses(t, 4, []string{"wait", "instance", "web-1", "--for", "succeeded"}, "web-1 has not succeeded, it is stopped")
 	works(t, "delete", "instance", "web-1", "--wait")
 	if got := works(t, "wait", "instance", "web-1", "--for", "deleted"); got != "" {

@@ -57,7 +57,7 @@ func TestDeleteAllThatMatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	blue.Post("/t/blue/instances", hiddenFields(question)...).Expect(t, http.StatusOK, "3 instances are being deleted.")
-	if got, want := wantedInstances(t, blue.Client), []string{"analytics", "cache", "db", "late", "report"}; !slices.Equal(got, want) {
+	if got, want := wantedInstances(t, blue.Client), []string{"analytics", "cache", "db", "late", "nightly-1-1", "report", "sessions-1"}; !slices.Equal(got, want) {
 		t.Errorf("blue has %v, want %v", got, want)
 	}
 	if got := wantedInstances(t, c.AsOwner(apiservertest.Green).Client); !slices.Equal(got, before) {
