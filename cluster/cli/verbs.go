@@ -30,7 +30,7 @@ func (s *session) delete() *cli.Command {
 func (s *session) list() *cli.Command {
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "List instances, workloads, nodes, …",
-		UsageText:   "  ciao list instances --state failed\n  ciao list nodes -o wide",
+		UsageText:   "  ciao list instances --state failed -o wide",
 		Subcommands: s.subcommands("list", s.listQuotas(), s.listTraces(), s.listEvents(), s.listAudit()),
 	}
 }

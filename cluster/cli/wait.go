@@ -26,10 +26,10 @@ func goalNames() []string { return slices.Sorted(maps.Keys(goals)) }
 func (s *session) waitFor() *cli.Command {
 	wait, goal := waitFlags{wait: true}, ""
 	flags := []cli.Flag{
-		&cli.StringFlag{Name: "for", Value: "active", Destination: &goal, Usage: "`STATE` to wait for: " + strings.Join(goalNames(), ", ")},
+		&cli.StringFlag{Name: "for", Value: "active", Destination: &goal, Usage: "`STATE`: " + strings.Join(goalNames(), ", ")},
 		wait.limit(5*time.Minute, "longest `TIME` to wait"),
 	}
-	return s.each("wait", "Wait until instances are active, ready, stopped, deleted or finished", flags, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+	return s.each("wait", "Wait until instances are ready, stopped, deleted or finished", flags, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 		reached, known := goals[goal]
 		if !known {
 			return terminal.Usage("--for %q: it is %s", goal, strings.Join(goalNames(), ", "))

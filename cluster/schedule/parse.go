@@ -56,7 +56,7 @@ const item = `(\*|[0-9a-z]{1,3}(-[0-9a-z]{1,3})?)(/[0-9]{1,2})?`
 
 var (
 	fieldForm = regexp.MustCompile(`^` + item + `(,` + item + `)*$`)
-	parser    = cron.NewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow)
+	parser    = cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow)
 )
 
 // Parse parses five fields as in crontab(5), or a word such as @daily. An empty zone is UTC. The
