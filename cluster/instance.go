@@ -78,7 +78,12 @@ type ImageVolumes string
 const (
 	NoImageVolumes  ImageVolumes = "none"
 	HasImageVolumes ImageVolumes = "some"
+	// it has some, and attached volumes cover them all
+	CoveredImageVolumes ImageVolumes = "covered"
 )
+
+// Exist reports whether the container is known to have such volumes, mounted or covered.
+func (v ImageVolumes) Exist() bool { return v == HasImageVolumes || v == CoveredImageVolumes }
 
 // Refusal says why a node could not start an instance, which was then tried on another one.
 type Refusal struct {

@@ -47,7 +47,8 @@ type Recipe struct {
 	Workload string        `json:"workload"` // id
 	Name     string        `json:"name"`     // of the workload
 	Spec     WorkloadSpec  `json:"spec"`
-	Image    *ImageContent `json:"image,omitempty"` // the uploaded image that Spec named
+	Image    *ImageContent `json:"image,omitempty"`   // the uploaded image that Spec named
+	Project  string        `json:"project,omitempty"` // of the workload
 }
 
 // Revision is one version of what a service runs.
@@ -78,6 +79,8 @@ type Membership struct {
 	Trial time.Time `json:"trial,omitzero"`
 	// Served says that it has been ready, so that its local data counts as a user's.
 	Served bool `json:"served,omitempty"`
+	// Hides says that it got a volume which took no copy of the files that it covers.
+	Hides bool `json:"hides,omitempty"`
 	// Restarting says that its service has stopped it, and will start it again.
 	Restarting bool `json:"restarting,omitempty"`
 	// Retries counts the recent restarts after failures; Retried is the time of the last.

@@ -34,6 +34,9 @@ type Volume struct {
 	Made     bool          `json:"made,omitempty"` // it has existed, so nobody may make it again
 	Instance string        `json:"instance,omitempty"`
 	Place    VolumePlace   `json:"place,omitzero"` // in Instance
+	// id and project of the service that last used it; they outlive that service
+	Service string `json:"service,omitempty"`
+	Project string `json:"project,omitempty"`
 	// where it was mounted before it was last detached
 	LastTarget string `json:"last_target,omitempty"`
 	// of the last change while Instance ran; orders and reports carry it, so that late ones are

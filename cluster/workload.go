@@ -88,6 +88,7 @@ type Workload struct {
 	Tenant     string       `json:"tenant,omitempty"` // owner; empty for a public workload
 	Visibility Visibility   `json:"visibility"`
 	Spec       WorkloadSpec `json:"spec"`
+	Project    string       `json:"project,omitempty"` // of the service or job whose recipe wrote Spec
 	Created    time.Time    `json:"created"`
 }
 

@@ -49,5 +49,6 @@ type CreateRun struct {
 type PutJob struct {
 	Workload string          `json:"workload" minLength:"1" maxLength:"64" doc:"name or id"`
 	Recipe   *CreateWorkload `json:"recipe,omitempty" doc:"creates or replaces the tenant's workload of that name in the same transaction"`
+	TakeOver bool            `json:"take_over,omitempty" doc:"allow it to replace or run another project's workload"`
 	cluster.JobSpec
 }

@@ -59,14 +59,16 @@ type PutService struct {
 	Update   cluster.UpdatePolicy `json:"update,omitzero" required:"false"`
 	OnLost   cluster.LostPolicy   `json:"on_lost,omitempty" doc:"replace or wait; the default is replace for containers and processes without volumes or requirements.together"`
 	Force    bool                 `json:"force,omitempty" doc:"allow the change to discard data that is on no volume, such as a VM's root disk"`
+	TakeOver bool                 `json:"take_over,omitempty" doc:"allow it to replace or run another project's workload, and to get the volumes that another project's service has left"`
 }
 
 // Applied says what a PUT did, or would do.
 type Applied struct {
-	Result   PutResult      `json:"result" doc:"created, changed or unchanged"`
-	Fields   []string       `json:"fields" nullable:"false" doc:"keys that differ, such as count or image"`
-	Effect   cluster.Effect `json:"effect,omitempty" doc:"what happens to a service's instances: none, restart or replace"`
-	Revision uint64         `json:"revision,omitempty" doc:"the service's revision afterwards"`
+	Result     PutResult      `json:"result" doc:"created, changed or unchanged"`
+	Fields     []string       `json:"fields" nullable:"false" doc:"keys that differ, such as count or image"`
+	Effect     cluster.Effect `json:"effect,omitempty" doc:"what happens to a service's instances: none, restart or replace"`
+	Revision   uint64         `json:"revision,omitempty" doc:"the service's revision afterwards"`
+	Reattached []string       `json:"reattached,omitempty" doc:"existing volumes that the service's instances get in place of new ones"`
 }
 
 // PutResult is the result of a PUT.

@@ -49,7 +49,7 @@ func healthOf(i cluster.Instance) cluster.HealthStatus {
 // localDataOf ignores the drain policy, which matters to an evacuation but not to a deletion.
 func localDataOf(i cluster.Instance) string {
 	switch {
-	case i.ImageVolumes == cluster.HasImageVolumes: // reported even before it is bound
+	case i.ImageVolumes.Exist(): // reported even before it is bound
 		return api.LocalImageVolumes
 	case !state.HasLocalFiles(i):
 	case i.Kind == cluster.KindVM:

@@ -68,7 +68,7 @@ func (s *Server) putJob(ctx context.Context, in *putJob) (applied api.Applied, e
 
 // putJobIn creates a job or makes it match. After an error the transaction must fail.
 func (s *Server) putJobIn(tx store.Tx, tenant, name string, request api.PutJob) (api.Applied, error) {
-	wanted := job.Request{Tenant: tenant, Name: name, Spec: request.JobSpec, Workload: request.Workload}
+	wanted := job.Request{Tenant: tenant, Name: name, Spec: request.JobSpec, Workload: request.Workload, TakeOver: request.TakeOver}
 	if recipe := request.Recipe; recipe != nil {
 		spec, err := specOf(*recipe)
 		if err != nil {
@@ -78,7 +78,12 @@ func (s *Server) putJobIn(tx store.Tx, tenant, name string, request api.PutJob) 
 		if err != nil {
 			return api.Applied{}, err
 		}
-		wanted.Edited = &edited
+		edited.Project, wanted.Edited = request.Project, &edited
+		if !request.TakeOver {
+			if err := controller.CheckRecipe(tx, "job "+name, edited); err != nil {
+				return api.Applied{}, err
+			}
+		}
 	}
 	created, changed, err := job.Put(tx, s.config.Controller.Site(), wanted)
 	applied := api.Applied{Result: api.PutUnchanged, Fields: append([]string{}, changed...)}

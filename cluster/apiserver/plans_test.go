@@ -64,6 +64,37 @@ func TestPlanKeepsTheWorkloadsOfOthers(t *testing.T) {
 	}
 }
 
+func TestPutKeepsProjectsApart(t *testing.T) {
+	a := apiservertest.New(t)
+	ctx, owner := t.Context(), a.Client(a.Tenant(apiservertest.Blue))
+	refused := func(text string) func(api.Applied, error) {
+		return func(_ api.Applied, err error) {
+			t.Helper()
+			if err == nil || !strings.Contains(err.Error(), text) {
+				t.Errorf("the error is %v, want one with %q", err, text)
+			}
+		}
+	}
+	job := api.PutJob{Workload: "backup", Recipe: new(sleeper("backup")), JobSpec: cluster.JobSpec{Project: "shop"}}
+	sure(owner.PutJob(ctx, "backup", job))(t)
+	service := api.PutService{Workload: "backup", Project: "shop"}
+	sure(owner.PutService(ctx, "shop", service))(t)
+
+	other := sleeper("backup")
+	other.Description = "another"
+	refused("named shop uses it")(owner.PutJob(ctx, "blog", api.PutJob{Workload: "backup", Recipe: &other}))
+	blog := api.PutService{Workload: "backup", Recipe: &other, Project: "blog"}
+	refused("named shop uses it")(owner.PutService(ctx, "blog", blog))
+	blog.TakeOver = true
+	sure(owner.PutService(ctx, "blog", blog))(t)
+
+	job.Recipe, job.Retries = nil, 3
+	refused("of project blog")(owner.PutJob(ctx, "backup", job))
+	refused("of project blog")(owner.PutService(ctx, "shop", service))
+	job.TakeOver = true
+	sure(owner.PutJob(ctx, "backup", job))(t)
+}
+
 // BenchmarkPlan plans a manifest of 1,000 services, each with its own workload. They have no
 // project, because one subnet cannot hold their 10,000 instances.
 func BenchmarkPlan(b *testing.B) {

@@ -96,6 +96,7 @@ func (s *Server) putServiceIn(tx store.Tx, tenant, name string, request api.PutS
 		Spec:      cluster.ServiceSpec{Project: request.Project, Labels: request.Labels, Update: request.Update, OnLost: request.OnLost},
 		KeepCount: request.Count == nil,
 		Force:     request.Force,
+		TakeOver:  request.TakeOver,
 	}
 	if request.Count != nil {
 		wanted.Spec.Count = *request.Count
@@ -110,10 +111,15 @@ func (s *Server) putServiceIn(tx store.Tx, tenant, name string, request api.PutS
 		if err != nil {
 			return api.Applied{}, err
 		}
-		wanted.Recipe = &edited
+		edited.Project, wanted.Recipe = request.Project, &edited
+		if !request.TakeOver {
+			if err := controller.CheckRecipe(tx, "service "+name, edited); err != nil {
+				return api.Applied{}, err
+			}
+		}
 	}
 	result, err := service.Put(tx, s.config.Controller.Site(), wanted)
-	applied := api.Applied{Result: api.PutUnchanged, Fields: list(result.Fields), Effect: result.Effect, Revision: result.Service.Current.Number}
+	applied := api.Applied{Result: api.PutUnchanged, Fields: list(result.Fields), Effect: result.Effect, Revision: result.Service.Current.Number, Reattached: result.Reattached}
 	switch {
 	case result.Created:
 		applied.Result = api.PutCreated

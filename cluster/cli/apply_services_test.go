@@ -113,6 +113,15 @@ func TestRefusedApplyChangesNothing(t *testing.T) {
 	}
 }
 
+func TestApplyNamesExistingVolumes(t *testing.T) {
+	become(t, apiservertest.New(t))
+	works(t, "create", "volume", "db-1-data", "--size", "1MiB")
+	got := changes(t, "-f", file(t, "workloads: [{name: db, kind: container, image: db, volumes: [{size_mib: 1, target: /data}]}]\nservices: [{name: db, workload: db}]"))
+	if want := "service db created 1 will start, with the existing volume db-1-data"; !slices.Contains(got, want) {
+		t.Errorf("apply says %q, want %q", got, want)
+	}
+}
+
 // Only what differs is sent, so the next apply continues an interrupted one. A service that
 // somebody changes after the plan is left alone.
 func TestApplySendsOnlyChanges(t *testing.T) {

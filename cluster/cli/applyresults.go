@@ -20,6 +20,8 @@ type applied struct {
 	Changes []string `json:"changes,omitempty"` // the keys that differ
 	// what happens to the instances that a changed service has
 	Effect cluster.Effect `json:"effect,omitempty"`
+	// existing volumes that they get in place of new ones
+	Reattached []string `json:"reattached,omitempty"`
 
 	step api.PlanStep
 }
@@ -65,7 +67,7 @@ func (p *plan) results() (list []applied) {
 	}
 	if d := p.deployment; d != nil {
 		for _, step := range slices.Concat(d.steps.Services, d.steps.Jobs, d.steps.Prune) {
-			line := applied{Kind: step.Kind, Name: step.Name, Result: string(step.Result), step: step}
+			line := applied{Kind: step.Kind, Name: step.Name, Result: string(step.Result), Reattached: step.Reattached, step: step}
 			if step.Result == api.PutChanged {
 				line.Changes, line.Effect = step.Fields, step.Effect
 			}
@@ -108,5 +110,11 @@ func effectOf(step api.PlanStep, dry bool) string {
 	}
 	add(step.Count-step.WasCount, "start")
 	add(step.WasCount-step.Count, "be deleted")
+	switch volumes := step.Reattached; {
+	case len(volumes) == 1:
+		parts = append(parts, "with the existing volume "+volumes[0])
+	case len(volumes) > 1:
+		parts = append(parts, fmt.Sprintf("with %d existing volumes, such as %s", len(volumes), volumes[0]))
+	}
 	return strings.Join(parts, ", ")
 }

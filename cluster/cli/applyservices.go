@@ -52,11 +52,12 @@ func deploymentOf(files *config.Files, options applyOptions) *deployment {
 			Update:   s.Update,
 			OnLost:   s.OnLost,
 			Force:    options.force,
+			TakeOver: options.takeOver,
 		}})
 	}
 	for _, j := range files.Jobs {
 		used[j.Workload] = true
-		d.request.Jobs = append(d.request.Jobs, api.PlannedJob{Name: j.Name, PutJob: api.PutJob{Workload: j.Workload, JobSpec: j.JobSpec}})
+		d.request.Jobs = append(d.request.Jobs, api.PlannedJob{Name: j.Name, PutJob: api.PutJob{Workload: j.Workload, JobSpec: j.JobSpec, TakeOver: options.takeOver}})
 	}
 	for n, w := range files.Workloads {
 		if used[w.Name] && w.Visibility == cluster.Private {

@@ -107,7 +107,8 @@ func (s *session) updateJob() *cli.Command {
 		Name: "job", Aliases: []string{"jobs"}, ArgsUsage: "JOB", Usage: "Change a job, and let it use its workload and image as they are now",
 		UsageText: `  ciao update job report --schedule @weekly
   ciao update job report --schedule ''     # run only on request`,
-		Flags: f.flags(), BashComplete: s.complete(jobs),
+		Flags:        append(f.flags(), &cli.BoolFlag{Name: "take-over", Usage: "use its workload even if another project has replaced that"}),
+		BashComplete: s.complete(jobs),
 		Action: func(run *cli.Context) error {
 			return shown(s, user, jobs.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Job, error) {
 				guarded := c.Guarded()
@@ -115,7 +116,7 @@ func (s *session) updateJob() *cli.Command {
 				if err != nil {
 					return job, jobs.hint(ctx, c, args[0], err)
 				}
-				request := api.PutJob{Workload: cmp.Or(job.Workload, job.Name), JobSpec: job.JobSpec}
+				request := api.PutJob{Workload: cmp.Or(job.Workload, job.Name), JobSpec: job.JobSpec, TakeOver: run.Bool("take-over")}
 				if err := f.applyTo(run, &request); err != nil {
 					return job, err
 				}

@@ -32,6 +32,7 @@ func (s *session) createService() *cli.Command {
 		Flags: append(wait.flags(),
 			&cli.StringFlag{Name: "workload", Destination: &request.Workload, Usage: "`WORKLOAD` to run; the default is the one named NAME"},
 			&cli.IntFlag{Name: "count", Value: 1, Destination: request.Count, Usage: "`NUMBER` of instances"},
+			&cli.BoolFlag{Name: "force", Destination: &request.Force, Usage: "take over the volumes that another project's service of this name has left"},
 			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "`KEY=VALUE` for the service and its instances; may be repeated"}, &labels)),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {
 			if request.Labels, err = parseLabels(labels); err != nil {
@@ -51,7 +52,7 @@ func (s *session) createService() *cli.Command {
 
 func (s *session) deleteService() *cli.Command {
 	var wait serviceWait
-	command := services.withNames(s, "delete", "Delete services and their instances; volumes and secrets stay", s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+	command := services.withNames(s, "delete", "Delete services, their instances and data outside volumes", s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 		if err := allThere(ctx, c, services, args, services.Get); err != nil {
 			return err
 		}

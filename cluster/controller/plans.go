@@ -48,8 +48,7 @@ func (c *Controller) Plan(ctx context.Context, tenant string, request PlanReques
 	others := len(request.Workloads) + len(request.Recipes) + len(request.Services) + len(request.Jobs)
 	plan.Refusals, err = c.try(ctx, tenant, others, request.Instances, func(t *trial) {
 		plan = Plan{}
-		p := planning{trial: t, request: request, plan: &plan}
-		p.noteWorkloads()
+		p := planning{trial: t, request: request, plan: &plan, users: usersOf(t.Tx, tenant, request.listed(), request.projects())}
 		p.prune()
 		t.createWorkloads(request.Workloads)
 		t.each(RefusedRecipe, len(request.Recipes), p.putRecipe)
@@ -65,32 +64,15 @@ type planning struct {
 	*trial
 	request PlanRequest
 	plan    *Plan
-
-	own     map[string]bool   // ids of the workloads that the manifest's services and jobs run
-	foreign map[string]string // by workload id, a service or job of another project that runs it
+	users   workloadUsers // before anything changes
 }
 
-// noteWorkloads records who runs each workload before anything changes.
-func (p *planning) noteWorkloads() {
-	p.own, p.foreign = map[string]bool{}, map[string]string{}
-	listed, projects := p.request.listed(), map[string]bool{p.request.Prune: true}
-	for _, put := range slices.Concat(p.request.Services, p.request.Jobs) {
+func (r PlanRequest) projects() map[string]bool {
+	projects := map[string]bool{r.Prune: true}
+	for _, put := range slices.Concat(r.Services, r.Jobs) {
 		projects[put.Project] = true
 	}
-	note := func(owner, project, workload string) {
-		switch {
-		case listed[owner], project != "" && projects[project]:
-			p.own[workload] = true
-		case project != "":
-			p.foreign[workload] = owner + " of the manifest named " + project
-		}
-	}
-	for s := range state.Services.By(p.Tx, state.ByTenant, p.tenant) {
-		note("service "+s.Name, s.Spec.Project, s.Current.Workload)
-	}
-	for j := range state.Jobs.By(p.Tx, state.ByTenant, p.tenant) {
-		note("job "+j.Name, j.Spec.Project, j.Recipe.Workload)
-	}
+	return projects
 }
 
 // listed has the services and jobs of a request, as "service NAME" and "job NAME".
@@ -148,26 +130,13 @@ func (p planning) putRecipe(n int) error {
 	if err != nil {
 		return err
 	}
-	if user := p.overwrites(workload); user != "" && !p.request.TakeOver {
-		return state.Conflictf("workload %s exists with other values, and %s uses it; give this one another name, or use --take-over to replace it", workload.Name, user)
+	if !p.request.TakeOver {
+		if err := p.users.check(p.Tx, workload); err != nil {
+			return err
+		}
 	}
 	_, err = p.c.site.RecipeOf(p.Tx, p.tenant, workload.Name, &workload)
 	return err
-}
-
-// overwrites names a user of the workload that a recipe would change, if only others than the
-// manifest's services and jobs use it.
-func (p planning) overwrites(recipe cluster.Workload) string {
-	old, err := state.Workloads.Find(p.Tx, p.tenant, recipe.Name)
-	if err != nil || old.Tenant != p.tenant || p.own[old.ID] || len(state.Differences(old.Spec, recipe.Spec)) == 0 {
-		return ""
-	}
-	for i := range state.Instances.By(p.Tx, state.ByWorkload, old.ID) {
-		if i.Service == "" && i.Job == "" && i.Desired != cluster.WantDeleted {
-			return "instance " + i.Name
-		}
-	}
-	return p.foreign[old.ID]
 }
 
 func (p planning) putService(n int) error {

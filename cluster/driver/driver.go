@@ -120,8 +120,10 @@ type Status struct {
 	// ImageVolumes means that a container has an anonymous volume for a VOLUME of its image,
 	// mounted or covered. An empty one counts, because the container may write to it at any time.
 	ImageVolumes bool
-	Started      time.Time
-	Finished     time.Time
+	// Covered means that attached volumes cover all of those.
+	Covered  bool
+	Started  time.Time
+	Finished time.Time
 }
 
 // RunningIDs lists the instances that run.

@@ -16,6 +16,8 @@ func imageVolumesOf(status driver.Status, fallback cluster.ImageVolumes) cluster
 	switch {
 	case status.Condition == "" || status.Condition == driver.Absent:
 		return fallback
+	case status.Covered:
+		return cluster.CoveredImageVolumes
 	case status.ImageVolumes:
 		return cluster.HasImageVolumes
 	}

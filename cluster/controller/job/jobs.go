@@ -24,6 +24,7 @@ type Request struct {
 	Spec     cluster.JobSpec
 	Workload string            // name or id
 	Edited   *cluster.Workload // replaces that workload; may be nil
+	TakeOver bool              // allow it to run a workload that another project has replaced
 }
 
 // Put creates a job or makes it match. For an existing job it returns the keys that changed. A run
@@ -58,6 +59,11 @@ func Put(tx store.Tx, site state.Site, request Request) (created bool, changed [
 	}
 	if err := checkLasting(j); err != nil {
 		return false, nil, err
+	}
+	if request.Edited == nil && !request.TakeOver {
+		if err := state.CheckRecipeOrigin(j.Recipe, recipe, spec.Project); err != nil {
+			return false, nil, cluster.Wrap(err, "job %q", j.Name)
+		}
 	}
 	if changed = differences(j, spec, recipe); len(changed) == 0 {
 		return false, nil, nil

@@ -159,7 +159,7 @@ func (m *memory) sent(r *Reconciler, a action, i cluster.Instance, now time.Time
 func unchanged(then, now cluster.Instance) bool {
 	return then.State == now.State && then.Desired == now.Desired && then.Generation == now.Generation && then.Node == now.Node &&
 		then.Retired == now.Retired && then.Replaces == now.Replaces &&
-		(now.ImageVolumes != cluster.HasImageVolumes || then.ImageVolumes == now.ImageVolumes)
+		(!now.ImageVolumes.Exist() || then.ImageVolumes == now.ImageVolumes)
 }
 
 // editUnchanged changes an instance if it is still as it was when that was decided.

@@ -28,8 +28,10 @@ func Scale(tx store.Tx, site state.Site, s *cluster.Service, count int, force bo
 	if err := cmp.Or(checkLives(old), s.Spec.Validate()); err != nil || count == old.Spec.Count {
 		return err
 	}
-	_, err := save(tx, site, old, s, force)
-	return err
+	if _, err := save(tx, site, old, s, force); err != nil || force || count < old.Spec.Count {
+		return err
+	}
+	return state.CheckVolumesOrigin(tx, *s, eventualNumbers(tx, *s))
 }
 
 // Restart restarts the instances of a service as an update does. With pull it looks for a new image
@@ -76,8 +78,14 @@ func RollBack(tx store.Tx, site state.Site, s *cluster.Service, force bool) erro
 		return err
 	case s.Rollout.Back && s.Rollout.State != cluster.RolloutRolledBack:
 		return state.Conflictf("it is already rolling back to revision %d; resume that if it has stopped, or apply another workload", s.Current.Number)
+	case s.Previous == nil && s.Rollout.Back:
+		return state.Conflictf("it has already rolled back to revision %d, and keeps no older one; to change it, apply a manifest", s.Current.Number)
 	case s.Previous == nil:
 		return state.Conflictf("it has no good revision before revision %d; apply another workload instead", s.Current.Number)
+	}
+	if volume := droppedByRollback(tx, *s); volume != "" && !force {
+		return state.Conflictf("revision %d does not have volume %s, so it would run on older data or none; apply a workload that keeps the volume, or use --force, which keeps it detached",
+			s.Previous.Number, volume)
 	}
 	secrets, err := state.SecretVersions(tx, s.Tenant, s.Previous.Spec.Secrets)
 	if err != nil {
@@ -88,6 +96,19 @@ func RollBack(tx store.Tx, site state.Site, s *cluster.Service, force bool) erro
 		return err
 	}
 	return state.PutEvent(tx, eventOf(*s, cluster.Info, "ServiceRollingBack", "is rolling back to revision %d on request.", s.Current.Number))
+}
+
+// droppedByRollback names a volume that a rollback would detach; empty if there is none. A service
+// without instances is judged by its first number.
+func droppedByRollback(r store.Reader, s cluster.Service) string {
+	if s.Previous == nil {
+		return ""
+	}
+	numbers := s.Numbers
+	if len(numbers) == 0 {
+		numbers = []int{1}
+	}
+	return state.DroppedVolume(r, s, s.Current.Spec, s.Previous.Spec, numbers)
 }
 
 // Pause pauses a service's update or rollback. Instances that are being updated carry on.

@@ -61,6 +61,7 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 	r := env.Store.Latest()
 	s.service, s.members, s.now = service, membersOf(tx, id), time.Now().UTC()
 	s.secrets, s.room, s.taken = newestSecrets(r, service), state.RoomFor(r, service), takenNumbers(r, service)
+	s.dropped = func() string { return droppedByRollback(r, service) }
 	subnet, _ := state.Subnets.Get(r, service.Subnet)
 	cnci, _ := state.ServingCNCI(r, subnet)
 	cnciAway := cnci.State != cluster.Active || !cnci.AgentLost.IsZero()
@@ -166,10 +167,27 @@ func (s step) take(tx store.Tx, env loop.Env, service cluster.Service) error {
 			return refuse("start", err)
 		}
 	}
-	if i.Revision != s.before.Revision {
-		return refuse("update", env.Site.ReviseMember(tx, i))
+	if err := state.MarkVolumes(tx, service, i.ID); err != nil {
+		return err
 	}
-	return state.Instances.Put(tx, i)
+	if i.Revision == s.before.Revision {
+		return state.Instances.Put(tx, i)
+	}
+	if err := checkRoom(env, s.before, i); err != nil {
+		return refuse("update", err)
+	}
+	return refuse("update", env.Site.ReviseMember(tx, i))
+}
+
+// checkRoom refuses to restart an instance with more than its node has left, because it would
+// lose its files by moving. One with data starts in place in any case.
+func checkRoom(env loop.Env, before, i cluster.Instance) error {
+	r := env.Store.Latest()
+	grows := !i.Spec.Requirements.Resources().Fits(before.Spec.Requirements.Resources())
+	if !grows || !state.HasLocalFiles(before) || before.State == cluster.Failed || hasDataOnNode(r, before) || state.Fits(r, env.Overcommit, i) {
+		return nil
+	}
+	return fmt.Errorf("%w: its node has no room for the new requirements; `ciao delete instance %s` discards its files, and starts it on another", cluster.ErrNoCapacity, i.Name)
 }
 
 // hasDataOnNode reports whether an instance would lose more than scratch files by moving.
@@ -183,11 +201,16 @@ func hasDataOnNode(r store.Reader, i cluster.Instance) bool {
 }
 
 // prepareStart gives an instance the volumes of its recipe. It sends the instance to another node
-// if its own cannot run it, unless it has data there.
+// if it has failed and has no data on its own, or if it does not fit and has no files there.
 func prepareStart(tx store.Tx, env loop.Env, service cluster.Service, before cluster.Instance, i *cluster.Instance) error {
 	if slices.Equal(i.Spec.Volumes, service.Current.Spec.Volumes) && i.Kind == service.Current.Spec.Kind {
+		held := slices.Collect(state.Volumes.By(tx, state.ByInstance, i.ID))
 		if err := env.Site.ArrangeVolumes(tx, service, *i); err != nil {
 			return err
+		}
+		for v := range state.Volumes.By(tx, state.ByInstance, i.ID) {
+			stays := slices.ContainsFunc(held, func(h cluster.Volume) bool { return h.ID == v.ID && h.Place.Target == v.Place.Target })
+			i.Member.Hides = i.Member.Hides || !stays && !state.TakesCopy(v)
 		}
 	}
 	r := env.Store.Latest()
@@ -198,7 +221,7 @@ func prepareStart(tx store.Tx, env loop.Env, service cluster.Service, before clu
 		if failed && crowded {
 			return fmt.Errorf("%w: its data is on a node that has another instance of group %q; delete one of the two", cluster.ErrConflict, i.Spec.Requirements.Spread)
 		}
-	case failed, !state.Fits(r, env.Overcommit, *i):
+	case failed, !state.HasLocalFiles(before) && !state.Fits(r, env.Overcommit, *i):
 		state.Enter(i, cluster.Pending, before.Reason, i.Changed) // its node deletes it first
 	}
 	return state.SerializeGroup(tx, *i)

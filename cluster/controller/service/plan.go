@@ -19,6 +19,7 @@ type situation struct {
 	room    int               // how many more instances the quota and the subnet hold
 	cutOff  bool              // most nodes are missing
 	taken   func(number int) bool
+	dropped func() string // names a volume that a rollback would detach
 
 	now   time.Time
 	since time.Time // when this leader began; deadlines do not run without one
@@ -119,6 +120,9 @@ func (p *planner) dismiss() {
 }
 
 func (p *planner) retire(m *member) {
+	if event := state.DiscardEvent(m.Instance, "its node is being evacuated"); m.evacuating && !m.Retired && event.Reason != "" {
+		p.events = append(p.events, event)
+	}
 	m.Retired, m.Desired, m.Member.Restarting = true, cluster.WantStopped, false
 	if state.Ended(m.State) {
 		state.WantDeleted(&m.Instance, p.s.now)
@@ -186,7 +190,7 @@ func (p *planner) shrink() {
 		case p.vacant(number):
 		case m.stopped(), m.excused(), m.onTrial() && m.Member.Served && !m.outdated():
 			continue
-		case m.outdated() && m.needs < replace && m.good(), m.evacuating && m.good():
+		case m.outdated() && m.needs < replace && (m.good() || m.Member.Served), m.evacuating && m.good():
 			continue // update takes it down when its turn comes
 		case m.good() && !p.spares(m, p.running()), !p.edit(m):
 			return

@@ -24,6 +24,7 @@ type Request struct {
 	// KeepCount ignores Spec.Count: a service keeps its count, and a new one starts with 1.
 	KeepCount bool
 	Force     bool // allow it to discard data that is on no volume, or to swap volumes for empty ones
+	TakeOver  bool // allow it to run another project's workload; it or Force allows that project's volumes
 }
 
 // Result says what Put did.
@@ -32,16 +33,37 @@ type Result struct {
 	Created bool
 	Fields  []string // that differ; none if nothing has changed
 	Effect  cluster.Effect
+	// Reattached names the existing volumes that instances get in place of new ones.
+	Reattached []string
 }
 
 // Put creates a service or makes it match. It refuses what can never work, and after an error the
 // transaction must fail.
 func Put(tx store.Tx, site state.Site, request Request) (Result, error) {
 	result, err := put(tx, site, request)
+	if err == nil && (result.Created || slices.Contains(result.Fields, "count") || slices.Contains(result.Fields, "volumes")) {
+		result.Reattached, err = reattached(tx, result.Service, request.Force || request.TakeOver)
+	}
 	if errors.As(err, new(cluster.Problems)) {
 		return Result{}, err
 	}
 	return result, cluster.Wrap(err, "service %q", request.Name)
+}
+
+// reattached names the detached volumes that a service is about to get.
+func reattached(r store.Reader, s cluster.Service, takeOver bool) (names []string, err error) {
+	numbers := eventualNumbers(r, s)
+	for _, v := range state.WaitingVolumes(r, s, numbers) {
+		names = append(names, v.Name)
+	}
+	if takeOver {
+		return names, nil
+	}
+	return names, state.CheckVolumesOrigin(r, s, numbers)
+}
+
+func eventualNumbers(r store.Reader, s cluster.Service) []int {
+	return newRoster(s, membersOf(r, s.ID)).eventual(takenNumbers(r, s))
 }
 
 func put(tx store.Tx, site state.Site, request Request) (Result, error) {
@@ -116,6 +138,11 @@ func revisionFor(tx store.Tx, site state.Site, old cluster.Service, request Requ
 	if onExit := next.Spec.OnExit; onExit == "" || onExit == cluster.StayExited && !chosen {
 		next.Spec.OnExit = cluster.RestartAlways
 	}
+	if request.Recipe == nil && !request.TakeOver {
+		if err := state.CheckRecipeOrigin(old.Current.Recipe, next.Recipe, request.Spec.Project); err != nil {
+			return next, err
+		}
+	}
 	next.Secrets, err = state.SecretVersions(tx, request.Tenant, next.Spec.Secrets)
 	return next, err
 }
@@ -126,7 +153,7 @@ func create(tx store.Tx, site state.Site, s cluster.Service) (Result, error) {
 	}
 	err := cmp.Or(
 		state.ClaimServicePorts(tx, s, site.SharedPorts),
-		site.CheckServiceFits(tx, s, newRoster(s, nil).eventual(takenNumbers(tx, s))),
+		site.CheckServiceFits(tx, s, eventualNumbers(tx, s)),
 		state.PutEvent(tx, eventOf(s, cluster.Info, "ServiceCreated", "was created with a count of %d.", s.Spec.Count)))
 	return Result{Service: s, Created: true}, err
 }
@@ -158,7 +185,7 @@ func save(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service,
 		}
 	}
 	if err := cluster.WouldLose(discarded); err != nil && !force {
-		return 0, state.Final(fmt.Errorf("%w; first add a volume for it to the workload and move the data there, or use --force to discard it", err))
+		return 0, state.Final(fmt.Errorf("%w; %s, or use --force to discard it", err, r.wayToKeepData()))
 	}
 	s.Numbers = r.service.Numbers
 	numbers := r.eventual(takenNumbers(tx, *s))
@@ -181,6 +208,13 @@ func save(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service,
 		err = state.PutEvent(tx, eventOf(*s, cluster.Info, "ServiceScaled", "was scaled from %d to %d.", old.Spec.Count, s.Spec.Count))
 	}
 	return needed, cmp.Or(err, state.Services.Update(tx, *s))
+}
+
+func (r *roster) wayToKeepData() string {
+	if slices.ContainsFunc(r.members, func(m *member) bool { return m.data() != "" && m.ImageVolumes != cluster.CoveredImageVolumes }) {
+		return "first add a volume for it to the workload and move the data there"
+	}
+	return "a volume covers it and has no copy of it, so first remove that volume from the workload to reach it"
 }
 
 // checkWorkload refuses a workload that a service with this count and these policies cannot run.

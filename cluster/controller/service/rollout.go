@@ -135,6 +135,8 @@ func (p *planner) fail(culprit *member, reason string) {
 		reason = "a rollback would change nothing, because revision " + fmt.Sprint(s.Previous.Number) + " has the same workload; " + reason
 	case at >= 0:
 		reason = fmt.Sprintf("a rollback would discard %s, so it needs --force; %s", p.members[at].data(), reason)
+	case p.s.dropped() != "":
+		reason = fmt.Sprintf("a rollback would detach volume %s, so it needs --force; %s", p.s.dropped(), reason)
 	default:
 		reason = fmt.Sprintf("revision %d failed; %s", s.Current.Number, reason)
 		revert(s, p.s.secrets, state.Clip(reason), p.s.now)

@@ -83,9 +83,11 @@ func TestFailedUpdates(t *testing.T) {
 			t.Errorf("after two rollbacks: %+v", s)
 		}
 
+		w.refused(w.rollBack(false), "already rolled back to revision 2")
+
 		w.sick["web-3"] = true
 		w.deploy(cluster.RolloutFailed, container("v2", stopFirst), 3) // the rollback fails, too
-		w.refused(w.act(func(tx store.Tx, s *cluster.Service) error { return RollBack(tx, w.env.Site, s, false) }), "already rolling back")
+		w.refused(w.rollBack(false), "already rolling back")
 		w.sick["web-3"] = false
 		w.settle(rolledBack)
 
@@ -248,11 +250,8 @@ func TestDataOnNoVolumeNeedsForce(t *testing.T) {
 		w.sick["web-1"] = true
 		w.settle(paused) // web-2 has served
 		w.sick["web-1"] = false
-		rollBack := func(force bool) error {
-			return w.act(func(tx store.Tx, s *cluster.Service) error { return RollBack(tx, w.env.Site, s, force) })
-		}
-		w.refused(rollBack(false), "the VOLUME data of web-2")
-		w.ok(rollBack(true))
+		w.refused(w.rollBack(false), "the VOLUME data of web-2")
+		w.ok(w.rollBack(true))
 		w.settle(rolledBack)
 
 		node := w.instance("web-1").Node
@@ -263,6 +262,24 @@ func TestDataOnNoVolumeNeedsForce(t *testing.T) {
 		w.setNode(node, cluster.NodeReady)
 		w.run(9)
 		w.expect("1:1.1 2:1.1 3:1.1/stopped")
+	})
+}
+
+func TestDataCopiedToAVolumeNeedsNoForce(t *testing.T) {
+	inWorld(t, func(w *world) {
+		db, log := cluster.VolumeSpec{SizeMiB: 1, Target: "/db"}, cluster.VolumeSpec{SizeMiB: 1, Target: "/log"}
+		w.deploy(complete, container("postgres:1", stopFirst), 1)
+		w.deploy(complete, container("postgres:1", stopFirst, log), 1)
+		w.refused(w.put(container("postgres:2", stopFirst, log), 1), "the VOLUME data of web-1")
+		w.deploy(complete, container("postgres:1", stopFirst, log, db), 1)
+		w.deploy(complete, container("postgres:2", stopFirst, log, db), 1)
+
+		volume, _ := state.Volumes.Find(w.db.Latest(), tenant, "web-1-db")
+		node := w.instance("web-1").Node
+		edit(w, state.Volumes.Table, volume.ID, func(v *cluster.Volume) { v.Made, v.Node = true, node })
+		w.deploy(complete, container("postgres:2", stopFirst, log), 1)
+		w.deploy(complete, container("postgres:2", stopFirst, log, db), 1) // it hides what was written since
+		w.refused(w.put(container("postgres:3", stopFirst, log, db), 1), "the hidden VOLUME data of web-1")
 	})
 }
 
@@ -294,6 +311,65 @@ func TestEvacuationStartsFirst(t *testing.T) {
 		w.setNode("a", cluster.NodeMaintenance)
 		w.run(9)
 		w.expect("2:1.1 3:1.1")
+	})
+}
+
+func TestEvacuationKeepsData(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.deploy(complete, container("postgres:1", startFirst), 1)
+		w.setNode("a", cluster.NodeMaintenance)
+		w.run(9)
+		w.expect("1:1.1")
+		edit(w, state.Nodes, "a", func(n *cluster.Node) { n.DiscardData = true })
+		w.run(9)
+		w.expect("2:1.1")
+		events := slices.DeleteFunc(slices.Collect(state.Events.All(w.db.Latest())), func(e cluster.Event) bool { return e.Reason != "DataDiscarded" })
+		if len(events) != 1 {
+			t.Errorf("the events about discarded data are %+v", events)
+		}
+	})
+}
+
+func TestRollbackKeepsANewVolume(t *testing.T) {
+	inWorld(t, func(w *world) {
+		spec := container("v1", stopFirst, cluster.VolumeSpec{SizeMiB: 1, Target: "/data"})
+		w.deploy(complete, container("v1", stopFirst), 1)
+		w.sick["web-1"] = true
+		w.deploy(paused, spec, 1, func(r *Request) { r.Spec.Update.OnFailure = cluster.RollBackOnFailure })
+		w.refused(w.rollBack(false), "does not have volume web-1-data")
+		w.sick["web-1"] = false
+		w.ok(w.rollBack(true))
+		w.settle(rolledBack)
+		w.expectVolumes("web-1-data")
+	})
+}
+
+func TestVolumesStayInTheirProject(t *testing.T) {
+	in := func(project string) func(*Request) { return func(r *Request) { r.Spec.Project = project } }
+	inWorld(t, func(w *world) {
+		spec := container("v1", stopFirst, cluster.VolumeSpec{SizeMiB: 1, Target: "/data"})
+		for range 2 {
+			w.deploy(complete, spec, 2, in("shop"))
+			w.ok(w.act(Delete))
+			w.settle("")
+		}
+		w.refused(w.put(spec, 1), "web-1-data, which has the data of an earlier service of project shop")
+		w.refused(w.put(spec, 1, in("blog")), "web-1-data")
+		w.deploy(complete, spec, 1, in("blog"), func(r *Request) { r.TakeOver = true })
+		w.refused(w.scale(2, false), "web-2-data")
+		w.ok(w.scale(2, true))
+	})
+}
+
+func TestRestartDoesNotMoveAnInstance(t *testing.T) {
+	inWorld(t, func(w *world) {
+		spec := container("v1", stopFirst)
+		spec.Requirements.MemoryMiB = 64
+		w.deploy(complete, spec, 1)
+		edit(w, state.Nodes, "a", func(n *cluster.Node) { n.Capacity.MemoryMiB = 128 })
+		spec.Requirements.MemoryMiB = 4096
+		w.deploy(rolledBack, spec, 1)
+		w.expect("1:1.1")
 	})
 }
 
@@ -351,7 +427,7 @@ func TestPutRefusesWhatCannotWork(t *testing.T) {
 	inWorld(t, func(w *world) {
 		plain, secret := container("v1", stopFirst), container("v1", stopFirst)
 		secret.Secrets = []string{"other"}
-		w.refused(w.put(plain, 61), "--cidr-prefix-size")
+		w.refused(w.put(plain, 61), "--cidr-prefix-size 25")
 		w.refused(w.put(secret, 1), "ciao create secret other")
 		w.refused(w.put(container("v1", stopFirst, cluster.VolumeSpec{Volume: "v", Target: "/v"}), 2), "one instance only")
 		w.refused(w.put(container("v1", startFirst, cluster.VolumeSpec{SizeMiB: 1, Target: "/v"}), 1), "use stop-first")
@@ -362,6 +438,8 @@ func TestPutRefusesWhatCannotWork(t *testing.T) {
 		}
 		w.deploy(complete, plain, 2)
 		w.refused(w.scale(3, false), "quota instances")
+		w.limit(cluster.NoQuota().Instances)
+		w.refused(w.scale(61, false), "neither move nor span subnets; lower the count")
 		w.refused(w.put(plain, 0, func(r *Request) { r.Name = "web-7" }), "instances of service web")
 		w.refused(w.try(func(tx store.Tx) error {
 			template, _ := w.env.Site.TemplateOf(tx, tenant, w.service().Current.Recipe)

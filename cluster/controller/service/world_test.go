@@ -24,7 +24,7 @@ const tenant = "11111111-1111-4111-8111-111111111111"
 
 // world has the real use cases, plan and store around the service web. It plays the reconciler and
 // three nodes. Instances of the image "broken" never become ready, and those of "postgres…" have
-// VOLUME data. Nothing but the store outlives a plan, so each one may be a new leader's.
+// VOLUME data in /db. Nothing but the store outlives a plan, so each one may be a new leader's.
 type world struct {
 	*testing.T
 	db    *store.DB
@@ -121,6 +121,10 @@ func (w *world) act(change func(store.Tx, *cluster.Service) error) error {
 
 func (w *world) scale(count int, force bool) error {
 	return w.act(func(tx store.Tx, s *cluster.Service) error { return Scale(tx, w.env.Site, s, count, force) })
+}
+
+func (w *world) rollBack(force bool) error {
+	return w.act(func(tx store.Tx, s *cluster.Service) error { return RollBack(tx, w.env.Site, s, force) })
 }
 
 func (w *world) instances() []cluster.Instance {
@@ -276,6 +280,9 @@ func (w *world) step(tx store.Tx, i cluster.Instance) (err error) {
 		i.Bound, i.ImageVolumes = true, cluster.NoImageVolumes
 		if strings.HasPrefix(i.Spec.Image, "postgres") {
 			i.ImageVolumes = cluster.HasImageVolumes
+			if slices.ContainsFunc(i.Spec.Volumes, func(v cluster.VolumeSpec) bool { return v.Target == "/db" }) {
+				i.ImageVolumes = cluster.CoveredImageVolumes
+			}
 		}
 		state.Enter(&i, cluster.Active, "", now)
 	case i.Probe.Status != verdict:

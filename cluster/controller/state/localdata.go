@@ -17,18 +17,21 @@ func HasLocalFiles(i cluster.Instance) bool {
 
 // localData names what an instance has on its node beside scratch space: a VM's root disk, or a
 // container's VOLUME data. It is empty if there is none, or if `drain: start-first` declares the
-// instance replaceable. A stopped VM cannot be replaced.
+// instance replaceable. A stopped VM cannot be replaced. In a service it only orders updates.
 func localData(i cluster.Instance) string {
-	if i.State == cluster.Starting && i.ImageVolumes == cluster.HasImageVolumes {
+	if i.State == cluster.Starting && i.ImageVolumes.Exist() {
 		i.Bound = true // it may be running already
 	}
-	replaceable := i.Spec.Drain == cluster.StartFirst
+	replaceable := i.Spec.Drain == cluster.StartFirst && i.Service == ""
 	switch {
 	case !HasLocalFiles(i) || i.Retired:
 	case i.Kind == cluster.KindVM && (!replaceable || !wantedRunning(i)):
 		return "disk"
 	case i.Kind != cluster.KindContainer || replaceable:
-	case i.ImageVolumes == cluster.HasImageVolumes:
+	case i.ImageVolumes == cluster.CoveredImageVolumes && i.Service != "" && !i.Member.Hides: // its volumes have copies
+	case i.ImageVolumes == cluster.CoveredImageVolumes && i.Service != "":
+		return "hidden VOLUME data"
+	case i.ImageVolumes.Exist():
 		return "VOLUME data"
 	case i.ImageVolumes != cluster.NoImageVolumes:
 		return "VOLUME data (if any: the node has not reported it)"
@@ -67,7 +70,7 @@ func keptData(r store.Reader, i cluster.Instance) string {
 // CheckDiskStays refuses to start a stopped VM with `drain: start-first` on an evacuated node,
 // which it would then leave without its disk. Other instances with local data start in place.
 func CheckDiskStays(r store.Reader, i cluster.Instance) error {
-	if i.Kind != cluster.KindVM || i.Spec.Drain != cluster.StartFirst || !Ended(i.State) || keptData(r, i) == "" {
+	if i.Kind != cluster.KindVM || i.Spec.Drain != cluster.StartFirst || i.Service != "" || !Ended(i.State) || keptData(r, i) == "" {
 		return nil
 	}
 	if n, err := Nodes.Get(r, i.Node); err != nil || !n.Evacuated || BoundVolume(r, i.ID) != "" {

@@ -35,7 +35,24 @@ func (s Site) RecipeOf(tx store.Tx, tenant, ref string, edited *cluster.Workload
 	if _, err := t.permitted(tx); err != nil {
 		return cluster.Recipe{}, err
 	}
-	return cluster.Recipe{Workload: workload.ID, Name: workload.Name, Spec: workload.Spec, Image: t.Instance.Image}, nil
+	return cluster.Recipe{Workload: workload.ID, Name: workload.Name, Spec: workload.Spec, Image: t.Instance.Image, Project: workload.Project}, nil
+}
+
+// CheckRecipeOrigin refuses the next recipe of a project's service or job if another project has
+// replaced its workload since the old one.
+func CheckRecipeOrigin(old, next cluster.Recipe, project string) error {
+	if next.Workload != old.Workload || next.Project == old.Project || next.Project == project || len(Differences(old.Spec, next.Spec)) == 0 {
+		return nil
+	}
+	return Conflictf("workload %s was replaced by a service or job %s; apply a manifest with your own workload, or use --take-over to run that one",
+		next.Name, ofProject(next.Project))
+}
+
+func ofProject(name string) string {
+	if name == "" {
+		return "without a project"
+	}
+	return "of project " + name
 }
 
 func putWorkload(tx store.Tx, edited cluster.Workload) error {
@@ -46,7 +63,7 @@ func putWorkload(tx store.Tx, edited cluster.Workload) error {
 	case err != nil || len(Differences(old.Spec, edited.Spec)) == 0:
 		return err
 	}
-	old.Spec = edited.Spec
+	old.Spec, old.Project = edited.Spec, edited.Project
 	return Workloads.Update(tx, old)
 }
 

@@ -110,6 +110,58 @@ func CheckVolumesStay(r store.Reader, service cluster.Service, before cluster.Wo
 	return nil
 }
 
+// DroppedVolume names a volume that may have data, and that one of the numbers has with one recipe
+// and not with the next; empty if there is none.
+func DroppedVolume(r store.Reader, service cluster.Service, from, to cluster.WorkloadSpec, numbers []int) string {
+	if slices.Equal(from.Volumes, to.Volumes) {
+		return ""
+	}
+	for _, number := range numbers {
+		had, _ := lastingVolumes(r, service.Tenant, MemberName(service, number), from)
+		has, _ := lastingVolumes(r, service.Tenant, MemberName(service, number), to)
+		for _, v := range had {
+			if (v.Made || v.Instance != "") && !slices.ContainsFunc(has, func(kept cluster.Volume) bool { return kept.ID == v.ID }) {
+				return VolumeName(v)
+			}
+		}
+	}
+	return ""
+}
+
+// WaitingVolumes returns the detached volumes that the numbers would get by name alone.
+func WaitingVolumes(r store.Reader, service cluster.Service, numbers []int) (waiting []cluster.Volume) {
+	for _, number := range numbers {
+		for _, name := range volumeNames(r, service.Tenant, MemberName(service, number), service.Current.Spec) {
+			if v, exists := volumeNamed(r, service.Tenant, name); name != "" && exists && v.Instance == "" {
+				waiting = append(waiting, v)
+			}
+		}
+	}
+	return waiting
+}
+
+// CheckVolumesOrigin refuses to give the numbers volumes that another project's service has left.
+func CheckVolumesOrigin(r store.Reader, service cluster.Service, numbers []int) error {
+	for _, v := range WaitingVolumes(r, service, numbers) {
+		if v.Service != "" && v.Service != service.ID && v.Project != service.Spec.Project {
+			return Conflictf("it would get volume %s, which has the data of an earlier service %s; choose another name, delete the volume, or use --force to take it over",
+				v.Name, ofProject(v.Project))
+		}
+	}
+	return nil
+}
+
+// MarkVolumes records a service in the lasting volumes of one of its instances.
+func MarkVolumes(tx store.Tx, service cluster.Service, instance string) (err error) {
+	for _, v := range slices.Collect(Volumes.By(tx, ByInstance, instance)) {
+		if !v.Ephemeral && (v.Service != service.ID || v.Project != service.Spec.Project) {
+			v.Service, v.Project = service.ID, service.Spec.Project
+			err = errors.Join(err, Volumes.Put(tx, v))
+		}
+	}
+	return err
+}
+
 // lastingVolumes returns the existing volumes that a recipe gives an instance, and the names of the
 // lasting ones that it would create.
 func lastingVolumes(r store.Reader, tenant, instance string, spec cluster.WorkloadSpec) (existing []cluster.Volume, missing []string) {

@@ -136,9 +136,23 @@ func checkAddresses(r store.Reader, id string, n int) error {
 }
 
 func subnetFull(subnet cluster.Subnet, needed int) error {
-	return fmt.Errorf("%w: subnet %s has %d free addresses and the service needs %d, because it cannot span subnets; "+
-		"lower the count, or ask an operator for a tenant with a smaller --cidr-prefix-size",
-		cluster.ErrNoCapacity, subnet.Prefix, freeAddresses(subnet), needed)
+	remedy := "lower the count, or delete other instances in that subnet"
+	if needed > ipam.Capacity(subnet.Prefix) {
+		remedy = "lower the count"
+	}
+	return fmt.Errorf("%w: subnet %s has %d free addresses and the service needs %d, and it can neither move nor span subnets; %s",
+		cluster.ErrNoCapacity, subnet.Prefix, freeAddresses(subnet), needed, remedy)
+}
+
+// subnetsTooSmall refuses a new service that a new subnet of its tenant cannot hold.
+func subnetsTooSmall(tenant cluster.Tenant, needed int) error {
+	bits := tenant.SubnetBits
+	for bits > cluster.MinSubnetBits && ipam.Capacity(netip.PrefixFrom(cluster.TenantRange.Addr(), bits)) < needed {
+		bits--
+	}
+	return fmt.Errorf("%w: the service needs %d addresses in one subnet, and the tenant's subnets are /%d; "+
+		"lower the count, or ask an operator to run `ciao update tenant %s --cidr-prefix-size %d`",
+		cluster.ErrNoCapacity, needed, tenant.SubnetBits, tenant.Name, bits)
 }
 
 // projectSpare is how many addresses a subnet must have left for the later services of a project.
@@ -159,7 +173,7 @@ func reserveVirtualAddress(tx store.Tx, tenant cluster.Tenant, s *cluster.Servic
 		case project != "":
 			return subnet.ID == project
 		case s.Spec.Project != "":
-			return freeAddresses(subnet) >= min(needed+projectSpare, ipam.Capacity(subnet.Prefix))
+			return freeAddresses(subnet) >= max(needed, min(needed+projectSpare, ipam.Capacity(subnet.Prefix)))
 		}
 		return freeAddresses(subnet) >= needed
 	})
@@ -171,6 +185,9 @@ func reserveVirtualAddress(tx store.Tx, tenant cluster.Tenant, s *cluster.Servic
 	}
 	if err != nil {
 		return err
+	}
+	if at < 0 && freeAddresses(subnet) < needed {
+		return subnetsTooSmall(tenant, needed)
 	}
 	host, after, ok := ipam.AllocateLast(subnet.Prefix, subnet.Allocated)
 	if !ok || freeAddresses(subnet) < needed {

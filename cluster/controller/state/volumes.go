@@ -60,7 +60,12 @@ func KeepsCoveredFiles(v cluster.Volume) bool {
 // AwaitsCopy reports whether a new, empty volume has yet to get a copy of the files that it covers
 // in its instance.
 func AwaitsCopy(v cluster.Volume, i cluster.Instance) bool {
-	return v.State == cluster.VolumeAttached && !v.Made && v.Image == nil && v.Source == "" && KeepsCoveredFiles(v) && HasLocalFiles(i)
+	return v.State == cluster.VolumeAttached && TakesCopy(v) && HasLocalFiles(i)
+}
+
+// TakesCopy reports whether an attached volume is empty, and will keep the files that it covers.
+func TakesCopy(v cluster.Volume) bool {
+	return !v.Made && v.Image == nil && v.Source == "" && KeepsCoveredFiles(v)
 }
 
 // BoundVolume names a volume of an instance that has data on its node, and so keeps the instance

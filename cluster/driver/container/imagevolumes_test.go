@@ -14,8 +14,8 @@ func TestStatusReportsImageVolumes(t *testing.T) {
 		t.Helper()
 		status, err := n.driver.Status(t.Context(), c.instance.ID)
 		require.NoError(t, err)
-		if status.ImageVolumes != want {
-			t.Errorf("%s: ImageVolumes is %t", when, status.ImageVolumes)
+		if status.ImageVolumes != want || status.Covered != (when == "covered") {
+			t.Errorf("%s: ImageVolumes is %t, Covered is %t", when, status.ImageVolumes, status.Covered)
 		}
 	}
 

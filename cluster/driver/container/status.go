@@ -88,6 +88,7 @@ func (d *Driver) status(ctx context.Context, found container.InspectResponse) (d
 	// A container inherits the label of its kept image, which lists the covered volumes.
 	covered := parseRecord(found.Config.Labels[labelKept]).Volumes
 	status.ImageVolumes = len(ownVolumes(found, covered)) > 0
+	status.Covered = status.ImageVolumes && len(ownVolumes(found, nil)) == 0
 	if status.Condition != driver.Ended {
 		status.Finished = time.Time{}
 		return status, nil
