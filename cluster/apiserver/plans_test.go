@@ -3,6 +3,7 @@ package apiserver_test
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -121,4 +122,24 @@ func BenchmarkPlan(b *testing.B) {
 	}
 	request.Recipes[0].Image = "other"
 	b.Run("one-image", plan)
+}
+
+// A service's instances do not exist yet when the next service is planned or stored.
+func TestServicesLeaveEachOtherAddresses(t *testing.T) {
+	a := apiservertest.New(t)
+	ctx, owner := t.Context(), a.Client(a.Tenant(apiservertest.Blue))
+	put := func(name, project string) error {
+		_, err := owner.PutService(ctx, name, api.PutService{Workload: name, Recipe: new(sleeper(name)), Count: new(150), Project: project})
+		return err
+	}
+	if err := errors.Join(put("a", "shop"), put("b", "")); err != nil {
+		t.Fatal(err)
+	}
+	first, second := sure(owner.Service(ctx, "a"))(t).Address, sure(owner.Service(ctx, "b"))(t).Address
+	if netip.PrefixFrom(first, cluster.DefaultSubnetBits).Contains(second) {
+		t.Errorf("%s and %s are in one subnet, which cannot hold both services", first, second)
+	}
+	if err := put("c", "shop"); !errors.Is(err, cluster.ErrNoCapacity) {
+		t.Errorf("a project that outgrows its subnet: got %v, want a refusal", err)
+	}
 }

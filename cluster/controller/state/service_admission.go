@@ -79,7 +79,7 @@ func (s Site) CheckServiceFits(r store.Reader, service cluster.Service, numbers 
 	if _, err := quota.Add(tenant.Quota, usage, asked); err != nil {
 		return fmt.Errorf("tenant %s: %w", tenant.Name, err)
 	}
-	return checkAddresses(r, service.Subnet, int(asked.Instances))
+	return checkSpareAddresses(r, service, int(asked.Instances))
 }
 
 // demandOf is what the instances of the numbers need beyond what the service holds. Its amounts may
