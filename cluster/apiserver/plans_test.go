@@ -105,7 +105,9 @@ func BenchmarkPlan(b *testing.B) {
 	var request api.PlanRequest
 	for n := range 1000 {
 		name := fmt.Sprint("web", n)
-		request.Recipes = append(request.Recipes, sleeper(name))
+		recipe := sleeper(name)
+		recipe.OnExit = cluster.RestartAlways // as in the requests of `ciao apply`
+		request.Recipes = append(request.Recipes, recipe)
 		request.Services = append(request.Services, api.PlannedService{Name: name, PutService: api.PutService{Workload: name, Count: new(10)}})
 	}
 	plan := func(b *testing.B) {
