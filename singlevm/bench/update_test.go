@@ -28,15 +28,20 @@ const (
 func BenchmarkUpdate(b *testing.B) {
 	m, operator := newCluster(b)
 	tenant, peer := m.tenant(b.Context(), operator, recipe.Name), newSwarm(b, m)
-	orders := []cluster.DrainOrder{cluster.StartFirst, cluster.StopFirst}
-	for _, order := range orders {
-		rollOut(b, tenant, order, 0)
-		peer.create(order)
-	}
 	var took medians
-	for version := 1; b.Loop(); version++ {
-		for _, order := range orders {
-			ours, theirs := rollOut(b, tenant, order, version), peer.update(order, version)
+	for b.Loop() {
+		// one service at a time, because the checks of the others would compete for CPU
+		for _, order := range []cluster.DrainOrder{cluster.StartFirst, cluster.StopFirst} {
+			rollOut(b, tenant, order, 1)
+			ours := rollOut(b, tenant, order, 2)
+			require.NoError(b, tenant.DeleteService(b.Context(), string(order)))
+			poll(b, time.Now(), func() (bool, any) {
+				left, err := tenant.Services(b.Context())
+				return err == nil && len(left) == 0, left
+			})
+			peer.create(order)
+			theirs := peer.update(order, 2)
+			peer.remove(order)
 			took.add(string(order)+"-s", ours)
 			took.add(string(order)+"-swarm-s", theirs)
 			took.add(string(order)+"-x-of-swarm", ours/theirs)
@@ -50,7 +55,7 @@ func rollOut(b *testing.B, tenant *client.Client, order cluster.DrainOrder, vers
 	name, count, workload := string(order), replicas, recipe
 	workload.Name, workload.Visibility, workload.Drain, workload.OnExit = name, cluster.Private, order, cluster.RestartAlways
 	workload.Command, workload.Environment = []string{"sh", "-c", serve}, map[string]string{"VERSION": fmt.Sprint(version)}
-	workload.Requirements = api.Requirements{VCPUs: 0.1, MemoryMiB: 32}
+	workload.Requirements = api.Requirements{VCPUs: 0.5, MemoryMiB: 32}
 	workload.Health = &cluster.Health{Command: []string{"sh", "-c", check}, Interval: cluster.Duration(time.Second)}
 	begun := time.Now()
 	applied, err := tenant.PutService(b.Context(), name, api.PutService{
@@ -96,9 +101,17 @@ func newSwarm(b *testing.B, m *machine) swarmPeer {
 
 func (s swarmPeer) create(order cluster.DrainOrder) {
 	s.machine.run("docker", "service", "create", "--quiet", "--name", string(order), "--replicas", fmt.Sprint(replicas), "--network", "bench",
-		"--no-resolve-image", "--limit-cpu", "0.1", "--limit-memory", "32M", "--health-cmd", check, "--health-interval", "1s",
+		"--no-resolve-image", "--limit-cpu", "0.5", "--limit-memory", "32M", "--health-cmd", check, "--health-interval", "1s",
 		"--update-order", string(order), "--update-parallelism", "1", "--update-delay", "0s", "--update-monitor", "1ms",
 		recipe.Image, "sh", "-c", serve)
+}
+
+func (s swarmPeer) remove(order cluster.DrainOrder) {
+	s.machine.run("docker", "service", "rm", string(order))
+	poll(s.B, time.Now(), func() (bool, any) {
+		left, err := exec.CommandContext(s.Context(), "docker", "ps", "-aq", "--filter", "label=com.docker.swarm.task").Output()
+		return err == nil && len(left) == 0, string(left)
+	})
 }
 
 // update does not use the command's own waiting, which adds five seconds at the end.
