@@ -60,7 +60,7 @@ func (w *wire) dial(ctx context.Context, _ string) (net.Conn, error) {
 	l := &line{near: near, far: far, done: make(chan struct{})}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.refused { // cut meanwhile
+	if w.refused || w.blocked != nil { // cut or blocked meanwhile
 		l.end()
 		mine.Close()
 		return nil, errNoWay
