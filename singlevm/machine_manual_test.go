@@ -217,7 +217,7 @@ func TestExamplesAreListed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := config.ParseManifest(file, text); err != nil {
+		if _, err := config.LoadManifest(file); err != nil {
 			t.Error(err)
 		}
 		if _, _, err := exampleCommands(string(text)); err != nil {

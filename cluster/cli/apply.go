@@ -52,7 +52,7 @@ It also reads workload files of Intel's ciao and the specs.json of valsov/orches
 			&cli.BoolFlag{Name: "dry-run", Destination: &options.dry, Usage: "run all checks and list what would change, but change nothing"},
 			&cli.BoolFlag{Name: "prune", Destination: &options.prune, Usage: "delete the services and jobs that have left the named manifest"},
 			forceFlag(&options.force),
-			&cli.BoolFlag{Name: "take-over", Destination: &options.takeOver, Usage: "also change or use the services, jobs, workloads and volumes of another project"},
+			&cli.BoolFlag{Name: "take-over", Destination: &options.takeOver, Usage: "also take services, jobs, workloads and volumes from other projects"},
 			s.output.FormatFlag()),
 		Before: func(*cli.Context) error { return s.output.Check() },
 		Action: func(run *cli.Context) error {

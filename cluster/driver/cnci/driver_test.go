@@ -119,7 +119,7 @@ func TestConformance(t *testing.T) {
 				}
 			},
 			Skips: []string{ // it runs this program's agent, and nothing of a tenant's
-				"MissingImage", "Freeze", "Statistics", "Disk", "Volumes", "VolumesAfterCrash", "CommandEnvironment", "Logs", "LogsLines", "Exec", "ExecLeft", "Console",
+				"MissingImage", "Freeze", "Statistics", "Disk", "Volumes", "VolumesAfterCrash", "CommandEnvironment", "Logs", "LogsLines", "Exec", "ExecLeft", "ExecKilled", "NewLimits", "Console",
 				"Memory", "Pids", "CPU",
 			},
 		}

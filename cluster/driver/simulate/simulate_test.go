@@ -45,7 +45,7 @@ func TestConformance(t *testing.T) {
 				return engine.Thaw
 			},
 			Skips: []string{ // nothing runs in its instances
-				"MissingImage", "Disk", "Volumes", "VolumesAfterCrash", "CommandEnvironment", "Logs", "LogsLines", "Exec", "ExecLeft", "Memory", "Pids", "CPU",
+				"MissingImage", "Disk", "Volumes", "VolumesAfterCrash", "CommandEnvironment", "Logs", "LogsLines", "Exec", "ExecLeft", "ExecKilled", "NewLimits", "Memory", "Pids", "CPU",
 			},
 		}
 	})

@@ -88,7 +88,7 @@ func TestConformance(t *testing.T) {
 			Interrupt: func(t *testing.T) { b.crash(t) },
 			// a boot sector is no shell; and there is no engine that all machines share
 			Skips: []string{
-				"Freeze", "Disk", "Volumes", "VolumesAfterCrash", "CommandEnvironment", "Logs", "LogsLines", "Exec", "ExecLeft", "Memory", "Pids", "CPU",
+				"Freeze", "Disk", "Volumes", "VolumesAfterCrash", "CommandEnvironment", "Logs", "LogsLines", "Exec", "ExecLeft", "ExecKilled", "NewLimits", "Memory", "Pids", "CPU",
 			},
 		}
 	})
