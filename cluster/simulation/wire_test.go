@@ -155,7 +155,7 @@ func (w *wire) freeze() {
 
 // block lets nothing pass at all.
 func (w *wire) block() {
-	w.freeze()
+	defer w.freeze() // last, so that no line is added after it
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.blocked == nil {
