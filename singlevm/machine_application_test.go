@@ -50,7 +50,10 @@ func TestMachineApplication(t *testing.T) {
 
 	requests := s.keepRequesting(s.published())
 	s.killDuring(0, []string{"controller", "launcher"}, func() func(int) string {
-		return s.apply(shopRelease{Release: "v2", Proxy: "v2", Page: "release", Deadline: settleLimit})
+		end := s.apply(shopRelease{Release: "v2", Proxy: "v2", Page: "release", Deadline: settleLimit})
+		// an apply that loses its controller between two changes fails, and must be repeated
+		machinetest.Eventually(s, "apply has sent its last change", settleLimit, func() bool { return s.service("proxy").Revision == 2 })
+		return end
 	})
 	s.settled()
 	requests("update", "v1", "v2")

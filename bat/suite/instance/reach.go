@@ -19,7 +19,7 @@ import (
 // copyAndForward copies a page into a web server, and fetches it through a forwarded port.
 func copyAndForward(ctx context.Context, t *bat.T) {
 	tenant, other := t.Tenant(ctx), t.Tenant(ctx)
-	tenant.Workload(ctx, t.Recipe("site", "exec httpd -f -p 8080 -h /tmp"))
+	tenant.Workload(ctx, t.Cluster.WithBusybox(t.Recipe("site", "exec busybox httpd -f -p 8080 -h /tmp")))
 	site := tenant.Await(ctx, tenant.Create(ctx, api.CreateInstances{Workload: "site", Name: "site"}), bat.LaunchTime, bat.In(cluster.Active))[0]
 	local, err := os.MkdirTemp("", "bat-cp-")
 	t.Need(err, "make a directory")
