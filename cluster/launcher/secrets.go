@@ -89,7 +89,9 @@ func (j *job) fetchSecrets(ctx context.Context) (values map[string][]byte, err e
 func (o *owner) dropSecrets() {
 	m, store := &o.machine, o.launcher.config.SecretStore
 	ended := slices.Contains([]cluster.State{cluster.Stopped, cluster.Exited, cluster.Failed}, m.state())
-	if store == nil || len(o.record.Spec.Secrets) == 0 || !ended || m.running != idle {
+	// a stop is reported while the carrier is looked at once more
+	quiet := m.running == idle || m.running == look && m.state() == cluster.Stopped
+	if store == nil || len(o.record.Spec.Secrets) == 0 || !ended || !quiet {
 		return
 	}
 	if _, err := store.clear(o.id); err != nil {
