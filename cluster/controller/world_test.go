@@ -98,14 +98,14 @@ func (w *world) lead() {
 	ctx, cancel := context.WithCancel(w.ctx)
 	w.done = make(chan error, 1)
 	w.stop = cancel
-	r, done := w.r, w.done
+	r, done, services := w.r, w.done, w.services
 	w.c.Attach(w.fake)
 	env := loop.Env{Store: w.db, Logger: w.c.logger, Site: w.c.site, Overcommit: w.c.overcommit}
 	go func() {
 		var loops sync.WaitGroup
 		loops.Go(func() { _ = replacement.Run(ctx, env) }) // it fails only if the store closes
 		loops.Go(func() { _ = failover.Run(ctx, env) })
-		if w.services {
+		if services {
 			loops.Go(func() { _ = service.Run(ctx, env) })
 		}
 		err := r.Run(ctx, w.fake)
