@@ -58,6 +58,7 @@ func withDisks(ctx context.Context, t *bat.T, storage cluster.Storage) {
 		place = "" // it is on no node
 	}
 	disk := fmt.Sprintf("disk %s has mine", made.ID[:20])
+	says(ctx, t, tenant, "the guest has booted", "is up after", 1) // a busy guest can miss a hot-plug
 	says(ctx, t, tenant, "before attaching a disk", "no disk.", 1)
 	t.Ciao(ctx, tenant.ID, "detach", "volume", "root").Refuses(t, "detach the boot volume", 4, "boots from it")
 
