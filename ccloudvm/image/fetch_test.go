@@ -194,7 +194,9 @@ func TestFetchRefuses(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			store := open(t)
-			store.Stall = 300 * time.Millisecond
+			if strings.HasPrefix(c.source.URL, silent.URL+"/") {
+				store.Stall = 300 * time.Millisecond
+			}
 			_, err := store.Fetch(t.Context(), c.source, nil)
 			if err == nil || (c.want != nil && !errors.Is(err, c.want)) || !strings.Contains(err.Error(), c.text) {
 				t.Errorf("Fetch = %v, want %v and %q", err, c.want, c.text)
