@@ -34,9 +34,8 @@ func TestTinyIsConfigured(t *testing.T) {
 	instance.Spec.CloudInit = "#cloud-config\nbootcmd:\n- |\n  " + configuredChecks + "\nruncmd:\n- for f in /srv/it*/*; do echo edited >\"$f\"; done; sync; reboot -f\n"
 	require.NoError(t, b.Driver.Create(t.Context(), instance, nil))
 	b.begin(t, instance)
-	if console := b.says(t, instance.ID, strings.Replace(want, "text", "edited", 1)); !strings.Contains(console, want) {
-		t.Errorf("the first boot did not print %q:\n%s", want, console)
-	}
+	b.says(t, instance.ID, want)
+	b.says(t, instance.ID, strings.Replace(want, "text", "edited", 1))
 	seed, err := os.ReadFile(b.carrier(instance.ID).File(seedFile))
 	if err != nil || strings.Contains(string(seed), "hunter2") {
 		t.Errorf("the seed holds the secret, or cannot be read: %v", err)
