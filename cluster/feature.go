@@ -27,6 +27,12 @@ const (
 	FeatureRunOnce        Feature = "run_once"
 	FeatureShm            Feature = "shm"
 	FeatureVMEnvironment  Feature = "vm_environment"
+	FeatureLimits         Feature = "limits"
+	FeatureContainerKeys  Feature = "container_keys" // directory, and the keys from hostname to hosts
+	FeatureImageHealth    Feature = "image_health"
+	FeatureSecretTargets  Feature = "secret_targets"
+	FeatureSharedVolumes  Feature = "shared_volumes"
+	FeatureSubpath        Feature = "subpath"
 )
 
 // Features are those of this program.
@@ -36,6 +42,7 @@ func Features() []Feature {
 		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only, FeatureOCIArchive, FeatureRunOnce,
 		FeatureHealthCommand, FeatureSecrets, FeatureFiles, FeatureCapabilities, FeatureShm,
 		FeatureVMEnvironment, FeaturePullAlways,
+		FeatureLimits, FeatureContainerKeys, FeatureImageHealth, FeatureSecretTargets, FeatureSharedVolumes, FeatureSubpath,
 	}
 }
 
@@ -61,6 +68,18 @@ func (i Instance) Needs() (needs []Feature) {
 	}
 	if i.Spec.Kind == KindVM && len(i.Spec.Environment) > 0 {
 		needs = append(needs, FeatureVMEnvironment)
+	}
+	if i.Spec.Requirements.Limits != (Limits{}) {
+		needs = append(needs, FeatureLimits)
+	}
+	if i.Spec.Kind == KindContainer && i.Spec.Directory != "" {
+		needs = append(needs, FeatureContainerKeys)
+	}
+	if slices.ContainsFunc(i.Spec.Volumes, func(v VolumeSpec) bool { return v.Shared }) {
+		needs = append(needs, FeatureSharedVolumes)
+	}
+	if slices.ContainsFunc(i.Spec.Volumes, func(v VolumeSpec) bool { return v.Subpath != "" }) {
+		needs = append(needs, FeatureSubpath)
 	}
 	needs = append(needs, i.Spec.Options.features()...)
 	// With OCI archives, processes also learned to start from those of docker save.

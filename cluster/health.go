@@ -13,6 +13,7 @@ type Health struct {
 	Port        int      `json:"port,omitempty" doc:"a TCP port that must accept connections"`
 	Path        string   `json:"path,omitempty" doc:"with port: an HTTP GET of this path must return a status from 200 to 399"`
 	Command     []string `json:"command,omitempty" maxItems:"256" doc:"container, process: a command that must exit with code 0"`
+	FromImage   bool     `json:"from_image,omitempty" doc:"container: run the HEALTHCHECK of its image, with the image's timing unless other keys say otherwise; it passes if the image has none"`
 	Interval    Duration `json:"interval,omitempty" doc:"time between checks; 5s by default, and at most 1s until the first success"`
 	Timeout     Duration `json:"timeout,omitempty" doc:"time that one check may take; 3s by default"`
 	Retries     int      `json:"retries,omitempty" doc:"failures in a row after which the instance is not ready; 3 by default"`

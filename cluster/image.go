@@ -9,8 +9,9 @@ import (
 // once it is active.
 type Image struct {
 	ID         string     `json:"id"`
-	Name       string     `json:"name"`             // unique among its owner's images
-	Tenant     string     `json:"tenant,omitempty"` // owner; empty for public and internal images
+	Name       string     `json:"name"`              // unique among its owner's images
+	Tenant     string     `json:"tenant,omitempty"`  // owner; empty for public and internal images
+	Project    string     `json:"project,omitempty"` // that uploaded it
 	Visibility Visibility `json:"visibility"`
 	State      ImageState `json:"state"`
 	// empty until all of the content has arrived

@@ -12,8 +12,9 @@ type Secret struct {
 	ID      string    `json:"id"`
 	Name    string    `json:"name"` // also the name of its file in SecretsDirectory
 	Tenant  string    `json:"tenant"`
-	Version uint64    `json:"version"` // counts its values from 1
-	Sealed  []byte    `json:"sealed"`  // the encrypted value
+	Project string    `json:"project,omitempty"` // that created it
+	Version uint64    `json:"version"`           // counts its values from 1
+	Sealed  []byte    `json:"sealed"`            // the encrypted value
 	Created time.Time `json:"created"`
 	Changed time.Time `json:"changed"`
 }

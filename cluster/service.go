@@ -40,7 +40,28 @@ type ServiceSpec struct {
 	Update  UpdatePolicy      `json:"update,omitzero"`
 	// empty chooses by the workload; see Service.Lost
 	OnLost LostPolicy `json:"on_lost,omitempty"`
+	// further DNS names, which only the instances of its project can resolve
+	Aliases []string `json:"aliases,omitempty"`
+	// services that each of its revisions waits for
+	DependsOn []Dependency `json:"depends_on,omitempty"`
 }
+
+// Dependency is a service that another one waits for.
+type Dependency struct {
+	Service   string    `json:"service" doc:"name of a service of the same tenant"`
+	Condition Condition `json:"condition,omitempty" doc:"started, ready (the default) or completed"`
+	Optional  bool      `json:"optional,omitempty" doc:"do not wait if that service is missing or has failed"`
+}
+
+// Condition is what a [Dependency] waits for.
+type Condition string
+
+// Conditions of dependencies. Each applies to all instances of the service's current revision.
+const (
+	UntilStarted   Condition = "started"
+	UntilReady     Condition = "ready"     // the default
+	UntilCompleted Condition = "completed" // they have exited with code 0
+)
 
 // Recipe is a workload as it was at one time.
 type Recipe struct {

@@ -78,6 +78,7 @@ type VolumePlace struct {
 	Number   int    `json:"number"`           // among the instance's volumes, in their order
 	Target   string `json:"target,omitempty"` // absolute path, of a file system
 	ReadOnly bool   `json:"read_only,omitempty"`
+	Subpath  string `json:"subpath,omitempty"` // see VolumeSpec
 }
 
 // VolumeContent says how instances use a volume.
@@ -170,6 +171,10 @@ type VolumeSpec struct {
 	Storage Storage `json:"storage,omitempty"`
 	// name or id of the volume that a new one is copied from, in the instance's tenant
 	CopyOf string `json:"copy_of,omitempty"`
+	// other instances may have the existing volume at the same time, if they all say so
+	Shared bool `json:"shared,omitempty"`
+	// the file or directory in the volume that appears at Target, instead of its root
+	Subpath string `json:"subpath,omitempty"`
 }
 
 // Bounds of volumes.

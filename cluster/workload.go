@@ -152,6 +152,19 @@ type Requirements struct {
 	Spread string `json:"spread,omitempty"`
 	// how its node is chosen; empty means the cluster's policy
 	Placement PlacementPolicy `json:"placement,omitempty"`
+	// container, process: what it may use beyond VCPUs and MemoryMiB while its node has it to spare
+	Limits Limits `json:"limits,omitzero"`
+}
+
+// Limits are the most that an instance may use. A zero amount is the one that it reserves.
+type Limits struct {
+	VCPUs     CPU   `json:"vcpus,omitempty"`
+	MemoryMiB int64 `json:"memory_mib,omitempty"`
+}
+
+// Most returns the limits that apply.
+func (r Requirements) Most() Limits {
+	return Limits{VCPUs: max(r.VCPUs, r.Limits.VCPUs), MemoryMiB: max(r.MemoryMiB, r.Limits.MemoryMiB)}
 }
 
 // Resources are the amounts that placement and quota count.
@@ -241,6 +254,7 @@ func (s WorkloadSpec) validateKind(problems *Problems) {
 		s.validateProcess(problems)
 	case KindVM:
 		s.validateVM(problems)
+		problems.AddIf(s.Requirements.Limits != Limits{}, "requirements.limits", "is for containers and processes; a virtual machine has what it reserves")
 		return
 	case "":
 		problems.Add("kind", "is missing; use container, process or vm")
@@ -271,6 +285,8 @@ func validateArguments(path string, arguments []string, problems *Problems) (byt
 func (r Requirements) validate(problems *Problems) {
 	problems.AddIf(r.VCPUs < 10 || r.VCPUs > MaxVCPUs*VCPU, "requirements.vcpus", "must be from 0.01 to %d", MaxVCPUs)
 	problems.AddIf(r.MemoryMiB < MinMemoryMiB || r.MemoryMiB > MaxMemoryMiB, "requirements.memory_mib", "must be from %d to %d", MinMemoryMiB, MaxMemoryMiB)
+	problems.AddIf(r.Limits.VCPUs != 0 && (r.Limits.VCPUs < r.VCPUs || r.Limits.VCPUs > MaxVCPUs*VCPU), "requirements.limits.vcpus", "must be from requirements.vcpus (%s) to %d", r.VCPUs, MaxVCPUs)
+	problems.AddIf(r.Limits.MemoryMiB != 0 && (r.Limits.MemoryMiB < r.MemoryMiB || r.Limits.MemoryMiB > MaxMemoryMiB), "requirements.limits.memory_mib", "must be from requirements.memory_mib (%d) to %d", r.MemoryMiB, MaxMemoryMiB)
 	problems.AddIf(r.DiskMiB < 0 || r.DiskMiB > MaxDiskMiB, "requirements.disk_mib", "must be from 0 to %d", MaxDiskMiB)
 	problems.AddIf(r.Pids < 1 || r.Pids > 1<<20, "requirements.pids", "must be from 1 to %d", 1<<20)
 	problems.AddIf(r.Node != "" && !ValidID(r.Node), "requirements.node", "%q is not the id of a node; `ciao list nodes` shows them", r.Node)

@@ -28,3 +28,25 @@ var imageReference = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._:/@-]{0,254}$`)
 func validImage(reference string) bool {
 	return imageReference.MatchString(reference) && path.Clean(reference) == reference
 }
+
+// Tmpfs is a directory of a container that is kept in memory, and is empty at each start.
+type Tmpfs struct {
+	Target  string `json:"target" doc:"absolute path in the container"`
+	SizeMiB int64  `json:"size_mib,omitempty" doc:"half of the memory limit by default"`
+	Mode    string `json:"mode,omitempty" doc:"permissions in octal; 1777 by default"`
+	UID     int    `json:"uid,omitempty" doc:"its owner"`
+	GID     int    `json:"gid,omitempty" doc:"its group"`
+	Exec    bool   `json:"exec,omitempty" doc:"allow programs in it to run"`
+}
+
+// Ulimit is a resource limit of a container's processes; see setrlimit(2).
+type Ulimit struct {
+	Soft int64 `json:"soft" doc:"-1 is unlimited"`
+	Hard int64 `json:"hard" doc:"-1 is unlimited"`
+}
+
+// HostEntry is a line of a container's /etc/hosts.
+type HostEntry struct {
+	Name    string `json:"name"`
+	Address string `json:"address" doc:"IPv4 or IPv6"`
+}

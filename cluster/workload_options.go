@@ -15,6 +15,16 @@ type Options struct {
 	Files        []File        `json:"files,omitempty" maxItems:"32" doc:"files that are put into its instances, at most 64 KiB in all"`
 	Capabilities *Capabilities `json:"capabilities,omitempty" doc:"container: Linux capabilities to add and to drop"`
 	ShmMiB       int64         `json:"shm_mib,omitempty" doc:"container, process: size of /dev/shm; half its memory by default, and at least 64"`
+
+	SecretTargets map[string]string `json:"secret_targets,omitempty" maxProperties:"32" doc:"container, process: absolute paths, each with the name of one of secrets; such a secret appears only at its paths"`
+
+	Hostname string            `json:"hostname,omitempty" doc:"container: its host name; the instance's name by default"`
+	ReadOnly bool              `json:"read_only,omitempty" doc:"container: mount its root file system read-only"`
+	Tmpfs    []Tmpfs           `json:"tmpfs,omitempty" maxItems:"16" doc:"container: directories in memory"`
+	Ulimits  map[string]Ulimit `json:"ulimits,omitempty" maxProperties:"16" doc:"container: resource limits by name, such as nofile"`
+	Sysctls  map[string]string `json:"sysctls,omitempty" maxProperties:"32" doc:"container: kernel parameters of its own namespaces"`
+	Groups   []string          `json:"groups,omitempty" maxItems:"32" doc:"container: names or GIDs of supplementary groups"`
+	Hosts    []HostEntry       `json:"hosts,omitempty" maxItems:"64" doc:"container: additional lines of /etc/hosts"`
 }
 
 func (o Options) validate(kind Kind, problems *Problems) {
@@ -36,11 +46,11 @@ const minShmMiB = 64
 
 // ShmBytes is the size of /dev/shm. Its content counts against the memory limit.
 func (s WorkloadSpec) ShmBytes() int64 {
-	return cmp.Or(s.ShmMiB<<20, max(minShmMiB<<20, s.Requirements.MemoryMiB<<20/2))
+	return cmp.Or(s.ShmMiB<<20, max(minShmMiB<<20, s.Requirements.Most().MemoryMiB<<20/2))
 }
 
 func (s WorkloadSpec) validateShm(problems *Problems) {
-	switch most := max(minShmMiB, s.Requirements.MemoryMiB); {
+	switch most := max(minShmMiB, s.Requirements.Most().MemoryMiB); {
 	case s.ShmMiB != 0 && s.Kind == KindVM:
 		problems.Add("shm_mib", "is for containers and processes; a virtual machine sizes its own /dev/shm")
 	case s.ShmMiB < 0 || s.ShmMiB > most:
@@ -73,6 +83,15 @@ func (o Options) features() (needs []Feature) {
 	}
 	if o.ShmMiB != 0 {
 		needs = append(needs, FeatureShm)
+	}
+	if o.Hostname != "" || o.ReadOnly || len(o.Tmpfs)+len(o.Ulimits)+len(o.Sysctls)+len(o.Groups)+len(o.Hosts) > 0 {
+		needs = append(needs, FeatureContainerKeys)
+	}
+	if o.Health != nil && o.Health.FromImage {
+		needs = append(needs, FeatureImageHealth)
+	}
+	if len(o.SecretTargets) > 0 {
+		needs = append(needs, FeatureSecretTargets)
 	}
 	return needs
 }

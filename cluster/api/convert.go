@@ -13,6 +13,7 @@ func NewWorkload(name string, visibility cluster.Visibility, spec cluster.Worklo
 			DiskMiB: spec.Requirements.DiskMiB, Pids: spec.Requirements.Pids, Node: spec.Requirements.Node, Hostname: spec.Requirements.Hostname,
 			Labels: spec.Requirements.Labels, Together: spec.Requirements.Together, Spread: spec.Requirements.Spread,
 			Placement: spec.Requirements.Placement,
+			Limits:    Limits{VCPUs: float64(spec.Requirements.Limits.VCPUs) / float64(cluster.VCPU), MemoryMiB: spec.Requirements.Limits.MemoryMiB},
 		},
 		Ports: PortSpecs(spec.Ports), Volumes: VolumeSpecs(spec.Volumes),
 		Options: spec.Options,

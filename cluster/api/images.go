@@ -29,6 +29,7 @@ type CreateImage struct {
 	Format     cluster.ImageFormat `json:"format,omitempty" doc:"expected format; detected if empty"`
 	Bytes      int64               `json:"bytes" minimum:"1" doc:"size of the content"`
 	Digest     string              `json:"digest,omitempty" maxLength:"71" doc:"expected digest, as sha256:HEX"`
+	Project    string              `json:"project,omitempty" maxLength:"63" doc:"the project that it belongs to"`
 }
 
 // UpdateImage renames an image.

@@ -20,7 +20,8 @@ type SecretValue struct {
 
 // CreateSecret stores a new secret.
 type CreateSecret struct {
-	Name string `json:"name" minLength:"1" maxLength:"63" doc:"letters, digits, dots, hyphens and underscores"`
+	Name    string `json:"name" minLength:"1" maxLength:"63" doc:"letters, digits, dots, hyphens and underscores"`
+	Project string `json:"project,omitempty" maxLength:"63" doc:"the project that it belongs to"`
 	SecretValue
 }
 

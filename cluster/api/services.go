@@ -31,6 +31,8 @@ type Service struct {
 	Rollout     cluster.RolloutState `json:"rollout" doc:"state of its last update: updating, paused, rolling-back, rolled-back, complete or failed"`
 	Update      cluster.UpdatePolicy `json:"update" doc:"with its defaults"`
 	OnLost      cluster.LostPolicy   `json:"on_lost,omitempty" doc:"replace or wait: what it does about instances on a missing node; absent if the workload and its data decide"`
+	Aliases     []string             `json:"aliases,omitempty" doc:"further DNS names within its project"`
+	DependsOn   []cluster.Dependency `json:"depends_on,omitempty" doc:"services that each of its revisions waits for"`
 	Created     time.Time            `json:"created"`
 }
 
@@ -60,6 +62,9 @@ type PutService struct {
 	OnLost   cluster.LostPolicy   `json:"on_lost,omitempty" doc:"replace or wait; the default is replace for containers and processes without volumes or requirements.together"`
 	Force    bool                 `json:"force,omitempty" doc:"allow the change to discard data that is on no volume, such as a VM's root disk"`
 	TakeOver bool                 `json:"take_over,omitempty" doc:"allow it to replace or run another project's workload, and to get the volumes that another project's service has left"`
+
+	Aliases   []string             `json:"aliases,omitempty" maxItems:"32" doc:"further DNS names, which only the instances of its project can resolve"`
+	DependsOn []cluster.Dependency `json:"depends_on,omitempty" maxItems:"64" doc:"services that each of its revisions waits for"`
 }
 
 // Applied says what a PUT did, or would do.

@@ -17,6 +17,8 @@ type VolumeSpec struct {
 	Ephemeral bool            `json:"ephemeral,omitempty" doc:"deleted with its instance"`
 	Storage   cluster.Storage `json:"storage,omitempty" enum:"local,ceph" doc:"storage of a volume that is created with the instance; the cluster's default if empty"`
 	CopyOf    string          `json:"copy_of,omitempty" maxLength:"64" doc:"name or id of a volume of the instance's tenant; each instance gets its own copy"`
+	Shared    bool            `json:"shared,omitempty" doc:"containers and processes: other instances may have the existing volume at the same time, if they all say so"`
+	Subpath   string          `json:"subpath,omitempty" maxLength:"255" doc:"containers and processes: the file or directory in the volume that appears at target"`
 }
 
 // Volume is storage that outlives instances.
@@ -47,6 +49,7 @@ type CreateVolume struct {
 	Image   string          `json:"image,omitempty" maxLength:"64" doc:"name or id of an uploaded image"`
 	Volume  string          `json:"volume,omitempty" maxLength:"64" doc:"name or id of a detached volume"`
 	Storage cluster.Storage `json:"storage,omitempty" enum:"local,ceph" doc:"where it is stored; the cluster's default if empty"`
+	Project string          `json:"project,omitempty" maxLength:"63" doc:"the project that it belongs to"`
 }
 
 // AttachVolume attaches a volume to a running VM, or to an instance that does not run.

@@ -63,6 +63,14 @@ type Requirements struct {
 	Spread    string            `json:"spread,omitempty" doc:"name of a group: the tenant's instances of this group run on different nodes"`
 
 	Placement cluster.PlacementPolicy `json:"placement,omitempty" doc:"how its node is chosen: first-fit, round-robin, spread, pack or e-pvm; the cluster's policy if empty"`
+
+	Limits Limits `json:"limits,omitzero" required:"false" doc:"containers and processes: what it may use beyond vcpus and memory_mib"`
+}
+
+// Limits are the most that an instance may use. An absent amount is the one that it reserves.
+type Limits struct {
+	VCPUs     float64 `json:"vcpus,omitempty" doc:"with at most three decimal places"`
+	MemoryMiB int64   `json:"memory_mib,omitempty"`
 }
 
 // CreateWorkload is a new recipe. Empty fields take their defaults.

@@ -122,11 +122,10 @@ func specOf(w api.CreateWorkload) (cluster.WorkloadSpec, error) {
 	for _, v := range w.Volumes {
 		spec.Volumes = append(spec.Volumes, cluster.VolumeSpec(v))
 	}
-	milli := math.Round(w.Requirements.VCPUs * float64(cluster.VCPU))
-	if math.IsNaN(milli) || milli < 0 || milli > float64(cluster.MaxVCPUs*cluster.VCPU) {
-		problems.Add("requirements.vcpus", "must be from 0.01 to %d", cluster.MaxVCPUs)
-	} else {
-		spec.Requirements.VCPUs = cluster.CPU(milli)
+	spec.Requirements.VCPUs = cpuOf("requirements.vcpus", w.Requirements.VCPUs, &problems)
+	spec.Requirements.Limits = cluster.Limits{
+		VCPUs:     cpuOf("requirements.limits.vcpus", w.Requirements.Limits.VCPUs, &problems),
+		MemoryMiB: w.Requirements.Limits.MemoryMiB,
 	}
 	if w.StopGrace != "" {
 		var err error
@@ -225,4 +224,13 @@ func each[T, U any](items []T, translate func(T) U) []U {
 		out[i] = translate(item)
 	}
 	return out
+}
+
+func cpuOf(path string, vcpus float64, problems *cluster.Problems) cluster.CPU {
+	milli := math.Round(vcpus * float64(cluster.VCPU))
+	if math.IsNaN(milli) || milli < 0 || milli > float64(cluster.MaxVCPUs*cluster.VCPU) {
+		problems.Add(path, "must be from 0.01 to %d", cluster.MaxVCPUs)
+		return 0
+	}
+	return cluster.CPU(milli)
 }

@@ -93,7 +93,7 @@ func (s *Server) putServiceIn(tx store.Tx, tenant, name string, request api.PutS
 		Tenant:    tenant,
 		Name:      name,
 		Workload:  request.Workload,
-		Spec:      cluster.ServiceSpec{Project: request.Project, Labels: request.Labels, Update: request.Update, OnLost: request.OnLost},
+		Spec:      cluster.ServiceSpec{Project: request.Project, Labels: request.Labels, Update: request.Update, OnLost: request.OnLost, Aliases: request.Aliases, DependsOn: request.DependsOn},
 		KeepCount: request.Count == nil,
 		Force:     request.Force,
 		TakeOver:  request.TakeOver,
@@ -187,6 +187,8 @@ func (s *Server) serviceOf(row cluster.Service) api.Service {
 		Rollout:     row.Rollout.State,
 		Update:      row.Policy(),
 		OnLost:      row.Spec.OnLost,
+		Aliases:     row.Spec.Aliases,
+		DependsOn:   row.Spec.DependsOn,
 		Created:     row.Created,
 	}
 	if row.Previous != nil {

@@ -45,14 +45,16 @@ func deploymentOf(files *config.Files, options applyOptions) *deployment {
 	for _, s := range files.Services {
 		used[s.Workload] = true
 		d.request.Services = append(d.request.Services, api.PlannedService{Name: s.Name, PutService: api.PutService{
-			Workload: s.Workload,
-			Project:  s.Project,
-			Count:    s.Count,
-			Labels:   s.Labels,
-			Update:   s.Update,
-			OnLost:   s.OnLost,
-			Force:    options.force,
-			TakeOver: options.takeOver,
+			Workload:  s.Workload,
+			Project:   s.Project,
+			Count:     s.Count,
+			Labels:    s.Labels,
+			Update:    s.Update,
+			OnLost:    s.OnLost,
+			Aliases:   s.Aliases,
+			DependsOn: s.DependsOn,
+			Force:     options.force,
+			TakeOver:  options.takeOver,
 		}})
 	}
 	for _, j := range files.Jobs {

@@ -19,6 +19,14 @@ type Manifest struct {
 	Instances []Instances
 	Services  []Service
 	Jobs      []Job
+	Volumes   []Volume
+}
+
+// Volume is an entry of a manifest's volumes. It is created if it is missing, and never changed.
+type Volume struct {
+	Name    string `yaml:"name"`
+	SizeMiB int64  `yaml:"size_mib"`
+	Image   string `yaml:"image"` // uploaded image that it begins as a copy of
 }
 
 // Instances are instances of one workload. A single one has the name itself; several have NAME-1,

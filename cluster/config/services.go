@@ -12,12 +12,14 @@ import (
 
 // Service is an entry of a manifest's services.
 type Service struct {
-	Name     string               `yaml:"name"`
-	Workload string               `yaml:"workload"` // name
-	Count    *int                 `yaml:"count"`    // nil keeps the count that the service has
-	Labels   map[string]string    `yaml:"labels"`
-	Update   cluster.UpdatePolicy `yaml:"update"`
-	OnLost   cluster.LostPolicy   `yaml:"on_lost"`
+	Name      string               `yaml:"name"`
+	Workload  string               `yaml:"workload"` // name
+	Count     *int                 `yaml:"count"`    // nil keeps the count that the service has
+	Labels    map[string]string    `yaml:"labels"`
+	Update    cluster.UpdatePolicy `yaml:"update"`
+	OnLost    cluster.LostPolicy   `yaml:"on_lost"`
+	Aliases   []string             `yaml:"aliases"`
+	DependsOn []cluster.Dependency `yaml:"depends_on" like:"{service: db, condition: ready}"`
 	// Project is the manifest's name, unless the entry names another.
 	Project string `yaml:"project"`
 }
@@ -65,7 +67,7 @@ func (r *reading) service(s Service, in part) {
 		return
 	}
 	r.Services, r.services = append(r.Services, s), append(r.services, in)
-	spec := cluster.ServiceSpec{Project: s.Project, Labels: s.Labels, Update: s.Update, OnLost: s.OnLost}
+	spec := cluster.ServiceSpec{Project: s.Project, Labels: s.Labels, Update: s.Update, OnLost: s.OnLost, Aliases: s.Aliases, DependsOn: s.DependsOn}
 	if s.Count != nil {
 		spec.Count = *s.Count
 	}

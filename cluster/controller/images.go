@@ -36,6 +36,7 @@ type ImageRequest struct {
 	Format     cluster.ImageFormat // empty: whatever the content is
 	Bytes      int64               // that the content has
 	Digest     string              // that the content must have; empty: any
+	Project    string              // that it belongs to, if any
 }
 
 // ImageUpload is an image with how much of its content is there.

@@ -45,6 +45,7 @@ type VolumeRequest struct {
 	Image   string          // name or id
 	Volume  string          // name or id
 	Storage cluster.Storage // empty leaves it to the cluster
+	Project string          // that it belongs to, if any
 }
 
 // CreateVolume creates a volume. An empty one, and a copy of an image, gets its data on the node of

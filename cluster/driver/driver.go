@@ -208,7 +208,8 @@ type Attacher interface {
 
 // Sampler is a driver that knows what its instances use.
 type Sampler interface {
-	// Statistics samples the given instances, without those that it cannot sample.
+	// Statistics samples the given instances, without those that it cannot sample. It also marks
+	// those that exceed their memory reservation as the OOM killer's first victims.
 	Statistics(ctx context.Context, ids []string) ([]cluster.InstanceStatistics, error)
 }
 

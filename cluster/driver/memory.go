@@ -8,4 +8,23 @@ const runtimeMiB = 24
 
 // MemoryLimit returns the bytes that a container or process is held to. It is never so little that
 // the kernel kills the runtime before the instance runs.
-func MemoryLimit(r cluster.Requirements) int64 { return max(r.MemoryMiB, runtimeMiB) << 20 }
+func MemoryLimit(r cluster.Requirements) int64 { return max(r.Most().MemoryMiB, runtimeMiB) << 20 }
+
+// MemoryReservation returns the soft limit of an instance that may use more memory than it
+// reserves, and 0 for any other.
+func MemoryReservation(r cluster.Requirements) int64 {
+	if r.Most().MemoryMiB == r.MemoryMiB {
+		return 0
+	}
+	return r.MemoryMiB << 20
+}
+
+// CPUShares returns the weight of an instance that may use more CPU than it reserves, and 0 for any
+// other. One vCPU has the kernel's default weight.
+func CPUShares(r cluster.Requirements) int64 {
+	const perVCPU, most = 1024, 1 << 18
+	if r.Most().VCPUs == r.VCPUs {
+		return 0
+	}
+	return min(int64(r.VCPUs)*perVCPU/int64(cluster.VCPU), most)
+}

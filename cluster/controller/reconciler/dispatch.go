@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/quota"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/ssntp"
 )
@@ -185,10 +186,11 @@ func (r *Reconciler) forget(id string) {
 }
 
 func (r *Reconciler) startOf(view store.Reader, i cluster.Instance) payload.Start {
+	tenant, _ := state.Tenants.Get(view, i.Tenant) // a CNCI may outlive it
 	body := payload.Start{
-		Instance: i.ID, Generation: i.Generation, Name: i.Name, Tenant: i.Tenant, Kind: i.Kind, Spec: i.Spec,
+		Instance: i.ID, Generation: i.Generation, Name: i.Name, Tenant: i.Tenant, Kind: i.Kind, Spec: quota.Cap(tenant.Quota, i.Spec),
 		Network:    payload.Attachment{MAC: i.MAC, Addresses: i.Addresses},
-		Privileged: i.Spec.NeedsPrivilege() && privileged(view, i.Tenant),
+		Privileged: i.Spec.NeedsPrivilege() && tenant.Permissions.PrivilegedContainers,
 	}
 	body.Volumes, body.Peers = r.volumesOn(view, i.ID), i.Peers()
 	if i.Image != nil {
@@ -201,11 +203,6 @@ func (r *Reconciler) startOf(view store.Reader, i cluster.Instance) payload.Star
 		body.Network.Subnet = r.attach(view, n, i.Node)
 	}
 	return body
-}
-
-func privileged(view store.Reader, tenant string) bool {
-	t, _ := state.Tenants.Get(view, tenant)
-	return t.Permissions.PrivilegedContainers
 }
 
 // readiness reports whether the network of an instance is ready, or why not.

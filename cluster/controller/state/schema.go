@@ -100,6 +100,8 @@ var migrations = []store.Migration{
 	{Number: 5, Name: "placement", Apply: func(context.Context, *store.RawTables) error { return nil }},
 	// It adds the tables of services, jobs and secrets, and fields of instances and workloads.
 	{Number: 6, Name: "services", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// It adds registry logins, and fields of services, workloads, volumes, images and secrets.
+	{Number: 7, Name: "projects", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.

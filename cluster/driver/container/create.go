@@ -167,7 +167,9 @@ func (d *Driver) adopt(ctx context.Context, instance driver.Instance, on string,
 	// The default size of /dev/shm follows the memory, and the engine cannot change that in place.
 	wanted := hostConfig(instance, on)
 	resized := found.HostConfig.Memory != 0 && found.HostConfig.Memory != wanted.Memory && found.HostConfig.ShmSize != wanted.ShmSize
-	if resized || !sameVolumes(found, instance) || !sameConfiguration(found, instance) {
+	// Nor can it remove a reservation or a weight.
+	reranked := found.HostConfig.MemoryReservation != wanted.MemoryReservation || found.HostConfig.CPUShares != wanted.CPUShares
+	if resized || reranked || !sameVolumes(found, instance) || !sameConfiguration(found, instance) {
 		progress("volume", "saving the container's files")
 		return false, d.retire(ctx, instance, found)
 	}

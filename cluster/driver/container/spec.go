@@ -15,6 +15,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
 	"github.com/ciaocloud/ciao/cluster/driver/container/netplugin"
 )
 
@@ -91,7 +92,7 @@ func (d *Driver) engineConfig(instance driver.Instance, from string) *container.
 func hostConfig(instance driver.Instance, networkID string) *container.HostConfig {
 	spec, memory, pids := instance.Spec, driver.MemoryLimit(instance.Spec.Requirements), instance.Spec.Requirements.Pids
 	// An overcommitted node may promise more CPUs than it has, but the engine refuses such a limit.
-	cpu := min(spec.Requirements.VCPUs, cluster.CPU(runtime.NumCPU())*cluster.VCPU)
+	cpu := min(spec.Requirements.Most().VCPUs, cluster.CPU(runtime.NumCPU())*cluster.VCPU)
 	host := &container.HostConfig{
 		NetworkMode: container.NetworkMode(networkID),
 		Privileged:  spec.Privileged,
@@ -103,7 +104,13 @@ func hostConfig(instance driver.Instance, networkID string) *container.HostConfi
 			MemorySwap: memory, // memory and swap together, so there is no swap
 			NanoCPUs:   int64(cpu) * 1e6,
 			PidsLimit:  &pids,
+
+			MemoryReservation: driver.MemoryReservation(spec.Requirements),
+			CPUShares:         driver.CPUShares(spec.Requirements),
 		},
+	}
+	if host.MemoryReservation != 0 {
+		host.OomScoreAdj = cgroup.OOMScoreAdjust(host.MemoryReservation)
 	}
 	if spec.Capabilities != nil {
 		host.CapAdd, host.CapDrop = spec.Capabilities.Add, spec.Capabilities.Drop

@@ -41,6 +41,7 @@ func (d *Driver) Statistics(ctx context.Context, ids []string) ([]cluster.Instan
 func (d *Driver) sample(ctx context.Context, containerID string) *cgroup.Sample {
 	// The engine has two naming schemes.
 	if used, ok := cgroup.Read(cgroup.Root, "docker/"+containerID, "system.slice/docker-"+containerID+".scope"); ok {
+		cgroup.Rank(cgroup.Root, used)
 		return &cgroup.Sample{At: time.Now(), Used: used}
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
 
@@ -63,6 +64,9 @@ func (d *Driver) process(described description) *specs.Process {
 		Capabilities:    &specs.LinuxCapabilities{},
 		NoNewPrivileges: true,
 		Rlimits:         rlimits(),
+	}
+	if reserved := driver.MemoryReservation(described.Spec.Requirements); reserved != 0 {
+		process.OOMScoreAdj = new(cgroup.OOMScoreAdjust(reserved))
 	}
 	if described.Spec.Privileged {
 		privileges := cluster.DefaultCapabilities()
@@ -114,8 +118,8 @@ func environment(described description) []string {
 func resources(described description) *specs.LinuxResources {
 	requirements := described.Spec.Requirements
 	memory, period := driver.MemoryLimit(requirements), uint64(cpuPeriod)
-	quota, pids := int64(requirements.VCPUs)*cpuPeriod/1000, requirements.Pids
-	return &specs.LinuxResources{
+	quota, pids := int64(requirements.Most().VCPUs)*cpuPeriod/1000, requirements.Pids
+	limits := &specs.LinuxResources{
 		// the runtime itself allows /dev/null and similar devices
 		Devices: []specs.LinuxDeviceCgroup{{Allow: false, Access: "rwm"}},
 		// memory and swap together, so there is no swap
@@ -123,6 +127,13 @@ func resources(described description) *specs.LinuxResources {
 		CPU:    &specs.LinuxCPU{Quota: &quota, Period: &period},
 		Pids:   &specs.LinuxPids{Limit: pids},
 	}
+	if reserved := driver.MemoryReservation(requirements); reserved != 0 {
+		limits.Memory.Reservation = &reserved
+	}
+	if shares := uint64(driver.CPUShares(requirements)); shares != 0 {
+		limits.CPU.Shares = &shares
+	}
+	return limits
 }
 
 // mounts are, in this order, the kernel's own file systems, the process's private ones, the node's

@@ -16,7 +16,7 @@ import (
 
 // tmpfsSize is the size of /run and of /tmp in bytes: half of the instance's memory, towards which
 // their content counts. The kernel's default is half of the machine's.
-func tmpfsSize(r cluster.Requirements) int64 { return r.MemoryMiB << 20 / 2 }
+func tmpfsSize(r cluster.Requirements) int64 { return r.Most().MemoryMiB << 20 / 2 }
 
 // tmpfsMounts puts /run and /tmp in memory. At each start the runtime fills them from the
 // directories that they cover, which the process cannot change. A directory stays on disk if it is

@@ -1,0 +1,83 @@
+// Package compose translates Docker Compose files into a manifest, and lists what the user's
+// machine must supply with it: built images, mounted folders and secrets. It reads files, and
+// neither writes any nor talks to a cluster or an engine. Start reading at [Load].
+package compose
+
+import (
+	"io"
+
+	"github.com/ciaocloud/ciao/cluster/config"
+)
+
+// Options say where a project is, as the flags of docker compose do.
+type Options struct {
+	Files      []string  // -f; without any, they are searched for from WorkingDir upwards
+	Name       string    // -p
+	Directory  string    // --project-directory
+	EnvFiles   []string  // --env-file
+	Profiles   []string  // --profile
+	Services   []string  // only these and their dependencies; all if empty
+	WorkingDir string    // absolute
+	Environ    []string  // as os.Environ returns it
+	Stdin      io.Reader // for the file -
+}
+
+// Project is a translated Compose project.
+type Project struct {
+	// Files has the manifest, whose name is the project's, and locates later refusals in the Compose
+	// files. A service follows its dependencies. Its workload has its name, and its first alias is
+	// its name in the Compose file.
+	Files *config.Files
+
+	Builds    []Build
+	Folders   []Folder
+	Secrets   []Secret
+	Externals []External
+	// Inactive are our names of the services that profiles or Options.Services leave out.
+	Inactive []string
+	// Notes name what is ignored or changed, one line each.
+	Notes []string
+}
+
+// Build is an image that is built on the user's machine and uploaded.
+type Build struct {
+	Place   string // FILE:LINE, for messages
+	Service string // in the Compose file
+	Image   string // name of the upload, which the workloads use
+	Tag     string // the service's image, if it names one
+
+	Context    string            // absolute path, or a URL
+	Dockerfile string            // as docker build --file takes it; may be empty
+	Inline     string            // content of the Dockerfile, in place of a file
+	Target     string            // stage
+	Args       map[string]string // --build-arg
+	// Flags are the further arguments of docker build, such as --no-cache or --secret=id=x,src=y.
+	Flags []string
+	// Always says that pull_policy asks for a build at each up.
+	Always bool
+}
+
+// Folder is a mounted directory with content, or a large file. It is uploaded as a tar image; that
+// of a file has one entry with the file's base name.
+type Folder struct {
+	Place  string // FILE:LINE, for messages
+	Source string // absolute path
+	Image  string // name of the upload
+	// Volume is the manifest's volume that is filled from the image once. It is empty if all mounts
+	// are read-only: then each instance gets its own copy, and a change is a new revision.
+	Volume string
+}
+
+// Secret is a secret that up creates or rotates.
+type Secret struct {
+	Place string // FILE:LINE, for messages
+	Name  string // in the cluster
+	Value []byte
+}
+
+// External is a volume or secret that must exist already.
+type External struct {
+	Place string // FILE:LINE, for messages
+	Kind  string // volume or secret
+	Name  string // in the cluster
+}
