@@ -24,6 +24,7 @@ type Service struct {
 	// instance, so that the next one gets the same name and volumes.
 	Numbers  []int      `json:"numbers,omitempty"`
 	Obstacle Obstacle   `json:"obstacle,omitzero"`
+	Wait     Wait       `json:"wait,omitzero"`
 	Subnet   string     `json:"subnet"`  // of its address and all its instances
 	Address  netip.Addr `json:"address"` // virtual, IPv4
 	// it is removed when its instances are gone
@@ -236,6 +237,7 @@ func (s ServiceSpec) Validate() error {
 	problems.AddIf(s.Count < 0 || s.Count > MaxServiceCount, "count", "must be from 0 to %d", MaxServiceCount)
 	problems.AddLabels("labels", s.Labels)
 	problems.AddIf(s.OnLost != "" && s.OnLost != ReplaceLost && s.OnLost != WaitForLost, "on_lost", "%.40q is not known; use replace or wait", s.OnLost)
+	problems.addDependencies(s.DependsOn)
 	u := s.Update
 	problems.AddIf(u.Parallel < 0 || u.Parallel > MaxServiceCount, "update.parallel", "must be from 1 to %d", MaxServiceCount)
 	problems.AddIf(u.Stable != nil && (*u.Stable < 0 || *u.Stable > maxUpdatePeriod), "update.stable", "must be from 0s to %s", maxUpdatePeriod)

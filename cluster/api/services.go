@@ -21,7 +21,7 @@ type Service struct {
 	Ready       int                  `json:"ready" doc:"number of its instances that are ready"`
 	Updated     int                  `json:"updated" doc:"number of its instances that run the current revision and are ready"`
 	Ended       int                  `json:"ended" doc:"number of its instances that have exited with code 0 and stay so, as their on_exit allows"`
-	State       ServiceState         `json:"state" doc:"ready, degraded, updating, rolling-back, paused, failed, ended or deleting"`
+	State       ServiceState         `json:"state" doc:"ready, degraded, waiting, updating, rolling-back, paused, failed, ended or deleting"`
 	Reason      string               `json:"reason" doc:"what it waits for, or why its last update failed"`
 	Address     netip.Addr           `json:"address" doc:"virtual address in its tenant's network"`
 	ExternalIPs []netip.Addr         `json:"external_ips" nullable:"false"`
@@ -33,8 +33,37 @@ type Service struct {
 	OnLost      cluster.LostPolicy   `json:"on_lost,omitempty" doc:"replace or wait: what it does about instances on a missing node; absent if the workload and its data decide"`
 	Aliases     []string             `json:"aliases,omitempty" doc:"further DNS names within its project"`
 	DependsOn   []cluster.Dependency `json:"depends_on,omitempty" doc:"services that each of its revisions waits for"`
+	WaitsFor    []Awaited            `json:"waits_for,omitempty" doc:"in the state waiting: the dependencies that are not met yet"`
+	Failure     *ServiceFailure      `json:"failure,omitempty" doc:"why it is unlikely to become ready without help; absent otherwise"`
 	Created     time.Time            `json:"created"`
 }
+
+// Awaited is a dependency that is not met yet.
+type Awaited struct {
+	Service   string            `json:"service" doc:"name"`
+	Condition cluster.Condition `json:"condition" doc:"started, ready or completed"`
+}
+
+// ServiceFailure is a failure of a service, or of one that it waits for.
+type ServiceFailure struct {
+	Service  string       `json:"service" doc:"name of the service that has failed: this one, or a direct or indirect dependency"`
+	Instance string       `json:"instance,omitempty" doc:"name of the instance that has failed, if any"`
+	Cause    FailureCause `json:"cause" doc:"exit, check, crash-loop, start or service"`
+	Reason   string       `json:"reason" doc:"for the user"`
+}
+
+// FailureCause classifies a [ServiceFailure].
+type FailureCause string
+
+// Causes of failures.
+const (
+	CauseExit      FailureCause = "exit"       // an instance has exited, and is not restarted
+	CauseCheck     FailureCause = "check"      // an instance's health check has used up its retries
+	CauseCrashLoop FailureCause = "crash-loop" // an instance keeps exiting
+	CauseStart     FailureCause = "start"      // an instance could not start
+	// the dependency is missing or stopped, or its update is paused, failed or rolled back
+	CauseService FailureCause = "service"
+)
 
 // ServiceState sums a service up in one word.
 type ServiceState string
@@ -43,6 +72,7 @@ type ServiceState string
 const (
 	ServiceReady       ServiceState = "ready"    // count instances are ready, and no others exist
 	ServiceDegraded    ServiceState = "degraded" // it has more or fewer, and no update is under way
+	ServiceWaiting     ServiceState = "waiting"  // for its dependencies; older instances keep running
 	ServiceUpdating    ServiceState = "updating" // also to its first revision
 	ServiceRollingBack ServiceState = "rolling-back"
 	ServicePaused      ServiceState = "paused"

@@ -34,7 +34,7 @@ type Job struct {
 // shownService is the output of `ciao show service`. Fields that no user chooses are ignored.
 type shownService struct {
 	Service
-	Shown yamlfile.Ignored `yaml:"id tenant kind image ready updated ended state reason address external_ips ports revision previous_revision rollout created"`
+	Shown yamlfile.Ignored `yaml:"id tenant kind image ready updated ended state reason address external_ips ports revision previous_revision rollout waits_for failure created"`
 }
 
 // shownJob is the output of `ciao show job`.
