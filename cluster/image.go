@@ -22,7 +22,9 @@ type Image struct {
 	// what an archive unpacks to on a node; 0 for disks, and for uploads of earlier releases
 	UnpackedBytes int64 `json:"unpacked_bytes,omitempty"`
 	// sha256:HEX of the content; before it is active, the expected one, if any
-	Digest  string    `json:"digest,omitempty"`
+	Digest string `json:"digest,omitempty"`
+	// the uploader's fingerprint of what it made the content from
+	Origin  string    `json:"origin,omitempty"`
 	Reason  string    `json:"reason,omitempty"` // why the last upload was refused
 	Created time.Time `json:"created"`
 }

@@ -96,7 +96,7 @@ func (s JobSpec) WithDefaults() JobSpec {
 // is of class ErrInvalid.
 func (s JobSpec) Validate() error {
 	var problems Problems
-	problems.addProject(s.Project)
+	problems.AddProject(s.Project)
 	problems.AddLabels("labels", s.Labels)
 	problems.AddIf(s.Count < 0 || s.Count > MaxJobCount, "count", "must be from 1 to %d", MaxJobCount)
 	problems.AddIf(s.Parallel < 0 || s.Parallel > MaxJobCount, "parallel", "must be from 1 to %d", MaxJobCount)

@@ -71,6 +71,8 @@ type Recipe struct {
 	Spec     WorkloadSpec  `json:"spec"`
 	Image    *ImageContent `json:"image,omitempty"`   // the uploaded image that Spec named
 	Project  string        `json:"project,omitempty"` // of the workload
+	// the uploaded images that the ephemeral volumes of Spec named, by that name
+	VolumeImages map[string]ImageContent `json:"volume_images,omitempty"`
 }
 
 // Revision is one version of what a service runs.
@@ -97,6 +99,8 @@ type Membership struct {
 	Restarts uint64            `json:"restarts,omitempty"`
 	Pulls    uint64            `json:"pulls,omitempty"`
 	Cohort   uint64            `json:"cohort,omitempty"`
+	// digests of the images that its ephemeral volumes were copied from, by their names in its spec
+	VolumeImages map[string]string `json:"volume_images,omitempty"`
 	// Trial is when its update began. It is zero once the instance has passed the gate.
 	Trial time.Time `json:"trial,omitzero"`
 	// Served says that it has been ready, so that its local data counts as a user's.
@@ -233,7 +237,7 @@ func (s Service) Lost() LostPolicy {
 // Validate checks what does not depend on the workload; the error is of class ErrInvalid.
 func (s ServiceSpec) Validate() error {
 	var problems Problems
-	problems.addProject(s.Project)
+	problems.AddProject(s.Project)
 	problems.AddIf(s.Count < 0 || s.Count > MaxServiceCount, "count", "must be from 0 to %d", MaxServiceCount)
 	problems.AddLabels("labels", s.Labels)
 	problems.AddIf(s.OnLost != "" && s.OnLost != ReplaceLost && s.OnLost != WaitForLost, "on_lost", "%.40q is not known; use replace or wait", s.OnLost)
@@ -251,6 +255,7 @@ func (p *Problems) AddOwnerName(path, name string) {
 	p.AddIf(!ValidName(name) || len(name) > MaxOwnerName || ValidID(name), path, "%.70q is not a name; use at most %d lower-case letters, digits and hyphens", name, MaxOwnerName)
 }
 
-func (p *Problems) addProject(name string) {
+// AddProject adds a problem if a project cannot have the name. Empty is no project.
+func (p *Problems) AddProject(name string) {
 	p.AddIf(name != "" && !ValidName(name), "project", "%.70q is not a name; use lower-case letters, digits and hyphens", name)
 }

@@ -37,6 +37,8 @@ type Volume struct {
 	// id and project of the service that last used it; they outlive that service
 	Service string `json:"service,omitempty"`
 	Project string `json:"project,omitempty"`
+	// the project that created it or took it over, and may delete it
+	Owner string `json:"owner,omitempty"`
 	// where it was mounted before it was last detached
 	LastTarget string `json:"last_target,omitempty"`
 	// of the last change while Instance ran; orders and reports carry it, so that late ones are

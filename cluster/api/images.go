@@ -11,6 +11,7 @@ type Image struct {
 	ID         string              `json:"id" doc:"UUID"`
 	Name       string              `json:"name"`
 	Tenant     string              `json:"tenant" doc:"its owner; empty for a public or internal image"`
+	Project    string              `json:"project,omitempty" doc:"the project that uploaded it"`
 	Visibility cluster.Visibility  `json:"visibility" doc:"private, public, or internal: the cluster's own"`
 	State      cluster.ImageState  `json:"state" doc:"uploading until its content is complete and verified, then active"`
 	Format     cluster.ImageFormat `json:"format" doc:"qcow2 or raw (disks of VMs), tar (a file system), docker-archive or oci-archive (container images); empty before it is known"`
@@ -18,6 +19,7 @@ type Image struct {
 	Uploaded   int64               `json:"uploaded" doc:"bytes received so far; an upload resumes at this offset"`
 	DiskBytes  int64               `json:"disk_bytes" doc:"virtual size of the disk; 0 if it is not a disk image"`
 	Digest     string              `json:"digest" doc:"sha256:HEX of its content; during the upload, the expected digest, if any"`
+	Origin     string              `json:"origin,omitempty" doc:"the uploader's fingerprint of what it made the content from"`
 	Reason     string              `json:"reason" doc:"why the last upload was refused"`
 	Created    time.Time           `json:"created"`
 }
@@ -30,6 +32,7 @@ type CreateImage struct {
 	Bytes      int64               `json:"bytes" minimum:"1" doc:"size of the content"`
 	Digest     string              `json:"digest,omitempty" maxLength:"71" doc:"expected digest, as sha256:HEX"`
 	Project    string              `json:"project,omitempty" maxLength:"63" doc:"the project that it belongs to"`
+	Origin     string              `json:"origin,omitempty" maxLength:"128" doc:"a fingerprint of what the content was made from, by which the uploader recognizes it later"`
 }
 
 // UpdateImage renames an image.

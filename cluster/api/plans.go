@@ -3,6 +3,7 @@ package api
 // PlanRequest asks what applying a manifest would do. Nothing is stored. The parts are tried in
 // this order, each after the earlier ones: pruning, workloads, services, jobs, instances.
 type PlanRequest struct {
+	Assumed
 	Prune     string            `json:"prune,omitempty" doc:"a project whose services and jobs are deleted unless they are listed here"`
 	Workloads []CreateWorkload  `json:"workloads,omitempty" doc:"created"`
 	Recipes   []CreateWorkload  `json:"recipes,omitempty" doc:"workloads that are created or replaced; each is the recipe of the services and jobs that name it"`
@@ -11,6 +12,13 @@ type PlanRequest struct {
 	Instances []CreateInstances `json:"instances,omitempty" doc:"created"`
 	Force     bool              `json:"force,omitempty" doc:"allow pruning to discard data that is on no volume"`
 	TakeOver  bool              `json:"take_over,omitempty" doc:"allow changes of services and jobs that belong to another project"`
+}
+
+// Assumed are the images and secrets that a client will store before it applies a manifest. Each
+// replaces the tenant's own of the same name.
+type Assumed struct {
+	Images  []CreateImage  `json:"images,omitempty" doc:"assumed to be uploaded under their names; each needs format and digest"`
+	Secrets []CreateSecret `json:"secrets,omitempty" doc:"assumed to be created or rotated"`
 }
 
 // PlannedService is a PUT of a service.

@@ -26,6 +26,7 @@ type Volume struct {
 	ID         string                `json:"id" doc:"UUID"`
 	Name       string                `json:"name" doc:"empty if it was created with its instance"`
 	Tenant     string                `json:"tenant" doc:"id of its owner"`
+	Project    string                `json:"project,omitempty" doc:"the project that created it or took it over"`
 	State      cluster.VolumeState   `json:"state" doc:"creating, available, attaching, attached, detaching, deleting, failed or lost"`
 	Content    cluster.VolumeContent `json:"content" doc:"disk (VMs) or filesystem (containers, processes); empty until it is first attached"`
 	Storage    cluster.Storage       `json:"storage" doc:"local (on its node) or ceph (shared); if not specified, empty until it is first attached"`

@@ -22,6 +22,7 @@ import (
 type applyOptions struct {
 	dry, prune, force, takeOver bool
 	wait                        serviceWait
+	assumed                     api.Assumed // exists by the time the plan is carried out
 }
 
 // instanceTimeout bounds the wait for a manifest's instances, unless --timeout does.

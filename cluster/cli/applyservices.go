@@ -37,7 +37,7 @@ func deploymentOf(files *config.Files, options applyOptions) *deployment {
 	if len(files.Services)+len(files.Jobs) == 0 && !options.prune {
 		return nil
 	}
-	d := &deployment{request: api.PlanRequest{Force: options.force, TakeOver: options.takeOver}, recipes: map[string]*recipe{}}
+	d := &deployment{request: api.PlanRequest{Assumed: options.assumed, Force: options.force, TakeOver: options.takeOver}, recipes: map[string]*recipe{}}
 	if options.prune {
 		d.request.Prune = files.Name
 	}

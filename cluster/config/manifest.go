@@ -27,6 +27,8 @@ type Volume struct {
 	Name    string `yaml:"name"`
 	SizeMiB int64  `yaml:"size_mib"`
 	Image   string `yaml:"image"` // uploaded image that it begins as a copy of
+	// AnyProject accepts an existing volume that belongs to another project.
+	AnyProject bool `yaml:"any_project"`
 }
 
 // Instances are instances of one workload. A single one has the name itself; several have NAME-1,

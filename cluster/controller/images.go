@@ -37,6 +37,7 @@ type ImageRequest struct {
 	Bytes      int64               // that the content has
 	Digest     string              // that the content must have; empty: any
 	Project    string              // that it belongs to, if any
+	Origin     string              // see cluster.Image
 }
 
 // ImageUpload is an image with how much of its content is there.
