@@ -44,8 +44,27 @@ func (h *Health) WithDefaults() (filled Health) {
 	return filled
 }
 
+// RunsCommand reports whether the node makes the check, by a command; h may be nil.
+func (h *Health) RunsCommand() bool { return h != nil && (len(h.Command) > 0 || h.FromImage) }
+
+// Inherit completes a FromImage check with the image's. What neither sets gets the Docker Engine's
+// default, which the image's author expected. The image's values are clamped to the bounds.
+func (h Health) Inherit(image Health) Health {
+	const engineDefault = Duration(30 * time.Second)
+	h.Command = image.Command
+	h.Interval = min(max(cmp.Or(h.Interval, max(image.Interval, 0), engineDefault), MinHealthInterval), maxHealthDuration)
+	h.Timeout = min(cmp.Or(h.Timeout, max(image.Timeout, 0), engineDefault), maxHealthTimeout)
+	h.Retries = min(cmp.Or(h.Retries, max(image.Retries, 0), DefaultHealthRetries), maxHealthRetries)
+	h.StartPeriod = min(cmp.Or(h.StartPeriod, max(image.StartPeriod, 0)), maxHealthDuration)
+	return h
+}
+
 func (h Health) validate(kind Kind, problems *Problems) {
 	switch command := len(h.Command) > 0; {
+	case h.FromImage && kind != KindContainer:
+		problems.Add("health.from_image", "is for containers; give the check itself, such as port")
+	case h.FromImage:
+		problems.AddIf(command || h.Port != 0 || h.Path != "", "health.from_image", "cannot be combined with command, port or path; choose one kind of check")
 	case command && kind == KindVM:
 		problems.Add("health.command", "is for containers and processes; check a virtual machine by port, or by port and path")
 	case command && (h.Port != 0 || h.Path != ""):
@@ -54,7 +73,7 @@ func (h Health) validate(kind Kind, problems *Problems) {
 		problems.AddIf(h.Command[0] == "", "health.command", "names no program")
 		validateArguments("health.command", h.Command, problems)
 	case h.Port == 0:
-		problems.Add("health", "checks nothing; give port, port and path, or command")
+		problems.Add("health", "checks nothing; give port, port and path, command, or from_image")
 	case h.Port < 1 || h.Port > maxPort:
 		problems.Add("health.port", "must be from 1 to %d", maxPort)
 	}
@@ -102,9 +121,7 @@ func (i Instance) Probed() bool {
 }
 
 // ChecksByCommand reports whether the instance's node checks it by a command.
-func (i Instance) ChecksByCommand() bool {
-	return i.Spec.Health != nil && len(i.Spec.Health.Command) > 0
-}
+func (i Instance) ChecksByCommand() bool { return i.Spec.Health.RunsCommand() }
 
 // Ready reports whether the instance runs, is to keep running, and passes its checks.
 func (i Instance) Ready() bool {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // Volume is storage that outlives instances. A local volume is on one node from the moment its
@@ -215,17 +216,25 @@ func (v VolumeSpec) validate(at string, kind Kind, problems *Problems) {
 	problems.AddIf(len(v.Image) > maxRef, at+"image", "is too long for the name or id of an image")
 	v.Storage.Check(at+"storage", problems)
 	problems.AddIf(!v.Storage.Keeps(ContentFor(kind)), at+"storage", "%s stores only VM disks; a %s's volumes are on its node", v.Storage, kind)
-	VolumePlace{Target: v.Target, ReadOnly: v.ReadOnly}.Check(at, kind, problems)
+	VolumePlace{Target: v.Target, ReadOnly: v.ReadOnly, Subpath: v.Subpath}.Check(at, kind, problems)
 }
 
 var targetPath = regexp.MustCompile(`^/[^\x00-\x1f:,]{1,254}$`)
+
+func validSubpath(name string) bool {
+	return cleanPath("/"+name) && len(name) <= maxFileTarget && !strings.ContainsFunc(name, unicode.IsControl) &&
+		!slices.ContainsFunc(strings.Split(name, "/"), func(part string) bool { return len(part) > maxFileName })
+}
 
 // Check adds a problem if instances of a kind cannot have a volume at the target.
 func (p VolumePlace) Check(at string, kind Kind, problems *Problems) {
 	if ContentFor(kind) == ContentDisk {
 		problems.AddIf(p.Target != "", at+"target", "is for containers and processes; a VM sees a disk, which it mounts itself")
+		problems.AddIf(p.Subpath != "", at+"subpath", "is for containers and processes; a VM sees the whole disk")
 		return
 	}
+	problems.AddIf(p.Subpath != "" && !validSubpath(p.Subpath), at+"subpath",
+		"%.100q is not a path inside the volume; write it like conf/app, without . or .. and without a / at either end, in at most %d bytes", p.Subpath, maxFileTarget)
 	switch {
 	case p.Target == "":
 		problems.Add(at+"target", "is missing: the absolute path at which the %s mounts it", kind)

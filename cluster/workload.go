@@ -112,7 +112,7 @@ type WorkloadSpec struct {
 	Environment map[string]string `json:"environment,omitempty"`
 	// container, process: a name or UID[:GID]; the default is the image's user, or nobody
 	User string `json:"user,omitempty"`
-	// process: working directory; default /
+	// working directory; the default is the image's for a container, and / for a process
 	Directory    string       `json:"directory,omitempty"`
 	Requirements Requirements `json:"requirements"`
 	// that can be reached from outside the tenant's network

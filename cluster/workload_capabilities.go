@@ -48,7 +48,7 @@ func (c *Capabilities) Privileged() []string {
 // NeedsPrivilege reports whether only a tenant with the permission for privileged containers may
 // run the workload.
 func (s WorkloadSpec) NeedsPrivilege() bool {
-	return s.Privileged || len(s.Capabilities.Privileged()) > 0
+	return s.Privileged || len(s.Capabilities.Privileged()) > 0 || len(s.PrivilegedUlimits()) > 0
 }
 
 func (s WorkloadSpec) validateCapabilities(problems *Problems) {

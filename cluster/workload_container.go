@@ -1,9 +1,13 @@
 package cluster
 
 import (
+	"fmt"
+	"net/netip"
 	"path"
 	"regexp"
 	"slices"
+	"strings"
+	"unicode"
 )
 
 func (s WorkloadSpec) validateContainer(problems *Problems) {
@@ -15,7 +19,99 @@ func (s WorkloadSpec) validateContainer(problems *Problems) {
 	problems.AddIf(len(s.Entrypoint) > 0 && s.Entrypoint[0] == "" && (len(s.Entrypoint) > 1 || len(s.Command) == 0),
 		"entrypoint", "names no program; name one, or leave entrypoint empty ([]) and name the program in command")
 	problems.AddIf(s.User != "" && !containerUser.MatchString(s.User), "user", "%q is not a user; write NAME, UID, NAME:GROUP or UID:GID", s.User)
-	problems.AddIf(s.Directory != "", "directory", "is for processes; a container starts in its image's working directory")
+	problems.AddIf(s.Directory != "" && (!cleanPath(s.Directory) || strings.ContainsFunc(s.Directory, unicode.IsControl)),
+		"directory", "%.100q is not an absolute path such as /app, without . or .. and without a final /", s.Directory)
+	problems.AddIf(s.Hostname != "" && (len(s.Hostname) > maxKernelHostname || !hostName.MatchString(s.Hostname)),
+		"hostname", "%.80q is not a host name; use at most %d letters, digits, hyphens, underscores and dots", s.Hostname, maxKernelHostname)
+	s.validateTmpfs(problems)
+	s.validateUlimits(problems)
+	s.validateSysctls(problems)
+	s.validateGroups(problems)
+	s.validateHosts(problems)
+}
+
+// Bounds of a container's keys.
+const (
+	maxKernelHostname = 64 // HOST_NAME_MAX
+	maxTmpfs          = 16
+	maxGroups         = 32
+	maxHosts          = 64
+	maxAccountID      = 1<<31 - 1 // the engine's bound
+)
+
+// withoutContainer reports the options that only containers have.
+func (o Options) withoutContainer(kind Kind, problems *Problems) {
+	for _, key := range []struct {
+		path    string
+		set     bool
+		process string // the remedy for a process
+	}{
+		{"hostname", o.Hostname != "", "a process has its instance's name"},
+		{"read_only", o.ReadOnly, "the root of a process is always read-only"},
+		{"tmpfs", len(o.Tmpfs) > 0, "a process has /tmp in memory"},
+		{"ulimits", len(o.Ulimits) > 0, "start the command with prlimit, or use kind: container"},
+		{"sysctls", len(o.Sysctls) > 0, "use kind: container"},
+		{"groups", len(o.Groups) > 0, "set user to UID:GID, or use kind: container"},
+		{"hosts", len(o.Hosts) > 0, "use kind: container"},
+	} {
+		remedy := key.process
+		if kind == KindVM {
+			remedy = "configure a virtual machine with cloud_init"
+		}
+		problems.AddIf(key.set, key.path, "is for containers; %s", remedy)
+	}
+}
+
+var (
+	hostName  = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_-]*(\.[A-Za-z0-9_-]+)*$`)
+	groupName = regexp.MustCompile(`^` + account + `$`)
+	tmpfsMode = regexp.MustCompile(`^(0o?)?[0-7]{3,4}$`)
+)
+
+func (o Options) validateGroups(problems *Problems) {
+	if len(o.Groups) > maxGroups {
+		problems.Add("groups", "must be at most %d", maxGroups)
+		return
+	}
+	for n, group := range o.Groups {
+		problems.AddIf(!groupName.MatchString(group), fmt.Sprintf("groups[%d]", n), "%.40q is not a group; write a GID, or the name of a group in the image", group)
+	}
+}
+
+func (o Options) validateHosts(problems *Problems) {
+	if len(o.Hosts) > maxHosts {
+		problems.Add("hosts", "must be at most %d", maxHosts)
+		return
+	}
+	for n, host := range o.Hosts {
+		at := fmt.Sprintf("hosts[%d].", n)
+		problems.AddIf(len(host.Name) > maxHostname || !hostName.MatchString(strings.TrimSuffix(host.Name, ".")),
+			at+"name", "%.80q is not a host name; use at most %d letters, digits, hyphens, underscores and dots", host.Name, maxHostname)
+		address, err := netip.ParseAddr(host.Address)
+		problems.AddIf(err != nil || address.Zone() != "", at+"address", "%.60q is not an IP address, such as 192.0.2.1 or 2001:db8::1", host.Address)
+	}
+}
+
+func (s WorkloadSpec) validateTmpfs(problems *Problems) {
+	if len(s.Tmpfs) > maxTmpfs {
+		problems.Add("tmpfs", "must be at most %d", maxTmpfs)
+		return
+	}
+	most := s.Requirements.Most().MemoryMiB
+	for n, t := range s.Tmpfs {
+		at, earlier := fmt.Sprintf("tmpfs[%d].", n), s
+		earlier.Tmpfs = s.Tmpfs[:n]
+		if t.Target != "/dev/shm" {
+			VolumePlace{Target: t.Target}.Check(at, KindContainer, problems)
+		}
+		problem := earlier.MountProblem(t.Target, false)
+		problems.AddIf(problem != "", at+"target", "%s", problem)
+		problems.AddIf(t.SizeMiB < 0 || t.SizeMiB > most, at+"size_mib",
+			"must be from 1 to %d, because a tmpfs counts against the memory limit; for more, raise that limit", most)
+		problems.AddIf(t.Mode != "" && !tmpfsMode.MatchString(t.Mode), at+"mode", "%.20q is not a mode; use three or four octal digits, such as 0755 or 1777", t.Mode)
+		problems.AddIf(t.UID < 0 || t.UID > maxAccountID, at+"uid", "must be from 0 to %d", maxAccountID)
+		problems.AddIf(t.GID < 0 || t.GID > maxAccountID, at+"gid", "must be from 0 to %d", maxAccountID)
+	}
 }
 
 // containerUser is USER[:GROUP], each a name in the image or a number.
@@ -37,12 +133,6 @@ type Tmpfs struct {
 	UID     int    `json:"uid,omitempty" doc:"its owner"`
 	GID     int    `json:"gid,omitempty" doc:"its group"`
 	Exec    bool   `json:"exec,omitempty" doc:"allow programs in it to run"`
-}
-
-// Ulimit is a resource limit of a container's processes; see setrlimit(2).
-type Ulimit struct {
-	Soft int64 `json:"soft" doc:"-1 is unlimited"`
-	Hard int64 `json:"hard" doc:"-1 is unlimited"`
 }
 
 // HostEntry is a line of a container's /etc/hosts.

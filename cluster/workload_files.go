@@ -118,8 +118,9 @@ func (s WorkloadSpec) fileTargetProblem(target string, earlier []File) string {
 	return ""
 }
 
-// MountProblem says why the instance's files or secrets rule out a volume at the target, or returns
-// "". A file may lie inside a writable volume.
+// MountProblem says why the instance's files, secrets or tmpfs rule out a volume at the target, or
+// returns "". A file may be inside a writable volume. A container's may be inside a read-only one,
+// too, if the volume has a file there to mount it on.
 func (s WorkloadSpec) MountProblem(target string, readOnly bool) string {
 	if target == "" {
 		return ""
@@ -128,12 +129,15 @@ func (s WorkloadSpec) MountProblem(target string, readOnly bool) string {
 	if len(s.Secrets) > 0 && (collides(SecretsDirectory) || collides("/var"+SecretsDirectory) && target != "/var") {
 		return fmt.Sprintf("%.100q collides with the secrets in %s; choose another target", target, SecretsDirectory)
 	}
+	if slices.ContainsFunc(s.Tmpfs, func(t Tmpfs) bool { return t.Target == target }) {
+		return fmt.Sprintf("%.100q is already the target of a tmpfs; remove one of the two", target)
+	}
 	for _, file := range s.Files {
 		switch {
 		case file.Target == "" || !collides(file.Target):
 		case within(target, file.Target):
 			return fmt.Sprintf("%.100q collides with the workload's file %.100q; choose another target", target, file.Target)
-		default:
+		case s.Kind != KindContainer:
 			return fmt.Sprintf("the workload's file %.100q cannot be put into a read-only volume; make the volume writable, or choose another target", file.Target)
 		}
 	}

@@ -32,6 +32,9 @@ func (o Options) validate(kind Kind, problems *Problems) {
 		o.Health.WithDefaults().validate(kind, problems)
 	}
 	o.validateSecrets(problems)
+	if kind == KindVM || kind == KindProcess {
+		o.withoutContainer(kind, problems)
+	}
 	if kind == KindVM {
 		problems.AddIf(o.Init, "init", "is for containers; a virtual machine runs the init of its image")
 		problems.AddIf(o.StopSignal != "", "stop_signal", "is for containers and processes; a virtual machine is stopped by its power button")

@@ -55,7 +55,7 @@ func TestValidateNamesEveryField(t *testing.T) {
 		{"user of a container", func(s *WorkloadSpec) { s.User = "www-data:adm" }, nil},
 		{"user of a container without its group", func(s *WorkloadSpec) { s.User = "70:" }, []string{"user"}},
 		{"unknown stop signal", func(s *WorkloadSpec) { s.StopSignal = "SIGSTAHP" }, []string{"stop_signal"}},
-		{"directory of a container", func(s *WorkloadSpec) { s.Directory = "/" }, []string{"directory"}},
+		{"relative directory of a container", func(s *WorkloadSpec) { s.Directory = "app" }, []string{"directory"}},
 		{"all at once", func(s *WorkloadSpec) { s.Image, s.Requirements.Pids, s.StopGrace = "", -1, -1 }, []string{"image", "requirements.pids", "stop_grace"}},
 	}
 	for _, test := range tests {

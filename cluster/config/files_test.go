@@ -37,7 +37,7 @@ func TestFilesHaveTheBoundsOfTheAPI(t *testing.T) {
 			for tag, value := range map[string]func(int) string{
 				"maxLength":     func(n int) string { return "/" + strings.Repeat("a", n-1) },
 				"maxItems":      func(n int) string { return "[" + strings.Repeat(item, n) + "]" },
-				"maxProperties": func(n int) string { return "{" + repeated(n, "a%d: b,") + "}" },
+				"maxProperties": func(n int) string { return "{" + repeated(n, "a%d: 1,") + "}" },
 			} {
 				bound, err := strconv.Atoi(field.Tag.Get(tag))
 				if err != nil {

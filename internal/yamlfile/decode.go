@@ -33,6 +33,7 @@ type decoder struct {
 //	null:"text"                       null is text here, and not a key that was left out
 //	like:"{port: 80}"                 an item of the list, for those who write something else
 //	single:"true"                     one item of the list may be written without the list
+//	scalar:"true"                     a scalar in place of the whole struct sets this field
 //
 // The error is of type [Problems]; with one, the struct is filled in part and must not be used.
 func (d Document) Decode(into any) (Places, error) {
@@ -124,6 +125,7 @@ func (d *decoder) value(n *yaml.Node, at Place, path string, into reflect.Value,
 		case into.Type() == reflect.TypeFor[Ignored]():
 		case n.Kind == yaml.MappingNode:
 			d.fields(n, path, into)
+		case n.Kind == yaml.ScalarNode && d.shorthand(n, at, path, into):
 		default:
 			d.is(n, yaml.MappingNode, at, path, want, "a mapping of "+list(keysOf(into.Type())))
 		}
@@ -154,6 +156,23 @@ func (d *decoder) value(n *yaml.Node, at Place, path string, into reflect.Value,
 			d.scalar(n, at, path, into, want)
 		}
 	}
+}
+
+// shorthand reads a scalar into the fields of a struct that take it, and reports whether any does.
+// Those fields have one type.
+func (d *decoder) shorthand(n *yaml.Node, at Place, path string, into reflect.Value) bool {
+	var first reflect.Value
+	for i := range into.NumField() {
+		switch {
+		case into.Type().Field(i).Tag.Get("scalar") == "":
+		case first.IsValid():
+			into.Field(i).Set(first)
+		default:
+			first = into.Field(i)
+			d.value(n, at, path, first, hints{})
+		}
+	}
+	return first.IsValid()
 }
 
 // element reads an item of a list, or the value of a key that the user chose.

@@ -85,7 +85,7 @@ var changes = map[string]change{
 
 func changeOfKey(key string, from, to cluster.WorkloadSpec) change {
 	switch {
-	case key == "health" && (hasCommand(from.Health) || hasCommand(to.Health)):
+	case key == "health" && (from.Health.RunsCommand() || to.Health.RunsCommand()):
 		return restart // the node gets the command with the start
 	case key == "volumes" && !slices.Equal(ephemeral(from), ephemeral(to)):
 		return replace
@@ -97,8 +97,6 @@ func changeOfKey(key string, from, to cluster.WorkloadSpec) change {
 	}
 	return replace
 }
-
-func hasCommand(h *cluster.Health) bool { return h != nil && len(h.Command) > 0 }
 
 func ephemeral(spec cluster.WorkloadSpec) []cluster.VolumeSpec {
 	return slices.DeleteFunc(slices.Clone(spec.Volumes), func(v cluster.VolumeSpec) bool { return !v.Ephemeral })

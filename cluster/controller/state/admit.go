@@ -132,6 +132,10 @@ func (t Template) permitted(r store.Reader) (cluster.Tenant, error) {
 		return tenant, fmt.Errorf("workload %q: %w: adding the capability %s needs permission to run privileged instances, which tenant %s lacks; an operator can allow it",
 			workload, cluster.ErrPermission, extra[0], tenant.Name)
 	}
+	if raised := t.Instance.Spec.PrivilegedUlimits(); len(raised) > 0 && !tenant.Permissions.PrivilegedContainers {
+		return tenant, fmt.Errorf("workload %q: %w: raising the ulimit %s needs permission to run privileged instances, which tenant %s lacks; remove it, or ask an operator to allow it",
+			workload, cluster.ErrPermission, raised[0], tenant.Name)
+	}
 	_, err = SecretVersions(r, tenant.ID, t.Instance.Spec.Secrets)
 	return tenant, cluster.Wrap(err, "workload %q", workload)
 }
