@@ -30,6 +30,7 @@ const (
 	FeatureLimits         Feature = "limits"
 	FeatureContainerKeys  Feature = "container_keys" // directory, and the keys from hostname to hosts
 	FeatureImageHealth    Feature = "image_health"
+	FeatureLogins         Feature = "logins"
 	FeatureSecretTargets  Feature = "secret_targets"
 	FeatureSharedVolumes  Feature = "shared_volumes"
 	FeatureSubpath        Feature = "subpath"
@@ -41,7 +42,7 @@ func Features() []Feature {
 		FeatureMachineTunnels, FeatureEntrypoint, FeatureOnExit, FeatureNewPrivileges,
 		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only, FeatureOCIArchive, FeatureRunOnce,
 		FeatureHealthCommand, FeatureSecrets, FeatureFiles, FeatureCapabilities, FeatureShm,
-		FeatureVMEnvironment, FeaturePullAlways,
+		FeatureVMEnvironment, FeaturePullAlways, FeatureLogins,
 		FeatureLimits, FeatureContainerKeys, FeatureImageHealth, FeatureSecretTargets, FeatureSharedVolumes, FeatureSubpath,
 	}
 }

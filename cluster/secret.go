@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -47,5 +49,65 @@ func (o Options) validateSecrets(problems *Problems) {
 		at := fmt.Sprintf("secrets[%d]", n)
 		problems.AddSecretName(at, name)
 		problems.AddIf(slices.Contains(o.Secrets[:n], name), at, "%.70q is listed twice; remove one", name)
+	}
+}
+
+// SecretFile is a place where an instance finds a secret.
+type SecretFile struct {
+	Secret string // its name
+	Target string // absolute path in the instance
+	// Entry is its path relative to SecretsDirectory; empty if it is elsewhere. /var/run is usually
+	// a link to /run, so a target below /var/run/secrets has one, too.
+	Entry string
+	// Mounted means that it needs a mount of its own, beside that of SecretsDirectory.
+	Mounted bool
+}
+
+// SecretFiles lists the places of the secrets: first of those without a target, then the targets
+// in sorted order.
+func (o Options) SecretFiles() (files []SecretFile) {
+	targeted := slices.Collect(maps.Values(o.SecretTargets))
+	for _, name := range o.Secrets {
+		if !slices.Contains(targeted, name) {
+			files = append(files, SecretFile{Secret: name, Target: SecretsDirectory + "/" + name, Entry: name})
+		}
+	}
+	for _, target := range slices.Sorted(maps.Keys(o.SecretTargets)) {
+		file := SecretFile{Secret: o.SecretTargets[target], Target: target, Mounted: !within(target, SecretsDirectory)}
+		if entry, inside := strings.CutPrefix(strings.TrimPrefix(target, "/var"), SecretsDirectory+"/"); inside {
+			file.Entry = entry
+		}
+		files = append(files, file)
+	}
+	return files
+}
+
+func (s WorkloadSpec) validateSecretTargets(problems *Problems) {
+	switch {
+	case len(s.SecretTargets) == 0 || len(s.Secrets) > MaxWorkloadSecrets:
+		return
+	case s.Kind == KindVM:
+		problems.Add("secret_targets", "is for containers and processes; a virtual machine finds its secrets in %s", SecretsDirectory)
+		return
+	case len(s.SecretTargets) > MaxWorkloadSecrets:
+		problems.Add("secret_targets", "must be at most %d", MaxWorkloadSecrets)
+		return
+	}
+	var entries, others []File // the places so far, inside and outside SecretsDirectory
+	for _, file := range s.SecretFiles() {
+		problem := filePathProblem(file.Target)
+		switch {
+		case problem != "":
+		case !slices.Contains(s.Secrets, file.Secret):
+			problem = fmt.Sprintf("%.70q is not one of the workload's secrets; add it to secrets", file.Secret)
+		case file.Entry != "":
+			entry := File{Target: SecretsDirectory + "/" + file.Entry}
+			problem, entries = fileCollision(entry.Target, entries), append(entries, entry)
+		default:
+			problem, others = s.fileTargetProblem(file.Target, slices.Concat(s.Files, others)), append(others, File{Target: file.Target})
+		}
+		if _, targeted := s.SecretTargets[file.Target]; targeted && problem != "" {
+			problems.Add("secret_targets", "%s", problem)
+		}
 	}
 }

@@ -67,6 +67,7 @@ var reservedPaths = []string{"/proc", "/sys", "/dev", SecretsDirectory, "/var" +
 func within(name, directory string) bool { return strings.HasPrefix(name+"/", directory+"/") }
 
 func (s WorkloadSpec) validateFiles(problems *Problems) {
+	s.validateSecretTargets(problems)
 	if len(s.Files) > MaxFiles {
 		problems.Add("files", "must be at most %d", MaxFiles)
 		return
@@ -90,7 +91,8 @@ func (s WorkloadSpec) validateFiles(problems *Problems) {
 	}
 }
 
-func (s WorkloadSpec) fileTargetProblem(target string, earlier []File) string {
+// filePathProblem says why a target is not the path of a file, or returns "".
+func filePathProblem(target string) string {
 	tooLong := func(name string) bool { return len(name) > maxFileName }
 	switch {
 	case target == "":
@@ -99,7 +101,15 @@ func (s WorkloadSpec) fileTargetProblem(target string, earlier []File) string {
 		return fmt.Sprintf("%.100q is not the absolute path of a file; write it like /etc/app.conf, without . or .. and without a final /", target)
 	case len(target) > maxFileTarget || slices.ContainsFunc(strings.Split(target, "/"), tooLong):
 		return fmt.Sprintf("must be at most %d bytes, and %d between slashes", maxFileTarget, maxFileName)
-	case s.Kind == KindVM && len(s.Environment) > 0 && target == EnvironmentFile:
+	}
+	return ""
+}
+
+func (s WorkloadSpec) fileTargetProblem(target string, earlier []File) string {
+	if problem := filePathProblem(target); problem != "" {
+		return problem
+	}
+	if s.Kind == KindVM && len(s.Environment) > 0 && target == EnvironmentFile {
 		return "is where a virtual machine gets its environment; use either environment or this file"
 	}
 	for _, reserved := range reservedPaths {
@@ -107,7 +117,12 @@ func (s WorkloadSpec) fileTargetProblem(target string, earlier []File) string {
 			return fmt.Sprintf("%.100q collides with %s, which is reserved; choose another target", target, reserved)
 		}
 	}
-	for _, other := range earlier {
+	return fileCollision(target, earlier)
+}
+
+// fileCollision says why a file cannot be at the target beside the others, or returns "".
+func fileCollision(target string, others []File) string {
+	for _, other := range others {
 		switch {
 		case other.Target == target:
 			return fmt.Sprintf("%.100q is the target of two files; remove one", target)
@@ -131,6 +146,11 @@ func (s WorkloadSpec) MountProblem(target string, readOnly bool) string {
 	}
 	if slices.ContainsFunc(s.Tmpfs, func(t Tmpfs) bool { return t.Target == target }) {
 		return fmt.Sprintf("%.100q is already the target of a tmpfs; remove one of the two", target)
+	}
+	for _, secret := range s.SecretFiles() {
+		if secret.Mounted && collides(secret.Target) {
+			return fmt.Sprintf("%.100q collides with the secret at %.100q, which cannot be in a read-only volume or contain a volume; choose another target", target, secret.Target)
+		}
 	}
 	for _, file := range s.Files {
 		switch {
