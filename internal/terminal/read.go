@@ -24,7 +24,8 @@ type given struct {
 	name     string // with its hyphens
 	value    string
 	hasValue bool
-	apart    bool // the value is a word of its own
+	apart    bool     // the value is a word of its own
+	ofGroup  cli.Flag // the group's flag of this name, if it was typed before the group's subcommand
 }
 
 // read takes a command line apart. Flags may stand anywhere. Where a command runs another one
@@ -42,7 +43,7 @@ func (p *program) read(ctx context.Context, args []string) (*line, error) {
 	}
 	// Only now is the command known to which flags before it belong.
 	for i, g := range l.flags {
-		flag := l.defined(g.name)
+		flag := l.meant(g)
 		if flag == nil {
 			return nil, l.unknownFlag(g.name)
 		}
@@ -58,7 +59,7 @@ func (p *program) read(ctx context.Context, args []string) (*line, error) {
 func (l *line) repeated() (names []string) {
 	count := map[cli.Flag]int{}
 	for _, g := range l.flags {
-		flag := l.defined(g.name)
+		flag := l.meant(g)
 		if count[flag]++; count[flag] == 2 && takesValue(flag) && !takesSeveral(flag) {
 			names = append(names, written(flag.Names()[0]))
 		}
@@ -179,6 +180,9 @@ func (l *line) take(g given, next []string) ([]string, error) {
 	if flag == nil {
 		return nil, l.unknownFlag(g.name)
 	}
+	if len(l.path) > 1 && isGroup(l.command()) {
+		g.ofGroup = flagOf(l.command(), g.name)
+	}
 	if takesValue(flag) && !g.hasValue {
 		if len(next) == 0 {
 			l.open = &g
@@ -192,7 +196,17 @@ func (l *line) take(g given, next []string) ([]string, error) {
 
 // has says whether a flag was given.
 func (l *line) has(flag cli.Flag) bool {
-	return slices.ContainsFunc(l.flags, func(g given) bool { return l.defined(g.name) == flag })
+	return slices.ContainsFunc(l.flags, func(g given) bool { return l.meant(g) == flag })
+}
+
+// meant returns the flag that was typed. If a group's flag has a value and its subcommand's of the
+// same name has none, the position decides, as in `compose -f FILE logs -f`.
+func (l *line) meant(g given) cli.Flag {
+	flag := l.defined(g.name)
+	if takesValue(g.ofGroup) && !takesValue(flag) {
+		return g.ofGroup
+	}
+	return flag
 }
 
 // defined finds a flag of the command or of those above it.
@@ -249,7 +263,7 @@ func (l *line) ordered() []string {
 	for _, command := range l.path {
 		args = append(args, command.Name)
 		for _, g := range l.flags {
-			flag := l.defined(g.name)
+			flag := l.meant(g)
 			if !slices.Contains(command.Flags, flag) {
 				continue
 			}
