@@ -40,6 +40,7 @@ type Instance struct {
 	DiskMiB     int64             `json:"disk_mib" doc:"disk space reserved on its node"`
 	Progress    *Progress         `json:"progress,omitempty" doc:"how far its start has come, while it starts"`
 	LocalData   string            `json:"local_data,omitempty" doc:"data on its node that is on no volume: disk (a VM's root disk), image-volumes (VOLUME directories of a container's image) or unreported (its node has not said whether it has such directories)"`
+	OnlyCopy    bool              `json:"only_copy,omitempty" doc:"no volume has a copy of its local data, so deleting it discards that"`
 
 	Ready    bool                 `json:"ready" doc:"it runs and passes its health check"`
 	Unready  string               `json:"unready,omitempty" doc:"why an active instance is not ready"`

@@ -5,6 +5,7 @@ package api
 type PlanRequest struct {
 	Assumed
 	Prune     string            `json:"prune,omitempty" doc:"a project whose services and jobs are deleted unless they are listed here"`
+	PruneOnly []string          `json:"prune_only,omitempty" doc:"limits pruning to the services of these names"`
 	Workloads []CreateWorkload  `json:"workloads,omitempty" doc:"created"`
 	Recipes   []CreateWorkload  `json:"recipes,omitempty" doc:"workloads that are created or replaced; each is the recipe of the services and jobs that name it"`
 	Services  []PlannedService  `json:"services,omitempty"`

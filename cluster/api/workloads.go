@@ -20,6 +20,7 @@ type Workload struct {
 	ID           string                `json:"id" doc:"UUID"`
 	Name         string                `json:"name"`
 	Tenant       string                `json:"tenant" doc:"its owner; empty for a public workload"`
+	Project      string                `json:"project,omitempty" doc:"the project of the service or job that last wrote it"`
 	Visibility   cluster.Visibility    `json:"visibility" doc:"public or private"`
 	Kind         cluster.Kind          `json:"kind"`
 	Description  string                `json:"description"`

@@ -26,7 +26,7 @@ func (s *Server) instanceOf(i cluster.Instance) api.Instance {
 		Created: i.Created, Changed: i.Changed, Reason: i.Reason, Explanation: i.Explanation, Refusals: list(i.Refusals), ExitCode: i.ExitCode, Restarts: i.Restarts,
 		Ready: i.Ready(), Unready: i.Unready(), Health: healthOf(i),
 		Service: cases.ServiceName(i.Service), Revision: i.Revision, Job: cases.JobName(i.Job), Run: i.Run,
-		Progress: progressOf(cases.Progress(i)), LocalData: localDataOf(i),
+		Progress: progressOf(cases.Progress(i)), LocalData: localDataOf(i), OnlyCopy: state.DataOutsideVolumes(i) != "",
 		Replaces: i.Replaces, Generation: i.Generation, VCPUs: vcpus(i.Spec.Requirements.VCPUs), MemoryMiB: i.Spec.Requirements.MemoryMiB, DiskMiB: i.Spec.Requirements.DiskMiB,
 	}
 }
@@ -93,7 +93,7 @@ func usageOf(u controller.InstanceUsage) api.InstanceUsage {
 func workloadOf(w cluster.Workload) api.Workload {
 	as := api.NewWorkload(w.Name, w.Visibility, w.Spec)
 	return api.Workload{
-		ID: w.ID, Name: w.Name, Tenant: w.Tenant, Visibility: w.Visibility, Kind: as.Kind, Description: as.Description,
+		ID: w.ID, Name: w.Name, Tenant: w.Tenant, Project: w.Project, Visibility: w.Visibility, Kind: as.Kind, Description: as.Description,
 		Image: as.Image, Pull: as.Pull, CloudInit: as.CloudInit, SSHKeys: list(as.SSHKeys), Firmware: as.Firmware,
 		Entrypoint: list(as.Entrypoint), Command: list(as.Command), Environment: dictionary(as.Environment), User: as.User, Directory: as.Directory,
 		Requirements: as.Requirements, Ports: as.Ports, Volumes: as.Volumes, Privileged: as.Privileged, NewPrivileges: as.NewPrivileges,

@@ -66,7 +66,7 @@ type shownList struct {
 // shownInstance is the output of `ciao show instance`. Fields that no user chooses are ignored.
 type shownInstance struct {
 	Instances
-	Shown yamlfile.Ignored `yaml:"id tenant workload_id kind state desired node mac addresses external_ips ssh ports subnet created changed reason explanation refusals exit_code generation restarts vcpus memory_mib disk_mib replaces ready unready service revision job run"`
+	Shown yamlfile.Ignored `yaml:"id tenant workload_id kind state desired node mac addresses external_ips ssh ports subnet created changed reason explanation refusals exit_code generation restarts vcpus memory_mib disk_mib replaces ready unready health outage progress local_data only_copy service revision job run"`
 }
 
 // LoadManifest reads a manifest.

@@ -33,7 +33,7 @@ type workloadFile struct {
 	EnvFile   []string             `yaml:"env_file" single:"true"`
 	Files     []workloadFileItem   `yaml:"files" like:"{source: app.conf, target: /etc/app.conf}"`
 
-	Shown yamlfile.Ignored `yaml:"id tenant created"` // what `ciao show workload` adds
+	Shown yamlfile.Ignored `yaml:"id tenant project created"` // what `ciao show workload` adds
 }
 
 // grace is a grace time.

@@ -13,7 +13,8 @@ import (
 
 // PlanRequest is what applying a manifest would request, in the order of its fields.
 type PlanRequest struct {
-	Prune              string // a project whose other services and jobs are deleted
+	Prune              string   // a project whose other services and jobs are deleted
+	PruneOnly          []string // if any, only these services are
 	Workloads, Recipes []WorkloadRequest
 	Services, Jobs     []PlannedPut
 	Instances          []InstanceRequest
@@ -99,15 +100,15 @@ func (p planning) prune() {
 	if p.request.Prune == "" {
 		return
 	}
-	listed := p.request.listed()
+	listed, only := p.request.listed(), p.request.PruneOnly
 	for _, s := range slices.Collect(state.Services.By(p.Tx, state.ByTenant, p.tenant)) {
-		if s.Spec.Project == p.request.Prune && !listed["service "+s.Name] && p.goesOn() {
+		if s.Spec.Project == p.request.Prune && !listed["service "+s.Name] && (len(only) == 0 || slices.Contains(only, s.Name)) && p.goesOn() {
 			p.remove(serviceStep(s), state.Instances.By(p.Tx, state.ByService, s.ID))
 			p.note(Refusal{List: RefusedPruning, Err: p.RemoveService(s)})
 		}
 	}
 	for j := range state.Jobs.By(p.Tx, state.ByTenant, p.tenant) {
-		if j.Spec.Project == p.request.Prune && !listed["job "+j.Name] && j.Lease == 0 && p.goesOn() {
+		if j.Spec.Project == p.request.Prune && !listed["job "+j.Name] && j.Lease == 0 && len(only) == 0 && p.goesOn() {
 			p.remove(jobStep(j), state.Instances.By(p.Tx, state.ByJob, j.ID))
 		}
 	}
