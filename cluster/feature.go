@@ -34,6 +34,7 @@ const (
 	FeatureSecretTargets  Feature = "secret_targets"
 	FeatureSharedVolumes  Feature = "shared_volumes"
 	FeatureSubpath        Feature = "subpath"
+	FeatureAliases        Feature = "aliases" // its CNCIs resolve them
 )
 
 // Features are those of this program.
@@ -42,7 +43,7 @@ func Features() []Feature {
 		FeatureMachineTunnels, FeatureEntrypoint, FeatureOnExit, FeatureNewPrivileges,
 		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only, FeatureOCIArchive, FeatureRunOnce,
 		FeatureHealthCommand, FeatureSecrets, FeatureFiles, FeatureCapabilities, FeatureShm,
-		FeatureVMEnvironment, FeaturePullAlways, FeatureLogins,
+		FeatureVMEnvironment, FeaturePullAlways, FeatureAliases, FeatureLogins,
 		FeatureLimits, FeatureContainerKeys, FeatureImageHealth, FeatureSecretTargets, FeatureSharedVolumes, FeatureSubpath,
 	}
 }

@@ -35,8 +35,8 @@ type Instance struct {
 	Subnet    string       `json:"subnet,omitempty"`
 	MAC       string       `json:"mac,omitempty"`
 	Addresses []netip.Addr `json:"addresses,omitempty"` // IPv4, then IPv6
-	// the first of the numbers that were drawn for its published ports; zero where its CNCI has an
-	// address of its own, so that they follow from Addresses
+	// the first of the numbers that were drawn for its published ports; zero if they follow from
+	// Addresses
 	FirstPort uint16 `json:"first_port,omitempty"`
 	// why it is in its state, for the user
 	Reason string `json:"reason,omitempty"`

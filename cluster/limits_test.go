@@ -135,6 +135,7 @@ func limitsTable(c constants) string {
 	}
 	events := state.DefaultRetention()
 	row("events; as many for each node, and for the cluster", humanize.Comma(events.Each.Rows)+", "+bytesText(events.Each.Bytes))
+	row("aliases of its services", count(".MaxAliases")+" each, "+size(".MaxTenantAliasBytes")+" in all")
 	row("instances with chosen ports or SSH, with `external: shared`", humanize.Comma(state.MaxPortBlocks))
 
 	of = "what a tenant has open at one controller"

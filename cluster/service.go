@@ -27,6 +27,7 @@ type Service struct {
 	Wait     Wait       `json:"wait,omitzero"`
 	Subnet   string     `json:"subnet"`  // of its address and all its instances
 	Address  netip.Addr `json:"address"` // virtual, IPv4
+	Awaits   Awaited    `json:"awaits,omitzero"`
 	// it is removed when its instances are gone
 	Deleting bool      `json:"deleting,omitempty"`
 	Created  time.Time `json:"created"`
@@ -240,6 +241,7 @@ func (s ServiceSpec) Validate() error {
 	problems.AddProject(s.Project)
 	problems.AddIf(s.Count < 0 || s.Count > MaxServiceCount, "count", "must be from 0 to %d", MaxServiceCount)
 	problems.AddLabels("labels", s.Labels)
+	problems.addAliases(s)
 	problems.AddIf(s.OnLost != "" && s.OnLost != ReplaceLost && s.OnLost != WaitForLost, "on_lost", "%.40q is not known; use replace or wait", s.OnLost)
 	problems.addDependencies(s.DependsOn)
 	u := s.Update

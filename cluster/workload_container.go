@@ -53,6 +53,7 @@ func (o Options) withoutContainer(kind Kind, problems *Problems) {
 		{"sysctls", len(o.Sysctls) > 0, "use kind: container"},
 		{"groups", len(o.Groups) > 0, "set user to UID:GID, or use kind: container"},
 		{"hosts", len(o.Hosts) > 0, "use kind: container"},
+		{"docker_dns", o.DockerDNS, "a process asks its gateway"},
 	} {
 		remedy := key.process
 		if kind == KindVM {

@@ -25,6 +25,8 @@ type Options struct {
 	Sysctls  map[string]string `json:"sysctls,omitempty" maxProperties:"32" doc:"container: kernel parameters of its own namespaces"`
 	Groups   []string          `json:"groups,omitempty" maxItems:"32" doc:"container: names or GIDs of supplementary groups"`
 	Hosts    []HostEntry       `json:"hosts,omitempty" maxItems:"64" doc:"container: additional lines of /etc/hosts"`
+
+	DockerDNS bool `json:"docker_dns,omitempty" doc:"container: resolve names through Docker's embedded DNS server at 127.0.0.11"`
 }
 
 func (o Options) validate(kind Kind, problems *Problems) {
@@ -87,7 +89,7 @@ func (o Options) features() (needs []Feature) {
 	if o.ShmMiB != 0 {
 		needs = append(needs, FeatureShm)
 	}
-	if o.Hostname != "" || o.ReadOnly || len(o.Tmpfs)+len(o.Ulimits)+len(o.Sysctls)+len(o.Groups)+len(o.Hosts) > 0 {
+	if o.Hostname != "" || o.ReadOnly || o.DockerDNS || len(o.Tmpfs)+len(o.Ulimits)+len(o.Sysctls)+len(o.Groups)+len(o.Hosts) > 0 {
 		needs = append(needs, FeatureContainerKeys)
 	}
 	if o.Health != nil && o.Health.FromImage {

@@ -40,13 +40,12 @@ type PortSpec struct {
 	Last int `json:"last,omitempty"`
 }
 
-// Bounds of published ports. The ports of a CNCI's address are in three separate ranges: those that
-// workloads name, those that are chosen for instances, and those that lead to SSH servers.
+// Bounds of published ports.
 const (
 	MaxPorts        = 8     // of a workload, without those that it names at the CNCI
 	MaxChosenPorts  = 4     // of these, the ones with a chosen number
 	MaxNamedPorts   = 256   // of a workload, named at the CNCI
-	FirstChosenPort = 16000 // workloads can name lower ones
+	FirstChosenPort = 16000 // chosen ports and those of SSH servers are never lower
 	maxPort         = 1<<16 - 1
 	dhcpClientPort  = 68 // of UDP; the CNCI's own DHCP client uses it
 )
@@ -104,7 +103,7 @@ func (s WorkloadSpec) validatePorts(problems *Problems) {
 	}
 	switch {
 	case chosen > MaxChosenPorts:
-		problems.Add("ports", "at most %d on the CNCI may omit published; give the others a number from 1 to %d, or remove them: %s", MaxChosenPorts, FirstChosenPort-1, wayOut)
+		problems.Add("ports", "at most %d on the CNCI may omit published; give the others a number, or remove them: %s", MaxChosenPorts, wayOut)
 	case others > MaxPorts:
 		problems.Add("ports", "must be at most %d, not counting fixed ports on the CNCI; %s", MaxPorts, wayOut)
 	case named > MaxNamedPorts:
@@ -133,8 +132,8 @@ func (p PortSpec) validate(at string, problems *Problems) {
 		problems.Add(at+"address", "%q cannot publish ports; use cnci or external-ip", p.Address)
 	case p.Address == AtExternalIP && (p.Published < 0 || p.Published > maxPort):
 		problems.Add(at+"published", "must be from 1 to %d", maxPort)
-	case p.Address == AtCNCI && (p.Published < 0 || last >= FirstChosenPort):
-		problems.Add(at+"published", "must be from 1 to %d on the CNCI; without it a number is chosen for each instance", FirstChosenPort-1)
+	case p.Address == AtCNCI && (p.Published < 0 || p.Published > maxPort || last > maxPort):
+		problems.Add(at+"published", "must be from 1 to %d on the CNCI; without it a number is chosen for each instance", maxPort)
 	}
 	problems.AddIf(p.Named() && p.Protocol == UDP && p.Published <= dhcpClientPort && dhcpClientPort <= last,
 		at+"published", "%d/%s is reserved for the CNCI; choose another", dhcpClientPort, p.Protocol)

@@ -95,6 +95,7 @@ type PutService struct {
 
 	Aliases   []string             `json:"aliases,omitempty" maxItems:"32" doc:"further DNS names, which only the instances of its project can resolve"`
 	DependsOn []cluster.Dependency `json:"depends_on,omitempty" maxItems:"64" doc:"services that each of its revisions waits for"`
+	Await     string               `json:"await,omitempty" maxLength:"63" doc:"name of a service of its project that the caller is about to create; instances start only when that one's aliases resolve, or after 30 s"`
 }
 
 // Applied says what a PUT did, or would do.

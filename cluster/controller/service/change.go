@@ -53,6 +53,7 @@ var changes = map[string]change{
 	"cloud_init":            replace,
 	"command":               replace,
 	"directory":             replace,
+	"docker_dns":            replace,
 	"entrypoint":            replace,
 	"environment":           replace,
 	"files":                 replace,
