@@ -58,10 +58,11 @@ bin/testmachine:
 	@$(GO) build $(QUICK) -o bin/ ./internal/testmachine
 	@$(GO) list -deps -test ./... >/dev/null
 
-# A test machine has no network, so the images of real programs are built into the cache first.
+# A test machine has no network, so the images of real programs and a registry are fetched first.
 .PHONY: test-images
 test-images: build
 	@bin/bat --build-images >/dev/null
+	@hash docker-registry 2>/dev/null || internal/tree/unpack-package docker-registry
 
 # The tests are root's, but go(1) is yours, and so is what it keeps.
 OWN = $(SUDO) bin/testmachine --caller

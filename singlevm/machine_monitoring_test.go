@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/http"
 	"net/url"
 	"os"
@@ -15,7 +13,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/config"
@@ -61,41 +58,11 @@ func TestMachineMonitoring(t *testing.T) {
 	p.hasMetricsOf(filepath.Join(files, "rules.yml"), filepath.Join(files, "dashboard.json"))
 }
 
-// unpackPrometheus takes the programs from Debian's package. To install it would start a server on
-// the user's machine.
 func unpackPrometheus(t *testing.T) {
 	t.Helper()
-	target, err := filepath.Abs("../bin/prometheus")
-	require.NoError(t, err)
-	if _, err := exec.LookPath("apt-get"); err != nil || exists(target) {
-		return
+	if said, err := exec.CommandContext(t.Context(), "../internal/tree/unpack-package", "prometheus").CombinedOutput(); err != nil {
+		t.Fatalf("unpack Prometheus: %v\n%s", err, said)
 	}
-	directory := t.TempDir()
-	run := func(name string, args ...string) error {
-		command := exec.CommandContext(t.Context(), name, args...)
-		command.Dir = directory
-		if said, err := command.CombinedOutput(); err != nil {
-			return fmt.Errorf("%s: %w\n%s", command, err, said)
-		}
-		return nil
-	}
-	if run("apt-get", "download", "prometheus") != nil { // the index may be old
-		require.NoError(t, run("apt-get", "update", "-qq"))
-		require.NoError(t, run("apt-get", "download", "prometheus"))
-	}
-	packages, err := filepath.Glob(filepath.Join(directory, "prometheus_*.deb"))
-	if err != nil || len(packages) != 1 {
-		t.Fatalf("apt-get brought %q, %v", packages, err)
-	}
-	unfinished := target + ".unfinished"
-	require.NoError(t, os.RemoveAll(unfinished))
-	require.NoError(t, run("dpkg-deb", "-x", packages[0], unfinished))
-	var bin syscall.Stat_t
-	require.NoError(t, syscall.Stat("../bin", &bin))
-	require.NoError(t, filepath.WalkDir(unfinished, func(path string, _ fs.DirEntry, err error) error {
-		return errors.Join(err, os.Lchown(path, int(bin.Uid), int(bin.Gid))) // so that `make clean` may remove it
-	}))
-	require.NoError(t, os.Rename(unfinished, target))
 }
 
 // monitoringFiles copies the example with other addresses, and adds an operator's login file.
