@@ -14,7 +14,7 @@ import (
 )
 
 // Volume is storage that outlives instances. A local volume is on one node from the moment its
-// first instance is placed there. All nodes reach a shared one.
+// first instance is placed there. All nodes reach one in shared storage.
 type Volume struct {
 	ID string `json:"id"`
 	// unique among the tenant's volumes; empty if it was made with its instance
@@ -25,7 +25,7 @@ type Volume struct {
 	Content VolumeContent `json:"content,omitempty"`
 	// empty is StorageLocal, or undecided as long as Content is
 	Storage Storage `json:"storage,omitempty"`
-	// of a shared one: grows with each instance that gets the volume, and with each node that the
+	// in shared storage: grows with each instance that gets the volume, and with each node that the
 	// instance is placed on
 	Token    uint64        `json:"token,omitempty"`
 	SizeMiB  int64         `json:"size_mib"`
@@ -35,6 +35,9 @@ type Volume struct {
 	Made     bool          `json:"made,omitempty"` // it has existed, so nobody may make it again
 	Instance string        `json:"instance,omitempty"`
 	Place    VolumePlace   `json:"place,omitzero"` // in Instance
+	// the mounts after Instance and Place, if all are shared; see Mounts. The pointer keeps volumes
+	// comparable.
+	MoreMounts *[]VolumeMount `json:"more_mounts,omitempty"`
 	// id and project of the service that last used it; they outlive that service
 	Service string `json:"service,omitempty"`
 	Project string `json:"project,omitempty"`
@@ -69,7 +72,8 @@ func (s Storage) Keeps(content VolumeContent) bool {
 	return s != StorageCeph || content != ContentFiles
 }
 
-// Shared says whether all nodes reach the volume. Such a volume never has a Node.
+// Shared reports whether the volume is in shared storage, which all nodes reach. Such a volume never
+// has a Node. For volumes that instances share, see VolumePlace.Shared.
 func (v Volume) Shared() bool { return v.Storage == StorageCeph }
 
 // Stays reports whether the volume must not be created on another node: it may already exist on its
@@ -82,6 +86,7 @@ type VolumePlace struct {
 	Target   string `json:"target,omitempty"` // absolute path, of a file system
 	ReadOnly bool   `json:"read_only,omitempty"`
 	Subpath  string `json:"subpath,omitempty"` // see VolumeSpec
+	Shared   bool   `json:"shared,omitempty"`  // see VolumeSpec
 }
 
 // VolumeContent says how instances use a volume.
@@ -196,6 +201,9 @@ func (s WorkloadSpec) validateVolumes(problems *Problems) {
 		if slices.ContainsFunc(s.Volumes[:i], func(o VolumeSpec) bool { return o.Target != "" && o.Target == v.Target }) {
 			problems.Add(fmt.Sprintf("volumes[%d].target", i), "%q is the target of another volume", v.Target)
 		}
+		if slices.ContainsFunc(s.Volumes[:i], func(o VolumeSpec) bool { return o.Volume != "" && o.Volume == v.Volume && o.Shared != v.Shared }) {
+			problems.Add(fmt.Sprintf("volumes[%d].shared", i), "volume %.64q is listed twice; set shared: true in each of its entries", v.Volume)
+		}
 	}
 }
 
@@ -216,7 +224,8 @@ func (v VolumeSpec) validate(at string, kind Kind, problems *Problems) {
 	problems.AddIf(len(v.Image) > maxRef, at+"image", "is too long for the name or id of an image")
 	v.Storage.Check(at+"storage", problems)
 	problems.AddIf(!v.Storage.Keeps(ContentFor(kind)), at+"storage", "%s stores only VM disks; a %s's volumes are on its node", v.Storage, kind)
-	VolumePlace{Target: v.Target, ReadOnly: v.ReadOnly, Subpath: v.Subpath}.Check(at, kind, problems)
+	problems.AddIf(v.Shared && v.Volume == "", at+"shared", "needs an existing volume; create one, and name it with `volume:`")
+	v.Place(0).Check(at, kind, problems)
 }
 
 var targetPath = regexp.MustCompile(`^/[^\x00-\x1f:,]{1,254}$`)
@@ -231,6 +240,7 @@ func (p VolumePlace) Check(at string, kind Kind, problems *Problems) {
 	if ContentFor(kind) == ContentDisk {
 		problems.AddIf(p.Target != "", at+"target", "is for containers and processes; a VM sees a disk, which it mounts itself")
 		problems.AddIf(p.Subpath != "", at+"subpath", "is for containers and processes; a VM sees the whole disk")
+		problems.AddIf(p.Shared, at+"shared", "is for containers and processes; VMs cannot share a disk")
 		return
 	}
 	problems.AddIf(p.Subpath != "" && !validSubpath(p.Subpath), at+"subpath",

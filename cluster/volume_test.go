@@ -62,6 +62,10 @@ func TestVolumesOfWorkloads(t *testing.T) {
 		"colon":               {container(VolumeSpec{SizeMiB: 1, Target: "/a:b"}), "not an absolute path"},
 		"the system's":        {container(VolumeSpec{SizeMiB: 1, Target: "/proc/x"}), "reserved for the system"},
 		"two at one place":    {container(VolumeSpec{SizeMiB: 1, Target: "/a"}, VolumeSpec{SizeMiB: 1, Target: "/a"}), "volumes[1].target"},
+		"shared twice":        {container(VolumeSpec{Volume: "v", Target: "/a", Shared: true}, VolumeSpec{Volume: "v", Target: "/b", Shared: true}), ""},
+		"half shared":         {container(VolumeSpec{Volume: "v", Target: "/a", Shared: true}, VolumeSpec{Volume: "v", Target: "/b"}), "volumes[1].shared"},
+		"shared and new":      {container(VolumeSpec{SizeMiB: 1, Target: "/a", Shared: true}), "needs an existing volume"},
+		"a shared disk":       {WorkloadSpec{Kind: KindVM, Volumes: []VolumeSpec{{Volume: "v", Shared: true}}}.WithDefaults(), "VMs cannot share"},
 		"too many":            {container(make([]VolumeSpec, 17)...), "must be at most 16"},
 		"a target for a disk": {WorkloadSpec{Kind: KindVM, Volumes: []VolumeSpec{{SizeMiB: 1, Target: "/a"}}}.WithDefaults(), "a VM sees a disk"},
 	} {

@@ -85,7 +85,7 @@ type CreateInstances struct {
 
 	SSHKeyNames []string `json:"ssh_key_names,omitempty" maxItems:"64" doc:"names or ids of the tenant's stored SSH keys to add"`
 
-	Volumes []InstanceVolume `json:"volumes,omitempty" maxItems:"16" doc:"existing volumes to attach in addition to the workload's; one instance only"`
+	Volumes []InstanceVolume `json:"volumes,omitempty" maxItems:"16" doc:"existing volumes to attach in addition to the workload's; for one instance only, unless they are shared"`
 }
 
 // InstanceUsage is what an active instance uses, by its node's last sample.

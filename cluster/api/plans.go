@@ -51,6 +51,7 @@ type PlanStep struct {
 	Count    int    `json:"count,omitempty" doc:"the service's count afterwards"`
 	WasCount int    `json:"was_count,omitempty" doc:"the service's count now"`
 	WasIn    string `json:"was_in,omitempty" doc:"the project that it is taken over from"`
+	Round    int    `json:"round,omitempty" doc:"put the services in ascending order of this, because one may need a volume that another gives up"`
 }
 
 // PlanDeleted is the result of a step that prunes.

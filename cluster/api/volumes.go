@@ -38,9 +38,30 @@ type Volume struct {
 	Target     string                `json:"target" doc:"mount path in the instance"`
 	LastTarget string                `json:"last_target,omitempty" doc:"mount path that it had before it was last detached"`
 	ReadOnly   bool                  `json:"read_only"`
+	Subpath    string                `json:"subpath,omitempty" doc:"the file or directory in it that appears at target"`
+	SharedBy   *[]VolumeMount        `json:"shared_by,omitempty" doc:"all its mounts, if it is shared; instance, target, read_only and subpath describe the first"`
 	Ephemeral  bool                  `json:"ephemeral" doc:"deleted with its instance"`
 	Reason     string                `json:"reason" doc:"human-readable reason for its state"`
 	Created    time.Time             `json:"created"`
+}
+
+// VolumeMount is one use of a volume by an instance.
+type VolumeMount struct {
+	Instance string `json:"instance" doc:"id"`
+	Target   string `json:"target" doc:"mount path in the instance"`
+	ReadOnly bool   `json:"read_only"`
+	Subpath  string `json:"subpath,omitempty" doc:"the file or directory in the volume that appears at target"`
+}
+
+// Mounts returns all mounts of the volume, whether it is shared or not.
+func (v Volume) Mounts() []VolumeMount {
+	switch {
+	case v.SharedBy != nil:
+		return *v.SharedBy
+	case v.Instance != "":
+		return []VolumeMount{{Instance: v.Instance, Target: v.Target, ReadOnly: v.ReadOnly, Subpath: v.Subpath}}
+	}
+	return nil
 }
 
 // CreateVolume creates a volume: empty, or a copy of an image or of a volume.
@@ -58,6 +79,7 @@ type AttachVolume struct {
 	Instance string `json:"instance" minLength:"1" maxLength:"64" doc:"name or id"`
 	Target   string `json:"target,omitempty" maxLength:"255" doc:"containers and processes: absolute mount path"`
 	ReadOnly bool   `json:"read_only,omitempty"`
+	Shared   bool   `json:"shared,omitempty" doc:"containers and processes: other instances may have it at the same time, if they all say so"`
 }
 
 // InstanceVolume is an existing volume for a new instance.
@@ -65,4 +87,5 @@ type InstanceVolume struct {
 	Volume   string `json:"volume" minLength:"1" maxLength:"64" doc:"name or id"`
 	Target   string `json:"target,omitempty" maxLength:"255" doc:"containers and processes: absolute mount path"`
 	ReadOnly bool   `json:"read_only,omitempty"`
+	Shared   bool   `json:"shared,omitempty" doc:"containers and processes: other instances may have it at the same time, if they all say so"`
 }

@@ -94,8 +94,12 @@ type Volume struct {
 	Target   string          `cbor:"8,keyasint,omitempty"`
 	ReadOnly bool            `cbor:"9,keyasint,omitempty"`
 	Storage  cluster.Storage `cbor:"20,keyasint,omitempty"` // empty is the node's own
-	// fences off the earlier users of a shared one
+	// fences off the earlier users of one in shared storage
 	Token uint64 `cbor:"21,keyasint,omitempty"`
+	// the file or directory in the volume that appears at Target
+	Subpath string `cbor:"80,keyasint,omitempty"`
+	// other instances on the node may have it at the same time
+	Shared bool `cbor:"81,keyasint,omitempty"`
 }
 
 // VolumeOrder makes a volume, deletes it from the node, or attaches it to or detaches it from a

@@ -295,6 +295,7 @@ func (r *Reconciler) deleteOf(view store.Reader, i cluster.Instance) payload.Del
 func (r *Reconciler) volumeOf(v cluster.Volume) payload.Volume {
 	body := payload.Volume{
 		ID: v.ID, Name: state.VolumeName(v), Storage: v.Storage, Token: v.Token, Content: v.Content, SizeMiB: v.SizeMiB, Source: v.Source, Made: v.Made, Target: v.Place.Target, ReadOnly: v.Place.ReadOnly,
+		Subpath: v.Place.Subpath, Shared: v.Place.Shared,
 	}
 	if v.Image != nil && !v.Made {
 		body.Image = &payload.Image{Content: *v.Image, Controller: r.address}

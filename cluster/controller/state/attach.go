@@ -89,7 +89,7 @@ func onOtherNode(volume, its, needed string) error {
 func namedVolumes(own []cluster.VolumeSpec, requested []Attachment) (named []Attachment) {
 	for k, spec := range own {
 		if spec.Volume != "" {
-			named = append(named, Attachment{spec.Volume, cluster.VolumePlace{Number: k, Target: spec.Target, ReadOnly: spec.ReadOnly}})
+			named = append(named, Attachment{spec.Volume, spec.Place(k)})
 		}
 	}
 	for k, one := range requested {
@@ -146,7 +146,7 @@ func (s Site) volumesOf(r store.Reader, workload cluster.Workload, tenant string
 			SizeMiB:   spec.SizeMiB,
 			Storage:   spec.Storage,
 			Ephemeral: spec.Ephemeral,
-			Place:     cluster.VolumePlace{Number: k, Target: spec.Target, ReadOnly: spec.ReadOnly},
+			Place:     spec.Place(k),
 		}
 		if spec.Image != "" {
 			if err := BeginAsImage(r, &v, workload.Tenant, spec.Image); err != nil {

@@ -209,7 +209,7 @@ func (s Site) memberTemplate(r store.Reader, service cluster.Service, number int
 	for k, name := range names {
 		if _, exists := volumeNamed(r, service.Tenant, name); name != "" && exists {
 			entry := &recipe.Spec.Volumes[k]
-			*entry = cluster.VolumeSpec{Volume: name, Target: entry.Target, ReadOnly: entry.ReadOnly}
+			*entry = cluster.VolumeSpec{Volume: name, Target: entry.Target, ReadOnly: entry.ReadOnly, Subpath: entry.Subpath}
 		}
 	}
 	t, err := s.TemplateOf(r, service.Tenant, recipe)
