@@ -31,7 +31,7 @@ func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (_ api
 	services, jobs := make([]api.Applied, len(body.Services)), make([]api.Applied, len(body.Jobs))
 	for n, wanted := range body.Services {
 		wanted.Recipe, wanted.TakeOver = cmp.Or(wanted.Recipe, recipes[wanted.Workload]), wanted.TakeOver || body.TakeOver
-		request.Services = append(request.Services, controller.PlannedPut{Name: wanted.Name, Project: wanted.Project, Put: func(tx store.Tx) (_ bool, err error) {
+		request.Services = append(request.Services, controller.PlannedPut{Name: wanted.Name, Project: wanted.Project, DependsOn: wanted.DependsOn, Put: func(tx store.Tx) (_ bool, err error) {
 			services[n], err = s.putServiceIn(tx, tenant, wanted.Name, wanted.PutService)
 			return services[n].Result != api.PutUnchanged, err
 		}})

@@ -194,6 +194,12 @@ func (s *Server) serviceOf(row cluster.Service) api.Service {
 	if row.Previous != nil {
 		shown.Previous = row.Previous.Number
 	}
+	for _, d := range status.WaitsFor {
+		shown.WaitsFor = append(shown.WaitsFor, api.Awaited{Service: d.Service, Condition: d.Until()})
+	}
+	if f := status.Failure; f != nil {
+		shown.Failure = &api.ServiceFailure{Service: f.Service, Instance: f.Instance, Cause: api.FailureCause(f.Cause), Reason: f.Reason}
+	}
 	return shown
 }
 
@@ -201,6 +207,8 @@ func serviceStateOf(row cluster.Service, status service.Status) api.ServiceState
 	switch rollout := row.Rollout.State; {
 	case row.Deleting:
 		return api.ServiceDeleting
+	case row.Waits() && !row.Rollout.Held:
+		return api.ServiceWaiting
 	case rollout == cluster.RolloutUpdating:
 		return api.ServiceUpdating
 	case rollout == cluster.RolloutRollingBack:
@@ -218,8 +226,15 @@ func serviceStateOf(row cluster.Service, status service.Status) api.ServiceState
 }
 
 func redactService(s api.Service) api.Service {
-	if what, quote, found := strings.Cut(s.Reason, ": "); found {
-		s.Reason = what + ": " + redactReason(quote)
+	redact := func(reason string) string {
+		if what, quote, found := strings.Cut(reason, ": "); found {
+			return what + ": " + redactReason(quote)
+		}
+		return reason
+	}
+	if s.Reason = redact(s.Reason); s.Failure != nil {
+		s.Failure = new(*s.Failure)
+		s.Failure.Reason = redact(s.Failure.Reason)
 	}
 	return s
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -27,6 +28,8 @@ type serviceExplanation struct {
 	Service   api.Service               `json:"service"`
 	Unready   int                       `json:"unready"`
 	Instances []api.InstanceExplanation `json:"instances"` // the first of those that are not ready
+	// Dependencies explain the services that it waits for, and the one that blocks them.
+	Dependencies []serviceExplanation `json:"dependencies,omitempty"`
 }
 
 func (s *session) explainService() *cli.Command {
@@ -35,10 +38,13 @@ func (s *session) explainService() *cli.Command {
 		ArgsUsage:    "SERVICE",
 		Usage:        "Explain why instances of a service are not ready",
 		UsageText:    "  ciao explain service web",
-		Description:  fmt.Sprintf("Explains up to %d instances, each with its last log line if you may read logs.", maxExplainedInstances),
+		Description:  fmt.Sprintf("Explains up to %d instances, each with its last log line if you may read logs.\nIt also explains the services that this one waits for.", maxExplainedInstances),
 		BashComplete: s.complete(services),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			e, err := explainService(ctx, c, args[0])
+			if err == nil {
+				err = e.addDependencies(ctx, c)
+			}
 			switch {
 			case err != nil:
 				return services.hint(ctx, c, args[0], err)
@@ -71,6 +77,25 @@ func explainService(ctx context.Context, c *client.Client, ref string) (e servic
 	return e, err
 }
 
+func (e *serviceExplanation) addDependencies(ctx context.Context, c *client.Client) error {
+	var names []string
+	if e.Service.Blocked() {
+		names = append(names, e.Service.Failure.Service)
+	}
+	for _, d := range e.Service.WaitsFor {
+		names = append(names, d.Service)
+	}
+	for _, name := range unique(names) {
+		switch one, err := explainService(ctx, c, name); {
+		case err == nil:
+			e.Dependencies = append(e.Dependencies, one)
+		case !errors.Is(err, cluster.ErrNotFound): // the reason names a missing one
+			return err
+		}
+	}
+	return nil
+}
+
 func (e serviceExplanation) lines(ctx context.Context, c *client.Client) []string {
 	v := e.Service
 	lines := []string{strings.TrimSuffix(fmt.Sprintf("%s is %s, with %d of %d instances ready: %s", v.Name, v.State, v.Ready, v.Count, v.Reason), ": ")}
@@ -89,6 +114,9 @@ func (e serviceExplanation) lines(ctx context.Context, c *client.Client) []strin
 	}
 	if more := e.Unready - len(e.Instances); more > 0 {
 		lines = append(lines, "", fmt.Sprintf("%d more are not ready; `ciao list instances` shows why", more))
+	}
+	for _, dependency := range e.Dependencies {
+		lines = append(append(lines, ""), dependency.lines(ctx, c)...)
 	}
 	return lines
 }

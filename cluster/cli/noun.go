@@ -21,6 +21,7 @@ func entries() []entry {
 		{instances, verbs{"create": (*session).createInstance, "list": (*session).listInstances, "delete": (*session).deleteInstance}},
 		{services, verbs{"create": (*session).createService, "update": (*session).updateService, "delete": (*session).deleteService}},
 		{jobs, verbs{"create": (*session).createJob, "update": (*session).updateJob, "show": (*session).showJob}},
+		{projects, nil},
 		{workloads, verbs{"create": (*session).createWorkload}},
 		{images, verbs{"create": (*session).createImage, "update": (*session).updateImage}},
 		{volumes, verbs{"create": (*session).createVolume, "attach": (*session).attachVolume, "detach": (*session).detachVolume}},

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 
 	"github.com/urfave/cli/v2"
@@ -17,6 +18,12 @@ var services = noun[api.Service]{
 	Noun:      nouns.Services,
 	example:   "web",
 	listUsage: "List services and the progress of their updates",
+}
+
+var projects = noun[nouns.Project]{
+	Noun:      nouns.Projects,
+	example:   "shop",
+	listUsage: "List the projects of services, jobs and volumes",
 }
 
 func forceFlag(into *bool) cli.Flag {
@@ -53,8 +60,12 @@ func (s *session) createService() *cli.Command {
 func (s *session) deleteService() *cli.Command {
 	var wait serviceWait
 	command := services.withNames(s, "delete", "Delete services, their instances and data outside volumes", s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-		if err := allThere(ctx, c, services, args, services.Get); err != nil {
-			return err
+		if len(args) > 1 {
+			all, err := found(ctx, c, services, args, services.Get)
+			if err != nil {
+				return fmt.Errorf("nothing was done: %w", err)
+			}
+			args = client.DeletionOrder(all)
 		}
 		goals, problem := found(ctx, c, services, args, func(c *client.Client, ctx context.Context, ref string) (client.ServiceGoal, error) {
 			return client.ServiceGoal{Name: ref, Gone: true}, c.DeleteService(ctx, ref)

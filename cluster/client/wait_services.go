@@ -20,11 +20,17 @@ type ServiceGoal struct {
 	// count of ready instances.
 	Revision uint64
 	Gone     bool // it must have been deleted instead
+	// FailFast ends the whole wait as soon as one of its instances has exited with an error, cannot
+	// start, has used up the retries of its health check, or has crash-looped for a minute. Without
+	// it, the deadline of its update decides.
+	FailFast bool
 }
 
 const (
-	// Polls begin quickly, and slow down as the wait gets longer.
+	// The pause between polls is a fortieth of the wait so far, within these bounds.
 	firstPoll, servicePoll = 10 * time.Millisecond, 200 * time.Millisecond
+	// crashLoopGrace is for programs that exit until their database is up.
+	crashLoopGrace = time.Minute
 	// stallMargin is added to an update's own limits, so that its failure is reported, and not a
 	// time-out. It covers stopping the old instance.
 	stallMargin = time.Duration(cluster.MaxStopGrace) + time.Minute
@@ -33,8 +39,9 @@ const (
 // WaitServices follows services until each has reached its goal or failed, and returns those that
 // still exist, as they were then. progress, which may be nil, is called with each service that has
 // changed. A rolled back, paused or failed update is an error of class cluster.ErrConflict, with
-// its reason. The error is of class cluster.ErrTimeout when ctx ends first, or when no service has
-// advanced for longer than its update policy allows.
+// its reason. So is a service that is blocked by a failed dependency, which ends the whole wait. The
+// error is of class cluster.ErrTimeout when ctx ends first, or when no service has advanced for
+// longer than its update policy allows.
 //
 // It polls, and slows down when responses are slow. A watch would send a service again for each
 // change of each of its instances.
@@ -43,7 +50,7 @@ func (c *Client) WaitServices(ctx context.Context, goals []ServiceGoal, progress
 	for _, goal := range goals {
 		w.all = append(w.all, &followed{goal: goal})
 	}
-	pause := firstPoll
+	start := time.Now()
 	for w.open = slices.Clone(w.all); len(w.open) > 0; {
 		began := time.Now()
 		switch found, err := c.servicesOf(ctx, w.open); {
@@ -59,11 +66,11 @@ func (c *Client) WaitServices(ctx context.Context, goals []ServiceGoal, progress
 			return nil, context.Cause(ctx)
 		}
 		if ctx.Err() != nil || time.Now().After(w.stalls) {
-			w.failures = append(w.failures, w.late())
+			w.open[0].err = w.late()
 			break
 		}
+		pause := min(max(time.Since(start)/40, firstPoll), servicePoll)
 		wait.Sleep(ctx, min(max(pause, 5*time.Since(began)), reconnectTo))
-		pause = min(2*pause, servicePoll)
 	}
 	return w.result()
 }
@@ -88,22 +95,24 @@ func (c *Client) servicesOf(ctx context.Context, open []*followed) (map[string]a
 type serviceWait struct {
 	all, open []*followed
 	progress  func(api.Service)
-	failures  []error
 	stalls    time.Time
 }
 
 type followed struct {
-	goal   ServiceGoal
-	latest api.Service // empty before the first look, and when it is gone
-	best   int         // most updated instances of its revision so far
+	goal    ServiceGoal
+	latest  api.Service // empty before the first look, and when it is gone
+	best    int         // most updated instances of its revision so far
+	looping time.Time   // when it was first seen in a crash loop
+	err     error
 }
 
 func (w *serviceWait) see(found map[string]api.Service) {
+	var fatal *followed
 	w.open = slices.DeleteFunc(w.open, func(f *followed) bool {
 		now, exists := found[f.goal.Name]
 		before := f.latest
 		f.latest = now
-		if now.Revision != before.Revision || now.Updated > f.best {
+		if now.Revision != before.Revision || now.Updated > f.best || before.State == api.ServiceWaiting && now.State != before.State {
 			f.best = now.Updated
 			w.advanced(now.Update)
 		}
@@ -111,11 +120,51 @@ func (w *serviceWait) see(found map[string]api.Service) {
 			w.progress(now)
 		}
 		done, err := f.goal.reached(now, exists)
-		if err != nil {
-			w.failures = append(w.failures, err)
+		if f.err = err; !done && (now.Blocked() || f.failsFast()) && (fatal == nil || now.Blocked() && !fatal.latest.Blocked()) {
+			fatal = f
 		}
 		return done || err != nil
 	})
+	if fatal != nil {
+		w.abort(fatal)
+	}
+}
+
+func (f *followed) failsFast() bool {
+	failure := f.latest.Failure
+	if failure == nil || !f.goal.FailFast || f.goal.Gone {
+		return false
+	}
+	if failure.Cause != api.CauseCrashLoop {
+		return true
+	}
+	f.looping = cmp.Or(f.looping, time.Now())
+	return time.Since(f.looping) > crashLoopGrace
+}
+
+// abort ends the wait with one error for a failure, however many services it holds up.
+func (w *serviceWait) abort(f *followed) {
+	s, failure := f.latest, f.latest.Failure
+	for _, other := range w.all {
+		if other != f && other.latest.Name == failure.Service {
+			other.err = nil
+		}
+	}
+	if w.open, f.err = nil, cmp.Or(f.err, failureOf(s)); s.Blocked() {
+		f.err = failed(cluster.ErrConflict, "service %s is waiting for %s, which has failed: %s%s", s.Name, failure.Service, failure.Reason, logsHint(s))
+	}
+}
+
+func failureOf(s api.Service) error {
+	return failed(cluster.ErrConflict, "service %s has failed: %s%s", s.Name, s.Failure.Reason, logsHint(s))
+}
+
+// logsHint names the command that shows the output of a failed instance, if there may be any.
+func logsHint(s api.Service) string {
+	if s.Failure == nil || s.Failure.Instance == "" || s.Failure.Cause == api.CauseStart {
+		return ""
+	}
+	return "; see `ciao logs " + s.Failure.Instance + "`"
 }
 
 // advanced gives the next step of an update its time.
@@ -139,7 +188,9 @@ func (g ServiceGoal) reached(s api.Service, exists bool) (bool, error) {
 	case s.State == api.ServicePaused:
 		return false, failed(cluster.ErrConflict, "the update of service %s is paused: %s; use `ciao update service %[1]s --resume` or `ciao rollback service %[1]s`", s.Name, serviceReason(s))
 	case s.State == api.ServiceFailed:
-		return false, failed(cluster.ErrConflict, "service %s has failed: %s", s.Name, serviceReason(s))
+		return false, failed(cluster.ErrConflict, "service %s has failed: %s%s", s.Name, serviceReason(s), logsHint(s))
+	case s.State == api.ServiceDegraded && s.Failure != nil && s.Failure.Cause == api.CauseExit:
+		return false, failureOf(s) // it was ready for a moment, so its update is complete
 	case g.Revision != 0 && s.Revision != g.Revision && s.Rollout == cluster.RolloutRolledBack:
 		return false, failed(cluster.ErrConflict, "service %s was rolled back to revision %d: %s", s.Name, s.Revision, serviceReason(s))
 	}
@@ -159,17 +210,24 @@ func (w *serviceWait) late() error {
 }
 
 func (w *serviceWait) result() (services []api.Service, err error) {
+	var failures, timeOuts []error
 	for _, f := range w.all {
 		if f.latest.ID != "" {
 			services = append(services, f.latest)
 		}
+		if errors.Is(f.err, cluster.ErrTimeout) {
+			timeOuts = append(timeOuts, f.err)
+		} else if f.err != nil {
+			failures = append(failures, f.err)
+		}
 	}
-	for n, failure := range w.failures {
+	failures = append(failures, timeOuts...)
+	for n, failure := range failures {
 		switch {
 		case n == 0:
 			err = failure
 		case n == maxServiceFailures:
-			return services, fmt.Errorf("%w; and %d more, which `ciao list services` shows", err, len(w.failures)-n)
+			return services, fmt.Errorf("%w; and %d more, which `ciao list services` shows", err, len(failures)-n)
 		default:
 			err = fmt.Errorf("%w; %v", err, failure) // the first one decides the class
 		}

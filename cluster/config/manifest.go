@@ -154,7 +154,7 @@ func (f *Files) add(name string, data []byte, onDisk bool) error {
 		return invalid(name, r.problems)
 	}
 	f.completeServices()
-	return nil
+	return f.orderServices()
 }
 
 // anyFormat reads a document of ciao or of another system, or says what it is for.

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -110,6 +111,29 @@ func (r *reading) validateOwner(kind, name, workload string, in part, ofSpec err
 	for _, p := range append(problems, more...) {
 		r.add(in, p.Path, p.Problem)
 	}
+}
+
+// orderServices moves each service behind its dependencies, or refuses a cycle.
+func (f *Files) orderServices() error {
+	names, index := make([]string, len(f.Services)), map[string]int{}
+	for n, s := range f.Services {
+		names[n], index[s.Name] = s.Name, n
+	}
+	order, cycle := cluster.StartOrder(names, func(name string) []cluster.Dependency {
+		if n, listed := index[name]; listed {
+			return f.Services[n].DependsOn
+		}
+		return nil
+	})
+	if cycle != nil {
+		in := f.services[index[cycle[0]]]
+		return invalid(in.file, yamlfile.Problems{in.problem("depends_on", cycle.String())})
+	}
+	services, parts := slices.Clone(f.Services), slices.Clone(f.services)
+	for n, name := range order {
+		f.Services[n], f.services[n] = services[index[name]], parts[index[name]]
+	}
+	return nil
 }
 
 // completeServices fills in the defaults that depend on other entries, which may be in other files.

@@ -3,8 +3,11 @@ package controller
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -26,6 +29,7 @@ type PlanRequest struct {
 // PlannedPut creates or changes a service or job.
 type PlannedPut struct {
 	Name, Project string
+	DependsOn     []cluster.Dependency
 	Put           func(store.Tx) (changed bool, err error)
 }
 
@@ -49,7 +53,7 @@ func (c *Controller) Plan(ctx context.Context, tenant string, request PlanReques
 	others := len(request.Workloads) + len(request.Recipes) + len(request.Services) + len(request.Jobs)
 	plan.Refusals, err = c.try(ctx, tenant, others, request.Instances, func(t *trial) {
 		plan = Plan{}
-		p := planning{trial: t, request: request, plan: &plan, users: usersOf(t.Tx, tenant, request.listed(), request.projects())}
+		p := planning{trial: t, request: request, plan: &plan, users: usersOf(t.Tx, tenant, request.listed(), request.projects()), refused: map[string]bool{}}
 		p.prune()
 		t.createWorkloads(request.Workloads)
 		t.each(RefusedRecipe, len(request.Recipes), p.putRecipe)
@@ -65,7 +69,8 @@ type planning struct {
 	*trial
 	request PlanRequest
 	plan    *Plan
-	users   workloadUsers // before anything changes
+	users   workloadUsers   // before anything changes
+	refused map[string]bool // names of services
 }
 
 func (r PlanRequest) projects() map[string]bool {
@@ -101,8 +106,10 @@ func (p planning) prune() {
 		return
 	}
 	listed, only := p.request.listed(), p.request.PruneOnly
+	dependencies := map[string][]cluster.Dependency{} // of the pruned services
 	for _, s := range slices.Collect(state.Services.By(p.Tx, state.ByTenant, p.tenant)) {
 		if s.Spec.Project == p.request.Prune && !listed["service "+s.Name] && (len(only) == 0 || slices.Contains(only, s.Name)) && p.goesOn() {
+			dependencies[s.Name] = s.Spec.DependsOn
 			p.remove(serviceStep(s), state.Instances.By(p.Tx, state.ByService, s.ID))
 			p.note(Refusal{List: RefusedPruning, Err: p.RemoveService(s)})
 		}
@@ -112,7 +119,15 @@ func (p planning) prune() {
 			p.remove(jobStep(j), state.Instances.By(p.Tx, state.ByJob, j.ID))
 		}
 	}
-	slices.SortFunc(p.plan.Pruned, func(a, b Step) int { return cmp.Or(cmp.Compare(b.Kind, a.Kind), cmp.Compare(a.Name, b.Name)) })
+	names := slices.SortedFunc(maps.Keys(dependencies), func(a, b string) int { return cmp.Compare(b, a) })
+	order, _ := cluster.StartOrder(names, func(name string) []cluster.Dependency { return dependencies[name] })
+	turn := map[string]int{}
+	for n, name := range order {
+		turn["service "+name] = -n // dependents go first
+	}
+	slices.SortFunc(p.plan.Pruned, func(a, b Step) int {
+		return cmp.Or(cmp.Compare(b.Kind, a.Kind), turn[a.Kind+" "+a.Name]-turn[b.Kind+" "+b.Name], cmp.Compare(a.Name, b.Name))
+	})
 }
 
 func (p planning) remove(step Step, instances iter.Seq[cluster.Instance]) {
@@ -148,6 +163,10 @@ func (p planning) putService(n int) error {
 	}
 	changed, err := p.put(step, put)
 	if err != nil {
+		p.refused[put.Name] = true
+		if p.followsFromRefusal(put, err) {
+			return nil
+		}
 		return err
 	}
 	now, err := state.Services.Find(p.Tx, p.tenant, put.Name)
@@ -157,6 +176,13 @@ func (p planning) putService(n int) error {
 		return err
 	}
 	return cluster.Wrap(p.Reserve(p.c.site, now), "service %q", put.Name)
+}
+
+// followsFromRefusal reports whether a service is refused only because a dependency was.
+func (p planning) followsFromRefusal(put PlannedPut, err error) bool {
+	problems, _ := errors.AsType[cluster.Problems](err)
+	return len(problems) > 0 && strings.HasPrefix(problems[0].Path, "depends_on[") &&
+		slices.ContainsFunc(put.DependsOn, func(d cluster.Dependency) bool { return d.Service != put.Name && p.refused[d.Service] })
 }
 
 func (p planning) putJob(n int) error {

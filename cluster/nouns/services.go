@@ -3,6 +3,7 @@ package nouns
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -16,7 +17,7 @@ var Services = Noun[api.Service]{
 	Name:    func(s api.Service) string { return s.Name },
 	Tenant:  func(s api.Service) string { return s.Tenant },
 	Columns: "name, state, ready, updated, revision, address, ports, age, reason",
-	Details: "name, state, reason, ready, updated, workload, kind, image, revision, previous revision, rollout, address, ports, " +
+	Details: "name, state, reason, ready, updated, depends on, workload, kind, image, revision, previous revision, rollout, address, ports, " +
 		"external ips, update policy, on lost, labels, project, tenant, created, age, id",
 	Values: map[string]func(api.Service) string{
 		"ready":   func(s api.Service) string { return fmt.Sprintf("%d/%d", s.Ready, s.Count) },
@@ -27,6 +28,7 @@ var Services = Noun[api.Service]{
 			}
 			return terminal.Text(s.Previous)
 		},
+		"depends on":    func(s api.Service) string { return dependencies(s.DependsOn) },
 		"ports":         func(s api.Service) string { return PublishedPorts(s.Ports) },
 		"update policy": func(s api.Service) string { return updatePolicy(s.Update) },
 		"age":           func(s api.Service) string { return Age(s.Created) },
@@ -34,6 +36,18 @@ var Services = Noun[api.Service]{
 	List:   (*client.Client).Services,
 	Get:    (*client.Client).Service,
 	Remove: (*client.Client).DeleteService,
+}
+
+func dependencies(all []cluster.Dependency) string {
+	var texts []string
+	for _, d := range all {
+		notes := string(d.Until())
+		if d.Optional {
+			notes += ", optional"
+		}
+		texts = append(texts, d.Service+" ("+notes+")")
+	}
+	return strings.Join(texts, ", ")
 }
 
 func updatePolicy(p cluster.UpdatePolicy) string {

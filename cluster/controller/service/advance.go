@@ -62,6 +62,7 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 	s.service, s.members, s.now = service, membersOf(tx, id), time.Now().UTC()
 	s.secrets, s.room, s.taken = newestSecrets(r, service), state.RoomFor(r, service), takenNumbers(r, service)
 	s.dropped = func() string { return droppedByRollback(r, service) }
+	s.waiting, s.needed = waitingOf(r, service), service.Deleting && hasLeavingDependents(r, service)
 	subnet, _ := state.Subnets.Get(r, service.Subnet)
 	cnci, _ := state.ServingCNCI(r, subnet)
 	cnciAway := cnci.State != cluster.Active || !cnci.AgentLost.IsZero()
@@ -82,6 +83,15 @@ func membersOf(r store.Reader, service string) (members []member) {
 		members = append(members, member{Instance: i})
 	}
 	return members
+}
+
+// locatedRoster reads a service's instances, and notes whose nodes are away.
+func locatedRoster(r store.Reader, s cluster.Service) *roster {
+	members := membersOf(r, s.ID)
+	for k := range members {
+		locate(r, &members[k])
+	}
+	return newRoster(s, members)
 }
 
 // locate returns a member's node, which is zero if it has none, and notes whether that is away.
@@ -122,8 +132,10 @@ func commit(tx store.Tx, env loop.Env, before cluster.Service, d decision) error
 			return err
 		}
 	}
+	running := d.row
+	running.Current = d.runs
 	for _, step := range d.steps {
-		if err := step.take(tx, env, d.row); err != nil {
+		if err := step.take(tx, env, running); err != nil {
 			return err
 		}
 	}

@@ -20,6 +20,8 @@ type situation struct {
 	cutOff  bool              // most nodes are missing
 	taken   func(number int) bool
 	dropped func() string // names a volume that a rollback would detach
+	waiting waiting       // for its dependencies
+	needed  bool          // it is being deleted, but its dependents stop first
 
 	now   time.Time
 	since time.Time // when this leader began; deadlines do not run without one
@@ -32,7 +34,8 @@ type situation struct {
 // decision is what to write in one transaction.
 type decision struct {
 	row    cluster.Service
-	gone   bool // remove the service
+	runs   cluster.Revision // of new instances; not the row's current one while it waits
+	gone   bool             // remove the service
 	steps  []step
 	events []cluster.Event
 	due    time.Time // when to plan again even if nothing changes; zero is never
@@ -46,8 +49,12 @@ type step struct {
 
 // plan decides the next steps of a service. It is pure, but takes the members over.
 func plan(s situation) decision {
-	p := planner{roster: newRoster(s.service, s.members), s: s, policy: s.service.Policy(), stepOf: map[*member]int{}}
+	if s.service.Waits() {
+		return planWait(s)
+	}
+	p := newPlanner(s)
 	switch {
+	case s.needed:
 	case s.service.Deleting:
 		p.service.Numbers = nil
 		p.dismiss()
@@ -62,10 +69,18 @@ func plan(s situation) decision {
 		p.fill()
 		p.conclude()
 	}
+	return p.finish()
+}
+
+func newPlanner(s situation) *planner {
+	return &planner{roster: newRoster(s.service, s.members), s: s, policy: s.service.Policy(), stepOf: map[*member]int{}}
+}
+
+func (p *planner) finish() decision {
 	for m, k := range p.stepOf {
 		p.steps[k].after = m.Instance
 	}
-	p.row = p.service
+	p.row, p.runs = p.service, p.service.Current
 	return p.decision
 }
 

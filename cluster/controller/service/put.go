@@ -85,6 +85,9 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 	if s.Spec = request.Spec; request.KeepCount {
 		s.Spec.Count = old.Spec.Count
 	}
+	if err := checkDependencies(tx, old, s); err != nil {
+		return Result{}, err
+	}
 	next, err := revisionFor(tx, site, old, request)
 	if err != nil {
 		return Result{}, err
@@ -122,9 +125,14 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 // except for on_lost: replace, which then also covers instances with data.
 func specChanges(old, s cluster.Service) []string {
 	return slices.DeleteFunc(state.Differences(old.Spec, s.Spec), func(key string) bool {
-		return key == "update" && len(state.Differences(old.Policy(), s.Policy())) == 0 ||
+		return key == "depends_on" && slices.EqualFunc(old.Spec.DependsOn, s.Spec.DependsOn, sameDependency) ||
+			key == "update" && len(state.Differences(old.Policy(), s.Policy())) == 0 ||
 			key == "on_lost" && old.Lost() == cluster.WaitForLost && s.Lost() == cluster.WaitForLost
 	})
+}
+
+func sameDependency(a, b cluster.Dependency) bool {
+	return a.Service == b.Service && a.Until() == b.Until() && a.Optional == b.Optional
 }
 
 // revisionFor returns the current revision with the workload of a request.
@@ -170,6 +178,9 @@ func save(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service,
 	}
 	if shared := state.ProjectSubnet(tx, s.Tenant, s.Spec.Project); shared != "" && shared != s.Subnet {
 		return 0, fmt.Errorf("%w: the services of project %s are in another subnet, and a service cannot move; delete it first", cluster.ErrConflict, s.Spec.Project)
+	}
+	if old.Spec.Count == 0 && s.Spec.Count > 0 {
+		await(s, time.Now().UTC())
 	}
 	r := newRoster(*s, membersOf(tx, s.ID))
 	var discarded []string

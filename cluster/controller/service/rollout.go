@@ -23,16 +23,18 @@ func revise(s *cluster.Service, next cluster.Revision, now time.Time) {
 	}
 	s.Current = next
 	s.Rollout = cluster.Rollout{State: cluster.RolloutUpdating, Started: now, Changed: now}
+	await(s, now)
 }
 
-// revert begins a rollback. Nodes get only the newest values of secrets, so those stay.
+// revert begins a rollback, which does not wait for dependencies. Nodes get only the newest values
+// of secrets, so those stay.
 func revert(s *cluster.Service, secrets map[string]uint64, reason string, now time.Time) {
 	from := s.Current
 	s.Current, s.Previous = *s.Previous, nil
 	if from.Good {
 		s.Previous = &from
 	}
-	s.Current.Secrets = versionsOf(s.Current, secrets)
+	s.Current.Secrets, s.Wait = versionsOf(s.Current, secrets), cluster.Wait{}
 	s.Rollout = cluster.Rollout{State: cluster.RolloutRollingBack, Reason: reason, Started: now, Changed: now, Back: true}
 }
 
@@ -158,11 +160,10 @@ func (p *planner) halt(to cluster.RolloutState, culprit *member, reason string) 
 
 const cutOffReason = "replaces no missing instance while more than half of the nodes are missing"
 
-// conclude records what is in the service's way, and the end of its update.
-func (p *planner) conclude() {
-	s, counted := &p.service, p.counted()
-	obstacle := p.s.refusal
-	if p.s.cutOff && len(counted) < min(s.Spec.Count, len(s.Numbers)) {
+// noteObstacle records what is in the service's way.
+func (p *planner) noteObstacle() {
+	s, obstacle := &p.service, p.s.refusal
+	if p.s.cutOff && len(p.counted()) < min(s.Spec.Count, len(s.Numbers)) {
 		obstacle = cutOffReason
 	}
 	switch {
@@ -174,7 +175,12 @@ func (p *planner) conclude() {
 	default:
 		s.Obstacle.Reason = obstacle
 	}
-	if obstacle != "" || p.inFlight() > 0 {
+}
+
+// conclude records the end of an update, or what prevents it.
+func (p *planner) conclude() {
+	s, counted := &p.service, p.counted()
+	if p.noteObstacle(); s.Obstacle.Reason != "" || p.inFlight() > 0 {
 		return
 	}
 	if s.Rollout.State == cluster.RolloutFailed { // its instances have become ready after all

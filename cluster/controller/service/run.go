@@ -101,6 +101,26 @@ func (a *agenda) planNext(ctx context.Context) {
 	if err == nil && !d.due.IsZero() {
 		a.remind(id, d.due)
 	}
+	if err == nil {
+		a.addNeighbours(d.row)
+	}
+}
+
+// addNeighbours adds the services that may have waited for one that was just planned or removed:
+// its dependents that wait to start, and its dependencies that wait to be deleted. Dependencies have
+// no cycles, so this ends.
+func (a *agenda) addNeighbours(s cluster.Service) {
+	r := a.env.Store.Latest()
+	for dependent := range state.ServicesAwaiting(r, s) {
+		if !dependent.Deleting {
+			a.add(dependent.ID)
+		}
+	}
+	for _, d := range s.Spec.DependsOn {
+		if other, _ := state.ServiceNamed(r, s.Tenant, d.Service); s.Deleting && other.Deleting {
+			a.add(other.ID)
+		}
+	}
 }
 
 func (a *agenda) remind(service string, at time.Time) {

@@ -19,15 +19,15 @@ type Status struct {
 	// Reason says what it waits for, or why its last update failed. Only what follows the first
 	// colon may quote an instance's program.
 	Reason string
+	// WaitsFor are the dependencies that are not met yet.
+	WaitsFor []cluster.Dependency
+	// Failure is that of a dependency while it waits, and otherwise that of an instance. It may be nil.
+	Failure *Failure
 }
 
 // StatusOf derives the status of a service.
 func StatusOf(r store.Reader, s cluster.Service) (status Status) {
-	members := membersOf(r, s.ID)
-	for k := range members {
-		locate(r, &members[k])
-	}
-	all := newRoster(s, members)
+	all := locatedRoster(r, s)
 	for _, m := range all.members {
 		switch {
 		case m.ended():
@@ -43,6 +43,18 @@ func StatusOf(r store.Reader, s cluster.Service) (status Status) {
 	leaving := count(all.members, func(m *member) bool { return !m.away && (m.leaving() || !all.wants(m.Number) && !m.Member.Kept) })
 	status.Settled = len(staying) == s.Spec.Count && count(staying, (*member).good) == s.Spec.Count && leaving == 0
 	status.Reason = all.reason(status)
+	switch w := waitingOf(r, s); {
+	case s.Deleting && hasLeavingDependents(r, s):
+		status.Reason = "waits until the services that depend on it are deleted"
+	case len(w.unmet) > 0 && !s.Rollout.Held:
+		status.Reason, status.WaitsFor, status.Failure = w.reason(), w.unmet, w.failure
+	case !s.Deleting && !s.Waits():
+		for _, m := range staying {
+			if status.Failure = m.failure(s); status.Failure != nil {
+				break
+			}
+		}
+	}
 	return status
 }
 

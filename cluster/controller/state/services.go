@@ -21,12 +21,14 @@ var Services = own(Noun[cluster.Service]{
 	Indexes: []store.Index[cluster.Service]{
 		index(byProject, func(s cluster.Service) string { return projectKey(s.Tenant, s.Spec.Project) }),
 		{Name: byResource, Keys: resourcesOf},
+		{Name: byAwaited, Keys: awaitedBy},
 	},
 })
 
 const (
 	byProject  = "project"
 	byResource = "resource" // what a service uses
+	byAwaited  = "awaited"  // the dependencies of a service that waits or is being deleted
 )
 
 func projectKey(tenant, project string) string {
@@ -79,6 +81,28 @@ func ServicesWithSecret(r store.Reader, secret cluster.Secret) iter.Seq[cluster.
 	return Services.By(r, byResource, secret.Tenant+"/secret/"+secret.Name)
 }
 
+func awaitedBy(s cluster.Service) (keys []string) {
+	if s.Waits() || s.Deleting {
+		for _, d := range s.Spec.DependsOn {
+			keys = append(keys, s.Tenant+"/"+d.Service)
+		}
+	}
+	return keys
+}
+
+// ServicesAwaiting yields the dependents of a service that wait to start, or are being deleted.
+func ServicesAwaiting(r store.Reader, s cluster.Service) iter.Seq[cluster.Service] {
+	return Services.By(r, byAwaited, s.Tenant+"/"+s.Name)
+}
+
+// ServiceNamed returns a tenant's service by its name, never by its id.
+func ServiceNamed(r store.Reader, tenant, name string) (cluster.Service, bool) {
+	for s := range Services.By(r, ByName, tenant+"/"+name) {
+		return s, true
+	}
+	return cluster.Service{}, false
+}
+
 // serviceOfName returns the service that has a name, or that reserves it for its instances.
 func serviceOfName(r store.Reader, tenant, name string) (cluster.Service, bool) {
 	names := []string{name}
@@ -86,7 +110,7 @@ func serviceOfName(r store.Reader, tenant, name string) (cluster.Service, bool) 
 		names = append(names, stem[:len(stem)-1])
 	}
 	for _, name := range names {
-		for s := range Services.By(r, ByName, tenant+"/"+name) {
+		if s, found := ServiceNamed(r, tenant, name); found {
 			return s, true
 		}
 	}

@@ -16,8 +16,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
 
-// pingAgain is the time between the ARP requests of one Ping.
-const pingAgain = 250 * time.Millisecond
+// The time between the ARP requests of one Ping doubles within these bounds. The path to a new
+// instance may be ready only just after the first request, and its readiness waits for the answer.
+const firstPingAgain, pingAgain = 10 * time.Millisecond, 250 * time.Millisecond
 
 // ProbeNetwork carries a CNCI's health checks. It implements health.Network. Its sockets are bound
 // to the link to the subnet, so that no probe can leave by the underlay. The process must be in the
@@ -53,9 +54,7 @@ func (p *ProbeNetwork) Ping(ctx context.Context, address netip.Addr, mac string)
 	}
 	answered := make(chan struct{}, 1)
 	defer p.await(address, answered)()
-	again := time.NewTicker(pingAgain)
-	defer again.Stop()
-	for {
+	for pause := firstPingAgain; ; pause = min(2*pause, pingAgain) {
 		if err := p.ask(address, to); err != nil {
 			return err
 		}
@@ -64,7 +63,7 @@ func (p *ProbeNetwork) Ping(ctx context.Context, address netip.Addr, mac string)
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-again.C:
+		case <-time.After(pause):
 		}
 	}
 }

@@ -1,0 +1,53 @@
+package service
+
+import (
+	"cmp"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Failure is why a service is unlikely to become ready without help.
+type Failure struct {
+	Service  string // name
+	Instance string // name; empty for OfService
+	Cause    Cause
+	Reason   string // only what follows the first colon may quote a program
+	quotes   string // id of Instance
+}
+
+// Cause classifies a Failure. Its values are those of api.FailureCause.
+type Cause string
+
+// Causes of failures.
+const (
+	OfExit      Cause = "exit"
+	OfCheck     Cause = "check"
+	OfCrashLoop Cause = "crash-loop"
+	OfStart     Cause = "start"
+	OfService   Cause = "service"
+)
+
+// crashLoop is the number of automatic restarts after which an instance counts as failed while it
+// waits for the next one. Its node's pauses add up to 7 s by then.
+const crashLoop = 5
+
+// failure returns nil unless an instance that should run the current revision has failed.
+func (m *member) failure(s cluster.Service) *Failure {
+	f := Failure{Service: s.Name, Instance: m.Name, Reason: m.Name + " " + m.trouble(), quotes: m.ID}
+	switch {
+	case m.outdated() || m.good() || m.excused() || m.Desired != cluster.WantActive:
+		return nil
+	case m.exitedForGood():
+		f.Cause = OfExit
+	case m.State == cluster.Failed:
+		f.Cause = OfStart
+	case m.State == cluster.Starting && m.Restarts >= crashLoop:
+		f.Cause, f.Reason = OfCrashLoop, m.Name+" keeps exiting: "+cmp.Or(m.Reason, "it is being restarted")
+	case m.State == cluster.Active && (m.Probe.Fails() || m.Check.Fails()):
+		f.Cause = OfCheck
+		f.Reason += prefixed(": ", m.Check.Output)
+	default:
+		return nil
+	}
+	return &f
+}

@@ -1,0 +1,144 @@
+package nouns
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// Project is the services, jobs and volumes of a tenant that name the same project. It is derived
+// from them, and not stored.
+type Project struct {
+	Name   string `json:"name"`
+	Tenant string `json:"tenant"`
+	// State is that of the service that needs the most attention, or ProjectDown.
+	State    api.ServiceState `json:"state"`
+	Reason   string           `json:"reason"`
+	Services []api.Service    `json:"services"`
+	Jobs     []api.Job        `json:"jobs"`
+	Volumes  []api.Volume     `json:"volumes"`
+}
+
+// ProjectDown is the state of a project without services.
+const ProjectDown api.ServiceState = "down"
+
+// Projects are manifests and Compose projects.
+var Projects = Noun[Project]{
+	Plural:  "projects",
+	Name:    func(p Project) string { return p.Name },
+	Tenant:  func(p Project) string { return p.Tenant },
+	Columns: "name, state, services, jobs, volumes, reason",
+	Details: "name, state, reason, services, jobs, volumes, tenant",
+	Values: map[string]func(Project) string{
+		"services": func(p Project) string { return fmt.Sprintf("%d/%d", p.settled(), len(p.Services)) },
+		"jobs":     func(p Project) string { return terminal.Text(len(p.Jobs)) },
+		"volumes":  func(p Project) string { return terminal.Text(len(p.Volumes)) },
+	},
+	List: listProjects,
+	Get:  getProject,
+}
+
+// LocalName is the name of a service within its project: its first alias, which is its name in a
+// Compose file, or else its own.
+func LocalName(s api.Service) string {
+	if len(s.Aliases) > 0 {
+		return s.Aliases[0]
+	}
+	return s.Name
+}
+
+func listProjects(c *client.Client, ctx context.Context) ([]Project, error) {
+	var all Project
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() (err error) { all.Services, err = Services.List(c, ctx); return err })
+	group.Go(func() (err error) { all.Jobs, err = Jobs.List(c, ctx); return err })
+	group.Go(func() (err error) { all.Volumes, err = Volumes.List(c, ctx); return err })
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	return all.split(), nil
+}
+
+func getProject(c *client.Client, ctx context.Context, name string) (Project, error) {
+	all, err := listProjects(c, ctx)
+	all = slices.DeleteFunc(all, func(p Project) bool { return p.Name != name })
+	switch {
+	case err != nil:
+		return Project{}, err
+	case len(all) == 0:
+		return Project{}, cluster.NotFound("project", name)
+	case len(all) > 1:
+		return Project{}, fmt.Errorf("%w: several tenants have a project %s; choose a tenant", cluster.ErrConflict, name)
+	}
+	return all[0], nil
+}
+
+// split groups resources by tenant and project. Projects and their resources are sorted by name.
+func (all Project) split() (projects []Project) {
+	index := map[[2]string]int{}
+	of := func(tenant, name string) *Project {
+		n, known := index[[2]string{tenant, name}]
+		if !known {
+			n, index[[2]string{tenant, name}] = len(projects), len(projects)
+			projects = append(projects, Project{Name: name, Tenant: tenant, Services: []api.Service{}, Jobs: []api.Job{}, Volumes: []api.Volume{}})
+		}
+		return &projects[n]
+	}
+	slices.SortFunc(all.Services, ByName(LocalName))
+	slices.SortFunc(all.Jobs, ByName(Jobs.Name))
+	slices.SortFunc(all.Volumes, ByName(Volumes.Name))
+	for _, s := range all.Services {
+		p := of(s.Tenant, s.Project)
+		p.Services = append(p.Services, s)
+	}
+	for _, j := range all.Jobs {
+		p := of(j.Tenant, j.Project)
+		p.Jobs = append(p.Jobs, j)
+	}
+	for _, v := range all.Volumes {
+		p := of(v.Tenant, v.Project)
+		p.Volumes = append(p.Volumes, v)
+	}
+	projects = slices.DeleteFunc(projects, func(p Project) bool { return p.Name == "" })
+	for n := range projects {
+		projects[n].summarize()
+	}
+	slices.SortStableFunc(projects, ByName(func(p Project) string { return p.Name }))
+	return projects
+}
+
+// byAttention has the states of services, from the one that needs the least attention.
+var byAttention = []api.ServiceState{
+	api.ServiceEnded, api.ServiceReady, api.ServiceWaiting, api.ServiceUpdating, api.ServiceDeleting,
+	api.ServiceDegraded, api.ServiceRollingBack, api.ServicePaused, api.ServiceFailed,
+}
+
+func (p *Project) summarize() {
+	if p.State = ProjectDown; len(p.Services) == 0 {
+		return
+	}
+	worst := slices.MaxFunc(p.Services, func(a, b api.Service) int {
+		return slices.Index(byAttention, a.State) - slices.Index(byAttention, b.State)
+	})
+	if p.State = worst.State; p.settled() < len(p.Services) {
+		p.Reason = strings.TrimSuffix(fmt.Sprintf("%s is %s: %s", LocalName(worst), worst.State, worst.Reason), ": ")
+	}
+}
+
+// settled counts the services that are ready or have ended.
+func (p Project) settled() (n int) {
+	for _, s := range p.Services {
+		if s.State == api.ServiceReady || s.State == api.ServiceEnded {
+			n++
+		}
+	}
+	return n
+}
