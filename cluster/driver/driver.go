@@ -52,6 +52,8 @@ type Volume struct {
 	Place    storage.Place // already checked
 	Target   string        // where the instance finds the files
 	ReadOnly bool
+	// the file or directory in the volume that appears at Target; empty for its root
+	Subpath string `json:",omitempty"`
 }
 
 // Network is the instance's place in its tenant's subnet. The port exists before Create and before
@@ -241,6 +243,13 @@ type Executor interface {
 	// is asked to end and then killed, and Exec returns within a few seconds. An instance that does
 	// not run is cluster.ErrConflict.
 	Exec(ctx context.Context, id string, e Execution) (exitCode int, err error)
+}
+
+// ImageChecker is a driver whose images can have a health check.
+type ImageChecker interface {
+	// ImageCheck returns the check of a created instance's image, without defaults or bounds. It has
+	// no command if the image has none.
+	ImageCheck(ctx context.Context, id string) (cluster.Health, error)
 }
 
 // Consoler is a driver whose instances have a console for one user at a time.

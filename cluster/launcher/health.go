@@ -5,11 +5,13 @@ import (
 	"errors"
 	"io"
 	"sync/atomic"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/health"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // check runs the health command during one run of an instance's program.
@@ -23,8 +25,8 @@ type check struct {
 // tendCheck starts the health command when the instance becomes active, and stops it when that run
 // ends. The record keeps the status for the next launcher.
 func (o *owner) tendCheck(ctx context.Context) {
-	m, h := &o.machine, o.record.Spec.Health.WithDefaults()
-	wanted := len(h.Command) > 0 && m.state() == cluster.Active
+	m := &o.machine
+	wanted := o.record.Spec.Health.RunsCommand() && m.state() == cluster.Active
 	if c := o.check; c != nil && (!wanted || c.generation != m.generation || c.restarts != m.restarts.count) {
 		c.stop()
 		o.check, o.record.Check = nil, ""
@@ -34,19 +36,53 @@ func (o *owner) tendCheck(ctx context.Context) {
 		return
 	}
 	if o.check == nil {
-		c, seed := &check{generation: m.generation, restarts: m.restarts.count}, o.record.Check
-		c.verdict.Store(&cluster.Verdict{Status: seed})
-		ctx, c.stop = context.WithCancel(ctx)
-		o.check = c
-		command := health.Command(healthCommand{o.launcher.engines[o.record.Kind], o.id, h.Command}, h.Timeout)
-		o.launcher.group.Go(func() {
-			health.Watch(ctx, h, seed, command, func(v cluster.Verdict) {
-				c.verdict.Store(&v)
-				o.box.put(event{recheck: true})
-			})
-		})
+		o.check = o.startCheck(ctx)
 	}
 	o.record.Check = o.check.verdict.Load().Status
+}
+
+func (o *owner) startCheck(ctx context.Context) *check {
+	c, seed := &check{generation: o.machine.generation, restarts: o.machine.restarts.count}, o.record.Check
+	c.verdict.Store(&cluster.Verdict{Status: seed})
+	ctx, c.stop = context.WithCancel(ctx)
+	report := func(v cluster.Verdict) {
+		c.verdict.Store(&v)
+		o.box.put(event{recheck: true})
+	}
+	h, engine, image := *o.record.Spec.Health, o.launcher.engines[o.record.Kind], o.imageCheck.Swap(nil)
+	if h.FromImage && image != nil && len(image.Command) == 0 {
+		c.verdict.Store(&cluster.Verdict{Status: cluster.HealthPassing}) // in the report that it is active
+		return c
+	}
+	o.launcher.group.Go(func() {
+		if h.FromImage {
+			for image == nil { // an earlier launcher started it, or the engine did not answer
+				if image = imageCheck(ctx, engine.driver, o.id); image == nil && wait.Sleep(ctx, time.Second) != nil {
+					return
+				}
+			}
+			h = h.Inherit(*image)
+		}
+		if h = h.WithDefaults(); len(h.Command) == 0 {
+			report(cluster.Verdict{Status: cluster.HealthPassing})
+			return
+		}
+		health.Watch(ctx, h, seed, health.Command(healthCommand{engine, o.id, h.Command}, h.Timeout), report)
+	})
+	return c
+}
+
+// imageCheck asks a driver for the check of an instance's image; nil if it does not answer.
+func imageCheck(ctx context.Context, d driver.Driver, id string) *cluster.Health {
+	checker, able := d.(driver.ImageChecker)
+	if !able {
+		return &cluster.Health{}
+	}
+	h, err := checker.ImageCheck(ctx, id)
+	if err != nil {
+		return nil
+	}
+	return &h
 }
 
 // verdict is the result of the health command in the present run; zero if there is none.

@@ -2,6 +2,7 @@ package launcher_test
 
 import (
 	"context"
+	"io"
 	"sync/atomic"
 	"testing"
 
@@ -47,4 +48,40 @@ func TestVerdictOutlivesTheLauncherButNotTheRun(t *testing.T) {
 		r := n.states[s.Instance]
 		return r.State == cluster.Active && r.Restarts == 1 && r.Check.Status == ""
 	})
+}
+
+// withImageCheck is a driver whose image has a check, which fails.
+type withImageCheck struct{ *simulate.Driver }
+
+func (withImageCheck) ImageCheck(context.Context, string) (cluster.Health, error) {
+	return cluster.Health{Command: []string{"check"}}, nil
+}
+
+func (withImageCheck) Exec(_ context.Context, _ string, e driver.Execution) (int, error) {
+	_, err := io.WriteString(e.Stdout, "ran "+e.Command[0])
+	return 1, err
+}
+
+func TestCheckFromImage(t *testing.T) {
+	n := newWorld(t).node()
+	engine := simulate.NewEngine(simulate.Config{})
+	n.drivers = []driver.Driver{simulate.New(engine)}
+	n.run()
+	s := newStart(1)
+	s.Spec.Health = &cluster.Health{FromImage: true}
+	n.send(ssntp.Start, n.id.String(), s)
+	var first cluster.HealthStatus
+	n.eventually("it is active", func() bool {
+		first = n.states[s.Instance].Check.Status
+		return n.states[s.Instance].State == cluster.Active
+	})
+	if first != cluster.HealthPassing {
+		t.Errorf("without a check in its image, it became active with the status %q", first)
+	}
+
+	n.stop()
+	n.drivers = []driver.Driver{withImageCheck{simulate.New(engine)}}
+	n.run()
+	engine.Interrupt()
+	n.eventually("the next run gets the image's check", func() bool { return n.states[s.Instance].Check.Output == "ran check" })
 }

@@ -160,6 +160,9 @@ func (j *job) start(ctx context.Context) error {
 		return err
 	}
 	j.progress(string(start), "")
+	if h := j.record.Spec.Health; h != nil && h.FromImage {
+		j.owner.imageCheck.Store(imageCheck(ctx, j.driver, j.record.ID))
+	}
 	return j.driver.Start(ctx, j.record.ID)
 }
 

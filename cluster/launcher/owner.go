@@ -42,6 +42,8 @@ type owner struct {
 
 	atPidsLimit atomic.Bool // by the last sample
 	check       *check      // of the present run; nil without one
+	// the image's check, from the start operation to the check of that run
+	imageCheck atomic.Pointer[cluster.Health]
 
 	reported payload.InstanceReport // guarded by launcher.mu
 	heard    bool                   // as in the record; guarded by launcher.mu

@@ -93,17 +93,30 @@ func HealthCheck(check *cluster.Health) string {
 	h := check.WithDefaults()
 	text := fmt.Sprintf("TCP port %d", h.Port)
 	switch {
+	case h.FromImage:
+		h, text = *check, "the image's HEALTHCHECK" // the defaults are the image's
 	case len(h.Command) > 0:
 		text = Quoted(h.Command)
 	case h.Path != "":
 		text = fmt.Sprintf("GET %s on port %d", h.Path, h.Port)
 	}
-	text += fmt.Sprintf("; interval %s, timeout %s, retries %d", h.Interval, h.Timeout, h.Retries)
-	if h.StartPeriod != 0 {
-		text += ", start period " + h.StartPeriod.String()
+	var settings []string
+	for _, setting := range []struct {
+		set  bool
+		text string
+	}{
+		{h.Interval != 0, "interval " + h.Interval.String()},
+		{h.Timeout != 0, "timeout " + h.Timeout.String()},
+		{h.Retries != 0, fmt.Sprint("retries ", h.Retries)},
+		{h.StartPeriod != 0, "start period " + h.StartPeriod.String()},
+		{h.NoRestart, "no restart"},
+	} {
+		if setting.set {
+			settings = append(settings, setting.text)
+		}
 	}
-	if h.NoRestart {
-		text += ", no restart"
+	if len(settings) > 0 {
+		text += "; " + strings.Join(settings, ", ")
 	}
 	return text
 }

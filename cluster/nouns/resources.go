@@ -41,7 +41,8 @@ var Workloads = Noun[api.Workload]{
 	Name:    func(w api.Workload) string { return w.Name },
 	Columns: "name, kind, visibility, image, vcpus, memory, id, description",
 	Details: "id, name, description, tenant, visibility, kind, image, pull, entrypoint, command, user, directory, environment, files, secrets, vcpus, memory, shm, disk, pids, " +
-		"node, hostname, node labels, ports, together, spread, placement, privileged, new privileges, capabilities, drain, restart, on exit, stop grace, stop signal, health, init, ipv4 only, created",
+		"node, hostname, node labels, ports, together, spread, placement, privileged, new privileges, capabilities, drain, restart, on exit, stop grace, stop signal, health, init, ipv4 only, " +
+		"container hostname, read only, tmpfs, ulimits, sysctls, groups, hosts, created",
 	Values: map[string]func(api.Workload) string{
 		"entrypoint":   func(w api.Workload) string { return unlessRedacted(w, Quoted(w.Entrypoint)) },
 		"command":      func(w api.Workload) string { return unlessRedacted(w, Quoted(w.Command)) },
@@ -61,6 +62,12 @@ var Workloads = Noun[api.Workload]{
 		"spread":       func(w api.Workload) string { return w.Requirements.Spread },
 		"placement":    func(w api.Workload) string { return string(w.Requirements.Placement) },
 		"ports":        func(w api.Workload) string { return PortSpecs(w.Ports) },
+
+		"container hostname": func(w api.Workload) string { return w.Hostname },
+		"read only":          readOnlyRoot,
+		"tmpfs":              tmpfsMounts,
+		"ulimits":            ulimits,
+		"hosts":              hostEntries,
 	},
 	List:   (*client.Client).Workloads,
 	Get:    (*client.Client).Workload,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
@@ -53,6 +54,11 @@ func (d *Driver) giveFiles(ctx context.Context, instance driver.Instance) error 
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
+	release, err := stageSubpaths(instance.ID, found)
+	if err != nil {
+		return err
+	}
+	defer release()
 	owner, err := d.userOf(ctx, found)
 	if err != nil {
 		return cmp.Or(misplacedConfiguration(err), err)
@@ -68,6 +74,9 @@ func misplacedConfiguration(err error) error {
 	found := badMount.FindStringSubmatch(err.Error())
 	if found == nil {
 		return nil
+	}
+	if strings.Contains(err.Error(), "read-only file system") {
+		return notInReadOnlyVolume(found[1])
 	}
 	return fmt.Errorf("%w: a file cannot be put at %s: the image has a directory there, or a file or a link into /proc on the way; choose another target", cluster.ErrInvalid, found[1])
 }

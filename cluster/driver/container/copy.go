@@ -9,11 +9,11 @@ import (
 	"io"
 	"os"
 	"path"
-	"slices"
 	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
@@ -28,10 +28,12 @@ var _ driver.Copier = (*Driver)(nil)
 
 // CopyOut implements driver.Copier.
 func (d *Driver) CopyOut(ctx context.Context, id string, c driver.Copy, archive io.Writer) error {
-	found, err := d.toCopy(ctx, id)
+	found, release, err := d.toCopy(ctx, id)
 	if err != nil {
 		return err
 	}
+	defer release()
+	checkVisible := d.visibility(ctx, found)
 	source := path.Clean(c.Path)
 	if c.FollowLink || filecopy.WantsDirectory(c.Path) {
 		var directory bool
@@ -42,7 +44,7 @@ func (d *Driver) CopyOut(ctx context.Context, id string, c driver.Copy, archive 
 			return fmt.Errorf("%w: the source %q is not a directory", cluster.ErrInvalid, c.Path)
 		}
 	}
-	if err := checkVisible(found, source); err != nil {
+	if err := checkVisible(source); err != nil {
 		return err
 	}
 	file, err := d.spools.spool(c, func(w io.Writer) error {
@@ -70,10 +72,12 @@ func (d *Driver) CopyOut(ctx context.Context, id string, c driver.Copy, archive 
 
 // CopyIn implements driver.Copier.
 func (d *Driver) CopyIn(ctx context.Context, id string, c driver.Copy, archive io.Reader) error {
-	found, err := d.toCopy(ctx, id)
+	found, release, err := d.toCopy(ctx, id)
 	if err != nil {
 		return err
 	}
+	defer release()
+	checkVisible := d.visibility(ctx, found)
 	user, err := d.userOf(ctx, found)
 	if err != nil {
 		return err
@@ -87,13 +91,13 @@ func (d *Driver) CopyIn(ctx context.Context, id string, c driver.Copy, archive i
 	if err != nil {
 		return err
 	}
-	if err := checkVisible(found, directory); err != nil {
+	if err := checkVisible(directory); err != nil {
 		return err
 	}
 	added := "" // the last new directory; nothing below it exists
 	file, err := d.spools.spool(c, func(w io.Writer) error {
 		return entries.Rewrite(w, func(h *tar.Header) (keep bool, err error) {
-			if err := checkVisible(found, path.Dir(path.Join(directory, h.Name))); err != nil {
+			if err := checkVisible(path.Dir(path.Join(directory, h.Name))); err != nil {
 				return false, err
 			}
 			h.Uid, h.Gid = user.UID, user.GID
@@ -117,27 +121,55 @@ func (d *Driver) CopyIn(ctx context.Context, id string, c driver.Copy, archive i
 	return pathError(c.Path, d.engine.CopyToContainer(finishing, found.ID, directory, file, container.CopyToContainerOptions{}))
 }
 
-// checkVisible refuses a path in a file system that only the running container has. The engine
-// would use the directory that is hidden beneath it.
-func checkVisible(found container.InspectResponse, name string) error {
-	under := func(directory string) bool { return strings.HasPrefix(name+"/", directory+"/") }
-	mounted := slices.ContainsFunc(found.Mounts, func(m container.MountPoint) bool { return under(m.Destination) })
-	if !mounted && slices.ContainsFunc([]string{"/dev", "/proc", "/sys"}, under) {
-		return fmt.Errorf("%w: %q is in a file system in memory, which `ciao cp` cannot reach in a container; use `ciao exec` with cat or tar", cluster.ErrInvalid, name)
+// visibility returns a check that refuses a path in a file system that only the running container
+// has. The engine would use the directory that is hidden beneath it.
+func (d *Driver) visibility(ctx context.Context, found container.InspectResponse) func(name string) error {
+	links := d.linksIn(found.ID)
+	resolve := func(name string) string {
+		if len(found.HostConfig.Tmpfs) == 0 {
+			return name
+		}
+		return links.resolve(ctx, absolute(name))
 	}
-	return nil
+	return func(name string) error {
+		// depth is the length of a mount's target if name is in it, so the innermost has the greatest.
+		depth := func(target string) int {
+			if target = resolve(target); strings.HasPrefix(resolve(name)+"/", target+"/") {
+				return len(target)
+			}
+			return 0
+		}
+		inMemory, mounted := max(depth("/dev"), depth("/proc"), depth("/sys")), 0
+		for target := range found.HostConfig.Tmpfs {
+			inMemory = max(inMemory, depth(target))
+		}
+		for _, m := range found.Mounts {
+			if m.Type != mount.TypeTmpfs {
+				mounted = max(mounted, depth(absolute(m.Destination)))
+			}
+		}
+		if inMemory > mounted {
+			return fmt.Errorf("%w: %q is in a file system in memory, which `ciao cp` cannot reach in a container; use `ciao exec` with cat or tar", cluster.ErrInvalid, name)
+		}
+		return classify("copy files", links.err)
+	}
 }
 
-func (d *Driver) toCopy(ctx context.Context, id string) (found container.InspectResponse, err error) {
+// toCopy finds the container, and stages its subpaths until release is called.
+func (d *Driver) toCopy(ctx context.Context, id string) (found container.InspectResponse, release func(), err error) {
 	if err := d.ready(ctx); err != nil {
-		return found, err
+		return found, nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	if found, err = d.engine.ContainerInspect(ctx, d.name(id)); cerrdefs.IsNotFound(err) {
-		return found, fmt.Errorf("%w: the node does not have the instance's container; start the instance first", cluster.ErrNotFound)
+	switch found, err = d.engine.ContainerInspect(ctx, d.name(id)); {
+	case cerrdefs.IsNotFound(err):
+		return found, nil, fmt.Errorf("%w: the node does not have the instance's container; start the instance first", cluster.ErrNotFound)
+	case err != nil:
+		return found, nil, classify("copy files", err)
 	}
-	return found, classify("copy files", err)
+	release, err = stageSubpaths(id, found)
+	return found, release, err
 }
 
 // look is a filecopy.Look in a container.

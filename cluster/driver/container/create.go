@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/subpath"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -66,29 +68,39 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 
 // make has the engine create the instance's container.
 func (d *Driver) make(ctx context.Context, instance driver.Instance, from source, on string, progress func(step, message string)) error {
-	reference, mounts, err := d.prepare(ctx, instance, from, progress)
+	limits, err := ulimits(instance.Spec.Ulimits, nodeCeiling)
 	if err != nil {
 		return err
 	}
-	if reference != from.reference || from.isKept {
+	ready, err := d.prepare(ctx, instance, from, progress)
+	if err != nil {
+		return err
+	}
+	if ready.reference != from.reference || from.isKept {
 		if err := d.dropSuperseded(ctx, instance.ID); err != nil {
 			return err
 		}
 	}
-	if len(mounts) > 0 || from.isKept {
+	if len(ready.mounts) > 0 || from.isKept {
 		progress("create", "making the container")
 	}
 	host := hostConfig(instance, on)
-	host.Mounts = append(mounts, configurationMounts(instance)...)
+	host.Mounts = append(ready.mounts, configurationMounts(instance)...)
+	host.Tmpfs, host.Ulimits = tmpfsOptions(ready.tmpfs, instance.Spec.Requirements), limits
+	release, err := subpath.Stage(instance.ID, instance.Volumes)
+	if err != nil {
+		return err
+	}
+	defer release()
 	networks := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{on: endpoint(instance, "")}}
-	return d.request(ctx, instance.ID, d.engineConfig(instance, reference), host, networks)
+	return d.request(ctx, instance.ID, d.engineConfig(instance, ready.reference), host, networks)
 }
 
 // request sends a create to the engine.
 func (d *Driver) request(ctx context.Context, id string, config *container.Config, host *container.HostConfig, networks *network.NetworkingConfig) error {
 	return d.complete(ctx, id, d.gate, slowCall, func(ctx context.Context) error {
 		_, err := d.engine.ContainerCreate(ctx, config, host, networks, nil, d.name(id))
-		return err
+		return cmp.Or(unusableDirectory(err), err)
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
+	"github.com/ciaocloud/ciao/cluster/driver/subpath"
 )
 
 var (
@@ -73,6 +74,9 @@ func New(config Config) (*Driver, error) {
 	d.config.Parallel = cmp.Or(config.Parallel, DefaultParallel)
 	d.gate = make(gate, d.config.Parallel)
 	d.copies = make(gate, max(1, d.config.Parallel/2))
+	if err := subpath.Collect(); err != nil {
+		d.log.Warn("cannot remove the subpath mounts of a killed launcher", "error", err)
+	}
 	d.life, d.end = context.WithCancel(context.Background())
 	return d, nil
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path"
 	"slices"
 	"strings"
 	"syscall"
@@ -21,6 +22,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/prefill"
+	"github.com/ciaocloud/ciao/cluster/driver/subpath"
 )
 
 // filledIn returns the fingerprints of a container's writable volumes. They were filled before it
@@ -35,7 +37,7 @@ func filledIn(found container.InspectResponse) (filled []string) {
 }
 
 // emptyVolumes are the instance's writable volumes without any content, except those that were
-// filled for its previous container.
+// filled for its previous container, and those with a subpath.
 func emptyVolumes(instance driver.Instance, filled []string) (volumes []driver.Volume, err error) {
 	for _, v := range instance.Volumes {
 		empty, err := prefill.Empty(v.Place.Directory)
@@ -43,7 +45,7 @@ func emptyVolumes(instance driver.Instance, filled []string) (volumes []driver.V
 			return nil, fmt.Errorf("volume %s: %w: %w", v.Name, cluster.ErrUnavailable, err)
 		}
 		had := slices.Contains(filled, fingerprint(mount.Mount{Source: v.Place.Directory, Target: v.Target}))
-		if empty && !v.ReadOnly && !had {
+		if empty && !v.ReadOnly && !had && v.Subpath == "" {
 			volumes = append(volumes, v)
 		}
 	}
@@ -52,7 +54,7 @@ func emptyVolumes(instance driver.Instance, filled []string) (volumes []driver.V
 
 // fill copies into empty volumes what they are about to cover, so that a new volume hides no file,
 // and lets the container's user write there. The engine does that only for its own volumes.
-func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, volumes []driver.Volume, mounts mountPlan, progress func(step, message string)) error {
+func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, instance driver.Instance, volumes []driver.Volume, mounts mountPlan, progress func(step, message string)) error {
 	if len(volumes) == 0 {
 		return nil
 	}
@@ -67,7 +69,7 @@ func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, volu
 	for _, v := range volumes {
 		progress("volume", "filling volume "+v.Name)
 		err := prefill.Fill(v.Place.Directory, as, func(into string) (bool, error) {
-			if found, err := copyFromOuter(ctx, mounts, v.Target, into); found {
+			if found, err := copyFromOuter(ctx, instance, mounts, v.Target, into); found {
 				return true, err
 			}
 			return d.extract(ctx, probe.ID, v.Target, into)
@@ -81,10 +83,16 @@ func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, volu
 
 // copyFromOuter copies what an outer attached volume has at a target, if it has anything. It
 // follows no link out of that volume.
-func copyFromOuter(ctx context.Context, mounts mountPlan, target, into string) (found bool, err error) {
+func copyFromOuter(ctx context.Context, instance driver.Instance, mounts mountPlan, target, into string) (found bool, err error) {
 	outer, inside := mounts.beneath(target)
 	if outer.Type != mount.TypeBind {
 		return false, nil
+	}
+	for _, v := range instance.Volumes {
+		if subpath.Source(instance.ID, v) == outer.Source {
+			outer.Source, inside = v.Place.Directory, path.Join(v.Subpath, inside)
+			break
+		}
 	}
 	root, err := os.OpenRoot(outer.Source)
 	if err != nil {

@@ -99,17 +99,29 @@ func (d *Driver) keep(ctx context.Context, instance driver.Instance, found conta
 	if err != nil {
 		return err
 	}
+	return d.save(ctx, instance, found, keptRecord{
+		Image:   d.reference(instance),
+		Volumes: ownVolumes(found, earlier.kept.Volumes),
+		Filled:  filledIn(found),
+	}, nil)
+}
+
+// save makes a container the instance's kept image, without the unwanted VOLUME paths.
+func (d *Driver) save(ctx context.Context, instance driver.Instance, found container.InspectResponse, record keptRecord, unwanted []string) error {
 	parent, err := d.inspectImage(ctx, found.Image)
 	if err != nil && !cerrdefs.IsNotFound(err) {
 		return err
 	}
-	config := keptConfig(found, keptRecord{
-		Image:   d.reference(instance),
-		Volumes: ownVolumes(found, earlier.kept.Volumes),
-		Filled:  filledIn(found),
-	})
+	config := keptConfig(found, record)
+	if parent.Config != nil { // for ImageCheck; the container has neither
+		config.Healthcheck, config.Shell = parent.Config.Healthcheck, parent.Config.Shell
+	}
+	config.Volumes = maps.Clone(config.Volumes)
+	for _, name := range unwanted {
+		delete(config.Volumes, name)
+	}
 	// containerd's store lets an operator remove a container's image; a commit needs it.
-	if err != nil || len(parent.RootFS.Layers) >= maxLayers {
+	if err != nil || len(parent.RootFS.Layers) >= maxLayers || len(unwanted) > 0 {
 		return d.flatten(ctx, instance, found, config)
 	}
 	return d.complete(ctx, instance.ID, d.copies, loadCall, func(ctx context.Context) error {

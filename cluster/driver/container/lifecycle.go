@@ -54,6 +54,17 @@ func (d *Driver) start(ctx context.Context, id string) error {
 	defer leave()
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
+	found, known, err := d.inspect(ctx, id)
+	if err != nil {
+		return err
+	}
+	if known && !found.State.Running {
+		release, err := stageSubpaths(id, found)
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
 	d.listen(ctx, id)
 	begun := time.Now()
 	err = d.engine.ContainerStart(ctx, d.name(id), container.StartOptions{})

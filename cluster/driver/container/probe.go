@@ -5,14 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
+	"slices"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/subpath"
 )
 
 // The engine gives access to an image's files only through a container. A probe is such a
@@ -23,20 +25,36 @@ func isProbe(found container.InspectResponse) bool {
 	return found.Config.Labels[LabelGeneration] == "0" && found.HostConfig.NetworkMode.IsNone()
 }
 
-// prepare fills the instance's empty volumes, and returns the image and the mounts of its new
-// container.
-func (d *Driver) prepare(ctx context.Context, instance driver.Instance, from source, progress func(step, message string)) (reference string, mounts []mount.Mount, err error) {
-	attached := binds(instance)
+// prepared is what a new container is made of.
+type prepared struct {
+	reference string // of its image
+	mounts    []mount.Mount
+	tmpfs     []cluster.Tmpfs
+}
+
+// prepare fills the instance's empty volumes and creates its missing subpaths and mount points. It
+// makes a probe only if something depends on the image's files.
+func (d *Driver) prepare(ctx context.Context, instance driver.Instance, from source, progress func(step, message string)) (ready prepared, err error) {
+	attached, configuration := binds(instance), configurationMounts(instance)
+	ready = prepared{from.reference, attached, instance.Spec.Tmpfs}
 	empty, err := emptyVolumes(instance, from.kept.Filled)
 	if err != nil {
-		return "", nil, err
+		return ready, err
 	}
-	if len(empty) == 0 && len(from.kept.Volumes) == 0 && (len(attached) == 0 || len(from.declared) == 0) {
-		return from.reference, attached, nil
+	needsMountPoints := false
+	if len(ready.tmpfs) > 0 {
+		if needsMountPoints, err = d.ignoresTmpfsMode(ctx); err != nil {
+			return ready, err
+		}
+	}
+	needsSubpaths := slices.ContainsFunc(instance.Volumes, subpath.Missing)
+	if len(empty) == 0 && len(from.kept.Volumes) == 0 && (len(attached) == 0 || len(from.declared) == 0) &&
+		!needsMountPoints && !needsSubpaths && !mayHide(ready.tmpfs, slices.Concat(attached, configuration)) {
+		return ready, nil
 	}
 	probe, err := d.makeProbe(ctx, instance, from)
 	if err != nil {
-		return "", nil, err
+		return ready, err
 	}
 	copying := false
 	defer func() {
@@ -48,39 +66,51 @@ func (d *Driver) prepare(ctx context.Context, instance driver.Instance, from sou
 		// Volumes that were mounted by name stay.
 		err = errors.Join(err, d.remove(context.WithoutCancel(ctx), instance.ID, probe.ID, false, withVolumes))
 	}()
-	links := links{
-		driver:      d,
-		container:   probe.ID,
-		known:       map[string]string{"/": "/"},
-		directories: map[string]bool{"/": true},
-	}
+	links := d.linksIn(probe.ID)
 	plan := mountPlan{attached, from, func(name string) string { return links.resolve(ctx, name) }}
-	mounts, unwanted := plan.mounts(), plan.unwanted()
-	for _, m := range mounts { // so that fill never acts on a failed look-up
+	ready.mounts = plan.mounts()
+	ready.tmpfs = arrangeTmpfs(ready.tmpfs, slices.Concat(ready.mounts, configuration), plan)
+	unwanted := plan.unwanted()
+	for _, m := range ready.mounts { // so that fill never acts on a failed look-up
 		plan.resolve(m.Target)
 	}
 	if links.err != nil {
-		return "", nil, links.err
+		return ready, links.err
 	}
-	if err := d.fill(ctx, probe, empty, plan, progress); err != nil || len(unwanted) == 0 {
-		return from.reference, mounts, err
+	if err := d.fill(ctx, probe, instance, empty, plan, progress); err != nil {
+		return ready, err
 	}
-	progress("volume", "copying the image without its VOLUME "+absolute(unwanted[0]))
-	config := keptConfig(probe, keptRecord{Image: d.reference(instance), Volumes: from.kept.Volumes, Filled: from.kept.Filled})
-	config.Volumes = maps.Clone(config.Volumes)
-	for _, name := range unwanted {
-		delete(config.Volumes, name)
+	if needsSubpaths { // after the fill, which needs empty volumes
+		as, err := d.userOf(ctx, probe)
+		if err == nil {
+			err = subpath.Make(instance.Volumes, as.UID, as.GID)
+		}
+		if err != nil {
+			return ready, err
+		}
 	}
-	copying = true
-	if err := d.flatten(ctx, instance, probe, config); err != nil {
-		return "", nil, err
+	changed := false
+	if needsMountPoints {
+		changed, err = d.makeMountPoints(ctx, probe.ID, ready.tmpfs, plan)
 	}
-	return d.keptImage(instance.ID), mounts, d.syncEngine(ctx)
+	if err != nil || !changed && len(unwanted) == 0 {
+		return ready, err
+	}
+	if len(unwanted) > 0 {
+		progress("volume", "copying the image without its VOLUME "+absolute(unwanted[0]))
+	}
+	copying, ready.reference = true, d.keptImage(instance.ID)
+	record := keptRecord{Image: d.reference(instance), Volumes: from.kept.Volumes, Filled: from.kept.Filled}
+	if err := d.save(ctx, instance, probe, record, unwanted); err != nil {
+		return ready, err
+	}
+	return ready, d.syncEngine(ctx)
 }
 
 func (d *Driver) makeProbe(ctx context.Context, instance driver.Instance, from source) (container.InspectResponse, error) {
 	instance.Generation = 0
-	host := &container.HostConfig{NetworkMode: "none"}
+	// A tmpfs keeps the engine from mounting a VOLUME of the image at its mount point.
+	host := &container.HostConfig{NetworkMode: "none", Tmpfs: tmpfsOptions(instance.Spec.Tmpfs, instance.Spec.Requirements)}
 	for _, own := range from.kept.Volumes {
 		host.Mounts = append(host.Mounts, own.mount())
 	}
@@ -97,6 +127,10 @@ type links struct {
 	known       map[string]string
 	directories map[string]bool // resolved paths that may have entries
 	err         error
+}
+
+func (d *Driver) linksIn(containerID string) *links {
+	return &links{driver: d, container: containerID, known: map[string]string{"/": "/"}, directories: map[string]bool{"/": true}}
 }
 
 // resolve takes a clean absolute path, which need not exist.

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
@@ -10,8 +11,11 @@ import (
 
 // Messages of the engine and of runc about starts that can never succeed.
 var (
-	noUser      = regexp.MustCompile(`unable to find (?:user|group) (.*?): no matching entries`)
-	noDirectory = regexp.MustCompile(`error mounting ".*" to rootfs at (".*?").*(read-only file system|not a directory)`)
+	noUser       = regexp.MustCompile(`[Uu]nable to find (?:user|group) ([^\s:]*)`)
+	noDirectory  = regexp.MustCompile(`error mounting ".*" to rootfs at (".*?").*(read-only file system|not a directory)`)
+	badDirectory = regexp.MustCompile(`Cannot mkdir: .* is not a directory|chdir to cwd|container init: mkdir /.*: (?:read-only file system|not a directory)`)
+	badSysctl    = regexp.MustCompile(`/proc/sys/([a-z0-9_/]+): (invalid argument|numerical result out of range|no such file or directory)`)
+	badUlimit    = regexp.MustCompile(`error setting rlimit.*(?:operation not permitted|invalid argument)`)
 )
 
 // explainStart rewords a start's error that only the user can correct; nil for any other result.
@@ -22,21 +26,44 @@ func explainStart(err error) error {
 	if found := noUser.FindStringSubmatch(err.Error()); found != nil {
 		return unknownUser(found[1])
 	}
-	if refusal := misplacedConfiguration(err); refusal != nil {
+	if refusal := cmp.Or(misplacedConfiguration(err), unusableDirectory(err), refusedByKernel(err)); refusal != nil {
 		return refusal
 	}
 	switch found := noDirectory.FindStringSubmatch(err.Error()); {
 	case found == nil:
 		return missingProgram(err)
 	case found[2] == "not a directory":
-		return fmt.Errorf("%w: the target %s of a volume is a file, or is below a file; choose another target", cluster.ErrInvalid, found[1])
+		return fmt.Errorf("%w: the target %s of a volume is a file, or is below a file, or is a directory while its subpath is a file; choose another target", cluster.ErrInvalid, found[1])
 	default:
-		return fmt.Errorf("%w: the target %s is inside a read-only volume that has no such directory; create it there, or choose another target", cluster.ErrInvalid, found[1])
+		return notInReadOnlyVolume(found[1])
 	}
 }
 
+func notInReadOnlyVolume(quotedTarget string) error {
+	return fmt.Errorf("%w: the target %s is inside a read-only volume that has no such file or directory to mount it on; create it there, or choose another target", cluster.ErrInvalid, quotedTarget)
+}
+
+// unusableDirectory rewords an error about the working directory; nil for any other result.
+func unusableDirectory(err error) error {
+	if err == nil || !badDirectory.MatchString(err.Error()) {
+		return nil
+	}
+	return fmt.Errorf("%w: its working directory is a file, is closed to its user, or is missing in a read-only volume; correct the workload's directory", cluster.ErrInvalid)
+}
+
+// refusedByKernel rewords an error about a sysctl or a ulimit; nil for any other.
+func refusedByKernel(err error) error {
+	if found := badSysctl.FindStringSubmatch(err.Error()); found != nil {
+		return fmt.Errorf("%w: the node's kernel refuses the sysctl %s (%s); correct its value, or remove it", cluster.ErrInvalid, strings.ReplaceAll(found[1], "/", "."), found[2])
+	}
+	if badUlimit.MatchString(err.Error()) {
+		return fmt.Errorf("%w: one of its ulimits is above what the node's Docker Engine may set; lower it, or ask an operator to raise the engine's limits", cluster.ErrInvalid)
+	}
+	return nil
+}
+
 func unknownUser(name string) error {
-	return fmt.Errorf("%w: its image has no user or group %.64q; use a name from the image's /etc/passwd, or UID:GID", cluster.ErrInvalid, name)
+	return fmt.Errorf("%w: its image has no user or group %.64q; use a name from the image's /etc/passwd or /etc/group, or a number", cluster.ErrInvalid, name)
 }
 
 // notThere is runc's complaint about a container's program, at the end of the engine's long one.

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net/netip"
@@ -8,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
@@ -55,7 +57,7 @@ func check(instance driver.Instance) error {
 		return fmt.Errorf("container of instance %s: %w", instance.ID, err)
 	}
 	if instance.Spec.NeedsPrivilege() && !instance.Privileged {
-		return fmt.Errorf("instance %s: the tenant is not allowed to run privileged containers, or to add capabilities beyond the default set; an operator can allow it: %w", instance.Name, cluster.ErrPermission)
+		return fmt.Errorf("instance %s: the tenant is not allowed to run privileged containers, to add capabilities beyond the default set, or to raise ulimits that affect other instances; an operator can allow it: %w", instance.Name, cluster.ErrPermission)
 	}
 	return nil
 }
@@ -65,9 +67,10 @@ func check(instance driver.Instance) error {
 func (d *Driver) engineConfig(instance driver.Instance, from string) *container.Config {
 	spec := instance.Spec
 	grace := seconds(time.Duration(spec.StopGrace))
-	return &container.Config{
-		Hostname:    instance.Name,
+	config := &container.Config{
+		Hostname:    cmp.Or(spec.Hostname, instance.Name),
 		Domainname:  instance.Network.Domain,
+		WorkingDir:  spec.Directory,
 		Image:       from,
 		Entrypoint:  spec.Entrypoint,
 		Cmd:         spec.Command,
@@ -85,6 +88,13 @@ func (d *Driver) engineConfig(instance driver.Instance, from string) *container.
 			LabelSubnet:     instance.Network.Subnet,
 		},
 	}
+	if strings.Contains(spec.Hostname, ".") { // it is fully qualified
+		config.Domainname = ""
+	}
+	if label := subpathsLabel(instance); label != "" {
+		config.Labels[labelSubpaths] = label
+	}
+	return config
 }
 
 // hostConfig is what the container may use of the node. By default it has the engine's usual
@@ -94,11 +104,14 @@ func hostConfig(instance driver.Instance, networkID string) *container.HostConfi
 	// An overcommitted node may promise more CPUs than it has, but the engine refuses such a limit.
 	cpu := min(spec.Requirements.Most().VCPUs, cluster.CPU(runtime.NumCPU())*cluster.VCPU)
 	host := &container.HostConfig{
-		NetworkMode: container.NetworkMode(networkID),
-		Privileged:  spec.Privileged,
-		SecurityOpt: []string{"no-new-privileges"},
-		LogConfig:   logConfig(spec),
-		ShmSize:     spec.ShmBytes(),
+		NetworkMode:    container.NetworkMode(networkID),
+		Privileged:     spec.Privileged,
+		SecurityOpt:    []string{"no-new-privileges"},
+		LogConfig:      logConfig(spec),
+		ShmSize:        spec.ShmBytes(),
+		ReadonlyRootfs: spec.ReadOnly,
+		Sysctls:        spec.Sysctls,
+		GroupAdd:       spec.Groups,
 		Resources: container.Resources{
 			Memory:     memory,
 			MemorySwap: memory, // memory and swap together, so there is no swap
@@ -114,6 +127,9 @@ func hostConfig(instance driver.Instance, networkID string) *container.HostConfi
 	}
 	if spec.Capabilities != nil {
 		host.CapAdd, host.CapDrop = spec.Capabilities.Add, spec.Capabilities.Drop
+	}
+	for _, entry := range spec.Hosts {
+		host.ExtraHosts = append(host.ExtraHosts, entry.Name+":"+entry.Address)
 	}
 	if spec.Init { // otherwise the engine's default applies
 		host.Init = &spec.Init

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/subpath"
 )
 
 // Stores implements driver.Storer. A container finds a volume's files in a directory.
@@ -126,7 +127,7 @@ func binds(instance driver.Instance) (all []mount.Mount) {
 	for _, v := range instance.Volumes {
 		all = append(all, mount.Mount{
 			Type:        mount.TypeBind,
-			Source:      v.Place.Directory,
+			Source:      subpath.Source(instance.ID, v),
 			Target:      v.Target,
 			ReadOnly:    v.ReadOnly,
 			BindOptions: &mount.BindOptions{Propagation: mount.PropagationRPrivate},

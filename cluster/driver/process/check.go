@@ -16,6 +16,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/subpath"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -43,13 +44,31 @@ func (d *Driver) prepare(ctx context.Context, c carrier, instance driver.Instanc
 	}
 	if err == nil {
 		// A volume that is about to be filled will have the files that it covers.
-		err = described.identify(v.with(slices.DeleteFunc(slices.Clone(instance.Volumes), unfilled)).with(accountFiles(configuration)))
-	}
-	if err == nil && spec.Image == "" {
-		err = d.furnish(v, described)
+		present := slices.DeleteFunc(slices.Clone(instance.Volumes), func(v driver.Volume) bool { return unfilled(v) || subpath.Missing(v) })
+		err = subpath.With(c.ID, present, func() error {
+			return described.identify(v.with(sources(c.ID, present)).with(accountFiles(configuration)))
+		})
 	}
 	if err == nil {
-		v, err = arrangeVolumes(ctx, v, described, unfilled)
+		err = subpath.Make(instance.Volumes, int(described.UID), int(described.GID))
+	}
+	if err == nil {
+		err = subpath.With(c.ID, instance.Volumes, func() error { return d.arrange(ctx, v, &described, configuration, unfilled) })
+	}
+	if err != nil {
+		return described, fmt.Errorf("instance %s: %w", instance.Name, err)
+	}
+	return described, statefile.WriteJSON(c.File("carrier.json"), described, false)
+}
+
+// arrange resolves the targets of all mounts, and checks the command in the resulting view.
+func (d *Driver) arrange(ctx context.Context, v view, described *description, configuration []driver.Volume, unfilled func(driver.Volume) bool) (err error) {
+	spec := described.Spec
+	if spec.Image == "" {
+		err = d.furnish(v, *described)
+	}
+	if err == nil {
+		v, err = arrangeVolumes(ctx, v, *described, unfilled)
 		described.Mounted = v.volumes
 	}
 	if err == nil {
@@ -62,10 +81,7 @@ func (d *Driver) prepare(ctx context.Context, c carrier, instance driver.Instanc
 	if err == nil {
 		err = v.command(spec.Command[0], spec.Directory, cmp.Or(spec.Environment["PATH"], searchPath))
 	}
-	if err != nil {
-		return described, fmt.Errorf("instance %s: %w", instance.Name, err)
-	}
-	return described, statefile.WriteJSON(c.File("carrier.json"), described, false)
+	return err
 }
 
 // identify looks up the user in the process's own /etc/passwd and /etc/group.

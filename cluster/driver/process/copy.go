@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/subpath"
 	"github.com/ciaocloud/ciao/cluster/filecopy"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
@@ -42,6 +43,13 @@ func (d *Driver) asProcess(id string, do func() error) error {
 	}
 	if err != nil {
 		return driver.Classify(err)
+	}
+	if running, _ := c.Running(); !running { // enterRoot reports the error
+		release, err := subpath.Stage(id, described.Volumes)
+		if err != nil {
+			return err
+		}
+		defer release()
 	}
 	netns.OnThreadOfItsOwn(func() {
 		if err = c.enterRoot(described, netns.Path(d.Group(id))); err == nil {

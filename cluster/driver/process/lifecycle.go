@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
+	"github.com/ciaocloud/ciao/cluster/driver/subpath"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
 
@@ -114,7 +115,7 @@ func (d *Driver) start(ctx context.Context, c carrier) error {
 			return err
 		}
 	}
-	if err := d.launch(ctx, c, described, turn); err != nil {
+	if err := subpath.With(c.ID, described.Volumes, func() error { return d.launch(ctx, c, described, turn) }); err != nil {
 		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.Scaled(killWait))
 		defer cancel()
 		if failed := errors.Join(turn.Close(), d.undo(limited, c)); failed != nil {

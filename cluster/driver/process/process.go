@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/shim"
+	"github.com/ciaocloud/ciao/cluster/driver/subpath"
 )
 
 // Config configures the driver. Instances and Mark are required.
@@ -61,6 +62,9 @@ func New(config Config) (*Driver, error) {
 		Instances: config.Instances, Part: "process", Mark: config.Mark, Noun: "instance", Timed: true,
 		TimeScale: cmp.Or(config.TimeScale, 1), Logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
 	}}
+	if err := subpath.Collect(); err != nil {
+		d.Logger.Warn("cannot remove the subpath mounts of a killed launcher", "error", err)
+	}
 	var err error
 	d.runtime, d.init, err = Programs()
 	return d, err

@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/prefill"
+	"github.com/ciaocloud/ciao/cluster/driver/subpath"
 )
 
 // Stores implements driver.Storer. A process finds a volume's files in a directory.
@@ -29,6 +30,16 @@ func bound(v driver.Volume) specs.Mount {
 	return specs.Mount{Destination: v.Target, Type: "bind", Source: v.Place.Directory, Options: []string{"bind", "rprivate", "nosuid", "nodev", access}}
 }
 
+// sources returns volumes with the directories that they are mounted from. Those of subpaths exist
+// only while they are staged.
+func sources(id string, volumes []driver.Volume) []driver.Volume {
+	volumes = slices.Clone(volumes)
+	for i, v := range volumes {
+		volumes[i].Place.Directory = subpath.Source(id, v)
+	}
+	return volumes
+}
+
 // toFill returns a test for the volumes that get a copy of what they cover: empty, writable ones
 // that the earlier description does not have. If it has one, its user has emptied it.
 func toFill(before *description) func(driver.Volume) bool {
@@ -41,7 +52,7 @@ func toFill(before *description) func(driver.Volume) bool {
 		same := func(had driver.Volume) bool {
 			return had.Place.Directory == v.Place.Directory && had.Target == v.Target && !had.ReadOnly
 		}
-		if v.ReadOnly || slices.ContainsFunc(filled, same) {
+		if v.ReadOnly || v.Subpath != "" || slices.ContainsFunc(filled, same) {
 			return false
 		}
 		empty, _ := prefill.Empty(v.Place.Directory) // after an error it is true, and fill reports it
@@ -53,7 +64,7 @@ func toFill(before *description) func(driver.Volume) bool {
 // A link in the image or in a volume can nest targets that look unrelated, so each target is
 // resolved with the volumes before it in place.
 func arrangeVolumes(ctx context.Context, v view, described description, unfilled func(driver.Volume) bool) (view, error) {
-	for left := slices.Clone(described.Volumes); len(left) > 0; {
+	for left := sources(described.ID, described.Volumes); len(left) > 0; {
 		next, target := 0, ""
 		for i, volume := range left {
 			resolved, _, _ := v.resolve(volume.Target) // a missing target is made at the start

@@ -1,0 +1,55 @@
+package nouns
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// These describe the keys of containers. Each is empty if its key is not set.
+
+func readOnlyRoot(w api.Workload) string {
+	if !w.ReadOnly {
+		return ""
+	}
+	return terminal.Text(true)
+}
+
+func tmpfsMounts(w api.Workload) string {
+	var all []string
+	for _, t := range w.Tmpfs {
+		if t.SizeMiB != 0 {
+			t.Target += " (" + MiB(t.SizeMiB) + ")"
+		}
+		all = append(all, t.Target)
+	}
+	return strings.Join(all, ", ")
+}
+
+func ulimits(w api.Workload) string {
+	text := func(value int64) string {
+		if value == cluster.NoUlimit {
+			return "unlimited"
+		}
+		return strconv.FormatInt(value, 10)
+	}
+	all := map[string]string{}
+	for name, limit := range w.Ulimits {
+		if all[name] = text(limit.Soft); limit.Hard != limit.Soft {
+			all[name] += ":" + text(limit.Hard)
+		}
+	}
+	return terminal.Text(all)
+}
+
+func hostEntries(w api.Workload) string {
+	var all []string
+	for _, host := range w.Hosts {
+		all = append(all, fmt.Sprintf("%s=%s", host.Name, host.Address))
+	}
+	return strings.Join(all, ", ")
+}
