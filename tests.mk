@@ -37,13 +37,13 @@ test: deps build bin/testmachine test-images ## Prove the main things in a few m
 	@printf '%s\n' '' \
 	  'Proven: the code of every package; and a real cluster, in which containers, processes and virtual' \
 	  'machines of two tenants worked and nobody reached what is not theirs, and which left nothing behind.' \
-	  'Before you push, `.ci/run` adds the linters, the race detector, the browser, an edge and the whole acceptance suite.' \
-	  '`make test-all` also has killed daemons, chaos, full disks, development VMs, Ceph and fuzzing.'
+	  'Before you push, `.ci/run` adds the linters, the race detector, the browser, an edge and most of the acceptance suite.' \
+	  '`make test-all` also has the release gate, killed daemons, chaos, full disks, development VMs, Ceph and fuzzing.'
 
-# test-bat takes the longest, and often leaves a core idle.
+# test-acceptance takes the longest, and often leaves a core idle.
 .PHONY: test-push
 test-push: build bin/testmachine test-images ## Run what CI adds to `make test`
-	@$(MAKE) $(SIDE_BY_SIDE) test-bat check test-race test-browser test-edge
+	@$(MAKE) $(SIDE_BY_SIDE) test-acceptance check test-race test-browser test-edge
 
 .PHONY: test-all
 test-all: build bin/testmachine test-images ## Prove what `make test` leaves out
@@ -88,7 +88,7 @@ test-slow: bin/testmachine test-images ## Run the packages' slowest tests
 	@$(CODE) -run '^$(SLOW)$$' $(call having,$(SLOW))
 
 # Their goroutines share state: the control plane, and what carries its frames.
-CONCURRENT = ssntp|cluster/(apiserver|client|cnci|controller(/.*)?|daemon|edge/(host|peer|reach)|imagecache|launcher|scheduler|simulation|store(/etcdstore|/memstore)?|stream)
+CONCURRENT = ssntp|cluster/(client|cnci|controller(/(audit|election|loop|reconciler))?|daemon|edge/(host|peer|reach)|imagecache|launcher|scheduler|simulation|store(/etcdstore|/memstore)?|stream)
 # Most tests of these packages are about the kernel or another program. What is concurrent in them
 # is driven by the suites of their contracts.
 ADAPTERS = network/kernel|network/firewall|driver/vm|driver/container|storage/local|store/etcdembed
@@ -137,6 +137,7 @@ screenshot: chromium ## Renew the README's screenshot of the web UI
 MACHINE = REQUIRE=all $(GO) $(TEST) $(if $(SUDO),-exec "$(SUDO)") -count=1 -timeout 40m
 MAIN = ^TestMachineSetupVerifyCleanup$$
 GATE = ^TestMachineReleaseGate$$
+ACCEPTANCE = ^TestMachineAcceptance$$
 DEBIAN = ^TestMachineProvesDebian$$
 EDGE = ^TestMachineEdge$$
 
@@ -148,13 +149,17 @@ test-cluster: build bin/testmachine ## Set a cluster up, have it prove all that 
 test-edge: build bin/testmachine ## Run containers on an edge of three hosts
 	@$(MACHINE) -short -run '$(EDGE)' ./cluster/install
 
+.PHONY: test-acceptance
+test-acceptance: build bin/testmachine ## Run bat on a cluster of three nodes, without its suites of VMs and real programs
+	@$(MACHINE) -run '$(ACCEPTANCE)' ./bat/gatetest
+
 .PHONY: test-bat
 test-bat: build bin/testmachine test-images ## Run the release gate, which is all of bat, on clusters of three nodes
 	@$(MACHINE) -parallel 3 -run '$(GATE)' ./bat/gatetest
 
 .PHONY: test-release
 test-release: build bin/testmachine test-images ## Check that the release gate stops a fault and a skipped suite, and build the packages
-	@$(MACHINE) -run '^TestMachine' -skip '$(GATE)' ./bat/gatetest
+	@$(MACHINE) -run '^TestMachine' -skip '$(GATE)|$(ACCEPTANCE)' ./bat/gatetest
 
 .PHONY: test-machine
 test-machine: build bin/testmachine test-images ## Test clusters: several nodes, bad input, killed daemons, full disks, chaos

@@ -38,6 +38,20 @@ func TestMachineReleaseGate(t *testing.T) {
 	}
 }
 
+// TestMachineAcceptance is the part of the gate that fits into CI. It leaves out the suites whose
+// emulated guests and real servers take most of the gate's CPU time.
+func TestMachineAcceptance(t *testing.T) {
+	if require.RanOnOwnMachine(t) {
+		return
+	}
+	command := exec.CommandContext(t.Context(), "bash", "-ec", `
+		trap "bin/singlevm cleanup" EXIT
+		bin/singlevm setup --nodes 3
+		bin/bat --time-scale 5 --parallel 8 --skip '^(vm|programs)/' --skip '^volume/RunningMachine$'`)
+	command.Dir, command.Stdout, command.Stderr = workspace(t), os.Stdout, os.Stderr
+	require.NoError(t, command.Run())
+}
+
 func TestMachineGateStopsASkippedSuite(t *testing.T) {
 	if require.RanOnOwnMachine(t) {
 		return
