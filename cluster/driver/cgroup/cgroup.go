@@ -25,10 +25,6 @@ type Usage struct {
 	// RefusedForks counts the forks that the process limit has refused.
 	RefusedForks int64
 	PidsLimit    int64 // 0 without a limit
-	// Reserved is the group's soft memory limit in bytes; 0 without one.
-	Reserved int64
-
-	group string // with a reservation: its memory controller's directory, below the root
 }
 
 // full says whether the group has no room for a program that starts another one.
@@ -38,21 +34,13 @@ func (u Usage) full() bool { return u.PidsLimit > 0 && u.Pids >= u.PidsLimit-1 }
 func Read(root string, names ...string) (Usage, bool) {
 	for _, name := range names {
 		if used, ok := usageV2(filepath.Join(root, find(root, name))); ok {
-			return used.withReservation(root, find(root, name), "memory.low"), true
+			return used, true
 		}
 		if used, ok := usageV1(root, name); ok {
-			return used.withReservation(root, filepath.Join("memory", name), "memory.soft_limit_in_bytes"), true
+			return used, true
 		}
 	}
 	return Usage{}, false
-}
-
-func (u Usage) withReservation(root, group, file string) Usage {
-	// version 1 shows the lack of a soft limit as a huge one
-	if reserved, _ := number(filepath.Join(root, group, file)); reserved > 0 && reserved <= cluster.MaxMemoryMiB<<20 {
-		u.Reserved, u.group = reserved, group
-	}
-	return u
 }
 
 // OutOfMemory says whether the kernel killed a process of the group because of the group's memory

@@ -27,17 +27,21 @@ func OOMScoreAdjust(reserved int64) int {
 // Rank makes all processes of a group the OOM killer's first victims while the group as a whole
 // exceeds its reservation. The kernel alone would spare a group of many small processes. A group
 // without a reservation is left alone.
-func Rank(root string, used Usage) {
-	if used.Reserved == 0 {
+func Rank(root string, used, reserved int64, names ...string) {
+	if reserved == 0 {
 		return
 	}
 	score := firstVictim
-	if used.Memory <= used.Reserved {
-		score = OOMScoreAdjust(used.Reserved)
+	if used <= reserved {
+		score = OOMScoreAdjust(reserved)
 	}
-	processes, _ := os.ReadFile(filepath.Join(root, used.group, "cgroup.procs"))
-	for pid := range strings.FieldsSeq(string(processes)) {
-		// it may have ended
-		_ = write(filepath.Join("/proc", pid, "oom_score_adj"), strconv.Itoa(score))
+	for _, name := range names {
+		for _, group := range []string{find(root, name), filepath.Join("memory", name)} {
+			processes, _ := os.ReadFile(filepath.Join(root, group, "cgroup.procs"))
+			for pid := range strings.FieldsSeq(string(processes)) {
+				// it may have ended
+				_ = write(filepath.Join("/proc", pid, "oom_score_adj"), strconv.Itoa(score))
+			}
+		}
 	}
 }

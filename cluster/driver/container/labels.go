@@ -18,6 +18,9 @@ const (
 	LabelSubnet     = "ciao.subnet"
 )
 
+// labelReserved has a container's driver.MemoryReservation, which the engine's list lacks.
+const labelReserved = "ciao.reserved"
+
 // LabelUploaded marks an image that was imported from an uploaded archive, and its containers. Its
 // value is the reference under which the image was imported.
 const LabelUploaded = "ciao.uploaded"

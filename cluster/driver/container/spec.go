@@ -86,6 +86,7 @@ func (d *Driver) engineConfig(instance driver.Instance, from string) *container.
 			LabelGeneration: strconv.FormatUint(instance.Generation, 10),
 			LabelTenant:     instance.Tenant,
 			LabelSubnet:     instance.Network.Subnet,
+			labelReserved:   strconv.FormatInt(driver.MemoryReservation(spec.Requirements), 10),
 		},
 	}
 	if strings.Contains(spec.Hostname, ".") { // it is fully qualified

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
@@ -28,7 +29,7 @@ func (d *Driver) Statistics(ctx context.Context, ids []string) ([]cluster.Instan
 		return c.State != container.StateRunning || !wanted[c.Labels[LabelInstance]]
 	})
 	taken := make([]*cgroup.Sample, len(running))
-	d.each(len(running), func(i int) { taken[i] = d.sample(ctx, running[i].ID) })
+	d.each(len(running), func(i int) { taken[i] = d.sample(ctx, running[i].ID, running[i].Labels[labelReserved]) })
 	samples := map[string]cgroup.Sample{}
 	for i, sample := range taken {
 		if sample != nil {
@@ -38,10 +39,11 @@ func (d *Driver) Statistics(ctx context.Context, ids []string) ([]cluster.Instan
 	return d.meter.Compare(samples), nil
 }
 
-func (d *Driver) sample(ctx context.Context, containerID string) *cgroup.Sample {
-	// The engine has two naming schemes.
-	if used, ok := cgroup.Read(cgroup.Root, "docker/"+containerID, "system.slice/docker-"+containerID+".scope"); ok {
-		cgroup.Rank(cgroup.Root, used)
+func (d *Driver) sample(ctx context.Context, containerID, reservation string) *cgroup.Sample {
+	groups := []string{"docker/" + containerID, "system.slice/docker-" + containerID + ".scope"} // the engine has two naming schemes
+	if used, ok := cgroup.Read(cgroup.Root, groups...); ok {
+		reserved, _ := strconv.ParseInt(reservation, 10, 64) // containers of earlier releases have none
+		cgroup.Rank(cgroup.Root, used.Memory, reserved, groups...)
 		return &cgroup.Sample{At: time.Now(), Used: used}
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)

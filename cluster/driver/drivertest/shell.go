@@ -193,9 +193,9 @@ func newLimits(s *suite) {
 // An instance may use more than it reserves, and is then the OOM killer's first victim, even if
 // each of its processes is small. Without limits it loses that rank again.
 func beyondReservation(s *suite) {
-	const limit = "memory/memory.limit_in_bytes"
-	instance := shell(s.instance(), "echo $("+cgroup(limit, "memory.max")+"cat /proc/self/oom_score_adj)\n"+
-		"[ $("+cgroup(limit, "memory.max")+") -lt 100000000 ] && exit\n"+
+	readLimit := cgroup("memory/memory.limit_in_bytes", "memory.max")
+	instance := shell(s.instance(), "echo $("+readLimit+"cat /proc/self/oom_score_adj)\n"+
+		"[ $("+readLimit+") -lt 100000000 ] && exit\n"+
 		"head -c 40000000 /dev/zero >/dev/shm/big; until grep -qx 1000 /proc/$$/oom_score_adj; do sleep 0.1; done")
 	instance.Spec.Requirements.MemoryMiB, instance.Spec.Requirements.Limits = 30, cluster.Limits{VCPUs: 2 * cluster.VCPU, MemoryMiB: 200}
 	s.run(instance)
@@ -205,15 +205,18 @@ func beyondReservation(s *suite) {
 		status, err := s.Driver.Status(s.ctx, instance.ID)
 		return err == nil && status.Condition == driver.Ended
 	})
+	var limit, score int
+	printed := s.printed(instance)
+	if fmt.Sscan(printed, &limit, &score); limit != 200<<20 || score < 900 || score >= 1000 {
+		s.Errorf("memory limit and OOM score at the start: %q", printed)
+	}
 	instance.Generation++
 	instance.Spec.Requirements.Limits = cluster.Limits{}
 	s.run(instance)
 	s.becomes(instance, driver.Ended)
-	var limits, scores [2]int
-	printed := s.printed(instance)
-	fmt.Sscan(printed, &limits[0], &scores[0], &limits[1], &scores[1])
-	if limits != [2]int{200 << 20, 30 << 20} || scores[0] < 900 || scores[0] >= 1000 || scores[1] >= 900 {
-		s.Errorf("memory limit and OOM score with limits, and then without: %q", printed)
+	last := strings.TrimPrefix(s.printed(instance), printed)
+	if fmt.Sscan(last, &limit, &score); limit != 30<<20 || score >= 900 {
+		s.Errorf("memory limit and OOM score without limits: %q", last)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
 	"github.com/ciaocloud/ciao/cluster/driver/shim"
 	"github.com/ciaocloud/ciao/cluster/driver/subpath"
 )
@@ -104,7 +105,13 @@ func (d *Driver) Watch(ctx context.Context) <-chan string {
 
 // Statistics implements driver.Sampler.
 func (d *Driver) Statistics(_ context.Context, ids []string) ([]cluster.InstanceStatistics, error) {
-	return d.Sample(ids), nil
+	samples := d.Sample(ids)
+	for _, sample := range samples {
+		if described, err := d.carrier(sample.Instance).describe(); err == nil {
+			cgroup.Rank(cgroup.Root, sample.MemoryMiB<<20, driver.MemoryReservation(described.Spec.Requirements), d.Group(sample.Instance))
+		}
+	}
+	return samples, nil
 }
 
 // Clean removes all processes of the node and everything they left.

@@ -74,7 +74,6 @@ func (c *Carriers) Sample(ids []string) []cluster.InstanceStatistics {
 			continue
 		}
 		if used, ok := cgroup.Read(cgroup.Root, c.Group(id)); ok {
-			cgroup.Rank(cgroup.Root, used)
 			samples[id] = cgroup.Sample{At: time.Now(), Used: used}
 		}
 	}
