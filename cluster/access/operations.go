@@ -76,6 +76,7 @@ var least = map[string]Level{
 	"list-volumes":  Viewer,
 	"get-volume":    Viewer,
 	"create-volume": Member,
+	"update-volume": Member,
 	"attach-volume": Member,
 	"detach-volume": Member,
 	"delete-volume": Member,

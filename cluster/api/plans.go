@@ -1,11 +1,13 @@
 package api
 
 // PlanRequest asks what applying a manifest would do. Nothing is stored. The parts are tried in
-// this order, each after the earlier ones: pruning, workloads, services, jobs, instances.
+// this order, each after the earlier ones: pruning, what is assumed, volumes, workloads,
+// services, jobs, instances.
 type PlanRequest struct {
 	Assumed
 	Prune     string            `json:"prune,omitempty" doc:"a project whose services and jobs are deleted unless they are listed here"`
 	PruneOnly []string          `json:"prune_only,omitempty" doc:"limits pruning to the services of these names"`
+	Volumes   []CreateVolume    `json:"volumes,omitempty" doc:"created"`
 	Workloads []CreateWorkload  `json:"workloads,omitempty" doc:"created"`
 	Recipes   []CreateWorkload  `json:"recipes,omitempty" doc:"workloads that are created or replaced; each is the recipe of the services and jobs that name it"`
 	Services  []PlannedService  `json:"services,omitempty"`
@@ -18,6 +20,7 @@ type PlanRequest struct {
 // Assumed are the images and secrets that a client will store before it applies a manifest. Each
 // replaces the tenant's own of the same name.
 type Assumed struct {
+	Collect []string       `json:"collect,omitempty" maxItems:"64" doc:"ids of images that are assumed to be deleted first, unless something uses them"`
 	Images  []CreateImage  `json:"images,omitempty" doc:"assumed to be uploaded under their names; each needs format and digest"`
 	Secrets []CreateSecret `json:"secrets,omitempty" doc:"assumed to be created or rotated"`
 }
@@ -40,6 +43,10 @@ type Plan struct {
 	Prune    []PlanStep    `json:"prune" nullable:"false" doc:"the services and jobs to delete"`
 	Services []PlanStep    `json:"services" nullable:"false" doc:"one for each service of the request, in its order"`
 	Jobs     []PlanStep    `json:"jobs" nullable:"false" doc:"one for each job of the request, in its order"`
+
+	Unused   []string    `json:"unused,omitempty" doc:"the images in the request's collect that nothing uses"`
+	Secrets  []PutResult `json:"secrets,omitempty" doc:"one for each secret of the request, in its order"`
+	Platform string      `json:"platform,omitempty" doc:"the platform that uploaded container images must have, such as linux/amd64"`
 }
 
 // PlanStep says what would happen to one service or job.
@@ -60,6 +67,9 @@ const PlanDeleted PutResult = "deleted"
 // Lists of a [PlanRequest], beside those that a [DryRun] has.
 const (
 	PlanPrune    = "prune"
+	PlanImages   = "images"
+	PlanSecrets  = "secrets"
+	PlanVolumes  = "volumes"
 	PlanRecipes  = "recipes"
 	PlanServices = "services"
 	PlanJobs     = "jobs"
@@ -67,7 +77,7 @@ const (
 
 // PlanRefusal is a part of a [PlanRequest] that would fail.
 type PlanRefusal struct {
-	List    string  `json:"list" enum:"prune,workloads,recipes,services,jobs,instances" doc:"the list that contains the request"`
+	List    string  `json:"list" enum:"prune,images,secrets,volumes,workloads,recipes,services,jobs,instances" doc:"the list that contains the request"`
 	Index   int     `json:"index" doc:"index of the request in its list, from 0"`
 	Problem Problem `json:"problem" doc:"the error that the request would get"`
 }

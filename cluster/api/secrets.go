@@ -26,6 +26,12 @@ type CreateSecret struct {
 	SecretValue
 }
 
+// UpdateSecret rotates a secret.
+type UpdateSecret struct {
+	Project string `json:"project,omitempty" maxLength:"63" doc:"a project that takes it over"`
+	SecretValue
+}
+
 // NodeSecretsPath is where only the node of an instance gets the values of its secrets.
 // The instance's id follows. The response is a JSON object of values in base64, by name.
 const NodeSecretsPath = Version + "/node-secrets/"

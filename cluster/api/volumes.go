@@ -74,6 +74,11 @@ type CreateVolume struct {
 	Project string          `json:"project,omitempty" maxLength:"63" doc:"the project that it belongs to"`
 }
 
+// UpdateVolume transfers a volume to a project.
+type UpdateVolume struct {
+	Project string `json:"project" maxLength:"63" doc:"the project that it belongs to; empty for none"`
+}
+
 // AttachVolume attaches a volume to a running VM, or to an instance that does not run.
 type AttachVolume struct {
 	Instance string `json:"instance" minLength:"1" maxLength:"64" doc:"name or id"`

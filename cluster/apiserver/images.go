@@ -124,7 +124,19 @@ func serveContent(w http.ResponseWriter, r *http.Request, digest string, content
 
 func imageOf(i controller.ImageUpload) api.Image {
 	return api.Image{
-		ID: i.ID, Name: i.Name, Tenant: i.Tenant, Visibility: i.Visibility, State: i.State, Format: i.Format, Bytes: i.Bytes, Uploaded: i.Uploaded,
-		DiskBytes: i.DiskBytes, Digest: i.Digest, Reason: i.Reason, Created: i.Created,
+		ID:         i.ID,
+		Name:       i.Name,
+		Tenant:     i.Tenant,
+		Project:    i.Project,
+		Visibility: i.Visibility,
+		State:      i.State,
+		Format:     i.Format,
+		Bytes:      i.Bytes,
+		Uploaded:   i.Uploaded,
+		DiskBytes:  i.DiskBytes,
+		Digest:     i.Digest,
+		Origin:     i.Origin,
+		Reason:     i.Reason,
+		Created:    i.Created,
 	}
 }

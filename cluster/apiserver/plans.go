@@ -3,6 +3,7 @@ package apiserver
 import (
 	"cmp"
 	"context"
+	"runtime"
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
@@ -24,6 +25,16 @@ func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (_ api
 	if request.Recipes, err = workloadRequestsOf(api.PlanRecipes, body.Recipes); err != nil {
 		return api.Plan{}, err
 	}
+	request.Collect = body.Collect
+	request.Images = each(body.Images, func(i api.CreateImage) controller.ImageRequest { return controller.ImageRequest(i) })
+	request.Volumes = each(body.Volumes, func(v api.CreateVolume) controller.VolumeRequest { return controller.VolumeRequest(v) })
+	secrets := make([]api.PutResult, len(body.Secrets))
+	for n, wanted := range body.Secrets {
+		request.Secrets = append(request.Secrets, func(tx store.Tx) (err error) {
+			secrets[n], err = s.putSecretIn(tx, tenant, wanted)
+			return err
+		})
+	}
 	recipes := map[string]*api.CreateWorkload{}
 	for n, recipe := range body.Recipes {
 		recipes[recipe.Name] = &body.Recipes[n]
@@ -44,11 +55,12 @@ func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (_ api
 		}})
 	}
 	found, err := s.config.Controller.Plan(ctx, tenant, request)
-	plan := api.Plan{Prune: []api.PlanStep{}, Services: []api.PlanStep{}, Jobs: []api.PlanStep{}}
+	plan := api.Plan{Prune: []api.PlanStep{}, Services: []api.PlanStep{}, Jobs: []api.PlanStep{}, Platform: "linux/" + runtime.GOARCH}
 	plan.Refusals = each(found.Refusals, func(r controller.Refusal) api.PlanRefusal { return api.PlanRefusal(s.refusalOf(ctx, r)) })
 	if err != nil || len(plan.Refusals) > 0 {
 		return plan, err
 	}
+	plan.Unused, plan.Secrets = found.Unused, secrets
 	for _, step := range found.Pruned {
 		plan.Prune = append(plan.Prune, stepOf(step, step.Project, api.Applied{Result: api.PlanDeleted, Fields: []string{}}))
 	}

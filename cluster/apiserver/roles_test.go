@@ -49,6 +49,7 @@ var expected = map[string]string{
 		DELETE /images/{}, GET /images/{}/content, PUT /images/{}/content, POST /volumes, DELETE /volumes/{},
 		PUT /services/{}, DELETE /services/{}, POST /services/{}/scale, POST /services/{}/restart,
 		POST /services/{}/rollback, POST /services/{}/pause, POST /services/{}/resume,
+		PATCH /volumes/{},
 		POST /volumes/{}/attach, POST /volumes/{}/detach, POST /ssh-keys, DELETE /ssh-keys/{},
 		POST /secrets, PATCH /secrets/{}, DELETE /secrets/{},
 		POST /external-ips, DELETE /external-ips/{}, POST /external-ips/{}/attach, POST /external-ips/{}/detach`,
@@ -75,6 +76,7 @@ var bodies = map[string]string{
 	"PUT /services/{}":             `{"workload": "web"}`,
 	"POST /services/{}/scale":      `{"count": 0}`,
 	"PATCH /users/{}":              `{"role": "viewer"}`,
+	"PATCH /volumes/{}":            `{"project": "shop"}`,
 	"POST /volumes/{}/attach":      `{"instance": "web"}`,
 	"POST /external-ips/{}/attach": `{"instance": "web"}`,
 }

@@ -10,13 +10,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 type updateSecret struct {
 	ForTenant
 	Named
 	Matching
-	Body api.SecretValue
+	Body api.UpdateSecret
 }
 
 func (s *Server) registerSecrets(to audiences) {
@@ -32,16 +33,32 @@ func (s *Server) createSecret(ctx context.Context, in *creation[api.CreateSecret
 	if err != nil {
 		return api.Secret{}, err
 	}
-	created, err := s.config.Secrets.Create(ctx, scopeOf(ctx), in.Body.Name, value)
+	created, err := s.config.Secrets.Create(ctx, scopeOf(ctx), in.Body.Name, in.Body.Project, value)
 	return secretOf(created), err
 }
 
 func (s *Server) updateSecret(ctx context.Context, in *updateSecret) (cluster.Secret, error) {
-	value, err := bytesOf(in.Body)
+	value, err := bytesOf(in.Body.SecretValue)
 	if err != nil {
 		return cluster.Secret{}, err
 	}
-	return s.config.Secrets.Rotate(ctx, scopeOf(ctx), in.Ref, value, secretMatches(in.Matching))
+	return s.config.Secrets.Rotate(ctx, scopeOf(ctx), in.Ref, in.Body.Project, value, secretMatches(in.Matching))
+}
+
+// putSecretIn is for plans.
+func (s *Server) putSecretIn(tx store.Tx, tenant string, wanted api.CreateSecret) (api.PutResult, error) {
+	value, err := bytesOf(wanted.SecretValue)
+	if err != nil {
+		return "", err
+	}
+	switch created, changed, err := s.config.Secrets.Put(tx, tenant, wanted.Name, wanted.Project, value); {
+	case created:
+		return api.PutCreated, err
+	case changed:
+		return api.PutChanged, err
+	default:
+		return api.PutUnchanged, err
+	}
 }
 
 func (s *Server) deleteSecret(ctx context.Context, in *changeOfTenant) error {
@@ -75,5 +92,5 @@ func bytesOf(v api.SecretValue) ([]byte, error) {
 }
 
 func secretOf(s cluster.Secret) api.Secret {
-	return api.Secret{ID: s.ID, Name: s.Name, Tenant: s.Tenant, Version: s.Version, Created: s.Created, Changed: s.Changed}
+	return api.Secret{ID: s.ID, Name: s.Name, Tenant: s.Tenant, Project: s.Project, Version: s.Version, Created: s.Created, Changed: s.Changed}
 }

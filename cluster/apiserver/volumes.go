@@ -17,11 +17,19 @@ type attachVolume struct {
 	Body api.AttachVolume
 }
 
+type updateVolume struct {
+	ForTenant
+	Named
+	Matching
+	Body api.UpdateVolume
+}
+
 func (s *Server) registerVolumes(to audiences) {
 	const tag = "volumes"
 	cases := s.config.Controller
 	handle(s, to.oneTenant, operation("create-volume", http.MethodPost, "/volumes", "Create a volume: empty, or a copy of an image or a volume", tag), s.createVolume)
 	serveReads(s, to, controller.Of(cases, state.Volumes), volumeOf)
+	handleThing(s, to.tenants, operation("update-volume", http.MethodPatch, "/volumes/{ref}", "Transfer a volume to a project", tag), s.updateVolume, volumeOf)
 	handleThing(s, to.tenants, action("attach-volume", "/volumes/{ref}/attach", "Attach a volume to a VM or a stopped instance; with a running VM, the volume is attaching until that is done", tag), s.attachVolume, volumeOf)
 	handleThing(s, to.tenants, action("detach-volume", "/volumes/{ref}/detach", "Detach a volume from a VM or a stopped instance; with a running VM, the volume is detaching until that is done", tag), changing(cases.DetachVolume), volumeOf)
 	handleThing(s, to.tenants, operation("delete-volume", http.MethodDelete, "/volumes/{ref}", "Delete a detached volume", tag), changing(cases.DeleteVolume), volumeOf)
@@ -30,6 +38,10 @@ func (s *Server) registerVolumes(to audiences) {
 func (s *Server) createVolume(ctx context.Context, in *creation[api.CreateVolume]) (api.Volume, error) {
 	created, err := s.config.Controller.CreateVolume(ctx, scopeOf(ctx), controller.VolumeRequest(in.Body))
 	return volumeOf(created), err
+}
+
+func (s *Server) updateVolume(ctx context.Context, in *updateVolume) (cluster.Volume, error) {
+	return s.config.Controller.TransferVolume(ctx, scopeOf(ctx), in.Ref, in.Body.Project, in.match()...)
 }
 
 func (s *Server) attachVolume(ctx context.Context, in *attachVolume) (cluster.Volume, error) {
@@ -46,6 +58,7 @@ func volumeOf(v cluster.Volume) api.Volume {
 		ID:         v.ID,
 		Name:       v.Name,
 		Tenant:     v.Tenant,
+		Project:    v.Owner,
 		State:      v.State,
 		Content:    v.Content,
 		Storage:    storageOf(v),

@@ -16,18 +16,27 @@ import (
 
 func secretPath(ref string) string { return "secrets/" + url.PathEscape(ref) }
 
-func secretValue(value []byte) api.SecretValue {
+// SecretValue encodes the value of a secret for a request.
+func SecretValue(value []byte) api.SecretValue {
 	return api.SecretValue{Value: base64.StdEncoding.EncodeToString(value), Base64: true}
 }
 
 // CreateSecret stores a new secret.
 func (c *Client) CreateSecret(ctx context.Context, name string, value []byte) (api.Secret, error) {
-	return exchange[api.Secret](ctx, c, http.MethodPost, "secrets", nil, api.CreateSecret{Name: name, SecretValue: secretValue(value)})
+	return exchange[api.Secret](ctx, c, http.MethodPost, "secrets", nil, api.CreateSecret{Name: name, SecretValue: SecretValue(value)})
 }
 
 // UpdateSecret gives a secret a new value. The services that use it restart their instances.
 func (c *Client) UpdateSecret(ctx context.Context, ref string, value []byte) (api.Secret, error) {
-	return exchange[api.Secret](ctx, c, http.MethodPatch, secretPath(ref), nil, secretValue(value))
+	return exchange[api.Secret](ctx, c, http.MethodPatch, secretPath(ref), nil, SecretValue(value))
+}
+
+// StoreSecret creates a project's secret, or with exists rotates it and takes it over.
+func (c *Client) StoreSecret(ctx context.Context, secret api.CreateSecret, exists bool) (api.Secret, error) {
+	if exists {
+		return exchange[api.Secret](ctx, c, http.MethodPatch, secretPath(secret.Name), nil, api.UpdateSecret{Project: secret.Project, SecretValue: secret.SecretValue})
+	}
+	return exchange[api.Secret](ctx, c, http.MethodPost, "secrets", nil, secret)
 }
 
 // Secrets lists the tenant's secrets, without their values.

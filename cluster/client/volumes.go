@@ -28,6 +28,11 @@ func (c *Client) Volume(ctx context.Context, ref string) (api.Volume, error) {
 	return get[api.Volume](ctx, c, "volumes/"+url.PathEscape(ref), nil)
 }
 
+// UpdateVolume transfers a volume to a project.
+func (c *Client) UpdateVolume(ctx context.Context, ref string, update api.UpdateVolume) (api.Volume, error) {
+	return exchange[api.Volume](ctx, c, http.MethodPatch, "volumes/"+url.PathEscape(ref), nil, update)
+}
+
 // AttachVolume gives a volume to an instance; it is attaching while that runs and has not got it.
 func (c *Client) AttachVolume(ctx context.Context, ref string, request api.AttachVolume) (api.Volume, error) {
 	return exchange[api.Volume](ctx, c, http.MethodPost, "volumes/"+url.PathEscape(ref)+"/attach", nil, request)

@@ -30,6 +30,9 @@ type Refusal struct {
 // The lists of a dry run, by their names in the API.
 const (
 	RefusedPruning   = "prune"
+	RefusedImage     = "images"
+	RefusedSecret    = "secrets"
+	RefusedVolume    = "volumes"
 	RefusedWorkload  = "workloads"
 	RefusedRecipe    = "recipes"
 	RefusedService   = "services"

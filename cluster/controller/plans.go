@@ -18,6 +18,10 @@ import (
 type PlanRequest struct {
 	Prune              string   // a project whose other services and jobs are deleted
 	PruneOnly          []string // if any, only these services are
+	Collect            []string // images that are deleted if they are unused
+	Images             []ImageRequest
+	Secrets            []func(store.Tx) error
+	Volumes            []VolumeRequest
 	Workloads, Recipes []WorkloadRequest
 	Services, Jobs     []PlannedPut
 	Instances          []InstanceRequest
@@ -37,6 +41,7 @@ type PlannedPut struct {
 type Plan struct {
 	Refusals               []Refusal
 	Pruned, Services, Jobs []Step
+	Unused                 []string // of the images to collect
 }
 
 // Step describes a service or job before its change.
@@ -50,11 +55,13 @@ type Step struct {
 // Plan tries a request in one transaction, which it discards. It returns at most one refusal more
 // than cluster.MaxProblems.
 func (c *Controller) Plan(ctx context.Context, tenant string, request PlanRequest) (plan Plan, err error) {
-	others := len(request.Workloads) + len(request.Recipes) + len(request.Services) + len(request.Jobs)
+	others := len(request.Workloads) + len(request.Recipes) + len(request.Services) + len(request.Jobs) +
+		len(request.Images) + len(request.Secrets) + len(request.Volumes)
 	plan.Refusals, err = c.try(ctx, tenant, others, request.Instances, func(t *trial) {
 		plan = Plan{}
 		p := planning{trial: t, request: request, plan: &plan, users: usersOf(t.Tx, tenant, request.listed(), request.projects()), refused: map[string]bool{}}
 		p.prune()
+		p.assumeContent()
 		t.createWorkloads(request.Workloads)
 		t.each(RefusedRecipe, len(request.Recipes), p.putRecipe)
 		t.stopIfRefused() // the others would only miss those workloads

@@ -55,17 +55,36 @@ func (c *Controller) CreateVolume(ctx context.Context, tenant string, request Vo
 		return cluster.Volume{}, err
 	}
 	err = c.afterDeletions(ctx, tenant, func(tx store.Tx) error {
-		if volume, err = newVolume(tx, tenant, request); err != nil {
-			return err
-		}
-		if err := c.site.CheckVolume(volume); err != nil {
-			return err
-		}
-		c.site.DecideStorage(&volume)
-		return state.Volumes.Add(tx, volume)
+		volume, err = c.addVolume(tx, tenant, request)
+		return err
 	})
 	c.noteRefusal(ctx, tenant, err)
 	return volume, err
+}
+
+func (c *Controller) addVolume(tx store.Tx, tenant string, request VolumeRequest) (cluster.Volume, error) {
+	volume, err := newVolume(tx, tenant, request)
+	if err != nil {
+		return volume, err
+	}
+	if err := c.site.CheckVolume(volume); err != nil {
+		return volume, err
+	}
+	c.site.DecideStorage(&volume)
+	return volume, state.Volumes.Add(tx, volume)
+}
+
+// TransferVolume makes a volume the project's; an empty project releases it.
+func (c *Controller) TransferVolume(ctx context.Context, scope, ref, project string, match ...Tag) (cluster.Volume, error) {
+	var problems cluster.Problems
+	problems.AddProject(project)
+	if err := problems.Err(); err != nil {
+		return cluster.Volume{}, err
+	}
+	return c.changeVolume(ctx, scope, ref, match, func(_ store.Tx, v *cluster.Volume) error {
+		v.Owner = project
+		return nil
+	})
 }
 
 func (c *Controller) validateVolume(tenant string, request VolumeRequest) error {
@@ -83,6 +102,7 @@ func (c *Controller) validateVolume(tenant string, request VolumeRequest) error 
 	case request.SizeMiB < 0 || request.SizeMiB > cluster.MaxVolumeMiB:
 		problems.Add("size_mib", "must be from 1 to %d", cluster.MaxVolumeMiB)
 	}
+	problems.AddProject(request.Project)
 	request.Storage.Check("storage", &problems)
 	c.checkStorage("storage", request.Storage, &problems)
 	return problems.Err()
@@ -90,7 +110,14 @@ func (c *Controller) validateVolume(tenant string, request VolumeRequest) error 
 
 func newVolume(tx store.Tx, tenant string, request VolumeRequest) (volume cluster.Volume, err error) {
 	volume = cluster.Volume{
-		ID: uuid.NewString(), Name: request.Name, Tenant: tenant, State: cluster.VolumeAvailable, SizeMiB: request.SizeMiB, Storage: request.Storage, Created: time.Now().UTC(),
+		ID:      uuid.NewString(),
+		Name:    request.Name,
+		Tenant:  tenant,
+		Owner:   request.Project,
+		State:   cluster.VolumeAvailable,
+		SizeMiB: request.SizeMiB,
+		Storage: request.Storage,
+		Created: time.Now().UTC(),
 	}
 	if volume.Name == "" {
 		volume.Name = fmt.Sprintf("volume-%06x", rand.IntN(1<<24))

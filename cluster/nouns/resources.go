@@ -87,7 +87,7 @@ var Images = Noun[api.Image]{
 	Plural:  "images",
 	Name:    func(i api.Image) string { return i.Name },
 	Columns: "name, state, format, size, visibility, age, id, reason",
-	Details: "name, state, format, size, disk, visibility, tenant, digest, created, id, reason",
+	Details: "name, state, format, size, disk, visibility, project, tenant, digest, created, id, reason",
 	Values: map[string]func(api.Image) string{
 		"state": ImageState,
 		"size":  uploadedOf,
@@ -127,7 +127,7 @@ var Volumes = Noun[api.Volume]{
 	Tenant:  func(v api.Volume) string { return v.Tenant },
 	Order:   ByName(func(v api.Volume) string { return v.Name }),
 	Columns: "name, state, size, content, instance, target, age, id, reason",
-	Details: "name, state, size, content, storage, instance, target, last target, read only, ephemeral, copy of, node, tenant, created, id, reason",
+	Details: "name, state, size, content, storage, instance, target, last target, read only, ephemeral, copy of, node, project, tenant, created, id, reason",
 	Values: map[string]func(api.Volume) string{
 		"size":      func(v api.Volume) string { return Size(v.SizeMiB << 20) },
 		"read only": func(v api.Volume) string { return Yes(v.ReadOnly) },

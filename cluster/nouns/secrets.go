@@ -10,7 +10,7 @@ var Secrets = Noun[api.Secret]{
 	Plural:  "secrets",
 	Name:    func(s api.Secret) string { return s.Name },
 	Columns: "name, version, changed, age, id",
-	Details: "name, version, changed, tenant, created, age, id",
+	Details: "name, version, changed, project, tenant, created, age, id",
 	Values:  map[string]func(api.Secret) string{"age": func(s api.Secret) string { return Age(s.Created) }},
 	List:    (*client.Client).Secrets,
 	Get:     (*client.Client).Secret,

@@ -89,6 +89,9 @@ func differences(j cluster.Job, spec cluster.JobSpec, recipe cluster.Recipe) []s
 			keys = append(keys, key)
 		}
 	}
+	if state.CopiesOtherContent(recipe, state.VolumeDigests(j.Recipe)) {
+		keys = append(keys, "volumes")
+	}
 	slices.Sort(keys)
 	return slices.Compact(keys)
 }

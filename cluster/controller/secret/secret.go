@@ -3,6 +3,7 @@
 package secret
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"errors"
@@ -32,46 +33,76 @@ func New(db store.Store, keys KeySource) (*Vault, error) {
 // A Precondition may refuse to change a secret as it is found.
 type Precondition func(cluster.Secret) error
 
-// Create stores a new secret of a tenant.
-func (v *Vault) Create(ctx context.Context, tenant, name string, value []byte) (cluster.Secret, error) {
+// Create stores a new secret of a tenant. The project may be empty.
+func (v *Vault) Create(ctx context.Context, tenant, name, project string, value []byte) (s cluster.Secret, err error) {
+	err = v.update(ctx, func(tx store.Tx) error {
+		s, err = v.create(tx, tenant, name, project, value)
+		return err
+	})
+	return s, err
+}
+
+func (v *Vault) create(tx store.Tx, tenant, name, project string, value []byte) (cluster.Secret, error) {
 	var problems cluster.Problems
 	problems.AddIf(tenant == state.Operator, "tenant", "secrets belong to a tenant; act as one")
 	problems.AddSecretName("name", name)
-	checkValue(value, &problems)
-	if err := problems.Err(); err != nil {
+	if err := validate(project, value, problems); err != nil {
 		return cluster.Secret{}, err
 	}
+	if _, err := state.Secrets.Find(tx, tenant, name); err == nil {
+		return cluster.Secret{}, cluster.NameTaken("secret", name, "`ciao update secret "+name+"` changes its value")
+	}
 	now := time.Now().UTC()
-	s := cluster.Secret{ID: uuid.NewString(), Name: name, Tenant: tenant, Version: 1, Created: now, Changed: now}
+	s := cluster.Secret{ID: uuid.NewString(), Name: name, Tenant: tenant, Project: project, Version: 1, Created: now, Changed: now}
 	s.Sealed = v.sealer.seal(s, value)
-	return s, v.update(ctx, func(tx store.Tx) error {
-		if _, err := state.Secrets.Find(tx, tenant, name); err == nil {
-			return cluster.NameTaken("secret", name, "`ciao update secret "+name+"` changes its value")
-		}
-		return errors.Join(state.Secrets.Add(tx, s), event(tx, s, "SecretCreated", "was created"))
-	})
+	return s, errors.Join(state.Secrets.Add(tx, s), event(tx, s, "SecretCreated", "was created"))
 }
 
 // Rotate gives a secret a new value, which makes the services that use it restart their instances.
-// The value that it already has changes nothing, so that a deployment script can be repeated.
-func (v *Vault) Rotate(ctx context.Context, scope, ref string, value []byte, check Precondition) (s cluster.Secret, err error) {
-	var problems cluster.Problems
-	checkValue(value, &problems)
-	if err := problems.Err(); err != nil {
+// The value that it already has changes nothing, so that a deployment script can be repeated. A
+// project that is not empty takes the secret over.
+func (v *Vault) Rotate(ctx context.Context, scope, ref, project string, value []byte, check Precondition) (s cluster.Secret, err error) {
+	if err := validate(project, value, nil); err != nil {
 		return s, err
 	}
 	err = v.update(ctx, func(tx store.Tx) error {
-		if s, err = find(tx, scope, ref, check); err != nil {
-			return err
+		if s, err = find(tx, scope, ref, check); err == nil {
+			_, err = v.rotate(tx, &s, project, value)
 		}
-		if old, err := v.sealer.open(s); err == nil && subtle.ConstantTimeCompare(old, value) == 1 {
-			return nil
-		}
-		s.Version++
-		s.Sealed, s.Changed = v.sealer.seal(s, value), time.Now().UTC()
-		return errors.Join(state.Secrets.Update(tx, s), event(tx, s, "SecretRotated", fmt.Sprintf("is now at version %d", s.Version)))
+		return err
 	})
 	return s, err
+}
+
+func (v *Vault) rotate(tx store.Tx, s *cluster.Secret, project string, value []byte) (changed bool, err error) {
+	moves := project != "" && project != s.Project
+	if moves {
+		s.Project = project
+	}
+	if old, err := v.sealer.open(*s); err == nil && subtle.ConstantTimeCompare(old, value) == 1 {
+		if moves {
+			return true, state.Secrets.Update(tx, *s)
+		}
+		return false, nil
+	}
+	s.Version++
+	s.Sealed, s.Changed = v.sealer.seal(*s, value), time.Now().UTC()
+	return true, errors.Join(state.Secrets.Update(tx, *s), event(tx, *s, "SecretRotated", fmt.Sprintf("is now at version %d", s.Version)))
+}
+
+// Put creates or rotates a secret in the transaction of a plan. The result tells whether the value
+// is the stored one, so it is only for callers who may run an instance that reads the secret.
+func (v *Vault) Put(tx store.Tx, tenant, name, project string, value []byte) (created, changed bool, err error) {
+	s, err := state.Secrets.FindOwn(tx, tenant, name)
+	if errors.Is(err, cluster.ErrNotFound) {
+		_, err = v.create(tx, tenant, name, project, value)
+		return true, true, err
+	}
+	if err = cmp.Or(err, validate(project, value, nil)); err != nil {
+		return false, false, err
+	}
+	changed, err = v.rotate(tx, &s, project, value)
+	return false, changed, err
 }
 
 // Delete deletes a secret. ErrConflict: an instance, a service or a job uses it.
@@ -127,10 +158,13 @@ func find(r store.Reader, scope, ref string, check Precondition) (cluster.Secret
 	return s, check(s)
 }
 
-// checkValue refuses an empty value, which is what a pipe delivers when its first command fails.
-func checkValue(value []byte, problems *cluster.Problems) {
+// validate returns the given problems and its own. It refuses an empty value, which is what a pipe
+// delivers when its first command fails.
+func validate(project string, value []byte, problems cluster.Problems) error {
+	problems.AddProject(project)
 	problems.AddIf(len(value) == 0, "value", "is empty; check the file or command that it comes from")
 	problems.AddIf(len(value) > cluster.MaxSecretBytes, "value", "must be at most %d KiB; put larger data on a volume", cluster.MaxSecretBytes>>10)
+	return problems.Err()
 }
 
 // firstUser names something that needs a secret now or later; empty if nothing does.

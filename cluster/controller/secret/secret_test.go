@@ -39,7 +39,7 @@ func newFixture(t *testing.T) fixture {
 		f.write(func(tx store.Tx) error {
 			return errors.Join(state.Tenants.Put(tx, cluster.Tenant{ID: id, Name: id}), state.Usages.Put(tx, state.UsageRow{Tenant: id}))
 		})
-		_, err := f.Create(t.Context(), id, "password", []byte(id+"'s value"))
+		_, err := f.Create(t.Context(), id, "password", "", []byte(id+"'s value"))
 		require.NoError(t, err)
 	}
 	return f
@@ -107,7 +107,7 @@ func TestRotation(t *testing.T) {
 		value   string
 		version uint64 // zero: refused
 	}{{"red's value", 1}, {"", 0}, {strings.Repeat("x", cluster.MaxSecretBytes+1), 0}, {"new", 2}, {"new", 2}} {
-		s, err := f.Rotate(t.Context(), "red", "password", []byte(step.value), always)
+		s, err := f.Rotate(t.Context(), "red", "password", "", []byte(step.value), always)
 		if s.Version != step.version || errors.Is(err, cluster.ErrInvalid) != (step.version == 0) {
 			t.Errorf("%.20q: version %d, %v; want %d", step.value, s.Version, err, step.version)
 		}
@@ -121,7 +121,7 @@ func TestSecretOfAnotherCACanBeSetAgain(t *testing.T) {
 	if _, err := f.Deliver(t.Context(), "n1", "i"); err == nil || !strings.Contains(err.Error(), "--keys") {
 		t.Errorf("got %v, want the remedy", err)
 	}
-	_, err := f.Rotate(t.Context(), "red", "password", []byte("red's value"), always)
+	_, err := f.Rotate(t.Context(), "red", "password", "", []byte("red's value"), always)
 	require.NoError(t, err)
 	_, err = f.Deliver(t.Context(), "n1", "i")
 	require.NoError(t, err)

@@ -125,6 +125,11 @@ func compare(from, to cluster.Recipe) (keys []string, needed change) {
 	for _, key := range keys {
 		needed = max(needed, changeOfKey(key, from.Spec, to.Spec))
 	}
+	if state.CopiesOtherContent(to, state.VolumeDigests(from)) {
+		if needed = replace; !slices.Contains(keys, "volumes") {
+			keys = append(keys, "volumes")
+		}
+	}
 	return keys, needed
 }
 
@@ -146,7 +151,7 @@ func changesTo(to cluster.Revision) func(*cluster.Instance) change {
 			known[i.Revision] = needed
 		}
 		switch {
-		case i.Member.Pulls < to.Pulls:
+		case i.Member.Pulls < to.Pulls, state.CopiesOtherContent(to.Recipe, i.Member.VolumeImages):
 			return replace
 		case i.Member.Restarts < to.Restarts, !maps.Equal(i.Member.Secrets, to.Secrets):
 			return max(needed, restart)

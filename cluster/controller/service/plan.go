@@ -181,6 +181,7 @@ func (p *planner) adopt(m *member) {
 	current, pull := p.service.Current, m.Spec.Pull
 	m.Revision, m.Workload, m.Spec, m.Image, m.needs = current.Number, current.Workload, current.Spec, current.Image, relabel
 	m.Member.Secrets, m.Member.Restarts, m.Member.Pulls = current.Secrets, current.Restarts, current.Pulls
+	m.Member.VolumeImages = state.VolumeDigests(current.Recipe)
 	if current.Pulls > 0 && m.Spec.Pull == cluster.PullMissing {
 		m.Spec.Pull = cluster.PullNewer
 		if pull == cluster.PullAlways {

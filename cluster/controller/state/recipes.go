@@ -35,7 +35,14 @@ func (s Site) RecipeOf(tx store.Tx, tenant, ref string, edited *cluster.Workload
 	if _, err := t.permitted(tx); err != nil {
 		return cluster.Recipe{}, err
 	}
-	return cluster.Recipe{Workload: workload.ID, Name: workload.Name, Spec: workload.Spec, Image: t.Instance.Image, Project: workload.Project}, nil
+	return cluster.Recipe{
+		Workload:     workload.ID,
+		Name:         workload.Name,
+		Spec:         workload.Spec,
+		Image:        t.Instance.Image,
+		Project:      workload.Project,
+		VolumeImages: t.volumeImages(),
+	}, nil
 }
 
 // CheckRecipeOrigin refuses the next recipe of a project's service or job if another project has
@@ -67,19 +74,80 @@ func putWorkload(tx store.Tx, edited cluster.Workload) error {
 	return Workloads.Update(tx, old)
 }
 
-// TemplateOf describes one instance of a recipe. It starts from the recipe's image, whatever has
-// that name by now.
+// TemplateOf describes one instance of a recipe. It starts from the recipe's images, whatever has
+// their names by now.
 func (s Site) TemplateOf(r store.Reader, tenant string, recipe cluster.Recipe) (Template, error) {
-	workload, _ := Workloads.Get(r, recipe.Workload) // its owner decides which images are meant
-	workload.ID, workload.Name, workload.Spec = recipe.Workload, recipe.Name, recipe.Spec
-	return s.template(r, tenant, workload, recipe.Image, nil)
+	workload := workloadOf(r, recipe)
+	workload.Spec.Volumes = slices.Clone(recipe.Spec.Volumes)
+	for k, v := range recipe.Spec.Volumes {
+		if image, pinned := recipe.VolumeImages[v.Image]; pinned && v.Ephemeral {
+			workload.Spec.Volumes[k].Image = image.ID
+		}
+	}
+	t, err := s.template(r, tenant, workload, recipe.Image, nil)
+	t.Instance.Spec = recipe.Spec
+	return t, err
 }
 
-// NewestImage returns the uploaded image that has a recipe's image name now; nil if there is none.
-func NewestImage(r store.Reader, recipe cluster.Recipe) (*cluster.ImageContent, error) {
-	workload, _ := Workloads.Get(r, recipe.Workload)
-	workload.Name, workload.Spec = recipe.Name, recipe.Spec
-	return resolveImage(r, workload)
+// WithNewestImages returns a recipe with the uploaded images that have its image names now.
+func (s Site) WithNewestImages(r store.Reader, tenant string, recipe cluster.Recipe) (cluster.Recipe, error) {
+	t, err := s.Template(r, tenant, workloadOf(r, recipe))
+	recipe.Image, recipe.VolumeImages = t.Instance.Image, t.volumeImages()
+	return recipe, err
+}
+
+func workloadOf(r store.Reader, recipe cluster.Recipe) cluster.Workload {
+	workload, _ := Workloads.Get(r, recipe.Workload) // its owner decides which images are meant
+	workload.ID, workload.Name, workload.Spec = recipe.Workload, recipe.Name, recipe.Spec
+	return workload
+}
+
+// volumeImages returns the images that the ephemeral volumes copy. Those of other volumes are not
+// part of a recipe, because such a volume is filled only once.
+func (t Template) volumeImages() (images map[string]cluster.ImageContent) {
+	for _, v := range t.volumes {
+		if name := t.Instance.Spec.Volumes[v.Place.Number].Image; name != "" && v.Ephemeral {
+			if images == nil {
+				images = map[string]cluster.ImageContent{}
+			}
+			images[name] = *v.Image
+		}
+	}
+	return images
+}
+
+// ImageIDs lists the uploaded images that a recipe needs.
+func ImageIDs(recipe cluster.Recipe) (ids []string) {
+	if recipe.Image != nil {
+		ids = known(recipe.Image.ID)
+	}
+	for _, image := range recipe.VolumeImages {
+		ids = append(ids, image.ID)
+	}
+	return ids
+}
+
+// VolumeDigests returns the digests of a recipe's volume images, by name; nil if it has none.
+func VolumeDigests(recipe cluster.Recipe) map[string]string {
+	if len(recipe.VolumeImages) == 0 {
+		return nil
+	}
+	digests := map[string]string{}
+	for name, image := range recipe.VolumeImages {
+		digests[name] = image.Digest
+	}
+	return digests
+}
+
+// CopiesOtherContent reports whether one of a recipe's volume images has another digest. Earlier
+// releases recorded no digests, and a missing one is no difference.
+func CopiesOtherContent(recipe cluster.Recipe, digests map[string]string) bool {
+	for name, digest := range digests {
+		if image, pinned := recipe.VolumeImages[name]; pinned && image.Digest != digest {
+			return true
+		}
+	}
+	return false
 }
 
 // Differences lists the top-level JSON keys in which two structs differ, in alphabetical order.

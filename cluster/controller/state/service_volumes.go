@@ -156,6 +156,9 @@ func MarkVolumes(tx store.Tx, service cluster.Service, instance string) (err err
 	for _, v := range slices.Collect(Volumes.By(tx, ByInstance, instance)) {
 		if !v.Ephemeral && (v.Service != service.ID || v.Project != service.Spec.Project) {
 			v.Service, v.Project = service.ID, service.Spec.Project
+			if v.Owner != "" && slices.Contains(volumeNames(tx, v.Tenant, InstanceName(tx, instance), service.Current.Spec), v.Name) {
+				v.Owner = v.Project // it was taken over with the service's name
+			}
 			err = errors.Join(err, Volumes.Put(tx, v))
 		}
 	}
@@ -214,7 +217,7 @@ func (s Site) memberTemplate(r store.Reader, service cluster.Service, number int
 	}
 	t, err := s.TemplateOf(r, service.Tenant, recipe)
 	for k := range t.volumes {
-		t.volumes[k].Name = names[t.volumes[k].Place.Number]
+		t.volumes[k].Name, t.volumes[k].Owner = names[t.volumes[k].Place.Number], service.Spec.Project
 	}
 	return t, err
 }

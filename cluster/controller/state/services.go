@@ -55,9 +55,7 @@ func resourcesOf(s cluster.Service) []string {
 			continue
 		}
 		keys = append(keys, known(revision.Workload)...)
-		if revision.Image != nil {
-			keys = append(keys, known(revision.Image.ID)...)
-		}
+		keys = append(keys, ImageIDs(revision.Recipe)...)
 	}
 	for _, v := range s.Current.Spec.Volumes {
 		if v.Volume != "" {

@@ -106,7 +106,7 @@ func unpack(ctx context.Context, archive, directory string) error {
 func unpackOne(root *os.Root, header *tar.Header, content io.Reader) error {
 	name := strings.TrimPrefix(path.Clean("/"+header.Name), "/")
 	if name == "" {
-		return root.Chmod(".", header.FileInfo().Mode().Perm())
+		return setOwnerAndMode(root, ".", header)
 	}
 	if err := root.MkdirAll(path.Dir(name), 0o755); err != nil {
 		return err
@@ -116,7 +116,9 @@ func unpackOne(root *os.Root, header *tar.Header, content io.Reader) error {
 	case tar.TypeDir:
 		err = root.MkdirAll(name, 0o755)
 	case tar.TypeReg:
-		err = unpackFile(root, name, content)
+		if err = unpackFile(root, name, content); err == nil {
+			err = root.Chtimes(name, time.Time{}, header.ModTime) // replicas must serve the same ETag
+		}
 	case tar.TypeSymlink:
 		return errors.Join(root.Symlink(header.Linkname, name), root.Lchown(name, header.Uid, header.Gid))
 	case tar.TypeLink:
@@ -127,6 +129,10 @@ func unpackOne(root *os.Root, header *tar.Header, content io.Reader) error {
 	if err != nil {
 		return err
 	}
+	return setOwnerAndMode(root, name, header)
+}
+
+func setOwnerAndMode(root *os.Root, name string, header *tar.Header) error {
 	return errors.Join(root.Lchown(name, header.Uid, header.Gid), root.Chmod(name, header.FileInfo().Mode()&(os.ModePerm|os.ModeSetuid|os.ModeSetgid|os.ModeSticky)))
 }
 

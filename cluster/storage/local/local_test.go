@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -177,8 +178,9 @@ func TestArchivesKeepOwnersAndModesAndNoDevices(t *testing.T) {
 	}
 	id := uuid.NewString()
 	image := tarImage(t,
+		&tar.Header{Name: "./", Typeflag: tar.TypeDir, Mode: 0o2770, Uid: 999, Gid: 998},
 		&tar.Header{Name: "bin/", Typeflag: tar.TypeDir, Mode: 0o750, Uid: 7},
-		&tar.Header{Name: "bin/su", Mode: 0o4755, Uid: 33, Gid: 34},
+		&tar.Header{Name: "bin/su", Mode: 0o4755, Uid: 33, Gid: 34, ModTime: time.Unix(1e9, 0)},
 		&tar.Header{Name: "bin/alias", Typeflag: tar.TypeSymlink, Linkname: "su"},
 		&tar.Header{Name: "bin/again", Typeflag: tar.TypeLink, Linkname: "bin/su"},
 		&tar.Header{Name: "dev/mem", Typeflag: tar.TypeChar, Mode: 0o666, Devmajor: 1, Devminor: 1})
@@ -190,8 +192,8 @@ func TestArchivesKeepOwnersAndModesAndNoDevices(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := tool(t, "sh", "-c", "cd "+place.Directory+" && stat -c '%n %A %u %g %h' bin bin/su bin/alias && ls -A dev")
-	want := "bin drwxr-x--- 7 0 2\nbin/su -rwsr-xr-x 33 34 2\nbin/alias lrwxrwxrwx 0 0 1\n"
+	got := tool(t, "sh", "-c", "cd "+place.Directory+" && stat -c '%n %A %u %g %h' bin bin/su bin/alias && stat -c '%A %u %g' . && stat -c %Y bin/su && ls -A dev")
+	want := "bin drwxr-x--- 7 0 2\nbin/su -rwsr-xr-x 33 34 2\nbin/alias lrwxrwxrwx 0 0 1\ndrwxrws--- 999 998\n1000000000\n"
 	if string(got) != want {
 		t.Errorf("unpacked\n%swant\n%s", got, want)
 	}

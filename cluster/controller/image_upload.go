@@ -1,0 +1,103 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// UploadImage appends to the content of an image at offset, and activates the image once it is
+// complete and verified. After an error the returned image says how much was received: 0 if the
+// content was refused. ErrConflict: another upload is running, the image is active, or offset is
+// not the number of bytes received.
+func (c *Controller) UploadImage(ctx context.Context, scope, ref string, offset int64, content io.Reader) (ImageUpload, error) {
+	blobs, err := c.imageStore()
+	if err != nil {
+		return ImageUpload{}, err
+	}
+	found, err := read(ctx, c, func(r store.Reader) (cluster.Image, error) { return findOwn(r, state.Images, scope, ref) })
+	if err != nil {
+		return ImageUpload{}, err
+	}
+	image := c.progressOf(found)
+	if image.State != cluster.ImageUploading {
+		return image, completeAlready(ref)
+	}
+	size, err := blobs.Append(image.ID, offset, image.Bytes, content)
+	if err != nil {
+		return c.failedUpload(ctx, blobs, image, err)
+	}
+	image.Uploaded = size
+	if size < image.Bytes {
+		return image, nil
+	}
+	return c.completeImage(ctx, blobs, image.Image)
+}
+
+// failedUpload explains a failed upload. If another client has deleted or completed the image
+// meanwhile, it discards what was written since.
+func (c *Controller) failedUpload(ctx context.Context, blobs Blobs, image ImageUpload, failure error) (ImageUpload, error) {
+	now, err := c.Image(ctx, Operator, image.ID)
+	switch {
+	case errors.Is(err, cluster.ErrNotFound):
+		failure = state.NoSuch("image", image.Name)
+	case err == nil && now.State == cluster.ImageActive:
+		image, failure = now, completeAlready(image.Name)
+	case errors.Is(failure, fs.ErrNotExist):
+		return image, fmt.Errorf("image %q: %w: another upload of it has just finished; check the image and try again", image.Name, cluster.ErrConflict)
+	default:
+		return image, fmt.Errorf("image %q: %w", image.Name, failure)
+	}
+	_ = blobs.Discard(image.ID) // or the next sweep does
+	return image, failure
+}
+
+func completeAlready(name string) error {
+	return fmt.Errorf("image %q: %w: its upload is complete and it cannot change; delete it and create it again", name, cluster.ErrConflict)
+}
+
+// completeImage finishes even if the uploader leaves, so that the content need not be checked
+// twice.
+func (c *Controller) completeImage(ctx context.Context, blobs Blobs, image cluster.Image) (ImageUpload, error) {
+	ctx = context.WithoutCancel(ctx)
+	change := func(apply func(*cluster.Image)) error {
+		var current cluster.Image
+		err := c.update(ctx, func(tx store.Tx) (err error) {
+			if current, err = state.Images.Get(tx, image.ID); err != nil {
+				return state.NoSuch("image", image.Name) // deleted meanwhile
+			}
+			apply(&current)
+			return state.Images.Update(tx, current)
+		})
+		if err == nil {
+			image = current
+		}
+		return err
+	}
+	stored := false
+	err := blobs.Complete(ctx, image, c.maxImage, func(found cluster.Image) error {
+		stored = true
+		return change(func(i *cluster.Image) {
+			i.State, i.Reason = cluster.ImageActive, ""
+			i.Digest, i.Format, i.DiskBytes, i.UnpackedBytes = found.Digest, found.Format, found.DiskBytes, found.UnpackedBytes
+		})
+	})
+	if err == nil {
+		return ImageUpload{Image: image, Uploaded: image.Bytes}, nil
+	}
+	if stored && !errors.Is(err, cluster.ErrUnavailable) { // else the commit may still happen
+		c.trySweep(ctx)
+	}
+	if !errors.Is(err, cluster.ErrInvalid) && !errors.Is(err, cluster.ErrOverQuota) {
+		return c.failedUpload(ctx, blobs, c.progressOf(image), err)
+	}
+	failed := change(func(i *cluster.Image) { i.Reason = state.Clip(err.Error()) })
+	return ImageUpload{Image: image}, cmp.Or(failed, fmt.Errorf("image %q: %w", image.Name, err))
+}
