@@ -137,6 +137,9 @@ func (p *plan) carryOut(ctx context.Context, c *client.Client, log io.Writer) er
 		if err := p.prune(ctx, c, log); err != nil {
 			return failed(err, 0)
 		}
+		if err := p.supplyVolumes(ctx, c); err != nil {
+			return failed(err, 0)
+		}
 	}
 	for n, w := range p.workloads {
 		created, err := c.CreateWorkload(ctx, w.request)

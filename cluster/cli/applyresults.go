@@ -13,7 +13,7 @@ import (
 
 // applied is one line of the result.
 type applied struct {
-	Kind string `json:"kind"` // workload, instance, service or job
+	Kind string `json:"kind"` // volume, workload, instance, service or job
 	Name string `json:"name"`
 	// created, changed, deleted or unchanged; in a dry run missing, outdated, obsolete or unchanged
 	Result  string   `json:"result"`
@@ -54,6 +54,9 @@ func (p *plan) results() (list []applied) {
 			result = api.PutCreated
 		}
 		list = append(list, applied{Kind: kind, Name: name, Result: string(result)})
+	}
+	if p.deployment != nil {
+		list = p.deployment.volumeResults(p.files)
 	}
 	for _, w := range p.files.Workloads {
 		if r := p.deployment.recipeOf(w); r != nil {

@@ -21,6 +21,9 @@ type deployment struct {
 	entries []int
 	recipes map[string]*recipe // by name
 	steps   api.Plan
+
+	volumes       []volumeStep // one for each of the manifest
+	volumeEntries []int        // index in the manifest of each of request.Volumes
 }
 
 // recipe is a private workload of the manifest that a service or job runs. Each PUT carries it, so
@@ -32,9 +35,9 @@ type recipe struct {
 	sent    bool
 }
 
-// deploymentOf returns nil if the files have neither services nor jobs, and nothing is pruned.
+// deploymentOf returns nil if the files have no services, jobs or volumes, and nothing is pruned.
 func deploymentOf(files *config.Files, options applyOptions) *deployment {
-	if len(files.Services)+len(files.Jobs) == 0 && !options.prune {
+	if len(files.Services)+len(files.Jobs)+len(files.Volumes) == 0 && !options.prune {
 		return nil
 	}
 	d := &deployment{request: api.PlanRequest{Assumed: options.assumed, Force: options.force, TakeOver: options.takeOver}, recipes: map[string]*recipe{}}
@@ -104,6 +107,9 @@ func (p *plan) checkWorkloadsOfOwners(known map[string]bool) {
 // checkDeployment has the controller try the whole plan in one transaction, and records its steps.
 func (p *plan) checkDeployment(ctx context.Context, c *client.Client, trial api.DryRun, requests []planned[api.CreateInstances]) (err error) {
 	d := p.deployment
+	if err := d.planVolumes(ctx, c, p.files); err != nil {
+		return err
+	}
 	request := d.request
 	request.Workloads, request.Instances = trial.Workloads, trial.Instances
 	if d.steps, err = c.Plan(ctx, request); errors.Is(err, cluster.ErrTooLarge) {
@@ -115,6 +121,8 @@ func (p *plan) checkDeployment(ctx context.Context, c *client.Client, trial api.
 	for _, r := range d.steps.Refusals {
 		problem, key := workloads.hint(ctx, c, "", &r.Problem), keyOf(r.Problem)
 		switch n := r.Index; {
+		case r.List == api.PlanVolumes && within(n, d.volumeEntries):
+			problem = p.files.InVolume(d.volumeEntries[n], key, problem)
 		case r.List == api.PlanRecipes && within(n, d.entries):
 			problem = p.files.InWorkload(d.entries[n], key, problem)
 		case r.List == api.PlanServices && within(n, request.Services):
@@ -149,7 +157,7 @@ func (p *plan) prune(ctx context.Context, c *client.Client, log io.Writer) error
 		p.done++
 	}
 	changes := func(step api.PlanStep) bool { return step.Result != api.PutUnchanged }
-	if len(p.requests) == 0 && !slices.ContainsFunc(d.steps.Services, changes) && !slices.ContainsFunc(d.steps.Jobs, changes) {
+	if len(p.requests)+len(d.request.Volumes) == 0 && !slices.ContainsFunc(d.steps.Services, changes) && !slices.ContainsFunc(d.steps.Jobs, changes) {
 		return nil
 	}
 	_, err := serviceWait{wait: true}.until(ctx, c, log, d.pruned())

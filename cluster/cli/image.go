@@ -6,14 +6,12 @@ import (
 	"crypto/sha256"
 	"crypto/sha512"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"hash"
 	"io"
 	"os"
 	"regexp"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -21,8 +19,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/upload"
 	"github.com/ciaocloud/ciao/internal/terminal"
-	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 var images = noun[api.Image]{
@@ -94,8 +92,7 @@ func (s *session) updateImage() *cli.Command {
 	})
 }
 
-// uploadFile creates an image and uploads its content, or goes on with an upload of the same file
-// that was cut.
+// uploadFile verifies a file and uploads it.
 func uploadFile(ctx context.Context, c *client.Client, request api.CreateImage, name string, err io.Writer) (api.Image, error) {
 	file, problem := os.Open(name)
 	if problem != nil {
@@ -107,18 +104,10 @@ func uploadFile(ctx context.Context, c *client.Client, request api.CreateImage, 
 	if problem := measure(ctx, &request, file, shown); problem != nil {
 		return api.Image{}, problem
 	}
-	image, problem := c.CreateImage(ctx, request)
-	if errors.Is(problem, cluster.ErrExists) {
-		image, problem = begun(ctx, c, request, problem)
-	}
-	if problem != nil {
-		return api.Image{}, problem
-	}
-	return uploadRest(ctx, c, image, file, shown)
+	return upload.File(ctx, c, request, file, shown)
 }
 
-// measure finds out what the file has, and refuses one that is not what it should be before
-// anything is sent.
+// measure sets the request's size and digest. It refuses a file that does not match --digest.
 func measure(ctx context.Context, request *api.CreateImage, file *os.File, shown *progress) error {
 	info, err := file.Stat()
 	if err != nil {
@@ -138,7 +127,7 @@ func measure(ctx context.Context, request *api.CreateImage, file *os.File, shown
 		sums[algorithm] = sha512.New()
 		into = io.MultiWriter(into, sums[algorithm])
 	}
-	if _, err := io.Copy(into, shown.of("reading", request.Bytes, 0, readerOf(ctx, file))); err != nil {
+	if _, err := io.Copy(into, upload.Watch(ctx, file, shown, "reading", 0, request.Bytes)); err != nil {
 		return fmt.Errorf("read %s: %w", file.Name(), err)
 	}
 	if got := hex.EncodeToString(sums[algorithm].Sum(nil)); cmp.Or(wanted, got) != got {
@@ -164,87 +153,4 @@ func parseDigest(text string) (algorithm, sum string, err error) {
 	default:
 		return "sha512", found[2], nil
 	}
-}
-
-// begun is the image of that name if an upload of the same content to it was cut.
-func begun(ctx context.Context, c *client.Client, request api.CreateImage, exists error) (api.Image, error) {
-	image, err := c.Image(ctx, request.Name)
-	if err != nil || image.State != cluster.ImageUploading || image.Digest != request.Digest || image.Bytes != request.Bytes {
-		return api.Image{}, exists
-	}
-	return image, nil
-}
-
-// uploadAttempts is how often an upload that was cut goes on by itself.
-const uploadAttempts = 5
-
-// checkPolls is for how many seconds an upload waits while the controller checks a large archive.
-const checkPolls = 3600
-
-func uploadRest(ctx context.Context, c *client.Client, image api.Image, file *os.File, shown *progress) (api.Image, error) {
-	for attempt, checking := 1, 0; ; attempt++ {
-		if _, err := file.Seek(image.Uploaded, io.SeekStart); err != nil {
-			return image, err
-		}
-		uploaded, err := c.UploadImage(ctx, image.ID, image.Uploaded, shown.of("uploading", image.Bytes, image.Uploaded, file))
-		if err == nil && uploaded.State == cluster.ImageActive {
-			return uploaded, nil
-		}
-		if errors.Is(err, cluster.ErrConflict) && image.Uploaded == image.Bytes && checking < checkPolls {
-			attempt, checking = 1, checking+1 // the controller is still checking the content
-		} else if err != nil && !errors.Is(err, cluster.ErrUnavailable) && !errors.Is(err, cluster.ErrTimeout) || attempt == uploadAttempts {
-			return image, also(err, ctx.Err())
-		}
-		if wait.Sleep(ctx, time.Duration(attempt)*time.Second) != nil {
-			return image, context.Cause(ctx)
-		}
-		if now, err := c.Image(ctx, image.ID); err == nil {
-			image = now
-		}
-		if image.State == cluster.ImageActive { // the answer alone was lost
-			return image, nil
-		}
-		if checking > 0 && image.Reason != "" && image.Uploaded == 0 {
-			return image, fmt.Errorf("image %q: %w: %s", image.Name, cluster.ErrInvalid, strings.TrimPrefix(image.Reason, cluster.ErrInvalid.Error()+": "))
-		}
-	}
-}
-
-// of counts what is read of r.
-func (p *progress) of(doing string, total, done int64, r io.Reader) io.Reader {
-	if p.out == nil {
-		return r
-	}
-	return &metered{progress: p, doing: doing, total: total, done: done, Reader: r}
-}
-
-type metered struct {
-	*progress
-	io.Reader
-	doing       string
-	total, done int64
-}
-
-func (m *metered) Read(data []byte) (int, error) {
-	n, err := m.Reader.Read(data)
-	m.done += int64(n)
-	if m.due() {
-		m.draw("%s: %d%% of %s", m.doing, 100*m.done/max(m.total, 1), nouns.Size(m.total))
-	}
-	return n, err
-}
-
-// readerOf is a reader that ends with a context.
-func readerOf(ctx context.Context, r io.Reader) io.Reader { return cancellable{ctx, r} }
-
-type cancellable struct {
-	ctx context.Context //nolint:containedctx // io.Reader has no place for it
-	io.Reader
-}
-
-func (c cancellable) Read(data []byte) (int, error) {
-	if c.ctx.Err() != nil {
-		return 0, context.Cause(c.ctx)
-	}
-	return c.Reader.Read(data)
 }

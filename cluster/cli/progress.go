@@ -5,6 +5,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -38,3 +39,17 @@ func (p *progress) end() {
 		fmt.Fprint(p.out, "\r\x1b[K")
 	}
 }
+
+// Show implements upload.Meter.
+func (p *progress) Show(doing string, done, total int64) {
+	switch {
+	case !p.due():
+	case total == 0:
+		p.draw("%s: %s", doing, nouns.Size(done))
+	default:
+		p.draw("%s: %d%% of %s", doing, 100*done/total, nouns.Size(total))
+	}
+}
+
+// Clear implements upload.Meter.
+func (p *progress) Clear() { p.end() }

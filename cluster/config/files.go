@@ -24,11 +24,12 @@ type Files struct {
 
 	translated                           bool
 	workloads, instances, services, jobs []part
+	volumes                              []part
 
 	// the file that has each name
 	workloadFiles map[workloadKey]string
 	instanceFiles map[string]string
-	ownerFiles    map[string]string // by "service NAME" or "job NAME"
+	ownerFiles    map[string]string // by "service NAME", "job NAME" or "volume NAME"
 }
 
 // workloadKey identifies a workload: a public and a private one may have the same name.

@@ -56,6 +56,7 @@ type manifestFile struct {
 	Instances []Instances    `yaml:"instances" like:"{name: front, workload: web, count: 2}"`
 	Services  []Service      `yaml:"services" like:"{name: web, workload: web, count: 3}"`
 	Jobs      []Job          `yaml:"jobs" like:"{name: report, workload: report, schedule: '@daily'}"`
+	Volumes   []Volume       `yaml:"volumes" like:"{name: data, size_mib: 1024}"`
 }
 
 // shownList is the output of `ciao list`. Its items are read one by one.
@@ -146,6 +147,9 @@ func (f *Files) add(name string, data []byte, onDisk bool) error {
 		for _, in := range slices.Concat(f.services, f.jobs) {
 			r.add(in, "", "services and jobs are created by `ciao apply -f FILE`, together with the workloads")
 		}
+		for _, in := range f.volumes {
+			r.add(in, "", "a manifest's volumes are created by `ciao apply -f FILE`, together with the workloads")
+		}
 		if len(f.Workloads)+len(f.Instances)+len(f.Services)+len(f.Jobs) == before {
 			return invalid(name, errors.New("the file has no workload"))
 		}
@@ -186,8 +190,10 @@ func writtenFor(document yamlfile.Document) string {
 	return ""
 }
 
+// isManifest takes volumes for a manifest's only where nothing else suggests a workload.
 func isManifest(document yamlfile.Document) bool {
-	return slices.ContainsFunc([]string{"workloads", "instances", "services", "jobs", "items"}, document.Has)
+	return slices.ContainsFunc([]string{"workloads", "instances", "services", "jobs", "items"}, document.Has) ||
+		document.Has("volumes") && !slices.ContainsFunc([]string{"kind", "image", "workload", "requirements", "command"}, document.Has)
 }
 
 func isWorkload(document yamlfile.Document) bool {
@@ -244,6 +250,9 @@ func (r *reading) document(document yamlfile.Document, workload func(yamlfile.Do
 		}
 		for i, j := range file.Jobs {
 			r.job(j, part{r.name, places, fmt.Sprintf("jobs[%d]", i)})
+		}
+		for i, v := range file.Volumes {
+			r.volume(v, part{r.name, places, fmt.Sprintf("volumes[%d]", i)})
 		}
 	}
 }

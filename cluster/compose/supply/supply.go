@@ -4,21 +4,28 @@ package supply
 
 import (
 	"context"
+	"fmt"
 	"io"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/upload"
+	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // Options are the flags of up that concern images, folders and secrets.
 type Options struct {
-	Build      bool      // build even if an upload exists
-	NoBuild    bool      // never build
-	SendImages bool      // upload the images that nodes would pull
-	DryRun     bool      // do not build or pull
-	TakeOver   bool      // replace images and secrets that are not the project's
-	Progress   io.Writer // gets Docker's output, progress and notes
+	Build      bool // build even if an upload exists
+	NoBuild    bool // never build
+	SendImages bool // upload the images that nodes would pull
+	DryRun     bool // do not build or pull
+	TakeOver   bool // replace images and secrets that are not the project's
+
+	Progress io.Writer    // gets Docker's output, a line for each long step, and notes; may be nil
+	Meter    upload.Meter // may be nil
 }
 
 // Change says what Send does about an image or secret.
@@ -31,23 +38,191 @@ type Change struct {
 type Supply struct {
 	Assumed api.Assumed // for the plan
 	Changes []Change
+
+	c       *client.Client
+	project *compose.Project
+	name    string // of the project
+	options Options
+	docker  *docker // nil until it is needed
+
+	// what the cluster has, by name
+	images  map[string]api.Image // the tenant's own
+	public  map[string]bool      // images
+	volumes map[string]api.Volume
+	secrets map[string]api.Secret
+
+	wanted  map[string]bool // names of the uploads that the project needs
+	uploads []*content      // that differ from the cluster's
 }
 
-// Prepare builds, packs and checks, and changes nothing in the cluster.
+// Prepare builds, packs and checks, and changes nothing in the cluster. The client acts for one
+// tenant. Prepare edits the project's manifest: it points workloads to the uploads of sent images,
+// and makes volumes large enough for their folders.
 func Prepare(ctx context.Context, c *client.Client, project *compose.Project, options Options) (*Supply, error) {
-	return &Supply{}, nil
+	if options.Progress == nil {
+		options.Progress = io.Discard
+	}
+	if options.Meter == nil {
+		options.Meter = noMeter{}
+	}
+	s := &Supply{c: c, project: project, name: project.Files.Name, options: options, wanted: map[string]bool{}}
+	// Builds come last, so that no cheaper refusal has to wait for them.
+	for _, step := range []func(context.Context) error{s.survey, s.check, s.prepareSecrets, s.prepareFolders, s.preparePulls, s.prepareBuilds} {
+		if err := step(ctx); err != nil {
+			s.Close()
+			return nil, fmt.Errorf("nothing was changed: %w", err)
+		}
+	}
+	if len(s.uploads) > 0 {
+		s.Assumed.Collect = s.obsolete()
+	}
+	return s, nil
 }
 
-// Send uploads the images, and creates or rotates the secrets.
-func (s *Supply) Send(ctx context.Context) error { return nil }
+// survey reads what the cluster has.
+func (s *Supply) survey(ctx context.Context) (err error) {
+	if err := s.listImages(ctx); err != nil {
+		return err
+	}
+	p := s.project
+	if len(p.Folders)+len(p.Externals) > 0 {
+		if s.volumes, err = byName(ctx, s.c.Volumes, func(v api.Volume) string { return v.Name }); err != nil {
+			return err
+		}
+	}
+	if len(p.Secrets)+len(p.Externals) > 0 {
+		s.secrets, err = byName(ctx, s.c.Secrets, func(s api.Secret) string { return s.Name })
+	}
+	return err
+}
 
-// Collect deletes the uploads that the project no longer needs.
-func (s *Supply) Collect(ctx context.Context) error { return nil }
+func (s *Supply) listImages(ctx context.Context) error {
+	all, err := s.c.Images(ctx)
+	s.images, s.public = map[string]api.Image{}, map[string]bool{}
+	for _, image := range all {
+		if image.Tenant == "" {
+			s.public[image.Name] = true
+		} else {
+			s.images[image.Name] = image
+		}
+	}
+	return err
+}
+
+func byName[T any](ctx context.Context, list func(context.Context) ([]T, error), name func(T) string) (map[string]T, error) {
+	all, err := list(ctx)
+	named := make(map[string]T, len(all))
+	for _, item := range all {
+		named[name(item)] = item
+	}
+	return named, err
+}
+
+// check names every missing external, and everything that would replace what is not the project's.
+func (s *Supply) check(context.Context) error {
+	var problems config.Errors
+	add := func(place string, err error) {
+		if err != nil {
+			problems = append(problems, at(place, err))
+		}
+	}
+	for _, e := range s.project.Externals {
+		add(e.Place, s.checkExternal(e))
+	}
+	for _, secret := range s.project.Secrets {
+		if old, exists := s.secrets[secret.Name]; exists {
+			add(secret.Place, s.checkOwner("secret", secret.Name, old.Project))
+		}
+	}
+	for _, f := range s.project.Folders {
+		if !s.filled(f) {
+			add(f.Place, s.checkImageOwner(f.Image))
+		}
+	}
+	for _, b := range s.builds() {
+		add(b.Place, s.checkBuild(b))
+	}
+	if len(problems) > 0 {
+		return problems
+	}
+	return nil
+}
+
+func (s *Supply) checkExternal(e compose.External) error {
+	_, exists := s.secrets[e.Name]
+	arguments := "--file FILE"
+	if e.Kind == "volume" {
+		_, exists = s.volumes[e.Name]
+		arguments = "--size 1GiB"
+	}
+	if exists {
+		return nil
+	}
+	return fmt.Errorf("%w: the external %s %s does not exist; create it with `ciao create %[2]s %[3]s %s`", cluster.ErrNotFound, e.Kind, e.Name, arguments)
+}
+
+func (s *Supply) checkImageOwner(name string) error {
+	if old, exists := s.images[name]; exists {
+		return s.checkOwner("image", name, old.Project)
+	}
+	return nil
+}
+
+func (s *Supply) checkOwner(kind, name, owner string) error {
+	if owner == s.name || s.options.TakeOver {
+		return nil
+	}
+	whose := "belongs to project " + owner
+	if owner == "" {
+		whose = "exists and belongs to no project"
+	}
+	return fmt.Errorf("%w: %s %s %s; choose another project name with -p, or use --take-over to replace it", cluster.ErrConflict, kind, name, whose)
+}
+
+// at prefixes an error with FILE:LINE, if that is known.
+func at(place string, err error) error {
+	if place == "" {
+		return err
+	}
+	return cluster.Wrap(err, "%s", place)
+}
+
+// Send uploads the images, and creates or rotates the secrets. After an interruption, the next
+// Prepare and Send continue.
+func (s *Supply) Send(ctx context.Context) error {
+	if _, err := deleteUnused(ctx, s.c, s.Assumed.Collect); err != nil {
+		return err
+	}
+	for _, c := range s.uploads {
+		if err := s.stage(ctx, c); err != nil {
+			return at(c.place, err)
+		}
+	}
+	// Only the uploads take long, so the rest changes at nearly one moment.
+	for _, c := range s.uploads {
+		if err := s.activate(ctx, c); err != nil {
+			return at(c.place, err)
+		}
+	}
+	return s.sendSecrets(ctx)
+}
 
 // Close removes the temporary files.
-func (s *Supply) Close() {}
-
-// Collect deletes the unused uploads of a project that is down.
-func Collect(ctx context.Context, c *client.Client, project string, all bool) (deleted []string, err error) {
-	return nil, nil
+func (s *Supply) Close() {
+	if s == nil {
+		return
+	}
+	for _, c := range s.uploads {
+		c.close()
+	}
 }
+
+func (s *Supply) say(format string, args ...any) {
+	s.options.Meter.Clear()
+	fmt.Fprintln(s.options.Progress, terminal.Printable(fmt.Sprintf(format, args...)))
+}
+
+type noMeter struct{}
+
+func (noMeter) Show(string, int64, int64) {}
+func (noMeter) Clear()                    {}

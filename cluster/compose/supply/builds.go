@@ -1,0 +1,137 @@
+package supply
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/compose"
+)
+
+// buildRepository holds our tags in the user's Docker. They keep the build cache from being pruned.
+const buildRepository = "ciao-compose"
+
+// builds returns one build for each upload.
+func (s *Supply) builds() (distinct []compose.Build) {
+	for _, b := range s.project.Builds {
+		if n := slices.IndexFunc(distinct, func(d compose.Build) bool { return d.Image == b.Image }); n >= 0 {
+			distinct[n].Always = distinct[n].Always || b.Always
+		} else {
+			distinct = append(distinct, b)
+		}
+	}
+	return distinct
+}
+
+// prebuilt reports whether the upload is used without a build. One that was made with
+// `ciao create image` gives way only to --build.
+func (s *Supply) prebuilt(b compose.Build) bool {
+	old := s.images[b.Image]
+	switch {
+	case old.State != cluster.ImageActive, old.Project != "" && old.Project != s.name:
+		return false
+	case s.options.NoBuild:
+		return true
+	}
+	return !s.options.Build && (!b.Always || old.Project == "")
+}
+
+func (s *Supply) checkBuild(b compose.Build) error {
+	if s.prebuilt(b) {
+		return nil
+	}
+	if err := s.checkImageOwner(b.Image); err != nil || !s.options.NoBuild {
+		return err
+	}
+	return fmt.Errorf("%w: service %s has no image yet; omit --no-build, or %s", cluster.ErrNotFound, b.Service, uploadByHand(b))
+}
+
+func uploadByHand(b compose.Build) string {
+	return "build it elsewhere, write it to a file with docker save, and upload that with `ciao create image " + b.Image + " FILE`"
+}
+
+func (s *Supply) prepareBuilds(ctx context.Context) error {
+	for _, b := range s.builds() {
+		if s.prebuilt(b) {
+			s.keep(b.Image)
+		} else if err := s.prepareBuild(ctx, b); err != nil {
+			return at(b.Place, fmt.Errorf("build service %s: %w", b.Service, err))
+		}
+	}
+	return nil
+}
+
+func (s *Supply) prepareBuild(ctx context.Context, b compose.Build) error {
+	if err := s.needDocker(ctx); err != nil {
+		return cmp.Or(context.Cause(ctx), fmt.Errorf("that needs Docker on this machine, and %w; make it available, or %s", err, uploadByHand(b)))
+	}
+	if err := s.askPlatform(ctx); err != nil {
+		return err
+	}
+	c := s.newContent(b.Place, b.Image, cluster.FormatDockerArchive)
+	if s.options.DryRun {
+		s.addUnknown(c)
+		return nil
+	}
+	s.say("building image %s for %s", b.Image, s.docker.platform)
+	image, err := s.docker.build(ctx, b)
+	if err != nil {
+		return err
+	}
+	return s.offer(ctx, c, fromBuild, image)
+}
+
+func (d *docker) build(ctx context.Context, b compose.Build) (localImage, error) {
+	own := buildRepository + ":" + b.Image
+	args := []string{"build", "--platform=" + d.platform, "--tag=" + own}
+	if b.Tag != "" && d.mayTag(ctx, b.Tag, own) {
+		args = append(args, "--tag="+b.Tag)
+	}
+	// A BuildKit builder outside the engine keeps its result otherwise. The legacy one has no flag.
+	if help, _ := d.query(ctx, "build", "--help"); bytes.Contains(help, []byte("--load ")) {
+		args = append(args, "--load")
+	}
+	var input io.Reader
+	switch {
+	case b.Inline != "":
+		args, input = append(args, "--file=-"), strings.NewReader(b.Inline)
+	case b.Dockerfile != "":
+		args = append(args, "--file="+b.Dockerfile)
+	}
+	if b.Target != "" {
+		args = append(args, "--target="+b.Target)
+	}
+	for _, name := range slices.Sorted(maps.Keys(b.Args)) {
+		args = append(args, "--build-arg="+name+"="+b.Args[name])
+	}
+	if err := d.show(ctx, input, slices.Concat(args, b.Flags, []string{"--", b.Context})...); err != nil {
+		return localImage{}, err
+	}
+	return d.inspect(ctx, own)
+}
+
+// mayTag reports whether a service's image name is free, or names our last build of it. Another
+// service's Dockerfile may start from that name, but an image of the user's must keep it.
+func (d *docker) mayTag(ctx context.Context, tag, own string) bool {
+	if strings.Contains(tag, "@") {
+		return false
+	}
+	holder, err := d.inspect(ctx, tag)
+	if err != nil {
+		return missing(err)
+	}
+	last, err := d.inspect(ctx, own)
+	return err == nil && last.ID == holder.ID
+}
+
+// missing recognizes the messages of Docker and Podman for an image that they do not have.
+func missing(err error) bool {
+	text := strings.ToLower(err.Error())
+	return strings.Contains(text, "no such image") || strings.Contains(text, "image not known")
+}

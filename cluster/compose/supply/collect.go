@@ -1,0 +1,91 @@
+package supply
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+)
+
+// collectAtOnce is how many images one plan can examine.
+const collectAtOnce = 64
+
+// spent reports whether the next up would not look for an upload: it is staged or superseded, or
+// only fills a volume.
+func spent(image api.Image) bool {
+	return image.Origin != "" && versionSuffix.MatchString(image.Name) || strings.HasPrefix(image.Origin, forFill)
+}
+
+// obsolete returns ids of the project's uploads that it does not want. Those of services that
+// profiles leave out cannot be told from those of removed services, so then both stay.
+func (s *Supply) obsolete() (ids []string) {
+	for _, name := range slices.Sorted(maps.Keys(s.images)) {
+		image := s.images[name]
+		if image.Project == s.name && !s.wanted[name] && (spent(image) || image.Origin != "" && len(s.project.Inactive) == 0) {
+			ids = append(ids, image.ID)
+		}
+	}
+	return ids[:min(len(ids), collectAtOnce)]
+}
+
+// Collect deletes the uploads that the project no longer needs, once the manifest is applied. The
+// controller keeps those that an instance, a revision or an unfilled volume uses.
+func (s *Supply) Collect(ctx context.Context) error {
+	if len(s.uploads) > 0 {
+		if err := s.listImages(ctx); err != nil {
+			return err
+		}
+	}
+	for _, f := range s.project.Folders {
+		if f.Volume != "" {
+			delete(s.wanted, f.Image)
+		}
+	}
+	_, err := deleteUnused(ctx, s.c, s.obsolete())
+	return err
+}
+
+// Collect deletes the unused uploads of a project that is down, and returns their names. Unless all
+// is set, it keeps those that the next up would use.
+func Collect(ctx context.Context, c *client.Client, project string, all bool) (deleted []string, err error) {
+	images, err := c.Images(ctx)
+	var ids []string
+	names := map[string]string{}
+	for _, image := range images {
+		if project != "" && image.Project == project && (all || spent(image)) {
+			ids, names[image.ID] = append(ids, image.ID), image.Name
+		}
+	}
+	if err == nil {
+		ids, err = deleteUnused(ctx, c, ids)
+		for _, id := range ids {
+			deleted = append(deleted, names[id])
+		}
+	}
+	slices.Sort(deleted)
+	return deleted, err
+}
+
+// deleteUnused asks first, so that the audit log gets no refused deletions at every up.
+func deleteUnused(ctx context.Context, c *client.Client, ids []string) (deleted []string, err error) {
+	for some := range slices.Chunk(ids, collectAtOnce) {
+		plan, err := c.Plan(ctx, api.PlanRequest{Assumed: api.Assumed{Collect: some}})
+		if err != nil {
+			return deleted, err
+		}
+		for _, id := range plan.Unused {
+			switch err := c.DeleteImage(ctx, id); {
+			case err == nil:
+				deleted = append(deleted, id)
+			case !errors.Is(err, cluster.ErrConflict) && !errors.Is(err, cluster.ErrNotFound):
+				return deleted, cluster.Wrap(err, "delete an unused image")
+			}
+		}
+	}
+	return deleted, nil
+}

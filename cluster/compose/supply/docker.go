@@ -1,0 +1,160 @@
+package supply
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// docker runs the user's docker program, so that their context, builder and credentials apply.
+type docker struct {
+	program  string
+	platform string    // of the cluster, such as linux/amd64
+	output   io.Writer // of builds and pulls
+}
+
+const (
+	queryTimeout = time.Minute
+	stopGrace    = 5 * time.Second
+)
+
+// needDocker makes s.docker usable, or says why it is not.
+func (s *Supply) needDocker(ctx context.Context) error {
+	if s.docker != nil {
+		return nil
+	}
+	program, err := exec.LookPath("docker")
+	if err != nil {
+		return errors.New("the docker program is not installed")
+	}
+	d := &docker{program: program, output: s.options.Progress}
+	if _, err := d.query(ctx, "version"); err != nil {
+		return fmt.Errorf("its engine is not usable (%w)", err)
+	}
+	s.docker = d
+	return nil
+}
+
+// askPlatform learns what the cluster runs.
+func (s *Supply) askPlatform(ctx context.Context) error {
+	if s.docker.platform != "" {
+		return nil
+	}
+	plan, err := s.c.Plan(ctx, api.PlanRequest{})
+	if s.docker.platform = plan.Platform; err == nil && plan.Platform == "" {
+		return errors.New("the controller is too old for Compose projects; upgrade the cluster")
+	}
+	return err
+}
+
+func (d *docker) command(ctx context.Context, args ...string) *exec.Cmd {
+	command := exec.CommandContext(ctx, d.program, args...)
+	// attestations have timestamps, and nodes do not read them
+	command.Env = append(os.Environ(), "BUILDX_NO_DEFAULT_ATTESTATIONS=1", "DOCKER_CLI_HINTS=false")
+	command.WaitDelay = stopGrace
+	if runtime.GOOS != "windows" {
+		command.Cancel = func() error { return command.Process.Signal(os.Interrupt) }
+	}
+	return command
+}
+
+// pipe runs a command that prints data. Its error is Docker's last message.
+func (d *docker) pipe(ctx context.Context, out io.Writer, args ...string) error {
+	var said bytes.Buffer
+	command := d.command(ctx, args...)
+	command.Stdout, command.Stderr = out, &said
+	err := command.Run()
+	if err == nil || ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	message := strings.TrimSpace(said.String())
+	message = message[strings.LastIndexByte(message, '\n')+1:]
+	return fmt.Errorf("docker %s: %.300s", args[0], terminal.Printable(cmp.Or(message, err.Error())))
+}
+
+func (d *docker) query(ctx context.Context, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, queryTimeout, fmt.Errorf("docker %s: %w: no response in %s", args[0], cluster.ErrTimeout, queryTimeout))
+	defer cancel()
+	var out bytes.Buffer
+	err := d.pipe(ctx, &out, args...)
+	return out.Bytes(), err
+}
+
+// show runs a long command whose output is the user's progress.
+func (d *docker) show(ctx context.Context, input io.Reader, args ...string) error {
+	command := d.command(ctx, args...)
+	command.Stdin, command.Stdout, command.Stderr = input, d.output, d.output
+	if err := command.Run(); err != nil {
+		return cmp.Or(context.Cause(ctx), fmt.Errorf("docker %s failed (%w); its output above says why", args[0], err))
+	}
+	return nil
+}
+
+// localImage is what docker image inspect says.
+type localImage struct {
+	ID           string `json:"Id"`
+	OS           string `json:"Os"`
+	Architecture string
+	Config       map[string]any
+	RootFS       struct{ Layers []string }
+}
+
+func (d *docker) inspect(ctx context.Context, reference string) (localImage, error) {
+	out, err := d.query(ctx, "image", "inspect", "--", reference)
+	if err != nil {
+		return localImage{}, err
+	}
+	var found []localImage
+	if err := json.Unmarshal(out, &found); err != nil || len(found) != 1 || found[0].ID == "" {
+		return localImage{}, fmt.Errorf("docker image inspect did not describe %s", reference)
+	}
+	return found[0], nil
+}
+
+func (i localImage) platform() string { return i.OS + "/" + i.Architecture }
+
+// fingerprint covers the layers and settings. The id would also change with the timestamps
+// of the build itself.
+func (i localImage) fingerprint() string {
+	delete(i.Config, "Image") // the legacy builder's previous step
+	text, _ := json.Marshal([]any{i.platform(), i.Config, i.RootFS.Layers})
+	return fmt.Sprintf("%x", sha256.Sum256(text))
+}
+
+// offer records a local image for upload. It runs docker save only if the cluster lacks the image.
+func (s *Supply) offer(ctx context.Context, c *content, kind string, image localImage) error {
+	if image.platform() != s.docker.platform {
+		return fmt.Errorf("%w: the image is for %s, and the cluster runs %s; use an image that exists for that platform", cluster.ErrInvalid, image.platform(), s.docker.platform)
+	}
+	switch c.request.Origin = kind + image.fingerprint(); {
+	case s.reuse(c):
+		return nil
+	case s.options.DryRun:
+		s.addUnknown(c)
+		return nil
+	}
+	err := s.spool(c, func(w io.Writer) error {
+		return s.docker.pipe(ctx, writerFunc(func(data []byte) (int, error) {
+			s.options.Meter.Show("saving "+c.request.Name, c.request.Bytes, 0)
+			return w.Write(data)
+		}), "save", "--", image.ID)
+	})
+	if err == nil {
+		s.add(c)
+	}
+	return err
+}

@@ -1,0 +1,56 @@
+package supply
+
+import (
+	"context"
+	"errors"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/config"
+)
+
+// prepareSecrets has the controller compare the values in a plan, which writes nothing.
+func (s *Supply) prepareSecrets(ctx context.Context) error {
+	secrets := s.project.Secrets
+	if len(secrets) == 0 {
+		return nil
+	}
+	var request api.PlanRequest
+	for _, secret := range secrets {
+		request.Secrets = append(request.Secrets, api.CreateSecret{Name: secret.Name, Project: s.name, SecretValue: client.SecretValue(secret.Value)})
+	}
+	plan, err := s.c.Plan(ctx, request)
+	if err != nil {
+		return err
+	}
+	var problems config.Errors
+	for _, r := range plan.Refusals {
+		if r.Index >= 0 && r.Index < len(secrets) {
+			problems = append(problems, at(secrets[r.Index].Place, cluster.Wrap(&r.Problem, "secret %s", secrets[r.Index].Name)))
+		}
+	}
+	switch {
+	case len(problems) > 0:
+		return problems
+	case len(plan.Secrets) != len(secrets):
+		return errors.New("the controller's plan is incomplete")
+	}
+	for n, result := range plan.Secrets {
+		s.Changes = append(s.Changes, Change{"secret", secrets[n].Name, result})
+		if result != api.PutUnchanged {
+			s.Assumed.Secrets = append(s.Assumed.Secrets, request.Secrets[n])
+		}
+	}
+	return nil
+}
+
+func (s *Supply) sendSecrets(ctx context.Context) error {
+	for _, secret := range s.Assumed.Secrets {
+		_, exists := s.secrets[secret.Name]
+		if _, err := s.c.StoreSecret(ctx, secret, exists); err != nil {
+			return cluster.Wrap(err, "store secret %s", secret.Name)
+		}
+	}
+	return nil
+}
