@@ -18,8 +18,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/imageupload"
 	"github.com/ciaocloud/ciao/cluster/nouns"
-	"github.com/ciaocloud/ciao/cluster/upload"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -104,7 +104,7 @@ func uploadFile(ctx context.Context, c *client.Client, request api.CreateImage, 
 	if problem := measure(ctx, &request, file, shown); problem != nil {
 		return api.Image{}, problem
 	}
-	return upload.File(ctx, c, request, file, shown)
+	return imageupload.File(ctx, c, request, file, shown)
 }
 
 // measure sets the request's size and digest. It refuses a file that does not match --digest.
@@ -127,7 +127,7 @@ func measure(ctx context.Context, request *api.CreateImage, file *os.File, shown
 		sums[algorithm] = sha512.New()
 		into = io.MultiWriter(into, sums[algorithm])
 	}
-	if _, err := io.Copy(into, upload.Watch(ctx, file, shown, "reading", 0, request.Bytes)); err != nil {
+	if _, err := io.Copy(into, imageupload.Watch(ctx, file, shown, "reading", 0, request.Bytes)); err != nil {
 		return fmt.Errorf("read %s: %w", file.Name(), err)
 	}
 	if got := hex.EncodeToString(sums[algorithm].Sum(nil)); cmp.Or(wanted, got) != got {

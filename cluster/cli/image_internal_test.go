@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ciaocloud/ciao/cluster/upload"
+	"github.com/ciaocloud/ciao/cluster/imageupload"
 )
 
 // paced is a reader that takes its time for every piece.
@@ -29,7 +29,7 @@ func TestProgressShowsAnUpload(t *testing.T) {
 		m := &progress{out: &shown}
 		rest := strings.Repeat("x", 3<<19) // one and a half of two MiB
 		pieces := struct{ io.Writer }{&sent}
-		_, err := io.CopyBuffer(pieces, upload.Watch(t.Context(), paced{strings.NewReader(rest)}, m, "uploading", 1<<19, 2<<20), make([]byte, 256<<10))
+		_, err := io.CopyBuffer(pieces, imageupload.Watch(t.Context(), paced{strings.NewReader(rest)}, m, "uploading", 1<<19, 2<<20), make([]byte, 256<<10))
 		m.end()
 		if err != nil || sent.String() != rest {
 			t.Errorf("sent %d bytes, %v", sent.Len(), err)
@@ -50,7 +50,7 @@ func TestProgressShowsAnUpload(t *testing.T) {
 func TestProgressIsSilentWithoutATerminal(t *testing.T) {
 	var shown bytes.Buffer
 	m := newProgress(&shown)
-	read, err := io.ReadAll(upload.Watch(t.Context(), iotest.OneByteReader(strings.NewReader("abc")), m, "uploading", 0, 3))
+	read, err := io.ReadAll(imageupload.Watch(t.Context(), iotest.OneByteReader(strings.NewReader("abc")), m, "uploading", 0, 3))
 	m.end()
 	if err != nil || string(read) != "abc" || shown.Len() != 0 {
 		t.Errorf("read %q, %v; shown %q", read, err, shown.String())

@@ -40,7 +40,7 @@ func (p *progress) end() {
 	}
 }
 
-// Show implements upload.Meter.
+// Show implements imageupload.Meter.
 func (p *progress) Show(doing string, done, total int64) {
 	switch {
 	case !p.due():
@@ -51,5 +51,5 @@ func (p *progress) Show(doing string, done, total int64) {
 	}
 }
 
-// Clear implements upload.Meter.
+// Clear implements imageupload.Meter.
 func (p *progress) Clear() { p.end() }

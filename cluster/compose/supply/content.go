@@ -13,8 +13,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/imageupload"
 	"github.com/ciaocloud/ciao/cluster/nouns"
-	"github.com/ciaocloud/ciao/cluster/upload"
 )
 
 // The origin of an upload is one of these prefixes and a hash of what it was made from.
@@ -159,7 +159,7 @@ func (s *Supply) stage(ctx context.Context, c *content) error {
 	}
 	s.say("uploading image %s (%s)", c.request.Name, nouns.Size(request.Bytes))
 	defer s.options.Meter.Clear()
-	image, err := upload.File(ctx, s.c, request, c.file, s.options.Meter)
+	image, err := imageupload.File(ctx, s.c, request, c.file, s.options.Meter)
 	c.id = image.ID
 	c.close()
 	return cluster.Wrap(err, "upload image %s", c.request.Name)

@@ -34,7 +34,7 @@ func (s *Supply) prepareFolders(ctx context.Context) error {
 
 func (s *Supply) prepareFolder(ctx context.Context, f compose.Folder) error {
 	defer s.options.Meter.Clear()
-	t, err := scan(ctx, f.Source, limits{maxFolderEntries, maxFolderBytes})
+	t, err := scan(ctx, f.Source, f.Volume != "", limits{maxFolderEntries, maxFolderBytes})
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/upload"
+	"github.com/ciaocloud/ciao/cluster/imageupload"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -24,8 +24,8 @@ type Options struct {
 	DryRun     bool // do not build or pull
 	TakeOver   bool // replace images and secrets that are not the project's
 
-	Progress io.Writer    // gets Docker's output, a line for each long step, and notes; may be nil
-	Meter    upload.Meter // may be nil
+	Progress io.Writer         // gets Docker's output, a line for each long step, and notes; may be nil
+	Meter    imageupload.Meter // may be nil
 }
 
 // Change says what Send does about an image or secret.

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/imageupload"
 	"github.com/ciaocloud/ciao/cluster/nouns"
-	"github.com/ciaocloud/ciao/cluster/upload"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -52,7 +52,7 @@ type entry struct {
 }
 
 // scan follows a source that is a symbolic link, as a bind mount does, and no link inside it.
-func scan(ctx context.Context, source string, most limits) (*tree, error) {
+func scan(ctx context.Context, source string, writable bool, most limits) (*tree, error) {
 	root, err := filepath.EvalSymlinks(source)
 	if err != nil {
 		return nil, unreadable(source, err)
@@ -73,6 +73,7 @@ func scan(ctx context.Context, source string, most limits) (*tree, error) {
 			t.skipped = append(t.skipped, path)
 			return nil
 		}
+		asMounted(h, runtime.GOOS, writable)
 		name, _ := filepath.Rel(root, path)
 		if h.Name = filepath.ToSlash(name); path == root && !d.IsDir() {
 			h.Name = filepath.Base(source)
@@ -111,11 +112,7 @@ func headerOf(path string, d fs.DirEntry) (*tar.Header, error) {
 			return nil, err
 		}
 	}
-	h, err := tar.FileInfoHeader(numericOwner{info}, filepath.ToSlash(link))
-	if err == nil {
-		asMounted(h, runtime.GOOS)
-	}
-	return h, err
+	return tar.FileInfoHeader(numericOwner{info}, filepath.ToSlash(link))
 }
 
 // numericOwner keeps tar.FileInfoHeader from looking up names, which mean nothing in a container.
@@ -126,7 +123,7 @@ func (numericOwner) Gname() (string, error) { return "", nil }
 
 // asMounted gives a file the access that a bind mount would. With Docker Desktop, every user in a
 // container has the access of the file's owner, and files of Windows are all executable.
-func asMounted(h *tar.Header, system string) {
+func asMounted(h *tar.Header, system string, writable bool) {
 	if system == "linux" {
 		return
 	}
@@ -135,6 +132,9 @@ func asMounted(h *tar.Header, system string) {
 		owner |= 0o1
 	}
 	h.Uid, h.Gid, h.Mode = 0, 0, owner*0o111
+	if !writable {
+		h.Mode &^= 0o022 // MySQL, for one, ignores configuration that everybody may write
+	}
 }
 
 // describe writes what counts as a change. Times do not, so that a new checkout replaces nothing.
@@ -143,7 +143,7 @@ func describe(w io.Writer, h *tar.Header) {
 }
 
 // pack writes the archive, and returns a hash of the entries and their content.
-func (t *tree) pack(ctx context.Context, w io.Writer, meter upload.Meter) (string, error) {
+func (t *tree) pack(ctx context.Context, w io.Writer, meter imageupload.Meter) (string, error) {
 	archive, sum, done := tar.NewWriter(w), sha256.New(), int64(0)
 	out, buffer, doing := io.MultiWriter(archive, sum), make([]byte, 64<<10), "reading "+terminal.Printable(filepath.Base(t.source))
 	for _, e := range t.entries {
@@ -159,7 +159,7 @@ func (t *tree) pack(ctx context.Context, w io.Writer, meter upload.Meter) (strin
 		if err != nil {
 			return "", unreadable(e.path, err)
 		}
-		n, err := io.CopyBuffer(out, upload.Watch(ctx, io.LimitReader(file, e.header.Size), meter, doing, done, t.bytes), buffer)
+		n, err := io.CopyBuffer(out, imageupload.Watch(ctx, io.LimitReader(file, e.header.Size), meter, doing, done, t.bytes), buffer)
 		file.Close()
 		if err != nil {
 			return "", err

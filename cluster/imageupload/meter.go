@@ -1,4 +1,4 @@
-package upload
+package imageupload
 
 import (
 	"context"

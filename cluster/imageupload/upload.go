@@ -1,6 +1,6 @@
-// Package upload sends a file to the cluster as an image, and resumes after interruptions. Start
+// Package imageupload sends a file to the cluster as an image, and resumes after interruptions. Start
 // reading at [File].
-package upload
+package imageupload
 
 import (
 	"cmp"
