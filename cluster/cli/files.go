@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -46,9 +47,35 @@ func printManifest(w io.Writer, format string, manifest config.Manifest) error {
 		Count    int               `json:"count"`
 		Labels   map[string]string `json:"labels,omitempty"`
 	}
-	var file struct {
+	type service struct {
+		Name      string               `json:"name"`
+		Workload  string               `json:"workload"`
+		Count     *int                 `json:"count,omitempty"`
+		Labels    map[string]string    `json:"labels,omitempty"`
+		Update    cluster.UpdatePolicy `json:"update,omitzero"`
+		OnLost    cluster.LostPolicy   `json:"on_lost,omitempty"`
+		Aliases   []string             `json:"aliases,omitempty"`
+		DependsOn []cluster.Dependency `json:"depends_on,omitempty"`
+		Project   string               `json:"-"` // the manifest's name
+	}
+	type volume struct {
+		Name       string `json:"name"`
+		SizeMiB    int64  `json:"size_mib,omitempty"`
+		Image      string `json:"image,omitempty"`
+		AnyProject bool   `json:"any_project,omitempty"`
+	}
+	file := struct {
+		Name      string               `json:"name,omitempty"`
+		Volumes   []volume             `json:"volumes,omitempty"`
 		Workloads []api.CreateWorkload `json:"workloads"`
 		Instances []instances          `json:"instances,omitempty"`
+		Services  []service            `json:"services,omitempty"`
+	}{Name: manifest.Name}
+	for _, v := range manifest.Volumes {
+		file.Volumes = append(file.Volumes, volume(v))
+	}
+	for _, s := range manifest.Services {
+		file.Services = append(file.Services, service(s))
 	}
 	for _, w := range manifest.Workloads {
 		file.Workloads = append(file.Workloads, api.NewWorkload(w.Name, w.Visibility, w.Spec))

@@ -22,8 +22,16 @@ type Options struct {
 	Stdin      io.Reader // for the file -
 }
 
+// Identity is what a project is called, and where it is.
+type Identity struct {
+	Name      string // ours
+	Directory string // empty if the name was given and there is no file
+	Implied   bool   // the name is only that of the directory
+}
+
 // Project is a translated Compose project.
 type Project struct {
+	Identity
 	// Files has the manifest, whose name is the project's, and locates later refusals in the Compose
 	// files. A service follows its dependencies. Its workload has its name, and its first alias is
 	// its name in the Compose file.
@@ -33,6 +41,8 @@ type Project struct {
 	Folders   []Folder
 	Secrets   []Secret
 	Externals []External
+	// BuildEnv has the variables that the secrets of Builds come from, as NAME=VALUE.
+	BuildEnv []string
 	// Inactive are our names of the services that profiles or Options.Services leave out.
 	Inactive []string
 	// Notes name what is ignored or changed, one line each.

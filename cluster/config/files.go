@@ -22,6 +22,8 @@ type Files struct {
 	// the format, and a note for everything that the translation ignores or changes.
 	Notify func(note string)
 
+	located locators
+
 	translated                           bool
 	workloads, instances, services, jobs []part
 	volumes                              []part
@@ -72,7 +74,9 @@ func (f *Files) parse(name string, data []byte) (Manifest, error) {
 }
 
 // InWorkload prefixes err with the file and line of a key of Workloads[n]. The key may be empty.
-func (f *Files) InWorkload(n int, key string, err error) error { return in(f.workloads, n, key, err) }
+func (f *Files) InWorkload(n int, key string, err error) error {
+	return in(f.workloads, n, key, translatedIn(f.located.services, n, key, err))
+}
 
 // InInstances prefixes err with the file and line of a key of Instances[n]. The key may be empty.
 func (f *Files) InInstances(n int, key string, err error) error { return in(f.instances, n, key, err) }

@@ -45,7 +45,9 @@ type shownJob struct {
 }
 
 // InService prefixes err with the file and line of a key of Services[n]. The key may be empty.
-func (f *Files) InService(n int, key string, err error) error { return in(f.services, n, key, err) }
+func (f *Files) InService(n int, key string, err error) error {
+	return in(f.services, n, key, translatedIn(f.located.services, n, key, err))
+}
 
 // InJob prefixes err with the file and line of a key of Jobs[n]. The key may be empty.
 func (f *Files) InJob(n int, key string, err error) error { return in(f.jobs, n, key, err) }

@@ -1,0 +1,118 @@
+package compose
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v4"
+)
+
+// divisible matches the keys whose children are valid or invalid each by itself.
+var divisible = regexp.MustCompile(`^(|secrets|configs|(volumes|networks)(/[^/]*)?|services(/[^/]*(/(` +
+	`volumes|ports|secrets|configs|env_file|environment|depends_on|networks|ulimits|healthcheck|build|extra_hosts|` +
+	`deploy(/(resources(/[^/]*)?|update_config|restart_policy))?))?)?)$`)
+
+// blame reports and removes the values below a node that compose-go refuses. That stops at its
+// first error and knows no lines, so it is given one part of the document at a time.
+func (r *reader) blame(s scope, d document, n *yaml.Node, k key) {
+	size := map[yaml.Kind]int{yaml.MappingNode: 2, yaml.SequenceNode: 1}[n.Kind]
+	var kept []*yaml.Node
+	for entry := range slices.Chunk(n.Content, size) {
+		value, at := entry[size-1], k
+		if size == 2 {
+			at = k.at(entry[0].Value)
+		}
+		if r.full() || len(at) == 3 && at[0] == "services" && at[2] == "extends" {
+			kept = append(kept, entry...)
+			continue
+		}
+		err := r.check(s, d, k, &yaml.Node{Kind: n.Kind, Content: entry})
+		if err != nil && size == 2 && len(value.Content) > 0 && divisible.MatchString(strings.Join(at, "/")) &&
+			r.check(s, d, at, &yaml.Node{Kind: value.Kind}) == nil {
+			r.blame(s, d, value, at)
+			err = nil
+		}
+		if err == nil {
+			kept = append(kept, entry...)
+			continue
+		}
+		r.dropped[at.id()] = true
+		r.describe(d, entry[0], value, at, err)
+	}
+	n.Content = kept
+}
+
+// check loads a document that has nothing but a node at a key.
+func (r *reader) check(s scope, d document, k key, n *yaml.Node) error {
+	for _, name := range slices.Backward(k) {
+		n = mapping(name, n)
+	}
+	model, err := r.model(s, []types.ConfigFile{configFile(d.file, n)}, true)
+	if err == nil {
+		_, err = r.typed(s, model)
+	}
+	return err
+}
+
+var unknownKey = regexp.MustCompile(`additional properties '(.*?)'`)
+
+// describe reports compose-go's error about a value, whose key or item is at.
+func (r *reader) describe(d document, at, value *yaml.Node, k key, err error) {
+	found := unknownKey.FindStringSubmatch(err.Error())
+	if found == nil {
+		r.refuseAt(d.place(at), k, "%s", explain(err))
+		return
+	}
+	name, parent := found[1], k[:len(k)-1]
+	if inner, path := findKey(value, name, k); inner != nil && at.Value != name {
+		at, parent = inner, path
+	}
+	switch {
+	case len(parent) == 1 && childKeys(parent) == nil:
+		r.refuseAt(d.place(at), parent, "%.70q is not a name; use letters, digits, dots, hyphens and underscores", name)
+	case len(parent) == 0 && child(value, "image") != nil:
+		r.refuseAt(d.place(at), key{name}, "is not a Compose key; move the service below services")
+	default:
+		r.refuseAt(d.place(at), parent.at(name), "is not a Compose key; %s", suggest(name, childKeys(parent), "remove it, or check its indentation"))
+	}
+}
+
+// findKey returns the first key of a name below a node, and the path of its mapping.
+func findKey(n *yaml.Node, name string, k key) (*yaml.Node, key) {
+	for own, value := range pairs(n) {
+		if own.Value == name {
+			return own, k
+		}
+		if found, path := findKey(value, name, k.at(own.Value)); found != nil {
+			return found, path
+		}
+	}
+	return nil, nil
+}
+
+// noise matches the parts of compose-go's messages that repeat the file and the key.
+var noise = regexp.MustCompile(`(?s)^(validating .*?: \S* |decoding failed.*?'\S*' |error while interpolating \S* (failed to cast to expected type: )?|(services|volumes|networks|secrets|configs)\.\S* )|strconv\.\w+: |time: `)
+
+// explain rewords an error of compose-go for a message that names the place already.
+func explain(err error) string {
+	text := strings.Join(strings.Fields(noise.ReplaceAllString(err.Error(), "")), " ")
+	text = strings.NewReplacer("a array", "a list", "array", "list", "a integer", "an integer", "'", "").Replace(text)
+	switch {
+	case strings.Contains(text, "empty section between colons"):
+		return "has an empty path; write SOURCE:TARGET, and set the variables that it uses"
+	case strings.Contains(text, "duration"):
+		return text + "; write it like 30s or 1m30s"
+	case strings.Contains(text, "are equal"):
+		return "has the same item twice; remove one"
+	}
+	return text + "; correct the value"
+}
+
+var namedKey = regexp.MustCompile(`\b(services|volumes|networks|secrets|configs)[.\[][\w.\]-]+`)
+
+// placeOfError guesses the place of an error that only the merged files have.
+func (r *reader) placeOfError(err error) place {
+	return r.locate(strings.FieldsFunc(namedKey.FindString(err.Error()), func(r rune) bool { return strings.ContainsRune(".[]", r) }))
+}

@@ -1,0 +1,259 @@
+package compose
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/format"
+	"github.com/compose-spec/compose-go/v2/paths"
+	"github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/ciaocloud/ciao/internal/yamlfile"
+)
+
+// document is a YAML document of a Compose file, without aliases and merge keys.
+type document struct {
+	file string // as it is shown
+	root *yaml.Node
+}
+
+func (d document) place(n *yaml.Node) place { return place{d.file, n.Line, n.Column} }
+
+// documents parses files; from is the place that names them.
+func (r *reader) documents(files []string, from place) (all []document) {
+	for _, file := range files {
+		text, at, ok := r.text(file, from)
+		parsed, err := yamlfile.Parse(text)
+		problems, _ := errors.AsType[yamlfile.Problems](err)
+		for _, p := range problems {
+			r.refuseAt(place{at.file, p.Line, p.Column}, nil, "%s", p.Message())
+		}
+		r.incomplete = r.incomplete || !ok || err != nil
+		for _, one := range parsed {
+			d := document{file: at.file}
+			switch d.root = r.expand(d, one.Root()); {
+			case r.values > yamlfile.MaxValues:
+				r.refuseAt(at, nil, "with its aliases expanded, the project has more than %d values; split it", yamlfile.MaxValues)
+			case d.root.Kind != yaml.MappingNode:
+				r.refuseAt(d.place(d.root), nil, "is not a Compose file, which has keys such as services; name another file")
+			default:
+				all = append(all, d)
+				continue
+			}
+			r.incomplete = true
+			break
+		}
+	}
+	return all
+}
+
+// expand copies a node without its aliases and merge keys. Values keep the place of their anchor.
+func (r *reader) expand(d document, n *yaml.Node) *yaml.Node {
+	if n.Kind == yaml.AliasNode {
+		return r.expand(d, n.Alias)
+	}
+	r.values++
+	out := &yaml.Node{Kind: n.Kind, Tag: n.Tag, Value: n.Value, Style: n.Style &^ yaml.FlowStyle, Line: n.Line, Column: n.Column}
+	if n.Kind == yaml.ScalarNode && (n.Style&^yaml.TaggedStyle != 0 || strings.Contains(n.Value, "\n")) {
+		quote(out)
+	}
+	for _, item := range n.Content {
+		out.Content = append(out.Content, r.expand(d, item))
+	}
+	if n.Kind != yaml.MappingNode {
+		return out
+	}
+	var own, merged []*yaml.Node
+	lines := map[string]int{}
+	for name, value := range pairs(out) {
+		switch {
+		case name.Value == "<<" && name.Style == 0 && value.Kind == yaml.SequenceNode:
+			merged = append(merged, value.Content...)
+		case name.Value == "<<" && name.Style == 0:
+			merged = append(merged, value)
+		case lines[name.Value] > 0:
+			r.refuseAt(d.place(name), nil, "%.70q is in line %d, too; remove one of the two", name.Value, lines[name.Value])
+		default:
+			lines[name.Value], own = name.Line, append(own, quote(name), value)
+		}
+	}
+	for _, from := range merged {
+		if from.Kind != yaml.MappingNode {
+			r.refuseAt(d.place(from), nil, "<< merges only mappings; give it the alias of one")
+		}
+		for name, value := range pairs(from) {
+			if lines[name.Value] == 0 {
+				lines[name.Value], own = name.Line, append(own, name, value)
+			}
+		}
+	}
+	out.Content = own
+	return out
+}
+
+// quote makes a scalar text, in the one style that can hold any text.
+func quote(n *yaml.Node) *yaml.Node {
+	if n.Style = n.Style&yaml.TaggedStyle | yaml.DoubleQuotedStyle; n.Style&yaml.TaggedStyle == 0 {
+		n.Tag = "!!str"
+	}
+	return n
+}
+
+// pairs yields the keys and values of a mapping, and nothing for another node or nil.
+func pairs(n *yaml.Node) func(yield func(name, value *yaml.Node) bool) {
+	return func(yield func(name, value *yaml.Node) bool) {
+		if n == nil || n.Kind != yaml.MappingNode {
+			return
+		}
+		for pair := range slices.Chunk(n.Content, 2) {
+			if !yield(pair[0], pair[1]) {
+				return
+			}
+		}
+	}
+}
+
+// child returns the value at a path of keys, or nil.
+func child(n *yaml.Node, path ...string) *yaml.Node {
+	if len(path) == 0 {
+		return n
+	}
+	for name, value := range pairs(n) {
+		if name.Value == path[0] {
+			return child(value, path[1:]...)
+		}
+	}
+	return nil
+}
+
+// textOf returns the text at a path of keys, or "".
+func textOf(n *yaml.Node, path ...string) string {
+	if n = child(n, path...); n == nil || n.Tag == "!!null" || n.Tag == "!reset" {
+		return ""
+	}
+	return n.Value
+}
+
+// remove deletes a key of a mapping, and returns its value or nil.
+func remove(n *yaml.Node, name string) *yaml.Node {
+	value := child(n, name)
+	if value != nil {
+		at := slices.Index(n.Content, value)
+		n.Content = slices.Concat(n.Content[:at-1], n.Content[at+1:])
+	}
+	return value
+}
+
+func scalar(text string) *yaml.Node { return quote(&yaml.Node{Kind: yaml.ScalarNode, Value: text}) }
+
+func mapping(name string, value *yaml.Node) *yaml.Node {
+	return &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{scalar(name), value}}
+}
+
+// interpolate substitutes the variables below a node, where their lines are known.
+func (r *reader) interpolate(d document, n *yaml.Node, k key, env types.Mapping) {
+	switch n.Kind {
+	case yaml.ScalarNode:
+		if strings.Contains(n.Value, "$") {
+			quote(n).Value = r.substitute(n.Value, env, d.place(n), k)
+		}
+	case yaml.SequenceNode:
+		for _, item := range n.Content {
+			r.interpolate(d, item, k, env)
+			r.inherit(d.place(item), d, item)
+		}
+	}
+	for name, value := range pairs(n) {
+		r.interpolate(d, value, k.at(name.Value), env)
+		if value.Kind == yaml.ScalarNode {
+			r.inherit(d.place(name), d, value)
+		}
+	}
+}
+
+// inherit marks a key or item as broken if its value is.
+func (r *reader) inherit(at place, d document, value *yaml.Node) {
+	if slices.ContainsFunc(append([]*yaml.Node{value}, value.Content...), func(n *yaml.Node) bool { return r.broken[d.place(n)] }) {
+		r.broken[at] = true
+	}
+}
+
+// index records the places of everything below a node.
+func (r *reader) index(d document, n *yaml.Node, k key) {
+	for name, value := range pairs(n) {
+		if name.Line > 0 { // others are ours
+			r.places[k.at(name.Value).id()] = d.place(name)
+		}
+		if len(k) > 0 || !strings.HasPrefix(name.Value, "x-") {
+			r.index(d, value, k.at(name.Value))
+		}
+	}
+	if n.Kind != yaml.SequenceNode {
+		return
+	}
+	for _, item := range n.Content {
+		names := []string{item.Value}
+		if naming := itemNames[k[len(k)-1]]; naming != nil {
+			library(func() error { names = naming(item); return nil })
+		}
+		for _, name := range names {
+			r.places[k.at(name).id()] = d.place(item)
+			r.index(d, item, k.at(name))
+		}
+		if k[len(k)-1] == "volumes" {
+			r.anchor(item)
+		}
+	}
+}
+
+// anchor records how a mounted path was written, unless it is relative.
+func (r *reader) anchor(item *yaml.Node) {
+	source := textOf(item, "source")
+	if short, err := format.ParseVolume(item.Value); err == nil {
+		source = short.Source
+	}
+	if strings.HasPrefix(source, "~") || path.IsAbs(source) || filepath.IsAbs(source) {
+		library(func() error { r.anchored[filepath.Clean(paths.ExpandUser(source))] = source; return nil })
+	}
+}
+
+// itemNames gives the items of a service's lists the names that they have in a [key].
+var itemNames = map[string]func(item *yaml.Node) []string{
+	"volumes": func(n *yaml.Node) []string {
+		short, _ := format.ParseVolume(n.Value)
+		return []string{path.Clean(short.Target + textOf(n, "target"))}
+	},
+	"ports": func(n *yaml.Node) (names []string) {
+		short, _ := types.ParsePortConfig(n.Value)
+		for _, p := range short {
+			names = append(names, portName(p.Published, p.Target))
+		}
+		return append(names, portName(textOf(n, "published"), textOf(n, "target")))
+	},
+	"env_file":     func(n *yaml.Node) []string { return []string{filepath.Base(n.Value + textOf(n, "path"))} },
+	"secrets":      func(n *yaml.Node) []string { return []string{n.Value + textOf(n, "source")} },
+	"configs":      func(n *yaml.Node) []string { return []string{n.Value + textOf(n, "source")} },
+	"environment":  upTo("="),
+	"sysctls":      upTo("="),
+	"extra_hosts":  upTo("=:"),
+	"tmpfs":        upTo(":"),
+	"links":        upTo(":"),
+	"volumes_from": upTo(":"),
+	"security_opt": upTo(""),
+}
+
+func upTo(separators string) func(*yaml.Node) []string {
+	return func(n *yaml.Node) []string {
+		if end := strings.IndexAny(n.Value, separators); end >= 0 {
+			return []string{n.Value[:end]}
+		}
+		return []string{n.Value}
+	}
+}
+
+func portName(published string, target any) string { return fmt.Sprint(published, ":", target) }

@@ -1,0 +1,142 @@
+package compose
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+// hostKind is what a mounted path is on the user's machine.
+type hostKind int
+
+const (
+	absent hostKind = iota
+	emptyFolder
+	fullFolder
+	regularFile
+)
+
+// hostPath is a mounted path on the user's machine.
+type hostPath struct {
+	kind hostKind
+	info fs.FileInfo // nil if it is absent
+	err  error       // why it cannot be mounted
+}
+
+var (
+	// systemPath matches what only makes sense on the machine that runs the container.
+	systemPath = regexp.MustCompile(`^(/private)?(` + strings.Join(strings.Fields(`
+		/(etc|home|Users|root|usr|usr/local|usr/share|var|var/lib|var/log)?
+		/(proc|sys|dev|run|var/run|boot|bin|sbin|lib|lib32|lib64|tmp/\.X11-unix|var/log/journal)(/.*)?
+		/usr/(bin|sbin|lib|lib64|libexec|include)(/.*)? /usr/src(/(linux|kernels).*)?
+		/var/lib/(docker|containerd|containers|kubelet|dbus)(/.*)?
+		/etc/(passwd|group|shadow|gshadow|hosts|hostname|resolv\.conf|machine-id|os-release)
+		([A-Za-z]:)?/(Windows(/.*)?)?`), "|") + `)$`)
+	dataOnSystemPath = regexp.MustCompile(`^/run/(media|desktop/mnt)/.`)
+	dockerSocket     = regexp.MustCompile(`(docker|podman|containerd)[^/]*\.sock(\.raw)?$|/pipe/docker`)
+)
+
+// inspect looks at a path once.
+func (t *translator) inspect(path string) hostPath {
+	found, known := t.hostPaths[path]
+	if !known {
+		found.err = t.classify(path, &found)
+		t.hostPaths[path] = found
+	}
+	return found
+}
+
+func (t *translator) classify(path string, found *hostPath) (err error) {
+	if dockerSocket.MatchString(filepath.ToSlash(path)) {
+		return errors.New("Docker's socket would give a container its whole node; remove the mount, or run this service in a VM with Docker")
+	}
+	if t.isSystem(path) {
+		return fmt.Errorf("%s belongs to the host, which containers cannot see; use a volume and `ciao cp`, or a VM", t.hostName(path))
+	}
+	found.info, err = os.Stat(path)
+	switch missing := errors.Is(err, fs.ErrNotExist); {
+	case missing && filepath.Ext(path) != ".sock":
+		return nil
+	case err != nil && !missing:
+		return t.unreadable(path, err)
+	case missing || !found.info.IsDir() && !found.info.Mode().IsRegular():
+		return fmt.Errorf("%s is a socket, pipe or device of the host; reach it over the network, or use a VM", t.hostName(path))
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return t.unreadable(path, err)
+	}
+	defer file.Close()
+	if found.kind = regularFile; found.info.IsDir() {
+		found.kind = fullFolder
+		if _, err := file.Readdirnames(1); errors.Is(err, io.EOF) {
+			found.kind = emptyFolder
+		}
+	}
+	return nil
+}
+
+// isSystem reports whether a path, or what it links to, is part of the operating system or is the
+// user's whole home directory.
+func (t *translator) isSystem(path string) bool {
+	if isTimeZone(path) || t.inProject(path) && filepath.Dir(t.WorkingDir) != t.WorkingDir {
+		return false
+	}
+	home, _ := os.UserHomeDir()
+	for _, name := range []string{path, resolved(path)} {
+		slashed := filepath.ToSlash(name)
+		if name == home || systemPath.MatchString(slashed) && !dataOnSystemPath.MatchString(slashed) {
+			return true
+		}
+	}
+	return false
+}
+
+func isTimeZone(path string) bool {
+	return filepath.ToSlash(path) == "/etc/localtime" || filepath.ToSlash(path) == "/etc/timezone"
+}
+
+// inProject reports whether a path is in the project's directory, and does not link out of it.
+func (t *translator) inProject(path string) bool {
+	_, inside := below(resolved(t.WorkingDir), resolved(path))
+	return inside
+}
+
+// resolved follows the symbolic links of the part of a path that exists.
+func resolved(path string) string {
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		return target
+	}
+	if filepath.Dir(path) == path {
+		return path
+	}
+	return filepath.Join(resolved(filepath.Dir(path)), filepath.Base(path))
+}
+
+// below returns the path from a directory to a file, with slashes, and whether the file is that
+// directory or in it.
+func below(dir, path string) (string, bool) {
+	relative, err := filepath.Rel(dir, path)
+	return filepath.ToSlash(relative), err == nil && filepath.IsLocal(relative)
+}
+
+// hostName spells a path in a way that does not depend on where the project is checked out.
+func (t *translator) hostName(path string) string {
+	relative, inside := below(t.WorkingDir, path)
+	switch written := t.anchored[path]; {
+	case relative == ".":
+		return relative
+	case inside:
+		return "./" + relative
+	case written != "":
+		return filepath.ToSlash(filepath.Clean(written))
+	case relative == "":
+		return path
+	}
+	return relative
+}

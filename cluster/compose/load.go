@@ -1,0 +1,120 @@
+package compose
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/sirupsen/logrus"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/textfile"
+	"github.com/ciaocloud/ciao/internal/yamlfile"
+)
+
+// ErrNoFile means that no Compose file was named or found.
+var ErrNoFile = fmt.Errorf("compose.yaml: %w in this directory or above it; name a Compose file with -f", cluster.ErrNotFound)
+
+// Load reads and translates a project. If the files have problems, the error is a [Refusal].
+func Load(ctx context.Context, options Options) (*Project, error) {
+	r := newReader(ctx, options)
+	source, err := r.project()
+	if err != nil {
+		return nil, err
+	}
+	var project *Project
+	if source != nil {
+		project = translate(r.report, source)
+		project.Identity = r.identity
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if err := r.refusal(); err != nil {
+		return nil, err
+	}
+	return project, nil
+}
+
+// Identify finds a project. It needs no file if Options.Name or COMPOSE_PROJECT_NAME is set, and of
+// a file it needs only the name.
+func Identify(ctx context.Context, options Options) (Identity, error) {
+	r := newReader(ctx, options)
+	found, err := r.find()
+	given := cmp.Or(options.Name, found.env["COMPOSE_PROJECT_NAME"]) != ""
+	switch {
+	case given && err != nil:
+		found.dir = ""
+	case err != nil:
+		return Identity{}, err
+	}
+	var documents []document
+	if !given {
+		documents = r.documents(found.files, place{})
+	}
+	if err := r.identify(found, documents); err != nil || given {
+		return r.identity, err
+	}
+	return r.identity, r.refusal()
+}
+
+func checkName(name string) error {
+	if loader.NormalizeProjectName(name) == "" {
+		return fmt.Errorf("%w: %.70q cannot be the name of a project; give one with letters or digits, with -p or as name in the file", cluster.ErrInvalid, name)
+	}
+	return nil
+}
+
+// IsCompose reports whether data is a Compose file, whose services are a map, and not a manifest,
+// whose services are a list.
+func IsCompose(data []byte) bool {
+	text, err := textfile.Decode(data)
+	if err != nil {
+		return false
+	}
+	documents, _ := yamlfile.Parse(text)
+	return slices.ContainsFunc(documents, func(d yamlfile.Document) bool {
+		return !d.Has("workloads") && (d.IsMapping("services") || d.Has("include") || d.IsMapping("volumes") || d.IsMapping("networks"))
+	})
+}
+
+// warnings catches what compose-go writes to logrus's global logger.
+var warnings catcher
+
+type catcher struct {
+	sync.Mutex
+	caught []string
+}
+
+func (*catcher) Levels() []logrus.Level { return logrus.AllLevels }
+
+func (c *catcher) Fire(entry *logrus.Entry) error {
+	c.caught = append(c.caught, entry.Message)
+	return nil
+}
+
+// library calls compose-go, and returns its warnings. A panic, which some malformed files cause, is
+// returned as an error.
+func library(call func() error) (warned []string, err error) {
+	warnings.Lock()
+	defer warnings.Unlock()
+	logger, hooks := logrus.StandardLogger(), logrus.LevelHooks{}
+	hooks.Add(&warnings)
+	out := logger.Out
+	hooks = logger.ReplaceHooks(hooks)
+	logger.SetOutput(io.Discard)
+	defer func() {
+		logger.ReplaceHooks(hooks)
+		logger.SetOutput(out)
+		warned, warnings.caught = warnings.caught, nil
+		if recover() != nil {
+			err = errors.New("has a value of the wrong type")
+		}
+	}()
+	return nil, call()
+}

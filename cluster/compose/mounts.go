@@ -1,0 +1,222 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/config"
+)
+
+// volumeMiB is what a volume counts against quotas. It does not limit a volume of files.
+const volumeMiB = 1024
+
+// Notes about mounted paths.
+const (
+	uploadedFromOutside = "outside the project's directory, and uploaded to the cluster"
+	becomesVolume       = "replaced by a volume in the cluster, which begins empty; what services write there does not reach this machine"
+	copiedOnce          = "copied into a volume once; your later edits do not reach the cluster (mount with :ro if they should), and what services write does not reach this machine"
+	copiedFile          = "copied at each up; what services write to such a file does not reach this machine, and is lost with the instance"
+)
+
+func (s *service) mounts() {
+	for _, entry := range s.Tmpfs {
+		target, options, _ := strings.Cut(entry, ":")
+		s.addTmpfs(s.tmpfs(target, options), s.key.at("tmpfs", target))
+	}
+	for _, from := range s.VolumesFrom {
+		if strings.HasPrefix(from, types.ContainerPrefix) {
+			s.refuse("volumes_from.container", "names a container outside the project; mount its volume by name, as an external one")
+		}
+	}
+	for _, m := range s.t.mounts[s.Name] {
+		switch m.Type {
+		case types.VolumeTypeVolume:
+			s.volume(m)
+		case types.VolumeTypeBind:
+			s.bind(m)
+		case types.VolumeTypeTmpfs:
+			options := cmp.Or(m.Tmpfs, &types.ServiceVolumeTmpfs{})
+			tmpfs := cluster.Tmpfs{Target: m.Target, SizeMiB: mib(options.Size)}
+			if options.Mode != 0 {
+				tmpfs.Mode = fmt.Sprintf("%04o", options.Mode&0o7777)
+			}
+			s.addTmpfs(tmpfs, m.key)
+		default:
+			s.t.refuse(m.key, "mounts of type %.40q are not available; use volume, bind or tmpfs", m.Type)
+		}
+	}
+}
+
+// tmpfs reads the options of mount(8) that a tmpfs entry may have.
+func (s *service) tmpfs(target, options string) cluster.Tmpfs {
+	tmpfs := cluster.Tmpfs{Target: path.Clean(target)}
+	for option := range strings.SplitSeq(options, ",") {
+		var err error
+		switch name, value, _ := strings.Cut(option, "="); name {
+		case "", "rw", "nosuid", "nodev", "noatime", "relatime":
+		case "exec", "noexec":
+			tmpfs.Exec = name == "exec"
+		case "mode":
+			tmpfs.Mode = value
+		case "uid":
+			tmpfs.UID, err = strconv.Atoi(value)
+		case "gid":
+			tmpfs.GID, err = strconv.Atoi(value)
+		case "size":
+			var size types.UnitBytes
+			err = size.DecodeMapstructure(value)
+			tmpfs.SizeMiB = mib(size)
+		default:
+			err = strconv.ErrSyntax
+		}
+		if err != nil {
+			s.t.refuse(s.key.at("tmpfs", target), "%.40q is not supported; use options like size=64m, mode=1777, uid=1000, gid=1000 and exec", option)
+		}
+	}
+	return tmpfs
+}
+
+func (s *service) addTmpfs(tmpfs cluster.Tmpfs, k key) {
+	s.from("tmpfs", len(s.spec.Tmpfs), k)
+	s.spec.Tmpfs = append(s.spec.Tmpfs, tmpfs)
+}
+
+// attach adds a mount as an entry of the workload's volumes.
+func (s *service) attach(m *mount, v cluster.VolumeSpec) {
+	v.Target, v.ReadOnly, v.Subpath = m.Target, m.ReadOnly, m.subpath
+	s.from("volumes", len(s.spec.Volumes), m.key)
+	s.spec.Volumes = append(s.spec.Volumes, v)
+}
+
+// declare adds a volume to the manifest, unless it is there.
+func (t *translator) declare(v config.Volume, at key) {
+	if t.use("manifest", v.Name) {
+		t.out.Files.AddVolume(v, func(string) string { return t.locate(at).String() })
+	}
+}
+
+func (s *service) volume(m *mount) {
+	t, store := s.t, m.store
+	switch {
+	case store == nil:
+		t.undefined(m.key, "volumes", m.Source, sorted(t.Volumes))
+		return
+	case store.private:
+		s.attach(m, cluster.VolumeSpec{SizeMiB: volumeMiB})
+		return
+	case store.volume == "":
+		t.declare(config.Volume{Name: store.name, SizeMiB: volumeMiB}, m.key)
+		s.attach(m, cluster.VolumeSpec{Volume: store.name, Shared: true})
+		return
+	}
+	v, at := t.Volumes[m.Source], key{"volumes", m.Source}
+	anyProject := bool(v.External) || v.Name != t.Name+"_"+m.Source
+	s.attach(m, cluster.VolumeSpec{Volume: store.name, Shared: store.users > 1 || anyProject})
+	if !t.use("volumes", m.Source) {
+		return
+	}
+	x := struct {
+		SizeMiB int64 `yaml:"size_mib"`
+	}{volumeMiB}
+	switch t.decodeExtension(at, v.Extensions, &x); {
+	case bool(v.External):
+		t.needs("volume", store.name, at)
+	case cmp.Or(v.Driver, "local") != "local":
+		t.refuse(at.at("driver"), "volume drivers are not available; remove driver and driver_opts to get a plain volume")
+	case len(v.DriverOpts) > 0:
+		t.refuse(at.at("driver_opts"), "nodes do not mount other file systems for a tenant; remove driver_opts to get a plain volume")
+	case x.SizeMiB < 1 || x.SizeMiB > cluster.MaxVolumeMiB:
+		t.refuse(at.at("x-ciao", "size_mib"), "must be from 1 to %d", cluster.MaxVolumeMiB)
+	default:
+		t.declare(config.Volume{Name: store.name, SizeMiB: x.SizeMiB, AnyProject: anyProject}, at)
+	}
+}
+
+func (s *service) bind(m *mount) {
+	t, host, name := s.t, s.t.inspect(m.Source), s.t.hostName(m.Source)
+	switch source := filepath.ToSlash(m.Source); {
+	case source == "/dev/null":
+		s.addFile(m.Target, nil, "", m.key)
+	case m.Target == source && slices.Contains([]string{"/dev/shm", "/dev/urandom", "/dev/random"}, source):
+		t.note(m.key, name, "not mounted; each container has its own")
+	case host.err != nil:
+		t.refuse(m.key, "%s", host.err)
+	case isTimeZone(m.Source) && host.kind != regularFile:
+		t.note(m.key, name, "not mounted, because this machine has no such file; set TZ to choose a time zone")
+	case host.kind == absent && m.Bind != nil && !bool(m.Bind.CreateHostPath):
+		t.refuse(m.key, "%s does not exist; create it, or correct the path", name)
+	case m.store == nil:
+		s.file(m)
+	default:
+		s.folder(m)
+	}
+}
+
+// file adds a small file to the workload.
+func (s *service) file(m *mount) {
+	t, name := s.t, s.t.hostName(m.Source)
+	data, err := t.readFile(m.Source, cluster.MaxFileBytes)
+	if err != nil {
+		t.refuse(m.key, "%s", err)
+	}
+	if !t.inProject(m.Source) && !isTimeZone(m.Source) {
+		t.note(m.key, name, uploadedFromOutside)
+	}
+	if _, secret := below(cluster.SecretsDirectory, m.Target); secret {
+		secret := hashed(slug(t.name+"-"+path.Base(name), maxName), name, maxName)
+		t.addSecret(secret, data, m.key)
+		s.addSecret(secret, m.Target, m.key)
+		return
+	}
+	if !m.ReadOnly && !isTimeZone(m.Source) {
+		t.note(m.key, name, copiedFile)
+	}
+	// The copy belongs to root. The mode must not depend on the umask of who checked it out.
+	mode := t.inspect(m.Source).info.Mode().Perm()
+	user, _, _ := strings.Cut(s.spec.User, ":")
+	switch {
+	case mode&0o077 == 0 && slices.Contains([]string{"", "0", "root"}, user):
+	case mode&0o100 != 0 || runtime.GOOS == "windows" && strings.HasPrefix(string(data), "#!"):
+		mode = 0o755
+	default:
+		mode = 0o644
+	}
+	s.addFile(m.Target, data, fmt.Sprintf("%04o", mode), m.key)
+}
+
+// folder mounts a folder, or a file that is not one of the workload's.
+func (s *service) folder(m *mount) {
+	t, store := s.t, m.store
+	kind, name := t.inspect(store.path).kind, t.hostName(store.path)
+	volume := config.Volume{Name: store.name, SizeMiB: volumeMiB}
+	if kind == absent || kind == emptyFolder {
+		t.note(m.key, name, becomesVolume)
+	} else {
+		folder := Folder{Place: t.locate(m.key).String(), Source: store.path, Image: store.name}
+		if volume.Image = store.name; store.writable {
+			folder.Volume = store.name
+			t.note(m.key, name, copiedOnce)
+		}
+		if !t.inProject(store.path) {
+			t.note(m.key, name, uploadedFromOutside)
+		}
+		if t.use("folder", store.name) {
+			t.out.Folders = append(t.out.Folders, folder)
+		}
+		if !store.writable {
+			s.attach(m, cluster.VolumeSpec{Image: store.name, Ephemeral: true})
+			return
+		}
+	}
+	t.declare(volume, m.key)
+	s.attach(m, cluster.VolumeSpec{Volume: store.name, Shared: store.users > 1})
+}

@@ -1,0 +1,63 @@
+package compose
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/loader"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Bounds of names. That of a project leaves room for the names of its services, and that of an
+// upload for the suffix of a superseded one.
+const (
+	maxProjectName = 32
+	maxName        = 63
+	maxUploadName  = cluster.MaxOwnerName
+)
+
+var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+
+// slug makes a valid name of any text. A long one ends with a hash of the text.
+func slug(text string, limit int) string {
+	name := strings.Trim(notInName.ReplaceAllString(strings.ToLower(text), "-"), "-")
+	if name == "" || len(name) > limit || cluster.ValidID(name) {
+		return hashed(name, text, limit)
+	}
+	return name
+}
+
+func hashed(name, text string, limit int) string {
+	suffix := fmt.Sprintf("-%.4x", sha256.Sum256([]byte(text)))
+	return cmp.Or(strings.TrimRight(name[:min(len(name), limit-len(suffix))], "-"), "x") + suffix
+}
+
+func projectName(name string) string { return slug(loader.NormalizeProjectName(name), maxProjectName) }
+
+// distinct names things, given the text that each is named after. Things whose names would be equal
+// all get a hash, so that a new one never takes over the name, and so the data, of an older one.
+func distinct(texts map[string]string, limit int) map[string]string {
+	names, uses := map[string]string{}, map[string]int{}
+	for thing, text := range texts {
+		names[thing] = slug(text, limit)
+		uses[names[thing]]++
+	}
+	for thing, name := range names {
+		if uses[name] > 1 {
+			names[thing] = hashed(name, thing, limit)
+		}
+	}
+	return names
+}
+
+// scoped returns the text that a volume or secret is named after, given Docker's name for it.
+func (t *translator) scoped(name string) string {
+	if own, ok := strings.CutPrefix(name, t.Name+"_"); ok {
+		return t.name + "-" + own
+	}
+	return name
+}

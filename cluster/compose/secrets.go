@@ -1,0 +1,118 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+func (t *translator) nameSecrets() {
+	texts := map[string]string{}
+	for _, secret := range t.Secrets {
+		texts[secret.Name] = t.scoped(secret.Name)
+	}
+	t.secretNames = distinct(texts, maxName)
+	for name, text := range texts {
+		// A name that the user chose stays as it is, if a secret can have it.
+		var problems cluster.Problems
+		if problems.AddSecretName("", name); name == text && problems == nil {
+			t.secretNames[name] = name
+		}
+	}
+}
+
+func (s *service) secrets() {
+	for _, use := range s.Secrets {
+		k := s.key.at("secrets", use.Source)
+		secret, defined := s.t.Secrets[use.Source]
+		if !defined {
+			s.t.undefined(k, "secrets", use.Source, sorted(s.t.Secrets))
+			continue
+		}
+		name, at := s.t.secretNames[secret.Name], key{"secrets", use.Source}
+		switch first := s.t.use("secrets", use.Source); {
+		case bool(secret.External):
+			s.t.needs("secret", name, at)
+		case first:
+			s.t.addSecret(name, s.t.content(types.FileObjectConfig(secret), at, cluster.MaxSecretBytes), at)
+		}
+		target := cmp.Or(use.Target, use.Source)
+		if !path.IsAbs(target) {
+			target = path.Join(cluster.SecretsDirectory, target)
+		}
+		s.addSecret(name, path.Clean(target), k)
+	}
+}
+
+func (t *translator) addSecret(name string, value []byte, at key) {
+	switch n := slices.IndexFunc(t.out.Secrets, func(s Secret) bool { return s.Name == name }); {
+	case n < 0:
+		t.out.Secrets = append(t.out.Secrets, Secret{Place: t.locate(at).String(), Name: name, Value: value})
+	case !slices.Equal(t.out.Secrets[n].Value, value):
+		t.refuse(at, "has the name of the secret at %s; rename one of the two", t.out.Secrets[n].Place)
+	}
+}
+
+func (s *service) addSecret(name, target string, k key) {
+	if !slices.Contains(s.spec.Secrets, name) {
+		s.from("secrets", len(s.spec.Secrets), k)
+		s.spec.Secrets = append(s.spec.Secrets, name)
+	}
+	if s.spec.SecretTargets == nil {
+		s.spec.SecretTargets = map[string]string{}
+	}
+	s.spec.SecretTargets[target] = name
+}
+
+// content returns the bytes of a secret or config.
+func (t *translator) content(object types.FileObjectConfig, at key, limit int64) []byte {
+	if object.File != "" {
+		data, err := t.readFile(object.File, limit)
+		if err != nil {
+			t.refuse(at.at("file"), "%s", err)
+		}
+		if !t.inProject(object.File) && len(data) > 0 {
+			t.note(at.at("file"), t.hostName(object.File), uploadedFromOutside)
+		}
+		return data
+	}
+	if _, set := t.Environment[object.Environment]; object.Environment != "" && object.Content == "" && !set {
+		t.refuse(at.at("environment"), "the variable %s is not set; set it in .env or in the environment", object.Environment)
+	}
+	if int64(len(object.Content)) > limit {
+		t.refuse(at, "has more than %d KiB; mount it as a file instead", limit>>10)
+		return nil
+	}
+	return []byte(object.Content)
+}
+
+// configs adds the configs that have their content in the project. Those with a file are mounts.
+func (s *service) configs() {
+	for _, use := range s.Configs {
+		k, at := s.key.at("configs", use.Source), key{"configs", use.Source}
+		config, defined := s.t.Configs[use.Source]
+		switch s.t.use("configs", use.Source); {
+		case !defined:
+			s.t.undefined(k, "configs", use.Source, sorted(s.t.Configs))
+		case config.File == "" && !bool(config.External):
+			mode := fmt.Sprintf("%04o", int64(*cmp.Or(use.Mode, new(types.FileMode(0o444))))&0o777)
+			s.addFile(configTarget(use), s.t.content(types.FileObjectConfig(config), at, cluster.MaxFileBytes), mode, k)
+		}
+	}
+}
+
+func configTarget(use types.ServiceConfigObjConfig) string {
+	return path.Join("/", cmp.Or(use.Target, use.Source))
+}
+
+func (s *service) addFile(target string, data []byte, mode string, k key) {
+	file := cluster.File{Target: target, Mode: mode}
+	file.SetBytes(data)
+	s.from("files", len(s.spec.Files), k)
+	s.spec.Files = append(s.spec.Files, file)
+}

@@ -1,0 +1,204 @@
+package compose
+
+import (
+	"cmp"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// storage is the plan for all mounts of a project.
+type storage struct {
+	mounts    map[string][]*mount // by service
+	hostPaths map[string]hostPath
+}
+
+// mount is an entry of a service's volumes, a config with a file, or one from volumes_from.
+type mount struct {
+	types.ServiceVolumeConfig
+	key     key
+	store   *store // nil for a tmpfs, and for what becomes one of the workload's files
+	subpath string
+}
+
+// store is what mounts have in common: a named volume, a path of the host, or an anonymous volume.
+type store struct {
+	id, text string // what tells it from others, and what it is named after
+	name     string
+	volume   string // the top-level volume, if it is one
+	path     string // on the host, if it is there
+	writable bool
+	users    int  // mounts, times their replicas
+	private  bool // anonymous, and of one service
+}
+
+// planStorage decides what each mount becomes.
+func (t *translator) planStorage() {
+	t.storage = storage{mounts: map[string][]*mount{}, hostPaths: map[string]hostPath{}}
+	var all []*mount
+	for _, name := range sorted(t.Services) {
+		all = append(all, t.mountsOf(name)...)
+	}
+	stores, roots := map[string]*store{}, t.roots(all)
+	for _, name := range sorted(t.Services) {
+		service, room, files := t.Services[name], int64(cluster.MaxFileBytes), len(t.Services[name].Configs)
+		for _, use := range service.Configs {
+			room -= int64(len(t.Configs[use.Source].Content))
+		}
+		// Small files come first, so that as many as possible are updated when they change.
+		for _, m := range slices.SortedStableFunc(slices.Values(t.mounts[name]), func(a, b *mount) int { return cmp.Compare(t.size(a), t.size(b)) }) {
+			if size := t.size(m); size >= 0 && size <= room && files < cluster.MaxFiles && !t.holdsState(m) {
+				room, files = room-size, files+1
+				continue
+			}
+			s := t.storeOf(m, roots)
+			if s == nil {
+				continue
+			}
+			m.store = cmp.Or(stores[s.id], s)
+			stores[s.id] = m.store
+			m.store.users += max(service.GetScale(), 1)
+			m.store.writable = m.store.writable || !m.ReadOnly
+			m.store.private = m.store.private && m.key[1] == name
+		}
+	}
+	texts := map[string]string{}
+	for _, s := range stores {
+		texts[s.id] = s.text
+	}
+	for id, name := range distinct(texts, maxName) {
+		if stores[id].name = name; stores[id].path != "" && len(name) > maxUploadName {
+			stores[id].name = hashed(name, id, maxUploadName)
+		}
+	}
+}
+
+// mountsOf returns a service's own mounts, and those that volumes_from gives it.
+func (t *translator) mountsOf(name string) []*mount {
+	if known, found := t.mounts[name]; found {
+		return known
+	}
+	t.mounts[name] = nil // in case of a cycle, which is reported as one of dependencies
+	var all []*mount
+	s, k := t.Services[name], key{"services", name}
+	for _, v := range s.Volumes {
+		m := &mount{ServiceVolumeConfig: v, key: k.at("volumes", v.Target)}
+		if v.Volume != nil {
+			m.subpath = strings.Trim(filepath.ToSlash(filepath.Clean("/"+v.Volume.Subpath)), "/")
+		}
+		if device := boundDevice(t.Volumes[v.Source]); v.Type == types.VolumeTypeVolume && device != "" {
+			m.Type, m.Source, m.subpath = types.VolumeTypeBind, filepath.Join(absolute(t.WorkingDir, device), m.subpath), ""
+			t.anchored[m.Source] = cmp.Or(t.anchored[m.Source], device)
+		}
+		all = append(all, m)
+	}
+	for _, use := range s.Configs {
+		if file := t.Configs[use.Source].File; file != "" {
+			v := types.ServiceVolumeConfig{Type: types.VolumeTypeBind, Source: file, Target: configTarget(use), ReadOnly: true, Bind: &types.ServiceVolumeBind{}}
+			all = append(all, &mount{ServiceVolumeConfig: v, key: key{"configs", use.Source, "file"}})
+		}
+	}
+	for _, m := range all {
+		if m.Type == types.VolumeTypeBind {
+			m.Source = filepath.Clean(m.Source)
+		}
+	}
+	for _, from := range slices.Backward(s.VolumesFrom) {
+		other, mode, _ := strings.Cut(from, ":")
+		for _, m := range t.mountsOf(other) {
+			if m.Type != types.VolumeTypeTmpfs && !slices.ContainsFunc(all, func(own *mount) bool { return own.Target == m.Target }) {
+				copied := *m
+				copied.ReadOnly = m.ReadOnly || mode == "ro"
+				all = append(all, &copied)
+			}
+		}
+	}
+	t.mounts[name] = all
+	return all
+}
+
+// boundDevice returns the path of a volume that is a bind mount in disguise.
+func boundDevice(v types.VolumeConfig) string {
+	options := strings.Split(v.DriverOpts["o"], ",")
+	if cmp.Or(v.Driver, "local") == "local" && (slices.Contains(options, "bind") || slices.Contains(options, "rbind")) {
+		return v.DriverOpts["device"]
+	}
+	return ""
+}
+
+// size returns the bytes of a mounted file, and -1 for any other mount.
+func (t *translator) size(m *mount) int64 {
+	if m.Type == types.VolumeTypeBind && t.inspect(m.Source).kind == regularFile {
+		return t.inspect(m.Source).info.Size()
+	}
+	return -1
+}
+
+// holdsState reports whether a mounted file is there to be written, as a database or an empty
+// acme.json is. One of a workload's files would lose that with its instance.
+func (t *translator) holdsState(m *mount) bool {
+	extensions := []string{".db", ".sqlite", ".sqlite3"}
+	return !m.ReadOnly && !isTimeZone(m.Source) && (t.size(m) == 0 || slices.Contains(extensions, filepath.Ext(m.Source)))
+}
+
+// roots returns, for each mounted folder, the outermost one that must be the same volume, because
+// what is written through one mount is seen through the other. A read-only mount of the whole
+// project does not count: it must follow the user's edits.
+func (t *translator) roots(all []*mount) map[string]string {
+	writable := map[string]bool{}
+	for _, m := range all {
+		if m.Type == types.VolumeTypeBind && t.inspect(m.Source).err == nil && t.size(m) < 0 {
+			writable[m.Source] = writable[m.Source] || !m.ReadOnly
+		}
+	}
+	outermost := func(path string, counts func(outer string) bool) string {
+		for dir, root := path, path; ; dir = filepath.Dir(dir) {
+			if _, mounted := writable[dir]; mounted && counts(dir) {
+				root = dir
+			}
+			if dir == filepath.Dir(dir) {
+				return root
+			}
+		}
+	}
+	written := map[string]bool{}
+	for path := range writable {
+		if writable[path] {
+			written[outermost(path, func(outer string) bool {
+				_, hasProject := below(outer, t.WorkingDir)
+				return writable[outer] || !hasProject
+			})] = true
+		}
+	}
+	roots := map[string]string{}
+	for path := range writable {
+		roots[path] = outermost(path, func(outer string) bool { return written[outer] })
+	}
+	return roots
+}
+
+// storeOf returns a new store for a mount, or nil, and completes the mount's subpath.
+func (t *translator) storeOf(m *mount, roots map[string]string) *store {
+	switch volume, defined := t.Volumes[m.Source]; {
+	case m.Type == types.VolumeTypeVolume && m.Source == "":
+		return &store{id: m.key.id(), text: t.serviceNames[m.key[1]] + m.Target, private: true}
+	case m.Type == types.VolumeTypeVolume && defined:
+		return &store{id: volume.Name, text: t.scoped(volume.Name), volume: m.Source}
+	case m.Type != types.VolumeTypeBind || t.inspect(m.Source).err != nil:
+		return nil
+	}
+	root := cmp.Or(roots[m.Source], m.Source)
+	if t.size(m) >= 0 {
+		m.subpath = filepath.Base(root)
+	} else if root != m.Source {
+		m.subpath, _ = below(root, m.Source)
+	}
+	// "mount" keeps ./web apart from the volume web, and from the image that the service web builds.
+	name := t.hostName(root)
+	text := strings.NewReplacer("..", "up", "~", "home").Replace(name)
+	return &store{id: "\x00" + name, text: t.name + "-mount-" + text, path: root}
+}

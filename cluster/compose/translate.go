@@ -1,0 +1,75 @@
+package compose
+
+import (
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster/config"
+)
+
+// translator turns a source into a Project. Names and sharing are decided over all services, so
+// that they do not depend on profiles. Only the active services are judged.
+type translator struct {
+	*report
+	*source
+	name string // ours for the project
+	out  *Project
+
+	serviceNames map[string]string // by Compose's name
+	secretNames  map[string]string // by Docker's name
+	links        map[string][]string
+	builders     map[string]string // the service that builds each tag
+	storage
+	published []publishedPort
+	// used has the top-level definitions that an active service refers to, by key.id.
+	used map[string]bool
+}
+
+func translate(r *report, from *source) *Project {
+	t := &translator{report: r, source: from, name: projectName(from.Name), used: map[string]bool{}}
+	t.out = &Project{Files: &config.Files{Manifest: config.Manifest{Name: t.name}}}
+	texts := map[string]string{}
+	for name := range t.Services {
+		texts[name] = t.name + "-" + name
+	}
+	t.serviceNames = distinct(texts, maxUploadName)
+	t.nameSecrets()
+	t.findLinks()
+	t.findBuilders()
+	t.planStorage()
+	for _, name := range t.startOrder() {
+		if !t.full() {
+			t.addService(name)
+		}
+	}
+	for _, name := range sorted(t.Services) {
+		if !t.active[name] {
+			t.out.Inactive = append(t.out.Inactive, t.serviceNames[name])
+		}
+	}
+	t.judgeNetworks()
+	t.judgeKeys(t.written, nil, "")
+	t.out.Notes = t.noteLines()
+	return t.out
+}
+
+// use records a reference to a top-level definition, and reports whether it is the first.
+func (t *translator) use(kind, name string) bool {
+	id := key{kind, name}.id()
+	first := !t.used[id]
+	t.used[id] = true
+	return first
+}
+
+// undefined reports a reference to a name that a top-level section lacks.
+func (t *translator) undefined(at key, kind, name string, defined []string) {
+	if !t.dropped[key{kind, name}.id()] && !t.dropped[kind] {
+		t.refuse(at, "%s is not defined; %s", name, suggest(name, defined, "add it to the top-level "+kind))
+	}
+}
+
+// needs records a volume or secret that must exist already.
+func (t *translator) needs(kind, name string, at key) {
+	if !slices.ContainsFunc(t.out.Externals, func(e External) bool { return e.Kind == kind && e.Name == name }) {
+		t.out.Externals = append(t.out.Externals, External{Place: t.locate(at).String(), Kind: kind, Name: name})
+	}
+}

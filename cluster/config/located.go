@@ -1,0 +1,29 @@
+package config
+
+import "fmt"
+
+// Locator returns where a key of an entry came from, such as compose.yaml:12. The key may be empty.
+type Locator func(key string) string
+
+// locators are those of entries that were translated from another format. Files has either only
+// such entries, or none.
+type locators struct{ services, volumes []Locator }
+
+// AddService adds a valid service and its workload that were translated from another format.
+func (f *Files) AddService(w Workload, s Service, locate Locator) {
+	f.Workloads, f.Services = append(f.Workloads, w), append(f.Services, s)
+	f.located.services = append(f.located.services, locate)
+}
+
+// AddVolume adds a valid volume that was translated from another format.
+func (f *Files) AddVolume(v Volume, locate Locator) {
+	f.Volumes, f.located.volumes = append(f.Volumes, v), append(f.located.volumes, locate)
+}
+
+// translatedIn is [in] for translated entries.
+func translatedIn(all []Locator, n int, key string, err error) error {
+	if n >= len(all) {
+		return err
+	}
+	return fmt.Errorf("%s: %w", all[n](key), err)
+}
