@@ -247,7 +247,7 @@ func (s *service) update() {
 // validate reports what the cluster would refuse, at the Compose keys.
 func (s *service) validate() {
 	e := s.entry
-	spec := cluster.ServiceSpec{Count: *e.Count, Labels: e.Labels, Update: e.Update, OnLost: e.OnLost, Aliases: e.Aliases, DependsOn: e.DependsOn}
+	spec := cluster.ServiceSpec{Project: e.Project, Count: *e.Count, Labels: e.Labels, Update: e.Update, OnLost: e.OnLost, Aliases: e.Aliases, DependsOn: e.DependsOn}
 	for _, err := range []error{s.spec.Validate(), spec.Validate()} {
 		problems, _ := errors.AsType[cluster.Problems](err)
 		for _, p := range problems {
