@@ -147,12 +147,12 @@ func TestBadClusterFiles(t *testing.T) {
 
 func TestWorkloadFiles(t *testing.T) {
 	const good = "name: web\nkind: container\nimage: busybox\n"
-	workload, err := ParseWorkload("web.yaml", []byte(good+"requirements: {vcpus: 0.5, memory_mib: 64, labels: {zone: a}}\nstop_grace: 2s\nports: [{port: 80}, {port: 8080, address: external-ip, published: 80, protocol: udp}]\n"))
+	workload, err := ParseWorkload("web.yaml", []byte(good+"requirements: {vcpus: 0.5, memory_mib: 64, labels: {zone: a}}\nstop_grace: 2s\nulimits: {nofile: 64}\nsysctls: {kernel.msgmax: 9000}\nports: [{port: 80}, {port: 8080, address: external-ip, published: 80, protocol: udp}]\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if workload.Spec.Requirements.VCPUs != 500 || workload.Spec.Requirements.Pids != cluster.DefaultPids || workload.Visibility != cluster.Private ||
-		workload.Spec.Requirements.Labels["zone"] != "a" {
+		workload.Spec.Requirements.Labels["zone"] != "a" || workload.Spec.Ulimits["nofile"] != (cluster.Ulimit{Soft: 64, Hard: 64}) {
 		t.Errorf("workload = %+v", workload)
 	}
 	for _, test := range []struct{ name, file, want string }{

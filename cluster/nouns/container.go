@@ -10,7 +10,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// These describe the keys of containers. Each is empty if its key is not set.
+// containerKeys are shown only if they are set. The title "hostname" is that of a requirement.
+const containerKeys = "container hostname, read only, tmpfs, ulimits, sysctls, groups, hosts"
 
 func readOnlyRoot(w api.Workload) string {
 	if !w.ReadOnly {

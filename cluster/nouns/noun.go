@@ -5,6 +5,7 @@ package nouns
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/client"
@@ -22,9 +23,10 @@ type Noun[T any] struct {
 
 	// Columns and Details are titles, separated by commas. A title is a key of Values, or a JSON
 	// field name with spaces for underscores.
-	Columns string // of lists
-	Details string // of one item; the default is Columns
-	Values  map[string]func(T) string
+	Columns  string // of lists
+	Details  string // of one item; the default is Columns
+	Optional string // those of Details that are left out when empty
+	Values   map[string]func(T) string
 
 	// Keys sort the columns whose text is rounded, such as sizes. Times, ages, numbers, addresses
 	// and numbered names sort by value without one.
@@ -43,7 +45,11 @@ func (n Noun[T]) ListColumns() []terminal.Column[T] { return terminal.Columns(n.
 
 // DetailColumns returns the fields that are shown of one item.
 func (n Noun[T]) DetailColumns() []terminal.Column[T] {
-	return terminal.Columns(cmp.Or(n.Details, n.Columns), n.Values)
+	columns := terminal.Columns(cmp.Or(n.Details, n.Columns), n.Values)
+	for i, column := range columns {
+		columns[i].Optional = slices.Contains(strings.Split(n.Optional, ", "), column.Title)
+	}
+	return columns
 }
 
 // ByName orders numbered names by value: web-2 before web-10.

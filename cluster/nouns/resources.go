@@ -42,7 +42,8 @@ var Workloads = Noun[api.Workload]{
 	Columns: "name, kind, visibility, image, vcpus, memory, id, description",
 	Details: "id, name, description, tenant, visibility, kind, image, pull, entrypoint, command, user, directory, environment, files, secrets, vcpus, memory, shm, disk, pids, " +
 		"node, hostname, node labels, ports, together, spread, placement, privileged, new privileges, capabilities, drain, restart, on exit, stop grace, stop signal, health, init, ipv4 only, " +
-		"container hostname, read only, tmpfs, ulimits, sysctls, groups, hosts, created",
+		containerKeys + ", created",
+	Optional: containerKeys,
 	Values: map[string]func(api.Workload) string{
 		"entrypoint":   func(w api.Workload) string { return unlessRedacted(w, Quoted(w.Entrypoint)) },
 		"command":      func(w api.Workload) string { return unlessRedacted(w, Quoted(w.Command)) },

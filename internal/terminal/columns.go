@@ -14,6 +14,8 @@ import (
 type Column[T any] struct {
 	Title string
 	Value func(T) string
+	// Optional means that the details of an item leave it out if it is empty.
+	Optional bool
 }
 
 // Columns makes the columns with these titles, which commas separate. A title is the name of a
@@ -26,7 +28,7 @@ func Columns[T any](titles string, special map[string]func(T) string) []Column[T
 		if value == nil {
 			value = field[T](strings.ReplaceAll(title, " ", "_"))
 		}
-		columns = append(columns, Column[T]{title, value})
+		columns = append(columns, Column[T]{Title: title, Value: value})
 	}
 	return columns
 }

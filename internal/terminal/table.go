@@ -13,14 +13,15 @@ const maxCell = 80
 
 // table is the text of a result, safe to print.
 type table struct {
-	titles []string
-	rows   [][]string
+	titles   []string
+	rows     [][]string
+	optional []bool // by column
 }
 
 func tableOf[T any](o Output, columns []Column[T], items ...T) table {
-	t := table{make([]string, len(columns)), make([][]string, len(items))}
+	t := table{make([]string, len(columns)), make([][]string, len(items)), make([]bool, len(columns))}
 	for i, column := range columns {
-		t.titles[i] = column.Title
+		t.titles[i], t.optional[i] = column.Title, column.Optional
 	}
 	for i, item := range items {
 		t.rows[i] = make([]string, len(columns))
@@ -61,7 +62,9 @@ func fields(w io.Writer, t table) error {
 			fmt.Fprintln(out)
 		}
 		for j, title := range t.titles {
-			fmt.Fprintf(out, "%s\t%s\n", title, row[j])
+			if !t.optional[j] || row[j] != "-" {
+				fmt.Fprintf(out, "%s\t%s\n", title, row[j])
+			}
 		}
 	}
 	return out.Flush()

@@ -19,8 +19,8 @@ type thing struct {
 }
 
 var thingColumns = []Column[thing]{
-	{"id", func(t thing) string { return t.ID }},
-	{"tags", func(t thing) string { return strings.Join(t.Tags, ",") }},
+	{Title: "id", Value: func(t thing) string { return t.ID }},
+	{Title: "tags", Value: func(t thing) string { return strings.Join(t.Tags, ",") }},
 }
 
 func TestForms(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -117,7 +116,7 @@ const maxAccounts = 1 << 20
 // accounts reads the beginning of a file of users or groups. A missing one is empty.
 func (v view) accounts(name string) io.Reader {
 	var content bytes.Buffer
-	if file, err := os.Open(v.file(name)); err == nil {
+	if file := v.open(name); file != nil {
 		defer file.Close()
 		if size, _ := content.ReadFrom(io.LimitReader(file, maxAccounts)); size == maxAccounts {
 			content.Truncate(bytes.LastIndexByte(content.Bytes(), '\n') + 1) // half an id is another id

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 )
@@ -30,12 +32,20 @@ func within(name, directory string) bool {
 	return name == directory || strings.HasPrefix(name, directory+"/")
 }
 
-// outside is the node's path of a file that the process sees under a path without links.
-func (v view) outside(inside string) string {
+// holder returns the volume in which the process sees a path without links.
+func (v view) holder(inside string) (driver.Volume, bool) {
 	for _, volume := range slices.Backward(v.volumes) { // the last one mounted hides the others
 		if within(inside, volume.Target) {
-			return volume.Place.Directory + inside[len(volume.Target):]
+			return volume, true
 		}
+	}
+	return driver.Volume{}, false
+}
+
+// outside is the node's path of a file that the process sees under a path without links.
+func (v view) outside(inside string) string {
+	if volume, found := v.holder(inside); found {
+		return volume.Place.Directory + inside[len(volume.Target):]
 	}
 	for _, shared := range v.shared {
 		if within(inside, shared) {
@@ -92,14 +102,33 @@ func (v view) resolve(name string) (inside string, info os.FileInfo, err error) 
 	return path.Join(at, path.Join(rest...)), info, err
 }
 
-// file is the node's path of a regular file; empty when there is none. An image may have anything
-// in its place, such as a pipe, which would block a reader.
-func (v view) file(name string) string {
-	real, info, err := v.find(name)
+// open opens a regular file; nil when there is none. An image may have anything in its place, such
+// as a pipe, which would block a reader. Another instance may be changing a volume, so the kernel
+// must keep the look-up inside it.
+func (v view) open(name string) *os.File {
+	inside, info, err := v.resolve(name)
 	if err != nil || !info.Mode().IsRegular() {
-		return ""
+		return nil
 	}
-	return real
+	real, open := v.outside(inside), os.OpenFile
+	if volume, found := v.holder(inside); found && inside != volume.Target {
+		root, err := os.OpenRoot(volume.Place.Directory)
+		if err != nil {
+			return nil
+		}
+		defer root.Close()
+		real, open = inside[len(volume.Target)+1:], root.OpenFile
+	}
+	found, err := open(real, unix.O_PATH, 0) // opens no pipe and no device
+	if err != nil {
+		return nil
+	}
+	defer found.Close()
+	if now, err := found.Stat(); err != nil || !now.Mode().IsRegular() {
+		return nil
+	}
+	file, _ := os.Open(fmt.Sprintf("/proc/self/fd/%d", found.Fd()))
+	return file
 }
 
 // directory checks that a process can begin in a directory.
