@@ -54,6 +54,8 @@ type Volume struct {
 	ReadOnly bool
 	// the file or directory in the volume that appears at Target; empty for its root
 	Subpath string `json:",omitempty"`
+	// other instances may be changing its content at any time
+	Shared bool `json:",omitempty"`
 }
 
 // Network is the instance's place in its tenant's subnet. The port exists before Create and before

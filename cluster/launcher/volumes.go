@@ -109,7 +109,7 @@ func (l *Launcher) makeVolume(ctx context.Context, v payload.Volume, progress fu
 	if err == nil {
 		err = found.Check()
 	}
-	return driver.Volume{ID: v.ID, Name: v.Name, Place: found, Target: v.Target, ReadOnly: v.ReadOnly, Subpath: v.Subpath}, cluster.Wrap(err, "volume %s", v.Name)
+	return driver.Volume{ID: v.ID, Name: v.Name, Place: found, Target: v.Target, ReadOnly: v.ReadOnly, Subpath: v.Subpath, Shared: v.Shared}, cluster.Wrap(err, "volume %s", v.Name)
 }
 
 func (l *Launcher) fillVolume(ctx context.Context, keeper storage.Driver, v payload.Volume, progress func(message string)) error {

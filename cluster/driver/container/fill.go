@@ -82,7 +82,8 @@ func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, inst
 }
 
 // copyFromOuter copies what an outer attached volume has at a target, if it has anything. It
-// follows no link out of that volume.
+// follows no link out of that volume. A shared volume is never copied, because another instance
+// could replace a directory with a link while cp walks it.
 func copyFromOuter(ctx context.Context, instance driver.Instance, mounts mountPlan, target, into string) (found bool, err error) {
 	outer, inside := mounts.beneath(target)
 	if outer.Type != mount.TypeBind {
@@ -90,6 +91,9 @@ func copyFromOuter(ctx context.Context, instance driver.Instance, mounts mountPl
 	}
 	for _, v := range instance.Volumes {
 		if subpath.Source(instance.ID, v) == outer.Source {
+			if v.Shared {
+				return false, nil
+			}
 			outer.Source, inside = v.Place.Directory, path.Join(v.Subpath, inside)
 			break
 		}

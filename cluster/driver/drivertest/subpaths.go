@@ -13,6 +13,7 @@ import (
 
 // subpaths: an instance gets a file of a volume, and a directory that is created for its user. A
 // link that later leads out of the volume stops starts and copies. No mount stays on the node.
+// Nothing is copied out of a shared volume, where such a link can appear at any time.
 func subpaths(s *suite) {
 	s.needs(s.storesFiles(), "volumes of files, and a shell that writes to them")
 	directory, outside := s.files("/volumes/data"), s.files("/outside")
@@ -23,7 +24,14 @@ func subpaths(s *suite) {
 	instance := shell(s.instance(), "cat /volumes/app.conf >/volumes/data/copy; echo theirs >/volumes/app.conf")
 	instance.Spec.User, instance.Volumes = "1234", []driver.Volume{directory, file}
 	instance.Spec.Files = []cluster.File{{Target: "/volumes/file"}}
+	outer, inner := s.files("/volumes/shared"), s.files("/volumes/shared/inner")
+	outer.Shared = true
+	require.NoError(s, os.MkdirAll(filepath.Join(outer.Place.Directory, "inner", "live"), 0o755))
+	instance.Volumes = append(instance.Volumes, outer, inner)
 	s.run(instance)
+	if entries, err := os.ReadDir(inner.Place.Directory); err != nil || len(entries) > 0 {
+		s.Errorf("a volume was filled from a shared one: %v, %v", entries, err)
+	}
 	s.becomes(instance, driver.Ended)
 	s.wantNote(directory, "ours\n")
 	if got, err := os.ReadFile(inVolume("a/b/copy")); string(got) != "ours\n" {

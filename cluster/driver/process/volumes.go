@@ -129,9 +129,14 @@ func fill(ctx context.Context, v view, volume driver.Volume, described descripti
 	})
 }
 
-// directoryAt is the node's path of a directory; empty when there is none.
+// directoryAt is the node's path of a directory to copy; empty when there is none. One in a shared
+// volume does not count, because another instance could replace a part with a link while cp runs.
 func (v view) directoryAt(name string) string {
-	real, _, err := v.find(name)
+	inside, _, err := v.resolve(name)
+	if volume, _ := v.holder(inside); volume.Shared {
+		return ""
+	}
+	real := v.outside(inside)
 	if info, failed := os.Lstat(real); err != nil || failed != nil || !info.IsDir() {
 		return ""
 	}
