@@ -249,8 +249,8 @@ type Executor interface {
 
 // ImageChecker is a driver whose images can have a health check.
 type ImageChecker interface {
-	// ImageCheck returns the check of a created instance's image, without defaults or bounds. It has
-	// no command if the image has none.
+	// ImageCheck returns the check of a created instance's image, without defaults or bounds. It
+	// has no command if the image has none.
 	ImageCheck(ctx context.Context, id string) (cluster.Health, error)
 }
 

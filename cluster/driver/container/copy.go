@@ -132,7 +132,7 @@ func (d *Driver) visibility(ctx context.Context, found container.InspectResponse
 		return links.resolve(ctx, absolute(name))
 	}
 	return func(name string) error {
-		// depth is the length of a mount's target if name is in it, so the innermost has the greatest.
+		// depth is the length of a mount's target if name is in it; the innermost is the longest.
 		depth := func(target string) int {
 			if target = resolve(target); strings.HasPrefix(resolve(name)+"/", target+"/") {
 				return len(target)

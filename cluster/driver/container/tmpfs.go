@@ -38,8 +38,8 @@ func tmpfsOptions(all []cluster.Tmpfs, requirements cluster.Requirements) map[st
 	return options
 }
 
-// mayHide reports whether a tmpfs could hide another mount. The engine orders mounts by the depth of
-// their targets as written, so /var/run, a link to /run, may be mounted after /run/secrets.
+// mayHide reports whether a tmpfs could hide another mount. The engine orders mounts by the depth
+// of their targets as written, so /var/run, a link to /run, may be mounted after /run/secrets.
 func mayHide(all []cluster.Tmpfs, others []mount.Mount) bool {
 	return slices.ContainsFunc(all, func(t cluster.Tmpfs) bool {
 		return strings.Count(t.Target, "/") > 1 && len(all)+len(others) > 1
@@ -62,8 +62,8 @@ func arrangeTmpfs(all []cluster.Tmpfs, others []mount.Mount, plan mountPlan) []c
 }
 
 // ignoresTmpfsMode reports whether the engine's runtime is runc before 1.1.8, as in Debian 12. That
-// gives a tmpfs the mode of its mount point. A mount point that it created itself has 0755, so after
-// a restart only root could write.
+// gives a tmpfs the mode of its mount point. A mount point that it created itself has 0755, so
+// after a restart only root could write.
 func (d *Driver) ignoresTmpfsMode(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()

@@ -1,10 +1,10 @@
 // Package subpath lets a runtime mount a file or directory inside a volume.
 //
-// A tenant controls the volume's content, and can replace any part of a path with a symbolic link at
-// any time. So a runtime never gets a path inside a volume. [Stage] opens the subpath without leaving
-// the volume, and bind-mounts that descriptor at [Source], where only root can write. The staging
-// mount exists only during the calls that need it. At other times Source does not exist, so a start
-// that the driver did not make fails. [Collect] removes what a killed process left.
+// A tenant controls the volume's content, and can replace any part of a path with a symbolic link
+// at any time. So a runtime never gets a path inside a volume. [Stage] opens the subpath without
+// leaving the volume, and bind-mounts that descriptor at [Source], where only root can write. The
+// staging mount exists only during the calls that need it. At other times Source does not exist, so
+// a start that the driver did not make fails. [Collect] removes what a killed process left.
 package subpath
 
 import (
