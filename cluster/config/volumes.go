@@ -7,7 +7,9 @@ import (
 )
 
 // InVolume prefixes err with the file and line of a key of Volumes[n]. The key may be empty.
-func (f *Files) InVolume(n int, key string, err error) error { return in(f.volumes, n, key, err) }
+func (f *Files) InVolume(n int, key string, err error) error {
+	return in(f.volumes, n, key, translatedIn(f.located.volumes, n, key, err))
+}
 
 func (r *reading) volume(v Volume, in part) {
 	if len(r.malformed) > 0 || r.stopped() {

@@ -25,6 +25,7 @@ type docker struct {
 	program  string
 	platform string    // of the cluster, such as linux/amd64
 	output   io.Writer // of builds and pulls
+	environ []string // added to ours, for the secrets of builds
 }
 
 const (
@@ -41,7 +42,7 @@ func (s *Supply) needDocker(ctx context.Context) error {
 	if err != nil {
 		return errors.New("the docker program is not installed")
 	}
-	d := &docker{program: program, output: s.options.Progress}
+	d := &docker{program: program, output: s.options.Progress, environ: s.project.BuildEnv}
 	if _, err := d.query(ctx, "version"); err != nil {
 		return fmt.Errorf("its engine is not usable (%w)", err)
 	}
@@ -97,6 +98,9 @@ func (d *docker) query(ctx context.Context, args ...string) ([]byte, error) {
 // show runs a long command whose output is the user's progress.
 func (d *docker) show(ctx context.Context, input io.Reader, args ...string) error {
 	command := d.command(ctx, args...)
+	if args[0] == "build" {
+		command.Env = append(command.Env, d.environ...)
+	}
 	command.Stdin, command.Stdout, command.Stderr = input, d.output, d.output
 	if err := command.Run(); err != nil {
 		return cmp.Or(context.Cause(ctx), fmt.Errorf("docker %s failed (%w); its output above says why", args[0], err))

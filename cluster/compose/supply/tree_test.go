@@ -43,10 +43,10 @@ func TestPack(t *testing.T) {
 	root, outside := t.TempDir(), t.TempDir()
 	secret := write(t, outside+"/secret", "secret")
 	require.NoError(t, errors.Join(
-		os.Chmod(root, 0o750|fs.ModeSetgid),
 		os.Chmod(write(t, root+"/run", "x"), 0o711),
 		os.Chmod(secret, 0o600),
 		os.Mkdir(root+"/empty", 0o700),
+		os.Chmod(root, 0o750|fs.ModeSetgid),
 		os.Symlink(outside, root+"/out"),
 		os.Symlink(root, outside+"/folder"),
 		os.Symlink(secret, outside+"/file"),
