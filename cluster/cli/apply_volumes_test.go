@@ -31,7 +31,7 @@ func TestApplyVolumes(t *testing.T) {
 		}
 	}
 	volumes := func() []string {
-		return strings.Fields(works(t, "list", "volumes", "-f", "{{.Name}},{{.SizeMiB}},{{.Project}}"))
+		return strings.Fields(works(t, "list", "volumes", "-f", `{{.Name}},{{.SizeMiB}},{{or .Project ""}}`))
 	}
 	works(t, "create", "volume", "mine", "--size", "2MiB")
 	refuses(t, 2, []string{"apply", "-f", file(t, "volumes: [{name: data}]")}, "size_mib", "is required")

@@ -45,7 +45,8 @@ func init() {
 				Spec: cluster.JobSpec{Project: "shop", Labels: labels, Schedule: "@daily", TimeZone: "UTC", Count: 1, Parallel: 1, Retries: 1, Timeout: second, Keep: 1},
 				Runs: []cluster.Run{{ID: "bbbbbbbb-0000-4000-8000-000000000004", Number: 1, State: cluster.RunSucceeded, Reason: "none", Scheduled: now, Started: now, Finished: now, Count: 1, Created: 1, Succeeded: 1, ExitCode: new(int), Ending: cluster.RunSucceeded, Restored: true}},
 			}),
-			addServiceFields(tx, now))
+			addServiceFields(tx, now),
+			addContentFields(tx))
 	})
 }
 
