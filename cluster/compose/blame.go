@@ -56,16 +56,19 @@ func (r *reader) check(s scope, d document, k key, n *yaml.Node) error {
 	return err
 }
 
-var unknownKey = regexp.MustCompile(`additional properties '(.*?)'`)
+var unknownKey = regexp.MustCompile(`additional properties '(.*?)'|([^. ]*) false schema`)
 
 // describe reports compose-go's error about a value, whose key or item is at.
 func (r *reader) describe(d document, at, value *yaml.Node, k key, err error) {
 	found := unknownKey.FindStringSubmatch(err.Error())
 	if found == nil {
-		r.refuseAt(d.place(at), k, "%s", explain(err))
+		r.refuseAt(d.place(at), k, "%s", explain(err, k))
 		return
 	}
-	name, parent := found[1], k[:len(k)-1]
+	name, parent := found[1]+found[2], k
+	if at != value { // otherwise it is an item of a list
+		parent = k[:len(k)-1]
+	}
 	if inner, path := findKey(value, name, k); inner != nil && at.Value != name {
 		at, parent = inner, path
 	}
@@ -92,12 +95,17 @@ func findKey(n *yaml.Node, name string, k key) (*yaml.Node, key) {
 	return nil, nil
 }
 
-// noise matches the parts of compose-go's messages that repeat the file and the key.
-var noise = regexp.MustCompile(`(?s)^(validating .*?: \S* |decoding failed.*?'\S*' |error while interpolating \S* (failed to cast to expected type: )?|(services|volumes|networks|secrets|configs)\.\S* )|strconv\.\w+: |time: `)
+// noise matches the parts of compose-go's messages that tell a user nothing.
+var noise = regexp.MustCompile(`(?s)^validating .*?: |^decoding failed.*?\n\n|error while interpolating |failed to cast to expected type: |strconv\.\w+: |time: `)
 
-// explain rewords an error of compose-go for a message that names the place already.
-func explain(err error) string {
+// explain rewords an error of compose-go for a message that names the key already.
+func explain(err error, k key) string {
 	text := strings.Join(strings.Fields(noise.ReplaceAllString(err.Error(), "")), " ")
+	path, rest, _ := strings.Cut(text, " ")
+	parts := strings.FieldsFunc(path, func(r rune) bool { return strings.ContainsRune(".[]':", r) })
+	if inner, repeats := strings.CutPrefix(key(parts).String(), k.String()); repeats && len(k) > 0 {
+		text = strings.TrimLeft(strings.TrimLeft(inner, ".0")+" "+rest, " ")
+	}
 	text = strings.NewReplacer("a array", "a list", "array", "list", "a integer", "an integer", "'", "").Replace(text)
 	switch {
 	case strings.Contains(text, "empty section between colons"):

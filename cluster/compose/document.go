@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -37,8 +39,7 @@ func (r *reader) documents(files []string, from place) (all []document) {
 		for _, one := range parsed {
 			d := document{file: at.file}
 			switch d.root = r.expand(d, one.Root()); {
-			case r.values > yamlfile.MaxValues:
-				r.refuseAt(at, nil, "with its aliases expanded, the project has more than %d values; split it", yamlfile.MaxValues)
+			case !r.withinBounds():
 			case d.root.Kind != yaml.MappingNode:
 				r.refuseAt(d.place(d.root), nil, "is not a Compose file, which has keys such as services; name another file")
 			default:
@@ -52,12 +53,46 @@ func (r *reader) documents(files []string, from place) (all []document) {
 	return all
 }
 
+// bytesPerValue is how much text counts as a further value.
+const bytesPerValue = 64
+
+// withinBounds refuses a project that aliases and bases have made huge.
+func (r *reader) withinBounds() bool {
+	if r.values > yamlfile.MaxValues {
+		r.refuseAt(r.places[""], nil, "with its aliases and bases expanded, the project has more than %d values; split it", yamlfile.MaxValues)
+		r.incomplete = true
+	}
+	return r.values <= yamlfile.MaxValues
+}
+
+var portRange = regexp.MustCompile(`([0-9]{1,5})-([0-9]{1,5})(/\w+)?$`)
+
+// boundPorts refuses and removes the ranges of ports that would take too long to expand.
+func (r *reader) boundPorts(d document) {
+	for name, service := range pairs(child(d.root, "services")) {
+		ports := child(service, "ports")
+		if ports == nil || ports.Kind != yaml.SequenceNode {
+			continue
+		}
+		ports.Content = slices.DeleteFunc(ports.Content, func(item *yaml.Node) bool {
+			var first, last int
+			fmt.Sscanf(portRange.FindString(item.Value), "%d-%d", &first, &last)
+			if r.ports+last-first <= maxPorts {
+				r.ports += max(last-first, 0)
+				return false
+			}
+			r.refuseAt(d.place(item), key{"services", name.Value, "ports"}, "a service publishes at most %d ports; narrow the range, or remove it and attach an external IP", cluster.MaxNamedPorts)
+			return true
+		})
+	}
+}
+
 // expand copies a node without its aliases and merge keys. Values keep the place of their anchor.
 func (r *reader) expand(d document, n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return r.expand(d, n.Alias)
 	}
-	r.values++
+	r.values += 1 + len(n.Value)/bytesPerValue
 	out := &yaml.Node{Kind: n.Kind, Tag: n.Tag, Value: n.Value, Style: n.Style &^ yaml.FlowStyle, Line: n.Line, Column: n.Column}
 	if n.Kind == yaml.ScalarNode && (n.Style&^yaml.TaggedStyle != 0 || strings.Contains(n.Value, "\n")) {
 		quote(out)

@@ -31,7 +31,7 @@ type hostPath struct {
 var (
 	// systemPath matches what only makes sense on the machine that runs the container.
 	systemPath = regexp.MustCompile(`^(/private)?(` + strings.Join(strings.Fields(`
-		/(etc|home|Users|root|usr|usr/local|usr/share|var|var/lib|var/log)?
+		/(etc|home|Users|root|tmp|usr|usr/local|usr/share|var|var/lib|var/log|var/tmp)?
 		/(proc|sys|dev|run|var/run|boot|bin|sbin|lib|lib32|lib64|tmp/\.X11-unix|var/log/journal)(/.*)?
 		/usr/(bin|sbin|lib|lib64|libexec|include)(/.*)? /usr/src(/(linux|kernels).*)?
 		/var/lib/(docker|containerd|containers|kubelet|dbus)(/.*)?

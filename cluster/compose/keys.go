@@ -34,6 +34,7 @@ const (
 	unlimitedRestarts = "restarts are not limited in number, and their delay grows by itself"
 	needsHost         = "needs the host, which containers cannot share; remove it, or run this service in a VM"
 	needsHardware     = "needs the host's devices, which containers cannot use; remove it in an override file"
+	notIsolated       = "networks isolate nothing here; all services reach each other, and the outside"
 	needsNames        = "is not available, because the cluster assigns addresses; remove it, and use the service's name"
 )
 
@@ -143,8 +144,6 @@ var rules = []rule{
 	{refused, "configs.*", "external template_driver", "needs Swarm; give the content in file, content or environment"},
 }
 
-const notIsolated = "networks isolate nothing here; all services reach each other, and the outside"
-
 // ruleIndex has the rules by parent and key. Below a parent that is followed by names, the only key
 // is *.
 var ruleIndex = sync.OnceValue(func() map[string]map[string]rule {
@@ -200,7 +199,7 @@ func (t *translator) judgeKeys(value any, k key, parent string) {
 		case strings.HasPrefix(name, "x-"):
 		case known && r.verdict == supported:
 			t.judgeKeys(fields[name], at, join(parent, name))
-		case isEmpty(fields[name]):
+		case isEmpty(fields[name]) && !slices.Contains(trueByDefault, name):
 		case !known:
 			t.refuse(at, "is not supported; remove it in an override file")
 		case r.verdict == refused:
@@ -223,6 +222,8 @@ func itemName(list string, item any) string {
 	}
 	return text("source")
 }
+
+var trueByDefault = []string{"attach", "enable_ipv4", "provenance", "use_service_name_alias"}
 
 // isEmpty reports whether a value asks for nothing.
 func isEmpty(value any) bool {

@@ -49,7 +49,9 @@ func (s *service) mounts() {
 			if options.Mode != 0 {
 				tmpfs.Mode = fmt.Sprintf("%04o", options.Mode&0o7777)
 			}
-			s.addTmpfs(tmpfs, m.key)
+			if s.addTmpfs(tmpfs, m.key); m.ReadOnly {
+				s.t.note(m.key, m.Target, "a tmpfs is always writable")
+			}
 		default:
 			s.t.refuse(m.key, "mounts of type %.40q are not available; use volume, bind or tmpfs", m.Type)
 		}

@@ -31,7 +31,7 @@ func (s *service) network() {
 	s.spec.Hostname, s.spec.IPv4Only, s.spec.DockerDNS = s.Hostname, true, true
 	alias := func(k key, names ...string) {
 		for _, name := range names {
-			if name != "" && !slices.ContainsFunc(s.entry.Aliases, func(other string) bool { return strings.EqualFold(name, other) }) {
+			if name != "" && len(s.entry.Aliases) <= cluster.MaxAliases && !slices.ContainsFunc(s.entry.Aliases, func(other string) bool { return strings.EqualFold(name, other) }) {
 				s.from("aliases", len(s.entry.Aliases), k)
 				s.entry.Aliases = append(s.entry.Aliases, name)
 			}

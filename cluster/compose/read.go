@@ -24,6 +24,9 @@ const (
 	maxReads = 5000     // of files; one that is named twice counts twice
 	maxBytes = 32 << 20 // of all those
 	maxDepth = 32       // of include and extends
+
+	maxServices = 1000
+	maxPorts    = 8192 // in ranges, of which compose-go makes single ports
 )
 
 // hiddenPrefix begins the names of the services that stand for a base from another file.
@@ -41,8 +44,9 @@ type reader struct {
 	// incomplete says that a file is unusable, so that checking the rest would mislead.
 	incomplete bool
 
-	open                                    []string // the chain of include and extends
-	reads, bytes, values, expansion, hidden int
+	open                                           []string // the chain of include and extends
+	reads, bytes, values, expansion, hidden, ports int
+	baseFiles                                      map[string][]document // that extends has named, by path
 }
 
 // source is a project as Docker Compose sees it.
@@ -53,7 +57,7 @@ type source struct {
 }
 
 func newReader(ctx context.Context, options Options) *reader {
-	return &reader{ctx: ctx, options: options, report: &report{
+	return &reader{ctx: ctx, options: options, baseFiles: map[string][]document{}, report: &report{
 		workingDir: options.WorkingDir,
 		places:     map[string]place{},
 		bases:      map[string]string{},
@@ -69,8 +73,8 @@ func (r *reader) project() (*source, error) {
 	if err != nil {
 		return nil, err
 	}
-	documents := r.documents(s.files, place{})
 	r.places[""] = place{file: r.shown(s.files[0])}
+	documents := r.documents(s.files, place{})
 	if err := r.identify(s, documents); err != nil {
 		return nil, err
 	}
@@ -82,6 +86,10 @@ func (r *reader) project() (*source, error) {
 		return err
 	})
 	if r.incomplete {
+		return nil, nil
+	}
+	if len(found.Services) > maxServices {
+		r.refuse(key{"services"}, "must be at most %d; split the project", maxServices)
 		return nil, nil
 	}
 	found.active = r.selectServices(found.Project)
@@ -100,6 +108,7 @@ func (r *reader) merge(s scope, documents []document, base bool, use func(model 
 	var all []map[string]any
 	for n, d := range documents {
 		r.interpolate(d, d.root, nil, s.env)
+		r.boundPorts(d)
 		included[n] = r.include(s, d, all)
 		all = append(all, included[n]...)
 		bases := r.extend(s, d, included[n])
@@ -122,7 +131,7 @@ func (r *reader) merge(s scope, documents []document, base bool, use func(model 
 		}
 		return use(model)
 	}
-	if r.incomplete || try() == nil {
+	if !r.withinBounds() || r.incomplete || try() == nil {
 		return
 	}
 	for _, d := range documents {
@@ -130,7 +139,7 @@ func (r *reader) merge(s scope, documents []document, base bool, use func(model 
 	}
 	if err := try(); err != nil {
 		if r.incomplete = true; len(r.problems) == 0 {
-			r.refuseAt(r.placeOfError(err), nil, "%s", explain(err))
+			r.refuseAt(r.placeOfError(err), nil, "%s", explain(err, nil))
 		}
 	}
 }
@@ -328,6 +337,12 @@ func (r *reader) extend(s scope, d document, included []map[string]any) (bases [
 		service.Content = append(service.Content, scalar("extends"), scalar(hidden))
 		bases = append(bases, scalar(hidden), r.expand(d, &node))
 	}
+	// compose-go copies a base into each service that extends it.
+	for name := range own {
+		for base, depth := r.bases[name], 0; own[base] && depth < maxDepth && r.withinBounds(); base, depth = r.bases[base], depth+1 {
+			r.expand(d, child(services, base))
+		}
+	}
 	return bases
 }
 
@@ -349,11 +364,15 @@ func (r *reader) base(outer scope, file, name, hidden string, from place, k key)
 	}
 	defer r.leave()
 	var documents []document
-	for _, d := range r.documents([]string{path}, from) {
+	if r.baseFiles[path] == nil {
+		r.baseFiles[path] = r.documents([]string{path}, from)
+	}
+	for _, d := range r.baseFiles[path] {
 		service := child(d.root, "services", name)
 		if service == nil {
 			continue
 		}
+		service = r.expand(d, service)
 		// A base in the same file is read like one in another, so that its name stays hidden.
 		if extends := child(service, "extends"); extends != nil && textOf(extends, "file") == "" {
 			if extends.Kind == yaml.ScalarNode {

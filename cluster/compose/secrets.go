@@ -27,7 +27,8 @@ func (t *translator) nameSecrets() {
 }
 
 func (s *service) secrets() {
-	for _, use := range s.Secrets {
+	// One too many is enough for validation to refuse them.
+	for _, use := range s.Secrets[:min(len(s.Secrets), cluster.MaxWorkloadSecrets+1)] {
 		k := s.key.at("secrets", use.Source)
 		secret, defined := s.t.Secrets[use.Source]
 		if !defined {
@@ -94,11 +95,16 @@ func (t *translator) content(object types.FileObjectConfig, at key, limit int64)
 // configs adds the configs that have their content in the project. Those with a file are mounts.
 func (s *service) configs() {
 	for _, use := range s.Configs {
+		if len(s.spec.Files) > cluster.MaxFiles { // which validation refuses
+			return
+		}
 		k, at := s.key.at("configs", use.Source), key{"configs", use.Source}
 		config, defined := s.t.Configs[use.Source]
 		switch s.t.use("configs", use.Source); {
 		case !defined:
 			s.t.undefined(k, "configs", use.Source, sorted(s.t.Configs))
+		case config.File != "" && use.Mode != nil:
+			s.t.note(k.at("mode"), "configs.mode", "ignored for a config with file, as by Docker Compose; change the mode of the file")
 		case config.File == "" && !bool(config.External):
 			mode := fmt.Sprintf("%04o", int64(*cmp.Or(use.Mode, new(types.FileMode(0o444))))&0o777)
 			s.addFile(configTarget(use), s.t.content(types.FileObjectConfig(config), at, cluster.MaxFileBytes), mode, k)

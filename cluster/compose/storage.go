@@ -11,6 +11,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
+// maxMounts is more than a workload can have.
+const maxMounts = cluster.MaxVolumesPerInstance + cluster.MaxFiles + cluster.MaxWorkloadSecrets
+
 // storage is the plan for all mounts of a project.
 type storage struct {
 	mounts    map[string][]*mount // by service
@@ -92,7 +95,8 @@ func (t *translator) mountsOf(name string) []*mount {
 		}
 		if device := boundDevice(t.Volumes[v.Source]); v.Type == types.VolumeTypeVolume && device != "" {
 			m.Type, m.Source, m.subpath = types.VolumeTypeBind, filepath.Join(absolute(t.WorkingDir, device), m.subpath), ""
-			t.anchored[m.Source] = cmp.Or(t.anchored[m.Source], device)
+			t.anchored[m.Source] = cmp.Or(t.anchored[m.Source], m.Source)
+			t.used[key{"volumes", v.Source}.id()] = t.used[key{"volumes", v.Source}.id()] || t.active[name]
 		}
 		all = append(all, m)
 	}
@@ -102,15 +106,17 @@ func (t *translator) mountsOf(name string) []*mount {
 			all = append(all, &mount{ServiceVolumeConfig: v, key: key{"configs", use.Source, "file"}})
 		}
 	}
+	taken := map[string]bool{}
 	for _, m := range all {
-		if m.Type == types.VolumeTypeBind {
+		if taken[m.Target] = true; m.Type == types.VolumeTypeBind {
 			m.Source = filepath.Clean(m.Source)
 		}
 	}
 	for _, from := range slices.Backward(s.VolumesFrom) {
 		other, mode, _ := strings.Cut(from, ":")
 		for _, m := range t.mountsOf(other) {
-			if m.Type != types.VolumeTypeTmpfs && !slices.ContainsFunc(all, func(own *mount) bool { return own.Target == m.Target }) {
+			if m.Type != types.VolumeTypeTmpfs && !taken[m.Target] && len(all) <= maxMounts {
+				taken[m.Target] = true
 				copied := *m
 				copied.ReadOnly = m.ReadOnly || mode == "ro"
 				all = append(all, &copied)

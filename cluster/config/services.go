@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -70,7 +71,7 @@ func (r *reading) service(s Service, in part) {
 		return
 	}
 	r.Services, r.services = append(r.Services, s), append(r.services, in)
-	spec := cluster.ServiceSpec{Project: s.Project, Labels: s.Labels, Update: s.Update, OnLost: s.OnLost, Aliases: s.Aliases, DependsOn: s.DependsOn}
+	spec := cluster.ServiceSpec{Project: cmp.Or(s.Project, r.Name), Labels: s.Labels, Update: s.Update, OnLost: s.OnLost, Aliases: s.Aliases, DependsOn: s.DependsOn}
 	if s.Count != nil {
 		spec.Count = *s.Count
 	}
