@@ -110,6 +110,8 @@ func explain(err error, k key) string {
 	switch {
 	case strings.Contains(text, "empty section between colons"):
 		return "has an empty path; write SOURCE:TARGET, and set the variables that it uses"
+	case strings.Contains(text, "unexpected type"), strings.Contains(text, "unsupported expose value"):
+		return "has an item that is not text; remove an empty one, and put quotes around a number, or around text that has a colon and a space"
 	case strings.Contains(text, "duration"):
 		return text + "; write it like 30s or 1m30s"
 	case strings.Contains(text, "are equal"):

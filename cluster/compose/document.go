@@ -196,6 +196,8 @@ func (r *reader) interpolate(d document, n *yaml.Node, k key, env types.Mapping)
 	case yaml.ScalarNode:
 		if strings.Contains(n.Value, "$") {
 			quote(n).Value = r.substitute(n.Value, env, d.place(n), k)
+		} else if len(k) == 4 && k[0] == "services" && k[2] == "environment" && respelt(n) {
+			r.noteAt(d.place(n), k[3], "read as a number or date and spelt differently, as by Docker Compose; put the value in quotes")
 		}
 	case yaml.SequenceNode:
 		for _, item := range n.Content {
@@ -209,6 +211,12 @@ func (r *reader) interpolate(d document, n *yaml.Node, k key, env types.Mapping)
 			r.inherit(d.place(name), d, value)
 		}
 	}
+}
+
+// respelt reports whether YAML changes a value that looks like text, such as 0123 or 1.10.
+func respelt(n *yaml.Node) bool {
+	var value any
+	return slices.Contains([]string{"!!int", "!!float", "!!timestamp"}, n.Tag) && n.Decode(&value) == nil && fmt.Sprint(value) != n.Value
 }
 
 // inherit marks a key or item as broken if its value is.

@@ -36,6 +36,7 @@ services:
       FOLDED: >
         one
           two
+      OCTAL: 0123
   b: {image: b, command: [], environment: [N=0123, E=1e3, D=2024-01-02, EMPTY=, UNSET]}
 `}.write(t)
 	options.Environ = []string{"SHADOWED=shell"}
@@ -47,7 +48,7 @@ services:
 		[]string{"sh", "-c", `echo "$HOME" a$b`, "two words"},
 		map[string]string{
 			"QUOTED": "0123", "YES": "yes", "CLOCK": "22:22", "EMPTY": "", "SHADOWED": "shell", "DEFAULT": "0123", "BLANK": "",
-			"FOLDED": "one\n  two\n", "RAW": `"$kept" # all`,
+			"FOLDED": "one\n  two\n", "OCTAL": "83", "RAW": `"$kept" # all`,
 		},
 		[]string(nil),
 		map[string]string{"N": "0123", "E": "1e3", "D": "2024-01-02", "EMPTY": ""},
@@ -55,7 +56,7 @@ services:
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
-	wantLines(t, p.Notes, "compose.yaml:16: $NOTHING: not set")
+	wantLines(t, p.Notes, "compose.yaml:16: $NOTHING: not set", "compose.yaml:20: OCTAL: read as a number")
 }
 
 // layered uses every way in which one file can bring in another.
@@ -171,26 +172,27 @@ func TestUnusableFiles(t *testing.T) {
 		copies += fmt.Sprintf("  a%d: {extends: a0}\n", n)
 	}
 	for want, project := range map[string]files{
-		"compose.yaml:1: with its aliases expanded":                    {"compose.yaml": bomb},
-		"compose.yaml: with its aliases and bases":                     {"compose.yaml": copies},
-		"compose.yaml:1: services.a.ports: …narrow":                    {"compose.yaml": "services: {a: {image: a, ports: ['1-65535:1-65535']}}"},
-		"compose.yaml:1: services.a.logging: driver must be":           {"compose.yaml": "services: {a: {image: a, logging: {driver: [a]}}}"},
-		"compose.yaml:1: services.a.volumes: …did you mean read_only?": {"compose.yaml": "services: {a: {image: a, volumes: [{type: volume, target: /a, readonly: true}]}}"},
-		".env: the variables expand":                                   {"compose.yaml": minimal, ".env": doubling},
-		"compose.yaml: the variables expand":                           {"compose.yaml": minimal + "x-a: " + strings.Repeat("${A:-}", 5000)},
-		"compose.yaml has more than 1024 KiB":                          {"compose.yaml": strings.Repeat("#", 2<<20)},
-		"compose.yaml: has no services":                                {"compose.yaml": ""},
-		"compose.yaml:2: YAML does not allow tabs":                     {"compose.yaml": "services:\n\ta: {}\n"},
-		"compose.yaml:1: web: …move the service below":                 {"compose.yaml": "web: {image: a}\n"},
-		"compose.yaml:1: services: must be a mapping":                  {"compose.yaml": "services: [a]\n"},
-		`compose.yaml:1: "image" is in line 1, too`:                    {"compose.yaml": "services: {a: {image: a, image: b}}"},
-		"compose.yaml:1: dir is not a regular file":                    {"compose.yaml": "services: {a: {image: a, env_file: dir}}", "dir/": ""},
-		"compose.yaml:1: include: files are not fetched":               {"compose.yaml": "include: ['oci://registry.example/a']"},
-		"b.yaml:1: include: compose.yaml leads back":                   {"compose.yaml": "include: [b.yaml]", "b.yaml": "include: [compose.yaml]"},
-		"b.yaml:1: …leads back":                                        {"compose.yaml": "services: {a: {extends: {file: b.yaml, service: b}}}", "b.yaml": "services: {b: {extends: b}}"},
-		"compose.yaml:1: services.a.extends: a leads":                  {"compose.yaml": "services: {a: {extends: a}}"},
-		".env:2: is not NAME=VALUE":                                    {"compose.yaml": minimal, ".env": "A=1\nnot! this\n"},
-		"compose.yaml:1: services.a.user: has an incompl":              {"compose.yaml": "services: {a: {image: a, user: '${A'}}"},
+		"compose.yaml:1: with its aliases expanded":                            {"compose.yaml": bomb},
+		"compose.yaml: with its aliases and bases":                             {"compose.yaml": copies},
+		"compose.yaml:1: services.a.ports: …narrow":                            {"compose.yaml": "services: {a: {image: a, ports: ['1-65535:1-65535']}}"},
+		"compose.yaml:1: services.a.logging: driver must be":                   {"compose.yaml": "services: {a: {image: a, logging: {driver: [a]}}}"},
+		"compose.yaml:1: services.a.volumes: …did you mean read_only?":         {"compose.yaml": "services: {a: {image: a, volumes: [{type: volume, target: /a, readonly: true}]}}"},
+		"compose.yaml:4: services.a.environment: has an item that is not text": {"compose.yaml": "services:\n  a:\n    environment:\n    - A: b\n    image: a"},
+		".env: the variables expand":                                           {"compose.yaml": minimal, ".env": doubling},
+		"compose.yaml: the variables expand":                                   {"compose.yaml": minimal + "x-a: " + strings.Repeat("${A:-}", 5000)},
+		"compose.yaml has more than 1024 KiB":                                  {"compose.yaml": strings.Repeat("#", 2<<20)},
+		"compose.yaml: has no services":                                        {"compose.yaml": ""},
+		"compose.yaml:2: YAML does not allow tabs":                             {"compose.yaml": "services:\n\ta: {}\n"},
+		"compose.yaml:1: web: …move the service below":                         {"compose.yaml": "web: {image: a}\n"},
+		"compose.yaml:1: services: must be a mapping":                          {"compose.yaml": "services: [a]\n"},
+		`compose.yaml:1: "image" is in line 1, too`:                            {"compose.yaml": "services: {a: {image: a, image: b}}"},
+		"compose.yaml:1: dir is not a regular file":                            {"compose.yaml": "services: {a: {image: a, env_file: dir}}", "dir/": ""},
+		"compose.yaml:1: include: files are not fetched":                       {"compose.yaml": "include: ['oci://registry.example/a']"},
+		"b.yaml:1: include: compose.yaml leads back":                           {"compose.yaml": "include: [b.yaml]", "b.yaml": "include: [compose.yaml]"},
+		"b.yaml:1: …leads back":                                                {"compose.yaml": "services: {a: {extends: {file: b.yaml, service: b}}}", "b.yaml": "services: {b: {extends: b}}"},
+		"compose.yaml:1: services.a.extends: a leads":                          {"compose.yaml": "services: {a: {extends: a}}"},
+		".env:2: is not NAME=VALUE":                                            {"compose.yaml": minimal, ".env": "A=1\nnot! this\n"},
+		"compose.yaml:1: services.a.user: has an incompl":                      {"compose.yaml": "services: {a: {image: a, user: '${A'}}"},
 	} {
 		wantLines(t, refusalOf(t, project.write(t)), want)
 	}
