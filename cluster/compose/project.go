@@ -32,9 +32,9 @@ type Identity struct {
 // Project is a translated Compose project.
 type Project struct {
 	Identity
-	// Files has the manifest, whose name is the project's, and locates later refusals in the Compose
-	// files. A service follows its dependencies. Its workload has its name, and its first alias is
-	// its name in the Compose file.
+	// Files has the manifest, whose name is the project's, and locates later refusals in the
+	// Compose files. A service follows its dependencies. Its workload has its name, and its first
+	// alias is its name in the Compose file.
 	Files *config.Files
 
 	Builds    []Build

@@ -203,7 +203,7 @@ func (t *translator) storeOf(m *mount, roots map[string]string) *store {
 	} else if root != m.Source {
 		m.subpath, _ = below(root, m.Source)
 	}
-	// "mount" keeps ./web apart from the volume web, and from the image that the service web builds.
+	// "mount" keeps ./web apart from the volume web, and from the image of the service web.
 	name := t.hostName(root)
 	text := strings.NewReplacer("..", "up", "~", "home").Replace(name)
 	return &store{id: "\x00" + name, text: t.name + "-mount-" + text, path: root}

@@ -60,10 +60,11 @@ func TestProgramsStayLight(t *testing.T) {
 // TestClientHasNoDaemons checks the client's imports on each system, without compiling it.
 func TestClientHasNoDaemons(t *testing.T) {
 	banned := regexp.MustCompile(`go\.etcd\.io/|/docker/|/moby/|/grpc|netlink|/cluster/(daemon|install|simulation)$`)
+	parsers := regexp.MustCompile(`/docker/(go-connections/nat|go-units)$`) // of ports and sizes, for compose-go
 	for _, system := range []string{"darwin", "windows", "linux"} {
 		t.Setenv("GOOS", system)
 		for _, path := range goList(t, "{{.ImportPath}}", "-tags=clientonly", "-deps", "./cluster/cmd/ciao") {
-			if banned.MatchString(path) {
+			if banned.MatchString(path) && !parsers.MatchString(path) {
 				t.Errorf("the client for %s links %s: see cluster/cli/host.go", system, path)
 				break
 			}
