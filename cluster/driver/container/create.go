@@ -42,7 +42,7 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 		return classify(doing, err)
 	}
 	for {
-		network, err := d.network(ctx, instance.ID)
+		network, err := d.network(ctx, instance.ID, instance.Spec.DockerDNS)
 		if err != nil {
 			return err
 		}
@@ -249,7 +249,7 @@ func (d *Driver) renew(ctx context.Context, instance driver.Instance, found cont
 	err := d.engine.NetworkConnect(ctx, on, found.ID, end)
 	if cerrdefs.IsNotFound(err) { // somebody removed the network while the container was stopped
 		d.networks.invalidate(instance.ID)
-		if on, err = d.network(ctx, instance.ID); err == nil {
+		if on, err = d.network(ctx, instance.ID, instance.Spec.DockerDNS); err == nil {
 			err = d.engine.NetworkConnect(ctx, on, found.ID, end)
 		}
 	}

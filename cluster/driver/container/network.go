@@ -33,32 +33,37 @@ type networks struct {
 
 	mu sync.Mutex
 	// the record was read from the engine at least once
-	looked bool
-	doubts int               // counts the times that the record turned out wrong
-	of     map[string]string // the network of each instance, by id
-	spare  []string
+	looked  bool
+	doubts  int               // counts the times that the record turned out wrong
+	of      map[string]string // the network of each instance, by id
+	spare   []string
+	withDNS map[string]bool // those that were made for docker_dns
 }
 
-func newNetworks() networks { return networks{turn: make(chan struct{}, 1), of: map[string]string{}} }
+func newNetworks() networks {
+	return networks{turn: make(chan struct{}, 1), of: map[string]string{}, withDNS: map[string]bool{}}
+}
 
-// take returns the instance's network, or assigns it a spare one. Without ok the engine has to be
-// asked.
-func (n *networks) take(instance string) (id string, ok bool) {
+// take returns the instance's network, or assigns it a spare one of its kind. Without ok the engine
+// has to be asked.
+func (n *networks) take(instance string, withDNS bool) (id string, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if id, ok = n.of[instance]; ok || !n.looked || len(n.spare) == 0 {
+	at := slices.IndexFunc(n.spare, func(id string) bool { return n.withDNS[id] == withDNS })
+	if id, ok = n.of[instance]; ok || !n.looked || at < 0 {
 		return id, ok
 	}
-	id, n.spare = n.spare[0], n.spare[1:]
+	id = n.spare[at]
+	n.spare = slices.Delete(n.spare, at, at+1)
 	n.of[instance] = id
 	return id, true
 }
 
 // add records a new network.
-func (n *networks) add(id string) {
+func (n *networks) add(id string, withDNS bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.spare = append(n.spare, id)
+	n.spare, n.withDNS[id] = append(n.spare, id), withDNS
 }
 
 // assign records that an instance has a network.
@@ -81,6 +86,9 @@ func (n *networks) release(instance string) (surplus []string) {
 	if more := len(n.spare) - spareNetworks; more > 0 {
 		surplus, n.spare = slices.Clone(n.spare[:more]), n.spare[more:]
 	}
+	for _, id := range surplus {
+		delete(n.withDNS, id)
+	}
 	return surplus
 }
 
@@ -97,7 +105,7 @@ func (n *networks) used(id string) bool {
 
 // replace takes over the engine's list, if it was read after the given number of doubts. An
 // instance whose network still exists keeps it, because its container may just be being created.
-func (n *networks) replace(there []string, of map[string]string, doubts int) {
+func (n *networks) replace(there []string, of map[string]string, withDNS map[string]bool, doubts int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for instance, id := range n.of {
@@ -105,7 +113,7 @@ func (n *networks) replace(there []string, of map[string]string, doubts int) {
 			of[instance] = id
 		}
 	}
-	n.of, n.looked = of, n.doubts == doubts
+	n.of, n.withDNS, n.looked = of, withDNS, n.doubts == doubts
 	n.spare = slices.DeleteFunc(there, n.used)
 }
 
@@ -126,20 +134,20 @@ func (n *networks) known() (looked bool, doubts int) {
 }
 
 // network returns the id of the instance's network, and makes one if none is spare.
-func (d *Driver) network(ctx context.Context, instance string) (string, error) {
+func (d *Driver) network(ctx context.Context, instance string, withDNS bool) (string, error) {
 	for {
-		if id, ok := d.networks.take(instance); ok {
+		if id, ok := d.networks.take(instance, withDNS); ok {
 			return id, nil
 		}
 		pass, err := d.networksTurn(ctx)
 		if err != nil {
 			return "", err
 		}
-		if id, ok := d.networks.take(instance); ok {
+		if id, ok := d.networks.take(instance, withDNS); ok {
 			pass()
 			return id, nil
 		}
-		if err := d.addNetwork(ctx, pass); err != nil {
+		if err := d.addNetwork(ctx, withDNS, pass); err != nil {
 			return "", classify("make a network", err)
 		}
 	}
@@ -153,8 +161,8 @@ func (d *Driver) networkAgain(ctx context.Context, instance string, found contai
 	lost := string(found.HostConfig.NetworkMode)
 	inspect, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	if _, err := d.engine.NetworkInspect(inspect, lost, network.InspectOptions{}); !cerrdefs.IsNotFound(err) {
-		return d.network(ctx, instance)
+	if has, err := d.engine.NetworkInspect(inspect, lost, network.InspectOptions{}); !cerrdefs.IsNotFound(err) {
+		return d.network(ctx, instance, strings.HasSuffix(has.Name, dnsSuffix))
 	}
 	pass, err := d.networksTurn(ctx)
 	if err != nil {
@@ -172,15 +180,15 @@ func (d *Driver) networkAgain(ctx context.Context, instance string, found contai
 
 // addNetwork makes a network and then passes on the turn. The engine finishes the call even if the
 // caller leaves, so the network is there for the next one.
-func (d *Driver) addNetwork(ctx context.Context, pass func()) error {
+func (d *Driver) addNetwork(ctx context.Context, withDNS bool, pass func()) error {
 	result := make(chan error, 1)
 	d.owned.Go(func() {
 		defer pass()
-		id, err := d.makeNetwork(d.life, d.networkNames()...)
+		id, err := d.makeNetwork(d.life, d.networkNames(withDNS)...)
 		if err != nil {
 			d.networks.invalidate("")
 		} else {
-			d.networks.add(id)
+			d.networks.add(id, withDNS)
 		}
 		result <- err
 	})
@@ -218,16 +226,16 @@ func (d *Driver) lookAtNetworks(ctx context.Context) error {
 	if err != nil {
 		return classify("list the networks of this node", err)
 	}
-	there, of := make([]string, 0, len(found)), map[string]string{}
+	there, of, withDNS := make([]string, 0, len(found)), map[string]string{}, map[string]bool{}
 	for _, one := range found {
-		there = append(there, one.ID)
+		there, withDNS[one.ID] = append(there, one.ID), strings.HasSuffix(one.Name, dnsSuffix)
 		for _, owner := range containers {
 			if isOn(owner, one) {
 				of[owner.Labels[LabelInstance]] = one.ID
 			}
 		}
 	}
-	d.networks.replace(there, of, doubts)
+	d.networks.replace(there, of, withDNS, doubts)
 	return nil
 }
 
@@ -248,14 +256,20 @@ func isOn(owner container.Summary, on network.Summary) bool {
 	return false
 }
 
+// dnsSuffix ends the name of a network whose container gets the engine's resolver in any case.
+const dnsSuffix = "-dns"
+
 // networkNames are names for a new network, in order of preference.
 //
 // In a network that it considers user-defined, the engine starts a DNS resolver for each container,
 // with a process and a dozen firewall rules. That takes a quarter of a start's time, and the CNCI
 // already resolves names. The engine does not do that for networks whose name begins with
 // "container:". If an engine refuses such a name, the plain one works as well, only slower.
-func (d *Driver) networkNames() []string {
+func (d *Driver) networkNames(withDNS bool) []string {
 	plain := netplugin.Name(d.config.Cluster, d.config.Node) + "-" + strings.ToLower(rand.Text()[:12])
+	if withDNS {
+		return []string{plain + dnsSuffix}
+	}
 	return []string{"container:" + plain, plain}
 }
 

@@ -82,6 +82,20 @@ func TestNetworkBeforeFirstInstruction(t *testing.T) {
 	}
 }
 
+// The spare network of an earlier container has no resolver, so it must not be used.
+func TestDockerDNS(t *testing.T) {
+	require.Docker(t)
+	n := newNode(t, "")
+	plain := n.instance(t, "true")
+	require.NoError(t, n.driver.Create(t.Context(), plain, nil))
+	require.NoError(t, n.driver.Delete(t.Context(), plain.ID))
+	instance := n.instance(t, "cat /etc/resolv.conf")
+	instance.Spec.DockerDNS = true
+	if got := n.output(t, instance); !strings.Contains(got, "nameserver 127.0.0.11") || !strings.Contains(got, "search tenant.test") {
+		t.Errorf("resolv.conf is\n%s", got)
+	}
+}
+
 // reservesNames says whether the engine refuses the names that keep its resolver away. No engine
 // makes this network, because there can be only one without a driver.
 func (n *node) reservesNames(t *testing.T) bool {

@@ -20,21 +20,21 @@ import (
 func TestNetworksReadFromEngine(t *testing.T) {
 	n := newNetworks()
 	n.of["making"], n.of["gone"] = "new", "lost"
-	n.replace([]string{"shared", "new", "free"}, map[string]string{"a": "shared", "b": "shared"}, 0)
+	n.replace([]string{"shared", "new", "free"}, map[string]string{"a": "shared", "b": "shared"}, map[string]bool{}, 0)
 	n.release("a")
 	for instance, want := range map[string]string{"b": "shared", "making": "new"} {
-		if got, ok := n.take(instance); !ok || got != want {
+		if got, ok := n.take(instance, false); !ok || got != want {
 			t.Errorf("%s has %q, %v", instance, got, ok)
 		}
 	}
-	if got, ok := n.take("c"); !ok || got != "free" {
+	if got, ok := n.take("c", false); !ok || got != "free" {
 		t.Errorf("the spare network is %q, %v", got, ok)
 	}
-	if got, ok := n.take("gone"); ok {
+	if got, ok := n.take("gone", false); ok {
 		t.Errorf("%q was given twice, or is lost", got)
 	}
 	n.release("b")
-	if got, ok := n.take("d"); !ok || got != "shared" {
+	if got, ok := n.take("d", false); !ok || got != "shared" {
 		t.Errorf("what both have left is %q, %v", got, ok)
 	}
 }
@@ -60,16 +60,16 @@ func TestNetworksInvalidatedWhileRead(t *testing.T) {
 	n.of["a"] = "lost"
 	_, before := n.known()
 	n.invalidate("a")
-	n.replace([]string{"lost"}, map[string]string{}, before)
+	n.replace([]string{"lost"}, map[string]string{}, map[string]bool{}, before)
 	if looked, _ := n.known(); looked {
 		t.Error("what was seen before the doubt counts")
 	}
-	if id, ok := n.take("a"); ok {
+	if id, ok := n.take("a", false); ok {
 		t.Errorf("%q was given", id)
 	}
 	_, now := n.known()
-	n.replace([]string{"there"}, map[string]string{}, now)
-	if id, ok := n.take("a"); !ok || id != "there" {
+	n.replace([]string{"there"}, map[string]string{}, map[string]bool{}, now)
+	if id, ok := n.take("a", false); !ok || id != "there" {
 		t.Errorf("%q was given, %v", id, ok)
 	}
 }
@@ -91,7 +91,7 @@ func TestReservedNetworkName(t *testing.T) {
 	}
 	defer engine.Close()
 	d := &Driver{engine: engine, config: Config{Cluster: "test", Node: uuid.NewString()}}
-	if id, err := d.makeNetwork(t.Context(), d.networkNames()...); id != "plain" || err != nil {
+	if id, err := d.makeNetwork(t.Context(), d.networkNames(false)...); id != "plain" || err != nil {
 		t.Errorf("the network is %q, %v", id, err)
 	}
 }
