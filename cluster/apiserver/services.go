@@ -94,6 +94,7 @@ func (s *Server) putServiceIn(tx store.Tx, tenant, name string, request api.PutS
 		Name:      name,
 		Workload:  request.Workload,
 		Spec:      cluster.ServiceSpec{Project: request.Project, Labels: request.Labels, Update: request.Update, OnLost: request.OnLost, Aliases: request.Aliases, DependsOn: request.DependsOn},
+		Await:     request.Await,
 		KeepCount: request.Count == nil,
 		Force:     request.Force,
 		TakeOver:  request.TakeOver,

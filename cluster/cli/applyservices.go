@@ -169,7 +169,7 @@ func (p *plan) deploy(ctx context.Context, c *client.Client) error {
 	d := p.deployment
 	for n, s := range d.request.Services {
 		err := p.put(&d.steps.Services[n], s.Workload, c, func(c *client.Client, recipe *api.CreateWorkload) (api.Applied, error) {
-			s.Recipe = recipe
+			s.Recipe, s.Await = recipe, d.awaitedBy(n)
 			return c.PutService(ctx, s.Name, s.PutService)
 		})
 		if err != nil {
@@ -186,6 +186,18 @@ func (p *plan) deploy(ctx context.Context, c *client.Client) error {
 		}
 	}
 	return nil
+}
+
+// awaitedBy names the last service that gives aliases to the project of service n and is created
+// after it. The services are sent in order, so all aliases exist once that one does.
+func (d *deployment) awaitedBy(n int) (name string) {
+	services := d.request.Services
+	for k := n + 1; k < len(services); k++ {
+		if s := services[k]; s.Project == services[n].Project && len(s.Aliases) > 0 && d.steps.Services[k].Result == api.PutCreated {
+			name = s.Name
+		}
+	}
+	return name
 }
 
 // put sends a service or job if it differs, or if it is the first to run a workload that does.

@@ -133,7 +133,7 @@ func (a *Agent) network() network.CNCI {
 		Subnet: network.Subnet{ID: w.Subnet, Tenant: w.Tenant, Key: w.Key, Prefix: w.Prefix, Gateway: w.Gateway, Prefix6: w.Prefix6, Gateway6: w.Gateway6},
 		Domain: w.Domain, Blocked: a.config.Blocked, Machines: w.Machines, Lent: w.Lent,
 		Standby:    w.Standby,
-		Exceptions: a.ownExceptions(), Services: a.services(),
+		Exceptions: a.ownExceptions(), Services: a.services(), Projects: a.projects(),
 	}
 	for _, m := range w.Mappings {
 		wanted.Mappings = append(wanted.Mappings, network.Mapping(m))
@@ -154,7 +154,7 @@ func portsOf(published []payload.EndpointPort) (ports []network.EndpointPort) {
 // send sends a report. It does not repeat a lost one, because the controller then sends the state
 // again.
 func (a *Agent) send(ctx context.Context) {
-	state := payload.CNCIState{CNCI: a.config.Instance, Revision: a.applied, Underlay: a.facts.Underlay, Problem: a.problem, Connected: a.hasLinked()}
+	state := payload.CNCIState{CNCI: a.config.Instance, Revision: a.applied, Underlay: a.facts.Underlay, Problem: a.problem, Connected: a.hasLinked(), Resolves: true}
 	for _, u := range a.facts.Unclaimed {
 		state.Unclaimed = append(state.Unclaimed, payload.Unclaimed{External: u.External, Problem: bounded(u.Problem)})
 	}

@@ -17,7 +17,7 @@ func (a *Agent) services() (services []network.Service) {
 		}
 	}
 	for _, s := range a.wanted.Services {
-		service := network.Service{Name: s.Name, Address: s.Address, Unready: slices.Clone(s.Unready), Single: s.Single, Ports: portsOf(s.Ports)}
+		service := network.Service{Name: s.Name, Address: s.Address, Unready: slices.Clone(s.Unready), Single: s.Single, Lenient: s.Lenient, Ports: portsOf(s.Ports)}
 		for _, address := range s.Candidates {
 			if passing[address] {
 				service.Backends = append(service.Backends, address)
@@ -28,4 +28,16 @@ func (a *Agent) services() (services []network.Service) {
 		services = append(services, service)
 	}
 	return services
+}
+
+// projects are the wanted projects.
+func (a *Agent) projects() (projects []network.Project) {
+	for _, p := range a.wanted.Projects {
+		var project network.Project
+		for _, member := range p.Members {
+			project = append(project, network.ProjectMember(member))
+		}
+		projects = append(projects, project)
+	}
+	return projects
 }

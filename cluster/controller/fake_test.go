@@ -548,6 +548,7 @@ func (f *fakeCluster) startAgent(node *fakeNode, s payload.Start) {
 
 func (f *fakeCluster) agentReport(id string, agent *fakeAgent, connected bool) {
 	state := payload.CNCIState{CNCI: id, Revision: agent.revision, Underlay: agent.underlay, Problem: f.problem, Connected: connected}
+	state.Resolves = true
 	state.Probing, state.Probes = true, make([]payload.ProbeReport, agent.probes)
 	for _, m := range agent.mappings {
 		if f.elsewhere[m.External] {

@@ -19,6 +19,8 @@ type Service struct {
 	// Single marks a service of one instance. An unready instance then reaches itself even beside a
 	// backend, and without a backend the rest of the subnet reaches it, too.
 	Single bool
+	// Lenient extends that to published ports and external addresses.
+	Lenient bool
 	// Ports are published like those of an endpoint. A port that an endpoint or an earlier service
 	// has stays theirs.
 	Ports []EndpointPort
@@ -50,7 +52,12 @@ func (c CNCI) backendsSet() Set {
 // choice is random, because a round-robin counter would restart whenever the rules change. Without
 // a backend the connection goes to the gateway, where refusalRules end it.
 func (c CNCI) balance(s Service, port uint16) string {
-	if len(s.Backends) == 0 {
+	switch fallback := s.fallback(); {
+	case s.Lenient && fallback.IsValid() && port != 0:
+		return "dnat to " + netip.AddrPortFrom(fallback, port).String()
+	case s.Lenient && fallback.IsValid():
+		return "dnat to " + fallback.String()
+	case len(s.Backends) == 0:
 		return "dnat to " + c.Subnet.Gateway.String()
 	}
 	statement := fmt.Sprintf("dnat to numgen random mod %d offset %d map @%s", len(s.Backends), c.firstSlot(s), backendsMap)
@@ -152,6 +159,7 @@ func (c CNCI) StaleFlows(own netip.Addr) func(client netip.Addr, to netip.AddrPo
 			s, found = services[netip.AddrPortFrom(to.Addr(), 0)]
 		}
 		unready := to.Addr() == s.Address && (backend == s.fallback() || backend == client && slices.Contains(s.selfCallers(), client))
+		unready = unready || s.Lenient && backend == s.fallback()
 		return found && !unready && !slices.Contains(s.Backends, backend)
 	}
 }

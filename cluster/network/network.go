@@ -112,6 +112,7 @@ type CNCI struct {
 	Domain    string // DNS domain of the hosts
 	Endpoints []Endpoint
 	Services  []Service
+	Projects  []Project
 	// Public is the machine's address, where a CNCI that shares it publishes its ports. Package
 	// kernel sets it.
 	Public netip.Addr

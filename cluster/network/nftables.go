@@ -212,6 +212,7 @@ func gatewayTable(wanted CNCI, underlay netip.Prefix) Table {
 		Chains: []Chain{
 			{Name: "forward", Type: "filter", Hook: "forward", Priority: priorityFilter, Policy: "drop", Rules: forwardRules(wanted, underlay)},
 			{Name: "input", Type: "filter", Hook: "input", Priority: priorityFilter, Policy: "drop", Rules: append(refusalRules(), inputRules(wanted)...)},
+			{Name: "output", Type: "filter", Hook: "output", Priority: priorityFilter, Policy: "accept", Rules: []Rule{silentAliasPort}},
 			{Name: "postrouting", Type: "nat", Hook: "postrouting", Priority: prioritySource, Policy: "accept", Rules: append(sourceRules(wanted.side4()),
 				Rule{"masquerade", fmt.Sprintf(`oifname "%s" ip saddr %s masquerade`, Underlay, wanted.Subnet.Prefix)},
 			)},

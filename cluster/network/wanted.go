@@ -93,8 +93,9 @@ func CNCIImage(site Site, wanted CNCI) (Image, error) {
 	for _, s := range wanted.Services { // so that the kernel answers ARP for it
 		image.Addresses[Address{SubnetLink, netip.PrefixFrom(s.Address, s.Address.BitLen())}] = true
 	}
-	image.addTable(gatewayTable(wanted, site.Underlay))
-	image.addTable(gatewayTable6(wanted, site.Underlay6))
+	views := wanted.Views()
+	image.addTable(redirectAliases(gatewayTable(wanted, site.Underlay), wanted.Subnet.Gateway, views))
+	image.addTable(redirectAliases(gatewayTable6(wanted, site.Underlay6), wanted.Subnet.Gateway6, views))
 	return image, nil
 }
 

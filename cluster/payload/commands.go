@@ -183,6 +183,8 @@ type CNCI struct {
 	ProbeEpoch int64 `cbor:"31,keyasint,omitempty"`
 	// another CNCI serves the subnet, so this one must send nothing into it
 	Standby bool `cbor:"45,keyasint,omitempty"`
+	// only those that have aliases
+	Projects []Project `cbor:"75,keyasint,omitempty"`
 }
 
 // Mapping gives an endpoint or a service an external address.

@@ -175,6 +175,8 @@ type CNCIState struct {
 	Probing    bool          `cbor:"30,keyasint,omitempty"`
 	Probes     []ProbeReport `cbor:"31,keyasint,omitempty"`
 	ProbeEpoch int64         `cbor:"32,keyasint,omitempty"`
+	// Resolves means that the agent's version resolves the aliases of projects.
+	Resolves bool `cbor:"75,keyasint,omitempty"`
 }
 
 // Unpublished is a port of the machine that a CNCI could not take, and why.

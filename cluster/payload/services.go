@@ -16,10 +16,12 @@ type Service struct {
 	Unready []netip.Addr   `cbor:"4,keyasint,omitempty"`
 	Single  bool           `cbor:"5,keyasint,omitempty"` // its count is 1
 	Ports   []EndpointPort `cbor:"6,keyasint,omitempty"`
+	// with Single: outside clients reach an unready instance, too
+	Lenient bool `cbor:"75,keyasint,omitempty"`
 }
 
 // Equal compares all fields.
 func (s Service) Equal(o Service) bool {
-	return s.Name == o.Name && s.Address == o.Address && s.Single == o.Single &&
+	return s.Name == o.Name && s.Address == o.Address && s.Single == o.Single && s.Lenient == o.Lenient &&
 		slices.Equal(s.Candidates, o.Candidates) && slices.Equal(s.Unready, o.Unready) && slices.Equal(s.Ports, o.Ports)
 }

@@ -152,7 +152,6 @@ func (t *translation) container(key string, c caravelaContainer) edgeapi.Contain
 		if err != nil {
 			t.fail(from[ours], "%v", err)
 		}
-		port.Published = t.hostPort(from[ours], port.Published)
 		container.Ports = append(container.Ports, port)
 	}
 	t.workload(container.Name, container.Spec(), from)

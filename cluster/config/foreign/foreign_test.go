@@ -183,7 +183,7 @@ func TestValsov(t *testing.T) {
 		{name: "unknown key", text: task(`"Env": ["A=b"], "RestartPolicy": "no"`), want: ours, says: []string{`line 2, column 1: ignored: "Env"`}},
 		{
 			name: "bindings", text: task(`"ExposedPorts": ["80", "91"], "PortBindings": {"80/tcp": "8080", "53/UDP": "", "90-92": "190-192", "27017": 27017}`),
-			want: ours + "ports: [{port: 27017}, {port: 53, protocol: udp}, {port: 80, published: 8080}, {port: 90-92, published: 190}]", says: []string{cnci, "instead of 27017"},
+			want: ours + "ports: [{port: 27017, published: 27017}, {port: 53, protocol: udp}, {port: 80, published: 8080}, {port: 90-92, published: 190}]", says: []string{cnci},
 		},
 		{
 			name: "exposed ports as a set", text: task(`"ExposedPorts": {"1:53/udp": {}, "70-79": {}}`),
@@ -209,8 +209,8 @@ func TestCaravela(t *testing.T) {
 		},
 		{
 			name: "notes", text: "My_DB: {image: a, name: other, env: {}, ports: [27017:27017]}\nx-base: {memory: 1}",
-			want: "containers: [{name: my-db, image: a, memory_mib: 128, ports: [{port: 27017, protocol: tcp}]}]",
-			says: []string{"name my-db", "128 MiB", "My_DB.name: ignored", `ignored: "env"`, "instead of 27017", "x-base: ignored"},
+			want: "containers: [{name: my-db, image: a, memory_mib: 128, ports: [{port: 27017, published: 27017, protocol: tcp}]}]",
+			says: []string{"name my-db", "128 MiB", "My_DB.name: ignored", `ignored: "env"`, "x-base: ignored"},
 		},
 		{name: "anchors", text: "a: &a {image: a, memory: 9}\nb: {<<: *a}", want: "containers: [{name: a, image: a, memory_mib: 9}, {name: b, image: a, memory_mib: 9}]"},
 		{name: "bad values", text: "a:\n  image: a\n  cpu_power: fast\n  group_policy: near\n  ports: ['70000:1', '1:0']", says: []string{"line 3", "low or high", "spread or co-location", "a.ports[0]", "a.ports[1]"}},

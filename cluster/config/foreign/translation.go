@@ -139,15 +139,6 @@ func (t *translation) memory(path string, mib, least int64) int64 {
 	return mib
 }
 
-// hostPort returns a fixed host port, or 0 for one that ciao cannot fix and so must choose.
-func (t *translation) hostPort(path string, port int) int {
-	if port < cluster.FirstChosenPort {
-		return port
-	}
-	t.note(path, "published at a port that ciao chooses instead of %d; fixed ports must be below %d", port, cluster.FirstChosenPort)
-	return 0
-}
-
 var (
 	accents   = regexp.MustCompile(`\p{Mn}`)
 	notInName = regexp.MustCompile(`[^a-z0-9-]+`)

@@ -98,8 +98,6 @@ func (t *translation) binding(path, container, host string) (cluster.PortSpec, b
 	case port.Last != 0 && published.Count() != port.Count():
 		t.fail(path, "%d ports are bound to %d; use ranges of the same length", port.Count(), published.Count())
 		return port, false
-	case port.Last == 0 && published.Port >= cluster.FirstChosenPort:
-		published.Port = t.hostPort(path, published.Port)
 	case published.Count() > port.Count():
 		t.note(path, "published at %d, the first port of the range", published.Port)
 	}

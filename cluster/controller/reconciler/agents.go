@@ -20,6 +20,8 @@ type agent struct {
 	newest  uint64  // revision that it reported last
 	heard   bool    // it has reported to this controller
 	problem string  // as reported
+	// its version resolves aliases; warned says that the tenant was told that it does not
+	resolves, warned bool
 	// applied external addresses that it could not claim, and why
 	unclaimed map[netip.Addr]string
 	// published ports that it could not bind

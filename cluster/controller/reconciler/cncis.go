@@ -70,6 +70,7 @@ func (r *Reconciler) tendNetworks(view store.Reader, now time.Time) {
 			r.configure(n, a, now)
 		}
 		r.tendDrains(n, now)
+		r.tendAwaits(n, now)
 		r.tendExternalIPs(n)
 		r.newPaths(view, n, news)
 	}
@@ -203,6 +204,7 @@ func (r *Reconciler) cnciState(source string, body payload.CNCIState) {
 		a.outdate()
 	}
 	r.probeReports(n, a, body) // after a.applied is known
+	r.aliasReport(n, a, body.Resolves)
 }
 
 // tellUnpublished tells a tenant once of each published port that a program of the machine has.

@@ -214,8 +214,11 @@ func (r *Reconciler) readiness(i cluster.Instance) (ready bool, obstacle string)
 	if n == nil {
 		return false, "its subnet has no CNCI yet"
 	}
-	if n.serves(i.ID) {
+	var trouble string
+	if !n.serves(i.ID) {
+		trouble = n.trouble()
+	} else if trouble = n.unresolved(i.ID, time.Now()); trouble == "" {
 		return true, ""
 	}
-	return false, fmt.Sprintf("the network of its subnet %s did not become ready: %s", n.subnet.Prefix, n.trouble())
+	return false, fmt.Sprintf("the network of its subnet %s did not become ready: %s", n.subnet.Prefix, trouble)
 }

@@ -25,6 +25,7 @@ type network struct {
 
 	external map[netip.Addr]cluster.ExternalIP
 	balancer balancer
+	projects projects
 
 	due  bool      // something is to be done
 	idle time.Time // when the last address was given back; zero: some are in use
@@ -33,8 +34,9 @@ type network struct {
 // wanted is one configuration of a CNCI.
 type wanted struct {
 	body      payload.CNCI
-	endpoints map[string]bool   // by instance
-	members   map[string]member // of services, by instance
+	endpoints map[string]bool         // by instance
+	members   map[string]member       // of services, by instance
+	aliasesAt map[netip.Addr][]string // cache of aliases
 	sent      time.Time
 	tries     int
 }
@@ -50,6 +52,7 @@ func (n *network) clear() {
 	n.endpoints, n.at, n.nodes = map[string]payload.Endpoint{}, map[string]string{}, map[string]int{}
 	n.external = map[netip.Addr]cluster.ExternalIP{}
 	n.balancer.clear()
+	n.projects.clear()
 	n.probes.wanted = map[string]probed{}
 	n.touch()
 }
@@ -88,6 +91,7 @@ func (n *network) leave(id string) {
 	delete(n.at, id)
 	delete(n.endpoints, id)
 	n.balancer.forget(id)
+	delete(n.projects.instances, id)
 	delete(n.probes.wanted, id)
 	n.touch()
 }
@@ -156,11 +160,20 @@ func (n *network) build(revision uint64, domain string, lent []netip.Prefix) *wa
 		Prefix: n.subnet.Prefix, Gateway: n.subnet.Gateway,
 		Prefix6: n.subnet.Prefix6, Gateway6: n.subnet.Gateway6, Domain: domain,
 		Probes: n.doubtDead(n.probes.list()), ProbeEpoch: n.probes.epoch,
-		Mappings: n.mappings(), Lent: lent, Services: n.balancer.list(),
+		Mappings: n.mappings(), Lent: lent, Services: n.balancer.list(), Projects: n.projects.list(),
 	}
+	taken := map[payload.Unpublished]bool{}
 	for _, id := range slices.Sorted(maps.Keys(n.endpoints)) {
 		w.endpoints[id] = true
-		w.body.Endpoints = append(w.body.Endpoints, n.endpoints[id])
+		endpoint := n.endpoints[id]
+		// Two can have one port if no block of ports was left, and a CNCI would refuse everything.
+		endpoint.Ports = slices.DeleteFunc(slices.Clone(endpoint.Ports), func(p payload.EndpointPort) bool {
+			port := payload.Unpublished{Port: p.Published, UDP: p.UDP}
+			twice := taken[port] && !p.External
+			taken[port] = taken[port] || !p.External
+			return twice
+		})
+		w.body.Endpoints = append(w.body.Endpoints, endpoint)
 	}
 	return w
 }
@@ -170,6 +183,6 @@ func (n *network) build(revision uint64, domain string, lent []netip.Prefix) *wa
 func (w *wanted) equal(o *wanted) bool {
 	return o != nil && w.body.Standby == o.body.Standby && sameProbes(w.body, o.body) && w.body.Prefix6 == o.body.Prefix6 && maps.Equal(w.endpoints, o.endpoints) &&
 		slices.Equal(w.body.Mappings, o.body.Mappings) && slices.Equal(w.body.Lent, o.body.Lent) && slices.Equal(w.body.Machines, o.body.Machines) &&
-		slices.EqualFunc(w.body.Services, o.body.Services, payload.Service.Equal) &&
+		slices.EqualFunc(w.body.Services, o.body.Services, payload.Service.Equal) && slices.EqualFunc(w.body.Projects, o.body.Projects, payload.Project.Equal) &&
 		slices.EqualFunc(w.body.Endpoints, o.body.Endpoints, func(a, b payload.Endpoint) bool { return slices.Equal(a.Ports, b.Ports) })
 }

@@ -156,6 +156,7 @@ func (r *Reconciler) observeInstance(before, i cluster.Instance, deleted bool) {
 		r.wakeScheduled(n)
 	default:
 		n.join(i)
+		r.observeProject(n, i)
 		r.observeMember(n, before, i)
 		n.observeProbe(i)
 	}

@@ -49,6 +49,7 @@ func (r *Reconciler) observeService(before, s cluster.Service, deleted bool) {
 	if n := r.networks[before.Subnet]; n != nil && deleted {
 		delete(n.balancer.services, before.ID)
 		delete(n.balancer.counts, before.ID)
+		delete(n.projects.services, before.ID)
 		n.touch()
 	}
 	n := r.networks[s.Subnet]
@@ -56,6 +57,8 @@ func (r *Reconciler) observeService(before, s cluster.Service, deleted bool) {
 		return
 	}
 	next := payload.Service{Name: s.Name, Address: s.Address, Single: s.Spec.Count == 1, Ports: state.ServicePorts(s)}
+	next.Lenient = s.Current.Spec.Health != nil && s.Current.Spec.Health.NoRestart
+	n.observeAliases(s)
 	if !next.Equal(n.balancer.services[s.ID]) || n.balancer.counts[s.ID] != s.Spec.Count {
 		n.balancer.services[s.ID], n.balancer.counts[s.ID] = next, s.Spec.Count
 		n.touch()

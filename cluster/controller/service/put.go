@@ -21,6 +21,8 @@ type Request struct {
 	// Recipe, if set, is a validated workload that takes the place of the one named Workload.
 	Recipe *cluster.Workload
 	Spec   cluster.ServiceSpec
+	// Await names a service that the caller is about to create; see cluster.Awaited.
+	Await string
 	// KeepCount ignores Spec.Count: a service keeps its count, and a new one starts with 1.
 	KeepCount bool
 	Force     bool // allow it to discard data that is on no volume, or to swap volumes for empty ones
@@ -69,6 +71,9 @@ func eventualNumbers(r store.Reader, s cluster.Service) []int {
 func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 	var problems cluster.Problems
 	problems.AddOwnerName("name", request.Name)
+	if request.Await != "" {
+		problems.AddOwnerName("await", request.Await)
+	}
 	if err := cmp.Or(problems.Err(), request.Spec.Validate()); err != nil {
 		return Result{}, err
 	}
@@ -87,6 +92,12 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 	}
 	if err := checkDependencies(tx, old, s); err != nil {
 		return Result{}, err
+	}
+	if err := state.CheckAliases(tx, old, s); err != nil {
+		return Result{}, err
+	}
+	if request.Await != "" {
+		s.Awaits = cluster.Awaited{Service: request.Await, Until: now.Add(cluster.MaxAwait)}
 	}
 	next, err := revisionFor(tx, site, old, request)
 	if err != nil {

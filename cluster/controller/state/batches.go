@@ -17,19 +17,20 @@ const (
 
 // Unfold creates the next instances of a batch, as many as one transaction holds, and reports
 // whether there are more. Any controller may do it, because each step reads and writes the row of
-// the batch. With drawn, the numbers of published ports are drawn (DrawPorts).
-func Unfold(tx store.Tx, id string, drawn bool) (more bool, err error) {
+// the batch. onMachines is Site.SharedPorts.
+func Unfold(tx store.Tx, id string, onMachines bool) (more bool, err error) {
 	batch, err := Batches.Get(tx, id)
 	if err != nil {
 		return false, nil // it is unfolded
 	}
+	drawn := onMachines || needsAutomaticPorts(batch.Template) && namesHighPorts(tx)
 	end := min(batch.Count, batch.Unfolded+unfoldStep(batch, drawn))
 	for instance := range batch.Instances(batch.Unfolded) {
 		if batch.Unfolded == end {
 			break
 		}
 		if drawn {
-			if err := DrawPorts(tx, &instance); err != nil {
+			if err := DrawPorts(tx, &instance, onMachines); err != nil {
 				return false, err
 			}
 		}

@@ -2,17 +2,21 @@ package state
 
 import (
 	"errors"
-	"fmt"
+	"iter"
 	"math/rand/v2"
+	"net/netip"
+	"slices"
 	"strconv"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/ipam"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 // Where CNCIs have no addresses of their own, the published ports of all subnets are ports of the
 // machines, so no number may lead to two instances of the cluster. Each instance that needs chosen
 // numbers gets a block of them: first those of its workload's ports, then that of its SSH server.
+// Elsewhere an instance gets a block only if a named port is among those of its address.
 const (
 	portBlock      = cluster.MaxChosenPorts + 1
 	firstBlockPort = cluster.FirstChosenPort
@@ -48,29 +52,112 @@ func hasShare(r store.Reader, tenant string) bool {
 	return held(tenant) >= portShare*(portBlocks-held(everyTenant))
 }
 
-// DrawPorts gives an instance a block of numbers, if it needs one and one is left for its tenant.
-// Without one, its ports are not published.
-func DrawPorts(tx store.Tx, i *cluster.Instance) error {
-	needed := i.Kind == cluster.KindVM
-	for _, port := range i.Spec.Ports {
-		needed = needed || port.Chosen()
+// highPorts indexes the owners of named ports that can collide with automatic ones, by their subnet
+// and under everyTenant.
+func highPorts[T any](of func(T) (subnet string, owner portOwner)) store.Index[T] {
+	return store.Index[T]{Name: byHighPorts, Keys: func(row T) []string {
+		if subnet, owner := of(row); slices.ContainsFunc(owner.ports, isHigh) {
+			return append(known(subnet), everyTenant)
+		}
+		return nil
+	}}
+}
+
+const byHighPorts = "high-ports"
+
+var (
+	highInstancePorts = highPorts(func(i cluster.Instance) (string, portOwner) { return i.Subnet, instancePorts(i) })
+	highServicePorts  = highPorts(func(s cluster.Service) (string, portOwner) { return s.Subnet, servicePorts(s) })
+)
+
+// namesHighPorts reports whether anything in the cluster names such a port.
+func namesHighPorts(r store.Reader) bool {
+	return len(portsToAvoid(r, cluster.Instance{}, true)) > 0
+}
+
+// portsToAvoid are the named ports that an instance's automatic ones must avoid.
+func portsToAvoid(r store.Reader, i cluster.Instance, onMachines bool) []cluster.PortSpec {
+	scope := i.Subnet
+	if onMachines {
+		scope = everyTenant
 	}
-	if !needed || i.Replaces == "" && hasShare(tx, i.Tenant) {
+	ports := namedPorts(i.Spec)
+	for service := range Services.By(r, byHighPorts, scope) {
+		ports = append(ports, servicePorts(service).ports...)
+	}
+	for instance := range Instances.By(r, byHighPorts, scope) {
+		ports = append(ports, instancePorts(instance).ports...)
+	}
+	for batch := range Batches.All(r) {
+		if onMachines || batch.Template.Tenant == i.Tenant {
+			ports = append(ports, instancePorts(batch.Template).ports...)
+		}
+	}
+	return slices.DeleteFunc(ports, func(p cluster.PortSpec) bool { return !isHigh(p) })
+}
+
+// DrawPorts gives a new or revised instance a block of numbers, if it needs one and one is left for
+// its tenant. Without one, its ports are not published. An instance keeps its numbers unless one of
+// them is named.
+func DrawPorts(tx store.Tx, i *cluster.Instance, onMachines bool) error {
+	if !needsAutomaticPorts(*i) {
 		return nil
 	}
-	start := rand.IntN(portBlocks)
-	for n := range portBlocks {
-		first := uint16(firstBlockPort + (start+n)%portBlocks*portBlock)
-		// Reading the claim of each block that is taken would overflow the transaction.
-		if Instances.Tally(tx, portHolders.Name, blockClaim(first)).Rows > 0 {
+	if onMachines {
+		_, _ = Claims.Get(tx, namedPortsClaim) // to conflict with a transaction that names a port
+	}
+	named, prefix := portsToAvoid(tx, *i, onMachines), netip.Prefix{}
+	if len(named) > 0 {
+		for subnet := range Subnets.By(tx, ByTenant, i.Tenant) { // Get would count as an operation
+			if subnet.ID == i.Subnet {
+				prefix = subnet.Prefix
+			}
+		}
+	}
+	collides := func(p cluster.PortSpec) bool { return slices.ContainsFunc(named, p.Meets) }
+	if (i.FirstPort != 0 || !onMachines) && !slices.ContainsFunc(automaticPorts(*i, prefix), collides) {
+		return nil
+	}
+	if i.Replaces == "" && i.FirstPort == 0 && hasShare(tx, i.Tenant) {
+		return nil
+	}
+	lowest := firstBlockPort
+	if !onMachines { // above the chosen ports of all the subnet's addresses
+		lowest = int(chosenPort(uint32(ipam.Capacity(prefix))+ipam.Gateway+1, 0))
+	}
+	for first := range freeBlocks(tx, lowest) {
+		block := cluster.PortSpec{Port: 1, Last: portBlock, Protocol: cluster.TCP, Address: cluster.AtCNCI, Published: int(first)}
+		if collides(block) {
+			continue
+		}
+		if block.Protocol = cluster.UDP; collides(block) {
 			continue
 		}
 		if err := Claims.Create(tx, Claim{Key: blockClaim(first), Owner: i.ID}); !errors.Is(err, store.ErrExists) {
+			err = errors.Join(err, ReleasePorts(tx, *i))
 			i.FirstPort = first
 			return err
 		}
 	}
 	return nil
+}
+
+// freeBlocks yields the first ports of unused blocks from lowest on. It begins at random, so that
+// concurrent transactions seldom conflict, but near the bottom, so that well-known ports such as
+// 22000, 25565 and 27017 stay free for as long as possible.
+func freeBlocks(r store.Reader, lowest int) iter.Seq[uint16] {
+	const spread = 400
+	held := int(Instances.Tally(r, portHolders.Name, everyTenant).Rows)
+	start := (lowest-firstBlockPort)/portBlock + rand.IntN(spread+2*held)
+	return func(yield func(uint16) bool) {
+		for n := range portBlocks {
+			first := uint16(firstBlockPort + (start+n)%portBlocks*portBlock)
+			// Reading the claim of each block that is taken would overflow the transaction.
+			if int(first) >= lowest && Instances.Tally(r, portHolders.Name, blockClaim(first)).Rows == 0 && !yield(first) {
+				return
+			}
+		}
+	}
 }
 
 // ReleasePorts gives back the numbers of an instance that is removed.
@@ -84,34 +171,3 @@ func ReleasePorts(tx store.Tx, i cluster.Instance) error {
 // namedPortsClaim is written by every transaction that names ports of the machines, so that two
 // concurrent ones conflict.
 const namedPortsClaim = "named-ports"
-
-// takeOnMachines refuses ports that anything else in the cluster has.
-func (o portOwner) takeOnMachines(tx store.Tx) error {
-	refuse := func(other portOwner) error {
-		p, taken := o.shares(other)
-		if !taken {
-			return nil
-		}
-		whose := "another tenant has it"
-		if other.tenant == o.tenant {
-			whose = "it is forwarded to " + other.what
-		}
-		return fmt.Errorf("port %d/%s of the machines: %w: %s; use a workload with another published port, or none", p.Published, p.Protocol, cluster.ErrConflict, whose)
-	}
-	for other := range Services.All(tx) {
-		if err := refuse(servicePorts(other)); err != nil {
-			return err
-		}
-	}
-	for other := range Instances.All(tx) {
-		if err := refuse(instancePorts(other)); err != nil {
-			return err
-		}
-	}
-	for batch := range Batches.All(tx) {
-		if err := refuse(instancePorts(batch.Template)); err != nil {
-			return err
-		}
-	}
-	return Claims.Put(tx, Claim{Key: namedPortsClaim, Owner: o.tenant})
-}

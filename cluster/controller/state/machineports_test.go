@@ -23,7 +23,7 @@ func TestOneTenantCannotTakeAllPorts(t *testing.T) {
 			for range 50 {
 				i := like
 				i.ID, i.Kind = fmt.Sprint(Instances.Len(tx)), cluster.KindVM
-				if err = errors.Join(err, DrawPorts(tx, &i), Instances.Create(tx, i)); i.FirstPort != 0 {
+				if err = errors.Join(err, DrawPorts(tx, &i, true), Instances.Create(tx, i)); i.FirstPort != 0 {
 					got++
 				}
 			}

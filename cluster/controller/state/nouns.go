@@ -29,6 +29,7 @@ var Instances = own(Noun[cluster.Instance]{
 		cncisBySubnet,
 		agentLost,
 		portHolders,
+		highInstancePorts,
 	},
 	Usage:    instanceUsage,
 	Reserved: func(r store.Reader, tenant string) store.Tally { return Batches.Tally(r, ByTenant, tenant) },

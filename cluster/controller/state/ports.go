@@ -34,9 +34,10 @@ func LoginPort(i cluster.Instance, prefix netip.Prefix) uint16 {
 	return uint16(firstLoginPort + offset + host)
 }
 
-// Published ports need no rows of their own. A chosen port follows from the instance's address, as
-// its login port does. A named port belongs to one instance or service of a subnet: ClaimPorts and
-// ClaimServicePorts refuse a second one.
+// Published ports need no rows of their own. An instance's automatic ports, the chosen ones and its
+// login port, follow from its address or from its block. Whoever has a port first keeps it:
+// ClaimPorts and ClaimServicePorts refuse a named port that is in use, and DrawPorts keeps automatic
+// ports away from named ones.
 
 // chosenPort is the port of the CNCI for port n of those that a workload leaves to the cluster.
 func chosenPort(host uint32, n int) uint16 {
@@ -66,6 +67,30 @@ func EndpointPorts(i cluster.Instance, prefix netip.Prefix) (ports []payload.End
 	}
 	return ports
 }
+
+// automaticPorts are an instance's chosen ports and its login port, with their numbers.
+func automaticPorts(i cluster.Instance, prefix netip.Prefix) (ports []cluster.PortSpec) {
+	i.Spec.Ports = slices.DeleteFunc(slices.Clone(i.Spec.Ports), func(p cluster.PortSpec) bool { return !p.Chosen() })
+	published := EndpointPorts(i, prefix)
+	if login := LoginPort(i, prefix); login != 0 {
+		published = append(published, payload.EndpointPort{Published: login})
+	}
+	for _, p := range published {
+		port := cluster.PortSpec{Port: int(p.Port), Protocol: cluster.TCP, Address: cluster.AtCNCI, Published: int(p.Published)}
+		if p.UDP {
+			port.Protocol = cluster.UDP
+		}
+		ports = append(ports, port)
+	}
+	return ports
+}
+
+func needsAutomaticPorts(i cluster.Instance) bool {
+	return i.Kind == cluster.KindVM || slices.ContainsFunc(i.Spec.Ports, cluster.PortSpec.Chosen)
+}
+
+// isHigh reports whether a named port can collide with automatic ones.
+func isHigh(p cluster.PortSpec) bool { return p.Published+p.Count() > cluster.FirstChosenPort }
 
 // ServicePorts are the ports that lead to a service's virtual address. A service that is being
 // deleted has none, so that another can take them at once.
@@ -117,7 +142,7 @@ func ClaimServicePorts(tx store.Tx, service cluster.Service, onMachines bool) er
 	return servicePorts(service).take(tx, service.Subnet, onMachines)
 }
 
-// portOwner is an instance or a service with its named ports.
+// portOwner is an instance or a service with the ports that it has at the CNCI.
 type portOwner struct {
 	id, tenant string
 	what       string // for messages: "service web"
@@ -142,53 +167,89 @@ func namedPorts(spec cluster.WorkloadSpec) []cluster.PortSpec {
 	return slices.DeleteFunc(slices.Clone(spec.Ports), func(p cluster.PortSpec) bool { return !p.Named() })
 }
 
-// take returns ErrConflict if another owner has one of the ports.
+// take returns ErrConflict if another owner has one of the ports. It names only owners of the same
+// tenant.
 func (o portOwner) take(tx store.Tx, subnet string, onMachines bool) error {
 	if len(o.ports) == 0 {
 		return nil
 	}
+	where := "the CNCI"
 	if onMachines {
-		return o.takeOnMachines(tx)
+		where, subnet = "the machines", ""
 	}
-	for other := range portOwners(tx, o.tenant, subnet) {
-		if p, taken := o.shares(other); taken {
-			return fmt.Errorf("port %d/%s of the CNCI: %w: it is forwarded to %s; delete that first, or use a workload with another published port, or none",
-				p.Published, p.Protocol, cluster.ErrConflict, other.what)
+	for other := range o.rivals(tx, subnet) {
+		p, taken := o.shares(other)
+		if !taken {
+			continue
 		}
+		problem := "another tenant has it; publish another port, or leave the number out"
+		if other.tenant == o.tenant {
+			problem = "it is forwarded to " + other.what + "; delete that first, publish another port, or leave the number out"
+		}
+		return fmt.Errorf("port %d/%s of %s: %w: %s", p.Published, p.Protocol, where, cluster.ErrConflict, problem)
+	}
+	if onMachines {
+		return Claims.Put(tx, Claim{Key: namedPortsClaim, Owner: o.tenant})
 	}
 	return nil
 }
 
-// shares returns a port that another owner names, too.
+// shares returns the first port that another owner has, too.
 func (o portOwner) shares(other portOwner) (cluster.PortSpec, bool) {
 	for _, p := range o.ports {
-		if (o.id == "" || o.id != other.id) && slices.ContainsFunc(other.ports, p.Meets) {
+		if at := slices.IndexFunc(other.ports, p.Meets); at >= 0 && (o.id == "" || o.id != other.id) {
+			p.Published = max(p.Published, other.ports[at].Published)
 			return p, true
 		}
 	}
 	return cluster.PortSpec{}, false
 }
 
-// portOwners yields the services and instances of a subnet, including instances that are still in
-// batches.
-func portOwners(r store.Reader, tenant, subnet string) iter.Seq[portOwner] {
+// rivals yields the services and instances that may have one of the owner's ports, including
+// instances that are still in batches. They are those of a subnet, or of the cluster if subnet is
+// empty.
+func (o portOwner) rivals(r store.Reader, subnet string) iter.Seq[portOwner] {
+	services, instances, batches := Services.All(r), Instances.All(r), Batches.All(r)
+	if subnet != "" {
+		services, instances, batches = ServicesUsing(r, subnet), Instances.By(r, bySubnet, subnet), Batches.By(r, ByTenant, o.tenant)
+	}
+	high, prefixes := slices.ContainsFunc(o.ports, isHigh), map[string]netip.Prefix{}
+	if high {
+		for s := range Subnets.All(r) {
+			prefixes[s.ID] = s.Prefix
+		}
+	}
+	held := func(i cluster.Instance) portOwner {
+		owner := instancePorts(i)
+		if !high || !needsAutomaticPorts(i) {
+			return owner
+		}
+		if i.Service != "" && i.Service == o.id {
+			i.Spec.Ports = nil // a service may name a number that was chosen for its instance
+		}
+		return portOwner{tenant: i.Tenant, what: "instance " + i.Name, ports: append(owner.ports, automaticPorts(i, prefixes[i.Subnet])...)}
+	}
 	return func(yield func(portOwner) bool) {
-		for service := range Services.By(r, ByTenant, tenant) {
-			if service.Subnet == subnet && !yield(servicePorts(service)) {
+		for service := range services {
+			if !yield(servicePorts(service)) {
 				return
 			}
 		}
-		for instance := range Instances.By(r, bySubnet, subnet) {
-			if !yield(instancePorts(instance)) {
+		for instance := range instances {
+			if !yield(held(instance)) {
 				return
 			}
 		}
-		for batch := range Batches.By(r, ByTenant, tenant) {
-			if len(instancePorts(batch.Template).ports) == 0 {
+		for batch := range batches {
+			// On machines, instances get their automatic ports only when they are unfolded.
+			ports := instancePorts
+			if subnet != "" && high {
+				ports = held
+			} else if len(instancePorts(batch.Template).ports) == 0 {
 				continue
 			}
 			for instance := range batch.Instances(batch.Unfolded) {
-				if instance.Subnet == subnet && !yield(instancePorts(instance)) {
+				if (subnet == "" || instance.Subnet == subnet) && !yield(ports(instance)) {
 					return
 				}
 			}

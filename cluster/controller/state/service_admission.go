@@ -144,10 +144,8 @@ func (s Site) AdmitMember(tx store.Tx, service cluster.Service, member cluster.I
 // ReviseMember stores an instance whose recipe its service has changed. The tenant's usage follows
 // its requirements, and it gets published ports if it needs them now.
 func (s Site) ReviseMember(tx store.Tx, i cluster.Instance) error {
-	if s.SharedPorts && i.FirstPort == 0 {
-		if err := DrawPorts(tx, &i); err != nil {
-			return err
-		}
+	if err := DrawPorts(tx, &i, s.SharedPorts); err != nil {
+		return err
 	}
 	return Instances.Update(tx, i)
 }

@@ -22,6 +22,8 @@ var Services = own(Noun[cluster.Service]{
 		index(byProject, func(s cluster.Service) string { return projectKey(s.Tenant, s.Spec.Project) }),
 		{Name: byResource, Keys: resourcesOf},
 		{Name: byAwaited, Keys: awaitedBy},
+		aliasBytes,
+		highServicePorts,
 	},
 })
 

@@ -87,34 +87,27 @@ func TakenNodes(r store.Reader, cnci cluster.Instance) (nodes []string) {
 	return nodes
 }
 
-// PreferForCNCI narrows a CNCI's request to the best of the ready nodes. It prefers those whose
-// version can probe and balance, and among them those that are not the machine of a lone
-// controller, whose death would leave nobody to start a stand-in. lone are its addresses.
+// PreferForCNCI narrows a CNCI's request to the best of the ready nodes. It prefers those of the
+// newest version, and among them those that are not the machine of a lone controller, whose death
+// would leave nobody to start a stand-in. lone are its addresses.
 func PreferForCNCI(r store.Reader, request *payload.PlacementRequest, lone []netip.Addr) {
+	nodes := slices.DeleteFunc(slices.Collect(Nodes.All(r)), func(n cluster.Node) bool {
+		return !TakesCNCIs(n) || n.State != cluster.NodeReady || slices.Contains(request.Avoid, n.ID)
+	})
 	const balancing = cluster.FeatureHealthCommand // of the same release
-	var current, older struct {
-		controllers []string
-		others      bool
+	for _, feature := range []cluster.Feature{balancing, cluster.FeatureAliases} {
+		able := slices.DeleteFunc(slices.Clone(nodes), func(n cluster.Node) bool { return !slices.Contains(n.Features, feature) })
+		if len(able) > 0 {
+			nodes, request.Features = able, append(request.Features, feature)
+		}
 	}
-	for n := range Nodes.All(r) {
-		if !TakesCNCIs(n) || n.State != cluster.NodeReady || slices.Contains(request.Avoid, n.ID) {
-			continue
-		}
-		nodes := &older
-		if slices.Contains(n.Features, balancing) {
-			nodes = &current
-		}
+	var controllers []string
+	for _, n := range nodes {
 		if slices.ContainsFunc(n.Underlay, func(a netip.Addr) bool { return slices.Contains(lone, a) }) {
-			nodes.controllers = append(nodes.controllers, n.ID)
-		} else {
-			nodes.others = true
+			controllers = append(controllers, n.ID)
 		}
 	}
-	best := older
-	if current.others || len(current.controllers) > 0 {
-		best, request.Features = current, append(request.Features, balancing)
-	}
-	if best.others {
-		request.Avoid = append(request.Avoid, best.controllers...)
+	if len(controllers) < len(nodes) {
+		request.Avoid = append(request.Avoid, controllers...)
 	}
 }

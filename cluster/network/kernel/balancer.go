@@ -27,7 +27,9 @@ func (c *CNCI) followServices(wanted network.CNCI, own netip.Addr) error {
 	if err := c.announceVirtual(before, wanted); err != nil {
 		c.config.Log.Warn("cannot announce virtual addresses; instances have to ask for them", "err", err)
 	}
-	if err := c.opened.space.deleteFlows(unix.AF_INET, staleFlows(wanted.StaleFlows(own))); err != nil {
+	stale := wanted.StaleFlows(own)
+	filter := staleFlows(func(client netip.Addr, to, server netip.AddrPort) bool { return stale(client, to, server.Addr()) })
+	if err := c.opened.space.deleteFlows(unix.AF_INET, filter); err != nil {
 		return cluster.Wrap(err, "forget the UDP flows of removed backends")
 	}
 	c.opened.services = wanted.Services
@@ -67,8 +69,8 @@ func (c *CNCI) announceVirtual(before []network.Service, wanted network.CNCI) er
 	return nil
 }
 
-// staleFlows is a conntrack filter made of network.CNCI.StaleFlows.
-type staleFlows func(client netip.Addr, to netip.AddrPort, backend netip.Addr) bool
+// staleFlows is a conntrack filter for UDP flows. server is their destination after translation.
+type staleFlows func(client netip.Addr, to, server netip.AddrPort) bool
 
 func (stale staleFlows) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool {
 	address := func(ip net.IP) netip.Addr {
@@ -77,5 +79,5 @@ func (stale staleFlows) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool {
 	}
 	request := flow.Forward
 	return request.Protocol == unix.IPPROTO_UDP &&
-		stale(address(request.SrcIP), netip.AddrPortFrom(address(request.DstIP), request.DstPort), address(flow.Reverse.SrcIP))
+		stale(address(request.SrcIP), netip.AddrPortFrom(address(request.DstIP), request.DstPort), netip.AddrPortFrom(address(flow.Reverse.SrcIP), flow.Reverse.SrcPort))
 }

@@ -68,6 +68,9 @@ type openedCNCI struct {
 	prefixes6 []netip.Prefix     // of the underlay, as in the filter
 	hosts     []network.Endpoint // those of the last successful Apply
 	services  []network.Service  // likewise
+
+	aliases      *dhcp.AliasServer
+	aliasClients map[netip.Addr]bool // whose DNS flows are redirected; nil is not known
 }
 
 // NewCNCI does not touch the kernel; Apply and Remove do. Run must run beside it.
@@ -191,6 +194,9 @@ func (c *CNCI) apply(ctx context.Context, wanted network.CNCI) (facts network.CN
 	if err := c.followServices(wanted, prefix.Addr()); err != nil {
 		return facts, err
 	}
+	if err := c.followAliases(wanted); err != nil {
+		return facts, err
+	}
 	if fresh {
 		// where another CNCI was the gateway before, frames still go there
 		c.opened.subnet, c.opened.announce[wanted.Subnet.Gateway] = link.Attrs().Index, announcements
@@ -310,6 +316,7 @@ func (c *CNCI) open() error {
 		underlay:  &underlay{namespace: namespace, links: space.links, log: c.config.Log},
 		converger: network.NewConverger(space),
 		announce:  map[netip.Addr]int{},
+		aliases:   dhcp.NewAliasServer(namespace),
 	}
 	if c.config.Shared != nil {
 		c.opened.shared, err = openShared(*c.config.Shared, network.PublishedTable(c.config.Cluster, c.config.Instance))
@@ -407,7 +414,7 @@ func (c *CNCI) Remove(ctx context.Context) error {
 		c.opened.shared.machine.close()
 	}
 	c.opened.space.close()
-	err = errors.Join(err, c.opened.namespace.Close())
+	err = errors.Join(err, c.opened.aliases.Close(), c.opened.namespace.Close())
 	c.opened = nil
 	return err
 }

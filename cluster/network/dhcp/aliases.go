@@ -1,0 +1,103 @@
+package dhcp
+
+import (
+	"errors"
+	"net/netip"
+	"os"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/ciaocloud/ciao/cluster/network"
+)
+
+const (
+	aliasTTL       = 5                // seconds
+	dnsmasqTimeout = 10 * time.Second // dnsmasq gives up a forwarded query after that
+)
+
+// AliasServer is the DNS server of the instances of projects. It answers their aliases, and passes
+// all other queries to dnsmasq. Call Apply and Close one at a time.
+type AliasServer struct {
+	namespace *os.File
+	listeners map[netip.Addr]*listener
+	zone      atomic.Pointer[zone]
+	// Separate, so that a dead upstream server cannot hold up the subnet's own names.
+	local, outside forwarder
+}
+
+type zone struct {
+	views   network.Views
+	suffix  string // the search domain, after a dot
+	gateway netip.Addr
+}
+
+// NewAliasServer returns a server for a CNCI's namespace, which must stay open until Close. It
+// listens only once there is a project.
+func NewAliasServer(namespace *os.File) *AliasServer {
+	return &AliasServer{
+		namespace: namespace,
+		listeners: map[netip.Addr]*listener{},
+		local:     newForwarder(namespace, dnsmasqTimeout),
+		outside:   newForwarder(namespace, dnsmasqTimeout),
+	}
+}
+
+// Apply serves the views at the gateway's addresses, which must exist.
+func (s *AliasServer) Apply(subnet network.Subnet, domain string, views network.Views) error {
+	s.zone.Store(&zone{views, "." + strings.ToLower(domain), subnet.Gateway})
+	for _, gateway := range []netip.Addr{subnet.Gateway, subnet.Gateway6} {
+		if len(views) == 0 || !gateway.IsValid() || s.listeners[gateway] != nil {
+			continue
+		}
+		l, err := listen(s.namespace, netip.AddrPortFrom(gateway, network.AliasPort), s.answer)
+		if err != nil {
+			return network.Unavailable("start the DNS server for aliases", err)
+		}
+		s.listeners[gateway] = l
+	}
+	return nil
+}
+
+// Close stops listening.
+func (s *AliasServer) Close() (err error) {
+	for _, l := range s.listeners {
+		err = errors.Join(err, l.Close())
+	}
+	clear(s.listeners)
+	return err
+}
+
+func (s *AliasServer) answer(transport string, client netip.Addr, query *dns.Msg) *dns.Msg {
+	z := s.zone.Load()
+	name := strings.ToLower(strings.TrimSuffix(query.Question[0].Name, "."))
+	short := strings.TrimSuffix(name, z.suffix)
+	for _, alias := range []string{name, short} {
+		if addresses := z.views.Lookup(client, alias); addresses != nil {
+			return aliasReply(query, addresses)
+		}
+	}
+	if short != name || !strings.Contains(name, ".") {
+		return s.local.forward(transport, query, z.gateway)
+	}
+	return s.outside.forward(transport, query, z.gateway)
+}
+
+// aliasReply has A records, or no data for other types: after NXDOMAIN for AAAA, musl and nginx
+// would discard the A records, too.
+func aliasReply(query *dns.Msg, addresses []netip.Addr) *dns.Msg {
+	reply, q := new(dns.Msg).SetReply(query), query.Question[0]
+	reply.Authoritative, reply.RecursionAvailable = true, true
+	if q.Qtype == dns.TypeA || q.Qtype == dns.TypeANY {
+		header := dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: aliasTTL}
+		for _, address := range addresses {
+			reply.Answer = append(reply.Answer, &dns.A{Hdr: header, A: address.AsSlice()})
+		}
+	}
+	if query.IsEdns0() != nil {
+		reply.SetEdns0(dns.DefaultMsgSize, false)
+	}
+	return reply
+}
