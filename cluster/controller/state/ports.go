@@ -36,8 +36,8 @@ func LoginPort(i cluster.Instance, prefix netip.Prefix) uint16 {
 
 // Published ports need no rows of their own. An instance's automatic ports, the chosen ones and its
 // login port, follow from its address or from its block. Whoever has a port first keeps it:
-// ClaimPorts and ClaimServicePorts refuse a named port that is in use, and DrawPorts keeps automatic
-// ports away from named ones.
+// ClaimPorts and ClaimServicePorts refuse a named port that is in use, and DrawPorts keeps
+// automatic ports away from named ones.
 
 // chosenPort is the port of the CNCI for port n of those that a workload leaves to the cluster.
 func chosenPort(host uint32, n int) uint16 {
