@@ -25,7 +25,7 @@ func serveNames(t *testing.T) {
 	t.Helper()
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name := someName(path.Base(r.URL.Path))
-		fmt.Fprintf(w, `{"items": [{"id": %q, "name": %[1]q, "hostname": %[1]q, "address": "192.0.2.1"}]}`, name)
+		fmt.Fprintf(w, `{"items": [{"id": %q, "name": %[1]q, "hostname": %[1]q, "address": "192.0.2.1", "project": %[2]q}]}`, name, someName("projects"))
 	}))
 	t.Cleanup(server.Close)
 	ca := filepath.Join(t.TempDir(), "ca.pem")

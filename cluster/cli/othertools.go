@@ -57,7 +57,7 @@ var otherVerbs = map[string]string{
 var otherResources = map[string]string{
 	"pod": "instance", "po": "instance", "container": "instance", "vm": "instance", "machine": "instance", "server": "instance", "alloc": "instance", "proces": "instance", "processe": "instance",
 	"deployment": "service", "cronjob": "job", "template": "workload", "flavor": "workload", "svc": "service",
-	"disk": "volume", "pvc": "volume", "pv": "volume", "no": "node", "host": "node", "namespace": "tenant", "ns": "tenant", "project": "tenant",
+	"disk": "volume", "pvc": "volume", "pv": "volume", "no": "node", "host": "node", "namespace": "tenant", "ns": "tenant",
 	"key": "ssh-key", "keypair": "ssh-key", "ip": "external-ip", "floating-ip": "external-ip", "network": "cnci", "quota": "quota", "event": "event",
 }
 

@@ -3,6 +3,7 @@ package client
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -24,6 +25,8 @@ func TestServiceGoals(t *testing.T) {
 		{"it scales while paused", 0, api.Service{State: api.ServicePaused, Count: 2, Ready: 2}, "done"},
 		{"it has run to its end", 1, api.Service{State: api.ServiceEnded, Revision: 1}, "done"},
 		{"the first revision failed", 1, api.Service{State: api.ServiceFailed, Reason: "no image"}, "has failed: no image"},
+		{"it waits for a dependency", 1, api.Service{State: api.ServiceWaiting, Revision: 1}, "waits"},
+		{"it exited after its update", 1, api.Service{State: api.ServiceDegraded, Failure: &api.ServiceFailure{Instance: "m-1", Cause: api.CauseExit}}, "ciao logs m-1"},
 		{"somebody deleted it", 1, api.Service{State: api.ServiceDeleting}, "deleted meanwhile"},
 	} {
 		done, err := ServiceGoal{Revision: test.revision}.reached(test.service, true)
@@ -33,6 +36,31 @@ func TestServiceGoals(t *testing.T) {
 		}
 		if !strings.Contains(got, test.want) {
 			t.Errorf("%s: %q, want %q", test.name, got, test.want)
+		}
+	}
+}
+
+func TestFailFast(t *testing.T) {
+	for _, test := range []struct {
+		name     string
+		failFast bool
+		cause    api.FailureCause
+		looping  time.Time
+		ends     bool
+	}{
+		{name: "the deadline decides", cause: api.CauseCheck},
+		{name: "a failing check", failFast: true, cause: api.CauseCheck, ends: true},
+		{name: "a new crash loop", failFast: true, cause: api.CauseCrashLoop},
+		{name: "an old crash loop", failFast: true, cause: api.CauseCrashLoop, looping: time.Now().Add(-time.Hour), ends: true},
+	} {
+		all := []*followed{{goal: ServiceGoal{Name: "db", Revision: 1, FailFast: test.failFast}, looping: test.looping}, {goal: ServiceGoal{Name: "slow", Revision: 1}}}
+		w := serviceWait{all: all, open: []*followed{all[0], all[1]}}
+		w.see(map[string]api.Service{
+			"db":   {Name: "db", State: api.ServiceUpdating, Failure: &api.ServiceFailure{Service: "db", Cause: test.cause}},
+			"slow": {Name: "slow", State: api.ServiceUpdating},
+		})
+		if _, err := w.result(); (err != nil) != test.ends || (len(w.open) == 0) != test.ends {
+			t.Errorf("%s: %d are still awaited, and the error is %v", test.name, len(w.open), err)
 		}
 	}
 }

@@ -39,7 +39,7 @@ var functions = template.FuncMap{
 // tones sorts the states of all nouns into five signs with their colours. The default is idle.
 var tones = map[string][]string{
 	"good": {"ok", "succeeded", "active", "ready", "attached", "mapped", "available"},
-	"busy": {"running", "pending", "scheduled", "starting", "stopping", "deleting", "creating", "attaching", "detaching", "uploading", "mapping", "unmapping", "invited", "info", "updating"},
+	"busy": {"running", "pending", "scheduled", "starting", "stopping", "deleting", "creating", "attaching", "detaching", "uploading", "mapping", "unmapping", "invited", "info", "updating", "waiting"},
 	"warn": {"disabled", "full", "maintenance", "warning", "exited", "degraded", "paused", "rolling-back"},
 	"bad":  {"failed", "missing", "lost", "error", "expired", "revoked", "refused"},
 }

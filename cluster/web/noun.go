@@ -16,6 +16,7 @@ type nounPages[T any] struct {
 	nouns.Noun[T]
 	word        string // singular, as in a sentence: volume, SSH key
 	clusterOnly bool   // it belongs to no tenant, so there are no pages below /t/
+	derived     bool   // it is not stored, so it has no changes of its own to watch
 
 	about    string   // what the noun is for, shown while there are none
 	example  []string // the command that creates one, without "ciao"
@@ -62,6 +63,14 @@ func (n nounPages[T]) register(s *Site) {
 }
 
 func (n nounPages[T]) title() string { return capitalized(n.word) + "s" }
+
+// watched returns the types of changes after which its pages are drawn again.
+func (n nounPages[T]) watched() []string {
+	if n.derived {
+		return n.watch
+	}
+	return append([]string{n.Singular()}, n.watch...)
+}
 
 func (n nounPages[T]) createOperation() string { return cmp.Or(n.creation, "create-"+n.Singular()) }
 

@@ -76,7 +76,7 @@ func (n nounPages[T]) cells(r *request, items []T, columns []terminal.Column[T])
 			case text == "":
 			case times[j] != nil:
 				c.showTime(title, times[j](item))
-			case nouns.Refers(title) || title == "pool":
+			case nouns.Refers(title) || title == "pool" || title == "project" && slices.Contains(projectParts, n.Plural):
 				c.Text = names.Replace(text)
 				c.Path = r.pathOf(owner, title, text, c.Text)
 			case title == "memory" || title == "disk":
@@ -110,7 +110,7 @@ func (c *cell) showTime(title string, t time.Time) {
 // or name as the API returns it.
 func (r *request) pathOf(tenant, title, value, name string) string {
 	switch {
-	case (title == "instance" || title == "service") && tenant != "":
+	case (title == "instance" || title == "service" || title == "project") && tenant != "":
 		return pathIn(tenant, title+"s", name)
 	case title == "copy of" && tenant != "" && cluster.ValidID(value) && name != value:
 		return pathIn(tenant, "volumes", name)

@@ -51,7 +51,7 @@ func (n nounPages[T]) detail(r *request) (page, error) {
 		Crumbs:   n.crumbs(r),
 		Command:  r.command("show", n.Singular(), n.ref(item)),
 		Data:     data,
-		watch:    append([]string{n.Singular()}, n.watch...),
+		watch:    n.watched(),
 		every:    n.pause(item),
 	}, nil
 }

@@ -7,6 +7,7 @@ import (
 
 // nounRoutes registers the pages and forms of the resources that tenants own besides instances.
 func (s *Site) nounRoutes() {
+	s.projectRoutes()
 	s.serviceRoutes()
 	s.workloadRoutes()
 	s.volumeRoutes()

@@ -67,7 +67,7 @@ func (n nounPages[T]) list(r *request) (page, error) {
 		Section:  n.Plural,
 		Command:  command,
 		Data:     data,
-		watch:    append([]string{n.Singular()}, n.watch...),
+		watch:    n.watched(),
 		every:    n.pause(items...),
 	}, nil
 }
@@ -116,6 +116,9 @@ func (n nounPages[T]) rows(r *request, items []T, columns []terminal.Column[T], 
 		}
 		name := n.Name(item)
 		row := nounRow{ID: cmp.Or(id(item), name), Name: name, Reason: names.Replace(reason(item)), Cells: cells[i]}
+		if n.derived { // its name is unique only within its tenant
+			row.ID = tenant(item) + "-" + name
+		}
 		switch owner := names[tenant(item)]; {
 		case r.Tenant.ID == "" && owner != "" && !n.clusterOnly:
 			row.Path = pathIn(owner, n.Plural, name)

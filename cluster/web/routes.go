@@ -41,6 +41,7 @@ var (
 	tenantSections = []section{
 		{"", "Overview", "list-instances", true},
 		{"instances", "Instances", "list-instances", true},
+		{"projects", "Projects", "list-services", true},
 		{"services", "Services", "list-services", true},
 		{"workloads", "Workloads", "list-workloads", true},
 		{"network", "Network", "list-cncis", true},

@@ -30,6 +30,7 @@ var servicePages = nounPages[api.Service]{
 
 func (s *Site) serviceRoutes() {
 	servicePages.register(s)
+	s.page("/t/{tenant}/services/{ref}/log", serviceLog)
 	s.form("/new/service", newServiceForm, createService)
 	s.form("/services/{ref}/scale", serviceForm("scale", "Scale"), scaleService)
 	s.form("/services/{ref}/restart", serviceForm("restart", "Restart"), restartService)
@@ -72,6 +73,15 @@ type serviceInstances struct {
 func instancesOfService(r *request, s api.Service) (any, error) {
 	found, err := r.Client.SearchInstances(r.Context(), client.InstanceFilter{Service: s.ID}, client.Query{Offset: r.offset(), Limit: pageSize})
 	return serviceInstances{r.instanceRows(found.Items), r.pager(len(found.Items), found.Total)}, err
+}
+
+// serviceLog leads to the log of a service's only instance, or else to its list of instances.
+func serviceLog(r *request) (page, error) {
+	found, err := r.Client.SearchInstances(r.Context(), client.InstanceFilter{Service: r.PathValue("ref")}, client.Query{Limit: 1})
+	if err == nil && found.Total == 1 && len(found.Items) == 1 {
+		return page{redirect: r.Path("instances", found.Items[0].Name, "log")}, nil
+	}
+	return page{redirect: r.Path("services", r.PathValue("ref"))}, err
 }
 
 func newServiceForm(r *request) (page, error) {

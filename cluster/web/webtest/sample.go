@@ -36,7 +36,7 @@ func (c *Cluster) fill(as *client.Client) {
 		w.Kind = cluster.KindContainer
 		c.must(as.CreateWorkload(ctx, w))
 	}
-	c.must(as.CreateVolume(ctx, api.CreateVolume{Name: "data", SizeMiB: 64}))
+	c.must(as.CreateVolume(ctx, api.CreateVolume{Name: "data", SizeMiB: 64, Project: "shop"}))
 	c.must(as.CreateSecret(ctx, "orders-password", []byte(Password)))
 	var all []api.Instance
 	for _, request := range []api.CreateInstances{
@@ -58,7 +58,14 @@ func (c *Cluster) fill(as *client.Client) {
 	c.must(as.Wait(ctx, []api.Instance{cache}, client.Inactive, nil))
 	c.must(as.CreateExternalIP(ctx, api.CreateExternalIP{Instance: "web-1"}))
 	c.fillService(as, "sessions", api.PutService{Workload: "redis", Project: "shop"})
-	c.runJob(as, "nightly", api.PutJob{Workload: "report", JobSpec: cluster.JobSpec{Schedule: "0 3 29 2 *", TimeZone: "Europe/Dublin"}})
+	c.must(as.PutService(ctx, "shop-front", api.PutService{
+		Workload:  "web",
+		Project:   "shop",
+		Aliases:   []string{"front"},
+		DependsOn: []cluster.Dependency{{Service: "sessions", Condition: cluster.UntilStarted}},
+		Count:     new(0),
+	}))
+	c.runJob(as, "nightly", api.PutJob{Workload: "report", JobSpec: cluster.JobSpec{Project: "shop", Schedule: "0 3 29 2 *", TimeZone: "Europe/Dublin"}})
 }
 
 // runJob creates a job, and waits for the end of one run.
