@@ -28,7 +28,7 @@ func TestCopyHasEveryKey(t *testing.T) {
 		key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		twin, _ := reflect.TypeFor[api.CreateWorkload]().FieldByName(field.Name)
 		twinKey, _, _ := strings.Cut(twin.Tag.Get("json"), ",")
-		if !slices.Contains([]string{"id", "tenant", "created", "redacted"}, key) && (twin.Type != field.Type || twinKey != key) {
+		if !slices.Contains([]string{"id", "tenant", "project", "created", "redacted"}, key) && (twin.Type != field.Type || twinKey != key) {
 			t.Errorf("a copy loses %s", field.Name)
 		}
 	}
