@@ -68,7 +68,7 @@ func TestMachineExamples(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.manual(files, exampleCommands)
+	m.manual(append(files, "../examples/compose/compose.yaml"), exampleCommands)
 }
 
 // manual runs the commands of files on one cluster of two nodes. What a file leaves in it is

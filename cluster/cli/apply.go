@@ -14,12 +14,15 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // applyOptions say how a manifest is applied.
 type applyOptions struct {
+	pruneOnly                   []string // limits pruning to these services
+	forced                      []string // services that have force although the others do not
 	dry, prune, force, takeOver bool
 	wait                        serviceWait
 	assumed                     api.Assumed // exists by the time the plan is carried out
@@ -44,7 +47,8 @@ func (s *session) apply() *cli.Command {
     - {name: web, workload: web, count: 2}
   END`,
 		Description: `It creates and updates services, jobs and the workloads that they run. Other workloads and
-instances are only created. If any check fails, nothing is changed.
+instances are only created. If any check fails, nothing is changed. With a Compose file, it does
+the same as ` + "`ciao compose up`" + `.
 
 It also reads workload files of Intel's ciao and the specs.json of valsov/orchestrator. For those,
 --dry-run -o yaml prints the translation instead, and needs no cluster.`,
@@ -61,6 +65,12 @@ It also reads workload files of Intel's ciao and the specs.json of valsov/orches
 			names = append(names, run.Args().Slice()...)
 			if len(names) == 0 || slices.Contains(names, "") {
 				return terminal.Usage("name a file: -f FILE, or -f - for standard input")
+			}
+			if isCompose, err := interruptible(run.Context, func() (bool, error) { return peekCompose(names[0], &run.App.Reader) }); err != nil {
+				return err
+			} else if isCompose {
+				m := &composer{session: s, flags: compose.Options{Files: unique(names)}}
+				return m.runUp(run, nil, upOptions{applyOptions: options})
 			}
 			files, err := interruptible(run.Context, func() (*config.Files, error) {
 				files := &config.Files{Notify: notes(run.App.ErrWriter)}

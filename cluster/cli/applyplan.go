@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -30,6 +31,8 @@ type plan struct {
 
 	deployment *deployment // nil without services and jobs
 	done       int         // of its steps
+
+	supplied []supply.Change // the images and secrets of a Compose project
 }
 
 // planned is a request, with the index of its entry in the manifest.
@@ -83,8 +86,10 @@ func unchanged(problems config.Errors) error {
 	if len(problems) == 0 {
 		return nil
 	}
-	return fmt.Errorf("nothing was changed: %w", problems)
+	return fmt.Errorf(nothingChanged+"%w", problems)
 }
+
+const nothingChanged = "nothing was changed: "
 
 func conflict(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", cluster.ErrConflict, fmt.Sprintf(format, args...))

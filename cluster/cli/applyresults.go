@@ -58,6 +58,9 @@ func (p *plan) results() (list []applied) {
 	if p.deployment != nil {
 		list = p.deployment.volumeResults(p.files)
 	}
+	for _, change := range p.supplied {
+		list = append(list, applied{Kind: change.Kind, Name: change.Name, Result: string(change.Result)})
+	}
 	for _, w := range p.files.Workloads {
 		if r := p.deployment.recipeOf(w); r != nil {
 			list = append(list, applied{Kind: "workload", Name: w.Name, Result: string(r.result), Changes: r.fields})

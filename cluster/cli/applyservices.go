@@ -42,7 +42,7 @@ func deploymentOf(files *config.Files, options applyOptions) *deployment {
 	}
 	d := &deployment{request: api.PlanRequest{Assumed: options.assumed, Force: options.force, TakeOver: options.takeOver}, recipes: map[string]*recipe{}}
 	if options.prune {
-		d.request.Prune = files.Name
+		d.request.Prune, d.request.PruneOnly = files.Name, options.pruneOnly
 	}
 	used := map[string]bool{}
 	for _, s := range files.Services {
@@ -56,7 +56,7 @@ func deploymentOf(files *config.Files, options applyOptions) *deployment {
 			OnLost:    s.OnLost,
 			Aliases:   s.Aliases,
 			DependsOn: s.DependsOn,
-			Force:     options.force,
+			Force:     options.force || slices.Contains(options.forced, s.Name),
 			TakeOver:  options.takeOver,
 		}})
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-func (s *session) composeConfig(flags *composeFlags) *cli.Command {
+func (m *composer) composeConfig() *cli.Command {
 	var quiet, services bool
 	var format string
 	return &cli.Command{
@@ -22,11 +22,12 @@ names the project's secrets, built images and uploaded folders, but does not con
 			&cli.BoolFlag{Name: "services", Destination: &services, Usage: "print the names of the services, in start order"},
 			&cli.StringFlag{Name: "output", Aliases: []string{"o", "format"}, Value: "yaml", Destination: &format, Usage: "output `FORMAT`: yaml or json"},
 		},
+		BashComplete: m.completeFromFiles,
 		Action: func(run *cli.Context) error {
 			if format != "yaml" && format != "json" {
 				return terminal.Usage("%q is not an output format; use yaml or json", format)
 			}
-			project, err := flags.load(run, run.Args().Slice())
+			project, err := m.load(run, run.Args().Slice())
 			switch {
 			case err != nil || quiet:
 				return err

@@ -32,27 +32,36 @@ gets its name. DIRECTORY/. copies a directory's content. Files that are copied i
 belong to its user. Write ./NAME for a local file with a colon in its name.`,
 		BashComplete: s.completeRemotePath,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "follow-link", Aliases: []string{"L"}, Destination: &follow, Usage: "if the source is a symbolic link, copy its target"},
+			followLinkFlag(&follow),
 			&cli.BoolFlag{Name: "recursive", Aliases: []string{"r", "R"}, Hidden: true}, // as cp and scp need it
 		},
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-			from, source := splitRemote(args[0], runtime.GOOS)
-			to, destination := splitRemote(args[1], runtime.GOOS)
-			switch {
-			case from == "" && to == "":
-				return terminal.Usage("the source or the destination must be INSTANCE:PATH")
-			case from != "" && to != "":
-				return terminal.Usage("cannot copy between two instances; use `ciao cp A:PATH - | ciao cp - B:DIRECTORY`")
-			case source == "" || destination == "":
-				return terminal.Usage("a path is empty; write INSTANCE:/ for the root directory, or . for the current one")
-			case from != "":
-				files := client.Copy{Path: source, FollowLink: follow, Warnings: streams.Err}
-				return instances.hint(ctx, c, from, download(ctx, c, from, files, destination, streams))
-			}
-			files := client.Copy{Path: destination, FollowLink: follow, Extract: source == "-", Warnings: streams.Err}
-			return instances.hint(ctx, c, to, upload(ctx, c, source, to, files, streams))
+			return copyFiles(ctx, c, args, follow, streams)
 		}),
 	}
+}
+
+func followLinkFlag(into *bool) cli.Flag {
+	return &cli.BoolFlag{Name: "follow-link", Aliases: []string{"L"}, Destination: into, Usage: "if the source is a symbolic link, copy its target"}
+}
+
+// copyFiles copies args[0] to args[1].
+func copyFiles(ctx context.Context, c *client.Client, args []string, follow bool, streams terminal.Streams) error {
+	from, source := splitRemote(args[0], runtime.GOOS)
+	to, destination := splitRemote(args[1], runtime.GOOS)
+	switch {
+	case from == "" && to == "":
+		return terminal.Usage("the source or the destination must be INSTANCE:PATH")
+	case from != "" && to != "":
+		return terminal.Usage("cannot copy between two instances; use `ciao cp A:PATH - | ciao cp - B:DIRECTORY`")
+	case source == "" || destination == "":
+		return terminal.Usage("a path is empty; write INSTANCE:/ for the root directory, or . for the current one")
+	case from != "":
+		files := client.Copy{Path: source, FollowLink: follow, Warnings: streams.Err}
+		return instances.hint(ctx, c, from, download(ctx, c, from, files, destination, streams))
+	}
+	files := client.Copy{Path: destination, FollowLink: follow, Extract: source == "-", Warnings: streams.Err}
+	return instances.hint(ctx, c, to, upload(ctx, c, source, to, files, streams))
 }
 
 // splitRemote splits INSTANCE:PATH. The instance is empty for a local path: one with a separator

@@ -57,7 +57,7 @@ func commandRows(path string, commands []*cli.Command) string {
 	for _, command := range commands {
 		use := path + " " + command.Name
 		below := commandRows(use, command.Subcommands)
-		if command.Action == nil {
+		if command.Action == nil || command.Hidden {
 			rows += below
 			continue
 		}

@@ -11,8 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// commandEnded is the end of an executed command with an exit code other than zero, which is ours,
-// too.
+// commandEnded is the non-zero exit code of an executed command, which ciao exits with, too.
 type commandEnded int
 
 func (c commandEnded) Error() string {
@@ -32,23 +31,27 @@ func (s *session) exec() *cli.Command {
 			&cli.BoolFlag{Name: "tty", Aliases: []string{"t"}, Destination: &tty, Usage: "allocate a terminal; with -i, forward all keys including Ctrl-C"},
 		},
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-			e := client.Execution{Command: args[1:], Output: streams.Out, Errors: streams.Err}
-			if input {
-				e.Input = streams.In
-			}
-			code, err := execute(ctx, c, args[0], e, tty, streams)
-			switch {
-			case err != nil:
-				return instances.hint(ctx, c, args[0], err)
-			case code != 0:
-				return terminal.Silent(commandEnded(code))
-			}
-			return nil
+			return runCommand(ctx, c, args[0], args[1:], input, tty, streams)
 		}),
 	}
 }
 
-// execute makes this terminal the command's for as long as it lasts, if it wants one.
+func runCommand(ctx context.Context, c *client.Client, instance string, command []string, input, tty bool, streams terminal.Streams) error {
+	e := client.Execution{Command: command, Output: streams.Out, Errors: streams.Err}
+	if input {
+		e.Input = streams.In
+	}
+	code, err := execute(ctx, c, instance, e, tty, streams)
+	switch {
+	case err != nil:
+		return instances.hint(ctx, c, instance, err)
+	case code != 0:
+		return terminal.Silent(commandEnded(code))
+	}
+	return nil
+}
+
+// execute runs a command. With tty, it attaches this terminal to it.
 func execute(ctx context.Context, c *client.Client, instance string, e client.Execution, tty bool, streams terminal.Streams) (int, error) {
 	if !tty {
 		return c.Exec(ctx, instance, e)

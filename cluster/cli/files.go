@@ -1,11 +1,14 @@
 package cli
 
 import (
+	"bytes"
 	"fmt"
 	"io"
+	"os"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -23,6 +26,20 @@ func readFiles(files *config.Files, names []string, in io.Reader) (err error) {
 		}
 	}
 	return nil
+}
+
+// peekCompose reports whether a file is a Compose file, and leaves it to be read again.
+func peekCompose(name string, in *io.Reader) (bool, error) {
+	if name == "-" {
+		data, err := config.ReadAll(title(name), *in)
+		*in = bytes.NewReader(data)
+		return compose.IsCompose(data), err
+	}
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
+		return false, nil // a pipe can be read only once
+	}
+	data, err := config.ReadFile(name)
+	return compose.IsCompose(data), err
 }
 
 // title is a file's name in messages.

@@ -26,23 +26,31 @@ func (s *session) logs() *cli.Command {
 job for those of its last run; their lines are merged in order of time. With --follow, instances
 that start later or restart are included. Write service/NAME or job/NAME if a name is ambiguous.`,
 		BashComplete: s.completeAll(targets{jobs: true}),
-		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Destination: &logs.Follow, Usage: "keep printing new output until they exit, or until Ctrl-C"},
-			&cli.IntFlag{Name: "tail", Aliases: []string{"n"}, Value: -1, Destination: &logs.Tail, Usage: "only the last `LINES` of each instance, or all"},
-			&cli.StringFlag{Name: "since", Usage: "only lines since this `TIME`: 10m, 2d, 2026-01-31T08:00:00Z", Action: func(_ *cli.Context, text string) (err error) {
-				logs.Since, err = parseSince(text, time.Now())
-				return err
-			}},
-			&cli.BoolFlag{Name: "timestamps", Aliases: []string{"t"}, Destination: &logs.Timestamps, Usage: "begin each line with its time in UTC"},
-		},
+		Flags:        logFlags(&logs),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-			err := printLogs(ctx, c, unique(args), logs, streams)
-			if logs.Follow && errors.Is(err, context.Canceled) {
-				return terminal.Silent(err) // Ctrl-C is how it ends
-			}
-			return err
+			return endOfLogs(logs, printLogs(ctx, c, unique(args), logs, streams))
 		}),
 	}
+}
+
+func logFlags(logs *client.Logs) []cli.Flag {
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Destination: &logs.Follow, Usage: "keep printing new output until they exit, or until Ctrl-C"},
+		&cli.IntFlag{Name: "tail", Aliases: []string{"n"}, Value: -1, Destination: &logs.Tail, Usage: "only the last `LINES` of each instance, or all"},
+		&cli.StringFlag{Name: "since", Usage: "only lines since this `TIME`: 10m, 2d, 2026-01-31T08:00:00Z", Action: func(_ *cli.Context, text string) (err error) {
+			logs.Since, err = parseSince(text, time.Now())
+			return err
+		}},
+		&cli.BoolFlag{Name: "timestamps", Aliases: []string{"t"}, Destination: &logs.Timestamps, Usage: "begin each line with its time in UTC"},
+	}
+}
+
+// endOfLogs silences the Ctrl-C that ends --follow.
+func endOfLogs(logs client.Logs, err error) error {
+	if logs.Follow && errors.Is(err, context.Canceled) {
+		return terminal.Silent(err)
+	}
+	return err
 }
 
 // parseSince reads a duration before now, or a time. A time without a zone is in now's.

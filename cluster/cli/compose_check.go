@@ -1,0 +1,139 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/config"
+)
+
+// survey compares the files with the project's services before anything is built. It labels the
+// services of the files, finds the orphans and what is recreated, and refuses what is not the
+// project's to change.
+func (u *upRun) survey() error {
+	live, files := u.before, u.project.Files
+	if !u.takeOver {
+		if err := live.checkDirectory(); err != nil {
+			return unchanged(config.Errors{err})
+		}
+		if err := unchanged(u.takenNames()); err != nil {
+			return err
+		}
+	}
+	labels := map[string]string{projectLabel: live.Name, directoryLabel: live.directory()}
+	if from := live.startedFrom(); from != "" && !u.takeOver {
+		labels[directoryLabel] = from // another checkout of a named project changes nothing
+	}
+	for n, s := range files.Services {
+		files.Services[n].Labels = map[string]string{}
+		maps.Copy(files.Services[n].Labels, s.Labels)
+		maps.Copy(files.Services[n].Labels, labels)
+	}
+	u.orphans = where(live.services, func(s api.Service) bool {
+		return !u.starts(s) && !slices.Contains(u.project.Inactive, s.Name) && s.State != api.ServiceDeleting
+	})
+	if len(u.orphans) > 0 && !u.prune {
+		notes(u.log)(fmt.Sprintf("project %s has services that are not in its files: %s; --remove-orphans deletes them", live.Name, composeNames(u.orphans)))
+	}
+	u.prune, u.pruneOnly = u.prune && len(u.orphans) > 0, namesOf(u.orphans, services.Name)
+	return u.chooseRecreated()
+}
+
+// starts reports whether a service is among those that this run starts.
+func (u *upRun) starts(s api.Service) bool { return u.entryOf(s.Name) >= 0 }
+
+func (u *upRun) entryOf(name string) int {
+	return slices.IndexFunc(u.project.Files.Services, func(s config.Service) bool { return s.Name == name })
+}
+
+// takenNames refuses services and workloads that up has not created for this project.
+func (u *upRun) takenNames() (problems config.Errors) {
+	for n, wanted := range u.project.Files.Services {
+		refuse := func(kind, project string) {
+			owner := "project " + project
+			switch project {
+			case "":
+				owner = "no project"
+			case u.before.Name:
+				owner = "a manifest named " + project
+			}
+			problems = append(problems, u.project.Files.InService(n, "", conflict(
+				"%s %s exists, and belongs to %s; choose another project name with -p, or replace it with --take-over", kind, wanted.Name, owner)))
+		}
+		at := slices.IndexFunc(u.before.others, func(s api.Service) bool { return s.Name == wanted.Name })
+		_, own := u.before.service(wanted.Name)
+		if w, exists := u.before.workloads[wanted.Workload]; at >= 0 {
+			refuse("service", u.before.others[at].Project)
+		} else if exists && !own && w.Project != u.before.Name {
+			refuse("workload", w.Project)
+		}
+	}
+	return problems
+}
+
+// chooseRecreated selects the services on the command line, or all. As with Docker, the
+// dependencies of named services are not recreated.
+func (u *upRun) chooseRecreated() error {
+	var problems config.Errors
+	for _, s := range u.before.services {
+		if !u.starts(s) || !u.recreate && !u.renew || len(u.chosen) > 0 && !slices.Contains(u.chosen, composeName(s)) {
+			continue
+		}
+		u.recreated = append(u.recreated, s)
+		if u.before.holdsData(s) && !u.renew && !u.force {
+			problems = append(problems, u.wouldDiscard(s, "recreating"))
+		}
+		if len(s.ExternalIPs) > 0 {
+			problems = append(problems, u.project.Files.InService(u.entryOf(s.Name), "", conflict(
+				"recreating %s would detach its external IP; run `ciao detach external-ip %s` first, and attach it again afterwards", composeName(s), s.ExternalIPs[0])))
+		}
+	}
+	return unchanged(problems)
+}
+
+// plan has the controller try everything. Services that an interrupted down has begun to delete
+// are waited for first.
+func (u *upRun) plan(ctx context.Context) (*plan, error) {
+	deleting := where(u.before.services, func(s api.Service) bool { return s.State == api.ServiceDeleting })
+	if err := u.before.delete(ctx, deleting, u.log); err != nil {
+		return nil, err
+	}
+	options := u.applyOptions
+	options.forced = namesOf(u.recreated, services.Name)
+	p, err := checkedPlan(ctx, u.client, u.project.Files, options, u.log)
+	holders := where(u.before.services, func(s api.Service) bool {
+		return u.starts(s) && u.before.holdsData(s) && !slices.Contains(options.forced, s.Name)
+	})
+	if err == nil || len(holders) == 0 {
+		return p, err
+	}
+	// If only their data stands in the way, say so in the terms of Compose.
+	options.forced = append(options.forced, namesOf(holders, services.Name)...)
+	forced, other := checkedPlan(ctx, u.client, u.project.Files, options, u.log)
+	if other != nil {
+		return nil, other
+	}
+	var problems config.Errors
+	for _, s := range holders {
+		switch step := forced.deployment.steps.Services[u.entryOf(s.Name)]; {
+		case step.Effect == cluster.EffectReplace:
+			problems = append(problems, u.wouldDiscard(s, "this change of"))
+		case step.Count < step.WasCount:
+			problems = append(problems, u.wouldDiscard(s, "scaling down"))
+		}
+	}
+	if len(problems) == 0 {
+		return nil, err
+	}
+	return nil, unchanged(problems)
+}
+
+func (u *upRun) wouldDiscard(s api.Service, doing string) error {
+	return u.project.Files.InService(u.entryOf(s.Name), "", conflict(
+		"%s %s would discard the data in a VOLUME of its image; to keep it, first run up with a named volume at that path as the only change, "+
+			"which copies the data; to discard it, run `ciao compose up -V %[2]s`", doing, composeName(s)))
+}

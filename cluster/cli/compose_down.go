@@ -1,0 +1,251 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/compose/supply"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// downRun is one run of down.
+type downRun struct {
+	*liveProject
+	volumes  bool
+	images   string   // --rmi
+	declared []string // the volumes of the files, if there are files
+	log      io.Writer
+}
+
+func (m *composer) down() *cli.Command {
+	var d downRun
+	return &cli.Command{
+		Name: "down", ArgsUsage: "[SERVICE…]", Usage: "Delete the project's services, and keep its data",
+		UsageText: "  ciao compose down\n  ciao compose -p shop down -v",
+		Description: `It also deletes the workloads, secrets and old uploads that up has created. A service with data in
+a VOLUME of its image is only stopped, unless you pass -v.`,
+		Flags: append(ignoredFlags("remove-orphans"),
+			&cli.BoolFlag{Name: "volumes", Aliases: []string{"v"}, Destination: &d.volumes, Usage: "also delete the project's volumes and their data"},
+			&cli.StringFlag{Name: "rmi", Destination: &d.images, Usage: "also delete the project's uploads; `WHICH` is local or all"}),
+		BashComplete: m.completeServices,
+		Action: func(run *cli.Context) error {
+			if !slices.Contains([]string{"", "local", "all"}, d.images) {
+				return terminal.Usage("--rmi %q: write local or all", d.images)
+			}
+			return m.inProject(func(ctx context.Context, p *liveProject, args []string, streams terminal.Streams) error {
+				d.liveProject, d.log = p, streams.Err
+				if p.Directory != "" {
+					d.declared = namesOf(m.loadQuietly(run).Volumes, func(v config.Volume) string { return v.Name })
+				}
+				err := d.run(ctx, args)
+				if errors.Is(err, context.Canceled) {
+					return reworded{err, "interrupted; the same command continues from here"}
+				}
+				return err
+			})(run)
+		},
+	}
+}
+
+func (d *downRun) run(ctx context.Context, names []string) error {
+	selected, err := d.selected(names)
+	if err != nil {
+		return err
+	}
+	if err := d.removeServices(ctx, selected); err != nil {
+		return err
+	}
+	var unused []string
+	for name, w := range d.workloads {
+		if w.Project == d.Name && (len(names) == 0 && d.named(name) || slices.ContainsFunc(selected, func(s api.Service) bool { return s.Workload == name })) {
+			unused = append(unused, w.ID)
+		}
+	}
+	if err := errors.Join(deleteUnused(ctx, unused, d.client.DeleteWorkload), d.deleteSecrets(ctx)); err != nil {
+		return err
+	}
+	all, err := d.client.Volumes(ctx)
+	if err != nil {
+		return err
+	}
+	own := where(all, func(v api.Volume) bool {
+		mounted := slices.ContainsFunc(selected, func(s api.Service) bool { return d.mounts(s, d.workloads[s.Workload], v) })
+		return v.Project == d.Name && !v.Ephemeral && (mounted || len(names) == 0 && (d.named(v.Name) || slices.Contains(d.declared, v.Name)))
+	})
+	slices.SortFunc(own, nouns.ByName(volumes.Name))
+	if err := d.removeVolumes(ctx, own); err != nil {
+		return err
+	}
+	deleted, err := supply.Collect(ctx, d.client, d.Name, d.images != "")
+	if len(deleted) > 0 {
+		fmt.Fprintln(d.log, "deleted uploads:", strings.Join(deleted, ", "))
+	}
+	if len(selected)+len(own)+len(deleted) == 0 {
+		notes(d.log)(fmt.Sprintf("project %s has no services; `ciao compose ls` lists the projects", d.Name))
+	}
+	return err
+}
+
+// removeServices deletes services, but only stops those whose data would go with them.
+func (d *downRun) removeServices(ctx context.Context, selected []api.Service) error {
+	keeps := func(s api.Service) bool { return !d.volumes && d.holdsData(s) && s.State != api.ServiceDeleting }
+	kept := where(selected, keeps)
+	if len(kept) == 0 {
+		return d.delete(ctx, selected, d.log) // the controller orders them
+	}
+	for _, s := range kept {
+		if err := d.releasePorts(ctx, s, d.workloads[s.Workload]); err != nil {
+			fmt.Fprintf(d.log, "warning: %s keeps its ports: %s\n", composeName(s), terminal.Printable(err.Error()))
+		}
+	}
+	for _, layer := range stopOrder(selected) {
+		if err := d.stop(ctx, where(layer, keeps), true); err != nil {
+			return err
+		}
+		if err := d.delete(ctx, slices.DeleteFunc(layer, keeps), d.log); err != nil {
+			return err
+		}
+	}
+	for _, s := range kept {
+		fmt.Fprintf(d.log, "%s: stopped and kept, because it has data in a VOLUME of its image; up starts it again, and `down -v` deletes it\n", composeName(s))
+	}
+	return nil
+}
+
+// releasePorts gives a service its own workload without the ports, which restarts nothing.
+func (p *liveProject) releasePorts(ctx context.Context, s api.Service, w api.Workload) error {
+	if len(w.Ports) == 0 {
+		return nil
+	}
+	var recipe api.CreateWorkload
+	shown, err := json.Marshal(w)
+	if err := errors.Join(err, json.Unmarshal(shown, &recipe)); err != nil {
+		return err
+	}
+	recipe.Ports = nil
+	_, err = p.client.PutService(ctx, s.Name, api.PutService{
+		Workload:  s.Workload,
+		Recipe:    &recipe,
+		Project:   s.Project,
+		Labels:    s.Labels,
+		Update:    s.Update,
+		OnLost:    s.OnLost,
+		Aliases:   s.Aliases,
+		DependsOn: s.DependsOn,
+	})
+	return err
+}
+
+// delete deletes services that are in start order, and waits until they are gone.
+func (p *liveProject) delete(ctx context.Context, doomed []api.Service, log io.Writer) error {
+	for _, s := range slices.Backward(doomed) {
+		if s.State == api.ServiceDeleting {
+			continue
+		}
+		if err := unlessGone(p.client.DeleteService(ctx, s.ID)); err != nil {
+			return err
+		}
+	}
+	for _, s := range slices.Backward(doomed) {
+		line := newProgress(log)
+		_, err := p.client.WaitServices(ctx, []client.ServiceGoal{{Name: s.ID, Gone: true}}, func(now api.Service) {
+			if line.due() {
+				line.draw("%.79s", terminal.Printable(composeName(s)+": stopping; "+now.Reason))
+			}
+		})
+		if line.end(); err != nil {
+			return err
+		}
+		fmt.Fprintf(log, "%s: deleted\n", composeName(s))
+	}
+	return nil
+}
+
+func (d *downRun) deleteSecrets(ctx context.Context) error {
+	all, err := d.client.Secrets(ctx)
+	if err != nil {
+		return err
+	}
+	own := where(all, func(s api.Secret) bool { return s.Project == d.Name })
+	return deleteUnused(ctx, namesOf(own, func(s api.Secret) string { return s.ID }), d.client.DeleteSecret)
+}
+
+// deleteUnused skips what the controller refuses to delete because something uses it.
+func deleteUnused(ctx context.Context, refs []string, remove func(context.Context, string) error) error {
+	for _, ref := range refs {
+		if err := unlessGone(remove(ctx, ref)); err != nil && !errors.Is(err, cluster.ErrConflict) {
+			return err
+		}
+	}
+	return nil
+}
+
+// mounts reports whether a service with this workload mounts a volume.
+func (p *liveProject) mounts(s api.Service, w api.Workload, v api.Volume) bool {
+	return p.isAnonymous(v, s, w) || slices.ContainsFunc(w.Volumes, func(entry api.VolumeSpec) bool { return entry.Volume != "" && entry.Volume == v.Name })
+}
+
+// numbered matches what follows a service's name in those of its instances' own volumes.
+var numbered = regexp.MustCompile(`^-[0-9]+-`)
+
+// isAnonymous reports whether a volume is the own one of an instance of a service.
+func (p *liveProject) isAnonymous(v api.Volume, s api.Service, w api.Workload) bool {
+	rest, found := strings.CutPrefix(v.Name, s.Name)
+	named := slices.ContainsFunc(w.Volumes, func(entry api.VolumeSpec) bool { return entry.Volume == v.Name })
+	return found && numbered.MatchString(rest) && !named && slices.ContainsFunc(w.Volumes, func(entry api.VolumeSpec) bool {
+		return entry.Volume == "" && !entry.Ephemeral && (entry.Target == v.Target || entry.Target == v.LastTarget)
+	})
+}
+
+func (d *downRun) removeVolumes(ctx context.Context, own []api.Volume) error {
+	if !d.volumes {
+		if len(own) > 0 {
+			fmt.Fprintf(d.log, "kept volumes: %s; `down -v` deletes them\n", strings.Join(namesOf(own, volumes.Name), ", "))
+		}
+		return nil
+	}
+	deleted, err := deleteVolumes(ctx, d.client, own, d.log)
+	if len(deleted) > 0 {
+		fmt.Fprintln(d.log, "deleted volumes:", strings.Join(deleted, ", "))
+	}
+	return err
+}
+
+// volumeTimeout bounds the wait for nodes to delete volumes.
+const volumeTimeout = 5 * time.Minute
+
+// deleteVolumes keeps those that something uses, and waits until the names of the others are free.
+func deleteVolumes(ctx context.Context, c *client.Client, doomed []api.Volume, log io.Writer) (deleted []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, volumeTimeout)
+	defer cancel()
+	for _, v := range doomed {
+		switch err := unlessGone(c.DeleteVolume(ctx, v.ID)); {
+		case errors.Is(err, cluster.ErrConflict):
+			fmt.Fprintln(log, "kept", terminal.Printable(err.Error()))
+		case err != nil:
+			return deleted, err
+		default:
+			deleted = append(deleted, v.Name)
+		}
+	}
+	for _, name := range deleted {
+		if err := c.AwaitNoVolume(ctx, name); err != nil {
+			return nil, err
+		}
+	}
+	return deleted, nil
+}

@@ -1,0 +1,38 @@
+package cli
+
+import (
+	"io"
+	"testing"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+)
+
+func TestCrashLoopIsNoSuccess(t *testing.T) {
+	app := api.Service{Name: "app", State: api.ServiceReady, Count: 1, Ready: 1}
+	p := &liveProject{services: []api.Service{app}, instances: map[string][]api.Instance{}}
+	w := newProjectWatch(p, io.Discard)
+	w.expect("app", 1, false)
+	at := time.Now()
+	for _, step := range []struct {
+		restarts int
+		later    time.Duration
+		up       bool
+	}{{0, 0, false}, {1, settleTime, false}, {1, settleTime, false}, {2, recoveryTime, false}, {2, recoveryTime, true}} {
+		at = at.Add(step.later)
+		p.instances["app"] = []api.Instance{{State: cluster.Active, Ready: true, Health: cluster.HealthPassing, Restarts: step.restarts}}
+		if _, up := w.status(p, app, at); up != step.up {
+			t.Errorf("%+v: up is %t", step, up)
+		}
+	}
+
+	app.Failure = &api.ServiceFailure{Service: "app", Cause: api.CauseCrashLoop}
+	if w.failure(p, app, w.busy) == nil {
+		t.Error("it is patient although there is no other service to wait for")
+	}
+	p.services = append(p.services, api.Service{Name: "db", State: api.ServiceReady})
+	if w.failure(p, app, w.busy) != nil || w.failure(p, app, w.busy.Add(crashPatience)) == nil {
+		t.Error("it does not give the other service just its time to come up")
+	}
+}

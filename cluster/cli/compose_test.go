@@ -1,0 +1,190 @@
+package cli_test
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/cli"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+const composeShop = `services:
+  web:
+    image: web
+    ports: ["8080:80"]
+    secrets: [key]
+    depends_on: {migrate: {condition: service_completed_successfully}}
+  migrate: {image: web, command: exit 0 after 50ms, depends_on: [db_main]}
+  db_main: {image: db, volumes: ["data:/data", /cache]}
+  tools: {image: tools, profiles: [debug]}
+volumes: {data: {}}
+secrets: {key: {environment: SHOP_KEY}}
+`
+
+// enterProject changes to a new directory of that base name with a compose.yaml.
+func enterProject(t *testing.T, name, text string) {
+	t.Helper()
+	directory := filepath.Join(t.TempDir(), name)
+	if err := os.Mkdir(directory, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(directory)
+	t.Setenv("SHOP_KEY", "one")
+	rewrite(t, text)
+}
+
+// rewrite writes compose.yaml with replacements, which are pairs of old and new text.
+func rewrite(t *testing.T, text string, pairs ...string) {
+	t.Helper()
+	if err := os.WriteFile("compose.yaml", []byte(strings.NewReplacer(pairs...).Replace(text)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// says runs a command line, and matches patterns against its progress, followed by its result.
+func says(t *testing.T, code int, line string, patterns ...string) {
+	t.Helper()
+	s := ciao(t, strings.Fields(line)...)
+	if t.Logf("ciao %s\n%s%s", line, s.err, s.out); s.code != code {
+		t.Fatalf("exit code %d, want %d", s.code, code)
+	}
+	for _, pattern := range patterns {
+		if !regexp.MustCompile("(?s)" + pattern).MatchString(s.err + s.out) {
+			t.Fatalf("it does not print %q", pattern)
+		}
+	}
+}
+
+func TestComposeLifecycle(t *testing.T) {
+	a := apiservertest.NewCluster(t)
+	become(t, a)
+	var writes atomic.Int32
+	proxied(t, a, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if r.Method != http.MethodGet && r.URL.Path != "/v1/plans" {
+			writes.Add(1)
+		}
+		next.ServeHTTP(w, r)
+	})
+	enterProject(t, "shop", composeShop)
+	says(t, 0, "compose up --dry-run", `secret +shop-key +missing`, `service +shop-web +missing`)
+	if writes.Load() > 0 {
+		t.Error("a dry run has written")
+	}
+	says(t, 0, "compose -f compose.yaml --profile debug up -d --wait", `web: waiting for migrate to complete`, `web +created +running +\S+:8080->80/tcp\n`)
+	writes.Store(0)
+	says(t, 0, "compose up --remove-orphans", `migrate +unchanged +completed`)
+	says(t, 0, "apply -f compose.yaml", `web +unchanged`)
+	if writes.Load() > 0 {
+		t.Error("an up without changes has written")
+	}
+
+	t.Setenv("SHOP_KEY", "two")
+	says(t, 0, "compose stop db_main migrate", `^db_main: stopped\n$`)
+	says(t, 0, "compose ps --services", `^tools\nweb\n$`)
+	says(t, 4, "compose exec db_main true", `not running \(stopped\)`)
+	says(t, 0, "compose up", `db_main +started`, `migrate +unchanged`, `web +changed`)
+
+	t.Chdir(t.TempDir())
+	says(t, 0, "compose -p shop restart migrate", `migrate: completed\n$`)
+	says(t, 0, "compose -p shop exec -T web hello -p", `^hello -p\n$`)
+	says(t, 3, "compose -p shop exec --index 2 web true", `no instance 2`)
+	says(t, 3, "compose -p shop logs wob", `did you mean web`)
+	says(t, 0, "compose port web 80 -p shop", `:8080\n$`)
+	says(t, 0, "compose ls", `shop +ready +4 .*shop`)
+	says(t, 0, "__completeNoDesc compose -p shop logs d", `^db_main\n`)
+	says(t, 0, "compose -p shop down", `web: deleted.*db_main: deleted`, `kept volumes: shop-data, shop-db-main-1-cache;`)
+	for _, noun := range []string{"services", "workloads", "secrets"} {
+		says(t, 0, "list "+noun+" -f {{.name}}", `^$`)
+	}
+	says(t, 0, "compose -p shop down -v", `deleted volumes: shop-data, shop-db-main-1-cache`)
+}
+
+func TestComposeFailures(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	enterProject(t, "shop", composeShop)
+	rewrite(t, composeShop, "exit 0", "exit 3")
+	says(t, 4, "compose up", `ciao: service migrate has failed: .*3.*still waiting for it: web`)
+	says(t, 4, "compose up", `service migrate has failed`)
+	says(t, 0, "show instance shop-migrate-1 -f {{.generation}}", `^2\n`)
+
+	rewrite(t, composeShop, "exit 0 after 50ms", "exit 0 after 1h")
+	says(t, 9, "compose up --wait-timeout 1ms", `timed out \(.*web: waiting for migrate`)
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	log := &strings.Builder{}
+	if code := cli.Run(ctx, "1", []string{"compose", "up"}, terminal.Streams{Out: log, Err: io.MultiWriter(log, interrupter(interrupt))}); code != 130 || !strings.Contains(log.String(), "nothing is lost") {
+		t.Errorf("after Ctrl-C: exit code %d, %s", code, log)
+	}
+	rewrite(t, composeShop)
+	says(t, 0, "compose up", `web +started +running`)
+
+	says(t, 4, "compose -p other up", `nothing was changed: .*compose.yaml:2.*port 8080`)
+	says(t, 0, "list volumes --search other -f {{.name}}", `^$`)
+	rewrite(t, "services: {app: {image: web, command: nonsense}}")
+	says(t, 4, "compose -p other up", `service app could not start: .*nonsense`)
+}
+
+func TestComposeKeepsData(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services:
+  cache: {image: "simulated/volume:1", ports: ["6379:6379"], environment: [A=1], volumes: [/tmp/own, "outer:/outer"]}
+volumes: {outer: {external: true, name: shop-outer}}
+`
+	enterProject(t, "shop", text)
+	says(t, 3, "compose up", `ciao create volume shop-outer`)
+	works(t, "create", "volume", "shop-outer", "--size", "1GiB")
+	says(t, 0, "compose up")
+	identity := func() string {
+		return works(t, "show", "instance", "shop-cache-1", "-f", "{{.id}}") + works(t, "show", "volume", "shop-cache-1-tmp-own", "-f", "{{.id}}")
+	}
+	first := identity()
+	says(t, 0, "compose down", `cache: stopped and kept`)
+	says(t, 3, "compose port cache 6379", `publishes none`)
+	says(t, 0, "compose up", `cache +started +running +\S+:6379`)
+	says(t, 4, "compose up --force-recreate", "nothing was changed.*up -V cache")
+	rewrite(t, text, "A=1", "A=2")
+	says(t, 4, "compose up", "nothing was changed.*up -V cache")
+	if identity() != first {
+		t.Fatal("the instance or its volume was replaced")
+	}
+	says(t, 0, "compose up -V cache", `cache +recreated`)
+	for id := range strings.Lines(identity()) {
+		if strings.Contains(first, id) {
+			t.Errorf("-V has kept %s", id)
+		}
+	}
+	says(t, 0, "compose down -v", `cache: deleted`)
+	says(t, 0, "list volumes -f {{.name}}", `^shop-outer\n$`)
+}
+
+func TestComposeTouchesOnlyItsOwn(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	works(t, "apply", "-f", file(t, `name: shop
+volumes: [{name: plain, size_mib: 1}]
+workloads: [{name: plain, kind: container, image: plain}]
+services: [{name: shop-plain, workload: plain, count: 0}]
+`))
+	const text = `services: {old: {image: web, ports: ["80:80"], scale: 0}}`
+	enterProject(t, "shop", text)
+	says(t, 0, "compose up")
+	rewrite(t, text, "old", "plain")
+	says(t, 4, "compose up", `service shop-plain exists, and belongs to a manifest named shop`)
+	rewrite(t, text, "old", "new")
+	says(t, 4, "compose up", `not in its files: old;.*port 80`)
+	says(t, 0, "compose up --remove-orphans", `old: deleted`)
+
+	enterProject(t, "shop", text)
+	says(t, 4, "compose up", `project shop was started from`)
+	says(t, 4, "compose down -v", `project shop was started from`)
+	says(t, 0, "compose -p shop down -v", `^new: deleted\n$`)
+	says(t, 0, "list services -f {{.name}}", `^shop-plain\n$`)
+	says(t, 0, "list volumes -f {{.name}}", `^plain\n$`)
+}

@@ -1,0 +1,290 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/compose/supply"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// upOptions are the flags of up. Of applyOptions, prune is --remove-orphans.
+type upOptions struct {
+	applyOptions
+	supply          supply.Options
+	recreate, renew bool
+	scale           []string
+}
+
+func (m *composer) up() *cli.Command {
+	var o upOptions
+	return &cli.Command{
+		Name: "up", ArgsUsage: "[SERVICE…]", Usage: "Create or update the project's services, and wait for them",
+		UsageText: "  ciao compose up\n  ciao compose -f compose.yaml -f production.yaml up --build web",
+		Flags: append(ignoredFlags("detach d", "wait", "no-color", "quiet-pull", "yes y"),
+			&cli.BoolFlag{Name: "build", Destination: &o.supply.Build, Usage: "build images even if they have been uploaded"},
+			&cli.BoolFlag{Name: "no-build", Destination: &o.supply.NoBuild, Usage: "never build an image"},
+			&cli.BoolFlag{Name: "send-images", Destination: &o.supply.SendImages, Usage: "pull images with your own Docker, and upload them"},
+			&cli.BoolFlag{Name: "force-recreate", Destination: &o.recreate, Usage: "recreate services even if they have not changed"},
+			&cli.BoolFlag{Name: "renew-anon-volumes", Aliases: []string{"V"}, Destination: &o.renew, Usage: "recreate services, and discard their anonymous volumes"},
+			&cli.BoolFlag{Name: "remove-orphans", Destination: &o.prune, Usage: "delete the services that have left the files"},
+			terminal.Repeated(&cli.StringFlag{Name: "scale", Usage: "`SERVICE=COUNT` of instances; may be repeated"}, &o.scale),
+			&cli.BoolFlag{Name: "dry-run", Destination: &o.dry, Usage: "run all checks and list what would change"},
+			&cli.BoolFlag{Name: "force", Destination: &o.force, Usage: "allow an update to discard or detach data"},
+			&cli.BoolFlag{Name: "take-over", Destination: &o.takeOver, Usage: "take what belongs to another project or directory"},
+			waitTimeoutFlag(&o.wait.timeout), m.output.FormatFlag()),
+		Before:       func(*cli.Context) error { return m.output.Check() },
+		BashComplete: m.completeFromFiles,
+		Action: func(run *cli.Context) error {
+			if o.supply.Build && o.supply.NoBuild {
+				return terminal.Usage("use either --build or --no-build")
+			}
+			return m.runUp(run, run.Args().Slice(), o)
+		},
+	}
+}
+
+// waitTimeoutFlag takes Docker's seconds, or a duration.
+func waitTimeoutFlag(into *time.Duration) cli.Flag {
+	return &cli.StringFlag{Name: "wait-timeout", Usage: "longest `TIME` to wait, such as 90 or 5m", Action: func(_ *cli.Context, text string) (err error) {
+		if *into, err = time.ParseDuration(text); err != nil {
+			*into, err = time.ParseDuration(text + "s")
+		}
+		if err != nil || *into < 0 {
+			return terminal.Usage("--wait-timeout %q: write seconds, or a time such as 5m", text)
+		}
+		return nil
+	}}
+}
+
+// runUp translates the files before it connects, so that their errors need no cluster.
+func (m *composer) runUp(run *cli.Context, chosen []string, o upOptions) error {
+	project, err := m.load(run, chosen)
+	if err != nil {
+		return err
+	}
+	if err := setCounts(project.Files, o.scale); err != nil {
+		return err
+	}
+	return m.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (err error) {
+		u := &upRun{upOptions: o, project: project, chosen: chosen, log: streams.Err}
+		if u.before, err = findProject(ctx, c, project.Identity); err != nil {
+			return err
+		}
+		u.client = u.before.client
+		switch err = u.run(ctx, m.output, streams.Out); {
+		case !errors.Is(ctx.Err(), context.Canceled) || err == nil:
+			return err
+		case u.begun:
+			return reworded{ctx.Err(), "interrupted; nothing is lost, and the same command continues from here"}
+		}
+		return reworded{ctx.Err(), "interrupted; nothing was changed"}
+	})(run)
+}
+
+// setCounts applies --scale. As with Docker, a later up returns to the count in the files.
+func setCounts(files *config.Files, scale []string) error {
+	for _, text := range scale {
+		name, number, _ := strings.Cut(text, "=")
+		count, err := strconv.Atoi(number)
+		at := slices.IndexFunc(files.Services, func(s config.Service) bool { return s.Aliases[0] == name })
+		switch {
+		case err != nil || count < 0 || count > cluster.MaxServiceCount:
+			return terminal.Usage("--scale %q: write SERVICE=COUNT, with a count from 0 to %d", text, cluster.MaxServiceCount)
+		case at < 0:
+			return terminal.Usage("--scale %q: this command starts no service %s", text, name)
+		}
+		files.Services[at].Count = &count
+		shareVolumes(files, files.Services[at])
+	}
+	return nil
+}
+
+// shareVolumes lets the instances of a scaled service share its named volumes.
+func shareVolumes(files *config.Files, s config.Service) {
+	at := slices.IndexFunc(files.Workloads, func(w config.Workload) bool { return w.Name == s.Workload })
+	for n, v := range files.Workloads[at].Spec.Volumes {
+		if v.Volume != "" && *s.Count > 1 {
+			files.Workloads[at].Spec.Volumes[n].Shared = true
+		}
+	}
+}
+
+// upRun is one run of up.
+type upRun struct {
+	upOptions
+	project *compose.Project
+	chosen  []string // Compose names on the command line
+	log     io.Writer
+
+	client    *client.Client
+	before    *liveProject
+	orphans   []api.Service
+	recreated []api.Service
+	begun     bool // the cluster may have been changed
+}
+
+func (u *upRun) run(ctx context.Context, output terminal.Output, out io.Writer) (err error) {
+	if err := u.survey(); err != nil {
+		return err
+	}
+	u.supply.DryRun, u.supply.TakeOver, u.supply.Progress = u.dry, u.takeOver, u.log
+	supplies, err := supply.Prepare(ctx, u.client, u.project, u.supply)
+	if err != nil {
+		return err
+	}
+	defer supplies.Close()
+	u.assumed = supplies.Assumed
+	p, err := u.plan(ctx)
+	if err != nil {
+		return err
+	}
+	p.supplied = supplies.Changes
+	if u.dry {
+		u.describeRest()
+		return p.print(out, output, true)
+	}
+	u.begun = true
+	if p, err = u.change(ctx, p, supplies); err != nil {
+		return err
+	}
+	w := newProjectWatch(u.before, u.log)
+	for _, step := range p.deployment.steps.Services {
+		w.expect(step.Name, step.Revision, step.Effect == cluster.EffectReplace)
+	}
+	now, err := w.wait(ctx, u.wait.timeout)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(u.collectOrphans(ctx), supplies.Collect(ctx)); err != nil {
+		fmt.Fprintln(u.log, "warning: some unused things were not deleted:", terminal.Printable(err.Error()))
+	}
+	if output.Format != "table" {
+		return p.print(out, output, false)
+	}
+	return u.summarize(out, p, now, w)
+}
+
+// change sends the supplies and carries the plan out. It plans again if the services have changed
+// by its own doing, and returns the plan that it has used.
+func (u *upRun) change(ctx context.Context, p *plan, supplies *supply.Supply) (*plan, error) {
+	if err := supplies.Send(ctx); err != nil {
+		return nil, err
+	}
+	rotated, err := u.awaitRotation(ctx, supplies.Changes)
+	if err != nil {
+		return nil, err
+	}
+	if err := u.deleteRecreated(ctx); err != nil {
+		return nil, err
+	}
+	if rotated || len(u.recreated) > 0 {
+		u.assumed = api.Assumed{}
+		if p, err = checkedPlan(ctx, u.client, u.project.Files, u.applyOptions, u.log); err != nil {
+			return nil, reworded{err, strings.TrimPrefix(err.Error(), nothingChanged)}
+		}
+		p.supplied = supplies.Changes
+	}
+	return p, p.carryOut(ctx, u.client, u.log)
+}
+
+// rotationTimeout bounds the wait for the revisions that a new value of a secret causes.
+const rotationTimeout = 5 * time.Second
+
+// awaitRotation waits until the services that read a rotated secret have begun their updates.
+// Before that they would pass for ready.
+func (u *upRun) awaitRotation(ctx context.Context, changes []supply.Change) (rotated bool, err error) {
+	readers := where(u.before.services, func(s api.Service) bool {
+		return slices.ContainsFunc(changes, func(c supply.Change) bool {
+			return c.Kind == "secret" && c.Result == api.PutChanged && slices.Contains(u.before.workloads[s.Workload].Secrets, c.Name)
+		})
+	})
+	limited, cancel := context.WithTimeout(ctx, rotationTimeout)
+	defer cancel()
+	for _, s := range readers {
+		_ = u.client.OnChange(limited, []string{"service"}, func() (bool, error) { // a rollback gets no revision
+			now, err := u.client.Service(limited, s.ID)
+			return now.Revision != s.Revision, err
+		})
+	}
+	return len(readers) > 0, ctx.Err()
+}
+
+// deleteRecreated deletes the services that are recreated, so that the controller stops them and
+// starts their successors in dependency order. With -V their anonymous volumes go, too.
+func (u *upRun) deleteRecreated(ctx context.Context) error {
+	if err := u.before.delete(ctx, u.recreated, u.log); err != nil || !u.renew || len(u.recreated) == 0 {
+		return err
+	}
+	all, err := u.client.Volumes(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = deleteVolumes(ctx, u.client, where(all, func(v api.Volume) bool {
+		return v.Project == u.before.Name && slices.ContainsFunc(u.recreated, func(s api.Service) bool {
+			return u.before.isAnonymous(v, s, u.before.workloads[s.Workload])
+		})
+	}), u.log)
+	return err
+}
+
+func (u *upRun) collectOrphans(ctx context.Context) error {
+	if !u.prune {
+		return nil
+	}
+	if err := u.before.delete(ctx, u.orphans, u.log); err != nil { // only waits
+		return err
+	}
+	return deleteUnused(ctx, namesOf(u.orphans, func(s api.Service) string { return s.Workload }), u.client.DeleteWorkload)
+}
+
+// describeRest says what a dry run's plan does not show.
+func (u *upRun) describeRest() {
+	if len(u.recreated) > 0 {
+		notes(u.log)("would recreate " + composeNames(u.recreated))
+	}
+	idle := where(u.before.services, func(s api.Service) bool { return u.starts(s) && len(u.before.down(s)) > 0 })
+	if len(idle) > 0 {
+		notes(u.log)("would start " + composeNames(idle) + " again")
+	}
+}
+
+// summarize ends with the published addresses.
+func (u *upRun) summarize(out io.Writer, p *plan, now *liveProject, w *projectWatch) error {
+	results := map[string]string{}
+	for _, step := range p.deployment.steps.Services {
+		was, existed := u.before.service(step.Name)
+		is, _ := now.service(step.Name)
+		switch {
+		case existed && was.ID != is.ID:
+			results[is.Name] = "recreated"
+		case existed && was.Ready+was.Ended < was.Count && step.Effect != cluster.EffectReplace:
+			results[is.Name] = "started"
+		case existed && was.Revision != is.Revision:
+			results[is.Name] = string(api.PutChanged)
+		default:
+			results[is.Name] = string(step.Result)
+		}
+	}
+	return terminal.List(out, terminal.Output{Format: "table"}, where(now.services, u.starts), terminal.Columns("service, result, status, ports", map[string]func(api.Service) string{
+		"service": composeName,
+		"result":  func(s api.Service) string { return results[s.Name] },
+		"status":  func(s api.Service) string { return w.shown[s.Name] },
+		"ports":   func(s api.Service) string { return nouns.PublishedPorts(s.Ports) },
+	}))
+}
