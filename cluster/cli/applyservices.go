@@ -189,12 +189,13 @@ func (p *plan) deploy(ctx context.Context, c *client.Client) error {
 }
 
 // awaitedBy names the last service that gives aliases to the project of service n and is created
-// after it. The services are sent in order, so all aliases exist once that one does.
+// after it. Services are sent by round and then in order, so all aliases exist once that one does.
 func (d *deployment) awaitedBy(n int) (name string) {
-	services := d.request.Services
-	for k := n + 1; k < len(services); k++ {
-		if s := services[k]; s.Project == services[n].Project && len(s.Aliases) > 0 && d.steps.Services[k].Result == api.PutCreated {
-			name = s.Name
+	services, steps, last := d.request.Services, d.steps.Services, n
+	for k, s := range services {
+		later := steps[k].Round > steps[last].Round || steps[k].Round == steps[last].Round && k > last
+		if later && s.Project == services[n].Project && len(s.Aliases) > 0 && steps[k].Result == api.PutCreated {
+			name, last = s.Name, k
 		}
 	}
 	return name
