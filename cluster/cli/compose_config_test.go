@@ -46,7 +46,7 @@ secrets: {password: {file: password}}
 	}
 	for _, format := range []string{"yaml", "json"} {
 		var out, notes bytes.Buffer
-		code := Run(t.Context(), "test", []string{"ciao", "compose", "config", "-o", format}, terminal.Streams{In: strings.NewReader(""), Out: &out, Err: &notes})
+		code := Run(t.Context(), "test", []string{"compose", "config", "-o", format}, terminal.Streams{In: strings.NewReader(""), Out: &out, Err: &notes})
 		got, err := config.ParseManifest(format, out.Bytes())
 		if code != 0 || err != nil || !strings.Contains(notes.String(), "tty") || strings.Contains(out.String()+notes.String(), "hunter2") {
 			t.Fatalf("exit code %d, %v\n%s%s", code, err, &notes, &out)
