@@ -43,7 +43,7 @@ func Restart(tx store.Tx, site state.Site, s *cluster.Service, pull, force bool)
 	old, next := *s, s.Current
 	next.Restarts = s.Revisions + 1
 	if pull {
-		if err := pullAgain(tx, site, s.Tenant, &next); err != nil {
+		if err := pullAgain(tx, &next); err != nil {
 			return err
 		}
 	}
@@ -54,8 +54,8 @@ func Restart(tx store.Tx, site state.Site, s *cluster.Service, pull, force bool)
 	return state.PutEvent(tx, eventOf(*s, cluster.Info, "ServiceUpdating", "is restarting as revision %d.", s.Current.Number))
 }
 
-func pullAgain(r store.Reader, site state.Site, tenant string, next *cluster.Revision) (err error) {
-	if next.Recipe, err = site.WithNewestImages(r, tenant, next.Recipe); err != nil || next.Image != nil || next.Spec.Kind != cluster.KindContainer {
+func pullAgain(r store.Reader, next *cluster.Revision) (err error) {
+	if next.Recipe, err = state.WithNewestImages(r, next.Recipe); err != nil || next.Image != nil || next.Spec.Kind != cluster.KindContainer {
 		return err
 	}
 	if next.Spec.Pull == cluster.PullNever {

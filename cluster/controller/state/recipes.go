@@ -41,7 +41,7 @@ func (s Site) RecipeOf(tx store.Tx, tenant, ref string, edited *cluster.Workload
 		Spec:         workload.Spec,
 		Image:        t.Instance.Image,
 		Project:      workload.Project,
-		VolumeImages: t.volumeImages(),
+		VolumeImages: volumeImages(tx, workload),
 	}, nil
 }
 
@@ -90,9 +90,10 @@ func (s Site) TemplateOf(r store.Reader, tenant string, recipe cluster.Recipe) (
 }
 
 // WithNewestImages returns a recipe with the uploaded images that have its image names now.
-func (s Site) WithNewestImages(r store.Reader, tenant string, recipe cluster.Recipe) (cluster.Recipe, error) {
-	t, err := s.Template(r, tenant, workloadOf(r, recipe))
-	recipe.Image, recipe.VolumeImages = t.Instance.Image, t.volumeImages()
+func WithNewestImages(r store.Reader, recipe cluster.Recipe) (_ cluster.Recipe, err error) {
+	workload := workloadOf(r, recipe)
+	recipe.VolumeImages = volumeImages(r, workload)
+	recipe.Image, err = resolveImage(r, workload)
 	return recipe, err
 }
 
@@ -104,13 +105,16 @@ func workloadOf(r store.Reader, recipe cluster.Recipe) cluster.Workload {
 
 // volumeImages returns the images that the ephemeral volumes copy. Those of other volumes are not
 // part of a recipe, because such a volume is filled only once.
-func (t Template) volumeImages() (images map[string]cluster.ImageContent) {
-	for _, v := range t.volumes {
-		if name := t.Instance.Spec.Volumes[v.Place.Number].Image; name != "" && v.Ephemeral {
+func volumeImages(r store.Reader, workload cluster.Workload) (images map[string]cluster.ImageContent) {
+	for _, v := range workload.Spec.Volumes {
+		if v.Image == "" || !v.Ephemeral {
+			continue
+		}
+		if image, err := Images.Find(r, workload.Tenant, v.Image); err == nil && image.State == cluster.ImageActive {
 			if images == nil {
 				images = map[string]cluster.ImageContent{}
 			}
-			images[name] = *v.Image
+			images[v.Image] = image.Content()
 		}
 	}
 	return images
