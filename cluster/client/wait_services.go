@@ -39,8 +39,8 @@ const (
 // WaitServices follows services until each has reached its goal or failed, and returns those that
 // still exist, as they were then. progress, which may be nil, is called with each service that has
 // changed. A rolled back, paused or failed update is an error of class cluster.ErrConflict, with
-// its reason. So is a service that is blocked by a failed dependency, which ends the whole wait. The
-// error is of class cluster.ErrTimeout when ctx ends first, or when no service has advanced for
+// its reason. So is a service that is blocked by a failed dependency, which ends the whole wait.
+// The error is of class cluster.ErrTimeout when ctx ends first, or when no service has advanced for
 // longer than its update policy allows.
 //
 // It polls, and slows down when responses are slow. A watch would send a service again for each

@@ -128,7 +128,10 @@ func (p *Project) summarize() {
 	worst := slices.MaxFunc(p.Services, func(a, b api.Service) int {
 		return slices.Index(byAttention, a.State) - slices.Index(byAttention, b.State)
 	})
-	if p.State = worst.State; p.settled() < len(p.Services) {
+	switch p.State = worst.State; {
+	case len(worst.WaitsFor) > 0:
+		p.Reason = LocalName(worst) + " " + worst.Reason
+	case p.settled() < len(p.Services):
 		p.Reason = strings.TrimSuffix(fmt.Sprintf("%s is %s: %s", LocalName(worst), worst.State, worst.Reason), ": ")
 	}
 }

@@ -107,8 +107,8 @@ func (a *agenda) planNext(ctx context.Context) {
 }
 
 // addNeighbours adds the services that may have waited for one that was just planned or removed:
-// its dependents that wait to start, and its dependencies that wait to be deleted. Dependencies have
-// no cycles, so this ends.
+// its dependents that wait to start, and its dependencies that wait to be deleted. Dependencies
+// have no cycles, so this ends.
 func (a *agenda) addNeighbours(s cluster.Service) {
 	r := a.env.Store.Latest()
 	for dependent := range state.ServicesAwaiting(r, s) {

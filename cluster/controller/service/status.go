@@ -21,7 +21,7 @@ type Status struct {
 	Reason string
 	// WaitsFor are the dependencies that are not met yet.
 	WaitsFor []cluster.Dependency
-	// Failure is that of a dependency while it waits, and otherwise that of an instance. It may be nil.
+	// Failure is that of a dependency while it waits, or else that of an instance; nil if none.
 	Failure *Failure
 }
 
