@@ -144,6 +144,7 @@ func (u *upRun) run(ctx context.Context, output terminal.Output, out io.Writer) 
 		return err
 	}
 	u.supply.DryRun, u.supply.TakeOver, u.supply.Progress = u.dry, u.takeOver, u.log
+	u.supply.Meter = newProgress(u.log)
 	supplies, err := supply.Prepare(ctx, u.client, u.project, u.supply)
 	if err != nil {
 		return err

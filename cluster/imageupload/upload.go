@@ -1,5 +1,5 @@
-// Package imageupload sends a file to the cluster as an image, and resumes after interruptions. Start
-// reading at [File].
+// Package imageupload sends a file to the cluster as an image, and resumes after interruptions.
+// Start reading at [File].
 package imageupload
 
 import (

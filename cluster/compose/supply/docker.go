@@ -25,7 +25,7 @@ type docker struct {
 	program  string
 	platform string    // of the cluster, such as linux/amd64
 	output   io.Writer // of builds and pulls
-	environ []string // added to ours, for the secrets of builds
+	environ  []string  // added to ours, for the secrets of builds
 }
 
 const (
