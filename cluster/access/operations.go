@@ -107,6 +107,11 @@ var least = map[string]Level{
 	"update-secret": Member,
 	"delete-secret": Member,
 
+	"list-logins":  Viewer,
+	"get-login":    Viewer,
+	"create-login": Member,
+	"delete-login": Member,
+
 	"list-ssh-keys":  Viewer,
 	"get-ssh-key":    Viewer,
 	"create-ssh-key": Member,
@@ -185,6 +190,7 @@ var least = map[string]Level{
 	"get-metrics":       Operator,
 	"join-stream":       Node,
 	"read-node-secrets": Node,
+	"read-node-login":   Node,
 	"read-blob":         Node,
 	"get-self":          Node,
 	"delete-self":       Node,

@@ -38,6 +38,7 @@ var expected = map[string]string{
 		GET /usage, GET /summary, GET /history, GET /events, GET /watch, GET /workloads, GET /workloads/{},
 		GET /images, GET /images/{}, GET /volumes, GET /volumes/{}, GET /ssh-keys, GET /ssh-keys/{},
 		GET /services, GET /services/{}, GET /jobs, GET /jobs/{}, GET /secrets, GET /secrets/{},
+		GET /logins, GET /logins/{},
 		GET /external-ips, GET /external-ips/{}, GET /pools, GET /pools/{}, GET /cncis, GET /cncis/{},
 		GET /tenants/{}, GET /tenants/{}/quota`,
 	"member": `POST /instances, DELETE /instances, DELETE /instances/{}, POST /instances/{}/start,
@@ -51,7 +52,7 @@ var expected = map[string]string{
 		POST /services/{}/rollback, POST /services/{}/pause, POST /services/{}/resume,
 		PATCH /volumes/{},
 		POST /volumes/{}/attach, POST /volumes/{}/detach, POST /ssh-keys, DELETE /ssh-keys/{},
-		POST /secrets, PATCH /secrets/{}, DELETE /secrets/{},
+		POST /secrets, PATCH /secrets/{}, DELETE /secrets/{}, PUT /logins/{}, DELETE /logins/{},
 		POST /external-ips, DELETE /external-ips/{}, POST /external-ips/{}/attach, POST /external-ips/{}/detach`,
 	"owner": `GET /users, POST /users, GET /users/{}, PATCH /users/{}, DELETE /users/{},
 		POST /users/{}/invitation, GET /api-keys, POST /api-keys, GET /api-keys/{}, DELETE /api-keys/{},
@@ -167,7 +168,7 @@ func routesOf(t *testing.T, a *apiservertest.API) (routes []route) {
 		}
 	}
 	sure(0, json.NewDecoder(a.Get(a.Operator(), "/openapi.json").Body).Decode(&document))(t)
-	ids := []string{"get-openapi", "get-metrics", "join-stream", "read-blob", "read-node-secrets", "get-self", "delete-self", "get-witness"}
+	ids := []string{"get-openapi", "get-metrics", "join-stream", "read-blob", "read-node-secrets", "read-node-login", "get-self", "delete-self", "get-witness"}
 	for _, path := range slices.Sorted(maps.Keys(document.Paths)) {
 		for method, op := range document.Paths[path] {
 			r := route{
@@ -250,7 +251,7 @@ func TestEveryOperationAsEveryRole(t *testing.T) {
 			response, text := caller.send("GET", path, "")
 			check(path, level, response, text)
 		}
-		for _, path := range []string{api.SelfPath, api.WitnessPath, api.BlobPath + "x", stream.Path + "x"} {
+		for _, path := range []string{api.SelfPath, api.WitnessPath, api.BlobPath + "x", api.NodeLoginsPath + "x/y", stream.Path + "x"} {
 			if response, text := caller.send("GET", path, ""); (response.StatusCode == http.StatusUnauthorized) == (caller.name == "a node") {
 				t.Errorf("%s as %s: %s %s", path, caller.name, response.Status, text)
 			}
@@ -300,10 +301,15 @@ func furnish(t *testing.T, a *apiservertest.API, tenant string) map[string]strin
 	a.Change(func(tx store.Tx) error {
 		return state.Secrets.Add(tx, cluster.Secret{ID: secret, Name: "web", Tenant: tenant})
 	})
+	login := uuid.NewString()
+	a.Change(func(tx store.Tx) error {
+		return state.Logins.Add(tx, cluster.RegistryLogin{ID: login, Registry: "web", Tenant: tenant})
+	})
 	return map[string]string{
 		"services":     service,
 		"jobs":         job,
 		"secrets":      secret,
+		"logins":       login,
 		"tenants":      tenant,
 		"workloads":    workload.ID,
 		"instances":    instance.ID,

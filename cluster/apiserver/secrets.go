@@ -72,6 +72,11 @@ func secretMatches(m Matching) secret.Precondition {
 // deliverSecrets is for nodes.
 func (s *Server) deliverSecrets(w http.ResponseWriter, r *http.Request, node string) {
 	values, err := s.config.Secrets.Deliver(r.Context(), node, r.PathValue("instance"))
+	s.deliver(w, node, values, err)
+}
+
+// deliver answers a node's request for secret values.
+func (s *Server) deliver(w http.ResponseWriter, node string, values any, err error) {
 	if err != nil {
 		s.logger.Info("node refused", "node", node, "why", err)
 		writeProblem(w, api.ProblemOf(err))

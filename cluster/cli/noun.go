@@ -26,6 +26,7 @@ func entries() []entry {
 		{images, verbs{"create": (*session).createImage, "update": (*session).updateImage}},
 		{volumes, verbs{"create": (*session).createVolume, "attach": (*session).attachVolume, "detach": (*session).detachVolume}},
 		{secrets, verbs{"create": (*session).createSecret, "update": (*session).updateSecret}},
+		{registryLogins, verbs{"create": (*session).createRegistryLogin}},
 		{sshKeys, verbs{"create": (*session).createSSHKey}},
 		{nodes, verbs{"list": (*session).listNodes}},
 		{tenants, verbs{"create": (*session).createTenant, "update": (*session).updateTenant}},
@@ -83,6 +84,7 @@ type noun[T any] struct {
 	forOwners bool   // see session.owner
 
 	listUsage        string
+	listLine         string // nouns with the same text share one line in the help of `ciao list`
 	removeUsage      string
 	removeAsOperator bool
 }
@@ -148,6 +150,7 @@ func (n noun[T]) listOf(s *session, source work[[]T], flags ...cli.Flag) *cli.Co
 		Name:      n.Plural,
 		Aliases:   []string{n.Singular()},
 		Usage:     n.listUsage,
+		Category:  n.listLine,
 		UsageText: "  ciao list " + n.Plural,
 		Flags:     append(flags, queryFlags(&query)...),
 		Action: func(run *cli.Context) error {

@@ -24,6 +24,7 @@ var secrets = noun[api.Secret]{
 	argument:    "NAME",
 	example:     "db-password",
 	listUsage:   "List the tenant's secrets; their values are never shown",
+	listLine:    sealedListLine,
 	removeUsage: "Delete secrets that nothing uses",
 }
 
@@ -64,7 +65,7 @@ func (s *session) secretCommand(command *cli.Command, store func(*client.Client,
 		if (file == "") != stdin {
 			return none, terminal.Usage("give the value with either --file FILE or --stdin")
 		}
-		value, err := readSecret(ctx, file, streams)
+		value, err := readSecret(ctx, file, "Value", streams)
 		if err != nil {
 			return none, err
 		}
@@ -78,13 +79,13 @@ func (s *session) secretCommand(command *cli.Command, store func(*client.Client,
 }
 
 // readSecret reads a file, or standard input if the name is empty or "-".
-func readSecret(ctx context.Context, name string, streams terminal.Streams) (value []byte, err error) {
+func readSecret(ctx context.Context, name, prompt string, streams terminal.Streams) (value []byte, err error) {
 	const limit = cluster.MaxSecretBytes + 1 // enough for the controller to refuse it
 	switch fd, typed := terminal.Keyboard(streams.In); {
 	case name != "" && name != "-":
 		value, err = interruptible(ctx, func() ([]byte, error) { return readStart(name, limit) })
 	case typed:
-		value, err = promptSecret(ctx, fd, streams)
+		value, err = promptSecret(ctx, fd, prompt, streams)
 	default:
 		value, err = interruptible(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(streams.In, limit)) })
 	}
@@ -96,13 +97,13 @@ func readSecret(ctx context.Context, name string, streams terminal.Streams) (val
 
 // promptSecret reads one line without echo. The rest of a pasted text would reach the user's shell,
 // so it is read, too, and refused.
-func promptSecret(ctx context.Context, fd int, streams terminal.Streams) ([]byte, error) {
+func promptSecret(ctx context.Context, fd int, prompt string, streams terminal.Streams) ([]byte, error) {
 	before, err := term.MakeRaw(fd)
 	if err != nil {
 		return nil, err
 	}
 	const bracketPastes, plainPastes = "\x1b[?2004h", "\x1b[?2004l"
-	fmt.Fprint(streams.Err, "Value: "+bracketPastes)
+	fmt.Fprint(streams.Err, prompt+": "+bracketPastes)
 	defer fmt.Fprintln(streams.Err, plainPastes)
 	defer term.Restore(fd, before)
 	return interruptible(ctx, func() ([]byte, error) { return readHiddenLine(streams.In) })

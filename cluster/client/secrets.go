@@ -62,22 +62,28 @@ const nodeSecretsTimeout = 30 * time.Second
 // Secrets fetches the values of an instance's secrets from a controller (host:port).
 // ErrUnavailable: another attempt may succeed.
 func (n Node) Secrets(ctx context.Context, controller, instance string) (values map[string][]byte, err error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+controller+api.NodeSecretsPath+url.PathEscape(instance), nil)
+	return deliver[map[string][]byte](ctx, n, controller, api.NodeSecretsPath+url.PathEscape(instance))
+}
+
+// deliver fetches secret values. Its errors never quote them.
+func deliver[T any](ctx context.Context, n Node, controller, path string) (none T, err error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+controller+path, nil)
 	if err != nil {
-		return nil, err
+		return none, err
 	}
 	response, err := (&http.Client{Transport: n.Transport, Timeout: nodeSecretsTimeout}).Do(request)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", cluster.ErrUnavailable, err)
+		return none, fmt.Errorf("%w: %w", cluster.ErrUnavailable, err)
 	}
 	defer response.Body.Close()
 	body := json.NewDecoder(io.LimitReader(response.Body, 2*cluster.MaxWorkloadSecrets*cluster.MaxSecretBytes))
+	var values T
 	var problem api.Problem
 	switch status := response.StatusCode; {
 	case status == http.StatusOK && body.Decode(&values) == nil: // its error could quote a value
 		return values, nil
 	case (status == http.StatusForbidden || status == http.StatusNotFound || status == http.StatusConflict) && body.Decode(&problem) == nil:
-		return nil, &problem
+		return none, &problem
 	}
-	return nil, fmt.Errorf("%w: controller %s sent no secrets, with status %d", cluster.ErrUnavailable, controller, response.StatusCode)
+	return none, fmt.Errorf("%w: controller %s sent no secrets, with status %d", cluster.ErrUnavailable, controller, response.StatusCode)
 }

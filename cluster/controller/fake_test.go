@@ -124,13 +124,22 @@ func (f *fakeCluster) addNode(n int) string {
 	return node.id
 }
 
+// subjectOf returns the instance and generation of a start, a stop or a delete.
+func subjectOf(frame ssntp.Frame) payload.Delete {
+	if frame.Operand == ssntp.Start {
+		start := decoded[payload.Start](frame)
+		return payload.Delete{Instance: start.Instance, Generation: start.Generation}
+	}
+	return decoded[payload.Delete](frame)
+}
+
 // Send implements Link.
 func (f *fakeCluster) Send(_ context.Context, frame ssntp.Frame) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch frame.Operand {
 	case ssntp.Start, ssntp.Stop, ssntp.Delete:
-		command := decoded[payload.Delete](frame) // what the three have in common
+		command := subjectOf(frame)
 		if frame.Trace == nil || ssntp.ID(frame.Trace.TraceID).String() != command.Instance || binary.BigEndian.Uint64(frame.Trace.ParentID[:]) != command.Generation {
 			return fmt.Errorf("%v of %s cannot be followed: %+v", frame.Operand, command.Instance, frame.Trace)
 		}

@@ -32,7 +32,7 @@ func (w *world) commands(operand ssntp.Operand) func() map[string]int {
 		w.fake.drop = func(n int, f ssntp.Frame, toController bool) bool {
 			if f.Operand == operand {
 				// Start, Stop and Delete have it in common
-				counts[decoded[payload.Delete](f).Instance]++
+				counts[subjectOf(f).Instance]++
 			}
 			return drop != nil && drop(n, f, toController)
 		}

@@ -123,6 +123,7 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 	service, err := launcher.New(launcher.Config{
 		Link: n.link, Directory: n.Config.Launcher.Directory, Drivers: drivers, Network: network, Watch: n.watch(network), Streams: n.streams, Images: images, Revocations: n.revoked, Storage: volumes, Ceph: disks,
 		Secrets: client.Node{Transport: n.streams.HTTP()}.Secrets, SecretStore: n.secretStore(),
+		Login:    client.Node{Transport: n.streams.HTTP()}.Login,
 		Hostname: n.Config.Launcher.Hostname, Version: n.Version, Labels: n.Config.Launcher.Labels,
 		ReserveMemoryMiB: n.Config.Launcher.ReserveMemoryMiB, Overcommit: n.overcommit(),
 		MaxParallelStarts: n.Config.Launcher.MaxParallelStarts,

@@ -32,10 +32,13 @@ type Instance struct {
 	Image *Image
 	// in order; a newer generation may have others
 	Volumes []Volume
-	// Secrets is a directory in memory with a world-readable file for each of Spec.Secrets; empty
-	// without any. It is the same in every generation, and is filled from Create to the last run.
-	// The driver shows it at cluster.SecretsDirectory, and must not copy it to a disk.
+	// Secrets is a directory in memory that WriteSecrets has filled; empty without Spec.Secrets. It
+	// is the same in every generation, and is filled from Create to the last run. The driver shows
+	// it at cluster.SecretsDirectory, and must not copy it to a disk.
 	Secrets string `json:",omitempty"`
+	// Login, if not nil, fetches the tenant's credentials for the registry of Spec.Image; they are
+	// nil if it has none. Create calls it before each pull, and must not store or log the result.
+	Login func(context.Context) (*cluster.Credentials, error) `json:"-"`
 }
 
 // Image is the content of an uploaded image on the node. The file never changes, is readable by

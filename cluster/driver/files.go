@@ -17,13 +17,18 @@ const FilesDirectory = "files"
 // Bind is a file or directory of the node that an instance sees read-only.
 type Bind struct{ Source, Target string }
 
-// Binds returns the instance's files, and the directory of its secrets.
+// Binds returns the instance's files, the directory of its secrets, and its secrets elsewhere.
 func (i Instance) Binds() (binds []Bind) {
 	for n, file := range i.Spec.Files {
 		binds = append(binds, Bind{i.filePath(n), file.Target})
 	}
 	if len(i.Spec.Secrets) > 0 {
 		binds = append(binds, Bind{i.Secrets, cluster.SecretsDirectory})
+	}
+	for n, file := range i.Spec.SecretFiles() {
+		if file.Mounted {
+			binds = append(binds, Bind{secretPath(i.Secrets, n, file), file.Target})
+		}
 	}
 	return binds
 }

@@ -40,6 +40,9 @@ type Config struct {
 	Secrets func(ctx context.Context, controller, instance string) (map[string][]byte, error)
 	// SecretStore keeps the values. nil discards them, which suits only simulated drivers.
 	SecretStore *SecretStore
+	// Login fetches the credentials for pulling an instance's image from a controller; they are nil
+	// if the tenant has none. A nil function makes all pulls anonymous.
+	Login func(ctx context.Context, controller, instance, registry string) (*cluster.Credentials, error)
 	// Revocations takes lists of revoked certificates; nil ignores them.
 	Revocations Revocations
 	// Storage keeps the node's own volumes; nil if the node has none.

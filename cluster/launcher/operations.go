@@ -197,6 +197,9 @@ func (j *job) instance() driver.Instance {
 		ID: r.ID, Generation: r.Generation, Name: r.Name, Tenant: r.Tenant, Kind: r.Kind, Spec: r.Spec,
 		Privileged: r.Privileged, Directory: j.launcher.records.path(r.ID),
 	}
+	if r.Kind == cluster.KindContainer && j.launcher.config.Login != nil {
+		instance.Login = j.login
+	}
 	if _, wanted := r.port(); wanted {
 		paths, facts := j.launcher.fabric.lookup(r.Subnet)
 		instance.Network = driver.Network{

@@ -33,6 +33,9 @@ func (j *job) secretsDirectory() (string, error) {
 		return "", nil
 	}
 	directory, err := store.values(j.record.ID)
+	if err == nil {
+		err = driver.ReserveSecrets(directory, j.record.Spec)
+	}
 	return directory, driver.Classify(cluster.Wrap(err, "store its secrets"))
 }
 
@@ -57,32 +60,42 @@ func (j *job) secrets(ctx context.Context, progress func(step, message string)) 
 		}
 		values[name] = value
 	}
-	if err := store.put(r.ID, r.Generation, values); err != nil {
+	if err := store.put(r.ID, r.Generation, r.Spec, values); err != nil {
 		return "", driver.Classify(fmt.Errorf("store its secrets: %w", err))
 	}
 	return j.secretsDirectory()
 }
 
-// fetchSecrets asks the present leader, and then the controller that sent the start. That one may
-// be gone by the time the node reboots.
-func (j *job) fetchSecrets(ctx context.Context) (values map[string][]byte, err error) {
-	config := &j.launcher.config
-	if config.Secrets == nil {
+func (j *job) fetchSecrets(ctx context.Context) (map[string][]byte, error) {
+	fetch := j.launcher.config.Secrets
+	if fetch == nil {
 		return nil, fmt.Errorf("%w: this node cannot fetch secrets", cluster.ErrInvalid)
 	}
+	values, err := askControllers(ctx, j, secretsWait, func(ctx context.Context, controller string) (map[string][]byte, error) {
+		return fetch(ctx, controller, j.record.ID)
+	})
+	if errors.Is(err, errNoSecrets) {
+		return nil, err
+	}
+	return values, cluster.Wrap(err, "fetch its secrets")
+}
+
+// askControllers asks the present leader, and then the controller that sent the start. That one may
+// be gone by the time the node reboots. errNoSecrets: neither answered.
+func askControllers[T any](ctx context.Context, j *job, limit time.Duration, ask func(ctx context.Context, controller string) (T, error)) (answer T, err error) {
 	addresses := []string{j.record.SecretsAt}
 	if latest := j.launcher.controller.Load(); latest != nil {
 		addresses = slices.Compact([]string{*latest, j.record.SecretsAt})
 	}
 	for _, address := range addresses {
-		limited, cancel := context.WithTimeout(ctx, config.scaled(secretsWait))
-		values, err = config.Secrets(limited, address, j.record.ID)
+		limited, cancel := context.WithTimeout(ctx, j.launcher.config.scaled(limit))
+		answer, err = ask(limited, address)
 		cancel()
 		if err == nil || classify(create, driver.Classify(err)) != unavailable {
-			return values, cluster.Wrap(err, "fetch its secrets")
+			return answer, err
 		}
 	}
-	return nil, fmt.Errorf("%w: %w", errNoSecrets, err)
+	return answer, fmt.Errorf("%w: %w", errNoSecrets, err)
 }
 
 // dropSecrets erases the secrets of an instance that will not run again in this generation.
@@ -94,7 +107,7 @@ func (o *owner) dropSecrets() {
 	if store == nil || len(o.record.Spec.Secrets) == 0 || !ended || !quiet {
 		return
 	}
-	if _, err := store.clear(o.id); err != nil {
+	if _, err := store.clear(o.id, o.record.Spec); err != nil {
 		o.launcher.logger.Warn("cannot erase the secrets of an instance that has ended", "instance", o.id, "error", err)
 	}
 }

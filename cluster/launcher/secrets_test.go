@@ -39,12 +39,16 @@ func TestSecretsOnTheNode(t *testing.T) {
 	}
 	start := newStart(1)
 	start.Spec.Secrets, start.Spec.OnExit, start.SecretsAt = []string{"key"}, cluster.RestartAlways, "one:1"
+	start.Spec.SecretTargets = map[string]string{"/run/secrets/key": "key", "/etc/key": "key"}
 	id, node := start.Instance, n.id.String()
 	directory := filepath.Join("/run/ciao-secrets", mark)
 	has := func(when, want string) {
 		t.Helper()
 		if got, _ := os.ReadFile(filepath.Join(directory, id, "values/key")); string(got) != want {
 			t.Fatalf("%s the secret is %q, want %q", when, got, want)
+		}
+		if got, err := os.ReadFile(filepath.Join(directory, id, "values.0")); err != nil || string(got) != want {
+			t.Fatalf("%s the source of its mount is %q, %v, want %q", when, got, err, want)
 		}
 	}
 	n.run()

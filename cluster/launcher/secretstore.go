@@ -10,12 +10,16 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
 // SecretStore keeps the secrets of a node's instances in a tmpfs of its own, which only root can
 // enter. It outlives the launcher, but not a reboot. For each instance it has
 //
 //	ID/values/NAME   the directory that the instance sees
+//	ID/values.N      a secret that is mounted at a path of its own
 //	ID/generation    written last: the generation that the values were fetched for
 type SecretStore struct {
 	directory string
@@ -79,32 +83,31 @@ func (s *SecretStore) has(id string, generation uint64) bool {
 
 func markerText(generation uint64) string { return strconv.FormatUint(generation, 10) + "\n" }
 
-// put replaces an instance's values. The names must be valid.
-func (s *SecretStore) put(id string, generation uint64, values map[string][]byte) error {
-	directory, err := s.clear(id)
+// put replaces an instance's values.
+func (s *SecretStore) put(id string, generation uint64, spec cluster.WorkloadSpec, values map[string][]byte) error {
+	directory, err := s.clear(id, spec)
+	if err == nil {
+		err = driver.WriteSecrets(directory, spec, values)
+	}
 	if err != nil {
 		return err
-	}
-	for name, value := range values {
-		// Every user of the instance may read it, because entrypoints switch users.
-		path := filepath.Join(directory, name)
-		if err := errors.Join(os.WriteFile(path, value, 0o400), os.Chmod(path, 0o444)); err != nil {
-			return err
-		}
 	}
 	return os.WriteFile(s.marker(id), []byte(markerText(generation)), 0o600)
 }
 
-// clear removes an instance's values. It keeps their directory, without which the engine cannot
-// open a stopped container's files.
-func (s *SecretStore) clear(id string) (directory string, err error) {
+// clear removes an instance's values. It leaves the sources of their mounts empty, because without
+// them the engine cannot open a stopped container's files.
+func (s *SecretStore) clear(id string, spec cluster.WorkloadSpec) (directory string, err error) {
 	if directory, err = s.values(id); err != nil {
 		return "", err
 	}
 	if err := os.RemoveAll(s.marker(id)); err != nil {
 		return "", err
 	}
-	return directory, removeEntries(directory, func(string) bool { return true })
+	return directory, errors.Join(
+		removeEntries(directory, func(string) bool { return true }),
+		removeEntries(filepath.Dir(directory), func(name string) bool { return name != filepath.Base(directory) }),
+		driver.ReserveSecrets(directory, spec))
 }
 
 func (s *SecretStore) remove(id string) error {

@@ -11,7 +11,7 @@ import (
 )
 
 // containerKeys are shown only if they are set. The title "hostname" is that of a requirement.
-const containerKeys = "container hostname, read only, tmpfs, ulimits, sysctls, groups, hosts"
+const containerKeys = "secret targets, container hostname, read only, tmpfs, ulimits, sysctls, groups, hosts"
 
 func readOnlyRoot(w api.Workload) string {
 	if !w.ReadOnly {

@@ -61,7 +61,7 @@ type Start struct {
 	Volumes    []Volume `cbor:"10,keyasint,omitempty"`
 	// the uploaded image that it starts from; nil: the node finds the image by its name
 	Image *Image `cbor:"9,keyasint,omitempty"`
-	// host:port of the controller from which the node fetches the values of Spec.Secrets
+	// host:port of the controller from which the node fetches secrets and the registry login
 	SecretsAt string `cbor:"11,keyasint,omitempty"`
 	// as in PlacementRequest; the node reports it as Spread, so that a new scheduler learns it
 	Peers string `cbor:"60,keyasint,omitempty"`

@@ -15,6 +15,7 @@ func (s *Site) nounRoutes() {
 	s.imageRoutes()
 	s.sshKeyRoutes()
 	s.secretRoutes()
+	s.registryLoginRoutes()
 	s.externalIPRoutes()
 }
 

@@ -50,6 +50,7 @@ var (
 		{"volumes", "Volumes", "list-volumes", true},
 		{"images", "Images", "list-images", true},
 		{"secrets", "Secrets", "list-secrets", false},
+		{"logins", "Registry logins", "list-logins", false},
 		{"ssh-keys", "SSH keys", "list-ssh-keys", false},
 		{"events", "Events", "list-events", true},
 	}

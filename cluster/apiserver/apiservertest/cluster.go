@@ -137,6 +137,7 @@ func (a *API) launch(hub string) {
 		Drivers:    []driver.Driver{simulate.New(simulate.NewEngine(simulate.Config{})), machines, agents{Driver: cncis, api: a, hub: hub}},
 		Statistics: 50 * time.Millisecond, Streams: streams, Images: images, Storage: volumes,
 		Secrets: client.Node{Transport: transport}.Secrets,
+		Login:   client.Node{Transport: transport}.Login,
 	})
 	must(a.t, err)
 	a.background(service.Run)

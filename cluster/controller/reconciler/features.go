@@ -12,7 +12,7 @@ import (
 // reported itself yet knows no feature.
 func tooOld(view store.Reader, i cluster.Instance, node string) (why string, reported bool) {
 	n, _ := state.Nodes.Get(view, node)
-	lacks, reported := cluster.Lacking(n.Features, i.Needs()), len(n.Kinds) > 0
+	lacks, reported := cluster.Lacking(n.Features, state.Needs(view, i)), len(n.Kinds) > 0
 	switch {
 	case lacks == "":
 		return "", reported

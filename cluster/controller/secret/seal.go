@@ -44,16 +44,26 @@ func newSealer(keys KeySource) (sealer, error) {
 // binding ties a value to its row, so that it cannot be copied into another tenant's.
 func binding(s cluster.Secret) []byte { return fmt.Appendf(nil, "%s/%s/%d", s.Tenant, s.ID, s.Version) }
 
-func (k sealer) seal(s cluster.Secret, value []byte) []byte {
+func (k sealer) encrypt(value, binding []byte) []byte {
 	padded := slices.Concat(value, []byte{padMark}, make([]byte, padTo-1-len(value)%padTo))
-	return k.aead.Seal(nil, nil, padded, binding(s))
+	return k.aead.Seal(nil, nil, padded, binding)
 }
 
-func (k sealer) open(s cluster.Secret) ([]byte, error) {
-	padded, err := k.aead.Open(nil, nil, s.Sealed, binding(s))
+func (k sealer) decrypt(sealed, binding []byte) (value []byte, ok bool) {
+	padded, err := k.aead.Open(nil, nil, sealed, binding)
 	if err != nil {
+		return nil, false
+	}
+	return padded[:bytes.LastIndexByte(padded, padMark)], true
+}
+
+func (k sealer) seal(s cluster.Secret, value []byte) []byte { return k.encrypt(value, binding(s)) }
+
+func (k sealer) open(s cluster.Secret) ([]byte, error) {
+	value, ok := k.decrypt(s.Sealed, binding(s))
+	if !ok {
 		return nil, fmt.Errorf("secret %s: %w: it was encrypted under another CA's key; restore a backup that was made with --keys, or set it again with `ciao update secret %[1]s`",
 			s.Name, cluster.ErrConflict)
 	}
-	return padded[:bytes.LastIndexByte(padded, padMark)], nil
+	return value, nil
 }

@@ -1,5 +1,5 @@
-// Package secret holds the use cases of secrets. Values are encrypted in the store, and only the
-// node of an instance gets them back. Start reading at [Vault].
+// Package secret holds the use cases of secrets and registry logins. Values are encrypted in the
+// store, and only the node of an instance gets them back. Start reading at [Vault].
 package secret
 
 import (
@@ -123,14 +123,9 @@ func (v *Vault) Delete(ctx context.Context, scope, ref string, check Preconditio
 // Deliver returns the values of an instance's secrets, by name. ErrPermission: the instance is not
 // to run on that node.
 func (v *Vault) Deliver(ctx context.Context, node, instance string) (map[string][]byte, error) {
-	// another controller may have placed the instance, or rotated a secret, a moment ago
-	if err := v.store.Sync(ctx); err != nil {
-		return nil, state.Classify(err)
-	}
-	r := v.store.Latest()
-	i, err := state.Instances.Get(r, instance)
-	if err != nil || i.Node != node || i.Desired == cluster.WantDeleted {
-		return nil, fmt.Errorf("secrets of instance %.40q: %w: it is not to run on this node", instance, cluster.ErrPermission)
+	r, i, err := v.placed(ctx, node, instance)
+	if err != nil {
+		return nil, err
 	}
 	values := map[string][]byte{}
 	for _, name := range i.Spec.Secrets {
@@ -143,6 +138,20 @@ func (v *Vault) Deliver(ctx context.Context, node, instance string) (map[string]
 		}
 	}
 	return values, nil
+}
+
+// placed returns the newest state of the store, and an instance that is to run on a node.
+func (v *Vault) placed(ctx context.Context, node, instance string) (store.Reader, cluster.Instance, error) {
+	// another controller may have placed the instance, or changed a value, a moment ago
+	if err := v.store.Sync(ctx); err != nil {
+		return nil, cluster.Instance{}, state.Classify(err)
+	}
+	r := v.store.Latest()
+	i, err := state.Instances.Get(r, instance)
+	if err != nil || i.Node != node || i.Desired == cluster.WantDeleted {
+		return nil, i, fmt.Errorf("secrets of instance %.40q: %w: it is not to run on this node", instance, cluster.ErrPermission)
+	}
+	return r, i, nil
 }
 
 func (v *Vault) update(ctx context.Context, change func(store.Tx) error) error {

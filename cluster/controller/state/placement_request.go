@@ -30,7 +30,7 @@ func PlacementRequest(r store.Reader, i cluster.Instance, c Company) payload.Pla
 		Storage:    SharedStorage(r, i.ID),
 		Placement:  needs.Placement,
 		Workload:   i.Workload,
-		Features:   i.Needs(),
+		Features:   Needs(r, i),
 	}
 }
 

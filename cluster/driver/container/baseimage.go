@@ -3,7 +3,6 @@ package container
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,29 +14,46 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
-// baseImage finds the image that the workload names, and fetches it if the engine lacks it. An
-// image that the instance may not use is treated as missing, so a tenant cannot tell the two apart.
-func (d *Driver) baseImage(ctx context.Context, instance driver.Instance, progress func(step, message string)) (image.InspectResponse, error) {
-	name := d.reference(instance)
-	if err := d.pullAgain(ctx, instance, progress); err != nil {
-		return image.InspectResponse{}, fmt.Errorf("image %s: %w", instance.Spec.Image, err)
-	}
-	for fetched := false; ; fetched = true {
-		found, err := d.inspectImage(ctx, name)
-		switch {
-		case err == nil && (instance.Image != nil || shared(found) && !reserved(name)):
-			return found, nil
-		case err != nil && !cerrdefs.IsNotFound(err):
-			return found, classify("look up the image "+instance.Spec.Image, err)
+// baseImage finds the image that the workload names, and fetches it if the engine lacks it. It also
+// returns the engine's name of it.
+func (d *Driver) baseImage(ctx context.Context, instance driver.Instance, progress func(step, message string)) (name string, found image.InspectResponse, err error) {
+	err = d.pullAgain(ctx, instance, progress)
+	for fetched := false; err == nil; fetched = true {
+		var usable bool
+		switch name, found, usable, err = d.usableImage(ctx, instance); {
+		case err != nil:
+		case usable:
+			return name, found, nil
 		case fetched && instance.Image == nil: // only uploaded images go with another container
 			err = fmt.Errorf("the node's engine does not have it after the pull: %w", cluster.ErrNotFound)
 		default:
 			err = d.fetch(ctx, instance, progress)
 		}
-		if err != nil {
-			return image.InspectResponse{}, fmt.Errorf("image %s: %w", instance.Spec.Image, err)
+	}
+	return "", image.InspectResponse{}, fmt.Errorf("image %s: %w", instance.Spec.Image, err)
+}
+
+// usableImage looks up the instance's image in the engine. One that the instance may not use is
+// treated as missing, so a tenant cannot tell the two apart.
+func (d *Driver) usableImage(ctx context.Context, instance driver.Instance) (name string, found image.InspectResponse, usable bool, err error) {
+	if grant := d.grant(instance); grant != "" {
+		if found, usable, err = d.findImage(ctx, grant); usable || err != nil {
+			return grant, found, usable, err
 		}
 	}
+	name, find := d.reference(instance), d.sharedImage
+	if instance.Image != nil {
+		find = d.findImage
+	}
+	found, usable, err = find(ctx, name)
+	return pinned(name, found), found, usable, err
+}
+
+func (d *Driver) findImage(ctx context.Context, name string) (found image.InspectResponse, exists bool, err error) {
+	if found, err = d.inspectImage(ctx, name); cerrdefs.IsNotFound(err) {
+		return found, false, nil
+	}
+	return found, err == nil, classify("look up the image", err)
 }
 
 // optionalPull is how long an instance waits for a pull that it can do without.
@@ -76,17 +92,6 @@ func pinned(name string, found image.InspectResponse) string {
 	return name
 }
 
-// shared says whether every tenant may use an image: it has a name from a registry or an operator.
-// The engine also resolves ids, their prefixes and digests, so the text of a reference decides
-// nothing. An image without a name is private, because ours have none while the engine imports or
-// commits them, or once they are only the parent of another.
-func shared(found image.InspectResponse) bool {
-	return slices.ContainsFunc(slices.Concat(found.RepoTags, found.RepoDigests), func(name string) bool {
-		_, err := reference.ParseNormalizedNamed(name) // refuses <none>:<none>
-		return err == nil && !reserved(name)
-	})
-}
-
 // reserved says whether a name belongs to the private images of this or another cluster, or stands
 // for an unnamed image in the containerd image store.
 func reserved(name string) bool {
@@ -95,5 +100,5 @@ func reserved(name string) bool {
 		return false
 	}
 	first, _, nested := strings.Cut(reference.FamiliarName(named), "/")
-	return nested && (first == "ciao-uploaded" || first == "ciao-kept") || first == "moby-dangling"
+	return nested && (first == "ciao-uploaded" || first == "ciao-kept" || first == privateRepositories) || first == "moby-dangling"
 }

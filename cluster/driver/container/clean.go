@@ -41,6 +41,9 @@ func (d *Driver) Clean(ctx context.Context) error {
 	if err := d.dropAll(ctx); err != nil {
 		return err
 	}
+	if err := d.dropPrivate(ctx); err != nil {
+		return err
+	}
 	return d.unmountAbandoned(ctx)
 }
 

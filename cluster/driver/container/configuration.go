@@ -67,7 +67,7 @@ func (d *Driver) giveFiles(ctx context.Context, instance driver.Instance) error 
 }
 
 // badMount is runc's message about a file that it cannot mount.
-var badMount = regexp.MustCompile(`error mounting "[^"]*/` + driver.FilesDirectory + `/\d+" to rootfs at (".*?")`)
+var badMount = regexp.MustCompile(`error mounting "[^"]*(?:/` + driver.FilesDirectory + `/|/values\.)\d+" to rootfs at (".*?")`)
 
 // misplacedConfiguration rewords the error of a file whose target is unusable; nil for others.
 func misplacedConfiguration(err error) error {

@@ -51,7 +51,7 @@ type Driver struct {
 	creating   sync.Map // creates that the engine has not answered: a chan error by instance, closed by the answer
 	leaving    sync.Map // containers being removed: ids by instance
 	discarding sync.Map // anonymous volumes of containers being deleted: an []ownVolume by instance
-	pulls      sync.Map // a *pull by the reference of its image
+	pulls      sync.Map // a *pull by its key
 	tails      sync.Map // unfinished lines of running containers: a *tail by instance
 	retries    retries
 	networks   networks

@@ -28,25 +28,28 @@ type pull struct {
 	err       error // set before done is closed
 }
 
-// fetch gets a missing image. All who wait share one pull, which continues if one of them leaves.
+// fetch gets a missing image.
 func (d *Driver) fetch(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
-	reference, get := d.reference(instance), d.pull
-	if instance.Image != nil {
-		get = func(reference string, tell func(string)) error { return d.load(*instance.Image, reference, tell) }
-	} else if instance.Spec.Pull == cluster.PullNever {
+	switch reference := d.reference(instance); {
+	case instance.Image != nil:
+		return d.join(ctx, reference, progress, func(tell func(string)) error { return d.load(*instance.Image, reference, tell) })
+	case instance.Spec.Pull == cluster.PullNever:
 		return fmt.Errorf("the node's engine does not have it, and the workload forbids pulling (pull: never): %w", cluster.ErrNotFound)
-	} else if reserved(reference) { // a pull would replace another tenant's image
+	case reserved(reference): // a pull would replace another tenant's image
 		return fmt.Errorf("the node's engine does not have it, and ciao pulls nothing from this repository: %w", cluster.ErrNotFound)
-	} else if err := d.retries.await(ctx, reference, progress); err != nil {
-		return err
 	}
-	found, joined := d.pulls.LoadOrStore(reference, &pull{done: make(chan struct{})})
+	return d.pullFor(ctx, instance, progress)
+}
+
+// join runs get once for all who wait with the same key. It continues if one of them leaves.
+func (d *Driver) join(ctx context.Context, key string, progress func(step, message string), get func(tell func(string)) error) error {
+	found, joined := d.pulls.LoadOrStore(key, &pull{done: make(chan struct{})})
 	running := found.(*pull)
 	if !joined {
 		d.owned.Go(func() {
 			defer close(running.done)
-			running.err = get(reference, running.tell)
-			d.pulls.Delete(reference)
+			running.err = get(running.tell)
+			d.pulls.Delete(key)
 		})
 	}
 	heard := make(chan string, 1)
@@ -82,30 +85,36 @@ func (p *pull) tell(message string) {
 	}
 }
 
-// pull makes one attempt to pull an image. If a later one may succeed, the error is
-// cluster.ErrUnavailable, for which the launcher retries, and fetch delays that attempt.
-func (d *Driver) pull(reference string, tell func(string)) error {
-	asked := d.retryAfter(reference)
-	err := fmt.Errorf("the registry asks for a pause of %s", asked)
-	if asked == 0 {
-		err = d.pullNow(reference, tell)
+// pull makes one attempt to pull an image, for all who wait with the same key. If a later one may
+// succeed, the error is cluster.ErrUnavailable, for which the launcher retries, and pull delays that
+// attempt. The registry is asked first whether it wants a pause for the anonymous reference, if any.
+func (d *Driver) pull(ctx context.Context, key, anonymous string, progress func(step, message string), attempt func(tell func(string)) error) error {
+	if err := d.retries.await(ctx, key, progress); err != nil {
+		return err
 	}
-	if err == nil || engineFailed(err) {
-		d.retries.forget(reference)
-		return classify("pull", err)
-	}
-	return d.retries.failed(reference, err, asked)
+	return d.join(ctx, key, progress, func(tell func(string)) error {
+		asked := d.retryAfter(anonymous)
+		err := fmt.Errorf("the registry asks for a pause of %s", asked)
+		if asked == 0 {
+			err = attempt(tell)
+		}
+		if err == nil || engineFailed(err) || classified(err) {
+			d.retries.forget(key)
+			return classify("pull", err)
+		}
+		return d.retries.failed(key, err, asked)
+	})
 }
 
-// pullNow gives up when the registry sends nothing for pullSilence.
-func (d *Driver) pullNow(reference string, tell func(string)) error {
+// pullNow gives up when the registry sends nothing for pullSilence. login is encoded, or empty.
+func (d *Driver) pullNow(reference, login string, tell func(string)) error {
 	ctx, cancel := context.WithCancelCause(d.life)
 	defer cancel(nil)
 	silence := time.AfterFunc(pullSilence, func() {
 		cancel(fmt.Errorf("the registry sent nothing for %s", pullSilence))
 	})
 	defer silence.Stop()
-	stream, err := d.engine.ImagePull(ctx, reference, image.PullOptions{})
+	stream, err := d.engine.ImagePull(ctx, reference, image.PullOptions{RegistryAuth: login})
 	if err == nil {
 		defer stream.Close()
 		err = readPull(stream, func(message string) { silence.Reset(pullSilence); tell(message) })

@@ -28,15 +28,21 @@ const (
 var (
 	pullOutage      = regexp.MustCompile(`toomanyrequests|(HTTP|status:|status .*:) (408|429|5\d\d)\b`)
 	pullUnreachable = regexp.MustCompile(`dial \w+:? lookup |network is unreachable`)
-	pullMissing     = regexp.MustCompile(`(?i)manifest unknown|name unknown|not found|access denied|denied:|unauthorized|forbidden|no basic auth`)
+	pullMissing     = regexp.MustCompile(`(?i)manifest unknown|name unknown|not found`)
+	pullDenied      = regexp.MustCompile(`(?i)access denied|denied:|: denied\b|unauthorized|forbidden|no basic auth|authentication required`)
 	pullUnusable    = regexp.MustCompile(`x509: |HTTP response to HTTPS client|no match(ing manifest| for platform)|unsupported|cannot be used on this platform|failed to register layer|failed to extract layer|invalid reference`)
 )
+
+// denial is the message of a registry that wants a login, or another one.
+type denial string
+
+func (d denial) Error() string { return string(d) }
 
 // retries delays the next pull of images whose last one failed. It is shared by all instances, so
 // that many of them do not flood a registry. The zero value is ready to use.
 type retries struct {
 	mu   sync.Mutex
-	next map[string]retry // by reference
+	next map[string]retry // by the key of the pull
 }
 
 type retry struct {
@@ -45,9 +51,9 @@ type retry struct {
 }
 
 // await waits until an image may be pulled again.
-func (r *retries) await(ctx context.Context, reference string, progress func(step, message string)) error {
+func (r *retries) await(ctx context.Context, key string, progress func(step, message string)) error {
 	r.mu.Lock()
-	pause := time.Until(r.next[reference].at)
+	pause := time.Until(r.next[key].at)
 	r.mu.Unlock()
 	if pause <= 0 {
 		return nil
@@ -59,20 +65,20 @@ func (r *retries) await(ctx context.Context, reference string, progress func(ste
 	return nil
 }
 
-func (r *retries) forget(reference string) {
+func (r *retries) forget(key string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.next, reference)
+	delete(r.next, key)
 }
 
 // failed classifies the error of a pull, and schedules the next attempt if one may help. asked is
 // the registry's Retry-After, or 0.
-func (r *retries) failed(reference string, err error, asked time.Duration) error {
+func (r *retries) failed(key string, err error, asked time.Duration) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.next, func(_ string, old retry) bool { return time.Since(old.at) > 2*lastPullPause })
-	failures := r.next[reference].failures + 1
-	delete(r.next, reference)
+	failures := r.next[key].failures + 1
+	delete(r.next, key)
 	switch text := err.Error(); {
 	case pullOutage.MatchString(text):
 	case pullUnreachable.MatchString(text):
@@ -81,13 +87,15 @@ func (r *retries) failed(reference string, err error, asked time.Duration) error
 		}
 	case pullUnusable.MatchString(text), cerrdefs.IsInvalidArgument(err):
 		return fmt.Errorf("pull: %w: %v", cluster.ErrInvalid, err)
-	case pullMissing.MatchString(text), cerrdefs.IsNotFound(err), cerrdefs.IsUnauthorized(err), cerrdefs.IsPermissionDenied(err):
+	case pullDenied.MatchString(text), cerrdefs.IsUnauthorized(err), cerrdefs.IsPermissionDenied(err):
+		return fmt.Errorf("pull: %w: %w", cluster.ErrNotFound, denial(text))
+	case pullMissing.MatchString(text), cerrdefs.IsNotFound(err):
 		return fmt.Errorf("pull: %w: %v", cluster.ErrNotFound, err)
 	}
 	pause := max(min(firstPullPause<<min(failures-1, 10), lastPullPause), asked)
 	if r.next == nil {
 		r.next = map[string]retry{}
 	}
-	r.next[reference] = retry{failures, time.Now().Add(pause)}
+	r.next[key] = retry{failures, time.Now().Add(pause)}
 	return fmt.Errorf("pull: %w: %v; retrying in %s", cluster.ErrUnavailable, err, pause)
 }

@@ -26,14 +26,14 @@ func (d *Driver) sourceOf(ctx context.Context, instance driver.Instance, progres
 	if err != nil || kept.isKept {
 		return kept, err
 	}
-	base, err := d.baseImage(ctx, instance, progress)
+	name, base, err := d.baseImage(ctx, instance, progress)
 	if err != nil {
 		return source{}, err
 	}
 	if err := checkImage(base); err != nil {
 		return source{}, fmt.Errorf("image %s: %w", instance.Spec.Image, err)
 	}
-	return source{reference: pinned(d.reference(instance), base), declared: declaredBy(base)}, nil
+	return source{reference: name, declared: declaredBy(base)}, nil
 }
 
 func (d *Driver) inspectImage(ctx context.Context, reference string) (image.InspectResponse, error) {

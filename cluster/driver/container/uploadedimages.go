@@ -110,7 +110,7 @@ func (d *Driver) removeImage(ctx context.Context, which string) error {
 	if cerrdefs.IsConflict(err) || cerrdefs.IsNotFound(err) {
 		return nil
 	}
-	return classify("remove an uploaded image from the engine", err)
+	return classify("remove an image from the engine", err)
 }
 
 // dropUnnamed removes uploaded images whose name went to another import of the same content.
@@ -121,7 +121,8 @@ func (d *Driver) dropUnnamed(ctx context.Context, label string) error {
 	}
 	for _, one := range found {
 		// A kept image inherits the label, and has no name while the engine makes it.
-		if !d.ownReference(one.Labels[LabelUploaded]) || one.Labels[LabelInstance] != "" {
+		name := one.Labels[LabelUploaded]
+		if !d.ownReference(name) && !strings.HasPrefix(name, markRepository(d.config.Cluster)+":") || one.Labels[LabelInstance] != "" {
 			continue
 		}
 		if err := d.removeImage(ctx, one.ID); err != nil {

@@ -15,11 +15,10 @@ import (
 func (s *suite) withSecret(instance driver.Instance, value string) driver.Instance {
 	s.Helper()
 	if instance.Secrets == "" {
-		instance.Secrets, instance.Spec.Secrets = s.files("/").Place.Directory, []string{"key"}
+		instance.Secrets, instance.Spec.Secrets = filepath.Join(s.files("/").Place.Directory, "values"), []string{"key"}
+		require.NoError(s, os.Mkdir(instance.Secrets, 0o755))
 	}
-	path := filepath.Join(instance.Secrets, "key")
-	require.NoError(s, os.WriteFile(path, []byte(value), 0o444))
-	require.NoError(s, os.Chmod(path, 0o444))
+	require.NoError(s, driver.WriteSecrets(instance.Secrets, instance.Spec, map[string][]byte{"key": []byte(value), "moved": []byte(value)}))
 	return instance
 }
 
@@ -27,12 +26,16 @@ func (s *suite) withSecret(instance driver.Instance, value string) driver.Instan
 // is itself one of the files. A later generation with volumes sees the secret's new value, and the
 // volumes get neither the secret nor a file's content.
 func configuration(s *suite) {
-	instance := s.withSecret(s.instance(), "first")
+	instance := s.withSecret(s.instance(), "")
+	instance.Spec.Secrets = append(instance.Spec.Secrets, "moved")
+	instance.Spec.SecretTargets = map[string]string{"/etc/ssl/a.pem": "moved", "/data/pem": "moved", "/run/secrets/db/pem": "moved", "/var/run/secrets/pem": "moved"}
+	instance = s.withSecret(instance, "first")
 	checks := map[string]string{
 		"owner and mode":    `[ "$(stat -c '%u %g %a' '/etc/app/a b.key')" = "1234 1234 600" ]`,
 		"content":           `[ "$(od -An -tx1 '/etc/app/a b.key')" = " 00 ff 0d 0a" ]`,
 		"read-only files":   `! (echo >>'/etc/app/a b.key') 2>/dev/null`,
 		"read-only secrets": `grep -q " /run/secrets [a-z0-9]* ro," /proc/mounts`,
+		"secret targets":    `for f in /etc/ssl/a.pem /data/pem /run/secrets/db/pem /var/run/secrets/pem; do [ "$(cat $f)" = "$(cat /run/secrets/key)" ] || exit; done; [ ! -e /run/secrets/moved ]`,
 		"file in a volume":  `[ "$(cat /data/conf)" = inner ]`,
 		"shared memory":     `set -- $(df -Pk /dev/shm | tail -1) && [ $2 = 8192 ]`,
 	}
@@ -57,7 +60,7 @@ func configuration(s *suite) {
 	instance.Generation, instance.Volumes = 2, []driver.Volume{s.files("/data"), s.files("/run")}
 	s.run(instance)
 	s.becomes(instance, driver.Ended)
-	for i, name := range []string{"conf", "secrets/key"} {
+	for name, i := range map[string]int{"conf": 0, "pem": 0, "secrets/key": 1} {
 		if content, _ := os.ReadFile(filepath.Join(instance.Volumes[i].Place.Directory, name)); len(content) > 0 {
 			s.Errorf("a volume has %s with %q", name, content)
 		}

@@ -38,6 +38,7 @@ func (c *Cluster) fill(as *client.Client) {
 	}
 	c.must(as.CreateVolume(ctx, api.CreateVolume{Name: "data", SizeMiB: 64, Project: "shop"}))
 	c.must(as.CreateSecret(ctx, "orders-password", []byte(Password)))
+	c.must(as.PutRegistryLogin(ctx, "registry.example:5000", cluster.Credentials{User: "deploy", Password: Password}))
 	var all []api.Instance
 	for _, request := range []api.CreateInstances{
 		{Workload: "web", Name: "web", Count: 3, Labels: map[string]string{"tier": "front"}},

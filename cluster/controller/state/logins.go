@@ -1,0 +1,34 @@
+package state
+
+import (
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Logins are named after their registry, and hold their credentials encrypted.
+var Logins = own(Noun[cluster.RegistryLogin]{
+	Table:   "logins",
+	Word:    "login",
+	Meta:    func(l cluster.RegistryLogin) Meta { return Meta{ID: l.ID, Tenant: l.Tenant, Name: l.Registry} },
+	Bound:   Bound{Rows: 100, Bytes: 1 << 20},
+	Cascade: DeleteWithTenant,
+})
+
+// LoginOf returns the login with which an instance's image is pulled, if its tenant has one.
+func LoginOf(r store.Reader, i cluster.Instance) (cluster.RegistryLogin, bool) {
+	if registry := i.Registry(); registry != "" {
+		for login := range Logins.By(r, ByName, i.Tenant+"/"+registry) {
+			return login, true
+		}
+	}
+	return cluster.RegistryLogin{}, false
+}
+
+// Needs lists the features that a node must have to start an instance. An older node would pull
+// without the tenant's login. An instance that is bound to its node has its image already.
+func Needs(r store.Reader, i cluster.Instance) []cluster.Feature {
+	if _, found := LoginOf(r, i); found && !i.Bound {
+		return append(i.Needs(), cluster.FeatureLogins)
+	}
+	return i.Needs()
+}
