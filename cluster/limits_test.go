@@ -106,6 +106,7 @@ func limitsTable(c constants) string {
 	row("vCPUs", count(".MaxVCPUs")+"; a VM "+humanize.Comma(c.number(".maxVMVCPUs")/c.number(".VCPU")))
 	row("memory", bytesText(c.number(".MaxMemoryMiB")<<20))
 	row("volumes", count(".MaxVolumesPerInstance")+" of "+bytesText(c.number(".MaxVolumeMiB")<<20))
+	row("mounts of a shared volume, with those of other instances", count(".MaxVolumeMounts"))
 	row("external IPs", count(".MaxExternalIPsPerInstance"))
 	text := func(name string) string { return constant.StringVal(c.value(name)) }
 	row("log of a container", text("driver/container.logFiles")+" files of "+strings.Replace(text("driver/container.logFileSize"), "m", " MB", 1))

@@ -55,10 +55,10 @@ type PlanStep struct {
 	Name string `json:"name"`
 	ETag string `json:"etag,omitempty" doc:"its version now, for If-Match; absent if it does not exist"`
 	Applied
-	Count    int    `json:"count,omitempty" doc:"the service's count afterwards"`
-	WasCount int    `json:"was_count,omitempty" doc:"the service's count now"`
-	WasIn    string `json:"was_in,omitempty" doc:"the project that it is taken over from"`
-	Round    int    `json:"round,omitempty" doc:"put the services in ascending order of this, because one may need a volume that another gives up"`
+	Count        int    `json:"count,omitempty" doc:"the service's count afterwards"`
+	WasCount     int    `json:"was_count,omitempty" doc:"the service's count now"`
+	WasIn        string `json:"was_in,omitempty" doc:"the project that it is taken over from"`
+	AwaitVolumes bool   `json:"await_volumes,omitempty" doc:"put the service with await_volumes: a later one gives up or shares a volume that it needs"`
 }
 
 // PlanDeleted is the result of a step that prunes.

@@ -93,6 +93,8 @@ type PutService struct {
 	Force    bool                 `json:"force,omitempty" doc:"allow the change to discard data that is on no volume, such as a VM's root disk"`
 	TakeOver bool                 `json:"take_over,omitempty" doc:"allow it to replace or run another project's workload, and to get the volumes that another project's service has left"`
 
+	AwaitVolumes bool `json:"await_volumes,omitempty" doc:"accept volumes that another service still uses; its instances wait until that service gives them up or shares them"`
+
 	Aliases   []string             `json:"aliases,omitempty" maxItems:"32" doc:"further DNS names, which only the instances of its project can resolve"`
 	DependsOn []cluster.Dependency `json:"depends_on,omitempty" maxItems:"64" doc:"services that each of its revisions waits for"`
 	Await     string               `json:"await,omitempty" maxLength:"63" doc:"name of a service of its project that the caller is about to create; instances start only when that one's aliases resolve, or after 30 s"`

@@ -42,6 +42,7 @@ func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (_ api
 	services, jobs := make([]api.Applied, len(body.Services)), make([]api.Applied, len(body.Jobs))
 	for n, wanted := range body.Services {
 		wanted.Recipe, wanted.TakeOver = cmp.Or(wanted.Recipe, recipes[wanted.Workload]), wanted.TakeOver || body.TakeOver
+		wanted.AwaitVolumes = true // the plan checks them after the last service
 		request.Services = append(request.Services, controller.PlannedPut{Name: wanted.Name, Project: wanted.Project, DependsOn: wanted.DependsOn, Put: func(tx store.Tx) (_ bool, err error) {
 			services[n], err = s.putServiceIn(tx, tenant, wanted.Name, wanted.PutService)
 			return services[n].Result != api.PutUnchanged, err
@@ -75,6 +76,7 @@ func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (_ api
 
 func stepOf(step controller.Step, project string, applied api.Applied) api.PlanStep {
 	shown := api.PlanStep{Kind: step.Kind, Name: step.Name, ETag: entityTag(step.Tag), Applied: applied, Count: step.NewCount, WasCount: step.Count}
+	shown.AwaitVolumes = step.AwaitsVolumes
 	if step.Project != project {
 		shown.WasIn = step.Project
 	}

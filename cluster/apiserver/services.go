@@ -98,6 +98,8 @@ func (s *Server) putServiceIn(tx store.Tx, tenant, name string, request api.PutS
 		KeepCount: request.Count == nil,
 		Force:     request.Force,
 		TakeOver:  request.TakeOver,
+
+		AwaitVolumes: request.AwaitVolumes,
 	}
 	if request.Count != nil {
 		wanted.Spec.Count = *request.Count

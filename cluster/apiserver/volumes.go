@@ -45,7 +45,7 @@ func (s *Server) updateVolume(ctx context.Context, in *updateVolume) (cluster.Vo
 }
 
 func (s *Server) attachVolume(ctx context.Context, in *attachVolume) (cluster.Volume, error) {
-	place := cluster.VolumePlace{Target: in.Body.Target, ReadOnly: in.Body.ReadOnly}
+	place := cluster.VolumePlace{Target: in.Body.Target, ReadOnly: in.Body.ReadOnly, Shared: in.Body.Shared}
 	return s.config.Controller.AttachVolume(ctx, scopeOf(ctx), in.Ref, in.Body.Instance, place, in.match()...)
 }
 
@@ -70,10 +70,21 @@ func volumeOf(v cluster.Volume) api.Volume {
 		Target:     v.Place.Target,
 		LastTarget: v.LastTarget,
 		ReadOnly:   v.Place.ReadOnly,
+		Subpath:    v.Place.Subpath,
+		SharedBy:   sharersOf(v),
 		Ephemeral:  v.Ephemeral,
 		Reason:     v.Reason,
 		Created:    v.Created,
 	}
+}
+
+func sharersOf(v cluster.Volume) *[]api.VolumeMount {
+	if !v.Place.Shared {
+		return nil
+	}
+	return new(each(v.Mounts(), func(m cluster.VolumeMount) api.VolumeMount {
+		return api.VolumeMount{Instance: m.Instance, Target: m.Place.Target, ReadOnly: m.Place.ReadOnly, Subpath: m.Place.Subpath}
+	}))
 }
 
 func storageOf(v cluster.Volume) cluster.Storage {
@@ -84,5 +95,5 @@ func storageOf(v cluster.Volume) cluster.Storage {
 }
 
 func attachmentOf(v api.InstanceVolume) controller.VolumeAttachment {
-	return controller.VolumeAttachment{Volume: v.Volume, Place: cluster.VolumePlace{Target: v.Target, ReadOnly: v.ReadOnly}}
+	return controller.VolumeAttachment{Volume: v.Volume, Place: cluster.VolumePlace{Target: v.Target, ReadOnly: v.ReadOnly, Shared: v.Shared}}
 }

@@ -170,6 +170,7 @@ func (p *plan) deploy(ctx context.Context, c *client.Client) error {
 	for n, s := range d.request.Services {
 		err := p.put(&d.steps.Services[n], s.Workload, c, func(c *client.Client, recipe *api.CreateWorkload) (api.Applied, error) {
 			s.Recipe, s.Await = recipe, d.awaitedBy(n)
+			s.AwaitVolumes = d.steps.Services[n].AwaitVolumes
 			return c.PutService(ctx, s.Name, s.PutService)
 		})
 		if err != nil {
@@ -189,13 +190,12 @@ func (p *plan) deploy(ctx context.Context, c *client.Client) error {
 }
 
 // awaitedBy names the last service that gives aliases to the project of service n and is created
-// after it. Services are sent by round and then in order, so all aliases exist once that one does.
+// after it. The services are sent in order, so all aliases exist once that one does.
 func (d *deployment) awaitedBy(n int) (name string) {
-	services, steps, last := d.request.Services, d.steps.Services, n
-	for k, s := range services {
-		later := steps[k].Round > steps[last].Round || steps[k].Round == steps[last].Round && k > last
-		if later && s.Project == services[n].Project && len(s.Aliases) > 0 && steps[k].Result == api.PutCreated {
-			name, last = s.Name, k
+	services := d.request.Services
+	for k := n + 1; k < len(services); k++ {
+		if s := services[k]; s.Project == services[n].Project && len(s.Aliases) > 0 && d.steps.Services[k].Result == api.PutCreated {
+			name = s.Name
 		}
 	}
 	return name

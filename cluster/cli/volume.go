@@ -77,6 +77,7 @@ Containers and processes must be stopped.`,
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "target", Aliases: []string{"mountpoint"}, Destination: &request.Target, Usage: "absolute `PATH` in a container or process"},
 			&cli.BoolFlag{Name: "read-only", Destination: &request.ReadOnly, Usage: "attach it read-only"},
+			&cli.BoolFlag{Name: "shared", Destination: &request.Shared, Usage: "let other containers and processes have it, too"},
 			&cli.StringFlag{Name: "mode", Destination: &mode, Action: terminal.NotEmpty("mode"), Usage: "access `MODE`: rw (default), or ro for --read-only"},
 		}, wait.flags()...),
 		Action: shown(s, user, volumes.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (api.Volume, error) {
@@ -101,7 +102,7 @@ func (s *session) detachVolume() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name: "volume", ArgsUsage: "VOLUME…", Usage: "Detach volumes from their instances", UsageText: "  ciao detach volume data --wait",
 		Description: `A running VM is asked to release the disk, so unmount it there first. Containers and processes must
-be stopped.`,
+be stopped. A shared volume is detached from all its instances.`,
 		BashComplete: s.completeAll(volumes), Flags: wait.flags(),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 			detach := func(c *client.Client, ctx context.Context, name string) (api.Volume, error) {
@@ -115,12 +116,12 @@ be stopped.`,
 	})
 }
 
-// parseVolumes reads VOLUME[:TARGET[:ro]].
+// parseVolumes reads the values of --volume.
 func parseVolumes(texts []string) (all []api.InstanceVolume, err error) {
 	for _, text := range texts {
 		volume, ok := nouns.ParseVolume(text)
 		if !ok {
-			return nil, terminal.Usage("--volume is %q; it must be VOLUME:TARGET, or VOLUME:TARGET:ro for read-only", text)
+			return nil, terminal.Usage("--volume is %q; it must be %s", text, nouns.VolumeSyntax)
 		}
 		all = append(all, volume)
 	}

@@ -1,9 +1,9 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -12,8 +12,8 @@ import (
 
 // AttachVolume attaches a volume to an instance of the same tenant. One that does not run has it
 // from its next start on. To a running VM its node attaches it, and meanwhile the volume is
-// attaching. ErrConflict: the volume is attached, the instance runs and is no VM, it is between
-// states, or the two are on different nodes.
+// attaching. ErrConflict: the volume is attached and not shared, the instance runs and is no VM, it
+// is between states, or the two are on different nodes.
 func (c *Controller) AttachVolume(ctx context.Context, scope, ref, instanceRef string, place cluster.VolumePlace, match ...Tag) (cluster.Volume, error) {
 	if err := c.unfoldFor(ctx, scope, instanceRef); err != nil {
 		return cluster.Volume{}, err
@@ -29,6 +29,9 @@ func (c *Controller) AttachVolume(ctx context.Context, scope, ref, instanceRef s
 		if !state.Ended(i.State) {
 			state.BeginHandover(v, cluster.VolumeAttaching)
 			return nil
+		}
+		if err := cmp.Or(state.Volumes.Put(tx, *v), state.CheckSharing(tx, i)); err != nil {
+			return err
 		}
 		return state.PutEvent(tx, state.HandoverEvent(*v, i, true))
 	})
@@ -57,7 +60,8 @@ func changeable(tx store.Tx, tenant, ref string) (cluster.Instance, error) {
 }
 
 // DetachVolume detaches a volume from its instance: at once if that does not run. From a running VM
-// its node detaches it, and meanwhile the volume is detaching.
+// its node detaches it, and meanwhile the volume is detaching. A shared volume is detached from all
+// its instances, or from none.
 func (c *Controller) DetachVolume(ctx context.Context, scope, ref string, match ...Tag) (cluster.Volume, error) {
 	return c.changeVolume(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) error {
 		switch {
@@ -66,26 +70,35 @@ func (c *Controller) DetachVolume(ctx context.Context, scope, ref string, match 
 		case v.Instance == "":
 			return fmt.Errorf("%w: no instance has it", cluster.ErrConflict)
 		}
-		i, err := changeable(tx, v.Tenant, v.Instance)
-		if err != nil {
-			return err
+		for _, id := range v.Users() {
+			if err := detachFrom(tx, v, id); err != nil {
+				return err
+			}
 		}
-		if bootVolume(tx, i) == v.ID {
-			return fmt.Errorf("%w: instance %s boots from it; delete the instance; the volume is kept", cluster.ErrConflict, i.Name)
-		}
-		if !state.Ended(i.State) {
-			state.BeginHandover(v, cluster.VolumeDetaching)
-			return nil
-		}
-		empty, target := state.AwaitsCopy(*v, i), v.Place.Target
-		state.DetachVolume(v)
-		event := state.HandoverEvent(*v, i, false)
-		if empty {
-			event.Severity = cluster.Warning
-			event.Message += " It is still empty, because the instance did not start with it; the files in " + target + " stay in the instance."
-		}
-		return state.PutEvent(tx, event)
+		return nil
 	})
+}
+
+func detachFrom(tx store.Tx, v *cluster.Volume, instance string) error {
+	i, err := changeable(tx, v.Tenant, instance)
+	if err != nil {
+		return err
+	}
+	if bootVolume(tx, i) == v.ID {
+		return fmt.Errorf("%w: instance %s boots from it; delete the instance; the volume is kept", cluster.ErrConflict, i.Name)
+	}
+	if !state.Ended(i.State) {
+		state.BeginHandover(v, cluster.VolumeDetaching)
+		return nil
+	}
+	empty, target := state.AwaitsCopy(*v, i), v.PlacesIn(i.ID)[0].Target
+	state.LeaveVolume(v, i.ID)
+	event := state.HandoverEvent(*v, i, false)
+	if empty {
+		event.Severity = cluster.Warning
+		event.Message += " It is still empty, because the instance did not start with it; the files in " + target + " stay in the instance."
+	}
+	return state.PutEvent(tx, event)
 }
 
 // bootVolume is the id of the volume that an instance boots from; empty when it has a disk of its
@@ -94,7 +107,7 @@ func bootVolume(r store.Reader, i cluster.Instance) string {
 	if !i.Spec.BootsFromVolume() {
 		return ""
 	}
-	return slices.MinFunc(slices.Collect(state.Volumes.By(r, state.ByInstance, i.ID)), func(a, b cluster.Volume) int { return a.Place.Number - b.Place.Number }).ID
+	return state.MountsOf(r, i.ID)[0].Volume.ID
 }
 
 // VolumeAttachment is an existing volume that a new instance has.

@@ -130,6 +130,7 @@ func madeVolumeRow(tenant string) cluster.Volume {
 		ID: "66666666-6666-4666-8666-666666666666", Name: "data", Tenant: tenant, State: cluster.VolumeAvailable, Content: cluster.ContentDisk,
 		Storage: cluster.StorageLocal, Token: 1, SizeMiB: 1024, Image: &image, Node: "77777777-7777-4777-8777-777777777777", Made: true, Created: time.Now().UTC(),
 		Place: cluster.VolumePlace{Number: 1, Target: "/data", ReadOnly: true}, Ephemeral: true, Reason: "none",
+		MoreMounts: &[]cluster.VolumeMount{{Instance: "88888888-8888-4888-8888-888888888888", Place: cluster.VolumePlace{Target: "/more", Subpath: "a", Shared: true}}},
 	}
 }
 

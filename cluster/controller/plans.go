@@ -50,6 +50,8 @@ type Step struct {
 	Tag             Tag // empty if it does not exist
 	Project         string
 	Count, NewCount int // of a service
+	// AwaitsVolumes says that a later service of the request has to give up or share a volume.
+	AwaitsVolumes bool
 }
 
 // Plan tries a request in one transaction, which it discards. It returns at most one refusal more
@@ -66,6 +68,9 @@ func (c *Controller) Plan(ctx context.Context, tenant string, request PlanReques
 		t.each(RefusedRecipe, len(request.Recipes), p.putRecipe)
 		t.stopIfRefused() // the others would only miss those workloads
 		t.each(RefusedService, len(request.Services), p.putService)
+		if len(t.refusals) == 0 {
+			t.each(RefusedService, len(request.Services), p.checkAwaitedVolumes)
+		}
 		t.each(RefusedJob, len(request.Jobs), p.putJob)
 		t.createInstances(request.Instances)
 	})
@@ -177,7 +182,7 @@ func (p planning) putService(n int) error {
 		return err
 	}
 	now, err := state.Services.Find(p.Tx, p.tenant, put.Name)
-	step.NewCount = now.Spec.Count
+	step.NewCount, step.AwaitsVolumes = now.Spec.Count, changed && state.IsClaimed(state.CheckVolumeClaims(p.Tx, now))
 	p.plan.Services = append(p.plan.Services, step)
 	if err != nil || !changed {
 		return err
@@ -190,6 +195,17 @@ func (p planning) followsFromRefusal(put PlannedPut, err error) bool {
 	problems, _ := errors.AsType[cluster.Problems](err)
 	return len(problems) > 0 && strings.HasPrefix(problems[0].Path, "depends_on[") &&
 		slices.ContainsFunc(put.DependsOn, func(d cluster.Dependency) bool { return d.Service != put.Name && p.refused[d.Service] })
+}
+
+// checkAwaitedVolumes refuses a service that still cannot have its volumes when all services have
+// been put. Until then that is allowed, so that their order does not matter.
+func (p planning) checkAwaitedVolumes(n int) error {
+	step := p.plan.Services[n]
+	if !step.AwaitsVolumes {
+		return nil
+	}
+	s, err := state.Services.Find(p.Tx, p.tenant, step.Name)
+	return cluster.Wrap(cmp.Or(err, state.CheckVolumeClaims(p.Tx, s)), "service %q", step.Name)
 }
 
 func (p planning) putJob(n int) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -135,6 +134,9 @@ func newVolume(tx store.Tx, tenant string, request VolumeRequest) (volume cluste
 // the list as deleting until its node has confirmed.
 func (c *Controller) DeleteVolume(ctx context.Context, scope, ref string, match ...Tag) (cluster.Volume, error) {
 	return c.changeVolume(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) error {
+		if others := len(v.Users()) - 1; others > 0 {
+			return fmt.Errorf("%w: instance %s and %d more share it; delete them or detach it first", cluster.ErrConflict, state.InstanceName(tx, v.Instance), others)
+		}
 		if v.Instance != "" {
 			return fmt.Errorf("%w: it is attached to instance %s; detach it first", cluster.ErrConflict, state.InstanceName(tx, v.Instance))
 		}
@@ -151,11 +153,7 @@ func (c *Controller) DeleteVolume(ctx context.Context, scope, ref string, match 
 }
 
 func namesVolume(v cluster.Volume) func(cluster.WorkloadSpec) bool {
-	return func(spec cluster.WorkloadSpec) bool {
-		return slices.ContainsFunc(spec.Volumes, func(entry cluster.VolumeSpec) bool {
-			return entry.Volume != "" && (entry.Volume == v.Name || entry.Volume == v.ID)
-		})
-	}
+	return func(spec cluster.WorkloadSpec) bool { return state.NamesVolume(spec, v) }
 }
 
 // checkStorage adds a problem if the cluster does not have the wanted storage.

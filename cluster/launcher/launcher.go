@@ -31,6 +31,7 @@ type Launcher struct {
 	starts  chan struct{} // one token for each start in progress
 	fabric  *fabric
 	busy    sync.Map // volumes with an order in progress
+	making  sync.Map // see lockVolume
 
 	life     context.Context // of Run; every owner ends with it
 	group    sync.WaitGroup  // of owners, engines and streams

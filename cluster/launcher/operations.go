@@ -153,7 +153,7 @@ func (j *job) start(ctx context.Context) error {
 	if err := j.owner.acquire(ctx); err != nil {
 		return err
 	}
-	if err := j.takeVolumes(ctx); err != nil {
+	if err := errors.Join(j.takeVolumes(ctx), j.awaitFills(ctx)); err != nil {
 		return err
 	}
 	if err := j.markUsed(j.record.Volumes); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/ssntp"
@@ -96,6 +97,11 @@ func (l *Launcher) makeVolume(ctx context.Context, v payload.Volume, progress fu
 	if err != nil {
 		return driver.Volume{}, err
 	}
+	unlock, err := l.lockVolume(ctx, v.ID, func() { progress("waiting for volume " + v.Name) })
+	if err != nil {
+		return driver.Volume{}, err
+	}
+	defer unlock()
 	found, err := keeper.Find(ctx, v.ID)
 	switch {
 	case errors.Is(err, cluster.ErrNotFound) && v.Made:
@@ -109,7 +115,10 @@ func (l *Launcher) makeVolume(ctx context.Context, v payload.Volume, progress fu
 	if err == nil {
 		err = found.Check()
 	}
-	return driver.Volume{ID: v.ID, Name: v.Name, Place: found, Target: v.Target, ReadOnly: v.ReadOnly, Subpath: v.Subpath, Shared: v.Shared}, cluster.Wrap(err, "volume %s", v.Name)
+	if err == nil && found.Directory != "" {
+		err = prefill.Finish(ctx, found.Directory)
+	}
+	return driver.Volume{ID: v.ID, Name: v.Name, Place: found, Target: v.Target, ReadOnly: v.ReadOnly, Shared: v.Shared, Subpath: v.Subpath}, cluster.Wrap(err, "volume %s", v.Name)
 }
 
 func (l *Launcher) fillVolume(ctx context.Context, keeper storage.Driver, v payload.Volume, progress func(message string)) error {
@@ -193,7 +202,8 @@ func (o *owner) spareVolumes(d payload.Delete) {
 }
 
 // dropVolumes removes volumes that were made for an instance that never ran with them. Another node
-// may get the instance and make them again.
+// may get the instance and make them again. Shared volumes stay, because another instance may
+// get them at any moment.
 func (j *job) dropVolumes(ctx context.Context) error {
 	used, err := j.launcher.records.used(&j.record)
 	if err != nil {
@@ -201,12 +211,12 @@ func (j *job) dropVolumes(ctx context.Context) error {
 	}
 	for _, v := range j.record.Volumes {
 		keeper, err := j.launcher.keeperOf(v)
-		if v.Made || slices.Contains(used, v.ID) || err != nil {
+		if v.Made || v.Shared || slices.Contains(used, v.ID) || err != nil {
 			continue
 		}
 		err = j.fence(ctx, v, func() (bool, error) { return false, nil })
 		if errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrConflict) {
-			continue // another node has taken over a shared volume
+			continue // another node has taken over a volume in shared storage
 		}
 		if err == nil {
 			err = keeper.Delete(ctx, v.ID)
@@ -218,8 +228,8 @@ func (j *job) dropVolumes(ctx context.Context) error {
 	return nil
 }
 
-// fence cuts off everybody else who may have a shared volume open. If the instance has it already,
-// fencing would cut off the instance itself.
+// fence cuts off everybody else who may have a volume in shared storage open. If the instance has it
+// already, fencing would cut off the instance itself.
 func (j *job) fence(ctx context.Context, v payload.Volume, has func() (bool, error)) error {
 	keeper, err := j.launcher.keeperOf(v)
 	if err != nil {

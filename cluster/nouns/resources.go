@@ -3,7 +3,6 @@ package nouns
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -128,10 +127,16 @@ var Volumes = Noun[api.Volume]{
 	Tenant:  func(v api.Volume) string { return v.Tenant },
 	Order:   ByName(func(v api.Volume) string { return v.Name }),
 	Columns: "name, state, size, content, instance, target, age, id, reason",
-	Details: "name, state, size, content, storage, instance, target, last target, read only, ephemeral, copy of, node, project, tenant, created, id, reason",
+	Details: "name, state, size, content, storage, instance, target, last target, read only, subpath, shared by, ephemeral, copy of, node, project, tenant, created, id, reason",
 	Values: map[string]func(api.Volume) string{
-		"size":      func(v api.Volume) string { return Size(v.SizeMiB << 20) },
-		"read only": func(v api.Volume) string { return Yes(v.ReadOnly) },
+		"size":     func(v api.Volume) string { return Size(v.SizeMiB << 20) },
+		"instance": func(v api.Volume) string { return ofMounts(v, func(m api.VolumeMount) string { return m.Instance }) },
+		"target":   func(v api.Volume) string { return ofMounts(v, func(m api.VolumeMount) string { return m.Target }) },
+		"read only": func(v api.Volume) string {
+			return ofMounts(v, func(m api.VolumeMount) string { return Yes(m.ReadOnly) })
+		},
+		"subpath":   func(v api.Volume) string { return ofMounts(v, func(m api.VolumeMount) string { return m.Subpath }) },
+		"shared by": sharedBy,
 		"ephemeral": func(v api.Volume) string { return Yes(v.Ephemeral) },
 		"copy of":   func(v api.Volume) string { return v.Image + v.Source },
 		"age":       func(v api.Volume) string { return Age(v.Created) },
@@ -188,11 +193,4 @@ func CNCIRole(c api.CNCI) string {
 		return "standby"
 	}
 	return "gateway"
-}
-
-// ParseVolume reads VOLUME[:TARGET[:ro]].
-func ParseVolume(text string) (volume api.InstanceVolume, ok bool) {
-	name, target, _ := strings.Cut(text, ":")
-	target, mode, given := strings.Cut(target, ":")
-	return api.InstanceVolume{Volume: name, Target: target, ReadOnly: given}, name != "" && (!given || mode == "ro")
 }

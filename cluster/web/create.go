@@ -135,7 +135,7 @@ func (r *request) instanceRequest(workload string) (request api.CreateInstances,
 	for _, line := range r.lines("volumes") {
 		volume, ok := nouns.ParseVolume(line)
 		if !ok {
-			return request, invalid("the volume %q must be VOLUME:TARGET, or VOLUME:TARGET:ro for read-only", line)
+			return request, invalid("the volume %q must be %s", line, nouns.VolumeSyntax)
 		}
 		request.Volumes = append(request.Volumes, volume)
 	}

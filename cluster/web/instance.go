@@ -97,7 +97,7 @@ func showInstance(r *request) (page, error) {
 	}
 	free := attachable(volumes, head.Kind)
 	data.Attachable = free[:min(len(free), maxAttachable)]
-	data.Volumes = slices.DeleteFunc(volumes, func(v api.Volume) bool { return v.Instance != head.ID })
+	data.Volumes = volumesByInstance(volumes)[head.ID]
 	if data.Discarded, err = r.discardedData(head.Instance); err != nil {
 		return p, err
 	}

@@ -25,10 +25,7 @@ func (r *request) dataOfDeletion(instances []api.Instance) (lost, kept []string,
 		return nil, nil, err
 	}
 	slices.SortStableFunc(volumes, nouns.Volumes.Order)
-	attached := map[string][]api.Volume{}
-	for _, v := range volumes {
-		attached[v.Instance] = append(attached[v.Instance], v)
-	}
+	attached := volumesByInstance(volumes)
 	var tenants map[string]string
 	if r.Tenant.ID == "" {
 		tenants = r.names(mapped(instances, func(i api.Instance) string { return i.Tenant })...)
@@ -50,6 +47,18 @@ func (r *request) dataOfDeletion(instances []api.Instance) (lost, kept []string,
 		}
 	}
 	return abridged(lost), abridged(kept), nil
+}
+
+// volumesByInstance lists the volumes of each instance, each with the place of one of its mounts.
+func volumesByInstance(volumes []api.Volume) map[string][]api.Volume {
+	attached := map[string][]api.Volume{}
+	for _, v := range volumes {
+		for _, m := range v.Mounts() {
+			v.Instance, v.Target, v.ReadOnly, v.Subpath = m.Instance, m.Target, m.ReadOnly, m.Subpath
+			attached[m.Instance] = append(attached[m.Instance], v)
+		}
+	}
+	return attached
 }
 
 func describeVolume(v api.Volume) string {

@@ -110,6 +110,7 @@ func (c *cell) showTime(title string, t time.Time) {
 // or name as the API returns it.
 func (r *request) pathOf(tenant, title, value, name string) string {
 	switch {
+	case title == "instance" && strings.Contains(value, ", "): // the sharers of a volume
 	case (title == "instance" || title == "service" || title == "project") && tenant != "":
 		return pathIn(tenant, title+"s", name)
 	case title == "copy of" && tenant != "" && cluster.ValidID(value) && name != value:

@@ -20,6 +20,7 @@ var volumePages = nounPages[api.Volume]{
 	columns: "name, state, size, instance, target, age",
 	buttons: func(r *request, v api.Volume) []button {
 		switch {
+		case len(v.Mounts()) > 1: // it would be taken from all of them
 		case v.Instance != "":
 			return []button{{Label: "Detach", Path: r.Path("volumes", v.ID, "detach") + "?from=" + v.Instance, Post: true, operation: "detach-volume"}}
 		case v.State == cluster.VolumeAvailable:

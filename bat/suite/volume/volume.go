@@ -64,6 +64,13 @@ func Suite() bat.Suite {
 			Run:         inUse,
 		},
 		{
+			Name:        "Shared",
+			Summary:     "Containers share a volume, and it is filled while one of them runs.",
+			Description: "A reader runs with an empty volume. A writer mounts it at /bin and at a second target, and adds a file.",
+			Expected:    "Both run on one node. The reader sees the image's files and the new one, and cannot write.",
+			Run:         shared,
+		},
+		{
 			Name:        "FromImage",
 			Summary:     "A volume can be created from an image.",
 			Description: "Uploads a 3.5 MiB tar and a disk, and creates volumes with and without a size. Tries too small a size, and a disk for a container.",

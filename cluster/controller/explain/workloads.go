@@ -89,7 +89,7 @@ func firstRequest(tx store.Tx, batch cluster.Batch) (payload.PlacementRequest, e
 	}
 	first, _ := batch.Instance(0)
 	company := state.CompanyOf(tx, first)
-	if needs := first.Spec.Requirements; needs.Together != "" && company.Beside == "" {
+	if needs := first.Spec.Requirements; needs.Together != "" && company.Beside == "" && company.Sharing == "" {
 		company.Others = company.Others.Sub(needs.Resources()) // the batch counts the instance itself
 	}
 	return state.PlacementRequest(tx, first, company), nil

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -41,7 +42,7 @@ func Put(tx store.Tx, site state.Site, request Request) (created bool, changed [
 	if err != nil {
 		return false, nil, err
 	}
-	if err := checkRecipe(tx, request.Tenant, spec, recipe); err != nil {
+	if err := cmp.Or(checkRecipe(tx, request.Tenant, spec, recipe), state.CheckJobSharing(tx, request.Tenant, request.Name, recipe)); err != nil {
 		return false, nil, err
 	}
 	now := time.Now().UTC()
@@ -103,7 +104,7 @@ func checkRecipe(r store.Reader, tenant string, spec cluster.JobSpec, recipe clu
 	for n, v := range recipe.Spec.Volumes {
 		problems.AddIf(v.Volume == "" && !v.Ephemeral, "workload",
 			"volumes[%d] of %s would leave a new volume behind for each run; set `ephemeral: true`, or create a volume and name it with `volume:`", n, recipe.Name)
-		problems.AddIf(v.Volume != "" && together, "parallel", "must be 1, because volume %s can be attached to one instance at a time", v.Volume)
+		problems.AddIf(v.Volume != "" && !v.Shared && together, "parallel", "must be 1, because volume %s can be attached to one instance at a time, unless it is shared", v.Volume)
 		if v.Volume != "" {
 			if _, err := state.Volumes.Find(r, tenant, v.Volume); err != nil {
 				return cluster.Wrap(err, "workload %q", recipe.Name)

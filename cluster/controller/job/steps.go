@@ -214,7 +214,7 @@ func (c *change) volumeInUse() bool {
 			return false
 		}
 		v, err := state.Volumes.Find(c.tx, c.job.Tenant, entry.Volume)
-		return err == nil && v.Instance != ""
+		return err == nil && v.Instance != "" && !(entry.Shared && v.Place.Shared)
 	})
 }
 

@@ -179,6 +179,8 @@ func (d decider) pending() decision {
 		return d.mark(cluster.Stopped, "")
 	case d.s.company.awaits != "" && d.i.Reason != d.s.company.awaits:
 		return d.mark(cluster.Pending, d.s.company.awaits)
+	case d.s.company.awaits != "" && d.s.company.Sharing != "": // services change such a group, too
+		return decision{wake: d.now.Add(d.t.PlaceAgain)}
 	case d.s.company.awaits != "":
 		return decision{}
 	case d.m.permanent, d.m.refusal != "" && queued >= d.t.Queue:

@@ -20,6 +20,7 @@ func TestDeleteListsOnlyVolumesWithoutDataOnTheNode(t *testing.T) {
 			{ID: "made-elsewhere", Instance: "i", Made: true, Node: "other"},
 			{ID: "made-here", Instance: "i", Made: true, Node: "here"},
 			{ID: "shared", Instance: "i", Made: true, Node: "other", Storage: cluster.StorageCeph},
+			{ID: "new-and-shared", Instance: "i", Place: cluster.VolumePlace{Shared: true}},
 			{ID: "detached"},
 		} {
 			err = errors.Join(err, state.Volumes.Put(tx, v))

@@ -21,12 +21,15 @@ func (r *Reconciler) companyOf(view store.Reader, i cluster.Instance) company {
 	if i.State != cluster.Pending || i.Node != "" {
 		return company{}
 	}
-	c, group := company{Company: state.CompanyOf(view, i)}, i.Spec.Requirements.Together
+	c, group := company{Company: state.CompanyOf(view, i)}, fmt.Sprintf("group %q", i.Spec.Requirements.Together)
+	if c.Sharing != "" {
+		group = "the group that shares its volumes"
+	}
 	switch {
-	case c.Beside != "" && r.node(c.Beside).leaving():
-		c.awaits, c.leaving = fmt.Sprintf("waits until the rest of group %q has left node %s", group, c.Beside), true
+	case c.Node == "" && c.Beside != "" && r.node(c.Beside).leaving():
+		c.awaits, c.leaving = fmt.Sprintf("waits until the rest of %s has left node %s", group, c.Beside), true
 	case c.Leader != nil:
-		c.awaits = fmt.Sprintf("waits for a node that has room for all of group %q", group)
+		c.awaits = fmt.Sprintf("waits for a node that has room for all of %s", group)
 		if c.Leader.Reason != "" {
 			c.awaits += ": " + c.Leader.Reason
 		}
@@ -39,10 +42,17 @@ func (r *Reconciler) wakeGroup(before, i cluster.Instance) {
 	group := i.Spec.Requirements.Together
 	self := r.memories[i.ID]
 	said := before.Reason != i.Reason && (self == nil || !self.awaits)
-	if group == "" || before.Node == i.Node && before.State == i.State && !said {
+	if before.Node == i.Node && before.State == i.State && !said {
 		return
 	}
-	for other := range state.Instances.By(r.store.Latest(), state.ByGroup, state.TogetherKey(i.Tenant, group)) {
+	view := r.store.Latest()
+	index, key := state.ByGroup, state.TogetherKey(i.Tenant, group)
+	if state.SharesVolumes(view, i.ID) {
+		index, key = state.ByTenantState, i.Tenant+"/"+string(cluster.Pending)
+	} else if group == "" {
+		return
+	}
+	for other := range state.Instances.By(view, index, key) {
 		if m := r.memories[other.ID]; m != nil && m.awaits && other.ID != i.ID {
 			r.dirty[other.ID] = true
 		}

@@ -28,6 +28,11 @@ func Scale(tx store.Tx, site state.Site, s *cluster.Service, count int, force bo
 	if err := cmp.Or(checkLives(old), s.Spec.Validate()); err != nil || count == old.Spec.Count {
 		return err
 	}
+	if count > old.Spec.Count {
+		if err := state.CheckVolumeClaims(tx, *s); err != nil {
+			return err
+		}
+	}
 	if _, err := save(tx, site, old, s, force); err != nil || force || count < old.Spec.Count {
 		return err
 	}
@@ -92,6 +97,9 @@ func RollBack(tx store.Tx, site state.Site, s *cluster.Service, force bool) erro
 		return err
 	}
 	revert(s, secrets, "", time.Now().UTC())
+	if err := state.CheckVolumeClaims(tx, *s); err != nil {
+		return err
+	}
 	if _, err := save(tx, site, old, s, force); err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 		return s, false
 	}
 	r := env.Store.Latest()
-	s.service, s.members, s.now = service, membersOf(tx, id), time.Now().UTC()
+	s.service, s.members, s.now = service, membersOf(tx, service), time.Now().UTC()
 	s.secrets, s.room, s.taken = newestSecrets(r, service), state.RoomFor(r, service), takenNumbers(r, service)
 	s.dropped = func() string { return droppedByRollback(r, service) }
 	s.waiting, s.needed = waitingOf(r, service), service.Deleting && hasLeavingDependents(r, service)
@@ -78,16 +78,17 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 	return s, true
 }
 
-func membersOf(r store.Reader, service string) (members []member) {
-	for i := range state.Instances.By(r, state.ByService, service) {
-		members = append(members, member{Instance: i})
+func membersOf(r store.Reader, service cluster.Service) (members []member) {
+	home := state.HomeOf(r, service)
+	for i := range state.Instances.By(r, state.ByService, service.ID) {
+		members = append(members, member{Instance: i, misplaced: home != "" && i.Node != "" && i.Node != home})
 	}
 	return members
 }
 
 // locatedRoster reads a service's instances, and notes whose nodes are away.
 func locatedRoster(r store.Reader, s cluster.Service) *roster {
-	members := membersOf(r, s.ID)
+	members := membersOf(r, s)
 	for k := range members {
 		locate(r, &members[k])
 	}
@@ -216,13 +217,13 @@ func hasDataOnNode(r store.Reader, i cluster.Instance) bool {
 // if it has failed and has no data on its own, or if it does not fit and has no files there.
 func prepareStart(tx store.Tx, env loop.Env, service cluster.Service, before cluster.Instance, i *cluster.Instance) error {
 	if slices.Equal(i.Spec.Volumes, service.Current.Spec.Volumes) && i.Kind == service.Current.Spec.Kind {
-		held := slices.Collect(state.Volumes.By(tx, state.ByInstance, i.ID))
+		held := state.MountsOf(tx, i.ID)
 		if err := env.Site.ArrangeVolumes(tx, service, *i); err != nil {
 			return err
 		}
-		for v := range state.Volumes.By(tx, state.ByInstance, i.ID) {
-			stays := slices.ContainsFunc(held, func(h cluster.Volume) bool { return h.ID == v.ID && h.Place.Target == v.Place.Target })
-			i.Member.Hides = i.Member.Hides || !stays && !state.TakesCopy(v)
+		for _, m := range state.MountsOf(tx, i.ID) {
+			stays := slices.ContainsFunc(held, func(h state.Mount) bool { return h.Volume.ID == m.Volume.ID && h.Place.Target == m.Place.Target })
+			i.Member.Hides = i.Member.Hides || !stays && !m.TakesCopy()
 		}
 	}
 	r := env.Store.Latest()

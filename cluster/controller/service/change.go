@@ -103,9 +103,9 @@ func ephemeral(spec cluster.WorkloadSpec) []cluster.VolumeSpec {
 	return slices.DeleteFunc(slices.Clone(spec.Volumes), func(v cluster.VolumeSpec) bool { return !v.Ephemeral })
 }
 
-// hasLastingVolumes reports whether instances have volumes that outlive them.
+// hasLastingVolumes reports whether instances have volumes of their own that outlive them.
 func hasLastingVolumes(spec cluster.WorkloadSpec) bool {
-	return len(ephemeral(spec)) < len(spec.Volumes)
+	return slices.ContainsFunc(spec.Volumes, func(v cluster.VolumeSpec) bool { return !v.Ephemeral && !v.Shared })
 }
 
 // compare returns the keys in which two recipes differ, and what going from one to the other needs.

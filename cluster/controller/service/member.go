@@ -14,6 +14,7 @@ type member struct {
 	away       bool // its node is not connected
 	unjudged   bool // its node is away or impaired, or its CNCI is away, so failed checks prove nothing
 	evacuating bool // it starts first, and can and must leave its node
+	misplaced  bool // the volumes of the current revision are on another node
 	restored   bool // its row is from a backup, so it may have been ready since
 
 	needs change // to run the current revision

@@ -27,6 +27,9 @@ type Request struct {
 	KeepCount bool
 	Force     bool // allow it to discard data that is on no volume, or to swap volumes for empty ones
 	TakeOver  bool // allow it to run another project's workload; it or Force allows that project's volumes
+	// AwaitVolumes accepts volumes that another service still claims. Instances wait until that
+	// service gives them up or shares them.
+	AwaitVolumes bool
 }
 
 // Result says what Put did.
@@ -65,7 +68,7 @@ func reattached(r store.Reader, s cluster.Service, takeOver bool) (names []strin
 }
 
 func eventualNumbers(r store.Reader, s cluster.Service) []int {
-	return newRoster(s, membersOf(r, s.ID)).eventual(takenNumbers(r, s))
+	return newRoster(s, membersOf(r, s)).eventual(takenNumbers(r, s))
 }
 
 func put(tx store.Tx, site state.Site, request Request) (Result, error) {
@@ -112,6 +115,11 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 	}
 	if len(keys) > 0 {
 		revise(&s, next, now)
+	}
+	if len(keys) > 0 || s.Spec.Count > old.Spec.Count {
+		if err := state.CheckVolumeClaims(tx, s); err != nil && !(request.AwaitVolumes && state.IsClaimed(err)) {
+			return Result{}, err
+		}
 	}
 	if created {
 		return create(tx, site, s)
@@ -179,7 +187,7 @@ func create(tx store.Tx, site state.Site, s cluster.Service) (Result, error) {
 
 // awaitsForce reports whether a service's update is held up only by the data of its instances.
 func awaitsForce(r store.Reader, s cluster.Service) bool {
-	return s.Rollout.Halted() && !s.Rollout.Force && !s.Rollout.Held && len(newRoster(s, membersOf(r, s.ID)).replacedData()) > 0
+	return s.Rollout.Halted() && !s.Rollout.Force && !s.Rollout.Held && len(newRoster(s, membersOf(r, s)).replacedData()) > 0
 }
 
 // save checks and stores a change of a service. It returns the most that an instance needs for it.
@@ -193,7 +201,7 @@ func save(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service,
 	if old.Spec.Count == 0 && s.Spec.Count > 0 {
 		await(s, time.Now().UTC())
 	}
-	r := newRoster(*s, membersOf(tx, s.ID))
+	r := newRoster(*s, membersOf(tx, *s))
 	var discarded []string
 	if s.Spec.Count < old.Spec.Count {
 		discarded = r.scaleDown()
@@ -243,18 +251,38 @@ func (r *roster) wayToKeepData() string {
 func checkWorkload(s cluster.Service) error {
 	var problems cluster.Problems
 	spec := s.Current.Spec
-	named := slices.IndexFunc(spec.Volumes, func(v cluster.VolumeSpec) bool { return v.Volume != "" })
-	if named >= 0 {
-		volume := spec.Volumes[named].Volume
-		problems.AddIf(s.Spec.Count > 1, "count", "must be at most 1, because volume %s can be attached to one instance only; use size_mib to give each instance its own", volume)
-		problems.AddIf(s.Spec.OnLost == cluster.ReplaceLost, "on_lost", "a replacement cannot have volume %s while the missing instance does; use wait", volume)
-	}
+	checkNamedVolumes(s, &problems)
 	problems.AddIf(spec.Drain == cluster.StartFirst && hasLastingVolumes(spec), "workload",
-		"%s has volumes and drain: start-first, but the old and the new instance cannot share a volume; use stop-first", s.Current.Name)
+		"%s has volumes and drain: start-first, but the old and the new instance cannot both have a volume that is not shared; use stop-first", s.Current.Name)
 	pinned := spec.Requirements.Node != "" || spec.Requirements.Hostname != ""
 	problems.AddIf(pinned && spec.Requirements.Spread != "" && s.Spec.Count > 1, "count",
 		"must be at most 1, because workload %s names one node and requirements.spread allows one instance there", s.Current.Name)
 	return problems.Err()
+}
+
+// checkNamedVolumes adds the problems of the first named volume that has any.
+func checkNamedVolumes(s cluster.Service, problems *cluster.Problems) {
+	spec, known := s.Current.Spec, len(*problems)
+	mounts := map[string]int{} // in each instance
+	for _, v := range spec.Volumes {
+		mounts[v.Volume]++
+	}
+	most := s.Spec.Count
+	if spec.Drain == cluster.StartFirst {
+		most += min(s.Policy().Parallel, s.Spec.Count)
+	}
+	for _, v := range spec.Volumes {
+		if v.Volume == "" || len(*problems) > known {
+			continue
+		}
+		problems.AddIf(!v.Shared && s.Spec.Count > 1, "count",
+			"must be at most 1, because volume %s can be attached to one instance only; use size_mib to give each instance its own, or set shared: true", v.Volume)
+		problems.AddIf(v.Shared && most*mounts[v.Volume] > cluster.MaxVolumeMounts, "count",
+			"would give volume %s %d mounts, and the limit is %d; lower it", v.Volume, most*mounts[v.Volume], cluster.MaxVolumeMounts)
+		problems.AddIf(v.Shared && most > 1 && spec.Requirements.Spread != "", "workload",
+			"the instances of %s share volume %s, so they run on one node; remove requirements.spread", s.Current.Name, v.Volume)
+		problems.AddIf(s.Spec.OnLost == cluster.ReplaceLost, "on_lost", "a replacement cannot have volume %s while the missing instance does; use wait", v.Volume)
+	}
 }
 
 // scaleDown gives up the numbers beyond the count, and lists the data of their instances. Lost

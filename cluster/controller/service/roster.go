@@ -21,7 +21,9 @@ func newRoster(service cluster.Service, members []member) *roster {
 	needs := changesTo(service.Current)
 	for k := range members {
 		m := &members[k]
-		m.needs = needs(&m.Instance)
+		if m.needs = needs(&m.Instance); m.misplaced {
+			m.needs = replace
+		}
 		r.members, r.byNumber[m.Number] = append(r.members, m), m
 	}
 	slices.SortFunc(r.members, func(a, b *member) int { return a.Number - b.Number })

@@ -40,7 +40,7 @@ type Template struct {
 
 	site     Site
 	volumes  []cluster.Volume  // created with each instance
-	attached []Attachment      // existing volumes, for a single instance
+	attached []Attachment      // existing volumes; for a single instance, unless they are shared
 	original *cluster.Instance // that the instance replaces
 }
 
@@ -78,7 +78,7 @@ func (s Site) template(r store.Reader, tenant string, workload cluster.Workload,
 // resolved again, so the copy starts from the same image, whatever has that name by now.
 // ErrConflict: the instance has a volume.
 func (s Site) Replacement(r store.Reader, original cluster.Instance, name string) (Template, error) {
-	// two instances cannot share a volume, and a new volume would lack the data
+	// a volume keeps the instance on its node, and a new volume would lack the data
 	for v := range Volumes.By(r, ByInstance, original.ID) {
 		return Template{}, fmt.Errorf("%w: its volume %s cannot be attached to two instances", cluster.ErrConflict, VolumeName(v))
 	}

@@ -100,7 +100,7 @@ func TestReplacementEqualsItsOriginal(t *testing.T) {
 	f := newFixture(t)
 	f.red.Permissions.PrivilegedContainers = true
 	f.must(func(tx store.Tx) error { return Tenants.Put(tx, f.red) })
-	original := f.instances(workloadOf(f.red.ID, 0), 1)[0]
+	original := f.instances(sizedWorkload(f.red.ID, 0), 1)[0]
 	original.Desired, original.State, original.Generation = "", "", 0
 	fill(t, reflect.ValueOf(&original).Elem())
 	f.must(func(tx store.Tx) error { return Instances.Put(tx, original) })
@@ -124,7 +124,7 @@ func TestReplacementEqualsItsOriginal(t *testing.T) {
 // Subnets do not reach each other, so a replacement elsewhere would lose its peers.
 func TestReplacementPrefersTheSubnetOfItsOriginal(t *testing.T) {
 	f := newFixture(t)
-	all := f.instances(workloadOf(f.red.ID, 0), 6)
+	all := f.instances(sizedWorkload(f.red.ID, 0), 6)
 	first, original := all[0], all[5]
 	if first.Subnet == original.Subnet {
 		t.Fatal("all are in one subnet: this shows nothing")
@@ -139,13 +139,13 @@ func TestBatchesCountAgainstTheBound(t *testing.T) {
 	f := newFixture(t)
 	f.red.SubnetBits = cluster.MinSubnetBits
 	f.must(func(tx store.Tx) error { return Tenants.Put(tx, f.red) })
-	original := f.instances(workloadOf(f.red.ID, 500_000), 1)[0]
+	original := f.instances(sizedWorkload(f.red.ID, 500_000), 1)[0]
 	var batch cluster.Batch
-	f.refused("10,000 copies of 500 kB", cluster.ErrOverQuota, f.admitting(workloadOf(f.red.ID, 500_000), cluster.MaxBatch, &batch))
+	f.refused("10,000 copies of 500 kB", cluster.ErrOverQuota, f.admitting(sizedWorkload(f.red.ID, 500_000), cluster.MaxBatch, &batch))
 
 	// nothing is unfolded: each batch is one small row, and stands for many
 	for count := 4096; count > 0; {
-		err := f.try(f.admitting(workloadOf(f.red.ID, 500_000), count, &batch))
+		err := f.try(f.admitting(sizedWorkload(f.red.ID, 500_000), count, &batch))
 		switch {
 		case errors.Is(err, cluster.ErrOverQuota):
 			count /= 2

@@ -1,9 +1,9 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -22,27 +22,21 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 	place.Check("", i.Kind, &problems)
 	problem := i.Spec.MountProblem(place.Target, place.ReadOnly)
 	problems.AddIf(problem != "", "target", "%s", problem)
-	own := slices.Collect(Volumes.By(tx, ByInstance, i.ID))
+	own := MountsOf(tx, i.ID)
 	for _, other := range own {
-		problems.AddIf(other.Place.Target != "" && other.Place.Target == place.Target, "target", "%q is where instance %s mounts volume %s", place.Target, i.Name, VolumeName(other))
+		problems.AddIf(other.Place.Target != "" && other.Place.Target == place.Target, "target", "%q is where instance %s mounts volume %s", place.Target, i.Name, VolumeName(other.Volume))
 		place.Number = max(place.Number, other.Place.Number+1)
 	}
 	if err := problems.Err(); err != nil {
 		return err
 	}
-	unsuited := checkContent(*v, i.Kind)
-	var holder cluster.Instance
-	if v.Instance != "" {
-		holder, _ = Instances.Get(tx, v.Instance)
-	}
+	unsuited, taken := checkContent(*v, i.Kind), checkJoin(tx, *v, i.ID, place.Shared)
 	switch {
 	case i.Retired:
 		return fmt.Errorf("%w: instance %s is about to be deleted; attach it to %s, which has taken over", cluster.ErrConflict, i.Name, InstanceName(tx, i.Replacement))
-	case v.State == cluster.VolumeAttached && holder.Job != "":
-		return fmt.Errorf("%w: instance %s is using it; wait until that has finished, or stop it with `ciao stop job %s`", cluster.ErrConflict, holder.Name, JobName(tx, holder.Job))
-	case v.State == cluster.VolumeAttached || v.State == cluster.VolumeAttaching:
-		return fmt.Errorf("%w: it is attached to instance %s; detach it first", cluster.ErrConflict, InstanceName(tx, v.Instance))
-	case v.State != cluster.VolumeAvailable:
+	case taken != nil && (v.State == cluster.VolumeAttached || v.State == cluster.VolumeAttaching):
+		return taken
+	case v.State != cluster.VolumeAvailable && v.State != cluster.VolumeAttached:
 		return fmt.Errorf("%w: it is %s", cluster.ErrConflict, v.State)
 	case unsuited != nil:
 		return unsuited
@@ -52,10 +46,10 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 	case len(own) >= cluster.MaxVolumesPerInstance:
 		return fmt.Errorf("%w: instance %s has %d volumes, which is the limit", cluster.ErrConflict, i.Name, len(own))
 	}
-	if err := checkNotAwaited(tx, *v); err != nil {
+	if err := cmp.Or(checkNotAwaited(tx, *v), addMounts(v, cluster.VolumeMount{Instance: i.ID, Place: place})); err != nil {
 		return err
 	}
-	v.State, v.Instance, v.Place, v.Content, v.Reason = cluster.VolumeAttached, i.ID, place, cluster.ContentFor(i.Kind), ""
+	v.State, v.Content, v.Reason = cluster.VolumeAttached, cluster.ContentFor(i.Kind), ""
 	s.DecideStorage(v)
 	switch {
 	case v.Shared():
@@ -99,11 +93,13 @@ func namedVolumes(own []cluster.VolumeSpec, requested []Attachment) (named []Att
 	return named
 }
 
-// attachVolumes attaches existing volumes to the one instance of a batch, and checks that all its
-// volumes are on one node.
+// attachVolumes attaches existing volumes to the instances of a batch, and checks that all their
+// volumes are on one node. Only the first instance gets events.
 func (t Template) attachVolumes(tx store.Tx, batch cluster.Batch) error {
-	if len(t.attached) > 0 && batch.Count > 1 {
-		return fmt.Errorf("%w: a volume can be attached to one instance only; create one instance, or let the workload create a volume for each", cluster.ErrInvalid)
+	for _, one := range t.attached {
+		if !one.Place.Shared && batch.Count > 1 {
+			return fmt.Errorf("%w: a volume can be attached to one instance only, unless it is shared; create one instance, share it, or let the workload create a volume for each", cluster.ErrInvalid)
+		}
 	}
 	instance, _ := batch.Instance(0)
 	node, err := nodeOfCopies(tx, batch)
@@ -115,7 +111,7 @@ func (t Template) attachVolumes(tx store.Tx, batch cluster.Batch) error {
 		if err != nil {
 			return err
 		}
-		if err := t.site.AttachVolume(tx, &v, instance, one.Place); err != nil {
+		if err := t.attachToBatch(tx, &v, batch, one.Place); err != nil {
 			return fmt.Errorf("volume %q: %w", one.Volume, err)
 		}
 		if node != "" && v.Node != "" && v.Node != node {
@@ -128,7 +124,24 @@ func (t Template) attachVolumes(tx store.Tx, batch cluster.Batch) error {
 			return err
 		}
 	}
-	return nil
+	if len(t.attached) == 0 {
+		return nil
+	}
+	return CheckSharing(tx, instance)
+}
+
+func (t Template) attachToBatch(tx store.Tx, v *cluster.Volume, batch cluster.Batch, place cluster.VolumePlace) error {
+	first, _ := batch.Instance(0)
+	if err := t.site.AttachVolume(tx, v, first, place); err != nil {
+		return err
+	}
+	mounts := v.Mounts()
+	place = mounts[len(mounts)-1].Place // with its number
+	var rest []cluster.VolumeMount
+	for k := 1; k < batch.Count; k++ {
+		rest = append(rest, cluster.VolumeMount{Instance: batch.InstanceID(k), Place: place})
+	}
+	return addMounts(v, rest...)
 }
 
 // volumesOf are the volumes that are created with each instance of a workload: what is the same for

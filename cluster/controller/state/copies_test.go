@@ -29,7 +29,7 @@ func (f *fixture) source(name string, change func(*cluster.Volume)) cluster.Volu
 
 // copier is a public workload with volumes.
 func copier(kind cluster.Kind, volumes ...cluster.VolumeSpec) cluster.Workload {
-	w := workloadOf(Operator, 0)
+	w := sizedWorkload(Operator, 0)
 	w.Spec.Kind, w.Spec.Image, w.Spec.Volumes = kind, "", volumes
 	return w
 }

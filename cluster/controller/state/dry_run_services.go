@@ -12,13 +12,7 @@ import (
 // Reserve charges the quota and addresses that a service's loop will take, so that later requests
 // find them used. What a service will release is not credited, because that happens only later.
 func (d *DryRun) Reserve(site Site, service cluster.Service) error {
-	numbers := slices.Clone(service.Numbers[:min(len(service.Numbers), service.Spec.Count)])
-	for n := 1; len(numbers) < service.Spec.Count; n++ {
-		if _, has := slices.BinarySearch(service.Numbers, n); !has {
-			numbers = append(numbers, n)
-		}
-	}
-	asked, err := site.demandOf(d.Tx, service, numbers)
+	asked, err := site.demandOf(d.Tx, service, numbersAtCount(service))
 	if err != nil {
 		return err
 	}
@@ -54,7 +48,7 @@ func (d *DryRun) RemoveService(service cluster.Service) error {
 				failures = append(failures, Volumes.Remove(d.Tx, v))
 				continue
 			}
-			DetachVolume(&v)
+			LeaveVolume(&v, i.ID)
 			failures = append(failures, Volumes.Put(d.Tx, v))
 		}
 		failures = append(failures, ReleaseAddress(d.Tx, i), Instances.Remove(d.Tx, i))

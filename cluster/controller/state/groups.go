@@ -1,6 +1,8 @@
 package state
 
 import (
+	"cmp"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -8,7 +10,7 @@ import (
 // Groups are instances of one tenant that must share a node (requirements.together) or must not
 // (requirements.spread). A node is recorded only if it breaks no group, whatever the scheduler
 // knows (BreaksGroup). The first member of a group that is together chooses the node, and the
-// others follow.
+// others follow. Instances that share volumes are together, too: see sharingGroup.
 
 // TogetherKey finds, by ByGroup, the instances that must share a node.
 func TogetherKey(tenant, group string) string { return "together/" + tenant + "/" + group }
@@ -28,6 +30,9 @@ func groupsOf(i cluster.Instance) (keys []string) {
 
 // BreaksGroup reports whether an instance would break a group on that node.
 func BreaksGroup(tx store.Tx, i cluster.Instance, node string) bool {
+	if g := sharingGroupOf(tx, i); g != nil && cmp.Or(g.home(), node) != node {
+		return true
+	}
 	needs := i.Spec.Requirements
 	if needs.Together == "" {
 		return Crowded(tx, i, node)
@@ -46,7 +51,7 @@ func BreaksGroup(tx store.Tx, i cluster.Instance, node string) bool {
 // SerializeGroup makes transactions conflict that give nodes to members of groups of one tenant.
 // They write different rows, so each would see the group as it was before the other.
 func SerializeGroup(tx store.Tx, i cluster.Instance) error {
-	if len(groupsOf(i)) == 0 {
+	if len(groupsOf(i)) == 0 && !SharesVolumes(tx, i.ID) {
 		return nil
 	}
 	return SerializeTenant(tx, i.Tenant)

@@ -51,7 +51,7 @@ var Volumes = own(Noun[cluster.Volume]{
 	Cascade: BlockTenant,
 	Indexes: []store.Index[cluster.Volume]{
 		index(ByNode, func(v cluster.Volume) string { return v.Node }),
-		index(ByInstance, func(v cluster.Volume) string { return v.Instance }),
+		{Name: ByInstance, Keys: cluster.Volume.Users},
 		index(ByState, func(v cluster.Volume) string { return string(v.State) }),
 	},
 	Usage:    func(v cluster.Volume) cluster.Usage { return VolumesUsage([]cluster.Volume{v}, 1) },

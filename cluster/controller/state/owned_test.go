@@ -61,7 +61,7 @@ func (f *fixture) refused(what string, class error, change func(store.Tx) error)
 	}
 }
 
-func workloadOf(tenant string, size int) cluster.Workload {
+func sizedWorkload(tenant string, size int) cluster.Workload {
 	id := uuid.NewString()
 	spec := cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: "busybox", Description: strings.Repeat("x", size)}
 	return cluster.Workload{ID: id, Name: "w" + id, Tenant: tenant, Spec: spec.WithDefaults()}
@@ -99,7 +99,7 @@ func TestBoundInBytesRefusesOnlyGrowth(t *testing.T) {
 	const size = 1_000_000
 	var kept []cluster.Workload
 	for len(kept) < 2100 {
-		w := workloadOf(f.red.ID, size)
+		w := sizedWorkload(f.red.ID, size)
 		if err := f.try(adding(Workloads, w)); errors.Is(err, cluster.ErrOverQuota) {
 			break
 		} else if err != nil || len(kept) == 100 {
@@ -107,11 +107,11 @@ func TestBoundInBytesRefusesOnlyGrowth(t *testing.T) {
 		}
 		kept = append(kept, w)
 	}
-	f.must(adding(Workloads, workloadOf(f.blue.ID, size)))
-	f.must(adding(Workloads, workloadOf(Operator, size)))
+	f.must(adding(Workloads, sizedWorkload(f.blue.ID, size)))
+	f.must(adding(Workloads, sizedWorkload(Operator, size)))
 
 	// as stored by a release without bounds
-	older := []cluster.Workload{workloadOf(f.red.ID, size), workloadOf(f.red.ID, size)}
+	older := []cluster.Workload{sizedWorkload(f.red.ID, size), sizedWorkload(f.red.ID, size)}
 	for _, w := range older {
 		f.must(func(tx store.Tx) error {
 			return errors.Join(ClaimName(tx, Workloads.Claim(w.Tenant, w.Name), w.ID, "workload", w.Name), Workloads.Put(tx, w))
@@ -123,11 +123,11 @@ func TestBoundInBytesRefusesOnlyGrowth(t *testing.T) {
 	f.must(updating(Workloads, w))
 	w.Spec.Description += "x"
 	f.refused("a larger row", cluster.ErrOverQuota, updating(Workloads, w))
-	f.refused("a small new row", cluster.ErrOverQuota, adding(Workloads, workloadOf(f.red.ID, 0)))
+	f.refused("a small new row", cluster.ErrOverQuota, adding(Workloads, sizedWorkload(f.red.ID, 0)))
 	for _, w := range append(older, kept[1]) {
 		f.must(func(tx store.Tx) error { return Workloads.Remove(tx, w) })
 	}
-	f.must(adding(Workloads, workloadOf(f.red.ID, size)))
+	f.must(adding(Workloads, sizedWorkload(f.red.ID, size)))
 }
 
 func TestBoundInNumberHoldsUnderConcurrency(t *testing.T) {
@@ -172,13 +172,13 @@ func TestUpdateKeepsNamesAndQuota(t *testing.T) {
 func TestDeleteTenantLeavesNoRowOfIt(t *testing.T) {
 	f := newFixture(t)
 	for range 2*removalsPerTransaction + 1 {
-		f.must(adding(Workloads, workloadOf(f.red.ID, 0)))
+		f.must(adding(Workloads, sizedWorkload(f.red.ID, 0)))
 	}
 	volume := cluster.Volume{ID: uuid.NewString(), Tenant: f.red.ID}
 	f.must(adding(Volumes, volume))
 	f.must(adding(Images, cluster.Image{ID: uuid.NewString(), Tenant: f.red.ID, Name: "root"}))
 	f.must(adding(SSHKeys, cluster.SSHKey{ID: uuid.NewString(), Tenant: f.red.ID, Name: "key"}))
-	f.must(adding(Workloads, workloadOf(f.blue.ID, 0)))
+	f.must(adding(Workloads, sizedWorkload(f.blue.ID, 0)))
 	more := true
 	step := func(tx store.Tx) (err error) {
 		more, err = DeleteTenant(tx, f.red)
@@ -202,5 +202,5 @@ func TestDeleteTenantLeavesNoRowOfIt(t *testing.T) {
 	if Workloads.Len(f.Latest()) != 1 {
 		t.Error("the other tenant's workload is gone")
 	}
-	f.refused("a row of a deleted tenant", cluster.ErrNotFound, adding(Workloads, workloadOf(f.red.ID, 0)))
+	f.refused("a row of a deleted tenant", cluster.ErrNotFound, adding(Workloads, sizedWorkload(f.red.ID, 0)))
 }

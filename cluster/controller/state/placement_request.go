@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"maps"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/payload"
@@ -12,6 +13,14 @@ import (
 // has any, and one that reaches the storage of its shared volumes.
 func PlacementRequest(r store.Reader, i cluster.Instance, c Company) payload.PlacementRequest {
 	needs := i.Spec.Requirements
+	if c.Sharing != "" {
+		needs.Together = "volume/" + c.Sharing // no name of a tenant's group has a slash
+	}
+	if len(c.Labels) > 0 {
+		labels := maps.Clone(c.Labels)
+		maps.Copy(labels, needs.Labels)
+		needs.Labels = labels
+	}
 	return payload.PlacementRequest{
 		Instance:   i.ID,
 		Generation: i.Generation,
@@ -19,8 +28,8 @@ func PlacementRequest(r store.Reader, i cluster.Instance, c Company) payload.Pla
 		Kind:       i.Kind,
 		Role:       RoleOf(i),
 		Resources:  needs.Resources(),
-		Node:       cmp.Or(volumesNode(r, i.ID), needs.Node),
-		Hostname:   needs.Hostname,
+		Node:       cmp.Or(volumesNode(r, i.ID), needs.Node, c.Node),
+		Hostname:   cmp.Or(needs.Hostname, c.Hostname),
 		Labels:     needs.Labels,
 		Together:   needs.Together,
 		Beside:     c.Beside,
@@ -50,11 +59,20 @@ type Company struct {
 	Others cluster.Resources // without a node: the resources of those that want one
 	// Leader is an older member that asks for a node on behalf of the group, or nil.
 	Leader *cluster.Instance
+
+	// These are set if shared volumes hold the group together.
+	Sharing  string            // id of one of them
+	Node     string            // that the group's volumes or requirements name
+	Hostname string            // without a node: what the others require of it
+	Labels   map[string]string // likewise
 }
 
 // CompanyOf looks up the group of an instance. The oldest member asks for a node with room for all,
 // and the others follow it.
 func CompanyOf(r store.Reader, i cluster.Instance) (c Company) {
+	if g := sharingGroupOf(r, i); g != nil {
+		return g.company(i)
+	}
 	group := i.Spec.Requirements.Together
 	if group == "" {
 		return Company{}
@@ -67,7 +85,7 @@ func CompanyOf(r store.Reader, i cluster.Instance) (c Company) {
 			return Company{Beside: other.Node}
 		case other.State == cluster.Pending && other.Desired == cluster.WantActive:
 			c.Others = c.Others.Add(other.Spec.Requirements.Resources())
-			if other.Created.Before(first.Created) || other.Created.Equal(first.Created) && other.ID < first.ID {
+			if older(other, first) {
 				first = other
 			}
 		}

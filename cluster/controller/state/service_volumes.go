@@ -9,9 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -216,6 +213,11 @@ func (s Site) memberTemplate(r store.Reader, service cluster.Service, number int
 		}
 	}
 	t, err := s.TemplateOf(r, service.Tenant, recipe)
+	for k, one := range t.attached {
+		if v, exists := peekVolume(r, service.Tenant, one.Volume); exists && sharesMeanwhile(r, service, v) {
+			t.attached[k].Place.Shared = true
+		}
+	}
 	for k := range t.volumes {
 		t.volumes[k].Name, t.volumes[k].Owner = names[t.volumes[k].Place.Number], service.Spec.Project
 	}
@@ -227,6 +229,11 @@ func (s Site) memberTemplate(r store.Reader, service cluster.Service, number int
 func (s Site) missingVolumes(r store.Reader, service cluster.Service, numbers []int) (usage cluster.Usage, err error) {
 	if len(service.Current.Spec.Volumes) == 0 {
 		return usage, nil
+	}
+	if len(numbers) > 0 && namesVolumes(service.Current.Spec) {
+		if err := groupOfService(r, service).check(); err != nil {
+			return usage, err
+		}
 	}
 	own, filled := map[string]bool{}, map[int]bool{}
 	for i := range Instances.By(r, ByService, service.ID) {
@@ -264,84 +271,18 @@ func checkUsable(r store.Reader, service cluster.Service, own map[string]bool, o
 		}
 		return err
 	}
-	for _, ref := range []string{v.ID, v.Name} {
-		for other := range Services.By(r, byResource, service.Tenant+"/volume/"+ref) {
-			if other.ID != service.ID && !other.Deleting {
-				return refuse("service %s uses it, and a volume cannot be shared; use another", other.Name)
-			}
+	spec := service.Current.Spec
+	entry := spec.Volumes[one.Place.Number]
+	if PerNumber(entry) { // CheckVolumeClaims is for the others
+		if err := checkClaim(r, service, v, false); err != nil {
+			return fmt.Errorf("volume %q: %w", one.Volume, err)
 		}
 	}
-	spec := service.Current.Spec
-	switch size, node := spec.Volumes[one.Place.Number].SizeMiB, spec.Requirements.Node; {
-	case v.Instance != "" && !own[v.Instance]:
-		return refuse("it is attached to instance %s; detach it first", InstanceName(r, v.Instance))
-	case size > v.SizeMiB:
+	switch node := spec.Requirements.Node; {
+	case entry.SizeMiB > v.SizeMiB:
 		return refuse("it has %d MiB, and volumes cannot grow; keep size_mib: %d, or add another volume", v.SizeMiB, v.SizeMiB)
 	case node != "" && v.Stays() && v.Node != node:
 		return onOtherNode(one.Volume, v.Node, node)
 	}
 	return cluster.Wrap(checkContent(v, spec.Kind), "volume %q", one.Volume)
-}
-
-// ArrangeVolumes gives an instance of the current revision the volumes that its recipe lists now,
-// before it starts again. Volumes that left the list are detached and kept. Its ephemeral volumes
-// must be those of the recipe.
-func (s Site) ArrangeVolumes(tx store.Tx, service cluster.Service, i cluster.Instance) error {
-	t, err := s.memberTemplate(tx, service, i.Number)
-	if err != nil {
-		return err
-	}
-	held := slices.SortedFunc(Volumes.By(tx, ByInstance, i.ID), func(a, b cluster.Volume) int { return a.Place.Number - b.Place.Number })
-	places := map[string]cluster.VolumePlace{} // by id
-	var added []cluster.Volume
-	for _, v := range t.volumes {
-		at := slices.IndexFunc(held, func(h cluster.Volume) bool { _, taken := places[h.ID]; return h.Ephemeral && !taken })
-		if v.Ephemeral && at >= 0 {
-			places[held[at].ID] = v.Place
-			continue
-		}
-		v.ID, v.Created = uuid.NewString(), time.Now().UTC()
-		places[v.ID] = v.Place
-		v.State, v.Place = cluster.VolumeAvailable, cluster.VolumePlace{}
-		if err := Volumes.Add(tx, v); err != nil {
-			return err
-		}
-		added = append(added, v)
-	}
-	for _, one := range t.attached {
-		v, err := Volumes.Find(tx, i.Tenant, one.Volume)
-		if err != nil {
-			return err
-		}
-		if places[v.ID] = one.Place; v.Instance != i.ID {
-			added = append(added, v)
-		}
-	}
-	for _, v := range held {
-		if err := moveOrDetach(tx, v, i, places); err != nil {
-			return err
-		}
-	}
-	for _, v := range added {
-		if err := s.AttachVolume(tx, &v, i, places[v.ID]); err != nil {
-			return fmt.Errorf("volume %q: %w", VolumeName(v), err)
-		}
-		v.Place = places[v.ID] // and not the last
-		if err := errors.Join(Volumes.Put(tx, v), PutEvent(tx, HandoverEvent(v, i, true))); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func moveOrDetach(tx store.Tx, v cluster.Volume, i cluster.Instance, places map[string]cluster.VolumePlace) error {
-	switch place, stays := places[v.ID]; {
-	case !stays:
-		DetachVolume(&v)
-		return errors.Join(Volumes.Put(tx, v), PutEvent(tx, HandoverEvent(v, i, false)))
-	case place != v.Place:
-		v.Place = place
-		return Volumes.Put(tx, v)
-	}
-	return nil
 }

@@ -135,3 +135,14 @@ func ServiceName(r store.Reader, id string) string {
 	row, _ := Services.Get(r, id)
 	return cmp.Or(row.Name, id)
 }
+
+// numbersAtCount are the numbers that a service has, or is likely to get, at its count.
+func numbersAtCount(s cluster.Service) []int {
+	numbers := slices.Clone(s.Numbers[:min(len(s.Numbers), s.Spec.Count)])
+	for n := 1; len(numbers) < s.Spec.Count; n++ {
+		if _, has := slices.BinarySearch(s.Numbers, n); !has {
+			numbers = append(numbers, n)
+		}
+	}
+	return numbers
+}

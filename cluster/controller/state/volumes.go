@@ -20,11 +20,11 @@ func (s Site) CheckVolume(v cluster.Volume) error {
 	return nil
 }
 
-// DetachVolume takes a volume from its instance. A lost volume stays lost. A copy that the
+// DetachVolume takes a volume from all its instances. A lost volume stays lost. A copy that the
 // instance never started with is completed now, so that it stops depending on its source.
 func DetachVolume(v *cluster.Volume) {
 	v.LastTarget = cmp.Or(v.Place.Target, v.LastTarget)
-	v.Instance, v.Place = "", cluster.VolumePlace{}
+	v.SetMounts(nil)
 	switch {
 	case v.State == cluster.VolumeLost:
 	case uncopied(*v):
@@ -38,34 +38,15 @@ func DetachVolume(v *cluster.Volume) {
 // ephemeral ones. A volume that was never created is free to go to any node.
 func LeaveVolumes(tx store.Tx, i cluster.Instance) (err error) {
 	for _, v := range slices.Collect(Volumes.By(tx, ByInstance, i.ID)) {
-		ephemeral := v.Ephemeral
-		DetachVolume(&v)
-		switch {
-		case ephemeral:
+		LeaveVolume(&v, i.ID)
+		if v.Ephemeral {
 			v.State = cluster.VolumeDeleting
-		case !v.Stays():
-			v.Node = ""
+		} else {
+			ReleaseNode(tx, &v, i.ID)
 		}
 		err = errors.Join(err, Volumes.Put(tx, v))
 	}
 	return err
-}
-
-// KeepsCoveredFiles reports whether an attached volume, if it is empty, gets a copy of the files at
-// its target that outlives the instance.
-func KeepsCoveredFiles(v cluster.Volume) bool {
-	return v.Content == cluster.ContentFiles && !v.Place.ReadOnly && !v.Ephemeral
-}
-
-// AwaitsCopy reports whether a new, empty volume has yet to get a copy of the files that it covers
-// in its instance.
-func AwaitsCopy(v cluster.Volume, i cluster.Instance) bool {
-	return v.State == cluster.VolumeAttached && TakesCopy(v) && HasLocalFiles(i)
-}
-
-// TakesCopy reports whether an attached volume is empty, and will keep the files that it covers.
-func TakesCopy(v cluster.Volume) bool {
-	return !v.Made && v.Image == nil && v.Source == "" && KeepsCoveredFiles(v)
 }
 
 // BoundVolume names a volume of an instance that has data on its node, and so keeps the instance
@@ -97,7 +78,7 @@ func BeginHandover(v *cluster.Volume, state cluster.VolumeState) {
 
 // HandoverEvent is the event of an attach or detach that has ended; v is the volume as it is then.
 func HandoverEvent(v cluster.Volume, i cluster.Instance, attaching bool) cluster.Event {
-	name, attached := VolumeName(v), v.State == cluster.VolumeAttached
+	name, attached := VolumeName(v), v.State == cluster.VolumeAttached && len(v.PlacesIn(i.ID)) > 0
 	switch {
 	case attaching && attached:
 		return InstanceEvent(i, cluster.Info, "VolumeAttached", fmt.Sprintf("Volume %s was attached to instance %s.", name, i.Name))
@@ -123,5 +104,5 @@ func SharedStorage(r store.Reader, instance string) cluster.Storage {
 	return ""
 }
 
-// VolumeName is how people are told of a volume.
+// VolumeName is the name of a volume, or its id if it has none.
 func VolumeName(v cluster.Volume) string { return cmp.Or(v.Name, v.ID) }

@@ -68,7 +68,7 @@ func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, inst
 	})
 	for _, v := range volumes {
 		progress("volume", "filling volume "+v.Name)
-		err := prefill.Fill(v.Place.Directory, as, func(into string) (bool, error) {
+		err := prefill.FillVolume(ctx, v, as, func(into string) (bool, error) {
 			if found, err := copyFromOuter(ctx, instance, mounts, v.Target, into); found {
 				return true, err
 			}

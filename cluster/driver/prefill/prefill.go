@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/internal/child"
 )
 
@@ -36,28 +37,23 @@ func Empty(volume string) (bool, error) {
 	return len(entries) == 0, err
 }
 
-// Fill fills an empty volume. copy puts what the image has into a directory, sets the directory's
+// FillVolume fills a volume with Fill or, if it is shared, with FillShared.
+func FillVolume(ctx context.Context, v driver.Volume, user User, copying func(into string) (found bool, err error)) error {
+	if v.Shared {
+		return FillShared(ctx, v.Place.Directory, user, copying)
+	}
+	return Fill(v.Place.Directory, user, copying)
+}
+
+// Fill fills an empty volume. copying puts what the image has into a directory, sets the directory's
 // own owner and mode, and says whether the image has anything there; without that the volume keeps
 // its own. Then the user gets permission to write.
 func Fill(volume string, user User, copying func(into string) (found bool, err error)) error {
 	if empty, err := Empty(volume); err != nil || !empty {
 		return err
 	}
-	if err := removeUnfinished(volume); err != nil {
-		return err
-	}
-	into, err := os.MkdirTemp(filepath.Dir(volume), filepath.Base(volume)+making)
-	if err != nil {
-		return err
-	}
+	into, found, err := stage(volume, copying)
 	defer os.RemoveAll(into)
-	if err := os.Chmod(into, 0o755); err != nil {
-		return err
-	}
-	if err := copyLabel(volume, into); err != nil {
-		return err
-	}
-	found, err := copying(into)
 	if err != nil {
 		return err
 	}
@@ -76,6 +72,21 @@ func Fill(volume string, user User, copying func(into string) (found bool, err e
 		return nil // somebody has written to it in the meantime
 	}
 	return err
+}
+
+// stage makes the copy in a new directory beside the volume, which the caller removes.
+func stage(volume string, copying func(into string) (bool, error)) (into string, found bool, err error) {
+	if err := removeUnfinished(volume); err != nil {
+		return "", false, err
+	}
+	if into, err = os.MkdirTemp(filepath.Dir(volume), filepath.Base(volume)+making); err != nil {
+		return "", false, err
+	}
+	if err := errors.Join(os.Chmod(into, 0o755), copyLabel(volume, into)); err != nil {
+		return into, false, err
+	}
+	found, err = copying(into)
+	return into, found, err
 }
 
 // Flush syncs the file system of a directory, so that copied files survive a power failure. A

@@ -117,7 +117,7 @@ func fill(ctx context.Context, v view, volume driver.Volume, described descripti
 	for _, group := range described.Groups {
 		as.Groups = append(as.Groups, int(group))
 	}
-	return prefill.Fill(volume.Place.Directory, as, func(into string) (found bool, err error) {
+	return prefill.FillVolume(ctx, volume, as, func(into string) (found bool, err error) {
 		from := view{root: v.root, volumes: v.volumes}.directoryAt(volume.Target)
 		if empty, _ := prefill.Empty(from); empty {
 			from = view{root: v.root}.directoryAt(volume.Target)

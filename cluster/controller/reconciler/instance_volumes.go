@@ -1,0 +1,125 @@
+package reconciler
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// This file has what happens to volumes together with their instances.
+
+// followInstance updates the volumes of an instance that starts, leaves its node, or is found on
+// one. A volume that was used stays where it is for good. One that was not has no node once
+// its last instance has left.
+func followInstance(tx store.Tx, before, after cluster.Instance) (err error) {
+	ran := after.State != before.State && (after.State == cluster.Active || after.State == cluster.Exited)
+	left := before.Node != "" && after.Node == ""
+	found := after.Node != "" && after.Node != before.Node // after a restore
+	if !ran && !left && !found {
+		return nil
+	}
+	for _, v := range slices.Collect(state.Volumes.By(tx, state.ByInstance, after.ID)) {
+		if v.Made {
+			continue
+		}
+		v.Made = ran
+		switch {
+		case found && !v.Shared():
+			v.Node = after.Node
+		case left:
+			state.ReleaseNode(tx, &v, after.ID)
+		}
+		err = errors.Join(err, state.Volumes.Put(tx, v))
+	}
+	return err
+}
+
+// keepUsed marks the volumes that a deleted instance has written to, so that nobody creates them
+// again. Its node knows them; that the instance ran may never have been reported.
+func keepUsed(tx store.Tx, gone payload.InstanceReport, node string) (err error) {
+	for _, id := range gone.Volumes {
+		v, missing := state.Volumes.Get(tx, id)
+		if missing != nil || v.Made || v.PlacesIn(gone.Instance) == nil || v.Node != node && !v.Shared() {
+			continue
+		}
+		v.Made = true
+		err = errors.Join(err, state.Volumes.Put(tx, v))
+	}
+	return err
+}
+
+// bindVolumes records the volumes of an instance on the node that was chosen for it; false when one
+// is on another node. Volumes in shared storage stay where they are, and get a token with which the
+// node takes them over.
+func bindVolumes(tx store.Tx, instance, node string) (bool, error) {
+	own := slices.Collect(state.Volumes.By(tx, state.ByInstance, instance))
+	for _, v := range own {
+		if v.Node != "" && v.Node != node {
+			return false, nil
+		}
+	}
+	for _, v := range own {
+		switch {
+		case v.Shared():
+			v.Token = state.NextToken(v)
+		case v.Node == node && !v.Place.Shared: // a shared one is written, to conflict with ReleaseNode
+			continue
+		default:
+			v.Node = node
+		}
+		if err := state.Volumes.Put(tx, v); err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// volumesOn are the volumes that a start gives to an instance, in order, without those that are
+// being detached.
+func (r *Reconciler) volumesOn(view store.Reader, instance string) (all []payload.Volume) {
+	for _, m := range state.MountsOf(view, instance) {
+		if m.Volume.State != cluster.VolumeDetaching {
+			all = append(all, r.volumeOf(m.Volume, m.Place))
+		}
+	}
+	return all
+}
+
+// deleteOf is the command that removes an instance from its node. The node hears of a volume that
+// was attached to a stopped instance only with the next command, and this one is its last chance to
+// copy the covered files. An instance that only moves takes its volumes along instead.
+func (r *Reconciler) deleteOf(view store.Reader, i cluster.Instance) payload.Delete {
+	command := newDelete(view, i.Node, i.ID, i.Generation)
+	if i.Desired != cluster.WantDeleted || !i.Bound {
+		return command
+	}
+	if slices.ContainsFunc(state.MountsOf(view, i.ID), state.Mount.KeepsCoveredFiles) {
+		command.Volumes = r.volumesOn(view, i.ID)
+	}
+	return command
+}
+
+func (r *Reconciler) volumeOf(v cluster.Volume, place cluster.VolumePlace) payload.Volume {
+	body := payload.Volume{
+		ID:       v.ID,
+		Name:     state.VolumeName(v),
+		Storage:  v.Storage,
+		Token:    v.Token,
+		Content:  v.Content,
+		SizeMiB:  v.SizeMiB,
+		Source:   v.Source,
+		Made:     v.Made,
+		Target:   place.Target,
+		ReadOnly: place.ReadOnly,
+		Subpath:  place.Subpath,
+		Shared:   place.Shared,
+	}
+	if v.Image != nil && !v.Made {
+		body.Image = &payload.Image{Content: *v.Image, Controller: r.address}
+	}
+	return body
+}

@@ -1,0 +1,81 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// ArrangeVolumes gives an instance of the current revision the volumes that its recipe lists now,
+// before it starts again. Volumes that left the list are detached and kept. Its ephemeral volumes
+// must be those of the recipe.
+func (s Site) ArrangeVolumes(tx store.Tx, service cluster.Service, i cluster.Instance) error {
+	t, err := s.memberTemplate(tx, service, i.Number)
+	if err != nil {
+		return err
+	}
+	if home := HomeOf(tx, service); home != "" && i.Node != "" && i.Node != home {
+		return Conflictf("its volumes need node %s, and it is on node %s", home, i.Node)
+	}
+	held := MountsOf(tx, i.ID)
+	places := map[string][]cluster.VolumePlace{} // by id
+	var added []cluster.Volume
+	for _, v := range t.volumes {
+		at := slices.IndexFunc(held, func(h Mount) bool { return h.Volume.Ephemeral && places[h.Volume.ID] == nil })
+		if v.Ephemeral && at >= 0 {
+			places[held[at].Volume.ID] = []cluster.VolumePlace{v.Place}
+			continue
+		}
+		v.ID, v.Created = uuid.NewString(), time.Now().UTC()
+		places[v.ID] = []cluster.VolumePlace{v.Place}
+		v.State, v.Place = cluster.VolumeAvailable, cluster.VolumePlace{}
+		if err := Volumes.Add(tx, v); err != nil {
+			return err
+		}
+		added = append(added, v)
+	}
+	for _, one := range t.attached {
+		v, err := Volumes.Find(tx, i.Tenant, one.Volume)
+		if err != nil {
+			return err
+		}
+		if places[v.ID] == nil && v.PlacesIn(i.ID) == nil {
+			added = append(added, v)
+		}
+		places[v.ID] = append(places[v.ID], one.Place)
+	}
+	for _, v := range slices.Collect(Volumes.By(tx, ByInstance, i.ID)) {
+		if err := moveOrDetach(tx, v, i, places[v.ID]); err != nil {
+			return err
+		}
+	}
+	for _, v := range added {
+		if err := s.AttachVolume(tx, &v, i, places[v.ID][0]); err != nil {
+			return fmt.Errorf("volume %q: %w", VolumeName(v), err)
+		}
+		setPlaces(&v, i.ID, places[v.ID]) // all of them, and in the recipe's order
+		if err := errors.Join(Volumes.Put(tx, v), PutEvent(tx, HandoverEvent(v, i, true))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// moveOrDetach gives a volume of an instance its new places, and detaches it if there are none.
+func moveOrDetach(tx store.Tx, v cluster.Volume, i cluster.Instance, places []cluster.VolumePlace) error {
+	switch {
+	case len(places) == 0:
+		LeaveVolume(&v, i.ID)
+		return errors.Join(Volumes.Put(tx, v), PutEvent(tx, HandoverEvent(v, i, false)))
+	case !slices.Equal(places, v.PlacesIn(i.ID)):
+		setPlaces(&v, i.ID, places)
+		return Volumes.Put(tx, v)
+	}
+	return nil
+}
