@@ -20,17 +20,11 @@ type ServiceGoal struct {
 	// count of ready instances.
 	Revision uint64
 	Gone     bool // it must have been deleted instead
-	// FailFast ends the whole wait as soon as one of its instances has exited with an error, cannot
-	// start, has used up the retries of its health check, or has crash-looped for a minute. Without
-	// it, the deadline of its update decides.
-	FailFast bool
 }
 
 const (
 	// The pause between polls is a fortieth of the wait so far, within these bounds.
 	firstPoll, servicePoll = 10 * time.Millisecond, 200 * time.Millisecond
-	// crashLoopGrace is for programs that exit until their database is up.
-	crashLoopGrace = time.Minute
 	// stallMargin is added to an update's own limits, so that its failure is reported, and not a
 	// time-out. It covers stopping the old instance.
 	stallMargin = time.Duration(cluster.MaxStopGrace) + time.Minute
@@ -99,15 +93,14 @@ type serviceWait struct {
 }
 
 type followed struct {
-	goal    ServiceGoal
-	latest  api.Service // empty before the first look, and when it is gone
-	best    int         // most updated instances of its revision so far
-	looping time.Time   // when it was first seen in a crash loop
-	err     error
+	goal   ServiceGoal
+	latest api.Service // empty before the first look, and when it is gone
+	best   int         // most updated instances of its revision so far
+	err    error
 }
 
 func (w *serviceWait) see(found map[string]api.Service) {
-	var fatal *followed
+	var blocked *followed
 	w.open = slices.DeleteFunc(w.open, func(f *followed) bool {
 		now, exists := found[f.goal.Name]
 		before := f.latest
@@ -120,43 +113,26 @@ func (w *serviceWait) see(found map[string]api.Service) {
 			w.progress(now)
 		}
 		done, err := f.goal.reached(now, exists)
-		if f.err = err; !done && (now.Blocked() || f.failsFast()) && (fatal == nil || now.Blocked() && !fatal.latest.Blocked()) {
-			fatal = f
+		if f.err = err; !done && now.Blocked() && blocked == nil {
+			blocked = f
 		}
 		return done || err != nil
 	})
-	if fatal != nil {
-		w.abort(fatal)
+	if blocked != nil {
+		w.abort(blocked)
 	}
-}
-
-func (f *followed) failsFast() bool {
-	failure := f.latest.Failure
-	if failure == nil || !f.goal.FailFast || f.goal.Gone {
-		return false
-	}
-	if failure.Cause != api.CauseCrashLoop {
-		return true
-	}
-	f.looping = cmp.Or(f.looping, time.Now())
-	return time.Since(f.looping) > crashLoopGrace
 }
 
 // abort ends the wait with one error for a failure, however many services it holds up.
 func (w *serviceWait) abort(f *followed) {
 	s, failure := f.latest, f.latest.Failure
 	for _, other := range w.all {
-		if other != f && other.latest.Name == failure.Service {
+		if other.latest.Name == failure.Service {
 			other.err = nil
 		}
 	}
-	if w.open, f.err = nil, cmp.Or(f.err, failureOf(s)); s.Blocked() {
-		f.err = failed(cluster.ErrConflict, "service %s is waiting for %s, which has failed: %s%s", s.Name, failure.Service, failure.Reason, logsHint(s))
-	}
-}
-
-func failureOf(s api.Service) error {
-	return failed(cluster.ErrConflict, "service %s has failed: %s%s", s.Name, s.Failure.Reason, logsHint(s))
+	w.open = nil
+	f.err = failed(cluster.ErrConflict, "service %s is waiting for %s, which has failed: %s%s", s.Name, failure.Service, failure.Reason, logsHint(s))
 }
 
 // logsHint names the command that shows the output of a failed instance, if there may be any.
@@ -190,7 +166,8 @@ func (g ServiceGoal) reached(s api.Service, exists bool) (bool, error) {
 	case s.State == api.ServiceFailed:
 		return false, failed(cluster.ErrConflict, "service %s has failed: %s%s", s.Name, serviceReason(s), logsHint(s))
 	case s.State == api.ServiceDegraded && s.Failure != nil && s.Failure.Cause == api.CauseExit:
-		return false, failureOf(s) // it was ready for a moment, so its update is complete
+		// It was ready for a moment, so its update is complete.
+		return false, failed(cluster.ErrConflict, "service %s has failed: %s%s", s.Name, s.Failure.Reason, logsHint(s))
 	case g.Revision != 0 && s.Revision != g.Revision && s.Rollout == cluster.RolloutRolledBack:
 		return false, failed(cluster.ErrConflict, "service %s was rolled back to revision %d: %s", s.Name, s.Revision, serviceReason(s))
 	}

@@ -3,7 +3,6 @@ package client
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -36,31 +35,6 @@ func TestServiceGoals(t *testing.T) {
 		}
 		if !strings.Contains(got, test.want) {
 			t.Errorf("%s: %q, want %q", test.name, got, test.want)
-		}
-	}
-}
-
-func TestFailFast(t *testing.T) {
-	for _, test := range []struct {
-		name     string
-		failFast bool
-		cause    api.FailureCause
-		looping  time.Time
-		ends     bool
-	}{
-		{name: "the deadline decides", cause: api.CauseCheck},
-		{name: "a failing check", failFast: true, cause: api.CauseCheck, ends: true},
-		{name: "a new crash loop", failFast: true, cause: api.CauseCrashLoop},
-		{name: "an old crash loop", failFast: true, cause: api.CauseCrashLoop, looping: time.Now().Add(-time.Hour), ends: true},
-	} {
-		all := []*followed{{goal: ServiceGoal{Name: "db", Revision: 1, FailFast: test.failFast}, looping: test.looping}, {goal: ServiceGoal{Name: "slow", Revision: 1}}}
-		w := serviceWait{all: all, open: []*followed{all[0], all[1]}}
-		w.see(map[string]api.Service{
-			"db":   {Name: "db", State: api.ServiceUpdating, Failure: &api.ServiceFailure{Service: "db", Cause: test.cause}},
-			"slow": {Name: "slow", State: api.ServiceUpdating},
-		})
-		if _, err := w.result(); (err != nil) != test.ends || (len(w.open) == 0) != test.ends {
-			t.Errorf("%s: %d are still awaited, and the error is %v", test.name, len(w.open), err)
 		}
 	}
 }
