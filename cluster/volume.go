@@ -72,8 +72,8 @@ func (s Storage) Keeps(content VolumeContent) bool {
 	return s != StorageCeph || content != ContentFiles
 }
 
-// Shared reports whether the volume is in shared storage, which all nodes reach. Such a volume never
-// has a Node. For volumes that instances share, see VolumePlace.Shared.
+// Shared reports whether the volume is in shared storage, which all nodes reach. Such a volume has
+// no Node. For volumes that instances share, see VolumePlace.Shared.
 func (v Volume) Shared() bool { return v.Storage == StorageCeph }
 
 // Stays reports whether the volume must not be created on another node: it may already exist on its

@@ -228,8 +228,8 @@ func (j *job) dropVolumes(ctx context.Context) error {
 	return nil
 }
 
-// fence cuts off everybody else who may have a volume in shared storage open. If the instance has it
-// already, fencing would cut off the instance itself.
+// fence cuts off everybody else who may have a volume in shared storage open. If the instance has
+// it already, fencing would cut off the instance itself.
 func (j *job) fence(ctx context.Context, v payload.Volume, has func() (bool, error)) error {
 	keeper, err := j.launcher.keeperOf(v)
 	if err != nil {

@@ -44,7 +44,7 @@ func sharedBy(v api.Volume) string {
 // VolumeSyntax describes what ParseVolume reads, for error messages.
 const VolumeSyntax = "VOLUME:TARGET, or VOLUME:TARGET:ro for read-only; the options may also be shared or ro,shared"
 
-// ParseVolume reads VOLUME[:TARGET[:OPTIONS]], where the options are ro, shared or both with a comma.
+// ParseVolume reads VOLUME[:TARGET[:OPTIONS]], where the options are ro, shared or ro,shared.
 func ParseVolume(text string) (volume api.InstanceVolume, ok bool) {
 	name, target, _ := strings.Cut(text, ":")
 	target, options, given := strings.Cut(target, ":")

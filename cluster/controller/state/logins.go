@@ -27,8 +27,12 @@ func LoginOf(r store.Reader, i cluster.Instance) (cluster.RegistryLogin, bool) {
 // Needs lists the features that a node must have to start an instance. An older node would pull
 // without the tenant's login. An instance that is bound to its node has its image already.
 func Needs(r store.Reader, i cluster.Instance) []cluster.Feature {
+	needs := i.Needs()
 	if _, found := LoginOf(r, i); found && !i.Bound {
-		return append(i.Needs(), cluster.FeatureLogins)
+		needs = append(needs, cluster.FeatureLogins)
 	}
-	return i.Needs()
+	if SharesVolumes(r, i.ID) { // also those that were attached beside its workload's
+		needs = append(needs, cluster.FeatureSharedVolumes)
+	}
+	return needs
 }

@@ -34,16 +34,6 @@ func SharesVolumes(r store.Reader, instance string) bool {
 	return false
 }
 
-// Needs lists the features that an instance's node must have, including those of volumes that were
-// attached beside its workload's.
-func Needs(r store.Reader, i cluster.Instance) []cluster.Feature {
-	needs := i.Needs()
-	if !slices.Contains(needs, cluster.FeatureSharedVolumes) && SharesVolumes(r, i.ID) {
-		needs = append(needs, cluster.FeatureSharedVolumes)
-	}
-	return needs
-}
-
 // KeepsCoveredFiles reports whether the volume, if it is empty, gets a copy of the files at its
 // target that outlives the instance.
 func (m Mount) KeepsCoveredFiles() bool {

@@ -45,7 +45,7 @@ func FillVolume(ctx context.Context, v driver.Volume, user User, copying func(in
 	return Fill(v.Place.Directory, user, copying)
 }
 
-// Fill fills an empty volume. copying puts what the image has into a directory, sets the directory's
+// Fill fills an empty volume. copying puts what the image has into a directory, sets its
 // own owner and mode, and says whether the image has anything there; without that the volume keeps
 // its own. Then the user gets permission to write.
 func Fill(volume string, user User, copying func(into string) (found bool, err error)) error {

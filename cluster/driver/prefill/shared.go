@@ -61,7 +61,7 @@ func FillShared(ctx context.Context, volume string, user User, copying func(into
 	return moveIn(volume)
 }
 
-// Finish completes a FillShared that is moving files into a volume, or was interrupted while it did.
+// Finish completes a FillShared that is moving files into a volume, or was interrupted then.
 // Call it before anybody uses the volume.
 func Finish(ctx context.Context, volume string) error {
 	if !exists(volume + moving) {
