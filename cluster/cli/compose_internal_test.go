@@ -36,3 +36,17 @@ func TestCrashLoopIsNoSuccess(t *testing.T) {
 		t.Error("it does not give the other service just its time to come up")
 	}
 }
+
+func TestUnreachableRegistryEndsTheWait(t *testing.T) {
+	app := api.Service{Name: "app", State: api.ServiceUpdating, Count: 1}
+	i := api.Instance{State: cluster.Starting, Reason: "retrying; last attempt: connection refused", Progress: &api.Progress{Step: "pull"}}
+	p := &liveProject{instances: map[string][]api.Instance{"app": {i}}}
+	w, at := newProjectWatch(p, io.Discard), time.Now()
+	w.expect("app", 1, false)
+	if w.failure(p, app, at) != nil || w.failure(p, app, at.Add(retryPatience)) == nil {
+		t.Error("it does not give up exactly when the retries have had their time")
+	}
+	if i.Progress.Percent = 1; w.failure(p, app, at.Add(time.Hour)) != nil {
+		t.Error("it gives up on a pull that advances")
+	}
+}

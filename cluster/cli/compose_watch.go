@@ -27,6 +27,8 @@ const (
 	// Many programs exit until their database answers. So a crash loop is a failure only when the
 	// other services have run for crashPatience.
 	crashPatience = 30 * time.Second
+	// A node retries a start for minutes while something is unreachable, such as a registry.
+	retryPatience = 30 * time.Second
 	stallTime     = 30 * time.Minute // without any progress, if no time-out is given
 	logPulse      = 10 * time.Second // between two lines of a log about one pull
 )
@@ -34,10 +36,11 @@ const (
 // projectWatch follows services until they are up. The controller orders their updates; the watch
 // only starts again what was down, which it does in dependency order, too.
 type projectWatch struct {
-	before *liveProject
-	goals  map[string]*serviceGoal // by name
-	runs   map[instanceRun]time.Time
-	busy   time.Time // when a service that does not crash was last starting
+	before   *liveProject
+	goals    map[string]*serviceGoal // by name
+	runs     map[instanceRun]time.Time
+	retrying map[string]time.Time // since when, by instance id
+	busy     time.Time            // when a service that does not crash was last starting
 
 	log      io.Writer
 	line     *progress
@@ -66,7 +69,7 @@ func runOf(i api.Instance) instanceRun { return instanceRun{i.ID, i.Generation, 
 func newProjectWatch(before *liveProject, log io.Writer) *projectWatch {
 	now := time.Now()
 	w := &projectWatch{
-		before: before, goals: map[string]*serviceGoal{}, runs: map[instanceRun]time.Time{}, busy: now,
+		before: before, goals: map[string]*serviceGoal{}, runs: map[instanceRun]time.Time{}, retrying: map[string]time.Time{}, busy: now,
 		log: log, line: newProgress(log), shown: map[string]string{}, advanced: now, pulsed: now,
 	}
 	for _, members := range before.instances {
@@ -104,6 +107,11 @@ func (p *liveProject) down(s api.Service) []api.Instance {
 
 // crashing reports whether an instance waits for its automatic restart.
 func crashing(i api.Instance) bool { return i.State == cluster.Starting && i.Restarts > 0 }
+
+// retrying reports whether a node repeats a failed start, and no pull is advancing.
+func retrying(i api.Instance) bool {
+	return i.State == cluster.Starting && strings.HasPrefix(i.Reason, "retrying") && (i.Progress == nil || i.Progress.Percent <= 0)
+}
 
 // wait returns the project as it is when all expected services are up.
 func (w *projectWatch) wait(ctx context.Context, timeout time.Duration) (*liveProject, error) {
@@ -256,6 +264,8 @@ func (w *projectWatch) status(now *liveProject, s api.Service, at time.Time) (st
 		w.busy = at
 	}
 	switch {
+	case unready >= 0 && retrying(members[unready]):
+		return members[unready].Reason, false
 	case unready >= 0 && members[unready].Progress != nil && members[unready].Progress.Step == "pull":
 		return "pulling " + s.Image, false
 	case unready >= 0:
@@ -299,7 +309,8 @@ func (p *liveProject) instanceStatus(i api.Instance) string {
 	case i.State == cluster.Exited && i.ExitCode != nil:
 		return fmt.Sprintf("exited (%d)", *i.ExitCode)
 	case crashing(i):
-		return "restarting: " + i.Reason
+		end, _, _ := strings.Cut(i.Reason, "; ") // the length of the pause follows
+		return strings.TrimSuffix("restarting: "+end, ": ")
 	case i.State == cluster.Active, i.State == cluster.Scheduled, i.State == cluster.Starting, i.State == cluster.Pending && i.Reason == "":
 		return "starting"
 	case i.State == cluster.Pending, i.State == cluster.Failed, i.State == cluster.Missing:
@@ -311,6 +322,13 @@ func (p *liveProject) instanceStatus(i api.Instance) string {
 // failure returns why a service will not come up, or nil while it still may.
 func (w *projectWatch) failure(now *liveProject, s api.Service, at time.Time) *api.ServiceFailure {
 	f, members := s.Failure, now.instances[s.Name]
+	for _, i := range members {
+		if !retrying(i) {
+			delete(w.retrying, i.ID)
+		} else if w.retrying[i.ID] = cmp.Or(w.retrying[i.ID], at); at.Sub(w.retrying[i.ID]) >= retryPatience {
+			return &api.ServiceFailure{Service: s.Name, Instance: i.Name, Cause: api.CauseStart, Reason: i.Name + " is still " + i.Reason}
+		}
+	}
 	pulling := slices.ContainsFunc(members, func(i api.Instance) bool { return i.Progress != nil && i.Progress.Step == "pull" })
 	accompanied := slices.ContainsFunc(now.services, func(other api.Service) bool {
 		return other.Name != s.Name && other.State != api.ServiceWaiting && other.State != api.ServiceEnded
@@ -338,9 +356,8 @@ func (p *liveProject) ended(name string) bool {
 }
 
 var causeWords = map[api.FailureCause]string{
-	api.CauseCheck:     "is unhealthy",
-	api.CauseCrashLoop: "keeps exiting",
-	api.CauseStart:     "could not start",
+	api.CauseCheck: "is unhealthy",
+	api.CauseStart: "could not start",
 }
 
 // shownLines is how much of a failed service's log is shown.
@@ -372,7 +389,11 @@ func (w *projectWatch) report(ctx context.Context, now *liveProject, f api.Servi
 
 // show prints a line for each new status, except for a service that was up from the start.
 func (w *projectWatch) show(s api.Service, status string, up bool) {
-	if last := w.shown[s.Name]; status != last && (last != "" || !up) {
+	last := w.shown[s.Name]
+	if between := status == "starting" || status == "restarting"; between && (strings.HasPrefix(last, "restarting") || strings.HasPrefix(last, "pulling")) {
+		return // it would alternate with these
+	}
+	if status != last && (last != "" || !up) {
 		w.line.end()
 		fmt.Fprintf(w.log, "%s: %s\n", terminal.Printable(composeName(s)), terminal.Printable(status))
 		w.advanced = time.Now()
