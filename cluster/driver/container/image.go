@@ -86,8 +86,8 @@ func (p *pull) tell(message string) {
 }
 
 // pull makes one attempt to pull an image, for all who wait with the same key. If a later one may
-// succeed, the error is cluster.ErrUnavailable, for which the launcher retries, and pull delays that
-// attempt. The registry is asked first whether it wants a pause for the anonymous reference, if any.
+// succeed, the error is cluster.ErrUnavailable, for which the launcher retries, and pull delays
+// that attempt. If anonymous names the image, the registry is asked first whether it wants a pause.
 func (d *Driver) pull(ctx context.Context, key, anonymous string, progress func(step, message string), attempt func(tell func(string)) error) error {
 	if err := d.retries.await(ctx, key, progress); err != nil {
 		return err
