@@ -18,13 +18,14 @@ import (
 // returns the engine's name of it.
 func (d *Driver) baseImage(ctx context.Context, instance driver.Instance, progress func(step, message string)) (name string, found image.InspectResponse, err error) {
 	err = d.pullAgain(ctx, instance, progress)
-	for fetched := false; err == nil; fetched = true {
+	for fetches := 0; err == nil; fetches++ {
 		var usable bool
 		switch name, found, usable, err = d.usableImage(ctx, instance); {
 		case err != nil:
 		case usable:
 			return name, found, nil
-		case fetched && instance.Image == nil: // only uploaded images go with another container
+		// An upload goes with any other container. A pulled name is only withdrawn by pullShared.
+		case fetches == 2 && instance.Image == nil:
 			err = fmt.Errorf("the node's engine does not have it after the pull: %w", cluster.ErrNotFound)
 		default:
 			err = d.fetch(ctx, instance, progress)

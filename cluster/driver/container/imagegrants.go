@@ -23,8 +23,8 @@ import (
 // engine holds the only records, so they hold for all nodes that use it:
 //
 //   - A grant is a tag of the image that lets one tenant use it for one reference.
-//   - A mark is a tag of an empty image. It says that a name REPOSITORY@DIGEST may come from a pull
-//     with a login. It is made before that pull, and stays until the cluster is removed.
+//   - A mark is a tag of an empty image. It says that a name REPOSITORY@DIGEST may come from a
+//     private pull. It is made before that pull, and stays until the cluster is removed.
 
 const privateRepositories = "ciao-private"
 
@@ -116,10 +116,8 @@ func (d *Driver) pullPrivately(named reference.Named, grant string, login *clust
 		return fmt.Errorf("%w: the registry named no valid digest: %v", cluster.ErrInvalid, err)
 	}
 	name := exact.String()
-	if login != nil {
-		if err := d.mark(d.life, name); err != nil {
-			return err
-		}
+	if err := d.mark(d.life, name); err != nil {
+		return err
 	}
 	// Another pull of the image may remove its name before this one has granted it.
 	for range 8 {

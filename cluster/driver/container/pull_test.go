@@ -29,6 +29,7 @@ import (
 // registry serves one image (OCI distribution specification, the pull half) and counts the fetches
 // of its layer.
 type registry struct {
+	config []byte
 	server *httptest.Server
 	blobs  map[string][]byte
 	layer  string
@@ -44,9 +45,10 @@ func newRegistry(t *testing.T) *registry {
 	r := &registry{blobs: map[string][]byte{}}
 	config, _ := json.Marshal(map[string]any{
 		"architecture": "amd64", "os": "linux", "config": map[string]any{"Cmd": []string{"/busybox", "sleep", "1000"}},
+		"author": random(8), // so that no other test has the image
 		"rootfs": map[string]any{"type": "layers", "diff_ids": []string{uncompressed}},
 	})
-	r.layer = r.add(layer)
+	r.config, r.layer = config, r.add(layer)
 	manifest, _ := json.Marshal(map[string]any{
 		"schemaVersion": 2, "mediaType": manifestType,
 		"config": map[string]any{"mediaType": "application/vnd.docker.container.image.v1+json", "size": len(config), "digest": r.add(config)},

@@ -57,19 +57,25 @@ func (d *Driver) pullFor(ctx context.Context, instance driver.Instance, progress
 
 func (d *Driver) pullAnonymously(ctx context.Context, named reference.Named, grant string, progress func(step, message string)) error {
 	name := named.String()
+	privately := func() error {
+		return d.pull(ctx, grant, name, progress, func(tell func(string)) error { return d.pullPrivately(named, grant, nil, tell) })
+	}
 	// The engine answers a pull by digest from its cache, without asking the registry.
 	if _, byDigest := named.(reference.Digested); byDigest {
 		if some, err := d.hasMark(ctx, "*"); err != nil {
 			return err
 		} else if some {
-			return d.pull(ctx, grant, name, progress, func(tell func(string)) error { return d.pullPrivately(named, grant, nil, tell) })
+			return privately()
 		}
 	}
-	if err := d.pull(ctx, name, name, progress, func(tell func(string)) error { return d.pullNow(name, "", tell) }); err != nil {
+	err := d.pull(ctx, name, name, progress, func(tell func(string)) error { return d.pullShared(named, tell) })
+	if errors.Is(err, errPrivate) {
+		return privately()
+	} else if err != nil {
 		return err
 	}
 	// An earlier grant would hide the new image.
-	_, err := d.inspectImage(ctx, grant)
+	_, err = d.inspectImage(ctx, grant)
 	if err == nil {
 		err = d.tag(ctx, name, grant)
 	}

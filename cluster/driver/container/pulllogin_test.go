@@ -187,3 +187,14 @@ func TestPublicImagesNeedNoLogin(t *testing.T) {
 		t.Errorf("a registry that quotes the password gave %v", err)
 	}
 }
+
+func TestAnonymousPullDoesNotShareAPrivateImage(t *testing.T) {
+	require.Docker(t)
+	closed, open, n := registrytest.Start(t), newRegistry(t), newNode(t, "")
+	private, host := closed.Push(t, "shop/app:1", open.config, open.blobs[open.layer]), open.server.Listener.Addr().String()
+	blue, green, red := newPuller(t, n, "blue", registrytest.Password), newPuller(t, n, "green", ""), newPuller(t, n, "red", "")
+	require.NoError(t, blue.create(private.Reference, cluster.PullMissing))
+	require.NoError(t, green.create(host+"/copy:1", cluster.PullMissing))
+	require.NoError(t, green.create(host+"/copy:1", cluster.PullNever))
+	red.lacks(cluster.PullNever, "does not have it", host+"/copy:1", private.Reference, private.ID, private.ID[7:19])
+}
