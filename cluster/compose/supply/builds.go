@@ -113,7 +113,7 @@ func (d *docker) build(ctx context.Context, b compose.Build) (localImage, error)
 	if err := d.show(ctx, input, slices.Concat(args, b.Flags, []string{"--", b.Context})...); err != nil {
 		return localImage{}, err
 	}
-	return d.inspect(ctx, own)
+	return d.inspectVariant(ctx, own)
 }
 
 // mayTag reports whether a service's image name is free, or names our last build of it. Another

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -115,10 +116,27 @@ type localImage struct {
 	Architecture string
 	Config       map[string]any
 	RootFS       struct{ Layers []string }
+
+	flags []string // select this variant of a multi-platform image
 }
 
-func (d *docker) inspect(ctx context.Context, reference string) (localImage, error) {
-	out, err := d.query(ctx, "image", "inspect", "--", reference)
+// inspectVariant prefers the cluster's variant of an image. The containerd image store keeps
+// several under one id, and describes the host's, or none, unless it is asked (Docker 28.1).
+func (d *docker) inspectVariant(ctx context.Context, reference string) (localImage, error) {
+	image, err := d.inspect(ctx, reference)
+	if err != nil || image.platform() == d.platform {
+		return image, err
+	}
+	variant, err := d.inspect(ctx, reference, "--platform="+d.platform)
+	if err != nil { // it has no such variant, or Docker has no such flag
+		return image, context.Cause(ctx)
+	}
+	variant.ID = image.ID // docker save does not resolve the variant's own
+	return variant, nil
+}
+
+func (d *docker) inspect(ctx context.Context, reference string, flags ...string) (localImage, error) {
+	out, err := d.query(ctx, slices.Concat([]string{"image", "inspect"}, flags, []string{"--", reference})...)
 	if err != nil {
 		return localImage{}, err
 	}
@@ -126,6 +144,7 @@ func (d *docker) inspect(ctx context.Context, reference string) (localImage, err
 	if err := json.Unmarshal(out, &found); err != nil || len(found) != 1 || found[0].ID == "" {
 		return localImage{}, fmt.Errorf("docker image inspect did not describe %s", reference)
 	}
+	found[0].flags = flags
 	return found[0], nil
 }
 
@@ -155,7 +174,7 @@ func (s *Supply) offer(ctx context.Context, c *content, kind string, image local
 		return s.docker.pipe(ctx, writerFunc(func(data []byte) (int, error) {
 			s.options.Meter.Show("saving "+c.request.Name, c.request.Bytes, 0)
 			return w.Write(data)
-		}), "save", "--", image.ID)
+		}), slices.Concat([]string{"save"}, image.flags, []string{"--", image.ID})...)
 	})
 	if err == nil {
 		s.add(c)

@@ -116,6 +116,7 @@ const fakeDocker = `#!/bin/sh
 cd "${0%/*}"; echo "$*" >>calls
 for last; do :; done
 file() { echo "image-$1" | tr /: __; }
+case "$1 $2 $3" in "image inspect --platform="*) exec cat variant;; esac
 case "$1 $2" in
 "build --help") echo "  --load  Shorthand";;
 build*|pull*) test -e next || exit 1; cp next "$(file "$last")"

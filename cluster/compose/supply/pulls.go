@@ -81,7 +81,7 @@ func (s *Supply) preparePull(ctx context.Context, reference string) (string, err
 		return "", err
 	}
 	c := s.newContent("", name, cluster.FormatDockerArchive)
-	image, err := s.docker.inspect(ctx, reference)
+	image, err := s.docker.inspectVariant(ctx, reference)
 	if err != nil && !missing(err) {
 		return "", err
 	}
@@ -109,7 +109,11 @@ func (d *docker) pull(ctx context.Context, reference string, taken bool) (_ loca
 	if err := d.show(ctx, nil, "pull", "--platform="+d.platform, "--", reference); err != nil {
 		return localImage{}, err
 	}
-	return d.inspect(ctx, reference)
+	image, err := d.inspectVariant(ctx, reference)
+	if err == nil && !taken && image.Architecture == "" { // it describes only a single variant
+		return d.pull(ctx, reference, true)
+	}
+	return image, err
 }
 
 // variant returns REPOSITORY@DIGEST of the cluster's variant of an image.

@@ -136,6 +136,18 @@ func TestSentImages(t *testing.T) {
 	f.hasImages(sentName("shop", cache))
 }
 
+// The containerd image store describes a foreign variant only if it is asked for it.
+func TestSentImageOfAMultiPlatformStore(t *testing.T) {
+	f := newFixture(t)
+	f.yields("1")
+	write(t, f.engine+"/image-db_1", inspected("index", "", ""))
+	write(t, f.engine+"/variant", inspected("manifest", runtime.GOARCH, "x"))
+	f.up(f.project("db:1"), Options{SendImages: true}, sentName("shop", "db:1")+" created")
+	if calls := f.calls(); !strings.Contains(calls, "save --platform=linux/"+runtime.GOARCH+" -- index\n") || strings.Contains(calls, "pull") {
+		t.Errorf("the local variant was not saved:\n%s", calls)
+	}
+}
+
 func TestFolders(t *testing.T) {
 	f := newFixture(t)
 	site, data := t.TempDir(), t.TempDir()
