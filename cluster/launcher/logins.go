@@ -21,7 +21,8 @@ func (j *job) login(ctx context.Context) (*cluster.Credentials, error) {
 	credentials, err := askControllers(ctx, j, loginWait, func(ctx context.Context, controller string) (*cluster.Credentials, error) {
 		return j.launcher.config.Login(ctx, controller, j.record.ID, registry)
 	})
-	if errors.Is(err, cluster.ErrPermission) { // the instance is being deleted
+	// The instance is being deleted, or the controller is too old to have logins.
+	if errors.Is(err, cluster.ErrPermission) || errors.Is(err, cluster.ErrNotFound) {
 		return nil, nil
 	}
 	return credentials, cluster.Wrap(err, "fetch the login for %s", registry)
