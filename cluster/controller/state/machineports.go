@@ -2,6 +2,7 @@ package state
 
 import (
 	"errors"
+	"fmt"
 	"iter"
 	"math/rand/v2"
 	"net/netip"
@@ -21,6 +22,7 @@ const (
 	portBlock      = cluster.MaxChosenPorts + 1
 	firstBlockPort = cluster.FirstChosenPort
 	portBlocks     = (1<<15 - firstBlockPort) / portBlock // above, programs of the machines get theirs (ip_local_port_range)
+	endOfBlocks    = firstBlockPort + portBlocks*portBlock
 )
 
 func blockClaim(first uint16) string { return "ports/" + strconv.Itoa(int(first)) }
@@ -82,18 +84,55 @@ func portsToAvoid(r store.Reader, i cluster.Instance, onMachines bool) []cluster
 		scope = everyTenant
 	}
 	ports := namedPorts(i.Spec)
-	for service := range Services.By(r, byHighPorts, scope) {
-		ports = append(ports, servicePorts(service).ports...)
-	}
-	for instance := range Instances.By(r, byHighPorts, scope) {
-		ports = append(ports, instancePorts(instance).ports...)
-	}
-	for batch := range Batches.All(r) {
-		if onMachines || batch.Template.Tenant == i.Tenant {
-			ports = append(ports, instancePorts(batch.Template).ports...)
+	for _, owner := range highPortOwners(r, scope) {
+		if onMachines || owner.tenant == i.Tenant {
+			ports = append(ports, owner.ports...)
 		}
 	}
 	return slices.DeleteFunc(ports, func(p cluster.PortSpec) bool { return !isHigh(p) })
+}
+
+// highPortOwners lists the owners under a key of highPorts, and all batches.
+func highPortOwners(r store.Reader, scope string) (owners []portOwner) {
+	for service := range Services.By(r, byHighPorts, scope) {
+		owners = append(owners, servicePorts(service))
+	}
+	for instance := range Instances.By(r, byHighPorts, scope) {
+		owners = append(owners, instancePorts(instance))
+	}
+	for batch := range Batches.All(r) {
+		owners = append(owners, instancePorts(batch.Template))
+	}
+	return owners
+}
+
+// maxNamedBlocks is how many blocks of the machines one tenant's named ports may make unusable. It
+// is less than what MaxPortBlocks leaves to the other tenants.
+const maxNamedBlocks = 512
+
+// checkNamedBlocks keeps a tenant from naming the ports that others need for SSH and chosen ports.
+func (o portOwner) checkNamedBlocks(r store.Reader) error {
+	blocks := map[int]bool{}
+	add := func(ports []cluster.PortSpec) {
+		for _, p := range ports {
+			for port := max(p.Published, firstBlockPort); port < min(p.Published+p.Count(), endOfBlocks); port++ {
+				blocks[(port-firstBlockPort)/portBlock] = true
+			}
+		}
+	}
+	if add(o.ports); len(blocks) == 0 {
+		return nil
+	}
+	for _, other := range highPortOwners(r, everyTenant) {
+		if other.tenant == o.tenant && (o.id == "" || o.id != other.id) {
+			add(other.ports)
+		}
+	}
+	if len(blocks) > maxNamedBlocks {
+		return fmt.Errorf("ports of the machines: %w: the tenant has its share of those from %d to %d, which all tenants need for automatic ports; publish lower or higher ones",
+			cluster.ErrConflict, firstBlockPort, endOfBlocks-1)
+	}
+	return nil
 }
 
 // DrawPorts gives a new or revised instance a block of numbers, if it needs one and one is left for

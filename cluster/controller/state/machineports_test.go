@@ -48,3 +48,28 @@ func TestOneTenantCannotTakeAllPorts(t *testing.T) {
 		t.Errorf("%d of 50 replacements got ports", got)
 	}
 }
+
+func TestOneTenantCannotNameAllPorts(t *testing.T) {
+	db, err := memstore.Open(t.Context(), Schema(), slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	// name creates an instance with one port in each of 256 blocks.
+	name := func(tenant string, first int) error {
+		i := cluster.Instance{ID: fmt.Sprint(first), Tenant: tenant}
+		for n := range 256 {
+			i.Spec.Ports = append(i.Spec.Ports, cluster.PortSpec{Port: 1, Protocol: cluster.TCP, Address: cluster.AtCNCI, Published: first + n*portBlock})
+		}
+		_, err := db.Update(t.Context(), func(tx store.Tx) error {
+			return errors.Join(instancePorts(i).take(tx, "", true), Instances.Create(tx, i))
+		})
+		return err
+	}
+	if err := errors.Join(name("green", 16000), name("green", 18000), name("green", 40000), name("blue", 20000)); err != nil {
+		t.Fatal(err)
+	}
+	if err := name("green", 22000); !errors.Is(err, cluster.ErrConflict) {
+		t.Errorf("beyond its share, a tenant got %v", err)
+	}
+}

@@ -188,10 +188,13 @@ func (o portOwner) take(tx store.Tx, subnet string, onMachines bool) error {
 		}
 		return fmt.Errorf("port %d/%s of %s: %w: %s", p.Published, p.Protocol, where, cluster.ErrConflict, problem)
 	}
-	if onMachines {
-		return Claims.Put(tx, Claim{Key: namedPortsClaim, Owner: o.tenant})
+	if !onMachines {
+		return nil
 	}
-	return nil
+	if err := o.checkNamedBlocks(tx); err != nil {
+		return err
+	}
+	return Claims.Put(tx, Claim{Key: namedPortsClaim, Owner: o.tenant})
 }
 
 // shares returns the first port that another owner has, too.
