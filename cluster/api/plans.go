@@ -5,7 +5,7 @@ package api
 // services, jobs, instances.
 type PlanRequest struct {
 	Assumed
-	Prune     string            `json:"prune,omitempty" doc:"a project whose services and jobs are deleted unless they are listed here"`
+	Prune     string            `json:"prune,omitempty" doc:"a project whose services and jobs are deleted unless they are listed here; a service with the label compose.project must be in prune_only"`
 	PruneOnly []string          `json:"prune_only,omitempty" doc:"limits pruning to the services of these names"`
 	Volumes   []CreateVolume    `json:"volumes,omitempty" doc:"created"`
 	Workloads []CreateWorkload  `json:"workloads,omitempty" doc:"created"`
@@ -16,6 +16,10 @@ type PlanRequest struct {
 	Force     bool              `json:"force,omitempty" doc:"allow pruning to discard data that is on no volume"`
 	TakeOver  bool              `json:"take_over,omitempty" doc:"allow changes of services and jobs that belong to another project"`
 }
+
+// ComposeLabel marks the services of a Compose project. They are pruned only if PruneOnly names
+// them, because a manifest may have the project's name.
+const ComposeLabel = "compose.project"
 
 // Assumed are the images and secrets that a client will store before it applies a manifest. Each
 // replaces the tenant's own of the same name.

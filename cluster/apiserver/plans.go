@@ -18,7 +18,7 @@ func (s *Server) registerPlans(to audiences) {
 
 func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (_ api.Plan, err error) {
 	tenant, body := scopeOf(ctx), in.Body
-	request := controller.PlanRequest{Prune: body.Prune, PruneOnly: body.PruneOnly, Instances: each(body.Instances, instanceRequestOf), Force: body.Force, TakeOver: body.TakeOver}
+	request := controller.PlanRequest{Prune: body.Prune, PruneOnly: body.PruneOnly, SparedLabel: api.ComposeLabel, Instances: each(body.Instances, instanceRequestOf), Force: body.Force, TakeOver: body.TakeOver}
 	if request.Workloads, err = workloadRequestsOf(api.DryRunWorkloads, body.Workloads); err != nil {
 		return api.Plan{}, err
 	}

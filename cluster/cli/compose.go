@@ -98,18 +98,19 @@ func (m *composer) load(run *cli.Context, services []string) (*compose.Project, 
 	return project, nil
 }
 
-// loadQuietly translates the services of all profiles. The manifest is empty if that fails.
-func (m *composer) loadQuietly(run *cli.Context) config.Manifest {
+// loadQuietly translates the services of all profiles. The project is empty if that fails.
+func (m *composer) loadQuietly(run *cli.Context) *compose.Project {
+	empty := &compose.Project{Files: &config.Files{}}
 	options, err := m.options(run, nil)
 	if err != nil {
-		return config.Manifest{}
+		return empty
 	}
 	options.Profiles, options.Stdin = []string{"*"}, strings.NewReader("")
 	project, err := interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
 	if err != nil {
-		return config.Manifest{}
+		return empty
 	}
-	return project.Files.Manifest
+	return project
 }
 
 // inProject returns the action of a command that needs only the project's name.
@@ -147,5 +148,5 @@ func (m *composer) completeServices(run *cli.Context) {
 }
 
 func (m *composer) completeFromFiles(run *cli.Context) {
-	_ = printLines(terminal.StreamsOf(run), namesOf(m.loadQuietly(run).Services, func(s config.Service) string { return s.Aliases[0] }))
+	_ = printLines(terminal.StreamsOf(run), namesOf(m.loadQuietly(run).Files.Services, func(s config.Service) string { return s.Aliases[0] }))
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/nouns"
@@ -25,10 +25,10 @@ import (
 // downRun is one run of down.
 type downRun struct {
 	*liveProject
-	volumes  bool
-	images   string   // --rmi
-	declared []string // the volumes of the files, if there are files
-	log      io.Writer
+	volumes bool
+	images  string           // --rmi
+	files   *compose.Project // empty if there are none, or they do not translate
+	log     io.Writer
 }
 
 func (m *composer) down() *cli.Command {
@@ -36,10 +36,10 @@ func (m *composer) down() *cli.Command {
 	return &cli.Command{
 		Name: "down", ArgsUsage: "[SERVICE…]", Usage: "Delete the project's services, and keep its data",
 		UsageText: "  ciao compose down\n  ciao compose -p shop down -v",
-		Description: `It also deletes the workloads, secrets and old uploads that up has created. A service with data in
-a VOLUME of its image is only stopped, unless you pass -v.`,
+		Description: `It also deletes the workloads and old uploads that up has created. A service with data in a VOLUME
+of its image is only stopped, unless you pass -v.`,
 		Flags: append(ignoredFlags("remove-orphans"),
-			&cli.BoolFlag{Name: "volumes", Aliases: []string{"v"}, Destination: &d.volumes, Usage: "also delete the project's volumes and their data"},
+			&cli.BoolFlag{Name: "volumes", Aliases: []string{"v"}, Destination: &d.volumes, Usage: "also delete the project's volumes, with their data, and its secrets"},
 			&cli.StringFlag{Name: "rmi", Destination: &d.images, Usage: "also delete the project's uploads; `WHICH` is local or all"}),
 		BashComplete: m.completeServices,
 		Action: func(run *cli.Context) error {
@@ -48,9 +48,7 @@ a VOLUME of its image is only stopped, unless you pass -v.`,
 			}
 			return m.inProject(func(ctx context.Context, p *liveProject, args []string, streams terminal.Streams) error {
 				d.liveProject, d.log = p, streams.Err
-				if p.Directory != "" {
-					d.declared = namesOf(m.loadQuietly(run).Volumes, func(v config.Volume) string { return v.Name })
-				}
+				d.files = m.loadQuietly(run)
 				err := d.run(ctx, args)
 				if errors.Is(err, context.Canceled) {
 					return reworded{err, "interrupted; the same command continues from here"}
@@ -75,7 +73,7 @@ func (d *downRun) run(ctx context.Context, names []string) error {
 			unused = append(unused, w.ID)
 		}
 	}
-	if err := errors.Join(deleteUnused(ctx, unused, d.client.DeleteWorkload), d.deleteSecrets(ctx)); err != nil {
+	if err := errors.Join(deleteUnused(ctx, unused, d.client.DeleteWorkload), d.removeSecrets(ctx, selected, len(names) == 0)); err != nil {
 		return err
 	}
 	all, err := d.client.Volumes(ctx)
@@ -83,8 +81,11 @@ func (d *downRun) run(ctx context.Context, names []string) error {
 		return err
 	}
 	own := where(all, func(v api.Volume) bool {
-		mounted := slices.ContainsFunc(selected, func(s api.Service) bool { return d.mounts(s, d.workloads[s.Workload], v) })
-		return v.Project == d.Name && !v.Ephemeral && (mounted || len(names) == 0 && (d.named(v.Name) || slices.Contains(d.declared, v.Name)))
+		if v.Project != d.Name || v.Ephemeral || d.files.IsExternal("volume", v.Name) || d.mountedBy(d.others, v) {
+			return false
+		}
+		declared := slices.ContainsFunc(d.files.Files.Volumes, func(entry config.Volume) bool { return entry.Name == v.Name })
+		return d.mountedBy(selected, v) || len(names) == 0 && (d.named(v.Name) || declared)
 	})
 	slices.SortFunc(own, nouns.ByName(volumes.Name))
 	if err := d.removeVolumes(ctx, own); err != nil {
@@ -175,13 +176,24 @@ func (p *liveProject) delete(ctx context.Context, doomed []api.Service, log io.W
 	return nil
 }
 
-func (d *downRun) deleteSecrets(ctx context.Context) error {
+// removeSecrets treats secrets as data: the cluster may have the only copy of the password that a
+// kept database needs.
+func (d *downRun) removeSecrets(ctx context.Context, selected []api.Service, whole bool) error {
 	all, err := d.client.Secrets(ctx)
-	if err != nil {
+	own := where(all, func(secret api.Secret) bool {
+		read := slices.ContainsFunc(selected, func(s api.Service) bool { return slices.Contains(d.workloads[s.Workload].Secrets, secret.Name) })
+		return secret.Project == d.Name && (whole || read) && !d.files.IsExternal("secret", secret.Name)
+	})
+	if err != nil || len(own) == 0 {
 		return err
 	}
-	own := where(all, func(s api.Secret) bool { return s.Project == d.Name })
-	return deleteUnused(ctx, namesOf(own, func(s api.Secret) string { return s.ID }), d.client.DeleteSecret)
+	if d.volumes {
+		return deleteUnused(ctx, namesOf(own, func(s api.Secret) string { return s.ID }), d.client.DeleteSecret)
+	}
+	names := namesOf(own, func(s api.Secret) string { return s.Name })
+	slices.Sort(names)
+	fmt.Fprintf(d.log, "kept secrets: %s; `down -v` deletes them\n", strings.Join(names, ", "))
+	return nil
 }
 
 // deleteUnused skips what the controller refuses to delete because something uses it.
@@ -192,23 +204,6 @@ func deleteUnused(ctx context.Context, refs []string, remove func(context.Contex
 		}
 	}
 	return nil
-}
-
-// mounts reports whether a service with this workload mounts a volume.
-func (p *liveProject) mounts(s api.Service, w api.Workload, v api.Volume) bool {
-	return p.isAnonymous(v, s, w) || slices.ContainsFunc(w.Volumes, func(entry api.VolumeSpec) bool { return entry.Volume != "" && entry.Volume == v.Name })
-}
-
-// numbered matches what follows a service's name in those of its instances' own volumes.
-var numbered = regexp.MustCompile(`^-[0-9]+-`)
-
-// isAnonymous reports whether a volume is the own one of an instance of a service.
-func (p *liveProject) isAnonymous(v api.Volume, s api.Service, w api.Workload) bool {
-	rest, found := strings.CutPrefix(v.Name, s.Name)
-	named := slices.ContainsFunc(w.Volumes, func(entry api.VolumeSpec) bool { return entry.Volume == v.Name })
-	return found && numbered.MatchString(rest) && !named && slices.ContainsFunc(w.Volumes, func(entry api.VolumeSpec) bool {
-		return entry.Volume == "" && !entry.Ephemeral && (entry.Target == v.Target || entry.Target == v.LastTarget)
-	})
 }
 
 func (d *downRun) removeVolumes(ctx context.Context, own []api.Volume) error {

@@ -19,7 +19,7 @@ import (
 // Labels of the services that up creates. The first tells them from those of a manifest with the
 // project's name, and the second tells two directories with the same base name apart.
 const (
-	projectLabel   = "compose.project"
+	projectLabel   = api.ComposeLabel
 	directoryLabel = "compose.directory"
 )
 

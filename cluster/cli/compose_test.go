@@ -100,11 +100,12 @@ func TestComposeLifecycle(t *testing.T) {
 	says(t, 0, "compose port web 80 -p shop", `:8080\n$`)
 	says(t, 0, "compose ls", `shop +ready +4 .*shop`)
 	says(t, 0, "__completeNoDesc compose -p shop logs d", `^db_main\n`)
-	says(t, 0, "compose -p shop down", `web: deleted.*db_main: deleted`, `kept volumes: shop-data, shop-db-main-1-cache;`)
-	for _, noun := range []string{"services", "workloads", "secrets"} {
+	says(t, 0, "compose -p shop down", `web: deleted.*db_main: deleted`, `kept secrets: shop-key;`, `kept volumes: shop-data, shop-db-main-1-cache;`)
+	for _, noun := range []string{"services", "workloads"} {
 		says(t, 0, "list "+noun+" -f {{.name}}", `^$`)
 	}
 	says(t, 0, "compose -p shop down -v", `deleted volumes: shop-data, shop-db-main-1-cache`)
+	says(t, 0, "list secrets -f {{.name}}", `^$`)
 }
 
 func TestComposeFailures(t *testing.T) {
@@ -165,16 +166,49 @@ volumes: {outer: {external: true, name: shop-outer}}
 	says(t, 0, "list volumes -f {{.name}}", `^shop-outer\n$`)
 }
 
+func TestComposeSwapsNoVolumeSilently(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services: {db: {image: db, volumes: ["./data:/data"]}}`
+	enterProject(t, "shop", text)
+	says(t, 0, "compose up")
+	rewrite(t, text, "./data", "./moved")
+	for _, line := range []string{"compose up", "compose up --force-recreate"} {
+		says(t, 4, line, `nothing was changed.*shop-mount-moved at /data, in place of shop-mount-data`)
+	}
+	says(t, 0, "compose up --force --dry-run", `db does not get volume shop-mount-data`)
+	says(t, 0, "compose down")
+	says(t, 0, "compose up --dry-run", `db does not get volume shop-mount-data`)
+}
+
+func TestComposeKeepsWhatBecameExternal(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services: {db: {image: db, secrets: [key], volumes: ["data:/data"]}}
+volumes: {data: {}}
+secrets: {key: {environment: SHOP_KEY}}
+`
+	enterProject(t, "shop", text)
+	says(t, 0, "compose up")
+	rewrite(t, text, "{}", "{external: true, name: shop_data}", "environment: SHOP_KEY", "external: true, name: shop-key")
+	says(t, 0, "compose down -v")
+	says(t, 0, "compose up")
+	t.Chdir(t.TempDir())
+	says(t, 0, "compose -p shop down -v")
+	says(t, 0, "list volumes -f {{.name}}", `^shop-data\n$`)
+}
+
 func TestComposeTouchesOnlyItsOwn(t *testing.T) {
 	become(t, apiservertest.NewCluster(t))
-	works(t, "apply", "-f", file(t, `name: shop
+	manifest := file(t, `name: shop
 volumes: [{name: plain, size_mib: 1}]
 workloads: [{name: plain, kind: container, image: plain}]
 services: [{name: shop-plain, workload: plain, count: 0}]
-`))
+`)
+	works(t, "apply", "-f", manifest)
 	const text = `services: {old: {image: web, ports: ["80:80"], scale: 0}}`
 	enterProject(t, "shop", text)
 	says(t, 0, "compose up")
+	works(t, "apply", "--prune", "--force", "-f", manifest)
+	says(t, 0, "list services -f {{.name}}", `shop-old\n`)
 	rewrite(t, text, "old", "plain")
 	says(t, 4, "compose up", `service shop-plain exists, and belongs to a manifest named shop`)
 	rewrite(t, text, "old", "new")

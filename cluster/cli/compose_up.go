@@ -143,6 +143,9 @@ func (u *upRun) run(ctx context.Context, output terminal.Output, out io.Writer) 
 	if err := u.survey(); err != nil {
 		return err
 	}
+	if err := u.checkVolumes(ctx); err != nil {
+		return err
+	}
 	u.supply.DryRun, u.supply.TakeOver, u.supply.Progress = u.dry, u.takeOver, u.log
 	u.supply.Meter = newProgress(u.log)
 	supplies, err := supply.Prepare(ctx, u.client, u.project, u.supply)
@@ -184,6 +187,9 @@ func (u *upRun) run(ctx context.Context, output terminal.Output, out io.Writer) 
 // change sends the supplies and carries the plan out. It plans again if the services have changed
 // by its own doing, and returns the plan that it has used.
 func (u *upRun) change(ctx context.Context, p *plan, supplies *supply.Supply) (*plan, error) {
+	if err := u.releaseExternals(ctx); err != nil {
+		return nil, err
+	}
 	if err := supplies.Send(ctx); err != nil {
 		return nil, err
 	}
@@ -238,7 +244,7 @@ func (u *upRun) deleteRecreated(ctx context.Context) error {
 	}
 	_, err = deleteVolumes(ctx, u.client, where(all, func(v api.Volume) bool {
 		return v.Project == u.before.Name && slices.ContainsFunc(u.recreated, func(s api.Service) bool {
-			return u.before.isAnonymous(v, s, u.before.workloads[s.Workload])
+			return isAnonymous(v, s, u.before.workloads[s.Workload])
 		})
 	}), u.log)
 	return err

@@ -5,6 +5,7 @@ package compose
 
 import (
 	"io"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster/config"
 )
@@ -41,12 +42,19 @@ type Project struct {
 	Folders   []Folder
 	Secrets   []Secret
 	Externals []External
+	// Foreign is all that the files declare external, whether a service uses it or not.
+	Foreign []External
 	// BuildEnv has the variables that the secrets of Builds come from, as NAME=VALUE.
 	BuildEnv []string
 	// Inactive are our names of the services that profiles or Options.Services leave out.
 	Inactive []string
 	// Notes name what is ignored or changed, one line each.
 	Notes []string
+}
+
+// IsExternal reports whether the files declare a volume or secret external.
+func (p *Project) IsExternal(kind, name string) bool {
+	return slices.Contains(p.Foreign, External{Kind: kind, Name: name})
 }
 
 // Build is an image that is built on the user's machine and uploaded.

@@ -46,6 +46,7 @@ func translate(r *report, from *source) *Project {
 			t.out.Inactive = append(t.out.Inactive, t.serviceNames[name])
 		}
 	}
+	t.listForeign()
 	t.judgeNetworks()
 	t.judgeKeys(t.written, nil, "")
 	t.out.Notes = t.noteLines()
@@ -64,6 +65,19 @@ func (t *translator) use(kind, name string) bool {
 func (t *translator) undefined(at key, kind, name string, defined []string) {
 	if !t.dropped[key{kind, name}.id()] && !t.dropped[kind] {
 		t.refuse(at, "%s is not defined; %s", name, suggest(name, defined, "add it to the top-level "+kind))
+	}
+}
+
+func (t *translator) listForeign() {
+	for _, name := range sorted(t.Volumes) {
+		if v := t.Volumes[name]; v.External {
+			t.out.Foreign = append(t.out.Foreign, External{Kind: "volume", Name: slug(t.scoped(v.Name), maxName)})
+		}
+	}
+	for _, name := range sorted(t.Secrets) {
+		if secret := t.Secrets[name]; secret.External {
+			t.out.Foreign = append(t.out.Foreign, External{Kind: "secret", Name: t.secretNames[secret.Name]})
+		}
 	}
 }
 

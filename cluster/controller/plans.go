@@ -18,6 +18,7 @@ import (
 type PlanRequest struct {
 	Prune              string   // a project whose other services and jobs are deleted
 	PruneOnly          []string // if any, only these services are
+	SparedLabel        string   // services with this label are pruned only if PruneOnly names them
 	Collect            []string // images that are deleted if they are unused
 	Images             []ImageRequest
 	Secrets            []func(store.Tx) error
@@ -120,7 +121,8 @@ func (p planning) prune() {
 	listed, only := p.request.listed(), p.request.PruneOnly
 	dependencies := map[string][]cluster.Dependency{} // of the pruned services
 	for _, s := range slices.Collect(state.Services.By(p.Tx, state.ByTenant, p.tenant)) {
-		if s.Spec.Project == p.request.Prune && !listed["service "+s.Name] && (len(only) == 0 || slices.Contains(only, s.Name)) && p.goesOn() {
+		chosen := len(only) == 0 && s.Spec.Labels[p.request.SparedLabel] == "" || slices.Contains(only, s.Name)
+		if s.Spec.Project == p.request.Prune && !listed["service "+s.Name] && chosen && p.goesOn() {
 			dependencies[s.Name] = s.Spec.DependsOn
 			p.remove(serviceStep(s), state.Instances.By(p.Tx, state.ByService, s.ID))
 			p.note(Refusal{List: RefusedPruning, Err: p.RemoveService(s)})

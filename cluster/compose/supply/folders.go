@@ -22,6 +22,9 @@ func (s *Supply) filled(f compose.Folder) bool {
 
 func (s *Supply) prepareFolders(ctx context.Context) error {
 	for _, f := range s.project.Folders {
+		if s.filled(f) && s.volumes[f.Volume].Image == "" {
+			s.say("note: %s is not copied, because volume %s was created empty; use `ciao cp`, or mount it with :ro", f.Source, f.Volume)
+		}
 		if s.filled(f) || s.wanted[f.Image] {
 			continue
 		}
