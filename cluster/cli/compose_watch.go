@@ -256,6 +256,8 @@ func (w *projectWatch) status(now *liveProject, s api.Service, at time.Time) (st
 		return "no instances", true
 	case s.State == api.ServiceEnded:
 		return "completed", true
+	case s.State == api.ServiceReady && len(members) > 0 && len(where(members, completed)) == len(members):
+		return "running", false // the service was read before they ended
 	case s.State == api.ServiceReady && ready >= s.Count && settled && w.mustComplete(now, s):
 		return "running", false
 	case s.State == api.ServiceReady && ready >= s.Count && settled:
