@@ -48,7 +48,7 @@ func TestMachineApplication(t *testing.T) {
 	s.answers("v1")
 	s.passed("deployment")
 
-	requests := s.keepRequesting(s.published())
+	requests := s.keepRequesting(s.publishedBy("proxy"))
 	s.killDuring(0, []string{"controller", "launcher"}, func() func(int) string {
 		end := s.apply(shopRelease{Release: "v2", Proxy: "v2", Page: "release", Deadline: settleLimit})
 		// an apply that loses its controller between two changes fails, and must be repeated
@@ -58,7 +58,7 @@ func TestMachineApplication(t *testing.T) {
 	s.settled()
 	requests("update", "v1", "v2")
 
-	requests = s.keepRequesting(s.published())
+	requests = s.keepRequesting(s.publishedBy("proxy"))
 	s.killDuring(0, []string{"scheduler"}, func() func(int) string {
 		return s.start(passwords[1], "update", "secret", "db-password", "--stdin")
 	})
@@ -70,7 +70,7 @@ func TestMachineApplication(t *testing.T) {
 	}
 	requests("rotation", "v2")
 
-	requests = s.keepRequesting(s.published())
+	requests = s.keepRequesting(s.publishedBy("proxy"))
 	s.killDuring(4, []string{"cnci"}, func() func(int) string {
 		return s.apply(shopRelease{Release: "v3", Proxy: "v2", Page: "misspelled", Deadline: 8 * time.Second})
 	})
@@ -259,12 +259,12 @@ func (s *shop) hasRows(want string) {
 	}
 }
 
-// published is the present address of the proxy's published port.
-func (s *shop) published() string {
+// publishedBy is the present address of a service's only published port.
+func (s *shop) publishedBy(service string) string {
 	s.Helper()
-	ports := s.service("proxy").Ports
+	ports := s.service(service).Ports
 	if len(ports) != 1 {
-		s.Fatalf("the proxy has the ports %v", ports)
+		s.Fatalf("%s has the ports %v", service, ports)
 	}
 	return net.JoinHostPort(ports[0].Host, strconv.Itoa(ports[0].Published))
 }
@@ -274,7 +274,7 @@ func (s *shop) published() string {
 func (s *shop) answers(want string) {
 	s.Helper()
 	s.poll("the application answers "+want, func() error {
-		at := s.published()
+		at := s.publishedBy("proxy")
 		for range 40 {
 			if got, err := releaseAt(s.ctx, at, 2*time.Second); err != nil || got != want {
 				return fmt.Errorf("%s answers %q, %v", at, got, err)

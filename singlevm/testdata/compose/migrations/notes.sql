@@ -1,0 +1,2 @@
+create table if not exists notes (note text primary key);
+insert into notes values ('migrated') on conflict do nothing;
