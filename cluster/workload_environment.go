@@ -18,6 +18,9 @@ var variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]{0,255}$`)
 // ValidVariableName reports whether an environment variable can have the name.
 func ValidVariableName(name string) bool { return variableName.MatchString(name) }
 
+// programVariableName also has the names that only programs read, such as Logging:LogLevel of .NET.
+var programVariableName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.:/@\[\]-]{0,255}$`)
+
 // WithEnvironment returns the spec with variables added to its environment, replacing those of the
 // same name. The error is of class ErrInvalid.
 func (s WorkloadSpec) WithEnvironment(variables map[string]string) (WorkloadSpec, error) {
@@ -52,7 +55,7 @@ func (s WorkloadSpec) validateEnvironment(bytes int, problems *Problems) {
 func (s WorkloadSpec) variableProblem(name, value string) string {
 	const instead = ", which " + EnvironmentFile + " of a virtual machine cannot hold; pass it in files or as a secret"
 	switch {
-	case !ValidVariableName(name):
+	case !programVariableName.MatchString(name), s.Kind == KindVM && !ValidVariableName(name):
 		return "is not the name of an environment variable"
 	case strings.ContainsRune(value, 0):
 		return "must not contain a NUL byte"

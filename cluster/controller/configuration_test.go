@@ -16,7 +16,7 @@ func TestInstancesExtendTheEnvironment(t *testing.T) {
 		if _, err := w.c.CreateWorkload(w.ctx, w.tenant.ID, WorkloadRequest{Name: "env", Spec: spec}); err != nil {
 			t.Fatal(err)
 		}
-		for _, c := range []struct{ name, want string }{{"B", "map[A:workload B:own]"}, {"C", "map[A:workload B:workload C:own]"}, {"1", ""}} {
+		for _, c := range []struct{ name, want string }{{"B", "map[A:workload B:own]"}, {"C", "map[A:workload B:workload C:own]"}, {"1:A", "map[1:A:own A:workload B:workload]"}, {"A=B", ""}} {
 			created, err := w.c.CreateInstances(w.ctx, w.tenant.ID, InstanceRequest{Workload: "env", Environment: map[string]string{c.name: "own"}})
 			if c.want == "" && errors.Is(err, cluster.ErrInvalid) {
 				continue
