@@ -57,8 +57,9 @@ func TestMachineCompose(t *testing.T) {
 	for _, p := range projects {
 		p.compose("down")
 	}
-	if left := s.generations(); left != "" {
-		t.Errorf("down left instances: %s", left)
+	// The applications inherit the VOLUME of PostgreSQL's image, so they are only stopped.
+	if left := s.ciao("list", "instances", "-f", "{{.name}} {{.state}}"); left != "east-app-1 stopped\nwest-app-1 stopped" {
+		t.Errorf("down left the instances %q", left)
 	}
 	for _, p := range projects {
 		p.compose("up", "-d")

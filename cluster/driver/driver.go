@@ -128,7 +128,9 @@ type Status struct {
 	// mounted or covered. An empty one counts, because the container may write to it at any time.
 	ImageVolumes bool
 	// Covered means that attached volumes cover all of those.
-	Covered  bool
+	Covered bool
+	// Empty means that the container has ended, and that all of those are mounted and empty.
+	Empty    bool
 	Started  time.Time
 	Finished time.Time
 }

@@ -268,6 +268,9 @@ func (m *machine) observe(status driver.Status) {
 		status.Interrupted, status.Reason = true, "the machine went down"
 	}
 	m.carrier, m.imageVolumes = status, imageVolumesOf(status, m.imageVolumes)
+	if status.Empty && m.want == cluster.WantActive && status.Generation == m.generation && !m.startsAgain() {
+		m.imageVolumes = cluster.NoImageVolumes // it has finished, so they stay empty
+	}
 	if status.Generation > m.generation {
 		m.generation = status.Generation // created just before the launcher was killed
 	}

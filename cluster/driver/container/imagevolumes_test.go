@@ -29,5 +29,15 @@ func TestStatusReportsImageVolumes(t *testing.T) {
 	c = n.changing(t, image)
 	check(c.with(emptyVolume(t, "/srv/db")), "replaced from the first start", false)
 	check(c.with(), "after the detach", true)
+	for _, step := range []struct {
+		script string
+		empty  bool
+	}{{"rm -rf /srv/db/*", true}, {"touch /srv/db/.hidden", false}} {
+		c.start().want(step.script, "")
+		require.NoError(t, n.driver.Stop(t.Context(), c.instance.ID, 0))
+		if status, err := n.driver.Status(t.Context(), c.instance.ID); err != nil || status.Empty != step.empty {
+			t.Errorf("after %s: %+v, %v", step.script, status, err)
+		}
+	}
 	c.delete()
 }

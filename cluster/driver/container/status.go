@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
+	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -11,6 +13,7 @@ import (
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
 
 	"github.com/ciaocloud/ciao/cluster/driver"
 )
@@ -93,6 +96,7 @@ func (d *Driver) status(ctx context.Context, found container.InspectResponse) (d
 		status.Finished = time.Time{}
 		return status, nil
 	}
+	status.Empty = status.ImageVolumes && len(ownVolumes(found, covered)) == len(ownVolumes(found, nil)) && !slices.ContainsFunc(found.Mounts, holdsFiles)
 	code := state.ExitCode
 	status.ExitCode = &code
 	status.Killed = code == driver.KilledCode && d.seen.stopped(status)
@@ -148,4 +152,18 @@ func option(found container.InspectResponse, name string) (value string) {
 		}
 	}
 	return value
+}
+
+// holdsFiles reports whether a mount is an anonymous volume that is not known to be empty.
+func holdsFiles(m container.MountPoint) bool {
+	if m.Type != mount.TypeVolume {
+		return false
+	}
+	directory, err := os.Open(m.Source)
+	if err != nil {
+		return true
+	}
+	defer directory.Close()
+	_, err = directory.Readdirnames(1)
+	return !errors.Is(err, io.EOF)
 }
