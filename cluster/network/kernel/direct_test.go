@@ -88,6 +88,22 @@ func TestFramesGoStraightToTheirNode(t *testing.T) {
 			}
 		}
 	})
+	t.Run("a silent instance gets the address of one on another node", func(t *testing.T) {
+		wires[two].Send(datagram(two, one, "to be learned"))
+		if !wires[one].Sees("to be learned", networktest.Arrival) {
+			t.Fatal("it did not arrive")
+		}
+		m2.wanted.Ports = slices.DeleteFunc(m2.wanted.Ports, func(p network.Port) bool { return p.Instance == two.id })
+		m2.apply()
+		red1.wanted.Endpoints = slices.DeleteFunc(red1.wanted.Endpoints, func(e network.Endpoint) bool { return e.MAC == two.mac })
+		heir := red1.port(3)
+		heir.Run("sh", "-c", "echo 1 > /proc/sys/net/ipv6/conf/eth0/disable_ipv6; ip link set eth0 up")
+		wire := networktest.Listen(t, heir.Space, "eth0")
+		networktest.Eventually(t, "it gets a frame", func() bool {
+			wires[one].Send(datagram(one, heir, "for the heir"))
+			return wire.Sees("for the heir", 100*time.Millisecond)
+		})
+	})
 }
 
 // Packets of the tenants' MTU pass whole, and those that are larger are refused where they come

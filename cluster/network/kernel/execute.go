@@ -20,7 +20,7 @@ import (
 
 // Execute implements network.Kernel.
 func (s *space) Execute(ctx context.Context, steps []network.Step) error {
-	e := executor{space: s, index: map[string]int{}}
+	e := executor{space: s, index: map[string]int{}, behind: map[string]net.HardwareAddr{}}
 	for len(steps) > 0 {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("change the network: %w: %w", cluster.ErrTimeout, context.Cause(ctx))
@@ -40,7 +40,8 @@ func (s *space) Execute(ctx context.Context, steps []network.Step) error {
 // executor takes steps. It remembers the indexes of links, so that a port needs no look-ups.
 type executor struct {
 	*space
-	index map[string]int
+	index  map[string]int
+	behind map[string]net.HardwareAddr // the MAC at the other end of each veth that it has added
 }
 
 func (e *executor) take(step network.Step) error {
@@ -184,7 +185,7 @@ func (e *executor) addVeth(attrs netlink.LinkAttrs, wanted network.Link) error {
 	if err != nil {
 		return err
 	}
-	e.index[wanted.Name] = veth.Index
+	e.index[wanted.Name], e.behind[wanted.Name] = veth.Index, mac
 	end, err := far.links.LinkByName(wanted.Peer.Name)
 	if err != nil {
 		return err
@@ -285,7 +286,19 @@ func (e *executor) setMaster(link netlink.Link, name string) error {
 	if err != nil {
 		return err
 	}
-	return e.links.LinkSetMasterByIndex(link, master.Attrs().Index)
+	mac := e.behind[link.Attrs().Name]
+	if err := e.links.LinkSetMasterByIndex(link, master.Attrs().Index); err != nil || mac == nil {
+		return err
+	}
+	// The bridge may have learned the MAC on its tunnel, from an earlier instance on another node. It
+	// would not deliver to the new one until that sends a frame, which a silent server never does.
+	return e.links.NeighSet(&netlink.Neigh{
+		LinkIndex:    link.Attrs().Index,
+		Family:       unix.AF_BRIDGE,
+		State:        netlink.NUD_NOARP,
+		Flags:        netlink.NTF_MASTER,
+		HardwareAddr: mac,
+	})
 }
 
 // addAddress gives a link an address. With an IPv6 address it first enables IPv6, which is off in
