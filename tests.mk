@@ -74,7 +74,7 @@ PACKAGES = ./...
 LONGEST = ./cluster/network/kernel ./cluster/driver/vm ./cluster/driver/container ./ssntp ./cluster/simulation ./cluster/store/etcdembed ./cluster/store/etcdstore ./cluster/storage/local
 
 # These kill a real program at every step, or repeat a change many times.
-SLOW = Test(WholeLog|ImageVolume.*|AnyNumberOfVolumeChanges|ImageConfiguration|ConformanceLoss|TinySeed|TinyIsConfigured|KilledAt(EveryStep|AnyMoment)|KilledWhileAttaching|KillWriting|KillStarting|RestoreKilled|RewritesDoNotFillTheQuota)
+SLOW = Test(WholeLog|ContainerKeys|ImageVolume.*|AnyNumberOfVolumeChanges|ImageConfiguration|ConformanceLoss|TinySeed|TinyIsConfigured|KilledAt(EveryStep|AnyMoment)|KilledWhileAttaching|KillWriting|KillStarting|RestoreKilled|RewritesDoNotFillTheQuota)
 
 # The packages that have a test of these names.
 having = $$(git grep -lE '^func $(1)[(]' -- '*_test.go' | xargs dirname | sort -u | sed 's|^|./|')

@@ -26,7 +26,7 @@ func TestValidateNamesEveryField(t *testing.T) {
 		{"zero byte in an argument", func(s *WorkloadSpec) { s.Command = []string{"a\x00b"} }, []string{"command"}},
 		{"too many arguments", func(s *WorkloadSpec) { s.Command = make([]string, 257) }, []string{"command"}},
 		{"long command", func(s *WorkloadSpec) { s.Command = []string{strings.Repeat("x", 33<<10)} }, []string{"command"}},
-		{"environment name", func(s *WorkloadSpec) { s.Environment = map[string]string{"1A": ""} }, []string{"environment.1A"}},
+		{"environment name", func(s *WorkloadSpec) { s.Environment = map[string]string{"A=": "", "1:A": ""} }, []string{"environment.A="}},
 		{"environment value", func(s *WorkloadSpec) { s.Environment = map[string]string{"A": "\x00"} }, []string{"environment.A"}},
 		{"large environment", func(s *WorkloadSpec) { s.Environment = map[string]string{"A": strings.Repeat("x", 65<<10)} }, []string{"environment"}},
 		{"vCPUs", func(s *WorkloadSpec) { s.Requirements.VCPUs = 9 }, []string{"requirements.vcpus"}},

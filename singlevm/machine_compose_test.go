@@ -92,8 +92,8 @@ func (p composeProject) compose(args ...string) {
 	p.ciao(append([]string{"compose", "-f", filepath.Join(p.directory, "compose.yaml")}, args...)...)
 }
 
-// shows compares the rows that the project's published port answers with. It does not retry, because
-// up has waited.
+// shows compares the rows that the project's published port answers with. It does not retry,
+// because up has waited.
 func (p composeProject) shows(want string) {
 	p.Helper()
 	_, got, err := getHTTP(p.ctx, "http://"+p.publishedBy(p.name+"-proxy")+"/cgi-bin/notes", time.Minute)

@@ -159,7 +159,7 @@ func TestProblemsOfABodyAreBounded(t *testing.T) {
 		keys := func(n int) string {
 			var pairs []string
 			for i := range n {
-				pairs = append(pairs, fmt.Sprintf(`"%d": ""`, i))
+				pairs = append(pairs, fmt.Sprintf(`"=%d": ""`, i))
 			}
 			return strings.Join(pairs, ",")
 		}

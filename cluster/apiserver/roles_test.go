@@ -408,6 +408,9 @@ func TestTenantsAndViewersSeeOnlyWhatIsTheirs(t *testing.T) {
 			if !strings.Contains(r.path, "{}") || r.level == "operator" || r.noun() == "pools" {
 				continue
 			}
+			if r.String() == "PUT /logins/{}" { // it takes a registry, not an id
+				continue
+			}
 			if blue[r.noun()] == "" {
 				t.Errorf("furnish creates no %s", r.noun())
 			}

@@ -42,7 +42,7 @@ func set(t *testing.T, field reflect.Value) {
 		field.Set(reflect.New(field.Type().Elem()))
 	case reflect.Map:
 		field.Set(reflect.MakeMap(field.Type()))
-		field.SetMapIndex(reflect.ValueOf("key"), reflect.ValueOf("value"))
+		field.SetMapIndex(reflect.ValueOf("key"), reflect.Zero(field.Type().Elem()))
 	default:
 		t.Fatalf("a field of kind %s: say here how it is set", field.Kind())
 	}

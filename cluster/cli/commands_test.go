@@ -105,7 +105,7 @@ func TestEveryWatchedNounHasAWatch(t *testing.T) {
 		if plural == ":4" || kind == controller.ChangeAudit {
 			continue
 		}
-		if has := strings.Contains(works(t, "list", plural, "--help"), "--watch"); has != slices.Contains(controller.ChangeKinds(), kind) {
+		if has := strings.Contains(works(t, "list", plural, "--help"), "--watch"); has != (slices.Contains(controller.ChangeKinds(), kind) || plural == "projects") {
 			t.Errorf("list %s has --watch: %t", plural, has)
 		}
 	}

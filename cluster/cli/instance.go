@@ -39,7 +39,7 @@ func (s *session) createInstance() *cli.Command {
 			&cli.StringFlag{Name: "name", Destination: &request.Name, Usage: "`NAME` of the instance; several are called NAME-1, NAME-2, …"},
 			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "add the label `KEY=VALUE`; may be repeated"}, &labels),
 			terminal.Repeated(&cli.StringFlag{Name: "ssh-key", Usage: "authorize this key in VMs: `NAME|./FILE`; may be repeated"}, &keys),
-			terminal.Repeated(&cli.StringFlag{Name: "volume", Usage: "attach `VOLUME[:TARGET[:ro]]`; add :shared or :ro,shared to share it; repeatable"}, &given),
+			terminal.Repeated(&cli.StringFlag{Name: "volume", Usage: "attach `VOLUME[:TARGET[:ro]]`; :shared shares it; repeatable"}, &given),
 		}, environment.flags(), wait.flags()),
 		Action: listed(s, user, instances.ListColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created []api.Instance, err error) {
 			labels := traceLabels(labels, streams.Err)

@@ -63,7 +63,7 @@ func TestReadingStopsAfterTwentyProblems(t *testing.T) {
 		"in many documents": repeated(1000, "---\nname: w\nk%d: 1\n"),
 		"in a list":         "items:\n" + repeated(1000, "- {k%d: 1}\n"),
 		"in values":         "instances:\n" + repeated(1000, "- {name: A%d, workload: w}\n"),
-		"in one workload":   "name: w\nkind: container\nimage: a\nenvironment:\n" + repeated(200, "  %d: a\n"),
+		"in one workload":   "name: w\nkind: container\nimage: a\nenvironment:\n" + repeated(200, "  A=%d: a\n"),
 	} {
 		_, err := ParseManifest("f", []byte(text))
 		if said := fmt.Sprint(err); strings.Count(said, "line ") != 20 || !strings.Contains(said, "stopped after 20 problems") {

@@ -41,7 +41,7 @@ func TestContainerKeys(t *testing.T) {
 			{Target: "/dev/shm", SizeMiB: 2},
 			{Target: "/link/db"},
 		},
-		Ulimits: map[string]cluster.Ulimit{"nofile": {Soft: 100, Hard: 200}, "memlock": {Soft: -1, Hard: -1}},
+		Ulimits: map[string]cluster.Ulimit{"nofile": {Soft: 300, Hard: 300}, "cpu": {Soft: 100, Hard: 200}, "memlock": {Soft: -1, Hard: -1}},
 		Sysctls: map[string]string{"net.core.somaxconn": "77", "kernel.msgmax": "9000"},
 		Groups:  []string{"4000"},
 		Hosts:   []cluster.HostEntry{{Name: "six", Address: "2001:db8::1"}},
@@ -52,7 +52,8 @@ func TestContainerKeys(t *testing.T) {
 	check := func() {
 		t.Helper()
 		c.want("hostname; grep -c 'org.tenant' /etc/hosts || pwd; id -G; grep six /etc/hosts", "mail.example.org 0 /work/here 10 4000 2001:db8::1 six")
-		c.want("ulimit -Sn; ulimit -Hn; cat /proc/sys/net/core/somaxconn /proc/sys/kernel/msgmax /run/secrets/key /conf/app /srv/db/file", "100 200 77 9000 secret file linked")
+		// The soft nofile is not checked, because runc's Go runtime may raise it during an exec.
+		c.want("ulimit -St; ulimit -Ht; ulimit -Hn; cat /proc/sys/net/core/somaxconn /proc/sys/kernel/msgmax /run/secrets/key /conf/app /srv/db/file", "100 200 300 77 9000 secret file linked")
 		c.want("grep -c ' / [a-z]* ro,' /proc/mounts; ls /cache; touch /cache/a /run/a; stat -c '%a %u:%g' /run /cache", "1 1777 0:0 750 472:5")
 		c.want("grep -E ' (/cache|/dev/shm) ' /proc/mounts | grep -o 'noexec.*size=[0-9]*' | sed s/,.*=/=/ | sort", "noexec=1024 noexec=2048")
 		got, err := n.driver.ImageCheck(t.Context(), c.instance.ID)
