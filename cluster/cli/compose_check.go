@@ -108,8 +108,11 @@ func (u *upRun) plan(ctx context.Context) (*plan, error) {
 	holders := where(u.before.services, func(s api.Service) bool {
 		return u.starts(s) && u.before.holdsData(s) && !slices.Contains(options.forced, s.Name)
 	})
-	if err == nil || len(holders) == 0 {
-		return p, err
+	if err == nil {
+		return p, u.checkHidden(holders)
+	}
+	if len(holders) == 0 {
+		return nil, err
 	}
 	// If only their data stands in the way, say so in the terms of Compose.
 	options.forced = append(options.forced, namesOf(holders, services.Name)...)

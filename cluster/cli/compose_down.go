@@ -80,14 +80,20 @@ func (d *downRun) run(ctx context.Context, names []string) error {
 	if err != nil {
 		return err
 	}
+	staying := append(where(d.services, func(s api.Service) bool { return len(names) > 0 && !slices.Contains(names, composeName(s)) }), d.others...)
 	own := where(all, func(v api.Volume) bool {
-		if v.Project != d.Name || v.Ephemeral || d.files.IsExternal("volume", v.Name) || d.mountedBy(d.others, v) {
+		if v.Project != d.Name || v.Ephemeral || d.files.IsExternal("volume", v.Name) {
 			return false
 		}
 		declared := slices.ContainsFunc(d.files.Files.Volumes, func(entry config.Volume) bool { return entry.Name == v.Name })
 		return d.mountedBy(selected, v) || len(names) == 0 && (d.named(v.Name) || declared)
 	})
 	slices.SortFunc(own, nouns.ByName(volumes.Name))
+	inUse := func(v api.Volume) bool { return d.mountedBy(staying, v) }
+	if kept := where(own, inUse); len(kept) > 0 && d.volumes {
+		fmt.Fprintln(d.log, "kept volumes that other services use:", strings.Join(namesOf(kept, volumes.Name), ", "))
+	}
+	own = slices.DeleteFunc(own, inUse)
 	if err := d.removeVolumes(ctx, own); err != nil {
 		return err
 	}
@@ -230,7 +236,7 @@ func deleteVolumes(ctx context.Context, c *client.Client, doomed []api.Volume, l
 	for _, v := range doomed {
 		switch err := unlessGone(c.DeleteVolume(ctx, v.ID)); {
 		case errors.Is(err, cluster.ErrConflict):
-			fmt.Fprintln(log, "kept", terminal.Printable(err.Error()))
+			fmt.Fprintln(log, "kept", terminal.Printable(strings.ReplaceAll(err.Error(), v.ID, v.Name)))
 		case err != nil:
 			return deleted, err
 		default:

@@ -1,7 +1,10 @@
 package cli_test
 
 import (
+	"archive/tar"
+	"bytes"
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"os"
@@ -10,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/fstest"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/cli"
@@ -178,6 +182,81 @@ func TestComposeSwapsNoVolumeSilently(t *testing.T) {
 	says(t, 0, "compose up --force --dry-run", `db does not get volume shop-mount-data`)
 	says(t, 0, "compose down")
 	says(t, 0, "compose up --dry-run", `db does not get volume shop-mount-data`)
+}
+
+func TestComposeRefusesEveryKindOfSwap(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services:
+  db:
+    image: db
+    volumes: ["dd:/named", "./data:/folder", "/own", {type: volume, source: parts, target: /part, volume: {subpath: one}}]
+volumes: {dd: {}, ee: {}, parts: {}}
+`
+	enterProject(t, "shop", text)
+	says(t, 0, "compose up")
+	for _, c := range [][3]string{
+		{"dd:/named", "ee:/named", `shop-ee at /named, in place of shop-dd,`},
+		{"dd:/named", "/named", `anonymous volume at /named, in place of shop-dd,`},
+		{`"/own"`, `"ee:/own"`, `shop-ee at /own, in place of shop-db-1-own,`},
+		{"subpath: one", "subpath: two", `shop-parts/two at /part, in place of shop-parts/one,`},
+		{", volume: {subpath: one}", "", `shop-parts at /part, in place of shop-parts/one,`},
+		{"services:", "services:\n  tool: {image: tool, volumes: ['.:/src']}", `shop-mount/data at /folder, in place of shop-mount-data,`},
+	} {
+		rewrite(t, text, c[0], c[1])
+		says(t, 4, "compose up", `nothing was changed.*`+c[2])
+		says(t, 0, "compose up --force --dry-run", `db does not get volume`)
+	}
+}
+
+func TestComposeHidesNoDataSilently(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services:
+  cache: {image: "simulated/volume:1", volumes: [MOUNT]}
+  other: {image: db, volumes: ["both:/both", "used:/used"]}
+volumes: {plain: {}, both: {}, used: {}}
+`
+	enterProject(t, "shop", text)
+	rewrite(t, text, "MOUNT", "")
+	says(t, 0, "compose up")
+	if err := os.CopyFS(".", fstest.MapFS{"full/a": {}, "empty/.gitkeep": {}}); err != nil {
+		t.Fatal(err)
+	}
+	for _, mount := range []string{
+		`"./full:/data"`, `"both:/data"`, `"used:/data"`, `"plain:/data:ro"`, `{type: volume, source: plain, target: /data, volume: {subpath: a}}`,
+	} {
+		rewrite(t, text, "MOUNT", mount, `, "used:/used"`, "")
+		says(t, 4, "compose up", `nothing was changed.*mount at /data may hide it.*use --force`)
+		says(t, 0, "compose up --force --dry-run")
+	}
+	for _, mount := range []string{`"./empty:/data"`, `"plain:/data"`, "/data"} {
+		rewrite(t, text, "MOUNT", mount)
+		says(t, 0, "compose up --dry-run")
+	}
+}
+
+func TestComposeVolumesOfOtherServices(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services:
+  db: {image: db, volumes: ["data:/data"]}
+volumes: {data: {}}
+`
+	enterProject(t, "shop", text)
+	var archive bytes.Buffer // as the manual brings a volume along from Docker
+	if w := tar.NewWriter(&archive); errors.Join(w.AddFS(fstest.MapFS{"a": {}}), w.Close(), os.WriteFile("data.tar", archive.Bytes(), 0o600)) != nil {
+		t.Fatal("no archive")
+	}
+	works(t, "create", "image", "old-data", "data.tar")
+	works(t, "create", "volume", "moved-data", "--image", "old-data", "--size", "1GiB")
+	says(t, 0, "compose -p moved up")
+
+	says(t, 0, "compose up")
+	rewrite(t, text, "  db:", "  new:")
+	says(t, 4, "compose up", `new needs volume shop-data, which db uses; .*up --remove-orphans`)
+	says(t, 0, "compose up --remove-orphans")
+	rewrite(t, text, "  db:", "  backup: {image: db, volumes: ['data:/data']}\n  new:")
+	says(t, 4, "compose up backup", "run `ciao compose up backup new`")
+	says(t, 0, "compose up backup new")
+	says(t, 0, "compose down -v new", `^new: deleted\nkept volumes that other services use: shop-data\n$`)
 }
 
 func TestComposeKeepsWhatBecameExternal(t *testing.T) {

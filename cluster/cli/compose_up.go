@@ -134,6 +134,7 @@ type upRun struct {
 
 	client    *client.Client
 	before    *liveProject
+	volumes   []api.Volume // the tenant's lasting ones, by name; read only if the files mount anything
 	orphans   []api.Service
 	recreated []api.Service
 	begun     bool // the cluster may have been changed

@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,20 +15,17 @@ import (
 	"github.com/ciaocloud/ciao/cluster/config"
 )
 
-// mountOf returns the entry by which a service with this workload mounts a volume.
-func mountOf(v api.Volume, s api.Service, w api.Workload) (api.VolumeSpec, bool) {
-	for _, entry := range w.Volumes {
-		if entry.Volume != "" && (entry.Volume == v.Name || entry.Volume == v.ID) || isOwnVolume(v, s, entry) {
-			return entry, true
-		}
-	}
-	return api.VolumeSpec{}, false
+// mountsOf returns the entries by which a service with this workload mounts a volume.
+func mountsOf(v api.Volume, s api.Service, w api.Workload) []api.VolumeSpec {
+	return where(w.Volumes, func(entry api.VolumeSpec) bool {
+		return entry.Volume != "" && (entry.Volume == v.Name || entry.Volume == v.ID) || isOwnVolume(v, s, entry)
+	})
 }
 
 // isAnonymous reports whether a volume belongs to one instance of a service.
 func isAnonymous(v api.Volume, s api.Service, w api.Workload) bool {
-	entry, mounted := mountOf(v, s, w)
-	return mounted && entry.Volume == ""
+	entries := mountsOf(v, s, w)
+	return len(entries) > 0 && !slices.ContainsFunc(entries, func(entry api.VolumeSpec) bool { return entry.Volume != "" })
 }
 
 var (
@@ -50,15 +49,17 @@ func isOwnVolume(v api.Volume, s api.Service, entry api.VolumeSpec) bool {
 
 // mountedBy reports whether any of the services mounts a volume.
 func (p *liveProject) mountedBy(some []api.Service, v api.Volume) bool {
-	return slices.ContainsFunc(some, func(s api.Service) bool {
-		_, mounted := mountOf(v, s, p.workloads[s.Workload])
-		return mounted
-	})
+	return slices.ContainsFunc(some, func(s api.Service) bool { return len(mountsOf(v, s, p.workloads[s.Workload])) > 0 })
 }
 
-// checkVolumes refuses to give a service an unused volume where it has written to another one. A
-// mounted folder's volume is named after its path, so moving the folder does that, and so does
-// mounting a folder around it. Other ways to leave a volume behind get a note.
+// specOf returns the workload that the files give to their nth service.
+func (u *upRun) specOf(n int) cluster.WorkloadSpec {
+	files := u.project.Files
+	return files.Workloads[slices.IndexFunc(files.Workloads, func(w config.Workload) bool { return w.Name == files.Services[n].Workload })].Spec
+}
+
+// checkVolumes refuses mounts that would leave data behind, or that other services stand in the way
+// of. It also reads the volumes for checkHidden.
 func (u *upRun) checkVolumes(ctx context.Context) error {
 	files := u.project.Files
 	if !slices.ContainsFunc(files.Workloads, func(w config.Workload) bool { return len(w.Spec.Volumes)+len(w.Spec.Files) > 0 }) {
@@ -68,53 +69,128 @@ func (u *upRun) checkVolumes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	used := where(all, func(v api.Volume) bool { return v.Node != "" && !v.Ephemeral && v.State != cluster.VolumeDeleting })
-	slices.SortFunc(used, func(a, b api.Volume) int { return strings.Compare(a.Name, b.Name) })
+	u.volumes = where(all, func(v api.Volume) bool { return !v.Ephemeral && v.State != cluster.VolumeDeleting })
+	slices.SortFunc(u.volumes, func(a, b api.Volume) int { return strings.Compare(a.Name, b.Name) })
 	var problems config.Errors
-	for n, wanted := range files.Services {
-		spec := files.Workloads[slices.IndexFunc(files.Workloads, func(w config.Workload) bool { return w.Name == wanted.Workload })].Spec
-		s, running := u.before.service(wanted.Name)
-		for _, v := range used {
-			target := u.leaves(s, running, v)
-			if target == "" || slices.ContainsFunc(spec.Volumes, func(entry cluster.VolumeSpec) bool { return entry.Volume == v.Name }) {
+	for n := range files.Services {
+		for _, err := range append(u.swaps(n), u.claims(n)...) {
+			problems = append(problems, files.InService(n, "", err))
+		}
+	}
+	return unchanged(problems)
+}
+
+// swaps refuses to give the nth service an unused volume, or a subpath, where it has written to
+// something else. A mounted folder's volume is named after its path, so moving the folder does that,
+// and so does mounting a folder around it. Other ways to leave a volume behind get a note.
+func (u *upRun) swaps(n int) (problems []error) {
+	wanted, spec := u.project.Files.Services[n], u.specOf(n)
+	s, running := u.before.service(wanted.Name)
+	used := where(u.volumes, func(v api.Volume) bool { return v.Node != "" })
+	for _, v := range used {
+		for _, old := range u.written(s, running, v) {
+			if slices.ContainsFunc(spec.Volumes, func(entry cluster.VolumeSpec) bool {
+				return entry.Volume == v.Name && (!running || entry.Subpath == old.Subpath)
+			}) {
 				continue
 			}
 			var next cluster.VolumeSpec
-			if at := slices.IndexFunc(spec.Volumes, func(entry cluster.VolumeSpec) bool { return entry.Target == target }); at >= 0 {
+			if at := slices.IndexFunc(spec.Volumes, func(entry cluster.VolumeSpec) bool { return entry.Target == old.Target }); at >= 0 {
 				next = spec.Volumes[at]
 			}
 			anonymous := next.Target != "" && next.Volume == "" && !next.Ephemeral
 			unused := next.Volume != "" && !slices.ContainsFunc(used, func(other api.Volume) bool { return other.Name == next.Volume })
-			switch {
-			case anonymous: // the controller checks those
-			case running && unused && !next.ReadOnly && !u.force:
-				problems = append(problems, files.InService(n, "", conflict(
-					"%s would get the new volume %s at %s, in place of %s, which has its data; to keep the data, undo the edit or mount %[4]s there as an external volume; "+
-						"--force swaps them, and keeps the old one detached", wanted.Aliases[0], next.Volume, target, v.Name)))
-			case unused, running && (next.Target != "" || slices.ContainsFunc(spec.Files, func(f cluster.File) bool { return f.Target == target })):
-				notes(u.log)(fmt.Sprintf("%s does not get volume %s, which was mounted at %s; the volume keeps its data", wanted.Aliases[0], v.Name, target))
+			otherPart := next.Volume != "" && (next.Subpath != "" || next.Volume == v.Name)
+			switch was := path.Join(v.Name, old.Subpath); {
+			case anonymous && old.Volume == "" && running: // the same volume
+			case running && (unused || otherPart || anonymous) && !next.ReadOnly && !u.force:
+				problems = append(problems, conflict(
+					"%s would get %s at %s, in place of %s, which has its data; to keep the data, undo the edit or mount %[4]s there as an external volume; "+
+						"--force swaps them, and deletes nothing", wanted.Aliases[0], mountName(next), old.Target, was))
+			case unused, running && (next.Target != "" || slices.ContainsFunc(spec.Files, func(f cluster.File) bool { return f.Target == old.Target })):
+				notes(u.log)(fmt.Sprintf("%s does not get volume %s, which was mounted at %s; the volume keeps its data", wanted.Aliases[0], was, old.Target))
+			}
+		}
+	}
+	return problems
+}
+
+func mountName(entry cluster.VolumeSpec) string {
+	return path.Join(cmp.Or(entry.Volume, entry.Image, "an anonymous volume"), entry.Subpath)
+}
+
+// written returns the mounts through which a service may have written to a volume that is to be
+// kept. After down, only the volume remembers its target.
+func (u *upRun) written(s api.Service, running bool, v api.Volume) []api.VolumeSpec {
+	if !running {
+		declared := slices.ContainsFunc(u.project.Files.Volumes, func(d config.Volume) bool { return d.Name == v.Name })
+		if v.Project == u.before.Name && v.Instance == "" && v.LastTarget != "" && !declared {
+			return []api.VolumeSpec{{Target: v.LastTarget}}
+		}
+		return nil
+	}
+	renewed := u.renew && slices.ContainsFunc(u.recreated, func(other api.Service) bool { return other.ID == s.ID })
+	return where(mountsOf(v, s, u.before.workloads[s.Workload]), func(entry api.VolumeSpec) bool {
+		return !entry.ReadOnly && (!renewed || entry.Volume != "")
+	})
+}
+
+// claims refuses the volumes that the nth service cannot have beside a service of the project that
+// this run leaves alone. The controller's refusal would name keys that Compose does not have.
+func (u *upRun) claims(n int) (problems []error) {
+	wanted := u.project.Files.Services[n]
+	if wanted.Count != nil && *wanted.Count == 0 {
+		return nil
+	}
+	for _, other := range u.before.services {
+		orphan := slices.Contains(u.pruneOnly, other.Name)
+		if u.starts(other) || other.Count == 0 || other.State == api.ServiceDeleting || orphan && u.prune {
+			continue
+		}
+		remedy := fmt.Sprintf("to let them share it, run `ciao compose up %s %s`", wanted.Aliases[0], composeName(other))
+		if orphan {
+			remedy = "that service has left the files, so run `ciao compose up --remove-orphans`, which keeps the volume"
+		}
+		for _, entry := range u.specOf(n).Volumes {
+			if entry.Volume != "" && slices.ContainsFunc(u.before.workloads[other.Workload].Volumes, func(held api.VolumeSpec) bool {
+				return held.Volume == entry.Volume && !(held.Shared && entry.Shared)
+			}) {
+				problems = append(problems, conflict("%s needs volume %s, which %s uses; %s", wanted.Aliases[0], entry.Volume, composeName(other), remedy))
+			}
+		}
+	}
+	return problems
+}
+
+// checkHidden refuses to add a mount that takes no copy of what it covers to a service with data in
+// a VOLUME. Only the node knows the VOLUME's path, so any target may be that one.
+func (u *upRun) checkHidden(holders []api.Service) error {
+	var problems config.Errors
+	for _, s := range holders {
+		n := u.entryOf(s.Name)
+		for _, entry := range u.specOf(n).Volumes {
+			had := slices.ContainsFunc(u.before.workloads[s.Workload].Volumes, func(old api.VolumeSpec) bool {
+				return old.Target == entry.Target && old.Volume == entry.Volume && old.Subpath == entry.Subpath && old.Ephemeral == entry.Ephemeral
+			})
+			if !had && !u.force && !u.takesCopy(s, entry) {
+				problems = append(problems, u.project.Files.InService(n, "", conflict(
+					"%s has data in a VOLUME of its image, and the new mount at %s may hide it without a copy; "+
+						"first run up with a new, unshared volume at the VOLUME's path as the only change; if that path is elsewhere, use --force", composeName(s), entry.Target)))
 			}
 		}
 	}
 	return unchanged(problems)
 }
 
-// leaves returns the target at which a service may have written to a volume that is to be kept;
-// empty if there is none. After down, only the volume remembers its target.
-func (u *upRun) leaves(s api.Service, running bool, v api.Volume) (target string) {
-	if !running {
-		declared := slices.ContainsFunc(u.project.Files.Volumes, func(d config.Volume) bool { return d.Name == v.Name })
-		if v.Project == u.before.Name && v.Instance == "" && !declared {
-			return v.LastTarget
-		}
-		return ""
-	}
-	entry, _ := mountOf(v, s, u.before.workloads[s.Workload])
-	renewed := u.renew && entry.Volume == "" && slices.ContainsFunc(u.recreated, func(other api.Service) bool { return other.ID == s.ID })
-	if entry.ReadOnly || renewed {
-		return ""
-	}
-	return entry.Target
+// takesCopy reports whether a new mount of a service is certain to be filled with the files that it
+// covers.
+func (u *upRun) takesCopy(s api.Service, entry cluster.VolumeSpec) bool {
+	filled := slices.ContainsFunc(u.volumes, func(v api.Volume) bool {
+		same := entry.Volume != "" && v.Name == entry.Volume || isOwnVolume(v, s, api.VolumeSpec{Volume: entry.Volume, Target: entry.Target})
+		return same && v.Node+v.Image+v.Source != ""
+	})
+	uploaded := slices.ContainsFunc(u.project.Files.Volumes, func(v config.Volume) bool { return v.Name == entry.Volume && v.Image != "" })
+	return !filled && !uploaded && !entry.ReadOnly && !entry.Ephemeral && !entry.Shared && entry.Subpath == ""
 }
 
 // releaseExternals gives up the project's volumes that its files now declare external, so that

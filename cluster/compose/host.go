@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -74,11 +75,19 @@ func (t *translator) classify(path string, found *hostPath) (err error) {
 	defer file.Close()
 	if found.kind = regularFile; found.info.IsDir() {
 		found.kind = fullFolder
-		if _, err := file.Readdirnames(1); errors.Is(err, io.EOF) {
+		entries, err := file.ReadDir(len(placeholders) + 1)
+		if (err == nil || errors.Is(err, io.EOF)) && !slices.ContainsFunc(entries, isContent) {
 			found.kind = emptyFolder
 		}
 	}
 	return nil
+}
+
+// placeholders are the files that keep an otherwise empty folder in Git.
+var placeholders = []string{".gitkeep", ".keep", ".gitignore"}
+
+func isContent(entry fs.DirEntry) bool {
+	return entry.IsDir() || !slices.Contains(placeholders, entry.Name())
 }
 
 // isSystem reports whether a path, or what it links to, is part of the operating system or is the

@@ -24,7 +24,7 @@ const (
 	uploadedFromOutside = "outside the project's directory, and uploaded to the cluster"
 	becomesVolume       = "replaced by a volume in the cluster, which begins empty; what services write there does not reach this machine"
 	copiedOnce          = "copied into a volume once; your later edits do not reach the cluster (mount with :ro if they should), and what services write does not reach this machine"
-	copiedFile          = "copied at each up; what services write to such a file does not reach this machine, and is lost with the instance"
+	copiedFile          = "copied at each up, and read-only in the container; if a service must write to such a file, mount its folder"
 )
 
 func (s *service) mounts() {

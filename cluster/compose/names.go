@@ -36,7 +36,15 @@ func hashed(name, text string, limit int) string {
 	return cmp.Or(strings.TrimRight(name[:min(len(name), limit-len(suffix))], "-"), "x") + suffix
 }
 
-func projectName(name string) string { return slug(loader.NormalizeProjectName(name), maxProjectName) }
+// projectName adds a hash to a name that it has to change, because x_y and x-y are two projects to
+// Docker, and must not share volumes.
+func projectName(name string) string {
+	name = loader.NormalizeProjectName(name)
+	if valid := slug(name, maxProjectName); valid != name {
+		return hashed(valid, name, maxProjectName)
+	}
+	return name
+}
 
 // distinct names things, given the text that each is named after. Things whose names would be equal
 // all get a hash, so that a new one never takes over the name, and so the data, of an older one.

@@ -211,8 +211,8 @@ func TestFindingAProject(t *testing.T) {
 		"shop true [a c] [shop-b]":       {WorkingDir: "sub"},
 		"shop true [a b c] []":           {Profiles: []string{"more"}},
 		"shop true [a b] [shop-c]":       {Services: []string{"b"}},
-		"my-shop false [a c] [my-shop-b": {Environ: []string{"COMPOSE_PROJECT_NAME=My_Shop"}},
-		"named-one false [one two] []":   {WorkingDir: "other"},
+		"my-shop false [a c] [my-shop-b": {Environ: []string{"COMPOSE_PROJECT_NAME=My-Shop"}},
+		"named-one-… false [one two] []": {WorkingDir: "other"},
 		"p false [in] []":                {Name: "p", Files: []string{"-"}, Stdin: strings.NewReader("services: {in: {image: a}}")},
 	} {
 		options.WorkingDir = filepath.Join(base, options.WorkingDir)
@@ -231,7 +231,7 @@ func TestFindingAProject(t *testing.T) {
 		t.Errorf("without a file: %v", err)
 	}
 	nowhere.Name = "A_b"
-	if id, err := Identify(t.Context(), nowhere); id != (Identity{Name: "a-b"}) || err != nil {
+	if id, err := Identify(t.Context(), nowhere); id != (Identity{Name: "a-b-648fa9b3"}) || err != nil {
 		t.Errorf("with only a name: %+v, %v", id, err)
 	}
 }

@@ -123,7 +123,7 @@ services:
 
 func TestMounts(t *testing.T) {
 	options := files{
-		"app.conf": "a", "big": strings.Repeat("x", 65<<10), "acme.json": "", "site/index.html": "", "src/lib/a": "", "empty/": "", "../beside/a": "",
+		"app.conf": "a", "big": strings.Repeat("x", 65<<10), "acme.json": "", "site/index.html": "", "src/lib/a": "", "empty/.gitkeep": "", "empty/.gitignore": "*", "site/.keep": "", "../beside/a": "",
 		"compose.yaml": `
 services:
   a:
