@@ -54,7 +54,7 @@ func (t *translator) inspect(path string) hostPath {
 
 func (t *translator) classify(path string, found *hostPath) (err error) {
 	if dockerSocket.MatchString(filepath.ToSlash(path)) {
-		return errors.New("Docker's socket would give a container its whole node; remove the mount, or run this service in a VM with Docker")
+		return errors.New("mounting Docker's socket would give a container its whole node; remove the mount, or run this service in a VM with Docker")
 	}
 	if t.isSystem(path) {
 		return fmt.Errorf("%s belongs to the host, which containers cannot see; use a volume and `ciao cp`, or a VM", t.hostName(path))
