@@ -96,12 +96,16 @@ func named(path []string, argument string, words map[string]string) (plurals []s
 	if path[0] == "edge" { // its tokens and images are not a cluster's
 		return nil
 	}
+	if path[0] == "compose" { // it takes a project's own names, which TestComposeLifecycle completes
+		return nil
+	}
 	verb, resource := path[0], path[len(path)-1]
 	for word := range strings.SplitSeq(strings.TrimSuffix(argument, "…"), "|") {
 		plural := words[word]
 		switch {
 		case plural == "" || verb == "join":
 		case word == sshKeys.argument && (resource != sshKeys.Singular() || verb == "create"):
+		case word == registryLogins.argument && verb == "create":
 		case word == externalIPs.argument && (verb == "add" || verb == "remove"):
 		default:
 			plurals = append(plurals, plural)

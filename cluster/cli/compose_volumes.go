@@ -81,8 +81,8 @@ func (u *upRun) checkVolumes(ctx context.Context) error {
 }
 
 // swaps refuses to give the nth service an unused volume, or a subpath, where it has written to
-// something else. A mounted folder's volume is named after its path, so moving the folder does that,
-// and so does mounting a folder around it. Other ways to leave a volume behind get a note.
+// something else. A mounted folder's volume is named after its path, so moving the folder does
+// that, and so does mounting a folder around it. Other ways to leave a volume behind get a note.
 func (u *upRun) swaps(n int) (problems []error) {
 	wanted, spec := u.project.Files.Services[n], u.specOf(n)
 	s, running := u.before.service(wanted.Name)

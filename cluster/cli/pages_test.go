@@ -98,6 +98,9 @@ func (c shellCommand) run(t *testing.T) {
 	defer interrupt()
 	var problems bytes.Buffer
 	streams := terminal.Streams{In: bytes.NewReader(c.input), Out: io.Discard, Err: &problems}
+	if slices.Contains(c.args, "--password-stdin") {
+		streams.In = strings.NewReader("typed by the user\n")
+	}
 	if slices.Contains(c.args, "--follow") {
 		streams.Out = interrupting(interrupt)
 	}

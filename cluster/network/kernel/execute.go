@@ -290,8 +290,8 @@ func (e *executor) setMaster(link netlink.Link, name string) error {
 	if err := e.links.LinkSetMasterByIndex(link, master.Attrs().Index); err != nil || mac == nil {
 		return err
 	}
-	// The bridge may have learned the MAC on its tunnel, from an earlier instance on another node. It
-	// would not deliver to the new one until that sends a frame, which a silent server never does.
+	// The bridge may have learned the MAC on its tunnel, from an earlier instance on another node.
+	// It would not deliver to the new one until that sends a frame, which a server may never do.
 	return e.links.NeighSet(&netlink.Neigh{
 		LinkIndex:    link.Attrs().Index,
 		Family:       unix.AF_BRIDGE,

@@ -113,8 +113,9 @@ func TestTenantsReachNoMachineByEitherWayOut(t *testing.T) {
 			// even there, the tenant cannot pass for its machine, which is a peer
 			spread(red, red.on(m2))
 			l.Run("sh", "-c", "for f in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 > $f; done")
+			before := m2.drops(network.Stranger) // m1 may have flooded frames before m2 knew it as a peer
 			one.Do(sendUDP(one.address, netip.MustParseAddr("198.18.2.2"), vxlan(6301, datagram(one, one, "probe"))))
-			networktest.Eventually(t, "the counter of strangers", func() bool { return m2.drops(network.Stranger) == 1 })
+			networktest.Eventually(t, "the counter of strangers", func() bool { return m2.drops(network.Stranger) > before })
 			for _, m := range l.machines {
 				condition, err := m.node.Condition()
 				require.NoError(t, err)
