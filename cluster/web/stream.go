@@ -143,6 +143,9 @@ func (f *follower) render() (p page, content []byte, err error) {
 		return p, nil, errMoved
 	}
 	if p, err = f.draw(f.request); err != nil {
+		if !transient(err) { // the role or the session may have ended while the page was drawn
+			err = cmp.Or(f.identify(), err)
+		}
 		return p, nil, err
 	}
 	if p.redirect != "" {
