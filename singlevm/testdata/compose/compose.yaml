@@ -13,7 +13,7 @@ services:
     init: true
     environment: &database {PGHOST: db, PGUSER: postgres}
     healthcheck:
-      test: wget -qO- http://127.0.0.1:8000/cgi-bin/notes
+      test: wget -Y off -qO- http://127.0.0.1:8000/cgi-bin/notes # Docker may set a proxy
       interval: 1s
       retries: 120
     depends_on:
