@@ -128,12 +128,16 @@ const streamDescription = "The request asks for a WebSocket (RFC 6455) with the 
 type execute struct {
 	ForTenant
 	Named
-	Command []string `query:"command,explode" doc:"the program and its arguments, one parameter for each"`
-	Input   bool     `query:"input" doc:"keep standard input open; otherwise the command reads EOF"`
-	TTY     bool     `query:"tty" doc:"allocate a terminal, which merges output and error output"`
-	Width   int      `query:"width" minimum:"0" maximum:"65535" doc:"terminal size in characters; 0 if unknown"`
-	Height  int      `query:"height" minimum:"0" maximum:"65535"`
-	Upgrade string   `header:"Upgrade" doc:"websocket"`
+	Command   []string `query:"command,explode" doc:"the program and its arguments, one parameter for each"`
+	Argv      []string `query:"argv,explode" doc:"replaces command; use it with user, directory or env, so that an older controller refuses the request instead of ignoring them"`
+	User      string   `query:"user" doc:"run as NAME, UID, NAME:GROUP or UID:GID; containers only"`
+	Directory string   `query:"directory" doc:"absolute path of the working directory"`
+	Env       []string `query:"env,explode" doc:"NAME=VALUE, one parameter for each variable"`
+	Input     bool     `query:"input" doc:"keep standard input open; otherwise the command reads EOF"`
+	TTY       bool     `query:"tty" doc:"allocate a terminal, which merges output and error output"`
+	Width     int      `query:"width" minimum:"0" maximum:"65535" doc:"terminal size in characters; 0 if unknown"`
+	Height    int      `query:"height" minimum:"0" maximum:"65535"`
+	Upgrade   string   `header:"Upgrade" doc:"websocket"`
 }
 
 // exec joins the user with the node once the node is there: whatever is wrong before is an answer
@@ -142,8 +146,17 @@ func (s *Server) exec(ctx context.Context, in *execute) (*huma.StreamResponse, e
 	if err := wantsSocket(in.Upgrade, "a command is executed", "exec"); err != nil {
 		return nil, err
 	}
+	if len(in.Argv) > 0 {
+		in.Command = in.Argv
+	}
 	node, err := s.config.Controller.OpenExec(ctx, scopeOf(ctx), in.Ref, controller.ExecRequest{
-		Command: in.Command, Input: in.Input, TTY: in.TTY, Size: cluster.TerminalSize{Width: in.Width, Height: in.Height},
+		Command:     in.Command,
+		Input:       in.Input,
+		TTY:         in.TTY,
+		Size:        cluster.TerminalSize{Width: in.Width, Height: in.Height},
+		User:        in.User,
+		Directory:   in.Directory,
+		Environment: in.Env,
 	})
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strconv"
 	"time"
 
@@ -78,11 +79,19 @@ type Execution struct {
 	Input  io.Reader
 	Output io.Writer
 	Errors io.Writer
+
+	// User and Directory, if set, replace the instance's. Only containers accept a User. A
+	// controller or node that is too old for these three fields refuses the command.
+	User, Directory string
+	Environment     []string // NAME=VALUE; added to the instance's
 }
 
 // maxQuery keeps a request within what a controller reads of its head (64 KiB), in bytes: a command
 // grows by its escapes.
 const maxQuery = 60 << 10
+
+// missingCommand matches how older controllers refuse an empty command.
+var missingCommand = regexp.MustCompile(`specify a command|say which command`)
 
 // Exec executes a command in an active instance and returns its exit code when it has ended. It has
 // no deadline but that of ctx; whether the command goes on when ctx ends is the affair of what
@@ -90,10 +99,18 @@ const maxQuery = 60 << 10
 func (c *Client) Exec(ctx context.Context, ref string, e Execution) (exitCode int, err error) {
 	query := url.Values{"command": e.Command, "input": {strconv.FormatBool(e.Input != nil)}, "tty": {strconv.FormatBool(e.TTY)},
 		"width": {strconv.Itoa(e.Size.Width)}, "height": {strconv.Itoa(e.Size.Height)}}
+	overrides := e.User != "" || e.Directory != "" || len(e.Environment) > 0
+	if overrides { // an older controller ignores unknown parameters, and so finds no command
+		query["argv"], query["user"], query["directory"], query["env"] = e.Command, []string{e.User}, []string{e.Directory}, e.Environment
+		query.Del("command")
+	}
 	if len(query.Encode()) > maxQuery {
 		return 0, failed(cluster.ErrTooLarge, "the command is too long: pass its data on standard input")
 	}
 	conn, err := c.dial(ctx, "instances/"+url.PathEscape(ref)+"/exec", query)
+	if overrides && len(e.Command) > 0 && e.Command[0] != "" && errors.Is(err, cluster.ErrInvalid) && missingCommand.MatchString(err.Error()) {
+		return 0, c.tooOld("a command's user, directory or environment")
+	}
 	if err != nil {
 		return 0, err
 	}

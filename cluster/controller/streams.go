@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -39,6 +41,9 @@ type ExecRequest struct {
 	Input   bool // there may be input
 	TTY     bool
 	Size    cluster.TerminalSize
+
+	User, Directory string   // if set, they replace the instance's
+	Environment     []string // NAME=VALUE
 }
 
 // OpenLogs asks an instance's node for its log. The caller reads the node's messages, and closes
@@ -77,8 +82,15 @@ func (c *Controller) OpenExec(ctx context.Context, scope, ref string, request Ex
 	if err != nil {
 		return nil, err
 	}
-	return c.open(ctx, instance, payload.OpenStream{Exec: &payload.Exec{
-		Command: request.Command, Input: request.Input, TTY: request.TTY, Width: request.Size.Width, Height: request.Size.Height,
+	exec := payload.Exec{Command: request.Command, Input: request.Input, TTY: request.TTY, Width: request.Size.Width, Height: request.Size.Height}
+	if request.User == "" && request.Directory == "" && len(request.Environment) == 0 {
+		return c.open(ctx, instance, payload.OpenStream{Exec: &exec})
+	}
+	return c.open(ctx, instance, payload.OpenStream{ExecWith: &payload.ExecWith{
+		Exec:        exec,
+		User:        request.User,
+		Directory:   request.Directory,
+		Environment: request.Environment,
 	}})
 }
 
@@ -102,17 +114,26 @@ func (c *Controller) OpenConsole(ctx context.Context, scope, ref, user string, t
 }
 
 func (r ExecRequest) validate() error {
-	size := 0
-	for _, word := range r.Command {
+	size := len(r.User) + len(r.Directory)
+	for _, word := range slices.Concat(r.Command, r.Environment) {
 		size += len(word) + 1
 	}
 	switch {
 	case len(r.Command) == 0 || r.Command[0] == "":
 		return fmt.Errorf("%w: specify a command to run", cluster.ErrInvalid)
 	case size > maxCommand:
-		return fmt.Errorf("%w: a command with its arguments has at most %d bytes; pass the rest on standard input", cluster.ErrTooLarge, maxCommand)
+		return fmt.Errorf("%w: a command with its arguments and variables has at most %d bytes; pass the rest on standard input", cluster.ErrTooLarge, maxCommand)
 	}
-	return nil
+	// The overrides follow the rules of the workload keys that they replace.
+	spec := cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: "any", User: r.User, Directory: r.Directory, Environment: map[string]string{}}
+	for _, variable := range r.Environment {
+		name, value, found := strings.Cut(variable, "=")
+		if !found {
+			return fmt.Errorf("%w: the variable %.64q has no value; write NAME=VALUE", cluster.ErrInvalid, name)
+		}
+		spec.Environment[name] = value
+	}
+	return spec.WithDefaults().Validate()
 }
 
 func needsActive(i cluster.Instance, rule string) error {

@@ -287,6 +287,9 @@ type Execution struct {
 	Stdin  io.Reader
 	Stdout io.Writer
 	Stderr io.Writer
+	// User and Directory, if set, replace the instance's. Only containers accept a User.
+	User, Directory string
+	Environment     []string // NAME=VALUE; added to the instance's
 	// Kill means that the command and its children are killed as soon as ctx ends.
 	Kill bool
 }

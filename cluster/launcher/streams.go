@@ -84,11 +84,9 @@ func (l *Launcher) stream(ctx context.Context, o payload.OpenStream, ends stream
 	case o.Forward != nil:
 		return 0, l.forward(ctx, d, o.Instance, *o.Forward, ends)
 	case o.Exec != nil && len(o.Exec.Command) > 0:
-		executor, able := d.(driver.Executor)
-		if !able {
-			return 0, fmt.Errorf("%w: instances of kind %s cannot execute commands", cluster.ErrInvalid, d.Kind())
-		}
-		return executor.Exec(ctx, o.Instance, execution(*o.Exec, ends))
+		return execute(ctx, d, o.Instance, payload.ExecWith{Exec: *o.Exec}, ends)
+	case o.ExecWith != nil && len(o.ExecWith.Exec.Command) > 0:
+		return execute(ctx, d, o.Instance, *o.ExecWith, ends)
 	case o.Console != nil:
 		consoler, able := d.(driver.Consoler)
 		if !able {
@@ -113,13 +111,26 @@ func (l *Launcher) driverOf(instance string) (driver.Driver, error) {
 	return d, nil
 }
 
-func execution(e payload.Exec, ends stream.Ends) driver.Execution {
+func execute(ctx context.Context, d driver.Driver, instance string, request payload.ExecWith, ends stream.Ends) (int, error) {
+	executor, able := d.(driver.Executor)
+	if !able {
+		return 0, fmt.Errorf("%w: instances of kind %s cannot execute commands", cluster.ErrInvalid, d.Kind())
+	}
+	e := request.Exec
 	var in io.Reader // a typed nil would count as input
 	if e.Input {
 		in = ends.Input
 	}
-	return driver.Execution{
-		Command: e.Command, TTY: e.TTY, Size: cluster.TerminalSize{Width: e.Width, Height: e.Height}, Resize: ends.Sizes,
-		Stdin: in, Stdout: ends.Output, Stderr: ends.Errors,
-	}
+	return executor.Exec(ctx, instance, driver.Execution{
+		Command:     e.Command,
+		User:        request.User,
+		Directory:   request.Directory,
+		Environment: request.Environment,
+		TTY:         e.TTY,
+		Size:        cluster.TerminalSize{Width: e.Width, Height: e.Height},
+		Resize:      ends.Sizes,
+		Stdin:       in,
+		Stdout:      ends.Output,
+		Stderr:      ends.Errors,
+	})
 }

@@ -243,6 +243,7 @@ type OpenStream struct {
 	TimedLogs *TimedLogs `cbor:"50,keyasint,omitempty"`
 	Copy      *Copy      `cbor:"51,keyasint,omitempty"`
 	Forward   *Forward   `cbor:"52,keyasint,omitempty"` // Instance is a CNCI
+	ExecWith  *ExecWith  `cbor:"53,keyasint,omitempty"`
 }
 
 // TimedLogs is Logs with times. It has its own key, because an older node would ignore new fields
@@ -285,6 +286,15 @@ type Exec struct {
 	TTY     bool     `cbor:"3,keyasint,omitempty"`
 	Width   int      `cbor:"4,keyasint,omitempty"` // of the terminal, in characters; 0 is unknown
 	Height  int      `cbor:"5,keyasint,omitempty"`
+}
+
+// ExecWith is Exec with overrides. It has its own key, because an older node would ignore new
+// fields of Exec and run the command as the wrong user.
+type ExecWith struct {
+	Exec        Exec     `cbor:"1,keyasint"`
+	User        string   `cbor:"2,keyasint,omitempty"`
+	Directory   string   `cbor:"3,keyasint,omitempty"`
+	Environment []string `cbor:"4,keyasint,omitempty"` // NAME=VALUE
 }
 
 // Console joins the console of an instance.

@@ -29,7 +29,17 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 		return 0, err
 	}
 	doing := "execute a command in instance " + id
-	options := container.ExecOptions{Cmd: e.Command, Tty: e.TTY, AttachStdin: e.Stdin != nil, AttachStdout: true, AttachStderr: !e.TTY, ConsoleSize: consoleSize(e.Size)}
+	options := container.ExecOptions{
+		Cmd:          e.Command,
+		User:         e.User,
+		WorkingDir:   e.Directory,
+		Env:          e.Environment,
+		Tty:          e.TTY,
+		AttachStdin:  e.Stdin != nil,
+		AttachStdout: true,
+		AttachStderr: !e.TTY,
+		ConsoleSize:  consoleSize(e.Size),
+	}
 	made, err := d.engine.ContainerExecCreate(ctx, d.name(id), options)
 	switch {
 	case cerrdefs.IsNotFound(err):

@@ -39,6 +39,21 @@ func execute(s *suite) {
 		s.Errorf("a command that closed its input: code %d, output %q, %v", code, out.String(), err)
 	}
 
+	out.Reset()
+	e = execution(`echo "$A|$PWD|${PATH:+path}"`)
+	e.Stdout, e.Directory, e.Environment = &out, "/etc", []string{"A=1, $B=2"}
+	if code, err = executor.Exec(s.ctx, instance.ID, e); err != nil || code != 0 || out.String() != "1, $B=2|/etc|path\n" {
+		s.Errorf("with a directory and a variable: code %d, output %q, %v", code, out.String(), err)
+	}
+	out.Reset()
+	e = execution("id -u; id -g")
+	e.Stdout, e.User = &out, "123:45"
+	if _, err = executor.Exec(s.ctx, instance.ID, e); instance.Kind != cluster.KindContainer {
+		s.refused("execute as another user", err, cluster.ErrInvalid)
+	} else if err != nil || out.String() != "123\n45\n" {
+		s.Errorf("as another user: output %q, %v", out.String(), err)
+	}
+
 	for command, want := range map[string]int{"no-such-command": 127, "/no/such/command": 127, "/etc": 126} {
 		out.Reset()
 		errs.Reset()

@@ -42,6 +42,9 @@ func (d *Driver) withLog(id string, read func(carrier) error) error {
 // Exec implements driver.Executor. The command runs as the process's user, in its namespaces and
 // control group, with its environment.
 func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, error) {
+	if e.User != "" {
+		return 0, fmt.Errorf("%w: a command in a process always runs as the process's user; omit --user", cluster.ErrInvalid)
+	}
 	c := d.carrier(id)
 	described, err := c.describe()
 	if missing(err) {
@@ -61,11 +64,20 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 	defer os.Remove(log.Name())
 	defer log.Close()
 	arguments := append(d.options(c, log.Name()), "exec")
+	if e.TTY {
+		arguments = append(arguments, "--env=TERM=xterm")
+	}
+	for _, variable := range e.Environment {
+		arguments = append(arguments, "--env="+variable)
+	}
+	if e.Directory != "" {
+		arguments = append(arguments, "--cwd="+e.Directory)
+	}
 	v := view{root: c.File("root"), shared: d.shared(described.Spec), volumes: described.mounted()}.with(described.Bound)
 	direct := e.Stdin != nil && !e.TTY && v.executable(shell) == nil
 	switch {
 	case e.TTY:
-		arguments = append(arguments, "--tty", "--env", "TERM=xterm", id)
+		arguments = append(arguments, "--tty", id)
 	case direct:
 		arguments = append(arguments, "--preserve-fds", "1", id, shell, "-c", takeInput, "sh")
 	default:

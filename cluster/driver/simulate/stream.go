@@ -78,9 +78,10 @@ func (d *Driver) printed(ctx context.Context, id string) ([]driver.LogChunk, dri
 	return lines, status, nil
 }
 
-// Exec knows five commands: "exit N"; "cat" copies its input; "warn WORDS" prints to the error
+// Exec knows six commands: "exit N"; "cat" copies its input; "warn WORDS" prints to the error
 // output; "size" prints that of the terminal whenever it changes, and ends with its input; "sh" on
-// a terminal prompts for "echo WORDS" and "exit N". Any other is printed.
+// a terminal prompts for "echo WORDS" and "exit N"; "overrides" prints the user, directory and
+// environment that were requested. Any other is printed.
 func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, error) {
 	status, err := d.Status(ctx, id)
 	if err != nil {
@@ -102,6 +103,8 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 		}
 	case "warn":
 		_, err = fmt.Fprintln(e.Stderr, words)
+	case "overrides":
+		_, err = fmt.Fprintln(e.Stdout, e.User, e.Directory, e.Environment)
 	case "size":
 		err = printSizes(ctx, e)
 	default:
