@@ -90,12 +90,33 @@ func limitsTable(c constants) string {
 	row("values in a document, aliases expanded", count("../internal/yamlfile.MaxValues"))
 	row("instances in the files of one `apply`", count("config.MaxFileInstances"))
 
+	of = "a [Compose](compose.md) project"
+	row("services", count("compose.maxServices"))
+	row("files that it reads", count("compose.maxReads")+", "+size("compose.maxBytes")+" in all")
+	row("nesting of `include` and `extends`", count("compose.maxDepth")+" levels")
+	row("text that its variables expand to", size("compose.maxExpansion"))
+	row("ports in port ranges", count("compose.maxPorts"))
+	row("a mounted folder", count("compose/supply.maxFolderEntries")+" files, "+size("compose/supply.maxFolderBytes"))
+	row("problems that an error lists", count("compose.maxProblems"))
+
+	of = "a service"
+	row("instances", count(".MaxServiceCount"))
+	row("`depends_on`", count(".MaxDependencies"))
+	row("`aliases`", count(".MaxAliases")+" of "+count(".maxAliasLength")+" characters")
+
 	of = "a workload"
 	row("description", count(".MaxDescription")+" characters")
 	row("environment variables", count(".MaxEnvironment"))
 	row("`command` and `entrypoint`, each", count(".maxArguments")+" arguments, "+size(".maxArgumentBytes"))
 	row("both, with the environment", bytesText(2*c.number(".maxArgumentBytes")))
 	row("`files`", count(".MaxFiles")+", "+size(".MaxFileBytes")+" in all")
+	row("`secrets`", count(".MaxWorkloadSecrets")+" of "+size(".MaxSecretBytes"))
+	row("`tmpfs`", count(".maxTmpfs"))
+	row("`ulimits`", count(".maxUlimits"))
+	row("`sysctls`", count(".maxSysctls")+", with values of "+count(".maxSysctlValue")+" bytes")
+	row("`groups`", count(".maxGroups"))
+	row("`hosts`", count(".maxHosts"))
+	row("`hostname`", count(".maxKernelHostname")+" characters")
 	row("`cloud_init`", size(".MaxCloudInit"))
 	row("SSH keys", count(".MaxSSHKeys")+" of "+size(".maxSSHKey"))
 	row("published ports with a named number", count(".MaxNamedPorts"))
@@ -103,8 +124,8 @@ func limitsTable(c constants) string {
 
 	of = "an instance"
 	row("labels", fmt.Sprintf("%s, with keys of %s and values of %s bytes", count(".MaxLabels"), count(".MaxLabelKey"), count(".MaxLabelValue")))
-	row("vCPUs", count(".MaxVCPUs")+"; a VM "+humanize.Comma(c.number(".maxVMVCPUs")/c.number(".VCPU")))
-	row("memory", bytesText(c.number(".MaxMemoryMiB")<<20))
+	row("vCPUs, reserved or as a limit", count(".MaxVCPUs")+"; a VM "+humanize.Comma(c.number(".maxVMVCPUs")/c.number(".VCPU")))
+	row("memory, reserved or as a limit", bytesText(c.number(".MaxMemoryMiB")<<20))
 	row("volumes", count(".MaxVolumesPerInstance")+" of "+bytesText(c.number(".MaxVolumeMiB")<<20))
 	row("mounts of a shared volume, with those of other instances", count(".MaxVolumeMounts"))
 	row("external IPs", count(".MaxExternalIPsPerInstance"))
@@ -120,12 +141,16 @@ func limitsTable(c constants) string {
 	row("`VOLUME`s", count("imagearchive.MaxVolumes"))
 	row("labels, environment and other settings", size("imagearchive.MaxSettingsBytes"))
 
+	of = "a registry login"
+	row("user name", count(".MaxLoginUser")+" bytes")
+	row("password or token", size(".MaxLoginPassword"))
+
 	of = "a request"
 	row("instances", count(".MaxBatch"))
 	row("new and existing subnets that they are spread over", count("controller/state.maxSubnetsPerRequest"))
 	row("workloads of `ciao explain workload`", count("controller.maxExplained"))
 	row("JSON body", size("apiserver.MaxBody")+"; of a dry run or an explanation "+size("api.MaxDryRunBytes"))
-	row("command of `ciao exec`", size("controller.maxCommand"))
+	row("command of `ciao exec`, with its variables", size("controller.maxCommand"))
 	row("problems that an error lists", count(".MaxProblems"))
 
 	of = "what a tenant stores"
@@ -136,7 +161,7 @@ func limitsTable(c constants) string {
 	}
 	events := state.DefaultRetention()
 	row("events; as many for each node, and for the cluster", humanize.Comma(events.Each.Rows)+", "+bytesText(events.Each.Bytes))
-	row("aliases of its services", count(".MaxAliases")+" each, "+size(".MaxTenantAliasBytes")+" in all")
+	row("aliases of its services", size(".MaxTenantAliasBytes"))
 	row("instances with chosen ports or SSH, with `external: shared`", humanize.Comma(state.MaxPortBlocks))
 
 	of = "what a tenant has open at one controller"
