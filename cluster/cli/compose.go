@@ -13,7 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// composer is a session with the flags of `ciao compose` itself.
+// composer is a session plus the flags that all compose subcommands share.
 type composer struct {
 	*session
 	flags compose.Options
@@ -28,7 +28,7 @@ func (s *session) compose() *cli.Command {
 		Flags: []cli.Flag{
 			terminal.Repeated(&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "read this Compose `FILE`, or - for standard input; may be repeated"}, &f.Files),
 			&cli.StringFlag{Name: "project-name", Aliases: []string{"p"}, Destination: &f.Name, Action: terminal.NotEmpty("project-name"), Usage: "`NAME` of the project; its directory's by default"},
-			&cli.StringFlag{Name: "project-directory", Destination: &f.Directory, Usage: "`PATH` where relative paths begin; the first file's by default"},
+			&cli.StringFlag{Name: "project-directory", Destination: &f.Directory, Usage: "`PATH` that relative paths are resolved in; the first file's by default"},
 			terminal.Repeated(&cli.StringFlag{Name: "env-file", Usage: "read variables from this `FILE` instead of .env; may be repeated"}, &f.EnvFiles),
 			terminal.Repeated(&cli.StringFlag{Name: "profile", Usage: "enable the services of this `PROFILE`; may be repeated"}, &f.Profiles),
 			&cli.StringFlag{Name: "ansi", Hidden: true}, &cli.StringFlag{Name: "progress", Hidden: true},
@@ -38,43 +38,7 @@ func (s *session) compose() *cli.Command {
 	}
 }
 
-// otherComposeVerbs are commands of Docker Compose that only name what to use instead.
-func otherComposeVerbs() (commands []*cli.Command) {
-	for _, verb := range [][2]string{
-		{"run", "use `ciao compose exec SERVICE COMMAND`, or give a one-time service a profile and run `ciao compose up SERVICE`"},
-		{"build", "`ciao compose up --build` builds and uploads the images"},
-		{"pull", "nodes pull missing images by themselves, and `ciao compose restart --pull` follows a tag that has moved"},
-		{"push", "`ciao compose up` uploads the images that it builds"},
-		{"create", "`ciao compose up` creates and starts services, and --dry-run only checks"},
-		{"rm", "`ciao compose down SERVICE` deletes a service"},
-		{"kill", "use `ciao compose stop`"},
-		{"scale", "use `ciao compose up --scale SERVICE=COUNT`"},
-		{"top", "`ciao top` shows what instances use"},
-		{"stats", "`ciao top` shows what instances use"},
-		{"events", "use `ciao list events --follow`"},
-		{"images", "`ciao compose ps` shows the image of each service"},
-	} {
-		commands = append(commands, &cli.Command{
-			Name: verb[0], ArgsUsage: "[ARGUMENT…]", Hidden: true, SkipFlagParsing: true,
-			Action: func(*cli.Context) error {
-				return terminal.Usage("ciao compose has no command %s; %s", verb[0], verb[1])
-			},
-		})
-	}
-	return commands
-}
-
-// ignoredFlags are switches of Docker Compose that ask for what we do anyway. Each is a long name,
-// and optionally a short one.
-func ignoredFlags(all ...string) (flags []cli.Flag) {
-	for _, names := range all {
-		words := strings.Fields(names)
-		flags = append(flags, &cli.BoolFlag{Name: words[0], Aliases: words[1:], Hidden: true})
-	}
-	return flags
-}
-
-// options completes the flags with what the process knows.
+// options adds the process's environment, input and working directory to the flags.
 func (m *composer) options(run *cli.Context, services []string) (options compose.Options, err error) {
 	options = m.flags
 	options.Services, options.Environ, options.Stdin = services, os.Environ(), run.App.Reader
@@ -144,7 +108,7 @@ func (m *composer) completeServices(run *cli.Context) {
 	defer cancel()
 	_ = m.inProject(func(_ context.Context, p *liveProject, _ []string, streams terminal.Streams) error {
 		return printLines(streams, namesOf(p.services, composeName))
-	})(run) // no error disturbs the line
+	})(run) // completion prints no errors
 }
 
 func (m *composer) completeFromFiles(run *cli.Context) {

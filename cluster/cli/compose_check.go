@@ -12,8 +12,8 @@ import (
 )
 
 // survey compares the files with the project's services before anything is built. It labels the
-// services of the files, finds the orphans and what is recreated, and refuses what is not the
-// project's to change.
+// wanted services, finds orphans and services to recreate, and refuses to change anything that
+// belongs to another owner.
 func (u *upRun) survey() error {
 	live, files := u.before, u.project.Files
 	if !u.takeOver {
@@ -41,6 +41,17 @@ func (u *upRun) survey() error {
 	}
 	u.prune, u.pruneOnly = u.prune && len(u.orphans) > 0, namesOf(u.orphans, services.Name)
 	return u.chooseRecreated()
+}
+
+// dropUnmetDependencies removes the dependencies that --no-deps leaves out and that are not met, so
+// that the controller does not wait for them. The next up restores them.
+func (u *upRun) dropUnmetDependencies() {
+	all := u.project.Files.Services
+	for n := range all {
+		all[n].DependsOn = slices.DeleteFunc(all[n].DependsOn, func(d cluster.Dependency) bool {
+			return u.entryOf(d.Service) < 0 && !u.before.meets(d)
+		})
+	}
 }
 
 // starts reports whether a service is among those that this run starts.
@@ -95,8 +106,8 @@ func (u *upRun) chooseRecreated() error {
 	return unchanged(problems)
 }
 
-// plan has the controller try everything. Services that an interrupted down has begun to delete
-// are waited for first.
+// plan asks the controller for a dry run of all changes. It first waits for deletions that an
+// interrupted down has started.
 func (u *upRun) plan(ctx context.Context) (*plan, error) {
 	deleting := where(u.before.services, func(s api.Service) bool { return s.State == api.ServiceDeleting })
 	if err := u.before.delete(ctx, deleting, u.log); err != nil {
@@ -109,12 +120,12 @@ func (u *upRun) plan(ctx context.Context) (*plan, error) {
 		return u.starts(s) && u.before.holdsData(s) && !slices.Contains(options.forced, s.Name)
 	})
 	if err == nil {
-		return p, u.checkHidden(holders)
+		return p, u.checkHidden(ctx, holders)
 	}
 	if len(holders) == 0 {
 		return nil, err
 	}
-	// If only their data stands in the way, say so in the terms of Compose.
+	// If VOLUME data is the only obstacle, report that in Compose terms.
 	options.forced = append(options.forced, namesOf(holders, services.Name)...)
 	forced, other := checkedPlan(ctx, u.client, u.project.Files, options, u.log)
 	if other != nil {

@@ -27,12 +27,13 @@ type downRun struct {
 	*liveProject
 	volumes bool
 	images  string           // --rmi
+	grace   time.Duration    // --timeout; negative if it is not given
 	files   *compose.Project // empty if there are none, or they do not translate
 	log     io.Writer
 }
 
 func (m *composer) down() *cli.Command {
-	var d downRun
+	d := downRun{grace: -1}
 	return &cli.Command{
 		Name: "down", ArgsUsage: "[SERVICE…]", Usage: "Delete the project's services, and keep its data",
 		UsageText: "  ciao compose down\n  ciao compose -p shop down -v",
@@ -40,11 +41,15 @@ func (m *composer) down() *cli.Command {
 of its image is only stopped, unless you pass -v.`,
 		Flags: append(ignoredFlags("remove-orphans"),
 			&cli.BoolFlag{Name: "volumes", Aliases: []string{"v"}, Destination: &d.volumes, Usage: "also delete the project's volumes, with their data, and its secrets"},
+			secondsFlag(&d.grace, "kill containers after this `TIME` instead of their stop_grace_period", "timeout", "t"),
 			&cli.StringFlag{Name: "rmi", Destination: &d.images, Usage: "also delete the project's uploads; `WHICH` is local or all"}),
 		BashComplete: m.completeServices,
 		Action: func(run *cli.Context) error {
 			if !slices.Contains([]string{"", "local", "all"}, d.images) {
 				return terminal.Usage("--rmi %q: write local or all", d.images)
+			}
+			if d.grace > time.Duration(cluster.MaxStopGrace) {
+				return terminal.Usage("--timeout must be at most %s", cluster.MaxStopGrace)
 			}
 			return m.inProject(func(ctx context.Context, p *liveProject, args []string, streams terminal.Streams) error {
 				d.liveProject, d.log = p, streams.Err
@@ -62,6 +67,9 @@ of its image is only stopped, unless you pass -v.`,
 func (d *downRun) run(ctx context.Context, names []string) error {
 	selected, err := d.selected(names)
 	if err != nil {
+		return err
+	}
+	if err := d.setGrace(ctx, selected); err != nil {
 		return err
 	}
 	if err := d.removeServices(ctx, selected); err != nil {
@@ -107,7 +115,7 @@ func (d *downRun) run(ctx context.Context, names []string) error {
 	return err
 }
 
-// removeServices deletes services, but only stops those whose data would go with them.
+// removeServices deletes services. Those with VOLUME data are only stopped.
 func (d *downRun) removeServices(ctx context.Context, selected []api.Service) error {
 	keeps := func(s api.Service) bool { return !d.volumes && d.holdsData(s) && s.State != api.ServiceDeleting }
 	kept := where(selected, keeps)
@@ -115,7 +123,12 @@ func (d *downRun) removeServices(ctx context.Context, selected []api.Service) er
 		return d.delete(ctx, selected, d.log) // the controller orders them
 	}
 	for _, s := range kept {
-		if err := d.releasePorts(ctx, s, d.workloads[s.Workload]); err != nil {
+		w := d.workloads[s.Workload]
+		if len(w.Ports) == 0 {
+			continue
+		}
+		w.Ports = nil
+		if _, err := d.putWorkload(ctx, s, w); err != nil {
 			fmt.Fprintf(d.log, "warning: %s keeps its ports: %s\n", composeName(s), terminal.Printable(err.Error()))
 		}
 	}
@@ -133,18 +146,50 @@ func (d *downRun) removeServices(ctx context.Context, selected []api.Service) er
 	return nil
 }
 
-// releasePorts gives a service its own workload without the ports, which restarts nothing.
-func (p *liveProject) releasePorts(ctx context.Context, s api.Service, w api.Workload) error {
-	if len(w.Ports) == 0 {
+// adoptionTimeout bounds the wait for instances to adopt a new grace period.
+const adoptionTimeout = 5 * time.Second
+
+// setGrace applies --timeout to the running services. If one is kept, the next up restores its
+// grace period.
+func (d *downRun) setGrace(ctx context.Context, selected []api.Service) error {
+	if d.grace < 0 {
 		return nil
 	}
+	active := func(i api.Instance) bool { return i.State == cluster.Active }
+	revisions := map[string]uint64{}
+	for _, s := range selected {
+		if s.State == api.ServiceDeleting || !slices.ContainsFunc(d.instances[s.Name], active) {
+			continue
+		}
+		w := d.workloads[s.Workload]
+		w.StopGrace = d.grace.String()
+		applied, err := d.putWorkload(ctx, s, w)
+		if err != nil {
+			return fmt.Errorf("apply --timeout to %s: %w; run down without it", composeName(s), err)
+		}
+		d.workloads[s.Workload], revisions[s.Name] = w, applied.Revision
+	}
+	limited, cancel := context.WithTimeout(ctx, adoptionTimeout)
+	defer cancel()
+	err := d.client.OnChange(limited, []string{"instance"}, func() (bool, error) {
+		members, err := d.client.Instances(limited, client.InstanceFilter{Labels: []string{projectLabel + "=" + d.Name}})
+		return !slices.ContainsFunc(members, func(i api.Instance) bool { return active(i) && i.Revision < revisions[i.Service] }), err
+	})
+	if err != nil && ctx.Err() == nil {
+		fmt.Fprintln(d.log, "warning: instances with an unfinished update keep their stop_grace_period")
+	}
+	return ctx.Err()
+}
+
+// putWorkload gives a service an edited copy of its workload. A change of ports or of the grace
+// period restarts nothing.
+func (p *liveProject) putWorkload(ctx context.Context, s api.Service, w api.Workload) (api.Applied, error) {
 	var recipe api.CreateWorkload
 	shown, err := json.Marshal(w)
 	if err := errors.Join(err, json.Unmarshal(shown, &recipe)); err != nil {
-		return err
+		return api.Applied{}, err
 	}
-	recipe.Ports = nil
-	_, err = p.client.PutService(ctx, s.Name, api.PutService{
+	return p.client.PutService(ctx, s.Name, api.PutService{
 		Workload:  s.Workload,
 		Recipe:    &recipe,
 		Project:   s.Project,
@@ -154,7 +199,6 @@ func (p *liveProject) releasePorts(ctx context.Context, s api.Service, w api.Wor
 		Aliases:   s.Aliases,
 		DependsOn: s.DependsOn,
 	})
-	return err
 }
 
 // delete deletes services that are in start order, and waits until they are gone.
@@ -202,7 +246,7 @@ func (d *downRun) removeSecrets(ctx context.Context, selected []api.Service, who
 	return nil
 }
 
-// deleteUnused skips what the controller refuses to delete because something uses it.
+// deleteUnused deletes resources, and skips those that are still in use.
 func deleteUnused(ctx context.Context, refs []string, remove func(context.Context, string) error) error {
 	for _, ref := range refs {
 		if err := unlessGone(remove(ctx, ref)); err != nil && !errors.Is(err, cluster.ErrConflict) {
@@ -229,7 +273,7 @@ func (d *downRun) removeVolumes(ctx context.Context, own []api.Volume) error {
 // volumeTimeout bounds the wait for nodes to delete volumes.
 const volumeTimeout = 5 * time.Minute
 
-// deleteVolumes keeps those that something uses, and waits until the names of the others are free.
+// deleteVolumes deletes volumes that are not in use, and waits until their names are free.
 func deleteVolumes(ctx context.Context, c *client.Client, doomed []api.Volume, log io.Writer) (deleted []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, volumeTimeout)
 	defer cancel()

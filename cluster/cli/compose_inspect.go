@@ -18,7 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// psRow is an instance with what its service adds.
+// psRow is a row of ps: an instance, with fields from its service.
 type psRow struct {
 	api.Instance
 	Service string              `json:"service"` // in the Compose file
@@ -39,7 +39,7 @@ func (m *composer) ps() *cli.Command {
 	return &cli.Command{
 		Name: "ps", ArgsUsage: "[SERVICE…]", Usage: "List the project's instances", UsageText: "  ciao compose ps -a",
 		Flags: append(m.listFlags(&quiet, "their ids"),
-			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Destination: &all, Usage: "also those that have exited or are stopped"},
+			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Destination: &all, Usage: "include exited and stopped instances"},
 			&cli.BoolFlag{Name: "services", Destination: &names, Usage: "print only the names of their services"}),
 		Before:       func(*cli.Context) error { return m.output.Check() },
 		BashComplete: m.completeServices,
@@ -138,10 +138,10 @@ func (m *composer) logs() *cli.Command {
 }
 
 func indexFlag(into *int) cli.Flag {
-	return &cli.IntFlag{Name: "index", Destination: into, DefaultText: "the first that runs", Usage: "`NUMBER` of the service's instance"}
+	return &cli.IntFlag{Name: "index", Destination: into, DefaultText: "first running", Usage: "`NUMBER` of the service's instance"}
 }
 
-// member returns the instance of a service that has a number. For 0 it prefers a running one.
+// member returns the service's instance with the given number. For 0 it prefers a running one.
 func (p *liveProject) member(name string, index int) (api.Instance, error) {
 	selected, err := p.selected([]string{name})
 	if err != nil {
@@ -162,14 +162,15 @@ func (p *liveProject) member(name string, index int) (api.Instance, error) {
 
 func (m *composer) exec() *cli.Command {
 	var index int
-	var plain, input bool
+	var plain bool
+	var o execOptions
 	return &cli.Command{
 		Name: "exec", ArgsUsage: "SERVICE COMMAND…", Usage: "Run a command in a service, and exit with its exit code",
 		UsageText:   "  ciao compose exec db psql -U postgres\n  ciao compose exec db psql -U postgres < dump.sql",
-		Description: "It forwards standard input, and allocates a terminal if input and output are one.",
-		Flags: append(ignoredFlags("tty t"), indexFlag(&index),
+		Description: "It forwards standard input, and allocates a terminal if both input and output are terminals.",
+		Flags: append(append(o.flags(), ignoredFlags("tty t")...), indexFlag(&index),
 			&cli.BoolFlag{Name: "no-tty", Aliases: []string{"T", "no-TTY"}, Destination: &plain, Usage: "allocate no terminal"},
-			&cli.BoolFlag{Name: "interactive", Aliases: []string{"i"}, Value: true, Destination: &input, Hidden: true}),
+			&cli.BoolFlag{Name: "interactive", Aliases: []string{"i"}, Value: true, Destination: &o.input, Hidden: true}),
 		BashComplete: m.completeServices,
 		Action: m.inProject(func(ctx context.Context, p *liveProject, args []string, streams terminal.Streams) error {
 			i, err := p.member(args[0], index)
@@ -180,7 +181,8 @@ func (m *composer) exec() *cli.Command {
 				return conflict("service %s is not running (%s); `ciao compose up %[1]s` starts it", args[0], p.instanceStatus(i))
 			}
 			_, keyboard := terminal.Keyboard(streams.In)
-			return runCommand(ctx, p.client, i.ID, args[1:], input, !plain && keyboard && terminal.Interactive(streams.Out), streams)
+			o.tty = !plain && keyboard && terminal.Interactive(streams.Out)
+			return runCommand(ctx, p.client, i.ID, args[1:], o, streams)
 		}),
 	}
 }

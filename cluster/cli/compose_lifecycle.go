@@ -46,7 +46,8 @@ func (m *composer) stop() *cli.Command {
 	})
 }
 
-// stopOrder groups services that are in start order. None depends on one of an earlier group.
+// stopOrder splits services, given in start order, into layers. Dependents come before their
+// dependencies.
 func stopOrder(all []api.Service) (layers [][]api.Service) {
 	depth := map[string]int{}
 	for _, s := range slices.Backward(all) {

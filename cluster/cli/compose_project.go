@@ -16,21 +16,21 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// Labels of the services that up creates. The first tells them from those of a manifest with the
-// project's name, and the second tells two directories with the same base name apart.
+// Labels of the services that up creates. The first distinguishes them from the services of a
+// manifest with the same name; the second distinguishes directories with the same base name.
 const (
 	projectLabel   = api.ComposeLabel
 	directoryLabel = "compose.directory"
 )
 
-// liveProject is what the cluster has of a Compose project.
+// liveProject is the current state of a Compose project in the cluster.
 type liveProject struct {
 	compose.Identity
 	client    *client.Client            // for the project's tenant
-	services  []api.Service             // each follows its dependencies
-	others    []api.Service             // the rest of the tenant's
+	services  []api.Service             // in start order
+	others    []api.Service             // the tenant's other services
 	instances map[string][]api.Instance // by service name
-	workloads map[string]api.Workload   // the tenant's own, as findProject has read them
+	workloads map[string]api.Workload   // the tenant's private workloads, as read by findProject
 }
 
 // tenantClient limits an operator's client to one tenant.
@@ -131,7 +131,7 @@ func (p *liveProject) startedFrom() string {
 	return p.services[0].Labels[directoryLabel]
 }
 
-// directory is the project's directory as a label can hold it.
+// directory returns the project's directory, shortened to fit in a label.
 func (p *liveProject) directory() string {
 	return strings.ToValidUTF8(p.Directory[max(0, len(p.Directory)-cluster.MaxLabelValue):], "")
 }
@@ -146,8 +146,8 @@ func (p *liveProject) checkDirectory() error {
 	return nil
 }
 
-// holdsData reports whether deleting a service's instances discards what they have in a VOLUME of
-// their image.
+// holdsData reports whether deleting a service's instances would discard data in a VOLUME of their
+// image.
 func (p *liveProject) holdsData(s api.Service) bool {
 	return slices.ContainsFunc(p.instances[s.Name], func(i api.Instance) bool { return i.OnlyCopy })
 }
@@ -166,7 +166,7 @@ func where[T any](items []T, holds func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !holds(item) })
 }
 
-// unlessGone ignores that something has been deleted already.
+// unlessGone returns nil for a not-found error, and any other error unchanged.
 func unlessGone(err error) error {
 	if errors.Is(err, cluster.ErrNotFound) {
 		return nil
@@ -174,7 +174,7 @@ func unlessGone(err error) error {
 	return err
 }
 
-// completed reports whether an instance has done its work, as a migration does.
+// completed reports whether an instance has exited with code 0.
 func completed(i api.Instance) bool {
 	return i.State == cluster.Exited && i.ExitCode != nil && *i.ExitCode == 0
 }

@@ -15,8 +15,10 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/cli"
+	"github.com/ciaocloud/ciao/cluster/stream"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -110,6 +112,50 @@ func TestComposeLifecycle(t *testing.T) {
 	}
 	says(t, 0, "compose -p shop down -v", `deleted volumes: shop-data, shop-db-main-1-cache`)
 	says(t, 0, "list secrets -f {{.name}}", `^$`)
+}
+
+func TestComposeDockerFlags(t *testing.T) {
+	a := apiservertest.NewCluster(t)
+	become(t, a)
+	var old atomic.Bool
+	proxied(t, a, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if old.Load() { // an older controller knows none of the new parameters
+			r.URL.RawQuery = regexp.MustCompile(`\b(argv|user|directory|env)=`).ReplaceAllString(r.URL.RawQuery, "unknown=")
+		}
+		next.ServeHTTP(w, r)
+	})
+	const text = `services:
+  web: {image: web, depends_on: [cache]}
+  cache: {image: "simulated/volume:1", ports: ["6379:6379"]}
+`
+	enterProject(t, "shop", text)
+	says(t, 0, "compose up --no-deps --pull always web")
+	says(t, 0, "compose ps -a --services", `^web\n$`)
+	says(t, 0, "compose up")
+	says(t, 0, "compose up --no-deps web", `web +unchanged`)
+	says(t, 0, "compose stop")
+	says(t, 0, "compose up --no-deps web", `web +started`)
+	says(t, 0, "compose ps --services", `^web\n$`)
+	says(t, 0, "compose up --pull never")
+	says(t, 0, "show workload shop-web -f {{.pull}}", `never`)
+
+	says(t, 4, "compose up --pull always", `nothing was changed.*up -V cache`)
+	before := works(t, "show", "instance", "shop-web-1", "-f", "{{.id}}")
+	says(t, 0, "compose up --pull always --no-deps web", `web +changed`)
+	if works(t, "show", "instance", "shop-web-1", "-f", "{{.id}}") == before {
+		t.Error("--pull always has not replaced the instance")
+	}
+
+	says(t, 0, "compose exec -e B=2,3 -e SHOP_KEY -w /srv/ -u app:7 web overrides", `^app:7 /srv \[B=2,3 SHOP_KEY=one\]\n$`)
+	says(t, 2, "exec -w srv shop-web true", `not an absolute path`)
+	says(t, 2, "exec -u a:b:c shop-web true", `not a user`)
+	old.Store(true)
+	says(t, 2, "compose exec -u app web true", `too old`)
+	old.Store(false)
+
+	says(t, 2, "compose down -t 1h", `at most 10m`)
+	says(t, 0, "compose down -t 2", `^web: deleted\ncache: stopped and kept`)
+	says(t, 0, "show workload shop-cache -f {{.stop_grace}}{{.ports}}", `^2s\[\]`)
 }
 
 func TestComposeFailures(t *testing.T) {
@@ -209,7 +255,21 @@ volumes: {dd: {}, ee: {}, parts: {}}
 }
 
 func TestComposeHidesNoDataSilently(t *testing.T) {
-	become(t, apiservertest.NewCluster(t))
+	a := apiservertest.NewCluster(t)
+	become(t, a)
+	var gone atomic.Bool // the node has lost the container
+	proxied(t, a, func(w http.ResponseWriter, r *http.Request, next http.Handler) {
+		if !strings.HasSuffix(r.URL.Path, "/copy-out") { // simulated containers have no files
+			next.ServeHTTP(w, r)
+		} else if conn, err := stream.Accept(w, r); err == nil {
+			_ = stream.Serve(r.Context(), conn, func(context.Context, stream.Ends) (int, error) {
+				if r.URL.Query().Get("path") == "/new" || gone.Load() {
+					return 0, cluster.ErrNotFound
+				}
+				return 0, nil
+			})
+		}
+	})
 	const text = `services:
   cache: {image: "simulated/volume:1", volumes: [MOUNT]}
   other: {image: db, volumes: ["both:/both", "used:/used"]}
@@ -228,10 +288,18 @@ volumes: {plain: {}, both: {}, used: {}}
 		says(t, 4, "compose up", `nothing was changed.*mount at /data may hide it.*use --force`)
 		says(t, 0, "compose up --force --dry-run")
 	}
-	for _, mount := range []string{`"./empty:/data"`, `"plain:/data"`, "/data"} {
+	for _, mount := range []string{`"./empty:/data"`, `"plain:/data"`, "/data", `"./full:/new"`, `"both:/new"`} {
 		rewrite(t, text, "MOUNT", mount)
 		says(t, 0, "compose up --dry-run")
 	}
+	gone.Store(true)
+	says(t, 4, "compose up", `mount at /new may hide it`)
+	gone.Store(false)
+	before := works(t, "show", "instance", "shop-cache-1", "-f", "{{.id}}")
+	says(t, 0, "compose up", `cache +changed`)
+	says(t, 0, "show instance shop-cache-1 -f {{.id}}", before)
+	rewrite(t, text, "MOUNT", `"both:/new", "./full:/new/ro:ro"`) // needs a new container
+	says(t, 4, "compose up", `would discard the data`)
 }
 
 func TestComposeVolumesOfOtherServices(t *testing.T) {

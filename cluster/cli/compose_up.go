@@ -29,6 +29,7 @@ type upOptions struct {
 	supply          supply.Options
 	recreate, renew bool
 	scale           []string
+	pull            string
 }
 
 func (m *composer) up() *cli.Command {
@@ -39,14 +40,16 @@ func (m *composer) up() *cli.Command {
 		Flags: append(ignoredFlags("detach d", "wait", "no-color", "quiet-pull", "yes y"),
 			&cli.BoolFlag{Name: "build", Destination: &o.supply.Build, Usage: "build images even if they have been uploaded"},
 			&cli.BoolFlag{Name: "no-build", Destination: &o.supply.NoBuild, Usage: "never build an image"},
+			&cli.StringFlag{Name: "pull", Destination: &o.pull, Usage: "when to pull images: `POLICY` is always, missing or never"},
+			&cli.BoolFlag{Name: "no-deps", Destination: &m.flags.NoDeps, Usage: "leave the dependencies of the named services alone"},
 			&cli.BoolFlag{Name: "send-images", Destination: &o.supply.SendImages, Usage: "pull images with your own Docker, and upload them"},
 			&cli.BoolFlag{Name: "force-recreate", Destination: &o.recreate, Usage: "recreate services even if they have not changed"},
 			&cli.BoolFlag{Name: "renew-anon-volumes", Aliases: []string{"V"}, Destination: &o.renew, Usage: "recreate services, and discard their anonymous volumes"},
-			&cli.BoolFlag{Name: "remove-orphans", Destination: &o.prune, Usage: "delete the services that have left the files"},
+			&cli.BoolFlag{Name: "remove-orphans", Destination: &o.prune, Usage: "delete services that are no longer in the files"},
 			terminal.Repeated(&cli.StringFlag{Name: "scale", Usage: "`SERVICE=COUNT` of instances; may be repeated"}, &o.scale),
 			&cli.BoolFlag{Name: "dry-run", Destination: &o.dry, Usage: "run all checks and list what would change"},
 			&cli.BoolFlag{Name: "force", Destination: &o.force, Usage: "allow an update to discard or detach data"},
-			&cli.BoolFlag{Name: "take-over", Destination: &o.takeOver, Usage: "take what belongs to another project or directory"},
+			&cli.BoolFlag{Name: "take-over", Destination: &o.takeOver, Usage: "take over resources of another project or directory"},
 			waitTimeoutFlag(&o.wait.timeout), m.output.FormatFlag()),
 		Before:       func(*cli.Context) error { return m.output.Check() },
 		BashComplete: m.completeFromFiles,
@@ -54,19 +57,26 @@ func (m *composer) up() *cli.Command {
 			if o.supply.Build && o.supply.NoBuild {
 				return terminal.Usage("use either --build or --no-build")
 			}
+			if !slices.Contains([]string{"", "policy", "always", "missing", "never"}, o.pull) {
+				return terminal.Usage("--pull %q: write always, missing or never", o.pull)
+			}
 			return m.runUp(run, run.Args().Slice(), o)
 		},
 	}
 }
 
-// waitTimeoutFlag takes Docker's seconds, or a duration.
 func waitTimeoutFlag(into *time.Duration) cli.Flag {
-	return &cli.StringFlag{Name: "wait-timeout", Usage: "longest `TIME` to wait, such as 90 or 5m", Action: func(_ *cli.Context, text string) (err error) {
+	return secondsFlag(into, "longest `TIME` to wait, such as 90 or 5m", "wait-timeout")
+}
+
+// secondsFlag accepts a number of seconds, as Docker does, or a duration.
+func secondsFlag(into *time.Duration, usage, name string, aliases ...string) cli.Flag {
+	return &cli.StringFlag{Name: name, Aliases: aliases, Usage: usage, Action: func(_ *cli.Context, text string) (err error) {
 		if *into, err = time.ParseDuration(text); err != nil {
 			*into, err = time.ParseDuration(text + "s")
 		}
 		if err != nil || *into < 0 {
-			return terminal.Usage("--wait-timeout %q: write seconds, or a time such as 5m", text)
+			return terminal.Usage("--%s %q: write seconds, or a time such as 5m", name, text)
 		}
 		return nil
 	}}
@@ -134,27 +144,32 @@ type upRun struct {
 
 	client    *client.Client
 	before    *liveProject
-	volumes   []api.Volume // the tenant's lasting ones, by name; read only if the files mount anything
+	volumes   []api.Volume // the tenant's persistent volumes, sorted; loaded only if the files have mounts
 	orphans   []api.Service
 	recreated []api.Service
-	begun     bool // the cluster may have been changed
+	pulled    []string // names of the services whose images nodes pull again
+	begun     bool     // the cluster may have been changed
 }
 
 func (u *upRun) run(ctx context.Context, output terminal.Output, out io.Writer) (err error) {
 	if err := u.survey(); err != nil {
 		return err
 	}
+	u.dropUnmetDependencies()
 	if err := u.checkVolumes(ctx); err != nil {
 		return err
 	}
 	u.supply.DryRun, u.supply.TakeOver, u.supply.Progress = u.dry, u.takeOver, u.log
-	u.supply.Meter = newProgress(u.log)
+	u.supply.Meter, u.supply.Pull = newProgress(u.log), u.pull == "always"
 	supplies, err := supply.Prepare(ctx, u.client, u.project, u.supply)
 	if err != nil {
 		return err
 	}
 	defer supplies.Close()
 	u.assumed = supplies.Assumed
+	if err := u.applyPullPolicy(supplies); err != nil {
+		return err
+	}
 	p, err := u.plan(ctx)
 	if err != nil {
 		return err
@@ -177,7 +192,7 @@ func (u *upRun) run(ctx context.Context, output terminal.Output, out io.Writer) 
 		return err
 	}
 	if err := cmp.Or(u.collectOrphans(ctx), supplies.Collect(ctx)); err != nil {
-		fmt.Fprintln(u.log, "warning: some unused things were not deleted:", terminal.Printable(err.Error()))
+		fmt.Fprintln(u.log, "warning: cannot delete some unused resources:", terminal.Printable(err.Error()))
 	}
 	if output.Format != "table" {
 		return p.print(out, output, false)
@@ -185,8 +200,8 @@ func (u *upRun) run(ctx context.Context, output terminal.Output, out io.Writer) 
 	return u.summarize(out, p, now, w)
 }
 
-// change sends the supplies and carries the plan out. It plans again if the services have changed
-// by its own doing, and returns the plan that it has used.
+// change uploads images and secrets, and applies the plan. If that rotates a secret or deletes a
+// service, it plans again first. It returns the plan that it applied.
 func (u *upRun) change(ctx context.Context, p *plan, supplies *supply.Supply) (*plan, error) {
 	if err := u.releaseExternals(ctx); err != nil {
 		return nil, err
@@ -208,14 +223,17 @@ func (u *upRun) change(ctx context.Context, p *plan, supplies *supply.Supply) (*
 		}
 		p.supplied = supplies.Changes
 	}
-	return p, p.carryOut(ctx, u.client, u.log)
+	if err := p.carryOut(ctx, u.client, u.log); err != nil {
+		return nil, err
+	}
+	return p, u.pullAgain(ctx, p)
 }
 
 // rotationTimeout bounds the wait for the revisions that a new value of a secret causes.
 const rotationTimeout = 5 * time.Second
 
-// awaitRotation waits until the services that read a rotated secret have begun their updates.
-// Before that they would pass for ready.
+// awaitRotation waits until the services that read a rotated secret have started to update. Until
+// then they would appear ready.
 func (u *upRun) awaitRotation(ctx context.Context, changes []supply.Change) (rotated bool, err error) {
 	readers := where(u.before.services, func(s api.Service) bool {
 		return slices.ContainsFunc(changes, func(c supply.Change) bool {
@@ -261,10 +279,13 @@ func (u *upRun) collectOrphans(ctx context.Context) error {
 	return deleteUnused(ctx, namesOf(u.orphans, func(s api.Service) string { return s.Workload }), u.client.DeleteWorkload)
 }
 
-// describeRest says what a dry run's plan does not show.
+// describeRest prints the actions that a dry run's plan omits.
 func (u *upRun) describeRest() {
 	if len(u.recreated) > 0 {
 		notes(u.log)("would recreate " + composeNames(u.recreated))
+	}
+	if len(u.pulled) > 0 {
+		notes(u.log)("would pull the images of " + strings.Join(u.pulled, ", ") + " again, and replace their instances")
 	}
 	idle := where(u.before.services, func(s api.Service) bool { return u.starts(s) && len(u.before.down(s)) > 0 })
 	if len(idle) > 0 {
@@ -272,7 +293,7 @@ func (u *upRun) describeRest() {
 	}
 }
 
-// summarize ends with the published addresses.
+// summarize prints each service's result, status and published ports.
 func (u *upRun) summarize(out io.Writer, p *plan, now *liveProject, w *projectWatch) error {
 	results := map[string]string{}
 	for _, step := range p.deployment.steps.Services {

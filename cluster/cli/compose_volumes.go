@@ -3,16 +3,20 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/volumename"
 )
 
 // mountsOf returns the entries by which a service with this workload mounts a volume.
@@ -28,23 +32,11 @@ func isAnonymous(v api.Volume, s api.Service, w api.Workload) bool {
 	return len(entries) > 0 && !slices.ContainsFunc(entries, func(entry api.VolumeSpec) bool { return entry.Volume != "" })
 }
 
-var (
-	// ownVolumeSuffix follows a service's name: the instance's number, then the target, which ends
-	// in a hash if it was shortened or is ambiguous.
-	ownVolumeSuffix = regexp.MustCompile(`^-[0-9]+((-.+)-[0-9a-f]{6}|-.*)$`)
-	separators      = regexp.MustCompile(`[^a-z0-9]+`)
-)
-
-// isOwnVolume reports whether an instance of a service has got a volume for an entry. The prefix of
-// its name is not enough: db-2-1-data is not of the service db, but of db-2.
+// isOwnVolume reports whether v is the anonymous volume that one of a service's instances got for
+// an entry.
 func isOwnVolume(v api.Volume, s api.Service, entry api.VolumeSpec) bool {
-	rest, found := strings.CutPrefix(v.Name, s.Name)
-	parts := ownVolumeSuffix.FindStringSubmatch(rest)
-	if !found || parts == nil || entry.Volume != "" || entry.Ephemeral || entry.Target != v.Target && entry.Target != v.LastTarget {
-		return false
-	}
-	target := separators.ReplaceAllString(strings.ToLower(entry.Target), "-")
-	return parts[1] == target || parts[2] != "" && strings.HasPrefix(target, parts[2])
+	mounted := entry.Target == v.Target || entry.Target == v.LastTarget
+	return entry.Volume == "" && !entry.Ephemeral && mounted && volumename.BelongsTo(v.Name, s.Name, entry.Target)
 }
 
 // mountedBy reports whether any of the services mounts a volume.
@@ -53,13 +45,13 @@ func (p *liveProject) mountedBy(some []api.Service, v api.Volume) bool {
 }
 
 // specOf returns the workload that the files give to their nth service.
-func (u *upRun) specOf(n int) cluster.WorkloadSpec {
+func (u *upRun) specOf(n int) *cluster.WorkloadSpec {
 	files := u.project.Files
-	return files.Workloads[slices.IndexFunc(files.Workloads, func(w config.Workload) bool { return w.Name == files.Services[n].Workload })].Spec
+	return &files.Workloads[slices.IndexFunc(files.Workloads, func(w config.Workload) bool { return w.Name == files.Services[n].Workload })].Spec
 }
 
-// checkVolumes refuses mounts that would leave data behind, or that other services stand in the way
-// of. It also reads the volumes for checkHidden.
+// checkVolumes refuses mounts that would abandon data or conflict with other services. It also
+// loads the volumes for checkHidden.
 func (u *upRun) checkVolumes(ctx context.Context) error {
 	files := u.project.Files
 	if !slices.ContainsFunc(files.Workloads, func(w config.Workload) bool { return len(w.Spec.Volumes)+len(w.Spec.Files) > 0 }) {
@@ -80,9 +72,9 @@ func (u *upRun) checkVolumes(ctx context.Context) error {
 	return unchanged(problems)
 }
 
-// swaps refuses to give the nth service an unused volume, or a subpath, where it has written to
-// something else. A mounted folder's volume is named after its path, so moving the folder does
-// that, and so does mounting a folder around it. Other ways to leave a volume behind get a note.
+// swaps refuses to replace a volume that the nth service has written to with an unused volume or
+// another subpath. A mounted folder's volume is named after its path, so moving the folder or
+// mounting a parent folder causes such a swap. Other changes that detach a volume get a note.
 func (u *upRun) swaps(n int) (problems []error) {
 	wanted, spec := u.project.Files.Services[n], u.specOf(n)
 	s, running := u.before.service(wanted.Name)
@@ -135,8 +127,8 @@ func (u *upRun) written(s api.Service, running bool, v api.Volume) []api.VolumeS
 	})
 }
 
-// claims refuses the volumes that the nth service cannot have beside a service of the project that
-// this run leaves alone. The controller's refusal would name keys that Compose does not have.
+// claims refuses volumes of the nth service that are held by a service which this run does not
+// update. The controller's own error would name keys that Compose does not have.
 func (u *upRun) claims(n int) (problems []error) {
 	wanted := u.project.Files.Services[n]
 	if wanted.Count != nil && *wanted.Count == 0 {
@@ -149,7 +141,7 @@ func (u *upRun) claims(n int) (problems []error) {
 		}
 		remedy := fmt.Sprintf("to let them share it, run `ciao compose up %s %s`", wanted.Aliases[0], composeName(other))
 		if orphan {
-			remedy = "that service has left the files, so run `ciao compose up --remove-orphans`, which keeps the volume"
+			remedy = "that service is no longer in the files, so run `ciao compose up --remove-orphans`, which keeps the volume"
 		}
 		for _, entry := range u.specOf(n).Volumes {
 			if entry.Volume != "" && slices.ContainsFunc(u.before.workloads[other.Workload].Volumes, func(held api.VolumeSpec) bool {
@@ -162,9 +154,9 @@ func (u *upRun) claims(n int) (problems []error) {
 	return problems
 }
 
-// checkHidden refuses to add a mount that takes no copy of what it covers to a service with data in
-// a VOLUME. Only the node knows the VOLUME's path, so any target may be that one.
-func (u *upRun) checkHidden(holders []api.Service) error {
+// checkHidden refuses a new mount that could hide a service's VOLUME data: one that gets no copy of
+// the files it covers. Only the node knows the VOLUME's path, so any existing path may be that one.
+func (u *upRun) checkHidden(ctx context.Context, holders []api.Service) error {
 	var problems config.Errors
 	for _, s := range holders {
 		n := u.entryOf(s.Name)
@@ -172,7 +164,7 @@ func (u *upRun) checkHidden(holders []api.Service) error {
 			had := slices.ContainsFunc(u.before.workloads[s.Workload].Volumes, func(old api.VolumeSpec) bool {
 				return old.Target == entry.Target && old.Volume == entry.Volume && old.Subpath == entry.Subpath && old.Ephemeral == entry.Ephemeral
 			})
-			if !had && !u.force && !u.takesCopy(s, entry) {
+			if !had && !u.force && !u.takesCopy(s, entry) && !u.before.lacksPath(ctx, s, entry.Target) {
 				problems = append(problems, u.project.Files.InService(n, "", conflict(
 					"%s has data in a VOLUME of its image, and the new mount at %s may hide it without a copy; "+
 						"first run up with a new, unshared volume at the VOLUME's path as the only change; if that path is elsewhere, use --force", composeName(s), entry.Target)))
@@ -180,6 +172,23 @@ func (u *upRun) checkHidden(holders []api.Service) error {
 		}
 	}
 	return unchanged(problems)
+}
+
+// probeTimeout bounds the check of a path in one instance.
+const probeTimeout = 3 * time.Second
+
+// lacksPath reports whether a path is certainly absent from all of a service's instances that hold
+// data. A mount there covers nothing, because a VOLUME's directory always exists.
+func (p *liveProject) lacksPath(ctx context.Context, s api.Service, target string) bool {
+	return !slices.ContainsFunc(p.instances[s.Name], func(i api.Instance) bool {
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+		read := func(name string) error {
+			return p.client.CopyFrom(ctx, i.ID, client.Copy{Path: name, FollowLink: true}, io.Discard)
+		}
+		// A missing container is also "not found", so read a file that every container has.
+		return i.OnlyCopy && (!errors.Is(read(target), cluster.ErrNotFound) || read("/etc/hostname") != nil)
+	})
 }
 
 // takesCopy reports whether a new mount of a service is certain to be filled with the files that it
@@ -193,8 +202,8 @@ func (u *upRun) takesCopy(s api.Service, entry cluster.VolumeSpec) bool {
 	return !filled && !uploaded && !entry.ReadOnly && !entry.Ephemeral && !entry.Shared && entry.Subpath == ""
 }
 
-// releaseExternals gives up the project's volumes that its files now declare external, so that
-// `down -v` keeps them even if it has no file.
+// releaseExternals removes from the project the volumes that its files now declare external, so
+// that `down -v` keeps them even without a file.
 func (u *upRun) releaseExternals(ctx context.Context) error {
 	if !slices.ContainsFunc(u.project.Foreign, func(e compose.External) bool { return e.Kind == "volume" }) {
 		return nil

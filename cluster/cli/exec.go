@@ -3,6 +3,9 @@ package cli
 import (
 	"context"
 	"fmt"
+	"maps"
+	"path"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -18,30 +21,56 @@ func (c commandEnded) Error() string {
 	return fmt.Sprintf("the command ended with exit code %d", int(c))
 }
 
+// execOptions are the flags of `ciao exec` and `ciao compose exec`.
+type execOptions struct {
+	input, tty      bool
+	user, directory string
+	environment     environmentFlags
+}
+
+// flags returns the flags that both commands spell alike.
+func (o *execOptions) flags() []cli.Flag {
+	return []cli.Flag{
+		terminal.Repeated(&cli.StringFlag{Name: "env", Aliases: []string{"e"}, Usage: "set the variable `NAME[=VALUE]`; may be repeated"}, &o.environment.variables),
+		&cli.StringFlag{Name: "workdir", Aliases: []string{"w"}, Destination: &o.directory, Action: terminal.NotEmpty("workdir"), Usage: "run in the directory at this absolute `PATH`"},
+		&cli.StringFlag{Name: "user", Aliases: []string{"u"}, Destination: &o.user, Action: terminal.NotEmpty("user"), Usage: "run as `USER[:GROUP]`, by name or id; containers only"},
+	}
+}
+
 func (s *session) exec() *cli.Command {
-	var input, tty bool
+	var o execOptions
 	return &cli.Command{
 		Name: "exec", ArgsUsage: "INSTANCE COMMAND…", Usage: "Run a command in an active instance, and exit with its exit code",
 		UsageText: `  ciao exec web-1 ls -l /etc
   ciao exec -it web-1 sh
   tar c . | ciao exec -i web-1 tar x -C /srv`,
 		BashComplete: s.complete(targets{}),
-		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "stdin", Aliases: []string{"i"}, Destination: &input, Usage: "forward standard input"},
-			&cli.BoolFlag{Name: "tty", Aliases: []string{"t"}, Destination: &tty, Usage: "allocate a terminal; with -i, forward all keys including Ctrl-C"},
-		},
+		Flags: append(o.flags(),
+			&cli.BoolFlag{Name: "stdin", Aliases: []string{"i"}, Destination: &o.input, Usage: "forward standard input"},
+			&cli.BoolFlag{Name: "tty", Aliases: []string{"t"}, Destination: &o.tty, Usage: "allocate a terminal; with -i, forward all keys including Ctrl-C"},
+		),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-			return runCommand(ctx, c, args[0], args[1:], input, tty, streams)
+			return runCommand(ctx, c, args[0], args[1:], o, streams)
 		}),
 	}
 }
 
-func runCommand(ctx context.Context, c *client.Client, instance string, command []string, input, tty bool, streams terminal.Streams) error {
-	e := client.Execution{Command: command, Output: streams.Out, Errors: streams.Err}
-	if input {
+func runCommand(ctx context.Context, c *client.Client, instance string, command []string, o execOptions, streams terminal.Streams) error {
+	variables, err := o.environment.read(ctx)
+	if err != nil {
+		return err
+	}
+	e := client.Execution{Command: command, User: o.user, Output: streams.Out, Errors: streams.Err}
+	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		e.Environment = append(e.Environment, name+"="+variables[name])
+	}
+	if o.directory != "" {
+		e.Directory = path.Clean(o.directory)
+	}
+	if o.input {
 		e.Input = streams.In
 	}
-	code, err := execute(ctx, c, instance, e, tty, streams)
+	code, err := execute(ctx, c, instance, e, o.tty, streams)
 	switch {
 	case err != nil:
 		return instances.hint(ctx, c, instance, err)

@@ -7,26 +7,22 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-const inDirectory = "sh -c 'cd DIRECTORY && COMMAND'"
-
 const interactive = "`ciao exec -it` in an instance: `ciao run` has no input"
 
 // hints complete flags, and help people who know Docker, Kubernetes, Nomad or Incus.
 func (s *session) hints() terminal.Hints {
-	return terminal.Hints{Values: s.values(), Command: meant, Verbatim: afterEdgeImage, Flags: map[string]string{
+	hints := terminal.Hints{Values: s.values(), Command: meant, Verbatim: afterEdgeImage, Flags: map[string]string{
 		"--format": "-f TEMPLATE or -o json", "--quiet": "-f '{{.id}}'", "-q": "-f '{{.id}}'", "--namespace": "--tenant", "-n": "--tenant for a namespace",
 		"--all-namespaces": "--admin", "-A": "--admin", "--replicas": "--instances", "--count": "--instances", "--selector": "--label", "-l": "--label",
 		"--filter": "--label or --state", "--filename": "--file", "--json": "-o json", "--yaml": "-o yaml",
 		"--host": "--controller HOST:PORT", "shell -p": "--controller HOST:PORT", "shell --port": "--controller HOST:PORT",
 		"run -e": "--env", "run -m": "--memory-mib", "run --rm": "the command without it: it always deletes its instance",
 		"run -i": interactive, "run -t": interactive, "run -d": "`ciao create instance`", "job --instances": "--count", "job --cron": "--schedule",
-		"exec -e": "env NAME=VALUE COMMAND", "exec -u": "su or gosu in the command", "up --no-deps": "the command without it: unchanged dependencies keep running",
-		"up --pull": "`ciao compose restart --pull`", "up --abort-on-container-exit": "`ciao compose logs -f` after up, which never attaches",
-		"down -t": "stop_grace_period in the file", "stop -t": "stop_grace_period in the file",
-		"exec -w": inDirectory, "exec --workdir": inDirectory,
 		"service --replicas": "--count", "service --instances": "--count", "image --id": "the image's name, also in workload files: ciao chooses the id", "instance --workload": "the workload as the argument",
 		"volume --description": "a telling --name: volumes have no description",
 	}}
+	addComposeHints(hints.Flags)
+	return hints
 }
 
 // otherCommands name no resource in other tools. What follows them is appended to our command,

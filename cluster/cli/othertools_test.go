@@ -25,7 +25,8 @@ func TestCommandsOfOtherTools(t *testing.T) {
 	}
 	for typed, want := range map[string]string{
 		"stop instnace web": "did you mean instance?", "list pool5": "did you mean pools?", "edit instance web": "`ciao --help` lists the choices",
-		"list instances --namespace x": "use --tenant", "list instances -q": "use -f '{{.id}}'", "exec -w /tmp web pwd": "cd DIRECTORY",
+		"list instances --namespace x": "use --tenant", "list instances -q": "use -f '{{.id}}'", "compose up --exit-code-from test": "compose ps -a",
+		"compose pause": "use `ciao compose stop`",
 	} {
 		t.Run(typed, func(t *testing.T) { refuses(t, 2, strings.Fields(typed), want) })
 	}

@@ -9,13 +9,13 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// divisible matches the keys whose children are valid or invalid each by itself.
+// divisible matches the keys whose children can be validated independently.
 var divisible = regexp.MustCompile(`^(|secrets|configs|(volumes|networks)(/[^/]*)?|services(/[^/]*(/(` +
 	`volumes|ports|secrets|configs|env_file|environment|depends_on|networks|ulimits|healthcheck|build|extra_hosts|` +
 	`deploy(/(resources(/[^/]*)?|update_config|restart_policy))?))?)?)$`)
 
-// blame reports and removes the values below a node that compose-go refuses. That stops at its
-// first error and knows no lines, so it is given one part of the document at a time.
+// blame reports and removes the values below a node that compose-go rejects. compose-go stops at
+// its first error and has no line numbers, so it gets one part of the document at a time.
 func (r *reader) blame(s scope, d document, n *yaml.Node, k key) {
 	size := map[yaml.Kind]int{yaml.MappingNode: 2, yaml.SequenceNode: 1}[n.Kind]
 	var kept []*yaml.Node
@@ -44,7 +44,7 @@ func (r *reader) blame(s scope, d document, n *yaml.Node, k key) {
 	n.Content = kept
 }
 
-// check loads a document that has nothing but a node at a key.
+// check loads a document that contains only the given node at the given key.
 func (r *reader) check(s scope, d document, k key, n *yaml.Node) error {
 	for _, name := range slices.Backward(k) {
 		n = mapping(name, n)
@@ -58,7 +58,7 @@ func (r *reader) check(s scope, d document, k key, n *yaml.Node) error {
 
 var unknownKey = regexp.MustCompile(`additional properties '(.*?)'|([^. ]*) false schema`)
 
-// describe reports compose-go's error about a value, whose key or item is at.
+// describe reports compose-go's error about a value; at is the value's key or list item.
 func (r *reader) describe(d document, at, value *yaml.Node, k key, err error) {
 	found := unknownKey.FindStringSubmatch(err.Error())
 	if found == nil {
@@ -95,7 +95,7 @@ func findKey(n *yaml.Node, name string, k key) (*yaml.Node, key) {
 	return nil, nil
 }
 
-// noise matches the parts of compose-go's messages that tell a user nothing.
+// noise matches the parts of compose-go's messages that do not help a user.
 var noise = regexp.MustCompile(`(?s)^validating .*?: |^decoding failed.*?\n\n|error while interpolating |failed to cast to expected type: |strconv\.\w+: |time: `)
 
 // explain rewords an error of compose-go for a message that names the key already.
@@ -122,7 +122,7 @@ func explain(err error, k key) string {
 
 var namedKey = regexp.MustCompile(`\b(services|volumes|networks|secrets|configs)[.\[][\w.\]-]+`)
 
-// placeOfError guesses the place of an error that only the merged files have.
+// placeOfError guesses the location of an error that appears only after merging.
 func (r *reader) placeOfError(err error) place {
 	return r.locate(strings.FieldsFunc(namedKey.FindString(err.Error()), func(r rune) bool { return strings.ContainsRune(".[]", r) }))
 }

@@ -20,13 +20,13 @@ import (
 
 // document is a YAML document of a Compose file, without aliases and merge keys.
 type document struct {
-	file string // as it is shown
+	file string // as shown in messages
 	root *yaml.Node
 }
 
 func (d document) place(n *yaml.Node) place { return place{d.file, n.Line, n.Column} }
 
-// documents parses files; from is the place that names them.
+// documents parses files; from is the location that refers to them.
 func (r *reader) documents(files []string, from place) (all []document) {
 	for _, file := range files {
 		text, at, ok := r.text(file, from)
@@ -53,7 +53,7 @@ func (r *reader) documents(files []string, from place) (all []document) {
 	return all
 }
 
-// bytesPerValue is how much text counts as a further value.
+// bytesPerValue is how many bytes of text count as one more value.
 const bytesPerValue = 64
 
 // withinBounds refuses a project that aliases and bases have made huge.
@@ -112,7 +112,7 @@ func (r *reader) expand(d document, n *yaml.Node) *yaml.Node {
 		case name.Value == "<<" && name.Style == 0:
 			merged = append(merged, value)
 		case lines[name.Value] > 0:
-			r.refuseAt(d.place(name), nil, "%.70q is in line %d, too; remove one of the two", name.Value, lines[name.Value])
+			r.refuseAt(d.place(name), nil, "%.70q is also in line %d; remove one of the two", name.Value, lines[name.Value])
 		default:
 			lines[name.Value], own = name.Line, append(own, quote(name), value)
 		}
@@ -131,7 +131,7 @@ func (r *reader) expand(d document, n *yaml.Node) *yaml.Node {
 	return out
 }
 
-// quote makes a scalar text, in the one style that can hold any text.
+// quote turns a scalar into a string, in the only YAML style that can represent any string.
 func quote(n *yaml.Node) *yaml.Node {
 	if n.Style = n.Style&yaml.TaggedStyle | yaml.DoubleQuotedStyle; n.Style&yaml.TaggedStyle == 0 {
 		n.Tag = "!!str"
@@ -226,10 +226,10 @@ func (r *reader) inherit(at place, d document, value *yaml.Node) {
 	}
 }
 
-// index records the places of everything below a node.
+// index records the location of every value below a node.
 func (r *reader) index(d document, n *yaml.Node, k key) {
 	for name, value := range pairs(n) {
-		if name.Line > 0 { // others are ours
+		if name.Line > 0 { // other nodes are synthetic
 			r.places[k.at(name.Value).id()] = d.place(name)
 		}
 		if len(k) > 0 || !strings.HasPrefix(name.Value, "x-") {

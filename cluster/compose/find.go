@@ -26,7 +26,7 @@ type scope struct {
 	env   types.Mapping
 }
 
-// find chooses the files, the directory and the variables, as docker compose does. It returns the
+// find selects the files, the directory and the variables, as docker compose does. It returns the
 // variables even if it finds no file.
 func (r *reader) find() (scope, error) {
 	o := r.options
@@ -127,12 +127,12 @@ func absolute(dir, path string) string {
 	return filepath.Join(dir, path)
 }
 
-// isStream reports whether a path is one that a shell gives to a pipe.
+// isStream reports whether a path names a pipe from the shell, as in process substitution.
 func isStream(path string) bool {
 	return path == "/dev/stdin" || strings.HasPrefix(path, "/dev/fd/") || strings.HasPrefix(path, "/proc/self/fd/")
 }
 
-// text reads a text file in any encoding; from is the place that names it.
+// text reads a text file in any encoding; from is the location that refers to it.
 func (r *reader) text(path string, from place) (text string, at place, ok bool) {
 	var data []byte
 	var err error

@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// hostKind is what a mounted path is on the user's machine.
+// hostKind is the type of a mounted path on the user's machine.
 type hostKind int
 
 const (
@@ -30,7 +30,7 @@ type hostPath struct {
 }
 
 var (
-	// systemPath matches what only makes sense on the machine that runs the container.
+	// systemPath matches paths that are meaningful only on the container's host.
 	systemPath = regexp.MustCompile(`^(/private)?(` + strings.Join(strings.Fields(`
 		/(etc|home|Users|root|tmp|usr|usr/local|usr/share|var|var/lib|var/log|var/tmp)?
 		/(proc|sys|dev|run|var/run|boot|bin|sbin|lib|lib32|lib64|tmp/\.X11-unix|var/log/journal)(/.*)?
@@ -42,7 +42,7 @@ var (
 	dockerSocket     = regexp.MustCompile(`(docker|podman|containerd)[^/]*\.sock(\.raw)?$|/pipe/docker`)
 )
 
-// inspect looks at a path once.
+// inspect examines a path, and caches the result.
 func (t *translator) inspect(path string) hostPath {
 	found, known := t.hostPaths[path]
 	if !known {
@@ -127,14 +127,14 @@ func resolved(path string) string {
 	return filepath.Join(resolved(filepath.Dir(path)), filepath.Base(path))
 }
 
-// below returns the path from a directory to a file, with slashes, and whether the file is that
-// directory or in it.
+// below returns a file's slash-separated path relative to a directory, and whether the file is that
+// directory or inside it.
 func below(dir, path string) (string, bool) {
 	relative, err := filepath.Rel(dir, path)
 	return filepath.ToSlash(relative), err == nil && filepath.IsLocal(relative)
 }
 
-// hostName spells a path in a way that does not depend on where the project is checked out.
+// hostName returns a form of a path that does not depend on where the project is checked out.
 func (t *translator) hostName(path string) string {
 	relative, inside := below(t.WorkingDir, path)
 	switch written := t.anchored[path]; {

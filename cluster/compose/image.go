@@ -15,7 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// fullTag spells out the registry and the tag that a reference implies.
+// fullTag adds the implied registry and tag to an image reference.
 func fullTag(image string) string {
 	named, err := reference.ParseDockerRef(image)
 	if err != nil {
@@ -82,7 +82,7 @@ func (t *translator) addBuild(s types.ServiceConfig) {
 	}
 	switch {
 	case b.Dockerfile != "" && b.DockerfileInline != "":
-		t.refuse(k.at("dockerfile_inline"), "excludes dockerfile; remove one of the two")
+		t.refuse(k.at("dockerfile_inline"), "conflicts with dockerfile; remove one of the two")
 	case b.Dockerfile == "Dockerfile":
 		build.Dockerfile = "" // Docker also accepts it in lower case
 	case b.Dockerfile != "" && filepath.IsAbs(b.Context):

@@ -16,8 +16,9 @@ const (
 	refused           // with a remedy
 )
 
-// rule is the verdict on some keys below a parent, in which * stands for a name. An ignored or
-// refused key takes the keys below it along. Those below a supported key need rules of their own.
+// rule is the verdict on some keys below a parent, in which * stands for a name. The verdict on an
+// ignored or refused key also applies to its children. Children of a supported key need their own
+// rules.
 type rule struct {
 	verdict verdict
 	parent  string
@@ -25,16 +26,16 @@ type rule struct {
 	text    string // what they become, the note, or the remedy
 }
 
-// Texts that several keys have.
+// Messages that several keys share.
 const (
 	noEffect          = "no effect here"
 	noTuning          = "ignored; the nodes tune the kernel for all instances"
 	onlySwarm         = "ignored, as by Docker Compose; x-ciao sets placement"
-	pullsOnce         = "a node pulls an image only if it lacks it; `ciao restart service NAME --pull` pulls it again"
-	unlimitedRestarts = "restarts are not limited in number, and their delay grows by itself"
+	pullsOnce         = "a node pulls an image only if it lacks it; `ciao compose up --pull always` pulls it again"
+	unlimitedRestarts = "restarts are not limited in number, and their delay increases automatically"
 	needsHost         = "needs the host, which containers cannot share; remove it, or run this service in a VM"
 	needsHardware     = "needs the host's devices, which containers cannot use; remove it in an override file"
-	notIsolated       = "networks isolate nothing here; all services reach each other, and the outside"
+	notIsolated       = "networks isolate nothing here; all services can reach each other and external networks"
 	needsNames        = "is not available, because the cluster assigns addresses; remove it, and use the service's name"
 )
 
@@ -225,7 +226,7 @@ func itemName(list string, item any) string {
 
 var trueByDefault = []string{"attach", "enable_ipv4", "provenance", "use_service_name_alias"}
 
-// isEmpty reports whether a value asks for nothing.
+// isEmpty reports whether a value is empty, and so has no effect.
 func isEmpty(value any) bool {
 	v := reflect.ValueOf(value)
 	return value == nil || value == false || value == "" || (v.Kind() == reflect.Map || v.Kind() == reflect.Slice) && v.Len() == 0

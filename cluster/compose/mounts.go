@@ -22,7 +22,7 @@ const volumeMiB = 1024
 // Notes about mounted paths.
 const (
 	uploadedFromOutside = "outside the project's directory, and uploaded to the cluster"
-	becomesVolume       = "replaced by a volume in the cluster, which begins empty; what services write there does not reach this machine"
+	becomesVolume       = "replaced by a volume in the cluster, which starts empty; what services write there does not reach this machine"
 	copiedOnce          = "copied into a volume once; your later edits do not reach the cluster (mount with :ro if they should), and what services write does not reach this machine"
 	copiedFile          = "copied at each up, and read-only in the container; if a service must write to such a file, mount its folder"
 )
@@ -182,7 +182,7 @@ func (s *service) file(m *mount) {
 	if !m.ReadOnly && !isTimeZone(m.Source) {
 		t.note(m.key, name, copiedFile)
 	}
-	// The copy belongs to root. The mode must not depend on the umask of who checked it out.
+	// The copy belongs to root. Its mode must not depend on the umask of the checkout.
 	mode := t.inspect(m.Source).info.Mode().Perm()
 	user, _, _ := strings.Cut(s.spec.User, ":")
 	switch {

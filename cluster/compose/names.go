@@ -12,8 +12,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// Bounds of names. That of a project leaves room for the names of its services, and that of an
-// upload for the suffix of a superseded one.
+// Length limits of names. A project's name leaves room for its service names, and an upload's name
+// for the suffix that it gets when it is superseded.
 const (
 	maxProjectName = 32
 	maxName        = 63
@@ -46,8 +46,8 @@ func projectName(name string) string {
 	return name
 }
 
-// distinct names things, given the text that each is named after. Things whose names would be equal
-// all get a hash, so that a new one never takes over the name, and so the data, of an older one.
+// distinct derives a unique name from each text. If names collide, all of them get a hash, so that
+// a new resource never takes over the name, and thus the data, of an older one.
 func distinct(texts map[string]string, limit int) map[string]string {
 	names, uses := map[string]string{}, map[string]int{}
 	for thing, text := range texts {
@@ -62,7 +62,8 @@ func distinct(texts map[string]string, limit int) map[string]string {
 	return names
 }
 
-// scoped returns the text that a volume or secret is named after, given Docker's name for it.
+// scoped converts Docker's name of a volume or secret to the text that its ciao name is derived
+// from.
 func (t *translator) scoped(name string) string {
 	if own, ok := strings.CutPrefix(name, t.Name+"_"); ok {
 		return t.name + "-" + own

@@ -54,7 +54,7 @@ func (s *service) network() {
 	}
 	alias(s.key, s.t.links[s.Name]...)
 	if docker := s.t.Name + "-" + s.Name; docker != s.entry.Name && s.ContainerName == "" && cluster.ValidAlias(docker+"-1") {
-		alias(s.key, docker+"-1") // its container's name there
+		alias(s.key, docker+"-1") // its container's name in Docker
 	}
 
 	for _, name := range sorted(s.ExtraHosts) {
@@ -70,7 +70,8 @@ func (s *service) network() {
 	}
 }
 
-// judgeNetworks says so if the project's networks would keep anything apart.
+// judgeNetworks adds a note if the project's networks would isolate services from each other in
+// Docker.
 func (t *translator) judgeNetworks() {
 	isolates := false
 	sets := map[string][]string{} // each combination of networks that a service has
@@ -142,7 +143,7 @@ func continues(a, b cluster.PortSpec) bool {
 
 // port translates one port, unless it must not be published.
 func (s *service) port(p types.ServicePortConfig, k key) (cluster.PortSpec, bool) {
-	// Of a range for one port, Docker takes the first free number.
+	// If one container port is mapped to a range, Docker takes the first free number.
 	first, _, _ := strings.Cut(p.Published, "-")
 	published, err := strconv.Atoi(cmp.Or(first, "0"))
 	host, badHost := netip.ParseAddr(cmp.Or(strings.Trim(p.HostIP, "[]"), "0.0.0.0"))
@@ -155,7 +156,7 @@ func (s *service) port(p types.ServicePortConfig, k key) (cluster.PortSpec, bool
 		s.t.note(k, fmt.Sprintf("%s-1 %d", s.entry.Name, p.Target), "ports on a loopback address are not published; reach them with `ciao port-forward INSTANCE PORT`")
 	default:
 		if !host.IsUnspecified() {
-			s.t.note(k, p.HostIP, "ports are published at the address of the tenant's CNCI instead, for everybody who can reach that")
+			s.t.note(k, p.HostIP, "ports are published at the address of the tenant's CNCI instead, for everybody who can reach that address")
 		}
 		protocol := cluster.Protocol(strings.ToLower(cmp.Or(p.Protocol, "tcp")))
 		return cluster.PortSpec{Port: int(p.Target), Protocol: protocol, Address: cluster.AtCNCI, Published: published}, true

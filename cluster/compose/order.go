@@ -30,7 +30,9 @@ func (r *reader) selectServices(p *types.Project) map[string]bool {
 		if s, defined := p.Services[name]; defined && !active[name] && s.HasProfile(profiles) {
 			active[name] = true
 			for other := range s.DependsOn {
-				add(other)
+				if !r.options.NoDeps {
+					add(other)
+				}
 			}
 		}
 	}
@@ -87,9 +89,9 @@ func (s *service) dependencies() (all []cluster.Dependency) {
 		switch other, defined := s.t.Services[name]; {
 		case !defined:
 			s.t.undefined(k, "services", name, sorted(s.t.Services))
-		case !s.t.active[name] && dependency.Required:
+		case !s.t.active[name] && dependency.Required && !s.t.noDeps:
 			s.t.refuse(k, "%s is only in the profile %s; pass --profile %[2]s, or add required: false", name, other.Profiles[0])
-		case s.t.active[name]:
+		case s.t.active[name], s.t.noDeps:
 			all = append(all, cluster.Dependency{Service: s.t.serviceNames[name], Condition: conditions[dependency.Condition], Optional: !dependency.Required})
 		}
 	}

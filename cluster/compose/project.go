@@ -18,14 +18,15 @@ type Options struct {
 	EnvFiles   []string  // --env-file
 	Profiles   []string  // --profile
 	Services   []string  // only these and their dependencies; all if empty
+	NoDeps     bool      // --no-deps: leave out the dependencies of Services
 	WorkingDir string    // absolute
 	Environ    []string  // as os.Environ returns it
 	Stdin      io.Reader // for the file -
 }
 
-// Identity is what a project is called, and where it is.
+// Identity is a project's name and location.
 type Identity struct {
-	Name      string // ours
+	Name      string // in the cluster
 	Directory string // empty if the name was given and there is no file
 	Implied   bool   // the name is only that of the directory
 }
@@ -42,11 +43,11 @@ type Project struct {
 	Folders   []Folder
 	Secrets   []Secret
 	Externals []External
-	// Foreign is all that the files declare external, whether a service uses it or not.
+	// Foreign lists everything that the files declare external, whether or not a service uses it.
 	Foreign []External
 	// BuildEnv has the variables that the secrets of Builds come from, as NAME=VALUE.
 	BuildEnv []string
-	// Inactive are our names of the services that profiles or Options.Services leave out.
+	// Inactive has the cluster names of the services that profiles or Options.Services leave out.
 	Inactive []string
 	// Notes name what is ignored or changed, one line each.
 	Notes []string
@@ -71,7 +72,7 @@ type Build struct {
 	Args       map[string]string // --build-arg
 	// Flags are the further arguments of docker build, such as --no-cache or --secret=id=x,src=y.
 	Flags []string
-	// Always says that pull_policy asks for a build at each up.
+	// Always means that pull_policy requests a build at each up.
 	Always bool
 }
 

@@ -185,7 +185,7 @@ func TestUnusableFiles(t *testing.T) {
 		"compose.yaml:2: YAML does not allow tabs":                             {"compose.yaml": "services:\n\ta: {}\n"},
 		"compose.yaml:1: web: …move the service below":                         {"compose.yaml": "web: {image: a}\n"},
 		"compose.yaml:1: services: must be a mapping":                          {"compose.yaml": "services: [a]\n"},
-		`compose.yaml:1: "image" is in line 1, too`:                            {"compose.yaml": "services: {a: {image: a, image: b}}"},
+		`compose.yaml:1: "image" is also in line 1`:                            {"compose.yaml": "services: {a: {image: a, image: b}}"},
 		"compose.yaml:1: dir is not a regular file":                            {"compose.yaml": "services: {a: {image: a, env_file: dir}}", "dir/": ""},
 		"compose.yaml:1: include: files are not fetched":                       {"compose.yaml": "include: ['oci://registry.example/a']"},
 		"b.yaml:1: include: compose.yaml leads back":                           {"compose.yaml": "include: [b.yaml]", "b.yaml": "include: [compose.yaml]"},

@@ -46,9 +46,9 @@ func (r Refusal) Error() string {
 // Is gives a Refusal the class cluster.ErrInvalid.
 func (Refusal) Is(target error) bool { return target == cluster.ErrInvalid }
 
-// place is where something was written.
+// place is a location in a file.
 type place struct {
-	file         string // as it is shown
+	file         string // as shown in messages
 	line, column int    // 0 stands for the whole file
 }
 
@@ -71,14 +71,14 @@ func (k key) at(parts ...string) key { return slices.Concat(k, parts) }
 func (k key) String() string         { return strings.Join(k, ".") }
 func (k key) id() string             { return strings.Join(k, "\x00") }
 
-// report knows where each value was written, and collects problems and notes.
+// report records the location of each value, and collects problems and notes.
 type report struct {
 	workingDir string
 	places     map[string]place  // by key.id; the last file that has a key counts
 	bases      map[string]string // the service that each service extends
 	// anchored has the text of each mounted path that was not written as a relative one.
 	anchored map[string]string
-	// A value that has a problem is not judged again.
+	// A value that has a problem is not checked again.
 	broken  map[place]bool
 	dropped map[string]bool // by key.id
 

@@ -23,7 +23,7 @@ const (
 	unlimitedPids     = 1 << 20
 )
 
-// mib rounds up.
+// mib converts bytes to MiB, rounding up.
 func mib(bytes types.UnitBytes) int64 { return int64(math.Ceil(float64(max(bytes, 0)) / (1 << 20))) }
 
 func cpu(vcpus float64) cluster.CPU {
@@ -70,7 +70,8 @@ func (s *service) resources() {
 	}
 }
 
-// agree returns an amount that Compose has two keys for, the second below deploy.
+// agree returns an amount that Compose has two keys for, one of them below deploy, and refuses
+// conflicting values.
 func agree[T comparable](s *service, name string, a T, other string, b T) T {
 	var zero T
 	if a != zero && b != zero && a != b {
@@ -79,7 +80,7 @@ func agree[T comparable](s *service, name string, a T, other string, b T) T {
 	return cmp.Or(a, b)
 }
 
-// extension applies a service's x-ciao, which has the keys of ours that Compose lacks.
+// extension applies a service's x-ciao, which holds the ciao keys that Compose lacks.
 func (s *service) extension() {
 	var x struct {
 		Requirements struct {

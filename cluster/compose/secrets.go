@@ -27,7 +27,7 @@ func (t *translator) nameSecrets() {
 }
 
 func (s *service) secrets() {
-	// One too many is enough for validation to refuse them.
+	// One entry over the limit is enough for validation to reject the list.
 	for _, use := range s.Secrets[:min(len(s.Secrets), cluster.MaxWorkloadSecrets+1)] {
 		k := s.key.at("secrets", use.Source)
 		secret, defined := s.t.Secrets[use.Source]

@@ -24,7 +24,7 @@ type service struct {
 	key   key
 	spec  cluster.WorkloadSpec
 	entry config.Service
-	// origins has the Compose keys of the items of our lists, by paths such as ports[0].
+	// origins maps list items of the workload, such as ports[0], to their Compose keys.
 	origins map[string]key
 }
 
@@ -37,7 +37,7 @@ func (s *service) ignore(name, why string) {
 	s.t.note(s.key.at(strings.Split(name, ".")...), name, why)
 }
 
-// from records the origin of the next item of one of our lists.
+// from records the Compose key of the next item of a workload's list.
 func (s *service) from(list string, n int, k key) { s.origins[fmt.Sprintf("%s[%d]", list, n)] = k }
 
 func (t *translator) addService(name string) {
@@ -94,7 +94,7 @@ func (s *service) process() {
 	spec.Init, spec.ReadOnly = s.Init != nil && *s.Init, s.ReadOnly
 	spec.StopSignal = signal(s.StopSignal)
 	if s.StopGracePeriod != nil {
-		// Our 0s would be the default.
+		// In a workload, zero selects the default.
 		spec.StopGrace = min(max(cluster.Duration(*s.StopGracePeriod), cluster.Duration(time.Millisecond)), cluster.MaxStopGrace)
 		if cluster.Duration(*s.StopGracePeriod) > cluster.MaxStopGrace {
 			s.ignore("stop_grace_period", "shortened to "+cluster.MaxStopGrace.String()+", the longest that a node waits")
@@ -102,7 +102,7 @@ func (s *service) process() {
 	}
 }
 
-// signal spells a signal as workloads do; Docker also takes numbers, and names without SIG.
+// signal normalizes a signal name; Docker also accepts numbers, and names without SIG.
 func signal(text string) cluster.Signal {
 	if text == "" {
 		return ""
@@ -258,7 +258,8 @@ func (s *service) validate() {
 	}
 }
 
-// composeKeys has the Compose keys that each of ours may come from, where the names differ.
+// composeKeys maps workload keys to the Compose keys that they may come from, where the names
+// differ.
 var composeKeys = map[string]string{
 	"aliases":                        "networks",
 	"capabilities":                   "cap_add cap_drop",
@@ -287,7 +288,7 @@ var composeKeys = map[string]string{
 
 var indexes = regexp.MustCompile(`\[.*`)
 
-// origin returns the Compose key that one of ours, such as ports[0].published, was made from.
+// origin returns the Compose key that a workload key, such as ports[0].published, was derived from.
 func (s *service) origin(ours string) key {
 	if item, _, _ := strings.Cut(ours, "."); s.origins[item] != nil {
 		return s.origins[item]

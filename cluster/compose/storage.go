@@ -11,7 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// maxMounts is more than a workload can have.
+// maxMounts is an upper bound on the mounts of a workload.
 const maxMounts = cluster.MaxVolumesPerInstance + cluster.MaxFiles + cluster.MaxWorkloadSecrets
 
 // storage is the plan for all mounts of a project.
@@ -28,9 +28,9 @@ type mount struct {
 	subpath string
 }
 
-// store is what mounts have in common: a named volume, a path of the host, or an anonymous volume.
+// store is the source of one or more mounts: a named volume, a host path, or an anonymous volume.
 type store struct {
-	id, text string // what tells it from others, and what it is named after
+	id, text string // its identity, and the text that its name is derived from
 	name     string
 	volume   string // the top-level volume, if it is one
 	path     string // on the host, if it is there
@@ -127,7 +127,7 @@ func (t *translator) mountsOf(name string) []*mount {
 	return all
 }
 
-// boundDevice returns the path of a volume that is a bind mount in disguise.
+// boundDevice returns the host path of a volume whose driver_opts make it a bind mount.
 func boundDevice(v types.VolumeConfig) string {
 	options := strings.Split(v.DriverOpts["o"], ",")
 	if cmp.Or(v.Driver, "local") == "local" && (slices.Contains(options, "bind") || slices.Contains(options, "rbind")) {
@@ -144,8 +144,8 @@ func (t *translator) size(m *mount) int64 {
 	return -1
 }
 
-// holdsState reports whether a mounted file is there to be written, as a database or an empty
-// acme.json is. One of a workload's files would lose that with its instance.
+// holdsState reports whether a mounted file is meant to be written, such as a database or an empty
+// acme.json. As one of a workload's files, it would lose those writes with its instance.
 func (t *translator) holdsState(m *mount) bool {
 	extensions := []string{".db", ".sqlite", ".sqlite3"}
 	return !m.ReadOnly && !isTimeZone(m.Source) && (t.size(m) == 0 || slices.Contains(extensions, filepath.Ext(m.Source)))

@@ -6,12 +6,12 @@ import (
 	"github.com/ciaocloud/ciao/cluster/config"
 )
 
-// translator turns a source into a Project. Names and sharing are decided over all services, so
-// that they do not depend on profiles. Only the active services are judged.
+// translator turns a source into a Project. Names and volume sharing are computed over all
+// services, so that they do not depend on profiles. Only the active services are validated.
 type translator struct {
 	*report
 	*source
-	name string // ours for the project
+	name string // the project's name in the cluster
 	out  *Project
 
 	serviceNames map[string]string // by Compose's name

@@ -20,7 +20,7 @@ const maxExpansion = 16 << 20
 
 const tooMuchExpansion = "the variables expand to more than 16 MiB; put large values into files"
 
-// affordable counts the cost of substituting in a text: compose-go scans the rest of a line again
+// affordable accounts for the cost of substitution in a text: compose-go rescans the rest of a line
 // after each variable.
 func (r *reader) affordable(text string) bool {
 	for line := range strings.Lines(text) {
@@ -45,7 +45,7 @@ func (r *reader) counted(lookups ...map[string]string) func(string) (string, boo
 }
 
 // substitute replaces the variables of a value. It reports every required variable that is missing,
-// and then returns a stand-in, so that the rest of the project can be checked.
+// and then returns a placeholder, so that the rest of the project can be checked.
 func (r *reader) substitute(text string, env types.Mapping, at place, k key) (result string) {
 	if !strings.Contains(text, "$") {
 		return text
@@ -87,11 +87,12 @@ func (r *reader) missing(at place, k key, err *template.MissingRequiredError) {
 
 var unsetWarning = regexp.MustCompile(`^The "(.*)" variable is not set`)
 
-// unset turns compose-go's warnings into notes. Its others are about obsolete spellings.
+// unset turns compose-go's warnings about unset variables into notes. Its other warnings are about
+// obsolete syntax.
 func (r *reader) unset(at place, warned []string) {
 	for _, warning := range warned {
 		if found := unsetWarning.FindStringSubmatch(warning); found != nil {
-			r.noteAt(at, "$"+found[1], "not set, and so empty; set variables in .env, or write $$ for a dollar sign")
+			r.noteAt(at, "$"+found[1], "not set, so an empty string is used; set variables in .env, or write $$ for a dollar sign")
 		}
 	}
 }
@@ -99,7 +100,7 @@ func (r *reader) unset(at place, warned []string) {
 // defaultEnvFile returns the .env of a directory, if it has one.
 func defaultEnvFile(dir string) []string {
 	path := filepath.Join(dir, ".env")
-	if info, err := os.Stat(path); err != nil || info.IsDir() { // a directory is Python's
+	if info, err := os.Stat(path); err != nil || info.IsDir() { // a directory is a Python virtualenv
 		return nil
 	}
 	return []string{path}
@@ -185,7 +186,7 @@ func rawEnvFile(text string, into map[string]string, lookup func(string) (string
 	}
 }
 
-// lineOf returns the place of the first line that has a part.
+// lineOf returns the location of the first line that contains a substring.
 func lineOf(at place, text, part string) place {
 	if before, _, found := strings.Cut(text, part); found {
 		at.line = 1 + strings.Count(before, "\n")

@@ -29,8 +29,8 @@ func (s *Supply) builds() (distinct []compose.Build) {
 	return distinct
 }
 
-// prebuilt reports whether the upload is used without a build. One that was made with
-// `ciao create image` gives way only to --build.
+// prebuilt reports whether the upload is used without a build. One that was made with `ciao create
+// image` is replaced only with --build.
 func (s *Supply) prebuilt(b compose.Build) bool {
 	old := s.images[b.Image]
 	switch {
@@ -93,7 +93,8 @@ func (d *docker) build(ctx context.Context, b compose.Build) (localImage, error)
 	if b.Tag != "" && d.mayTag(ctx, b.Tag, own) {
 		args = append(args, "--tag="+b.Tag)
 	}
-	// A BuildKit builder outside the engine keeps its result otherwise. The legacy one has no flag.
+	// Without this flag, an external BuildKit builder keeps its result. The legacy builder lacks
+	// the flag.
 	if help, _ := d.query(ctx, "build", "--help"); bytes.Contains(help, []byte("--load ")) {
 		args = append(args, "--load")
 	}

@@ -21,8 +21,9 @@ func spent(image api.Image) bool {
 	return image.Origin != "" && versionSuffix.MatchString(image.Name) || strings.HasPrefix(image.Origin, forFill)
 }
 
-// obsolete returns ids of the project's uploads that it does not want. Those of services that
-// profiles leave out cannot be told from those of removed services, so then both stay.
+// obsolete returns the ids of the uploads that the project no longer needs. Uploads of inactive
+// services are indistinguishable from those of removed ones, so both stay if any service is
+// inactive.
 func (s *Supply) obsolete() (ids []string) {
 	for _, name := range slices.Sorted(maps.Keys(s.images)) {
 		image := s.images[name]
@@ -71,7 +72,7 @@ func Collect(ctx context.Context, c *client.Client, project string, all bool) (d
 	return deleted, err
 }
 
-// deleteUnused asks first, so that the audit log gets no refused deletions at every up.
+// deleteUnused checks for use first, so that up does not fill the audit log with refused deletions.
 func deleteUnused(ctx context.Context, c *client.Client, ids []string) (deleted []string, err error) {
 	for some := range slices.Chunk(ids, collectAtOnce) {
 		plan, err := c.Plan(ctx, api.PlanRequest{Assumed: api.Assumed{Collect: some}})

@@ -77,7 +77,7 @@ func (s *Supply) reuse(c *content) bool {
 	return has(staged)
 }
 
-// add records content that Send is to put under its name.
+// add records content that Send will upload.
 func (s *Supply) add(c *content) {
 	name, result, assumed := c.request.Name, api.PutCreated, c.request
 	if _, exists := s.images[name]; exists {
@@ -91,7 +91,7 @@ func (s *Supply) add(c *content) {
 	s.Changes = append(s.Changes, Change{"image", name, result})
 }
 
-// addUnknown stands in for what a dry run neither builds nor pulls.
+// addUnknown adds a placeholder for an image that a dry run neither builds nor pulls.
 func (s *Supply) addUnknown(c *content) {
 	c.request.Bytes, c.request.Digest = 1, "sha256:"+strings.Repeat("0", 2*sha256.Size)
 	s.add(c)
@@ -142,7 +142,7 @@ func (c *content) close() {
 }
 
 // stage uploads content under its version name. It resumes an interrupted upload of the same bytes,
-// and replaces one of others: two runs of docker save may differ.
+// and replaces one of different bytes: two runs of docker save may differ.
 func (s *Supply) stage(ctx context.Context, c *content) error {
 	if c.id != "" {
 		return nil

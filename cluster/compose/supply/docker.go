@@ -26,7 +26,7 @@ type docker struct {
 	program  string
 	platform string    // of the cluster, such as linux/amd64
 	output   io.Writer // of builds and pulls
-	environ  []string  // added to ours, for the secrets of builds
+	environ  []string  // extra variables, for build secrets
 }
 
 const (
@@ -51,7 +51,7 @@ func (s *Supply) needDocker(ctx context.Context) error {
 	return nil
 }
 
-// askPlatform learns what the cluster runs.
+// askPlatform asks the controller for the cluster's platform.
 func (s *Supply) askPlatform(ctx context.Context) error {
 	if s.docker.platform != "" {
 		return nil
@@ -109,7 +109,7 @@ func (d *docker) show(ctx context.Context, input io.Reader, args ...string) erro
 	return nil
 }
 
-// localImage is what docker image inspect says.
+// localImage is the output of docker image inspect.
 type localImage struct {
 	ID           string `json:"Id"`
 	OS           string `json:"Os"`

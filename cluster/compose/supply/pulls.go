@@ -58,13 +58,16 @@ func (s *Supply) uploaded(name string) bool {
 	return own || s.public[name] || slices.ContainsFunc(s.project.Builds, func(b compose.Build) bool { return b.Image == name })
 }
 
+// NodesPull reports whether nodes pull a workload's image from a registry.
+func (s *Supply) NodesPull(image string) bool { return !s.uploaded(image) && !s.wanted[image] }
+
 // preparePull returns what workloads name in place of the reference.
 func (s *Supply) preparePull(ctx context.Context, reference string) (string, error) {
 	name := sentName(s.name, reference)
 	if err := s.checkImageOwner(name); err != nil {
 		return "", err
 	}
-	if old := s.images[name]; old.State == cluster.ImageActive && !s.options.SendImages {
+	if old := s.images[name]; old.State == cluster.ImageActive && !s.options.SendImages && !s.options.Pull {
 		s.keep(name)
 		return name, nil
 	}
@@ -85,13 +88,13 @@ func (s *Supply) preparePull(ctx context.Context, reference string) (string, err
 	if err != nil && !missing(err) {
 		return "", err
 	}
-	if image.platform() != s.docker.platform {
+	if other := image.platform() != s.docker.platform; other || s.options.Pull {
 		if s.options.DryRun {
 			s.addUnknown(c)
 			return name, nil
 		}
 		s.say("pulling image %s for %s", reference, s.docker.platform)
-		if image, err = s.docker.pull(ctx, reference, err == nil); err != nil {
+		if image, err = s.docker.pull(ctx, reference, err == nil && other); err != nil {
 			return "", err
 		}
 	}

@@ -21,6 +21,7 @@ type Options struct {
 	Build      bool // build even if an upload exists
 	NoBuild    bool // never build
 	SendImages bool // upload the images that nodes would pull
+	Pull       bool // pull the images to upload even if Docker has them
 	DryRun     bool // do not build or pull
 	TakeOver   bool // replace images and secrets that are not the project's
 
@@ -28,13 +29,13 @@ type Options struct {
 	Meter    imageupload.Meter // may be nil
 }
 
-// Change says what Send does about an image or secret.
+// Change describes what Send does to an image or secret.
 type Change struct {
 	Kind, Name string
 	Result     api.PutResult
 }
 
-// Supply is ready to be sent. Close releases it.
+// Supply holds the prepared uploads and secrets. Close releases it.
 type Supply struct {
 	Assumed api.Assumed // for the plan
 	Changes []Change
@@ -79,7 +80,7 @@ func Prepare(ctx context.Context, c *client.Client, project *compose.Project, op
 	return s, nil
 }
 
-// survey reads what the cluster has.
+// survey reads the tenant's existing resources.
 func (s *Supply) survey(ctx context.Context) (err error) {
 	if err := s.listImages(ctx); err != nil {
 		return err
@@ -118,7 +119,8 @@ func byName[T any](ctx context.Context, list func(context.Context) ([]T, error),
 	return named, err
 }
 
-// check names every missing external, and everything that would replace what is not the project's.
+// check reports every missing external resource, and every resource that would replace one of
+// another owner.
 func (s *Supply) check(context.Context) error {
 	var problems config.Errors
 	add := func(place string, err error) {
@@ -198,7 +200,7 @@ func (s *Supply) Send(ctx context.Context) error {
 			return at(c.place, err)
 		}
 	}
-	// Only the uploads take long, so the rest changes at nearly one moment.
+	// Only the uploads are slow, so the remaining changes happen almost at once.
 	for _, c := range s.uploads {
 		if err := s.activate(ctx, c); err != nil {
 			return at(c.place, err)

@@ -137,7 +137,8 @@ func asMounted(h *tar.Header, system string, writable bool) {
 	}
 }
 
-// describe writes what counts as a change. Times do not, so that a new checkout replaces nothing.
+// describe writes the metadata that counts as a change. Times do not, so that a new checkout
+// replaces nothing.
 func describe(w io.Writer, h *tar.Header) {
 	fmt.Fprintf(w, "%q %c %o %d %d %d %q\n", h.Name, h.Typeflag, h.Mode, h.Uid, h.Gid, h.Size, h.Linkname)
 }

@@ -2,16 +2,14 @@ package state
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/volumename"
 )
 
 // The volumes of a service's instances are found by name alone, so they outlive revisions,
@@ -20,23 +18,6 @@ import (
 
 // PerNumber reports whether each number of a service has a lasting volume for this entry.
 func PerNumber(v cluster.VolumeSpec) bool { return v.Volume == "" && !v.Ephemeral }
-
-// plainTarget matches the targets that give a name which no other target or instance does. A
-// segment of only digits could pass for the number of another service's instance: app-1-db-2-data.
-var plainTarget = regexp.MustCompile(`^(/[0-9]*[a-z][a-z0-9]*)+$`)
-
-var notInName = regexp.MustCompile(`[^a-z0-9]+`)
-
-// targetVolumeName appends a hash if the name would be too long or ambiguous.
-func targetVolumeName(instance, target string) string {
-	const longest, hashed = 63, 7
-	name := instance + notInName.ReplaceAllString(strings.ToLower(target), "-")
-	if plainTarget.MatchString(target) && len(name) <= longest {
-		return name
-	}
-	sum := sha256.Sum256([]byte(target))
-	return fmt.Sprintf("%s-%x", strings.TrimRight(name[:min(len(name), longest-hashed)], "-"), sum[:hashed/2])
-}
 
 func volumeNamed(r store.Reader, tenant, name string) (cluster.Volume, bool) {
 	for v := range Volumes.By(r, ByName, tenant+"/"+name) {
@@ -54,7 +35,7 @@ func volumeNames(r store.Reader, tenant, instance string, spec cluster.WorkloadS
 	names := make([]string, len(spec.Volumes))
 	for k, v := range spec.Volumes {
 		if PerNumber(v) {
-			names[k] = targetVolumeName(instance, v.Target)
+			names[k] = volumename.For(instance, v.Target)
 		}
 	}
 	return names

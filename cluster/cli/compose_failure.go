@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+const (
+	// Many programs crash until their database is up, so a crash loop counts as a failure only
+	// after the other services have run for crashPatience.
+	crashPatience = 30 * time.Second
+	// A node retries a start for minutes while something is unreachable, such as a registry.
+	retryPatience = 30 * time.Second
+)
+
+// failure returns why a service will not come up, or nil while it still may.
+func (w *projectWatch) failure(now *liveProject, s api.Service, at time.Time) *api.ServiceFailure {
+	f, members := s.Failure, now.instances[s.Name]
+	for _, i := range members {
+		if !retrying(i) {
+			delete(w.retrying, i.ID)
+		} else if w.retrying[i.ID] = cmp.Or(w.retrying[i.ID], at); at.Sub(w.retrying[i.ID]) >= retryPatience {
+			return &api.ServiceFailure{Service: s.Name, Instance: i.Name, Cause: api.CauseStart, Reason: i.Name + " is still " + i.Reason}
+		}
+	}
+	pulling := slices.ContainsFunc(members, func(i api.Instance) bool { return i.Progress != nil && i.Progress.Step == "pull" })
+	accompanied := slices.ContainsFunc(now.services, func(other api.Service) bool {
+		return other.Name != s.Name && other.State != api.ServiceWaiting && other.State != api.ServiceEnded
+	})
+	switch {
+	case s.State == api.ServiceFailed && pulling: // it recovers when the pull ends
+		return nil
+	case f != nil && f.Service != s.Name && w.goals[f.Service] != nil && !now.ended(f.Service): // it is checked separately
+		return nil
+	case f != nil && f.Cause == api.CauseCheck && w.mustComplete(now, s): // it may inherit a server's check
+		return nil
+	case f != nil && f.Cause == api.CauseCrashLoop && accompanied && at.Sub(w.busy) < crashPatience:
+		return nil
+	case f != nil:
+		return f
+	case halted(s), s.Rollout == cluster.RolloutRolledBack && s.Revision < w.goals[s.Name].revision:
+		return &api.ServiceFailure{Service: s.Name, Cause: api.CauseService, Reason: s.Reason}
+	}
+	return nil
+}
+
+func (p *liveProject) ended(name string) bool {
+	s, _ := p.service(name)
+	return s.State == api.ServiceEnded
+}
+
+var causeWords = map[api.FailureCause]string{
+	api.CauseCheck: "is unhealthy",
+	api.CauseStart: "could not start",
+}
+
+// shownLines is how much of a failed service's log is shown.
+const shownLines = 10
+
+// report shows the end of a failed instance's log, and returns the error.
+func (w *projectWatch) report(ctx context.Context, now *liveProject, f api.ServiceFailure) error {
+	s, _ := now.service(f.Service)
+	text := fmt.Sprintf("service %s %s: %s", composeName(s), cmp.Or(causeWords[f.Cause], "has failed"), f.Reason)
+	waiting := where(now.services, func(other api.Service) bool {
+		return other.Name != s.Name && other.Failure != nil && other.Failure.Service == s.Name
+	})
+	if len(waiting) > 0 {
+		text += "; still waiting for it: " + composeNames(waiting)
+	}
+	if f.Instance == "" || f.Cause == api.CauseStart {
+		return reworded{cluster.ErrConflict, fmt.Sprintf("%s; see `ciao explain service %s`", text, s.Name)}
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastLineWait)
+	defer cancel()
+	var tail strings.Builder
+	_ = now.client.Logs(ctx, f.Instance, client.Logs{Tail: shownLines}, &tail) // the error below matters more
+	w.line.end()
+	for line := range strings.Lines(tail.String()) {
+		fmt.Fprintf(w.log, "%s | %.*s\n", composeName(s), maxLastLine, terminal.Printable(strings.TrimRight(line, "\r\n")))
+	}
+	return reworded{cluster.ErrConflict, fmt.Sprintf("%s; see `ciao compose logs %s`", text, composeName(s))}
+}

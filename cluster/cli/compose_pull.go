@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/compose/supply"
+	"github.com/ciaocloud/ciao/cluster/config"
+)
+
+// applyPullPolicy applies --pull to the services whose images come from a registry. Only a new
+// instance pulls, so "always" is refused where replacing one would discard data.
+func (u *upRun) applyPullPolicy(supplies *supply.Supply) error {
+	if u.pull == "" || u.pull == "policy" {
+		return nil
+	}
+	var problems config.Errors
+	for n, wanted := range u.project.Files.Services {
+		spec := u.specOf(n)
+		if !supplies.NodesPull(spec.Image) {
+			continue
+		}
+		spec.Pull = cluster.PullMissing
+		switch u.pull {
+		case "never":
+			spec.Pull = cluster.PullNever
+		case "always":
+			u.pulled = append(u.pulled, wanted.Name)
+			s, _ := u.before.service(wanted.Name)
+			if u.before.holdsData(s) && !u.force && !slices.Contains(namesOf(u.recreated, services.Name), s.Name) {
+				problems = append(problems, u.wouldDiscard(s, "pulling the image of"))
+			}
+		}
+	}
+	return unchanged(problems)
+}
+
+// pullAgain starts a revision that pulls, and records it in the plan. A new service needs one too,
+// because its node may have cached an older image.
+func (u *upRun) pullAgain(ctx context.Context, p *plan) error {
+	for n := range p.deployment.steps.Services {
+		step := &p.deployment.steps.Services[n]
+		if !slices.Contains(u.pulled, step.Name) {
+			continue
+		}
+		s, err := u.client.RestartService(ctx, step.Name, api.RestartService{Pull: true, Force: u.force || step.Result == api.PutCreated})
+		if err != nil {
+			return fmt.Errorf("pull the image of %s: %w", step.Name, err)
+		}
+		step.Revision, step.Effect = s.Revision, cluster.EffectReplace
+		if step.Result == api.PutUnchanged {
+			step.Result = api.PutChanged
+		}
+	}
+	return nil
+}

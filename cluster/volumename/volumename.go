@@ -1,0 +1,36 @@
+// Package volumename names the volumes that each instance of a service gets for its mount targets.
+package volumename
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// plainTarget matches the targets that give a name which no other target or instance does. A
+// segment of only digits could pass for the number of another service's instance: app-1-db-2-data.
+var plainTarget = regexp.MustCompile(`^(/[0-9]*[a-z][a-z0-9]*)+$`)
+
+var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+
+// For returns the name of an instance's volume at a target, such as db-1-var-lib-data. It appends a
+// hash if the name would be too long or ambiguous.
+func For(instance, target string) string {
+	const longest, hashed = 63, 7
+	name := instance + notInName.ReplaceAllString(strings.ToLower(target), "-")
+	if plainTarget.MatchString(target) && len(name) <= longest {
+		return name
+	}
+	sum := sha256.Sum256([]byte(target))
+	return fmt.Sprintf("%s-%x", strings.TrimRight(name[:min(len(name), longest-hashed)], "-"), sum[:hashed/2])
+}
+
+// BelongsTo reports whether name is the volume of one of a service's instances at a target. A
+// prefix match is not enough: db-2-1-data belongs to the service db-2, not to db.
+func BelongsTo(name, service, target string) bool {
+	number, _, _ := strings.Cut(strings.TrimPrefix(name, service+"-"), "-")
+	_, err := strconv.ParseUint(number, 10, 32)
+	return err == nil && name == For(service+"-"+number, target)
+}
