@@ -59,7 +59,7 @@ func plan(s situation) decision {
 		p.service.Numbers = nil
 		p.dismiss()
 		p.gone = len(p.members) == 0
-	case p.rotate(), p.judge(): // the revision or the rollout has changed, so the next plan acts
+	case p.rotate(), p.abandonPull(), p.judge(): // the revision or the rollout has changed, so the next plan acts
 	default:
 		p.dismiss()
 		p.note()

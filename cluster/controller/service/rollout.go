@@ -140,12 +140,17 @@ func (p *planner) fail(culprit *member, reason string) {
 	case p.s.dropped() != "":
 		reason = fmt.Sprintf("a rollback would detach volume %s, so it needs --force; %s", p.s.dropped(), reason)
 	default:
-		reason = fmt.Sprintf("revision %d failed; %s", s.Current.Number, reason)
-		revert(s, p.s.secrets, state.Clip(reason), p.s.now)
-		p.announce(culprit, cluster.Warning, "ServiceRollingBack", "is rolling back to revision %d, because %s", s.Current.Number, reason)
+		p.rollBack(culprit, reason)
 		return
 	}
 	p.halt(cluster.RolloutPaused, culprit, reason)
+}
+
+func (p *planner) rollBack(culprit *member, reason string) {
+	s := &p.service
+	reason = fmt.Sprintf("revision %d failed; %s", s.Current.Number, reason)
+	revert(s, p.s.secrets, state.Clip(reason), p.s.now)
+	p.announce(culprit, cluster.Warning, "ServiceRollingBack", "is rolling back to revision %d, because %s", s.Current.Number, reason)
 }
 
 func (p *planner) halt(to cluster.RolloutState, culprit *member, reason string) {
