@@ -89,6 +89,9 @@ func (d *Driver) prepare(ctx context.Context, instance driver.Instance, from sou
 			return ready, err
 		}
 	}
+	if err := d.makeVolumePaths(ctx, probe, instance, plan); err != nil {
+		return ready, err
+	}
 	changed := false
 	if needsMountPoints {
 		changed, err = d.makeMountPoints(ctx, probe.ID, ready.tmpfs, plan)

@@ -230,6 +230,14 @@ func TestImageVolume(t *testing.T) {
 			c.delete()
 		})
 	}
+	t.Run("its volume moves to the parent", func(t *testing.T) {
+		c, v := n.changing(t, declared), emptyVolume(t, "/srv/db")
+		c.with(v)
+		v.Target = "/srv"
+		c.with(v).want("echo 1 >/srv/db/rows; cat /srv/seed", "seed")
+		c.delete()
+		wantFile(t, v, "db/rows", "1\n")
+	})
 	t.Run("nested volumes inside it, the inner one listed first", func(t *testing.T) {
 		c, inner, outer := n.changing(t, declared), emptyVolume(t, "/srv/db/wal/old"), emptyVolume(t, "/srv/db/wal")
 		c.with().want("mkdir -p /srv/db/wal/old; echo 1 >/srv/db/wal/old/a; echo 1 >/srv/db/rows", "")
