@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/quota"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -60,10 +61,12 @@ type Step struct {
 func (c *Controller) Plan(ctx context.Context, tenant string, request PlanRequest) (plan Plan, err error) {
 	others := len(request.Workloads) + len(request.Recipes) + len(request.Services) + len(request.Jobs) +
 		len(request.Images) + len(request.Secrets) + len(request.Volumes)
+	var before state.UsageRow
 	plan.Refusals, err = c.try(ctx, tenant, others, request.Instances, func(t *trial) {
 		plan = Plan{}
 		p := planning{trial: t, request: request, plan: &plan, users: usersOf(t.Tx, tenant, request.listed(), request.projects()), refused: map[string]bool{}}
 		p.prune()
+		before, _ = state.Usages.Get(t.Tx, tenant) // without it, no step gets as far as a quota
 		p.assumeContent()
 		t.createWorkloads(request.Workloads)
 		t.each(RefusedRecipe, len(request.Recipes), p.putRecipe)
@@ -75,8 +78,22 @@ func (c *Controller) Plan(ctx context.Context, tenant string, request PlanReques
 		t.each(RefusedJob, len(request.Jobs), p.putJob)
 		t.createInstances(request.Instances)
 	})
+	for n, r := range plan.Refusals {
+		if over, found := errors.AsType[*quota.Refusal](r.Err); found && len(request.Services) > 0 {
+			plan.Refusals[n].Err = restated{r.Err, strings.Replace(r.Err.Error(), over.Error(), over.Since(before.Usage).Error(), 1)}
+		}
+	}
 	return plan, err
 }
+
+// restated is an error with another message.
+type restated struct {
+	error
+	message string
+}
+
+func (r restated) Error() string { return r.message }
+func (r restated) Unwrap() error { return r.error }
 
 type planning struct {
 	*trial

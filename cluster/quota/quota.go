@@ -17,6 +17,9 @@ import (
 // Refusal says which quotas do not allow a reservation.
 type Refusal struct {
 	Exceeded []Exceeded
+
+	quota        cluster.Quota
+	usage, asked cluster.Usage
 }
 
 // Exceeded is one quota that a request exceeds.
@@ -48,6 +51,19 @@ func (r *Refusal) Error() string {
 	return strings.Join(parts, "; ") + advice
 }
 
+// Since restates the refusal of one step of a plan for all steps so far. What the earlier steps have
+// added to the usage before the plan counts as requested, and not as in use.
+func (r *Refusal) Since(before cluster.Usage) *Refusal {
+	restated := *r
+	restated.Exceeded = slices.Clone(r.Exceeded)
+	for _, whole := range exceededBy(r.quota, before, Sub(sum(r.usage, r.asked, 1), before)) {
+		if at := slices.IndexFunc(r.Exceeded, func(e Exceeded) bool { return e.Name == whole.Name }); at >= 0 {
+			restated.Exceeded[at] = whole
+		}
+	}
+	return &restated
+}
+
 // Is gives a Refusal the class cluster.ErrOverQuota.
 func (r *Refusal) Is(target error) bool { return target == cluster.ErrOverQuota }
 
@@ -55,7 +71,7 @@ func (r *Refusal) Is(target error) bool { return target == cluster.ErrOverQuota 
 func Reserve(quota cluster.Quota, usage cluster.Usage, each cluster.Resources, n int) (cluster.Usage, error) {
 	exceeded := slices.Concat(oversized(quota, each), exceededBy(quota, usage, Of(each, n)))
 	if exceeded != nil {
-		return usage, &Refusal{exceeded}
+		return usage, &Refusal{exceeded, quota, usage, Of(each, n)}
 	}
 	return sum(usage, Of(each, n), 1), nil
 }
@@ -77,7 +93,7 @@ func oversized(quota cluster.Quota, each cluster.Resources) (exceeded []Exceeded
 // never refuses, even if it was lowered below the present usage.
 func Add(quota cluster.Quota, usage, asked cluster.Usage) (cluster.Usage, error) {
 	if exceeded := exceededBy(quota, usage, asked); exceeded != nil {
-		return usage, &Refusal{exceeded}
+		return usage, &Refusal{exceeded, quota, usage, asked}
 	}
 	return sum(usage, asked, 1), nil
 }
