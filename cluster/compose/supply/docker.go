@@ -26,6 +26,7 @@ type docker struct {
 	program  string
 	platform string    // of the cluster, such as linux/amd64
 	output   io.Writer // of builds and pulls
+	pulled   []string  // names that the engine did not have before a pull
 	environ  []string  // extra variables, for build secrets
 }
 

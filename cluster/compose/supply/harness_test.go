@@ -122,6 +122,7 @@ case "$1 $2" in
 build*|pull*) test -e next || exit 1; cp next "$(file "$last")"
 	for word; do case $word in --tag=*) cp next "$(file "${word#*=}")";; esac; done;;
 "image inspect") cat "$(file "$last")" 2>/dev/null || { echo "Error: No such image: $last" >&2; exit 1; };;
+"image rm") rm "$(file "$last")";;
 manifest*) cat manifest;;
 save*) cat archive;;
 esac

@@ -93,6 +93,7 @@ func (s *Supply) preparePull(ctx context.Context, reference string) (string, err
 			s.addUnknown(c)
 			return name, nil
 		}
+		defer s.removePulled(ctx) // offer saves the image first
 		s.say("pulling image %s for %s", reference, s.docker.platform)
 		if image, err = s.docker.pull(ctx, reference, err == nil && other); err != nil {
 			return "", err
@@ -109,6 +110,9 @@ func (d *docker) pull(ctx context.Context, reference string, taken bool) (_ loca
 			return localImage{}, err
 		}
 	}
+	if _, err := d.inspect(ctx, reference); err != nil && missing(err) {
+		d.pulled = append(d.pulled, reference)
+	}
 	if err := d.show(ctx, nil, "pull", "--platform="+d.platform, "--", reference); err != nil {
 		return localImage{}, err
 	}
@@ -117,6 +121,17 @@ func (d *docker) pull(ctx context.Context, reference string, taken bool) (_ loca
 		return d.pull(ctx, reference, true)
 	}
 	return image, err
+}
+
+// removePulled removes the names that pulls have added to the user's engine. If that is a node's
+// engine, every tenant could run an image by such a name.
+func (s *Supply) removePulled(ctx context.Context) {
+	for _, reference := range slices.Backward(s.docker.pulled) {
+		if _, err := s.docker.query(context.WithoutCancel(ctx), "image", "rm", "--", reference); err != nil && !missing(err) {
+			s.say("warning: image %s stays in your Docker (%v); remove it with `docker image rm`", reference, err)
+		}
+	}
+	s.docker.pulled = nil
 }
 
 // variant returns REPOSITORY@DIGEST of the cluster's variant of an image.

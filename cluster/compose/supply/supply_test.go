@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
@@ -132,6 +133,9 @@ func TestSentImages(t *testing.T) {
 	p.Inactive = []string{"shop-db"}
 	f.up(p, Options{}, sentName("shop", cache)+" created")
 	f.hasImages(sentName("shop", cache), sentName("shop", db))
+	if left, _ := filepath.Glob(f.engine + "/image-*"); len(left) != 1 || filepath.Base(left[0]) != "image-r.example_5000_db_1" {
+		t.Errorf("the engine has %q, want only the image that the user had", left)
+	}
 	f.up(f.project(cache), Options{})
 	f.hasImages(sentName("shop", cache))
 }
