@@ -62,14 +62,17 @@ func (m *composer) load(run *cli.Context, services []string) (*compose.Project, 
 	return project, nil
 }
 
-// loadQuietly translates the services of all profiles. The project is empty if that fails.
-func (m *composer) loadQuietly(run *cli.Context) *compose.Project {
+// loadQuietly translates the services of the active profiles, or of all. The project is empty if
+// that fails.
+func (m *composer) loadQuietly(run *cli.Context, all bool) *compose.Project {
 	empty := &compose.Project{Files: &config.Files{}}
 	options, err := m.options(run, nil)
 	if err != nil {
 		return empty
 	}
-	options.Profiles, options.Stdin = []string{"*"}, strings.NewReader("")
+	if options.Stdin = strings.NewReader(""); all {
+		options.Profiles = []string{"*"}
+	}
 	project, err := interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
 	if err != nil {
 		return empty
@@ -78,13 +81,34 @@ func (m *composer) loadQuietly(run *cli.Context) *compose.Project {
 }
 
 // inProject returns the action of a command that needs only the project's name.
-func (m *composer) inProject(do func(context.Context, *liveProject, []string, terminal.Streams) error) cli.ActionFunc {
+func (m *composer) inProject(do projectAction) cli.ActionFunc { return m.inScope(false, do) }
+
+// inProfiles returns the action of a command that skips the services of inactive profiles, unless
+// its arguments name services. As with Docker, -p without -f reads no file, and so skips nothing.
+// Unlike Docker, it does read them for --profile, which would otherwise be ignored.
+func (m *composer) inProfiles(do projectAction) cli.ActionFunc {
+	return func(run *cli.Context) error {
+		onlyName := m.flags.Name != "" && len(m.flags.Files)+len(m.flags.Profiles) == 0
+		return m.inScope(!onlyName && !run.Args().Present(), do)(run)
+	}
+}
+
+type projectAction func(context.Context, *liveProject, []string, terminal.Streams) error
+
+func (m *composer) inScope(profiles bool, do projectAction) cli.ActionFunc {
 	return func(run *cli.Context) error {
 		options, err := m.options(run, nil)
 		if err != nil {
 			return err
 		}
-		id, err := interruptible(run.Context, func() (compose.Identity, error) { return compose.Identify(run.Context, options) })
+		var inactive []string
+		id, err := interruptible(run.Context, func() (id compose.Identity, err error) {
+			if !profiles {
+				return compose.Identify(run.Context, options)
+			}
+			id, inactive, err = compose.Survey(run.Context, options)
+			return id, err
+		})
 		if err != nil {
 			return err
 		}
@@ -96,6 +120,7 @@ func (m *composer) inProject(do func(context.Context, *liveProject, []string, te
 			if err != nil {
 				return err
 			}
+			p.inactive = inactive
 			return do(ctx, p, args, streams)
 		})(run)
 	}
@@ -112,5 +137,5 @@ func (m *composer) completeServices(run *cli.Context) {
 }
 
 func (m *composer) completeFromFiles(run *cli.Context) {
-	_ = printLines(terminal.StreamsOf(run), namesOf(m.loadQuietly(run).Files.Services, func(s config.Service) string { return s.Aliases[0] }))
+	_ = printLines(terminal.StreamsOf(run), namesOf(m.loadQuietly(run, true).Files.Services, func(s config.Service) string { return s.Aliases[0] }))
 }

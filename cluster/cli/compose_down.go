@@ -17,7 +17,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/compose/supply"
-	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -51,9 +50,9 @@ of its image is only stopped, unless you pass -v.`,
 			if d.grace > time.Duration(cluster.MaxStopGrace) {
 				return terminal.Usage("--timeout must be at most %s", cluster.MaxStopGrace)
 			}
-			return m.inProject(func(ctx context.Context, p *liveProject, args []string, streams terminal.Streams) error {
+			return m.inProfiles(func(ctx context.Context, p *liveProject, args []string, streams terminal.Streams) error {
 				d.liveProject, d.log = p, streams.Err
-				d.files = m.loadQuietly(run)
+				d.files = m.loadQuietly(run, len(p.inactive) == 0)
 				err := d.run(ctx, args)
 				if errors.Is(err, context.Canceled) {
 					return reworded{err, "interrupted; the same command continues from here"}
@@ -75,6 +74,7 @@ func (d *downRun) run(ctx context.Context, names []string) error {
 	if err := d.removeServices(ctx, selected); err != nil {
 		return err
 	}
+	d.noteSkipped(d.log, d.command())
 	var unused []string
 	for name, w := range d.workloads {
 		if w.Project == d.Name && (len(names) == 0 && d.named(name) || slices.ContainsFunc(selected, func(s api.Service) bool { return s.Workload == name })) {
@@ -88,14 +88,21 @@ func (d *downRun) run(ctx context.Context, names []string) error {
 	if err != nil {
 		return err
 	}
-	staying := append(where(d.services, func(s api.Service) bool { return len(names) > 0 && !slices.Contains(names, composeName(s)) }), d.others...)
+	staying := append(where(d.services, func(s api.Service) bool { return !slices.Contains(namesOf(selected, services.Name), s.Name) }), d.others...)
 	own := where(all, func(v api.Volume) bool {
 		if v.Project != d.Name || v.Ephemeral || d.files.IsExternal("volume", v.Name) {
 			return false
 		}
-		declared := slices.ContainsFunc(d.files.Files.Volumes, func(entry config.Volume) bool { return entry.Name == v.Name })
-		return d.mountedBy(selected, v) || len(names) == 0 && (d.named(v.Name) || declared)
+		return d.mountedBy(selected, v) || len(names) == 0 && (d.named(v.Name) || declares(d.files.Files, v))
 	})
+	var spared []api.Volume
+	if len(d.inactive) > 0 { // only what the active services are known to use
+		spares := func(v api.Volume) bool { return !d.mountedBy(selected, v) && !declares(d.files.Files, v) }
+		spared, own = where(own, spares), slices.DeleteFunc(own, spares)
+	}
+	if slices.SortFunc(spared, nouns.ByName(volumes.Name)); len(spared) > 0 && d.volumes {
+		notes(d.log)(fmt.Sprintf("kept volumes that no active service uses: %s; `ciao compose --profile '*' down -v` deletes them", strings.Join(namesOf(spared, volumes.Name), ", ")))
+	}
 	slices.SortFunc(own, nouns.ByName(volumes.Name))
 	inUse := func(v api.Volume) bool { return d.mountedBy(staying, v) }
 	if kept := where(own, inUse); len(kept) > 0 && d.volumes {
@@ -109,10 +116,17 @@ func (d *downRun) run(ctx context.Context, names []string) error {
 	if len(deleted) > 0 {
 		fmt.Fprintln(d.log, "deleted uploads:", strings.Join(deleted, ", "))
 	}
-	if len(selected)+len(own)+len(deleted) == 0 {
+	if len(d.services)+len(own)+len(spared)+len(deleted) == 0 {
 		notes(d.log)(fmt.Sprintf("project %s has no services; `ciao compose ls` lists the projects", d.Name))
 	}
 	return err
+}
+
+func (d *downRun) command() string {
+	if d.volumes {
+		return "down -v"
+	}
+	return "down"
 }
 
 // removeServices deletes services. Those with VOLUME data are only stopped.
@@ -232,7 +246,8 @@ func (d *downRun) removeSecrets(ctx context.Context, selected []api.Service, who
 	all, err := d.client.Secrets(ctx)
 	own := where(all, func(secret api.Secret) bool {
 		read := slices.ContainsFunc(selected, func(s api.Service) bool { return slices.Contains(d.workloads[s.Workload].Secrets, secret.Name) })
-		return secret.Project == d.Name && (whole || read) && !d.files.IsExternal("secret", secret.Name)
+		declared := slices.ContainsFunc(d.files.Secrets, func(s compose.Secret) bool { return s.Name == secret.Name })
+		return secret.Project == d.Name && (read || whole && (declared || len(d.inactive) == 0)) && !d.files.IsExternal("secret", secret.Name)
 	})
 	if err != nil || len(own) == 0 {
 		return err

@@ -70,13 +70,20 @@ const shownLines = 10
 func (w *projectWatch) report(ctx context.Context, now *liveProject, f api.ServiceFailure) error {
 	s, _ := now.service(f.Service)
 	text := fmt.Sprintf("service %s %s: %s", composeName(s), cmp.Or(causeWords[f.Cause], "has failed"), f.Reason)
+	silent := slices.IndexFunc(now.instances[s.Name], func(i api.Instance) bool {
+		return i.Name == f.Instance && strings.Contains(f.Reason, "does not answer on the network")
+	})
+	if silent >= 0 { // the cluster reports a node as missing only after its grace period
+		text = fmt.Sprintf("service %s is unreachable: %s does not answer on the network, so its node %s may be down",
+			composeName(s), f.Instance, now.instances[s.Name][silent].Node)
+	}
 	waiting := where(now.services, func(other api.Service) bool {
 		return other.Name != s.Name && other.Failure != nil && other.Failure.Service == s.Name
 	})
 	if len(waiting) > 0 {
 		text += "; still waiting for it: " + composeNames(waiting)
 	}
-	if f.Instance == "" || f.Cause == api.CauseStart {
+	if f.Instance == "" || f.Cause == api.CauseStart || silent >= 0 {
 		return reworded{cluster.ErrConflict, fmt.Sprintf("%s; see `ciao explain service %s`", text, s.Name)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, lastLineWait)

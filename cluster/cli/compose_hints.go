@@ -13,7 +13,7 @@ import (
 // otherComposeVerbs are the Docker Compose commands that ciao lacks. Each names its equivalent.
 func otherComposeVerbs() (commands []*cli.Command) {
 	for _, verb := range [][2]string{
-		{"run", "use `ciao compose exec SERVICE COMMAND`, or give a one-time service a profile and run `ciao compose up SERVICE`"},
+		{"run", "use `ciao compose exec SERVICE COMMAND`, or give a one-time service a profile and run `ciao compose up --force-recreate SERVICE`"},
 		{"build", "`ciao compose up --build` builds and uploads the images"},
 		{"pull", "nodes pull missing images by themselves, and `ciao compose restart --pull` follows a tag that has moved"},
 		{"push", "`ciao compose up` uploads the images that it builds"},

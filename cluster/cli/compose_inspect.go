@@ -211,6 +211,15 @@ func (m *composer) cp() *cli.Command {
 	}
 }
 
+// ports returns a service's published ports, followed by those assigned to its instances.
+func (p *liveProject) ports(s api.Service) []api.PublishedPort {
+	all := slices.Clone(s.Ports)
+	for _, i := range p.instances[s.Name] {
+		all = append(all, i.Ports...)
+	}
+	return all
+}
+
 func (m *composer) port() *cli.Command {
 	var protocol string
 	return &cli.Command{
@@ -223,10 +232,7 @@ func (m *composer) port() *cli.Command {
 			if err != nil {
 				return err
 			}
-			ports := selected[0].Ports
-			for _, i := range p.instances[selected[0].Name] {
-				ports = append(ports, i.Ports...)
-			}
+			ports := p.ports(selected[0])
 			for _, port := range ports {
 				if strconv.Itoa(port.Port) == args[1] && string(port.Protocol) == protocol {
 					return printLines(streams, []string{net.JoinHostPort(port.Host, strconv.Itoa(port.Published))})

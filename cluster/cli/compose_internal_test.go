@@ -2,6 +2,7 @@ package cli
 
 import (
 	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,5 +49,13 @@ func TestUnreachableRegistryEndsTheWait(t *testing.T) {
 	}
 	if i.Progress.Percent = 1; w.failure(p, app, at.Add(time.Hour)) != nil {
 		t.Error("it gives up on a pull that advances")
+	}
+}
+
+func TestSilentInstanceNamesItsNode(t *testing.T) {
+	p := &liveProject{instances: map[string][]api.Instance{"db": {{Name: "db-1", Node: "node-2"}}}}
+	f := api.ServiceFailure{Service: "db", Instance: "db-1", Cause: api.CauseCheck, Reason: "db-1 is not ready: it does not answer on the network"}
+	if text := newProjectWatch(p, io.Discard).report(t.Context(), p, f).Error(); !strings.Contains(text, "node node-2 may be down") || strings.Contains(text, "logs") {
+		t.Error(text)
 	}
 }

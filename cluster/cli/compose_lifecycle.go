@@ -19,13 +19,16 @@ func (m *composer) onServices(verb, usage string, flags []cli.Flag, do func(cont
 	return &cli.Command{
 		Name: verb, ArgsUsage: "[SERVICE…]", Usage: usage, UsageText: "  ciao compose " + verb + " web", Flags: flags,
 		BashComplete: m.completeServices,
-		Action: m.inProject(func(ctx context.Context, p *liveProject, args []string, streams terminal.Streams) error {
+		Action: m.inProfiles(func(ctx context.Context, p *liveProject, args []string, streams terminal.Streams) error {
 			selected, err := p.selected(args)
 			switch {
 			case err != nil:
 				return err
-			case len(selected) == 0:
+			case len(p.services) == 0:
 				return p.notUp()
+			}
+			if p.noteSkipped(streams.Err, verb); len(selected) == 0 {
+				return nil
 			}
 			return do(ctx, p, selected, streams)
 		}),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -29,6 +30,7 @@ type liveProject struct {
 	client    *client.Client            // for the project's tenant
 	services  []api.Service             // in start order
 	others    []api.Service             // the tenant's other services
+	inactive  []string                  // names of the services that the command skips because of their profiles
 	instances map[string][]api.Instance // by service name
 	workloads map[string]api.Workload   // the tenant's private workloads, as read by findProject
 }
@@ -99,10 +101,11 @@ func (p *liveProject) service(name string) (api.Service, bool) {
 	return api.Service{Name: name}, false
 }
 
-// selected returns the services with these Compose names in start order, or all if there are none.
+// selected returns the services with these Compose names in start order. Without names, it returns
+// all but those of inactive profiles.
 func (p *liveProject) selected(names []string) ([]api.Service, error) {
 	if len(names) == 0 {
-		return p.services, nil
+		return where(p.services, func(s api.Service) bool { return !p.skips(s) }), nil
 	}
 	known := namesOf(p.services, composeName)
 	for _, name := range names {
@@ -117,6 +120,15 @@ func (p *liveProject) selected(names []string) ([]api.Service, error) {
 		}
 	}
 	return where(p.services, func(s api.Service) bool { return slices.Contains(names, composeName(s)) }), nil
+}
+
+func (p *liveProject) skips(s api.Service) bool { return slices.Contains(p.inactive, s.Name) }
+
+// noteSkipped names the services of inactive profiles, and the command that includes them.
+func (p *liveProject) noteSkipped(log io.Writer, command string) {
+	if skipped := where(p.services, p.skips); len(skipped) > 0 {
+		notes(log)(fmt.Sprintf("skipped services of inactive profiles: %s; `ciao compose --profile '*' %s` includes them", composeNames(skipped), command))
+	}
 }
 
 func (p *liveProject) notUp() error {

@@ -18,6 +18,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/cli"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/stream"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -158,6 +160,41 @@ func TestComposeDockerFlags(t *testing.T) {
 	says(t, 0, "show workload shop-cache -f {{.stop_grace}}{{.ports}}", `^2s\[\]`)
 }
 
+func TestComposeSkipsInactiveProfiles(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services:
+  main: {image: web, ports: ["84"], volumes: ["both:/both", "own:/own", /cache]}
+  extra: {image: web, profiles: [b], depends_on: [main], secrets: [key], volumes: ["both:/both", "data:/data", /cache]}
+volumes: {both: {}, own: {}, data: {}}
+secrets: {key: {environment: SHOP_KEY}}
+`
+	enterProject(t, "shop", text)
+	says(t, 0, "compose --profile b up", `main +created +running +\S+->84/tcp`)
+	says(t, 0, "compose --profile a stop", `^note: skipped .*: extra; .*--profile '\*' stop.*\nmain: stopped\n$`)
+	says(t, 0, "compose ps --services", `^extra\n$`)
+	rewrite(t, "services: [")
+	says(t, 2, "compose down -v", `pass only -p`)
+	rewrite(t, text)
+	says(t, 0, "compose down -v", `^main: deleted\nnote: skipped .*: extra;`, `deleted volumes: shop-main-1-cache, shop-own\n`)
+	says(t, 0, "compose --profile b up")
+	says(t, 0, "compose --profile b down")
+	says(t, 0, "compose down -v", `no active service uses: shop-data, shop-extra-1-cache;`, `deleted volumes: shop-both, shop-main-1-cache, shop-own\n`)
+	says(t, 0, "list secrets -f {{.name}}", `^shop-key\n$`)
+	says(t, 0, "compose -p shop down -v", `deleted volumes: shop-data, shop-extra-1-cache\n`)
+}
+
+func TestComposeQuotaCountsTheProjectAsRequested(t *testing.T) {
+	a := apiservertest.NewCluster(t)
+	become(t, a)
+	a.Change(func(tx store.Tx) error {
+		tenant, err := state.Tenants.Get(tx, apiservertest.Blue)
+		tenant.Quota.Instances = 2
+		return errors.Join(err, state.Tenants.Put(tx, tenant))
+	})
+	enterProject(t, "shop", "services: {a: {image: web}, b: {image: web, scale: 2}}")
+	says(t, 6, "compose up", `the limit is 2, 0 are in use, and 3 more were requested`)
+}
+
 func TestComposeFailures(t *testing.T) {
 	become(t, apiservertest.NewCluster(t))
 	enterProject(t, "shop", composeShop)
@@ -227,7 +264,13 @@ func TestComposeSwapsNoVolumeSilently(t *testing.T) {
 	}
 	says(t, 0, "compose up --force --dry-run", `db does not get volume shop-mount-data`)
 	says(t, 0, "compose down")
-	says(t, 0, "compose up --dry-run", `db does not get volume shop-mount-data`)
+	says(t, 4, "compose up", `shop-mount-moved at /data, in place of shop-mount-data`)
+	rewrite(t, text, ":/data", ":/other")
+	says(t, 4, "compose up", `no volume at /data, in place of shop-mount-data`)
+	rewrite(t, text)
+	says(t, 0, "compose up")
+	rewrite(t, "services: {db: {image: db}}")
+	says(t, 4, "compose up", `no volume at /data, in place of shop-mount-data`)
 }
 
 func TestComposeRefusesEveryKindOfSwap(t *testing.T) {
@@ -235,13 +278,19 @@ func TestComposeRefusesEveryKindOfSwap(t *testing.T) {
 	const text = `services:
   db:
     image: db
-    volumes: ["dd:/named", "./data:/folder", "/own", {type: volume, source: parts, target: /part, volume: {subpath: one}}]
+    volumes: ["dd:/named", "dd:/deep/data", "./data:/folder", "/own", {type: volume, source: parts, target: /part, volume: {subpath: one}}]
 volumes: {dd: {}, ee: {}, parts: {}}
 `
 	enterProject(t, "shop", text)
 	says(t, 0, "compose up")
 	for _, c := range [][3]string{
 		{"dd:/named", "ee:/named", `shop-ee at /named, in place of shop-dd,`},
+		{"dd:/named", "dd:/named/down", `no volume at /named, in place of shop-dd,`},
+		{"dd:/named", "ee:/elsewhere", `no volume at /named, in place of shop-dd,`},
+		{"dd:/deep/data", "dd:/deep", `shop-dd/data at /deep/data, in place of shop-dd,`},
+		{"dd:/deep/data", "ee:/deep", `shop-ee/data at /deep/data, in place of shop-dd,`},
+		{"dd:/named", "parts:/named", `shop-parts at /named, in place of shop-dd,`},
+		{`"/own"`, `"/own", "parts:/named/in"`, `shop-parts at /named/in, in place of shop-dd/in,`},
 		{"dd:/named", "/named", `anonymous volume at /named, in place of shop-dd,`},
 		{`"/own"`, `"ee:/own"`, `shop-ee at /own, in place of shop-db-1-own,`},
 		{"subpath: one", "subpath: two", `shop-parts/two at /part, in place of shop-parts/one,`},
@@ -263,7 +312,7 @@ func TestComposeHidesNoDataSilently(t *testing.T) {
 			next.ServeHTTP(w, r)
 		} else if conn, err := stream.Accept(w, r); err == nil {
 			_ = stream.Serve(r.Context(), conn, func(context.Context, stream.Ends) (int, error) {
-				if r.URL.Query().Get("path") == "/new" || gone.Load() {
+				if strings.HasPrefix(r.URL.Query().Get("path"), "/new") || gone.Load() {
 					return 0, cluster.ErrNotFound
 				}
 				return 0, nil
@@ -278,6 +327,8 @@ volumes: {plain: {}, both: {}, used: {}}
 	enterProject(t, "shop", text)
 	rewrite(t, text, "MOUNT", "")
 	says(t, 0, "compose up")
+	rewrite(t, text, "MOUNT", "", `, "used:/used"`, "")
+	says(t, 0, "compose up --force")
 	if err := os.CopyFS(".", fstest.MapFS{"full/a": {}, "empty/.gitkeep": {}}); err != nil {
 		t.Fatal(err)
 	}

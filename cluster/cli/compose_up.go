@@ -48,7 +48,7 @@ func (m *composer) up() *cli.Command {
 			&cli.BoolFlag{Name: "remove-orphans", Destination: &o.prune, Usage: "delete services that are no longer in the files"},
 			terminal.Repeated(&cli.StringFlag{Name: "scale", Usage: "`SERVICE=COUNT` of instances; may be repeated"}, &o.scale),
 			&cli.BoolFlag{Name: "dry-run", Destination: &o.dry, Usage: "run all checks and list what would change"},
-			&cli.BoolFlag{Name: "force", Destination: &o.force, Usage: "allow an update to discard or detach data"},
+			&cli.BoolFlag{Name: "force", Destination: &o.force, Usage: "allow an update to discard, hide or detach data"},
 			&cli.BoolFlag{Name: "take-over", Destination: &o.takeOver, Usage: "take over resources of another project or directory"},
 			waitTimeoutFlag(&o.wait.timeout), m.output.FormatFlag()),
 		Before:       func(*cli.Context) error { return m.output.Check() },
@@ -314,6 +314,6 @@ func (u *upRun) summarize(out io.Writer, p *plan, now *liveProject, w *projectWa
 		"service": composeName,
 		"result":  func(s api.Service) string { return results[s.Name] },
 		"status":  func(s api.Service) string { return w.shown[s.Name] },
-		"ports":   func(s api.Service) string { return nouns.PublishedPorts(s.Ports) },
+		"ports":   func(s api.Service) string { return nouns.PublishedPorts(now.ports(s)) },
 	}))
 }

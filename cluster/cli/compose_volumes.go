@@ -1,12 +1,10 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -44,6 +42,19 @@ func (p *liveProject) mountedBy(some []api.Service, v api.Volume) bool {
 	return slices.ContainsFunc(some, func(s api.Service) bool { return len(mountsOf(v, s, p.workloads[s.Workload])) > 0 })
 }
 
+// declares reports whether files have a volume, by its name or as a service's anonymous one.
+func declares(files *config.Files, v api.Volume) bool {
+	return slices.ContainsFunc(files.Volumes, func(entry config.Volume) bool { return entry.Name == v.Name }) ||
+		slices.ContainsFunc(files.Workloads, func(w config.Workload) bool {
+			return slices.ContainsFunc(w.Spec.Volumes, func(entry cluster.VolumeSpec) bool { return isMountOf(v, w.Name, entry) })
+		})
+}
+
+// isMountOf reports whether an entry of the files gives a service an existing volume.
+func isMountOf(v api.Volume, service string, entry cluster.VolumeSpec) bool {
+	return entry.Volume == v.Name || isOwnVolume(v, api.Service{Name: service}, api.VolumeSpec{Volume: entry.Volume, Target: entry.Target, Ephemeral: entry.Ephemeral})
+}
+
 // specOf returns the workload that the files give to their nth service.
 func (u *upRun) specOf(n int) *cluster.WorkloadSpec {
 	files := u.project.Files
@@ -54,7 +65,8 @@ func (u *upRun) specOf(n int) *cluster.WorkloadSpec {
 // loads the volumes for checkHidden.
 func (u *upRun) checkVolumes(ctx context.Context) error {
 	files := u.project.Files
-	if !slices.ContainsFunc(files.Workloads, func(w config.Workload) bool { return len(w.Spec.Volumes)+len(w.Spec.Files) > 0 }) {
+	mounted := slices.ContainsFunc(u.before.services, func(s api.Service) bool { return len(u.before.workloads[s.Workload].Volumes) > 0 })
+	if !mounted && !slices.ContainsFunc(files.Workloads, func(w config.Workload) bool { return len(w.Spec.Volumes)+len(w.Spec.Files) > 0 }) {
 		return nil
 	}
 	all, err := u.client.Volumes(ctx)
@@ -65,66 +77,11 @@ func (u *upRun) checkVolumes(ctx context.Context) error {
 	slices.SortFunc(u.volumes, func(a, b api.Volume) int { return strings.Compare(a.Name, b.Name) })
 	var problems config.Errors
 	for n := range files.Services {
-		for _, err := range append(u.swaps(n), u.claims(n)...) {
+		for _, err := range append(u.swaps(ctx, n), u.claims(n)...) {
 			problems = append(problems, files.InService(n, "", err))
 		}
 	}
 	return unchanged(problems)
-}
-
-// swaps refuses to replace a volume that the nth service has written to with an unused volume or
-// another subpath. A mounted folder's volume is named after its path, so moving the folder or
-// mounting a parent folder causes such a swap. Other changes that detach a volume get a note.
-func (u *upRun) swaps(n int) (problems []error) {
-	wanted, spec := u.project.Files.Services[n], u.specOf(n)
-	s, running := u.before.service(wanted.Name)
-	used := where(u.volumes, func(v api.Volume) bool { return v.Node != "" })
-	for _, v := range used {
-		for _, old := range u.written(s, running, v) {
-			if slices.ContainsFunc(spec.Volumes, func(entry cluster.VolumeSpec) bool {
-				return entry.Volume == v.Name && (!running || entry.Subpath == old.Subpath)
-			}) {
-				continue
-			}
-			var next cluster.VolumeSpec
-			if at := slices.IndexFunc(spec.Volumes, func(entry cluster.VolumeSpec) bool { return entry.Target == old.Target }); at >= 0 {
-				next = spec.Volumes[at]
-			}
-			anonymous := next.Target != "" && next.Volume == "" && !next.Ephemeral
-			unused := next.Volume != "" && !slices.ContainsFunc(used, func(other api.Volume) bool { return other.Name == next.Volume })
-			otherPart := next.Volume != "" && (next.Subpath != "" || next.Volume == v.Name)
-			switch was := path.Join(v.Name, old.Subpath); {
-			case anonymous && old.Volume == "" && running: // the same volume
-			case running && (unused || otherPart || anonymous) && !next.ReadOnly && !u.force:
-				problems = append(problems, conflict(
-					"%s would get %s at %s, in place of %s, which has its data; to keep the data, undo the edit or mount %[4]s there as an external volume; "+
-						"--force swaps them, and deletes nothing", wanted.Aliases[0], mountName(next), old.Target, was))
-			case unused, running && (next.Target != "" || slices.ContainsFunc(spec.Files, func(f cluster.File) bool { return f.Target == old.Target })):
-				notes(u.log)(fmt.Sprintf("%s does not get volume %s, which was mounted at %s; the volume keeps its data", wanted.Aliases[0], was, old.Target))
-			}
-		}
-	}
-	return problems
-}
-
-func mountName(entry cluster.VolumeSpec) string {
-	return path.Join(cmp.Or(entry.Volume, entry.Image, "an anonymous volume"), entry.Subpath)
-}
-
-// written returns the mounts through which a service may have written to a volume that is to be
-// kept. After down, only the volume remembers its target.
-func (u *upRun) written(s api.Service, running bool, v api.Volume) []api.VolumeSpec {
-	if !running {
-		declared := slices.ContainsFunc(u.project.Files.Volumes, func(d config.Volume) bool { return d.Name == v.Name })
-		if v.Project == u.before.Name && v.Instance == "" && v.LastTarget != "" && !declared {
-			return []api.VolumeSpec{{Target: v.LastTarget}}
-		}
-		return nil
-	}
-	renewed := u.renew && slices.ContainsFunc(u.recreated, func(other api.Service) bool { return other.ID == s.ID })
-	return where(mountsOf(v, s, u.before.workloads[s.Workload]), func(entry api.VolumeSpec) bool {
-		return !entry.ReadOnly && (!renewed || entry.Volume != "")
-	})
 }
 
 // claims refuses volumes of the nth service that are held by a service which this run does not
@@ -164,7 +121,7 @@ func (u *upRun) checkHidden(ctx context.Context, holders []api.Service) error {
 			had := slices.ContainsFunc(u.before.workloads[s.Workload].Volumes, func(old api.VolumeSpec) bool {
 				return old.Target == entry.Target && old.Volume == entry.Volume && old.Subpath == entry.Subpath && old.Ephemeral == entry.Ephemeral
 			})
-			if !had && !u.force && !u.takesCopy(s, entry) && !u.before.lacksPath(ctx, s, entry.Target) {
+			if !had && !u.force && !u.takesCopy(s, entry) && !u.before.lacksPath(ctx, where(u.before.instances[s.Name], func(i api.Instance) bool { return i.OnlyCopy }), entry.Target) {
 				problems = append(problems, u.project.Files.InService(n, "", conflict(
 					"%s has data in a VOLUME of its image, and the new mount at %s may hide it without a copy; "+
 						"first run up with a new, unshared volume at the VOLUME's path as the only change; if that path is elsewhere, use --force", composeName(s), entry.Target)))
@@ -177,17 +134,17 @@ func (u *upRun) checkHidden(ctx context.Context, holders []api.Service) error {
 // probeTimeout bounds the check of a path in one instance.
 const probeTimeout = 3 * time.Second
 
-// lacksPath reports whether a path is certainly absent from all of a service's instances that hold
-// data. A mount there covers nothing, because a VOLUME's directory always exists.
-func (p *liveProject) lacksPath(ctx context.Context, s api.Service, target string) bool {
-	return !slices.ContainsFunc(p.instances[s.Name], func(i api.Instance) bool {
+// lacksPath reports whether a path is certainly absent from all these instances. A mount there covers
+// nothing, because a VOLUME's directory always exists.
+func (p *liveProject) lacksPath(ctx context.Context, members []api.Instance, target string) bool {
+	return !slices.ContainsFunc(members, func(i api.Instance) bool {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
 		read := func(name string) error {
 			return p.client.CopyFrom(ctx, i.ID, client.Copy{Path: name, FollowLink: true}, io.Discard)
 		}
 		// A missing container is also "not found", so read a file that every container has.
-		return i.OnlyCopy && (!errors.Is(read(target), cluster.ErrNotFound) || read("/etc/hostname") != nil)
+		return !errors.Is(read(target), cluster.ErrNotFound) || read("/etc/hostname") != nil
 	})
 }
 

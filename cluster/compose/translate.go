@@ -27,11 +27,7 @@ type translator struct {
 func translate(r *report, from *source) *Project {
 	t := &translator{report: r, source: from, name: projectName(from.Name), used: map[string]bool{}}
 	t.out = &Project{Files: &config.Files{Manifest: config.Manifest{Name: t.name}}}
-	texts := map[string]string{}
-	for name := range t.Services {
-		texts[name] = t.name + "-" + name
-	}
-	t.serviceNames = distinct(texts, maxUploadName)
+	t.serviceNames = from.clusterNames()
 	t.nameSecrets()
 	t.findLinks()
 	t.findBuilders()
@@ -41,16 +37,30 @@ func translate(r *report, from *source) *Project {
 			t.addService(name)
 		}
 	}
-	for _, name := range sorted(t.Services) {
-		if !t.active[name] {
-			t.out.Inactive = append(t.out.Inactive, t.serviceNames[name])
-		}
-	}
+	t.out.Inactive = from.inactive(t.serviceNames)
 	t.listForeign()
 	t.judgeNetworks()
 	t.judgeKeys(t.written, nil, "")
 	t.out.Notes = t.noteLines()
 	return t.out
+}
+
+// clusterNames maps the Compose name of each service to its name in the cluster.
+func (s *source) clusterNames() map[string]string {
+	texts := map[string]string{}
+	for name := range s.Services {
+		texts[name] = projectName(s.Name) + "-" + name
+	}
+	return distinct(texts, maxUploadName)
+}
+
+func (s *source) inactive(clusterNames map[string]string) (names []string) {
+	for _, name := range sorted(s.Services) {
+		if !s.active[name] {
+			names = append(names, clusterNames[name])
+		}
+	}
+	return names
 }
 
 // use records a reference to a top-level definition, and reports whether it is the first.
