@@ -134,8 +134,8 @@ func (u *upRun) checkHidden(ctx context.Context, holders []api.Service) error {
 // probeTimeout bounds the check of a path in one instance.
 const probeTimeout = 3 * time.Second
 
-// lacksPath reports whether a path is certainly absent from all these instances. A mount there covers
-// nothing, because a VOLUME's directory always exists.
+// lacksPath reports whether a path is certainly absent from all these instances. A mount there
+// covers nothing, because a VOLUME's directory always exists.
 func (p *liveProject) lacksPath(ctx context.Context, members []api.Instance, target string) bool {
 	return !slices.ContainsFunc(members, func(i api.Instance) bool {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)

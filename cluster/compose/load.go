@@ -64,8 +64,8 @@ func Identify(ctx context.Context, options Options) (Identity, error) {
 }
 
 // Survey is Identify for commands that respect profiles. It also returns the cluster names of the
-// services of inactive profiles. It reads the files but does not translate them, so it needs none of
-// the secrets and folders that they name.
+// services of inactive profiles. It reads the files but does not translate them, so it needs none
+// of the secrets and folders that they name.
 func Survey(ctx context.Context, options Options) (id Identity, inactive []string, err error) {
 	r := newReader(ctx, options)
 	source, err := r.project()

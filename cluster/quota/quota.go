@@ -51,8 +51,8 @@ func (r *Refusal) Error() string {
 	return strings.Join(parts, "; ") + advice
 }
 
-// Since restates the refusal of one step of a plan for all steps so far. What the earlier steps have
-// added to the usage before the plan counts as requested, and not as in use.
+// Since restates the refusal of one step of a plan for all steps so far. What the earlier steps
+// have added to the usage before the plan counts as requested, and not as in use.
 func (r *Refusal) Since(before cluster.Usage) *Refusal {
 	restated := *r
 	restated.Exceeded = slices.Clone(r.Exceeded)
