@@ -44,8 +44,9 @@ func (p *binary) another(first string, args ...string) {
 	// It reboots like a fresh one: with its name, its mounts and the workload's bootcmd.
 	const state = "hostname; grep -c ' 9p ' /proc/mounts /etc/fstab; test -e /run/bootcmd && echo ran"
 	before := p.must("run", "another", "--", "sh", "-c", state)
+	p.must("run", "another", "--", "sudo", "touch", "/run/first-boot")
 	p.must("run", "another", "--", "sudo", "systemd-run", "--on-active=1", "--timer-property=AccuracySec=1s", "reboot")
-	p.call("", "run", "another", "--", "sleep", "600") // ends with the reboot
+	p.call("", "run", "another", "--", "sh", "-c", "test -e /run/first-boot && sleep 600") // ends with the reboot
 	if after := p.must("run", "another", "--", "sh", "-c", "until [ -e /run/cloud-init/result.json ]; do sleep 1; done; "+state); after != before {
 		t.Errorf("after a reboot it has %q, and before it had %q", after, before)
 	}
