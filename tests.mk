@@ -37,7 +37,7 @@ test: deps build bin/testmachine test-images ## Prove the main things in a few m
 	@printf '%s\n' '' \
 	  'Proven: the code of every package; and a real cluster, in which containers, processes and virtual' \
 	  'machines of two tenants worked and nobody reached what is not theirs, and which left nothing behind.' \
-	  'Before you push, `.ci/run` adds the linters, the race detector, the browser, an edge and most of the acceptance suite.' \
+	  'Before you push, `.ci/run` adds the linters, the race detector, the browser, an edge and part of the acceptance suite.' \
 	  '`make test-all` also has the release gate, killed daemons, chaos, full disks, development VMs, Ceph and fuzzing.'
 
 # test-acceptance takes the longest, and often leaves a core idle.
@@ -150,7 +150,7 @@ test-edge: build bin/testmachine ## Run containers on an edge of three hosts
 	@$(MACHINE) -short -run '$(EDGE)' ./cluster/install
 
 .PHONY: test-acceptance
-test-acceptance: build bin/testmachine ## Run bat on a cluster of three nodes, without its suites of VMs and real programs
+test-acceptance: build bin/testmachine ## Run bat's suites of networks, isolation, access and services on three nodes
 	@$(MACHINE) -run '$(ACCEPTANCE)' ./bat/gatetest
 
 .PHONY: test-bat

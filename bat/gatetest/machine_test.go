@@ -38,8 +38,8 @@ func TestMachineReleaseGate(t *testing.T) {
 	}
 }
 
-// TestMachineAcceptance is the part of the gate that fits into CI. It leaves out the suites whose
-// emulated guests and real servers take most of the gate's CPU time.
+// TestMachineAcceptance is the part of the gate that fits into CI: the suites that prove the most
+// with several nodes. TestMachineSetupVerifyCleanup covers each kind of instance on one node.
 func TestMachineAcceptance(t *testing.T) {
 	if require.RanOnOwnMachine(t) {
 		return
@@ -47,7 +47,7 @@ func TestMachineAcceptance(t *testing.T) {
 	command := exec.CommandContext(t.Context(), "bash", "-ec", `
 		trap "bin/singlevm cleanup" EXIT
 		bin/singlevm setup --nodes 3
-		bin/bat --time-scale 5 --parallel 8 --skip '^(vm|programs)/' --skip '^volume/RunningMachine$'`)
+		bin/bat --time-scale 5 --parallel 8 --suite access,isolation,job,network,secret,service`)
 	command.Dir, command.Stdout, command.Stderr = workspace(t), os.Stdout, os.Stderr
 	require.NoError(t, command.Run())
 }
