@@ -1,39 +1,41 @@
 package ssntp
 
 import (
+	"bytes"
 	"io"
 	"sync"
 )
 
 const (
-	// kept by every connection; enough for heartbeats and greetings
-	idleBuffer  = 128
-	smallBuffer = headerSize + maxOptions + 484 // 1536, until a frame that came alone is read
-	// one at a time while data flows; holds a TLS record and the rest of the one before
-	largeBuffer = 18 << 10
-	// after a read of so many bytes, more is expected
-	flowing = 2 << 10
-	// payloads up to so many bytes are completed in the buffer
+	// idleBuffer is kept by every connection. It holds a heartbeat or the start of a frame.
+	idleBuffer = 128
+	// gathered is the largest payload that is completed in the buffer. Larger ones are read into
+	// their own memory.
 	gathered = 1 << 10
+	// readBuffer holds a TLS record after the incomplete part of a frame.
+	readBuffer = maxRecord + max(gathered, maxOptions)
+	// flowing is the number of unread bytes from which payloads share one allocation. Below it, a
+	// payload that is kept would pin too many others for too little gain.
+	flowing = maxRecord / 2
 )
 
-// decoder reads frames. An idle connection keeps only a tiny buffer. A single frame borrows a small
-// one. A flow of data gets large ones, which are not reused, because the payloads in them are not
-// copied.
+// decoder reads frames. An idle connection keeps only a tiny buffer, and borrows a large one while
+// it has unread bytes. Payloads are copied out of the buffer, and belong to the caller.
 type decoder struct {
-	src    io.Reader
-	limit  int // of payloads
-	filled func()
-	idle   [idleBuffer]byte
-	small  *[smallBuffer]byte // nil when not borrowed
-	buf    []byte             // idle, small, or a large one
-	r, w   int                // unread bytes are buf[r:w]
-	more   bool               // there is probably more to read
-	ahead  header             // of the frame at r
-	parsed bool               // ahead is known
+	src      io.Reader
+	limit    int // of payloads
+	filled   func()
+	idle     [idleBuffer]byte
+	borrowed *[readBuffer]byte
+	buf      []byte // idle or borrowed
+	r, w     int    // unread bytes are buf[r:w]
+	shared   []byte // a copy of buf[sharedAt:] that payloads are cut from
+	sharedAt int
+	ahead    header // of the frame at r
+	parsed   bool   // ahead is known
 }
 
-var smallBuffers = sync.Pool{New: func() any { return new([smallBuffer]byte) }}
+var readBuffers = sync.Pool{New: func() any { return new([readBuffer]byte) }}
 
 // newDecoder reads from src and calls filled after every read.
 func newDecoder(src io.Reader, payloadLimit int, filled func()) *decoder {
@@ -68,6 +70,9 @@ func (d *decoder) next(f *Frame) (header, error) {
 	if h.payload > 0 {
 		f.Payload, err = d.payload(h.payload)
 	}
+	if d.r == d.w {
+		d.release()
+	}
 	return h, err
 }
 
@@ -90,18 +95,15 @@ func (d *decoder) ready() bool {
 	return d.look() != nil || unread >= headerSize+d.ahead.options+d.ahead.payload
 }
 
-// payload returns the payload as a part of a large buffer. It copies the payload if it is not
-// complete, or if it would keep a much larger buffer in memory.
+// payload returns a copy of the next length bytes.
 func (d *decoder) payload(length int) ([]byte, error) {
 	if length <= gathered {
 		if err := d.need(length); err != nil {
 			return nil, unexpected(err)
 		}
 	}
-	if length <= d.w-d.r && d.w >= largeBuffer/2 {
-		p := d.buf[d.r : d.r+length : d.r+length]
-		d.r += length
-		return p, nil
+	if length <= d.w-d.r {
+		return d.cut(length), nil
 	}
 	p := make([]byte, length)
 	n := copy(p, d.buf[d.r:d.w])
@@ -117,13 +119,34 @@ func (d *decoder) payload(length int) ([]byte, error) {
 	return p, nil
 }
 
-// need waits until n bytes are in the buffer; n fits a small one.
+// cut returns a copy of the next length bytes, which are in the buffer. In a stream, it copies up
+// to a TLS record at once.
+func (d *decoder) cut(length int) []byte {
+	from := d.r
+	d.r += length
+	if d.r > d.sharedAt+len(d.shared) {
+		size := length
+		if unread := d.w - from; unread >= flowing {
+			size = max(length, min(unread, maxRecord))
+		}
+		d.shared, d.sharedAt = bytes.Clone(d.buf[from:from+size]), from
+	}
+	return d.shared[from-d.sharedAt:][:length:length]
+}
+
+// need waits until n bytes are in the buffer: a header, options, or at most gathered.
 func (d *decoder) need(n int) error {
+	if d.w-d.r >= n {
+		return nil
+	}
+	return d.fill(n)
+}
+
+func (d *decoder) fill(n int) error {
 	for d.w-d.r < n {
-		d.choose()
+		d.makeRoom()
 		more, err := d.src.Read(d.buf[d.w:])
 		d.w += more
-		d.more = more >= flowing || d.w == len(d.buf) && len(d.buf) > idleBuffer
 		d.filled()
 		if err != nil && d.w-d.r < n {
 			if d.w > d.r {
@@ -135,28 +158,28 @@ func (d *decoder) need(n int) error {
 	return nil
 }
 
-// choose finds room for the next read, after the unread bytes, which always fit into a small
-// buffer.
-func (d *decoder) choose() {
-	unread := d.buf[d.r:d.w]
-	switch {
-	case d.more && len(d.buf)-d.w >= smallBuffer:
+// makeRoom moves the unread bytes to the start of the borrowed buffer. An idle connection waits for
+// its next frame without one.
+func (d *decoder) makeRoom() {
+	if d.w == 0 {
 		return
-	case d.more:
-		d.buf = make([]byte, largeBuffer)
-	case len(unread) == 0:
-		d.buf = d.idle[:]
-	case d.small == nil:
-		d.small = smallBuffers.Get().(*[smallBuffer]byte)
-		fallthrough
-	default:
-		d.buf = d.small[:]
 	}
+	unread := d.buf[d.r:d.w]
+	if d.borrowed == nil {
+		d.borrowed = readBuffers.Get().(*[readBuffer]byte)
+	}
+	d.buf = d.borrowed[:]
 	d.r, d.w = 0, copy(d.buf, unread)
-	if d.small != nil && len(d.buf) != smallBuffer {
-		smallBuffers.Put(d.small)
-		d.small = nil
+	d.shared, d.sharedAt = nil, 0
+}
+
+// release returns to the idle buffer. Nothing is unread.
+func (d *decoder) release() {
+	if d.borrowed != nil {
+		readBuffers.Put(d.borrowed)
 	}
+	d.borrowed, d.buf, d.r, d.w = nil, d.idle[:], 0, 0
+	d.shared, d.sharedAt = nil, 0
 }
 
 func unexpected(err error) error {

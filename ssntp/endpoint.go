@@ -8,8 +8,9 @@ import (
 )
 
 // endpoint connects a session with its present connection, and with the handler. Arrivals are
-// handled one at a time, in order. A goroutine does that as long as there are any, so idle sessions
-// have none. A frame that comes alone is handled by the connection's reader; see handleNow.
+// handled one at a time, in order. The connection's reader does that itself if nothing else is
+// being handled; see handleNow. Otherwise they wait in the inbox, for a goroutine that ends when
+// the inbox is empty.
 type endpoint struct {
 	mu      sync.Mutex
 	session session
@@ -124,9 +125,6 @@ func (e *endpoint) unacknowledged() int {
 	return e.session.queue.count
 }
 
-// ackEvery is how many frames are handled before the session is checked again.
-const ackEvery = 32
-
 // begin starts the handling of arrivals, in order, until finish. Only the first call counts.
 func (e *endpoint) begin(handle func(*arrival)) {
 	e.mu.Lock()
@@ -171,45 +169,32 @@ func (e *endpoint) rest() {
 	e.tellRest()
 }
 
+// handleAll handles the inbox until it is empty.
 func (e *endpoint) handleAll() {
-	for b := e.nextBatch(); b != nil; b = e.nextBatch() {
-		e.handleBatch(b)
-		b.release()
-	}
-}
-
-// nextBatch returns nil, and allows others to handle arrivals, when there is nothing more to do.
-func (e *endpoint) nextBatch() *batch {
 	e.mu.Lock()
-	defer e.mu.Unlock()
-	if !e.ending.Load() {
-		if b := e.inbox.pop(); b != nil {
-			return b
-		}
-	}
-	e.rest()
-	return nil
-}
-
-func (e *endpoint) handleBatch(b *batch) {
-	for rest := b.items[:b.count]; len(rest) > 0; {
-		part := rest[:min(len(rest), ackEvery)]
-		rest = rest[len(part):]
-		bytes, frames := 0, 0
-		for i := range part {
-			if e.ending.Load() {
-				return
-			}
-			e.handle(&part[i])
-			if part[i].change == nil {
-				bytes += part[i].frame.size()
-				frames++
-			}
-		}
+	for !e.ending.Load() && !e.inbox.empty() {
+		b := e.inbox.pop()
+		e.mu.Unlock()
+		frames, bytes := e.handleBatch(b)
 		e.mu.Lock()
 		e.consumed(frames, bytes)
-		e.mu.Unlock()
 	}
+	e.rest()
+	e.mu.Unlock()
+}
+
+// handleBatch handles and releases a batch. It returns how much the handler has consumed.
+func (e *endpoint) handleBatch(b *batch) (frames, bytes int) {
+	for i := 0; i < b.count && !e.ending.Load(); i++ {
+		a := &b.items[i]
+		e.handle(a)
+		if a.change == nil {
+			frames++
+			bytes += a.frame.size()
+		}
+	}
+	b.release()
+	return frames, bytes
 }
 
 // consumed acknowledges frames: at once if the other side might have to wait, otherwise with the

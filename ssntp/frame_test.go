@@ -68,6 +68,9 @@ func TestManyFramesInOneStream(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+			if d.borrowed != nil || d.shared != nil {
+				t.Error("the idle decoder keeps a buffer")
+			}
 			for n, f := range got {
 				if want := bytes.Repeat([]byte{byte(n)}, n%1100); f.Message != uint64(n)+1 || !bytes.Equal(f.Payload, want) {
 					t.Fatalf("frame %d is number %d with %d bytes, want %d of %d", n+1, f.Message, len(f.Payload), len(want), byte(n))

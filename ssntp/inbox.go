@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// batchSize is how many frames are taken in under one lock.
-const batchSize = 128
+// batchSize is how many frames are taken in, and later acknowledged, under one lock.
+const batchSize = 32
 
 // arrival is what is handled: a frame, or a change of the connection.
 type arrival struct {

@@ -5,10 +5,9 @@ import (
 	"time"
 )
 
-// The goroutine that has read a frame also handles it if the frame comes alone, because waking
-// another goroutine takes longer than most handlers. But a handler may take long, or wait for
-// something that only reading brings. So it is watched, and after a moment another goroutine takes
-// over the reading.
+// The goroutine that has read frames also handles them, because waking another goroutine takes
+// longer than most handlers. But a handler may take long, or wait for something that only reading
+// brings. So it is watched, and after a moment another goroutine takes over the reading.
 
 // standInAfter is how long a handler may keep its connection from being read. Another goroutine
 // takes over after half to all of it.
@@ -18,17 +17,18 @@ var errStoodIn = errors.New("ssntp: another goroutine reads this connection")
 
 // inline describes the frames that a link's reader handles itself. The endpoint's lock guards it.
 type inline struct {
-	reader  int  // the number of the goroutine that reads
-	begun   int  // frames handled this way, including the present one
-	working bool // one is under way
-	seen    int  // begun at the watch's last look
-	watched bool // the watch looks again
+	reader  int   // the number of the goroutine that reads
+	begun   int   // batches handled this way, including the present one
+	working bool  // one is under way
+	seen    int   // begun at the watch's last look
+	watched bool  // the watch looks again
+	last    int64 // the link's lastRead when the last batch was done
 	watch   *time.Timer
 }
 
 // mayHandleNow says whether the reader may handle a batch, because nothing comes before it.
-func (e *endpoint) mayHandleNow(b *batch) bool {
-	return b.count == 1 && e.handle != nil && !e.ending.Load() && !e.busy && e.inbox.empty()
+func (e *endpoint) mayHandleNow() bool {
+	return e.handle != nil && !e.ending.Load() && !e.busy && e.inbox.empty()
 }
 
 // watchHandler notes that the reader begins to handle. The caller holds the lock.
@@ -68,17 +68,27 @@ func (e *endpoint) standIn(l *link) {
 	}
 }
 
-// handleNow handles a frame that came alone. It returns false if the caller does not read the
+// handlerDone notes that the reader has handled its batch. The caller holds the lock. After a pause
+// in the traffic it stops the watch, which would otherwise start two goroutines for each frame. On
+// a busy connection the watch keeps running, because starting it costs more.
+func (l *link) handlerDone() {
+	w, read := &l.inline, l.lastRead.Load()
+	if read-w.last > int64(standInAfter/2) && w.watch.Stop() {
+		w.watched = false
+	}
+	w.working, w.last = false, read
+}
+
+// handleNow handles a batch in its reader. It returns false if the caller does not read the
 // connection any more.
 func (e *endpoint) handleNow(l *link, b *batch, reader int) (reads bool) {
-	e.handle(&b.items[0])
+	frames, bytes := e.handleBatch(b)
 	e.mu.Lock()
-	e.consumed(1, b.items[0].frame.size())
+	defer e.mu.Unlock()
+	e.consumed(frames, bytes)
 	if reads = l.inline.reader == reader; reads {
-		l.inline.working = false
+		l.handlerDone()
 	}
 	e.rest()
-	e.mu.Unlock()
-	b.release()
 	return reads
 }

@@ -115,7 +115,7 @@ func (e *endpoint) compose(l *link, beat bool) (buf []byte, large *[]byte, err e
 	s := &e.session
 	acknowledge := beat || s.ackOpen() && (l.ackNow || s.ackDue())
 	l.ackNow = false
-	if s.next < s.base+uint64(s.queue.count) {
+	if s.unsent() {
 		large = writeBuffers.Get().(*[]byte)
 		if buf = s.take((*large)[:0], writeSize, time.Now()); len(buf) > 0 {
 			return buf, large, nil
@@ -229,8 +229,11 @@ func (e *endpoint) takeIn(l *link, b *batch) (now bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	if progress {
+		e.progressed(l)
+	}
 	bye, broken := e.keepFresh(b)
-	switch now = bye == nil && broken == nil && e.mayHandleNow(b); {
+	switch now = b.count > 0 && bye == nil && broken == nil && e.mayHandleNow(); {
 	case b.count == 0:
 		b.release()
 	case now:
@@ -239,9 +242,6 @@ func (e *endpoint) takeIn(l *link, b *batch) (now bool, err error) {
 	default:
 		e.inbox.push(b)
 		e.handleMore()
-	}
-	if progress {
-		e.progressed(l)
 	}
 	return now, cmp.Or(broken, bye)
 }
@@ -262,7 +262,11 @@ func (e *endpoint) hear(l *link, ack uint64) error {
 
 // progressed wakes those who wait for acknowledgements. The caller holds the lock.
 func (e *endpoint) progressed(l *link) {
-	l.signal()
+	// In a rapid exchange the writer is woken even without work. That keeps a second thread polling
+	// instead of asleep, and saves a quarter of each round trip (BenchmarkPingPong).
+	if e.session.unsent() || l.inline.watched {
+		l.signal()
+	}
 	if e.session.roomy() {
 		e.wakeSenders()
 	}

@@ -87,6 +87,9 @@ func (s *session) full(f *Frame) bool {
 	return s.queue.count >= s.limits.QueueFrames || s.queue.count > 0 && s.bytes+f.size() > s.limits.QueueBytes
 }
 
+// unsent says whether any frame has yet to be sent on this connection.
+func (s *session) unsent() bool { return s.next < s.base+uint64(s.queue.count) }
+
 // alone says whether the newest frame is small and the only one to write, and the other side has
 // acknowledged all but one of the earlier ones. Then it is a question or an answer, and not part of
 // a stream, which is faster when frames are collected.
