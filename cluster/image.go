@@ -1,8 +1,9 @@
 package cluster
 
 import (
-	"regexp"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Image is what VMs, containers and processes start from, uploaded to the cluster. It never changes
@@ -91,8 +92,8 @@ func (i Image) Content() ImageContent {
 }
 
 var (
-	imageName   = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
-	imageDigest = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
+	imageName   = lazyregexp.New(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
+	imageDigest = lazyregexp.New(`^sha256:[0-9a-f]{64}$`)
 )
 
 // ValidImageName says whether an image can have a name: lower-case letters, digits, hyphens and

@@ -3,10 +3,11 @@ package cluster
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Secret is a value that only instances can read.
@@ -32,7 +33,7 @@ const (
 
 // Unlike other names it may have underscores, dots and capitals, because programs expect certain
 // file names.
-var secretName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
+var secretName = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
 
 // AddSecretName adds a problem if a secret cannot have the name.
 func (p *Problems) AddSecretName(path, name string) {

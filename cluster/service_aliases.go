@@ -2,10 +2,11 @@ package cluster
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Bounds of aliases. A CNCI's configuration holds all those of its subnet in one frame.
@@ -33,7 +34,7 @@ func (s ServiceSpec) AliasBytes() (n int) {
 	return n
 }
 
-var aliasPattern = regexp.MustCompile(`^[\w-]{1,63}(\.[\w-]{1,63})*$`)
+var aliasPattern = lazyregexp.New(`^[\w-]{1,63}(\.[\w-]{1,63})*$`)
 
 // ValidAlias reports whether a service can have the alias.
 func ValidAlias(alias string) bool {

@@ -3,11 +3,12 @@ package cluster
 import (
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Token lets machines join the cluster until it expires. What they need for that is a [JoinToken],
@@ -26,7 +27,7 @@ type JoinToken struct {
 	Secret    string
 }
 
-var joinToken = regexp.MustCompile(`^ciao1\.([0-9a-f]{64})\.([0-9A-Za-z_-]{16,128})$`)
+var joinToken = lazyregexp.New(`^ciao1\.([0-9a-f]{64})\.([0-9A-Za-z_-]{16,128})$`)
 
 // ParseJoinToken reads what String writes. Its errors never repeat the text, because it may be a
 // secret.

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"iter"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Volume is storage that outlives instances. A local volume is on one node from the moment its
@@ -228,7 +229,7 @@ func (v VolumeSpec) validate(at string, kind Kind, problems *Problems) {
 	v.Place(0).Check(at, kind, problems)
 }
 
-var targetPath = regexp.MustCompile(`^/[^\x00-\x1f:,]{1,254}$`)
+var targetPath = lazyregexp.New(`^/[^\x00-\x1f:,]{1,254}$`)
 
 func validSubpath(name string) bool {
 	return cleanPath("/"+name) && len(name) <= maxFileTarget && !strings.ContainsFunc(name, unicode.IsControl) &&

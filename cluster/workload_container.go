@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"net/netip"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 func (s WorkloadSpec) validateContainer(problems *Problems) {
@@ -64,9 +65,9 @@ func (o Options) withoutContainer(kind Kind, problems *Problems) {
 }
 
 var (
-	hostName  = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_-]*(\.[A-Za-z0-9_-]+)*$`)
-	groupName = regexp.MustCompile(`^` + account + `$`)
-	tmpfsMode = regexp.MustCompile(`^(0o?)?[0-7]{3,4}$`)
+	hostName  = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9_-]*(\.[A-Za-z0-9_-]+)*$`)
+	groupName = lazyregexp.New(`^` + account + `$`)
+	tmpfsMode = lazyregexp.New(`^(0o?)?[0-7]{3,4}$`)
 )
 
 func (o Options) validateGroups(problems *Problems) {
@@ -116,11 +117,11 @@ func (s WorkloadSpec) validateTmpfs(problems *Problems) {
 }
 
 // containerUser is USER[:GROUP], each a name in the image or a number.
-var containerUser = regexp.MustCompile(`^` + account + `(:` + account + `)?$`)
+var containerUser = lazyregexp.New(`^` + account + `(:` + account + `)?$`)
 
 const account = `([A-Za-z_][A-Za-z0-9_.-]{0,31}|0|[1-9][0-9]{0,8})`
 
-var imageReference = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._:/@-]{0,254}$`)
+var imageReference = lazyregexp.New(`^[a-zA-Z0-9][a-zA-Z0-9._:/@-]{0,254}$`)
 
 func validImage(reference string) bool {
 	return imageReference.MatchString(reference) && path.Clean(reference) == reference

@@ -2,9 +2,10 @@ package cluster
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // EnvironmentFile is where a virtual machine finds its environment.
@@ -13,13 +14,13 @@ const EnvironmentFile = "/etc/environment"
 // maxVMVariable bounds a name with its value, because pam_env(8) reads lines of up to 8,192 bytes.
 const maxVMVariable = 8000
 
-var variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]{0,255}$`)
+var variableName = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_.-]{0,255}$`)
 
 // ValidVariableName reports whether an environment variable can have the name.
 func ValidVariableName(name string) bool { return variableName.MatchString(name) }
 
 // programVariableName also has the names that only programs read, such as Logging:LogLevel of .NET.
-var programVariableName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.:/@\[\]-]{0,255}$`)
+var programVariableName = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9_.:/@\[\]-]{0,255}$`)
 
 // WithEnvironment returns the spec with variables added to its environment, replacing those of the
 // same name. The error is of class ErrInvalid.

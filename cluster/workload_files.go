@@ -5,12 +5,13 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io/fs"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // File is a small file that a workload puts into its instances.
@@ -58,7 +59,7 @@ func (f File) Permissions() fs.FileMode {
 	return fs.FileMode(mode).Perm()
 }
 
-var fileMode = regexp.MustCompile(`^(0o?)?[0-7]{3}$`)
+var fileMode = lazyregexp.New(`^(0o?)?[0-7]{3}$`)
 
 // reservedPaths are filled by the kernel or the node.
 var reservedPaths = []string{"/proc", "/sys", "/dev", SecretsDirectory, "/var" + SecretsDirectory}

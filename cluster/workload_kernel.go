@@ -3,9 +3,10 @@ package cluster
 import (
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Ulimit is a resource limit of a container's processes; see setrlimit(2).
@@ -64,7 +65,7 @@ func (o Options) validateUlimits(problems *Problems) {
 // allowedSysctl matches the parameters of a container's IPC and network namespaces that affect only
 // the container. It leaves out those that change which addresses the container claims (ARP, router
 // advertisements, temporary addresses), write to the node's log, or size the node's tables.
-var allowedSysctl = regexp.MustCompile(`^(` + strings.Join(strings.Fields(`
+var allowedSysctl = lazyregexp.New(`^(` + strings.Join(strings.Fields(`
 	kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)
 	fs\.mqueue\.(msg_default|msg_max|msgsize_default|msgsize_max|queues_max)
 	net\.core\.somaxconn
@@ -81,7 +82,7 @@ var allowedSysctl = regexp.MustCompile(`^(` + strings.Join(strings.Fields(`
 	net\.ipv6\.(bindv6only|conf\.(all|default|lo)\.disable_ipv6)`), "|") + `)$`)
 
 // sysctlValue matches numbers, and lists and ranges of them. No allowed parameter takes a word.
-var sysctlValue = regexp.MustCompile(`^-?[0-9][0-9a-fx,\t -]*$`)
+var sysctlValue = lazyregexp.New(`^-?[0-9][0-9a-fx,\t -]*$`)
 
 func (o Options) validateSysctls(problems *Problems) {
 	if len(o.Sysctls) > maxSysctls {

@@ -2,9 +2,10 @@ package cluster
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 func (s WorkloadSpec) validateProcess(problems *Problems) {
@@ -22,7 +23,7 @@ func (s WorkloadSpec) validateProcess(problems *Problems) {
 }
 
 // processUser is a name (useradd(8)), or numbers as the kernel has them.
-var processUser = regexp.MustCompile(`^([a-z_][a-z0-9_-]{0,31}|(0|[1-9][0-9]{0,8})(:(0|[1-9][0-9]{0,8}))?)$`)
+var processUser = lazyregexp.New(`^([a-z_][a-z0-9_-]{0,31}|(0|[1-9][0-9]{0,8})(:(0|[1-9][0-9]{0,8}))?)$`)
 
 func cleanPath(name string) bool {
 	return path.IsAbs(name) && path.Clean(name) == name && !strings.ContainsRune(name, 0) && len(name) <= 4096

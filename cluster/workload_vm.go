@@ -1,6 +1,6 @@
 package cluster
 
-import "regexp"
+import "github.com/ciaocloud/ciao/internal/lazyregexp"
 
 // Firmware starts a virtual machine's boot loader.
 type Firmware string
@@ -77,7 +77,7 @@ func (s WorkloadSpec) LoginUser() string {
 }
 
 // loginUser finds the name after "user:", on the same line or as the name in a mapping.
-var loginUser = regexp.MustCompile(`(?m)^user:[ \t]*(?:\{[^}\n]*?\bname:[ \t]*|\r?\n(?:[ \t]+[^\n]*\n)*?[ \t]+name:[ \t]*)?` +
+var loginUser = lazyregexp.New(`(?m)^user:[ \t]*(?:\{[^}\n]*?\bname:[ \t]*|\r?\n(?:[ \t]+[^\n]*\n)*?[ \t]+name:[ \t]*)?` +
 	`["']?([A-Za-z_][A-Za-z0-9_.-]*)["']?[ \t]*(?:[,}#].*)?\r?$`)
 
 // AddSSHKeys reports keys that are not lines of authorized_keys.
@@ -90,4 +90,4 @@ func (p *Problems) AddSSHKeys(path string, keys []string) {
 
 // sshKey is a line of authorized_keys. Its comment is free text, because people put their names
 // there.
-var sshKey = regexp.MustCompile(`^(ssh-(rsa|ed25519)|ecdsa-sha2-nistp(256|384|521)|sk-(ssh-ed25519|ecdsa-sha2-nistp256)@openssh\.com) [A-Za-z0-9+/]+={0,3}( [^\p{Cc}]*)?$`)
+var sshKey = lazyregexp.New(`^(ssh-(rsa|ed25519)|ecdsa-sha2-nistp(256|384|521)|sk-(ssh-ed25519|ecdsa-sha2-nistp256)@openssh\.com) [A-Za-z0-9+/]+={0,3}( [^\p{Cc}]*)?$`)

@@ -8,13 +8,13 @@ import (
 	"io/fs"
 	"os"
 	"os/user"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/install"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/textfile"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 	"github.com/ciaocloud/ciao/templates"
@@ -223,7 +223,7 @@ func (s *Setup) clusterFileText(n node) (string, error) {
 	return text + storage, nil
 }
 
-var webLines = regexp.MustCompile(`(?m)^web:.*\n(?:(?:[ #].*)?\n)*`)
+var webLines = lazyregexp.New(`(?m)^web:.*\n(?:(?:[ #].*)?\n)*`)
 
 // webSection returns the section web of a cluster file, which a repeated setup preserves.
 func webSection(file string) string {

@@ -3,9 +3,10 @@ package templates
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strings"
 	"text/template"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // functions write a value so that the program which reads the file sees the value as it is. They
@@ -46,10 +47,10 @@ func yamlValue(value any) (string, error) {
 
 // unreadable are characters that JSON allows in a string and YAML does not, or takes for the end of
 // a line (YAML 1.1, "Characters").
-var unreadable = regexp.MustCompile("[\x7f-\u009f\ufeff\ufffe\uffff]")
+var unreadable = lazyregexp.New("[\x7f-\u009f\ufeff\ufffe\uffff]")
 
 // plain are the values that a shell and dnsmasq take as they are.
-var plain = regexp.MustCompile(`^[A-Za-z0-9_./:-]+$`)
+var plain = lazyregexp.New(`^[A-Za-z0-9_./:-]+$`)
 
 // dnsmasq is a value in dnsmasq's configuration, or a part of one between commas.
 func dnsmasq(value string) (string, error) {

@@ -16,9 +16,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"regexp"
 	"strings"
 	"text/template"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 //go:embed */*
@@ -91,7 +92,7 @@ func Render(name string, data any) (string, error) {
 }
 
 // place is how text/template begins an error: with the file, the line and sometimes the column.
-var place = regexp.MustCompile(`^template: (.*?):(\d+)(?::\d+)?: (?:executing ".*?" at )?`)
+var place = lazyregexp.New(`^template: (.*?):(\d+)(?::\d+)?: (?:executing ".*?" at )?`)
 
 // explain puts an error of text/template into the form of ours.
 func explain(err error) error {

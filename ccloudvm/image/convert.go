@@ -9,8 +9,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // fileFormat is a kind of file that people publish disks in. At most one of the last three fields
@@ -126,8 +127,8 @@ func checkNative(ctx context.Context, path string) error {
 }
 
 var (
-	vmdkSingleFile = regexp.MustCompile(`(?m)^createType\s*=\s*"(monolithicSparse|streamOptimized)"`)
-	vmdkParent     = regexp.MustCompile(`parentFileNameHint`)
+	vmdkSingleFile = lazyregexp.New(`(?m)^createType\s*=\s*"(monolithicSparse|streamOptimized)"`)
+	vmdkParent     = lazyregexp.New(`parentFileNameHint`)
 )
 
 // selfContained reports whether a disk is complete without other files. It decides before qemu-img

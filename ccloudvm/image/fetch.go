@@ -13,12 +13,13 @@ import (
 	"net/url"
 	"os"
 	"path"
-	"regexp"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/google/renameio/v2"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Source is where a disk image is downloaded from, and how it is known to be the right one.
@@ -149,7 +150,7 @@ func (s *Store) published(ctx context.Context, src Source) (string, error) {
 }
 
 // sumLine is a line of sha256sum(1), with --tag or without.
-var sumLine = regexp.MustCompile(`^(?:SHA(?:256|512) \((.+)\) = )?([0-9A-Fa-f]{64}(?:[0-9A-Fa-f]{64})?)(?:\s+[*]?(\S+))?\s*$`)
+var sumLine = lazyregexp.New(`^(?:SHA(?:256|512) \((.+)\) = )?([0-9A-Fa-f]{64}(?:[0-9A-Fa-f]{64})?)(?:\s+[*]?(\S+))?\s*$`)
 
 // listed finds the digest of a file in a list, or returns those of all others.
 func listed(list io.Reader, name string) (digest string, others []string, err error) {

@@ -6,9 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/templates"
 )
 
@@ -42,8 +42,8 @@ func base() []string {
 func developerTools() []string { return []string{"git", "nano", "rsync", "vim-tiny"} }
 
 var (
-	suiteName   = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
-	packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+$`) // Debian Policy 5.6.1
+	suiteName   = lazyregexp.New(`^[a-z][a-z0-9-]*$`)
+	packageName = lazyregexp.New(`^[a-z0-9][a-z0-9+.-]+$`) // Debian Policy 5.6.1
 )
 
 // check refuses what would be more than names in the arguments of another program.

@@ -11,12 +11,12 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/ciaocloud/ciao/internal/child"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // unpacker writes the content of a compressed file, or the disk in an archive.
@@ -94,7 +94,7 @@ func unxz(ctx context.Context, to io.Writer, from io.Reader) error {
 	return err
 }
 
-var diskName = regexp.MustCompile(`(?i)\.(vmdk|vdi|vhdx?|qcow2|img|raw)(\.gz)?$`)
+var diskName = lazyregexp.New(`(?i)\.(vmdk|vdi|vhdx?|qcow2|img|raw)(\.gz)?$`)
 
 // untar extracts the only disk of an archive, such as an OVA. No name in it is used as a path.
 func untar(_ context.Context, to io.Writer, from io.Reader) error {

@@ -4,9 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // maxSocketPath is the longest path of a unix socket: sun_path has 108 bytes with the terminating
@@ -104,7 +105,7 @@ func (r RBD) check(field string, bad reporter) {
 
 // diskID is what can name a node of the block layer (31 bytes, BlockNodeName in QEMU's sources) and
 // a device.
-var diskID = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9-]{0,30}$`)
+var diskID = lazyregexp.New(`^[A-Za-z][A-Za-z0-9-]{0,30}$`)
 
 // maxDiskPorts is what two slots of the root bus have room for.
 const maxDiskPorts = 16

@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 var (
@@ -215,7 +216,7 @@ func (m *Monitor) freePort(ctx context.Context, present map[string]bool) (string
 	return "", ErrNoPort
 }
 
-var fdset = regexp.MustCompile(`/dev/fdset/(\d+)`)
+var fdset = lazyregexp.New(`/dev/fdset/(\d+)`)
 
 // dropDisk removes what the block layer has of a disk whose device is not there, and its key, and
 // closes its file.

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -35,7 +35,7 @@ func IsCloudConfig(userData []byte) bool {
 
 // missedHeader is #cloud-config with a typo, or below a comment: cloud-init ignores all of such a
 // file. The other kinds of user data begin with #! or ## template.
-var missedHeader = regexp.MustCompile(`^(?i:#( +cloud[-_ ]?|cloud[_ ]?)config\s|#([ \t].*)?\r?\n\s*(#.*\n\s*)*#cloud-config\s)`)
+var missedHeader = lazyregexp.New(`^(?i:#( +cloud[-_ ]?|cloud[_ ]?)config\s|#([ \t].*)?\r?\n\s*(#.*\n\s*)*#cloud-config\s)`)
 
 // ValidateUserData finds mistakes in user data of any kind that would show only inside the guest.
 func ValidateUserData(userData []byte) error {
@@ -115,9 +115,9 @@ var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 // cloud-init reads with PyYAML, which accepts three things that YAML forbids: a bare dash in a flow
 // collection, as in [wget, -O, -], escaped surrogates, and a comment without a space before it.
 var (
-	bareDash     = regexp.MustCompile(`-([,\]}])`)
-	surrogate    = regexp.MustCompile(`\\u[dD]`)
-	gluedComment = regexp.MustCompile(`(["'\[\]{},])#`)
+	bareDash     = lazyregexp.New(`-([,\]}])`)
+	surrogate    = lazyregexp.New(`\\u[dD]`)
+	gluedComment = lazyregexp.New(`(["'\[\]{},])#`)
 )
 
 // parse accepts what cloud-init does. The documents have the right shape, but some text is changed.

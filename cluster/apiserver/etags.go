@@ -1,12 +1,12 @@
 package apiserver
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // tagged is an answer that says which state of a thing it shows.
@@ -53,7 +53,7 @@ func (m Matching) match() []controller.Tag { return m.tags }
 
 // listedTag is one element of a list of tags, which may be empty, with the comma behind it (RFC
 // 9110, sections 5.6.1 and 8.8.3).
-var listedTag = regexp.MustCompile(`^[ \t]*(?:(W/)?"([^\x00-\x20"\x7f]*)")?[ \t]*(?:,|$)`)
+var listedTag = lazyregexp.New(`^[ \t]*(?:(W/)?"([^\x00-\x20"\x7f]*)")?[ \t]*(?:,|$)`)
 
 // entityTags reads a list of tags; it is empty for * and for none.
 func entityTags(text string) (tags []controller.Tag, ok bool) {

@@ -2,7 +2,6 @@ package apiserver
 
 import (
 	"context"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -10,6 +9,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // restricted reports whether the response to a call must leave out what may hold passwords.
@@ -103,7 +103,7 @@ func redactEvent(e api.Event) api.Event {
 
 // harmlessReason matches the beginnings of reasons that are known to quote neither a workload nor a
 // program's output. It is an allow list, because runtimes can put anything into their errors.
-var harmlessReason = regexp.MustCompile(`^(?:` + strings.Join([]string{
+var harmlessReason = lazyregexp.New(`^(?:` + strings.Join([]string{
 	`(?:no node |node \S+ (?:has|is) |the version of node |its CNCI |it has no (?:CNCI|gateway or DNS)|the agent of its CNCI ).*`,
 	`waits (?:for|until) [^:]*`,
 	`(?:retrying; last attempt: )?(?:[a-z]+: )?image \S+: .*`,

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,11 +11,12 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // numberedName is what follows the name of an entry in the names of its instances: a number, and
 // how often others have taken over from it.
-var numberedName = regexp.MustCompile(`^(-([1-9][0-9]{0,4}))?(?:-r([0-9]{1,6}))?$`)
+var numberedName = lazyregexp.New(`^(-([1-9][0-9]{0,4}))?(?:-r([0-9]{1,6}))?$`)
 
 // placed is an instance with its number among those of an entry of a manifest.
 type placed struct {

@@ -10,7 +10,6 @@ import (
 	"hash"
 	"io"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -20,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/imageupload"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -139,7 +139,7 @@ func measure(ctx context.Context, request *api.CreateImage, file *os.File, shown
 
 // writtenDigest is a digest as sites and programs print it: with the algorithm or without, in
 // either case, and perhaps with the file's name behind it.
-var writtenDigest = regexp.MustCompile(`^\s*(?:(?:sha256:)?([0-9a-f]{64})|(?:sha512:)?([0-9a-f]{128}))(?:\s.*)?\s*$`)
+var writtenDigest = lazyregexp.New(`^\s*(?:(?:sha256:)?([0-9a-f]{64})|(?:sha512:)?([0-9a-f]{128}))(?:\s.*)?\s*$`)
 
 // parseDigest reads --digest. Without one, the sum is empty.
 func parseDigest(text string) (algorithm, sum string, err error) {

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"regexp"
 	"strconv"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -76,7 +76,7 @@ func (v *intelVolume) flags() []cli.Flag {
 	}
 }
 
-var wholeNumber = regexp.MustCompile(`^[1-9][0-9]*$`)
+var wholeNumber = lazyregexp.New(`^[1-9][0-9]*$`)
 
 // apply adds the flags to a request. If any is set, size has Intel's unit and default.
 func (v intelVolume) apply(request *api.CreateVolume, size *string, stderr io.Writer) error {
@@ -111,7 +111,7 @@ func (v intelVolume) apply(request *api.CreateVolume, size *string, stderr io.Wr
 // traceLabel is the key of the label that marks a batch for `ciao show trace`.
 const traceLabel = "trace"
 
-var bareLabel = regexp.MustCompile(`^[\pL\pN_.-]+$`)
+var bareLabel = lazyregexp.New(`^[\pL\pN_.-]+$`)
 
 // traceLabels turns Intel's --label LABEL into trace=LABEL. With several, a bare word is more
 // likely a mistake, so it is left to be refused.

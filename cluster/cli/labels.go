@@ -3,9 +3,9 @@ package cli
 import (
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -25,7 +25,7 @@ func parseLabels(texts []string) (map[string]string, error) {
 }
 
 // selector is what other tools read as more than one key with its value.
-var selector = regexp.MustCompile(`^[^=]*(!=|==|$)|,[^,=]+=`)
+var selector = lazyregexp.New(`^[^=]*(!=|==|$)|,[^,=]+=`)
 
 // noteSelectors says how such labels are read here. They are valid, so they are not refused.
 func noteSelectors(w io.Writer, texts []string) {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -63,10 +63,10 @@ controller, including those of daemons.`,
 
 var (
 	// serialNumber matches hexadecimal, but not names such as ada.
-	serialNumber = regexp.MustCompile(`^(?i)([a-f:]*[0-9][0-9a-f:]*|[a-f:]{16,})$`)
+	serialNumber = lazyregexp.New(`^(?i)([a-f:]*[0-9][0-9a-f:]*|[a-f:]{16,})$`)
 	// shortSerial may as well be a name, such as 1234 or db1. Our serial numbers have 127 bits, but
 	// other tools that sign with the CA's key count from 1.
-	shortSerial = regexp.MustCompile(`^(?i)[0-9a-f]{1,15}$`)
+	shortSerial = lazyregexp.New(`^(?i)[0-9a-f]{1,15}$`)
 )
 
 func mayBeName(arg string) bool { return shortSerial.MatchString(arg) && !isCertificateFile(arg) }

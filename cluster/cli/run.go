@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -62,7 +62,7 @@ func (s *session) run(version string) *cli.Command {
 }
 
 // plainExit matches the reason of a run whose exit code says it all.
-var plainExit = regexp.MustCompile(`: exited with code \d+$`)
+var plainExit = lazyregexp.New(`: exited with code \d+$`)
 
 // runOnce writes the command's output, and returns its exit code as an error.
 func runOnce(ctx context.Context, c *client.Client, request api.CreateRun, streams terminal.Streams) error {

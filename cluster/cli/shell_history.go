@@ -2,18 +2,18 @@ package cli
 
 import (
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/cmdline"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/lineedit"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // secret matches commands that may hold a credential.
-var secret = regexp.MustCompile(`(?is)` + strings.Join([]string{
+var secret = lazyregexp.New(`(?is)` + strings.Join([]string{
 	`ciao_(key|session|invitation)_|ciao1\.`, // our own
 	`passw|passphrase|secret|private.key|authorization|bearer `,
 	`(token|key|pass|pwd|auth)"?[=:]|-(token|api-?key|pass|auth) `,
@@ -57,7 +57,7 @@ func (sh *shell) record(history *lineedit.History, command cmdline.Command) {
 	}
 }
 
-var isFlag = regexp.MustCompile(`^(-[a-z]|--[a-z][a-z-]*)$`)
+var isFlag = lazyregexp.New(`^(-[a-z]|--[a-z][a-z-]*)$`)
 
 func quoteOnOneLine(word string) string {
 	if !strings.Contains(word, "\n") {

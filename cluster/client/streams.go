@@ -7,13 +7,13 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strconv"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/stream"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Logs is how a log is to be read.
@@ -91,7 +91,7 @@ type Execution struct {
 const maxQuery = 60 << 10
 
 // missingCommand matches how older controllers refuse an empty command.
-var missingCommand = regexp.MustCompile(`specify a command|say which command`)
+var missingCommand = lazyregexp.New(`specify a command|say which command`)
 
 // Exec executes a command in an active instance and returns its exit code when it has ended. It has
 // no deadline but that of ctx; whether the command goes on when ctx ends is the affair of what

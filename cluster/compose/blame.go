@@ -1,16 +1,17 @@
 package compose
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // divisible matches the keys whose children can be validated independently.
-var divisible = regexp.MustCompile(`^(|secrets|configs|(volumes|networks)(/[^/]*)?|services(/[^/]*(/(` +
+var divisible = lazyregexp.New(`^(|secrets|configs|(volumes|networks)(/[^/]*)?|services(/[^/]*(/(` +
 	`volumes|ports|secrets|configs|env_file|environment|depends_on|networks|ulimits|healthcheck|build|extra_hosts|` +
 	`deploy(/(resources(/[^/]*)?|update_config|restart_policy))?))?)?)$`)
 
@@ -56,7 +57,7 @@ func (r *reader) check(s scope, d document, k key, n *yaml.Node) error {
 	return err
 }
 
-var unknownKey = regexp.MustCompile(`additional properties '(.*?)'|([^. ]*) false schema`)
+var unknownKey = lazyregexp.New(`additional properties '(.*?)'|([^. ]*) false schema`)
 
 // describe reports compose-go's error about a value; at is the value's key or list item.
 func (r *reader) describe(d document, at, value *yaml.Node, k key, err error) {
@@ -96,7 +97,7 @@ func findKey(n *yaml.Node, name string, k key) (*yaml.Node, key) {
 }
 
 // noise matches the parts of compose-go's messages that do not help a user.
-var noise = regexp.MustCompile(`(?s)^validating .*?: |^decoding failed.*?\n\n|error while interpolating |failed to cast to expected type: |strconv\.\w+: |time: `)
+var noise = lazyregexp.New(`(?s)^validating .*?: |^decoding failed.*?\n\n|error while interpolating |failed to cast to expected type: |strconv\.\w+: |time: `)
 
 // explain rewords an error of compose-go for a message that names the key already.
 func explain(err error, k key) string {
@@ -120,7 +121,7 @@ func explain(err error, k key) string {
 	return text + "; correct the value"
 }
 
-var namedKey = regexp.MustCompile(`\b(services|volumes|networks|secrets|configs)[.\[][\w.\]-]+`)
+var namedKey = lazyregexp.New(`\b(services|volumes|networks|secrets|configs)[.\[][\w.\]-]+`)
 
 // placeOfError guesses the location of an error that appears only after merging.
 func (r *reader) placeOfError(err error) place {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -15,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -65,7 +65,7 @@ func (r *reader) withinBounds() bool {
 	return r.values <= yamlfile.MaxValues
 }
 
-var portRange = regexp.MustCompile(`([0-9]{1,5})-([0-9]{1,5})(/\w+)?$`)
+var portRange = lazyregexp.New(`([0-9]{1,5})-([0-9]{1,5})(/\w+)?$`)
 
 // boundPorts refuses and removes the ranges of ports that would take too long to expand.
 func (r *reader) boundPorts(d document) {

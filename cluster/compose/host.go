@@ -7,9 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // hostKind is the type of a mounted path on the user's machine.
@@ -31,15 +32,15 @@ type hostPath struct {
 
 var (
 	// systemPath matches paths that are meaningful only on the container's host.
-	systemPath = regexp.MustCompile(`^(/private)?(` + strings.Join(strings.Fields(`
+	systemPath = lazyregexp.New(`^(/private)?(` + strings.Join(strings.Fields(`
 		/(etc|home|Users|root|tmp|usr|usr/local|usr/share|var|var/lib|var/log|var/tmp)?
 		/(proc|sys|dev|run|var/run|boot|bin|sbin|lib|lib32|lib64|tmp/\.X11-unix|var/log/journal)(/.*)?
 		/usr/(bin|sbin|lib|lib64|libexec|include)(/.*)? /usr/src(/(linux|kernels).*)?
 		/var/lib/(docker|containerd|containers|kubelet|dbus)(/.*)?
 		/etc/(passwd|group|shadow|gshadow|hosts|hostname|resolv\.conf|machine-id|os-release)
 		([A-Za-z]:)?/(Windows(/.*)?)?`), "|") + `)$`)
-	dataOnSystemPath = regexp.MustCompile(`^/run/(media|desktop/mnt)/.`)
-	dockerSocket     = regexp.MustCompile(`(docker|podman|containerd)[^/]*\.sock(\.raw)?$|/pipe/docker`)
+	dataOnSystemPath = lazyregexp.New(`^/run/(media|desktop/mnt)/.`)
+	dockerSocket     = lazyregexp.New(`(docker|podman|containerd)[^/]*\.sock(\.raw)?$|/pipe/docker`)
 )
 
 // inspect examines a path, and caches the result.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/distribution/reference"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // fullTag adds the implied registry and tag to an image reference.
@@ -36,7 +36,7 @@ func (t *translator) findBuilders() {
 	}
 }
 
-var nodePlatform = regexp.MustCompile(`^(linux|(linux/)?(amd64|x86_64|arm64|aarch64)(/v[0-9]+)?)?$`)
+var nodePlatform = lazyregexp.New(`^(linux|(linux/)?(amd64|x86_64|arm64|aarch64)(/v[0-9]+)?)?$`)
 
 func (s *service) image() {
 	if !nodePlatform.MatchString(strings.ToLower(s.Platform)) {

@@ -5,16 +5,17 @@ import (
 	"maps"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
-var remote = regexp.MustCompile(`^([a-z][a-z0-9+]+://|git@|github\.com/)`)
+var remote = lazyregexp.New(`^([a-z][a-z0-9+]+://|git@|github\.com/)`)
 
 // enter reports whether a reference to another file may be followed; link identifies it in cycles.
 // If so, the caller must call leave.

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/loader"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Length limits of names. A project's name leaves room for its service names, and an upload's name
@@ -20,7 +20,7 @@ const (
 	maxUploadName  = cluster.MaxOwnerName
 )
 
-var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+var notInName = lazyregexp.New(`[^a-z0-9]+`)
 
 // slug makes a valid name of any text. A long one ends with a hash of the text.
 func slug(text string, limit int) string {

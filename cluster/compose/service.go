@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // service is a Compose service that is being translated.
@@ -286,7 +286,7 @@ var composeKeys = map[string]string{
 	"update":                         "deploy.update_config",
 }
 
-var indexes = regexp.MustCompile(`\[.*`)
+var indexes = lazyregexp.New(`\[.*`)
 
 // origin returns the Compose key that a workload key, such as ports[0].published, was derived from.
 func (s *service) origin(ours string) key {

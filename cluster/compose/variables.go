@@ -5,13 +5,14 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // maxExpansion bounds the bytes that substitution scans and produces for a project. Variables that
@@ -85,7 +86,7 @@ func (r *reader) missing(at place, k key, err *template.MissingRequiredError) {
 	r.refuseAt(at, k, "the variable %s is required%s; set it in .env or in the environment", err.Variable, reason)
 }
 
-var unsetWarning = regexp.MustCompile(`^The "(.*)" variable is not set`)
+var unsetWarning = lazyregexp.New(`^The "(.*)" variable is not set`)
 
 // unset turns compose-go's warnings about unset variables into notes. Its other warnings are about
 // obsolete syntax.
@@ -125,7 +126,7 @@ func (r *reader) resolveEnvironment(s *types.ServiceConfig, env types.Mapping) {
 	s.Environment = merged.ToMappingWithEquals().OverrideBy(own)
 }
 
-var dotenvError = regexp.MustCompile(`line ([0-9]+): (unterminated)?`)
+var dotenvError = lazyregexp.New(`line ([0-9]+): (unterminated)?`)
 
 // envFile adds the variables of a file to into. They can refer to those of lookups, and then to
 // those of into. Messages never quote the file, because it holds passwords.

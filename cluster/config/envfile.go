@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/textfile"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
@@ -55,8 +56,8 @@ func parseEnvFile(data []byte) (variables []Variable, problems []string) {
 const blanks = " \t"
 
 var (
-	exportPrefix  = regexp.MustCompile(`^[ \t]*export[ \t]+([^= \t])`)
-	inlineComment = regexp.MustCompile(`[ \t]#.*`)
+	exportPrefix  = lazyregexp.New(`^[ \t]*export[ \t]+([^= \t])`)
+	inlineComment = lazyregexp.New(`[ \t]#.*`)
 	closingQuote  = map[string]*regexp.Regexp{
 		`"`: regexp.MustCompile(`"([ \t]+#.*|[ \t]*)$`),
 		`'`: regexp.MustCompile(`'([ \t]+#.*|[ \t]*)$`),

@@ -2,10 +2,10 @@ package config
 
 import (
 	"errors"
-	"regexp"
 	"strconv"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -15,7 +15,7 @@ type portRange struct {
 	last  int // 0: a single port
 }
 
-var writtenPorts = regexp.MustCompile(`^([1-9][0-9]{0,4})-([1-9][0-9]{0,4})$`)
+var writtenPorts = lazyregexp.New(`^([1-9][0-9]{0,4})-([1-9][0-9]{0,4})$`)
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (p *portRange) UnmarshalText(text []byte) error {

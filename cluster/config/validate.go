@@ -5,13 +5,13 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 func (c *Cluster) validate() cluster.Problems {
@@ -45,7 +45,7 @@ func (c *Cluster) validate() cluster.Problems {
 	return problems
 }
 
-var cephName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
+var cephName = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
 
 func (c Ceph) validate(problems *cluster.Problems) {
 	if c.Pool == "" {

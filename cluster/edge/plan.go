@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/cluster/edge/view"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // expand returns the containers of a valid request, with names, defaults and copies.
@@ -35,7 +35,7 @@ func expand(request edgeapi.Run) (all []edgeapi.Container) {
 	return all
 }
 
-var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+var notInName = lazyregexp.New(`[^a-z0-9]+`)
 
 // generateName returns a name such as nginx-k7qx2m.
 func generateName(image string) string {

@@ -9,12 +9,12 @@ import (
 	"net"
 	"net/netip"
 	"net/textproto"
-	"regexp"
 	"strconv"
 	"syscall"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Network reaches the instances of one subnet, and nothing else. An error of class
@@ -133,7 +133,7 @@ const (
 )
 
 var (
-	statusLine = regexp.MustCompile(`^HTTP/1\.\d +(\d{3})( |$)`)
+	statusLine = lazyregexp.New(`^HTTP/1\.\d +(\d{3})( |$)`)
 	errNotHTTP = errors.New("not an HTTP response")
 )
 

@@ -3,11 +3,11 @@ package nouns
 import (
 	"context"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -20,7 +20,7 @@ func Refers(title string) bool { return slices.Contains(referringColumns, title)
 
 // idWord matches an id that begins a word, or a command in backquotes, which must stay as it is.
 // An id in a path, in quotes or in parentheses does not match.
-var idWord = regexp.MustCompile("`[^`]*`|(?:^| )([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})")
+var idWord = lazyregexp.New("`[^`]*`|(?:^| )([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})")
 
 // ReplaceIDs replaces each id that is a word of text with its name, unless that is empty.
 func ReplaceIDs(text string, name func(id string) string) string {

@@ -5,7 +5,6 @@ package schedule
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	cron "github.com/netresearch/go-cron"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // maxLength is the longest schedule, in bytes. It holds a list of all minutes.
@@ -55,7 +55,7 @@ var fields = []struct{ name, values string }{
 const item = `(\*|[0-9a-z]{1,3}(-[0-9a-z]{1,3})?)(/[0-9]{1,2})?`
 
 var (
-	fieldForm = regexp.MustCompile(`^` + item + `(,` + item + `)*$`)
+	fieldForm = lazyregexp.New(`^` + item + `(,` + item + `)*$`)
 	parser    = cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow)
 )
 
@@ -146,7 +146,7 @@ func badField(parts []string) error {
 
 var (
 	// excludes the other files of a system's database, such as localtime and right/UTC
-	zoneName = regexp.MustCompile(`^[A-Z][A-Za-z0-9_+-]{0,30}(/[A-Za-z0-9_+-]{1,30}){0,2}$`)
+	zoneName = lazyregexp.New(`^[A-Z][A-Za-z0-9_+-]{0,30}(/[A-Za-z0-9_+-]{1,30}){0,2}$`)
 	zones    sync.Map // name → *time.Location; loading one reads a file
 )
 

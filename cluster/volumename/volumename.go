@@ -4,16 +4,17 @@ package volumename
 import (
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // plainTarget matches the targets that give a name which no other target or instance does. A
 // segment of only digits could pass for the number of another service's instance: app-1-db-2-data.
-var plainTarget = regexp.MustCompile(`^(/[0-9]*[a-z][a-z0-9]*)+$`)
+var plainTarget = lazyregexp.New(`^(/[0-9]*[a-z][a-z0-9]*)+$`)
 
-var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+var notInName = lazyregexp.New(`[^a-z0-9]+`)
 
 // For returns the name of an instance's volume at a target, such as db-1-var-lib-data. It appends a
 // hash if the name would be too long or ambiguous.

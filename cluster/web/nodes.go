@@ -1,7 +1,6 @@
 package web
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -9,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 func (s *Site) nodeRoutes() {
@@ -143,8 +143,8 @@ func (r *request) staying(stays []cluster.Stay) []concern {
 
 // Parts of the controller's reasons for a stay, which count the other nodes by their objection.
 var (
-	boundVolume = regexp.MustCompile(`\d+ without its volume ([^ ,]+)`)
-	nodeCount   = regexp.MustCompile(`[:,] \d+ `)
+	boundVolume = lazyregexp.New(`\d+ without its volume ([^ ,]+)`)
+	nodeCount   = lazyregexp.New(`[:,] \d+ `)
 )
 
 // plainStay rewords the reason why an instance stays on an evacuated node.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"html/template"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/web/live"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // page is what a draw function returns. Templates see its exported names.
@@ -169,7 +169,7 @@ func (r *request) problemOf(err error) *api.Problem {
 }
 
 // anyID also matches ids in quotes, which is how the API repeats the reference that it was given.
-var anyID = regexp.MustCompile(`[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+var anyID = lazyregexp.New(`[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 
 // plainDetail words a refusal for people. Forms name things by id, but people know their names.
 func (r *request) plainDetail(problem *api.Problem) string {

@@ -2,7 +2,6 @@ package web
 
 import (
 	"errors"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -23,7 +23,7 @@ type mistake struct {
 }
 
 // located matches a message of package config that has a position.
-var located = regexp.MustCompile(`(?s)^` + yamlName + `: (?:invalid: )?line (\d+)(?:, column \d+)?: (.*)`)
+var located = lazyregexp.New(`(?s)^` + yamlName + `: (?:invalid: )?line (\d+)(?:, column \d+)?: (.*)`)
 
 // mistakesIn returns the problems of err that belong to lines of text, whether the parser or the
 // API has found them.

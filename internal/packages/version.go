@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // ErrOld says that a program is older than the oldest one that works.
@@ -43,7 +44,7 @@ func (n Need) judge(said string) error {
 	return nil
 }
 
-var version = regexp.MustCompile(`\b\d+(\.\d+)*`)
+var version = lazyregexp.New(`\b\d+(\.\d+)*`)
 
 // Version finds the version in what a program says of itself.
 func Version(said string) string { return version.FindString(said) }

@@ -5,12 +5,12 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/templates"
 )
 
@@ -62,7 +62,7 @@ func Complete(ctx context.Context, app *cli.App, args []string, hints Hints) (wo
 
 // filesToo finds out whether an argument or a value may be the name of a file, by what it is
 // called.
-var filesToo = regexp.MustCompile("FILE|FOLDER|DIRECTORY|PATH|SOURCE")
+var filesToo = lazyregexp.New("FILE|FOLDER|DIRECTORY|PATH|SOURCE")
 
 // candidates are what the word that was begun may become, each with its help behind a tab. A line
 // that is wrong already has none.

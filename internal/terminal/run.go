@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strconv"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Run runs a command line and returns its exit code: 0, ExitUsage for a wrong use, and else what
@@ -113,7 +114,7 @@ func isGroup(command *cli.Command) bool {
 }
 
 // invalid is how package flag refuses a value.
-var invalid = regexp.MustCompile(`(?s)^invalid (?:boolean )?value ("(?:[^"\\]|\\.)*") for (?:flag )?-([^:]+): (.*)$`)
+var invalid = lazyregexp.New(`(?s)^invalid (?:boolean )?value ("(?:[^"\\]|\\.)*") for (?:flag )?-([^:]+): (.*)$`)
 
 // reword says what a flag needs where the cause speaks of Go's functions.
 func reword(c *cli.Context, err error, _ bool) error {

@@ -3,14 +3,15 @@ package terminal
 import (
 	"fmt"
 	"math"
-	"regexp"
 	"strings"
 
 	"github.com/dustin/go-humanize"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // grouped is how many write thousands. Of so small a unit nobody means thousandths.
-var grouped = regexp.MustCompile(`^[1-9][0-9]{0,2}\.[0-9]{3}[BbKkMm]`)
+var grouped = lazyregexp.New(`^[1-9][0-9]{0,2}\.[0-9]{3}[BbKkMm]`)
 
 // Size reads an amount of memory or disk, in bytes. K, M, G and T are powers of 1024, as KiB, MiB,
 // GiB and TiB; kB, MB, GB and TB are powers of 1000. unit is what a number without one has, such as

@@ -9,11 +9,12 @@ import (
 	"io"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"text/template"
 	"text/template/parse"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 func (o Output) parse() (*template.Template, error) {
@@ -34,7 +35,7 @@ func (o Output) parse() (*template.Template, error) {
 
 const escaper = "_escape"
 
-var undefinedFunction = regexp.MustCompile(`function ".*" not defined`)
+var undefinedFunction = lazyregexp.New(`function ".*" not defined`)
 
 // escapeActions pipes what each action prints through escapeValue. The template's own text and
 // string constants stay as they are, so that it can have colours.
@@ -70,7 +71,7 @@ func escapeValue(value any) any {
 }
 
 // escapes finds \t and \n, and the actions, whose strings have escapes of their own.
-var escapes = regexp.MustCompile(`(?s)\{\{.*?\}\}|\\[tn]`)
+var escapes = lazyregexp.New(`(?s)\{\{.*?\}\}|\\[tn]`)
 
 // unescaped turns \t and \n between actions into tabs and newlines, as docker's --format does.
 func unescaped(text string) string {

@@ -1,17 +1,18 @@
 package terminal
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 var (
-	leadingZeros = regexp.MustCompile(`^([+-]?)0+([0-9]+)$`)
-	days         = regexp.MustCompile(`^([0-9]{1,5})d(.*)$`)
+	leadingZeros = lazyregexp.New(`^([+-]?)0+([0-9]+)$`)
+	days         = lazyregexp.New(`^([0-9]{1,5})d(.*)$`)
 )
 
 // forLibrary rewrites a flag's value where package flag would not read what people mean: it takes

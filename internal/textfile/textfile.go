@@ -10,10 +10,11 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // An Error says where a file stops being text that can be read.
@@ -28,7 +29,7 @@ func (e *Error) Error() string {
 
 const mark = "\ufeff"
 
-var innerMarks = regexp.MustCompile("\n" + mark + "+")
+var innerMarks = lazyregexp.New("\n" + mark + "+")
 
 // Decode returns the text of a file. The error is an *Error.
 func Decode(data []byte) (string, error) {

@@ -6,11 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"unicode"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // FromJSON writes a JSON value as YAML, with its keys in their order. Readers of YAML 1.1 and 1.2
@@ -98,7 +99,7 @@ func annotate(n *yaml.Node, path string, comment func(path string) string) {
 }
 
 // ambiguous is text that some reader takes for something else, or cannot show.
-var ambiguous = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|true|false|null|~|=|<<)$|^[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?$|[\x{7f}-\x{a0}\x{2028}\x{2029}\x{feff}\x{61c}\x{200e}\x{200f}\x{202a}-\x{202e}\x{2066}-\x{2069}]|\r|[ \t]\n|^\n|^[ \t]`)
+var ambiguous = lazyregexp.New(`^(?i:y|n|yes|no|on|off|true|false|null|~|=|<<)$|^[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?$|[\x{7f}-\x{a0}\x{2028}\x{2029}\x{feff}\x{61c}\x{200e}\x{200f}\x{202a}-\x{202e}\x{2066}-\x{2069}]|\r|[ \t]\n|^\n|^[ \t]`)
 
 func textNode(text string) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}

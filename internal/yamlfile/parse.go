@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
 	"go.yaml.in/yaml/v4/plugin/loaderlimits"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Document is one YAML document.
@@ -73,13 +74,14 @@ func Parse(text string) ([]Document, error) {
 func control(r rune) bool { return r < ' ' && r != '\t' && r != '\n' }
 
 // version is the directive of YAML's later versions, which the parser does not know by number.
-var version = regexp.MustCompile(`(?m)^%YAML[ \t]+1\.[0-9]+`)
+var version = lazyregexp.New(`(?m)^%YAML[ \t]+1\.[0-9]+`)
 
-// pair is how JSON escapes a character beyond U+FFFF, which YAML does not know, and escape is any
-// escape.
+// pairSyntax is how JSON escapes a character beyond U+FFFF. YAML has no such escape.
+const pairSyntax = `\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}`
+
 var (
-	pair   = regexp.MustCompile(`\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}`)
-	escape = regexp.MustCompile(pair.String() + `|\\.`)
+	pair   = lazyregexp.New(pairSyntax)
+	escape = lazyregexp.New(pairSyntax + `|\\.`) // any escape
 )
 
 // joinPairs writes such characters out, in JSON alone: elsewhere a \ may be text.

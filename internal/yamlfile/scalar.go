@@ -4,17 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 var (
-	decimal   = regexp.MustCompile(`^[+-]?[0-9]+(_[0-9]+)*$`)
-	based     = regexp.MustCompile(`^[+-]?0([xX][0-9a-fA-F_]+|[oO][0-7_]+|[bB][01_]+)$`)
-	fraction  = regexp.MustCompile(`^[+-]?([0-9][0-9_]*)?(\.[0-9_]*)?([eE][+-]?[0-9]+)?$`)
-	thousands = regexp.MustCompile(`^[+-]?[0-9]{1,3}([., '\x{a0}\x{202f}][0-9]{3})+$`)
-	amount    = regexp.MustCompile(`^([0-9]+) ?([MGT])i?[Bb]?$`)
+	decimal   = lazyregexp.New(`^[+-]?[0-9]+(_[0-9]+)*$`)
+	based     = lazyregexp.New(`^[+-]?0([xX][0-9a-fA-F_]+|[oO][0-7_]+|[bB][01_]+)$`)
+	fraction  = lazyregexp.New(`^[+-]?([0-9][0-9_]*)?(\.[0-9_]*)?([eE][+-]?[0-9]+)?$`)
+	thousands = lazyregexp.New(`^[+-]?[0-9]{1,3}([., '\x{a0}\x{202f}][0-9]{3})+$`)
+	amount    = lazyregexp.New(`^([0-9]+) ?([MGT])i?[Bb]?$`)
 )
 
 // Whole reads a whole number as people write it, for values that may be something else, too. The

@@ -3,12 +3,13 @@ package yamlfile
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // syntax says in a sentence why a text is not YAML. What people often do is looked for first: the
@@ -47,7 +48,7 @@ func syntax(text string, err error) error {
 }
 
 // jsonComment matches a line with // or /* outside of strings, and captures what precedes it.
-var jsonComment = regexp.MustCompile(`^((?:(?:[^"'#]|"(?:[^"\\]|\\.)*")*?[\s,\[\]{}])??)(?://|/\* )`)
+var jsonComment = lazyregexp.New(`^((?:(?:[^"'#]|"(?:[^"\\]|\\.)*")*?[\s,\[\]{}])??)(?://|/\* )`)
 
 const commented = "a comment begins with # in YAML, and not with //"
 
@@ -83,7 +84,7 @@ func habit(line string) (column int, cause string) {
 }
 
 // glued is a key whose colon has no space behind it.
-var glued = regexp.MustCompile(`^[ -]*[a-z_]+:[^ \t:/]+$`)
+var glued = lazyregexp.New(`^[ -]*[a-z_]+:[^ \t:/]+$`)
 
 // afterKey finds a blank behind the first colon, or dash, that YAML does not know as one.
 func afterKey(line string) (column int, cause string) {

@@ -3,13 +3,14 @@ package yamlfile
 import (
 	"encoding/base64"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Object is a mapping whose keys keep the order in which they were written.
@@ -99,8 +100,8 @@ func (d *decoder) any(n *yaml.Node, at Place, path string) any {
 // The types of YAML 1.1 (https://yaml.org/type/), without times of day and dates: who writes 22:22
 // means neither 1342 nor an address.
 var (
-	integer11  = regexp.MustCompile(`^[-+]?(0b[01_]+|0[0-7_]+|0|[1-9][0-9_]*|0x[0-9a-fA-F_]+)$`)
-	fraction11 = regexp.MustCompile(`^[-+]?([0-9][0-9_]*\.[0-9_]*|\.[0-9][0-9_]*)([eE][-+]?[0-9]+)?$`)
+	integer11  = lazyregexp.New(`^[-+]?(0b[01_]+|0[0-7_]+|0|[1-9][0-9_]*|0x[0-9a-fA-F_]+)$`)
+	fraction11 = lazyregexp.New(`^[-+]?([0-9][0-9_]*\.[0-9_]*|\.[0-9][0-9_]*)([eE][-+]?[0-9]+)?$`)
 )
 
 func plain(text string) any {

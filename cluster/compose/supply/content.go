@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/imageupload"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // The origin of an upload is one of these prefixes and a hash of what it was made from.
@@ -39,7 +39,7 @@ func versionName(project, name, origin string) string {
 	return fmt.Sprintf("%s.%.6x", shorten(name, 50), sha256.Sum256([]byte(project+"/"+name+"/"+origin)))
 }
 
-var versionSuffix = regexp.MustCompile(`\.[0-9a-f]{12}$`)
+var versionSuffix = lazyregexp.New(`\.[0-9a-f]{12}$`)
 
 func shorten(name string, length int) string {
 	return strings.TrimRight(name[:min(len(name), length)], ".-")

@@ -8,15 +8,15 @@ import (
 	"encoding/json"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
-var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+var notInName = lazyregexp.New(`[^a-z0-9]+`)
 
 // sentName is the name of the upload that stands for a registry's image in a project.
 func sentName(project, reference string) string {

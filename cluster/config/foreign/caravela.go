@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/textfile"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
@@ -158,7 +158,7 @@ func (t *translation) container(key string, c caravelaContainer) edgeapi.Contain
 	return container
 }
 
-var caravelaPort = regexp.MustCompile(`^(?:([0-9]{1,9}):)?([0-9]{1,9})(?:/(tcp|udp))?$`)
+var caravelaPort = lazyregexp.New(`^(?:([0-9]{1,9}):)?([0-9]{1,9})(?:/(tcp|udp))?$`)
 
 // ParsePort reads CARAVELA's [HOST:]CONTAINER[/tcp|/udp]. Without a host port, or with 0, the host
 // chooses one.

@@ -5,18 +5,18 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/textfile"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
 // Intel's ciao needs document markers around user data. cloud-init needs #cloud-config first.
 var (
-	documentStart = regexp.MustCompile(`\A\s*---[ \t]*\n\s*`)
-	documentEnd   = regexp.MustCompile(`(?m)^\.\.\.\s*\z`)
+	documentStart = lazyregexp.New(`\A\s*---[ \t]*\n\s*`)
+	documentEnd   = lazyregexp.New(`(?m)^\.\.\.\s*\z`)
 )
 
 // intelCloudInit reads the file that cloud_init names: a VM's user data, or a container's command.

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -140,8 +140,8 @@ func (t *translation) memory(path string, mib, least int64) int64 {
 }
 
 var (
-	accents   = regexp.MustCompile(`\p{Mn}`)
-	notInName = regexp.MustCompile(`[^a-z0-9-]+`)
+	accents   = lazyregexp.New(`\p{Mn}`)
+	notInName = lazyregexp.New(`[^a-z0-9-]+`)
 )
 
 // nameFrom converts text to a valid name, or to "" if it has no ASCII letter or digit.
@@ -152,7 +152,7 @@ func nameFrom(text string) string {
 	return strings.TrimRight(name[:min(len(name), maxName)], "-")
 }
 
-var containerName = regexp.MustCompile(`^[\pL\pN][\pL\pN_. -]*$`)
+var containerName = lazyregexp.New(`^[\pL\pN][\pL\pN_. -]*$`)
 
 // InstanceName returns the name that a task of this name has here. It returns anything else, such
 // as a pattern, unchanged.

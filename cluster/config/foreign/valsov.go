@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"math"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -170,7 +170,7 @@ func (t *translation) cores(path string, cores float64) cluster.CPU {
 	return milli
 }
 
-var onFailure = regexp.MustCompile(`^on-failure(:0+|(:[0-9]+))?$`)
+var onFailure = lazyregexp.New(`^on-failure(:0+|(:[0-9]+))?$`)
 
 // restartPolicy translates a restart policy of Docker.
 func (t *translation) restartPolicy(path, policy string) cluster.ExitPolicy {

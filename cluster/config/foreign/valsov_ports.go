@@ -4,15 +4,15 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
-var dockerPort = regexp.MustCompile(`^([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/((?i)tcp|udp))?$`)
+var dockerPort = lazyregexp.New(`^([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/((?i)tcp|udp))?$`)
 
 // parseDockerPort reads PORT[-LAST][/PROTOCOL].
 func parseDockerPort(text string) (port cluster.PortSpec, ok bool) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Run is the loop.
@@ -138,7 +138,7 @@ func stopFirst(tx store.Tx, i cluster.Instance, refusal error) error {
 	return errors.Join(state.Instances.Put(tx, i), state.PutEvent(tx, event))
 }
 
-var nameSuffix = regexp.MustCompile(`-r([0-9]{1,6})$`)
+var nameSuffix = lazyregexp.New(`-r([0-9]{1,6})$`)
 
 // nextName is the name of the original with the next free suffix: -r1, -r2 and so on.
 func nextName(r store.Reader, original cluster.Instance) string {

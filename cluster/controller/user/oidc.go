@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"regexp"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // OIDC names the OpenID Connect provider whose ID tokens log users in.
@@ -157,8 +157,8 @@ func addNewcomer(tx store.Tx, issuer string, who identity) (state.User, error) {
 }
 
 var (
-	emailAddress = regexp.MustCompile(`^[a-z0-9][a-z0-9._+-]{0,63}@[a-z0-9-]+(\.[a-z0-9-]+)+$`)
-	notInName    = regexp.MustCompile(`[^a-z0-9]+`)
+	emailAddress = lazyregexp.New(`^[a-z0-9][a-z0-9._+-]{0,63}@[a-z0-9-]+(\.[a-z0-9-]+)+$`)
+	notInName    = lazyregexp.New(`[^a-z0-9]+`)
 )
 
 // name proposes a user's name. Only a verified e-mail address gives one with an @, and its domain

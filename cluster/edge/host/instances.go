@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Labels of a guest's instance.
@@ -27,7 +27,7 @@ type key struct{ asker, id string }
 
 func (k key) String() string { return k.asker + "/" + k.id }
 
-var askerID = regexp.MustCompile(`^[0-9a-z]{1,64}$`)
+var askerID = lazyregexp.New(`^[0-9a-z]{1,64}$`)
 
 func (k key) validate() error {
 	if !askerID.MatchString(k.asker) || !cluster.ValidID(k.id) {

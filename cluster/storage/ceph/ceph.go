@@ -13,11 +13,11 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Config says where volumes are kept. Everything but Namespace is required.
@@ -53,7 +53,7 @@ func Open(c Config) (*Driver, error) {
 }
 
 // name is a word without separators, which is safe as an argument of programs.
-var name = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
+var name = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
 
 func (c Config) check() error {
 	var problems cluster.Problems
