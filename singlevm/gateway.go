@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 	"github.com/ciaocloud/ciao/cluster/network/firewall"
+	"github.com/ciaocloud/ciao/internal/idleheap"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -37,6 +38,7 @@ func gatewayFirewall(l layout) *firewall.Gateway {
 // another network changed the machine's firewall, addresses or routes. It also keeps the underlay's
 // DNS server on the machine's current name servers.
 func (s *Setup) Gateway(ctx context.Context, log *slog.Logger) error {
+	go idleheap.Trim(ctx)
 	changed, err := s.firewall.Follow(ctx)
 	if err != nil {
 		log.Error("changes of the machine's network are noticed late", "error", err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/daemon"
+	"github.com/ciaocloud/ciao/internal/idleheap"
 )
 
 // daemonCommands returns the subcommands of `ciao run`, and the flags that they share. Each runs a
@@ -29,6 +30,7 @@ func daemonCommands(version string) (commands []*cli.Command, shared []cli.Flag)
 				if err != nil {
 					return err
 				}
+				go idleheap.Trim(run.Context)
 				return role.Run(run.Context, daemon.Environment{Config: cluster, Version: version, Log: run.App.ErrWriter})
 			},
 		})

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ciaocloud/ciao/internal/idleheap"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -48,6 +49,7 @@ func Serve(ctx context.Context, config Config, log *slog.Logger) error {
 	}
 	ctx, end := context.WithCancel(ctx)
 	defer end()
+	go idleheap.Trim(ctx)
 	stop := context.AfterFunc(ctx, func() { listener.Close() })
 	defer stop()
 	s := &server{config: config, log: log, program: program, keepers: make(map[string]*keeper)}
