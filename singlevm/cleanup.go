@@ -146,13 +146,16 @@ func (s *Setup) forestall(ctx context.Context, containers *container.Driver, dir
 	return containers.Forestall(ctx, busyboxImage, instances)
 }
 
-// removeSockets removes the sockets by which the engine calls launchers, also those of nodes
-// without a certificate. The engine would wait for an answer whenever it looks for plugins.
+// removeSockets removes the sockets and gates by which the engine calls launchers, also those of
+// nodes without a certificate. The engine would wait for an answer whenever it looks for plugins.
 func removeSockets(context.Context) error {
 	names, err := filepath.Glob(filepath.Join(netplugin.DefaultDirectory, "ciao-"+ClusterName+"-*.sock"))
 	problems := []error{err}
 	for _, name := range names {
 		problems = append(problems, os.RemoveAll(name)) // or it has gone
+	}
+	for _, gate := range netplugin.Gates(ClusterName) {
+		problems = append(problems, gate.Remove())
 	}
 	return errors.Join(problems...)
 }

@@ -27,7 +27,7 @@ func BenchmarkStart1(b *testing.B) { benchmarkStart(b, 1, 1) }
 func benchmarkStart(b *testing.B, count int, parallel ...int) {
 	require.Docker(b)
 	n := newNode(b, "")
-	// the first of a node looks what networks there are
+	// the first start of a node asks the engine for its settings
 	n.begin(b, []driver.Instance{n.instance(b, untilStopped)})
 	ours, bare := []time.Duration{}, map[int][]time.Duration{}
 	b.ResetTimer()

@@ -35,6 +35,9 @@ func (d *Driver) Clean(ctx context.Context) error {
 	if err := d.endNetworks(ctx); err != nil {
 		return err
 	}
+	if err := d.forgetAllGated(ctx); err != nil {
+		return err
+	}
 	if err := d.forgetAllKept(ctx); err != nil {
 		return err
 	}

@@ -42,12 +42,8 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 		return classify(doing, err)
 	}
 	for {
-		network, err := d.network(ctx, instance.ID, instance.Spec.DockerDNS)
-		if err != nil {
-			return err
-		}
 		progress("create", "making the container")
-		if adopted, err := d.adopt(ctx, instance, network, progress); adopted || err != nil {
+		if adopted, err := d.adopt(ctx, instance, progress); adopted || err != nil {
 			return err
 		}
 		from, err := d.sourceOf(ctx, instance, progress)
@@ -56,7 +52,7 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 		}
 		// After a conflict the engine is still creating or removing a container with that name. An
 		// image that is not found was removed with another instance a moment ago.
-		err = d.make(ctx, instance, from, network, progress)
+		err = d.make(ctx, instance, from, progress)
 		if !cerrdefs.IsConflict(err) && !cerrdefs.IsNotFound(err) {
 			return classify(doing, err)
 		}
@@ -67,7 +63,7 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 }
 
 // make has the engine create the instance's container.
-func (d *Driver) make(ctx context.Context, instance driver.Instance, from source, on string, progress func(step, message string)) error {
+func (d *Driver) make(ctx context.Context, instance driver.Instance, from source, progress func(step, message string)) error {
 	limits, err := ulimits(instance.Spec.Ulimits, nodeCeiling)
 	if err != nil {
 		return err
@@ -84,7 +80,7 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 	if len(ready.mounts) > 0 || from.isKept {
 		progress("create", "making the container")
 	}
-	host := hostConfig(instance, on)
+	host := hostConfig(instance)
 	host.Mounts = append(ready.mounts, configurationMounts(instance)...)
 	host.Tmpfs, host.Ulimits = tmpfsOptions(ready.tmpfs, instance.Spec.Requirements), limits
 	release, err := subpath.Stage(instance.ID, instance.Volumes)
@@ -92,6 +88,14 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 		return err
 	}
 	defer release()
+	if err := d.requestGated(ctx, instance, ready.reference, *host); !errors.Is(err, errNoGate) {
+		return err
+	}
+	on, err := d.network(ctx, instance.ID, instance.Spec.DockerDNS)
+	if err != nil {
+		return err
+	}
+	host.NetworkMode = container.NetworkMode(on)
 	networks := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{on: endpoint(instance, "")}}
 	return d.request(ctx, instance.ID, d.engineConfig(instance, ready.reference), host, networks)
 }
@@ -145,7 +149,7 @@ func await(ctx context.Context, result <-chan error) error {
 
 // adopt brings the instance's existing container to the wanted generation. If it returns false, a
 // new container is needed: there was none, or the old one could not be used and was removed.
-func (d *Driver) adopt(ctx context.Context, instance driver.Instance, on string, progress func(step, message string)) (adopted bool, err error) {
+func (d *Driver) adopt(ctx context.Context, instance driver.Instance, progress func(step, message string)) (adopted bool, err error) {
 	found, known, err := d.inspect(ctx, instance.ID)
 	if err != nil || !known {
 		return false, err
@@ -162,13 +166,11 @@ func (d *Driver) adopt(ctx context.Context, instance driver.Instance, on string,
 	case generation > instance.Generation:
 		return false, fmt.Errorf("instance %s: its container is of generation %d, newer than %d: %w", instance.Name, generation, instance.Generation, cluster.ErrConflict)
 	}
-	// an earlier launcher's create may have finished only now
-	if string(found.HostConfig.NetworkMode) != on {
-		if on, err = d.networkAgain(ctx, instance.ID, found); err != nil {
-			return false, err
-		}
+	on, usable, err := d.networkOf(ctx, instance, found)
+	if err != nil {
+		return false, err
 	}
-	if generationOf(found) == instance.Generation && (found.State.Running || hasEndpoint(found)) {
+	if generationOf(found) == instance.Generation && (found.State.Running || usable && hasEndpoint(found)) {
 		return true, nil
 	}
 	if found.State.Running {
@@ -177,11 +179,11 @@ func (d *Driver) adopt(ctx context.Context, instance driver.Instance, on string,
 		}
 	}
 	// The default size of /dev/shm follows the memory, and the engine cannot change that in place.
-	wanted := hostConfig(instance, on)
+	wanted := hostConfig(instance)
 	resized := found.HostConfig.Memory != 0 && found.HostConfig.Memory != wanted.Memory && found.HostConfig.ShmSize != wanted.ShmSize
 	// Nor can it remove a reservation or a weight.
 	reranked := found.HostConfig.MemoryReservation != wanted.MemoryReservation || found.HostConfig.CPUShares != wanted.CPUShares
-	if resized || reranked || !sameVolumes(found, instance) || !sameConfiguration(found, instance) {
+	if !usable || resized || reranked || !sameVolumes(found, instance) || !sameConfiguration(found, instance) {
 		progress("volume", "saving the container's files")
 		return false, d.retire(ctx, instance, found)
 	}
@@ -189,6 +191,21 @@ func (d *Driver) adopt(ctx context.Context, instance driver.Instance, on string,
 		return false, err
 	}
 	return true, d.renew(ctx, instance, found, on)
+}
+
+// networkOf returns the network for the endpoints of an existing container, and whether the
+// container can still be connected the way it was created.
+func (d *Driver) networkOf(ctx context.Context, instance driver.Instance, found container.InspectResponse) (on string, usable bool, err error) {
+	if isGated(found) {
+		_, usable, err = d.gateSupport(ctx)
+		return network.NetworkNone, usable, err
+	}
+	on, err = d.network(ctx, instance.ID, instance.Spec.DockerDNS)
+	// an earlier launcher's create may have finished only now
+	if err == nil && string(found.HostConfig.NetworkMode) != on {
+		on, err = d.networkAgain(ctx, instance.ID, found)
+	}
+	return on, true, err
 }
 
 // limit gives a stopped container the limits of its new generation.
@@ -222,17 +239,7 @@ func (d *Driver) existing(ctx context.Context, id string) (container.InspectResp
 
 // hasEndpoint says whether a container still has its original endpoint. An engine that is killed
 // during a start may save only half of it, and then every start fails.
-func hasEndpoint(found container.InspectResponse) bool {
-	if found.NetworkSettings == nil {
-		return false
-	}
-	for _, endpoint := range found.NetworkSettings.Networks {
-		if endpoint != nil && endpoint.DriverOpts[optionGeneration] != "" {
-			return true
-		}
-	}
-	return false
-}
+func hasEndpoint(found container.InspectResponse) bool { return option(found, optionGeneration) != "" }
 
 // renew brings a container of an older generation to the wanted one by replacing its endpoint,
 // which carries the generation.
@@ -247,7 +254,7 @@ func (d *Driver) renew(ctx context.Context, instance driver.Instance, found cont
 	}
 	end := endpoint(instance, found.State.FinishedAt)
 	err := d.engine.NetworkConnect(ctx, on, found.ID, end)
-	if cerrdefs.IsNotFound(err) { // somebody removed the network while the container was stopped
+	if cerrdefs.IsNotFound(err) && !isGated(found) { // somebody removed the network while the container was stopped
 		d.networks.invalidate(instance.ID)
 		if on, err = d.network(ctx, instance.ID, instance.Spec.DockerDNS); err == nil {
 			err = d.engine.NetworkConnect(ctx, on, found.ID, end)

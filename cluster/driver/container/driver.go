@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
+	"github.com/ciaocloud/ciao/cluster/driver/container/netplugin"
 	"github.com/ciaocloud/ciao/cluster/driver/subpath"
 )
 
@@ -55,6 +56,8 @@ type Driver struct {
 	tails      sync.Map // unfinished lines of running containers: a *tail by instance
 	retries    retries
 	networks   networks
+	ports      netplugin.Gate
+	gating     gating
 	meter      cgroup.Meter
 	seen       observedEnds
 	room       room
@@ -71,6 +74,7 @@ func New(config Config) (*Driver, error) {
 		return nil, fmt.Errorf("container driver: %w: %w", cluster.ErrInvalid, err)
 	}
 	d := &Driver{config: config, log: cmp.Or(config.Log, slog.New(slog.DiscardHandler)), engine: engine, networks: newNetworks()}
+	d.ports = netplugin.GateOf(config.Cluster, config.Node)
 	d.config.Parallel = cmp.Or(config.Parallel, DefaultParallel)
 	d.gate = make(gate, d.config.Parallel)
 	d.copies = make(gate, max(1, d.config.Parallel/2))

@@ -39,6 +39,9 @@ type node struct {
 	driver *container.Driver
 	engine *client.Client
 	last   atomic.Uint32 // host number of the last address
+
+	stopPlugin func()
+	networked  bool // its drivers give each container an engine network
 }
 
 // newNode makes a node on the engine at host (empty: the machine's own) and removes everything of
@@ -51,15 +54,24 @@ func newNode(t testing.TB, host string) *node {
 		t.Fatal(err)
 	}
 	n.driver = n.open(t)
-	stop := serve(t, n.config)
+	n.stopPlugin = serve(t, n.config)
 	t.Cleanup(func() {
-		defer stop()
+		defer n.stopPlugin()
 		ctx, cancel := context.WithTimeout(context.Background(), patient)
 		defer cancel()
 		if err := n.driver.Clean(ctx); err != nil {
 			t.Errorf("clean up: %v", err)
 		}
 	})
+	return n
+}
+
+// newNetworkedNode makes a node whose containers have engine networks.
+func newNetworkedNode(t testing.TB) *node {
+	t.Helper()
+	n := newNode(t, "")
+	n.networked = true
+	n.driver.UseEngineNetworks()
 	return n
 }
 
@@ -87,6 +99,9 @@ func (n *node) open(t testing.TB) *container.Driver {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { d.Close() })
+	if n.networked {
+		d.UseEngineNetworks()
+	}
 	return d
 }
 

@@ -7,7 +7,7 @@ import (
 )
 
 // Labels of every container; networks have the first two. With the options of its endpoint they are
-// all that the driver keeps of a container.
+// all that the driver needs to adopt a container.
 const (
 	LabelCluster  = "ciao" // name of the cluster
 	LabelNode     = "ciao.node"

@@ -32,6 +32,8 @@ func (d *Driver) Start(ctx context.Context, id string) error {
 		return lookup
 	case !known || !d.owns(found.Config.Labels):
 		return fmt.Errorf("start the container of instance %s: it was not created: %w", id, cluster.ErrNotFound)
+	case isGated(found):
+		return classify("start the container of instance "+id, err)
 	}
 	network, err := d.networkAgain(ctx, id, found)
 	if err != nil {
@@ -65,9 +67,22 @@ func (d *Driver) start(ctx context.Context, id string) error {
 		}
 		defer release()
 	}
+	gated := known && !found.State.Running && isGated(found)
+	if gated {
+		if err := d.expect(id, found); err != nil {
+			return err
+		}
+	}
+	launch := func() error {
+		err := d.engine.ContainerStart(ctx, d.name(id), container.StartOptions{})
+		if gated {
+			return d.checkPassed(ctx, id, err)
+		}
+		return err
+	}
 	d.listen(ctx, id)
 	begun := time.Now()
-	err = d.engine.ContainerStart(ctx, d.name(id), container.StartOptions{})
+	err = launch()
 	d.seen.started(id, begun, !errors.Is(classify("", err), cluster.ErrUnavailable))
 	if err == nil || cerrdefs.IsNotFound(err) {
 		return err
@@ -84,7 +99,7 @@ func (d *Driver) start(ctx context.Context, id string) error {
 		return errors.Join(err, ending)
 	}
 	d.listen(ctx, id)
-	return d.engine.ContainerStart(ctx, d.name(id), container.StartOptions{})
+	return launch()
 }
 
 // Stop sends the workload's stop signal, or the image's, or SIGTERM. SIGKILL follows after the
@@ -105,7 +120,7 @@ func (d *Driver) Stop(ctx context.Context, id string, grace time.Duration) error
 }
 
 // Delete kills and removes the container with its files and anonymous volumes, and its uploaded
-// image if no other container needs it. The network is kept for the next container.
+// image if no other container needs it. An engine network is kept for the next container.
 func (d *Driver) Delete(ctx context.Context, id string) error {
 	doing := "delete the container of instance " + id
 	if err := d.awaitPending(ctx, id); err != nil {
@@ -137,6 +152,9 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 		d.discarding.Delete(id)
 	}
 	d.tails.Delete(id)
+	if err := d.forgetGated(ctx, id); err != nil {
+		return err
+	}
 	if err := d.forgetKept(ctx, id); err != nil {
 		return err
 	}

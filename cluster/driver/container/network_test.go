@@ -52,7 +52,11 @@ func (n *node) output(t testing.TB, instance driver.Instance) string {
 // once.
 func TestNetworkBeforeFirstInstruction(t *testing.T) {
 	require.Docker(t)
-	n := newNode(t, "")
+	t.Run("gate", func(t *testing.T) { newNode(t, "").checkFirstInstruction(t) })
+	t.Run("engine network", func(t *testing.T) { newNetworkedNode(t).checkFirstInstruction(t) })
+}
+
+func (n *node) checkFirstInstruction(t *testing.T) {
 	instance := n.instance(t, "")
 	instance.Spec.Command = []string{"ip", "addr"}
 	got := n.output(t, instance)
@@ -68,7 +72,7 @@ func TestNetworkBeforeFirstInstruction(t *testing.T) {
 	}
 	routes := n.instance(t, "ip route; ip -6 route; cat /etc/resolv.conf")
 	got = n.output(t, routes)
-	resolver, direct := "nameserver 172.16.5.1", !n.reservesNames(t)
+	resolver, direct := "nameserver 172.16.5.1", !n.networked || !n.reservesNames(t)
 	if !direct {
 		resolver = "ExtServers: [172.16.5.1]" // the engine's resolver asks only the subnet's
 	}
@@ -85,10 +89,12 @@ func TestNetworkBeforeFirstInstruction(t *testing.T) {
 // The spare network of an earlier container has no resolver, so it must not be used.
 func TestDockerDNS(t *testing.T) {
 	require.Docker(t)
-	n := newNode(t, "")
+	n := newNetworkedNode(t)
 	plain := n.instance(t, "true")
 	require.NoError(t, n.driver.Create(t.Context(), plain, nil))
 	require.NoError(t, n.driver.Delete(t.Context(), plain.ID))
+	n.networked = false
+	n.driver = n.open(t)
 	instance := n.instance(t, "cat /etc/resolv.conf")
 	instance.Spec.DockerDNS = true
 	if got := n.output(t, instance); !strings.Contains(got, "nameserver 127.0.0.11") || !strings.Contains(got, "search tenant.test") {
@@ -128,7 +134,7 @@ func (n *node) networks(t testing.TB) int {
 // TestNetworkGoesBeforeCreate has the network of an instance vanish before the create that uses it.
 func TestNetworkGoesBeforeCreate(t *testing.T) {
 	require.Docker(t)
-	n := newNode(t, "")
+	n := newNetworkedNode(t)
 	first, second := n.instance(t, untilStopped), n.instance(t, untilStopped)
 	if err := n.driver.Create(t.Context(), first, nil); err != nil {
 		t.Fatal(err)
@@ -154,7 +160,7 @@ func TestNetworkGoesBeforeCreate(t *testing.T) {
 // is stopped.
 func TestNetworkGoesBeforeNewGeneration(t *testing.T) {
 	require.Docker(t)
-	n := newNode(t, "")
+	n := newNetworkedNode(t)
 	instance := n.instance(t, untilStopped)
 	n.run(t, instance)
 	if err := n.driver.Stop(t.Context(), instance.ID, time.Second); err != nil {
@@ -175,7 +181,7 @@ func TestNetworkOfAnEarlierCreate(t *testing.T) {
 	require.Docker(t)
 	for name, order := range map[string][]int{"in order": {0, 1}, "the last first": {1, 0}} {
 		t.Run(name, func(t *testing.T) {
-			n := newNode(t, "")
+			n := newNetworkedNode(t)
 			before, later := []driver.Instance{n.instance(t, untilStopped), n.instance(t, untilStopped)}, n.open(t)
 			for _, delete := range []bool{false, true} { // leave two networks
 				for _, instance := range before {
@@ -230,7 +236,7 @@ func (n *node) networkOf(t *testing.T, instance driver.Instance) string {
 // leaves them to instances that come later, also when another launcher has taken over meanwhile.
 func TestNetworkComesAndGoes(t *testing.T) {
 	require.Docker(t)
-	n := newNode(t, "")
+	n := newNetworkedNode(t)
 	one, two := n.instance(t, untilStopped), n.instance(t, untilStopped)
 	for i, instance := range []driver.Instance{one, two} {
 		if err := n.driver.Create(t.Context(), instance, nil); err != nil {
@@ -278,7 +284,7 @@ func TestNetworkComesAndGoes(t *testing.T) {
 // (moby/moby#42119), and does not remove it until it is started again.
 func TestEachContainerHasItsNetwork(t *testing.T) {
 	require.Docker(t)
-	n := newNode(t, "")
+	n := newNetworkedNode(t)
 	for round := range 2 { // the second has spare networks to share out, and new ones
 		instances := make([]driver.Instance, 4+4*round)
 		var all sync.WaitGroup
@@ -322,7 +328,7 @@ func TestPluginRestart(t *testing.T) {
 	n := newNode(t, "")
 	config := n.config
 	config.Node = "other-" + random(4)
-	other := &node{config: config, engine: n.engine}
+	other := &node{config: config, engine: n.engine, networked: true}
 	other.driver = other.open(t)
 	stop := serve(t, config)
 	instance := other.instance(t, untilStopped)

@@ -100,12 +100,11 @@ func (d *Driver) engineConfig(instance driver.Instance, from string) *container.
 
 // hostConfig is what the container may use of the node. By default it has the engine's usual
 // capabilities, because tenants expect ping. The port drops forged frames.
-func hostConfig(instance driver.Instance, networkID string) *container.HostConfig {
+func hostConfig(instance driver.Instance) *container.HostConfig {
 	spec, memory, pids := instance.Spec, driver.MemoryLimit(instance.Spec.Requirements), instance.Spec.Requirements.Pids
 	// An overcommitted node may promise more CPUs than it has, but the engine refuses such a limit.
 	cpu := min(spec.Requirements.Most().VCPUs, cluster.CPU(runtime.NumCPU())*cluster.VCPU)
 	host := &container.HostConfig{
-		NetworkMode:    container.NetworkMode(networkID),
 		Privileged:     spec.Privileged,
 		SecurityOpt:    []string{"no-new-privileges"},
 		LogConfig:      logConfig(spec),

@@ -11,7 +11,7 @@ import (
 func TestCPULimitFitsTheMachine(t *testing.T) {
 	var instance driver.Instance
 	instance.Spec.Requirements.VCPUs = cluster.MaxVCPUs * cluster.VCPU
-	if got, want := hostConfig(instance, "").NanoCPUs, int64(runtime.NumCPU())*1e9; got != want {
+	if got, want := hostConfig(instance).NanoCPUs, int64(runtime.NumCPU())*1e9; got != want {
 		t.Errorf("the limit is %d, want %d", got, want)
 	}
 }

@@ -3,6 +3,7 @@ package container
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"os"
@@ -142,16 +143,20 @@ func instant(text string) time.Time {
 }
 
 // option reads an option of the container's endpoint; empty if it has none.
-func option(found container.InspectResponse, name string) (value string) {
-	if found.NetworkSettings == nil {
-		return ""
-	}
-	for _, endpoint := range found.NetworkSettings.Networks {
-		if carried, ok := endpoint.DriverOpts[name]; ok {
-			value = carried
+func option(found container.InspectResponse, name string) string { return endpointOptions(found)[name] }
+
+func endpointOptions(found container.InspectResponse) (options map[string]string) {
+	if found.NetworkSettings != nil {
+		for _, endpoint := range found.NetworkSettings.Networks {
+			if endpoint != nil && endpoint.DriverOpts[optionGeneration] != "" {
+				options = endpoint.DriverOpts
+			}
 		}
 	}
-	return value
+	if options == nil && isGated(found) {
+		_ = json.Unmarshal([]byte(found.Config.Labels[labelEndpoint]), &options) // else it has none
+	}
+	return options
 }
 
 // holdsFiles reports whether a mount is an anonymous volume that is not known to be empty.

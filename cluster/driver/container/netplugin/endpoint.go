@@ -45,10 +45,9 @@ func (e Endpoint) Options() map[string]string {
 	return options
 }
 
-// parseEndpoint reads what Options wrote, from the engine's JSON. Unknown options belong to the
-// engine.
-func parseEndpoint(options map[string]any) (Endpoint, error) {
-	text := func(name string) string { value, _ := options[name].(string); return value }
+// ParseEndpoint reads what Options wrote. Unknown options belong to the engine or the driver.
+func ParseEndpoint[V any](options map[string]V) (Endpoint, error) {
+	text := func(name string) string { value, _ := any(options[name]).(string); return value }
 	var (
 		e   = Endpoint{Port: text(optionPort), MAC: text(optionMAC)}
 		err error

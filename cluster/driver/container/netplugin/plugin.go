@@ -1,8 +1,8 @@
-// Package netplugin is the Docker Engine's network driver of one node: it gives containers the
-// ports that the node has prepared. A container has its port, addresses and default route before
-// its first instruction, and any process can serve the plugin at any time, because everything it
-// needs travels with the container. Start reading at plugin.go; the protocol is described in
-// libnetwork's docs/remote.md.
+// Package netplugin gives containers the ports that their node has prepared. A container has its
+// port, addresses and default route before its first instruction, and a new process can take over
+// at any time. Most containers get their port at the gate (gate.go). For those with an engine
+// network, the package is the Docker Engine's network driver (protocol.go, and libnetwork's
+// docs/remote.md).
 package netplugin
 
 import (
@@ -43,13 +43,14 @@ type Config struct {
 type Plugin struct {
 	log      *slog.Logger
 	listener net.Listener
+	stopGate func()
 
 	mu        sync.Mutex
 	endpoints map[string]Endpoint // between the engine's CreateEndpoint and DeleteEndpoint
 }
 
-// Listen binds the node's socket. Calls that arrive before Run wait. The socket of a killed process
-// is replaced; that of a living one is cluster.ErrConflict.
+// Listen binds the node's socket and serves its gate. Calls that arrive before Run wait. The socket
+// of a killed process is replaced; that of a living one is cluster.ErrConflict.
 func Listen(config Config) (*Plugin, error) {
 	if config.Cluster == "" || config.Node == "" {
 		return nil, fmt.Errorf("network plugin: the names of the cluster and the node are missing: %w", cluster.ErrInvalid)
@@ -62,7 +63,12 @@ func Listen(config Config) (*Plugin, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Plugin{log: log, listener: listener, endpoints: map[string]Endpoint{}}, nil
+	stopGate, err := GateOf(config.Cluster, config.Node).serve(log)
+	if err != nil {
+		log.Warn("containers will start more slowly, because the node cannot use FUSE", "error", err)
+		stopGate = func() {}
+	}
+	return &Plugin{log: log, listener: listener, stopGate: sync.OnceFunc(stopGate), endpoints: map[string]Endpoint{}}, nil
 }
 
 // bind replaces the socket of a process that died, but not of one that lives.
@@ -84,14 +90,18 @@ func bind(path string) (net.Listener, error) {
 	return listener, nil
 }
 
-// Run answers calls until ctx ends, then removes the socket. Call it once.
+// Run answers calls until ctx ends, then removes the gate and the socket. Call it once.
 func (p *Plugin) Run(ctx context.Context) error {
 	server := &http.Server{
 		Handler:           p.handler(),
 		ReadHeaderTimeout: time.Minute,
 		ErrorLog:          slog.NewLogLogger(p.log.Handler(), slog.LevelWarn),
 	}
-	stop := context.AfterFunc(ctx, func() { server.Close() })
+	defer p.stopGate()
+	stop := context.AfterFunc(ctx, func() {
+		p.stopGate() // while the socket still keeps other processes out
+		server.Close()
+	})
 	defer stop()
 	if err := server.Serve(p.listener); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("network plugin: %w", err)

@@ -97,7 +97,7 @@ func (p *Plugin) serve(w http.ResponseWriter, r *http.Request, call func(request
 }
 
 func (p *Plugin) createEndpoint(in request) (reply, error) {
-	endpoint, err := parseEndpoint(in.Options)
+	endpoint, err := ParseEndpoint(in.Options)
 	if err != nil {
 		return reply{}, err
 	}

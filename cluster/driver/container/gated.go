@@ -1,0 +1,255 @@
+package container
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/system"
+	"github.com/docker/docker/api/types/versions"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/container/netplugin"
+)
+
+// A gated container has the engine's networking disabled, which more than halves the cost of its
+// start. It gets its port at the node's gate, and its files in /etc from the driver
+// (docs/adr/0060). Other containers have an engine network (network.go).
+
+// labelEndpoint has the options of a gated container's first endpoint, as JSON, because the engine
+// creates such a container without endpoints. Later ones are on the network "none".
+const labelEndpoint = "ciao.endpoint"
+
+// gateTarget is where a container mounts the gate. /dev is a tmpfs, so the root stays unchanged.
+const gateTarget = "/dev/.ciao"
+
+// etcFiles are the files that the engine writes only for containers that it connects.
+var etcFiles = []string{"/etc/hostname", "/etc/hosts", "/etc/resolv.conf"}
+
+// errNoGate says that the engine cannot reach the gate.
+var errNoGate = errors.New("the Docker Engine cannot reach the node's gate")
+
+func isGated(found container.InspectResponse) bool {
+	return found.Config.NetworkDisabled && found.HostConfig.NetworkMode.IsNone()
+}
+
+// gating is what is known about the engine's support for gated containers.
+type gating struct {
+	mu        sync.Mutex
+	known     bool
+	directory string // for the files of this node's containers; empty if the engine's is not here
+	usable    bool
+}
+
+// forget makes the next use ask the engine, which may have been restarted with other settings.
+func (g *gating) forget() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.known = false
+}
+
+func (g *gating) disable() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.usable = false
+}
+
+// gateSupport returns the directory of the containers' files, and whether new ones can be gated.
+func (d *Driver) gateSupport(ctx context.Context) (directory string, usable bool, err error) {
+	g := &d.gating
+	g.mu.Lock()
+	known, directory, usable := g.known, g.directory, g.usable
+	g.mu.Unlock()
+	if known || !strings.HasPrefix(d.engine.DaemonHost(), "unix://") {
+		return directory, usable, nil
+	}
+	if err := d.ready(ctx); err != nil {
+		return "", false, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, quickCall)
+	defer cancel()
+	info, err := d.engine.Info(ctx)
+	if err != nil {
+		return "", false, classify("ask the Docker Engine for its settings", err)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.known, g.directory, g.usable = true, "", false
+	if exists(info.DockerRootDir) {
+		// Tenants can write to the files, so they belong on the disk of the containers' roots.
+		g.directory = filepath.Join(info.DockerRootDir, netplugin.Name(d.config.Cluster, d.config.Node))
+		g.usable = canGate(info)
+	}
+	return g.directory, g.usable, nil
+}
+
+// canGate reports whether an engine's containers pass the gate and can use the driver's files.
+// Other runtimes, and runc with user namespaces, resolve mounts outside the container.
+func canGate(info system.Info) bool {
+	return info.DefaultRuntime == "runc" && !slices.ContainsFunc(info.SecurityOptions, func(option string) bool {
+		name, _, _ := strings.Cut(strings.TrimPrefix(option, "name="), ",")
+		return name == "userns" || name == "rootless" || name == "selinux"
+	})
+}
+
+// needsEngineNetwork reports whether a workload uses something that only an engine network has: the
+// resolver, or sysctls of an interface, which newer engines move to the endpoint.
+func needsEngineNetwork(instance driver.Instance) bool {
+	for name := range instance.Spec.Sysctls {
+		if strings.Contains(name, ".eth") {
+			return true
+		}
+	}
+	return instance.Spec.DockerDNS || !instance.Network.Gateway.IsValid()
+}
+
+// requestGated creates a gated container. It returns errNoGate if that is not possible.
+func (d *Driver) requestGated(ctx context.Context, instance driver.Instance, image string, host container.HostConfig) error {
+	if needsEngineNetwork(instance) {
+		return errNoGate
+	}
+	directory, usable, err := d.gateSupport(ctx)
+	if err != nil {
+		return err
+	} else if !usable {
+		return errNoGate
+	}
+	config := d.engineConfig(instance, image)
+	options, _ := json.Marshal(endpoint(instance, "").DriverOpts) // it holds only strings
+	config.NetworkDisabled, config.Labels[labelEndpoint] = true, string(options)
+	host.NetworkMode = network.NetworkNone
+	host.Mounts = append(slices.Clone(host.Mounts), mount.Mount{Type: mount.TypeBind, Source: d.ports.Source(instance.ID), Target: gateTarget, ReadOnly: true})
+	for _, target := range etcFiles {
+		_, replaced := host.Tmpfs[target]
+		if replaced || slices.ContainsFunc(host.Mounts, func(m mount.Mount) bool { return absolute(m.Target) == target }) {
+			continue
+		}
+		source := filepath.Join(directory, instance.ID, filepath.Base(target))
+		if err := writeEtcFile(source, ""); err != nil { // each start fills it
+			return err
+		}
+		host.Mounts = append(host.Mounts, mount.Mount{Type: mount.TypeBind, Source: source, Target: target, ReadOnly: host.ReadonlyRootfs})
+	}
+	err = d.request(ctx, instance.ID, config, &host, nil)
+	if err != nil && (strings.Contains(err.Error(), string(d.ports)) || strings.Contains(err.Error(), directory)) {
+		d.log.Debug("the container gets an engine network", "instance", instance.ID, "reason", err)
+		return errNoGate
+	}
+	return err
+}
+
+// isGateMount tells the mounts that requestGated adds from volumes and configuration, which name
+// their propagation.
+func isGateMount(m mount.Mount) bool {
+	return m.Type == mount.TypeBind && (m.BindOptions == nil || m.BindOptions.Propagation == "") &&
+		(m.Target == gateTarget || slices.Contains(etcFiles, m.Target))
+}
+
+// expect writes the files of a gated container that is about to start, and its ticket.
+func (d *Driver) expect(id string, found container.InspectResponse) error {
+	end, err := netplugin.ParseEndpoint(endpointOptions(found))
+	if err != nil {
+		return err
+	}
+	contents := etcContents(found, end)
+	for _, m := range found.HostConfig.Mounts {
+		if content, isFile := contents[m.Target]; isFile && isGateMount(m) {
+			if err := writeEtcFile(m.Source, content); err != nil {
+				return err
+			}
+		}
+	}
+	// Docker 26 and newer leave IPv6 enabled on the loopback interface.
+	loopback6 := versions.GreaterThanOrEqualTo(d.engine.ClientVersion(), "1.45")
+	if err := d.ports.Expect(id, netplugin.Ticket{Container: found.ID, Endpoint: end, Loopback6: loopback6}); err != nil {
+		return fmt.Errorf("prepare the node's gate: %w: %w", cluster.ErrUnavailable, err)
+	}
+	return nil
+}
+
+// checkPassed completes the result of a gated container's start. A container that runs without its
+// port is killed, and the next Create replaces it by one with an engine network.
+func (d *Driver) checkPassed(ctx context.Context, id string, started error) error {
+	switch {
+	case started != nil && strings.Contains(started.Error(), string(d.ports)):
+		return fmt.Errorf("%w: the container did not get its network port; the launcher's log has the cause", cluster.ErrUnavailable)
+	case started != nil || d.ports.Passed(id):
+		return started
+	}
+	d.gating.disable()
+	if err := d.Stop(ctx, id, 0); err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: the container runtime bypassed the node's gate; using engine networks from now on", cluster.ErrUnavailable)
+}
+
+// etcContents are the etcFiles as the engine would write them.
+func etcContents(found container.InspectResponse, end netplugin.Endpoint) map[string]string {
+	hosts := "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::0\tip6-localnet\n" +
+		"ff00::0\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n"
+	for _, entry := range found.HostConfig.ExtraHosts {
+		name, address, _ := strings.Cut(entry, ":")
+		hosts += address + "\t" + name + "\n"
+	}
+	names := found.Config.Hostname
+	if found.Config.Domainname != "" {
+		names += "." + found.Config.Domainname
+	}
+	if short, _, qualified := strings.Cut(names, "."); qualified {
+		names += " " + short
+	}
+	for _, address := range []netip.Prefix{end.Address, end.Address6} {
+		if address.IsValid() {
+			hosts += address.Addr().String() + "\t" + names + "\n"
+		}
+	}
+	resolver := ""
+	for _, domain := range found.HostConfig.DNSSearch { // at most one
+		resolver += "search " + domain + "\n"
+	}
+	for _, server := range found.HostConfig.DNS {
+		resolver += "nameserver " + server + "\n"
+	}
+	return map[string]string{"/etc/hostname": found.Config.Hostname + "\n", "/etc/hosts": hosts, "/etc/resolv.conf": resolver}
+}
+
+// writeEtcFile makes a file that every user of the container can read, whatever the umask is.
+func writeEtcFile(name, content string) error {
+	err := os.MkdirAll(filepath.Dir(name), 0o700)
+	if err == nil {
+		err = os.WriteFile(name, []byte(content), 0o644)
+	}
+	if err == nil {
+		err = os.Chmod(name, 0o644)
+	}
+	return err
+}
+
+// forgetGated removes the files and records of a deleted instance.
+func (d *Driver) forgetGated(ctx context.Context, id string) error {
+	directory, _, err := d.gateSupport(ctx)
+	if err == nil && directory != "" && filepath.IsLocal(id) {
+		err = errors.Join(os.RemoveAll(filepath.Join(directory, id)), d.ports.Forget(id))
+	}
+	return classify("remove the network files of instance "+id, err)
+}
+
+// forgetAllGated removes the files and records of all instances.
+func (d *Driver) forgetAllGated(ctx context.Context) error {
+	directory, _, err := d.gateSupport(ctx)
+	if err == nil && directory != "" {
+		err = errors.Join(os.RemoveAll(directory), d.ports.ForgetAll())
+	}
+	return classify("remove the network files of this node's containers", err)
+}

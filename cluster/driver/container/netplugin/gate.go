@@ -1,0 +1,134 @@
+package netplugin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"github.com/hanwen/go-fuse/v2/fs"
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+)
+
+// The engine has no hook between the creation of a container's network namespace and its program.
+// But the runtime resolves the sources of bind mounts from inside that namespace. So the gate is a
+// FUSE file system with a symbolic link for each instance, and reading the link blocks until the
+// reader has the instance's port. If nobody serves the gate, the mount fails, and so does the start
+// (docs/adr/0060).
+//
+// The process that serves the gate must never access it: if it were killed meanwhile, it would wait
+// for its own answer forever.
+
+// Gate is the directory of a node's gate and of the records that the gate reads.
+type Gate string
+
+// GateOf returns the gate of a node.
+func GateOf(clusterName, node string) Gate { return Gate("/run/" + Name(clusterName, node) + ".ports") }
+
+// Gates returns the gates of a cluster's nodes on this machine.
+func Gates(clusterName string) (all []Gate) {
+	names, _ := filepath.Glob(string(GateOf(clusterName, "*"))) // a cluster's name is a valid pattern
+	for _, name := range names {
+		all = append(all, Gate(name))
+	}
+	return all
+}
+
+// Source is the path that an instance's container must bind-mount. It resolves to /dev/null.
+func (g Gate) Source(instance string) string { return filepath.Join(g.mountPoint(), instance) }
+
+func (g Gate) mountPoint() string { return filepath.Join(string(g), "gate") }
+
+// serve mounts the gate, in place of one that a killed process left, and serves it until stop.
+func (g Gate) serve(log *slog.Logger) (stop func(), err error) {
+	g.unmount()
+	if err := os.MkdirAll(g.mountPoint(), 0o700); err != nil {
+		return nil, err
+	}
+	ports, err := newPorts(g, log)
+	if err != nil {
+		g.unmount()
+		return nil, err
+	}
+	server, err := g.mount(&gateRoot{ports: ports}, log)
+	if err != nil {
+		ports.close()
+		g.unmount()
+		return nil, fmt.Errorf("mount a FUSE file system at %s: %w", g.mountPoint(), err)
+	}
+	served := make(chan struct{})
+	go func() { defer close(served); server.Serve() }()
+	return func() {
+		if g.unmount() {
+			<-served
+		}
+		ports.close()
+	}, nil
+}
+
+// mount does not leave the mount to the library. Its descriptor would be inherited by child
+// processes, and fs.Mount accesses the file system.
+func (g Gate) mount(root *gateRoot, log *slog.Logger) (*fuse.Server, error) {
+	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, fmt.Errorf("open /dev/fuse: %w", err)
+	}
+	// allow_other, because the engine may have another group. Only root can enter the directory.
+	options := fmt.Sprintf("fd=%d,rootmode=%o,user_id=0,group_id=0,allow_other", fd, unix.S_IFDIR)
+	if err := unix.Mount("ciao", g.mountPoint(), "fuse.ciao", unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
+		return nil, errors.Join(err, unix.Close(fd))
+	}
+	return fuse.NewServer(fs.NewNodeFS(root, &fs.Options{}), fmt.Sprintf("/dev/fd/%d", fd), &fuse.MountOptions{
+		MaxWrite: os.Getpagesize(), // keeps the buffers small
+		Logger:   slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+	})
+}
+
+// unmount removes the gate, and its directory if that has no records. MNT_FORCE also disconnects
+// the copies in other mount namespaces.
+func (g Gate) unmount() (wasMounted bool) {
+	for unix.Unmount(g.mountPoint(), unix.MNT_FORCE|unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) == nil {
+		wasMounted = true
+	}
+	_ = unix.Rmdir(g.mountPoint())
+	_ = unix.Rmdir(string(g))
+	return wasMounted
+}
+
+// gateRoot has a link of every name.
+type gateRoot struct {
+	fs.Inode
+	ports *ports
+}
+
+func (r *gateRoot) Lookup(ctx context.Context, name string, _ *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
+	if known := r.GetChild(name); known != nil {
+		return known, 0
+	}
+	return r.NewInode(ctx, &gateLink{ports: r.ports, instance: name}, fs.StableAttr{Mode: fuse.S_IFLNK}), 0
+}
+
+type gateLink struct {
+	fs.Inode
+	ports    *ports
+	instance string
+}
+
+func (l *gateLink) Readlink(ctx context.Context) ([]byte, syscall.Errno) {
+	err := errors.New("the reader is unknown")
+	if caller, known := fuse.FromContext(ctx); known {
+		err = l.ports.admit(l.instance, int(caller.Pid))
+	}
+	if errors.Is(err, errUnexpected) { // the driver then uses an engine network
+		return nil, syscall.EIO
+	}
+	if err != nil {
+		l.ports.log.Warn("cannot give a container its port", "instance", l.instance, "error", err)
+		return nil, syscall.EIO
+	}
+	return []byte(os.DevNull), 0
+}
