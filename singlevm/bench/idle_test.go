@@ -40,6 +40,7 @@ func BenchmarkIdle(b *testing.B) {
 		took.add("%-of-a-core", percent(total))
 		took.add("rss-MiB", mebibytes(total.rss))
 		took.add("pss-MiB", mebibytes(total.pss))
+		took.add("anonymous-MiB", mebibytes(total.anonymous))
 		for name, used := range byName {
 			b.Logf("%-12s %.2f %% of a core, %5.1f MiB resident", name, percent(used), mebibytes(used.rss))
 		}
@@ -50,7 +51,7 @@ func BenchmarkIdle(b *testing.B) {
 func percent(u usage) float64       { return 100 * u.processor.Seconds() / idleTime.Seconds() }
 func mebibytes(bytes int64) float64 { return float64(bytes) / (1 << 20) }
 func (u usage) plus(other usage) usage {
-	return usage{u.name, u.processor + other.processor, u.rss + other.rss, u.pss + other.pss}
+	return usage{u.name, u.processor + other.processor, u.rss + other.rss, u.pss + other.pss, u.anonymous + other.anonymous}
 }
 
 // usage is what a process has taken so far, and holds.
@@ -58,6 +59,7 @@ type usage struct {
 	name      string
 	processor time.Duration
 	rss, pss  int64 // bytes; pss counts a page shared by n processes as 1/n
+	anonymous int64 // bytes that no file backs: heaps and stacks
 }
 
 // daemons are the cluster's processes, by id: all that carry its mark.
@@ -114,6 +116,9 @@ func readUsage(directory string) (usage, error) {
 		}
 		if _, err := fmt.Sscanf(line, "Pss: %d kB", &kib); err == nil {
 			used.pss = kib << 10
+		}
+		if _, err := fmt.Sscanf(line, "Anonymous: %d kB", &kib); err == nil {
+			used.anonymous = kib << 10
 		}
 	}
 	used.name, err = daemonName(directory)
