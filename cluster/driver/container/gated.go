@@ -116,7 +116,7 @@ func needsEngineNetwork(instance driver.Instance) bool {
 
 // requestGated creates a gated container. It returns errNoGate if that is not possible.
 func (d *Driver) requestGated(ctx context.Context, instance driver.Instance, image string, host container.HostConfig) error {
-	if needsEngineNetwork(instance) {
+	if needsEngineNetwork(instance) || mountsAt(host, "/dev") || mountsAt(host, gateTarget) {
 		return errNoGate
 	}
 	directory, usable, err := d.gateSupport(ctx)
@@ -131,8 +131,7 @@ func (d *Driver) requestGated(ctx context.Context, instance driver.Instance, ima
 	host.NetworkMode = network.NetworkNone
 	host.Mounts = append(slices.Clone(host.Mounts), mount.Mount{Type: mount.TypeBind, Source: d.ports.Source(instance.ID), Target: gateTarget, ReadOnly: true})
 	for _, target := range etcFiles {
-		_, replaced := host.Tmpfs[target]
-		if replaced || slices.ContainsFunc(host.Mounts, func(m mount.Mount) bool { return absolute(m.Target) == target }) {
+		if mountsAt(host, target) { // the workload's own takes precedence
 			continue
 		}
 		source := filepath.Join(directory, instance.ID, filepath.Base(target))
@@ -147,6 +146,11 @@ func (d *Driver) requestGated(ctx context.Context, instance driver.Instance, ima
 		return errNoGate
 	}
 	return err
+}
+
+func mountsAt(host container.HostConfig, target string) bool {
+	_, tmpfs := host.Tmpfs[target]
+	return tmpfs || slices.ContainsFunc(host.Mounts, func(m mount.Mount) bool { return absolute(m.Target) == target })
 }
 
 // isGateMount tells the mounts that requestGated adds from volumes and configuration, which name

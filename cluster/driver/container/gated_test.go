@@ -98,6 +98,25 @@ func TestGateOutlastsLaunchers(t *testing.T) {
 	}
 }
 
+// The start waits for the node to make a lost port again, and the program does not run before.
+func TestGateWithoutPort(t *testing.T) {
+	require.Docker(t)
+	n := newNode(t, "")
+	instance := n.instance(t, untilStopped)
+	require.NoError(t, n.driver.Create(t.Context(), instance, nil))
+	port, err := netlink.LinkByName(instance.Network.Port)
+	require.NoError(t, err)
+	require.NoError(t, netlink.LinkDel(port))
+	if err := n.driver.Start(t.Context(), instance.ID); !errors.Is(err, cluster.ErrUnavailable) {
+		t.Fatalf("a start without a port: %v", err)
+	}
+	if got, err := n.driver.Status(t.Context(), instance.ID); err != nil || !got.Started.IsZero() {
+		t.Errorf("it is %+v, %v", got, err)
+	}
+	n.run(t, instance)
+	n.wantRunning(t, instance)
+}
+
 func TestGateRefusesAnotherContainer(t *testing.T) {
 	require.Docker(t)
 	n := newNode(t, "")
@@ -110,7 +129,7 @@ func TestGateRefusesAnotherContainer(t *testing.T) {
 		&engine.Config{Image: busybox, Cmd: []string{"sleep", "1000"}, NetworkDisabled: true, Labels: labels},
 		&engine.HostConfig{Mounts: []mount.Mount{{Type: mount.TypeBind, Source: gate.Source(instance.ID), Target: "/gate"}}}, nil, nil, "")
 	require.NoError(t, err)
-	if err := n.engine.ContainerStart(t.Context(), other.ID, engine.StartOptions{}); err == nil || !strings.Contains(err.Error(), "input/output error") {
+	if err := n.engine.ContainerStart(t.Context(), other.ID, engine.StartOptions{}); err == nil || !strings.Contains(err.Error(), string(gate)) {
 		t.Errorf("its start: %v", err)
 	}
 	if _, err := netlink.LinkByName(instance.Network.Port); err != nil {

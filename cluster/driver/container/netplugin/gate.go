@@ -12,6 +12,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
 
 // The engine has no hook between the creation of a container's network namespace and its program.
@@ -118,17 +120,31 @@ type gateLink struct {
 	instance string
 }
 
+// unmountable exists, but the kernel refuses to bind-mount it. An error would not stop a container:
+// if runc 1.2 or newer cannot stat a source, it resolves it from outside the container instead.
+const unmountable = "/proc/self/ns/mnt"
+
 func (l *gateLink) Readlink(ctx context.Context) ([]byte, syscall.Errno) {
-	err := errors.New("the reader is unknown")
-	if caller, known := fuse.FromContext(ctx); known {
-		err = l.ports.admit(l.instance, int(caller.Pid))
-	}
-	if errors.Is(err, errUnexpected) { // the driver then uses an engine network
+	caller, known := fuse.FromContext(ctx)
+	if !known {
 		return nil, syscall.EIO
 	}
-	if err != nil {
-		l.ports.log.Warn("cannot give a container its port", "instance", l.instance, "error", err)
+	switch pid := int(caller.Pid); {
+	case netns.Same(l.ports.own, namespaceOf(pid)): // the engine checks that the source exists
+	case !inContainer(pid): // an engine in another network namespace, which needs engine networks
 		return nil, syscall.EIO
+	default:
+		if err := l.ports.admit(l.instance, pid); err != nil {
+			l.ports.log.Warn("cannot give a container its port", "instance", l.instance, "error", err)
+			return []byte(unmountable), 0
+		}
 	}
 	return []byte(os.DevNull), 0
+}
+
+// inContainer reports whether a process is in a PID namespace below this process's.
+func inContainer(pid int) bool {
+	own, _ := os.Readlink("/proc/self/ns/pid")
+	other, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", pid))
+	return err == nil && other != own
 }

@@ -19,9 +19,6 @@ import (
 // returnLimit is how long a start waits for the port of the container's previous run.
 const returnLimit = 10 * time.Second
 
-// errUnexpected is what an engine in another network namespace gets when it creates a container.
-var errUnexpected = errors.New("no start is expected")
-
 // ports lends ports to the containers that pass the gate, and takes them back when they end.
 // Otherwise the kernel would delete a port with its namespace, at some time during the next start.
 type ports struct {
@@ -74,15 +71,11 @@ func (p *ports) close() {
 
 func namespaceOf(pid int) string { return fmt.Sprintf("/proc/%d/ns/net", pid) }
 
-// admit returns nil if a process may pass an instance's gate: the engine, which only checks that
-// the path exists, or the instance's container once it has its port.
+// admit gives a process the instance's port, if it belongs to the instance's container.
 func (p *ports) admit(instance string, pid int) error {
-	if netns.Same(p.own, namespaceOf(pid)) {
-		return nil
-	}
 	var ticket Ticket
 	if err := readRecord(p.gate.record(instance, ticketSuffix), &ticket); err != nil {
-		return errUnexpected
+		return fmt.Errorf("no start is expected: %w", err)
 	}
 	groups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
 	if err != nil || ticket.Container == "" || !bytes.Contains(groups, []byte(ticket.Container)) {
