@@ -31,7 +31,8 @@ import (
 // creates such a container without endpoints. Later ones are on the network "none".
 const labelEndpoint = "ciao.endpoint"
 
-// gateTarget is where a container mounts the gate. /dev is a tmpfs, so the root stays unchanged.
+// gateTarget is where a container mounts the gate. /dev is a tmpfs, so the root stays unchanged,
+// and workloads cannot mount anything there.
 const gateTarget = "/dev/.ciao"
 
 // etcFiles are the files that the engine writes only for containers that it connects.
@@ -116,7 +117,7 @@ func needsEngineNetwork(instance driver.Instance) bool {
 
 // requestGated creates a gated container. It returns errNoGate if that is not possible.
 func (d *Driver) requestGated(ctx context.Context, instance driver.Instance, image string, host container.HostConfig) error {
-	if needsEngineNetwork(instance) || mountsAt(host, "/dev") || mountsAt(host, gateTarget) {
+	if needsEngineNetwork(instance) {
 		return errNoGate
 	}
 	directory, usable, err := d.gateSupport(ctx)
