@@ -272,13 +272,15 @@ func TestImageVolume(t *testing.T) {
 // where the program expects it.
 func TestImageVolumeOfEarlierRelease(t *testing.T) {
 	require.Docker(t)
-	n := newNode(t, "")
+	n := newNetworkedNode(t)
 	c, outer := n.changing(t, n.image(t, declaring("/srv/db"), 0)), emptyVolume(t, "/srv")
 	found := c.with().inspect()
 	require.NoError(t, n.engine.ContainerRemove(t.Context(), found.ID, container.RemoveOptions{Force: true, RemoveVolumes: true}))
 	found.HostConfig.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: outer.Place.Directory, Target: outer.Target}}
 	_, err := n.engine.ContainerCreate(t.Context(), found.Config, found.HostConfig, nil, nil, found.Name)
 	require.NoError(t, err)
+	n.networked = false // the upgrade
+	n.driver = n.open(t)
 
 	c.with(outer).want("echo 1 >/srv/db/rows", "")
 	if _, err := os.Stat(filepath.Join(outer.Place.Directory, "db", "rows")); err == nil {
