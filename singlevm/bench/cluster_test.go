@@ -25,19 +25,25 @@ type machine struct {
 	root string // of the sources
 }
 
-// newMachine needs the machine for itself, without a cluster.
-func newMachine(b *testing.B) *machine {
+// thisMachine skips the benchmark unless it has the machine for itself.
+func thisMachine(b *testing.B) *machine {
 	b.Helper()
 	require.Machine(b)
-	require.Docker(b)
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		b.Fatal(err)
 	}
+	return &machine{TB: b, root: root}
+}
+
+// newMachine refuses a machine that has a cluster, and removes the benchmark's at the end.
+func newMachine(b *testing.B) *machine {
+	b.Helper()
+	m := thisMachine(b)
+	require.Docker(b)
 	if _, err := os.Stat(singlevm.DefaultDirectory); err == nil {
 		b.Fatalf("a cluster is here already (%s): `singlevm cleanup` removes it", singlevm.DefaultDirectory)
 	}
-	m := &machine{TB: b, root: root}
 	b.Cleanup(func() { m.run(m.program("singlevm"), "cleanup") })
 	return m
 }
@@ -90,14 +96,20 @@ func (m *machine) operator() *client.Client {
 	return c
 }
 
-// tenant makes a tenant with one instance that runs, so that its network is there, and acts for it.
-func (m *machine) tenant(ctx context.Context, operator *client.Client, workload string) *client.Client {
+// emptyTenant creates a tenant, and returns a client that acts for it.
+func (m *machine) emptyTenant(ctx context.Context, operator *client.Client) *client.Client {
 	m.Helper()
 	made, err := operator.CreateTenant(ctx, api.CreateTenant{Name: "bench"})
 	if err != nil {
 		m.Fatal(err)
 	}
-	c := operator.ForTenant(made.ID)
+	return operator.ForTenant(made.ID)
+}
+
+// tenant creates a tenant with one running instance, so that its network is ready.
+func (m *machine) tenant(ctx context.Context, operator *client.Client, workload string) *client.Client {
+	m.Helper()
+	c := m.emptyTenant(ctx, operator)
 	keeper, err := c.CreateInstances(ctx, api.CreateInstances{Workload: workload, Count: 1, Name: "keeper"})
 	if err == nil {
 		_, err = c.Wait(ctx, keeper, client.Active, nil)

@@ -156,24 +156,14 @@ func newBare(b *testing.B) bare {
 
 // start returns the seconds that the engine takes for the same containers, as many at one time.
 func (e bare) start(ctx context.Context, count, parallel int) float64 {
-	pids := recipe.Requirements.Pids
 	config := &engine.Config{Image: recipe.Image, Cmd: recipe.Command}
-	host := &engine.HostConfig{Resources: engine.Resources{
-		Memory: recipe.Requirements.MemoryMiB << 20, MemorySwap: recipe.Requirements.MemoryMiB << 20,
-		NanoCPUs: int64(recipe.Requirements.VCPUs * 1e9), PidsLimit: &pids,
-	}}
+	host := limits(recipe.Requirements.VCPUs, recipe.Requirements.MemoryMiB)
 	name := func(i int) string { return "ciao-bench-" + strconv.Itoa(i) }
 	remove := func(ctx context.Context, i int) error {
 		return e.engine.ContainerRemove(ctx, name(i), engine.RemoveOptions{Force: true})
 	}
 	begun := time.Now()
-	err := each(count, parallel, func(i int) error {
-		made, err := e.engine.ContainerCreate(ctx, config, host, nil, nil, name(i))
-		if err != nil {
-			return err
-		}
-		return e.engine.ContainerStart(ctx, made.ID, engine.StartOptions{})
-	})
+	err := each(count, parallel, func(i int) error { return e.run(ctx, name(i), config, host) })
 	took := time.Since(begun)
 	if failed := each(count, 8, func(i int) error { return remove(context.WithoutCancel(ctx), i) }); err == nil {
 		err = failed
@@ -182,6 +172,24 @@ func (e bare) start(ctx context.Context, count, parallel int) float64 {
 		e.Fatal(err)
 	}
 	return took.Seconds()
+}
+
+func (e bare) run(ctx context.Context, name string, config *engine.Config, host *engine.HostConfig) error {
+	made, err := e.engine.ContainerCreate(ctx, config, host, nil, nil, name)
+	if err != nil {
+		return err
+	}
+	return e.engine.ContainerStart(ctx, made.ID, engine.StartOptions{})
+}
+
+// limits are those that ciao sets for the same requirements.
+func limits(cpus float64, memoryMiB int64) *engine.HostConfig {
+	return &engine.HostConfig{Resources: engine.Resources{
+		Memory:     memoryMiB << 20,
+		MemorySwap: memoryMiB << 20,
+		NanoCPUs:   int64(cpus * 1e9),
+		PidsLimit:  new(recipe.Requirements.Pids),
+	}}
 }
 
 // each does something for 0 to count-1, so many at one time; it returns the first error.
