@@ -2,6 +2,7 @@ package store
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/ciaocloud/ciao/cluster"
 )
@@ -26,3 +27,10 @@ var (
 	// ErrCompacted is for backends: the requested history is gone; see [Backend].
 	ErrCompacted = errors.New("history is gone")
 )
+
+// noRow is ErrNotFound for one row. Most callers ignore the text, so it is formatted on demand.
+type noRow struct{ table, key string }
+
+func (e *noRow) Error() string { return fmt.Sprintf("%s %q: %v", e.table, e.key, ErrNotFound) }
+
+func (e *noRow) Unwrap() error { return ErrNotFound }

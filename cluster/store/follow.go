@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -65,9 +66,12 @@ func (db *DB) deliver(b RawCommit) error {
 				}
 				continue
 			}
-			w, err := db.decode(raw)
-			if err != nil {
-				return err
+			w, sent := db.sent(raw)
+			if !sent {
+				var err error
+				if w, err = db.decode(raw); err != nil {
+					return err
+				}
 			}
 			writes = append(writes, w)
 		}
@@ -77,6 +81,19 @@ func (db *DB) deliver(b RawCommit) error {
 	db.drain(next)
 	db.publish(next)
 	return nil
+}
+
+// sent finds a row of the log among the writes in progress, because the log is often faster than
+// the answer to a commit. That saves decoding it.
+func (db *DB) sent(raw RawRow) (write, bool) {
+	table, key, _ := splitPath(raw.Path)
+	id := rowID{db.names[table], key}
+	s := db.inflight.rows[id]
+	if s == nil || s.writer == nil {
+		return write{}, false
+	}
+	w := s.writer.tx.writes[s.writer.tx.at[id]]
+	return w, bytes.Equal(w.raw, raw.Value)
 }
 
 // committed applies the writes of an own commit as soon as everything before it is applied. They

@@ -1,61 +1,104 @@
 package store
 
 import (
+	"encoding/binary"
+	"hash/maphash"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/tidwall/btree"
 )
 
-// row is immutable, apart from its cached projection. It has its values for each index.
+// row is immutable, apart from its cached projection.
 type row struct {
 	key      string
-	value    any
+	value    any   // a pointer to the table's row type
 	size     int64 // as stored
 	revision Revision
-	indexed  [][]string
+	terms    []term // in order of their indexes
 
 	projection atomic.Value // see Projection
 }
 
-// entry is a row under one of its values in an index.
-type entry struct {
+// term is a value under which an index finds a row.
+type term struct {
+	index int
 	value string
-	row   *row
 }
 
-func entryLess(a, b entry) bool {
-	if c := strings.Compare(a.value, b.value); c != 0 {
-		return c < 0
+// has reports whether an index finds the row under a value. A nil row has no terms.
+func (r *row) has(t term) bool { return r != nil && slices.Contains(r.terms, t) }
+
+// sortKey is a row's key with a copy of its first bytes, so that most comparisons follow no pointer.
+type sortKey struct {
+	high, low uint64
+	text      string
+}
+
+func sortKeyOf(key string) sortKey {
+	var head [16]byte
+	copy(head[:], key)
+	return sortKey{binary.BigEndian.Uint64(head[:8]), binary.BigEndian.Uint64(head[8:]), key}
+}
+
+func (a sortKey) less(b sortKey) bool {
+	switch {
+	case a.high != b.high:
+		return a.high < b.high
+	case a.low != b.low:
+		return a.low < b.low
 	}
-	return a.row.key < b.row.key
+	return a.text < b.text
+}
+
+// item is a row in its table.
+type item struct {
+	key sortKey
+	row *row
+}
+
+func itemLess(a, b item) bool { return a.key.less(b.key) }
+
+// entry is a row's key in an index, under the hash of a value. It does not point to the row, so a
+// change of a row touches only the indexes whose values change.
+type entry struct {
+	hash uint64
+	key  sortKey
+}
+
+var valueSeed = maphash.MakeSeed()
+
+func entryOf(value string, key sortKey) entry { return entry{maphash.String(valueSeed, value), key} }
+
+func entryLess(a, b entry) bool {
+	if a.hash != b.hash {
+		return a.hash < b.hash
+	}
+	return a.key.less(b.key)
 }
 
 // tableImage is a table with its indexes at one revision. Once published it is only read and
 // cloned.
 type tableImage struct {
 	def     *tableDef
-	rows    *btree.Map[string, *row]
+	rows    *btree.BTreeG[item]
 	indexes []*btree.BTreeG[entry]
 	tallies []*btree.Map[string, Tally] // by index; nil for one that keeps no totals
 }
 
 // degree is small, because a commit copies the nodes on the way to a row, in the table and in each
-// index.
-const degree = 8
-
-// first sorts before all rows with an index value.
-var first = new(row)
+// index that changes.
+const degree = 6
 
 func newTableImage(d *tableDef) *tableImage {
-	t := &tableImage{def: d, rows: btree.NewMap[string, *row](degree)}
+	options := btree.Options{Degree: degree, NoLocks: true}
+	t := &tableImage{def: d, rows: btree.NewBTreeGOptions(itemLess, options)}
 	t.tallies = make([]*btree.Map[string, Tally], len(d.indexes))
 	for i, ix := range d.indexes {
 		if ix.weigh != nil {
 			t.tallies[i] = btree.NewMap[string, Tally](degree)
 		}
-		t.indexes = append(t.indexes, btree.NewBTreeGOptions(entryLess, btree.Options{Degree: degree, NoLocks: true}))
+		t.indexes = append(t.indexes, btree.NewBTreeGOptions(entryLess, options))
 	}
 	return t
 }
@@ -79,66 +122,97 @@ func (t *tableImage) clone() *tableImage {
 }
 
 func (t *tableImage) get(key string) *row {
-	r, _ := t.rows.Get(key)
-	return r
+	found, _ := t.rows.Get(item{key: sortKeyOf(key)})
+	return found.row
 }
 
 // last is the row with the greatest key; nil if there is none.
 func (t *tableImage) last() *row {
-	_, r, _ := t.rows.Max()
-	return r
+	found, _ := t.rows.Max()
+	return found.row
 }
 
-func (t *tableImage) lookup(index int, value string, yield func(*row) bool) {
-	t.indexes[index].Ascend(entry{value, first}, func(e entry) bool {
-		return e.value == value && yield(e.row)
+// all yields the rows in order of their keys.
+func (t *tableImage) all(yield func(*row) bool) {
+	t.rows.Scan(func(found item) bool { return yield(found.row) })
+}
+
+// allBefore yields the rows whose keys are less than end, in descending order.
+func (t *tableImage) allBefore(end string, yield func(*row) bool) {
+	t.rows.Descend(item{key: sortKeyOf(end)}, func(found item) bool { return found.key.text == end || yield(found.row) })
+}
+
+// lookup yields the rows with a term, in order of their keys.
+func (t *tableImage) lookup(wanted term, yield func(*row) bool) {
+	from := entryOf(wanted.value, sortKey{})
+	t.indexes[wanted.index].Ascend(from, func(e entry) bool { return e.hash == from.hash && t.visit(e, wanted, yield) })
+}
+
+// lookupBefore is allBefore for the rows with a term.
+func (t *tableImage) lookupBefore(wanted term, end string, yield func(*row) bool) {
+	from := entryOf(wanted.value, sortKeyOf(end))
+	t.indexes[wanted.index].Descend(from, func(e entry) bool {
+		return e.hash == from.hash && (e.key.text == end || t.visit(e, wanted, yield))
 	})
+}
+
+// visit yields the row of an entry, unless only the hash of its value matches.
+func (t *tableImage) visit(e entry, wanted term, yield func(*row) bool) (more bool) {
+	found, _ := t.rows.Get(item{key: e.key})
+	return !found.row.has(wanted) || yield(found.row)
 }
 
 // set replaces the row with a key and returns the old one; nil removes the row.
 func (t *tableImage) set(key string, r *row) (before *row) {
+	var old item
+	at := sortKeyOf(key)
 	if r == nil {
-		before, _ = t.rows.Delete(key)
+		old, _ = t.rows.Delete(item{key: at})
 	} else {
-		before, _ = t.rows.Set(key, r)
+		old, _ = t.rows.Set(item{at, r})
 	}
-	if before != nil {
-		t.count(before, -1)
-		for i, values := range before.indexed {
-			for _, v := range values {
-				// an entry that stays is replaced in its place
-				if r == nil || !slices.Contains(r.indexed[i], v) {
-					t.indexes[i].Delete(entry{v, before})
-				}
+	if before = old.row; before != nil {
+		for _, was := range before.terms {
+			if !r.has(was) {
+				t.indexes[was.index].Delete(entryOf(was.value, at))
+				t.count(was, t.weigh(was, before).Times(-1))
 			}
 		}
 	}
-	if r != nil {
-		t.count(r, 1)
-		for i, values := range r.indexed {
-			for _, v := range values {
-				t.indexes[i].Set(entry{v, r})
-			}
+	if r == nil {
+		return before
+	}
+	for _, is := range r.terms {
+		growth := t.weigh(is, r)
+		if before.has(is) {
+			growth = growth.Plus(t.weigh(is, before).Times(-1))
+		} else if t.def.indexes[is.index].lists {
+			t.indexes[is.index].Set(entryOf(is.value, at))
 		}
+		t.count(is, growth)
 	}
 	return before
 }
 
-// count adds a row to the totals of its index values, or subtracts it if sign is -1.
-func (t *tableImage) count(r *row, sign int) {
-	for i, tallies := range t.tallies {
-		if tallies == nil {
-			continue
-		}
-		weight := t.def.indexes[i].weigh(r.value, r.size).Times(sign)
-		for _, value := range r.indexed[i] {
-			total, _ := tallies.Get(value)
-			if total = total.Plus(weight); total == (Tally{}) {
-				tallies.Delete(value)
-			} else {
-				tallies.Set(value, total)
-			}
-		}
+// weigh returns what a row adds to the total of one of its terms.
+func (t *tableImage) weigh(of term, r *row) Tally {
+	if weigh := t.def.indexes[of.index].weigh; weigh != nil {
+		return weigh(r.value, r.size)
+	}
+	return Tally{}
+}
+
+// count adds to the total of a term.
+func (t *tableImage) count(of term, growth Tally) {
+	if growth == (Tally{}) {
+		return
+	}
+	tallies := t.tallies[of.index]
+	total, _ := tallies.Get(of.value)
+	if total = total.Plus(growth); total == (Tally{}) {
+		tallies.Delete(of.value)
+	} else {
+		tallies.Set(of.value, total)
 	}
 }
 

@@ -23,7 +23,7 @@ func Project[T, P any](t *Table[T], derive func(T) P) *Projection[T, P] {
 // All is [Table.All] for the projection.
 func (p *Projection[T, P]) All(r Reader) iter.Seq[*P] {
 	return func(yield func(*P) bool) {
-		r.scan(p.table.def).rows.Scan(func(_ string, found *row) bool { return yield(p.of(found)) })
+		r.scan(p.table.def).all(func(found *row) bool { return yield(p.of(found)) })
 	}
 }
 
@@ -31,7 +31,7 @@ func (p *Projection[T, P]) All(r Reader) iter.Seq[*P] {
 func (p *Projection[T, P]) By(r Reader, index, value string) iter.Seq[*P] {
 	n := p.table.def.index(index)
 	return func(yield func(*P) bool) {
-		r.scan(p.table.def).lookup(n, value, func(found *row) bool { return yield(p.of(found)) })
+		r.scan(p.table.def).lookup(term{n, value}, func(found *row) bool { return yield(p.of(found)) })
 	}
 }
 
@@ -39,7 +39,7 @@ func (p *Projection[T, P]) of(r *row) *P {
 	if known, ok := r.projection.Load().(*P); ok {
 		return known
 	}
-	derived := p.derive(r.value.(T))
+	derived := p.derive(p.table.value(r))
 	r.projection.Store(&derived) // concurrent readers store equal values
 	return &derived
 }

@@ -53,6 +53,8 @@ type Reader interface {
 // Only one goroutine at a time may use it.
 type Tx interface {
 	Reader
+	// Operations is how many of MaxOperations it has used so far.
+	Operations() int
 	write(*tableDef, string, *row, []byte) error
 }
 
@@ -115,10 +117,10 @@ func (t *Table[T]) Changes(b Commit) iter.Seq[RowChange[T]] {
 			}
 			rc := RowChange[T]{Key: c.Key, Created: c.before == nil && c.after != nil, Deleted: c.after == nil}
 			if c.before != nil {
-				rc.Old = c.before.value.(T)
+				rc.Old = t.value(c.before)
 			}
 			if c.after != nil {
-				rc.New = c.after.value.(T)
+				rc.New = t.value(c.after)
 			}
 			if !yield(rc) {
 				return

@@ -1,11 +1,15 @@
 package store
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
 	"iter"
+	"reflect"
 	"regexp"
+	"slices"
+	"sync"
 )
 
 // Table is a typed table with rows of type T, stored as JSON and ordered by key. It contains no
@@ -13,13 +17,15 @@ import (
 // variable or a field.
 //
 // All readers share the rows. Never modify what a slice, map or pointer in a row from Get, All,
-// By or Changes refers to: copy it first. Create and Put copy rows by way of JSON, so fields
-// without JSON are not stored. Unknown fields in stored rows are ignored.
+// By or Changes refers to: copy it first. Create and Put keep what JSON keeps of a row, so
+// fields without JSON are not stored. Unknown fields in stored rows are ignored.
 //
 // It is a programming error, and panics, to use a table with a store that was not opened with it,
 // or an index that the table does not have.
 type Table[T any] struct {
-	def *tableDef
+	def    *tableDef
+	key    func(T) string
+	copier func() copier
 }
 
 // Index finds rows by something other than their key. Keys returns the values under which a row is
@@ -31,6 +37,8 @@ type Index[T any] struct {
 	// Weigh, if set, keeps a running total for each value of the index: see [Table.Tally]. It
 	// returns what a row adds, given the row and its stored size in bytes.
 	Weigh func(row T, size int64) Tally
+	// TotalsOnly saves the index's entries, so that By finds nothing.
+	TotalsOnly bool
 }
 
 // Tally is a number of rows and their bytes.
@@ -56,6 +64,7 @@ type indexDef struct {
 	name  string
 	keys  func(any) []string
 	weigh func(any, int64) Tally // nil if the index keeps no totals
+	lists bool                   // it has entries
 }
 
 // AnyTable is a *Table of any row type, for the list in [Schema].
@@ -75,21 +84,20 @@ func NewTable[T any](name string, key func(T) string, indexes ...Index[T]) *Tabl
 	}
 	def := &tableDef{
 		name: name,
-		key:  func(v any) string { return key(v.(T)) },
+		key:  func(v any) string { return key(*v.(*T)) },
 		decode: func(b []byte) (any, error) {
-			var v T
-			err := json.Unmarshal(b, &v)
-			return v, err
+			v := new(T)
+			return v, json.Unmarshal(b, v)
 		},
 	}
 	for _, ix := range indexes {
-		index := indexDef{name: ix.Name, keys: func(v any) []string { return ix.Keys(v.(T)) }}
+		index := indexDef{name: ix.Name, lists: !ix.TotalsOnly, keys: func(v any) []string { return ix.Keys(*v.(*T)) }}
 		if ix.Weigh != nil {
-			index.weigh = func(v any, size int64) Tally { return ix.Weigh(v.(T), size) }
+			index.weigh = func(v any, size int64) Tally { return ix.Weigh(*v.(*T), size) }
 		}
 		def.indexes = append(def.indexes, index)
 	}
-	return &Table[T]{def}
+	return &Table[T]{def: def, key: key, copier: sync.OnceValue(func() copier { return copierOf(reflect.TypeFor[T]()) })}
 }
 
 // Name of the table.
@@ -97,15 +105,17 @@ func (t *Table[T]) Name() string { return t.def.name }
 
 func (t *Table[T]) definition() *tableDef { return t.def }
 
+func (t *Table[T]) value(r *row) T { return *r.value.(*T) }
+
 // Get returns the row with a key, or an error that wraps ErrNotFound. In a transaction, the row or
 // its absence is protected until the commit.
 func (t *Table[T]) Get(r Reader, key string) (T, error) {
 	found := r.find(t.def, key)
 	if found == nil {
 		var none T
-		return none, fmt.Errorf("%s %q: %w", t.def.name, key, ErrNotFound)
+		return none, &noRow{t.def.name, key}
 	}
-	return found.value.(T), nil
+	return t.value(found), nil
 }
 
 // Has says whether a row exists. In a transaction it protects the row like Get.
@@ -113,10 +123,18 @@ func (t *Table[T]) Has(r Reader, key string) bool {
 	return r.find(t.def, key) != nil
 }
 
+// Size returns the stored bytes of a row; 0 if there is none. It protects the row like Get.
+func (t *Table[T]) Size(r Reader, key string) int64 {
+	if found := r.find(t.def, key); found != nil {
+		return found.size
+	}
+	return 0
+}
+
 // All yields all rows in order of their keys, as they were when the loop began.
 func (t *Table[T]) All(r Reader) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		r.scan(t.def).rows.Scan(func(_ string, found *row) bool { return yield(found.value.(T)) })
+		r.scan(t.def).all(func(found *row) bool { return yield(t.value(found)) })
 	}
 }
 
@@ -127,7 +145,7 @@ func (t *Table[T]) Last(r Reader) (last T, ok bool) {
 	if found == nil {
 		return last, false
 	}
-	return found.value.(T), true
+	return t.value(found), true
 }
 
 // By yields the rows with a value in an index, in order of their keys, as they were when the loop
@@ -135,7 +153,7 @@ func (t *Table[T]) Last(r Reader) (last T, ok bool) {
 func (t *Table[T]) By(r Reader, index, value string) iter.Seq[T] {
 	n := t.def.index(index)
 	return func(yield func(T) bool) {
-		r.scan(t.def).lookup(n, value, func(found *row) bool { return yield(found.value.(T)) })
+		r.scan(t.def).lookup(term{n, value}, func(found *row) bool { return yield(t.value(found)) })
 	}
 }
 
@@ -144,7 +162,7 @@ func (t *Table[T]) By(r Reader, index, value string) iter.Seq[T] {
 func (t *Table[T]) Backward(r Reader, before string) iter.Seq[T] {
 	end := cmp.Or(before, afterAllKeys)
 	return func(yield func(T) bool) {
-		r.scan(t.def).rows.Descend(end, func(key string, found *row) bool { return key == end || yield(found.value.(T)) })
+		r.scan(t.def).allBefore(end, func(found *row) bool { return yield(t.value(found)) })
 	}
 }
 
@@ -152,9 +170,7 @@ func (t *Table[T]) Backward(r Reader, before string) iter.Seq[T] {
 func (t *Table[T]) BackwardBy(r Reader, index, value, before string) iter.Seq[T] {
 	n, end := t.def.index(index), cmp.Or(before, afterAllKeys)
 	return func(yield func(T) bool) {
-		r.scan(t.def).indexes[n].Descend(entry{value, &row{key: end}}, func(e entry) bool {
-			return e.value == value && (e.row.key == end || yield(e.row.value.(T)))
-		})
+		r.scan(t.def).lookupBefore(term{n, value}, end, func(found *row) bool { return yield(t.value(found)) })
 	}
 }
 
@@ -187,8 +203,7 @@ func (t *Table[T]) Len(r Reader) int { return r.scan(t.def).rows.Len() }
 
 // Create adds a row. The error wraps ErrExists if its key is taken.
 func (t *Table[T]) Create(tx Tx, v T) error {
-	key := t.def.key(v)
-	if t.Has(tx, key) {
+	if key := t.key(v); t.Has(tx, key) {
 		return fmt.Errorf("%s %q: %w", t.def.name, key, ErrExists)
 	}
 	return t.Put(tx, v)
@@ -197,15 +212,22 @@ func (t *Table[T]) Create(tx Tx, v T) error {
 // Put adds or replaces a row. If somebody else changed the row after this transaction's snapshot,
 // the transaction runs again.
 func (t *Table[T]) Put(tx Tx, v T) error {
-	key := t.def.key(v)
-	b, err := json.Marshal(v)
+	key := t.key(v)
+	b, err := json.Marshal(&v)
 	if err != nil {
 		return fmt.Errorf("%s %q: cannot encode the row as JSON: %w", t.def.name, key, err)
 	}
 	if err := checkRow(t.def, key, b); err != nil {
 		return err
 	}
-	made, err := t.def.row(key, b)
+	copier := t.copier()
+	if bytes.Contains(b, []byte(`\ufffd`)) { // it had invalid UTF-8
+		copier = copyByJSON
+	}
+	if copier != nil {
+		err = copier(reflect.ValueOf(&v).Elem())
+	}
+	made, err := t.def.rowOf(key, &v, len(b), err)
 	if err != nil {
 		return err
 	}
@@ -215,26 +237,35 @@ func (t *Table[T]) Put(tx Tx, v T) error {
 // Delete removes the row with a key. The error wraps ErrNotFound if there is none.
 func (t *Table[T]) Delete(tx Tx, key string) error {
 	if !t.Has(tx, key) {
-		return fmt.Errorf("%s %q: %w", t.def.name, key, ErrNotFound)
+		return &noRow{t.def.name, key}
 	}
 	return tx.write(t.def, key, nil, nil)
 }
 
-// row decodes a stored row and computes its index values once, so that the row leaves an index by
-// the same values.
+// row decodes a stored row.
 func (d *tableDef) row(key string, b []byte) (*row, error) {
 	v, err := d.decode(b)
+	return d.rowOf(key, v, len(b), err)
+}
+
+// rowOf makes a row of a value, unless reading that failed. It computes the index values once, so
+// that the row leaves an index by the same values.
+func (d *tableDef) rowOf(key string, v any, size int, err error) (*row, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s %q: cannot read the stored row: %w", d.name, key, err)
 	}
 	if k := d.key(v); k != key {
 		return nil, fmt.Errorf("%s %q: the row read back from JSON has another key, %q", d.name, key, k)
 	}
-	made := &row{key: key, value: v, size: int64(len(b))}
-	for _, ix := range d.indexes {
-		made.indexed = append(made.indexed, ix.keys(v))
+	terms := make([]term, 0, 16)
+	for i, ix := range d.indexes {
+		for _, value := range ix.keys(v) {
+			if t := (term{i, value}); !slices.Contains(terms, t) {
+				terms = append(terms, t)
+			}
+		}
 	}
-	return made, nil
+	return &row{key: key, value: v, size: int64(size), terms: slices.Clone(terms)}, nil
 }
 
 func (d *tableDef) index(name string) int {

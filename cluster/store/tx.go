@@ -35,6 +35,8 @@ func newTransaction(db *DB) *transaction {
 
 func (tx *transaction) Revision() Revision { return tx.base.revision }
 
+func (tx *transaction) Operations() int { return len(tx.seen) }
+
 // find returns a row, and records that the transaction depends on the row or its absence.
 func (tx *transaction) find(d *tableDef, key string) *row {
 	id := rowID{d, key}
@@ -115,10 +117,10 @@ func (tx *transaction) write(d *tableDef, key string, r *row, raw []byte) error 
 	return nil
 }
 
-// commit returns the transaction for the backend, without rows that were both created and deleted
+// commit returns the transaction for the backend. It drops rows that were both created and deleted
 // in it.
 func (tx *transaction) commit() RawTx {
-	var c RawTx
+	c := RawTx{Compares: make([]Compare, 0, len(tx.seen)), Writes: make([]RawRow, 0, len(tx.writes))}
 	for id, revision := range tx.seen {
 		c.Compares = append(c.Compares, Compare{id.path(), revision})
 	}
@@ -126,8 +128,10 @@ func (tx *transaction) commit() RawTx {
 	for _, w := range tx.writes {
 		id := rowID{w.table, w.key}
 		if w.row == nil && tx.seen[id] == 0 {
+			delete(tx.at, id)
 			continue
 		}
+		tx.at[id] = len(kept)
 		kept = append(kept, w)
 		c.Writes = append(c.Writes, RawRow{Path: id.path(), Value: w.raw})
 	}

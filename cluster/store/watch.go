@@ -154,9 +154,9 @@ func (db *DB) owners(c Change, list []string) []string {
 		if n < 0 || r == nil {
 			continue
 		}
-		for _, owner := range r.indexed[n] {
-			if !slices.Contains(list, owner) {
-				list = append(list, owner)
+		for _, t := range r.terms {
+			if t.index == n && !slices.Contains(list, t.value) {
+				list = append(list, t.value)
 			}
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3rpc"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -213,7 +214,7 @@ func (s *Server) etcdConfig() *embed.Config {
 	c.MaxTxnOps = store.MaxOperations
 	c.AutoCompactionRetention = "0" // maintain does it
 	// Applied transactions are kept in memory for followers, and there are none.
-	c.SnapshotCount, c.SnapshotCatchUpEntries = 5000, 100
+	c.SnapshotCount, c.SnapshotCatchUpEntries = 1000, 100
 	c.MaxWalFiles, c.MaxSnapFiles = 2, 2
 	c.BackendFreelistType = "map"
 
@@ -223,7 +224,7 @@ func (s *Server) etcdConfig() *embed.Config {
 
 // Backend gives a store access. Several may use one server.
 func (s *Server) Backend() *Backend {
-	return &Backend{Backend: etcdstore.New(s.client, prefix), server: s}
+	return &Backend{Backend: etcdstore.NewWith(s.client, prefix, v3rpc.NewQuotaKVServer(s.etcd.Server).Txn), server: s}
 }
 
 // Err says why the server is done; nil while it is not.

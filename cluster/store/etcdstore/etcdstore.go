@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
@@ -104,13 +105,26 @@ func unanswered(ctx context.Context, c Config, err error) error {
 type Backend struct {
 	client *clientv3.Client
 	prefix string // with a slash at its end
+	txn    Txn
 }
 
 var _ store.Backend = (*Backend)(nil)
 
+// Txn sends one transaction to etcd. Commits do not use the client's builder, which copies each key
+// and value several times.
+type Txn func(context.Context, *pb.TxnRequest) (*pb.TxnResponse, error)
+
 // New returns a backend that uses a client, and closes it at the end.
 func New(client *clientv3.Client, prefix string) *Backend {
-	return &Backend{client, prefix + "/"}
+	kv := clientv3.RetryKVClient(client)
+	return NewWith(client, prefix, func(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
+		return kv.Txn(ctx, r, grpc.WaitForReady(true))
+	})
+}
+
+// NewWith is New for a client that has no connection, because its server is in this process.
+func NewWith(client *clientv3.Client, prefix string, txn Txn) *Backend {
+	return &Backend{client, prefix + "/", txn}
 }
 
 // Close closes the client.
@@ -118,21 +132,27 @@ func (b *Backend) Close() error { return b.client.Close() }
 
 // Commit implements store.Backend.
 func (b *Backend) Commit(ctx context.Context, c store.RawTx) (store.Revision, error) {
-	compares := make([]clientv3.Cmp, len(c.Compares))
+	request := &pb.TxnRequest{Compare: make([]*pb.Compare, len(c.Compares)), Success: make([]*pb.RequestOp, len(c.Writes))}
 	for i, k := range c.Compares {
-		compares[i] = clientv3.Compare(clientv3.ModRevision(b.prefix+k.Path), "=", int64(k.Revision))
-	}
-	writes := make([]clientv3.Op, len(c.Writes))
-	for i, w := range c.Writes {
-		if w.Value == nil {
-			writes[i] = clientv3.OpDelete(b.prefix + w.Path)
-		} else {
-			writes[i] = clientv3.OpPut(b.prefix+w.Path, string(w.Value))
+		request.Compare[i] = &pb.Compare{
+			Key:         []byte(b.prefix + k.Path),
+			Result:      pb.Compare_EQUAL,
+			Target:      pb.Compare_MOD,
+			TargetUnion: &pb.Compare_ModRevision{ModRevision: int64(k.Revision)},
 		}
 	}
-	answer, err := b.client.Txn(ctx).If(compares...).Then(writes...).Commit()
+	for i, w := range c.Writes {
+		key, op := []byte(b.prefix+w.Path), &pb.RequestOp{}
+		if w.Value == nil {
+			op.Request = &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key}}
+		} else {
+			op.Request = &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: w.Value}}
+		}
+		request.Success[i] = op
+	}
+	answer, err := b.txn(ctx, request)
 	if err != nil {
-		return 0, classify(err)
+		return 0, classify(clientv3.ContextError(ctx, err))
 	}
 	revision := store.Revision(answer.Header.Revision)
 	if !answer.Succeeded {
