@@ -33,7 +33,7 @@ func (c *Controller) CreateInstances(ctx context.Context, tenant string, request
 	if err != nil {
 		return nil, err
 	}
-	return slices.Collect(batch.Instances(0)), nil
+	return slices.AppendSeq(make([]cluster.Instance, 0, batch.Count), batch.Instances(0)), nil
 }
 
 func validateInstances(tenant string, request InstanceRequest) error {

@@ -82,11 +82,8 @@ func findInstance(r store.Reader, scope, ref string) (cluster.Instance, string, 
 func unsettled(r store.Reader) int {
 	n := 0
 	for _, s := range cluster.States() {
-		if s.Settled() {
-			continue
-		}
-		for range state.Instances.By(r, state.ByState, string(s)) {
-			n++
+		if !s.Settled() {
+			n += int(state.Instances.Tally(r, state.ByState, string(s)).Rows)
 		}
 	}
 	for batch := range state.Batches.All(r) {

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,7 +29,8 @@ type traces struct {
 	mu     sync.Mutex
 	kept   list.List                  // of keptTrace, oldest first
 	shares map[string][]*list.Element // of kept, oldest first, by instance or node
-	owned  map[string]int             // how many of kept each tenant or node has
+	owned  map[string][]*list.Element // of kept, oldest first, by tenant or node
+	having []map[string]bool          // the owners that have 1, 2, … traces; the last is not empty
 }
 
 type keptTrace struct {
@@ -42,36 +44,45 @@ func (t *traces) put(owner, share string, most int, one payload.Trace) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.shares == nil {
-		t.shares, t.owned = map[string][]*list.Element{}, map[string]int{}
+		t.shares, t.owned = map[string][]*list.Element{}, map[string][]*list.Element{}
 	}
 	switch own := t.shares[share]; {
 	case len(own) >= most:
 		t.forget(own[0])
 	case t.kept.Len() >= keptTraces:
-		t.forget(t.oldestOfLargest())
+		for largest := range t.having[len(t.having)-1] {
+			t.forget(t.owned[largest][0])
+			break
+		}
 	}
-	t.shares[share] = append(t.shares[share], t.kept.PushBack(keptTrace{owner, share, one}))
-	t.owned[owner]++
+	added := t.kept.PushBack(keptTrace{owner, share, one})
+	t.shares[share] = append(t.shares[share], added)
+	t.setOwned(owner, append(t.owned[owner], added))
 }
 
-// oldestOfLargest is the oldest trace of an owner with the most. t.mu is held.
-func (t *traces) oldestOfLargest() *list.Element {
-	most := 0
-	for _, n := range t.owned {
-		most = max(most, n)
+// setOwned replaces the traces of an owner by one more or one fewer. t.mu is held.
+func (t *traces) setOwned(owner string, all []*list.Element) {
+	if had := len(t.owned[owner]); had > 0 {
+		delete(t.having[had-1], owner)
 	}
-	oldest := t.kept.Front()
-	for t.owned[oldest.Value.(keptTrace).owner] < most {
-		oldest = oldest.Next()
+	if len(all) > len(t.having) {
+		t.having = append(t.having, map[string]bool{})
 	}
-	return oldest
+	if delete(t.owned, owner); len(all) > 0 {
+		t.owned[owner], t.having[len(all)-1][owner] = all, true
+	}
+	if last := len(t.having) - 1; len(t.having[last]) == 0 {
+		t.having = t.having[:last]
+	}
 }
 
 // forget removes the oldest trace of a share. t.mu is held.
 func (t *traces) forget(oldest *list.Element) {
 	owner, share := oldest.Value.(keptTrace).owner, oldest.Value.(keptTrace).share
-	if t.owned[owner]--; t.owned[owner] == 0 {
-		delete(t.owned, owner)
+	if all := t.owned[owner]; all[0] == oldest {
+		t.setOwned(owner, all[1:])
+	} else {
+		t.setOwned(owner, slices.DeleteFunc(all, func(e *list.Element) bool { return e == oldest }))
 	}
 	if t.shares[share] = t.shares[share][1:]; len(t.shares[share]) == 0 {
 		delete(t.shares, share)

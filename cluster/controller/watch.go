@@ -183,12 +183,14 @@ func clusterSource[T any](kind ChangeKind, table *store.Table[T], sees func(scop
 }
 
 func instanceChanges(_ *Controller, commit store.Commit, scope string) (changes []Change) {
-	for seen := range state.Instances.Seen(commit, scope) {
-		change := Change{ID: seen.ID, Deleted: seen.Row == nil}
-		if instance, ok := seen.Row.(cluster.Instance); ok {
-			change.Instance = &instance
+	sees := func(i cluster.Instance) bool { return !i.IsCNCI() && (scope == Operator || scope == i.Tenant) }
+	for row := range state.Instances.Changes(commit) {
+		switch {
+		case !row.Deleted && sees(row.New):
+			changes = append(changes, Change{ID: row.Key, Instance: new(row.New)})
+		case row.Deleted && sees(row.Old):
+			changes = append(changes, Change{ID: row.Key, Deleted: true})
 		}
-		changes = append(changes, change)
 	}
 	return changes
 }

@@ -22,6 +22,7 @@ const (
 	ofRevocations
 	ofStrays      // on a node
 	ofMaintenance // of a node
+	ofIntake
 )
 
 // deadlines knows which subject is due next. A subject has one deadline: the latest that was set.

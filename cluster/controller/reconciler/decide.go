@@ -51,7 +51,6 @@ type memory struct {
 	permanent bool     // no node could ever take it
 	avoid     []string // nodes that refused it
 	stays     bool     // it stays on a node that is being evacuated
-	awaits    bool     // it waits for others of its group before it asks for a node
 	revivals  int      // starts of a CNCI since it was last active
 	flaps     flaps
 }

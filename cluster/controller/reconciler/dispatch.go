@@ -25,6 +25,12 @@ func (r *Reconciler) decideDirty(view store.Reader, now time.Time) {
 		m := r.memory(id)
 		s := r.surroundings(view, i)
 		m.note(i, s, now)
+		if delete(r.awaiting, id); s.company.awaits != "" {
+			r.awaiting[id] = groupName{i.Tenant, i.Spec.Requirements.Together}
+		}
+		if delete(r.wantRoom, id); m.stays || m.refusal != "" && !m.permanent {
+			r.wantRoom[id] = true
+		}
 		d := decide(i, *m, s, r.timing, now)
 		r.deadlines.set(subject{ofInstance, id}, d.wake)
 		if d.action == place {
@@ -40,7 +46,7 @@ func (r *Reconciler) decideDirty(view store.Reader, now time.Time) {
 		}
 		r.perform(view, i, m, d, now)
 	}
-	clear(r.dirty)
+	r.dirty = map[string]bool{} // a cleared map would keep the size of the largest round
 	r.orderPlaces(inOrder(unplaced))
 }
 
@@ -74,7 +80,6 @@ func inOrder(unplaced []placing) []payload.PlacementRequest {
 // count, because that is not for want of room.
 func (m *memory) note(i cluster.Instance, s surroundings, now time.Time) {
 	m.stays = s.stays
-	m.awaits = s.company.awaits != ""
 	if i.State == cluster.Pending && (m.waiting.IsZero() || s.company.leaving) {
 		m.waiting = now
 	}

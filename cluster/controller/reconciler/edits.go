@@ -15,65 +15,71 @@ import (
 // edit is one change of the store. It reads the rows first and does nothing unless they are as
 // expected, so it may be applied late or twice.
 type edit struct {
-	cost int // upper bound of its operations in a transaction
+	cost int // its usual operations in a transaction
 	// apply returns what to do after the commit, or nil
 	apply func(tx store.Tx) (committed func(), err error)
 }
 
+const (
+	// maxEdits bounds the edits of a transaction, of which many may touch the same rows.
+	maxEdits = 4 * store.MaxOperations
+	// spareOperations are for an edit that exceeds its cost, and for the row that an elected
+	// leader's store reads itself.
+	spareOperations = 6
+)
+
 // commit applies all waiting edits in as few transactions as possible. While the store is
 // unavailable it keeps trying, and senders wait.
 func (r *Reconciler) commit(ctx context.Context) error {
-	for len(r.edits) > 0 {
-		n, cost := 0, 1 // an elected leader's store reads one row itself
-		for n < len(r.edits) && (n == 0 || cost+r.edits[n].cost <= store.MaxOperations) {
-			cost += r.edits[n].cost
-			n++
-		}
-		chunk := r.edits[:n:n]
-		r.edits = r.edits[n:]
-		if err := r.commitChunk(ctx, chunk); err != nil {
-			return err
+	for most := maxEdits; len(r.edits) > 0 && ctx.Err() == nil; {
+		tried, err := r.commitSome(ctx, r.edits[:min(most, len(r.edits))])
+		switch {
+		case transient(err):
+			if done := r.pause(ctx, "record changes", err); done != nil {
+				return done
+			}
+		case err != nil && tried > 1: // too large together, or one of them is bad
+			most = tried / 2
+		default:
+			if err != nil {
+				r.log.Error("cannot record a change", slog.Any("error", err))
+			}
+			r.edits, most = r.edits[max(tried, 1):], min(2*most, maxEdits)
 		}
 	}
 	r.edits = nil
 	return nil
 }
 
-func (r *Reconciler) commitChunk(ctx context.Context, chunk []edit) error {
-	for {
-		var after []func()
-		begun := time.Now()
-		_, err := r.store.Update(ctx, func(tx store.Tx) error {
-			after = after[:0]
-			for _, e := range chunk {
-				committed, err := e.apply(tx)
-				if err != nil {
-					return err
-				}
-				if committed != nil {
-					after = append(after, committed)
-				}
+// commitSome fills one transaction with the first edits, and returns how many it has tried.
+func (r *Reconciler) commitSome(ctx context.Context, edits []edit) (tried int, err error) {
+	var after []func()
+	begun := time.Now()
+	_, err = r.store.Update(ctx, func(tx store.Tx) error {
+		after, tried = after[:0], 0
+		for _, e := range edits {
+			if tried > 0 && tx.Operations()+e.cost > store.MaxOperations-spareOperations {
+				break
 			}
-			return nil
-		})
-		r.meter.Count(func(n *state.Counters) { n.Commits++; n.CommitBusy += time.Since(begun).Seconds() })
-		switch {
-		case err == nil:
-			for _, f := range after {
-				f()
+			tried++
+			committed, err := e.apply(tx)
+			if err != nil {
+				return err
 			}
-			return nil
-		case transient(err):
-			if done := r.pause(ctx, "record changes", err); done != nil || ctx.Err() != nil {
-				return done
+			if committed != nil {
+				after = append(after, committed)
 			}
-		case len(chunk) > 1: // too large together, or one of them is bad
-			return errors.Join(r.commitChunk(ctx, chunk[:len(chunk)/2]), r.commitChunk(ctx, chunk[len(chunk)/2:]))
-		default:
-			r.log.Error("cannot record a change", slog.Any("error", err))
-			return nil
 		}
+		return nil
+	})
+	r.meter.Count(func(n *state.Counters) { n.Commits++; n.CommitBusy += time.Since(begun).Seconds() })
+	if err != nil {
+		return tried, err
 	}
+	for _, f := range after {
+		f()
+	}
+	return tried, nil
 }
 
 // transient errors may go away without help.

@@ -21,7 +21,11 @@ func (r *Reconciler) companyOf(view store.Reader, i cluster.Instance) company {
 	if i.State != cluster.Pending || i.Node != "" {
 		return company{}
 	}
-	c, group := company{Company: state.CompanyOf(view, i)}, fmt.Sprintf("group %q", i.Spec.Requirements.Together)
+	c := company{Company: state.CompanyOf(view, i)}
+	if c.Beside == "" && c.Leader == nil {
+		return c
+	}
+	group := fmt.Sprintf("group %q", i.Spec.Requirements.Together)
 	if c.Sharing != "" {
 		group = "the group that shares its volumes"
 	}
@@ -39,22 +43,21 @@ func (r *Reconciler) companyOf(view store.Reader, i cluster.Instance) company {
 
 // wakeGroup decides again the instances that wait for a changed member of their group.
 func (r *Reconciler) wakeGroup(before, i cluster.Instance) {
-	group := i.Spec.Requirements.Together
-	self := r.memories[i.ID]
-	said := before.Reason != i.Reason && (self == nil || !self.awaits)
-	if before.Node == i.Node && before.State == i.State && !said {
+	_, awaits := r.awaiting[i.ID]
+	said := before.Reason != i.Reason && !awaits
+	if len(r.awaiting) == 0 || before.Node == i.Node && before.State == i.State && !said {
 		return
 	}
-	view := r.store.Latest()
-	index, key := state.ByGroup, state.TogetherKey(i.Tenant, group)
-	if state.SharesVolumes(view, i.ID) {
-		index, key = state.ByTenantState, i.Tenant+"/"+string(cluster.Pending)
-	} else if group == "" {
+	group, shares := i.Spec.Requirements.Together, state.SharesVolumes(r.store.Latest(), i.ID)
+	if group == "" && !shares {
 		return
 	}
-	for other := range state.Instances.By(view, index, key) {
-		if m := r.memories[other.ID]; m != nil && m.awaits && other.ID != i.ID {
-			r.dirty[other.ID] = true
+	for id, other := range r.awaiting {
+		if id != i.ID && other.tenant == i.Tenant && (shares || other.name == group) {
+			r.dirty[id] = true
 		}
 	}
 }
+
+// groupName is a tenant's requirements.together.
+type groupName struct{ tenant, name string }

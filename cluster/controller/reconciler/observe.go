@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -23,9 +24,9 @@ func (r *Reconciler) observe(ctx context.Context, batch store.Commit) {
 	r.revision = batch.Revision
 	for row := range state.Batches.Changes(batch) {
 		if row.Deleted {
-			delete(r.folded, row.Key)
+			delete(r.intake.batches, row.Key)
 		} else {
-			r.folded[row.Key] = true
+			r.intake.observeBatch(row.New)
 		}
 	}
 	for row := range state.Subnets.Changes(batch) {
@@ -81,9 +82,9 @@ func (r *Reconciler) observe(ctx context.Context, batch store.Commit) {
 // resync rebuilds what follows from the store. It keeps what was learnt from messages.
 func (r *Reconciler) resync(view store.Reader) {
 	r.revision = view.Revision()
-	r.folded = map[string]bool{}
+	clear(r.intake.batches)
 	for batch := range state.Batches.All(view) {
-		r.folded[batch.ID] = true
+		r.intake.observeBatch(batch)
 	}
 	for _, n := range r.networks {
 		n.clear()
@@ -129,6 +130,9 @@ func (r *Reconciler) resync(view store.Reader) {
 func (r *Reconciler) observeInstance(before, i cluster.Instance, deleted bool) {
 	if deleted {
 		delete(r.memories, before.ID)
+		delete(r.wantRoom, before.ID)
+		delete(r.awaiting, before.ID)
+		delete(r.intake.underway, before.ID)
 		r.deadlines.set(subject{ofInstance, before.ID}, noTime)
 		delete(r.cncis, before.ID)
 		if n := r.networks[before.Subnet]; n != nil && before.IsCNCI() {
@@ -142,6 +146,7 @@ func (r *Reconciler) observeInstance(before, i cluster.Instance, deleted bool) {
 		return
 	}
 	r.dirty[i.ID] = true
+	r.intake.observeInstance(&i, before.ID == "")
 	r.wakeGroup(before, i)
 	r.wakeOriginal(i)
 	if m := r.memories[i.ID]; m != nil {
@@ -184,13 +189,10 @@ func (m *memory) settle(i cluster.Instance) {
 // retryRefused decides again the instances that found no room, and those that no other node suited:
 // there may be room now.
 func (r *Reconciler) retryRefused() {
-	for id, m := range r.memories {
-		if m.refusal != "" && !m.permanent {
+	maps.Copy(r.dirty, r.wantRoom)
+	for id := range r.dirty {
+		if m := r.memories[id]; m != nil && m.refusal != "" && !m.permanent {
 			m.refusedAt = noTime
-			r.dirty[id] = true
-		}
-		if m.stays {
-			r.dirty[id] = true
 		}
 	}
 }

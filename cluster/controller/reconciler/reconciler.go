@@ -8,12 +8,14 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net/netip"
+	"sync"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -51,9 +53,11 @@ type Reconciler struct {
 	cncis      map[string]string // instance id of a CNCI → subnet
 	// the newest version of paths; it starts at random, so that no other controller uses the same
 	version       uint64
-	revoked       []byte               // the list of revoked certificates that all were told
-	doubted       map[string]bool      // nodes that may have missed paths
-	folded        map[string]bool      // batches to unfold
+	revoked       []byte          // the list of revoked certificates that all were told
+	doubted       map[string]bool // nodes that may have missed paths
+	intake        intake
+	wantRoom      map[string]bool      // instances that found no node, or no other one
+	awaiting      map[string]groupName // instances that wait for others of their group
 	dirty         map[string]bool      // instances to decide
 	volumes       map[string]bool      // volumes to look at
 	ordered       map[string]time.Time // when each volume's node was last sent an order
@@ -80,7 +84,7 @@ func New(config Config) (*Reconciler, error) {
 		address: config.Address, lone: config.Lone, revocations: config.Revocations, leads: config.Leads,
 		meter: cmp.Or(config.Meter, &state.Meter{}), log: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
 		memories: map[string]*memory{}, nodes: map[string]*node{}, networks: map[string]*network{}, cncis: map[string]string{},
-		version: rand.Uint64() >> 1, doubted: map[string]bool{}, folded: map[string]bool{}, dirty: map[string]bool{}, volumes: map[string]bool{}, ordered: map[string]time.Time{}, restoredNotes: newRestoredNotes(), deadlines: newDeadlines(), asked: map[order]bool{},
+		version: rand.Uint64() >> 1, doubted: map[string]bool{}, intake: newIntake(), wantRoom: map[string]bool{}, awaiting: map[string]groupName{}, dirty: map[string]bool{}, volumes: map[string]bool{}, ordered: map[string]time.Time{}, restoredNotes: newRestoredNotes(), deadlines: newDeadlines(), asked: map[order]bool{},
 	}, nil
 }
 
@@ -134,6 +138,12 @@ func watched() []string {
 
 // run is the loop: take in what has come, record it in few transactions, decide, act.
 func (r *Reconciler) run(ctx context.Context) error {
+	var trimming sync.WaitGroup
+	defer trimming.Wait()
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	rounds := make(chan struct{}, 1)
+	trimming.Go(func() { r.trim(ctx, rounds) })
 	commits := r.store.Watch(ctx, store.WatchOptions{Tables: watched()})
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -158,6 +168,7 @@ func (r *Reconciler) run(ctx context.Context) error {
 		if err := r.act(ctx); err != nil {
 			return err
 		}
+		token(rounds)
 		timer.Reset(r.untilNext())
 	}
 }
@@ -218,11 +229,7 @@ func (r *Reconciler) act(ctx context.Context) error {
 		return err
 	}
 	// This comes last, so that the CNCI of a new subnet is placed before the subnet's instances.
-	if err := r.unfoldOnce(ctx); err != nil {
-		return err
-	}
-	r.trim(ctx)
-	return nil
+	return r.unfold(ctx)
 }
 
 // look reads the store. It fails only if the store has closed.
@@ -260,9 +267,6 @@ func (r *Reconciler) expire(s subject, now time.Time) {
 }
 
 func (r *Reconciler) untilNext() time.Duration {
-	if len(r.folded) > 0 {
-		return 0
-	}
 	next, ok := r.deadlines.next()
 	if !ok {
 		return time.Hour
@@ -270,33 +274,23 @@ func (r *Reconciler) untilNext() time.Duration {
 	return max(0, time.Until(next))
 }
 
-// unfoldOnce takes one step with each batch, so that a large batch does not hold up the rest.
-func (r *Reconciler) unfoldOnce(ctx context.Context) error {
-	for id := range r.folded {
-		more := false
-		_, err := r.store.Update(ctx, func(tx store.Tx) (err error) {
-			more, err = state.Unfold(tx, id, r.sharedPorts)
-			return err
-		})
-		if err != nil {
-			if done := r.pause(ctx, "unfold a batch", err); done != nil {
-				return done
-			}
-			continue
-		}
-		if !more {
-			delete(r.folded, id)
-		}
-	}
-	return nil
-}
-
-// trim removes the oldest events beyond the limits.
-func (r *Reconciler) trim(ctx context.Context) {
+// trim removes the oldest events beyond the limits after each round, until ctx ends. It has its own
+// goroutine, because instances must not wait for it.
+func (r *Reconciler) trim(ctx context.Context, rounds <-chan struct{}) {
 	keep := state.DefaultRetention()
 	keep.Each.Rows = int64(r.maxEvents)
-	if err := state.TrimEvents(ctx, r.store, keep); err != nil && ctx.Err() == nil {
-		r.log.Warn("cannot remove old events", slog.Any("error", err))
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-rounds:
+		}
+		begun := time.Now()
+		if err := state.TrimEvents(ctx, r.store, keep); err != nil && ctx.Err() == nil {
+			r.log.Warn("cannot remove old events", slog.Any("error", err))
+		}
+		// A look reads the totals of all nodes and tenants, so it is repeated less often if they are many.
+		_ = wait.Sleep(ctx, min(time.Second, 100*time.Since(begun)))
 	}
 }
 

@@ -37,15 +37,22 @@ func BreaksGroup(tx store.Tx, i cluster.Instance, node string) bool {
 	if needs.Together == "" {
 		return Crowded(tx, i, node)
 	}
-	for other := range Instances.By(tx, ByGroup, TogetherKey(i.Tenant, needs.Together)) {
-		if other.ID == i.ID || other.Node == "" || other.Desired == cluster.WantDeleted {
-			continue
-		}
+	if member := placedMember(tx, TogetherKey(i.Tenant, needs.Together), i.ID); member != "" {
 		// protects it, because any controller may take instances from a lost node
-		current, err := Instances.Get(tx, other.ID)
+		current, err := Instances.Get(tx, member)
 		return err == nil && current.Node != node // those that have a node have the same
 	}
 	return Crowded(tx, i, node)
+}
+
+// placedMember returns the id of another member of a group that has a node; empty if there is none.
+func placedMember(r store.Reader, group, self string) string {
+	for other := range Instances.By(r, ByGroup, group) {
+		if other.ID != self && other.Node != "" && other.Desired != cluster.WantDeleted {
+			return other.ID
+		}
+	}
+	return ""
 }
 
 // SerializeGroup makes transactions conflict that give nodes to members of groups of one tenant.
@@ -77,8 +84,9 @@ func Crowded(r store.Reader, i cluster.Instance, node string) bool {
 	if i.Spec.Requirements.Spread == "" || node == "" {
 		return false // first, because a look is expensive in a transaction that has written
 	}
+	self := i.ID // the loop's body must not capture i, which would be allocated
 	for other := range Instances.By(r, ByGroup, spreadKey(i.Tenant, i.Spec.Requirements.Spread)) {
-		if other.ID != i.ID && occupies(other, node) {
+		if other.ID != self && occupies(other, node) {
 			return true
 		}
 	}

@@ -17,7 +17,16 @@ var byTenantState = store.Index[cluster.Instance]{
 		}
 		return []string{i.Tenant + "/" + string(i.State)}
 	},
-	Weigh: func(cluster.Instance, int64) store.Tally { return store.Tally{Rows: 1} },
+	Weigh:      one[cluster.Instance],
+	TotalsOnly: true,
+}
+
+// byState counts all instances in each state.
+var byState = store.Index[cluster.Instance]{
+	Name:       ByState,
+	Keys:       func(i cluster.Instance) []string { return known(string(i.State)) },
+	Weigh:      one[cluster.Instance],
+	TotalsOnly: true,
 }
 
 // Runs says that an instance runs, and is to go on.

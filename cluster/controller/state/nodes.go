@@ -23,16 +23,22 @@ func NodeName(n cluster.Node) string { return cmp.Or(n.Hostname, n.ID) }
 // an operator has marked as lost. The controller is then probably the one that is cut off, so
 // nothing is replaced automatically.
 func MostNodesMissing(r store.Reader) bool {
-	balance := 0
-	for n := range Nodes.All(r) {
+	return Nodes.Tally(r, byPresence.Name, "missing").Rows > Nodes.Tally(r, byPresence.Name, "present").Rows
+}
+
+var byPresence = store.Index[cluster.Node]{
+	Name: "presence",
+	Keys: func(n cluster.Node) []string {
 		switch {
 		case n.State != cluster.NodeMissing:
-			balance--
+			return []string{"present"}
 		case !n.Evacuated:
-			balance++
+			return []string{"missing"}
 		}
-	}
-	return balance > 0
+		return nil
+	},
+	Weigh:      one[cluster.Node],
+	TotalsOnly: true,
 }
 
 // NoOtherNode says why an instance, with those that it must share a node with, cannot leave its

@@ -19,7 +19,7 @@ var Instances = own(Noun[cluster.Instance]{
 		index(ByNode, func(i cluster.Instance) string { return i.Node }),
 		index(bySubnet, func(i cluster.Instance) string { return i.Subnet }),
 		index(ByWorkload, func(i cluster.Instance) string { return i.Workload }),
-		index(ByState, func(i cluster.Instance) string { return string(i.State) }),
+		byState,
 		index(ByService, func(i cluster.Instance) string { return i.Service }),
 		index(ByJob, func(i cluster.Instance) string { return i.Job }),
 		{Name: ByGroup, Keys: groupsOf},

@@ -69,15 +69,19 @@ type Company struct {
 
 // CompanyOf looks up the group of an instance. The oldest member asks for a node with room for all,
 // and the others follow it.
-func CompanyOf(r store.Reader, i cluster.Instance) (c Company) {
+func CompanyOf(r store.Reader, i cluster.Instance) Company {
 	if g := sharingGroupOf(r, i); g != nil {
 		return g.company(i)
 	}
-	group := i.Spec.Requirements.Together
-	if group == "" {
+	if i.Spec.Requirements.Together == "" {
 		return Company{}
 	}
-	first := i
+	return namedCompany(r, i)
+}
+
+// namedCompany is CompanyOf for a group that requirements.together names.
+func namedCompany(r store.Reader, i cluster.Instance) (c Company) {
+	group, first := i.Spec.Requirements.Together, i
 	for other := range Instances.By(r, ByGroup, TogetherKey(i.Tenant, group)) {
 		switch {
 		case other.ID == i.ID || other.Desired == cluster.WantDeleted:

@@ -43,16 +43,23 @@ const eventsPerTransaction = 120
 // TrimEvents removes the oldest events of the owners that have too many. It tolerates a tenth more
 // than is to be kept, so that most calls only read the owners' totals.
 func TrimEvents(ctx context.Context, db store.Store, keep Retention) error {
-	owners, share := keep.excess(db.Latest())
+	var ids []string
+	view := db.Latest()
+	owners, share := keep.excess(view)
 	for _, owner := range owners {
-		for more := true; more; {
-			_, err := db.Update(ctx, func(tx store.Tx) (err error) {
-				more, err = trimOwner(tx, owner, share)
-				return err
-			})
-			if err != nil {
-				return err
+		ids = append(ids, oldestBeyond(view, owner, share)...)
+	}
+	for chunk := range slices.Chunk(ids, eventsPerTransaction) {
+		_, err := db.Update(ctx, func(tx store.Tx) (err error) {
+			for _, id := range chunk {
+				if Events.Has(tx, id) {
+					err = errors.Join(err, Events.Delete(tx, id))
+				}
 			}
+			return err
+		})
+		if err != nil {
+			return err
 		}
 	}
 	return nil
@@ -103,16 +110,15 @@ func fairShare(amounts []int64, total int64) int64 {
 	return math.MaxInt64
 }
 
-// trimOwner removes as many of an owner's oldest events as one transaction holds.
-func trimOwner(tx store.Tx, owner string, share store.Tally) (more bool, err error) {
-	removed := 0
-	for event := range Events.By(tx, ByTenant, owner) {
-		more = exceeds(Events.Tally(tx, ByTenant, owner), share)
-		if !more || removed == eventsPerTransaction {
-			return more, err
+// oldestBeyond returns the ids of the events that an owner has beyond its share.
+func oldestBeyond(r store.Reader, owner string, share store.Tally) (ids []string) {
+	held := Events.Tally(r, ByTenant, owner)
+	for event := range Events.By(r, ByTenant, owner) {
+		if !exceeds(held, share) {
+			break
 		}
-		err = errors.Join(err, Events.Delete(tx, event.ID))
-		removed++
+		ids = append(ids, event.ID)
+		held = held.Plus(store.Tally{Rows: -1, Bytes: -Events.Size(r, event.ID)})
 	}
-	return false, err
+	return ids
 }

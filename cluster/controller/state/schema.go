@@ -73,7 +73,7 @@ var (
 
 	Nodes = table("nodes", func(n cluster.Node) string { return n.ID },
 		store.Index[cluster.Node]{Name: ByName, Keys: func(n cluster.Node) []string { return known(ShortHost(n.Hostname)) }},
-		evacuated)
+		evacuated, readyForCNCIs, byPresence)
 
 	Pools = table("pools", func(p cluster.Pool) string { return p.ID })
 
@@ -128,3 +128,6 @@ func known(key string) []string {
 	}
 	return []string{key}
 }
+
+// one weighs rows to count them.
+func one[T any](T, int64) store.Tally { return store.Tally{Rows: 1} }

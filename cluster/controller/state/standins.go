@@ -91,8 +91,8 @@ func TakenNodes(r store.Reader, cnci cluster.Instance) (nodes []string) {
 // newest version, and among them those that are not the machine of a lone controller, whose death
 // would leave nobody to start a stand-in. lone are its addresses.
 func PreferForCNCI(r store.Reader, request *payload.PlacementRequest, lone []netip.Addr) {
-	nodes := slices.DeleteFunc(slices.Collect(Nodes.All(r)), func(n cluster.Node) bool {
-		return !TakesCNCIs(n) || n.State != cluster.NodeReady || slices.Contains(request.Avoid, n.ID)
+	nodes := slices.DeleteFunc(slices.Collect(flagged(r, Nodes, readyForCNCIs)), func(n cluster.Node) bool {
+		return slices.Contains(request.Avoid, n.ID)
 	})
 	const balancing = cluster.FeatureHealthCommand // of the same release
 	for _, feature := range []cluster.Feature{balancing, cluster.FeatureAliases} {
@@ -111,3 +111,5 @@ func PreferForCNCI(r store.Reader, request *payload.PlacementRequest, lone []net
 		request.Avoid = append(request.Avoid, controllers...)
 	}
 }
+
+var readyForCNCIs = flag("cncis", func(n cluster.Node) bool { return TakesCNCIs(n) && n.State == cluster.NodeReady })
