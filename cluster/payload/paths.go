@@ -47,17 +47,21 @@ func (p SubnetPaths) Head() SubnetPaths {
 func (p SubnetPaths) NewsTo(earlier SubnetPaths) SubnetPaths {
 	news := p.Head()
 	news.Since = earlier.Version
-	places := earlier.places()
+	old := earlier.Neighbours
 	for _, neighbour := range p.Neighbours {
-		if place, known := places[neighbour.MAC]; !known || place != neighbour.Node {
+		for ; len(old) > 0 && old[0].MAC < neighbour.MAC; old = old[1:] {
+			news.Gone = append(news.Gone, old[0].MAC)
+		}
+		if len(old) == 0 || old[0] != neighbour {
 			news.Neighbours = append(news.Neighbours, neighbour)
 		}
-		delete(places, neighbour.MAC)
+		if len(old) > 0 && old[0].MAC == neighbour.MAC {
+			old = old[1:]
+		}
 	}
-	for mac := range places {
-		news.Gone = append(news.Gone, mac)
+	for _, neighbour := range old {
+		news.Gone = append(news.Gone, neighbour.MAC)
 	}
-	slices.Sort(news.Gone)
 	if len(news.Neighbours)+len(news.Gone) >= max(1, len(p.Neighbours)) {
 		return p
 	}
@@ -75,18 +79,16 @@ func (p SubnetPaths) Follow(news SubnetPaths) (SubnetPaths, bool) {
 	case p.Version != news.Since:
 		return p, false
 	}
-	places := p.places()
-	for _, mac := range news.Gone {
-		delete(places, mac)
-	}
-	for _, neighbour := range news.Neighbours {
-		places[neighbour.MAC] = neighbour.Node
-	}
-	news.Since, news.Gone, news.Neighbours = 0, nil, make(Neighbours, 0, len(places))
-	for mac, node := range places {
-		news.Neighbours = append(news.Neighbours, Neighbour{mac, node})
-	}
-	slices.SortFunc(news.Neighbours, func(a, b Neighbour) int { return cmp.Compare(a.MAC, b.MAC) })
+	// Of equal MACs the first stays, which is the new one.
+	all := slices.Concat(news.Neighbours, p.Neighbours)
+	slices.SortStableFunc(all, func(a, b Neighbour) int { return cmp.Compare(a.MAC, b.MAC) })
+	all = slices.CompactFunc(all, func(a, b Neighbour) bool { return a.MAC == b.MAC })
+	gone := slices.Sorted(slices.Values(news.Gone))
+	news.Since, news.Gone = 0, nil
+	news.Neighbours = slices.DeleteFunc(all, func(n Neighbour) bool {
+		_, found := slices.BinarySearch(gone, n.MAC)
+		return found
+	})
 	return news, true
 }
 
@@ -95,12 +97,4 @@ func (p SubnetPaths) Same(o SubnetPaths) bool {
 	return p.ID == o.ID && p.Tenant == o.Tenant && p.Key == o.Key && p.Prefix == o.Prefix && p.Gateway == o.Gateway &&
 		p.Prefix6 == o.Prefix6 && p.Gateway6 == o.Gateway6 &&
 		p.Domain == o.Domain && slices.Equal(p.Neighbours, o.Neighbours)
-}
-
-func (p SubnetPaths) places() map[string]netip.Addr {
-	places := make(map[string]netip.Addr, len(p.Neighbours))
-	for _, neighbour := range p.Neighbours {
-		places[neighbour.MAC] = neighbour.Node
-	}
-	return places
 }
