@@ -94,10 +94,21 @@ func (s *Scheduler) report(node ssntp.ID, report payload.InstanceReport) {
 	s.cluster.Report(node.String(), report)
 }
 
-func (s *Scheduler) statistics(node ssntp.ID, body payload.Statistics) {
+// nodeLoad is the part of payload.Statistics that placement needs. Skipping the instances is much
+// faster than decoding them.
+type nodeLoad struct {
+	Sample struct {
+		Load   float64        `json:"load"`
+		CPUs   int            `json:"cpus"`
+		Memory cluster.Amount `json:"memory"`
+	} `cbor:"1,keyasint"`
+}
+
+func (s *Scheduler) statistics(node ssntp.ID, body nodeLoad) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cluster.Sample(node.String(), body.Sample, time.Now())
+	sample := body.Sample
+	s.cluster.Sample(node.String(), cluster.NodeStatistics{Load: sample.Load, CPUs: sample.CPUs, Memory: sample.Memory}, time.Now())
 }
 
 func (s *Scheduler) status(state cluster.NodeState) func(ssntp.ID, payload.NodeStatus) {
