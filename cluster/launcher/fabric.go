@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -95,16 +96,16 @@ func (f *fabric) apply(ctx context.Context) error {
 
 // wanted is the whole wanted state. It has only the subnets that have a port.
 func (f *fabric) wanted() network.Node {
-	var node network.Node
+	node := network.Node{Ports: slices.Grow([]network.Port(nil), len(f.ports))}
 	subnets := map[string]bool{}
-	for _, id := range slices.Sorted(maps.Keys(f.ports)) {
-		port := f.ports[id]
+	for _, port := range f.ports {
 		if _, known := f.subnets[port.Subnet]; !known && port.Kind == network.Gateway {
 			continue // a CNCI of the first release, which had no port; the controller sends the paths
 		}
 		node.Ports = append(node.Ports, port)
 		subnets[port.Subnet] = true
 	}
+	slices.SortFunc(node.Ports, func(a, b network.Port) int { return strings.Compare(a.Instance, b.Instance) })
 	for _, id := range slices.Sorted(maps.Keys(subnets)) {
 		node.Subnets = append(node.Subnets, f.subnets[id].wanted)
 	}

@@ -151,12 +151,15 @@ func (l *Launcher) retire(o *owner) {
 func (l *Launcher) publish(o *owner, asked bool) {
 	report := o.report()
 	l.mu.Lock()
-	news := !reflect.DeepEqual(report, o.reported)
+	news := !reflect.DeepEqual(&report, &o.reported)
+	resized := report.Resources != o.reported.Resources
 	l.report(o, report)
 	o.heard = o.record.Heard
 	l.mu.Unlock()
 	if report.State != cluster.Gone && !o.orphan && (news || asked) {
 		l.outbox.report(report)
+	}
+	if resized {
 		l.reportStatusChange(true)
 	}
 }

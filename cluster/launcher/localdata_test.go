@@ -24,7 +24,7 @@ func TestLocalData(t *testing.T) {
 		{ID: "e", Name: "deleted", Kind: cluster.KindVM, Want: cluster.WantDeleted},
 		{ID: "f", Kind: cluster.KindVM},
 	} {
-		require.NoError(t, all.save(r, false))
+		require.NoError(t, all.save(&r, false))
 	}
 	require.NoError(t, os.Rename(filepath.Join(all.path("f"), recordFile), filepath.Join(all.path("f"), "disk.qcow2")))
 	if _, err := all.load(); err == nil {

@@ -30,18 +30,23 @@ type event struct {
 
 // mailbox merges all events since the owner last looked into one, so its size is bounded.
 type mailbox struct {
-	wake chan struct{}
+	wake   chan struct{}
+	resume func() // gives a parked owner a goroutine
 
 	mu     sync.Mutex
+	parked bool    // the owner has no goroutine
 	latest command // the newest command
 	start  command // the newest start, because a later stop does not carry the recipe
 	rest   event
 }
 
-func newMailbox() *mailbox { return &mailbox{wake: make(chan struct{}, 1)} }
+func newMailbox(resume func()) *mailbox {
+	return &mailbox{wake: make(chan struct{}, 1), resume: resume}
+}
 
 func (b *mailbox) put(m event) {
 	b.mu.Lock()
+	defer b.mu.Unlock()
 	if m.want != "" && (b.latest.want == "" || newerCommand(m.command, b.latest)) {
 		b.latest = m.command
 	}
@@ -55,8 +60,20 @@ func (b *mailbox) put(m event) {
 	for _, order := range m.volumes {
 		b.rest.volumes = newest(b.rest.volumes, order)
 	}
-	b.mu.Unlock()
 	signal(b.wake)
+	if b.parked {
+		b.parked = false
+		b.resume()
+	}
+}
+
+// park reports whether the box is empty. If so, the owner's goroutine must end, and the next event
+// starts a new one.
+func (b *mailbox) park() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.parked = len(b.wake) == 0
+	return b.parked
 }
 
 // take empties the box. The commands are in the order in which to follow them.

@@ -26,6 +26,18 @@ var deadlines = map[operation]time.Duration{
 	disconnect: time.Minute,
 }
 
+// overdue is the error of an operation that timed out.
+type overdue struct {
+	operation operation
+	limit     time.Duration
+}
+
+func (o overdue) Error() string {
+	return fmt.Sprintf("%v: the step %q did not finish within %s", cluster.ErrTimeout, o.operation, o.limit)
+}
+
+func (overdue) Unwrap() error { return cluster.ErrTimeout }
+
 // job is an operation in progress. It has its own copy of the record, because the owner's may
 // change meanwhile. Only the job uses the owner's slot while it runs.
 type job struct {
@@ -50,8 +62,7 @@ func (o *owner) begin(ctx context.Context, op operation) {
 	if op == remove && len(j.record.Fill) > 0 {
 		limit += o.launcher.config.scaled(deadlines[create])
 	}
-	cause := fmt.Errorf("%w: the step %q did not finish within %s", cluster.ErrTimeout, op, limit)
-	limited, cancel := context.WithTimeoutCause(ctx, limit, cause)
+	limited, cancel := context.WithTimeoutCause(ctx, limit, overdue{op, limit})
 	o.cancel = cancel
 	result := outcome{operation: op, generation: o.machine.generation}
 	go func() { // leave waits for the result

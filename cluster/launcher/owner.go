@@ -15,9 +15,9 @@ import (
 
 const absent = driver.Absent
 
-// owner is the one goroutine that works for an instance. It passes events to the machine and
-// carries out the actions that the machine returns. Operations run beside it, so that a newer
-// command can cancel them.
+// owner works for one instance. It passes events to the machine and carries out the actions that
+// the machine returns. It has one goroutine, and none while nothing is in progress. Operations run
+// beside it, so that a newer command can cancel them.
 type owner struct {
 	launcher *Launcher
 	id       string
@@ -25,8 +25,8 @@ type owner struct {
 
 	machine machine
 	record  record
-	kept    record // as on disk
-	orphan  bool   // a carrier without a record: nothing is recorded or reported until it is gone
+	kept    lasting // as on disk
+	orphan  bool    // a carrier without a record: nothing is recorded or reported until it is gone
 
 	timer   *time.Timer
 	cancel  context.CancelFunc // of the operation in progress
@@ -55,23 +55,47 @@ type owner struct {
 func (l *Launcher) newOwner(r record) *owner {
 	timer := time.NewTimer(0)
 	timer.Stop()
-	return &owner{launcher: l, id: r.ID, machine: machine{boot: l.config.Boot}, box: newMailbox(), record: r, kept: r, heard: r.Heard, image: digestOf(r.Image), volumes: r.Volumes, timer: timer, results: make(chan outcome, 1)}
+	o := &owner{
+		launcher: l,
+		id:       r.ID,
+		machine:  machine{boot: l.config.Boot},
+		record:   r,
+		kept:     r.lasting(),
+		heard:    r.Heard,
+		image:    digestOf(r.Image),
+		volumes:  r.Volumes,
+		timer:    timer,
+		results:  make(chan outcome, 1),
+	}
+	o.box = newMailbox(func() { l.group.Go(func() { o.work(l.life) }) })
+	return o
 }
 
-// run works until the instance is gone or ctx ends.
+// run is the owner's first goroutine.
 func (o *owner) run(ctx context.Context) {
-	defer o.leave()
 	if o.machine.want != "" { // it was there before the launcher
 		o.act(ctx, o.machine.next())
 	}
+	o.work(ctx)
+}
+
+// work handles events until there is nothing to wait for, the instance is gone, or ctx ends.
+func (o *owner) work(ctx context.Context) {
 	for !o.machine.gone {
+		if o.machine.running == idle && !o.machine.waiting {
+			if o.timer.Stop(); o.box.park() {
+				return
+			}
+		}
 		select {
 		case <-ctx.Done():
+			o.leave()
 			return
 		case <-o.box.wake:
 			o.read(ctx)
 		case result := <-o.results:
 			o.cancel()
+			o.cancel = nil
 			if result.operation == change {
 				o.changed(result)
 			}
@@ -81,6 +105,7 @@ func (o *owner) run(ctx context.Context) {
 		}
 	}
 	o.launcher.retire(o)
+	o.leave()
 }
 
 // leave cancels the operation in progress and waits for it.
@@ -148,10 +173,10 @@ func (o *owner) accept(s *payload.Start) *refusal {
 	next.SecretsAt, next.Peers = s.SecretsAt, s.Peers
 	next.Restarts, next.Row, next.Again = 0, 0, time.Time{}
 	next.Boot, next.Settled, next.ExitCode, next.Reason, next.Failure, next.Retry = "", "", nil, "", "", false
-	if err := o.launcher.records.save(next, true); err != nil {
+	if err := o.launcher.records.save(&next, true); err != nil {
 		return &refusal{bounded("the node cannot write the instance's record: " + err.Error()), true}
 	}
-	o.record, o.kept, o.orphan = next, next, false
+	o.record, o.kept, o.orphan = next, next.lasting(), false
 	o.machine.restarts.policy = next.Spec.OnExit
 	o.needs(next)
 	return nil
@@ -175,7 +200,7 @@ func (o *owner) act(ctx context.Context, a action) {
 		o.timer.Reset(a.wait)
 	case a.run == forget:
 		o.act(ctx, o.machine.ended(o.forget()))
-	case a.run == start && o.machine.launched && !o.kept.Launched: // the next launcher would run it again
+	case a.run == start && o.machine.launched && !o.kept.launched: // the next launcher would run it again
 		o.act(ctx, o.machine.ended(outcome{operation: start, generation: o.machine.generation, failed: refused, reason: "the node cannot write the instance's record"}))
 	case a.run != idle:
 		o.begin(ctx, a.run)
@@ -186,7 +211,7 @@ func (o *owner) act(ctx context.Context, a action) {
 // controller repeats its commands.
 func (o *owner) keep() {
 	m, r := &o.machine, &o.record
-	durable := r.Want != m.want || r.Generation != m.generation || o.kept.Launched != m.launched
+	durable := r.Want != m.want || r.Generation != m.generation || o.kept.launched != m.launched
 	r.Launched = m.launched
 	r.Want, r.Generation, r.Settled, r.Boot, r.Failure, r.Retry = m.want, m.generation, m.settled, m.ran, m.failure, m.retry
 	r.keepRestarts(&m.restarts)
@@ -200,20 +225,18 @@ func (o *owner) keep() {
 	case cluster.Stopped:
 		r.Reason = m.killed
 	}
-	if o.orphan || m.gone || sameLasting(*r, o.kept) {
+	now := r.lasting()
+	if now.imageVolumes == cluster.NoImageVolumes && o.kept.imageVolumes == "" && m.state() == cluster.Starting {
+		now.imageVolumes = "" // unknown is safe, and the end of the start writes the record anyway
+	}
+	if o.orphan || m.gone || now == o.kept {
 		return
 	}
-	if err := o.launcher.records.save(*r, durable); err != nil {
+	if err := o.launcher.records.save(r, durable); err != nil {
 		o.launcher.logger.Error("cannot write the instance's record; retrying at the next change", "instance", o.id, "error", err)
 		return
 	}
-	o.kept = *r
-}
-
-func sameLasting(a, b record) bool {
-	return a.Want == b.Want && a.Generation == b.Generation && a.Grace == b.Grace && a.Settled == b.Settled && a.Boot == b.Boot &&
-		a.Launched == b.Launched && a.Failure == b.Failure && a.Retry == b.Retry && a.Heard == b.Heard && a.Reason == b.Reason &&
-		a.Restarts == b.Restarts && a.Again.Equal(b.Again) && a.ImageVolumes == b.ImageVolumes && a.Check == b.Check
+	o.kept = r.lasting()
 }
 
 // port is the instance's port in its network.

@@ -24,7 +24,7 @@ func TestParseMemory(t *testing.T) {
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			got, err := parseMemory(strings.NewReader(test.text))
+			got, err := parseMemory(test.text)
 			if (err != nil) != test.wrong || err == nil && got != test.want {
 				t.Errorf("got %+v, %v; want %+v", got, err, test.want)
 			}

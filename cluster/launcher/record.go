@@ -66,6 +66,31 @@ type record struct {
 	Check cluster.HealthStatus `json:"check,omitempty"`
 }
 
+// lasting is the part of a record whose changes must be written.
+type lasting struct {
+	want         cluster.Desired
+	generation   uint64
+	grace        cluster.Duration
+	settled      cluster.State
+	boot         string
+	failure      string
+	reason       string
+	launched     bool
+	retry        bool
+	heard        bool
+	restarts     int
+	again        int64
+	imageVolumes cluster.ImageVolumes
+	check        cluster.HealthStatus
+}
+
+func (r *record) lasting() lasting {
+	return lasting{
+		r.Want, r.Generation, r.Grace, r.Settled, r.Boot, r.Failure, r.Reason, r.Launched, r.Retry, r.Heard,
+		r.Restarts, r.Again.UnixMicro(), r.ImageVolumes, r.Check,
+	}
+}
+
 const (
 	recordVersion = 1
 	recordFile    = "instance.json"
@@ -78,16 +103,20 @@ type records struct{ directory string }
 func (r records) path(id string) string { return filepath.Join(r.directory, id) }
 
 // save writes a record, whole or not at all. With durable it also survives a loss of power.
-func (r records) save(record record, durable bool) error {
+func (r records) save(record *record, durable bool) error {
 	record.Version = recordVersion
-	data, err := json.MarshalIndent(record, "", "\t")
+	data, err := json.Marshal(record)
 	if err != nil {
 		return fmt.Errorf("encode the record of instance %s: %w", record.ID, err)
 	}
-	if err := os.MkdirAll(r.path(record.ID), 0o700); err != nil {
+	directory := r.path(record.ID)
+	if err = os.Mkdir(directory, 0o700); errors.Is(err, fs.ErrNotExist) {
+		err = os.MkdirAll(directory, 0o700)
+	}
+	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return cluster.DiskFull(r.directory, fmt.Errorf("make the instance's directory: %w", err))
 	}
-	return writeFile(filepath.Join(r.path(record.ID), recordFile), append(data, '\n'), durable)
+	return writeFile(filepath.Join(directory, recordFile), append(data, '\n'), durable)
 }
 
 // load reads all records and removes what interrupted deletes left. The error names unreadable

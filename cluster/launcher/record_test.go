@@ -1,6 +1,8 @@
 package launcher
 
 import (
+	"bytes"
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"testing"
@@ -26,11 +28,15 @@ func TestRecordOfTheFirstRelease(t *testing.T) {
 	if err != nil || len(all) != 1 || all[0].Settled != cluster.Active {
 		t.Fatalf("%+v, %v", all, err)
 	}
-	if err := r.save(all[0], false); err != nil {
+	if err := r.save(&all[0], false); err != nil {
 		t.Fatal(err)
 	}
 	is, err := os.ReadFile(filepath.Join(directory, id, recordFile))
-	if diff := cmp.Diff(string(was), string(is)); err != nil || diff != "" {
+	var compact bytes.Buffer
+	if err := json.Compact(&compact, was); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(compact.String()+"\n", string(is)); err != nil || diff != "" {
 		t.Errorf("%v (-read +written):\n%s", err, diff)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -116,14 +117,21 @@ func (l *Launcher) noteUnreadable(readable []record) {
 // bootOf identifies the machine's present boot: by the kernel's boot id and the start of process 1,
 // which changes when a machine that is itself a container restarts. Empty is unknown.
 func bootOf(directory string) string {
+	if machineBoot() == "" {
+		return ""
+	}
+	simulated, _ := os.ReadFile(filepath.Join(directory, simulatedBootFile)) // real nodes have none
+	return machineBoot() + string(simulated)
+}
+
+var machineBoot = sync.OnceValue(func() string {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	first := pidfd.Begun(1)
 	if err != nil || first == "" {
 		return ""
 	}
-	simulated, _ := os.ReadFile(filepath.Join(directory, simulatedBootFile)) // real nodes have none
-	return string(bytes.TrimSpace(boot)) + "/" + first + string(simulated)
-}
+	return string(bytes.TrimSpace(boot)) + "/" + first
+})
 
 const simulatedBootFile = "simulated-boot"
 

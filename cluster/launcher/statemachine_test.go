@@ -361,7 +361,7 @@ func TestNewer(t *testing.T) {
 }
 
 func TestMailboxKeepsWhatMatters(t *testing.T) {
-	b := newMailbox()
+	b := newMailbox(nil)
 	first, second := command{want: cluster.WantActive, generation: 1, start: newRecipe(1)}, command{want: cluster.WantActive, generation: 2, start: newRecipe(2)}
 	stopped := command{want: cluster.WantStopped, generation: 2}
 	for _, m := range []event{{command: first}, {command: second}, {changed: true}, {command: stopped}, {command: first}} {
@@ -429,5 +429,24 @@ func TestReasonOfAnActiveInstance(t *testing.T) {
 		if a := found(status)(m); a.run != idle || m.state() != cluster.Active || m.reason() != words {
 			t.Errorf("told %q: %+v, state %s, reason %q", words, a, m.state(), m.reason())
 		}
+	}
+}
+
+// No event is left in a box without a goroutine to read it.
+func TestParkedOwnerIsResumedOnce(t *testing.T) {
+	resumed := 0
+	b := newMailbox(func() { resumed++ })
+	b.put(event{changed: true})
+	if b.park() || resumed != 0 {
+		t.Fatalf("an owner with an event could park, or was resumed %d times while it ran", resumed)
+	}
+	<-b.wake
+	if !b.park() {
+		t.Fatal("an owner without events could not park")
+	}
+	b.put(event{changed: true})
+	b.put(event{heard: true})
+	if resumed != 1 {
+		t.Errorf("two events resumed a parked owner %d times", resumed)
 	}
 }

@@ -1,12 +1,10 @@
 package launcher
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"fmt"
-	"io"
-	"os"
+	"io/fs"
 	"path/filepath"
 	"runtime"
 	"strconv"
@@ -101,8 +99,8 @@ func nodeStatistics(node, directory string) cluster.NodeStatistics {
 		Node: node, Time: time.Now(), Load: -1, CPUs: runtime.NumCPU(),
 		Memory: cluster.Amount{TotalMiB: -1, AvailableMiB: -1}, Disk: diskOf(directory),
 	}
-	if text, err := os.ReadFile("/proc/loadavg"); err == nil {
-		sample.Load = parseLoad(string(text))
+	if text, err := readHead("/proc/loadavg"); err == nil {
+		sample.Load = parseLoad(text)
 	}
 	if memory, err := memoryOf("/proc/meminfo"); err == nil {
 		sample.Memory = memory
@@ -120,21 +118,33 @@ func parseLoad(text string) float64 {
 	return load
 }
 
+// readHead reads the first lines of a file of /proc. It takes three system calls, and os.ReadFile
+// ten.
+func readHead(name string) (string, error) {
+	fd, err := syscall.Open(name, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return "", &fs.PathError{Op: "open", Path: name, Err: err}
+	}
+	defer syscall.Close(fd)
+	var head [128]byte
+	n, err := syscall.Read(fd, head[:])
+	return string(head[:max(n, 0)]), err
+}
+
 func memoryOf(name string) (cluster.Amount, error) {
-	file, err := os.Open(name)
+	text, err := readHead(name)
 	if err != nil {
 		return cluster.Amount{}, fmt.Errorf("read the machine's memory: %w", err)
 	}
-	defer file.Close()
-	return parseMemory(file)
+	return parseMemory(text)
 }
 
-// parseMemory reads MemTotal and MemAvailable (proc(5), meminfo).
-func parseMemory(r io.Reader) (cluster.Amount, error) {
+// parseMemory reads MemTotal and MemAvailable, which are among the first three lines of meminfo
+// (proc(5)).
+func parseMemory(text string) (cluster.Amount, error) {
 	amount := cluster.Amount{TotalMiB: -1, AvailableMiB: -1}
-	lines := bufio.NewScanner(r)
-	for lines.Scan() {
-		fields := strings.Fields(lines.Text())
+	for line := range strings.Lines(text) {
+		fields := strings.Fields(line)
 		if len(fields) < 2 {
 			continue
 		}
@@ -150,7 +160,7 @@ func parseMemory(r io.Reader) (cluster.Amount, error) {
 	if amount.TotalMiB < 0 {
 		return amount, fmt.Errorf("%w: the machine does not report its memory; set the node's capacity", cluster.ErrUnavailable)
 	}
-	return amount, lines.Err()
+	return amount, nil
 }
 
 // diskOf is the file system of a directory, or of its nearest parent that exists.

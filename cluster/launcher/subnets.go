@@ -29,12 +29,12 @@ func newKnownSubnet(paths payload.SubnetPaths) knownSubnet {
 		Prefix6: paths.Prefix6, Gateway6: paths.Gateway6,
 		Neighbours: make([]network.Neighbour, len(paths.Neighbours)),
 	}
-	peers := map[netip.Addr]bool{}
 	for i, neighbour := range paths.Neighbours {
 		wanted.Neighbours[i] = network.Neighbour(neighbour)
-		peers[neighbour.Node] = true
+		if at, known := slices.BinarySearchFunc(wanted.Peers, neighbour.Node, netip.Addr.Compare); !known {
+			wanted.Peers = slices.Insert(wanted.Peers, at, neighbour.Node)
+		}
 	}
-	wanted.Peers = slices.SortedFunc(maps.Keys(peers), netip.Addr.Compare)
 	return knownSubnet{paths, wanted}
 }
 
@@ -73,7 +73,7 @@ func (f *fabric) update(all []payload.SubnetPaths) (missed []string) {
 			missed = append(missed, news.ID)
 			continue
 		}
-		if before.paths.Version == after.Version && before.paths.Same(after) {
+		if before.paths.Version == after.Version && (news.Since != 0 || before.paths.Same(after)) {
 			continue
 		}
 		f.subnets[news.ID] = newKnownSubnet(after)

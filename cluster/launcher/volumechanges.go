@@ -145,10 +145,10 @@ func (o *owner) noteChange(volume payload.Volume, v changeResult) error {
 			next.Volumes = append(next.Volumes, volume)
 		}
 	}
-	if err := o.launcher.records.save(next, true); err != nil {
+	if err := o.launcher.records.save(&next, true); err != nil {
 		return err
 	}
-	o.record, o.kept = next, next
+	o.record, o.kept = next, next.lasting()
 	o.needs(next)
 	return nil
 }

@@ -44,3 +44,5 @@ func createPrivate(name string, disposition uint32) (windows.Handle, error) {
 
 // SyncDirectory does nothing: Windows cannot flush a directory that is open for reading.
 func SyncDirectory(string) error { return nil }
+
+func rename(from, to string) error { return os.Rename(from, to) }

@@ -16,7 +16,7 @@ import (
 func Write(name string, data []byte, durable bool) error {
 	err := write(name+".new", data)
 	if err == nil {
-		err = os.Rename(name+".new", name)
+		err = rename(name+".new", name)
 	}
 	if err == nil && durable {
 		err = SyncDirectory(filepath.Dir(name))
