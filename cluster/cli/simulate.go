@@ -17,7 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// simulate measures the cluster's own daemons in this process; it needs no cluster.
+// simulate measures the cluster's own daemons on this machine; it needs no cluster.
 func simulate() *cli.Command {
 	config := simulation.Config{}
 	var output terminal.Output
@@ -38,6 +38,7 @@ func simulate() *cli.Command {
 			&cli.Float64Flag{Name: "failures", Destination: &config.Failures, Usage: "`SHARE` of starts that fail, from 0 to less than 1; other nodes try again"},
 			&cli.Uint64Flag{Name: "seed", Value: 1, Destination: &config.Seed, Usage: "random seed (a `NUMBER`) for delays and failures"},
 			&cli.DurationFlag{Name: "disconnect", Destination: &config.Disconnect, Usage: "disconnect all nodes this `TIME` after the first request"},
+			&cli.BoolFlag{Name: "probe", Destination: &config.Probe, Usage: "meanwhile, time API reads and new tenants' first instances"},
 			&cli.Float64Flag{Name: "time-scale", Value: 1, Destination: &config.TimeScale, Usage: "multiply all deadlines by this `NUMBER`, for a busy machine"},
 			&cli.StringFlag{Name: "placement", Destination: &config.Placement, Usage: "`POLICY`: " + cluster.PlacementChoices},
 			&cli.BoolFlag{Name: "memory", Destination: &config.Memory, Usage: "keep the store in memory, not in an embedded etcd"},
@@ -71,7 +72,7 @@ func simulated(report simulation.Report) error {
 }
 
 var simulationColumns = terminal.Columns("active, failed, refused, nodes connected, api answered, total, placed, started, activated, whole, processor, commits, "+
-	"sent again, nodes asked, storm, frames sent, frames received, heap, resident, goroutines", map[string]func(simulation.Report) string{
+	"sent again, nodes asked, storm, frames sent, frames received, heap, resident, goroutines, control plane, simulated nodes, api reads, small tenants", map[string]func(simulation.Report) string{
 	"nodes connected": func(r simulation.Report) string { return r.Connected.String() },
 	"api answered":    func(r simulation.Report) string { return r.Answered.String() },
 	"total":           func(r simulation.Report) string { return r.Total.String() },
@@ -89,8 +90,12 @@ var simulationColumns = terminal.Columns("active, failed, refused, nodes connect
 	"heap": func(r simulation.Report) string {
 		return fmt.Sprintf("%d MiB, before %d MiB", r.Cost.HeapMiB, r.Cost.NodesMiB)
 	},
-	"resident":   func(r simulation.Report) string { return fmt.Sprintf("%d MiB at most", r.Cost.PeakMiB) },
-	"goroutines": func(r simulation.Report) string { return fmt.Sprint(r.Cost.Goroutines) },
+	"resident":        func(r simulation.Report) string { return fmt.Sprintf("%d MiB at most", r.Cost.PeakMiB) },
+	"control plane":   func(r simulation.Report) string { return r.Cost.Control.String() },
+	"simulated nodes": func(r simulation.Report) string { return r.Cost.Nodes.String() },
+	"api reads":       func(r simulation.Report) string { return cmp.Or(r.Probes, &simulation.Probes{}).Reads.String() },
+	"small tenants":   func(r simulation.Report) string { return cmp.Or(r.Probes, &simulation.Probes{}).Starts.String() },
+	"goroutines":      func(r simulation.Report) string { return fmt.Sprint(r.Cost.Goroutines) },
 })
 
 // counts lists numbers by name, largest first.

@@ -27,6 +27,8 @@ type Config struct {
 	// Disconnect cuts the connections of all nodes and CNCIs at once, so long after the first call
 	// of the API; 0 does not.
 	Disconnect time.Duration
+	// Probe measures what other users get meanwhile: API reads, and new tenants with one instance.
+	Probe bool
 	// Placement is the scheduler's policy; default first-fit.
 	Placement string
 	// Memory has the store keep its state in memory, not in an embedded etcd.
@@ -36,7 +38,8 @@ type Config struct {
 	TimeScale float64
 	Patience  time.Duration // how long instances may take in all; default 10 minutes
 	Directory string        // for temporary files; default os.TempDir
-	Logger    *slog.Logger  // of all parts; nil logs nothing
+	// Logger is that of the controller and the scheduler. If it is set, nodes log to standard error.
+	Logger *slog.Logger `json:"-"`
 }
 
 // Delay is from how long to how long something takes. Its text is such as 1ms or 1ms-1s.
@@ -103,8 +106,8 @@ func (c Config) validate() error {
 	return nil
 }
 
-// descriptors is about how many the simulation needs: both ends of a connection and a lock for each
-// node, both ends and a file being written for each CNCI, and some for the store.
+// descriptors is about how many the simulation needs: a connection, a lock and a file being written
+// for each node and CNCI, and some for the store.
 func (c Config) descriptors() uint64 { return uint64(3*(c.Nodes+c.networkNodes()+c.subnets()) + 200) }
 
 // descriptors is how many this process may have; the Go runtime has raised the limit as far as it

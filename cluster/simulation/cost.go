@@ -9,28 +9,33 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
-// meter knows what was spent before.
-type meter struct {
-	counters state.Counters
-	cpu      time.Duration
-	heapMiB  int
+// usage is what one process has used so far.
+type usage struct {
+	CPU        time.Duration
+	HeapMiB    int // live; only after a collection
+	PeakMiB    int
+	Goroutines int
 }
 
-// read looks at the process. What nobody uses any more is not counted as live.
-func (s *simulation) read() (meter, error) {
-	processor, err := processorTime()
-	if err != nil {
-		return meter{}, err
+// readUsage looks at this process. With collect it collects garbage, to learn what is live.
+func readUsage(collect bool) (u usage, err error) {
+	if u.CPU, err = processorTime(); err != nil {
+		return u, err
 	}
-	m := meter{counters: s.controller.Counters(), cpu: processor}
-	runtime.GC()
-	var memory runtime.MemStats
-	runtime.ReadMemStats(&memory)
-	m.heapMiB = int(memory.HeapAlloc >> 20)
-	return m, nil
+	if collect {
+		runtime.GC()
+		var memory runtime.MemStats
+		runtime.ReadMemStats(&memory)
+		u.HeapMiB = int(memory.HeapAlloc >> 20)
+	}
+	u.Goroutines = runtime.NumGoroutine()
+	u.PeakMiB, err = peakMiB()
+	return u, err
 }
 
 // processorTime is what this process has used, of all cores.
@@ -42,16 +47,50 @@ func processorTime() (time.Duration, error) {
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano()), nil
 }
 
-// cost is what was spent between two looks.
-func cost(before, after meter) (Cost, error) {
-	peak, err := peakMiB()
+// meter is what was spent up to one moment.
+type meter struct {
+	counters       state.Counters
+	control, nodes usage
+}
+
+func (s *simulation) read() (m meter, err error) {
+	m.counters = s.controller.Counters()
+	var both errgroup.Group
+	both.Go(func() (err error) {
+		m.control, err = readUsage(true)
+		return err
+	})
+	both.Go(func() error {
+		answer, err := s.nodes.ask(request{Collect: true})
+		m.nodes = answer.Usage
+		return err
+	})
+	err = both.Wait()
+	return m, err
+}
+
+// cost is what was spent between two moments.
+func cost(before, after meter) Cost {
+	share := func(before, after usage) Share {
+		return Share{CPU: seconds(after.CPU - before.CPU), HeapMiB: after.HeapMiB, PeakMiB: after.PeakMiB}
+	}
+	control, nodes := share(before.control, after.control), share(before.nodes, after.nodes)
 	return Cost{
-		CPU: seconds(after.cpu - before.cpu), Commits: after.counters.Commits - before.counters.Commits,
-		CommitBusy: Seconds(after.counters.CommitBusy - before.counters.CommitBusy), Retries: after.counters.Retries - before.counters.Retries,
-		Repeated: more(before.counters.Repeated, after.counters.Repeated), Questions: after.counters.Questions - before.counters.Questions,
-		Sent: more(before.counters.Sent, after.counters.Sent), Received: more(before.counters.Frames, after.counters.Frames),
-		NodesMiB: before.heapMiB, HeapMiB: after.heapMiB, PeakMiB: peak, Goroutines: runtime.NumGoroutine(),
-	}, err
+		CPU:        control.CPU + nodes.CPU,
+		Commits:    after.counters.Commits - before.counters.Commits,
+		CommitBusy: Seconds(after.counters.CommitBusy - before.counters.CommitBusy),
+		Retries:    after.counters.Retries - before.counters.Retries,
+		Repeated:   more(before.counters.Repeated, after.counters.Repeated),
+		Questions:  after.counters.Questions - before.counters.Questions,
+		Sent:       more(before.counters.Sent, after.counters.Sent),
+		Received:   more(before.counters.Frames, after.counters.Frames),
+		NodesMiB:   before.control.HeapMiB + before.nodes.HeapMiB,
+		HeapMiB:    control.HeapMiB + nodes.HeapMiB,
+		PeakMiB:    control.PeakMiB + nodes.PeakMiB,
+		Goroutines: after.control.Goroutines + after.nodes.Goroutines,
+		Control:    control,
+		Nodes:      nodes,
+	}
 }
 
 func more(before, after map[string]uint64) map[string]uint64 {

@@ -39,8 +39,8 @@ func (s *simulation) measure(ctx context.Context) (Report, error) {
 		return Report{}, err
 	}
 	report.Connected = s.connected
-	report.Cost, err = cost(before, after)
-	return report, err
+	report.Cost = cost(before, after)
+	return report, nil
 }
 
 func (s *simulation) createAll(ctx context.Context, operator *client.Client, tenants []string) (Report, error) {
@@ -48,7 +48,15 @@ func (s *simulation) createAll(ctx context.Context, operator *client.Client, ten
 	ctx, cancel := context.WithTimeoutCause(ctx, s.config.Patience, late)
 	defer cancel()
 	changes := s.controller.Watch(ctx, controller.Operator, controller.ChangeInstance)
-	m := newTimings(s.config.Instances)
+	m := newTimings(s.config.Instances, tenants)
+	var prober *client.Client
+	if s.config.Probe {
+		var err error
+		if prober, err = s.connectProber(ctx); err != nil {
+			return Report{}, err
+		}
+		defer prober.Close()
+	}
 	begun := time.Now()
 	creating, calling := errgroup.WithContext(ctx)
 	answered := make([]time.Time, len(tenants))
@@ -65,7 +73,16 @@ func (s *simulation) createAll(ctx context.Context, operator *client.Client, ten
 			return err
 		})
 	}
+	var probes *Probes
+	settled := make(chan struct{})
+	if prober != nil {
+		creating.Go(func() (err error) {
+			probes, err = probe(calling, prober, tenants, settled)
+			return err
+		})
+	}
 	followed := s.follow(ctx, changes, m)
+	close(settled)
 	if err := creating.Wait(); err != nil {
 		return Report{}, err
 	}
@@ -73,7 +90,7 @@ func (s *simulation) createAll(ctx context.Context, operator *client.Client, ten
 		return Report{}, fmt.Errorf("%w; they are %v", followed, m.counts)
 	}
 	report := m.report(begun)
-	report.Storm = storm
+	report.Storm, report.Probes = storm, probes
 	report.Answered = seconds(slices.MaxFunc(answered, time.Time.Compare).Sub(begun))
 	return report, nil
 }
@@ -123,10 +140,10 @@ func (s *simulation) follow(ctx context.Context, changes <-chan controller.Chang
 					return err
 				}
 				for _, instance := range list {
-					m.see(instance)
+					m.see(&instance)
 				}
 			case change.Instance != nil:
-				m.see(*change.Instance)
+				m.see(change.Instance)
 			}
 		}
 	}

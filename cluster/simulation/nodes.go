@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/simulate"
 	"github.com/ciaocloud/ciao/cluster/launcher"
@@ -17,34 +18,37 @@ import (
 // size is what an instance takes of its node; a CNCI takes less.
 var size = cluster.Resources{CPU: cluster.VCPU / 4, MemoryMiB: cluster.DefaultMemoryMiB}
 
-// atOnce bounds how many nodes connect at the same time: what a node says first is more work than
-// its handshake, and the process is all nodes.
-const atOnce = 128
+// atOnce bounds how many nodes connect at the same time, because they share one process.
+const atOnce = 256
 
-// startNodes starts all launchers and returns when the controller knows that they are ready.
-func (s *simulation) startNodes(ctx context.Context) error {
+// connectNodes starts all launchers and returns when the controller knows that they are ready.
+func (s *simulation) connectNodes(ctx context.Context) (err error) {
 	begun, started := time.Now(), 0
-	start := func(count, slots int, roles ssntp.Role) error {
-		for range count {
-			if err := s.startNode(ctx, started, slots, roles); err != nil {
-				return err
-			}
-			if started++; started%atOnce == 0 {
-				if err := s.awaitNodes(ctx, started); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
+	if s.nodes, err = s.startChild(ctx); err != nil {
+		return err
 	}
 	network := s.config.networkNodes()
-	if err := start(network, (s.config.subnets()+network-1)/network, ssntp.RoleNetAgent); err != nil {
-		return err
+	groups := []nodeGroup{
+		{Count: network, Slots: (s.config.subnets() + network - 1) / network, Roles: ssntp.RoleNetAgent},
+		{Count: s.config.Nodes, Slots: s.config.slots(), Roles: ssntp.RoleAgent},
 	}
-	if err := start(s.config.Nodes, s.config.slots(), ssntp.RoleAgent); err != nil {
-		return err
+	if s.config.Probe {
+		groups = append(groups, nodeGroup{Count: 1, Slots: maxProbes, Roles: ssntp.RoleNetAgent}, nodeGroup{Count: 1, Slots: maxProbes, Roles: ssntp.RoleAgent})
 	}
-	err := s.awaitNodes(ctx, started)
+	for _, group := range groups {
+		for left := group.Count; left > 0; left -= atOnce {
+			group.First, group.Count = started, min(left, atOnce)
+			// the previous part is still connecting, so that both processes have work
+			if _, err := s.nodes.ask(request{Start: group}); err != nil {
+				return err
+			}
+			if err := s.awaitNodes(ctx, started); err != nil {
+				return err
+			}
+			started += group.Count
+		}
+	}
+	err = s.awaitNodes(ctx, started)
 	s.connected = seconds(time.Since(begun))
 	return err
 }
@@ -63,24 +67,23 @@ func (s *simulation) awaitNodes(ctx context.Context, count int) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.config.Patience, fmt.Errorf("%w: %d nodes did not connect", cluster.ErrTimeout, count))
 	defer cancel()
 	return await(ctx, func() (bool, error) {
-		nodes, err := s.controller.Nodes(ctx)
 		ready := 0
-		for _, node := range nodes {
+		for node := range state.Nodes.All(s.store.Latest()) {
 			if node.State == cluster.NodeReady && node.Hostname != "" { // it has said what it is
 				ready++
 			}
 		}
-		return ready >= count, err
+		return ready >= count, nil
 	})
 }
 
-func (s *simulation) startNode(ctx context.Context, number, slots int, roles ssntp.Role) error {
+func (s *simulation) startNode(ctx context.Context, number, slots int, roles ssntp.Role, dial dialer) error {
 	settings, err := s.link(ssntp.NewID(), roles, nil)
 	if err != nil {
 		return err
 	}
-	settings.Dial = s.connections.dial
-	made, err := s.newLauncher(settings, number, slots, s.underlay.next(), s.driver(ctx, roles))
+	settings.Dial = dial
+	made, err := s.newLauncher(settings, number, slots, s.underlay.next(), s.driver(ctx, roles, dial))
 	if err != nil {
 		return err
 	}
@@ -105,12 +108,12 @@ func (s *simulation) newLauncher(settings ssntp.ClientConfig, number, slots int,
 }
 
 // driver runs what a node of the role runs.
-func (s *simulation) driver(ctx context.Context, roles ssntp.Role) driver.Driver {
+func (s *simulation) driver(ctx context.Context, roles ssntp.Role, dial dialer) driver.Driver {
 	settings := simulate.Config{Seed: s.config.Seed}
 	if roles == ssntp.RoleNetAgent {
 		settings.Kind = cluster.KindCNCI
 		directory := filepath.Join(s.volatile, "cnci")
-		return &cncis{Driver: simulate.New(simulate.NewEngine(settings)), run: func(id string) (func(), error) { return s.startAgent(ctx, directory, id, s.connections.dial) },
+		return &cncis{Driver: simulate.New(simulate.NewEngine(settings)), run: func(id string) (func(), error) { return s.startAgent(ctx, directory, id, dial) },
 			agents: map[string]func(){}}
 	}
 	settings.Takes = map[simulate.Step]simulate.Range{simulate.Start: {Min: s.config.StartDelay.Min, Max: s.config.StartDelay.Max}}

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"fmt"
 	"strconv"
 	"time"
 )
@@ -22,8 +23,9 @@ type Report struct {
 	Activated Phase `json:"activated"` // from there until it was recorded as active
 	Whole     Phase `json:"whole"`     // from created until it was recorded as active
 
-	Storm *Storm `json:"storm,omitempty"` // of Config.Disconnect
-	Cost  Cost   `json:"cost"`
+	Storm  *Storm  `json:"storm,omitempty"`  // of Config.Disconnect
+	Probes *Probes `json:"probes,omitempty"` // of Config.Probe
+	Cost   Cost    `json:"cost"`
 }
 
 // Phase is how long something took the instances, and when the last of them was through.
@@ -39,7 +41,7 @@ func (p Phase) String() string {
 	return "p50 " + p.P50.String() + ", p90 " + p.P90.String() + ", p99 " + p.P99.String() + "; the last one at " + p.Last.String()
 }
 
-// Cost is what the whole process spent: the controller, the scheduler, and all nodes.
+// Cost is what the controller, the scheduler and all nodes spent together.
 type Cost struct {
 	CPU        Seconds           `json:"cpu_seconds"` // of all cores
 	Commits    uint64            `json:"commits"`     // of the controller's reconciler
@@ -52,8 +54,24 @@ type Cost struct {
 	NodesMiB   int               `json:"nodes_mib"`
 	// live at the end, the nodes' part before the first call included
 	HeapMiB    int `json:"heap_mib"`
-	PeakMiB    int `json:"peak_mib"` // resident, of the process, ever
+	PeakMiB    int `json:"peak_mib"` // resident: the sum of both processes' peaks
 	Goroutines int `json:"goroutines"`
+
+	// the controller with its store, the scheduler, and the tenants' API clients
+	Control Share `json:"control"`
+	Nodes   Share `json:"nodes"` // all launchers and CNCI agents
+}
+
+// Share is the part of Cost that one of the two processes has.
+type Share struct {
+	CPU     Seconds `json:"cpu_seconds"`
+	HeapMiB int     `json:"heap_mib"`
+	PeakMiB int     `json:"peak_mib"`
+}
+
+// String is for a line of a table.
+func (s Share) String() string {
+	return fmt.Sprintf("processor %s, heap %d MiB, resident %d MiB at most", s.CPU, s.HeapMiB, s.PeakMiB)
 }
 
 // Seconds is a length of time.

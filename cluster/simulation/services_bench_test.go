@@ -36,7 +36,7 @@ func benchmarkServices(b *testing.B, services int) {
 		}
 	}
 	config := Config{Nodes: max(10, services/5), Instances: services * count, Tenants: max(1, services/25), Logger: slog.New(slog.DiscardHandler)}.withDefaults()
-	s := &simulation{config: config, logger: config.Logger, underlay: &addresses{}, connections: newConnections()}
+	s := &simulation{config: config, logger: config.Logger, underlay: &addresses{}}
 	var err error
 	s.authority, err = newAuthority()
 	must(err)

@@ -1,12 +1,11 @@
 // Package simulation measures the cluster itself: the real controller, store, scheduler, SSNTP over
-// TLS, launchers and HTTP API in one process, and nothing simulated but what instances and networks
-// cost on a machine.
+// TLS, launchers and HTTP API. Only what instances and networks cost on a machine is simulated.
 //
 // Run builds a cluster, has tenants create instances through the API, waits until all are active,
-// and reports how long each phase took, what was sent and what it cost. Beside the nodes that run
-// instances there is one network node for ten tenants. The launchers' records lie in memory where
-// the machine has a directory for that: a node has a disk of its own, which a process that plays a
-// thousand of them lacks. The store's lie on disk.
+// and reports how long each phase took, what was sent and what it cost. The controller and the
+// scheduler run in the calling process, and all nodes in one child process, so that their costs can
+// be told apart. There is one network node for ten subnets. The launchers' records are in /dev/shm,
+// because each real node has a disk of its own. The store is on disk.
 package simulation
 
 import (
@@ -28,20 +27,20 @@ import (
 
 // simulation is a cluster being built and measured.
 type simulation struct {
-	config      Config
-	logger      *slog.Logger
-	authority   *certs.Authority
-	directory   string // of the store and of the API's client
-	volatile    string // of the nodes
-	parts       *errgroup.Group
-	scheduler   string // address
-	hub         *scheduler.Scheduler
-	connections *connections // to it
-	api         string       // address
-	store       *store.DB
-	controller  *controller.Controller
-	underlay    *addresses
-	connected   Seconds // how long the nodes took to connect
+	config     Config
+	logger     *slog.Logger
+	authority  *certs.Authority
+	directory  string // of the store and of the API's client
+	volatile   string // of the nodes
+	parts      *errgroup.Group
+	scheduler  string // address
+	hub        *scheduler.Scheduler
+	nodes      *child
+	api        string // address
+	store      *store.DB
+	controller *controller.Controller
+	underlay   *addresses
+	connected  Seconds // how long the nodes took to connect
 }
 
 // Run measures until ctx ends, or all instances are settled. It leaves nothing behind. Errors are
@@ -52,7 +51,7 @@ func Run(ctx context.Context, config Config) (report Report, err error) {
 	if err := config.validate(); err != nil {
 		return report, err
 	}
-	s := &simulation{config: config, logger: config.Logger, underlay: &addresses{}, connections: newConnections()}
+	s := &simulation{config: config, logger: config.Logger, underlay: &addresses{}}
 	if s.authority, err = newAuthority(); err != nil {
 		return report, err
 	}
@@ -107,5 +106,5 @@ func (s *simulation) build(ctx context.Context) error {
 	if err := s.startController(ctx); err != nil {
 		return err
 	}
-	return s.startNodes(ctx)
+	return s.connectNodes(ctx)
 }

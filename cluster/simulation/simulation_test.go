@@ -17,7 +17,7 @@ func TestSmallCluster(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			directory := t.TempDir()
 			report, err := simulation.Run(t.Context(), simulation.Config{
-				Nodes: 3, Instances: 11, Tenants: 2, Memory: memory, Patience: time.Minute, Directory: directory,
+				Nodes: 3, Instances: 11, Tenants: 2, Memory: memory, Probe: memory, Patience: time.Minute, Directory: directory,
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -27,6 +27,12 @@ func TestSmallCluster(t *testing.T) {
 			}
 			if sent := report.Cost.Sent["Start"]; sent < 13 { // and two CNCIs
 				t.Errorf("%d starts were sent", sent)
+			}
+			if c := report.Cost; c.Control.CPU <= 0 || c.Nodes.CPU <= 0 || c.Control.PeakMiB <= 0 || c.PeakMiB <= c.Control.PeakMiB {
+				t.Errorf("the cost is %+v", c)
+			}
+			if p := report.Probes; memory != (p != nil) || memory && (p.Reads.Max <= 0 || p.Starts.Max <= 0) {
+				t.Errorf("the probes are %+v", p)
 			}
 			if left, err := os.ReadDir(directory); err != nil || len(left) > 0 {
 				t.Errorf("left: %v, %v", left, err)

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -21,7 +22,7 @@ type Storm struct {
 	// dials that were given up before their turn, and cost no handshake
 	HungUp uint64 `json:"hung_up"`
 	Lost   uint64 `json:"lost"` // nodes whose sessions the scheduler gave up meanwhile
-	// of the whole process, from the cut until all were back
+	// of both processes, from the cut until all were back
 	CPU Seconds `json:"cpu_seconds"`
 }
 
@@ -101,7 +102,11 @@ func (s *simulation) storm(ctx context.Context, begun time.Time) (*Storm, error)
 	}
 	away := others(s.hub)
 	cut := time.Now()
-	report := &Storm{At: seconds(cut.Sub(begun)), Cut: s.connections.cut()}
+	answer, err := s.nodes.ask(request{Cut: true})
+	if err != nil {
+		return nil, err
+	}
+	report := &Storm{At: seconds(cut.Sub(begun)), Cut: answer.Cut}
 	if err := await(ctx, func() (bool, error) { return s.back(away, before), nil }); err != nil {
 		return nil, err
 	}
@@ -121,9 +126,10 @@ type weather struct {
 }
 
 func (s *simulation) weather() (weather, error) {
-	processor, err := processorTime()
+	own, err := readUsage(false)
+	nodes, failed := s.nodes.ask(request{})
 	lost := s.controller.Counters().Frames[ssntp.NodeDisconnected.String()]
-	return weather{gate: s.hub.Handshakes(), dials: s.connections.dialled(), lost: lost, processor: processor}, err
+	return weather{gate: s.hub.Handshakes(), dials: nodes.Dials, lost: lost, processor: own.CPU + nodes.Usage.CPU}, errors.Join(err, failed)
 }
 
 // back says that all who were away are connected again. Without so many handshakes some would count

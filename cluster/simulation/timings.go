@@ -10,6 +10,7 @@ import (
 // timings are when instances came to their states, as the store recorded it.
 type timings struct {
 	wanted  int
+	tenants map[string]bool // whose instances count
 	rows    map[string]*row
 	counts  map[cluster.State]int
 	refused int
@@ -21,13 +22,20 @@ type row struct {
 	created, placed, started, active time.Time
 }
 
-func newTimings(wanted int) *timings {
-	return &timings{wanted: wanted, rows: make(map[string]*row, wanted), counts: map[cluster.State]int{}}
+func newTimings(wanted int, tenants []string) *timings {
+	m := &timings{wanted: wanted, tenants: map[string]bool{}, rows: make(map[string]*row, wanted), counts: map[cluster.State]int{}}
+	for _, id := range tenants {
+		m.tenants[id] = true
+	}
+	return m
 }
 
 // see notes an instance as it is. A state that was over before it was recorded is taken to have
 // lasted no time.
-func (m *timings) see(i cluster.Instance) {
+func (m *timings) see(i *cluster.Instance) {
+	if !m.tenants[i.Tenant] {
+		return
+	}
 	r := m.rows[i.ID]
 	if r == nil {
 		r = &row{state: i.State, created: i.Created}
