@@ -27,7 +27,7 @@ type Config struct {
 	// Disconnect cuts the connections of all nodes and CNCIs at once, so long after the first call
 	// of the API; 0 does not.
 	Disconnect time.Duration
-	// Probe measures what other users get meanwhile: API reads, and new tenants with one instance.
+	// Probe measures what other users get meanwhile: API reads, and a new tenant's instance.
 	Probe bool
 	// Placement is the scheduler's policy; default first-fit.
 	Placement string

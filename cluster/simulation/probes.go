@@ -78,7 +78,7 @@ func probe(ctx context.Context, user *client.Client, tenants []string, done <-ch
 	return &probes, both.Wait()
 }
 
-// repeat begins a request at each interval, at most so many (-1: no limit) and until done is closed.
+// repeat begins a request at each interval, up to most (-1: no limit) or until done is closed.
 // It does not wait for the previous request, because that would hide slow periods.
 func repeat(interval time.Duration, most int, done <-chan struct{}, request func(n int) (time.Duration, error)) (Latency, error) {
 	var all errgroup.Group

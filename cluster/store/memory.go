@@ -29,7 +29,7 @@ type term struct {
 // has reports whether an index finds the row under a value. A nil row has no terms.
 func (r *row) has(t term) bool { return r != nil && slices.Contains(r.terms, t) }
 
-// sortKey is a row's key with a copy of its first bytes, so that most comparisons follow no pointer.
+// sortKey is a row's key with a copy of its first bytes, so most comparisons follow no pointer.
 type sortKey struct {
 	high, low uint64
 	text      string

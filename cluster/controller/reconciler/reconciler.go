@@ -289,7 +289,7 @@ func (r *Reconciler) trim(ctx context.Context, rounds <-chan struct{}) {
 		if err := state.TrimEvents(ctx, r.store, keep); err != nil && ctx.Err() == nil {
 			r.log.Warn("cannot remove old events", slog.Any("error", err))
 		}
-		// A look reads the totals of all nodes and tenants, so it is repeated less often if they are many.
+		// It reads the totals of all nodes and tenants, so it runs less often if they are many.
 		_ = wait.Sleep(ctx, min(time.Second, 100*time.Since(begun)))
 	}
 }
