@@ -62,14 +62,15 @@ bat: build test-images ## Run the acceptance suite against the cluster that sing
 
 .PHONY: ciao-vm
 ciao-vm: deps build ## Create a development VM, bring a cluster up in it and prove that it works
-	@bin/ccloudvm status ciao >/dev/null 2>&1 || bin/ccloudvm create ciao
-	@[ "$$(bin/ccloudvm status ciao -f '{{.state}}')" = running ] || bin/ccloudvm start ciao
-	@bin/ccloudvm run ciao -- sudo singlevm setup --time-scale 5 # the processor may be emulated
+	@if bin/ccloudvm status ciao >/dev/null 2>&1; then \
+	  { [ "$$(bin/ccloudvm status ciao -f '{{.state}}')" = running ] || bin/ccloudvm start ciao; } && \
+	  bin/ccloudvm run ciao -- sudo singlevm setup; \
+	else bin/ccloudvm create ciao; fi # which sets a cluster up
 	@bin/ccloudvm run ciao -- sudo singlevm verify
 	@bin/ccloudvm run ciao -- sudo bat --suite smoke
 	@printf '%s\n' 'The cluster runs in the VM. Go on with:' \
 	  '  bin/ccloudvm connect ciao                      a shell in it' \
-	  '  make build && bin/ccloudvm run ciao -- sudo singlevm setup --time-scale 5    see a change' \
+	  '  make build && bin/ccloudvm run ciao -- sudo singlevm setup    see a change' \
 	  '  bin/ccloudvm delete ciao                       remove it'
 
 .PHONY: bench
