@@ -41,6 +41,10 @@ var etcFiles = []string{"/etc/hostname", "/etc/hosts", "/etc/resolv.conf"}
 // errNoGate says that the engine cannot reach the gate.
 var errNoGate = errors.New("the Docker Engine cannot reach the node's gate")
 
+// errGateLost is the error of a gated container on a node that has no gate any more.
+var errGateLost = fmt.Errorf("%w: the node can no longer use FUSE, which this container needs; its files are intact: restore /dev/fuse and restart the launcher",
+	cluster.ErrUnavailable)
+
 func isGated(found container.InspectResponse) bool {
 	return found.Config.NetworkDisabled && found.HostConfig.NetworkMode.IsNone()
 }
@@ -163,6 +167,9 @@ func isGateMount(m mount.Mount) bool {
 
 // expect writes the files of a gated container that is about to start, and its ticket.
 func (d *Driver) expect(id string, found container.InspectResponse) error {
+	if !d.ports.Exists() {
+		return errGateLost
+	}
 	end, err := netplugin.ParseEndpoint(endpointOptions(found))
 	if err != nil {
 		return err

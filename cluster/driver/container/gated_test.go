@@ -3,6 +3,7 @@ package container_test
 import (
 	"bytes"
 	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -146,6 +147,23 @@ func TestWithoutGate(t *testing.T) {
 	n.run(t, instance)
 	if got := n.networks(t); got != 1 {
 		t.Errorf("%d networks", got)
+	}
+}
+
+// A user must not be told that the container's files are gone.
+func TestGateIsLost(t *testing.T) {
+	require.Docker(t)
+	n := newNode(t, "")
+	instance := n.instance(t, untilStopped)
+	require.NoError(t, n.driver.Create(t.Context(), instance, nil))
+	require.NoError(t, netplugin.GateOf(n.config.Cluster, n.config.Node).Remove())
+	for what, err := range map[string]error{
+		"start": n.driver.Start(t.Context(), instance.ID),
+		"copy":  n.driver.CopyOut(t.Context(), instance.ID, driver.Copy{Path: "/bin"}, io.Discard),
+	} {
+		if !errors.Is(err, cluster.ErrUnavailable) || !strings.Contains(err.Error(), "restore /dev/fuse") {
+			t.Errorf("%s: %v", what, err)
+		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fs"
@@ -42,6 +43,12 @@ func Gates(clusterName string) (all []Gate) {
 
 // Source is the path that an instance's container must bind-mount. It resolves to /dev/null.
 func (g Gate) Source(instance string) string { return filepath.Join(g.mountPoint(), instance) }
+
+// Exists reports whether the gate is there. It does not access the gate.
+func (g Gate) Exists() bool {
+	entries, _ := os.ReadDir(string(g)) // a missing directory has none
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == filepath.Base(g.mountPoint()) })
+}
 
 func (g Gate) mountPoint() string { return filepath.Join(string(g), "gate") }
 

@@ -65,7 +65,7 @@ func Listen(config Config) (*Plugin, error) {
 	}
 	stopGate, err := GateOf(config.Cluster, config.Node).serve(log)
 	if err != nil {
-		log.Warn("containers will start more slowly, because the node cannot use FUSE", "error", err)
+		log.Warn("the node cannot use FUSE; new containers start more slowly, and those created with it cannot start", "error", err)
 		stopGate = func() {}
 	}
 	return &Plugin{log: log, listener: listener, stopGate: sync.OnceFunc(stopGate), endpoints: map[string]Endpoint{}}, nil
