@@ -45,7 +45,8 @@ type setup struct {
 	Verbose   bool
 	Authority []byte // PEM
 	Scheduler string
-	Directory string
+	Directory string // of the nodes
+	Store     string // the parent's directory
 }
 
 type request struct {
@@ -99,7 +100,7 @@ func (s *simulation) startChild(ctx context.Context) (*child, error) {
 		return nil
 	})
 	c := &child{requests: json.NewEncoder(input), answers: json.NewDecoder(output)}
-	return c, c.requests.Encode(setup{s.config, s.logger.Enabled(ctx, slog.LevelWarn), authority, s.scheduler, s.volatile})
+	return c, c.requests.Encode(setup{s.config, s.logger.Enabled(ctx, slog.LevelWarn), authority, s.scheduler, s.volatile, s.directory})
 }
 
 func (c *child) ask(r request) (a answer, err error) {
@@ -136,7 +137,9 @@ func serveNodes(input io.Reader, output io.Writer) (err error) {
 	if err := context.Cause(ctx); err != io.EOF {
 		return err
 	}
-	return nil
+	// The parent was killed, because otherwise it kills this process.
+	_ = s.parts.Wait() // its error is io.EOF
+	return errors.Join(os.RemoveAll(given.Directory), os.RemoveAll(given.Store))
 }
 
 func (s *simulation) serveRequests(ctx context.Context, requests *json.Decoder, answers *json.Encoder) (err error) {
