@@ -14,7 +14,7 @@ var (
 	noUser       = regexp.MustCompile(`[Uu]nable to find (?:user|group) ([^\s:]*)`)
 	noDirectory  = regexp.MustCompile(`error mounting ".*" to rootfs at (".*?").*(read-only file system|not a directory)`)
 	badDirectory = regexp.MustCompile(`Cannot mkdir: .* is not a directory|chdir to cwd|container init: mkdir /.*: (?:read-only file system|not a directory)`)
-	badSysctl    = regexp.MustCompile(`/proc/sys/([a-z0-9_/]+): (invalid argument|numerical result out of range|no such file or directory)`)
+	badSysctl    = regexp.MustCompile(`proc/(?:\./)?sys/([a-z0-9_/]+): (invalid argument|numerical result out of range|no such file or directory)`)
 	badUlimit    = regexp.MustCompile(`error setting rlimit.*(?:operation not permitted|invalid argument)`)
 )
 
