@@ -38,7 +38,7 @@ type Config struct {
 	TimeScale float64
 	Patience  time.Duration // how long instances may take in all; default 10 minutes
 	Directory string        // for temporary files; default os.TempDir
-	// Logger is that of the controller and the scheduler. If it is set, nodes log to standard error.
+	// Logger is that of the controller and the scheduler. With one, nodes log to standard error.
 	Logger *slog.Logger `json:"-"`
 }
 
