@@ -173,7 +173,7 @@ func (d *decoder) makeRoom() {
 	d.shared, d.sharedAt = nil, 0
 }
 
-// release returns to the idle buffer. Nothing is unread.
+// release puts the read buffer back into the pool. The caller has consumed all of it.
 func (d *decoder) release() {
 	if d.borrowed != nil {
 		readBuffers.Put(d.borrowed)

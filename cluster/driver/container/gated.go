@@ -42,7 +42,7 @@ var etcFiles = []string{"/etc/hostname", "/etc/hosts", "/etc/resolv.conf"}
 var errNoGate = errors.New("the Docker Engine cannot reach the node's gate")
 
 // errGateLost is the error of a gated container on a node that has no gate any more.
-var errGateLost = fmt.Errorf("%w: the node can no longer use FUSE, which this container needs; its files are intact: restore /dev/fuse and restart the launcher",
+var errGateLost = fmt.Errorf("%w: this container needs FUSE, which is unavailable on its node; no data is lost: ask an operator to restore /dev/fuse and restart the launcher",
 	cluster.ErrUnavailable)
 
 func isGated(found container.InspectResponse) bool {
@@ -100,7 +100,7 @@ func (d *Driver) gateSupport(ctx context.Context) (directory string, usable bool
 }
 
 // canGate reports whether an engine's containers pass the gate and can use the driver's files.
-// Other runtimes, and runc with user namespaces, resolve mounts outside the container.
+// The gate relies on runc resolving bind mounts inside the container's network namespace.
 func canGate(info system.Info) bool {
 	return info.DefaultRuntime == "runc" && !slices.ContainsFunc(info.SecurityOptions, func(option string) bool {
 		name, _, _ := strings.Cut(strings.TrimPrefix(option, "name="), ",")
@@ -108,8 +108,8 @@ func canGate(info system.Info) bool {
 	})
 }
 
-// needsEngineNetwork reports whether a workload uses something that only an engine network has: the
-// resolver, or sysctls of an interface, which newer engines move to the endpoint.
+// needsEngineNetwork reports whether a workload needs a Docker network: for Docker's embedded DNS,
+// or for per-interface sysctls, which newer engines apply to the network endpoint.
 func needsEngineNetwork(instance driver.Instance) bool {
 	for name := range instance.Spec.Sysctls {
 		if strings.Contains(name, ".eth") {
@@ -185,7 +185,7 @@ func (d *Driver) expect(id string, found container.InspectResponse) error {
 	// Docker 26 and newer leave IPv6 enabled on the loopback interface.
 	loopback6 := versions.GreaterThanOrEqualTo(d.engine.ClientVersion(), "1.45")
 	if err := d.ports.Expect(id, netplugin.Ticket{Container: found.ID, Endpoint: end, Loopback6: loopback6}); err != nil {
-		return fmt.Errorf("prepare the node's gate: %w: %w", cluster.ErrUnavailable, err)
+		return fmt.Errorf("prepare the container's network interface: %w: %w", cluster.ErrUnavailable, err)
 	}
 	return nil
 }
@@ -195,7 +195,7 @@ func (d *Driver) expect(id string, found container.InspectResponse) error {
 func (d *Driver) checkPassed(ctx context.Context, id string, started error) error {
 	switch {
 	case started != nil && strings.Contains(started.Error(), string(d.ports)):
-		return fmt.Errorf("%w: the container did not get its network port; the launcher's log has the cause", cluster.ErrUnavailable)
+		return fmt.Errorf("%w: the container did not get its network interface; the launcher's log has the cause", cluster.ErrUnavailable)
 	case started != nil || d.ports.Passed(id):
 		return started
 	}
@@ -203,7 +203,7 @@ func (d *Driver) checkPassed(ctx context.Context, id string, started error) erro
 	if err := d.Stop(ctx, id, 0); err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: the container runtime bypassed the node's gate; using engine networks from now on", cluster.ErrUnavailable)
+	return fmt.Errorf("%w: the container started without its network interface and was stopped; retrying with a Docker network", cluster.ErrUnavailable)
 }
 
 // etcContents are the etcFiles as the engine would write them.

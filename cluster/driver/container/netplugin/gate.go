@@ -32,7 +32,7 @@ type Gate string
 // GateOf returns the gate of a node.
 func GateOf(clusterName, node string) Gate { return Gate("/run/" + Name(clusterName, node) + ".ports") }
 
-// Gates returns the gates of a cluster's nodes on this machine.
+// Gates lists the directories in /run with the FUSE mounts of a cluster's nodes on this machine.
 func Gates(clusterName string) (all []Gate) {
 	names, _ := filepath.Glob(string(GateOf(clusterName, "*"))) // a cluster's name is a valid pattern
 	for _, name := range names {

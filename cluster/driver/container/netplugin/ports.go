@@ -19,7 +19,7 @@ import (
 // returnLimit is how long a start waits for the port of the container's previous run.
 const returnLimit = 10 * time.Second
 
-// ports lends ports to the containers that pass the gate, and takes them back when they end.
+// ports moves each container's veth into its namespace at the start, and back when it exits.
 // Otherwise the kernel would delete a port with its namespace, at some time during the next start.
 type ports struct {
 	gate Gate
@@ -71,7 +71,7 @@ func (p *ports) close() {
 
 func namespaceOf(pid int) string { return fmt.Sprintf("/proc/%d/ns/net", pid) }
 
-// admit gives a process the instance's port, if it belongs to the instance's container.
+// admit moves the instance's veth into a process's network namespace, if it is in that container.
 func (p *ports) admit(instance string, pid int) error {
 	var ticket Ticket
 	if err := readRecord(p.gate.record(instance, ticketSuffix), &ticket); err != nil {
