@@ -22,9 +22,22 @@ type taken struct {
 	left chan struct{}
 }
 
-// Take gives the console of an instance to the caller until leave is called. The returned context
-// ends when somebody else takes the console over.
-func (s *Consoles) Take(ctx context.Context, id string, seat Seat) (context.Context, func(), error) {
+// Serve gives the console of an instance to the caller while serve runs. The context of serve ends
+// when somebody else takes the console over. Serve then returns that cause, whichever step it
+// interrupted.
+func (s *Consoles) Serve(ctx context.Context, id string, seat Seat, serve func(context.Context) error) error {
+	ctx, leave, err := s.take(ctx, id, seat)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	if err = serve(ctx); err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+func (s *Consoles) take(ctx context.Context, id string, seat Seat) (context.Context, func(), error) {
 	user := cmp.Or(seat.User, "somebody else")
 	for {
 		other, mine, leave := s.sit(ctx, id, user)

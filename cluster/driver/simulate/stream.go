@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -124,27 +125,23 @@ func (d *Driver) Console(ctx context.Context, id string, seat driver.Seat) error
 	case status.Condition != driver.Running:
 		return fmt.Errorf("console of instance %s: it does not run; start it first: %w", id, cluster.ErrConflict)
 	}
-	ctx, leave, err := d.consoles.Take(ctx, id, seat)
-	if err != nil {
-		return err
-	}
-	defer leave()
+	return d.consoles.Serve(ctx, id, seat, func(ctx context.Context) error { return d.echo(ctx, id, seat) })
+}
+
+func (d *Driver) echo(ctx context.Context, id string, seat driver.Seat) error {
 	ctx, over := context.WithCancelCause(ctx)
 	defer over(nil)
-	go func() { // nobody can wait for a reader of what is typed
+	go func() { // the reader of the input cannot be interrupted
 		if _, err := io.Copy(seat.Output, seat.Input); err != nil {
 			over(err)
 		}
 	}()
-	for status.Condition == driver.Running {
-		if wait.Sleep(ctx, lookAgain) != nil {
-			return context.Cause(ctx)
-		}
-		if status, err = d.Status(ctx, id); err != nil {
-			return err
+	for wait.Sleep(ctx, lookAgain) == nil {
+		if status, err := d.Status(ctx, id); err != nil || status.Condition != driver.Running {
+			return cmp.Or(context.Cause(ctx), err)
 		}
 	}
-	return nil
+	return context.Cause(ctx)
 }
 
 // prompt is a shell with two commands. It returns its exit code.

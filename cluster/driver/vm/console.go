@@ -28,16 +28,13 @@ func (d *Driver) Console(ctx context.Context, id string, seat driver.Seat) error
 	if err != nil {
 		return driver.Classify(err)
 	}
-	ctx, leave, err := d.consoles.Take(ctx, id, seat)
-	if err != nil {
-		return err
-	}
-	defer leave()
-	conn, err := c.dialConsole(ctx, d.Scaled(consoleDial))
-	if err != nil {
-		return driver.Classify(fmt.Errorf("connect to the console: %w", err))
-	}
-	return converse(ctx, conn, seat)
+	return d.consoles.Serve(ctx, id, seat, func(ctx context.Context) error {
+		conn, err := c.dialConsole(ctx, d.Scaled(consoleDial))
+		if err != nil {
+			return driver.Classify(fmt.Errorf("connect to the console: %w", err))
+		}
+		return converse(ctx, conn, seat)
+	})
 }
 
 func (c carrier) dialConsole(ctx context.Context, limit time.Duration) (conn net.Conn, err error) {
