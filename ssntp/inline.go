@@ -39,11 +39,8 @@ func (l *link) watchHandler(e *endpoint) {
 		return
 	}
 	l.inline.watched = true
-	if l.inline.watch == nil {
-		l.inline.watch = time.AfterFunc(standInAfter/2, func() { e.standIn(l) })
-	} else {
-		l.inline.watch.Reset(standInAfter / 2)
-	}
+	// It is a new timer, because resetting a stopped one makes the runtime scan all timers.
+	l.inline.watch = time.AfterFunc(standInAfter/2, func() { e.standIn(l) })
 }
 
 // standIn reads in place of a reader whose handler takes too long.
