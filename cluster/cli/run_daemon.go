@@ -30,6 +30,9 @@ func daemonCommands(version string) (commands []*cli.Command, shared []cli.Flag)
 				if err != nil {
 					return err
 				}
+				if role.Name == "controller" {
+					go idleheap.Grow(run.Context)
+				}
 				go idleheap.Trim(run.Context)
 				return role.Run(run.Context, daemon.Environment{Config: cluster, Version: version, Log: run.App.ErrWriter})
 			},

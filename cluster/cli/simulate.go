@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/simulation"
+	"github.com/ciaocloud/ciao/internal/idleheap"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -51,6 +52,7 @@ func simulate() *cli.Command {
 			if verbose {
 				config.Logger = slog.New(slog.NewTextHandler(run.App.ErrWriter, nil))
 			}
+			go idleheap.Grow(run.Context) // as a real controller does
 			report, err := simulation.Run(run.Context, config)
 			if err != nil {
 				return err

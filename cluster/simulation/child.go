@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/ciaocloud/ciao/internal/idleheap"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -30,6 +31,7 @@ func init() {
 	signal.Ignore(os.Interrupt, syscall.SIGTERM) // the parent ends it
 	// Thousands of nodes would otherwise compete with the control plane for every processor.
 	runtime.GOMAXPROCS(max(1, runtime.GOMAXPROCS(0)/2))
+	go idleheap.Grow(context.Background())
 	code := 0
 	if err := serveNodes(os.Stdin, os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, "simulated nodes:", err)

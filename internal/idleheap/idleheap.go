@@ -2,7 +2,7 @@
 //
 // The Go runtime lets the heap grow to twice its live size, and keeps that memory for reuse. This
 // suits a busy process. An idle one would hold the garbage of its start-up or its last burst of
-// work for good.
+// work for good. [Grow] does the opposite for a busy one.
 package idleheap
 
 import (
