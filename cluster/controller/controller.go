@@ -106,6 +106,7 @@ type Controller struct {
 	history   *history.Recorder
 	progress  progress
 	traces    traces
+	pace      *pace
 
 	mu      sync.Mutex
 	refused map[string]time.Time // when a tenant's refusal was last recorded
@@ -120,6 +121,7 @@ func New(config Config) (*Controller, error) {
 		store: config.Store, logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)), meter: cmp.Or(config.Meter, &state.Meter{}),
 		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), site: state.Site{SharedPorts: config.SharedPorts, Disks: config.Disks, Volatile: config.Volatile}, address: config.Address, joinTimeout: cmp.Or(config.JoinTimeout, DefaultJoinTimeout),
 		blobs: config.Blobs, revocations: config.Revocations, revokedFile: config.RevokedFile, authority: config.Authority, maxImage: cmp.Or(config.MaxImage, DefaultMaxImage),
+		pace:      newPace(),
 		history:   newHistory(config.Store),
 		scheduler: explain.NewScheduler(cmp.Or(config.JoinTimeout, DefaultJoinTimeout)),
 		streams:   newStreams(), samples: &samples{latest: map[string]cluster.NodeStatistics{}}, refused: map[string]time.Time{},
