@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -49,7 +50,8 @@ type Launcher struct {
 
 	reach reach
 
-	controller atomic.Pointer[string] // host:port of the leader, as last heard
+	controller  atomic.Pointer[string] // host:port of the leader, as last heard
+	sampleEvery atomic.Int64           // see payload.RequestInventory
 
 	maintenance bool // an operator wants the node empty; see maintenance.go
 }
@@ -67,7 +69,7 @@ func New(config Config) (*Launcher, error) {
 	l := &Launcher{
 		config: config, logger: config.Logger, link: config.Link, roles: config.Link.roles(),
 		drivers: map[cluster.Kind]driver.Driver{}, engines: map[cluster.Kind]*engine{},
-		records: records{InstancesDirectory(config.Directory)}, outbox: newOutbox(),
+		records: records{InstancesDirectory(config.Directory)}, outbox: newOutbox(config.scaled(holdTime)),
 		starts: make(chan struct{}, config.MaxParallelStarts), tally: newTally(),
 		owners: map[string]*owner{}, tombstones: newTombstones(), unreadable: map[string]bool{}, reach: config.firstReach(),
 	}
@@ -188,13 +190,20 @@ func (l *Launcher) disconnected(reason error) {
 
 // sample sends statistics until ctx ends.
 func (l *Launcher) sample(ctx context.Context) {
-	ticker := time.NewTicker(l.config.Statistics)
-	defer ticker.Stop()
+	period := l.config.Statistics
+	timer := time.NewTimer(period)
+	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-timer.C:
+			if next := max(l.config.Statistics, time.Duration(l.sampleEvery.Load())); next != period {
+				period = next
+				timer.Reset(rand.N(period)) // all nodes learn of it at the same time
+			} else {
+				timer.Reset(period)
+			}
 			l.sendStatistics(ctx)
 			l.lookForRoom(ctx)
 			l.checkGuests(ctx)

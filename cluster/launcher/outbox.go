@@ -5,7 +5,9 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/ssntp"
 )
@@ -13,8 +15,11 @@ import (
 // outbox holds what the cluster does not know yet: the newest report of each instance. So its size
 // is bounded by the number of instances. It keeps everything while there is no connection. A new
 // session begins with the inventory and the node's status.
+//
+// Routine news of a start is held back briefly, because the end of a quick start replaces it.
 type outbox struct {
 	wake chan struct{}
+	hold time.Duration
 
 	mu       sync.Mutex
 	online   bool
@@ -22,14 +27,28 @@ type outbox struct {
 	asked    []ssntp.ID      // only these controllers asked for it
 	status   bool            // the node's status has to be sent
 	missing  map[string]bool // subnets whose paths the node has to ask for
-	order    []string        // instances with something to report
+	order    []string        // instances with something to report now
+	queued   map[string]bool // those in order
+	held     []string        // instances with something to report at the release
+	holding  bool            // a release is scheduled
 	states   map[string]payload.InstanceReport
 	progress map[string]payload.Progress
-	traces   []payload.Trace // of received commands; sent when nothing else waits
+	traces   []payload.Trace // of received commands; sent after a report or a release
+	released bool            // the traces may be sent
 }
 
-func newOutbox() *outbox {
-	return &outbox{wake: make(chan struct{}, 1), missing: map[string]bool{}, states: map[string]payload.InstanceReport{}, progress: map[string]payload.Progress{}}
+// holdTime is how long routine news is held back at most, before the time scale.
+const holdTime = 100 * time.Millisecond
+
+func newOutbox(hold time.Duration) *outbox {
+	return &outbox{
+		wake:     make(chan struct{}, 1),
+		hold:     hold,
+		missing:  map[string]bool{},
+		queued:   map[string]bool{},
+		states:   map[string]payload.InstanceReport{},
+		progress: map[string]payload.Progress{},
+	}
 }
 
 // maxAsked bounds how many controllers can wait for an inventory of their own. Beyond that, all of
@@ -68,7 +87,7 @@ func (o *outbox) missingPaths(subnets []string) {
 const maxTraces = 256
 
 func (o *outbox) traced(way payload.Trace) {
-	o.change(func() {
+	o.holdBack("", func() {
 		o.traces = append(o.traces, way)
 		o.traces = o.traces[max(0, len(o.traces)-maxTraces):]
 	})
@@ -78,24 +97,58 @@ func (o *outbox) statusChanged() { o.change(func() { o.status = true }) }
 
 // report replaces an instance's waiting report, and drops its progress, which is outdated.
 func (o *outbox) report(report payload.InstanceReport) {
-	o.change(func() {
-		o.queue(report.Instance)
+	replace := func() {
 		o.states[report.Instance] = report
 		delete(o.progress, report.Instance)
+	}
+	if report.State == cluster.Starting && report.Reason == "" && report.Restarts == 0 && !report.ImageVolumes.Exist() {
+		o.holdBack(report.Instance, replace)
+		return
+	}
+	o.change(func() {
+		replace()
+		o.queue(report.Instance)
+		o.released = true
 	})
 }
 
 func (o *outbox) step(p payload.Progress) {
+	o.holdBack(p.Instance, func() { o.progress[p.Instance] = p })
+}
+
+// holdBack makes a change that is sent at the next release. instance is empty for a trace.
+func (o *outbox) holdBack(instance string, change func()) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if instance != "" && !o.has(instance) {
+		o.held = append(o.held, instance)
+	}
+	change()
+	if !o.holding {
+		o.holding = true
+		time.AfterFunc(o.hold, o.release)
+	}
+}
+
+func (o *outbox) release() {
 	o.change(func() {
-		o.queue(p.Instance)
-		o.progress[p.Instance] = p
+		for _, instance := range o.held {
+			o.queue(instance)
+		}
+		o.held, o.holding, o.released = nil, false, true
 	})
 }
 
-func (o *outbox) queue(instance string) {
+// has reports whether there is something to report of an instance.
+func (o *outbox) has(instance string) bool {
 	_, state := o.states[instance]
 	_, progress := o.progress[instance]
-	if !state && !progress {
+	return state || progress
+}
+
+func (o *outbox) queue(instance string) {
+	if !o.queued[instance] && o.has(instance) {
+		o.queued[instance] = true
 		o.order = append(o.order, instance)
 	}
 }
@@ -139,36 +192,46 @@ func (l *Launcher) nextMessage() message {
 		return l.toAll(ssntp.RequestPaths, payload.RequestPaths{Subnets: lacking})
 	case len(o.order) > 0:
 		return l.toAll(o.nextInstance())
-	case len(o.traces) > 0:
+	case len(o.traces) > 0 && o.released:
 		traces := o.traces
 		o.traces = nil
 		return l.toAll(ssntp.TraceReport, payload.TraceReport{Traces: traces})
 	}
+	o.released = false
 	return nil
 }
 
-func (o *outbox) nextInstance() (ssntp.Operand, any) {
+func (o *outbox) nextInstance() (operand ssntp.Operand, body any) {
 	id := o.order[0]
 	if state, found := o.states[id]; found {
+		operand, body = ssntp.InstanceState, state
 		delete(o.states, id)
-		if _, more := o.progress[id]; !more {
-			o.order = o.order[1:]
-		}
-		return ssntp.InstanceState, state
+	} else {
+		operand, body = ssntp.Progress, o.progress[id]
+		delete(o.progress, id)
 	}
-	o.order = o.order[1:]
-	progress := o.progress[id]
-	delete(o.progress, id)
-	return ssntp.Progress, progress
+	if !o.has(id) {
+		o.order = o.order[1:]
+		delete(o.queued, id)
+	}
+	return operand, body
 }
+
+// gatherTime is the pause after sending, in which the next reports gather for one write.
+const gatherTime = 10 * time.Millisecond
 
 // deliver sends messages until ctx ends.
 func (l *Launcher) deliver(ctx context.Context) {
 	for {
+		sent := false
 		for send := l.nextMessage(); send != nil; send = l.nextMessage() {
 			if err := send(ctx); err != nil && ctx.Err() == nil {
 				l.logger.Warn("cannot send a report; the next one replaces it", "error", err)
 			}
+			sent = true
+		}
+		if sent {
+			time.Sleep(gatherTime)
 		}
 		select {
 		case <-ctx.Done():

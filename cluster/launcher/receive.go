@@ -43,7 +43,10 @@ func (l *Launcher) receive(f ssntp.Frame) {
 		err = payload.Handle(f.Payload, l.revoke)
 	case ssntp.RequestInventory:
 		if len(f.Payload) > 0 { // older controllers send none
-			err = payload.Handle(f.Payload, func(r payload.RequestInventory) { l.noteController(r.Controller) })
+			err = payload.Handle(f.Payload, func(r payload.RequestInventory) {
+				l.noteController(r.Controller)
+				l.sampleEvery.Store(int64(r.SampleEvery))
+			})
 		}
 		l.outbox.requested(f.Source)
 	case ssntp.Undeliverable:

@@ -2,6 +2,7 @@ package payload
 
 import (
 	"net/netip"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 )
@@ -72,6 +73,8 @@ type Start struct {
 type RequestInventory struct {
 	// host:port from which the node fetches secrets; a new leader tells its address this way
 	Controller string `cbor:"55,keyasint,omitempty"`
+	// the shortest time between the node's statistics; zero in a small cluster
+	SampleEvery time.Duration `cbor:"80,keyasint,omitempty"`
 }
 
 // Image is the content of an uploaded image, and the controller from which the node downloads it.

@@ -25,13 +25,13 @@ func TestIntakeTurns(t *testing.T) {
 	} {
 		in := newIntake()
 		for id, b := range backlog {
-			in.batches[id] = b
+			in.set(id, b)
 		}
 		var turns []string
 		for id := in.next(room); id != ""; id = in.next(room) {
 			turns = append(turns, id)
-			if delete(in.batches, id); id == "old" { // the tenant still has a backlog
-				in.batches["single"] = folded{tenant: "large", left: 10_000, created: at(2)}
+			if in.drop(id); id == "old" { // the tenant still has a backlog
+				in.set("single", folded{tenant: "large", left: 10_000, created: at(2)})
 			}
 		}
 		if !slices.Equal(turns, want) {
@@ -43,7 +43,7 @@ func TestIntakeTurns(t *testing.T) {
 func TestIntakeWindow(t *testing.T) {
 	in := newIntake()
 	for n := range 4 {
-		in.observeInstance(&cluster.Instance{ID: fmt.Sprint(n), State: cluster.Pending}, true)
+		in.observeInstance(&cluster.Instance{ID: fmt.Sprint(n), Tenant: "red", State: cluster.Pending}, true)
 	}
 	for _, i := range []cluster.Instance{
 		{ID: "0", State: cluster.Scheduled},
@@ -58,5 +58,21 @@ func TestIntakeWindow(t *testing.T) {
 	}
 	if room := in.room(time.Now()); room != window || len(in.arrivals) > 0 {
 		t.Errorf("after their time the room is %d, and %d are remembered", room, len(in.arrivals))
+	}
+}
+
+func TestLargeBatchesWaitBrieflyForOneSmallTenantAtATime(t *testing.T) {
+	in, now := newIntake(), time.Now()
+	until := now.Add(time.Second)
+	for tenant, left := range map[string]int{"large": 1000, "small": 1, "next": 1} {
+		in.set(tenant, folded{tenant: tenant, left: left})
+	}
+	got := []bool{in.took("small", until)}
+	in.observeInstance(&cluster.Instance{ID: "0", Tenant: "small", State: cluster.Pending}, true)
+	got = append(got, in.favours(now), in.favours(until))
+	in.observeInstance(&cluster.Instance{ID: "0", Tenant: "small", State: cluster.Starting}, false)
+	got = append(got, in.favours(now), in.took("next", until), in.took("large", until), in.took("next", until))
+	if want := []bool{true, true, false, false, false, false, true}; !slices.Equal(got, want) {
+		t.Errorf("large batches wait: %v, want %v", got, want)
 	}
 }

@@ -49,3 +49,14 @@ func (r *Reconciler) missingFrom(node string, reports map[string]payload.Instanc
 		r.dirty[i.ID] = true
 	}
 }
+
+// sampleEvery is the shortest time between the statistics of each of so many nodes. It keeps a
+// large cluster at 250 samples a second, but stays well below the minute for which placement uses
+// a sample.
+func sampleEvery(nodes int) time.Duration {
+	const step, nodesPerStep, maxSteps = 6 * time.Second, 1500, 5
+	if nodes <= nodesPerStep {
+		return 0
+	}
+	return step * time.Duration(min((nodes-1)/nodesPerStep+1, maxSteps))
+}

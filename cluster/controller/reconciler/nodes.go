@@ -46,6 +46,9 @@ func (r *Reconciler) node(id string) *node {
 	if n == nil {
 		n = &node{told: map[string]uint64{}}
 		r.nodes[id] = n
+		if sampleEvery(len(r.nodes)) > sampleEvery(len(r.nodes)-1) { // the refresh tells all nodes
+			r.deadlines.advance(subject{kind: ofCluster}, time.Now())
+		}
 	}
 	return n
 }

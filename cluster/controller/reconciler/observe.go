@@ -24,7 +24,7 @@ func (r *Reconciler) observe(ctx context.Context, batch store.Commit) {
 	r.revision = batch.Revision
 	for row := range state.Batches.Changes(batch) {
 		if row.Deleted {
-			delete(r.intake.batches, row.Key)
+			r.intake.drop(row.Key)
 		} else {
 			r.intake.observeBatch(row.New)
 		}
@@ -83,6 +83,7 @@ func (r *Reconciler) observe(ctx context.Context, batch store.Commit) {
 func (r *Reconciler) resync(view store.Reader) {
 	r.revision = view.Revision()
 	clear(r.intake.batches)
+	clear(r.intake.backlog)
 	for batch := range state.Batches.All(view) {
 		r.intake.observeBatch(batch)
 	}

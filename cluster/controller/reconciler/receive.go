@@ -114,7 +114,7 @@ func nodeState(o ssntp.Operand) cluster.NodeState {
 // placed records the nodes that the scheduler chose. Starts follow from the records.
 func (r *Reconciler) placed(body payload.Placed) {
 	for _, d := range body.Decisions {
-		if !cluster.ValidID(d.Node) {
+		if !cluster.ValidID(d.Node) || r.placedInAdvance(d) {
 			continue
 		}
 		r.edits = append(r.edits, edit{cost: 3, apply: func(tx store.Tx) (func(), error) {
@@ -136,11 +136,15 @@ func (r *Reconciler) placed(body payload.Placed) {
 				return nil, err
 			}
 			i := before
-			i.Node, i.Explanation = d.Node, state.Clip(d.Explanation)
-			state.Enter(&i, cluster.Scheduled, "", time.Now().UTC())
+			assign(&i, d)
 			return nil, putInstance(tx, before, i)
 		}})
 	}
+}
+
+func assign(i *cluster.Instance, d payload.Decision) {
+	i.Node, i.Explanation = d.Node, state.Clip(d.Explanation)
+	state.Enter(i, cluster.Scheduled, "", time.Now().UTC())
 }
 
 // placeElsewhere asks for another node. The scheduler knows groups only from what nodes report, so
@@ -154,7 +158,7 @@ func (r *Reconciler) placeElsewhere(d payload.Decision) {
 
 func (r *Reconciler) notPlaced(body payload.PlacementFailure, now time.Time) {
 	m := r.memories[body.Instance]
-	if m == nil || m.last.action != place || m.last.generation != body.Generation {
+	if r.intake.advance.answers(body.Instance) || m == nil || m.last.action != place || m.last.generation != body.Generation {
 		return
 	}
 	m.last = command{}

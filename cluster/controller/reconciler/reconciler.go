@@ -150,6 +150,11 @@ func (r *Reconciler) run(ctx context.Context) error {
 	r.deadlines.set(subject{kind: ofCluster}, r.since.Add(r.timing.Refresh))
 	r.watchRevocations(r.since)
 	for {
+		// The instances that were just created are all seen first, so that they move on together.
+		messages, due := r.box.wake, timer.C
+		if r.revision < r.intake.awaited {
+			messages, due = nil, nil
+		}
 		select {
 		case <-ctx.Done():
 			return nil
@@ -158,8 +163,11 @@ func (r *Reconciler) run(ctx context.Context) error {
 				return closing(ctx)
 			}
 			r.observe(ctx, batch)
-		case <-r.box.wake:
-		case <-timer.C:
+		case <-messages:
+		case <-due:
+		}
+		if r.revision < r.intake.awaited {
+			continue
 		}
 		r.takeMore(ctx, commits)
 		if !r.begun {

@@ -19,12 +19,25 @@ const (
 // whether there are more. Any controller may do it, because each step reads and writes the row of
 // the batch. onMachines is Site.SharedPorts.
 func Unfold(tx store.Tx, id string, onMachines bool) (more bool, err error) {
+	return UnfoldPlaced(tx, id, onMachines, cluster.MaxBatch, nil)
+}
+
+// UnfoldPlaced is Unfold for the instances before number end. If place is not nil, it may assign
+// each to a node before it is stored, and returns the event of that.
+func UnfoldPlaced(tx store.Tx, id string, onMachines bool, end int, place func(*cluster.Instance) cluster.Event) (more bool, err error) {
 	batch, err := Batches.Get(tx, id)
-	if err != nil {
-		return false, nil // it is unfolded
+	if err != nil || batch.Unfolded >= end {
+		return err == nil, nil // it is unfolded that far
 	}
 	drawn := onMachines || needsAutomaticPorts(batch.Template) && namesHighPorts(tx)
-	end := min(batch.Count, batch.Unfolded+unfoldStep(batch, drawn))
+	rows := 1 + len(batch.Volumes)
+	if drawn {
+		rows++ // its numbers
+	}
+	if place != nil {
+		rows++ // its event
+	}
+	end = min(end, batch.Count, batch.Unfolded+unfoldStep(batch, rows))
 	for instance := range batch.Instances(batch.Unfolded) {
 		if batch.Unfolded == end {
 			break
@@ -34,7 +47,11 @@ func Unfold(tx store.Tx, id string, onMachines bool) (more bool, err error) {
 				return false, err
 			}
 		}
-		if err := errors.Join(Instances.Create(tx, instance), createVolumes(tx, batch, batch.Unfolded)); err != nil {
+		var placed cluster.Event
+		if place != nil {
+			placed = place(&instance)
+		}
+		if err := errors.Join(Instances.Create(tx, instance), createVolumes(tx, batch, batch.Unfolded), PutEvent(tx, placed)); err != nil {
 			return false, err
 		}
 		batch.Unfolded++
@@ -45,17 +62,13 @@ func Unfold(tx store.Tx, id string, onMachines bool) (more bool, err error) {
 	return true, Batches.Put(tx, batch)
 }
 
-// unfoldStep is how many instances of a batch go into one transaction.
-func unfoldStep(batch cluster.Batch, drawn bool) int {
+// unfoldStep is how many instances of a batch go into one transaction, if each has so many rows.
+func unfoldStep(batch cluster.Batch, rows int) int {
 	row, err := json.Marshal(batch.Template)
 	if err != nil {
 		return 1 // Create will report the error
 	}
 	const more = 1024 // what an instance has beyond the template, and the cost of its operation
-	rows := 1 + len(batch.Volumes)
-	if drawn {
-		rows++ // its numbers
-	}
 	return max(1, min(unfoldInstances, unfoldBytes/(len(row)+more))/rows)
 }
 

@@ -1,0 +1,34 @@
+package launcher_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/launcher"
+	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/ssntp"
+)
+
+func TestControllerSlowsStatisticsDown(t *testing.T) {
+	w := newWorld(t)
+	n := w.node()
+	n.config = func(c *launcher.Config) { c.Statistics = time.Millisecond }
+	n.run()
+	n.ready()
+	var inventories, samples int
+	w.change(func() { inventories = len(w.listed) })
+	w.send(ssntp.RequestInventory, n.id.String(), payload.RequestInventory{SampleEvery: 100_000 * time.Hour})
+	n.eventually("the inventory", func() bool { samples = len(w.samples); return len(w.listed) > inventories })
+	for range 3 {
+		s := newStart(1)
+		w.send(ssntp.Start, n.id.String(), s)
+		w.becomes(s.Instance, cluster.Active)
+	}
+	w.change(func() {
+		// One may have been in progress, and the next one applies the new period.
+		if more := len(w.samples) - samples; more > 2 {
+			t.Errorf("%d more samples came", more)
+		}
+	})
+}
