@@ -11,8 +11,8 @@ import (
 // maxGrowth bounds the memory that Grow trades for processor time.
 const maxGrowth = 512 << 20
 
-// Grow makes garbage collections rarer until ctx ends, unless GOGC is set. With the default they are
-// a quarter of a busy controller's work.
+// Grow makes garbage collections rarer until ctx ends, unless GOGC is set. With the default they
+// are a quarter of a busy controller's work.
 func Grow(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return

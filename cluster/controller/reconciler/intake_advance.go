@@ -63,7 +63,7 @@ func independent(batch cluster.Batch) bool {
 		i.State == cluster.Pending && i.Desired == cluster.WantActive
 }
 
-// answers reports whether the advance, which may be nil, was waiting for an answer about an instance.
+// answers reports whether the advance, which may be nil, awaited an answer about an instance.
 func (a *advance) answers(instance string) bool {
 	if a == nil || !a.unanswered[instance] {
 		return false
