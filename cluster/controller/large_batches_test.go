@@ -89,3 +89,17 @@ func TestOnlyAdmittedLargeRequestsDelayLargeOnes(t *testing.T) {
 		}
 	})
 }
+
+func TestInstanceInABatchProtectsItsWorkload(t *testing.T) {
+	inOffice(t, func(w *world) {
+		recipe, err := w.c.CreateWorkload(w.ctx, w.tenant.ID, WorkloadRequest{Name: "own", Spec: containerSpec()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.createOf("own", "mine", 1)
+		recipe.Spec.Description = "edited"
+		if err := CheckRecipe(reader(w), "service new", recipe); !errors.Is(err, cluster.ErrConflict) {
+			t.Errorf("replacing the workload: %v", err)
+		}
+	})
+}

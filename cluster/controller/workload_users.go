@@ -51,6 +51,11 @@ func (u workloadUsers) check(r store.Reader, recipe cluster.Workload) error {
 			break
 		}
 	}
+	for batch := range state.Batches.By(r, state.ByTenant, recipe.Tenant) {
+		if i := batch.Template; user == "" && i.Workload == old.ID && i.Service == "" && i.Job == "" {
+			user = "instance " + batch.InstanceName(batch.Unfolded)
+		}
+	}
 	if user == "" {
 		return nil
 	}
