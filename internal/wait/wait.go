@@ -1,4 +1,4 @@
-// Package wait has the one sleep that a context can interrupt.
+// Package wait has a sleep and locks that a context can interrupt.
 package wait
 
 import (

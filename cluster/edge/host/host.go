@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Config configures a Host. Client and Directory are required.
@@ -38,7 +39,7 @@ type Host struct {
 	config Config
 	client *client.Client
 	ledger *ledger
-	locks  locks
+	locks  wait.Locks
 	// step is called after each step that changes the ledger or the cluster. Tests return an error
 	// from it to end a call as a kill would.
 	step func() error
@@ -101,42 +102,10 @@ func unavailable(err error) error {
 	return fmt.Errorf("the host's cluster is %w: %s", cluster.ErrUnavailable, err)
 }
 
-// locks are mutexes by name, whose waits a context can end. The zero value is ready.
-type locks struct {
-	mu   sync.Mutex
-	held map[string]chan struct{} // each is closed on release
-}
-
-// try takes a lock if it is free. Otherwise it returns a channel that is closed on release.
-func (l *locks) try(name string) (unlock func(), released <-chan struct{}) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if released, busy := l.held[name]; busy {
-		return nil, released
+// lock waits for the lock of that name.
+func (h *Host) lock(ctx context.Context, name string) (unlock func(), err error) {
+	if unlock, err = h.locks.Lock(ctx, name); err != nil {
+		return nil, fmt.Errorf("%w: the host is busy with an earlier request", cluster.ErrUnavailable)
 	}
-	if l.held == nil {
-		l.held = map[string]chan struct{}{}
-	}
-	done := make(chan struct{})
-	l.held[name] = done
-	return func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		delete(l.held, name)
-		close(done)
-	}, nil
-}
-
-func (l *locks) lock(ctx context.Context, name string) (unlock func(), err error) {
-	for {
-		unlock, released := l.try(name)
-		if unlock != nil {
-			return unlock, nil
-		}
-		select {
-		case <-released:
-		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: the host is busy with an earlier request", cluster.ErrUnavailable)
-		}
-	}
+	return unlock, nil
 }

@@ -26,7 +26,7 @@ func (h *Host) Place(ctx context.Context, asker string, p edgeapi.Placement) err
 	if err := k.validate(); err != nil {
 		return &edgeapi.Refusal{Reason: err.Error(), Invalid: true}
 	}
-	unlock, err := h.locks.lock(ctx, k.String())
+	unlock, err := h.lock(ctx, k.String())
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (h *Host) put(k key, r record) error {
 
 // create records a placement, and creates what it still lacks.
 func (h *Host) create(ctx context.Context, k key, p edgeapi.Placement) error {
-	unlock, err := h.locks.lock(ctx, admission)
+	unlock, err := h.lock(ctx, admission)
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ func (h *Host) Stop(ctx context.Context, asker string, s edgeapi.Stop) error {
 	if err := h.remove(ctx, k, names); err != nil {
 		return err
 	}
-	unlock, err := h.locks.lock(ctx, k.String())
+	unlock, err := h.lock(ctx, k.String())
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (h *Host) Stop(ctx context.Context, asker string, s edgeapi.Stop) error {
 
 // recordStop writes a stop into the ledger, and returns the containers to delete.
 func (h *Host) recordStop(ctx context.Context, k key, s edgeapi.Stop) (names []string, err error) {
-	unlock, err := h.locks.lock(ctx, k.String())
+	unlock, err := h.lock(ctx, k.String())
 	if err != nil {
 		return nil, err
 	}

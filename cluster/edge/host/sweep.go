@@ -72,7 +72,7 @@ func (h *Host) sweep(ctx context.Context, now time.Time) error {
 }
 
 func (h *Host) unlessBusy(k key, do func() error) error {
-	unlock, _ := h.locks.try(k.String())
+	unlock, _ := h.locks.Try(k.String())
 	if unlock == nil {
 		return nil
 	}
