@@ -20,23 +20,21 @@ func (c *Controller) CreateInstances(ctx context.Context, tenant string, request
 	if err := validateInstances(tenant, request); err != nil {
 		return nil, err
 	}
-	if err := c.pace.await(ctx, request.Count); err != nil {
-		return nil, state.Classify(err)
-	}
 	var batch cluster.Batch
-	err := c.afterDeletions(ctx, tenant, func(tx store.Tx) error {
-		template, err := c.template(tx, tenant, request)
-		if err != nil {
+	err := c.pace.run(ctx, tenant, request.Count, func() error {
+		return c.afterDeletions(ctx, tenant, func(tx store.Tx) error {
+			template, err := c.template(tx, tenant, request)
+			if err != nil {
+				return err
+			}
+			batch, err = state.Admit(tx, template)
 			return err
-		}
-		batch, err = state.Admit(tx, template)
-		return err
+		})
 	})
 	c.noteRefusal(ctx, tenant, err)
 	if err != nil {
 		return nil, err
 	}
-	c.pace.charge(batch.Count)
 	return slices.AppendSeq(make([]cluster.Instance, 0, batch.Count), batch.Instances(0)), nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -13,55 +14,70 @@ const (
 	unpacedCount = 16
 	// timePerInstance admits 10,000 instances a second, far more than can start.
 	timePerInstance = 100 * time.Microsecond
-	// attemptTime is what a request costs the next one before it is known to be admitted.
+	// attemptTime is the cost of every request, admitted or not.
 	attemptTime = 5 * time.Millisecond
 )
 
-// pace spaces out requests for many instances. Their answers are large and each may need new CNCIs,
-// so hundreds at once would leave no processor for other users. Only admitted instances count, so a
-// tenant cannot delay others with requests beyond its quota.
+// pace rate-limits requests for many instances. Their responses are large and each may need new
+// CNCIs, so hundreds at once would leave no CPU for other users. A tenant has at most one request in
+// the shared queue, so tenants take turns however many requests each sends.
 type pace struct {
-	turn chan struct{} // held by the first of the waiting requests
+	tenants wait.Locks    // held from before the queue until the request is charged
+	head    chan struct{} // held by the first request of the queue
 
 	mu   sync.Mutex
-	next time.Time
+	next time.Time // when that request may proceed
 }
 
-func newPace() *pace { return &pace{turn: make(chan struct{}, 1)} }
+func newPace() *pace { return &pace{head: make(chan struct{}, 1)} }
 
-// await waits for the turn of a request for count instances.
-func (p *pace) await(ctx context.Context, count int) error {
+// run calls admit when it is the turn of a tenant's request for count instances. Only admitted
+// instances are charged, so the limiter cannot be a token bucket that is paid in advance.
+func (p *pace) run(ctx context.Context, tenant string, count int, admit func() error) error {
 	if count <= unpacedCount {
-		return nil
+		return admit()
 	}
+	unlock, err := p.tenants.Lock(ctx, tenant)
+	if err != nil {
+		return state.Classify(err)
+	}
+	defer unlock()
+	if err := p.queue(ctx); err != nil {
+		return state.Classify(err)
+	}
+	if err := admit(); err != nil {
+		return err
+	}
+	p.charge(time.Duration(count) * timePerInstance)
+	return nil
+}
+
+// queue waits behind the earlier requests, and until their cost has elapsed.
+func (p *pace) queue(ctx context.Context) error {
 	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
+	case p.head <- struct{}{}:
+		defer func() { <-p.head }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	for left := p.delay(0); left > 0; left = p.delay(0) {
+	for left := p.remaining(); left > 0; left = p.remaining() {
 		if wait.Sleep(ctx, left) != nil {
 			return ctx.Err()
 		}
 	}
-	p.delay(attemptTime)
+	p.charge(attemptTime)
 	return nil
 }
 
-// charge counts the instances of an admitted request.
-func (p *pace) charge(count int) {
-	if count > unpacedCount {
-		p.delay(time.Duration(count) * timePerInstance)
-	}
-}
-
-// delay postpones the next turn, and returns the time until then.
-func (p *pace) delay(by time.Duration) time.Duration {
+func (p *pace) remaining() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now := time.Now()
-	left := max(0, p.next.Sub(now)) + by
-	p.next = now.Add(left)
-	return left
+	return time.Until(p.next)
+}
+
+// charge postpones the next request.
+func (p *pace) charge(cost time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.next = time.Now().Add(max(0, time.Until(p.next)) + cost)
 }

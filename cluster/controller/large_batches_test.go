@@ -2,7 +2,10 @@ package controller
 
 import (
 	"errors"
+	"slices"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -71,6 +74,30 @@ func TestLargeBatchIsStoredWhenTheSchedulersAnswerIsLost(t *testing.T) {
 	})
 }
 
+func TestLargeBatchSurvivesACrashBetweenPlacingAndStoring(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create(1, "first")
+		w.untilState(cluster.Active, 1)
+		placed := make(chan struct{}, 1)
+		w.fake.with(func() {
+			w.fake.drop = func(_ int, f ssntp.Frame, _ bool) bool {
+				if f.Operand == ssntp.Placed {
+					placed <- struct{}{}
+					w.fake.drop = nil
+				}
+				return f.Operand == ssntp.Placed
+			}
+		})
+		w.create(100, "many")
+		<-placed
+		if stored := len(slices.Collect(state.Instances.All(reader(w)))); stored > 2 {
+			t.Fatalf("%d instances were stored before the crash, want only the first and its CNCI", stored)
+		}
+		w.restart()
+		w.untilState(cluster.Active, 101)
+	})
+}
+
 func TestOnlyAdmittedLargeRequestsDelayLargeOnes(t *testing.T) {
 	inOffice(t, func(w *world) {
 		begun := time.Now()
@@ -86,6 +113,23 @@ func TestOnlyAdmittedLargeRequestsDelayLargeOnes(t *testing.T) {
 		w.create(1000, "next")
 		if waited, want := time.Since(begun), 1000*timePerInstance+2*attemptTime; waited != want {
 			t.Errorf("the next large request waited %s, want %s", waited, want)
+		}
+	})
+}
+
+func TestManyLargeRequestsOfOneTenantDelayAnotherByOneTurn(t *testing.T) {
+	inOffice(t, func(w *world) {
+		other, begun := w.addTenant("blue"), time.Now()
+		var requests sync.WaitGroup
+		defer requests.Wait()
+		for range 10 {
+			requests.Go(func() { w.createFor(w.tenant, 100) })
+		}
+		synctest.Wait()
+		w.createFor(other, 100)
+		// The first request was admitted, and the second is in the queue.
+		if waited, limit := time.Since(begun), 2*(100*timePerInstance+attemptTime); waited > limit {
+			t.Errorf("the other tenant waited %s, want at most %s", waited, limit)
 		}
 	})
 }
