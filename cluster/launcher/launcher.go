@@ -50,8 +50,8 @@ type Launcher struct {
 
 	reach reach
 
-	controller  atomic.Pointer[string] // host:port of the leader, as last heard
-	sampleEvery atomic.Int64           // see payload.RequestInventory
+	controller    atomic.Pointer[string] // host:port of the leader, as last heard
+	statsInterval atomic.Int64           // see payload.RequestInventory
 
 	maintenance bool // an operator wants the node empty; see maintenance.go
 }
@@ -198,7 +198,7 @@ func (l *Launcher) sample(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
-			if next := max(l.config.Statistics, time.Duration(l.sampleEvery.Load())); next != period {
+			if next := max(l.config.Statistics, time.Duration(l.statsInterval.Load())); next != period {
 				period = next
 				timer.Reset(rand.N(period)) // all nodes learn of it at the same time
 			} else {

@@ -45,7 +45,7 @@ func (l *Launcher) receive(f ssntp.Frame) {
 		if len(f.Payload) > 0 { // older controllers send none
 			err = payload.Handle(f.Payload, func(r payload.RequestInventory) {
 				l.noteController(r.Controller)
-				l.sampleEvery.Store(int64(r.SampleEvery))
+				l.statsInterval.Store(int64(r.SampleEvery))
 			})
 		}
 		l.outbox.requested(f.Source)

@@ -1,8 +1,8 @@
-// Package idleheap returns the unused heap of an idle daemon to the operating system.
+// Package idleheap adapts a daemon's heap size to its load.
 //
-// The Go runtime lets the heap grow to twice its live size, and keeps that memory for reuse. This
-// suits a busy process. An idle one would hold the garbage of its start-up or its last burst of
-// work for good. [Grow] does the opposite for a busy one.
+// By default the Go runtime lets the heap grow to twice its live size, and keeps that memory for
+// reuse. [Trim] returns it to the operating system while the process is idle. [Grow] raises the
+// garbage collector's target, which saves CPU time under load.
 package idleheap
 
 import (

@@ -28,14 +28,15 @@ type intake struct {
 	arrivals []arrival         // of those instances, oldest first; it may include finished ones
 	awaited  store.Revision    // of the last step, whose instances are not in underway before it is seen
 	byAge    bool              // the next turn is the oldest batch's
-	advance  *advance          // that waits for the scheduler; nil if none does
-	favour   favour
+	priority priority
+
+	preplacement *preplacement // nil unless one waits for the scheduler
 }
 
-// favour lets the queues run empty for a small tenant, whose instance and CNCI pass through them
-// several times. Only a turn of a large batch allows the next one, so those cannot starve.
-type favour struct {
-	tenant string // empty: none since that turn
+// priority pauses large batches for one small tenant, whose instance and CNCI would otherwise queue
+// behind them several times. A large batch runs between two such pauses, so it cannot starve.
+type priority struct {
+	tenant string // empty: no pause since a large batch last ran
 	until  time.Time
 }
 
@@ -120,23 +121,23 @@ func (in *intake) next(room int) (id string) {
 	return id
 }
 
-// took notes whose turn it was, and reports whether large batches have to wait because of it.
-func (in *intake) took(batch string, until time.Time) bool {
+// recordTurn notes that a batch ran, and reports whether that begins a pause of large batches.
+func (in *intake) recordTurn(batch string, until time.Time) bool {
 	switch tenant := in.batches[batch].tenant; {
 	case in.backlog[tenant] > smallBacklog:
-		in.favour = favour{}
-	case in.favour.tenant == "":
-		in.favour = favour{tenant, until}
+		in.priority = priority{}
+	case in.priority.tenant == "":
+		in.priority = priority{tenant, until}
 		return true
 	}
 	return false
 }
 
-// favours reports whether large batches have to wait for a small tenant's instances.
-func (in *intake) favours(now time.Time) bool {
-	if now.Before(in.favour.until) {
+// yields reports whether large batches are paused for a small tenant's instances.
+func (in *intake) yields(now time.Time) bool {
+	if now.Before(in.priority.until) {
 		for _, tenant := range in.underway {
-			if tenant == in.favour.tenant {
+			if tenant == in.priority.tenant {
 				return true
 			}
 		}
@@ -149,8 +150,8 @@ func (r *Reconciler) unfold(ctx context.Context) error {
 	in, patience := &r.intake, r.timing.Answer/5
 	stale := time.Now().Add(-r.behind - patience)
 	room := in.room(stale)
-	if a := in.advance; a != nil && (len(a.unanswered) == 0 || !a.asked.After(stale)) {
-		in.advance = nil
+	if a := in.preplacement; a != nil && (len(a.unanswered) == 0 || !a.asked.After(stale)) {
+		in.preplacement = nil
 		for done := false; !done; {
 			created, err := r.unfoldStep(ctx, a.batch, a.end, a.place)
 			if err != nil {
@@ -159,17 +160,17 @@ func (r *Reconciler) unfold(ctx context.Context) error {
 			room, done = room-created, created == 0
 		}
 	}
-	favours := in.favours(time.Now())
+	yields := in.yields(time.Now())
 	for range maxUnfolds {
-		if in.advance != nil || favours {
+		if in.preplacement != nil || yields {
 			room = min(room, 0)
 		}
 		id := in.next(room)
 		if id == "" {
 			break
 		}
-		favours = in.took(id, time.Now().Add(patience/4)) || favours
-		if in.advance == nil && r.placeInAdvance(ctx, id) {
+		yields = in.recordTurn(id, time.Now().Add(patience/4)) || yields
+		if in.preplacement == nil && r.preplace(ctx, id) {
 			continue
 		}
 		created, err := r.unfoldStep(ctx, id, cluster.MaxBatch, nil)
@@ -178,10 +179,10 @@ func (r *Reconciler) unfold(ctx context.Context) error {
 		}
 		room -= created
 	}
-	if in.advance != nil {
-		r.deadlines.set(subject{kind: ofIntake}, in.advance.asked.Add(patience))
-	} else if len(in.batches) > 0 && favours {
-		r.deadlines.set(subject{kind: ofIntake}, in.favour.until)
+	if in.preplacement != nil {
+		r.deadlines.set(subject{kind: ofIntake}, in.preplacement.asked.Add(patience))
+	} else if len(in.batches) > 0 && yields {
+		r.deadlines.set(subject{kind: ofIntake}, in.priority.until)
 	} else if len(in.batches) > 0 && len(in.arrivals) > 0 {
 		r.deadlines.set(subject{kind: ofIntake}, in.arrivals[0].at.Add(patience))
 	}

@@ -67,11 +67,11 @@ func TestLargeBatchesWaitBrieflyForOneSmallTenantAtATime(t *testing.T) {
 	for tenant, left := range map[string]int{"large": 1000, "small": 1, "next": 1} {
 		in.set(tenant, folded{tenant: tenant, left: left})
 	}
-	got := []bool{in.took("small", until)}
+	got := []bool{in.recordTurn("small", until)}
 	in.observeInstance(&cluster.Instance{ID: "0", Tenant: "small", State: cluster.Pending}, true)
-	got = append(got, in.favours(now), in.favours(until))
+	got = append(got, in.yields(now), in.yields(until))
 	in.observeInstance(&cluster.Instance{ID: "0", Tenant: "small", State: cluster.Starting}, false)
-	got = append(got, in.favours(now), in.took("next", until), in.took("large", until), in.took("next", until))
+	got = append(got, in.yields(now), in.recordTurn("next", until), in.recordTurn("large", until), in.recordTurn("next", until))
 	if want := []bool{true, true, false, false, false, false, true}; !slices.Equal(got, want) {
 		t.Errorf("large batches wait: %v, want %v", got, want)
 	}

@@ -50,10 +50,10 @@ func (r *Reconciler) missingFrom(node string, reports map[string]payload.Instanc
 	}
 }
 
-// sampleEvery is the shortest time between the statistics of each of so many nodes. It keeps a
-// large cluster at 250 samples a second, but stays well below the minute for which placement uses
-// a sample.
-func sampleEvery(nodes int) time.Duration {
+// statisticsInterval is the minimum time between a node's statistics in a cluster of that size. It
+// limits the cluster to 250 samples a second, and stays well below the minute after which placement
+// ignores a sample.
+func statisticsInterval(nodes int) time.Duration {
 	const step, nodesPerStep, maxSteps = 6 * time.Second, 1500, 5
 	if nodes <= nodesPerStep {
 		return 0

@@ -46,7 +46,7 @@ func (r *Reconciler) node(id string) *node {
 	if n == nil {
 		n = &node{told: map[string]uint64{}}
 		r.nodes[id] = n
-		if sampleEvery(len(r.nodes)) > sampleEvery(len(r.nodes)-1) { // the refresh tells all nodes
+		if statisticsInterval(len(r.nodes)) > statisticsInterval(len(r.nodes)-1) { // the refresh tells all nodes
 			r.deadlines.advance(subject{kind: ofCluster}, time.Now())
 		}
 	}

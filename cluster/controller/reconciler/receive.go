@@ -114,7 +114,7 @@ func nodeState(o ssntp.Operand) cluster.NodeState {
 // placed records the nodes that the scheduler chose. Starts follow from the records.
 func (r *Reconciler) placed(body payload.Placed) {
 	for _, d := range body.Decisions {
-		if !cluster.ValidID(d.Node) || r.placedInAdvance(d) {
+		if !cluster.ValidID(d.Node) || r.keepPreplaced(d) {
 			continue
 		}
 		r.edits = append(r.edits, edit{cost: 3, apply: func(tx store.Tx) (func(), error) {
@@ -158,7 +158,7 @@ func (r *Reconciler) placeElsewhere(d payload.Decision) {
 
 func (r *Reconciler) notPlaced(body payload.PlacementFailure, now time.Time) {
 	m := r.memories[body.Instance]
-	if r.intake.advance.answers(body.Instance) || m == nil || m.last.action != place || m.last.generation != body.Generation {
+	if r.intake.preplacement.answers(body.Instance) || m == nil || m.last.action != place || m.last.generation != body.Generation {
 		return
 	}
 	m.last = command{}

@@ -150,7 +150,8 @@ func (r *Reconciler) run(ctx context.Context) error {
 	r.deadlines.set(subject{kind: ofCluster}, r.since.Add(r.timing.Refresh))
 	r.watchRevocations(r.since)
 	for {
-		// The instances that were just created are all seen first, so that they move on together.
+		// Handle nothing else until the commit that created instances is observed, so that their
+		// orders are sent together.
 		messages, due := r.box.wake, timer.C
 		if r.revision < r.intake.awaited {
 			messages, due = nil, nil

@@ -87,7 +87,7 @@ func (r *Reconciler) transmit(ctx context.Context, o order) (err error) {
 		}
 	}
 	if o.operand == ssntp.RequestInventory {
-		o.body = payload.RequestInventory{Controller: r.address, SampleEvery: sampleEvery(len(r.nodes))}
+		o.body = payload.RequestInventory{Controller: r.address, SampleEvery: statisticsInterval(len(r.nodes))}
 	}
 	if o.body != nil {
 		if frame.Payload, err = payload.Encode(o.body); err != nil {

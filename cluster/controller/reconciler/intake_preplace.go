@@ -9,10 +9,10 @@ import (
 	"github.com/ciaocloud/ciao/cluster/payload"
 )
 
-// advance is the next instances of a large batch, for which the scheduler is asked before they are
-// stored. That saves each a write, and their subnet changes once instead of with every transaction.
+// preplacement is a pending placement request for the next instances of a large batch, which are not
+// stored yet. Storing them with their nodes saves one write each, and updates their subnet only once.
 // An instance that gets no node this way is stored as pending, and placed like any other.
-type advance struct {
+type preplacement struct {
 	batch      string
 	template   cluster.Instance
 	end        int // number of the first instance that is not part of it
@@ -21,9 +21,9 @@ type advance struct {
 	decisions  map[string]payload.Decision // by instance
 }
 
-// placeInAdvance asks the scheduler for the nodes of a batch's next instances. It reports false if
+// preplace asks the scheduler for the nodes of a batch's next instances. It reports false if
 // they must be stored first.
-func (r *Reconciler) placeInAdvance(ctx context.Context, id string) bool {
+func (r *Reconciler) preplace(ctx context.Context, id string) bool {
 	view := r.store.Latest()
 	batch, err := state.Batches.Get(view, id)
 	if err != nil || !r.linked || r.restored || batch.Count-batch.Unfolded <= smallBacklog || !independent(batch) {
@@ -42,7 +42,7 @@ func (r *Reconciler) placeInAdvance(ctx context.Context, id string) bool {
 	if len(requests) == 0 {
 		return false
 	}
-	r.intake.advance = &advance{
+	r.intake.preplacement = &preplacement{
 		batch:      id,
 		template:   batch.Template,
 		end:        batch.Unfolded + len(requests),
@@ -63,8 +63,8 @@ func independent(batch cluster.Batch) bool {
 		i.State == cluster.Pending && i.Desired == cluster.WantActive
 }
 
-// answers reports whether the advance, which may be nil, awaited an answer about an instance.
-func (a *advance) answers(instance string) bool {
+// answers reports whether a, which may be nil, was waiting for an answer about an instance.
+func (a *preplacement) answers(instance string) bool {
 	if a == nil || !a.unanswered[instance] {
 		return false
 	}
@@ -72,9 +72,9 @@ func (a *advance) answers(instance string) bool {
 	return true
 }
 
-// placedInAdvance keeps a decision if it belongs to the advance, and reports whether it does.
-func (r *Reconciler) placedInAdvance(d payload.Decision) bool {
-	a := r.intake.advance
+// keepPreplaced keeps a decision if it answers the preplacement, and reports whether it does.
+func (r *Reconciler) keepPreplaced(d payload.Decision) bool {
+	a := r.intake.preplacement
 	if !a.answers(d.Instance) {
 		return false
 	}
@@ -85,7 +85,7 @@ func (r *Reconciler) placedInAdvance(d payload.Decision) bool {
 }
 
 // place assigns a new instance to the node that was chosen for it, if any.
-func (a *advance) place(i *cluster.Instance) cluster.Event {
+func (a *preplacement) place(i *cluster.Instance) cluster.Event {
 	d, decided := a.decisions[i.ID]
 	if !decided {
 		return cluster.Event{}
