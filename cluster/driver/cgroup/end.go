@@ -77,7 +77,7 @@ func List(root, prefix string) []string {
 // one for each hierarchy.
 func directories(root, pattern string) []string {
 	var all []string
-	for _, above := range []string{"", "*", slice + "/*"} {
+	for _, above := range []string{"", "*", filepath.Join(slice, unitOf("*"))} {
 		// the patterns are well formed
 		found, _ := filepath.Glob(filepath.Join(root, above, pattern))
 		for _, directory := range found {

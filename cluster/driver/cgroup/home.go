@@ -123,10 +123,14 @@ func Leave(ctx context.Context, mark string) error {
 	return nil
 }
 
-// find is the path of a group relative to the root.
+// find is the path of a group relative to the root. It runs for each sample of each instance, so it
+// lists only the slice, which also has a group for every container.
 func find(root, name string) string {
-	if homes, _ := filepath.Glob(filepath.Join(root, slice, "*", name)); len(homes) > 0 {
-		return strings.TrimPrefix(homes[0], root+"/")
+	homes, _ := filepath.Glob(filepath.Join(root, slice, unitOf("*"))) // the pattern is well formed
+	for _, home := range homes {
+		if _, err := os.Stat(filepath.Join(home, name)); err == nil {
+			return path.Join(slice, filepath.Base(home), name)
+		}
 	}
 	return name
 }
