@@ -23,9 +23,11 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3rpc"
 	"go.etcd.io/etcd/server/v3/storage/wal"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/etcdstore"
+	"github.com/ciaocloud/ciao/internal/wait"
 
 	"github.com/gofrs/flock"
 )
@@ -169,6 +171,7 @@ func (s *Server) start(ctx context.Context) error {
 	case <-ctx.Done():
 		return fmt.Errorf("it did not start in time: %w", context.Cause(ctx))
 	}
+	s.work.Go(func() { s.campaign(ctx) })
 	select {
 	case <-s.etcd.Server.ReadyNotify():
 	case err := <-s.etcd.Err():
@@ -183,6 +186,20 @@ func (s *Server) start(ctx context.Context) error {
 		return err
 	}
 	return s.config.finish()
+}
+
+// campaign makes the only member the leader without waiting for an election timeout, by the message
+// of a leadership transfer. Raft ignores that until the member has applied its own configuration.
+func (s *Server) campaign(ctx context.Context) {
+	server := s.etcd.Server
+	id := uint64(server.MemberID())
+	for server.Lead() == 0 {
+		// If this fails, the member elects itself after the timeout.
+		_ = server.Process(ctx, &raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: &id, To: &id})
+		if wait.Sleep(ctx, 2*time.Millisecond) != nil {
+			return
+		}
+	}
 }
 
 // etcdConfig is for a small server with one member that is started often.
@@ -201,9 +218,9 @@ func (s *Server) etcdConfig() *embed.Config {
 	c.EnableGRPCGateway = false
 	c.AuthToken = "" // there are no users
 
-	// A single member elects itself after one to five ticks. Later ticks only cost an idle server
-	// time, and so do frequent moves from the log, which has every write, to the database.
-	c.TickMs, c.ElectionMs = 100, 500
+	// A single member sends no heartbeats, so frequent ticks would only cost an idle server CPU time.
+	// So would frequent moves from the log, which has every write, to the database.
+	c.TickMs, c.ElectionMs = 500, 2500
 	c.BackendBatchInterval = time.Second
 	c.BackendBatchLimit = s.config.batch
 	c.InitialElectionTickAdvance = true
