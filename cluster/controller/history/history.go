@@ -67,6 +67,7 @@ type report struct {
 	received time.Duration
 	interval time.Duration // estimated time between the node's reports
 	readings []Reading
+	series   []*series // of the readings' instances, looked up once; nil if one has none
 }
 
 // expired reports whether two reports in a row are missing. From then on the node leaves a gap.
@@ -92,6 +93,10 @@ func (r *Recorder) Record(node string, readings []Reading) {
 	if last, ok := r.reports[node]; ok {
 		// The estimate grows slowly, because one long pause is an outage.
 		next.interval = max(minInterval, min(now-last.received, 2*last.interval))
+	}
+	next.series = make([]*series, len(readings))
+	for i, reading := range readings {
+		next.series[i] = r.seriesOf(Subject{Instance, reading.Instance})
 	}
 	r.reports[node] = next
 }
@@ -127,13 +132,7 @@ func (r *Recorder) advance() time.Duration {
 
 // sample adds the reports that are valid at a time to the series. It returns false if none is.
 func (r *Recorder) sample(at time.Duration) bool {
-	sums := map[Subject]usage{}
-	include := func(of Subject, u usage) {
-		if sum, ok := sums[of]; ok {
-			u = sum.plus(u)
-		}
-		sums[of] = u
-	}
+	tenants, all, valid := map[string]usage{}, unknown, false
 	for node, report := range r.reports {
 		if report.expired(at) {
 			continue
@@ -142,31 +141,35 @@ func (r *Recorder) sample(at time.Duration) bool {
 		if len(report.readings) == 0 {
 			total = usage{}
 		}
-		for _, reading := range report.readings {
+		for i, reading := range report.readings {
 			u := usage{amount(reading.VCPUs), amount(reading.MemoryMiB)}
-			r.add(Subject{Instance, reading.Instance}, at, u)
-			include(Subject{Tenant, reading.Tenant}, u)
+			report.series[i].add(at, u)
 			total = total.plus(u)
+			if sum, ok := tenants[reading.Tenant]; ok {
+				u = sum.plus(u)
+			}
+			tenants[reading.Tenant] = u
 		}
-		include(Subject{Node, node}, total)
-		include(Subject{Kind: Cluster}, total)
+		r.seriesOf(Subject{Node, node}).add(at, total)
+		all, valid = all.plus(total), true
 	}
-	for of, sum := range sums {
-		r.add(of, at, sum)
+	for tenant, sum := range tenants {
+		r.seriesOf(Subject{Tenant, tenant}).add(at, sum)
 	}
-	return len(sums) > 0
+	if valid {
+		r.seriesOf(Subject{Kind: Cluster}).add(at, all)
+	}
+	return valid
 }
 
-func (r *Recorder) add(of Subject, at time.Duration, u usage) {
+// seriesOf finds or creates a subject's series. It returns nil if the subject does not exist.
+func (r *Recorder) seriesOf(of Subject) *series {
 	s := r.series[of]
-	if s == nil {
-		if !r.exists(of) {
-			return
-		}
+	if s == nil && r.exists(of) {
 		s = newSeries()
 		r.series[of] = s
 	}
-	s.add(at, u)
+	return s
 }
 
 // amount treats a negative, absurd or NaN value from a node as unknown.

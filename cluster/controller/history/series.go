@@ -73,7 +73,11 @@ func (s *series) ring(p Period) []usage {
 }
 
 // add includes a value in the means of the steps that contain a time. Times must not decrease.
+// A nil series ignores it.
 func (s *series) add(at time.Duration, u usage) {
+	if s == nil {
+		return
+	}
 	for _, p := range []Period{Hour, Day} {
 		ring, h, step := s.ring(p), &s.heads[p], int64(at/p.Step())
 		size := int64(len(ring))
