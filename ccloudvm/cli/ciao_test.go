@@ -56,6 +56,16 @@ func TestDevelopmentVMCiao(t *testing.T) {
 		t.Errorf("the guest is not what users have: %q", facts)
 	}
 
+	// `go build` touches a program that it leaves unchanged. A new copy would restart the daemons.
+	const copyOfCiao = "sudo ciao --version && sudo stat -c %i.%Y /var/tmp/ciao-programs-0/ciao"
+	before := p.must("run", "ciao", "--", "sh", "-c", copyOfCiao)
+	if err := os.Chtimes(filepath.Join(checkout, "bin", "ciao"), time.Time{}, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	if after := p.must("run", "ciao", "--", "sh", "-c", copyOfCiao); after != before {
+		t.Errorf("an unchanged program was copied again: %q, was %q", after, before)
+	}
+
 	edited := edit(t, checkout)
 	timed("set-up after an edit", "run", "ciao", "--", "singlevm", "setup")
 	if log := p.must("run", "ciao", "--", "sudo", "singlevm", "logs", "controller"); !strings.Contains(log, edited) {

@@ -87,7 +87,9 @@ ${{- with $checkout}}
     [ -d "$copies" ] || mkdir -m 700 "$copies"
     for program in ciao singlevm bat; do
       built=${{.}}/bin/$program copy=$copies/$program
-      if [ ! -e "$copy" ] || [ "$built" -nt "$copy" ] || [ "$built" -ot "$copy" ]; then
+      if [ -e "$copy" ] && [ ! "$built" -nt "$copy" ] && [ ! "$built" -ot "$copy" ]; then continue; fi
+      # `go build` touches an unchanged program. The first page has the build id, which is a hash of the content.
+      if ! cmp -s -n 4096 "$built" "$copy"; then
         install -p -m 555 "$built" "$copy.$$" && mv -f "$copy.$$" "$copy"
       fi
     done
