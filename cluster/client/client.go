@@ -17,8 +17,10 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -151,9 +153,9 @@ func (c *Client) call(ctx context.Context, method, path string, query url.Values
 	err = c.decode(response, answer)
 	// The context ended while the response was being read.
 	if err != nil && ctx.Err() != nil {
-		return c.unreachable(ctx, ctx.Err())
+		err = c.unreachable(ctx, ctx.Err())
 	}
-	return err
+	return outcomeUnknown(ctx, method, err)
 }
 
 func (c *Client) decode(response *http.Response, answer any) error {
@@ -174,7 +176,12 @@ func (c *Client) send(ctx context.Context, method, path string, query url.Values
 
 func (c *Client) do(request *http.Request) (*http.Response, error) {
 	c.seen.guard(request)
-	response, err := c.http.Do(request)
+	var sent atomic.Bool
+	trace := &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }}
+	response, err := c.http.Do(request.WithContext(httptrace.WithClientTrace(request.Context(), trace)))
+	if err != nil && sent.Load() {
+		return nil, outcomeUnknown(request.Context(), request.Method, c.unreachable(request.Context(), err))
+	}
 	if err != nil {
 		return nil, c.unreachable(request.Context(), err)
 	}

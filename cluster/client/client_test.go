@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -140,6 +141,33 @@ func TestServersThatAreNoController(t *testing.T) {
 			_, err := strange(t, test.handler).Workloads(t.Context())
 			wants(t, err, test.class, test.says)
 		})
+	}
+}
+
+func TestOnlyAChangeThatWasSentMayHaveTakenEffect(t *testing.T) {
+	hangsUp := strange(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	breaksOff := strange(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(`{"id": "`)) })
+	a := apiservertest.New(t)
+	absent, err := client.New(client.Config{Controller: closed(t), CA: a.CA(), Certificate: a.Tenant(apiservertest.Blue)})
+	must(t, err)
+	defer absent.Close()
+	create := func(c *client.Client) error {
+		_, err := c.CreateTenant(t.Context(), api.CreateTenant{Name: "red"})
+		return err
+	}
+	_, read := hangsUp.Tenants(t.Context())
+	for name, test := range map[string]struct {
+		err   error
+		warns bool
+	}{
+		"no response":      {create(hangsUp), true},
+		"half a response":  {create(breaksOff), true},
+		"no connection":    {create(absent), false},
+		"an aborted query": {read, false},
+	} {
+		if !errors.Is(test.err, cluster.ErrUnavailable) || strings.Contains(test.err.Error(), "may have taken effect") != test.warns {
+			t.Errorf("%s: %v", name, test.err)
+		}
 	}
 }
 

@@ -72,6 +72,14 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 	}
 }
 
+// outcomeUnknown adds a warning to the error of a change that was sent and got no usable response.
+func outcomeUnknown(ctx context.Context, method string, err error) error {
+	if err == nil || method == http.MethodGet || errors.Is(ctx.Err(), context.Canceled) {
+		return err
+	}
+	return fmt.Errorf("%w; the request may have taken effect, so check before you repeat it", err)
+}
+
 // untrusted explains why the API's certificate was rejected.
 func (c *Client) untrusted(err *tls.CertificateVerificationError, now time.Time) error {
 	leaf := err.UnverifiedCertificates[0]
