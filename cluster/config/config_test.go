@@ -100,6 +100,7 @@ func TestBadClusterFiles(t *testing.T) {
 		{"unknown key", minimal + "shceduler: {}\n", `line 7, column 1: "shceduler" is not a key of this file; did you mean scheduler?`},
 		{"wrong type", minimal + "time_scale: fast\n", "line 7, column 13"},
 		{"repeated key", minimal + "name: other\n", "name"},
+		{"not a number", minimal + "time_scale: .nan\n", "time_scale"},
 		{"impossible value", minimal + "time_scale: 1000\n", "line 7, column 13: time_scale: must be from 1 to 100"},
 		{"bad address", strings.Replace(minimal, "198.51.100.1:8888", "198.51.100.1", 1), "line 4, column 15: scheduler.addresses[0]"},
 		{"relative path", minimal + "pki:\n  directory: pki\n", "line 8, column 14: pki.directory"},

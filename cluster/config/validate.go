@@ -17,7 +17,7 @@ import (
 func (c *Cluster) validate() cluster.Problems {
 	var problems cluster.Problems
 	problems.AddIf(!cluster.ValidName(c.Name), "name", "%q is not a name; use lower-case letters, digits and hyphens", c.Name)
-	problems.AddIf(c.TimeScale < 1 || c.TimeScale > 100, "time_scale", "must be from 1 to 100")
+	problems.AddIf(outside(c.TimeScale, 1, 100), "time_scale", "must be from 1 to 100")
 	c.validatePaths(&problems)
 	c.validateAddresses(&problems)
 	c.validateAmounts(&problems)
@@ -128,9 +128,9 @@ func checkPrefixes(key string, prefixes []string, problems *cluster.Problems) {
 }
 
 func (c *Cluster) validateAmounts(problems *cluster.Problems) {
-	problems.AddIf(c.Scheduler.CPURatio < 0.1 || c.Scheduler.CPURatio > 1000, "scheduler.cpu_ratio", "must be from 0.1 to 1000")
-	problems.AddIf(c.Scheduler.MemoryRatio < 0.1 || c.Scheduler.MemoryRatio > 16, "scheduler.memory_ratio", "must be from 0.1 to 16")
-	problems.AddIf(c.Scheduler.DiskRatio < 0.1 || c.Scheduler.DiskRatio > 16, "scheduler.disk_ratio", "must be from 0.1 to 16")
+	problems.AddIf(outside(c.Scheduler.CPURatio, 0.1, 1000), "scheduler.cpu_ratio", "must be from 0.1 to 1000")
+	problems.AddIf(outside(c.Scheduler.MemoryRatio, 0.1, 16), "scheduler.memory_ratio", "must be from 0.1 to 16")
+	problems.AddIf(outside(c.Scheduler.DiskRatio, 0.1, 16), "scheduler.disk_ratio", "must be from 0.1 to 16")
 	problems.AddIf(c.Launcher.MaxParallelStarts < 0 || c.Launcher.MaxParallelStarts > 1024, "launcher.max_parallel_starts", "must be from 0 to 1024")
 	problems.AddIf(c.Controller.MaxImage < 1 || c.Controller.MaxImage > 16<<20, "controller.max_image_mib", "must be from 1 to %d", 16<<20)
 	problems.AddIf(c.Launcher.ImageCacheMiB < 1, "launcher.image_cache_mib", "must be at least 1")
@@ -155,3 +155,6 @@ func validHostPort(value string) bool {
 	number, numberErr := strconv.ParseUint(port, 10, 16)
 	return err == nil && numberErr == nil && number != 0 && !strings.ContainsAny(host, " /")
 }
+
+// outside reports whether a number is out of a range. NaN, which YAML can express, always is.
+func outside(value, low, high float64) bool { return !(value >= low && value <= high) }

@@ -89,7 +89,7 @@ func (c Config) validate() error {
 	if c.Tenants < 1 {
 		problems.Add("tenants", "%d must be at least 1", c.Tenants)
 	} else if c.Instances < c.Tenants || c.Instances > maxPerTenant*c.Tenants {
-		problems.Add("instances", "%d must be from 1 to %d for each of the %d tenants", c.Instances, maxPerTenant, c.Tenants)
+		problems.Add("instances", "%d must be from %d to %d, because each tenant gets 1 to %d", c.Instances, c.Tenants, maxPerTenant*c.Tenants, maxPerTenant)
 	}
 	problems.AddIf(c.Failures < 0 || c.Failures >= 1, "failures", "%g must be a share, from 0 to less than 1", c.Failures)
 	problems.AddIf(c.Disconnect < 0, "disconnect", "%s must be above 0: how long after the first request all nodes lose their connections", c.Disconnect)

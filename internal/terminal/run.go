@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"strconv"
 
 	"github.com/urfave/cli/v2"
@@ -69,6 +70,7 @@ func prepare(app *cli.App, hints Hints) *program {
 	if app.Action == nil {
 		app.Action = func(*cli.Context) error { return nil }
 	}
+	refuseNonFinite(app.Flags)
 	settle(app.Commands)
 	return &program{app, &cli.Command{
 		Name: app.Name, Usage: app.Usage, UsageText: app.UsageText, Description: app.Description, ArgsUsage: app.ArgsUsage,
@@ -79,9 +81,26 @@ func prepare(app *cli.App, hints Hints) *program {
 func settle(commands []*cli.Command) {
 	for _, command := range commands {
 		command.HideHelp, command.OnUsageError = true, reword
+		refuseNonFinite(command.Flags)
 		settle(command.Subcommands)
 	}
 }
+
+// refuseNonFinite rejects NaN and Inf, which package flag accepts and range checks tend to miss.
+func refuseNonFinite(flags []cli.Flag) {
+	for _, flag := range flags {
+		if number, ok := flag.(*cli.Float64Flag); ok {
+			number.Action = func(_ *cli.Context, value float64) error {
+				if math.IsNaN(value) || math.IsInf(value, 0) {
+					return Usage("--%s %g: %s", number.Name, value, needsNumber)
+				}
+				return nil
+			}
+		}
+	}
+}
+
+const needsNumber = "write a number such as 1.5"
 
 func (p *program) run(ctx context.Context, args []string) error {
 	if len(args) > 0 && (args[0] == completeWithHelp || args[0] == completeAlone) {
@@ -134,7 +153,7 @@ func reword(c *cli.Context, err error, _ bool) error {
 		case *cli.IntFlag, *cli.Int64Flag, *cli.UintFlag, *cli.Uint64Flag:
 			needs = "write a whole number"
 		case *cli.Float64Flag:
-			needs = "write a number such as 1.5"
+			needs = needsNumber
 		case *cli.DurationFlag:
 			needs = "write a time such as 90s, 5m, 1h30m or 7d"
 		case *cli.BoolFlag:
