@@ -104,7 +104,7 @@ func (d *Driver) status(ctx context.Context, found container.InspectResponse) (d
 	interrupted, err := d.interrupted(ctx, status, state.OOMKilled && code == driver.KilledCode)
 	switch status.Interrupted = interrupted; {
 	case interrupted:
-		status.Reason = "the Docker Engine or the machine went down"
+		status.Reason = "it was stopped through the Docker Engine, or the engine or the machine went down"
 	case state.Error != "" && !state.OOMKilled:
 		status.Reason = state.Error
 	default:
