@@ -31,7 +31,8 @@ func BenchmarkChange(b *testing.B) {
 	round := 0
 	for b.Loop() {
 		round++
-		build := m.run("make", "build", "GOFLAGS=-overlay="+changed.write(round)).Seconds()
+		// As an argument of make, GOFLAGS would replace the flags with which the cache was filled.
+		build := m.run("env", "GOFLAGS=-overlay="+changed.write(round), "make", "build").Seconds()
 		three := m.singlevm("setup") + m.singlevm("verify") + m.singlevm("cleanup")
 		took.add("build-s", build)
 		took.add("build+three-s", build+three.Seconds())
