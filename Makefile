@@ -66,7 +66,7 @@ ciao-vm: deps build ## Create a development VM, bring a cluster up in it and pro
 	  { [ "$$(bin/ccloudvm status ciao -f '{{.state}}')" = running ] || bin/ccloudvm start ciao; } && \
 	  bin/ccloudvm run ciao -- sudo singlevm setup; \
 	else bin/ccloudvm create ciao; fi # which sets a cluster up
-	@bin/ccloudvm run ciao -- sudo singlevm verify --nested
+	@bin/ccloudvm run ciao -- sudo singlevm verify
 	@printf '%s\n' 'The cluster runs in the VM. Go on with:' \
 	  '  bin/ccloudvm connect ciao                      a shell in it' \
 	  '  make build && bin/ccloudvm run ciao -- sudo singlevm setup    see a change' \

@@ -125,7 +125,6 @@ func (c *commands) verify() *cli.Command {
 		Name: "verify", Usage: "Test the cluster without touching users' instances", UsageText: "  singlevm verify",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "full", Destination: &c.config.Full, Usage: "with virtual machines of " + debianImage + " instead of " + tinyImage + "; takes minutes without KVM"},
-			&cli.BoolFlag{Name: "nested", Destination: &c.config.Nested, Usage: "test a virtual machine even if this machine is emulated itself"},
 		},
 		Action: c.timed((*Setup).Verify, "All checks passed"),
 	}

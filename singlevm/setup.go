@@ -33,7 +33,6 @@ type Config struct {
 	Docker    string  // address of the engine; empty is DOCKER_HOST, else the usual socket
 	Nodes     int     // how many there shall be; 0 is those that there are, at least one
 	Full      bool    // provide the image debian-12, too, and verify with it
-	Nested    bool    // verify boots a VM even if this machine is emulated
 	TimeScale float64 // multiplies every deadline; 0 is what suits this machine
 	// APINames are further names and addresses by which the API is reached, for its certificate.
 	APINames []string

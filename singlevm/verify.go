@@ -26,9 +26,6 @@ const verifyTimeout = 20 * time.Minute
 // selection matches the tests of bat that Verify runs, and the checks of the host.
 const selection = "^(smoke/Nodes|instance/StopStart|volume/Data|network/Outside|host/.*)$"
 
-// nestedTest boots one VM where the selection's own would take too long.
-const nestedTest = "^smoke/Machine$"
-
 // verifyRun is the prefix of the tenants that Verify makes. It is fixed, so that the next run finds
 // what a killed one left.
 const verifyRun = bat.Prefix + "verify"
@@ -92,10 +89,7 @@ func (s *Setup) guest(ctx context.Context, operator *client.Client) (batnetwork.
 		guest = debianGuest
 	}
 	if vm.Emulated() {
-		if s.config.Nested {
-			return batnetwork.Guest{}, nil
-		}
-		s.progress.say("! this machine's own processor is emulated, so no VM is tested; --nested tests one")
+		s.progress.say("! this machine's own processor is emulated, so no VM is tested; `bat --suite smoke` tests one")
 		return batnetwork.Guest{}, errLeftOut
 	}
 	workloads, err := operator.Workloads(ctx)
@@ -126,12 +120,8 @@ func (s *Setup) runTests(ctx context.Context, suites []bat.Suite) error {
 	if _, err := judged.Sweep(ctx, verifyRun+"-"); err != nil {
 		return fmt.Errorf("remove what an earlier verify left: %w", err)
 	}
-	tests := selection
-	if s.config.Nested && vm.Emulated() {
-		tests += "|" + nestedTest
-	}
 	var first error
-	err = runner.Run(ctx, judged, suites, tests, func(o bat.Outcome) { first = cmp.Or(first, s.report(o)) })
+	err = runner.Run(ctx, judged, suites, selection, func(o bat.Outcome) { first = cmp.Or(first, s.report(o)) })
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("%w: the tests took more than %s", cluster.ErrTimeout, s.scaled(verifyTimeout))
 	}
