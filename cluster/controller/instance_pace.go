@@ -19,8 +19,8 @@ const (
 )
 
 // pace rate-limits requests for many instances. Their responses are large and each may need new
-// CNCIs, so hundreds at once would leave no CPU for other users. A tenant has at most one request in
-// the shared queue, so tenants take turns however many requests each sends.
+// CNCIs, so hundreds at once would leave no CPU for other users. A tenant has at most one request
+// in the shared queue, so tenants take turns however many requests each sends.
 type pace struct {
 	tenants wait.Locks    // held from before the queue until the request is charged
 	head    chan struct{} // held by the first request of the queue

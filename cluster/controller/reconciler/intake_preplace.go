@@ -9,9 +9,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/payload"
 )
 
-// preplacement is a pending placement request for the next instances of a large batch, which are not
-// stored yet. Storing them with their nodes saves one write each, and updates their subnet only once.
-// An instance that gets no node this way is stored as pending, and placed like any other.
+// preplacement is a placement request for the next instances of a large batch, which are not stored
+// yet. Storing them with their nodes saves one write each, and updates their subnet only once. An
+// instance that gets no node this way is stored as pending, and placed like any other.
 type preplacement struct {
 	batch      string
 	template   cluster.Instance

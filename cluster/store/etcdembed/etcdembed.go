@@ -218,7 +218,7 @@ func (s *Server) etcdConfig() *embed.Config {
 	c.EnableGRPCGateway = false
 	c.AuthToken = "" // there are no users
 
-	// A single member sends no heartbeats, so frequent ticks would only cost an idle server CPU time.
+	// A single member sends no heartbeats, so frequent ticks would only waste CPU time when idle.
 	// So would frequent moves from the log, which has every write, to the database.
 	c.TickMs, c.ElectionMs = 500, 2500
 	c.BackendBatchInterval = time.Second
