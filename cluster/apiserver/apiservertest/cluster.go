@@ -59,13 +59,13 @@ func NewCluster(t testing.TB, options ...Option) *API {
 	return a
 }
 
-// AddNode starts another node in a cluster, and waits until it is ready.
+// AddNode starts another node in a cluster, and waits until it is ready and has reported its name.
 func (a *API) AddNode() {
 	a.t.Helper()
 	ready := func() int {
 		nodes, err := a.Controller.Nodes(a.t.Context())
 		must(a.t, err)
-		return len(slices.DeleteFunc(nodes, func(n cluster.Node) bool { return n.State != cluster.NodeReady }))
+		return len(slices.DeleteFunc(nodes, func(n cluster.Node) bool { return n.State != cluster.NodeReady || n.Hostname == "" }))
 	}
 	before := ready()
 	a.launch(a.hub)
