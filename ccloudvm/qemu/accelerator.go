@@ -78,10 +78,6 @@ func (a Accelerator) kernelArguments() string {
 	// All emulated processors read one counter. A kernel that does not trust it asks an emulated
 	// device for each look at the clock. The rest leaves out clearing memory twice, self-tests of
 	// ciphers and a search of all symbols, and shortens the wait behind each module.
-	//
-	// Every switch between processes empties QEMU's TLB and jump cache. Without high-resolution
-	// timers and kernel preemption there are half as many, above all of Go programs, whose runtime
-	// sleeps for microseconds. Sleeps are then rounded up to a tick.
 	return "norandmaps no_timer_check tsc=reliable init_on_alloc=0 cryptomgr.notests " +
-		"initcall_blacklist=ftrace_check_for_weak_functions rcupdate.rcu_expedited=1 highres=off preempt=none"
+		"initcall_blacklist=ftrace_check_for_weak_functions rcupdate.rcu_expedited=1"
 }
