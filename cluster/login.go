@@ -86,10 +86,15 @@ func ParseRegistry(text string) (string, error) {
 // Registry returns the registry that the instance's image is pulled from, as ParseRegistry spells
 // it; empty if the image is never pulled.
 func (i Instance) Registry() string {
-	if i.Spec.Kind != KindContainer || i.Image != nil || i.Spec.Pull == PullNever {
+	if !i.MayPull() {
 		return ""
 	}
 	return RegistryOf(i.Spec.Image)
+}
+
+// MayPull reports whether the instance's node may pull its image from a registry.
+func (i Instance) MayPull() bool {
+	return i.Spec.Kind == KindContainer && i.Image == nil && i.Spec.Pull != PullNever
 }
 
 // RegistryOf returns the registry of an image reference; empty if the reference is invalid.

@@ -32,7 +32,7 @@ func TestNewVolumeOfAStoppedContainer(t *testing.T) {
 		w.detach("early", cluster.VolumeAvailable)
 		var warnings []string
 		w.db.View(w.ctx, func(r store.Reader) error {
-			for event := range state.Events.All(r) {
+			for event := range state.AllEvents(r) {
 				if event.Reason == "VolumeDetached" && event.Severity == cluster.Warning {
 					warnings = append(warnings, event.Message)
 				}

@@ -15,7 +15,7 @@ import (
 // Events lists the events of a scope, oldest first.
 func (c *Controller) Events(ctx context.Context, scope string, filter EventFilter) ([]cluster.Event, string, error) {
 	return listed(ctx, c, filter.Page, func(e cluster.Event) string { return e.ID }, func(r store.Reader) (list []cluster.Event) {
-		for event := range scoped(r, state.Events, scope) {
+		for event := range state.EventsIn(scoped(r, state.Events, scope)) {
 			if filter.wants(event) {
 				list = append(list, event)
 			}
@@ -28,7 +28,7 @@ func (c *Controller) Events(ctx context.Context, scope string, filter EventFilte
 // reaches.
 func (c *Controller) LatestEvents(ctx context.Context, scope string, filter EventFilter) (page []cluster.Event, next string, err error) {
 	err = c.view(ctx, func(r store.Reader) error {
-		for event := range filter.newestFirst(r, scope) {
+		for event := range state.EventsBefore(filter.After, filter.newestFirst(r, scope)) {
 			if scope != Operator && event.Tenant != scope || !filter.wants(event) {
 				continue
 			}
@@ -43,11 +43,9 @@ func (c *Controller) LatestEvents(ctx context.Context, scope string, filter Even
 	return page, next, err
 }
 
-// newestFirst yields a superset of the wanted events, from the most selective index.
-func (f EventFilter) newestFirst(r store.Reader, scope string) iter.Seq[cluster.Event] {
+// newestFirst yields the rows that may have wanted events, from the most selective index.
+func (f EventFilter) newestFirst(r store.Reader, scope string) iter.Seq[state.EventRow] {
 	switch {
-	case f.Instance != "":
-		return state.Events.BackwardBy(r, state.ByTopic, f.Instance, f.After)
 	case scope != Operator:
 		return state.Events.BackwardBy(r, state.ByTenant, scope, f.After)
 	case f.Node != "":
@@ -68,7 +66,7 @@ func (c *Controller) ClearEvents(ctx context.Context) (count int, err error) {
 	for {
 		n := 0
 		err := c.update(ctx, func(tx store.Tx) (err error) {
-			n, err = state.DropEvents(tx, 0)
+			n, err = state.DropEvents(tx)
 			return err
 		})
 		count += n

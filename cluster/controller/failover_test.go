@@ -94,7 +94,7 @@ func (w failoverWorld) untilOnly(node string) {
 }
 
 func (w failoverWorld) told(reason string) (n int) {
-	for event := range state.Events.All(w.db.Latest()) {
+	for event := range state.AllEvents(w.db.Latest()) {
 		if event.Reason == reason {
 			n++
 		}

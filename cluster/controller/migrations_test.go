@@ -102,6 +102,10 @@ func putSamples(tx store.Tx, tenant string) error {
 		workload.Spec.Volumes = []cluster.VolumeSpec{{CopyOf: "data", Target: "/data"}}
 		err = errors.Join(err, state.Workloads.Put(tx, workload))
 	}
+	err = errors.Join(err, state.PackEvents(tx, func(tx store.Tx) error {
+		event := cluster.Event{Severity: cluster.Info, Tenant: tenant, Reason: "Sample", Message: "One of two in a row."}
+		return errors.Join(state.PutEvent(tx, event), state.PutEvent(tx, event))
+	}))
 	return errors.Join(err, state.Usages.Put(tx, usage), state.Images.Put(tx, activeImage(tenant)), state.Pools.Put(tx, pool), state.ExternalIPs.Put(tx, external))
 }
 

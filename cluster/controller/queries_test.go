@@ -36,11 +36,15 @@ func putRows[T any](w *world, table *store.Table[T], rows ...T) {
 func TestLatestEventsAreTheListReversed(t *testing.T) {
 	inStore(t, func(w *world) {
 		severities := []cluster.Severity{cluster.Info, cluster.Warning, cluster.Error}
-		for i := range 60 {
-			putRows(w, state.Events, cluster.Event{
-				ID: fmt.Sprintf("%02d", i), Severity: severities[i%3],
-				Tenant: fmt.Sprint("t", i%2), Node: fmt.Sprint("n", i%5), Instance: fmt.Sprint("i", i%4),
-			})
+		for first := 0; first < 60; first += 6 { // rows of six, so that pages begin inside rows
+			var events []cluster.Event
+			for i := first; i < first+6; i++ {
+				events = append(events, cluster.Event{
+					ID: fmt.Sprintf("%02d", i), Severity: severities[i%3],
+					Tenant: fmt.Sprint("t", i/6%2), Node: fmt.Sprint("n", i%5), Instance: fmt.Sprint("i", i%12),
+				})
+			}
+			putRows(w, state.Events, state.EventRow{Event: events[0], Later: events[1:]})
 		}
 		for _, c := range []struct {
 			scope  string
@@ -51,7 +55,7 @@ func TestLatestEventsAreTheListReversed(t *testing.T) {
 			{Operator, EventFilter{Severity: cluster.Warning}, 40},
 			{Operator, EventFilter{Severity: cluster.Error, Node: "n1"}, 4},
 			{"t0", EventFilter{Severity: cluster.Error}, 10},
-			{"t0", EventFilter{Instance: "i2"}, 15},
+			{"t0", EventFilter{Instance: "i2"}, 5},
 			{"t1", EventFilter{Instance: "i2"}, 0}, // another tenant's
 		} {
 			want, _, _ := w.c.Events(w.ctx, c.scope, c.filter)

@@ -241,7 +241,9 @@ func nodeChanges(c *Controller, commit store.Commit, scope string) (changes []Ch
 func eventChanges(_ *Controller, commit store.Commit, scope string) (changes []Change) {
 	for row := range state.Events.Changes(commit) {
 		if row.Created && (scope == Operator || scope == row.New.Tenant) {
-			changes = append(changes, Change{ID: row.Key, Event: &row.New})
+			for event := range row.New.All {
+				changes = append(changes, Change{ID: event.ID, Event: &event})
+			}
 		}
 	}
 	return changes

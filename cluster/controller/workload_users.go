@@ -45,7 +45,7 @@ func (u workloadUsers) check(r store.Reader, recipe cluster.Workload) error {
 		return nil
 	}
 	user := u.foreign[old.ID]
-	for i := range state.Instances.By(r, state.ByWorkload, old.ID) {
+	for i := range state.Instances.InScope(r, old.Tenant, state.ByWorkload, old.ID) {
 		if i.Service == "" && i.Job == "" && i.Desired != cluster.WantDeleted {
 			user = "instance " + i.Name
 			break

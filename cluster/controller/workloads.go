@@ -118,7 +118,7 @@ func unused(r store.Reader, workload cluster.Workload) error {
 			users = append(users, instance.Name)
 		}
 	}
-	for instance := range state.Instances.By(r, state.ByWorkload, workload.ID) {
+	for instance := range state.Instances.InScope(r, workload.Tenant, state.ByWorkload, workload.ID) {
 		use(instance)
 	}
 	for j := range state.Jobs.All(r) {

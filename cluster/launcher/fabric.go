@@ -21,6 +21,7 @@ type fabric struct {
 	network network.NodeNetwork
 	file    string // of the subnets' paths
 	timeout time.Duration
+	overdue error // the cause of that timeout
 	logger  *slog.Logger
 	wake    chan struct{} // signals that there is something to apply
 	changed chan struct{} // signals that there is something to save
@@ -31,9 +32,7 @@ type fabric struct {
 	subnets map[string]knownSubnet // by id
 	unsaved bool                   // memory is newer than the disk
 	waiters []chan<- error
-	facts   network.NodeFacts
-	applied bool   // at least once without an error
-	problem string // of the first failed Apply, until one succeeds
+	applyOutcome
 
 	condition *network.Condition // nil before Config.Watch has told one
 }
@@ -42,6 +41,7 @@ func newFabric(n network.NodeNetwork, file string, timeout time.Duration, logger
 	f := &fabric{
 		network: n, file: file, timeout: timeout, logger: logger, wake: make(chan struct{}, 1), changed: make(chan struct{}, 1),
 		ports: map[string]network.Port{}, working: make(chan struct{}),
+		overdue: fmt.Errorf("%w: the network was not ready after %s", cluster.ErrTimeout, timeout),
 	}
 	var err error
 	f.subnets, err = readSubnets(file, logger)
@@ -49,7 +49,7 @@ func newFabric(n network.NodeNetwork, file string, timeout time.Duration, logger
 }
 
 // run applies the wanted state after each change and again after a failure, until ctx ends. It
-// calls changed after each Apply.
+// calls changed after each Apply whose outcome differs from the previous one.
 func (f *fabric) run(ctx context.Context, changed func()) {
 	again := time.NewTimer(0)
 	defer again.Stop()
@@ -60,12 +60,28 @@ func (f *fabric) run(ctx context.Context, changed func()) {
 		case <-f.wake:
 		case <-again.C:
 		}
+		before := f.outcome()
 		if err := f.apply(ctx); err != nil && ctx.Err() == nil {
 			f.logger.Warn("cannot apply the network; retrying", "error", err)
 			again.Reset(time.Second)
 		}
-		changed()
+		if f.outcome() != before {
+			changed()
+		}
 	}
+}
+
+// applyOutcome is what the node's status depends on.
+type applyOutcome struct {
+	facts   network.NodeFacts
+	applied bool   // at least once without an error
+	problem string // of the first failed Apply, until one succeeds
+}
+
+func (f *fabric) outcome() applyOutcome {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.applyOutcome
 }
 
 func (f *fabric) apply(ctx context.Context) error {
@@ -75,7 +91,7 @@ func (f *fabric) apply(ctx context.Context) error {
 	wanted := f.wanted()
 	f.mu.Unlock()
 
-	limited, cancel := context.WithTimeoutCause(ctx, f.timeout, fmt.Errorf("%w: the network was not ready after %s", cluster.ErrTimeout, f.timeout))
+	limited, cancel := context.WithTimeoutCause(ctx, f.timeout, f.overdue)
 	facts, err := f.network.Apply(limited, wanted)
 	cancel()
 	f.mu.Lock()

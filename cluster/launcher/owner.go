@@ -53,6 +53,7 @@ type owner struct {
 }
 
 func (l *Launcher) newOwner(r record) *owner {
+	r.Spec = cmp.Or(r.Spec, &noSpec)
 	timer := time.NewTimer(0)
 	timer.Stop()
 	o := &owner{
@@ -167,7 +168,7 @@ func (o *owner) follow(ctx context.Context, w command) {
 func (o *owner) accept(s *payload.Start) *refusal {
 	next := o.record
 	next.Generation, next.Want = s.Generation, cluster.WantActive
-	next.Name, next.Tenant, next.Kind, next.Spec, next.Privileged, next.Image, next.Volumes = s.Name, s.Tenant, s.Kind, s.Spec, s.Privileged, s.Image, s.Volumes
+	next.Name, next.Tenant, next.Kind, next.Spec, next.Privileged, next.Image, next.Volumes = s.Name, s.Tenant, s.Kind, new(s.Spec), s.Privileged, s.Image, s.Volumes
 	next.Subnet, next.MAC, next.Addresses = s.Network.Subnet.ID, s.Network.MAC, s.Network.Addresses
 	next.Changed, next.Heard, next.Check, next.Launched = nil, false, "", false
 	next.SecretsAt, next.Peers = s.SecretsAt, s.Peers

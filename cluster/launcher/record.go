@@ -1,6 +1,7 @@
 package launcher
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,18 +22,18 @@ import (
 
 // record is instance.json: what is wanted of an instance and what has become of it.
 type record struct {
-	Version    int                  `json:"version"`
-	ID         string               `json:"id"`
-	Generation uint64               `json:"generation"`
-	Want       cluster.Desired      `json:"want"`
-	Grace      cluster.Duration     `json:"grace"` // of the last stop
-	Name       string               `json:"name"`
-	Tenant     string               `json:"tenant"`
-	Kind       cluster.Kind         `json:"kind"`
-	Spec       cluster.WorkloadSpec `json:"spec"`
-	Privileged bool                 `json:"privileged,omitempty"`
-	Image      *payload.Image       `json:"image,omitempty"`
-	Volumes    []payload.Volume     `json:"volumes,omitempty"`
+	Version    int                   `json:"version"`
+	ID         string                `json:"id"`
+	Generation uint64                `json:"generation"`
+	Want       cluster.Desired       `json:"want"`
+	Grace      cluster.Duration      `json:"grace"` // of the last stop
+	Name       string                `json:"name"`
+	Tenant     string                `json:"tenant"`
+	Kind       cluster.Kind          `json:"kind"`
+	Spec       *cluster.WorkloadSpec `json:"spec"` // shared by copies, so never modified
+	Privileged bool                  `json:"privileged,omitempty"`
+	Image      *payload.Image        `json:"image,omitempty"`
+	Volumes    []payload.Volume      `json:"volumes,omitempty"`
 	// host:port of the controller that sent the start; the values of secrets are never recorded
 	SecretsAt string `json:"secrets_at,omitempty"`
 	Peers     string `json:"peers,omitempty"` // see payload.Start
@@ -65,6 +66,9 @@ type record struct {
 	// status of the health command in the present run
 	Check cluster.HealthStatus `json:"check,omitempty"`
 }
+
+// noSpec is the Spec of an instance whose start the node has not accepted.
+var noSpec cluster.WorkloadSpec
 
 // lasting is the part of a record whose changes must be written.
 type lasting struct {
@@ -160,6 +164,7 @@ func (r records) read(id string) (record, error) {
 	if one.ID != id || one.Version != recordVersion {
 		return one, fmt.Errorf("%w: it is of instance %q, version %d", cluster.ErrInvalid, one.ID, one.Version)
 	}
+	one.Spec = cmp.Or(one.Spec, &noSpec)
 	if one.Boot == "" && one.Settled == cluster.Active && r.writtenBefore(id, bootedAt()) {
 		one.Boot = unknownBoot
 	}

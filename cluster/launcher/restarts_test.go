@@ -79,7 +79,7 @@ func TestPauseOutlivesTheLauncher(t *testing.T) {
 		if a := m.next(); a.wait != 8*time.Second {
 			t.Fatalf("the first launcher: %+v", a)
 		}
-		kept := record{Generation: 1, Want: cluster.WantActive, Spec: cluster.WorkloadSpec{OnExit: cluster.RestartAlways}}
+		kept := record{Generation: 1, Want: cluster.WantActive, Spec: &cluster.WorkloadSpec{OnExit: cluster.RestartAlways}}
 		kept.keepRestarts(&m.restarts)
 		for _, step := range []struct{ later, wait time.Duration }{{3 * time.Second, 5 * time.Second}, {time.Hour, 0}} {
 			time.Sleep(step.later)
@@ -107,7 +107,7 @@ func TestProgramThatRunsOnceIsNotStartedAgain(t *testing.T) {
 		"start was cut off": {driver.Status{Condition: driver.Created, Generation: 1}, "", cluster.Failed},
 		"carrier is gone":   {driver.Status{Condition: driver.Absent}, "now", cluster.Failed},
 	} {
-		m := restored(record{Generation: 1, Want: cluster.WantActive, Launched: true, Boot: test.ran, Spec: cluster.WorkloadSpec{OnExit: cluster.RunOnce}}, "now")
+		m := restored(record{Generation: 1, Want: cluster.WantActive, Launched: true, Boot: test.ran, Spec: &cluster.WorkloadSpec{OnExit: cluster.RunOnce}}, "now")
 		m.observe(test.found)
 		if a := m.next(); a != (action{}) || m.state() != test.want || m.retry {
 			t.Errorf("%s: %+v, %s (%s), want %s", name, a, m.state(), m.reason(), test.want)

@@ -34,7 +34,7 @@ func (j *job) secretsDirectory() (string, error) {
 	}
 	directory, err := store.values(j.record.ID)
 	if err == nil {
-		err = driver.ReserveSecrets(directory, j.record.Spec)
+		err = driver.ReserveSecrets(directory, *j.record.Spec)
 	}
 	return directory, driver.Classify(cluster.Wrap(err, "store its secrets"))
 }
@@ -60,7 +60,7 @@ func (j *job) secrets(ctx context.Context, progress func(step, message string)) 
 		}
 		values[name] = value
 	}
-	if err := store.put(r.ID, r.Generation, r.Spec, values); err != nil {
+	if err := store.put(r.ID, r.Generation, *r.Spec, values); err != nil {
 		return "", driver.Classify(fmt.Errorf("store its secrets: %w", err))
 	}
 	return j.secretsDirectory()
@@ -107,7 +107,7 @@ func (o *owner) dropSecrets() {
 	if store == nil || len(o.record.Spec.Secrets) == 0 || !ended || !quiet {
 		return
 	}
-	if _, err := store.clear(o.id, o.record.Spec); err != nil {
+	if _, err := store.clear(o.id, *o.record.Spec); err != nil {
 		o.launcher.logger.Warn("cannot erase the secrets of an instance that has ended", "instance", o.id, "error", err)
 	}
 }

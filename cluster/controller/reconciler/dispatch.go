@@ -201,7 +201,7 @@ func (r *Reconciler) startOf(view store.Reader, i cluster.Instance) payload.Star
 	if i.Image != nil {
 		body.Image = &payload.Image{Content: *i.Image, Controller: r.address}
 	}
-	if len(i.Spec.Secrets) > 0 || i.Registry() != "" {
+	if len(i.Spec.Secrets) > 0 || i.MayPull() {
 		body.SecretsAt = r.address
 	}
 	if n := r.networks[i.Subnet]; n != nil {

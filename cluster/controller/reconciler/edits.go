@@ -55,7 +55,7 @@ func (r *Reconciler) commit(ctx context.Context) error {
 func (r *Reconciler) commitSome(ctx context.Context, edits []edit) (tried int, err error) {
 	var after []func()
 	begun := time.Now()
-	_, err = r.store.Update(ctx, func(tx store.Tx) error {
+	fill := func(tx store.Tx) error {
 		after, tried = after[:0], 0
 		for _, e := range edits {
 			if tried > 0 && tx.Operations()+e.cost > store.MaxOperations-spareOperations {
@@ -71,7 +71,8 @@ func (r *Reconciler) commitSome(ctx context.Context, edits []edit) (tried int, e
 			}
 		}
 		return nil
-	})
+	}
+	_, err = r.store.Update(ctx, func(tx store.Tx) error { return state.PackEvents(tx, fill) })
 	r.meter.Count(func(n *state.Counters) { n.Commits++; n.CommitBusy += time.Since(begun).Seconds() })
 	if err != nil {
 		return tried, err

@@ -68,7 +68,7 @@ func TestVerdictsAreRecorded(t *testing.T) {
 		commit()
 	}
 	events := 0
-	for range state.Events.All(db.Latest()) {
+	for range state.AllEvents(db.Latest()) {
 		events++
 	}
 	if events != maxFlaps {

@@ -195,7 +195,10 @@ func (r *Reconciler) unfoldStep(ctx context.Context, id string, end int, place f
 	var before, after cluster.Batch // zero if it is not there
 	revision, err := r.store.Update(ctx, func(tx store.Tx) error {
 		before, _ = state.Batches.Get(tx, id)
-		_, err := state.UnfoldPlaced(tx, id, r.sharedPorts, end, place)
+		err := state.PackEvents(tx, func(tx store.Tx) error {
+			_, err := state.UnfoldPlaced(tx, id, r.sharedPorts, end, place)
+			return err
+		})
 		after, _ = state.Batches.Get(tx, id)
 		return err
 	})

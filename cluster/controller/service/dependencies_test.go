@@ -136,7 +136,7 @@ func TestChainWaitsThroughAFailureWithoutDeadline(t *testing.T) {
 			t.Errorf("the rollout of app is %s", got)
 		}
 		told := 0
-		for e := range state.Events.All(p.db.Latest()) {
+		for e := range state.AllEvents(p.db.Latest()) {
 			if e.Reason == "DependencyFailed" {
 				told++
 			}

@@ -323,7 +323,7 @@ func TestEvacuationKeepsData(t *testing.T) {
 		edit(w, state.Nodes, "a", func(n *cluster.Node) { n.DiscardData = true })
 		w.run(9)
 		w.expect("2:1.1")
-		events := slices.DeleteFunc(slices.Collect(state.Events.All(w.db.Latest())), func(e cluster.Event) bool { return e.Reason != "DataDiscarded" })
+		events := slices.DeleteFunc(slices.Collect(state.AllEvents(w.db.Latest())), func(e cluster.Event) bool { return e.Reason != "DataDiscarded" })
 		if len(events) != 1 {
 			t.Errorf("the events about discarded data are %+v", events)
 		}

@@ -11,8 +11,8 @@ import (
 
 // Bounds of one step of unfolding, within the store's limits of a transaction.
 const (
-	unfoldInstances = store.MaxOperations - 8
-	unfoldBytes     = store.MaxTransactionBytes * 3 / 4
+	unfoldRows  = store.MaxOperations - 8 - store.MaxOperations/eventsPerRow // and the events
+	unfoldBytes = store.MaxTransactionBytes * 3 / 4
 )
 
 // Unfold creates the next instances of a batch, as many as one transaction holds, and reports
@@ -23,7 +23,8 @@ func Unfold(tx store.Tx, id string, onMachines bool) (more bool, err error) {
 }
 
 // UnfoldPlaced is Unfold for the instances before number end. If place is not nil, it may assign
-// each to a node before it is stored, and returns the event of that.
+// each to a node before it is stored, and returns the event of that. tx must then be one of
+// [PackEvents].
 func UnfoldPlaced(tx store.Tx, id string, onMachines bool, end int, place func(*cluster.Instance) cluster.Event) (more bool, err error) {
 	batch, err := Batches.Get(tx, id)
 	if err != nil || batch.Unfolded >= end {
@@ -33,9 +34,6 @@ func UnfoldPlaced(tx store.Tx, id string, onMachines bool, end int, place func(*
 	rows := 1 + len(batch.Volumes)
 	if drawn {
 		rows++ // its numbers
-	}
-	if place != nil {
-		rows++ // its event
 	}
 	end = min(end, batch.Count, batch.Unfolded+unfoldStep(batch, rows))
 	for instance := range batch.Instances(batch.Unfolded) {
@@ -68,8 +66,8 @@ func unfoldStep(batch cluster.Batch, rows int) int {
 	if err != nil {
 		return 1 // Create will report the error
 	}
-	const more = 1024 // what an instance has beyond the template, and the cost of its operation
-	return max(1, min(unfoldInstances, unfoldBytes/(len(row)+more))/rows)
+	const more = 4096 // what an instance adds to the template, its event, and their operations
+	return max(1, min(unfoldRows, unfoldBytes/(len(row)+more))/rows)
 }
 
 // checkUnfolds refuses a batch that Unfold could not write together with one of its instances. Only

@@ -29,7 +29,7 @@ func TestUpgradeRecoversCertificatesFromEvents(t *testing.T) {
 			`A certificate for tenant renamed was issued to "bob"; its serial number is a3.`,
 			`Something else.`,
 		} {
-			err = errors.Join(err, Events.Put(tx, cluster.Event{ID: fmt.Sprint(i), Reason: "CertificateIssued", Message: message}))
+			err = errors.Join(err, Events.Put(tx, EventRow{Event: cluster.Event{ID: fmt.Sprint(i), Reason: "CertificateIssued", Message: message}}))
 		}
 		return err
 	})

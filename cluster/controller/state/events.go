@@ -12,15 +12,17 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// eventsByTopic finds events by the id of their instance or node, and by the minimum severities
-// Warning and Error.
-var eventsByTopic = store.Index[cluster.Event]{
+// eventsByTopic finds rows by the ID of a node, and by the minimum severities Warning and Error.
+// Instances are not indexed: that would be the largest cost of an event.
+var eventsByTopic = store.Index[EventRow]{
 	Name: ByTopic,
-	Keys: func(e cluster.Event) []string {
-		keys := append(known(e.Instance), known(e.Node)...)
-		for _, least := range []cluster.Severity{cluster.Warning, cluster.Error} {
-			if AtLeast(e.Severity, least) {
-				keys = append(keys, string(least))
+	Keys: func(row EventRow) (keys []string) {
+		for e := range row.All {
+			keys = append(keys, known(e.Node)...)
+			for _, least := range []cluster.Severity{cluster.Warning, cluster.Error} {
+				if AtLeast(e.Severity, least) {
+					keys = append(keys, string(least))
+				}
 			}
 		}
 		return keys
@@ -42,11 +44,14 @@ func PutEvent(tx store.Tx, event cluster.Event) error {
 	if event.ID == "" {
 		event.ID = uuid.Must(uuid.NewV7()).String()
 	}
-	if last, ok := Events.Last(tx); ok && event.ID <= last.ID {
-		event.ID = following(last.ID)
+	if last := lastEventID(tx); event.ID <= last {
+		event.ID = following(last)
 	}
 	event.Time, event.Message = time.Now().UTC(), Clip(event.Message)
-	return Events.Put(tx, event)
+	if p, ok := tx.(*packingTx); ok {
+		return p.put(event)
+	}
+	return Events.Put(tx, EventRow{Event: event})
 }
 
 // IDAfter returns a new UUID of version 7 that sorts after last, even if the clock was set back.
@@ -77,23 +82,18 @@ func InstanceEvent(i cluster.Instance, severity cluster.Severity, reason, messag
 	return cluster.Event{Severity: severity, Tenant: i.Tenant, Node: i.Node, Instance: i.ID, Reason: reason, Message: message}
 }
 
-// DropEvents removes the oldest events down to keep, as many as one transaction holds, and returns
-// how many.
-func DropEvents(tx store.Tx, keep int) (count int, err error) {
-	var oldest []string
-	excess := min(Events.Len(tx)-keep, eventsPerTransaction)
-	for event := range Events.All(tx) {
-		if len(oldest) >= excess {
+// DropEvents removes the oldest events, as many as one transaction holds, and returns how many.
+func DropEvents(tx store.Tx) (count int, err error) {
+	for row := range Events.All(tx) {
+		if tx.Operations() >= eventRowsPerTransaction {
 			break
 		}
-		oldest = append(oldest, event.ID)
-	}
-	for _, id := range oldest {
-		if err := Events.Delete(tx, id); err != nil {
+		if err := Events.Delete(tx, row.key()); err != nil {
 			return 0, err
 		}
+		count += row.Len()
 	}
-	return len(oldest), nil
+	return count, nil
 }
 
 // maxText is the most bytes that are stored of a text from another machine.

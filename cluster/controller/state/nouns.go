@@ -18,7 +18,7 @@ var Instances = own(Noun[cluster.Instance]{
 	Indexes: []store.Index[cluster.Instance]{
 		index(ByNode, func(i cluster.Instance) string { return i.Node }),
 		index(bySubnet, func(i cluster.Instance) string { return i.Subnet }),
-		index(ByWorkload, func(i cluster.Instance) string { return i.Workload }),
+		index(ByWorkload, func(i cluster.Instance) string { return i.Tenant + "/" + i.Workload }),
 		byState,
 		index(ByService, func(i cluster.Instance) string { return i.Service }),
 		index(ByJob, func(i cluster.Instance) string { return i.Job }),

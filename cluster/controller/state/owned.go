@@ -118,13 +118,33 @@ func Owners(scope string) []string {
 
 func (n Noun[T]) ownerKeys(row T) []string { return []string{ownerKey(n.Meta(row).Tenant)} }
 
-// nameKeys index a name alone, for operators, and with its tenant.
 func (n Noun[T]) nameKeys(row T) []string {
 	m := n.Meta(row)
 	if m.Name == "" || m.Hidden {
 		return nil
 	}
-	return []string{m.Name, m.Tenant + "/" + m.Name}
+	return []string{m.Tenant + "/" + m.Name}
+}
+
+// InScope yields the rows of a scope with a value in an index whose values are TENANT/VALUE. For
+// the operator it searches each tenant. Such an index is cheaper to write than one of the value
+// alone, because a tenant's entries are adjacent.
+func (o *Owned[T]) InScope(r store.Reader, scope, index, value string) iter.Seq[T] {
+	if scope != Operator {
+		return o.By(r, index, scope+"/"+value)
+	}
+	return func(yield func(T) bool) {
+		for tenant := range o.Tallies(r, ByTenant) {
+			if tenant == ownerKey(Operator) {
+				tenant = Operator
+			}
+			for row := range o.By(r, index, tenant+"/"+value) {
+				if !yield(row) {
+					return
+				}
+			}
+		}
+	}
 }
 
 func (n Noun[T]) weigh(row T, stored int64) store.Tally {
@@ -205,11 +225,7 @@ func (o *Owned[T]) idOf(r store.Reader, scope, name string) (string, error) {
 		}
 		return "", NoSuch(o.noun.Word, name)
 	}
-	key := name
-	if scope != Operator {
-		key = scope + "/" + name
-	}
-	switch found := slices.Collect(o.By(r, ByName, key)); len(found) {
+	switch found := slices.Collect(o.InScope(r, scope, ByName, name)); len(found) {
 	case 0:
 		return "", NoSuch(o.noun.Word, name)
 	case 1:

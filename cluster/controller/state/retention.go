@@ -22,47 +22,80 @@ func DefaultRetention() Retention {
 	}
 }
 
-// eventsByOwner is the index of events. The value for a tenant is its id.
-var eventsByOwner = store.Index[cluster.Event]{
-	Name: ByTenant,
-	Keys: func(e cluster.Event) []string {
-		switch {
-		case e.Tenant != "":
-			return []string{e.Tenant}
-		case e.Node != "":
-			return []string{"node/" + e.Node}
-		}
-		return []string{"cluster/"}
-	},
-	Weigh: func(_ cluster.Event, size int64) store.Tally { return store.Tally{Rows: 1, Bytes: size} },
+// eventsByOwner finds the rows of an owner, and counts its events.
+var eventsByOwner = store.Index[EventRow]{
+	Name:  ByTenant,
+	Keys:  func(row EventRow) []string { return []string{ownerOfEvent(row.Event)} },
+	Weigh: func(row EventRow, size int64) store.Tally { return store.Tally{Rows: int64(row.Len()), Bytes: size} },
 }
 
-// eventsPerTransaction is how many events are removed at a time.
-const eventsPerTransaction = 120
+// ownerOfEvent is an event's value in the index ByTenant. That of a tenant is its ID.
+func ownerOfEvent(e cluster.Event) string {
+	switch {
+	case e.Tenant != "":
+		return e.Tenant
+	case e.Node != "":
+		return "node/" + e.Node
+	}
+	return "cluster/"
+}
+
+// eventRowsPerTransaction is how many rows are removed at a time.
+const eventRowsPerTransaction = 120
 
 // TrimEvents removes the oldest events of the owners that have too many. It tolerates a tenth more
 // than is to be kept, so that most calls only read the owners' totals.
 func TrimEvents(ctx context.Context, db store.Store, keep Retention) error {
-	var ids []string
+	var cuts []eventCut
 	view := db.Latest()
 	owners, share := keep.excess(view)
 	for _, owner := range owners {
-		ids = append(ids, oldestBeyond(view, owner, share)...)
+		cuts = append(cuts, oldestBeyond(view, owner, share)...)
 	}
-	for chunk := range slices.Chunk(ids, eventsPerTransaction) {
+	for len(cuts) > 0 {
+		n := eventCutsThatFit(cuts)
 		_, err := db.Update(ctx, func(tx store.Tx) (err error) {
-			for _, id := range chunk {
-				if Events.Has(tx, id) {
-					err = errors.Join(err, Events.Delete(tx, id))
-				}
+			for _, cut := range cuts[:n] {
+				err = errors.Join(err, cut.apply(tx))
 			}
 			return err
 		})
 		if err != nil {
 			return err
 		}
+		cuts = cuts[n:]
 	}
 	return nil
+}
+
+// eventCut removes the oldest events of a row.
+type eventCut struct {
+	key  string
+	kept store.Tally // zero removes the row
+}
+
+func (c eventCut) apply(tx store.Tx) error {
+	row, err := Events.Get(tx, c.key)
+	switch excess := row.Len() - int(c.kept.Rows); {
+	case err != nil || excess <= 0:
+		return nil // somebody else has removed them
+	case c.kept.Rows == 0:
+		return Events.Delete(tx, c.key)
+	default:
+		return Events.Put(tx, row.without(excess))
+	}
+}
+
+// eventCutsThatFit is how many of the cuts go into one transaction.
+func eventCutsThatFit(cuts []eventCut) int {
+	var written int64
+	for n, cut := range cuts {
+		if n == eventRowsPerTransaction || written > store.MaxTransactionBytes/4 {
+			return n
+		}
+		written += cut.kept.Bytes
+	}
+	return len(cuts)
 }
 
 // excess returns the owners that are to be trimmed, and what each of them keeps.
@@ -110,15 +143,20 @@ func fairShare(amounts []int64, total int64) int64 {
 	return math.MaxInt64
 }
 
-// oldestBeyond returns the ids of the events that an owner has beyond its share.
-func oldestBeyond(r store.Reader, owner string, share store.Tally) (ids []string) {
+// oldestBeyond returns the cuts that reduce an owner's events to its share. It takes the events of
+// a row to be of equal size.
+func oldestBeyond(r store.Reader, owner string, share store.Tally) (cuts []eventCut) {
 	held := Events.Tally(r, ByTenant, owner)
-	for event := range Events.By(r, ByTenant, owner) {
+	for row := range Events.By(r, ByTenant, owner) {
 		if !exceeds(held, share) {
 			break
 		}
-		ids = append(ids, event.ID)
-		held = held.Plus(store.Tally{Rows: -1, Bytes: -Events.Size(r, event.ID)})
+		kept := eventsByOwner.Weigh(row, Events.Size(r, row.key()))
+		for kept.Rows > 0 && exceeds(held, share) {
+			oldest := store.Tally{Rows: -1, Bytes: -kept.Bytes / kept.Rows}
+			held, kept = held.Plus(oldest), kept.Plus(oldest)
+		}
+		cuts = append(cuts, eventCut{row.key(), kept})
 	}
-	return ids
+	return cuts
 }

@@ -68,7 +68,7 @@ func TestEventsAreRetainedPerOwner(t *testing.T) {
 				t.Fatal(err)
 			}
 			var got []string
-			for _, event := range slices.Collect(Events.All(db.Latest())) {
+			for _, event := range slices.Collect(AllEvents(db.Latest())) {
 				got = append(got, event.Reason)
 			}
 			if diff := cmp.Diff(want, got); diff != "" {

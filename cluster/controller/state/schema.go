@@ -15,7 +15,7 @@ const (
 	ByTenant   = store.ByOwner
 	ByNode     = "node"
 	bySubnet   = "subnet"
-	ByWorkload = "workload"
+	ByWorkload = "workload" // of instances: TENANT/WORKLOAD
 	ByName     = "name"
 	ByState    = "state"
 	ByGroup    = "group" // of instances: see TogetherKey
@@ -81,7 +81,7 @@ var (
 
 	Tokens = table("tokens", func(t cluster.Token) string { return t.ID })
 
-	Events = table("events", func(e cluster.Event) string { return e.ID }, eventsByOwner, eventsByTopic)
+	Events = table("events", EventRow.key, eventsByOwner, eventsByTopic)
 )
 
 // migrations are the changes of what released programs have stored (docs/develop/formats.md).
@@ -102,6 +102,8 @@ var migrations = []store.Migration{
 	{Number: 6, Name: "services", Apply: func(context.Context, *store.RawTables) error { return nil }},
 	// It adds registry logins, and fields of services, workloads, volumes, images and secrets.
 	{Number: 7, Name: "projects", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	// A row of events may hold several, of which an older program would show only the first.
+	{Number: 8, Name: "packed events", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.

@@ -44,7 +44,7 @@ func TestWarnsOnceEachTimeTheStoreFills(t *testing.T) {
 		for _, step := range []struct{ used, events int }{{74, 0}, {75, 1}, {65, 1}, {90, 1}, {59, 1}, {80, 2}} {
 			used.Store(int64(step.used))
 			time.Sleep(2 * interval) // in the bubble
-			if events = slices.Collect(state.Events.All(db.Latest())); len(events) != step.events {
+			if events = slices.Collect(state.AllEvents(db.Latest())); len(events) != step.events {
 				t.Fatalf("at %d%% there are %d events, want %d", step.used, len(events), step.events)
 			}
 		}

@@ -245,7 +245,7 @@ func findKey(r store.Reader, scope, ref string) (state.APIKey, error) {
 	if scope != state.Operator || !errors.Is(err, cluster.ErrNotFound) {
 		return row, err
 	}
-	switch found := slices.Collect(state.APIKeys.By(r, state.ByName, ref)); len(found) {
+	switch found := slices.Collect(state.APIKeys.InScope(r, state.Operator, state.ByName, ref)); len(found) {
 	case 0:
 		return row, err
 	case 1:
