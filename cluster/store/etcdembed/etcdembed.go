@@ -23,11 +23,9 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3rpc"
 	"go.etcd.io/etcd/server/v3/storage/wal"
-	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/etcdstore"
-	"github.com/ciaocloud/ciao/internal/wait"
 
 	"github.com/gofrs/flock"
 )
@@ -146,6 +144,8 @@ func (s *Server) start(ctx context.Context) error {
 	if err := s.config.begin(); err != nil {
 		return err
 	}
+	starting.Lock()
+	defer starting.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	started := make(chan error, 1)
@@ -186,20 +186,6 @@ func (s *Server) start(ctx context.Context) error {
 		return err
 	}
 	return s.config.finish()
-}
-
-// campaign makes the only member the leader without waiting for an election timeout, by the message
-// of a leadership transfer. Raft ignores that until the member has applied its own configuration.
-func (s *Server) campaign(ctx context.Context) {
-	server := s.etcd.Server
-	id := uint64(server.MemberID())
-	for server.Lead() == 0 {
-		// If this fails, the member elects itself after the timeout.
-		_ = server.Process(ctx, &raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: &id, To: &id})
-		if wait.Sleep(ctx, 2*time.Millisecond) != nil {
-			return
-		}
-	}
 }
 
 // etcdConfig is for a small server with one member that is started often.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
-	"strings"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -47,9 +46,6 @@ var routine = map[string]bool{
 	"server has stopped; skipping GoAttach": true,
 }
 
-// earlyCampaign ends raft's warning about a call of [Server.campaign] that came too early.
-const earlyCampaign = "since there are still pending configuration changes to apply"
-
 func (c slogCore) Enabled(l zapcore.Level) bool { return l >= zapcore.WarnLevel }
 
 func (c slogCore) With(fields []zapcore.Field) zapcore.Core {
@@ -57,7 +53,7 @@ func (c slogCore) With(fields []zapcore.Field) zapcore.Core {
 }
 
 func (c slogCore) Check(e zapcore.Entry, ce *zapcore.CheckedEntry) *zapcore.CheckedEntry {
-	if !c.Enabled(e.Level) || routine[e.Message] || strings.HasSuffix(e.Message, earlyCampaign) {
+	if !c.Enabled(e.Level) || routine[e.Message] {
 		return ce
 	}
 	return ce.AddCore(e, c)
