@@ -110,9 +110,8 @@ func (c *Controller) keepTraces(source ssntp.ID, reported []payload.Trace) {
 		if len(one.Hops) == 0 || len(one.Hops) > payload.MaxTraceHops || ssntp.ID(one.Hops[len(one.Hops)-1].ID) != source {
 			continue
 		}
-		instance, err := state.Instances.Get(c.store.Latest(), one.Instance())
-		switch {
-		case err != nil || instance.Node == "":
+		switch instance := state.Instances.Peek(c.store.Latest(), one.Instance()); {
+		case instance == nil || instance.Node == "":
 			c.traces.put(node, "node "+node, keptOfNode, one)
 		case instance.Node == node: // other nodes report their own
 			c.traces.put(instance.Tenant, instance.ID, keptOfInstance, one)

@@ -41,7 +41,7 @@ func (c *Controller) recordUsage(node string, samples []cluster.InstanceStatisti
 	r := c.store.Latest()
 	readings := make([]history.Reading, 0, len(samples))
 	for _, s := range samples {
-		if i, err := state.Instances.Get(r, s.Instance); err == nil && i.Node == node && !i.IsCNCI() {
+		if i := state.Instances.Peek(r, s.Instance); i != nil && i.Node == node && !i.IsCNCI() {
 			readings = append(readings, history.Reading{Instance: i.ID, Tenant: i.Tenant, VCPUs: s.CPU, MemoryMiB: float64(s.MemoryMiB)})
 		}
 	}

@@ -28,7 +28,8 @@ const (
 	ChangeResync   ChangeKind = "resync"   // changes were missed, or the watch begins: list again
 )
 
-// Change is one change that the watcher may see. A deleted thing has only its id.
+// Change is one change that the watcher may see. A deleted thing has only its id. Watchers share
+// what it points to, and must not modify that.
 type Change struct {
 	Kind     ChangeKind
 	ID       string
@@ -183,13 +184,15 @@ func clusterSource[T any](kind ChangeKind, table *store.Table[T], sees func(scop
 }
 
 func instanceChanges(_ *Controller, commit store.Commit, scope string) (changes []Change) {
-	sees := func(i cluster.Instance) bool { return !i.IsCNCI() && (scope == Operator || scope == i.Tenant) }
-	for row := range state.Instances.Changes(commit) {
+	sees := func(i *cluster.Instance) bool {
+		return !i.IsCNCI() && (scope == Operator || scope == i.Tenant)
+	}
+	for before, after := range state.Instances.PeekChanges(commit) {
 		switch {
-		case !row.Deleted && sees(row.New):
-			changes = append(changes, Change{ID: row.Key, Instance: new(row.New)})
-		case row.Deleted && sees(row.Old):
-			changes = append(changes, Change{ID: row.Key, Deleted: true})
+		case after != nil && sees(after):
+			changes = append(changes, Change{ID: after.ID, Instance: after})
+		case after == nil && sees(before):
+			changes = append(changes, Change{ID: before.ID, Deleted: true})
 		}
 	}
 	return changes

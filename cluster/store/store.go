@@ -108,6 +108,18 @@ type RowChange[T any] struct {
 	Old, New         T
 }
 
+// PeekChanges is Changes without copies: it yields each row before and after the commit, or nil
+// where there is none. Never modify the rows.
+func (t *Table[T]) PeekChanges(b Commit) iter.Seq2[*T, *T] {
+	return func(yield func(before, after *T) bool) {
+		for _, c := range b.Changes {
+			if c.Table == t.def.name && !yield(pointer[T](c.before), pointer[T](c.after)) {
+				return
+			}
+		}
+	}
+}
+
 // Changes yields the commit's changes of this table.
 func (t *Table[T]) Changes(b Commit) iter.Seq[RowChange[T]] {
 	return func(yield func(RowChange[T]) bool) {

@@ -118,6 +118,17 @@ func (t *Table[T]) Get(r Reader, key string) (T, error) {
 	return t.value(found), nil
 }
 
+// Peek is Get without a copy of the row, for large rows on hot paths. It returns nil if there is
+// none. Never modify the row.
+func (t *Table[T]) Peek(r Reader, key string) *T { return pointer[T](r.find(t.def, key)) }
+
+func pointer[T any](r *row) *T {
+	if r == nil {
+		return nil
+	}
+	return r.value.(*T)
+}
+
 // Has says whether a row exists. In a transaction it protects the row like Get.
 func (t *Table[T]) Has(r Reader, key string) bool {
 	return r.find(t.def, key) != nil

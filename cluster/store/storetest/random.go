@@ -106,6 +106,14 @@ func replay(t *testing.T, batches <-chan store.Commit, watched model, until stor
 		if b.Resync || b.Revision > until {
 			t.Fatalf("watcher got %v of revision %d, waiting for %d", text(b), b.Revision, until)
 		}
+		peeked := maps.Clone(watched)
+		for before, after := range items.PeekChanges(b) {
+			if after != nil {
+				peeked[after.ID] = *after
+			} else {
+				delete(peeked, before.ID)
+			}
+		}
 		for c := range items.Changes(b) {
 			old, had := watched[c.Key]
 			if had == c.Created || had && !cmp.Equal(old, c.Old) {
@@ -114,6 +122,9 @@ func replay(t *testing.T, batches <-chan store.Commit, watched model, until stor
 			if delete(watched, c.Key); !c.Deleted {
 				watched[c.Key] = c.New
 			}
+		}
+		if !cmp.Equal(peeked, watched) {
+			t.Errorf("PeekChanges leads to %v, Changes to %v", peeked, watched)
 		}
 	}
 }

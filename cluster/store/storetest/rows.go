@@ -25,6 +25,9 @@ func testRows(t *testing.T, s Shared) {
 		if _, err := items.Get(r, "none"); !errors.Is(err, store.ErrNotFound) || !errors.Is(err, cluster.ErrNotFound) {
 			t.Errorf("Get of no row: %v", err)
 		}
+		if got, none := items.Peek(r, "a"), items.Peek(r, "none"); !cmp.Equal(got, &a) || none != nil {
+			t.Errorf("Peek = %v, and %v of no row", got, none)
+		}
 		same(t, "All", []Item{a, b}, slices.Collect(items.All(r)))
 		same(t, "By", []Item{b}, slices.Collect(items.By(r, "label", "l")))
 		if last, ok := items.Last(r); !ok || !cmp.Equal(last, b) {
