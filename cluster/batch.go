@@ -3,6 +3,7 @@ package cluster
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"iter"
 	"net/netip"
@@ -43,7 +44,10 @@ func derivedID(sum [sha256.Size]byte) string {
 	id := sum[:16]
 	id[6] = id[6]&0x0f | 0x80
 	id[8] = id[8]&0x3f | 0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+	var digits [32]byte
+	hex.Encode(digits[:], id)
+	return string(digits[:8]) + "-" + string(digits[8:12]) + "-" + string(digits[12:16]) + "-" +
+		string(digits[16:20]) + "-" + string(digits[20:])
 }
 
 // InstanceName is the name of the batch's instance i: the stem if it is the only one, otherwise

@@ -28,7 +28,7 @@ type owner struct {
 	kept    lasting // as on disk
 	orphan  bool    // a carrier without a record: nothing is recorded or reported until it is gone
 
-	timer   *time.Timer
+	backoff <-chan time.Time   // nil unless it waits
 	cancel  context.CancelFunc // of the operation in progress
 	results chan outcome
 	slot    bool // counts as one of the parallel starts
@@ -54,8 +54,6 @@ type owner struct {
 
 func (l *Launcher) newOwner(r record) *owner {
 	r.Spec = cmp.Or(r.Spec, &noSpec)
-	timer := time.NewTimer(0)
-	timer.Stop()
 	o := &owner{
 		launcher: l,
 		id:       r.ID,
@@ -65,7 +63,6 @@ func (l *Launcher) newOwner(r record) *owner {
 		heard:    r.Heard,
 		image:    digestOf(r.Image),
 		volumes:  r.Volumes,
-		timer:    timer,
 		results:  make(chan outcome, 1),
 	}
 	o.box = newMailbox(func() { l.group.Go(func() { o.work(l.life) }) })
@@ -84,7 +81,7 @@ func (o *owner) run(ctx context.Context) {
 func (o *owner) work(ctx context.Context) {
 	for !o.machine.gone {
 		if o.machine.running == idle && !o.machine.waiting {
-			if o.timer.Stop(); o.box.park() {
+			if o.backoff = nil; o.box.park() {
 				return
 			}
 		}
@@ -101,7 +98,8 @@ func (o *owner) work(ctx context.Context) {
 				o.changed(result)
 			}
 			o.act(ctx, o.machine.ended(result))
-		case <-o.timer.C:
+		case <-o.backoff:
+			o.backoff = nil
 			o.act(ctx, o.machine.passed())
 		}
 	}
@@ -111,7 +109,6 @@ func (o *owner) work(ctx context.Context) {
 
 // leave cancels the operation in progress and waits for it.
 func (o *owner) leave() {
-	o.timer.Stop()
 	if o.machine.running != idle {
 		o.cancel()
 		<-o.results
@@ -198,7 +195,7 @@ func (o *owner) act(ctx context.Context, a action) {
 	case a.cancel:
 		o.cancel()
 	case a.wait > 0:
-		o.timer.Reset(a.wait)
+		o.backoff = time.After(a.wait)
 	case a.run == forget:
 		o.act(ctx, o.machine.ended(o.forget()))
 	case a.run == start && o.machine.launched && !o.kept.launched: // the next launcher would run it again

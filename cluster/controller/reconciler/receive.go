@@ -207,7 +207,8 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 		case removed:
 			return nil, removeInstance(tx, before)
 		case changed:
-			return func() { r.recorded(node, report, after, came) }, errors.Join(putInstance(tx, before, after), followInstance(tx, before, after))
+			entered, reason := after.State, after.Reason // so that after stays on the stack
+			return func() { r.recorded(node, report, entered, reason, came) }, errors.Join(putInstance(tx, before, after), followInstance(tx, before, after))
 		}
 		return func() { r.answered(node, report, came) }, nil
 	}})
@@ -228,11 +229,11 @@ func (r *Reconciler) stillInBatch(view store.Reader, id string) bool {
 }
 
 // recorded updates the memory after a report that changed an instance.
-func (r *Reconciler) recorded(node string, report payload.InstanceReport, after cluster.Instance, came time.Time) {
+func (r *Reconciler) recorded(node string, report payload.InstanceReport, entered cluster.State, reason string, came time.Time) {
 	r.meter.Count(func(n *state.Counters) { n.Reports++ })
-	m := r.memory(after.ID)
-	if report.State == cluster.Failed && after.State == cluster.Pending {
-		m.refusal, m.refusedAt = after.Reason, noTime
+	m := r.memory(report.Instance)
+	if report.State == cluster.Failed && entered == cluster.Pending {
+		m.refusal, m.refusedAt = reason, noTime
 		if !slices.Contains(m.avoid, node) {
 			m.avoid = append(m.avoid, node)
 		}
