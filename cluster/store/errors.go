@@ -28,6 +28,11 @@ var (
 	ErrCompacted = errors.New("history is gone")
 )
 
+// OutcomeUnknown adds a warning to the error of a transaction that may have been committed.
+func OutcomeUnknown(err error) error {
+	return fmt.Errorf("%w; the request may have taken effect, so check before you repeat it", err)
+}
+
 // noRow is ErrNotFound for one row. Most callers ignore the text, so it is formatted on demand.
 type noRow struct{ table, key string }
 

@@ -62,11 +62,16 @@ func (db *DB) commit(ctx context.Context, tx *transaction, c RawTx) (Revision, e
 	switch {
 	case err == nil:
 		db.committed(revision, tx.writes)
-		return revision, db.await(ctx, revision)
+		if err := db.await(ctx, revision); err != nil {
+			return revision, OutcomeUnknown(err)
+		}
+		return revision, nil
 	case isConflict(err):
 		return 0, errors.Join(err, db.awaitAll(ctx, revision))
+	case ctx.Err() != nil:
+		return 0, OutcomeUnknown(context.Cause(ctx))
 	default:
-		return 0, db.explain(ctx, fmt.Errorf("commit: %w", err))
+		return 0, fmt.Errorf("commit: %w", err)
 	}
 }
 

@@ -25,3 +25,13 @@ func classify(err error) error {
 		return fmt.Errorf("etcd: %w: %w", err, store.ErrUnavailable)
 	}
 }
+
+// classifyCommit is classify for a transaction. After a timeout, an election or a lost connection,
+// etcd may still apply it.
+func classifyCommit(err error) error {
+	err = classify(err)
+	if errors.Is(err, store.ErrUnavailable) && !errors.Is(err, rpctypes.ErrNoSpace) {
+		return store.OutcomeUnknown(err)
+	}
+	return err
+}

@@ -152,7 +152,7 @@ func (b *Backend) Commit(ctx context.Context, c store.RawTx) (store.Revision, er
 	}
 	answer, err := b.txn(ctx, request)
 	if err != nil {
-		return 0, classify(clientv3.ContextError(ctx, err))
+		return 0, classifyCommit(clientv3.ContextError(ctx, err))
 	}
 	revision := store.Revision(answer.Header.Revision)
 	if !answer.Succeeded {

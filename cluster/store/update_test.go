@@ -1,0 +1,44 @@
+package store_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/store/memstore"
+)
+
+// unanswered is a backend that commits, but withholds its response once silent is set.
+type unanswered struct {
+	store.Backend
+	silent bool
+}
+
+func (b *unanswered) Commit(ctx context.Context, c store.RawTx) (store.Revision, error) {
+	revision, err := b.Backend.Commit(ctx, c)
+	if b.silent {
+		<-ctx.Done()
+		return 0, ctx.Err()
+	}
+	return revision, err
+}
+
+func TestTimedOutCommitWarnsOfItsOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backend := &unanswered{Backend: memstore.New().Backend()}
+		db, err := store.Open(t.Context(), backend, store.Schema{Tables: []store.AnyTable{notes}}, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		backend.silent = true
+		_, err = db.Update(t.Context(), func(tx store.Tx) error { return notes.Put(tx, note{ID: "a"}) })
+		if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "may have taken effect") {
+			t.Errorf("Update() = %v, want ErrUnavailable with a warning", err)
+		}
+	})
+}
