@@ -2,8 +2,11 @@ package state
 
 import (
 	"cmp"
+	"encoding/binary"
 	"iter"
 	"slices"
+
+	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -98,13 +101,24 @@ type packingTx struct {
 func (p *packingTx) Operations() int { return p.Tx.Operations() + min(len(p.open), 1) }
 
 func (p *packingTx) put(event cluster.Event) error {
-	if len(p.open) == eventsPerRow || len(p.open) > 0 && ownerOfEvent(p.open[0]) != ownerOfEvent(event) {
+	if n := len(p.open); 0 < n && n < eventsPerRow && ownerOfEvent(p.open[0]) == ownerOfEvent(event) {
+		event.ID = adjacentID(p.open[n-1].ID)
+	} else {
 		if err := p.flush(); err != nil {
 			return err
 		}
+		event.ID = nextEventID(p.Tx, event.ID)
 	}
 	p.open = append(p.open, event)
 	return nil
+}
+
+// adjacentID adds one to the random part of a UUID. The IDs of a row are consecutive, so that no
+// event of a concurrent transaction sorts between them, which [EventsBefore] relies on.
+func adjacentID(id string) string {
+	next := uuid.MustParse(id)
+	binary.BigEndian.PutUint64(next[8:], binary.BigEndian.Uint64(next[8:])+1)
+	return next.String()
 }
 
 func (p *packingTx) flush() error {
@@ -114,13 +128,4 @@ func (p *packingTx) flush() error {
 	row := EventRow{Event: p.open[0], Later: p.open[1:]}
 	p.open = p.open[:0] // Put copies the row
 	return Events.Put(p.Tx, row)
-}
-
-// lastEventID is the ID of the newest event; empty if there is none.
-func lastEventID(tx store.Tx) string {
-	if p, ok := tx.(*packingTx); ok && len(p.open) > 0 {
-		return p.open[len(p.open)-1].ID
-	}
-	last, _ := Events.Last(tx)
-	return last.lastID()
 }

@@ -12,14 +12,47 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
 )
 
-func TestPackedEventsKeepTheirOrderAndOwner(t *testing.T) {
+func openForEvents(t *testing.T) *store.DB {
+	t.Helper()
 	db, err := memstore.Open(t.Context(), Schema(), slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer db.Close()
+	t.Cleanup(func() { db.Close() })
+	return db
+}
+
+func TestPagesHaveEachEventOnceWithConcurrentWriters(t *testing.T) {
+	db := openForEvents(t)
+	put := func(tx store.Tx) error { return PutEvent(tx, cluster.Event{Tenant: "blue", Reason: "Started"}) }
+	_, err := db.Update(t.Context(), func(tx store.Tx) error {
+		return PackEvents(tx, func(tx store.Tx) error {
+			first := put(tx)
+			_, concurrent := db.Update(t.Context(), put)
+			return errors.Join(first, concurrent, put(tx), put(tx))
+		})
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var paged []string
+	after := ""
+	for range 5 { // pages of one event
+		for event := range EventsBefore(after, Events.Backward(db.Latest(), after)) {
+			after = event.ID
+			paged = append(paged, after)
+			break
+		}
+	}
+	if len(paged) != 4 {
+		t.Errorf("the pages have %v, want 4 events", paged)
+	}
+}
+
+func TestPackedEventsKeepTheirOrderAndOwner(t *testing.T) {
+	db := openForEvents(t)
 	owners := slices.Concat(slices.Repeat([]string{"blue"}, 140), []string{"green", "blue", ""})
-	_, err = db.Update(t.Context(), func(tx store.Tx) error {
+	_, err := db.Update(t.Context(), func(tx store.Tx) error {
 		return PackEvents(tx, func(tx store.Tx) (err error) {
 			for n, tenant := range owners {
 				// The same ID for all is what a clock that was set back leads to.

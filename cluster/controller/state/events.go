@@ -41,17 +41,21 @@ func PutEvent(tx store.Tx, event cluster.Event) error {
 	if event.Reason == "" {
 		return nil
 	}
-	if event.ID == "" {
-		event.ID = uuid.Must(uuid.NewV7()).String()
-	}
-	if last := lastEventID(tx); event.ID <= last {
-		event.ID = following(last)
-	}
 	event.Time, event.Message = time.Now().UTC(), Clip(event.Message)
 	if p, ok := tx.(*packingTx); ok {
 		return p.put(event)
 	}
+	event.ID = nextEventID(tx, event.ID)
 	return Events.Put(tx, EventRow{Event: event})
+}
+
+// nextEventID returns an ID after those of all stored events: wanted, if that is one.
+func nextEventID(tx store.Tx, wanted string) string {
+	last, _ := Events.Last(tx)
+	if wanted > last.lastID() {
+		return wanted
+	}
+	return IDAfter(last.lastID())
 }
 
 // IDAfter returns a new UUID of version 7 that sorts after last, even if the clock was set back.
