@@ -27,6 +27,7 @@ type owner struct {
 	record  record
 	kept    lasting // as on disk
 	orphan  bool    // a carrier without a record: nothing is recorded or reported until it is gone
+	erased  bool    // its secrets, since it ended
 
 	backoff <-chan time.Time   // nil unless it waits
 	cancel  context.CancelFunc // of the operation in progress

@@ -98,18 +98,22 @@ func askControllers[T any](ctx context.Context, j *job, limit time.Duration, ask
 	return answer, fmt.Errorf("%w: %w", errNoSecrets, err)
 }
 
-// dropSecrets erases the secrets of an instance that will not run again in this generation.
+// dropSecrets erases the secrets of an instance that will not run again in this generation. It
+// does so only once, because the engine cannot open the instance's files meanwhile.
 func (o *owner) dropSecrets() {
 	m, store := &o.machine, o.launcher.config.SecretStore
 	ended := slices.Contains([]cluster.State{cluster.Stopped, cluster.Exited, cluster.Failed}, m.state())
 	// a stop is reported while the carrier is looked at once more
 	quiet := m.running == idle || m.running == look && m.state() == cluster.Stopped
-	if store == nil || len(o.record.Spec.Secrets) == 0 || !ended || !quiet {
+	o.erased = o.erased && ended
+	if store == nil || len(o.record.Spec.Secrets) == 0 || !ended || !quiet || o.erased {
 		return
 	}
 	if _, err := store.clear(o.id, *o.record.Spec); err != nil {
 		o.launcher.logger.Warn("cannot erase the secrets of an instance that has ended", "instance", o.id, "error", err)
+		return
 	}
+	o.erased = true
 }
 
 // removeSecrets removes all that the store has of the instance.

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -79,8 +80,16 @@ func TestSecretsOnTheNode(t *testing.T) {
 	w.send(ssntp.Stop, node, payload.Stop{Instance: id, Generation: 1})
 	w.becomes(id, cluster.Stopped)
 	has("after a stop", "")
+	source, err := os.Open(filepath.Join(directory, id, "values.0"))
+	require.NoError(t, err)
+	defer source.Close()
+	w.send(ssntp.Stop, node, payload.Stop{Instance: id, Generation: 2})
+	w.eventually("the second stop", func() bool { return w.states[id].Generation == 2 })
+	if info, err := source.Stat(); err != nil || info.Sys().(*syscall.Stat_t).Nlink == 0 {
+		t.Errorf("the source of its mount was replaced while it was stopped: %v", err)
+	}
 	value.Store("hunter3")
-	start.Generation, start.SecretsAt = 2, "two:1"
+	start.Generation, start.SecretsAt = 3, "two:1"
 	w.send(ssntp.Start, node, start)
 	w.becomes(id, cluster.Active)
 	has("in the next generation", "hunter3")
@@ -91,7 +100,7 @@ func TestSecretsOnTheNode(t *testing.T) {
 		return nil
 	}))
 
-	w.send(ssntp.Delete, node, payload.Delete{Instance: id, Generation: 2})
+	w.send(ssntp.Delete, node, payload.Delete{Instance: id, Generation: 3})
 	w.becomes(id, cluster.Gone)
 	if entries, _ := os.ReadDir(directory); len(entries) != 0 {
 		t.Errorf("the store still has %v", entries)
