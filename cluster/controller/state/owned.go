@@ -225,7 +225,11 @@ func (o *Owned[T]) idOf(r store.Reader, scope, name string) (string, error) {
 		}
 		return "", NoSuch(o.noun.Word, name)
 	}
-	switch found := slices.Collect(o.InScope(r, scope, ByName, name)); len(found) {
+	found := slices.Collect(o.InScope(r, scope, ByName, name))
+	if scope == Operator {
+		found = slices.AppendSeq(found, o.By(r, ByName, name)) // TENANT-ID/NAME
+	}
+	switch len(found) {
 	case 0:
 		return "", NoSuch(o.noun.Word, name)
 	case 1:

@@ -204,3 +204,27 @@ func TestDeleteTenantLeavesNoRowOfIt(t *testing.T) {
 	}
 	f.refused("a row of a deleted tenant", cluster.ErrNotFound, adding(Workloads, sizedWorkload(f.red.ID, 0)))
 }
+
+func TestOnlyOperatorsQualifyANameWithItsTenant(t *testing.T) {
+	f := newFixture(t)
+	red := cluster.SSHKey{ID: uuid.NewString(), Tenant: f.red.ID, Name: "laptop"}
+	blue := cluster.SSHKey{ID: uuid.NewString(), Tenant: f.blue.ID, Name: "laptop"}
+	f.must(adding(SSHKeys, red))
+	f.must(adding(SSHKeys, blue))
+	for _, c := range []struct {
+		scope, ref, id string
+		err            error
+	}{
+		{Operator, "laptop", "", cluster.ErrConflict},
+		{Operator, f.red.ID + "/laptop", red.ID, nil},
+		{f.blue.ID, "laptop", blue.ID, nil},
+		{f.blue.ID, f.red.ID + "/laptop", "", cluster.ErrNotFound},
+	} {
+		f.must(func(tx store.Tx) error {
+			if key, err := SSHKeys.Find(tx, c.scope, c.ref); key.ID != c.id || !errors.Is(err, c.err) {
+				t.Errorf("%q in scope %q: got %q, %v; want %q, %v", c.ref, c.scope, key.ID, err, c.id, c.err)
+			}
+			return nil
+		})
+	}
+}
