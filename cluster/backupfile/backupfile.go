@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -51,6 +52,18 @@ func Save(name string, write func(io.Writer) error) (backup.Summary, error) {
 		return found, errors.Join(err, os.Remove(file.Name()))
 	}
 	return found, statefile.SyncDirectory(filepath.Dir(name))
+}
+
+// RemovePartial removes the temporary files that Save left in a directory when it was killed, for
+// names that begin with prefix. No Save of such a name may be running.
+func RemovePartial(directory, prefix string) error {
+	entries, err := os.ReadDir(directory)
+	for _, entry := range entries {
+		if strings.HasPrefix(entry.Name(), "."+prefix) {
+			err = errors.Join(err, os.Remove(filepath.Join(directory, entry.Name())))
+		}
+	}
+	return err
 }
 
 // publish renames a file, unless the new name exists.

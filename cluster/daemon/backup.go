@@ -167,6 +167,10 @@ func (e Environment) keep(what string, write func(io.Writer) error) (name string
 	if err := os.MkdirAll(directory, 0o700); err != nil {
 		return "", fmt.Errorf("keep what the store holds: %w", err)
 	}
+	// The caller has the store to itself, so a partial file is that of a process that was killed.
+	if err := backupfile.RemovePartial(directory, what+"-"); err != nil {
+		return "", fmt.Errorf("keep what the store holds: %w", err)
+	}
 	name = filepath.Join(directory, what+"-"+time.Now().UTC().Format("20060102T150405.000000")+".backup")
 	if _, err := backupfile.Save(name, write); err != nil {
 		return "", fmt.Errorf("keep what the store holds: %w", err)
