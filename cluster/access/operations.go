@@ -133,9 +133,10 @@ var least = map[string]Level{
 	"delete-pool":        Operator,
 
 	// Events
-	"watch":        Viewer,
-	"list-events":  Viewer,
-	"clear-events": Operator,
+	"watch":               Viewer,
+	"list-events":         Viewer,
+	"clear-events":        Operator,
+	"clear-tenant-events": Operator,
 
 	// The audit log
 	"list-audit": Owner,

@@ -2,6 +2,7 @@ package apiserver
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"time"
 
@@ -22,15 +23,20 @@ type listEvents struct {
 
 func (s *Server) registerEvents(to audiences) {
 	handle(s, to.tenants, operation("list-events", http.MethodGet, "/events", "List events", "events"), s.listEvents)
-	handle(s, to.operators, operation("clear-events", http.MethodDelete, "/events", "Delete all events (operator)", "events"), s.clearEvents)
+	handle(s, to.operators, operation("clear-events", http.MethodDelete, "/events", "Delete the events of all tenants and nodes (operator)", "events"), s.clearEvents)
+	handle(s, to.operators, operation("clear-tenant-events", http.MethodDelete, "/tenants/{ref}/events", "Delete one tenant's events (operator)", "events"),
+		s.clearTenantEvents)
 }
 
 func (s *Server) listEvents(ctx context.Context, in *listEvents) (api.List[api.Event], error) {
 	filter := controller.EventFilter{Page: controller.Page(in.Page), Instance: in.Instance, Node: in.Node, Since: in.Since, Severity: cluster.Severity(in.Severity)}
 	// The events of a deleted instance are found by its id only.
 	if in.Instance != "" {
-		if instance, err := s.config.Controller.Instance(ctx, scopeOf(ctx), in.Instance); err == nil {
+		switch instance, err := s.config.Controller.Instance(ctx, scopeOf(ctx), in.Instance); {
+		case err == nil:
 			filter.Instance = instance.ID
+		case !errors.Is(err, cluster.ErrNotFound):
+			return api.List[api.Event]{}, err
 		}
 	}
 	find := s.config.Controller.Events
@@ -42,6 +48,15 @@ func (s *Server) listEvents(ctx context.Context, in *listEvents) (api.List[api.E
 }
 
 func (s *Server) clearEvents(ctx context.Context, _ *struct{}) (api.Deleted, error) {
-	count, err := s.config.Controller.ClearEvents(ctx)
+	count, err := s.config.Controller.ClearEvents(ctx, controller.Operator)
+	return api.Deleted{Count: count}, err
+}
+
+func (s *Server) clearTenantEvents(ctx context.Context, in *Named) (api.Deleted, error) {
+	tenant, err := s.config.Controller.Tenant(ctx, controller.Operator, in.Ref)
+	if err != nil {
+		return api.Deleted{}, err
+	}
+	count, err := s.config.Controller.ClearEvents(ctx, tenant.ID)
 	return api.Deleted{Count: count}, err
 }

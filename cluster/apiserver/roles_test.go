@@ -61,7 +61,7 @@ var expected = map[string]string{
 		GET /nodes/{}/history, POST /tenants, PATCH /tenants/{}, DELETE /tenants/{}, PUT /tenants/{}/quota,
 		POST /pools, PATCH /pools/{}, DELETE /pools/{}, DELETE /events, GET /certificates, POST /certificates,
 		GET /certificates/{}, POST /certificates/revoke, GET /tokens, POST /tokens, GET /tokens/{},
-		DELETE /tokens/{}, GET /store/snapshot, POST /store/settle`,
+		DELETE /tokens/{}, GET /store/snapshot, POST /store/settle, DELETE /tenants/{}/events`,
 }
 
 // levels are the keys of expected in ascending order.

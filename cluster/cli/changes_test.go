@@ -139,6 +139,13 @@ func TestTenantsAndQuotas(t *testing.T) {
 func TestEvents(t *testing.T) {
 	start(t)
 	works(t, "create", "instance", "busybox", "--name", "web")
+	works(t, "--admin", "--tenant", "green", "create", "workload", file(t, busybox))
+	works(t, "--admin", "--tenant", "green", "create", "instance", "busybox", "--name", "web")
+	refuses(t, 4, []string{"--admin", "list", "events", "--instance", "web"}, "web")
+	refuses(t, 3, []string{"delete", "events", "--tenant", "grey"}, "grey")
+	if s := ciao(t, "delete", "events", "--tenant", "green"); s.code != 0 || s.err != "1 event deleted\n" {
+		t.Errorf("%+v", s)
+	}
 	if got := works(t, "list", "events", "-f", "{{.reason}}"); got != "Created\n" {
 		t.Errorf("events %q", got)
 	}

@@ -110,9 +110,16 @@ func (s *session) followEvents(ctx context.Context, c *client.Client, wanted eve
 
 func (s *session) deleteEvents() *cli.Command {
 	return &cli.Command{
-		Name: "events", Usage: "Delete all events (operator)", UsageText: "  ciao delete events",
-		Action: s.operator(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
-			n, err := c.ClearEvents(ctx)
+		Name: "events", Usage: "Delete all events, or with --tenant that tenant's (operator)",
+		UsageText: "  ciao delete events\n  ciao delete events --tenant blue",
+		Action: s.operator(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (err error) {
+			var n int
+			// Only the flag counts, not the default tenant of the environment or the context.
+			if tenant := s.config.Tenant; tenant != "" {
+				n, err = c.ClearTenantEvents(ctx, tenant)
+			} else {
+				n, err = c.ClearEvents(ctx)
+			}
 			if err == nil {
 				fmt.Fprintf(streams.Err, "%s deleted\n", plural(n, "event"))
 			}

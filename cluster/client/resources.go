@@ -226,7 +226,16 @@ func (c *Client) Events(ctx context.Context, filter EventFilter) ([]api.Event, e
 	return all[api.Event](ctx, c, "events", values("instance", filter.Instance, "node", filter.Node))
 }
 
-// ClearEvents forgets all events and says how many.
+// ClearTenantEvents deletes one tenant's events and returns their number.
+func (c *Client) ClearTenantEvents(ctx context.Context, tenant string) (int, error) {
+	deleted, err := exchange[api.Deleted](ctx, c, http.MethodDelete, "tenants/"+url.PathEscape(tenant)+"/events", nil, nil)
+	if noSuchRoute(err) {
+		return 0, c.tooOld("deleting one tenant's events")
+	}
+	return deleted.Count, err
+}
+
+// ClearEvents deletes all events, whichever tenant the client acts for, and returns their number.
 func (c *Client) ClearEvents(ctx context.Context) (int, error) {
 	deleted, err := exchange[api.Deleted](ctx, c, http.MethodDelete, "events", nil, nil)
 	return deleted.Count, err

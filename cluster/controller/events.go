@@ -61,12 +61,12 @@ func (f EventFilter) wants(e cluster.Event) bool {
 		!e.Time.Before(f.Since) && state.AtLeast(e.Severity, f.Severity)
 }
 
-// ClearEvents deletes all events and returns their number.
-func (c *Controller) ClearEvents(ctx context.Context) (count int, err error) {
+// ClearEvents deletes the events of a scope and returns their number.
+func (c *Controller) ClearEvents(ctx context.Context, scope string) (count int, err error) {
 	for {
 		n := 0
 		err := c.update(ctx, func(tx store.Tx) (err error) {
-			n, err = state.DropEvents(tx)
+			n, err = state.DropEvents(tx, scoped(tx, state.Events, scope))
 			return err
 		})
 		count += n

@@ -434,7 +434,7 @@ func TestEventsAreBounded(t *testing.T) {
 		if err != nil || len(list) < 50 || len(list) > 60 {
 			t.Errorf("%d events, %v; want 50 to 56", len(list), err)
 		}
-		if n, err := w.c.ClearEvents(w.ctx); n != len(list) || err != nil {
+		if n, err := w.c.ClearEvents(w.ctx, Operator); n != len(list) || err != nil {
 			t.Errorf("cleared %d of %d, %v", n, len(list), err)
 		}
 		w.close()

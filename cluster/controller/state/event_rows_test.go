@@ -96,7 +96,7 @@ func TestPackedEventsKeepTheirOrderAndOwner(t *testing.T) {
 	}
 	var dropped int
 	_, err = db.Update(t.Context(), func(tx store.Tx) (err error) {
-		dropped, err = DropEvents(tx)
+		dropped, err = DropEvents(tx, Events.All(tx))
 		return err
 	})
 	if want := 30 + 2; dropped != want || err != nil {

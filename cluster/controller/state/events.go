@@ -2,6 +2,7 @@ package state
 
 import (
 	"encoding/binary"
+	"iter"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -86,9 +87,10 @@ func InstanceEvent(i cluster.Instance, severity cluster.Severity, reason, messag
 	return cluster.Event{Severity: severity, Tenant: i.Tenant, Node: i.Node, Instance: i.ID, Reason: reason, Message: message}
 }
 
-// DropEvents removes the oldest events, as many as one transaction holds, and returns how many.
-func DropEvents(tx store.Tx) (count int, err error) {
-	for row := range Events.All(tx) {
+// DropEvents removes as many of the rows as one transaction holds, and returns the number of their
+// events.
+func DropEvents(tx store.Tx, rows iter.Seq[EventRow]) (count int, err error) {
+	for row := range rows {
 		if tx.Operations() >= eventRowsPerTransaction {
 			break
 		}
