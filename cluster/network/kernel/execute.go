@@ -353,7 +353,8 @@ func (e *executor) delAddress(address network.Address) error {
 	if err != nil || address.Link != network.Underlay {
 		return err
 	}
-	return e.endTranslations(address.Prefix.Addr(), netlink.ConntrackOrigDstIP, netlink.ConntrackReplyDstIP)
+	external := address.Prefix.Addr()
+	return cluster.Wrap(e.endConnections(map[netip.Addr]bool{external: true}, destination), "end the connections of %s", external)
 }
 
 func (e *executor) changeForward(forward network.Forward, change func(*netlink.Neigh) error) error {

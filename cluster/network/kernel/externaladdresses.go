@@ -14,7 +14,6 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
@@ -43,54 +42,6 @@ const (
 	// (arp(7), locktime)
 	announcements = 3
 )
-
-// endConnectionsOfGone ends the connections of hosts that are not wanted any more, by external
-// address or by login port. Otherwise they would reach the next host with the same address.
-func (s *space) endConnectionsOfGone(before, now []network.Endpoint) error {
-	kept := map[netip.Addr]bool{}
-	for _, host := range now {
-		for _, address := range host.Addresses {
-			kept[address] = true
-		}
-	}
-	var problems []error
-	for _, host := range before {
-		for _, address := range host.Addresses {
-			if !kept[address] {
-				problems = append(problems, s.endTranslations(address, netlink.ConntrackOrigSrcIP, netlink.ConntrackReplySrcIP))
-			}
-		}
-	}
-	return errors.Join(problems...)
-}
-
-// endTranslations ends the connections that have an address in one of two places.
-func (s *space) endTranslations(address netip.Addr, one, other netlink.ConntrackFilterType) error {
-	to, by := &netlink.ConntrackFilter{}, &netlink.ConntrackFilter{}
-	if err := errors.Join(to.AddIP(one, address.AsSlice()), by.AddIP(other, address.AsSlice())); err != nil {
-		return err
-	}
-	family := netlink.InetFamily(unix.AF_INET)
-	if address.Is6() {
-		family = unix.AF_INET6
-	}
-	return cluster.Wrap(s.deleteFlows(family, to, by), "end the connections of %s", address)
-}
-
-// deleteFlows deletes the tracked connections that match any of the filters.
-func (s *space) deleteFlows(family netlink.InetFamily, filters ...netlink.CustomConntrackFilter) error {
-	handle, err := openHandle(s.namespace, unix.NETLINK_NETFILTER)
-	if err != nil {
-		return err
-	}
-	defer handle.Close()
-	for range 10 { // the list may change while it is being read
-		if _, err = handle.ConntrackDeleteFilters(netlink.ConntrackTable, family, filters...); !errors.Is(err, netlink.ErrDumpInterrupted) {
-			break
-		}
-	}
-	return err
-}
 
 // externals are the external addresses on the link to the underlay.
 func (u *underlay) externals() (map[netip.Addr]bool, error) {

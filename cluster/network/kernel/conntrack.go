@@ -1,0 +1,78 @@
+package kernel
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/network"
+)
+
+// endConnectionsOfGone ends the connections of hosts that are not wanted any more, by external
+// address or by login port. Otherwise they would reach the next host with the same address.
+func (s *space) endConnectionsOfGone(before, now []network.Endpoint) error {
+	gone := map[netip.Addr]bool{}
+	for _, host := range before {
+		for _, address := range host.Addresses {
+			gone[address] = true
+		}
+	}
+	for _, host := range now {
+		for _, address := range host.Addresses {
+			delete(gone, address)
+		}
+	}
+	return cluster.Wrap(s.endConnections(gone, source), "end the connections of removed instances")
+}
+
+func source(t netlink.IPTuple) net.IP      { return t.SrcIP }
+func destination(t netlink.IPTuple) net.IP { return t.DstIP }
+
+// endConnections ends the connections that have one of the addresses at an end, in either
+// direction. It reads the table once per family: the kernel walks the hash table of all namespaces
+// for each dump, however few connections there are.
+func (s *space) endConnections(addresses map[netip.Addr]bool, end func(netlink.IPTuple) net.IP) error {
+	families := map[netlink.InetFamily]bool{}
+	for address := range addresses {
+		if address.Is6() {
+			families[unix.AF_INET6] = true
+		} else {
+			families[unix.AF_INET] = true
+		}
+	}
+	filter := eitherDirection(func(t netlink.IPTuple) bool {
+		address, _ := netip.AddrFromSlice(end(t))
+		return addresses[address.Unmap()]
+	})
+	var problems []error
+	for family := range families {
+		problems = append(problems, s.deleteFlows(family, filter))
+	}
+	return errors.Join(problems...)
+}
+
+// eitherDirection is a conntrack filter that tests the original and the reply tuple.
+type eitherDirection func(netlink.IPTuple) bool
+
+func (match eitherDirection) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool {
+	return match(flow.Forward) || match(flow.Reverse)
+}
+
+// deleteFlows deletes the tracked connections that match the filter.
+func (s *space) deleteFlows(family netlink.InetFamily, filter netlink.CustomConntrackFilter) error {
+	handle, err := openHandle(s.namespace, unix.NETLINK_NETFILTER)
+	if err != nil {
+		return err
+	}
+	defer handle.Close()
+	for range 10 { // the list may change while it is being read
+		if _, err = handle.ConntrackDeleteFilters(netlink.ConntrackTable, family, filter); !errors.Is(err, netlink.ErrDumpInterrupted) {
+			break
+		}
+	}
+	return err
+}
