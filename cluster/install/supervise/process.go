@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -92,12 +93,13 @@ func endMarked(ctx context.Context, cluster string, grace time.Duration) error {
 		if len(found) == 0 {
 			return nil
 		}
-		for _, p := range found {
-			problems = append(problems, p.Signal(syscall.SIGTERM))
+		failures := make([]error, len(found))
+		var ending sync.WaitGroup
+		for i, p := range found {
+			ending.Go(func() { failures[i] = terminate(ctx, p, grace) })
 		}
-		for _, p := range found {
-			problems = append(problems, terminate(ctx, p, grace))
-		}
+		ending.Wait()
+		problems = append(problems, failures...)
 	}
 	return errors.Join(append(problems, fmt.Errorf("processes of cluster %s keep appearing", cluster))...)
 }
