@@ -76,10 +76,11 @@ func (d *Driver) awaitUp(ctx context.Context, c carrier) error {
 		if err != nil {
 			return err
 		}
-		up := c.Has("up")
-		inside, err := cgroup.Processes(cgroup.Root, d.Group(c.ID))
-		if err != nil || up && (!running || len(inside) > 1) {
-			return err
+		if c.Has("up") {
+			inside, err := cgroup.Processes(cgroup.Root, d.Group(c.ID))
+			if err != nil || !running || len(inside) > 1 {
+				return err
+			}
 		}
 		if !running {
 			return c.notUp()

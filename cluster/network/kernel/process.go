@@ -5,10 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
-	"strconv"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -44,17 +43,14 @@ func endProcesses(ctx context.Context, namespace *os.File) error {
 }
 
 func processesIn(namespace *os.File) ([]int, error) {
-	paths, err := filepath.Glob("/proc/[0-9]*/ns/net")
+	all, err := procfs.AllProcs()
 	if err != nil {
 		return nil, err
 	}
 	var pids []int
-	for _, path := range paths {
-		if !netns.Same(namespace, path) {
-			continue
-		}
-		if pid, err := strconv.Atoi(filepath.Base(filepath.Dir(filepath.Dir(path)))); err == nil && pid != os.Getpid() {
-			pids = append(pids, pid)
+	for _, p := range all {
+		if p.PID != os.Getpid() && netns.Same(namespace, fmt.Sprintf("/proc/%d/ns/net", p.PID)) {
+			pids = append(pids, p.PID)
 		}
 	}
 	return pids, nil
