@@ -8,32 +8,23 @@ import (
 	"time"
 )
 
-const (
-	// maxGrowth bounds the memory that Grow trades for CPU time.
-	maxGrowth = 768 << 20
-	// largeHeap is the size from which TLB misses cost more than moving the heap to huge pages.
-	largeHeap = 1 << 30
-)
+// maxGrowth bounds the memory that Grow trades for processor time.
+const maxGrowth = 512 << 20
 
-// Grow makes garbage collections rarer and moves a large heap to huge pages until ctx ends, unless
-// GOGC is set. With the default, collections are a quarter of a busy controller's work.
+// Grow makes garbage collections rarer until ctx ends, unless GOGC is set. With the default they
+// are a quarter of a busy controller's work.
 func Grow(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/goal:bytes"}}
-	huge := newHugePages()
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	for set := 0; ; {
-		metrics.Read(samples)
-		live, goal := samples[0].Value.Uint64(), samples[1].Value.Uint64()
-		if wanted := percent(live); wanted != set {
+		metrics.Read(live)
+		if wanted := percent(live[0].Value.Uint64()); wanted != set {
 			set = wanted
 			debug.SetGCPercent(set)
-		}
-		if huge != nil && goal >= largeHeap {
-			huge.extend()
 		}
 		select {
 		case <-ctx.Done():
