@@ -143,6 +143,8 @@ func TestEvents(t *testing.T) {
 	works(t, "--admin", "--tenant", "green", "create", "instance", "busybox", "--name", "web")
 	refuses(t, 4, []string{"--admin", "list", "events", "--instance", "web"}, "web")
 	refuses(t, 3, []string{"delete", "events", "--tenant", "grey"}, "grey")
+	refuses(t, 2, []string{"delete", "events", "--tenant", ""}, "--tenant is empty")
+	refuses(t, 2, []string{"--tenant", "", "delete", "events"}, "--tenant is empty")
 	if s := ciao(t, "delete", "events", "--tenant", "green"); s.code != 0 || s.err != "1 event deleted\n" {
 		t.Errorf("%+v", s)
 	}
