@@ -61,7 +61,7 @@ func (f EventFilter) wants(e cluster.Event) bool {
 		!e.Time.Before(f.Since) && state.AtLeast(e.Severity, f.Severity)
 }
 
-// ClearEvents deletes the events of a scope and returns their number.
+// ClearEvents deletes one tenant's events, or all if scope is Operator, and returns the count.
 func (c *Controller) ClearEvents(ctx context.Context, scope string) (count int, err error) {
 	for {
 		n := 0

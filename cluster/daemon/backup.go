@@ -167,7 +167,7 @@ func (e Environment) keep(what string, write func(io.Writer) error) (name string
 	if err := os.MkdirAll(directory, 0o700); err != nil {
 		return "", fmt.Errorf("keep what the store holds: %w", err)
 	}
-	// The caller has the store to itself, so a partial file is that of a process that was killed.
+	// The caller has exclusive access to the store, so any partial backup is left from a crash.
 	if err := backupfile.RemovePartial(directory, what+"-"); err != nil {
 		return "", fmt.Errorf("keep what the store holds: %w", err)
 	}

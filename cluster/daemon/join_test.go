@@ -185,7 +185,7 @@ func TestStoreIsKeptBeforeItIsMigrated(t *testing.T) {
 	if _, _, err := e.RestoreStore(t.Context(), "../controller/testdata/store-0.backup", backupfile.Restoring{}); err != nil {
 		t.Fatal(err)
 	}
-	// What a controller leaves if it is killed while it writes the file.
+	// A partial backup, left by a controller that crashed while writing it.
 	must(t, os.WriteFile(e.Config.Controller.Directory+"/.before-migration-20260101T000000.000000.backup.ABCDEFGHIJ", nil, 0o600))
 	for range 2 { // the second time there is nothing to migrate
 		db, err := e.openStore(t.Context(), e.logger())

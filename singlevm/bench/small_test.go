@@ -50,7 +50,7 @@ func benchmarkWithin(b *testing.B, mib int64) {
 	}
 	var took medians
 	for b.Loop() {
-		time.Sleep(idleTime / 2)
+		time.Sleep(idleTime / 2) // the idle period is the benchmark's input
 		took.add("active-s", ours.start(ctx, 1)["active-s"])
 	}
 	if cgroup.OutOfMemory(cgroup.Root, group) {

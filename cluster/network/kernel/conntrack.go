@@ -12,8 +12,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network"
 )
 
-// endConnectionsOfGone ends the connections of hosts that are not wanted any more, by external
-// address or by login port. Otherwise they would reach the next host with the same address.
+// endConnectionsOfGone deletes the conntrack entries of removed instances. Otherwise their
+// connections would reach the next instance that gets the same IP address.
 func (s *space) endConnectionsOfGone(before, now []network.Endpoint) error {
 	gone := map[netip.Addr]bool{}
 	for _, host := range before {
@@ -32,9 +32,8 @@ func (s *space) endConnectionsOfGone(before, now []network.Endpoint) error {
 func source(t netlink.IPTuple) net.IP      { return t.SrcIP }
 func destination(t netlink.IPTuple) net.IP { return t.DstIP }
 
-// endConnections ends the connections that have one of the addresses at an end, in either
-// direction. It reads the table once per family: the kernel walks the hash table of all namespaces
-// for each dump, however few connections there are.
+// endConnections deletes the conntrack entries whose source or destination, as end selects, is one
+// of the addresses. It dumps the table only once per IP family, because every dump is slow.
 func (s *space) endConnections(addresses map[netip.Addr]bool, end func(netlink.IPTuple) net.IP) error {
 	families := map[netlink.InetFamily]bool{}
 	for address := range addresses {
