@@ -51,6 +51,7 @@ func TestListAndRevokeCertificates(t *testing.T) {
 	refuses(t, 5, []string{"list", "workloads", "--context", "test"}, "revoked", "ciao login --name test FILE")
 	prints(t, "show certificate ada", "{{.serial}}", second) // the only valid one
 	issue("ada", "blue", "5.pem")
+	refuses(t, 2, []string{"revoke", "certificate", "ada", "--all", "--tenant", ""}, "--tenant is empty")
 	works(t, "revoke", "certificate", "ada", "--all")
 	works(t, "revoke", "certificate", "ada")                                                        // again
 	works(t, "revoke", "certificate", "someone", a.User(certs.User("unused", apiservertest.Green))) // no record

@@ -71,6 +71,15 @@ func onThisMachine(action cli.ActionFunc, flags ...string) cli.ActionFunc {
 	}
 }
 
+// refuseEmptyTenant guards commands that delete or revoke in bulk. An unset shell variable in
+// --tenant would select the default tenant, or all tenants.
+func refuseEmptyTenant(run *cli.Context) error {
+	if !run.IsSet("tenant") {
+		return nil
+	}
+	return terminal.NotEmpty("tenant")(run, run.String("tenant"))
+}
+
 // howToSelect returns the remedy that fits this machine, or "" if it has no trace of a cluster.
 func howToSelect(root fs.FS, contexts []string) string {
 	has := func(name string) bool {

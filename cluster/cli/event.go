@@ -112,7 +112,8 @@ func (s *session) deleteEvents() *cli.Command {
 	return &cli.Command{
 		Name: "events", Usage: "Delete all events, or with --tenant that tenant's (operator)",
 		UsageText: "  ciao delete events\n  ciao delete events --tenant blue",
-		Action: refuseEmptyTenant(s.operator(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (err error) {
+		Before: refuseEmptyTenant,
+		Action: s.operator(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (err error) {
 			var n int
 			// Only the flag counts, not the default tenant of the environment or the context.
 			if tenant := s.config.Tenant; tenant != "" {
@@ -124,16 +125,6 @@ func (s *session) deleteEvents() *cli.Command {
 				fmt.Fprintf(streams.Err, "%s deleted\n", plural(n, "event"))
 			}
 			return err
-		})),
-	}
-}
-
-// refuseEmptyTenant keeps an unset shell variable in --tenant from selecting all tenants.
-func refuseEmptyTenant(action cli.ActionFunc) cli.ActionFunc {
-	return func(run *cli.Context) error {
-		if run.IsSet("tenant") && run.String("tenant") == "" {
-			return terminal.Usage("--tenant is empty; name a tenant, or omit the flag to select all tenants")
-		}
-		return action(run)
+		}),
 	}
 }

@@ -176,6 +176,9 @@ func (s *session) deleteInstance() *cli.Command {
 		BashComplete: s.completeAll(instances),
 		Flags:        slices.Concat(wait.flags(), []cli.Flag{allFlag}, filters),
 		Action: func(run *cli.Context) error {
+			if err := refuseEmptyTenant(run); all && err != nil {
+				return err
+			}
 			if err := checkDeleteFilters(run, filters, map[string][]string{"label": filter.Labels, "search": words}, all); err != nil {
 				return err
 			}

@@ -35,6 +35,7 @@ func TestInstanceQueries(t *testing.T) {
 
 	refuses(t, 2, []string{"delete", "instance", "--all", "--search", " "}, "--search is empty")
 	refuses(t, 2, []string{"delete", "instance", "--all", "--label", ""}, "--label is empty")
+	refuses(t, 2, []string{"--tenant", "", "delete", "instance", "--all"}, "--tenant is empty")
 	refuses(t, 2, []string{"delete", "instance", "db", "--state", "failed"}, "needs --all")
 	works(t, "delete", "instance", "--all", "--search", "nothing", "--search", "db")
 	works(t, "delete", "instance", "--all", "--search", "web", "--state", "pending", "--workload", "busybox", "--wait")
