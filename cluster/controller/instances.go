@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/catalog"
@@ -63,19 +64,48 @@ func (c *Controller) Instance(ctx context.Context, scope, ref string) (cluster.I
 }
 
 // findInstance also returns the id of the instance's batch, if it is not unfolded yet.
-func findInstance(r store.Reader, scope, ref string) (cluster.Instance, string, error) {
-	if instance, err := state.Instances.Find(r, scope, ref); !errors.Is(err, cluster.ErrNotFound) {
+func findInstance(r store.Reader, scope, ref string) (instance cluster.Instance, inBatch string, err error) {
+	instance, err = state.Instances.Find(r, scope, ref)
+	if err != nil && !errors.Is(err, cluster.ErrNotFound) {
 		return instance, "", err
 	}
+	unique := scope != Operator || cluster.ValidID(ref)
 	for batch := range scoped(r, state.Batches, scope) {
-		for i := batch.Unfolded; i < batch.Count; i++ {
-			if batch.InstanceName(i) == ref || batch.InstanceID(i) == ref {
-				instance, _ := batch.Instance(i)
-				return instance, batch.ID, nil
-			}
+		if err == nil && unique {
+			break
+		}
+		local := ref
+		if scope == Operator {
+			local = strings.TrimPrefix(ref, batch.Template.Tenant+"/")
+		}
+		number, folded := foldedNumber(batch, local)
+		if !folded {
+			continue
+		}
+		if err == nil {
+			return cluster.Instance{}, "", state.Ambiguous("instance", ref)
+		}
+		instance, _ = batch.Instance(number)
+		inBatch, err = batch.ID, nil
+	}
+	return instance, inBatch, err
+}
+
+// foldedNumber finds an id or a name among the instances that are still in a batch.
+func foldedNumber(batch cluster.Batch, ref string) (int, bool) {
+	identify := batch.InstanceID
+	if !cluster.ValidID(ref) {
+		if !strings.HasPrefix(ref, batch.Template.Name) {
+			return 0, false
+		}
+		identify = batch.InstanceName
+	}
+	for i := batch.Unfolded; i < batch.Count; i++ {
+		if identify(i) == ref {
+			return i, true
 		}
 	}
-	return cluster.Instance{}, "", state.NoSuch("instance", ref)
+	return 0, false
 }
 
 // unsettled counts the instances that are in a transitional state.

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
@@ -145,5 +146,27 @@ func TestInstanceInABatchProtectsItsWorkload(t *testing.T) {
 		if err := CheckRecipe(reader(w), "service new", recipe); !errors.Is(err, cluster.ErrConflict) {
 			t.Errorf("replacing the workload: %v", err)
 		}
+	})
+}
+
+func TestNameIsAmbiguousBeforeItsInstanceIsStored(t *testing.T) {
+	inOffice(t, func(w *world) {
+		red := w.create(1, "db")[0]
+		w.tenant = w.addTenant("blue")
+		blue := w.create(1, "db")[0]
+		check := func(stored string) {
+			if _, err := w.c.DeleteInstance(w.ctx, Operator, "db"); !errors.Is(err, cluster.ErrConflict) {
+				t.Errorf("with %s stored, deleting by name: %v", stored, err)
+			}
+			for _, want := range []cluster.Instance{red, blue} {
+				got, err := w.c.Instance(w.ctx, Operator, want.Tenant+"/db")
+				if err != nil || got.ID != want.ID || got.Desired != cluster.WantActive {
+					t.Errorf("with %s stored, got %s (%s), %v, want %s", stored, got.ID, got.Desired, err, want.ID)
+				}
+			}
+		}
+		check("neither")
+		require.NoError(t, w.c.unfoldAll(w.ctx, red.Tenant))
+		check("one")
 	})
 }

@@ -235,7 +235,12 @@ func (o *Owned[T]) idOf(r store.Reader, scope, name string) (string, error) {
 	case 1:
 		return o.Meta(found[0]).ID, nil
 	}
-	return "", fmt.Errorf("%s %q: %w: several tenants have one of that name; select the tenant with --tenant, or give the id", o.noun.Word, name, cluster.ErrConflict)
+	return "", Ambiguous(o.noun.Word, name)
+}
+
+// Ambiguous is the operator's error for a name that several tenants use.
+func Ambiguous(word, name string) error {
+	return fmt.Errorf("%s %q: %w: several tenants have one of that name; select the tenant with --tenant, or give the id", word, name, cluster.ErrConflict)
 }
 
 // Claim is the key of the row of Claims that holds a name of a shared noun. Other nouns need none,
