@@ -126,8 +126,8 @@ func TestCNCI(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.eventually("a restart", func() bool {
-		history := w.history[s.Instance]
-		return len(history) > 2 && history[len(history)-1] == cluster.Active && history[len(history)-2] == cluster.Starting
+		report := w.states[s.Instance] // starting may be over before it is sent
+		return report.State == cluster.Active && report.Restarts == 1
 	})
 	if n.agent(s.Instance) == before {
 		t.Error("the dead agent was not started again")
