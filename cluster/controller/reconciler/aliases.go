@@ -44,7 +44,9 @@ func (n *network) observeAliases(s cluster.Service) {
 	if before.project != s.Spec.Project || !slices.Equal(before.aliases, s.Spec.Aliases) {
 		n.touch()
 	}
-	n.due = n.due || time.Now().Before(s.Awaits.Until)
+	if time.Now().Before(s.Awaits.Until) {
+		n.wake()
+	}
 }
 
 // observeProject follows the row of one of the subnet's instances. A job's instance stays in the

@@ -19,7 +19,7 @@ func (n *network) addAliased(id, project string, address netip.Addr, aliases ...
 }
 
 func TestProjectsOfACNCI(t *testing.T) {
-	n := newNetwork()
+	n := newNetwork(new(dueNetworks))
 	n.addAliased("shop-db", "shop", host(254), "db")
 	n.addAliased("shop-web", "shop", host(253))
 	n.addAliased("blog-db", "blog", host(252), "db")
@@ -45,7 +45,7 @@ func TestProjectsOfACNCI(t *testing.T) {
 }
 
 func TestAgentThatCannotResolveAliases(t *testing.T) {
-	r, n := &Reconciler{}, newNetwork()
+	r, n := &Reconciler{}, newNetwork(new(dueNetworks))
 	n.addAliased("db", "shop", host(254), "db")
 	n.addAliased("plain", "plain", host(253))
 	n.projects.instances = map[string]projectInstance{"db-1": {service: "db", address: host(2)}, "plain-1": {service: "plain", address: host(3)}}

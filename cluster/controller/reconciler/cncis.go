@@ -16,7 +16,7 @@ import (
 func (r *Reconciler) observeSubnet(s cluster.Subnet) {
 	n := r.networks[s.ID]
 	if n == nil {
-		n = newNetwork()
+		n = newNetwork(&r.dueNetworks)
 		r.networks[s.ID] = n
 	}
 	if n.subnet.Prefix6 != s.Prefix6 {
@@ -24,7 +24,7 @@ func (r *Reconciler) observeSubnet(s cluster.Subnet) {
 	}
 	n.subnet = s
 	n.follow()
-	n.due = true
+	n.wake()
 }
 
 func (r *Reconciler) dropNetwork(subnet string) {
@@ -39,7 +39,7 @@ func (r *Reconciler) dropNetwork(subnet string) {
 func (r *Reconciler) tendTenant(tenant string) {
 	for _, n := range r.networks {
 		if n.subnet.Tenant == tenant {
-			n.due = true
+			n.wake()
 		}
 	}
 }
@@ -47,8 +47,9 @@ func (r *Reconciler) tendTenant(tenant string) {
 // tendNetworks does what each network needs next that has changed.
 func (r *Reconciler) tendNetworks(view store.Reader, now time.Time) {
 	news := map[string][]payload.SubnetPaths{}
-	for id, n := range r.networks {
-		if !n.due {
+	for _, n := range r.dueNetworks.take() {
+		id := n.subnet.ID
+		if r.networks[id] != n { // it was dropped meanwhile
 			continue
 		}
 		n.due = false
@@ -173,7 +174,8 @@ func (r *Reconciler) cnciState(source string, body payload.CNCIState) {
 	}
 	a := n.agents[source]
 	a.expect()
-	a.heard, a.newest, a.problem, n.due = true, body.Revision, state.Clip(body.Problem), true
+	a.heard, a.newest, a.problem = true, body.Revision, state.Clip(body.Problem)
+	n.wake()
 	a.unclaimed = map[netip.Addr]string{}
 	for _, u := range body.Unclaimed {
 		a.unclaimed[u.External] = state.Clip(u.Problem)

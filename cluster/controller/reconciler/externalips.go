@@ -23,7 +23,7 @@ func (r *Reconciler) observeExternalIP(before, e cluster.ExternalIP, deleted boo
 	}
 	had, known := n.external[e.Address]
 	n.external[e.Address] = e
-	n.due = true
+	n.wake()
 	if !known || had.Attached() != e.Attached() || had.Instance != e.Instance || had.Service != e.Service {
 		n.touch()
 	}

@@ -22,7 +22,7 @@ func TestVerdictsAreRecorded(t *testing.T) {
 	require.NoError(t, err)
 	r, err := New(Config{Store: db})
 	require.NoError(t, err)
-	n, other, run := newNetwork(), newNetwork(), runOf(i)
+	n, other, run := newNetwork(new(dueNetworks)), newNetwork(new(dueNetworks)), runOf(i)
 	n.observeProbe(i)
 	probe := func(n *network, a *agent, run string, status cluster.HealthStatus) {
 		r.probeReports(n, a, payload.CNCIState{Probing: true, Probes: []payload.ProbeReport{{Instance: "i", Run: run, Verdict: payload.Verdict{Status: status}}}})
@@ -88,7 +88,7 @@ func TestUpgradedAgentIsConfiguredAgain(t *testing.T) {
 	defer db.Close()
 	r, err := New(Config{Store: db})
 	require.NoError(t, err)
-	n, sent := newNetwork(), &wanted{body: payload.CNCI{Revision: 7, Probes: []payload.Probe{{Instance: "i"}}}}
+	n, sent := newNetwork(new(dueNetworks)), &wanted{body: payload.CNCI{Revision: 7, Probes: []payload.Probe{{Instance: "i"}}}}
 	r.networks["s"], r.cncis["c"] = n, "s"
 	for name, a := range map[string]*agent{"confirmed": {applied: sent}, "not confirmed": {flight: sent}} {
 		n.agents["c"] = a

@@ -22,7 +22,9 @@ func (t Timing) reconnectTime() time.Duration { return 2 * t.Answer }
 // wakeAgents has the networks tended whose CNCIs are on a node that has left or returned.
 func (r *Reconciler) wakeAgents(node string) {
 	for _, n := range r.networks {
-		n.due = n.due || n.hosts(node)
+		if n.hosts(node) {
+			n.wake()
+		}
 	}
 }
 
@@ -71,7 +73,8 @@ func (r *Reconciler) missAgent(id string, now time.Time) {
 		return
 	}
 	if a.absent.IsZero() {
-		a.absent, a.nextPing, n.due = now, now.Add(r.timing.pingInterval()), true
+		a.absent, a.nextPing = now, now.Add(r.timing.pingInterval())
+		n.wake()
 		return
 	}
 	if now.Sub(a.absent) < r.timing.pingInterval() || !a.cnci.AgentLost.IsZero() {

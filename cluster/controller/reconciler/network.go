@@ -27,8 +27,9 @@ type network struct {
 	balancer balancer
 	projects projects
 
-	due  bool      // something is to be done
-	idle time.Time // when the last address was given back; zero: some are in use
+	due   bool // something is to be done, so it is in queue
+	queue *dueNetworks
+	idle  time.Time // when the last address was given back; zero: some are in use
 }
 
 // wanted is one configuration of a CNCI.
@@ -41,10 +42,26 @@ type wanted struct {
 	tries     int
 }
 
-func newNetwork() *network {
-	n := &network{agent: &agent{}, agents: map[string]*agent{}}
+// dueNetworks are the networks to tend in the next pass.
+type dueNetworks []*network
+
+func (d *dueNetworks) take() (taken dueNetworks) {
+	taken, *d = *d, nil
+	return taken
+}
+
+func newNetwork(queue *dueNetworks) *network {
+	n := &network{agent: &agent{}, agents: map[string]*agent{}, queue: queue}
 	n.clear()
 	return n
+}
+
+// wake has the network tended.
+func (n *network) wake() {
+	if !n.due {
+		n.due = true
+		*n.queue = append(*n.queue, n)
+	}
 }
 
 // clear forgets what follows from the store.
@@ -59,7 +76,7 @@ func (n *network) clear() {
 
 // touch notes that the configuration may have changed.
 func (n *network) touch() {
-	n.due = true
+	n.wake()
 	n.paths.stale = true
 	for _, a := range n.agents {
 		a.outdate()

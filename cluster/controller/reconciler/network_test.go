@@ -26,7 +26,7 @@ func TestWantedStateOfAFullSubnetIsOneFrame(t *testing.T) {
 		spec.Ports = append(spec.Ports, p)
 	}
 	spec = spec.WithDefaults()
-	n := newNetwork()
+	n := newNetwork(new(dueNetworks))
 	n.subnet = cluster.Subnet{ID: uuid.NewString(), Tenant: uuid.NewString(), Prefix: netip.MustParsePrefix("172.16.0.0/20"), Prefix6: netip.MustParsePrefix("fd00:1:2:3::/64")}
 	for k := range uint32(ipam.Capacity(n.subnet.Prefix)) {
 		host := k + ipam.Gateway + 1
@@ -50,7 +50,7 @@ func TestWantedStateOfAFullSubnetIsOneFrame(t *testing.T) {
 func TestWantedStateWithOtherPortsIsAnother(t *testing.T) {
 	i := cluster.Instance{ID: "i", Node: "node", Addresses: []netip.Addr{netip.MustParseAddr("172.16.0.2")},
 		Spec: cluster.WorkloadSpec{Kind: cluster.KindContainer, Ports: []cluster.PortSpec{{Port: 80, Published: 80}}}.WithDefaults()}
-	n := newNetwork()
+	n := newNetwork(new(dueNetworks))
 	n.subnet.Prefix = netip.MustParsePrefix("172.16.0.0/24")
 	build := func() *wanted {
 		n.join(i)
@@ -63,7 +63,7 @@ func TestWantedStateWithOtherPortsIsAnother(t *testing.T) {
 }
 
 func TestStandInDoesNotTrustInstancesOfTheDeadNode(t *testing.T) {
-	n := newNetwork()
+	n := newNetwork(new(dueNetworks))
 	n.observeCNCI(cluster.Instance{ID: "first", Node: "dead", AgentLost: time.Now()})
 	for _, node := range []string{"dead", "live"} {
 		i := cluster.Instance{ID: node, Node: node, State: cluster.Active, Service: "web", Probe: cluster.Verdict{Status: cluster.HealthPassing}}

@@ -281,6 +281,6 @@ func (r *Reconciler) refresh() {
 		r.doubted[node] = true
 	}
 	for _, n := range r.networks {
-		n.due = true
+		n.wake()
 	}
 }

@@ -120,7 +120,9 @@ func (r *Reconciler) newPaths(view store.Reader, n *network, news map[string][]p
 func (r *Reconciler) doubt(node string) {
 	r.doubted[node] = true
 	for _, n := range r.networks {
-		n.due = n.due || n.has(node)
+		if n.has(node) {
+			n.wake()
+		}
 	}
 }
 
@@ -133,7 +135,7 @@ func (r *Reconciler) resendPaths(node string, body payload.RequestPaths) {
 			continue
 		}
 		delete(r.node(node).told, id)
-		n.due = true
+		n.wake()
 		for id, a := range n.agents {
 			r.repeatStart(id, a.cnci.Node == node)
 		}

@@ -44,7 +44,7 @@ func (r *Reconciler) linkUp(resumed bool) {
 	}
 	r.watchSilence()
 	for _, n := range r.networks {
-		n.due = true
+		n.wake()
 	}
 	view := r.store.Latest()
 	r.resumeVolumes(view, "")

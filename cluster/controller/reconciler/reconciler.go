@@ -45,12 +45,13 @@ type Reconciler struct {
 	begun    bool // the first resync has been read
 	restored bool // the store is a restored one that is not settled
 
-	memories   map[string]*memory // by instance
-	nodes      map[string]*node   // by node
-	networks   map[string]*network
-	poolRanges []netip.Prefix    // ranges of all pools
-	machines   []netip.Addr      // addresses of all nodes' machines
-	cncis      map[string]string // instance id of a CNCI → subnet
+	memories    map[string]*memory // by instance
+	nodes       map[string]*node   // by node
+	networks    map[string]*network
+	dueNetworks dueNetworks
+	poolRanges  []netip.Prefix    // ranges of all pools
+	machines    []netip.Addr      // addresses of all nodes' machines
+	cncis       map[string]string // instance id of a CNCI → subnet
 	// the newest version of paths; it starts at random, so that no other controller uses the same
 	version       uint64
 	revoked       []byte          // the list of revoked certificates that all were told
@@ -260,7 +261,7 @@ func (r *Reconciler) expire(s subject, now time.Time) {
 		r.expireNode(s.id)
 	case ofSubnet:
 		if n := r.networks[s.id]; n != nil {
-			n.due = true
+			n.wake()
 		}
 	case ofStrays:
 		r.order(ssntp.RequestInventory, s.id, nil)

@@ -10,7 +10,7 @@ import (
 
 // A launcher that is down for an upgrade must not take a running database off its address.
 func TestMissingInstanceServesUntilItIsReplaced(t *testing.T) {
-	n := newNetwork()
+	n := newNetwork(new(dueNetworks))
 	r := &Reconciler{networks: map[string]*network{"subnet": n}}
 	r.observeService(cluster.Service{}, cluster.Service{ID: "db", Subnet: "subnet", Spec: cluster.ServiceSpec{Count: 1}}, false)
 	instance := func(id, address string) cluster.Instance {
