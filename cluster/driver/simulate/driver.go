@@ -47,7 +47,7 @@ func (d *Driver) Create(ctx context.Context, wanted driver.Instance, progress fu
 	}
 	return d.step(ctx, wanted.ID, Create, func(e *Engine, i *instance) error {
 		if i == nil {
-			i = &instance{wanted: wanted, failures: map[int]int{}}
+			i = &instance{wanted: recipeOf(wanted), failures: map[int]int{}}
 		}
 		switch {
 		case i.status.Generation > wanted.Generation:
@@ -61,7 +61,7 @@ func (d *Driver) Create(ctx context.Context, wanted driver.Instance, progress fu
 		if i.status.Condition == driver.Running {
 			i.end(143, "stopped for a newer generation")
 		}
-		i.wanted, i.status = wanted, driver.Status{ID: wanted.ID, Generation: wanted.Generation, Condition: driver.Created}
+		i.wanted, i.status = recipeOf(wanted), driver.Status{ID: wanted.ID, Generation: wanted.Generation, Condition: driver.Created}
 		i.status.ImageVolumes = wanted.Spec.Image == ImageWithVolume
 		e.instances[wanted.ID] = i
 		return nil
@@ -84,7 +84,7 @@ func (d *Driver) Start(ctx context.Context, id string) error {
 			return err
 		}
 		i.status = driver.Status{ID: id, Generation: i.status.Generation, Condition: driver.Running, Started: time.Now(), ImageVolumes: i.status.ImageVolumes}
-		if b, _ := parse(i.wanted.Spec.Command); b.exits {
+		if b, _ := parse(i.wanted.Command); b.exits {
 			e.endLater(i, b)
 		}
 		return nil
@@ -119,7 +119,7 @@ func (d *Driver) Stop(ctx context.Context, id string, grace time.Duration) error
 			return err
 		}
 		code := 143
-		if b, _ := parse(i.wanted.Spec.Command); b.stubborn {
+		if b, _ := parse(i.wanted.Command); b.stubborn {
 			code = driver.KilledCode
 		}
 		i.end(code, "stopped")
@@ -135,7 +135,7 @@ func (d *Driver) ignoresStop(id string) bool {
 	if !ok || i.status.Condition != driver.Running {
 		return false
 	}
-	b, _ := parse(i.wanted.Spec.Command)
+	b, _ := parse(i.wanted.Command)
 	return b.stubborn
 }
 
@@ -194,9 +194,9 @@ func (d *Driver) Statistics(ctx context.Context, ids []string) ([]cluster.Instan
 	var list []cluster.InstanceStatistics
 	for _, id := range ids {
 		if i, ok := d.engine.instances[id]; ok && i.status.Condition == driver.Running {
-			asked := i.wanted.Spec.Requirements
+			asked := i.wanted.Resources
 			list = append(list, cluster.InstanceStatistics{
-				Instance: id, CPU: float64(asked.VCPUs) / 10 / float64(cluster.VCPU), MemoryMiB: asked.MemoryMiB / 10, DiskMiB: -1, Pids: 1,
+				Instance: id, CPU: float64(asked.CPU) / 10 / float64(cluster.VCPU), MemoryMiB: asked.MemoryMiB / 10, DiskMiB: -1, Pids: 1,
 			})
 		}
 	}

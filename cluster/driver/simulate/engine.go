@@ -71,10 +71,24 @@ type Engine struct {
 
 // instance is one simulated carrier; Engine.mu guards it.
 type instance struct {
-	wanted   driver.Instance
+	wanted   recipe
 	status   driver.Status
 	failures map[int]int // how often each failure has happened
 	timer    *time.Timer // ends it by itself
+}
+
+// recipe is the part of a driver.Instance that the engine uses. Keeping the whole for
+// each instance would inflate the heap of a large simulation.
+type recipe struct {
+	ID, Name   string
+	Generation uint64
+	Command    []string
+	Resources  cluster.Resources
+	Volumes    []driver.Volume
+}
+
+func recipeOf(i driver.Instance) recipe {
+	return recipe{i.ID, i.Name, i.Generation, i.Spec.Command, i.Spec.Requirements.Resources(), i.Volumes}
 }
 
 // NewEngine makes an engine without instances.

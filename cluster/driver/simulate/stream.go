@@ -25,7 +25,7 @@ func (d *Driver) Logs(ctx context.Context, id string, lines int, follow bool, w 
 	})
 	d.engine.mu.Lock()
 	defer d.engine.mu.Unlock()
-	if i := d.engine.instances[id]; err == nil && lines == driver.WholeLog && i != nil && floods(i.wanted.Spec.Command) {
+	if i := d.engine.instances[id]; err == nil && lines == driver.WholeLog && i != nil && floods(i.wanted.Command) {
 		return driver.ErrLogIncomplete
 	}
 	return err
