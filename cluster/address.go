@@ -7,6 +7,12 @@ import (
 	"net/netip"
 )
 
+// Neighbour says to which node the frames for an instance or the gateway of a subnet go.
+type Neighbour struct {
+	MAC  string     // such as 02:00:ac:10:00:02
+	Node netip.Addr // underlay address of its node
+}
+
 // Len is how many host numbers the range has.
 func (r AddressRange) Len() int { return int(r.Last-r.First) + 1 }
 

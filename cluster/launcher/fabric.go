@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -28,7 +27,7 @@ type fabric struct {
 	working chan struct{} // closed after the first Apply without an error
 
 	mu      sync.Mutex
-	ports   map[string]network.Port
+	ports   []network.Port         // in order of their instances
 	subnets map[string]knownSubnet // by id
 	unsaved bool                   // memory is newer than the disk
 	waiters []chan<- error
@@ -40,7 +39,7 @@ type fabric struct {
 func newFabric(n network.NodeNetwork, file string, timeout time.Duration, logger *slog.Logger) (*fabric, error) {
 	f := &fabric{
 		network: n, file: file, timeout: timeout, logger: logger, wake: make(chan struct{}, 1), changed: make(chan struct{}, 1),
-		ports: map[string]network.Port{}, working: make(chan struct{}),
+		working: make(chan struct{}),
 		overdue: fmt.Errorf("%w: the network was not ready after %s", cluster.ErrTimeout, timeout),
 	}
 	var err error
@@ -113,26 +112,41 @@ func (f *fabric) apply(ctx context.Context) error {
 // wanted is the whole wanted state. It has only the subnets that have a port.
 func (f *fabric) wanted() network.Node {
 	node := network.Node{Ports: slices.Grow([]network.Port(nil), len(f.ports))}
-	subnets := map[string]bool{}
+	var subnets []string
 	for _, port := range f.ports {
 		if _, known := f.subnets[port.Subnet]; !known && port.Kind == network.Gateway {
 			continue // a CNCI of the first release, which had no port; the controller sends the paths
 		}
 		node.Ports = append(node.Ports, port)
-		subnets[port.Subnet] = true
+		if at, found := slices.BinarySearch(subnets, port.Subnet); !found {
+			subnets = slices.Insert(subnets, at, port.Subnet)
+		}
 	}
-	slices.SortFunc(node.Ports, func(a, b network.Port) int { return strings.Compare(a.Instance, b.Instance) })
-	for _, id := range slices.Sorted(maps.Keys(subnets)) {
+	for _, id := range subnets {
 		node.Subnets = append(node.Subnets, f.subnets[id].wanted)
 	}
 	return node
+}
+
+// findPort returns where an instance's port is in ports, or belongs. f.mu is held.
+func (f *fabric) findPort(instance string) (at int, found bool) {
+	return slices.BinarySearchFunc(f.ports, instance, func(p network.Port, id string) int { return strings.Compare(p.Instance, id) })
+}
+
+// setPort adds or replaces an instance's port. f.mu is held.
+func (f *fabric) setPort(port network.Port) {
+	if at, found := f.findPort(port.Instance); found {
+		f.ports[at] = port
+	} else {
+		f.ports = slices.Insert(f.ports, at, port)
+	}
 }
 
 // adopt adds the port of an instance that was there before the launcher, without applying anything.
 func (f *fabric) adopt(port network.Port) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.ports[port.Instance] = port
+	f.setPort(port)
 }
 
 // connect makes an instance's port and returns the facts of the node's network.
@@ -142,7 +156,7 @@ func (f *fabric) connect(ctx context.Context, port network.Port) (network.NodeFa
 		f.mu.Unlock()
 		return network.NodeFacts{}, fmt.Errorf("%w: the node does not know subnet %s yet; the controller sends its paths", cluster.ErrUnavailable, port.Subnet)
 	}
-	f.ports[port.Instance] = port
+	f.setPort(port)
 	f.mu.Unlock()
 	err := f.converge(ctx)
 	f.mu.Lock()
@@ -153,8 +167,10 @@ func (f *fabric) connect(ctx context.Context, port network.Port) (network.NodeFa
 // disconnect removes an instance's port, and its subnet with the last port.
 func (f *fabric) disconnect(ctx context.Context, instance string) error {
 	f.mu.Lock()
-	_, found := f.ports[instance]
-	delete(f.ports, instance)
+	at, found := f.findPort(instance)
+	if found {
+		f.ports = slices.Delete(f.ports, at, at+1)
+	}
 	f.mu.Unlock()
 	if !found {
 		return nil

@@ -27,10 +27,9 @@ func newKnownSubnet(paths payload.SubnetPaths) knownSubnet {
 	wanted := network.Subnet{
 		ID: paths.ID, Tenant: paths.Tenant, Key: paths.Key, Prefix: paths.Prefix, Gateway: paths.Gateway,
 		Prefix6: paths.Prefix6, Gateway6: paths.Gateway6,
-		Neighbours: make([]network.Neighbour, len(paths.Neighbours)),
+		Neighbours: paths.Neighbours, // shared, so never modified
 	}
-	for i, neighbour := range paths.Neighbours {
-		wanted.Neighbours[i] = network.Neighbour(neighbour)
+	for _, neighbour := range paths.Neighbours {
 		if at, known := slices.BinarySearchFunc(wanted.Peers, neighbour.Node, netip.Addr.Compare); !known {
 			wanted.Peers = slices.Insert(wanted.Peers, at, neighbour.Node)
 		}

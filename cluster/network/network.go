@@ -41,10 +41,7 @@ type Subnet struct {
 
 // Neighbour is an instance, or the gateway, on another node. Frames for it go straight to that
 // node.
-type Neighbour struct {
-	MAC  string
-	Node netip.Addr // underlay address
-}
+type Neighbour = cluster.Neighbour
 
 // PortKind says what uses the port.
 type PortKind string

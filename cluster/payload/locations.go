@@ -15,10 +15,7 @@ import (
 type Neighbours []Neighbour
 
 // Neighbour says to which node the frames for an instance or the gateway of the subnet go.
-type Neighbour struct {
-	MAC  string     // such as 02:00:ac:10:00:02
-	Node netip.Addr // underlay address of its node
-}
+type Neighbour = cluster.Neighbour
 
 const macLength = 6
 
@@ -51,7 +48,7 @@ func (l *Neighbours) UnmarshalBinary(data []byte) error {
 		if len(list) == maxElements {
 			return tooMany()
 		}
-		list, data = append(list, Neighbour{net.HardwareAddr(data[:macLength]).String(), address}), rest
+		list, data = append(list, Neighbour{MAC: net.HardwareAddr(data[:macLength]).String(), Node: address}), rest
 	}
 	*l = list
 	return nil
