@@ -68,6 +68,8 @@ type Config struct {
 	Boot string
 	// Statistics is the period of samples; default 6 s.
 	Statistics time.Duration
+	// Machine samples the node's load, CPUs, memory and disk; by default those of this machine.
+	Machine func() cluster.NodeStatistics
 	// GuestGrace is how long the guest of a virtual machine may run without asking for its address
 	// before the instance's reason says so; default 2 min.
 	GuestGrace time.Duration
@@ -86,6 +88,9 @@ func (c Config) withDefaults() Config {
 	c.Overcommit = cmp.Or(c.Overcommit, cluster.DefaultOvercommit())
 	c.MaxParallelStarts = cmp.Or(c.MaxParallelStarts, DefaultMaxParallelStarts())
 	c.Statistics = cmp.Or(c.Statistics, 6*time.Second)
+	if directory := c.Directory; c.Machine == nil {
+		c.Machine = func() cluster.NodeStatistics { return sampleMachine(directory) }
+	}
 	c.GuestGrace = cmp.Or(c.GuestGrace, 2*time.Minute)
 	c.TimeScale = cmp.Or(c.TimeScale, 1)
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))

@@ -201,9 +201,9 @@ func (l *Launcher) sample(ctx context.Context) {
 			if next := max(l.config.Statistics, time.Duration(l.statsInterval.Load())); next != period {
 				period = next
 				timer.Reset(rand.N(period)) // all nodes learn of it at the same time
-			} else {
-				timer.Reset(period)
+				continue
 			}
+			timer.Reset(period)
 			l.sendStatistics(ctx)
 			l.lookForRoom(ctx)
 			l.checkGuests(ctx)

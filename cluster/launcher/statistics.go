@@ -37,7 +37,8 @@ func (c *Config) probeCapacity() error {
 func (l *Launcher) sendStatistics(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, l.config.Statistics)
 	defer cancel()
-	sample := nodeStatistics(l.link.client.Identity().ID.String(), l.config.Directory)
+	sample := l.config.Machine()
+	sample.Node, sample.Time = l.link.client.Identity().ID.String(), time.Now()
 	for kind, d := range l.drivers {
 		sampler, able := d.(driver.Sampler)
 		if !able {
@@ -93,10 +94,10 @@ func (l *Launcher) active(kind cluster.Kind) []string {
 	return ids
 }
 
-// nodeStatistics samples the machine. -1 is unknown.
-func nodeStatistics(node, directory string) cluster.NodeStatistics {
+// sampleMachine is the default of Config.Machine. -1 is unknown.
+func sampleMachine(directory string) cluster.NodeStatistics {
 	sample := cluster.NodeStatistics{
-		Node: node, Time: time.Now(), Load: -1, CPUs: runtime.NumCPU(),
+		Load: -1, CPUs: runtime.NumCPU(),
 		Memory: cluster.Amount{TotalMiB: -1, AvailableMiB: -1}, Disk: diskOf(directory),
 	}
 	if text, err := readHead("/proc/loadavg"); err == nil {

@@ -26,9 +26,22 @@ func TestControllerSlowsStatisticsDown(t *testing.T) {
 		w.becomes(s.Instance, cluster.Active)
 	}
 	w.change(func() {
-		// One may have been in progress, and the next one applies the new period.
-		if more := len(w.samples) - samples; more > 2 {
+		// One may have been in progress.
+		if more := len(w.samples) - samples; more > 1 {
 			t.Errorf("%d more samples came", more)
 		}
+	})
+}
+
+func TestConfiguredSamplerReplacesTheMachine(t *testing.T) {
+	w := newWorld(t)
+	n := w.node()
+	n.config = func(c *launcher.Config) {
+		c.Statistics = time.Millisecond
+		c.Machine = func() cluster.NodeStatistics { return cluster.NodeStatistics{CPUs: 977} }
+	}
+	n.run()
+	w.eventually("the sampler's sample", func() bool {
+		return len(w.samples) > 0 && w.samples[0].CPUs == 977 && w.samples[0].Node == n.id.String()
 	})
 }

@@ -97,14 +97,25 @@ func (s *simulation) newLauncher(settings ssntp.ClientConfig, number, slots int,
 	if err != nil {
 		return nil, err
 	}
+	capacity := cluster.Resources{CPU: size.CPU * cluster.CPU(slots), MemoryMiB: size.MemoryMiB * int64(slots), DiskMiB: 1 << 20}
 	return launcher.New(launcher.Config{
 		Link: link, Directory: filepath.Join(s.volatile, fmt.Sprint(number)), Network: &nodeNetwork{underlay},
 		Drivers: []driver.Driver{d}, Hostname: fmt.Sprintf("node-%d", number),
-		Capacity:  cluster.Resources{CPU: size.CPU * cluster.CPU(slots), MemoryMiB: size.MemoryMiB * int64(slots), DiskMiB: 1 << 20},
+		Capacity: capacity, Machine: func() cluster.NodeStatistics { return idleMachine(capacity) },
 		TimeScale: s.config.TimeScale, Logger: s.logger,
 		// Simulated instances read no secrets.
 		Secrets: func(context.Context, string, string) (map[string][]byte, error) { return nil, nil },
 	})
+}
+
+// idleMachine is the sample of a simulated node. With the host's, placement by e-pvm would depend
+// on the load of the simulation itself.
+func idleMachine(capacity cluster.Resources) cluster.NodeStatistics {
+	return cluster.NodeStatistics{
+		CPUs:   int((capacity.CPU + cluster.VCPU - 1) / cluster.VCPU),
+		Memory: cluster.Amount{TotalMiB: capacity.MemoryMiB, AvailableMiB: capacity.MemoryMiB},
+		Disk:   cluster.Amount{TotalMiB: capacity.DiskMiB, AvailableMiB: capacity.DiskMiB},
+	}
 }
 
 // driver runs what a node of the role runs.
