@@ -9,7 +9,7 @@ import (
 )
 
 // maxGrowth bounds the memory that Grow trades for processor time.
-const maxGrowth = 512 << 20
+const maxGrowth = 1 << 30
 
 // Grow makes garbage collections rarer until ctx ends, unless GOGC is set. With the default they
 // are a quarter of a busy controller's work.

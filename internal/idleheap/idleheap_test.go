@@ -27,7 +27,7 @@ func TestReleasesOnlyWhenIdleAndWorthIt(t *testing.T) {
 }
 
 func TestGrowthIsBounded(t *testing.T) {
-	for mib, want := range map[uint64]int{0: 300, 100: 300, 1024: 150, 100_000: 100} {
+	for mib, want := range map[uint64]int{0: 300, 100: 300, 2048: 150, 200_000: 100} {
 		if got := percent(mib << 20); got != want {
 			t.Errorf("GOGC for %d MiB is %d, want %d", mib, got, want)
 		}
