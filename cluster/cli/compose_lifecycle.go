@@ -126,6 +126,7 @@ func (m *composer) restart() *cli.Command {
 				return fmt.Errorf("restart %s: %w", composeName(s), err)
 			}
 			w.expect(s.Name, restarted.Revision, false)
+			w.show(s, "restarting", false) // so that its result is shown even if the first poll finds it up
 		}
 		_, err := w.wait(ctx, timeout)
 		return err

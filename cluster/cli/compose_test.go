@@ -101,7 +101,7 @@ func TestComposeLifecycle(t *testing.T) {
 	says(t, 0, "compose up", `db_main +started`, `migrate +unchanged`, `web +changed`)
 
 	t.Chdir(t.TempDir())
-	says(t, 0, "compose -p shop restart migrate", `migrate: completed\n$`)
+	says(t, 0, "compose -p shop restart migrate", `^migrate: restarting\n.*migrate: completed\n$`)
 	says(t, 0, "compose -p shop exec -T web hello -p", `^hello -p\n$`)
 	says(t, 3, "compose -p shop exec --index 2 web true", `no instance 2`)
 	says(t, 3, "compose -p shop logs wob", `did you mean web`)
