@@ -107,6 +107,12 @@ func TestMachineJoinAndLeave(t *testing.T) {
 		t.Errorf("the stopped controller answers: %v", err)
 	}
 	first.must("start", "controller")
+	restarted := time.Now()
+	// Until then, the first machine would get all instances and CNCIs.
+	machinetest.Eventually(t, "all nodes have reconnected", settleLimit, func() bool {
+		nodes, err := operator.Nodes(ctx, "")
+		return err == nil && !slices.ContainsFunc(nodes, func(n api.Node) bool { return n.State != cluster.NodeReady || n.Seen.Before(restarted) })
+	})
 
 	w := api.CreateWorkload{Name: "sleeper", Visibility: cluster.Public}
 	w.Kind, w.Command = cluster.KindProcess, []string{"sleep", "infinity"}
@@ -184,7 +190,7 @@ func failsOver(ctx context.Context, t *testing.T, operator *client.Client, insta
 	require.NoError(t, err)
 	home, err := operator.Node(ctx, cncis[0].Node)
 	require.NoError(t, err)
-	number := strings.TrimPrefix(home.Hostname, "node-")
+	number := fmt.Sprint(home.Underlay[0].As4()[3]) // the first machine has the host's name
 	if number == "1" {
 		t.Fatal("the CNCI is on the controller's machine")
 	}
