@@ -7,10 +7,10 @@ import (
 	"net/netip"
 )
 
-// Neighbour says to which node the frames for an instance or the gateway of a subnet go.
+// Neighbour maps the MAC address of an instance or a gateway to the node that hosts it.
 type Neighbour struct {
 	MAC  string     // such as 02:00:ac:10:00:02
-	Node netip.Addr // underlay address of its node
+	Node netip.Addr // the node's underlay address
 }
 
 // Len is how many host numbers the range has.

@@ -126,7 +126,8 @@ func (m *composer) restart() *cli.Command {
 				return fmt.Errorf("restart %s: %w", composeName(s), err)
 			}
 			w.expect(s.Name, restarted.Revision, false)
-			w.show(s, "restarting", false) // so that its result is shown even if the first poll finds it up
+			// Without this, a restart that finishes before the first poll prints nothing.
+			w.show(s, "restarting", false)
 		}
 		_, err := w.wait(ctx, timeout)
 		return err

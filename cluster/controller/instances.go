@@ -63,7 +63,8 @@ func (c *Controller) Instance(ctx context.Context, scope, ref string) (cluster.I
 	})
 }
 
-// findInstance also returns the id of the instance's batch, if it is not unfolded yet.
+// findInstance looks up an instance by ID or name. It also searches batches, which hold accepted
+// instances that have no row yet; for such an instance it returns the batch's ID, too.
 func findInstance(r store.Reader, scope, ref string) (instance cluster.Instance, inBatch string, err error) {
 	instance, err = state.Instances.Find(r, scope, ref)
 	if err != nil && !errors.Is(err, cluster.ErrNotFound) {
@@ -78,21 +79,21 @@ func findInstance(r store.Reader, scope, ref string) (instance cluster.Instance,
 		if scope == Operator {
 			local = strings.TrimPrefix(ref, batch.Template.Tenant+"/")
 		}
-		number, folded := foldedNumber(batch, local)
-		if !folded {
+		index, found := indexInBatch(batch, local)
+		if !found {
 			continue
 		}
 		if err == nil {
 			return cluster.Instance{}, "", state.Ambiguous("instance", ref)
 		}
-		instance, _ = batch.Instance(number)
+		instance, _ = batch.Instance(index)
 		inBatch, err = batch.ID, nil
 	}
 	return instance, inBatch, err
 }
 
-// foldedNumber finds an id or a name among the instances that are still in a batch.
-func foldedNumber(batch cluster.Batch, ref string) (int, bool) {
+// indexInBatch returns the index of the instance with this ID or name, unless it already has a row.
+func indexInBatch(batch cluster.Batch, ref string) (int, bool) {
 	identify := batch.InstanceID
 	if !cluster.ValidID(ref) {
 		if !strings.HasPrefix(ref, batch.Template.Name) {

@@ -154,19 +154,19 @@ func TestNameIsAmbiguousBeforeItsInstanceIsStored(t *testing.T) {
 		red := w.create(1, "db")[0]
 		w.tenant = w.addTenant("blue")
 		blue := w.create(1, "db")[0]
-		check := func(stored string) {
+		check := func(when string) {
 			if _, err := w.c.DeleteInstance(w.ctx, Operator, "db"); !errors.Is(err, cluster.ErrConflict) {
-				t.Errorf("with %s stored, deleting by name: %v", stored, err)
+				t.Errorf("%s: deleting by name returned %v, want a conflict", when, err)
 			}
 			for _, want := range []cluster.Instance{red, blue} {
 				got, err := w.c.Instance(w.ctx, Operator, want.Tenant+"/db")
 				if err != nil || got.ID != want.ID || got.Desired != cluster.WantActive {
-					t.Errorf("with %s stored, got %s (%s), %v, want %s", stored, got.ID, got.Desired, err, want.ID)
+					t.Errorf("%s: lookup returned ID %s, desired state %s, error %v; want ID %s, active", when, got.ID, got.Desired, err, want.ID)
 				}
 			}
 		}
-		check("neither")
+		check("both instances in batches")
 		require.NoError(t, w.c.unfoldAll(w.ctx, red.Tenant))
-		check("one")
+		check("one instance in a batch")
 	})
 }

@@ -108,7 +108,7 @@ func TestMachineJoinAndLeave(t *testing.T) {
 	}
 	first.must("start", "controller")
 	restarted := time.Now()
-	// Until then, the first machine would get all instances and CNCIs.
+	// Until the other nodes reconnect, all instances and CNCIs are placed on the first machine.
 	machinetest.Eventually(t, "all nodes have reconnected", settleLimit, func() bool {
 		nodes, err := operator.Nodes(ctx, "")
 		return err == nil && !slices.ContainsFunc(nodes, func(n api.Node) bool { return n.State != cluster.NodeReady || n.Seen.Before(restarted) })
@@ -190,7 +190,7 @@ func failsOver(ctx context.Context, t *testing.T, operator *client.Client, insta
 	require.NoError(t, err)
 	home, err := operator.Node(ctx, cncis[0].Node)
 	require.NoError(t, err)
-	number := fmt.Sprint(home.Underlay[0].As4()[3]) // the first machine has the host's name
+	number := fmt.Sprint(home.Underlay[0].As4()[3]) // the first machine is not named node-1
 	if number == "1" {
 		t.Fatal("the CNCI is on the controller's machine")
 	}

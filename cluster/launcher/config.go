@@ -68,7 +68,7 @@ type Config struct {
 	Boot string
 	// Statistics is the period of samples; default 6 s.
 	Statistics time.Duration
-	// Machine samples the node's load, CPUs, memory and disk; by default those of this machine.
+	// Machine returns the node's load, CPU, memory and disk statistics; default: read the host's.
 	Machine func() cluster.NodeStatistics
 	// GuestGrace is how long the guest of a virtual machine may run without asking for its address
 	// before the instance's reason says so; default 2 min.

@@ -27,7 +27,7 @@ type fabric struct {
 	working chan struct{} // closed after the first Apply without an error
 
 	mu      sync.Mutex
-	ports   []network.Port         // in order of their instances
+	ports   []network.Port         // sorted by instance ID
 	subnets map[string]knownSubnet // by id
 	unsaved bool                   // memory is newer than the disk
 	waiters []chan<- error
@@ -128,7 +128,7 @@ func (f *fabric) wanted() network.Node {
 	return node
 }
 
-// findPort returns where an instance's port is in ports, or belongs. f.mu is held.
+// findPort returns the index of an instance's port, or where to insert it. f.mu is held.
 func (f *fabric) findPort(instance string) (at int, found bool) {
 	return slices.BinarySearchFunc(f.ports, instance, func(p network.Port, id string) int { return strings.Compare(p.Instance, id) })
 }

@@ -126,7 +126,7 @@ func TestCNCI(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.eventually("a restart", func() bool {
-		report := w.states[s.Instance] // starting may be over before it is sent
+		report := w.states[s.Instance] // a quick restart may never be reported as starting
 		return report.State == cluster.Active && report.Restarts == 1
 	})
 	if n.agent(s.Instance) == before {

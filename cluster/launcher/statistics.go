@@ -94,7 +94,7 @@ func (l *Launcher) active(kind cluster.Kind) []string {
 	return ids
 }
 
-// sampleMachine is the default of Config.Machine. -1 is unknown.
+// sampleMachine reads the host's statistics. Unknown values are -1.
 func sampleMachine(directory string) cluster.NodeStatistics {
 	sample := cluster.NodeStatistics{
 		Load: -1, CPUs: runtime.NumCPU(),

@@ -26,7 +26,7 @@ func TestControllerSlowsStatisticsDown(t *testing.T) {
 		w.becomes(s.Instance, cluster.Active)
 	}
 	w.change(func() {
-		// One may have been in progress.
+		// One sample may already have been in progress.
 		if more := len(w.samples) - samples; more > 1 {
 			t.Errorf("%d more samples came", more)
 		}
@@ -41,7 +41,7 @@ func TestConfiguredSamplerReplacesTheMachine(t *testing.T) {
 		c.Machine = func() cluster.NodeStatistics { return cluster.NodeStatistics{CPUs: 977} }
 	}
 	n.run()
-	w.eventually("the sampler's sample", func() bool {
+	w.eventually("statistics from Config.Machine", func() bool {
 		return len(w.samples) > 0 && w.samples[0].CPUs == 977 && w.samples[0].Node == n.id.String()
 	})
 }

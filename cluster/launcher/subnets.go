@@ -27,7 +27,7 @@ func newKnownSubnet(paths payload.SubnetPaths) knownSubnet {
 	wanted := network.Subnet{
 		ID: paths.ID, Tenant: paths.Tenant, Key: paths.Key, Prefix: paths.Prefix, Gateway: paths.Gateway,
 		Prefix6: paths.Prefix6, Gateway6: paths.Gateway6,
-		Neighbours: paths.Neighbours, // shared, so never modified
+		Neighbours: paths.Neighbours, // shared with paths; do not modify
 	}
 	for _, neighbour := range paths.Neighbours {
 		if at, known := slices.BinarySearchFunc(wanted.Peers, neighbour.Node, netip.Addr.Compare); !known {

@@ -14,7 +14,7 @@ import (
 // address after its length.
 type Neighbours []Neighbour
 
-// Neighbour says to which node the frames for an instance or the gateway of the subnet go.
+// Neighbour maps the MAC address of an instance or a gateway to the node that hosts it.
 type Neighbour = cluster.Neighbour
 
 const macLength = 6

@@ -108,8 +108,8 @@ func (s *simulation) newLauncher(settings ssntp.ClientConfig, number, slots int,
 	})
 }
 
-// idleMachine is the sample of a simulated node. With the host's, placement by e-pvm would depend
-// on the load of the simulation itself.
+// idleMachine returns the statistics of a node without load. Simulated nodes report these, so that
+// load-based placement does not react to the host's load.
 func idleMachine(capacity cluster.Resources) cluster.NodeStatistics {
 	return cluster.NodeStatistics{
 		CPUs:   int((capacity.CPU + cluster.VCPU - 1) / cluster.VCPU),

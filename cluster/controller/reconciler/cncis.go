@@ -49,7 +49,7 @@ func (r *Reconciler) tendNetworks(view store.Reader, now time.Time) {
 	news := map[string][]payload.SubnetPaths{}
 	for _, n := range r.dueNetworks.take() {
 		id := n.subnet.ID
-		if r.networks[id] != n { // it was dropped meanwhile
+		if r.networks[id] != n { // deleted since it was queued
 			continue
 		}
 		n.due = false

@@ -27,9 +27,9 @@ type network struct {
 	balancer balancer
 	projects projects
 
-	due   bool // something is to be done, so it is in queue
+	due   bool // queued for the next pass
 	queue *dueNetworks
-	idle  time.Time // when the last address was given back; zero: some are in use
+	idle  time.Time // when the last address was released; zero while any is in use
 }
 
 // wanted is one configuration of a CNCI.
@@ -42,7 +42,7 @@ type wanted struct {
 	tries     int
 }
 
-// dueNetworks are the networks to tend in the next pass.
+// dueNetworks is the queue of networks to reconcile in the next pass.
 type dueNetworks []*network
 
 func (d *dueNetworks) take() (taken dueNetworks) {
@@ -56,7 +56,7 @@ func newNetwork(queue *dueNetworks) *network {
 	return n
 }
 
-// wake has the network tended.
+// wake queues the network for reconciliation.
 func (n *network) wake() {
 	if !n.due {
 		n.due = true

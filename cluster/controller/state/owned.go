@@ -238,7 +238,7 @@ func (o *Owned[T]) idOf(r store.Reader, scope, name string) (string, error) {
 	return "", Ambiguous(o.noun.Word, name)
 }
 
-// Ambiguous is the operator's error for a name that several tenants use.
+// Ambiguous returns the error for a name that matches resources of several tenants.
 func Ambiguous(word, name string) error {
 	return fmt.Errorf("%s %q: %w: several tenants have one of that name; select the tenant with --tenant, or give the id", word, name, cluster.ErrConflict)
 }

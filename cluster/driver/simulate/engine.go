@@ -77,8 +77,8 @@ type instance struct {
 	timer    *time.Timer // ends it by itself
 }
 
-// recipe is the part of a driver.Instance that the engine uses. Keeping the whole for
-// each instance would inflate the heap of a large simulation.
+// recipe holds only the fields of driver.Instance that the engine needs, to save memory in large
+// simulations.
 type recipe struct {
 	ID, Name   string
 	Generation uint64
@@ -88,7 +88,14 @@ type recipe struct {
 }
 
 func recipeOf(i driver.Instance) recipe {
-	return recipe{i.ID, i.Name, i.Generation, i.Spec.Command, i.Spec.Requirements.Resources(), i.Volumes}
+	return recipe{
+		ID:         i.ID,
+		Name:       i.Name,
+		Generation: i.Generation,
+		Command:    i.Spec.Command,
+		Resources:  i.Spec.Requirements.Resources(),
+		Volumes:    i.Volumes,
+	}
 }
 
 // NewEngine makes an engine without instances.
