@@ -93,7 +93,7 @@ func (s *session) app(version string) *cli.App {
 			&cli.StringFlag{Name: "cert", Destination: &s.config.Certificate, Usage: "`FILE` with your certificate and key (" + client.EnvClientCert + ")"},
 			&cli.StringFlag{Name: "ca-cert", Destination: &s.config.CA, Usage: "`FILE` with the cluster's CA certificate (" + client.EnvCA + ")"},
 			&cli.StringFlag{Name: "tenant", Destination: &s.config.Tenant, Usage: "act for this `TENANT`, a name or id (" + client.EnvTenant + ")"},
-			&cli.BoolFlag{Name: "admin", Destination: &s.config.Admin, Usage: "act as an operator, for --tenant or all (" + client.EnvAdminCert + ")"},
+			&cli.BoolFlag{Name: "admin", Destination: &s.config.Admin, Usage: "be an operator, for --tenant or all (" + client.EnvAdminCert + ")"},
 		},
 		Commands: slices.Concat(
 			together("Log in to clusters, and switch between them", s.login(), s.logout(), s.contexts(), s.whoami()),

@@ -28,7 +28,7 @@ func (s *session) compose() *cli.Command {
 		Flags: []cli.Flag{
 			terminal.Repeated(&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "read this Compose `FILE`, or - for standard input; may be repeated"}, &f.Files),
 			&cli.StringFlag{Name: "project-name", Aliases: []string{"p"}, Destination: &f.Name, Action: terminal.NotEmpty("project-name"), Usage: "`NAME` of the project; its directory's by default"},
-			&cli.StringFlag{Name: "project-directory", Destination: &f.Directory, Usage: "`PATH` that relative paths are resolved in; the first file's by default"},
+			&cli.StringFlag{Name: "project-directory", Destination: &f.Directory, Usage: "base `PATH` of relative paths (default: the first file's)"},
 			terminal.Repeated(&cli.StringFlag{Name: "env-file", Usage: "read variables from this `FILE` instead of .env; may be repeated"}, &f.EnvFiles),
 			terminal.Repeated(&cli.StringFlag{Name: "profile", Usage: "enable the services of this `PROFILE`; may be repeated"}, &f.Profiles),
 			&cli.StringFlag{Name: "ansi", Hidden: true}, &cli.StringFlag{Name: "progress", Hidden: true},

@@ -22,6 +22,8 @@ type edgeCommands struct {
 
 func (s *session) edge() *cli.Command {
 	e := &edgeCommands{output: &s.output}
+	ps, stop := e.list("ps"), e.stop()
+	ps.UsageText, stop.UsageText = "  sudo ciao edge container ps", "  sudo ciao edge container stop web"
 	return &cli.Command{
 		Name:  "edge",
 		Usage: "Pool machines for containers, with no central machine",
@@ -35,7 +37,7 @@ func (s *session) edge() *cli.Command {
 				Name:        "container",
 				Usage:       "List or stop containers, as CARAVELA spells it",
 				UsageText:   "  sudo ciao edge container ps",
-				Subcommands: []*cli.Command{e.list("ps"), e.stop()},
+				Subcommands: []*cli.Command{ps, stop},
 			},
 		},
 	}

@@ -41,7 +41,7 @@ func (s *session) createService() *cli.Command {
 		Flags: append(wait.flags(),
 			&cli.StringFlag{Name: "workload", Destination: &request.Workload, Usage: "`WORKLOAD` to run; the default is the one named NAME"},
 			&cli.IntFlag{Name: "count", Value: 1, Destination: request.Count, Usage: "`NUMBER` of instances"},
-			&cli.BoolFlag{Name: "force", Destination: &request.Force, Usage: "take over the volumes that another project's service of this name has left"},
+			&cli.BoolFlag{Name: "force", Destination: &request.Force, Usage: "take over volumes left by another project's service of this name"},
 			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "`KEY=VALUE` for the service and its instances; may be repeated"}, &labels)),
 		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (err error) {
 			if request.Labels, err = parseLabels(labels); err != nil {

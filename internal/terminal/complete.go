@@ -113,10 +113,7 @@ func (l *line) flagNames() (words []string) {
 	if len(l.path) == 1 {
 		flags = append(flags, versionFlag)
 	}
-	for _, command := range l.path {
-		flags = append(flags, visible(command.Flags)...)
-	}
-	for _, flag := range flags {
+	for _, flag := range slices.Concat(flags, l.inherited(), visible(l.command().Flags)) {
 		_, usage := describe(flag)
 		for _, name := range flag.Names() {
 			words = append(words, written(name)+"\t"+usage)

@@ -39,14 +39,7 @@ func (p *program) help(l *line) error {
 		own = append(own, versionFlag)
 	}
 	about.Flags = flagEntries(append(visible(command.Flags), own...))
-	for _, above := range l.path[:len(l.path)-1] {
-		// A command with an action shares only its output flags and --config; the rest are its own.
-		shared := slices.DeleteFunc(slices.Clone(visible(above.Flags)), func(flag cli.Flag) bool {
-			return !isGroup(above) && !slices.Contains([]string{"output", "template", "config"}, flag.Names()[0])
-		})
-		about.Shared = append(about.Shared, flagEntries(shared)...)
-	}
-	about.Shared = slices.DeleteFunc(about.Shared, func(e entry) bool { return slices.Contains(about.Flags, e) })
+	about.Shared = slices.DeleteFunc(flagEntries(l.inherited()), func(e entry) bool { return slices.Contains(about.Flags, e) })
 	text, err := templates.Render("terminal/help.txt", about)
 	if err != nil {
 		return err
@@ -54,6 +47,19 @@ func (p *program) help(l *line) error {
 	table := tabwriter.NewWriter(p.app.Writer, 0, 0, 2, ' ', 0)
 	fmt.Fprint(table, text)
 	return table.Flush()
+}
+
+// inherited returns the visible flags that the command takes from its parents. A parent with an
+// action shares only its output flags and --config.
+func (l *line) inherited() (flags []cli.Flag) {
+	for _, parent := range l.path[:len(l.path)-1] {
+		for _, flag := range visible(parent.Flags) {
+			if isGroup(parent) || slices.Contains([]string{"output", "template", "config"}, flag.Names()[0]) {
+				flags = append(flags, flag)
+			}
+		}
+	}
+	return flags
 }
 
 // commandEntries has those of one category in one entry, which has its name for a text.
@@ -79,8 +85,8 @@ func flagEntries(flags []cli.Flag) (entries []entry) {
 		value, text := describe(flag)
 		names := flag.Names()
 		name := "    " + written(names[0])
-		if last := names[len(names)-1]; len(last) == 1 {
-			name = written(last) + ", " + written(names[0])
+		if short := slices.IndexFunc(names, func(name string) bool { return len(name) == 1 }); short >= 0 {
+			name = written(names[short]) + ", " + written(names[0])
 		}
 		entries = append(entries, entry{strings.TrimRight(name+" "+value, " "), text + standard(flag)})
 	}
