@@ -98,7 +98,11 @@ func TestCompletions(t *testing.T) {
 		place, offered, _ := strings.Cut(line, ": ")
 		words := strings.Fields(place)
 		if words[1] != "…" {
-			offers(t, words, "", offered)
+			flag := ""
+			if last := len(words) - 1; strings.HasPrefix(words[last], "-") {
+				words, flag = words[:last], words[last]
+			}
+			offers(t, words, flag, offered)
 			continue
 		}
 		for command, flags := range commands(t) {
@@ -123,7 +127,7 @@ func offers(t *testing.T, command []string, flag, words string) {
 	}
 }
 
-// TestHelp checks that the help of each command names all its flags, begins with an example and
+// TestHelp checks that the help of each command describes all its flags, begins with an example and
 // fits on a screen.
 func TestHelp(t *testing.T) {
 	for command, flags := range commands(t) {
@@ -133,8 +137,10 @@ func TestHelp(t *testing.T) {
 		name := strings.Join(command, " ")
 		code, out, _ := run(t, append(command, "--help")...)
 		words := strings.FieldsFunc(out, func(r rune) bool { return strings.ContainsRune(" ,=[]\n", r) })
+		usage := flagUsage(t, command)
 		for _, flag := range flags {
-			if code != 0 || !slices.Contains(words, flag) {
+			// The help omits long aliases, which have the usage text of their flag.
+			if code != 0 || !slices.ContainsFunc(words, func(word string) bool { return word == flag || usage[word] != "" && usage[word] == usage[flag] }) {
 				t.Errorf("`%s --help` (exit code %d) does not name %s", name, code, flag)
 			}
 		}
@@ -146,6 +152,18 @@ func TestHelp(t *testing.T) {
 			t.Errorf("the help of `%s` does not fit on a screen; it has %d lines, or too long a one:\n%s", name, len(lines)-1, lines[max(0, wide)])
 		}
 	}
+}
+
+// flagUsage maps each flag of a command to the text that completion shows for it.
+func flagUsage(t *testing.T, command []string) map[string]string {
+	t.Helper()
+	_, offered, _ := run(t, slices.Concat(command[:1], []string{"__complete"}, command[1:], []string{"-"})...)
+	usage := map[string]string{}
+	for line := range strings.Lines(offered) {
+		flag, text, _ := strings.Cut(line, "\t")
+		usage[flag] = text
+	}
+	return usage
 }
 
 // TestFlagTwice checks that a wrapper's flag can be overridden in every program.

@@ -1,5 +1,5 @@
-// Package released tests that what users of the releases (commits 58271d7 and 2aa68c5) rely on is
-// still there: commands, flags, completions, exit codes, API routes and fields, and stored data.
-// `make check` compares the public Go packages with testdata/packages. `make record-release` adds
-// what the present commit offers.
+// Package released tests that what users of the releases 0.1 to 0.3 rely on still works:
+// commands, flags, completions, exit codes, API routes and fields, and stored data. `make check`
+// compares the public Go packages with testdata/packages. `make record-release` adds what the
+// current commit offers.
 package released

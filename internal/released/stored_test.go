@@ -15,11 +15,14 @@ import (
 // TestStore opens a backup of each release, and compares the answers of the API with those of that
 // release, which a JSON file has by path.
 func TestStore(t *testing.T) {
-	t.Run("58271d7", func(t *testing.T) {
+	t.Run("0.1", func(t *testing.T) {
 		compareAnswers(t, "testdata/store.backup", "testdata/store.json", apiservertest.Blue)
 	})
-	t.Run("2aa68c5", func(t *testing.T) {
+	t.Run("0.2", func(t *testing.T) {
 		compareAnswers(t, "../../cluster/controller/testdata/store-2.backup", "testdata/store-2.json", "d56274e1-8a1d-4020-b8f2-b0878239933e")
+	})
+	t.Run("0.3", func(t *testing.T) {
+		compareAnswers(t, "../../cluster/controller/testdata/store-8.backup", "testdata/store-8.json", "a575ff5f-56d1-4495-bf09-3274a143db8d")
 	})
 }
 
