@@ -79,4 +79,5 @@ bench: deps chromium build bin/testmachine ## Measure; the figures and the metho
 .PHONY: clean
 clean: ## Remove the cluster that singlevm set up, and what the build made
 	@if [ -x bin/singlevm ]; then $(SUDO) bin/singlevm cleanup; fi
+	@if [ -d /var/cache/ciao-clean-debian ]; then $(SUDO) internal/tree/clean-debian --remove; fi
 	@rm -rf bin

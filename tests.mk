@@ -31,8 +31,13 @@ record-release: ## Add the commands, routes and Go names of this commit to what 
 # For a lane that mostly waits, beside one that mostly computes.
 SIDE_BY_SIDE = --no-print-directory -j2 -o build -o bin/testmachine -o test-images
 
+# Tests have their own Docker Engines, so the machine's is not started.
+.PHONY: test-deps
+test-deps: build
+	@bin/singlevm install --tests --no-start
+
 .PHONY: test
-test: deps build bin/testmachine test-images ## Prove the main things in a few minutes; your Docker Engine and clusters are left alone
+test: test-deps build bin/testmachine test-images ## Prove the main things in a few minutes; your Docker Engine and clusters are left alone
 	@$(MAKE) $(SIDE_BY_SIDE) test-code test-cluster
 	@printf '%s\n' '' \
 	  'Proven: the code of every package; and a real cluster, in which containers, processes and virtual' \
@@ -42,11 +47,11 @@ test: deps build bin/testmachine test-images ## Prove the main things in a few m
 
 # test-acceptance takes the longest, and often leaves a core idle.
 .PHONY: test-push
-test-push: build bin/testmachine test-images ## Run what CI adds to `make test`
+test-push: test-deps build bin/testmachine test-images ## Run what CI adds to `make test`
 	@$(MAKE) $(SIDE_BY_SIDE) test-acceptance check test-race test-browser test-edge
 
 .PHONY: test-all
-test-all: build bin/testmachine test-images ## Prove what `make test` leaves out
+test-all: test-deps build bin/testmachine test-images ## Prove what `make test` leaves out
 	@$(MAKE) $(SIDE_BY_SIDE) test-bat check test-race test-pages test-slow test-release test-race-rest
 	@$(MAKE) --no-print-directory test-machine test-vm
 	@$(MAKE) $(SIDE_BY_SIDE) test-ceph test-fuzz

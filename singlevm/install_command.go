@@ -18,7 +18,7 @@ import (
 const engineStart = time.Minute
 
 func (c *commands) install() *cli.Command {
-	var tests, ceph, linters, browser bool
+	var tests, ceph, linters, browser, noStart bool
 	installer := packages.Installer{In: c.streams.In, Out: c.streams.Err}
 	return &cli.Command{
 		Name: "install", Usage: "Install the packages that a cluster needs, and start the Docker Engine",
@@ -28,6 +28,7 @@ func (c *commands) install() *cli.Command {
 			&cli.BoolFlag{Name: "ceph", Destination: &ceph, Usage: "also install what the Ceph tests need"},
 			&cli.BoolFlag{Name: "linters", Destination: &linters, Usage: "also install the linters for ciao's scripts"},
 			&cli.BoolFlag{Name: "browser", Destination: &browser, Usage: "also install Chromium, for the tests of the web UI"},
+			&cli.BoolFlag{Name: "no-start", Destination: &noStart, Usage: "do not start the Docker Engine"},
 			&cli.BoolFlag{Name: "dry-run", Destination: &installer.DryRun, Usage: "only print what would be done"},
 		},
 		Action: func(run *cli.Context) error {
@@ -46,6 +47,9 @@ func (c *commands) install() *cli.Command {
 			}
 			if err := installer.Install(run.Context, packages.For(purpose)); err != nil {
 				return fmt.Errorf("%w: %w", cluster.ErrUnavailable, err)
+			}
+			if noStart {
+				return nil
 			}
 			return startEngine(run.Context, installer)
 		},

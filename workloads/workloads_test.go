@@ -84,7 +84,7 @@ func TestDevelopmentVMHasWhatTheClusterNeeds(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Others are for ordinary users who build images, or every Debian has them.
-	elsewhere := []string{"debian-archive-keyring", "e2fsprogs", "systemd", "uidmap"}
+	elsewhere := []string{"debian-archive-keyring", "e2fsprogs", "systemd", "uidmap", "xz-utils"}
 	for _, need := range packages.For(packages.Cluster | packages.Machines) {
 		if !slices.ContainsFunc(need.Debian(), func(name string) bool {
 			return slices.Contains(elsewhere, name) || strings.Contains(string(recipe), "\n- "+name+"\n")

@@ -105,6 +105,7 @@ func all() []Need {
 		Need{Name: "mke2fs", Why: "writes the file systems of built images", For: Machines, Optional: true}.names("e2fsprogs", "e2fsprogs", "e2fsprogs"),
 		Need{Name: "newuidmap", Why: "lets ordinary users build images", For: Machines, Optional: true}.names("uidmap", "shadow-utils", "shadow"),
 
+		Need{Name: "xz", Why: "decompresses imported images", For: Machines, Optional: true}.names("xz-utils", "xz", "xz"),
 		Need{Name: "xorriso", Why: "reads seeds in tests", For: Tests}.names("xorriso", "xorriso", "libisoburn"),
 		Need{Name: "gcc", Why: "links the race detector", For: Tests}.names("gcc", "gcc", "gcc"),
 		Need{Name: "C headers", Why: "build the race detector", For: Tests, has: files("/usr/include/stdlib.h")}.names("libc6-dev", "glibc-devel", "glibc"),
@@ -114,6 +115,10 @@ func all() []Need {
 		Need{Name: "fish", Why: "is a login shell in tests", For: Tests}.names("fish", "fish", "fish"),
 		Need{Name: "ps", Why: "lists processes in tests", For: Tests}.names("procps", "procps-ng", "procps-ng"),
 
+		Need{Name: "vi", Why: "runs in the tests of the web terminal", For: Tests}.names("vim-tiny", "vim-minimal", "vi ex-vi-compat"),
+		Need{Name: "less", Why: "runs in the tests of the web terminal", For: Tests}.names("less", "less", "less"),
+		Need{Name: "python3", Why: "runs the guest agents of ccloudvm in tests", For: Tests}.names("python3", "python3", "python"),
+		Need{Name: "prove", Why: "reads bat's TAP reports in tests", For: Tests}.names("perl", "perl-Test-Harness", "perl"),
 		Need{Name: "shellcheck", Why: "lints shell scripts", For: Linters}.names("shellcheck", "ShellCheck", "shellcheck"),
 		Need{Name: "perl", Why: "makes scripts of templates for that", For: Linters}.names("perl-base", "perl-interpreter", "perl"),
 		Need{Name: "pyflakes", Why: "lints Python", For: Linters, has: programs("pyflakes3", "pyflakes")}.names("pyflakes3", "python3-pyflakes", "python-pyflakes"),

@@ -34,8 +34,8 @@ overrides:
   deb:
     depends: [docker.io | docker-ce, dnsmasq-base, nftables, iptables, tini | docker-ce]
     recommends: [qemu-system-x86, qemu-utils, ovmf, apparmor, busybox-static, iproute2, iputils-ping,
-      openssh-client, mmdebstrap, debian-archive-keyring, e2fsprogs, uidmap]
+      openssh-client, mmdebstrap, debian-archive-keyring, e2fsprogs, uidmap, xz-utils]
   rpm:
     depends: [/bin/sh, (moby-engine or docker-ce), dnsmasq, nftables, iptables-nft, (tini-static or docker-ce)]
     recommends: [qemu-system-x86-core, qemu-img, edk2-ovmf, busybox, iproute, iputils,
-      openssh-clients, mmdebstrap, debian-keyring, e2fsprogs, shadow-utils]
+      openssh-clients, mmdebstrap, debian-keyring, e2fsprogs, shadow-utils, xz]
