@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -61,8 +62,16 @@ func Start(t testing.TB) *Registry {
 	require.NoError(t, err)
 	defer log.Close()
 	command.Stdout, command.Stderr = log, log
-	require.NoError(t, command.Start())
-	t.Cleanup(func() { command.Process.Kill(); command.Wait() })
+	started, ended := make(chan error), make(chan struct{})
+	go func() {
+		// Pdeathsig fires when the parent thread exits, which another goroutine could cause.
+		runtime.LockOSThread()
+		defer close(ended)
+		started <- command.Start()
+		command.Wait()
+	}()
+	require.NoError(t, <-started)
+	t.Cleanup(func() { command.Process.Kill(); <-ended })
 
 	dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", socket) }
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {

@@ -32,6 +32,9 @@ func (d *Driver) Clean(ctx context.Context) error {
 	if err := errors.Join(errs...); err != nil {
 		return classify("remove the containers of this node", err)
 	}
+	if err := d.configs.collect(ctx); err != nil {
+		return err
+	}
 	if err := d.endNetworks(ctx); err != nil {
 		return err
 	}

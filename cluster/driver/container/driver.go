@@ -55,6 +55,7 @@ type Driver struct {
 	pulls      sync.Map // a *pull by its key
 	tails      sync.Map // unfinished lines of running containers: a *tail by instance
 	retries    retries
+	configs    *imageConfigs
 	networks   networks
 	ports      netplugin.Gate
 	gating     gating
@@ -74,6 +75,7 @@ func New(config Config) (*Driver, error) {
 		return nil, fmt.Errorf("container driver: %w: %w", cluster.ErrInvalid, err)
 	}
 	d := &Driver{config: config, log: cmp.Or(config.Log, slog.New(slog.DiscardHandler)), engine: engine, networks: newNetworks()}
+	d.configs = &imageConfigs{engine: engine, cluster: config.Cluster, node: config.Node}
 	d.ports = netplugin.GateOf(config.Cluster, config.Node)
 	d.config.Parallel = cmp.Or(config.Parallel, DefaultParallel)
 	d.gate = make(gate, d.config.Parallel)

@@ -32,3 +32,10 @@ func FuzzReadPull(f *testing.F) {
 		readPull(strings.NewReader(stream), func(string) {})
 	})
 }
+
+// The engine lists an incomplete image with its bare digest, which must not make it shared.
+func TestBareDigestIsNoName(t *testing.T) {
+	if names := foreignNames([]string{"ciao-private/c:grant"}, []string{"sha256:" + strings.Repeat("ab", 32)}); len(names) > 0 {
+		t.Errorf("foreign names: %q", names)
+	}
+}

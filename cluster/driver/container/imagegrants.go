@@ -90,7 +90,8 @@ func isTag(name string) bool { return markOf(name) == "" }
 func foreignNames(tags, digests []string) []string {
 	return slices.DeleteFunc(slices.Concat(tags, digests), func(name string) bool {
 		_, err := reference.ParseNormalizedNamed(name) // refuses <none>:<none>
-		return err != nil || reserved(name)
+		// The engine lists the bare digest of an incomplete image among its names.
+		return err != nil || reserved(name) || strings.HasPrefix(name, "sha256:")
 	})
 }
 

@@ -2,25 +2,29 @@ package container
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/image"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 )
 
 // The engine cannot change the mounts of a container, so the driver replaces the container
 // (docs/adr/0022). One call saves the old one as the instance's kept image: its root file system,
-// and a label that names its anonymous volumes. Only then is it removed, without those volumes. At
-// every moment either the container or the kept image has the newest data.
+// and a label that names its anonymous volumes. Only when that image has been read back is the
+// container removed, without those volumes. At every moment either the container or the kept image
+// has the newest data.
 
 // labelKept is the label of a kept image that holds its keptRecord, as JSON.
 const labelKept = "ciao.kept"
@@ -35,21 +39,28 @@ type keptRecord struct {
 	Volumes []ownVolume `json:"volumes,omitempty"`
 	// fingerprints of the saved container's writable volumes, which are not filled again
 	Filled []string `json:"filled,omitempty"`
+	Nonce  string   `json:"nonce,omitempty"` // tells this kept image from an earlier one
 }
 
 func (d *Driver) keptRepository() string { return "ciao-kept/" + d.config.Cluster }
 
 func (d *Driver) keptImage(id string) string { return d.keptRepository() + ":" + id }
 
-// keptSource reads the instance's kept image. The result is zero if there is none, or if it belongs
-// to another node that shares the engine.
+// keptSource reads the instance's kept image. The result is zero only if the engine has no such
+// image, or if its label names another node that shares the engine.
 func (d *Driver) keptSource(ctx context.Context, id string) (source, error) {
-	found, err := d.inspectImage(ctx, d.keptImage(id))
-	if cerrdefs.IsNotFound(err) || err == nil && (found.Config == nil || !d.owns(found.Config.Labels)) {
+	found, err := d.describeImage(ctx, d.keptImage(id))
+	if cerrdefs.IsNotFound(err) {
 		return source{}, nil
 	}
+	if err == nil && found.Config.Labels[LabelNode] == "" {
+		err = errUnreadable
+	}
 	if err != nil {
-		return source{}, classify("look up the saved files of instance "+id, err)
+		return source{}, classify("look up the saved files of instance "+id+" in image "+d.keptImage(id), err)
+	}
+	if found.Config.Labels[LabelNode] != d.config.Node {
+		return source{}, nil
 	}
 	return source{
 		reference: d.keptImage(id),
@@ -106,12 +117,14 @@ func (d *Driver) keep(ctx context.Context, instance driver.Instance, found conta
 	}, nil)
 }
 
-// save makes a container the instance's kept image, without the unwanted VOLUME paths.
+// save makes a container the instance's kept image, without the unwanted VOLUME paths. It succeeds
+// only if it can read the image back the way the next Create will.
 func (d *Driver) save(ctx context.Context, instance driver.Instance, found container.InspectResponse, record keptRecord, unwanted []string) error {
-	parent, err := d.inspectImage(ctx, found.Image)
-	if err != nil && !cerrdefs.IsNotFound(err) {
+	parent, err := d.describeImage(ctx, found.Image)
+	if err != nil && !cerrdefs.IsNotFound(err) && !errors.Is(err, errUnreadable) {
 		return err
 	}
+	record.Nonce = rand.Text()
 	config := keptConfig(found, record)
 	if parent.Config != nil { // for ImageCheck; the container has neither
 		config.Healthcheck, config.Shell = parent.Config.Healthcheck, parent.Config.Shell
@@ -120,10 +133,24 @@ func (d *Driver) save(ctx context.Context, instance driver.Instance, found conta
 	for _, name := range unwanted {
 		delete(config.Volumes, name)
 	}
-	// containerd's store lets an operator remove a container's image; a commit needs it.
-	if err != nil || len(parent.RootFS.Layers) >= maxLayers || len(unwanted) > 0 {
-		return d.flatten(ctx, instance, found, config)
+	// A commit needs the container's image, which containerd's store lets an operator remove, and
+	// would inherit that image's missing layers.
+	if !described(parent) || len(parent.RootFS.Layers) >= maxLayers || len(unwanted) > 0 {
+		err = d.flatten(ctx, instance, found, config)
+	} else {
+		err = d.commit(ctx, instance, found, config)
 	}
+	if err != nil {
+		return err
+	}
+	saved, err := d.keptSource(ctx, instance.ID)
+	if err == nil && saved.kept.Nonce != record.Nonce {
+		err = fmt.Errorf("%w: the Docker Engine did not keep the copy of the container's files; check the engine's log", cluster.ErrUnavailable)
+	}
+	return err
+}
+
+func (d *Driver) commit(ctx context.Context, instance driver.Instance, found container.InspectResponse, config *container.Config) error {
 	return d.complete(ctx, instance.ID, d.copies, loadCall, func(ctx context.Context) error {
 		_, err := d.engine.ContainerCommit(ctx, found.ID, container.CommitOptions{Reference: d.keptImage(instance.ID), Config: config})
 		return err
@@ -172,6 +199,10 @@ func (d *Driver) dropSuperseded(ctx context.Context, id string) error {
 // rest.
 func (d *Driver) forgetKept(ctx context.Context, id string) error {
 	from, err := d.keptSource(ctx, id)
+	if errors.Is(err, errUnreadable) { // it may be another node's
+		d.log.Warn("leaving an unreadable image of a deleted instance", "image", d.keptImage(id), "error", err)
+		return nil
+	}
 	if err != nil || !from.isKept {
 		return err
 	}
@@ -202,8 +233,14 @@ func (d *Driver) forgetAllKept(ctx context.Context) error {
 		return classify("list the saved files of instances", err)
 	}
 	for _, one := range found {
-		if err := d.forgetKept(ctx, one.Labels[LabelInstance]); err != nil {
-			return fmt.Errorf("image %s: %w", one.ID, err)
+		for _, tag := range one.RepoTags { // the list omits the labels of an incomplete image
+			id, isKept := strings.CutPrefix(tag, d.keptRepository()+":")
+			if !isKept {
+				continue
+			}
+			if err := d.forgetKept(ctx, id); err != nil {
+				return fmt.Errorf("image %s: %w", tag, err)
+			}
 		}
 	}
 	return nil

@@ -6,10 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
 	"strings"
 	"testing"
 
@@ -79,20 +77,12 @@ func pushUnique(t *testing.T, r *registrytest.Registry, name string) (names, ids
 
 // diesAfterPull returns a driver of the node that never hears from the engine after a pull.
 func diesAfterPull(t *testing.T, n *node) *container.Driver {
-	proxy := &httputil.ReverseProxy{
-		Rewrite:   func(q *httputil.ProxyRequest) { q.Out.URL.Scheme, q.Out.URL.Host = "http", "engine" },
-		Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return n.engine.Dialer()(ctx) }},
-	}
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+	return n.behind(t, func(w http.ResponseWriter, q *http.Request, engine http.Handler) {
 		if strings.HasSuffix(q.URL.Path, "/tag") {
 			panic(http.ErrAbortHandler)
 		}
-		proxy.ServeHTTP(w, q)
-	}))
-	t.Cleanup(server.Close)
-	config := n.config
-	config.Host = "tcp://" + server.Listener.Addr().String()
-	return (&node{config: config}).open(t)
+		engine.ServeHTTP(w, q)
+	})
 }
 
 func TestLoginGivesOnlyItsTenantTheImage(t *testing.T) {

@@ -3,7 +3,6 @@ package container
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -30,8 +29,11 @@ func (d *Driver) sourceOf(ctx context.Context, instance driver.Instance, progres
 	if err != nil {
 		return source{}, err
 	}
-	if err := checkImage(base); err != nil {
-		return source{}, fmt.Errorf("image %s: %w", instance.Spec.Image, err)
+	if base, err = d.configs.complete(ctx, base); err == nil {
+		err = checkImage(base)
+	}
+	if err != nil {
+		return source{}, classify("image "+instance.Spec.Image, err)
 	}
 	return source{reference: name, declared: declaredBy(base)}, nil
 }
@@ -42,10 +44,16 @@ func (d *Driver) inspectImage(ctx context.Context, reference string) (image.Insp
 	return d.engine.ImageInspect(ctx, reference)
 }
 
-func declaredBy(found image.InspectResponse) []string {
-	if found.Config == nil {
-		return nil
+// describeImage is inspectImage for callers that need the configuration.
+func (d *Driver) describeImage(ctx context.Context, reference string) (image.InspectResponse, error) {
+	found, err := d.inspectImage(ctx, reference)
+	if err != nil {
+		return found, err
 	}
+	return d.configs.complete(ctx, found)
+}
+
+func declaredBy(found image.InspectResponse) []string {
 	return slices.Sorted(maps.Keys(found.Config.Volumes))
 }
 

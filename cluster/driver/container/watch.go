@@ -106,6 +106,11 @@ func (d *Driver) stream(ctx context.Context, changed chan<- string) (worked bool
 		return true, ctx.Err()
 	}
 	d.owned.Go(func() { d.listenAll(ctx) })
+	d.owned.Go(func() {
+		if err := d.configs.collect(ctx); err != nil && ctx.Err() == nil {
+			d.log.Warn("cannot clean up after an earlier launcher or engine", "error", err)
+		}
+	})
 	for {
 		select {
 		case message := <-messages:
