@@ -12,10 +12,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/imagearchive"
 )
-
-// buildRepository holds our tags in the user's Docker. They keep the build cache from being pruned.
-const buildRepository = "ciao-compose"
 
 // builds returns one build for each upload.
 func (s *Supply) builds() (distinct []compose.Build) {
@@ -88,7 +86,7 @@ func (s *Supply) prepareBuild(ctx context.Context, b compose.Build) error {
 }
 
 func (d *docker) build(ctx context.Context, b compose.Build) (localImage, error) {
-	own := buildRepository + ":" + b.Image
+	own := imagearchive.BuildRepository + ":" + b.Image // keeps the build cache from being pruned
 	args := []string{"build", "--platform=" + d.platform, "--tag=" + own}
 	if b.Tag != "" && d.mayTag(ctx, b.Tag, own) {
 		args = append(args, "--tag="+b.Tag)
@@ -111,7 +109,7 @@ func (d *docker) build(ctx context.Context, b compose.Build) (localImage, error)
 	for _, name := range slices.Sorted(maps.Keys(b.Args)) {
 		args = append(args, "--build-arg="+name+"="+b.Args[name])
 	}
-	if err := d.show(ctx, input, slices.Concat(args, b.Flags, []string{"--", b.Context})...); err != nil {
+	if err := d.show(ctx, input, slices.Concat(args, b.Flags, []string{"--label=" + imagearchive.BuildLabel + "=" + b.Image, "--", b.Context})...); err != nil {
 		return localImage{}, err
 	}
 	return d.inspectVariant(ctx, own)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/imagearchive"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -155,8 +156,26 @@ func (i localImage) platform() string { return i.OS + "/" + i.Architecture }
 // of the build itself.
 func (i localImage) fingerprint() string {
 	delete(i.Config, "Image") // the legacy builder's previous step
+	i.dropBuildLabel()
 	text, _ := json.Marshal([]any{i.platform(), i.Config, i.RootFS.Layers})
 	return fmt.Sprintf("%x", sha256.Sum256(text))
+}
+
+// dropBuildLabel restores the settings that the same build has without our label, so that the
+// upload of a client that set none still matches.
+func (i localImage) dropBuildLabel() {
+	labels, _ := i.Config["Labels"].(map[string]any)
+	if labels[imagearchive.BuildLabel] == nil {
+		return
+	}
+	delete(labels, imagearchive.BuildLabel)
+	switch _, printsEmptyFields := i.Config["OnBuild"]; {
+	case len(labels) > 0:
+	case printsEmptyFields:
+		i.Config["Labels"] = nil
+	default:
+		delete(i.Config, "Labels")
+	}
 }
 
 // offer records a local image for upload. It runs docker save only if the cluster lacks the image.

@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/imagearchive"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -30,7 +31,7 @@ func TestBuilds(t *testing.T) {
 	f.refuses(f.built(), Options{NoBuild: true}, "compose.yaml:3", "omit --no-build")
 	f.up(f.built(), Options{DryRun: true}, "shop-web created")
 	f.up(f.built(), Options{}, "shop-web created")
-	want := "build --platform=linux/" + runtime.GOARCH + " --tag=ciao-compose:shop-web --tag=me/web --load --build-arg=A=$(b) c -- /src\n"
+	want := "build --platform=linux/" + runtime.GOARCH + " --tag=ciao-compose:shop-web --tag=me/web --load --build-arg=A=$(b) c --label=ciao.build=shop-web -- /src\n"
 	if calls := f.calls(); !strings.Contains(calls, want) || strings.Count(calls, "--platform") != 1 {
 		t.Errorf("the calls lack one %q:\n%s", want, calls)
 	}
@@ -209,7 +210,7 @@ func TestRealDocker(t *testing.T) {
 	f := newFixture(t)
 	name, context := "shop-"+strings.ToLower(rand.Text()), t.TempDir()
 	tag := "ciao-test/" + name
-	t.Cleanup(func() { _ = exec.Command("docker", "rmi", tag, buildRepository+":"+name).Run() })
+	t.Cleanup(func() { _ = exec.Command("docker", "rmi", tag, imagearchive.BuildRepository+":"+name).Run() })
 	write(t, context+"/file", name)
 	project := func(image string) *compose.Project {
 		p := f.project(image)
@@ -217,5 +218,16 @@ func TestRealDocker(t *testing.T) {
 		return p
 	}
 	f.up(project(name), Options{}, name+" created")
+	d := &docker{program: "docker"}
+	labelled, err := d.inspect(t.Context(), tag)
+	require.NoError(t, err)
+	if labels, _ := labelled.Config["Labels"].(map[string]any); labels[imagearchive.BuildLabel] != name {
+		t.Errorf("the labels of the build are %v", labels)
+	}
+	t.Cleanup(func() { _ = exec.Command("docker", "rmi", tag+":plain").Run() })
+	require.NoError(t, d.show(t.Context(), strings.NewReader(project(name).Builds[0].Inline), "build", "--tag="+tag+":plain", "--file=-", context))
+	if plain, err := d.inspect(t.Context(), tag+":plain"); err != nil || plain.fingerprint() != labelled.fingerprint() {
+		t.Errorf("the label changes the fingerprint (%v):\n%v\n%v", err, plain, labelled)
+	}
 	f.up(project(tag), Options{Build: true, SendImages: true}, sentName("shop", tag)+" created")
 }

@@ -3,6 +3,7 @@ package container
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/imagearchive"
 )
 
 // baseImage finds the image that the workload names, and fetches it if the engine lacks it. It also
@@ -93,13 +95,24 @@ func pinned(name string, found image.InspectResponse) string {
 	return name
 }
 
-// reserved says whether a name belongs to the private images of this or another cluster, or stands
-// for an unnamed image in the containerd image store.
+// reserved says whether a name belongs to the private images of this or another cluster or to a
+// tenant's build, or stands for an unnamed image in the containerd image store.
 func reserved(name string) bool {
 	named, err := reference.ParseNormalizedNamed(name)
 	if err != nil {
 		return false
 	}
 	first, _, nested := strings.Cut(reference.FamiliarName(named), "/")
-	return nested && (first == "ciao-uploaded" || first == "ciao-kept" || first == privateRepositories) || first == "moby-dangling"
+	return nested && (first == "ciao-uploaded" || first == "ciao-kept" || first == privateRepositories) || first == "moby-dangling" || isBuildName(name)
+}
+
+func isBuildName(name string) bool {
+	named, err := reference.ParseNormalizedNamed(name)
+	return err == nil && reference.FamiliarName(named) == imagearchive.BuildRepository
+}
+
+// tenantsBuild reports whether `ciao compose` has built an image. It is private under all its names,
+// which include the image key of its Compose service. Its tenant runs the uploaded copy.
+func tenantsBuild(found image.InspectResponse) bool {
+	return found.Config != nil && found.Config.Labels[imagearchive.BuildLabel] != "" || slices.ContainsFunc(found.RepoTags, isBuildName)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver/container"
+	"github.com/ciaocloud/ciao/cluster/imagearchive"
 	"github.com/ciaocloud/ciao/cluster/imagearchive/archivetest"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -48,6 +49,19 @@ func TestPrivateImagesLookMissing(t *testing.T) {
 		made, err := blue.engine.ContainerCommit(t.Context(), owner, engine.CommitOptions{Reference: name, Comment: name})
 		require.NoError(t, err)
 		t.Cleanup(func() { blue.engine.ImageRemove(context.Background(), made.ID, image.RemoveOptions{Force: true}) })
+		private = append(private, made.ID)
+	}
+	// Builds of `ciao compose`: one whose own tag has moved to a later build, and one without a label.
+	for label, names := range map[string][]string{
+		imagearchive.BuildLabel: {"ciao-test/web:" + random(4)},
+		"other":                 {imagearchive.BuildRepository + ":" + random(4), "ciao-test/web:" + random(4)},
+	} {
+		made, err := blue.engine.ContainerCommit(t.Context(), owner, engine.CommitOptions{Changes: []string{"LABEL " + label + "=shop-web"}})
+		require.NoError(t, err)
+		t.Cleanup(func() { blue.engine.ImageRemove(context.Background(), made.ID, image.RemoveOptions{Force: true}) })
+		for _, name := range names {
+			require.NoError(t, blue.engine.ImageTag(t.Context(), made.ID, name))
+		}
 		private = append(private, made.ID)
 	}
 	for _, n := range []*node{blue, otherCluster} {

@@ -72,6 +72,9 @@ func (d *Driver) hasMark(ctx context.Context, pattern string) (bool, error) {
 // decides nothing. An image without a name is private, because ours have none while the engine
 // imports or commits them, or once they are only the parent of another.
 func (d *Driver) shared(ctx context.Context, found image.InspectResponse) (bool, error) {
+	if tenantsBuild(found) {
+		return false, nil
+	}
 	names := foreignNames(found.RepoTags, found.RepoDigests)
 	if slices.ContainsFunc(names, isTag) {
 		return true, nil
@@ -152,7 +155,7 @@ func (d *Driver) mark(ctx context.Context, name string) error {
 // dropMarkedName removes a marked name from a private image, which then stays private even if
 // `docker image prune --all` removes the mark.
 func (d *Driver) dropMarkedName(ctx context.Context, name string) error {
-	if _, shared, err := d.sharedImage(ctx, name); shared || err != nil {
+	if found, shared, err := d.sharedImage(ctx, name); shared || err != nil || tenantsBuild(found) {
 		return err
 	}
 	return d.removeImage(ctx, name)

@@ -39,12 +39,14 @@ type registry struct {
 
 const manifestType = "application/vnd.docker.distribution.manifest.v2+json"
 
-func newRegistry(t *testing.T) *registry {
+func newRegistry(t *testing.T) *registry { return newLabelledRegistry(t, nil) }
+
+func newLabelledRegistry(t *testing.T, labels map[string]string) *registry {
 	t.Helper()
 	layer, uncompressed := busyboxLayer(t)
 	r := &registry{blobs: map[string][]byte{}}
 	config, _ := json.Marshal(map[string]any{
-		"architecture": "amd64", "os": "linux", "config": map[string]any{"Cmd": []string{"/busybox", "sleep", "1000"}},
+		"architecture": "amd64", "os": "linux", "config": map[string]any{"Cmd": []string{"/busybox", "sleep", "1000"}, "Labels": labels},
 		"author": random(8), // so that no other test has the image
 		"rootfs": map[string]any{"type": "layers", "diff_ids": []string{uncompressed}},
 	})

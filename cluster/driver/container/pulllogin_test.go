@@ -18,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/container"
+	"github.com/ciaocloud/ciao/cluster/imagearchive"
 	"github.com/ciaocloud/ciao/cluster/imagearchive/archivetest"
 	"github.com/ciaocloud/ciao/internal/registrytest"
 	"github.com/ciaocloud/ciao/internal/require"
@@ -187,4 +188,16 @@ func TestAnonymousPullDoesNotShareAPrivateImage(t *testing.T) {
 	require.NoError(t, green.create(host+"/copy:1", cluster.PullMissing))
 	require.NoError(t, green.create(host+"/copy:1", cluster.PullNever))
 	red.lacks(cluster.PullNever, "does not have it", host+"/copy:1", private.Reference, private.ID, private.ID[7:19])
+}
+
+// A build stays usable through a registry to which its builder has pushed it.
+func TestPushedBuildIsPulled(t *testing.T) {
+	require.Docker(t)
+	open, n := newLabelledRegistry(t, map[string]string{imagearchive.BuildLabel: "shop-web"}), newNode(t, "")
+	name := open.server.Listener.Addr().String() + "/pushed:1"
+	t.Cleanup(func() { n.engine.ImageRemove(context.Background(), name, image.RemoveOptions{}) })
+	green, red := newPuller(t, n, "green", ""), newPuller(t, n, "red", "")
+	require.NoError(t, green.create(name, cluster.PullMissing))
+	red.lacks(cluster.PullNever, "does not have it", name)
+	require.NoError(t, red.create(name, cluster.PullMissing))
 }

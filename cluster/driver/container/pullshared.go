@@ -32,6 +32,9 @@ func (d *Driver) pullShared(named reference.Named, tell func(string)) error {
 		return err
 	}
 	pulled, _, err := d.findImage(ctx, name)
+	if tenantsBuild(pulled) { // it was pushed to the registry; its names may be its builder's, and expose nothing
+		return errPrivate
+	}
 	if err != nil || !private[pulled.ID] {
 		return err
 	}
