@@ -180,6 +180,10 @@ func (i localImage) dropBuildLabel() {
 
 // offer records a local image for upload. It runs docker save only if the cluster lacks the image.
 func (s *Supply) offer(ctx context.Context, c *content, kind string, image localImage) error {
+	if image.OS == "" { // https://github.com/moby/moby/issues/49784
+		return fmt.Errorf("%w: your Docker cannot describe the image, as happens before version 29.1.2 when it shares layers with a loaded one; "+
+			"upgrade Docker, or remove the image and its base image, and try again", cluster.ErrUnavailable)
+	}
 	if image.platform() != s.docker.platform {
 		return fmt.Errorf("%w: the image is for %s, and the cluster runs %s; use an image that exists for that platform", cluster.ErrInvalid, image.platform(), s.docker.platform)
 	}

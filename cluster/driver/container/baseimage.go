@@ -56,6 +56,9 @@ func (d *Driver) findImage(ctx context.Context, name string) (found image.Inspec
 	if found, err = d.inspectImage(ctx, name); cerrdefs.IsNotFound(err) {
 		return found, false, nil
 	}
+	if err == nil && !described(found) && len(foreignNames(found.RepoTags, found.RepoDigests)) > 0 {
+		found, err = d.describeImage(ctx, found.ID) // its labels may make it private
+	}
 	return found, err == nil, classify("look up the image", err)
 }
 
@@ -111,8 +114,8 @@ func isBuildName(name string) bool {
 	return err == nil && reference.FamiliarName(named) == imagearchive.BuildRepository
 }
 
-// tenantsBuild reports whether `ciao compose` has built an image. It is private under all its names,
-// which include the image key of its Compose service. Its tenant runs the uploaded copy.
+// tenantsBuild reports whether `ciao compose` has built an image. It is private under all its
+// names, which include the image key of its Compose service. Its tenant runs the uploaded copy.
 func tenantsBuild(found image.InspectResponse) bool {
 	return found.Config != nil && found.Config.Labels[imagearchive.BuildLabel] != "" || slices.ContainsFunc(found.RepoTags, isBuildName)
 }

@@ -51,7 +51,7 @@ func TestPrivateImagesLookMissing(t *testing.T) {
 		t.Cleanup(func() { blue.engine.ImageRemove(context.Background(), made.ID, image.RemoveOptions{Force: true}) })
 		private = append(private, made.ID)
 	}
-	// Builds of `ciao compose`: one whose own tag has moved to a later build, and one without a label.
+	// Builds of `ciao compose`: one whose own tag has moved on, and one without a label.
 	for label, names := range map[string][]string{
 		imagearchive.BuildLabel: {"ciao-test/web:" + random(4)},
 		"other":                 {imagearchive.BuildRepository + ":" + random(4), "ciao-test/web:" + random(4)},
