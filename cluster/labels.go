@@ -7,6 +7,14 @@ const (
 	MaxLabelValue = 255
 )
 
+// Labels of the services of a Compose project, and of their instances. The first distinguishes them
+// from the services of a manifest with the same name; the second distinguishes directories with the
+// same base name.
+const (
+	ComposeProjectLabel   = "compose.project"
+	ComposeDirectoryLabel = "compose.directory"
+)
+
 // AddLabels adds a problem for each label beyond the bounds. path is where the document has the
 // labels.
 func (p *Problems) AddLabels(path string, labels map[string]string) {

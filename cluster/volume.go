@@ -44,6 +44,8 @@ type Volume struct {
 	Project string `json:"project,omitempty"`
 	// the project that created it or took it over, and may delete it
 	Owner string `json:"owner,omitempty"`
+	// the directory of Owner on its user's machine, if that is a Compose project
+	Directory string `json:"directory,omitempty"`
 	// where it was mounted before it was last detached
 	LastTarget string `json:"last_target,omitempty"`
 	// of the last change while Instance ran; orders and reports carry it, so that late ones are

@@ -1,5 +1,7 @@
 package api
 
+import "github.com/ciaocloud/ciao/cluster"
+
 // PlanRequest asks what applying a manifest would do. Nothing is stored. The parts are tried in
 // this order, each after the earlier ones: pruning, what is assumed, volumes, workloads,
 // services, jobs, instances.
@@ -19,7 +21,7 @@ type PlanRequest struct {
 
 // ComposeLabel marks the services of a Compose project. They are pruned only if PruneOnly names
 // them, because a manifest may have the project's name.
-const ComposeLabel = "compose.project"
+const ComposeLabel = cluster.ComposeProjectLabel
 
 // Assumed are the images and secrets that a client will store before it applies a manifest. Each
 // replaces the tenant's own of the same name.

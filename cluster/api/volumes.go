@@ -27,6 +27,7 @@ type Volume struct {
 	Name       string                `json:"name" doc:"empty if it was created with its instance"`
 	Tenant     string                `json:"tenant" doc:"id of its owner"`
 	Project    string                `json:"project,omitempty" doc:"the project that created it or took it over"`
+	Directory  string                `json:"directory,omitempty" doc:"the directory of its Compose project on the user's machine"`
 	State      cluster.VolumeState   `json:"state" doc:"creating, available, attaching, attached, detaching, deleting, failed or lost"`
 	Content    cluster.VolumeContent `json:"content" doc:"disk (VMs) or filesystem (containers, processes); empty until it is first attached"`
 	Storage    cluster.Storage       `json:"storage" doc:"local (on its node) or ceph (shared); if not specified, empty until it is first attached"`
@@ -76,7 +77,8 @@ type CreateVolume struct {
 
 // UpdateVolume transfers a volume to a project.
 type UpdateVolume struct {
-	Project string `json:"project" maxLength:"63" doc:"the project that it belongs to; empty for none"`
+	Project   string `json:"project" maxLength:"63" doc:"the project that it belongs to; empty for none"`
+	Directory string `json:"directory,omitempty" maxLength:"255" doc:"the directory of that project, if it is a Compose project"`
 }
 
 // AttachVolume attaches a volume to a running VM, or to an instance that does not run.

@@ -41,7 +41,7 @@ func (s *Server) createVolume(ctx context.Context, in *creation[api.CreateVolume
 }
 
 func (s *Server) updateVolume(ctx context.Context, in *updateVolume) (cluster.Volume, error) {
-	return s.config.Controller.TransferVolume(ctx, scopeOf(ctx), in.Ref, in.Body.Project, in.match()...)
+	return s.config.Controller.TransferVolume(ctx, scopeOf(ctx), in.Ref, in.Body.Project, in.Body.Directory, in.match()...)
 }
 
 func (s *Server) attachVolume(ctx context.Context, in *attachVolume) (cluster.Volume, error) {
@@ -59,6 +59,7 @@ func volumeOf(v cluster.Volume) api.Volume {
 		Name:       v.Name,
 		Tenant:     v.Tenant,
 		Project:    v.Owner,
+		Directory:  v.Directory,
 		State:      v.State,
 		Content:    v.Content,
 		Storage:    storageOf(v),

@@ -2,14 +2,21 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/deploy/project"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -17,6 +24,7 @@ import (
 type composer struct {
 	*session
 	flags compose.Options
+	files *compose.Project // their outline, once it has been read
 }
 
 func (s *session) compose() *cli.Command {
@@ -52,32 +60,29 @@ func (m *composer) load(run *cli.Context, services []string) (*compose.Project, 
 	if err != nil {
 		return nil, err
 	}
-	project, err := interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
+	files, err := interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
 	if err != nil {
 		return nil, err
 	}
-	for _, note := range project.Notes {
+	for _, note := range files.Notes {
 		notes(run.App.ErrWriter)(note)
 	}
-	return project, nil
+	return files, nil
 }
 
-// loadQuietly translates the services of the active profiles, or of all. The project is empty if
-// that fails.
-func (m *composer) loadQuietly(run *cli.Context, all bool) *compose.Project {
-	empty := &compose.Project{Files: &config.Files{}}
-	options, err := m.options(run, nil)
-	if err != nil {
-		return empty
+// outline returns the outline of the files, or nil if they cannot be read. Unless inProfiles has
+// read them, it has the services of all profiles.
+func (m *composer) outline(run *cli.Context) *compose.Project {
+	if options, err := m.options(run, nil); err == nil && m.files == nil {
+		options.Stdin, options.Profiles = strings.NewReader(""), []string{"*"}
+		m.files, _ = interruptible(run.Context, func() (*compose.Project, error) { return compose.Outline(run.Context, options) })
 	}
-	if options.Stdin = strings.NewReader(""); all {
-		options.Profiles = []string{"*"}
-	}
-	project, err := interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
-	if err != nil {
-		return empty
-	}
-	return project
+	return m.files
+}
+
+// onlyName reports whether the command line has -p, and nothing that refers to files.
+func (m *composer) onlyName() bool {
+	return m.flags.Name != "" && len(m.flags.Files)+len(m.flags.Profiles) == 0
 }
 
 // inProject returns the action of a command that needs only the project's name.
@@ -88,12 +93,11 @@ func (m *composer) inProject(do projectAction) cli.ActionFunc { return m.inScope
 // Unlike Docker, it does read them for --profile, which would otherwise be ignored.
 func (m *composer) inProfiles(do projectAction) cli.ActionFunc {
 	return func(run *cli.Context) error {
-		onlyName := m.flags.Name != "" && len(m.flags.Files)+len(m.flags.Profiles) == 0
-		return m.inScope(!onlyName && !run.Args().Present(), do)(run)
+		return m.inScope(!m.onlyName() && !run.Args().Present(), do)(run)
 	}
 }
 
-type projectAction func(context.Context, *liveProject, []string, terminal.Streams) error
+type projectAction func(context.Context, *project.Project, []string, terminal.Streams) error
 
 func (m *composer) inScope(profiles bool, do projectAction) cli.ActionFunc {
 	return func(run *cli.Context) error {
@@ -101,29 +105,65 @@ func (m *composer) inScope(profiles bool, do projectAction) cli.ActionFunc {
 		if err != nil {
 			return err
 		}
-		var inactive []string
+		var files *compose.Project
 		id, err := interruptible(run.Context, func() (id compose.Identity, err error) {
 			if !profiles {
 				return compose.Identify(run.Context, options)
 			}
-			id, inactive, err = compose.Survey(run.Context, options)
-			return id, err
+			switch files, err = compose.Outline(run.Context, options); {
+			case errors.Is(err, compose.ErrNoFile):
+				return compose.Identify(run.Context, options)
+			case err != nil:
+				return id, fmt.Errorf("%w; to act on all services without reading the files, pass only -p NAME", err)
+			}
+			return files.Identity, nil
 		})
 		if err != nil {
 			return err
 		}
 		return m.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
-			p, err := findProject(ctx, c, id)
+			p, err := m.find(ctx, c, id, streams.Err)
 			if err == nil {
-				err = p.checkDirectory()
+				err = p.CheckDirectory()
 			}
 			if err != nil {
 				return err
 			}
-			p.inactive = inactive
+			if m.files = files; files != nil {
+				p.Inactive = files.Inactive
+			}
 			return do(ctx, p, args, streams)
 		})(run)
 	}
+}
+
+// find reads a project, and prints its events to log.
+func (m *composer) find(ctx context.Context, c *client.Client, id compose.Identity, log io.Writer) (*project.Project, error) {
+	c, err := tenantClient(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	p, err := project.Find(ctx, c, id, printComposeEvents(log))
+	if err != nil {
+		return nil, err
+	}
+	p.Pinned = m.flags.Name != ""
+	return p, nil
+}
+
+// tenantClient limits an operator's client to one tenant.
+func tenantClient(ctx context.Context, c *client.Client) (*client.Client, error) {
+	tenant, err := actingTenant(ctx, c, nil)
+	return c.ForTenant(tenant), err
+}
+
+// composeName is the name of a service in its Compose file.
+func composeName(s api.Service) string { return nouns.LocalName(s) }
+
+func composeNames(all []api.Service) string { return strings.Join(namesOf(all, composeName), ", ") }
+
+func where[T any](items []T, holds func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !holds(item) })
 }
 
 // completeServices offers the services that the cluster has of the project.
@@ -131,11 +171,13 @@ func (m *composer) completeServices(run *cli.Context) {
 	var cancel context.CancelFunc
 	run.Context, cancel = context.WithTimeout(run.Context, lookupTimeout)
 	defer cancel()
-	_ = m.inProject(func(_ context.Context, p *liveProject, _ []string, streams terminal.Streams) error {
-		return printLines(streams, namesOf(p.services, composeName))
+	_ = m.inProject(func(_ context.Context, p *project.Project, _ []string, streams terminal.Streams) error {
+		return printLines(streams, namesOf(p.Services, composeName))
 	})(run) // completion prints no errors
 }
 
 func (m *composer) completeFromFiles(run *cli.Context) {
-	_ = printLines(terminal.StreamsOf(run), namesOf(m.loadQuietly(run, true).Files.Services, func(s config.Service) string { return s.Aliases[0] }))
+	if files := m.outline(run); files != nil {
+		_ = printLines(terminal.StreamsOf(run), namesOf(files.Files.Services, func(s config.Service) string { return s.Aliases[0] }))
+	}
 }

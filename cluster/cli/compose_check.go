@@ -17,23 +17,26 @@ import (
 func (u *upRun) survey() error {
 	live, files := u.before, u.project.Files
 	if !u.takeOver {
-		if err := live.checkDirectory(); err != nil {
+		if err := live.CheckDirectory(); err != nil {
+			return unchanged(config.Errors{err})
+		}
+		if err := live.CheckFolders(u.project); err != nil {
 			return unchanged(config.Errors{err})
 		}
 		if err := unchanged(u.takenNames()); err != nil {
 			return err
 		}
 	}
-	labels := map[string]string{projectLabel: live.Name, directoryLabel: live.directory()}
-	if from := live.startedFrom(); from != "" && !u.takeOver {
-		labels[directoryLabel] = from // another checkout of a named project changes nothing
+	if u.home = live.Home(); u.home == "" || u.takeOver { // another checkout of a named project changes nothing
+		u.home = live.Here()
 	}
+	labels := map[string]string{cluster.ComposeProjectLabel: live.Name, cluster.ComposeDirectoryLabel: u.home}
 	for n, s := range files.Services {
 		files.Services[n].Labels = map[string]string{}
 		maps.Copy(files.Services[n].Labels, s.Labels)
 		maps.Copy(files.Services[n].Labels, labels)
 	}
-	u.orphans = where(live.services, func(s api.Service) bool {
+	u.orphans = where(live.Services, func(s api.Service) bool {
 		return !u.starts(s) && !slices.Contains(u.project.Inactive, s.Name) && s.State != api.ServiceDeleting
 	})
 	if len(u.orphans) > 0 && !u.prune {
@@ -49,7 +52,7 @@ func (u *upRun) dropUnmetDependencies() {
 	all := u.project.Files.Services
 	for n := range all {
 		all[n].DependsOn = slices.DeleteFunc(all[n].DependsOn, func(d cluster.Dependency) bool {
-			return u.entryOf(d.Service) < 0 && !u.before.meets(d)
+			return u.entryOf(d.Service) < 0 && !u.before.Meets(d)
 		})
 	}
 }
@@ -75,10 +78,10 @@ func (u *upRun) takenNames() (problems config.Errors) {
 			problems = append(problems, u.project.Files.InService(n, "", conflict(
 				"%s %s exists, and belongs to %s; choose another project name with -p, or replace it with --take-over", kind, wanted.Name, owner)))
 		}
-		at := slices.IndexFunc(u.before.others, func(s api.Service) bool { return s.Name == wanted.Name })
-		_, own := u.before.service(wanted.Name)
-		if w, exists := u.before.workloads[wanted.Workload]; at >= 0 {
-			refuse("service", u.before.others[at].Project)
+		at := slices.IndexFunc(u.before.Others, func(s api.Service) bool { return s.Name == wanted.Name })
+		_, own := u.before.Service(wanted.Name)
+		if w, exists := u.before.Workloads[wanted.Workload]; at >= 0 {
+			refuse("service", u.before.Others[at].Project)
 		} else if exists && !own && w.Project != u.before.Name {
 			refuse("workload", w.Project)
 		}
@@ -90,12 +93,12 @@ func (u *upRun) takenNames() (problems config.Errors) {
 // dependencies of named services are not recreated.
 func (u *upRun) chooseRecreated() error {
 	var problems config.Errors
-	for _, s := range u.before.services {
+	for _, s := range u.before.Services {
 		if !u.starts(s) || !u.recreate && !u.renew || len(u.chosen) > 0 && !slices.Contains(u.chosen, composeName(s)) {
 			continue
 		}
 		u.recreated = append(u.recreated, s)
-		if u.before.holdsData(s) && !u.renew && !u.force {
+		if u.before.HoldsData(s) && !u.renew && !u.force {
 			problems = append(problems, u.wouldDiscard(s, "recreating"))
 		}
 		if len(s.ExternalIPs) > 0 {
@@ -109,15 +112,15 @@ func (u *upRun) chooseRecreated() error {
 // plan asks the controller for a dry run of all changes. It first waits for deletions that an
 // interrupted down has started.
 func (u *upRun) plan(ctx context.Context) (*plan, error) {
-	deleting := where(u.before.services, func(s api.Service) bool { return s.State == api.ServiceDeleting })
-	if err := u.before.delete(ctx, deleting, u.log); err != nil {
+	deleting := where(u.before.Services, func(s api.Service) bool { return s.State == api.ServiceDeleting })
+	if err := u.before.Delete(ctx, deleting); err != nil {
 		return nil, err
 	}
 	options := u.applyOptions
 	options.forced = namesOf(u.recreated, services.Name)
 	p, err := checkedPlan(ctx, u.client, u.project.Files, options, u.log)
-	holders := where(u.before.services, func(s api.Service) bool {
-		return u.starts(s) && u.before.holdsData(s) && !slices.Contains(options.forced, s.Name)
+	holders := where(u.before.Services, func(s api.Service) bool {
+		return u.starts(s) && u.before.HoldsData(s) && !slices.Contains(options.forced, s.Name)
 	})
 	if err == nil {
 		return p, u.checkHidden(ctx, holders)

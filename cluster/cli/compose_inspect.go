@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -43,19 +44,19 @@ func (m *composer) ps() *cli.Command {
 			&cli.BoolFlag{Name: "services", Destination: &names, Usage: "print only the names of their services"}),
 		Before:       func(*cli.Context) error { return m.output.Check() },
 		BashComplete: m.completeServices,
-		Action: m.inProject(func(_ context.Context, p *liveProject, args []string, streams terminal.Streams) error {
-			selected, err := p.selected(args)
+		Action: m.inProject(func(_ context.Context, p *project.Project, args []string, streams terminal.Streams) error {
+			selected, err := p.Select(args)
 			if err != nil {
 				return err
 			}
 			var rows []psRow
 			for _, s := range selected {
-				if len(s.WaitsFor) > 0 && len(p.instances[s.Name]) == 0 {
-					notes(streams.Err)(composeName(s) + " is " + p.waitingFor(s.WaitsFor))
+				if len(s.WaitsFor) > 0 && len(p.Instances[s.Name]) == 0 {
+					notes(streams.Err)(composeName(s) + " is " + p.WaitingFor(s.WaitsFor))
 				}
-				for _, i := range p.instances[s.Name] {
+				for _, i := range p.Instances[s.Name] {
 					if all || i.State != cluster.Exited && i.State != cluster.Stopped {
-						rows = append(rows, psRow{i, composeName(s), s.Image, p.instanceStatus(i), slices.Concat([]api.PublishedPort{}, s.Ports, i.Ports)})
+						rows = append(rows, psRow{i, composeName(s), s.Image, p.InstanceStatus(i), slices.Concat([]api.PublishedPort{}, s.Ports, i.Ports)})
 					}
 				}
 			}
@@ -118,8 +119,8 @@ func listProjects(ctx context.Context, c *client.Client) (rows []projectRow, err
 	}
 	all, err := nouns.Projects.List(c, ctx)
 	for _, p := range all {
-		if own := where(p.Services, isCompose); len(own) > 0 {
-			rows = append(rows, projectRow{p.Name, p.State, len(own), own[0].Labels[directoryLabel], p.Reason})
+		if own := where(p.Services, project.IsCompose); len(own) > 0 {
+			rows = append(rows, projectRow{p.Name, p.State, len(own), own[0].Labels[cluster.ComposeDirectoryLabel], p.Reason})
 		}
 	}
 	return rows, err
@@ -128,36 +129,17 @@ func listProjects(ctx context.Context, c *client.Client) (rows []projectRow, err
 func (m *composer) logs() *cli.Command {
 	var logs client.Logs
 	flags := append(logFlags(&logs), ignoredFlags("no-color")...)
-	return m.onServices("logs", "Print the logs of services, merged in order of time", flags, func(ctx context.Context, p *liveProject, selected []api.Service, streams terminal.Streams) error {
+	return m.onServices("logs", "Print the logs of services, merged in order of time", flags, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
 		var sources []target
 		for _, s := range selected {
 			sources = append(sources, target{service: &s})
 		}
-		return endOfLogs(logs, mergeLogs(ctx, p.client, sources, logs, streams))
+		return endOfLogs(logs, mergeLogs(ctx, p.Client, sources, logs, streams))
 	})
 }
 
 func indexFlag(into *int) cli.Flag {
 	return &cli.IntFlag{Name: "index", Destination: into, DefaultText: "first running", Usage: "`NUMBER` of the service's instance"}
-}
-
-// member returns the service's instance with the given number. For 0 it prefers a running one.
-func (p *liveProject) member(name string, index int) (api.Instance, error) {
-	selected, err := p.selected([]string{name})
-	if err != nil {
-		return api.Instance{}, err
-	}
-	members := p.instances[selected[0].Name]
-	at := slices.IndexFunc(members, func(i api.Instance) bool {
-		return index == 0 && i.State == cluster.Active || i.Name == i.Service+"-"+strconv.Itoa(index)
-	})
-	switch {
-	case at < 0 && index != 0:
-		return api.Instance{}, reworded{cluster.ErrNotFound, fmt.Sprintf("service %s has no instance %d; `ciao compose ps -a` lists them", name, index)}
-	case len(members) == 0:
-		return api.Instance{}, conflict("service %s has no instance; see `ciao explain service %s`", name, selected[0].Name)
-	}
-	return members[max(at, 0)], nil
 }
 
 func (m *composer) exec() *cli.Command {
@@ -172,17 +154,17 @@ func (m *composer) exec() *cli.Command {
 			&cli.BoolFlag{Name: "no-tty", Aliases: []string{"T", "no-TTY"}, Destination: &plain, Usage: "allocate no terminal"},
 			&cli.BoolFlag{Name: "interactive", Aliases: []string{"i"}, Value: true, Destination: &o.input, Hidden: true}),
 		BashComplete: m.completeServices,
-		Action: m.inProject(func(ctx context.Context, p *liveProject, args []string, streams terminal.Streams) error {
-			i, err := p.member(args[0], index)
+		Action: m.inProject(func(ctx context.Context, p *project.Project, args []string, streams terminal.Streams) error {
+			i, err := p.Member(args[0], index)
 			if err != nil {
 				return err
 			}
 			if i.State != cluster.Active {
-				return conflict("service %s is not running (%s); `ciao compose up %[1]s` starts it", args[0], p.instanceStatus(i))
+				return conflict("service %s is not running (%s); `ciao compose up %[1]s` starts it", args[0], p.InstanceStatus(i))
 			}
 			_, keyboard := terminal.Keyboard(streams.In)
 			o.tty = !plain && keyboard && terminal.Interactive(streams.Out)
-			return runCommand(ctx, p.client, i.ID, args[1:], o, streams)
+			return runCommand(ctx, p.Client, i.ID, args[1:], o, streams)
 		}),
 	}
 }
@@ -196,28 +178,19 @@ func (m *composer) cp() *cli.Command {
 		UsageText:   "  ciao compose cp db:/tmp/dump.sql .",
 		Description: "One of the two is SERVICE:PATH. See `ciao cp --help`.",
 		Flags:       []cli.Flag{indexFlag(&index), followLinkFlag(&follow)},
-		Action: m.inProject(func(ctx context.Context, p *liveProject, args []string, streams terminal.Streams) error {
+		Action: m.inProject(func(ctx context.Context, p *project.Project, args []string, streams terminal.Streams) error {
 			for n, arg := range args {
 				if name, path := splitRemote(arg, runtime.GOOS); name != "" {
-					i, err := p.member(name, index)
+					i, err := p.Member(name, index)
 					if err != nil {
 						return err
 					}
 					args[n] = i.Name + ":" + path
 				}
 			}
-			return copyFiles(ctx, p.client, args, follow, streams)
+			return copyFiles(ctx, p.Client, args, follow, streams)
 		}),
 	}
-}
-
-// ports returns a service's published ports, followed by those assigned to its instances.
-func (p *liveProject) ports(s api.Service) []api.PublishedPort {
-	all := slices.Clone(s.Ports)
-	for _, i := range p.instances[s.Name] {
-		all = append(all, i.Ports...)
-	}
-	return all
 }
 
 func (m *composer) port() *cli.Command {
@@ -227,12 +200,12 @@ func (m *composer) port() *cli.Command {
 		UsageText:    `  curl "$(ciao compose port web 80)"`,
 		Flags:        []cli.Flag{&cli.StringFlag{Name: "protocol", Value: "tcp", Destination: &protocol, Usage: "`PROTOCOL`: tcp or udp"}},
 		BashComplete: m.completeServices,
-		Action: m.inProject(func(_ context.Context, p *liveProject, args []string, streams terminal.Streams) error {
-			selected, err := p.selected(args[:1])
+		Action: m.inProject(func(_ context.Context, p *project.Project, args []string, streams terminal.Streams) error {
+			selected, err := p.Select(args[:1])
 			if err != nil {
 				return err
 			}
-			ports := p.ports(selected[0])
+			ports := p.Ports(selected[0])
 			for _, port := range ports {
 				if strconv.Itoa(port.Port) == args[1] && string(port.Protocol) == protocol {
 					return printLines(streams, []string{net.JoinHostPort(port.Host, strconv.Itoa(port.Published))})

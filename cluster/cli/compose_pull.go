@@ -29,8 +29,8 @@ func (u *upRun) applyPullPolicy(supplies *supply.Supply) error {
 			spec.Pull = cluster.PullNever
 		case "always":
 			u.pulled = append(u.pulled, wanted.Name)
-			s, _ := u.before.service(wanted.Name)
-			if u.before.holdsData(s) && !u.force && !slices.Contains(namesOf(u.recreated, services.Name), s.Name) {
+			s, _ := u.before.Service(wanted.Name)
+			if u.before.HoldsData(s) && !u.force && !slices.Contains(namesOf(u.recreated, services.Name), s.Name) {
 				problems = append(problems, u.wouldDiscard(s, "pulling the image of"))
 			}
 		}

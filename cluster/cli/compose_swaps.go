@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/deploy/project"
 )
 
 // swap is an edit after which a path no longer shows the data that a volume had there.
@@ -23,9 +24,9 @@ type swap struct {
 // swaps refuses the swaps of the nth service. With --force they only get a note.
 func (u *upRun) swaps(ctx context.Context, n int) (problems []error) {
 	wanted := u.project.Files.Services[n]
-	s, exists := u.before.service(wanted.Name)
+	s, exists := u.before.Service(wanted.Name)
 	seen := map[string]bool{}
-	for _, v := range where(u.volumes, func(v api.Volume) bool { return v.Node != "" }) {
+	for _, v := range where(u.before.Volumes, func(v api.Volume) bool { return v.Node != "" }) {
 		var found []swap
 		if exists {
 			found = u.swapsOfService(ctx, n, s, v)
@@ -49,16 +50,16 @@ func (u *upRun) swaps(ctx context.Context, n int) (problems []error) {
 
 // swapsOfService compares an existing service's mounts of a volume with those in the files.
 func (u *upRun) swapsOfService(ctx context.Context, n int, s api.Service, v api.Volume) (found []swap) {
-	before, mounts := u.before.workloads[s.Workload], allMounts(u.specOf(n))
+	before, mounts := u.before.Workloads[s.Workload], allMounts(u.specOf(n))
 	renewed := u.renew && slices.ContainsFunc(u.recreated, func(other api.Service) bool { return other.ID == s.ID })
 	had := slices.Concat(namesOf(before.Volumes, func(e api.VolumeSpec) string { return e.Target }),
 		namesOf(before.Files, func(f cluster.File) string { return f.Target }), namesOf(before.Tmpfs, func(t cluster.Tmpfs) string { return t.Target }))
-	for _, old := range mountsOf(v, s, before) {
+	for _, old := range project.MountsOf(v, s, before) {
 		if renewed && old.Volume == "" {
 			continue
 		}
 		next := shownAt(mounts, old.Target)
-		if !isMountOf(v, s.Name, next) || path.Clean(next.Subpath) != path.Clean(old.Subpath) {
+		if !project.IsMountOf(v, s.Name, next) || path.Clean(next.Subpath) != path.Clean(old.Subpath) {
 			found = append(found, swap{target: old.Target, was: path.Join(v.Name, old.Subpath), now: mountName(next)})
 			continue
 		}
@@ -70,7 +71,7 @@ func (u *upRun) swapsOfService(ctx context.Context, n int, s api.Service, v api.
 			part := path.Join(old.Subpath, rest)
 			same := inner.Volume == v.Name && path.Clean(inner.Subpath) == part
 			copied := !old.Shared && !next.Shared && u.takesCopy(s, inner) // nodes copy nothing from a shared volume
-			if !same && !copied && !u.before.lacksPath(ctx, u.before.instances[s.Name], inner.Target) {
+			if !same && !copied && !u.lacksPath(ctx, u.before.Instances[s.Name], inner.Target) {
 				found = append(found, swap{target: inner.Target, was: path.Join(v.Name, part), now: mountName(inner)})
 			}
 		}
@@ -85,7 +86,9 @@ func (u *upRun) swapsAfterDown(n int, v api.Volume) []swap {
 	name, mounts := files.Services[n].Name, u.specOf(n).Volumes
 	keptBy := func(v api.Volume) bool { // some service of the files has it at that target
 		return slices.ContainsFunc(files.Workloads, func(w config.Workload) bool {
-			return slices.ContainsFunc(w.Spec.Volumes, func(entry cluster.VolumeSpec) bool { return entry.Target == target && isMountOf(v, w.Name, entry) })
+			return slices.ContainsFunc(w.Spec.Volumes, func(entry cluster.VolumeSpec) bool {
+				return entry.Target == target && project.IsMountOf(v, w.Name, entry)
+			})
 		})
 	}
 	if v.Project != u.before.Name || target == "" || keptBy(v) {
@@ -102,13 +105,13 @@ func (u *upRun) swapsAfterDown(n int, v api.Volume) []swap {
 	replaced := slices.ContainsFunc(mounts, func(entry cluster.VolumeSpec) bool {
 		_, above := below(target, entry.Target)
 		_, inside := below(entry.Target, target)
-		used := slices.ContainsFunc(u.volumes, func(other api.Volume) bool { return other.Node != "" && isMountOf(other, name, entry) })
+		used := slices.ContainsFunc(u.before.Volumes, func(other api.Volume) bool { return other.Node != "" && project.IsMountOf(other, name, entry) })
 		return (above || inside) && !used && !entry.Ephemeral
 	})
-	if !replaced || v.Instance != "" || declares(files, v) {
+	if !replaced || v.Instance != "" || project.Declares(files, v) {
 		return nil
 	}
-	w.doubtful = partial || slices.ContainsFunc(u.volumes, func(other api.Volume) bool { return other.Node != "" && keptBy(other) })
+	w.doubtful = partial || slices.ContainsFunc(u.before.Volumes, func(other api.Volume) bool { return other.Node != "" && keptBy(other) })
 	return []swap{w}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -70,7 +71,7 @@ func waitTimeoutFlag(into *time.Duration) cli.Flag {
 }
 
 // secondsFlag accepts a number of seconds, as Docker does, or a duration.
-func secondsFlag(into *time.Duration, usage, name string, aliases ...string) cli.Flag {
+func secondsFlag(into *time.Duration, usage, name string, aliases ...string) *cli.StringFlag {
 	return &cli.StringFlag{Name: name, Aliases: aliases, Usage: usage, Action: func(_ *cli.Context, text string) (err error) {
 		if *into, err = time.ParseDuration(text); err != nil {
 			*into, err = time.ParseDuration(text + "s")
@@ -84,19 +85,19 @@ func secondsFlag(into *time.Duration, usage, name string, aliases ...string) cli
 
 // runUp translates the files before it connects, so that their errors need no cluster.
 func (m *composer) runUp(run *cli.Context, chosen []string, o upOptions) error {
-	project, err := m.load(run, chosen)
+	files, err := m.load(run, chosen)
 	if err != nil {
 		return err
 	}
-	if err := setCounts(project.Files, o.scale); err != nil {
+	if err := setCounts(files.Files, o.scale); err != nil {
 		return err
 	}
 	return m.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) (err error) {
-		u := &upRun{upOptions: o, project: project, chosen: chosen, log: streams.Err}
-		if u.before, err = findProject(ctx, c, project.Identity); err != nil {
+		u := &upRun{upOptions: o, project: files, chosen: chosen, log: streams.Err}
+		if u.before, err = m.find(ctx, c, files.Identity, streams.Err); err != nil {
 			return err
 		}
-		u.client = u.before.client
+		u.client = u.before.Client
 		switch err = u.run(ctx, m.output, streams.Out); {
 		case !errors.Is(ctx.Err(), context.Canceled) || err == nil:
 			return err
@@ -143,8 +144,8 @@ type upRun struct {
 	log     io.Writer
 
 	client    *client.Client
-	before    *liveProject
-	volumes   []api.Volume // the tenant's persistent volumes, sorted; loaded only if the files have mounts
+	before    *project.Project
+	home      string // the directory that the project records
 	orphans   []api.Service
 	recreated []api.Service
 	pulled    []string // names of the services whose images nodes pull again
@@ -180,14 +181,15 @@ func (u *upRun) run(ctx context.Context, output terminal.Output, out io.Writer) 
 		return p.print(out, output, true)
 	}
 	u.begun = true
+	defer u.recordDirectory(ctx)
 	if p, err = u.change(ctx, p, supplies); err != nil {
 		return err
 	}
-	w := newProjectWatch(u.before, u.log)
+	w := project.NewWatch(u.before)
 	for _, step := range p.deployment.steps.Services {
-		w.expect(step.Name, step.Revision, step.Effect == cluster.EffectReplace)
+		w.Expect(step.Name, step.Revision, step.Effect == cluster.EffectReplace)
 	}
-	now, err := w.wait(ctx, u.wait.timeout)
+	now, err := w.Wait(ctx, u.wait.timeout)
 	if err != nil {
 		return err
 	}
@@ -198,6 +200,18 @@ func (u *upRun) run(ctx context.Context, output terminal.Output, out io.Writer) 
 		return p.print(out, output, false)
 	}
 	return u.summarize(out, p, now, w)
+}
+
+// recordTimeout bounds recordDirectory, which also runs after an interruption.
+const recordTimeout = 5 * time.Second
+
+// recordDirectory records the project's directory in the volumes that exist by now.
+func (u *upRun) recordDirectory(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
+	defer cancel()
+	if err := u.before.RecordDirectory(ctx, u.home, u.project); err != nil {
+		fmt.Fprintln(u.log, "warning:", terminal.Printable(err.Error()))
+	}
 }
 
 // change uploads images and secrets, and applies the plan. If that rotates a secret or deletes a
@@ -235,9 +249,9 @@ const rotationTimeout = 5 * time.Second
 // awaitRotation waits until the services that read a rotated secret have started to update. Until
 // then they would appear ready.
 func (u *upRun) awaitRotation(ctx context.Context, changes []supply.Change) (rotated bool, err error) {
-	readers := where(u.before.services, func(s api.Service) bool {
+	readers := where(u.before.Services, func(s api.Service) bool {
 		return slices.ContainsFunc(changes, func(c supply.Change) bool {
-			return c.Kind == "secret" && c.Result == api.PutChanged && slices.Contains(u.before.workloads[s.Workload].Secrets, c.Name)
+			return c.Kind == "secret" && c.Result == api.PutChanged && slices.Contains(u.before.Workloads[s.Workload].Secrets, c.Name)
 		})
 	})
 	limited, cancel := context.WithTimeout(ctx, rotationTimeout)
@@ -254,18 +268,18 @@ func (u *upRun) awaitRotation(ctx context.Context, changes []supply.Change) (rot
 // deleteRecreated deletes the services that are recreated, so that the controller stops them and
 // starts their successors in dependency order. With -V their anonymous volumes go, too.
 func (u *upRun) deleteRecreated(ctx context.Context) error {
-	if err := u.before.delete(ctx, u.recreated, u.log); err != nil || !u.renew || len(u.recreated) == 0 {
+	if err := u.before.Delete(ctx, u.recreated); err != nil || !u.renew || len(u.recreated) == 0 {
 		return err
 	}
 	all, err := u.client.Volumes(ctx)
 	if err != nil {
 		return err
 	}
-	_, err = deleteVolumes(ctx, u.client, where(all, func(v api.Volume) bool {
+	_, err = u.before.DeleteVolumes(ctx, where(all, func(v api.Volume) bool {
 		return v.Project == u.before.Name && slices.ContainsFunc(u.recreated, func(s api.Service) bool {
-			return isAnonymous(v, s, u.before.workloads[s.Workload])
+			return project.IsAnonymous(v, s, u.before.Workloads[s.Workload])
 		})
-	}), u.log)
+	}))
 	return err
 }
 
@@ -273,10 +287,10 @@ func (u *upRun) collectOrphans(ctx context.Context) error {
 	if !u.prune {
 		return nil
 	}
-	if err := u.before.delete(ctx, u.orphans, u.log); err != nil { // only waits
+	if err := u.before.Delete(ctx, u.orphans); err != nil { // only waits
 		return err
 	}
-	return deleteUnused(ctx, namesOf(u.orphans, func(s api.Service) string { return s.Workload }), u.client.DeleteWorkload)
+	return project.DeleteUnused(ctx, namesOf(u.orphans, func(s api.Service) string { return s.Workload }), u.client.DeleteWorkload)
 }
 
 // describeRest prints the actions that a dry run's plan omits.
@@ -287,18 +301,18 @@ func (u *upRun) describeRest() {
 	if len(u.pulled) > 0 {
 		notes(u.log)("would pull the images of " + strings.Join(u.pulled, ", ") + " again, and replace their instances")
 	}
-	idle := where(u.before.services, func(s api.Service) bool { return u.starts(s) && len(u.before.down(s)) > 0 })
+	idle := where(u.before.Services, func(s api.Service) bool { return u.starts(s) && len(u.before.Idle(s)) > 0 })
 	if len(idle) > 0 {
 		notes(u.log)("would start " + composeNames(idle) + " again")
 	}
 }
 
 // summarize prints each service's result, status and published ports.
-func (u *upRun) summarize(out io.Writer, p *plan, now *liveProject, w *projectWatch) error {
+func (u *upRun) summarize(out io.Writer, p *plan, now *project.Project, w *project.Watch) error {
 	results := map[string]string{}
 	for _, step := range p.deployment.steps.Services {
-		was, existed := u.before.service(step.Name)
-		is, _ := now.service(step.Name)
+		was, existed := u.before.Service(step.Name)
+		is, _ := now.Service(step.Name)
 		switch {
 		case existed && was.ID != is.ID:
 			results[is.Name] = "recreated"
@@ -310,10 +324,10 @@ func (u *upRun) summarize(out io.Writer, p *plan, now *liveProject, w *projectWa
 			results[is.Name] = string(step.Result)
 		}
 	}
-	return terminal.List(out, terminal.Output{Format: "table"}, where(now.services, u.starts), terminal.Columns("service, result, status, ports", map[string]func(api.Service) string{
+	return terminal.List(out, terminal.Output{Format: "table"}, where(now.Services, u.starts), terminal.Columns("service, result, status, ports", map[string]func(api.Service) string{
 		"service": composeName,
 		"result":  func(s api.Service) string { return results[s.Name] },
-		"status":  func(s api.Service) string { return w.shown[s.Name] },
-		"ports":   func(s api.Service) string { return nouns.PublishedPorts(now.ports(s)) },
+		"status":  func(s api.Service) string { return w.Status(s.Name) },
+		"ports":   func(s api.Service) string { return nouns.PublishedPorts(now.Ports(s)) },
 	}))
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -14,46 +13,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/volumename"
+	"github.com/ciaocloud/ciao/cluster/deploy/project"
 )
-
-// mountsOf returns the entries by which a service with this workload mounts a volume.
-func mountsOf(v api.Volume, s api.Service, w api.Workload) []api.VolumeSpec {
-	return where(w.Volumes, func(entry api.VolumeSpec) bool {
-		return entry.Volume != "" && (entry.Volume == v.Name || entry.Volume == v.ID) || isOwnVolume(v, s, entry)
-	})
-}
-
-// isAnonymous reports whether a volume belongs to one instance of a service.
-func isAnonymous(v api.Volume, s api.Service, w api.Workload) bool {
-	entries := mountsOf(v, s, w)
-	return len(entries) > 0 && !slices.ContainsFunc(entries, func(entry api.VolumeSpec) bool { return entry.Volume != "" })
-}
-
-// isOwnVolume reports whether v is the anonymous volume that one of a service's instances got for
-// an entry.
-func isOwnVolume(v api.Volume, s api.Service, entry api.VolumeSpec) bool {
-	mounted := entry.Target == v.Target || entry.Target == v.LastTarget
-	return entry.Volume == "" && !entry.Ephemeral && mounted && volumename.BelongsTo(v.Name, s.Name, entry.Target)
-}
-
-// mountedBy reports whether any of the services mounts a volume.
-func (p *liveProject) mountedBy(some []api.Service, v api.Volume) bool {
-	return slices.ContainsFunc(some, func(s api.Service) bool { return len(mountsOf(v, s, p.workloads[s.Workload])) > 0 })
-}
-
-// declares reports whether files have a volume, by its name or as a service's anonymous one.
-func declares(files *config.Files, v api.Volume) bool {
-	return slices.ContainsFunc(files.Volumes, func(entry config.Volume) bool { return entry.Name == v.Name }) ||
-		slices.ContainsFunc(files.Workloads, func(w config.Workload) bool {
-			return slices.ContainsFunc(w.Spec.Volumes, func(entry cluster.VolumeSpec) bool { return isMountOf(v, w.Name, entry) })
-		})
-}
-
-// isMountOf reports whether an entry of the files gives a service an existing volume.
-func isMountOf(v api.Volume, service string, entry cluster.VolumeSpec) bool {
-	return entry.Volume == v.Name || isOwnVolume(v, api.Service{Name: service}, api.VolumeSpec{Volume: entry.Volume, Target: entry.Target, Ephemeral: entry.Ephemeral})
-}
 
 // specOf returns the workload that the files give to their nth service.
 func (u *upRun) specOf(n int) *cluster.WorkloadSpec {
@@ -61,20 +22,9 @@ func (u *upRun) specOf(n int) *cluster.WorkloadSpec {
 	return &files.Workloads[slices.IndexFunc(files.Workloads, func(w config.Workload) bool { return w.Name == files.Services[n].Workload })].Spec
 }
 
-// checkVolumes refuses mounts that would abandon data or conflict with other services. It also
-// loads the volumes for checkHidden.
+// checkVolumes refuses mounts that would abandon data or conflict with other services.
 func (u *upRun) checkVolumes(ctx context.Context) error {
 	files := u.project.Files
-	mounted := slices.ContainsFunc(u.before.services, func(s api.Service) bool { return len(u.before.workloads[s.Workload].Volumes) > 0 })
-	if !mounted && !slices.ContainsFunc(files.Workloads, func(w config.Workload) bool { return len(w.Spec.Volumes)+len(w.Spec.Files) > 0 }) {
-		return nil
-	}
-	all, err := u.client.Volumes(ctx)
-	if err != nil {
-		return err
-	}
-	u.volumes = where(all, func(v api.Volume) bool { return !v.Ephemeral && v.State != cluster.VolumeDeleting })
-	slices.SortFunc(u.volumes, func(a, b api.Volume) int { return strings.Compare(a.Name, b.Name) })
 	var problems config.Errors
 	for n := range files.Services {
 		for _, err := range append(u.swaps(ctx, n), u.claims(n)...) {
@@ -91,7 +41,7 @@ func (u *upRun) claims(n int) (problems []error) {
 	if wanted.Count != nil && *wanted.Count == 0 {
 		return nil
 	}
-	for _, other := range u.before.services {
+	for _, other := range u.before.Services {
 		orphan := slices.Contains(u.pruneOnly, other.Name)
 		if u.starts(other) || other.Count == 0 || other.State == api.ServiceDeleting || orphan && u.prune {
 			continue
@@ -101,7 +51,7 @@ func (u *upRun) claims(n int) (problems []error) {
 			remedy = "that service is no longer in the files, so run `ciao compose up --remove-orphans`, which keeps the volume"
 		}
 		for _, entry := range u.specOf(n).Volumes {
-			if entry.Volume != "" && slices.ContainsFunc(u.before.workloads[other.Workload].Volumes, func(held api.VolumeSpec) bool {
+			if entry.Volume != "" && slices.ContainsFunc(u.before.Workloads[other.Workload].Volumes, func(held api.VolumeSpec) bool {
 				return held.Volume == entry.Volume && !(held.Shared && entry.Shared)
 			}) {
 				problems = append(problems, conflict("%s needs volume %s, which %s uses; %s", wanted.Aliases[0], entry.Volume, composeName(other), remedy))
@@ -118,10 +68,10 @@ func (u *upRun) checkHidden(ctx context.Context, holders []api.Service) error {
 	for _, s := range holders {
 		n := u.entryOf(s.Name)
 		for _, entry := range u.specOf(n).Volumes {
-			had := slices.ContainsFunc(u.before.workloads[s.Workload].Volumes, func(old api.VolumeSpec) bool {
+			had := slices.ContainsFunc(u.before.Workloads[s.Workload].Volumes, func(old api.VolumeSpec) bool {
 				return old.Target == entry.Target && old.Volume == entry.Volume && old.Subpath == entry.Subpath && old.Ephemeral == entry.Ephemeral
 			})
-			if !had && !u.force && !u.takesCopy(s, entry) && !u.before.lacksPath(ctx, where(u.before.instances[s.Name], func(i api.Instance) bool { return i.OnlyCopy }), entry.Target) {
+			if !had && !u.force && !u.takesCopy(s, entry) && !u.lacksPath(ctx, where(u.before.Instances[s.Name], func(i api.Instance) bool { return i.OnlyCopy }), entry.Target) {
 				problems = append(problems, u.project.Files.InService(n, "", conflict(
 					"%s has data in a VOLUME of its image, and the new mount at %s may hide it without a copy; "+
 						"first run up with a new, unshared volume at the VOLUME's path as the only change; if that path is elsewhere, use --force", composeName(s), entry.Target)))
@@ -136,12 +86,12 @@ const probeTimeout = 3 * time.Second
 
 // lacksPath reports whether a path is certainly absent from all these instances. A mount there
 // covers nothing, because a VOLUME's directory always exists.
-func (p *liveProject) lacksPath(ctx context.Context, members []api.Instance, target string) bool {
+func (u *upRun) lacksPath(ctx context.Context, members []api.Instance, target string) bool {
 	return !slices.ContainsFunc(members, func(i api.Instance) bool {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
 		read := func(name string) error {
-			return p.client.CopyFrom(ctx, i.ID, client.Copy{Path: name, FollowLink: true}, io.Discard)
+			return u.client.CopyFrom(ctx, i.ID, client.Copy{Path: name, FollowLink: true}, io.Discard)
 		}
 		// A missing container is also "not found", so read a file that every container has.
 		return !errors.Is(read(target), cluster.ErrNotFound) || read("/etc/hostname") != nil
@@ -151,8 +101,8 @@ func (p *liveProject) lacksPath(ctx context.Context, members []api.Instance, tar
 // takesCopy reports whether a new mount of a service is certain to be filled with the files that it
 // covers.
 func (u *upRun) takesCopy(s api.Service, entry cluster.VolumeSpec) bool {
-	filled := slices.ContainsFunc(u.volumes, func(v api.Volume) bool {
-		same := entry.Volume != "" && v.Name == entry.Volume || isOwnVolume(v, s, api.VolumeSpec{Volume: entry.Volume, Target: entry.Target})
+	filled := slices.ContainsFunc(u.before.Volumes, func(v api.Volume) bool {
+		same := entry.Volume != "" && v.Name == entry.Volume || project.IsOwnVolume(v, s, api.VolumeSpec{Volume: entry.Volume, Target: entry.Target})
 		return same && v.Node+v.Image+v.Source != ""
 	})
 	uploaded := slices.ContainsFunc(u.project.Files.Volumes, func(v config.Volume) bool { return v.Name == entry.Volume && v.Image != "" })
@@ -168,7 +118,7 @@ func (u *upRun) releaseExternals(ctx context.Context) error {
 	all, err := u.client.Volumes(ctx)
 	for _, v := range all {
 		if v.Project == u.before.Name && u.project.IsExternal("volume", v.Name) {
-			if _, err := u.client.UpdateVolume(ctx, v.ID, api.UpdateVolume{}); unlessGone(err) != nil {
+			if _, err := u.client.UpdateVolume(ctx, v.ID, api.UpdateVolume{}); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 				return fmt.Errorf("release the external volume %s: %w", v.Name, err)
 			}
 		}

@@ -63,20 +63,18 @@ func Identify(ctx context.Context, options Options) (Identity, error) {
 	return r.identity, r.refusal()
 }
 
-// Survey is Identify for commands that respect profiles. It also returns the cluster names of the
-// services of inactive profiles. It reads the files but does not translate them, so it needs none
-// of the secrets and folders that they name.
-func Survey(ctx context.Context, options Options) (id Identity, inactive []string, err error) {
+// Outline is Load for commands that act on a running project. It ignores what the translation
+// refuses, such as a secret or folder that is missing here, so the result lists names and must not
+// be applied.
+func Outline(ctx context.Context, options Options) (*Project, error) {
 	r := newReader(ctx, options)
 	source, err := r.project()
-	if errors.Is(err, ErrNoFile) {
-		id, err = Identify(ctx, options)
-		return id, nil, err
-	}
 	if err != nil || source == nil {
-		return id, nil, fmt.Errorf("%w; to act on all services without reading the files, pass only -p NAME", cmp.Or(err, ctx.Err(), r.refusal()))
+		return nil, cmp.Or(err, ctx.Err(), r.refusal())
 	}
-	return r.identity, source.inactive(source.clusterNames()), ctx.Err()
+	project := translate(r.report, source)
+	project.Identity = r.identity
+	return project, ctx.Err()
 }
 
 func checkName(name string) error {

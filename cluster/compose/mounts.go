@@ -220,5 +220,8 @@ func (s *service) folder(m *mount) {
 		}
 	}
 	t.declare(volume, m.key)
+	if t.use("folder volume", store.name) {
+		t.out.FolderVolumes = append(t.out.FolderVolumes, store.name)
+	}
 	s.attach(m, cluster.VolumeSpec{Volume: store.name, Shared: store.users > 1})
 }

@@ -62,6 +62,12 @@ func distinct(texts map[string]string, limit int) map[string]string {
 	return names
 }
 
+// IsFolderVolume reports whether a volume's name has the form that a project gives to the volumes
+// of mounted folders. A named volume can have that form, too; see [Project.FolderVolumes].
+func IsFolderVolume(project, volume string) bool {
+	return strings.HasPrefix(volume+"-", project+"-mount-")
+}
+
 // scoped converts Docker's name of a volume or secret to the text that its ciao name is derived
 // from.
 func (t *translator) scoped(name string) string {

@@ -43,6 +43,8 @@ type Project struct {
 	Folders   []Folder
 	Secrets   []Secret
 	Externals []External
+	// FolderVolumes names the volumes that stand for mounted folders and files.
+	FolderVolumes []string
 	// Foreign lists everything that the files declare external, whether or not a service uses it.
 	Foreign []External
 	// BuildEnv has the variables that the secrets of Builds come from, as NAME=VALUE.

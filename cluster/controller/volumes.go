@@ -73,15 +73,18 @@ func (c *Controller) addVolume(tx store.Tx, tenant string, request VolumeRequest
 	return volume, state.Volumes.Add(tx, volume)
 }
 
-// TransferVolume makes a volume the project's; an empty project releases it.
-func (c *Controller) TransferVolume(ctx context.Context, scope, ref, project string, match ...Tag) (cluster.Volume, error) {
+// TransferVolume makes a volume the project's; an empty project releases it. Only a Compose project
+// has a directory.
+func (c *Controller) TransferVolume(ctx context.Context, scope, ref, project, directory string, match ...Tag) (cluster.Volume, error) {
 	var problems cluster.Problems
 	problems.AddProject(project)
+	problems.AddIf(len(directory) > cluster.MaxLabelValue, "directory", "must be at most %d bytes", cluster.MaxLabelValue)
+	problems.AddIf(directory != "" && project == "", "directory", "needs a project")
 	if err := problems.Err(); err != nil {
 		return cluster.Volume{}, err
 	}
 	return c.changeVolume(ctx, scope, ref, match, func(_ store.Tx, v *cluster.Volume) error {
-		v.Owner = project
+		v.Owner, v.Directory = project, directory
 		return nil
 	})
 }

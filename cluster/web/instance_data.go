@@ -35,7 +35,7 @@ func (r *request) dataOfDeletion(instances []api.Instance) (lost, kept []string,
 		if r.Tenant.ID == "" {
 			owner = named(i.Tenant, tenants) + "/" + owner
 		}
-		if what := localData[i.LocalData]; what != "" {
+		if what := localData[i.LocalData]; what != "" && (i.OnlyCopy || i.Service == "") { // a service copies it to a new volume
 			lost = append(lost, owner+what)
 		}
 		for _, v := range attached[i.ID] {
@@ -47,6 +47,16 @@ func (r *request) dataOfDeletion(instances []api.Instance) (lost, kept []string,
 		}
 	}
 	return abridged(lost), abridged(kept), nil
+}
+
+// dataOfMembers is dataOfDeletion for the instances of a service or job.
+func (r *request) dataOfMembers(filter client.InstanceFilter) (lost, kept []string, err error) {
+	members, err := r.Client.Instances(r.Context(), filter)
+	if err != nil {
+		return nil, nil, err
+	}
+	slices.SortFunc(members, nouns.ByName(nouns.Instances.Name))
+	return r.dataOfDeletion(members)
 }
 
 // volumesByInstance lists the volumes of each instance, each with the place of one of its mounts.

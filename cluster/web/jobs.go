@@ -33,6 +33,7 @@ var jobPages = nounPages[api.Job]{
 	loss: func(api.Job) string {
 		return "A run that is under way is stopped, and the logs of all runs are deleted. Named volumes are kept."
 	},
+	members:  func(j api.Job) client.InstanceFilter { return client.InstanceFilter{Job: j.ID} },
 	template: "job.html",
 	more:     runsOf,
 }

@@ -26,9 +26,10 @@ type nounPages[T any] struct {
 	columns string   // of the list; the default is the noun's without id
 	watch   []string // types of changes besides the noun's own
 
-	buttons    func(r *request, item T) []button // of an item and its row; it must not call the API
-	deleteVerb string                            // the default is Delete
-	loss       func(item T) string               // what a deletion destroys
+	buttons    func(r *request, item T) []button  // of an item and its row; it must not call the API
+	deleteVerb string                             // the default is Delete
+	loss       func(item T) string                // what a deletion destroys
+	members    func(item T) client.InstanceFilter // the instances that are deleted with it
 
 	omit     []string                              // fields that the detail page leaves to its template
 	template string                                // of the detail page; the default is noun.html
@@ -167,13 +168,19 @@ func (n nounPages[T]) delete(r *request) (outcome, error) {
 		if n.loss != nil {
 			text = n.loss(item)
 		}
-		return r.confirm(confirmation{
+		c := confirmation{
 			Title:   verb + " " + n.word + " " + name + "?",
 			Text:    text,
 			Button:  verb + " " + n.word,
 			Cancel:  r.Back(r.Path(n.Plural, n.ref(item))),
 			Command: n.commandFor(r, item, "delete", n.Singular(), n.ref(item)),
-		})
+		}
+		if n.members != nil {
+			if c.Lost, c.Kept, err = r.dataOfMembers(n.members(item)); err != nil {
+				return outcome{}, err
+			}
+		}
+		return r.confirm(c)
 	}
 	if err := n.Remove(n.clientFor(r, item), r.Context(), n.id(item)); err != nil {
 		return outcome{}, err

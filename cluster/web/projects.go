@@ -1,12 +1,13 @@
 package web
 
 import (
-	"errors"
 	"slices"
+	"strings"
 
-	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
@@ -61,33 +62,71 @@ func projectTables(_ *request, p nouns.Project) (any, error) {
 
 func firstPage[T any](all []T) []T { return all[:min(len(all), pageSize)] }
 
-// deleteProjectServices deletes the services that the confirmation has listed, dependents first.
+// deleteProjectServices does to the services that the confirmation has listed what `ciao compose
+// down` does.
 func deleteProjectServices(r *request) (outcome, error) {
 	if err := r.need("delete-service"); err != nil {
 		return outcome{}, err
 	}
-	p, err := projectPages.get(r)
+	found, err := projectPages.get(r)
+	if err != nil {
+		return outcome{}, err
+	}
+	var warnings string
+	p, err := project.Find(r.Context(), r.Client, compose.Identity{Name: found.Name}, func(event project.Event) {
+		if warning, ok := event.(project.Warning); ok {
+			warnings += " Warning: " + warning.Text + "."
+		}
+	})
+	if err == nil {
+		err = p.IncludeManifest(r.Context())
+	}
 	if err != nil {
 		return outcome{}, err
 	}
 	if !r.confirmed() {
-		names := client.DeletionOrder(p.Services)
-		r.PostForm["id"] = mapped(p.Services, servicePages.id)
-		return r.confirm(confirmation{
-			Title:   "Delete the services of project " + p.Name + "?",
-			Text:    "Their instances will be deleted, with everything that they have written outside volumes. Jobs, secrets and volumes that are not ephemeral stay. This cannot be undone.",
-			Items:   names,
-			Button:  "Delete " + count(len(names), "service"),
-			Cancel:  r.Path("projects", p.Name),
-			Command: r.command(append([]string{"delete", "service"}, names...)...),
-		})
+		return confirmTeardown(r, p.PlanDown(p.Services, project.DownOptions{}))
 	}
-	listed := slices.DeleteFunc(p.Services, func(s api.Service) bool { return !slices.Contains(r.PostForm["id"], s.ID) })
-	for _, name := range client.DeletionOrder(listed) {
-		id := listed[slices.IndexFunc(listed, func(s api.Service) bool { return s.Name == name })].ID
-		if err := r.Client.DeleteService(r.Context(), id); err != nil && !errors.Is(err, cluster.ErrNotFound) {
-			return outcome{}, err
-		}
+	listed := slices.DeleteFunc(slices.Clone(p.Services), func(s api.Service) bool { return !slices.Contains(r.PostForm["id"], s.ID) })
+	t := p.PlanDown(listed, project.DownOptions{})
+	notice := "Deleting " + count(len(t.Deleted), "service") + " of project " + p.Name + "."
+	if len(t.Stopped) > 0 {
+		notice += " Stopping and keeping " + strings.Join(mapped(t.Stopped, servicePages.Name), ", ") + "."
 	}
-	return outcome{to: r.Path("projects"), notice: "Deleting " + count(len(listed), "service") + " of project " + p.Name + "."}, nil
+	if err := t.Begin(r.Context()); err != nil {
+		return outcome{}, err
+	}
+	return outcome{to: r.Path("projects"), notice: notice + warnings}, nil
+}
+
+func confirmTeardown(r *request, t *project.Teardown) (result outcome, err error) {
+	names := client.DeletionOrder(t.Deleted)
+	c := confirmation{
+		Title:  "Delete the services of project " + t.Name + "?",
+		Text:   "Deleted services lose their logs and the files that they have written outside volumes. Jobs, secrets and persistent volumes stay.",
+		Items:  names,
+		Button: "Delete " + count(len(names), "service"),
+		Cancel: r.Path("projects", t.Name),
+	}
+	var doomed []api.Instance
+	for _, s := range t.Deleted {
+		doomed = append(doomed, t.Instances[s.Name]...)
+	}
+	if c.Lost, c.Kept, err = r.dataOfDeletion(doomed); err != nil {
+		return outcome{}, err
+	}
+	for _, s := range t.Stopped {
+		c.Kept = append(c.Kept, s.Name+" is only stopped, because it has data that is on no volume. To discard that data, delete the service on its own page.")
+	}
+	if len(t.Stopped) > 0 {
+		c.Button += " and stop " + number(len(t.Stopped))
+	}
+	switch {
+	case !slices.ContainsFunc(t.Services, func(s api.Service) bool { return !project.IsCompose(s) }):
+		c.Command = r.command("compose", "-p", t.Name, "down")
+	case len(t.Stopped) == 0:
+		c.Command = r.command(append([]string{"delete", "service"}, names...)...)
+	}
+	r.PostForm["id"] = mapped(t.Services, servicePages.id)
+	return r.confirm(c)
 }

@@ -35,3 +35,32 @@ func TestProjectPages(t *testing.T) {
 	made(u.Client.WaitServices(t.Context(), []client.ServiceGoal{{Name: "app", Gone: true}, {Name: "db", Gone: true}, {Name: "later"}}, nil))(t)
 	u.Get("/t/blue/projects/shop").Expect(t, 200, ">later_main<", `href="/t/blue/volumes/data"`)
 }
+
+func TestProjectDeletionKeepsImageVolumes(t *testing.T) {
+	u := webtest.New(t).AsOwner(apiservertest.Blue)
+	put := func(name string, labels map[string]string, recipe api.CreateWorkload) api.Service {
+		recipe.Name, recipe.Kind = name, cluster.KindContainer
+		s := made(u.Client.CreateService(t.Context(), name, api.PutService{Workload: name, Recipe: &recipe, Project: "shop", Labels: labels}))(t)
+		made(u.Client.WaitServices(t.Context(), []client.ServiceGoal{{Name: name}}, nil))(t)
+		return s
+	}
+	compose := map[string]string{api.ComposeLabel: "shop"}
+	db := put("shop-db", compose, api.CreateWorkload{Image: "simulated/volume:1"})
+	app := put("shop-app", compose, api.CreateWorkload{Image: "busybox", Volumes: []api.VolumeSpec{{SizeMiB: 1, Target: "/scratch", Ephemeral: true}}})
+	const path = "/t/blue/projects/shop/delete"
+
+	question := u.Post(path).Expect(t, 200, "Delete 1 service and stop 1", "ciao compose -p shop down")
+	expectIn(t, question, "lost", "shop-db", "shop-app-1: the ephemeral volume")
+	expectIn(t, question, "kept", "shop-app", "shop-db is only stopped")
+	expectIn(t, u.Post("/t/blue/services/shop-db/delete"), "lost", "shop-app", "shop-db-1: its image&#39;s data directories")
+
+	plain := put("plain", nil, api.CreateWorkload{Image: "simulated/volume:1"}) // a manifest's
+	holders := []api.Instance{made(u.Client.Instance(t.Context(), "shop-db-1"))(t), made(u.Client.Instance(t.Context(), "plain-1"))(t)}
+	u.Post(path, "confirmed", "yes", "id", app.ID, "id", db.ID, "id", plain.ID).Expect(t, 200, "Deleting 1 service", "Stopping and keeping plain, shop-db")
+	made(u.Client.WaitServices(t.Context(), []client.ServiceGoal{{Name: "shop-app", Gone: true}}, nil))(t)
+	for _, i := range made(u.Client.Wait(t.Context(), holders, client.Inactive, nil))(t) {
+		if i.Desired != cluster.WantStopped || !i.OnlyCopy {
+			t.Errorf("%s is not kept with its data: %+v", i.Name, i)
+		}
+	}
+}

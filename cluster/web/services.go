@@ -23,6 +23,7 @@ var servicePages = nounPages[api.Service]{
 	loss: func(s api.Service) string {
 		return "Its instances will be deleted, with everything that they have written outside volumes. Volumes that are not ephemeral stay, and so do secrets. This cannot be undone."
 	},
+	members:  func(s api.Service) client.InstanceFilter { return client.InstanceFilter{Service: s.ID} },
 	omit:     []string{"ready", "updated", "rollout"},
 	template: "service.html",
 	more:     instancesOfService,

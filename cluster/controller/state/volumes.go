@@ -35,10 +35,14 @@ func DetachVolume(v *cluster.Volume) {
 }
 
 // LeaveVolumes detaches the volumes of an instance that will never start again, and deletes the
-// ephemeral ones. A volume that was never created is free to go to any node.
+// ephemeral ones. A volume that was never created is free to go to any node. The volumes of a
+// Compose project record its directory, which may be lost with the instance's labels.
 func LeaveVolumes(tx store.Tx, i cluster.Instance) (err error) {
 	for _, v := range slices.Collect(Volumes.By(tx, ByInstance, i.ID)) {
 		LeaveVolume(&v, i.ID)
+		if v.Directory == "" && v.Owner != "" && v.Owner == i.Labels[cluster.ComposeProjectLabel] {
+			v.Directory = i.Labels[cluster.ComposeDirectoryLabel]
+		}
 		if v.Ephemeral {
 			v.State = cluster.VolumeDeleting
 		} else {

@@ -1,4 +1,4 @@
-package cli
+package project
 
 import (
 	"fmt"
@@ -8,7 +8,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 const (
@@ -16,22 +15,21 @@ const (
 	// After a crash it needs recoveryTime.
 	settleTime   = 500 * time.Millisecond
 	recoveryTime = 5 * time.Second
-
-	logPulse = 10 * time.Second // interval of pull progress lines when the output is not a terminal
 )
 
 var conditionWords = map[cluster.Condition]string{cluster.UntilStarted: "start", cluster.UntilReady: "be healthy", cluster.UntilCompleted: "complete"}
 
-func (p *liveProject) waitingFor(all []api.Awaited) string {
+// WaitingFor describes unmet dependencies.
+func (p *Project) WaitingFor(all []api.Awaited) string {
 	return "waiting for " + strings.Join(namesOf(all, func(a api.Awaited) string {
-		s, _ := p.service(a.Service)
+		s, _ := p.Service(a.Service)
 		return composeName(s) + " to " + conditionWords[a.Condition]
 	}), ", and ")
 }
 
 // status describes a service in a few words, and reports whether it is up.
-func (w *projectWatch) status(now *liveProject, s api.Service, at time.Time) (status string, up bool) {
-	members := now.instances[s.Name]
+func (w *Watch) status(now *Project, s api.Service, at time.Time) (status string, up bool) {
+	members := now.Instances[s.Name]
 	settled, ready := true, 0
 	for _, i := range members {
 		if i.State == cluster.Active {
@@ -44,7 +42,7 @@ func (w *projectWatch) status(now *liveProject, s api.Service, at time.Time) (st
 	unready := slices.IndexFunc(members, func(i api.Instance) bool { return !i.Ready && !completed(i) })
 	switch {
 	case s.State == api.ServiceWaiting && len(s.WaitsFor) > 0:
-		return now.waitingFor(s.WaitsFor), false
+		return now.WaitingFor(s.WaitsFor), false
 	case s.Count == 0 && len(members) == 0:
 		return "no instances", true
 	case s.State == api.ServiceEnded:
@@ -54,7 +52,7 @@ func (w *projectWatch) status(now *liveProject, s api.Service, at time.Time) (st
 	case s.State == api.ServiceReady && ready >= s.Count && settled && w.mustComplete(now, s):
 		return "running", false
 	case s.State == api.ServiceReady && ready >= s.Count && settled:
-		return now.instanceStatus(members[0]), true
+		return now.InstanceStatus(members[0]), true
 	case !slices.ContainsFunc(members, func(i api.Instance) bool { return i.Restarts > 0 }):
 		w.busy = at
 	}
@@ -64,7 +62,7 @@ func (w *projectWatch) status(now *liveProject, s api.Service, at time.Time) (st
 	case unready >= 0 && members[unready].Progress != nil && members[unready].Progress.Step == "pull":
 		return "pulling " + s.Image, false
 	case unready >= 0:
-		return now.instanceStatus(members[unready]), false
+		return now.InstanceStatus(members[unready]), false
 	}
 	if len(members) < s.Count && s.State != api.ServiceWaiting && s.Reason != "" {
 		return s.Reason, false // such as a full quota
@@ -73,7 +71,7 @@ func (w *projectWatch) status(now *liveProject, s api.Service, at time.Time) (st
 }
 
 // settled reports whether an active instance has run for long enough.
-func (w *projectWatch) settled(i api.Instance, checked bool, at time.Time) bool {
+func (w *Watch) settled(i api.Instance, checked bool, at time.Time) bool {
 	since, seen := w.runs[runOf(i)]
 	if !seen {
 		since, w.runs[runOf(i)] = at, at
@@ -82,16 +80,16 @@ func (w *projectWatch) settled(i api.Instance, checked bool, at time.Time) bool 
 }
 
 // mustComplete reports whether an expected service depends on the completion of this one.
-func (w *projectWatch) mustComplete(now *liveProject, s api.Service) bool {
-	return slices.ContainsFunc(now.services, func(other api.Service) bool {
+func (w *Watch) mustComplete(now *Project, s api.Service) bool {
+	return slices.ContainsFunc(now.Services, func(other api.Service) bool {
 		return w.goals[other.Name] != nil && slices.ContainsFunc(other.DependsOn, func(d cluster.Dependency) bool {
 			return d.Service == s.Name && d.Until() == cluster.UntilCompleted
 		})
 	})
 }
 
-// instanceStatus describes an instance in the terms of Compose.
-func (p *liveProject) instanceStatus(i api.Instance) string {
+// InstanceStatus describes an instance in the terms of Compose.
+func (p *Project) InstanceStatus(i api.Instance) string {
 	switch {
 	case i.State == cluster.Active && (i.Health == cluster.HealthFailing || i.Health == cluster.HealthFailed):
 		return "unhealthy"
@@ -114,35 +112,28 @@ func (p *liveProject) instanceStatus(i api.Instance) string {
 	return string(i.State)
 }
 
-// show prints a line for each new status, except for a service that was up from the start.
-func (w *projectWatch) show(s api.Service, status string, up bool) {
+// show reports each new status, except for a service that was up from the start.
+func (w *Watch) show(s api.Service, status string, up bool) {
 	last := w.shown[s.Name]
 	if between := status == "starting" || status == "restarting"; between && (strings.HasPrefix(last, "restarting") || strings.HasPrefix(last, "pulling")) {
 		return // it would alternate with these
 	}
 	if status != last && (last != "" || !up) {
-		w.line.end()
-		fmt.Fprintf(w.log, "%s: %s\n", terminal.Printable(composeName(s)), terminal.Printable(status))
+		w.before.Observer.Send(StatusChanged{composeName(s), status})
 		w.advanced = time.Now()
 	}
 	w.shown[s.Name] = status
 }
 
-// pulse shows pull progress: on a terminal's last line, or periodically in other output.
-func (w *projectWatch) pulse(open int, percents string) {
-	if percents != w.percents {
-		w.percents, w.advanced = percents, time.Now()
+// Status returns the last status of a service.
+func (w *Watch) Status(name string) string { return w.shown[name] }
+
+// pulse reports the overall progress. An advancing pull counts as progress.
+func (w *Watch) pulse(open int, pulls []Pull) {
+	if !slices.Equal(pulls, w.pulls) {
+		w.pulls, w.advanced = pulls, time.Now()
 	}
-	if percents != "" {
-		percents = "; pulling " + terminal.Printable(percents)
-	}
-	text := fmt.Sprintf("%d of %d up%s", len(w.goals)-open, len(w.goals), percents)
-	switch {
-	case open == 0:
-	case w.line.due():
-		w.line.draw("%.79s", text)
-	case w.line.out == nil && percents != "" && time.Since(w.pulsed) >= logPulse:
-		w.pulsed = time.Now()
-		fmt.Fprintln(w.log, text)
+	if open > 0 {
+		w.before.Observer.Send(Starting{len(w.goals) - open, len(w.goals), pulls})
 	}
 }

@@ -1,4 +1,4 @@
-package cli
+package project
 
 import (
 	"cmp"
@@ -11,7 +11,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 const (
@@ -23,8 +22,8 @@ const (
 )
 
 // failure returns why a service will not come up, or nil while it still may.
-func (w *projectWatch) failure(now *liveProject, s api.Service, at time.Time) *api.ServiceFailure {
-	f, members := s.Failure, now.instances[s.Name]
+func (w *Watch) failure(now *Project, s api.Service, at time.Time) *api.ServiceFailure {
+	f, members := s.Failure, now.Instances[s.Name]
 	for _, i := range members {
 		if !retrying(i) {
 			delete(w.retrying, i.ID)
@@ -33,7 +32,7 @@ func (w *projectWatch) failure(now *liveProject, s api.Service, at time.Time) *a
 		}
 	}
 	pulling := slices.ContainsFunc(members, func(i api.Instance) bool { return i.Progress != nil && i.Progress.Step == "pull" })
-	accompanied := slices.ContainsFunc(now.services, func(other api.Service) bool {
+	accompanied := slices.ContainsFunc(now.Services, func(other api.Service) bool {
 		return other.Name != s.Name && other.State != api.ServiceWaiting && other.State != api.ServiceEnded
 	})
 	switch {
@@ -53,8 +52,8 @@ func (w *projectWatch) failure(now *liveProject, s api.Service, at time.Time) *a
 	return nil
 }
 
-func (p *liveProject) ended(name string) bool {
-	s, _ := p.service(name)
+func (p *Project) ended(name string) bool {
+	s, _ := p.Service(name)
 	return s.State == api.ServiceEnded
 }
 
@@ -63,36 +62,38 @@ var causeWords = map[api.FailureCause]string{
 	api.CauseStart: "could not start",
 }
 
-// shownLines is how much of a failed service's log is shown.
-const shownLines = 10
+// Bounds on reading a failed service's log.
+const (
+	shownLines = 10
+	logTimeout = 3 * time.Second
+)
 
 // report shows the end of a failed instance's log, and returns the error.
-func (w *projectWatch) report(ctx context.Context, now *liveProject, f api.ServiceFailure) error {
-	s, _ := now.service(f.Service)
+func (w *Watch) report(ctx context.Context, now *Project, f api.ServiceFailure) error {
+	s, _ := now.Service(f.Service)
 	text := fmt.Sprintf("service %s %s: %s", composeName(s), cmp.Or(causeWords[f.Cause], "has failed"), f.Reason)
-	silent := slices.IndexFunc(now.instances[s.Name], func(i api.Instance) bool {
+	silent := slices.IndexFunc(now.Instances[s.Name], func(i api.Instance) bool {
 		return i.Name == f.Instance && strings.Contains(f.Reason, "does not answer on the network")
 	})
 	if silent >= 0 { // the cluster reports a node as missing only after its grace period
 		text = fmt.Sprintf("service %s is unreachable: %s does not answer on the network, so its node %s may be down",
-			composeName(s), f.Instance, now.instances[s.Name][silent].Node)
+			composeName(s), f.Instance, now.Instances[s.Name][silent].Node)
 	}
-	waiting := where(now.services, func(other api.Service) bool {
+	waiting := where(now.Services, func(other api.Service) bool {
 		return other.Name != s.Name && other.Failure != nil && other.Failure.Service == s.Name
 	})
 	if len(waiting) > 0 {
 		text += "; still waiting for it: " + composeNames(waiting)
 	}
 	if f.Instance == "" || f.Cause == api.CauseStart || silent >= 0 {
-		return reworded{cluster.ErrConflict, fmt.Sprintf("%s; see `ciao explain service %s`", text, s.Name)}
+		return failed(cluster.ErrConflict, "%s; see `ciao explain service %s`", text, s.Name)
 	}
-	ctx, cancel := context.WithTimeout(ctx, lastLineWait)
+	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	var tail strings.Builder
-	_ = now.client.Logs(ctx, f.Instance, client.Logs{Tail: shownLines}, &tail) // the error below matters more
-	w.line.end()
+	_ = now.Client.Logs(ctx, f.Instance, client.Logs{Tail: shownLines}, &tail) // the error below matters more
 	for line := range strings.Lines(tail.String()) {
-		fmt.Fprintf(w.log, "%s | %.*s\n", composeName(s), maxLastLine, terminal.Printable(strings.TrimRight(line, "\r\n")))
+		now.Observer.Send(LogLine{composeName(s), strings.TrimRight(line, "\r\n")})
 	}
-	return reworded{cluster.ErrConflict, fmt.Sprintf("%s; see `ciao compose logs %s`", text, composeName(s))}
+	return failed(cluster.ErrConflict, "%s; see `ciao compose logs %s`", text, composeName(s))
 }

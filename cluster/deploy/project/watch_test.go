@@ -1,7 +1,6 @@
-package cli
+package project
 
 import (
-	"io"
 	"strings"
 	"testing"
 	"time"
@@ -12,9 +11,9 @@ import (
 
 func TestCrashLoopIsNoSuccess(t *testing.T) {
 	app := api.Service{Name: "app", State: api.ServiceReady, Count: 1, Ready: 1}
-	p := &liveProject{services: []api.Service{app}, instances: map[string][]api.Instance{}}
-	w := newProjectWatch(p, io.Discard)
-	w.expect("app", 1, false)
+	p := &Project{Services: []api.Service{app}, Instances: map[string][]api.Instance{}}
+	w := NewWatch(p)
+	w.Expect("app", 1, false)
 	at := time.Now()
 	for _, step := range []struct {
 		restarts int
@@ -22,7 +21,7 @@ func TestCrashLoopIsNoSuccess(t *testing.T) {
 		up       bool
 	}{{0, 0, false}, {1, settleTime, false}, {1, settleTime, false}, {2, recoveryTime, false}, {2, recoveryTime, true}} {
 		at = at.Add(step.later)
-		p.instances["app"] = []api.Instance{{State: cluster.Active, Ready: true, Health: cluster.HealthPassing, Restarts: step.restarts}}
+		p.Instances["app"] = []api.Instance{{State: cluster.Active, Ready: true, Health: cluster.HealthPassing, Restarts: step.restarts}}
 		if _, up := w.status(p, app, at); up != step.up {
 			t.Errorf("%+v: up is %t", step, up)
 		}
@@ -32,7 +31,7 @@ func TestCrashLoopIsNoSuccess(t *testing.T) {
 	if w.failure(p, app, w.busy) == nil {
 		t.Error("it is patient although there is no other service to wait for")
 	}
-	p.services = append(p.services, api.Service{Name: "db", State: api.ServiceReady})
+	p.Services = append(p.Services, api.Service{Name: "db", State: api.ServiceReady})
 	if w.failure(p, app, w.busy) != nil || w.failure(p, app, w.busy.Add(crashPatience)) == nil {
 		t.Error("it does not give the other service just its time to come up")
 	}
@@ -41,9 +40,9 @@ func TestCrashLoopIsNoSuccess(t *testing.T) {
 func TestUnreachableRegistryEndsTheWait(t *testing.T) {
 	app := api.Service{Name: "app", State: api.ServiceUpdating, Count: 1}
 	i := api.Instance{State: cluster.Starting, Reason: "retrying; last attempt: connection refused", Progress: &api.Progress{Step: "pull"}}
-	p := &liveProject{instances: map[string][]api.Instance{"app": {i}}}
-	w, at := newProjectWatch(p, io.Discard), time.Now()
-	w.expect("app", 1, false)
+	p := &Project{Instances: map[string][]api.Instance{"app": {i}}}
+	w, at := NewWatch(p), time.Now()
+	w.Expect("app", 1, false)
 	if w.failure(p, app, at) != nil || w.failure(p, app, at.Add(retryPatience)) == nil {
 		t.Error("it does not give up exactly when the retries have had their time")
 	}
@@ -53,9 +52,9 @@ func TestUnreachableRegistryEndsTheWait(t *testing.T) {
 }
 
 func TestSilentInstanceNamesItsNode(t *testing.T) {
-	p := &liveProject{instances: map[string][]api.Instance{"db": {{Name: "db-1", Node: "node-2"}}}}
+	p := &Project{Instances: map[string][]api.Instance{"db": {{Name: "db-1", Node: "node-2"}}}}
 	f := api.ServiceFailure{Service: "db", Instance: "db-1", Cause: api.CauseCheck, Reason: "db-1 is not ready: it does not answer on the network"}
-	if text := newProjectWatch(p, io.Discard).report(t.Context(), p, f).Error(); !strings.Contains(text, "node node-2 may be down") || strings.Contains(text, "logs") {
+	if text := NewWatch(p).report(t.Context(), p, f).Error(); !strings.Contains(text, "node node-2 may be down") || strings.Contains(text, "logs") {
 		t.Error(text)
 	}
 }

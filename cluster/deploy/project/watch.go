@@ -1,10 +1,9 @@
-package cli
+package project
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -20,21 +19,18 @@ const (
 	stallTime = 30 * time.Minute // without any progress, if no time-out is given
 )
 
-// projectWatch waits until services are up. The controller orders their updates; the watch only
+// Watch waits until services are up. The controller orders their updates; the watch only
 // restarts instances that were down, also in dependency order.
-type projectWatch struct {
-	before   *liveProject
+type Watch struct {
+	before   *Project
 	goals    map[string]*serviceGoal // by name
 	runs     map[instanceRun]time.Time
 	retrying map[string]time.Time // since when, by instance id
 	busy     time.Time            // when a service that does not crash was last starting
 
-	log      io.Writer
-	line     *progress
 	shown    map[string]string // last status of each service
 	advanced time.Time         // when any status last changed
-	percents string
-	pulsed   time.Time
+	pulls    []Pull
 }
 
 type serviceGoal struct {
@@ -53,13 +49,19 @@ type instanceRun struct {
 
 func runOf(i api.Instance) instanceRun { return instanceRun{i.ID, i.Generation, i.Restarts} }
 
-func newProjectWatch(before *liveProject, log io.Writer) *projectWatch {
+// NewWatch returns a watch that expects nothing yet. before is the state before any change.
+func NewWatch(before *Project) *Watch {
 	now := time.Now()
-	w := &projectWatch{
-		before: before, goals: map[string]*serviceGoal{}, runs: map[instanceRun]time.Time{}, retrying: map[string]time.Time{}, busy: now,
-		log: log, line: newProgress(log), shown: map[string]string{}, advanced: now, pulsed: now,
+	w := &Watch{
+		before:   before,
+		goals:    map[string]*serviceGoal{},
+		runs:     map[instanceRun]time.Time{},
+		retrying: map[string]time.Time{},
+		busy:     now,
+		shown:    map[string]string{},
+		advanced: now,
 	}
-	for _, members := range before.instances {
+	for _, members := range before.Instances {
 		for _, i := range members {
 			switch {
 			case i.State != cluster.Active:
@@ -73,20 +75,20 @@ func newProjectWatch(before *liveProject, log io.Writer) *projectWatch {
 	return w
 }
 
-// expect adds a service and the revision that it must reach.
-func (w *projectWatch) expect(name string, revision uint64, replaces bool) {
-	s, _ := w.before.service(name)
-	w.goals[name] = &serviceGoal{revision: revision, replaces: replaces, down: w.before.down(s), halted: halted(s) && s.Revision == revision}
+// Expect adds a service and the revision that it must reach.
+func (w *Watch) Expect(name string, revision uint64, replaces bool) {
+	s, _ := w.before.Service(name)
+	w.goals[name] = &serviceGoal{revision: revision, replaces: replaces, down: w.before.Idle(s), halted: halted(s) && s.Revision == revision}
 }
 
 func halted(s api.Service) bool { return s.State == api.ServicePaused || s.State == api.ServiceFailed }
 
-// down lists the instances of a service that are stopped, have failed or keep crashing.
-func (p *liveProject) down(s api.Service) []api.Instance {
+// Idle lists the instances of a service that are stopped, have failed or keep crashing.
+func (p *Project) Idle(s api.Service) []api.Instance {
 	if s.Ready+s.Ended >= s.Count {
 		return nil
 	}
-	return where(p.instances[s.Name], func(i api.Instance) bool {
+	return where(p.Instances[s.Name], func(i api.Instance) bool {
 		ended := i.State == cluster.Failed || i.State == cluster.Exited && !completed(i)
 		return i.Desired == cluster.WantStopped || i.Desired == cluster.WantActive && (ended || crashing(i))
 	})
@@ -100,16 +102,16 @@ func retrying(i api.Instance) bool {
 	return i.State == cluster.Starting && strings.HasPrefix(i.Reason, "retrying") && (i.Progress == nil || i.Progress.Percent <= 0)
 }
 
-// wait waits until all expected services are up, and returns the project's state.
-func (w *projectWatch) wait(ctx context.Context, timeout time.Duration) (*liveProject, error) {
-	defer w.line.end()
+// Wait waits until all expected services are up, and returns the project's state.
+func (w *Watch) Wait(ctx context.Context, timeout time.Duration) (*Project, error) {
+	defer w.before.Observer.Send(Settled{})
 	began, open := time.Now(), []string{"the controller is not responding"}
-	read := func() (*liveProject, error) { return findProject(ctx, w.before.client, w.before.Identity) }
+	read := func() (*Project, error) { return Find(ctx, w.before.Client, w.before.Identity, w.before.Observer) }
 	for pause := firstPoll; ; pause = min(pause+firstPoll, slowestPoll) {
 		asked := time.Now()
 		now, err := read()
 		if err == nil {
-			read = func() (*liveProject, error) { return now.current(ctx) }
+			read = func() (*Project, error) { return now.Refresh(ctx) }
 			open, err = w.poll(ctx, now)
 		}
 		switch {
@@ -120,21 +122,21 @@ func (w *projectWatch) wait(ctx context.Context, timeout time.Duration) (*livePr
 		case err != nil && !errors.Is(err, cluster.ErrUnavailable) && !errors.Is(err, cluster.ErrTimeout):
 			return nil, err
 		case timeout > 0 && time.Since(began) > timeout, timeout == 0 && time.Since(w.advanced) > stallTime:
-			return nil, reworded{cluster.ErrTimeout, fmt.Sprintf("timed out (%s); the cluster keeps trying, and the same command waits again", strings.Join(open, "; "))}
+			return nil, failed(cluster.ErrTimeout, "timed out (%s); the cluster keeps trying, and the same command waits again", strings.Join(open, "; "))
 		}
 		_ = wait.Sleep(ctx, min(max(pause, 2*time.Since(asked)), time.Second))
 	}
 }
 
 // poll shows the progress, and returns the status of each service that is not up yet.
-func (w *projectWatch) poll(ctx context.Context, now *liveProject) (open []string, err error) {
+func (w *Watch) poll(ctx context.Context, now *Project) (open []string, err error) {
 	for name := range w.goals {
-		if s, exists := now.service(name); !exists || s.State == api.ServiceDeleting {
-			return nil, reworded{cluster.ErrNotFound, fmt.Sprintf("service %s was deleted during the wait", name)}
+		if s, exists := now.Service(name); !exists || s.State == api.ServiceDeleting {
+			return nil, failed(cluster.ErrNotFound, "service %s was deleted during the wait", name)
 		}
 	}
-	var percents []string
-	for _, s := range now.services {
+	var pulls []Pull
+	for _, s := range now.Services {
 		g := w.goals[s.Name]
 		if g == nil {
 			continue
@@ -143,7 +145,7 @@ func (w *projectWatch) poll(ctx context.Context, now *liveProject) (open []strin
 		if len(g.down) > 0 || g.halted {
 			up = false
 			if unmet := w.unmet(now, s); len(unmet) > 0 {
-				status = now.waitingFor(unmet)
+				status = now.WaitingFor(unmet)
 			} else if err := g.revive(ctx, now, s); err != nil {
 				return []string{composeName(s) + ": " + status}, err
 			} else {
@@ -156,26 +158,26 @@ func (w *projectWatch) poll(ctx context.Context, now *liveProject) (open []strin
 		if !up {
 			open = append(open, composeName(s)+": "+status)
 		}
-		for _, i := range now.instances[s.Name] {
+		for _, i := range now.Instances[s.Name] {
 			if i.Progress != nil && i.Progress.Step == "pull" && i.Progress.Percent >= 0 {
-				percents = append(percents, fmt.Sprintf("%s %d%%", composeName(s), i.Progress.Percent))
+				pulls = append(pulls, Pull{composeName(s), i.Progress.Percent})
 			}
 		}
 	}
-	w.pulse(len(open), strings.Join(percents, ", "))
+	w.pulse(len(open), pulls)
 	return open, nil
 }
 
 // revive starts the instances that were down, and then resumes a halted update. It takes several
 // polls if an instance has to stop first.
-func (g *serviceGoal) revive(ctx context.Context, now *liveProject, s api.Service) (err error) {
-	c, waiting := now.client, []api.Instance(nil)
+func (g *serviceGoal) revive(ctx context.Context, now *Project, s api.Service) (err error) {
+	c, waiting := now.Client, []api.Instance(nil)
 	for _, was := range g.down {
-		at := slices.IndexFunc(now.instances[s.Name], func(i api.Instance) bool { return i.ID == was.ID && i.Generation == was.Generation })
+		at := slices.IndexFunc(now.Instances[s.Name], func(i api.Instance) bool { return i.ID == was.ID && i.Generation == was.Generation })
 		if at < 0 {
 			continue
 		}
-		switch i := now.instances[s.Name][at]; {
+		switch i := now.Instances[s.Name][at]; {
 		case i.Desired == cluster.WantDeleted, i.Desired == cluster.WantActive && (i.State == cluster.Active || completed(i)):
 		case i.Desired == cluster.WantActive && g.replaces: // the update deletes it
 		case i.Desired == cluster.WantActive && crashing(i): // cuts its restart backoff short
@@ -200,20 +202,20 @@ func (g *serviceGoal) revive(ctx context.Context, now *liveProject, s api.Servic
 }
 
 // unmet lists the dependencies that a service has to wait for before it is started again.
-func (w *projectWatch) unmet(now *liveProject, s api.Service) (unmet []api.Awaited) {
+func (w *Watch) unmet(now *Project, s api.Service) (unmet []api.Awaited) {
 	for _, d := range s.DependsOn {
-		other, _ := now.service(d.Service)
-		if w.goals[d.Service] != nil && other.Count > 0 && !now.meets(d) {
+		other, _ := now.Service(d.Service)
+		if w.goals[d.Service] != nil && other.Count > 0 && !now.Meets(d) {
 			unmet = append(unmet, api.Awaited{Service: d.Service, Condition: d.Until()})
 		}
 	}
 	return unmet
 }
 
-// meets reports whether a dependency's condition holds.
-func (p *liveProject) meets(d cluster.Dependency) bool {
-	other, _ := p.service(d.Service)
-	started := slices.ContainsFunc(p.instances[other.Name], func(i api.Instance) bool { return i.State == cluster.Active || i.Restarts > 0 })
+// Meets reports whether a dependency's condition holds.
+func (p *Project) Meets(d cluster.Dependency) bool {
+	other, _ := p.Service(d.Service)
+	started := slices.ContainsFunc(p.Instances[other.Name], func(i api.Instance) bool { return i.State == cluster.Active || i.Restarts > 0 })
 	return other.State == api.ServiceEnded ||
 		other.State == api.ServiceReady && d.Until() != cluster.UntilCompleted ||
 		started && d.Until() == cluster.UntilStarted

@@ -1,0 +1,96 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster/deploy/project"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// logPulse is the interval of pull progress lines when the output is not a terminal.
+const logPulse = 10 * time.Second
+
+// composePrinter prints the events of package project.
+type composePrinter struct {
+	log    io.Writer
+	line   *progress
+	pulsed time.Time
+}
+
+func printComposeEvents(log io.Writer) project.Observer {
+	return (&composePrinter{log: log, line: newProgress(log), pulsed: time.Now()}).print
+}
+
+func (p *composePrinter) print(event project.Event) {
+	switch e := event.(type) {
+	case project.Note:
+		notes(p.log)(e.Text)
+	case project.Warning:
+		p.say("warning: %s", e.Text)
+	case project.StatusChanged:
+		p.say("%s: %s", e.Service, e.Status)
+	case project.LogLine:
+		p.say("%s | %.*s", e.Service, maxLastLine, e.Text)
+	case project.Deleted:
+		p.say("deleted %s: %s", e.Kind, strings.Join(e.Names, ", "))
+	case project.DeletionRefused:
+		p.say("kept %s", e.Text)
+	case project.Kept:
+		p.kept(e)
+	case project.Starting:
+		p.pulse(e)
+	case project.Stopping:
+		if p.line.due() {
+			p.line.draw("%.79s", terminal.Printable(e.Service+": stopping; "+e.Reason))
+		}
+	case project.Settled:
+		p.line.end()
+	}
+}
+
+func (p *composePrinter) say(format string, args ...any) {
+	p.line.end()
+	fmt.Fprintln(p.log, terminal.Printable(fmt.Sprintf(format, args...)))
+}
+
+func (p *composePrinter) kept(e project.Kept) {
+	names := strings.Join(e.Names, ", ")
+	switch {
+	case e.Kind == project.KindServices:
+		remedy := "up starts it again, and `down -v` deletes it"
+		if e.Reason == project.KeptUndeclared {
+			remedy = "it is no longer in the files, so only `down -v --remove-orphans` deletes it"
+		}
+		for _, name := range e.Names {
+			p.say("%s: stopped and kept, because it has data in a VOLUME of its image; %s", name, remedy)
+		}
+	case e.Reason == project.KeptInactive:
+		p.say("note: kept %s that no active service uses: %s; `ciao compose --profile '*' down -v` deletes them", e.Kind, names)
+	case e.Reason == project.KeptInUse:
+		p.say("kept %s that other services use: %s", e.Kind, names)
+	case e.Reason == project.KeptUndeclared:
+		p.say("kept %s that are no longer in the files: %s; `ciao delete %s NAME` deletes one", e.Kind, names, strings.TrimSuffix(string(e.Kind), "s"))
+	case e.Reason == project.KeptFolder:
+		p.say("kept volumes of mounted folders: %s; `down -v --folder-volumes` deletes them", names)
+	default:
+		p.say("kept %s: %s; `down -v` deletes them", e.Kind, names)
+	}
+}
+
+// pulse shows pull progress: on a terminal's last line, or periodically in other output.
+func (p *composePrinter) pulse(e project.Starting) {
+	text := fmt.Sprintf("%d of %d up", e.Up, e.Total)
+	if len(e.Pulls) > 0 {
+		text += "; pulling " + strings.Join(namesOf(e.Pulls, func(pull project.Pull) string { return fmt.Sprintf("%s %d%%", pull.Service, pull.Percent) }), ", ")
+	}
+	switch {
+	case p.line.due():
+		p.line.draw("%.79s", terminal.Printable(text))
+	case p.line.out == nil && len(e.Pulls) > 0 && time.Since(p.pulsed) >= logPulse:
+		p.pulsed = time.Now()
+		p.say("%s", text)
+	}
+}

@@ -1,0 +1,197 @@
+package project
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+)
+
+// Start starts stopped or failed services and their dependencies, and waits until they are up. A
+// timeout of zero waits for as long as they make progress.
+func (p *Project) Start(ctx context.Context, selected []api.Service, timeout time.Duration) error {
+	w := NewWatch(p)
+	for _, s := range p.withDependencies(selected) {
+		w.Expect(s.Name, s.Revision, false)
+	}
+	_, err := w.Wait(ctx, timeout)
+	return err
+}
+
+// withDependencies adds the services that these depend on, directly or through others.
+func (p *Project) withDependencies(selected []api.Service) (all []api.Service) {
+	needed := namesOf(selected, serviceName)
+	for _, s := range slices.Backward(p.Services) {
+		if slices.Contains(needed, s.Name) {
+			all = append(all, s)
+			needed = append(needed, namesOf(s.DependsOn, func(d cluster.Dependency) string { return d.Service })...)
+		}
+	}
+	return all
+}
+
+// Restart restarts services, and waits as Start does.
+func (p *Project) Restart(ctx context.Context, selected []api.Service, request api.RestartService, timeout time.Duration) error {
+	w := NewWatch(p)
+	for _, s := range selected {
+		restarted, err := p.Client.RestartService(ctx, s.ID, request)
+		if err != nil {
+			return fmt.Errorf("restart %s: %w", composeName(s), err)
+		}
+		w.Expect(s.Name, restarted.Revision, false)
+		// Without this, a restart that finishes before the first poll reports nothing.
+		w.show(s, "restarting", false)
+	}
+	_, err := w.Wait(ctx, timeout)
+	return err
+}
+
+// Stop stops services, dependents first, and waits for that.
+func (p *Project) Stop(ctx context.Context, selected []api.Service) error {
+	for _, layer := range stopOrder(selected) {
+		if err := p.stop(ctx, layer, false); err != nil {
+			return err
+		}
+		for _, s := range where(layer, func(s api.Service) bool { return s.State != api.ServiceEnded }) {
+			p.Observer.Send(StatusChanged{composeName(s), "stopped"})
+		}
+	}
+	return nil
+}
+
+// stopOrder splits services, given in start order, into layers. Dependents come before their
+// dependencies.
+func stopOrder(all []api.Service) (layers [][]api.Service) {
+	depth := map[string]int{}
+	for _, s := range slices.Backward(all) {
+		for _, d := range s.DependsOn {
+			depth[d.Service] = max(depth[d.Service], depth[s.Name]+1)
+		}
+		for len(layers) <= depth[s.Name] {
+			layers = append(layers, nil)
+		}
+		layers[depth[s.Name]] = append(layers[depth[s.Name]], s)
+	}
+	return layers
+}
+
+// stop stops the instances of services, and waits for that.
+func (p *Project) stop(ctx context.Context, selected []api.Service, again bool) error {
+	stopping, err := p.requestStop(ctx, selected, again)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(cluster.MaxStopGrace)+time.Minute)
+	defer cancel()
+	_, err = p.Client.Wait(ctx, stopping, client.Inactive, nil)
+	return err
+}
+
+// requestStop returns the instances that it has asked to stop. With again, completed instances are
+// stopped, too, so that they run again at the next up.
+func (p *Project) requestStop(ctx context.Context, selected []api.Service, again bool) (stopping []api.Instance, err error) {
+	for _, s := range selected {
+		for _, i := range p.Instances[s.Name] {
+			if completed(i) && !again || i.Desired == cluster.WantDeleted {
+				continue
+			}
+			if _, err := p.Client.StopInstance(ctx, i.ID); unlessGone(err) != nil {
+				return nil, err
+			}
+			stopping = append(stopping, i)
+		}
+	}
+	return stopping, nil
+}
+
+// Delete deletes services that are in start order, whatever data they hold, and waits until they
+// are gone.
+func (p *Project) Delete(ctx context.Context, doomed []api.Service) error {
+	if err := p.requestDeletion(ctx, doomed); err != nil {
+		return err
+	}
+	for _, s := range slices.Backward(doomed) {
+		_, err := p.Client.WaitServices(ctx, []client.ServiceGoal{{Name: s.ID, Gone: true}}, func(now api.Service) {
+			p.Observer.Send(Stopping{composeName(s), now.Reason})
+		})
+		p.Observer.Send(Settled{})
+		if err != nil {
+			return err
+		}
+		p.Observer.Send(StatusChanged{composeName(s), "deleted"})
+	}
+	return nil
+}
+
+func (p *Project) requestDeletion(ctx context.Context, doomed []api.Service) error {
+	for _, s := range slices.Backward(doomed) {
+		if s.State == api.ServiceDeleting {
+			continue
+		}
+		if err := unlessGone(p.Client.DeleteService(ctx, s.ID)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// adoptionTimeout bounds the wait for instances to adopt a new grace period.
+const adoptionTimeout = 5 * time.Second
+
+// setGrace gives the running services another grace period, unless that is nil. The next up
+// restores theirs.
+func (p *Project) setGrace(ctx context.Context, selected []api.Service, grace *time.Duration) error {
+	if grace == nil {
+		return nil
+	}
+	active := func(i api.Instance) bool { return i.State == cluster.Active }
+	revisions := map[string]uint64{}
+	for _, s := range selected {
+		if s.State == api.ServiceDeleting || !slices.ContainsFunc(p.Instances[s.Name], active) {
+			continue
+		}
+		w := p.Workloads[s.Workload]
+		w.StopGrace = grace.String()
+		applied, err := p.putWorkload(ctx, s, w)
+		if err != nil {
+			return fmt.Errorf("apply --timeout to %s: %w; run the command without it", composeName(s), err)
+		}
+		p.Workloads[s.Workload], revisions[s.Name] = w, applied.Revision
+	}
+	limited, cancel := context.WithTimeout(ctx, adoptionTimeout)
+	defer cancel()
+	err := p.Client.OnChange(limited, []string{"instance"}, func() (bool, error) {
+		members, err := p.Client.Instances(limited, client.InstanceFilter{Labels: []string{cluster.ComposeProjectLabel + "=" + p.Name}})
+		return !slices.ContainsFunc(members, func(i api.Instance) bool { return active(i) && i.Revision < revisions[i.Service] }), err
+	})
+	if err != nil && ctx.Err() == nil {
+		p.warn("instances with an unfinished update keep their stop_grace_period")
+	}
+	return ctx.Err()
+}
+
+// putWorkload gives a service an edited copy of its workload. A change of ports or of the grace
+// period restarts nothing.
+func (p *Project) putWorkload(ctx context.Context, s api.Service, w api.Workload) (api.Applied, error) {
+	var recipe api.CreateWorkload
+	shown, err := json.Marshal(w)
+	if err := errors.Join(err, json.Unmarshal(shown, &recipe)); err != nil {
+		return api.Applied{}, err
+	}
+	return p.Client.PutService(ctx, s.Name, api.PutService{
+		Workload:  s.Workload,
+		Recipe:    &recipe,
+		Project:   s.Project,
+		Labels:    s.Labels,
+		Update:    s.Update,
+		OnLost:    s.OnLost,
+		Aliases:   s.Aliases,
+		DependsOn: s.DependsOn,
+	})
+}

@@ -1,0 +1,97 @@
+package project
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/cluster/volumename"
+)
+
+// persistentVolumes lists the volumes that are neither ephemeral nor being deleted.
+func persistentVolumes(ctx context.Context, c *client.Client) ([]api.Volume, error) {
+	all, err := c.Volumes(ctx)
+	slices.SortFunc(all, nouns.ByName(volumeName))
+	return where(all, func(v api.Volume) bool { return !v.Ephemeral && v.State != cluster.VolumeDeleting }), err
+}
+
+// noFiles stands in for the files of a project that has none.
+func noFiles() *compose.Project { return &compose.Project{Files: &config.Files{}} }
+
+// owns reports whether the project has created a volume and not declared it external. A manifest
+// of the same name has volumes, too.
+func (p *Project) owns(v api.Volume, files *compose.Project) bool {
+	return v.Project == p.Name && !v.Ephemeral && !files.IsExternal("volume", v.Name) &&
+		(p.named(v.Name) || p.mountedBy(p.Services, v) || Declares(files.Files, v))
+}
+
+// MountsOf returns the entries by which a service with this workload mounts a volume.
+func MountsOf(v api.Volume, s api.Service, w api.Workload) []api.VolumeSpec {
+	return where(w.Volumes, func(entry api.VolumeSpec) bool {
+		return entry.Volume != "" && (entry.Volume == v.Name || entry.Volume == v.ID) || IsOwnVolume(v, s, entry)
+	})
+}
+
+// IsAnonymous reports whether a volume belongs to one instance of a service.
+func IsAnonymous(v api.Volume, s api.Service, w api.Workload) bool {
+	entries := MountsOf(v, s, w)
+	return len(entries) > 0 && !slices.ContainsFunc(entries, func(entry api.VolumeSpec) bool { return entry.Volume != "" })
+}
+
+// IsOwnVolume reports whether v is the anonymous volume that one of a service's instances got for
+// an entry.
+func IsOwnVolume(v api.Volume, s api.Service, entry api.VolumeSpec) bool {
+	mounted := entry.Target == v.Target || entry.Target == v.LastTarget
+	return entry.Volume == "" && !entry.Ephemeral && mounted && volumename.BelongsTo(v.Name, s.Name, entry.Target)
+}
+
+// mountedBy reports whether any of the services mounts a volume.
+func (p *Project) mountedBy(some []api.Service, v api.Volume) bool {
+	return slices.ContainsFunc(some, func(s api.Service) bool { return len(MountsOf(v, s, p.Workloads[s.Workload])) > 0 })
+}
+
+// Declares reports whether files have a volume, by its name or as a service's anonymous one.
+func Declares(files *config.Files, v api.Volume) bool {
+	return slices.ContainsFunc(files.Volumes, func(entry config.Volume) bool { return entry.Name == v.Name }) ||
+		slices.ContainsFunc(files.Workloads, func(w config.Workload) bool {
+			return slices.ContainsFunc(w.Spec.Volumes, func(entry cluster.VolumeSpec) bool { return IsMountOf(v, w.Name, entry) })
+		})
+}
+
+// IsMountOf reports whether an entry of the files gives a service an existing volume.
+func IsMountOf(v api.Volume, service string, entry cluster.VolumeSpec) bool {
+	return entry.Volume == v.Name || IsOwnVolume(v, api.Service{Name: service}, api.VolumeSpec{Volume: entry.Volume, Target: entry.Target, Ephemeral: entry.Ephemeral})
+}
+
+// volumeTimeout bounds the wait for nodes to delete volumes.
+const volumeTimeout = 5 * time.Minute
+
+// DeleteVolumes deletes volumes that are not in use, and waits until their names are free.
+func (p *Project) DeleteVolumes(ctx context.Context, doomed []api.Volume) (deleted []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, volumeTimeout)
+	defer cancel()
+	for _, v := range doomed {
+		switch err := unlessGone(p.Client.DeleteVolume(ctx, v.ID)); {
+		case errors.Is(err, cluster.ErrConflict):
+			p.Observer.Send(DeletionRefused{strings.ReplaceAll(err.Error(), v.ID, v.Name)})
+		case err != nil:
+			return deleted, err
+		default:
+			deleted = append(deleted, v.Name)
+		}
+	}
+	for _, name := range deleted {
+		if err := p.Client.AwaitNoVolume(ctx, name); err != nil {
+			return nil, err
+		}
+	}
+	return deleted, nil
+}
