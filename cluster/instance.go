@@ -14,6 +14,9 @@ type Instance struct {
 	Workload string       `json:"workload"` // id; the recipe itself is frozen in Spec
 	Kind     Kind         `json:"kind"`
 	Spec     WorkloadSpec `json:"spec"`
+	// Network is that of its subnet. DNSName, if set, replaces Name in the subnet's DNS.
+	Network string `json:"network,omitempty"`
+	DNSName string `json:"dns_name,omitempty"`
 	// the uploaded image that it starts from, if any; Spec has the image's name
 	Image   *ImageContent     `json:"image,omitempty"`
 	Labels  map[string]string `json:"labels,omitempty"`

@@ -195,6 +195,7 @@ func limitsTable(c constants) string {
 	row("containers in one `edge run`", count("edge/edgeapi.MaxContainers")+", "+size("edge/edgeapi.maxRun"))
 	row("containers that it has asked for", count("edge/edgeapi.MaxRequested"))
 	row("containers that it hosts", count("edge/host.maxContainers"))
+	row("members that they belong to, each with a named network of the tenant `edge`", count("controller/state.maxNetworks"))
 	row("ports that they publish", count("edge/edgeapi.MaxMemberPorts"))
 	row("members whose requests it hosts, or has refused or stopped in the last hour", count("edge/host.maxAskers"))
 	row("logs that it reads at one host", count("edge/host.maxReaders"))

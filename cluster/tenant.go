@@ -37,6 +37,8 @@ var TenantRange = netip.MustParsePrefix("172.16.0.0/12")
 type Subnet struct {
 	ID     string `json:"id"`
 	Tenant string `json:"tenant"`
+	// only instances that name this network get its addresses; empty is the tenant's default one
+	Network string `json:"network,omitempty"`
 	// VXLAN network identifier, 1 to 2^24-1, unique in the cluster (RFC 7348)
 	Key    uint32       `json:"key"`
 	Prefix netip.Prefix `json:"prefix"`

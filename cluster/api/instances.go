@@ -24,6 +24,8 @@ type Instance struct {
 	SSH         *Endpoint         `json:"ssh,omitempty" doc:"SSH endpoint outside its network, if any"`
 	Ports       []PublishedPort   `json:"ports" nullable:"false" doc:"endpoints of its published ports"`
 	Subnet      string            `json:"subnet" doc:"id of its subnet"`
+	Network     string            `json:"network,omitempty" doc:"the named network that it was created in"`
+	DNSName     string            `json:"dns_name,omitempty" doc:"its DNS name, if that is not its name"`
 	Outage      string            `json:"outage,omitempty" doc:"why its subnet has no gateway or DNS after the death of a node"`
 	Labels      map[string]string `json:"labels" nullable:"false"`
 	Created     time.Time         `json:"created"`
@@ -86,6 +88,9 @@ type CreateInstances struct {
 	SSHKeyNames []string `json:"ssh_key_names,omitempty" maxItems:"64" doc:"names or ids of the tenant's stored SSH keys to add"`
 
 	Volumes []InstanceVolume `json:"volumes,omitempty" maxItems:"16" doc:"existing volumes to attach in addition to the workload's; for one instance only, unless they are shared"`
+
+	Network string `json:"network,omitempty" maxLength:"63" doc:"a named network, isolated from the tenant's other instances; it is created with its first instance, and removed after its last"`
+	DNSName string `json:"dns_name,omitempty" maxLength:"63" doc:"replaces the name in the subnet's DNS; instances that share it resolve to all their addresses"`
 }
 
 // InstanceUsage is what an active instance uses, by its node's last sample.

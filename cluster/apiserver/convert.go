@@ -24,6 +24,7 @@ func (s *Server) instanceOf(i cluster.Instance) api.Instance {
 		ID:     i.ID, Name: i.Name, Tenant: i.Tenant, Workload: cases.WorkloadName(i.Workload), WorkloadID: i.Workload, Kind: i.Kind, State: i.State,
 		Desired: i.Desired, Node: i.Node, MAC: i.MAC, Addresses: list(i.Addresses), ExternalIPs: list(cases.ExternalAddresses(i.ID)), SSH: endpointOf(cases.Login(i), i.Spec.LoginUser()), Ports: portsOf(cases.PublishedPorts(i)), Subnet: i.Subnet, Labels: dictionary(i.Labels),
 		Created: i.Created, Changed: i.Changed, Reason: i.Reason, Explanation: i.Explanation, Refusals: list(i.Refusals), ExitCode: i.ExitCode, Restarts: i.Restarts,
+		Network: i.Network, DNSName: i.DNSName,
 		Ready: i.Ready(), Unready: i.Unready(), Health: healthOf(i),
 		Service: cases.ServiceName(i.Service), Revision: i.Revision, Job: cases.JobName(i.Job), Run: i.Run,
 		Progress: progressOf(cases.Progress(i)), LocalData: localDataOf(i), OnlyCopy: state.DataOutsideVolumes(i) != "",

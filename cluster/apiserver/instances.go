@@ -78,6 +78,8 @@ func instanceRequestOf(body api.CreateInstances) controller.InstanceRequest {
 		SSHKeys:     body.SSHKeys,
 		SSHKeyNames: body.SSHKeyNames,
 		Volumes:     each(body.Volumes, attachmentOf),
+		Network:     body.Network,
+		DNSName:     body.DNSName,
 	}
 }
 

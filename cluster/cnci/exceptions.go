@@ -120,7 +120,7 @@ func (a *Agent) reportExceptions(applied network.CNCI) {
 	if applied.Exceptions == nil {
 		return
 	}
-	report, ports := network.ExceptionsReport{Version: applied.Exceptions.Version}, applied.MachinePorts()
+	report, ports := network.ExceptionsReport{Version: applied.Exceptions.Version, WayOut: a.facts.WayOut}, applied.MachinePorts()
 	for _, u := range a.facts.Unpublished {
 		delete(ports, u.Port)
 	}

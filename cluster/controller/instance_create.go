@@ -45,6 +45,12 @@ func validateInstances(tenant string, request InstanceRequest) error {
 	if request.Name != "" { // the last name is the longest
 		checkName("name", cluster.Batch{Count: request.Count, Template: cluster.Instance{Name: request.Name}}.InstanceName(request.Count-1), &problems)
 	}
+	if request.Network != "" {
+		checkName("network", request.Network, &problems)
+	}
+	if request.DNSName != "" {
+		checkName("dns_name", request.DNSName, &problems)
+	}
 	problems.AddLabels("labels", request.Labels)
 	problems.AddSSHKeys("ssh_keys", request.SSHKeys)
 	return problems.Err()
@@ -72,6 +78,7 @@ func (c *Controller) template(r store.Reader, tenant string, request InstanceReq
 	template, err := c.site.Template(r, tenant, workload, request.Volumes...)
 	template.Count = request.Count
 	template.Instance.Name, template.Instance.Labels = request.Name, request.Labels
+	template.Instance.Network, template.Instance.DNSName = request.Network, request.DNSName
 	return template, err
 }
 

@@ -61,6 +61,9 @@ type InstanceRequest struct {
 	SSHKeyNames []string // names or ids of keys that the tenant keeps, for the same
 	// existing ones of the one instance, beside those of the workload
 	Volumes []VolumeAttachment
+
+	Network string // empty is the tenant's default network
+	DNSName string // empty is each instance's name
 }
 
 // InstanceFilter selects a page of instances in order of ids.

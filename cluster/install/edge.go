@@ -163,7 +163,6 @@ func (m Machine) edgeKeys(present config.Edge, own ownAddress, class edgeapi.CPU
 		network["address"] = own.prefix.String()
 	}
 	if !present.Enabled() {
-		controller["cnci_idle"] = "24h" // the next container need not wait for a CNCI
 		network["open"] = []string{fmt.Sprint(edgeapi.Port, "/tcp")}
 		network["mtu"] = 0 // no tunnel leaves the machine, so it follows the link
 	}

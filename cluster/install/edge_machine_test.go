@@ -2,10 +2,15 @@ package install_test
 
 import (
 	"fmt"
+	"net"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+
+	engine "github.com/docker/docker/client"
 
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/cluster/install"
@@ -34,7 +39,8 @@ iptables -P INPUT DROP
 `
 
 // TestMachineEdge follows CARAVELA's README on five hosts, or on three with -short. Containers
-// reach each other before and after the first member is lost, and exit leaves nothing.
+// reach each other before and after the first member is lost, those of different askers only at
+// published ports, and exit leaves nothing.
 func TestMachineEdge(t *testing.T) {
 	if require.RanOnOwnMachine(t) {
 		return
@@ -75,6 +81,7 @@ func TestMachineEdge(t *testing.T) {
 	if left := inEngine(t, docker, "httpd"); len(left) > 0 {
 		t.Errorf("the engine has %+v after stop", left)
 	}
+	askersAreIsolated(t, docker, first, fast)
 	if !testing.Short() {
 		colocatedPairWorks(t, first)
 	}
@@ -134,6 +141,54 @@ func modesExcludeEachOther(t *testing.T, c, member computer, token string) {
 	c.edgeRefuses(4, "`ciao leave`", "join", member.address, token)
 	c.edgeRefuses(4, "`ciao leave`", "exit")
 	require.NoError(t, os.RemoveAll(c.Root))
+}
+
+// askersAreIsolated runs containers of two askers on host, the only member of the class high.
+func askersAreIsolated(t *testing.T, docker *engine.Client, guest, host computer) {
+	t.Helper()
+	run := func(c computer, name string, flags ...string) (id string) {
+		text := name + "-of-" + c.name
+		c.edge(slices.Concat([]string{"run", "--cpu-class", "high", "--memory", "16", "--name", name}, flags,
+			[]string{busybox, "sh", "-c", "echo " + text + " >index.html && exec httpd -f -p 6379"})...)
+		return inEngine(t, docker, text)[0].ID
+	}
+	inside := func(id string, command ...string) string {
+		out, _ := exec.CommandContext(t.Context(), "docker", append([]string{"exec", id}, command...)...).Output() // empty after a failure
+		return strings.TrimSpace(string(out))
+	}
+	get := func(from, address, port string) string {
+		return inside(from, "timeout", "2", "wget", "-qO-", "http://"+net.JoinHostPort(address, port))
+	}
+	reads := func(from, address, port, want string) {
+		t.Helper()
+		eventually(t, want+" answers at "+address, func() bool { return get(from, address, port) == want })
+	}
+	db, app, stranger := run(guest, "db"), run(guest, "app", "-p", "8081:6379"), run(host, "app", "-p", "8082:6379")
+	addresses := strings.Fields(inside(db, "sh", "-c", `ip -o addr show scope global | awk -F '[ /]+' '{print $4}'`))
+	if len(addresses) == 0 {
+		t.Fatal("db has no address")
+	}
+	var probes sync.WaitGroup // each waits for its time-out
+	for _, address := range append(addresses, "db") {
+		reads(app, address, "6379", "db-of-"+guest.name)
+		probes.Go(func() {
+			if got := get(stranger, address, "6379"); got != "" {
+				t.Errorf("another member's container reads %q at %s", got, address)
+			}
+		})
+	}
+	probes.Wait()
+
+	own := run(host, "db")
+	if name := inside(own, "hostname"); name != "db" {
+		t.Errorf("the second db has the host name %q", name)
+	}
+	reads(stranger, "db", "6379", "db-of-"+host.name)
+	reads(app, "db", "6379", "db-of-"+guest.name)
+	reads(stranger, host.address, "8081", "app-of-"+guest.name)
+	reads(db, host.address, "8082", "app-of-"+host.name)
+	guest.edge("stop", "db", "app")
+	host.edge("stop", "db", "app")
 }
 
 func colocatedPairWorks(t *testing.T, c computer) {

@@ -19,6 +19,9 @@ type Exceptions struct {
 	Version      string // changes with the other fields
 	Tenant       string // id
 	Destinations []Destination
+	// Siblings are the machine's own ports that lead to the tenant, each with the address of its
+	// CNCI on the way out. The machine is closed to tenants, so CNCIs send these to each other.
+	Siblings []Destination
 
 	machine netip.Addr // whose ports the CNCI publishes
 }
@@ -35,6 +38,7 @@ type ExceptionsReport struct {
 	// Published are the machine's ports that really lead to the tenant, without those that a
 	// program of the machine has.
 	Published []MachinePort
+	WayOut    netip.Addr // the CNCI's address in WayOutRange
 }
 
 // On returns the exceptions for a CNCI on a machine. They never open the machine itself, a
@@ -50,6 +54,10 @@ func (e Exceptions) On(machine netip.Addr, wanted CNCI) *Exceptions {
 	e.machine = machine
 	e.Destinations = slices.DeleteFunc(slices.Clone(e.Destinations), func(d Destination) bool {
 		return !d.Address.Is4() || slices.ContainsFunc(closed, func(p netip.Prefix) bool { return p.Contains(d.Address) })
+	})
+	e.Siblings = slices.DeleteFunc(slices.Clone(e.Siblings), func(d Destination) bool {
+		// the range's first host is the machine
+		return !WayOutRange.Contains(d.Address) || d.Address.Compare(WayOutRange.Addr().Next()) <= 0 || d.Port.Number == 0
 	})
 	return &e
 }
@@ -81,6 +89,20 @@ func (e *Exceptions) acceptRules(subnet netip.Prefix) (rules []Rule) {
 	for _, protocol := range []string{"tcp", "udp"} {
 		rules = append(rules, Rule{"exception", fmt.Sprintf(`iifname "%s" oifname "%s" ip saddr %s ip daddr . %s dport @open_%[4]s accept`,
 			SubnetLink, Underlay, subnet, protocol)})
+	}
+	return rules
+}
+
+// siblingRules translate the machine's ports to the other CNCIs that publish them.
+func (e *Exceptions) siblingRules(own netip.Addr) (rules []Rule) {
+	if !e.active() {
+		return nil
+	}
+	for _, d := range e.Siblings {
+		if d.Address != own {
+			port := EndpointPort{Published: d.Port.Number, Port: d.Port.Number, UDP: d.Port.UDP}
+			rules = append(rules, Rule{"sibling", fmt.Sprintf(`iifname "%s" ip daddr %s %s`, SubnetLink, e.machine, port.leadsTo(d.Address))})
+		}
 	}
 	return rules
 }

@@ -161,6 +161,7 @@ type EndpointPort struct {
 // CNCIFacts is what an agent has to know of its CNCI's network.
 type CNCIFacts struct {
 	Underlay netip.Addr
+	WayOut   netip.Addr // its address in WayOutRange, if Underlay is the machine's
 	// external addresses that could not be taken, in order; all others work
 	Unclaimed []Unclaimed
 	// ports of the machine that could not be taken, in order, if the CNCI uses the machine's
@@ -170,7 +171,7 @@ type CNCIFacts struct {
 
 // Equal compares all fields.
 func (f CNCIFacts) Equal(o CNCIFacts) bool {
-	return f.Underlay == o.Underlay && slices.Equal(f.Unclaimed, o.Unclaimed) && slices.Equal(f.Unpublished, o.Unpublished)
+	return f.Underlay == o.Underlay && f.WayOut == o.WayOut && slices.Equal(f.Unclaimed, o.Unclaimed) && slices.Equal(f.Unpublished, o.Unpublished)
 }
 
 // Unpublished is a port of the machine that leads nowhere, and why.

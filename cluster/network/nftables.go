@@ -218,7 +218,7 @@ func gatewayTable(wanted CNCI, underlay netip.Prefix) Table {
 			)},
 			{Name: "translation", Type: "nat", Hook: "prerouting", Priority: priorityDestination, Policy: "accept", Rules: slices.Concat(
 				portRules(wanted.Endpoints, wanted.side4(), own), loginRules(wanted.Endpoints, own),
-				wanted.serviceRules(underlay.Addr()), destinationRules(wanted.side4()),
+				wanted.serviceRules(underlay.Addr()), destinationRules(wanted.side4()), wanted.Exceptions.siblingRules(underlay.Addr()),
 			)},
 		},
 	}

@@ -95,9 +95,16 @@ func (r *Reconciler) createCNCI(n *network) {
 	}})
 }
 
+// namedNetworkIdle bounds the idle time of named networks, of which a tenant can have only a few.
+const namedNetworkIdle = time.Minute
+
 // retire removes a subnet that has been idle for long enough, its CNCI first.
 func (r *Reconciler) retire(view store.Reader, n *network, now time.Time) {
-	until := n.idle.Add(r.timing.CNCIIdle)
+	idle := r.timing.CNCIIdle
+	if n.subnet.Network != "" {
+		idle = min(idle, namedNetworkIdle)
+	}
+	until := n.idle.Add(idle)
 	if state.Tenants.Has(view, n.subnet.Tenant) && now.Before(until) {
 		r.deadlines.set(subject{ofSubnet, n.subnet.ID}, until)
 		return

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -95,7 +96,14 @@ func (n *network) join(i cluster.Instance) {
 	}
 	n.at[i.ID] = i.Node
 	n.nodes[i.Node]++
-	n.endpoints[i.ID] = payload.Endpoint{Instance: i.ID, Name: i.Name, MAC: i.MAC, Addresses: i.Addresses, LoginPort: state.LoginPort(i, n.subnet.Prefix), Ports: ports}
+	n.endpoints[i.ID] = payload.Endpoint{
+		Instance:  i.ID,
+		Name:      cmp.Or(i.DNSName, i.Name),
+		MAC:       i.MAC,
+		Addresses: i.Addresses,
+		LoginPort: state.LoginPort(i, n.subnet.Prefix),
+		Ports:     ports,
+	}
 	n.touch()
 }
 

@@ -103,7 +103,11 @@ func TestReplacementEqualsItsOriginal(t *testing.T) {
 	original := f.instances(sizedWorkload(f.red.ID, 0), 1)[0]
 	original.Desired, original.State, original.Generation = "", "", 0
 	fill(t, reflect.ValueOf(&original).Elem())
-	f.must(func(tx store.Tx) error { return Instances.Put(tx, original) })
+	f.must(func(tx store.Tx) error {
+		subnet, err := Subnets.Get(tx, original.Subnet)
+		subnet.Network = original.Network
+		return errors.Join(err, Subnets.Put(tx, subnet), Instances.Put(tx, original))
+	})
 	f.must(func(tx store.Tx) error {
 		return Secrets.Add(tx, cluster.Secret{ID: "secret", Tenant: f.red.ID, Name: original.Spec.Secrets[0]})
 	})

@@ -32,7 +32,7 @@ func (d *DryRun) Reserve(site Site, service cluster.Service) error {
 		return fmt.Errorf("tenant %s: %w", tenant.Name, err)
 	}
 	if asked.Instances > 0 {
-		if _, err := reserveAddresses(d.Tx, tenant, int(asked.Instances), service.Subnet, service.Created); err != nil {
+		if _, err := reserveAddresses(d.Tx, tenant, "", int(asked.Instances), service.Subnet, service.Created); err != nil {
 			return err
 		}
 	}

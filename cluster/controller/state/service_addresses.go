@@ -86,6 +86,8 @@ func reserveVirtualAddress(tx store.Tx, tenant cluster.Tenant, s *cluster.Servic
 	project := ProjectSubnet(tx, tenant.ID, s.Spec.Project)
 	at := slices.IndexFunc(own, func(subnet cluster.Subnet) bool {
 		switch {
+		case subnet.Network != "":
+			return false
 		case project != "":
 			return subnet.ID == project
 		case s.Spec.Project != "":

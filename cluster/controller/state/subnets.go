@@ -64,15 +64,18 @@ func RemoveCNCI(tx store.Tx, cnci cluster.Instance) error {
 // new, its key.
 const maxSubnetsPerRequest = 55
 
-// reserveAddresses takes n host numbers from the subnets of a tenant: the preferred one first, then
-// the oldest, and new ones when all are full. The same transaction must write the usage row of the
-// tenant.
-func reserveAddresses(tx store.Tx, tenant cluster.Tenant, n int, preferred string, now time.Time) (segments []cluster.BatchSegment, err error) {
+// reserveAddresses takes n host numbers from the subnets of a tenant's network: the preferred one
+// first, then the oldest, and new ones when all are full. The same transaction must write the usage
+// row of the tenant.
+func reserveAddresses(tx store.Tx, tenant cluster.Tenant, network string, n int, preferred string, now time.Time) (segments []cluster.BatchSegment, err error) {
 	within, err := ownRange6(tx)
 	if err != nil {
 		return nil, err
 	}
 	own := subnetsOf(tx, tenant.ID)
+	if err := checkNetworks(tenant, own, network); err != nil {
+		return nil, err
+	}
 	if at := slices.IndexFunc(own, func(s cluster.Subnet) bool { return s.ID == preferred }); at > 0 {
 		own = slices.Concat(own[at:at+1], own[:at], own[at+1:])
 	}
@@ -95,6 +98,9 @@ func reserveAddresses(tx store.Tx, tenant cluster.Tenant, n int, preferred strin
 		if n == 0 || touched == maxSubnetsPerRequest {
 			break
 		}
+		if subnet.Network != network {
+			continue
+		}
 		current, err := Subnets.Get(tx, subnet.ID) // protects it
 		if err != nil {
 			return nil, err
@@ -111,12 +117,32 @@ func reserveAddresses(tx store.Tx, tenant cluster.Tenant, n int, preferred strin
 		if err != nil {
 			return nil, err
 		}
+		subnet.Network = network
 		own = append(own, subnet)
 		if err := take(subnet); err != nil {
 			return nil, err
 		}
 	}
 	return segments, nil
+}
+
+// maxNetworks bounds a tenant's named networks, because no quota counts their CNCIs.
+const maxNetworks = 32
+
+// checkNetworks returns ErrOverQuota if a network would be one too many. Empty networks count until
+// they are removed.
+func checkNetworks(tenant cluster.Tenant, own []cluster.Subnet, network string) error {
+	named := map[string]bool{}
+	for _, subnet := range own {
+		if subnet.Network != "" {
+			named[subnet.Network] = true
+		}
+	}
+	if network == "" || named[network] || len(named) < maxNetworks {
+		return nil
+	}
+	return fmt.Errorf("tenant %s: %w: it has %d named networks, which is the limit; a network is removed within a minute of its last instance",
+		tenant.Name, cluster.ErrOverQuota, maxNetworks)
 }
 
 // subnetsOf lists a tenant's subnets in order of their prefixes.

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,7 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 )
 
-// maxContainers keeps all guests in one subnet, where they reach each other by name.
+// maxContainers keeps an asker's guests in one subnet, where they reach each other by name.
 const maxContainers = 250
 
 // admit checks a new placement against the tenant's instances, and names its instances.
@@ -45,17 +46,43 @@ func (h *Host) admit(ctx context.Context, k key, p edgeapi.Placement, all []api.
 	return chooseNames(k, p.Containers, all)
 }
 
-// chooseNames gives instances the names of their containers. If the name is taken, a single
-// container gets a suffix. A group is refused, because its containers find each other by name.
+// networkOf returns the network for an asker's new containers, which is named after the asker.
+// Earlier releases put all containers into the default network. An asker that is alone there
+// stays, so that its new containers reach its old ones.
+func networkOf(asker string, all []api.Instance) string {
+	own := fmt.Sprintf("%.63s", asker)
+	network := own
+	for _, i := range all {
+		k, hosted := ownerOf(i)
+		switch {
+		case !hosted:
+		case i.Network == own, i.Network == "" && k.asker != asker:
+			return own
+		case i.Network == "":
+			network = ""
+		}
+	}
+	return network
+}
+
+// chooseNames names the instances of containers. Instance names are unique in the tenant, so one
+// that is taken gets a suffix, and the container keeps its own name as its host and DNS name. If
+// that is taken in the asker's network, a single container is known by the suffixed name. A group
+// is refused, because its containers find each other by name.
 func chooseNames(k key, containers []edgeapi.Container, all []api.Instance) (guests []guest, err error) {
+	network := networkOf(k.asker, all)
 	for _, c := range containers {
-		g := guest{Name: c.Name, Instance: c.Name, Image: c.Image}
+		g := guest{Name: c.Name, Instance: c.Name, Image: c.Image, Network: network}
+		resolves := slices.ContainsFunc(all, func(i api.Instance) bool { return i.Network == network && cmp.Or(i.DNSName, i.Name) == c.Name })
+		if resolves && len(containers) > 1 {
+			return nil, refuse("another container there is named %s", c.Name)
+		}
 		// The API would take a name in the form of a UUID for an id.
-		if cluster.ValidID(c.Name) || slices.ContainsFunc(all, func(i api.Instance) bool { return i.Name == c.Name }) {
-			if len(containers) > 1 {
-				return nil, refuse("another container there is named %s", c.Name)
-			}
+		if resolves || cluster.ValidID(c.Name) || slices.ContainsFunc(all, func(i api.Instance) bool { return i.Name == c.Name }) {
 			g.Instance = fmt.Sprintf("%s-%.8s", strings.TrimRight(fmt.Sprintf("%.54s", c.Name), "-"), k.digest(c.Name))
+			if !resolves {
+				g.DNSName = c.Name
+			}
 		}
 		guests = append(guests, g)
 	}

@@ -1,5 +1,6 @@
 // Package host runs the containers of an edge's members in the tenant edge of one member's own
-// cluster. It is an ordinary client of that cluster's API.
+// cluster. It is an ordinary client of that cluster's API. Each asker's containers are in a named
+// network of their own, and the tenant's quota bounds all askers together.
 //
 // A ledger on disk records each placement before the cluster is changed, and decides its outcome.
 // The cluster then follows the ledger: at once, or in the sweep if the daemon was killed. Start

@@ -296,13 +296,12 @@ func TestRefusals(t *testing.T) {
 	high.CPUClass, large.CPUs, huge.MemoryMiB = edgeapi.High, cluster.VCPU, cluster.MaxMemoryMiB/2
 	many.Ports, more.Ports = []cluster.PortSpec{{Port: 1000, Last: 1255}}, []cluster.PortSpec{{Port: 2000, Last: 2255}}
 	refused := map[string]edgeapi.Placement{
-		"CPU class high":                  placement(high),
-		"0.99 CPUs":                       placement(large),
-		"cannot start it":                 placement(container("fits"), huge),
-		"in use by another container":     placement(publishing("a", 15871)),
-		"reserved":                        placement(publishing("a", edgeapi.Port)),
-		"at most 512 ports":               placement(many, more),
-		"another container there is name": placement(container("web"), container("db")),
+		"CPU class high":              placement(high),
+		"0.99 CPUs":                   placement(large), // the other asker has the rest
+		"cannot start it":             placement(container("fits"), huge),
+		"in use by another container": placement(publishing("a", 15871)),
+		"reserved":                    placement(publishing("a", edgeapi.Port)),
+		"at most 512 ports":           placement(many, more),
 	}
 	for reason, p := range refused {
 		w.refuses(bob, p, reason)

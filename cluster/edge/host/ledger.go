@@ -52,6 +52,9 @@ type guest struct {
 	Instance string `json:"instance"` // name of its instance
 	Image    string `json:"image"`
 	Stopped  bool   `json:"stopped,omitempty"`
+	// Network and DNSName are requested for its instance. Earlier releases set neither.
+	Network string `json:"network,omitempty"`
+	DNSName string `json:"dns_name,omitempty"`
 }
 
 func (r record) guest(name string) (guest, bool) {
@@ -99,7 +102,7 @@ func (r record) with(instances []api.Instance) record {
 			}
 			r.Phase, r.Refusal = placed, edgeapi.Refusal{}
 		}
-		r.Containers = append(r.Containers, guest{Name: i.Labels[LabelName], Instance: i.Name, Stopped: !keep})
+		r.Containers = append(r.Containers, guest{Name: i.Labels[LabelName], Instance: i.Name, Stopped: !keep, Network: i.Network, DNSName: i.DNSName})
 	}
 	return r
 }

@@ -108,6 +108,7 @@ func (h *Host) create(ctx context.Context, k key, p edgeapi.Placement) error {
 func (h *Host) createContainer(ctx context.Context, k key, g guest, c edgeapi.Container) error {
 	spec := c.Spec()
 	spec.Description = descriptionPrefix + k.String() + "/" + g.Name
+	spec.Hostname = g.DNSName
 	if cluster.ValidImageName(spec.Image) {
 		spec.Image += ":latest" // without a tag, it could name an image that was uploaded to the cluster
 	}
@@ -121,6 +122,8 @@ func (h *Host) createContainer(ctx context.Context, k key, g guest, c edgeapi.Co
 	_, err = h.client.CreateInstances(ctx, api.CreateInstances{
 		Workload: k.workload(g.Name),
 		Name:     g.Instance,
+		Network:  g.Network,
+		DNSName:  g.DNSName,
 		Labels:   map[string]string{LabelAsker: k.asker, LabelPlacement: k.id, LabelName: g.Name},
 	})
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"time"
@@ -38,6 +39,9 @@ func (r *Reach) publish() {
 			exceptions.Destinations = append(exceptions.Destinations, network.Destination{Address: f.Ref.Address, Port: network.MachinePort(port)})
 		}
 	}
+	for _, port := range r.state.Published {
+		exceptions.Siblings = append(exceptions.Siblings, network.Destination{Address: port.CNCI, Port: network.MachinePort(port.MemberPort)})
+	}
 	text, _ := json.Marshal(exceptions) // it has only text, numbers and addresses
 	if exceptions.Version = fmt.Sprintf("%.16x", sha256.Sum256(text)); exceptions.Version != r.exceptions.Version {
 		r.exceptions = exceptions
@@ -50,16 +54,16 @@ func (r *Reach) broadcast() {
 	r.changed = make(chan struct{})
 }
 
-// awaitAgent waits until the tenant's CNCI has the current exceptions.
-func (r *Reach) awaitAgent(ctx context.Context) error {
+// awaitAgents waits until the tenant's CNCIs have the current exceptions.
+func (r *Reach) awaitAgents(ctx context.Context) error {
 	for {
 		r.mu.Lock()
 		if r.dirty {
 			r.publish()
 		}
-		changed, applied := r.changed, false
+		changed, applied := r.changed, len(r.agents) > 0
 		for _, report := range r.agents {
-			applied = applied || report.Version == r.exceptions.Version
+			applied = applied && report.Version == r.exceptions.Version
 		}
 		r.mu.Unlock()
 		if applied {
@@ -115,28 +119,34 @@ func (r *Reach) readReports(conn net.Conn) {
 		r.mu.Lock()
 		if err != nil {
 			delete(r.agents, conn)
+			r.broadcast()
 			r.mu.Unlock()
 			return
 		}
 		r.agents[conn] = report
-		r.collectPorts()
+		r.collectPorts(report)
 		r.broadcast()
 		r.mu.Unlock()
 	}
 }
 
-// collectPorts takes this member's ports from its agents' reports.
-func (r *Reach) collectPorts() {
-	var ports []edgeapi.MemberPort
-	for _, report := range r.agents {
-		for _, port := range report.Published {
-			ports = append(ports, edgeapi.MemberPort(port))
-		}
+// collectPorts replaces the ports of the agent that reports. Those of other agents stay, even if
+// they are restarting.
+func (r *Reach) collectPorts(report *network.ExceptionsReport) {
+	ports := slices.DeleteFunc(slices.Clone(r.state.Published), func(p ownPort) bool {
+		return p.CNCI == report.WayOut || slices.Contains(report.Published, network.MachinePort(p.MemberPort))
+	})
+	for _, port := range report.Published {
+		ports = append(ports, ownPort{edgeapi.MemberPort(port), report.WayOut})
 	}
-	slices.SortFunc(ports, func(a, b edgeapi.MemberPort) int {
+	slices.SortFunc(ports, func(a, b ownPort) int {
 		return cmp.Or(cmp.Compare(a.Number, b.Number), cmp.Compare(a.String(), b.String()))
 	})
-	if ports = ports[:min(len(ports), edgeapi.MaxMemberPorts)]; slices.Equal(ports, r.state.Published) {
+	r.setPorts(ports[:min(len(ports), edgeapi.MaxMemberPorts)])
+}
+
+func (r *Reach) setPorts(ports []ownPort) {
+	if slices.Equal(ports, r.state.Published) {
 		return
 	}
 	r.state.Published, r.dirty = ports, true
@@ -146,11 +156,15 @@ func (r *Reach) collectPorts() {
 	r.poke()
 }
 
-// forgetPortsOfGoneAgent notices a CNCI that was deleted while this daemon was down.
-func (r *Reach) forgetPortsOfGoneAgent() {
-	if len(r.agents) > 0 {
-		r.agentSeen = time.Now()
-	} else if time.Since(r.agentSeen) > r.config.Scale.Of(agentGrace) {
-		r.collectPorts()
+// forgetPortsOfGoneAgents notices CNCIs that were deleted while this daemon was down.
+func (r *Reach) forgetPortsOfGoneAgents() {
+	now, seen := time.Now(), map[netip.Addr]time.Time{}
+	for _, port := range r.state.Published {
+		seen[port.CNCI] = cmp.Or(r.agentSeen[port.CNCI], now)
 	}
+	for _, report := range r.agents {
+		seen[report.WayOut] = now
+	}
+	r.agentSeen = seen
+	r.setPorts(slices.DeleteFunc(slices.Clone(r.state.Published), func(p ownPort) bool { return now.Sub(seen[p.CNCI]) > r.config.Scale.Of(agentGrace) }))
 }

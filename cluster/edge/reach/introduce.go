@@ -120,7 +120,7 @@ func (r *Reach) dueIntroductions(all, publishing []peer.Ref) (calls []func(conte
 	return calls
 }
 
-// pin follows the hosts of an asker, and waits until the CNCI has opened their ports.
+// pin follows the hosts of an asker, and waits until the CNCIs have opened their ports.
 func (r *Reach) pin(ctx context.Context, asker string, request peer.ReachRequest) error {
 	// An empty id would match any member.
 	if len(request.Hosts) > peer.MaxReachHosts || slices.ContainsFunc(request.Hosts, func(h peer.Ref) bool { return h.ID == "" || len(h.ID) > 64 || !h.Address.Is4() }) {
@@ -146,7 +146,7 @@ func (r *Reach) pin(ctx context.Context, asker string, request peer.ReachRequest
 			return nil
 		})
 	}
-	return errors.Join(group.Wait(), r.awaitAgent(ctx))
+	return errors.Join(group.Wait(), r.awaitAgents(ctx))
 }
 
 // setPinned returns the fresh hosts, which must be asked now. The loop asks other new ones.

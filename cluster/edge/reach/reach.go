@@ -3,8 +3,8 @@
 //
 // A member learns another's ports only by dialling it and checking its id. Gossip and askers merely
 // say whom to ask. So a member can open nothing but ports of its own address. The result goes to
-// the CNCI agent of the tenant edge, which in turn reports this member's own ports. Start reading
-// at [Reach.Run].
+// the CNCI agents of the tenant edge, one for each asker. They in turn report this member's own
+// ports, which they open to each other. Start reading at [Reach.Run].
 package reach
 
 import (
@@ -14,6 +14,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -52,7 +53,7 @@ type Local interface {
 	Hosts(asker string) bool
 }
 
-// Reach keeps the exceptions of one member's CNCI up to date.
+// Reach keeps the exceptions of one member's CNCIs up to date.
 type Reach struct {
 	config Config
 	wake   chan struct{}
@@ -64,9 +65,9 @@ type Reach struct {
 	tenant     string
 	exceptions network.Exceptions
 	agents     map[net.Conn]*network.ExceptionsReport // those of the tenant edge
-	agentSeen  time.Time
-	changed    chan struct{}            // closed and replaced when exceptions or agents change
-	budgets    map[string]*rate.Limiter // of the calls that each asker causes
+	agentSeen  map[netip.Addr]time.Time               // by the addresses of state.Published
+	changed    chan struct{}                          // closed and replaced when exceptions or agents change
+	budgets    map[string]*rate.Limiter               // of the calls that each asker causes
 	told       map[peer.Ref]*introduction
 }
 
@@ -75,7 +76,13 @@ type state struct {
 	Followed  []*followed           `json:"followed"`
 	Watchers  []*watcher            `json:"watchers"`
 	Pinned    map[string][]peer.Ref `json:"pinned"` // by asker: the hosts of its containers
-	Published []edgeapi.MemberPort  `json:"published"`
+	Published []ownPort             `json:"published"`
+}
+
+// ownPort is a published port of this member.
+type ownPort struct {
+	edgeapi.MemberPort
+	CNCI netip.Addr `json:"cnci,omitzero"` // its address on the way out; earlier releases stored none
 }
 
 const stateFile = "reach.json"
@@ -96,15 +103,14 @@ func New(config Config) *Reach {
 		w.asked, w.behind = time.Now(), true
 	}
 	return &Reach{
-		config:    config,
-		wake:      make(chan struct{}, 1),
-		slots:     make(chan struct{}, parallelCalls),
-		state:     saved,
-		agents:    map[net.Conn]*network.ExceptionsReport{},
-		agentSeen: time.Now(),
-		changed:   make(chan struct{}),
-		budgets:   map[string]*rate.Limiter{},
-		told:      map[peer.Ref]*introduction{},
+		config:  config,
+		wake:    make(chan struct{}, 1),
+		slots:   make(chan struct{}, parallelCalls),
+		state:   saved,
+		agents:  map[net.Conn]*network.ExceptionsReport{},
+		changed: make(chan struct{}),
+		budgets: map[string]*rate.Limiter{},
+		told:    map[peer.Ref]*introduction{},
 	}
 }
 
@@ -150,7 +156,7 @@ func (r *Reach) plan(ctx context.Context) []func(context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.chooseFollowed(known, full)
-	r.forgetPortsOfGoneAgent()
+	r.forgetPortsOfGoneAgents()
 	if r.dirty {
 		r.publish()
 	}
@@ -225,5 +231,9 @@ func (r *Reach) Serve(ctx context.Context, from peer.Ref, request peer.ReachRequ
 			r.poke()
 		}
 	}
-	return peer.ReachAnswer{Ports: r.state.Published}, nil
+	var answer peer.ReachAnswer
+	for _, port := range r.state.Published {
+		answer.Ports = append(answer.Ports, port.MemberPort)
+	}
+	return answer, nil
 }

@@ -44,6 +44,7 @@ type member struct {
 	socket    chan net.Conn
 	stop      func()
 	cnci      *agent
+	cncis     byte
 }
 
 func inEdge(t *testing.T, test func(*testing.T, *edge)) {
@@ -157,6 +158,7 @@ type agent struct {
 	*cnci.Agent
 	member            *member
 	tenant, directory string
+	wayOut            netip.Addr
 	revision          uint64
 	stop              func()
 
@@ -169,6 +171,8 @@ const takenPort = 5432
 
 func (m *member) addCNCI(tenant string) *agent {
 	a := &agent{member: m, tenant: tenant, directory: m.edge.t.TempDir(), opened: []string{""}}
+	m.cncis++
+	a.wayOut = netip.AddrFrom4([4]byte{169, 254, 112, 100 + m.cncis})
 	a.start()
 	return a
 }
@@ -206,7 +210,13 @@ func (a *agent) Apply(_ context.Context, wanted network.CNCI) (facts network.CNC
 		for _, d := range wanted.Exceptions.Destinations {
 			open = append(open, fmt.Sprintf("%d:%d", d.Address.As4()[3], d.Port.Number))
 		}
+		for _, d := range wanted.Exceptions.Siblings {
+			if d.Address != a.wayOut {
+				open = append(open, fmt.Sprintf("%d:%d", d.Address.As4()[3], d.Port.Number))
+			}
+		}
 	}
+	facts.WayOut = a.wayOut
 	if taken := (network.MachinePort{Number: takenPort}); wanted.MachinePorts()[taken] {
 		facts.Unpublished = []network.Unpublished{{Port: taken}}
 	}
@@ -220,7 +230,8 @@ func (a *agent) Apply(_ context.Context, wanted network.CNCI) (facts network.CNC
 func (*agent) Remove(context.Context) error            { return nil }
 func (*agent) Send(context.Context, ssntp.Frame) error { return nil }
 
-// opens checks the states since the last check, each a list of MEMBER:PORT.
+// opens checks the states since the last check, each a list of MEMBER:PORT. The member's own
+// CNCIs are numbered from 101.
 func (a *agent) opens(want ...string) {
 	a.member.edge.t.Helper()
 	a.mu.Lock()
@@ -282,6 +293,35 @@ func TestSmallEdge(t *testing.T) {
 		if e.set(func() { before -= e.calls }); before != 0 {
 			t.Errorf("%d calls to members that are gone", -before)
 		}
+	})
+}
+
+func TestNetworksOfOneHost(t *testing.T) {
+	inEdge(t, func(t *testing.T, e *edge) {
+		host, other := e.add(1, 80), e.add(2)
+		second, blue := host.addCNCI("edge"), host.addCNCI("blue")
+		second.publish(81)
+		blue.publish(82)
+		e.set(func() { e.known = []peer.Ref{host.Ref, other.Ref} })
+		host.cnci.opens("", "102:81")
+		second.opens("", "101:80")
+		blue.opens("")
+		other.cnci.opens("", "1:80 1:81")
+
+		// After a restart of the member, one agent reports before the other.
+		host.stop()
+		second.stop()
+		host.start()
+		time.Sleep(10 * time.Second)
+		second.start()
+		time.Sleep(10 * time.Minute)
+		host.cnci.opens("102:81")
+		other.cnci.opens("1:80 1:81")
+
+		second.stop()
+		time.Sleep(2 * time.Minute)
+		host.cnci.opens("102:81", "")
+		other.cnci.opens("1:80 1:81", "1:80")
 	})
 }
 

@@ -37,6 +37,8 @@ type GatewayConfig struct {
 	// Filtered returns an IPv4 network that CNCIs block themselves, with exceptions. The machine
 	// forwards to it even if it is on a bridge. The function may be nil.
 	Filtered func() netip.Prefix
+	// Siblings lets the CNCIs on Interface reach each other, as their own filters allow.
+	Siblings bool
 	// file with the machine's settings from before; its directory exists
 	State     string
 	Namespace string       // path of the host's network namespace; empty is the process's own

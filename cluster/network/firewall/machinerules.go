@@ -68,6 +68,9 @@ type uplink struct {
 func (g *Gateway) bridgeRules(family string, uplinks []uplink) []network.Rule {
 	from := fmt.Sprintf(`iifname "%s" `, g.config.Interface)
 	rules := []network.Rule{{Name: "answers", Text: from + answers}}
+	if g.config.Siblings { // the hook sees bridged frames while br_netfilter is loaded
+		rules = append(rules, network.Rule{Name: "sibling", Text: fmt.Sprintf(`%soifname "%s" accept`, from, g.config.Interface)})
+	}
 	for _, way := range uplinks {
 		to := fmt.Sprintf(`%soifname "%s" `, from, way.name)
 		for _, prefix := range way.local {

@@ -157,6 +157,7 @@ func (c *CNCI) apply(ctx context.Context, wanted network.CNCI) (facts network.CN
 	var unable []network.Unclaimed
 	if c.opened.shared != nil {
 		wanted, unable = c.opened.shared.adapt(wanted)
+		facts.WayOut = prefix.Addr()
 	}
 	if !hasIPv6() {
 		wanted, unable = withoutIPv6(wanted), append(unable, unmapped6(wanted)...)

@@ -102,3 +102,40 @@ func TestExceptionsOpenOnlyPublishedPorts(t *testing.T) {
 	}
 	probes.Wait()
 }
+
+func TestCNCIsOfOneMachineReachEachOthersPublishedPorts(t *testing.T) {
+	l := newLAN(t)
+	m, address := l.machine(), l.address(1)
+	require.NoError(t, kernel.NewWayOut(kernel.WayOutConfig{
+		Cluster: m.cluster, Host: m.host.Path(), State: filepath.Join(t.TempDir(), "before.json"), Exceptions: &kernel.SharedAddress{Link: "eth0"},
+	}).Apply(t.Context()))
+	m.start()
+	near, far := m.tenant("near", 6511), m.tenant("far", 6512)
+	client, server := near.instance(2), far.instance(2)
+	server.serve()
+	defer server.echo("53").Close()
+	far.wanted.Endpoints[0].Ports = []network.EndpointPort{{Published: 8080, Port: 80}, {Published: 5353, Port: 53, UDP: true}}
+	far.configure()
+	m.host.Start("busybox", "nc", "-ll", "-p", "5432", "-e", "echo", "database")
+	networktest.Eventually(t, "a database on the machine", func() bool { return asks(l.Space, address, "5432") != "" })
+	machine := network.WayOutRange.Addr().Next()
+	sibling := machine.Next().Next() // the second CNCI
+	near.wanted.Exceptions = &network.Exceptions{Siblings: []network.Destination{
+		{Address: sibling, Port: network.MachinePort{Number: 8080}},
+		{Address: sibling, Port: network.MachinePort{Number: 5353, UDP: true}},
+		{Address: sibling, Port: network.MachinePort{Number: 80}},
+		{Address: machine, Port: network.MachinePort{Number: 5432}},
+	}}
+	near.configure()
+	networktest.Eventually(t, "TCP", func() bool { return asks(client.Space, address, "8080") == server.id })
+	networktest.Eventually(t, "UDP", func() bool { return echoes(client.Space, address, "5353") })
+	var probes sync.WaitGroup // each waits for its time-out
+	for _, port := range []string{"80", "5432"} {
+		probes.Go(func() {
+			if asks(client.Space, address, port) != "" {
+				t.Errorf("port %s is open, although it is not published", port)
+			}
+		})
+	}
+	probes.Wait()
+}

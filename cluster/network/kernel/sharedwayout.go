@@ -41,7 +41,7 @@ func NewWayOut(config WayOutConfig) *WayOut {
 	config.Log = cmp.Or(config.Log, slog.New(slog.DiscardHandler))
 	return &WayOut{config, firewall.NewGateway(firewall.GatewayConfig{
 		Cluster: config.Cluster, Interface: network.WayOutBridge(config.Cluster), Underlay: network.WayOutRange, Address: wayOutGateway, Published: true,
-		State: config.State, Namespace: config.Host, Filtered: config.filtered, Log: config.Log,
+		State: config.State, Namespace: config.Host, Filtered: config.filtered, Siblings: config.Exceptions != nil, Log: config.Log,
 	})}
 }
 
