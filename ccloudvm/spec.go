@@ -41,6 +41,9 @@ type Spec struct {
 	// PerInstance are commands that each instance runs once for itself, as root, when all else is
 	// set up. All else may come from an instance that was there before.
 	PerInstance []Command `json:"per_instance,omitempty" like:"{task: The server runs, run: systemctl enable --now server}"`
+	// PerBoot are commands that run as root at the end of a creation, and of each start that boots
+	// the instance. They can wait until its services are ready.
+	PerBoot []Command `json:"per_boot,omitempty" like:"{task: The server answers, run: wait-for-server}"`
 	// CacheIgnore lists mounts, by tag or by path in the guest, whose contents do not decide
 	// whether a cached set-up can be reused.
 	CacheIgnore []string `json:"cache_ignore,omitempty"`

@@ -40,7 +40,7 @@ func (s *Setup) Cleanup(ctx context.Context) error {
 	defer unlock()
 	var problems []error
 	for _, one := range []step{
-		{"daemons and everything that they started", s.supervisor.Remove},
+		{"daemons and everything that they started", s.removeDaemons},
 		{"containers, engine networks and the image", s.removeContainers},
 		{"processes of instances", s.removeProcesses},
 		{"sockets of network plugins", removeSockets},

@@ -55,7 +55,7 @@ func (c *commands) app(version string) *cli.App {
 			&cli.StringFlag{Name: "directory", Value: DefaultDirectory, Destination: &c.config.Directory, Usage: "`DIRECTORY` of the cluster's files"},
 		},
 		Commands: []*cli.Command{
-			c.install(), c.setup(), c.verify(), c.cleanup(), c.node(), c.controller(), c.status(), c.env(), c.logs(), c.doctor(), c.templates(),
+			c.install(), c.setup(), c.verify(), c.cleanup(), c.node(), c.controller(), c.status(), c.wait(), c.env(), c.logs(), c.doctor(), c.templates(),
 			c.daemon("supervise", (*Setup).Supervise), c.daemon("gateway", (*Setup).Gateway),
 		},
 	}
@@ -127,6 +127,13 @@ func (c *commands) verify() *cli.Command {
 			&cli.BoolFlag{Name: "full", Destination: &c.config.Full, Usage: "with virtual machines of " + debianImage + " instead of " + tinyImage + "; takes minutes without KVM"},
 		},
 		Action: c.timed((*Setup).Verify, "All checks passed"),
+	}
+}
+
+func (c *commands) wait() *cli.Command {
+	return &cli.Command{
+		Name: "wait", Usage: "Wait until the cluster is ready, for example after a boot", UsageText: "  singlevm wait",
+		Action: c.timed((*Setup).Wait, "The cluster is ready"),
 	}
 }
 

@@ -197,6 +197,9 @@ func (s *Setup) startDaemons(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := writeBootUnit(); err != nil {
+		return err
+	}
 	return s.supervisor.Apply(ctx, daemons)
 }
 
@@ -236,6 +239,17 @@ func (s *Setup) waitReady(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// Wait returns when a cluster that is starting, as after a boot, can run instances.
+func (s *Setup) Wait(ctx context.Context) error {
+	if !exists(s.layout.clusterFile()) {
+		return errNoCluster
+	}
+	if err := s.waitReady(ctx); err != nil {
+		return err
+	}
+	return node{s.layout, 1}.member().AwaitWeb(ctx, s.supervisor)
 }
 
 // notUp is the error of a wait for the cluster. A daemon that keeps ending is the better reason.

@@ -28,6 +28,9 @@ func mark(kind string) string { return "ciao/" + ClusterName + "/" + kind }
 // makeUnderlay makes the bridge that stands for the data centre's network, and the machine's own
 // link to it.
 func (s *Setup) makeUnderlay(context.Context) error {
+	if err := addUnreachable(); err != nil {
+		return err
+	}
 	bridge, err := ensureLink(underlayBridge, mark("underlay"), func(name string) netlink.Link {
 		return &netlink.Bridge{LinkAttrs: attributes(name)}
 	})
@@ -154,7 +157,7 @@ func notOurs(name string) error {
 	return fmt.Errorf("%w: a link %s exists that singlevm did not create: remove it (`ip link del %s`) or use another machine", cluster.ErrConflict, name, name)
 }
 
-// removeUnderlay removes the bridge and all links on it.
+// removeUnderlay removes the bridge, all links on it, and the unreachable routes.
 func (s *Setup) removeUnderlay(context.Context) error {
 	var problems []error
 	for _, ours := range []struct{ name, alias string }{{underlayHost, mark("host")}, {underlayCarrier, mark("carrier")}, {underlayBridge, mark("underlay")}} {
@@ -163,7 +166,7 @@ func (s *Setup) removeUnderlay(context.Context) error {
 			problems = append(problems, removeLink(ours.name))
 		}
 	}
-	return errors.Join(problems...)
+	return errors.Join(append(problems, removeUnreachable())...)
 }
 
 // removeLink removes a link if it is there.

@@ -71,7 +71,15 @@ func TestDevelopmentVMCiao(t *testing.T) {
 	if log := p.must("run", "ciao", "--", "sudo", "singlevm", "logs", "controller"); !strings.Contains(log, edited) {
 		t.Errorf("the controller that runs in the VM is not the one that was built on the host (%s):\n%s", edited, log)
 	}
+	timed("stop", "stop", "ciao")
+	timed("start", "start", "ciao")
+	if p.authority(checkout, "ciao") != first { // it asks at once
+		t.Error("the cluster has another certificate authority after a start")
+	}
 	timed("cleanup", "run", "ciao", "--", "sudo", "singlevm", "cleanup")
+	if route := p.must("run", "ciao", "--", "sh", "-c", "ip route get 198.51.100.1 || echo unreachable"); route != "unreachable\n" {
+		t.Errorf("without a cluster, the API's forward has the route %s", route)
+	}
 
 	p.must("quit", "ciao")
 	timed("create a second one", "create", "ciao", "--name", "second")

@@ -31,7 +31,7 @@ const (
 )
 
 // layered sets an instance up from a layer if there is one. Otherwise it calls setUp and keeps the
-// result as a layer. Either way, the per_instance commands run last.
+// result as a layer. Either way, the per_instance and per_boot commands run last.
 func (c *creation) layered(ctx context.Context, setUp func(context.Context) error) error {
 	// A resumed set-up is not cached, because the user may have changed the guest. Its image may
 	// have left the cache, too.

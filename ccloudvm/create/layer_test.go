@@ -134,6 +134,7 @@ func TestDevelopmentVMLayer(t *testing.T) {
 	inside(t, m, "first", "echo before > /root/file; echo kept > /tmp/memory; sync")
 	require.NoError(t, first.keepLayer(ctx, "key"))
 	first.record.Complete = true
+	first.record.Spec.PerBoot = []ccloudvm.Command{{Run: `echo "$CCLOUDVM_NAME" >> /root/boots`}}
 	require.NoError(t, first.draft.Save())
 	first.draft.Close()
 	inside(t, m, "first", "echo first > /root/file; sync")
@@ -177,6 +178,9 @@ func TestDevelopmentVMLayer(t *testing.T) {
 	if _, err := m.Start(ctx, "second", instance.Overrides{}, nil); err != nil {
 		t.Errorf("the second instance cannot be suspended: %v", err)
 	}
+	if got := inside(t, m, "second", "cat /root/boots"); got != "second" {
+		t.Errorf("after a creation and a resume, the per_boot command has written %q", got)
+	}
 
 	if _, err := m.Quit(ctx, "first"); err != nil {
 		t.Fatal(err)
@@ -188,7 +192,7 @@ func TestDevelopmentVMLayer(t *testing.T) {
 	if _, err := m.Start(ctx, "first", instance.Overrides{}, nil); err != nil {
 		t.Fatal(err)
 	}
-	if got := inside(t, m, "first", "cat /root/file"); got != "first" {
+	if got := inside(t, m, "first", "echo $(cat /root/file /root/boots)"); got != "first first" {
 		t.Errorf("the first instance has %q after it was started again", got)
 	}
 	unusedLayersGo(ctx, t, m)

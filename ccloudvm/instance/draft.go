@@ -198,8 +198,8 @@ func (d *Draft) Share(ctx context.Context, client *guest.Client, report Report) 
 	return d.m.share(ctx, client, d.Record, report)
 }
 
-// PerInstance runs the workload's per-instance commands.
+// PerInstance runs the workload's per_instance and per_boot commands.
 func (d *Draft) PerInstance(ctx context.Context, report Report) error {
 	d.Record.Due = len(d.Record.Spec.PerInstance) > 0
-	return d.m.perInstance(ctx, d.Record, report)
+	return d.m.runCommands(ctx, d.Record, true, report)
 }

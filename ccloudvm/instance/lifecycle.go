@@ -20,8 +20,8 @@ const (
 	stopLimit = 15 * time.Second
 )
 
-// Start boots a stopped instance and returns when it accepts logins. Overrides are kept for later
-// starts; the disk's size cannot change.
+// Start boots a stopped instance and returns when it accepts logins and its per_boot commands have
+// ended. Overrides are kept for later starts; the disk's size cannot change.
 func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Report) (ccloudvm.Instance, error) {
 	held, err := m.hold(ctx, name, "start")
 	if err != nil {
@@ -45,7 +45,8 @@ func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Re
 		return ccloudvm.Instance{}, err
 	}
 	phase := "boot"
-	if _, suspended := m.Layout.suspension(name); suspended {
+	_, suspended := m.Layout.suspension(name)
+	if suspended {
 		if phase = "resume"; o.any() {
 			return ccloudvm.Instance{}, &ccloudvm.Error{Class: ccloudvm.ErrState, Text: name + " is suspended and cannot be changed: resume it first"}
 		}
@@ -61,7 +62,7 @@ func (m *Manager) Start(ctx context.Context, name string, o Overrides, report Re
 	report.say(PhaseBegins, "%s", phase)
 	err = m.boot(ctx, r, report)
 	if err == nil {
-		err = m.perInstance(ctx, r, report)
+		err = m.runCommands(ctx, r, !suspended, report)
 	}
 	if err != nil {
 		return ccloudvm.Instance{}, EndedBy(ctx, err, phase)

@@ -23,6 +23,7 @@ func inherit(parent, child ccloudvm.Spec) ccloudvm.Spec {
 		Images:          union(parent.Images, child.Images),
 		Programs:        union(parent.Programs, child.Programs),
 		PerInstance:     slices.Concat(parent.PerInstance, child.PerInstance),
+		PerBoot:         slices.Concat(parent.PerBoot, child.PerBoot),
 		CacheIgnore:     union(parent.CacheIgnore, child.CacheIgnore),
 		VM:              inheritVM(parent.VM, child.VM),
 	}

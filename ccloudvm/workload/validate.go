@@ -65,11 +65,15 @@ func checkLists(spec ccloudvm.Spec, origins map[string]Position) Problems {
 			c.fail(fmt.Sprintf("images[%d]", i), "must be %s, not %q", ccloudvm.ImageTiny, name)
 		}
 	}
-	for i, command := range spec.PerInstance {
-		if strings.TrimSpace(command.Run) == "" {
-			c.fail(fmt.Sprintf("per_instance[%d]", i), "has no command: add `run: COMMAND`")
+	hasRun := func(key string, commands []ccloudvm.Command) {
+		for i, command := range commands {
+			if strings.TrimSpace(command.Run) == "" {
+				c.fail(fmt.Sprintf("%s[%d]", key, i), "has no command: add `run: COMMAND`")
+			}
 		}
 	}
+	hasRun("per_instance", spec.PerInstance)
+	hasRun("per_boot", spec.PerBoot)
 	c.ports(spec.VM.Ports)
 	c.mounts(spec.VM.Mounts)
 	c.drives(spec.VM.Drives)

@@ -184,7 +184,7 @@ func defaultAddress(server *x509.Certificate, used, configured string) string {
 func localOnly(address string) bool {
 	host := hostOf(address)
 	ip, _ := netip.ParseAddr(host)
-	return host == "localhost" || ip.IsLoopback() || netip.MustParsePrefix("198.51.100.0/24").Contains(ip)
+	return host == "localhost" || ip.IsLoopback() || onSinglevmBridge(host)
 }
 
 func hostOf(address string) string { return (&url.URL{Host: address}).Hostname() }

@@ -4,11 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
+	"net/netip"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -52,10 +56,39 @@ func (s *session) client(operator bool) (*client.Client, error) {
 			return nil, terminal.Usage("no cluster is selected; %s", remedy)
 		}
 	}
+	if singlevmIsDown(config.Controller, os.DirFS("/"), net.InterfaceAddrs) {
+		return nil, fmt.Errorf("%w: the singlevm cluster on this machine is down; run `sudo singlevm wait` if it is starting, or else `sudo singlevm setup`",
+			cluster.ErrUnavailable)
+	}
 	if s.shell != nil {
 		return s.shell.connections.borrow(config)
 	}
 	return client.New(config)
+}
+
+// singlevmFile exists on a machine that has a singlevm cluster in the default directory.
+const singlevmFile = "var/lib/ciao/singlevm/cluster.yaml"
+
+// onSinglevmBridge reports whether a host is an address of singlevm's underlay.
+func onSinglevmBridge(host string) bool {
+	address, _ := netip.ParseAddr(host)
+	return netip.MustParsePrefix("198.51.100.0/24").Contains(address)
+}
+
+// singlevmIsDown reports whether a call to this machine's singlevm cluster would take the default
+// route. Without systemd, nothing makes its addresses unreachable after a boot.
+func singlevmIsDown(controller string, root fs.FS, own func() ([]net.Addr, error)) bool {
+	if !onSinglevmBridge(hostOf(controller)) {
+		return false
+	}
+	if _, err := fs.Stat(root, singlevmFile); errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	addresses, err := own()
+	return err == nil && !slices.ContainsFunc(addresses, func(a net.Addr) bool {
+		host, _, _ := strings.Cut(a.String(), "/")
+		return onSinglevmBridge(host)
+	})
 }
 
 // onThisMachine guards a command that changes this machine's cluster. It refuses flags that select
@@ -92,7 +125,7 @@ func howToSelect(root fs.FS, contexts []string) string {
 		return fmt.Sprintf("run `ciao context use NAME` with one of %s", strings.Join(contexts, ", "))
 	case has("etc/ciao/admin.pem"):
 		return "this is the cluster's first machine: use `sudo ciao`, or " + login
-	case has("var/lib/ciao/singlevm/cluster.yaml"):
+	case has(singlevmFile):
 		return "for the singlevm cluster on this machine, run `eval \"$(sudo singlevm env)\"`; for another, " + login
 	case has("etc/ciao/cluster.yaml"):
 		return "a node has no user's certificate: use `sudo ciao` on the cluster's first machine, or " + login

@@ -44,6 +44,10 @@ cache_ignore: [checkout]
 per_instance:
 - task: The cluster runs
   run: /usr/local/lib/ciao/make-cluster
+# The machine may have no cluster. The singlevm of an older checkout lacks the command, and exits with 2.
+per_boot:
+- task: The cluster is ready
+  run: 'programs=/var/lib/ciao/singlevm/programs; [ ! -e $programs/ciao ] || $programs/singlevm wait || [ $? = 2 ]'
 vm:
   mem_mib: 4000
   cpus: 2
@@ -152,6 +156,9 @@ ${{- end}}
 - path: /etc/systemd/system/ciao-api.service
   content: |
     [Service]
+    # While the machine lacks that address, also without any cluster, it must not take the default route.
+    # systemd-networkd leaves routes of the protocol kernel alone. singlevm cleanup removes only its own metric.
+    ExecStartPre=/bin/ip route replace unreachable 198.51.100.0/24 proto kernel metric 65536
     ExecStart=/lib/systemd/systemd-socket-proxyd 198.51.100.1:8889
 - path: /etc/sudoers.d/ciao
   permissions: '0440'

@@ -9,10 +9,15 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/guest"
 )
 
-// perInstance runs the workload's per_instance commands if they are due, as they are once in every
-// new instance and every copy. Their standard output is shown to the user.
-func (m *Manager) perInstance(ctx context.Context, r *Record, report Report) error {
-	if !r.Due {
+// runCommands runs the workload's per_instance commands if they are due, as they are once in every
+// new instance and every copy, and then its per_boot commands if the guest has booted. Their
+// standard output is shown to the user.
+func (m *Manager) runCommands(ctx context.Context, r *Record, booted bool, report Report) error {
+	var perBoot []ccloudvm.Command
+	if booted {
+		perBoot = r.Spec.PerBoot
+	}
+	if !r.Due && len(perBoot) == 0 {
 		return nil
 	}
 	run, err := m.Layout.run(r.Name)
@@ -20,23 +25,35 @@ func (m *Manager) perInstance(ctx context.Context, r *Record, report Report) err
 		return err
 	}
 	limit := Limit(ctx, run.Stretch(SetUpLimit))
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, timeoutError("the per_instance commands of %s timed out after %v; allow more with --timeout", r.Workload, limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit,
+		timeoutError("the per_instance and per_boot commands of %s timed out after %v; allow more with --timeout", r.Workload, limit))
 	defer cancel()
 	client, err := m.dial(ctx, r, stretch(run.Accelerator, sshLimit))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	for _, command := range r.Spec.PerInstance {
-		if err := runPerInstance(ctx, client, r, command, report); err != nil {
+	each := func(commands []ccloudvm.Command) error {
+		for _, command := range commands {
+			if err := runCommand(ctx, client, r, command, report); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if r.Due {
+		if err := each(r.Spec.PerInstance); err != nil {
+			return err
+		}
+		r.Due = false
+		if err := m.save(r); err != nil {
 			return err
 		}
 	}
-	r.Due = false
-	return m.save(r)
+	return each(perBoot)
 }
 
-func runPerInstance(ctx context.Context, client *guest.Client, r *Record, command ccloudvm.Command, report Report) error {
+func runCommand(ctx context.Context, client *guest.Client, r *Record, command ccloudvm.Command, report Report) error {
 	task := cmp.Or(command.Task, strings.SplitN(command.Run, "\n", 2)[0])
 	var said guest.Output
 	var complained guest.Tail
