@@ -24,7 +24,7 @@ func execute(s *suite) {
 	s.start(instance)
 
 	var out, errs bytes.Buffer
-	e := execution("cat; echo bad >&2; exit 7")
+	e := execution("cat; echo bad >/dev/stderr; exit 7")
 	e.Stdin, e.Stdout, e.Stderr = strings.NewReader("given\n"), &out, &errs
 	code, err := executor.Exec(s.ctx, instance.ID, e)
 	if err != nil || code != 7 || out.String() != "given\n" || errs.String() != "bad\n" {
@@ -71,6 +71,19 @@ func execute(s *suite) {
 	code, err = executor.Exec(s.ctx, instance.ID, e)
 	if err != nil || code != 3 || !strings.HasPrefix(out.String(), "/dev/") {
 		s.Errorf("on a terminal: code %d, output %q, %v", code, out.String(), err)
+	}
+
+	// A background child keeps the output open, and survives the command.
+	for _, tty := range []bool{false, true} {
+		out.Reset()
+		e = execution("trap '' HUP; sleep 600 & echo $!; exit 4")
+		e.TTY, e.Stdout = tty, &out
+		if code, err = executor.Exec(s.ctx, instance.ID, e); err != nil || code != 4 {
+			s.Errorf("with a background child, on a terminal: %t: code %d, %v", tty, code, err)
+		}
+		if code, err = executor.Exec(s.ctx, instance.ID, execution("kill "+strings.TrimSpace(out.String()))); err != nil || code != 0 {
+			s.Errorf("the background child %q is gone, on a terminal: %t: code %d, %v", out.String(), tty, code, err)
+		}
 	}
 
 	_, err = executor.Exec(s.ctx, "99999999-9999-4999-8999-999999999999", execution("true"))

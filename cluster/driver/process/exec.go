@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -74,12 +75,12 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 		arguments = append(arguments, "--cwd="+e.Directory)
 	}
 	v := view{root: c.File("root"), shared: d.shared(described.Spec), volumes: described.mounted()}.with(described.Bound)
-	direct := e.Stdin != nil && !e.TTY && v.executable(shell) == nil
+	direct := !e.TTY && prefersShell(e, slices.Concat(environment(described), e.Environment)) && v.executable(shell) == nil
 	switch {
 	case e.TTY:
 		arguments = append(arguments, "--tty", id)
 	case direct:
-		arguments = append(arguments, "--preserve-fds", "1", id, shell, "-c", takeInput, "sh")
+		arguments = append(arguments, "--preserve-fds", "3", id, shell, "-c", takeStreams, "sh")
 	default:
 		arguments = append(arguments, id)
 	}
@@ -94,45 +95,9 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 	if e.TTY {
 		err = attend(ctx, command, e)
 	} else {
-		command.Stdout, command.Stderr = e.Stdout, e.Stderr
-		err = run(command, e.Stdin, direct)
+		err = run(command, e, direct)
 	}
 	return code(command, err, complaint(log.Name()))
-}
-
-// The runtime passes every signal on to the command, even the SIGPIPE that it gets itself when the
-// command closes its input early. So a command with a shell gets its input directly, as descriptor
-// 3.
-const (
-	shell     = "/bin/sh"
-	takeInput = `exec "$@" <&3 3<&-`
-)
-
-// run does not wait for the end of the input: the end of the command is enough.
-func run(command *exec.Cmd, input io.Reader, direct bool) error {
-	if input == nil {
-		return command.Run()
-	}
-	theirs, ours, err := os.Pipe()
-	if err != nil {
-		return err
-	}
-	defer ours.Close()
-	if direct {
-		command.ExtraFiles = []*os.File{theirs}
-	} else {
-		command.Stdin = theirs
-	}
-	err = command.Start()
-	theirs.Close()
-	if err != nil {
-		return err
-	}
-	go func() { // it ends with the input, or with the command
-		_, _ = io.Copy(ours, input)
-		_ = ours.Close()
-	}()
-	return command.Wait()
 }
 
 // attend gives the runtime a terminal. The runtime passes its size on to the command's own
