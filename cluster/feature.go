@@ -34,7 +34,8 @@ const (
 	FeatureSecretTargets  Feature = "secret_targets"
 	FeatureSharedVolumes  Feature = "shared_volumes"
 	FeatureSubpath        Feature = "subpath"
-	FeatureAliases        Feature = "aliases" // its CNCIs resolve them
+	FeatureAliases        Feature = "aliases"        // its CNCIs resolve them
+	FeatureHealthHeaders  Feature = "health_headers" // its CNCIs send them
 )
 
 // Features are those of this program.
@@ -43,7 +44,7 @@ func Features() []Feature {
 		FeatureMachineTunnels, FeatureEntrypoint, FeatureOnExit, FeatureNewPrivileges,
 		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only, FeatureOCIArchive, FeatureRunOnce,
 		FeatureHealthCommand, FeatureSecrets, FeatureFiles, FeatureCapabilities, FeatureShm,
-		FeatureVMEnvironment, FeaturePullAlways, FeatureAliases, FeatureLogins,
+		FeatureVMEnvironment, FeaturePullAlways, FeatureAliases, FeatureHealthHeaders, FeatureLogins,
 		FeatureLimits, FeatureContainerKeys, FeatureImageHealth, FeatureSecretTargets, FeatureSharedVolumes, FeatureSubpath,
 	}
 }

@@ -2,23 +2,28 @@ package cluster
 
 import (
 	"cmp"
+	"maps"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Health is a workload's health check: a TCP connection to Port, an HTTP request for Path on it, or
 // a command inside the instance.
 type Health struct {
-	Port        int      `json:"port,omitempty" doc:"a TCP port that must accept connections"`
-	Path        string   `json:"path,omitempty" doc:"with port: an HTTP GET of this path must return a status from 200 to 399"`
-	Command     []string `json:"command,omitempty" maxItems:"256" doc:"container, process: a command that must exit with code 0"`
-	FromImage   bool     `json:"from_image,omitempty" doc:"container: run the HEALTHCHECK of its image, with the image's timing unless other keys say otherwise; it passes if the image has none"`
-	Interval    Duration `json:"interval,omitempty" doc:"time between checks; 5s by default, and at most 1s until the first success"`
-	Timeout     Duration `json:"timeout,omitempty" doc:"time that one check may take; 3s by default"`
-	Retries     int      `json:"retries,omitempty" doc:"failures in a row after which the instance is not ready; 3 by default"`
-	StartPeriod Duration `json:"start_period,omitempty" doc:"time after a start in which failures before the first success do not count"`
-	NoRestart   bool     `json:"no_restart,omitempty" doc:"its service does not restart an instance that keeps failing"`
+	Port        int               `json:"port,omitempty" doc:"a TCP port that must accept connections"`
+	Path        string            `json:"path,omitempty" doc:"with port: an HTTP GET of this path must return a status from 200 to 399"`
+	Headers     map[string]string `json:"headers,omitempty" doc:"with path: headers of the request, such as Host; at most 16, and 1 KiB in all"`
+	Command     []string          `json:"command,omitempty" maxItems:"256" doc:"container, process: a command that must exit with code 0"`
+	FromImage   bool              `json:"from_image,omitempty" doc:"container: run the HEALTHCHECK of its image, with the image's timing unless other keys say otherwise; it passes if the image has none"`
+	Interval    Duration          `json:"interval,omitempty" doc:"time between checks; 5s by default, and at most 1s until the first success"`
+	Timeout     Duration          `json:"timeout,omitempty" doc:"time that one check may take; 3s by default"`
+	Retries     int               `json:"retries,omitempty" doc:"failures in a row after which the instance is not ready; 3 by default"`
+	StartPeriod Duration          `json:"start_period,omitempty" doc:"time after a start in which failures before the first success do not count"`
+	NoRestart   bool              `json:"no_restart,omitempty" doc:"its service does not restart an instance that keeps failing"`
 }
 
 // Defaults and bounds of health checks.
@@ -31,12 +36,17 @@ const (
 	maxHealthTimeout      = Duration(10 * time.Minute)
 	maxHealthRetries      = 1000
 	maxHealthPath         = 1024
+	maxHealthHeaders      = 16
+	maxHealthHeaderBytes  = 1024 // of all names and values; a CNCI gets them once for each instance
 )
 
 // WithDefaults returns the check with its defaults; h may be nil.
 func (h *Health) WithDefaults() (filled Health) {
 	if h != nil {
 		filled = *h
+	}
+	if len(filled.Headers) == 0 {
+		filled.Headers = nil
 	}
 	filled.Interval = cmp.Or(filled.Interval, DefaultHealthInterval)
 	filled.Timeout = cmp.Or(filled.Timeout, DefaultHealthTimeout)
@@ -78,6 +88,8 @@ func (h Health) validate(kind Kind, problems *Problems) {
 		problems.Add("health.port", "must be from 1 to %d", maxPort)
 	}
 	problems.AddIf(h.Path != "" && !validRequestPath(h.Path), "health.path", "%.40q is not a URL path such as /healthz; percent-encode spaces and other special characters", h.Path)
+	problems.AddIf(len(h.Headers) > 0 && h.Path == "", "health.headers", "are for HTTP checks; give port and path, too")
+	validateHeaders(h.Headers, problems)
 	problems.AddIf(h.Interval < MinHealthInterval || h.Interval > maxHealthDuration, "health.interval", "must be from %s to %s", MinHealthInterval, maxHealthDuration)
 	problems.AddIf(h.Timeout <= 0 || h.Timeout > maxHealthTimeout, "health.timeout", "must be more than 0s and at most %s", maxHealthTimeout)
 	problems.AddIf(h.Retries < 1 || h.Retries > maxHealthRetries, "health.retries", "must be from 1 to %d", maxHealthRetries)
@@ -89,6 +101,45 @@ func validRequestPath(path string) bool {
 	_, err := url.ParseRequestURI(path)
 	return err == nil && len(path) <= maxHealthPath && path[0] == '/' &&
 		!strings.ContainsFunc(path, func(r rune) bool { return r <= ' ' || r > '~' })
+}
+
+var (
+	headerName  = lazyregexp.New("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$") // a token of RFC 9110
+	headerValue = lazyregexp.New(`^[\t -~]*$`)
+	hostHeader  = lazyregexp.New(`^([A-Za-z0-9._~-]+|\[[0-9A-Fa-f:.]+\])(:\d{1,5})?$`)
+)
+
+// framingHeaders determine where a request ends, or what follows it on the connection.
+var framingHeaders = []string{"connection", "content-length", "transfer-encoding", "upgrade"}
+
+// validateHeaders never quotes a value, which may be a token.
+func validateHeaders(headers map[string]string, problems *Problems) {
+	const key = "health.headers"
+	size := 0
+	for name, value := range headers {
+		size += len(name) + len(value)
+	}
+	if len(headers) > maxHealthHeaders || size > maxHealthHeaderBytes {
+		problems.Add(key, "must be at most %d headers, with at most %d bytes of names and values", maxHealthHeaders, maxHealthHeaderBytes)
+		return
+	}
+	seen := map[string]bool{}
+	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		lower := strings.ToLower(name)
+		switch {
+		case !headerName.MatchString(name):
+			problems.Add(key, "%.40q is not a header name; use letters, digits and hyphens", name)
+		case seen[lower]:
+			problems.Add(key, "%s is given twice, because header names ignore case; remove one", name)
+		case slices.Contains(framingHeaders, lower):
+			problems.Add(key, "%s cannot be set, because a check is one request without a body; remove it", name)
+		case !headerValue.MatchString(headers[name]):
+			problems.Add(key, "the value of %s must be one line of printable ASCII", name)
+		case lower == "host" && !hostHeader.MatchString(headers[name]):
+			problems.Add(key, "%s must be a host name or an address, with an optional port, such as shop.example.com", name)
+		}
+		seen[lower] = true
+	}
 }
 
 // HealthStatus is the result of an instance's checks since its program last started.

@@ -2,6 +2,7 @@ package apiserver
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -71,6 +72,10 @@ func redactWorkload(w api.Workload) api.Workload {
 		health := *w.Health
 		if health.Path, _, _ = strings.Cut(health.Path, "?"); len(health.Command) > 0 {
 			health.Command = []string{api.Hidden}
+		}
+		health.Headers = maps.Clone(health.Headers)
+		for name := range health.Headers {
+			health.Headers[name] = api.Hidden
 		}
 		w.Health = &health
 	}

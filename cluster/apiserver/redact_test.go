@@ -38,6 +38,14 @@ func TestViewersReadOnlyHarmlessReasons(t *testing.T) {
 	}
 }
 
+func TestViewersDoNotReadHealthHeaders(t *testing.T) {
+	var w api.Workload
+	w.Health = &cluster.Health{Headers: map[string]string{"Authorization": "secret"}}
+	if got := redactWorkload(w).Health; got.Headers["Authorization"] != api.Hidden || w.Health.Headers["Authorization"] != "secret" {
+		t.Errorf("a viewer reads %+v, and the stored check is %+v", got, w.Health)
+	}
+}
+
 func TestViewersDoNotReadHealthCommands(t *testing.T) {
 	var w api.Workload
 	w.Health = &cluster.Health{Command: []string{"mysql", "-psecret"}, Path: "/ok?token=secret"}

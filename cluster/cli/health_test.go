@@ -39,6 +39,28 @@ func TestHealth(t *testing.T) {
 	explains(t, "explain instance job", "job is not ready: its health command exits with code 3\nlast log line: started\n")
 }
 
+func TestHealthHeaders(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	checking := func(name, headers string) string {
+		return file(t, container(name, "health: {port: 80, path: /, headers: {"+headers+"}}"))
+	}
+	for headers, says := range map[string]string{
+		`"a b": c`:                        "not a header name",
+		`A: "b\r\nC: d"`:                  "one line",
+		`Host: a, host: b`:                "twice",
+		`Host: "http://shop.test/"`:       "host name",
+		`Content-Length: "5"`:             "cannot be set",
+		"A: " + strings.Repeat("b", 1024): "at most 1024 bytes",
+	} {
+		refuses(t, 2, []string{"create", "workload", checking("bad", headers)}, "line 4,", says)
+	}
+	refuses(t, 2, []string{"create", "workload", file(t, container("bad", "health: {port: 80, headers: {A: b}}"))}, "give port and path")
+	works(t, "create", "workload", checking("web", `Host: "shop.test:8000", X-Forwarded-Proto: https`))
+	explains(t, "show workload web", "GET / on port 80; headers Host X-Forwarded-Proto, interval 5s")
+	explains(t, "show workload web -o json", `"Host": "shop.test:8000"`)
+	explains(t, "create instance web --name web --wait -o json", `"ready": true`)
+}
+
 func TestExplainService(t *testing.T) {
 	a := apiservertest.NewCluster(t)
 	become(t, a)

@@ -174,7 +174,7 @@ func (p *probes) start(ctx context.Context, w payload.Probe, target health.Targe
 	}
 	target.Guest = w.Guest
 	h := (&cluster.Health{
-		Port: w.Port, Path: w.Path, Retries: w.Retries,
+		Port: w.Port, Path: w.Path, Headers: w.Headers, Retries: w.Retries,
 		Interval: cluster.Duration(w.Interval), Timeout: cluster.Duration(w.Timeout), StartPeriod: cluster.Duration(w.StartPeriod),
 	}).WithDefaults()
 	var arp, port health.Check
@@ -235,9 +235,10 @@ func (p *probes) collect() (changed bool) {
 }
 
 func (p *probes) report(state *payload.CNCIState) {
-	state.Probing, state.ProbeEpoch = true, p.epoch
+	state.Probing, state.SendsHeaders, state.ProbeEpoch = true, true, p.epoch
 	for _, id := range slices.Sorted(maps.Keys(p.all)) {
-		state.Probes = append(state.Probes, payload.ProbeReport{Instance: id, Run: p.all[id].Run, Verdict: p.all[id].verdict})
+		one := p.all[id]
+		state.Probes = append(state.Probes, payload.ProbeReport{Instance: id, Run: one.Run, Verdict: one.verdict, Headers: len(one.Headers) > 0})
 	}
 }
 

@@ -33,6 +33,37 @@ func (s *switchable) ARP(health.Target) health.Check {
 
 func (s *switchable) Port(t health.Target, _ cluster.Health) health.Check { return s.ARP(t) }
 
+// hostChecker passes only checks that set the Host header.
+type hostChecker struct{ switchable }
+
+func (*hostChecker) Port(_ health.Target, h cluster.Health) health.Check {
+	if h.Headers["Host"] == "" {
+		return func(context.Context) health.Result { return health.Result{Outcome: health.Fail} }
+	}
+	return nil
+}
+
+func TestProbeFollowsItsHeaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newProbes(Config{Prober: &hostChecker{}, Directory: t.TempDir()})
+		defer p.stop()
+		for _, headers := range []map[string]string{nil, {"Host": "shop.test"}} {
+			p.follow(t.Context(), &payload.CNCI{
+				Prefix:    netip.MustParsePrefix("172.16.0.0/24"),
+				Endpoints: []payload.Endpoint{{Instance: "i", Addresses: []netip.Addr{netip.MustParseAddr("172.16.0.2")}}},
+				Probes:    []payload.Probe{{Instance: "i", Run: "1", Port: 80, Path: "/", Headers: headers}},
+			}, nil)
+			synctest.Wait()
+			p.collect()
+			var state payload.CNCIState
+			p.report(&state)
+			if got, want := state.Probes[0], headers != nil; (got.Verdict.Status == cluster.HealthPassing) != want || got.Headers != want {
+				t.Errorf("with headers %v: %+v", headers, got)
+			}
+		}
+	})
+}
+
 func TestVerdictsOutliveAgentsButNotRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, prober, directory := newFake(), &switchable{}, t.TempDir()

@@ -131,6 +131,16 @@ func TestPort(t *testing.T) {
 	}
 }
 
+func TestHeadersReplaceTheDefaults(t *testing.T) {
+	network := fakeNetwork{response: "HTTP/1.1 200 OK\r\n", request: make(chan string, 1)}
+	h := cluster.Health{Port: 80, Path: "/", Headers: map[string]string{"host": "shop.test", "ACCEPT": "text/plain", "X-Token": "100%s"}}
+	NewProber(network).Port(Target{Address: netip.MustParseAddr("172.16.0.2")}, h.WithDefaults())(t.Context())
+	const want = "GET / HTTP/1.1\r\nHost: shop.test\r\nAccept: text/plain\r\nUser-Agent: ciao-health\r\nX-Token: 100%s\r\nConnection: close\r\n\r\n"
+	if got := <-network.request; got != want {
+		t.Errorf("the request is %q, want %q", got, want)
+	}
+}
+
 type fakeRunner struct {
 	code      int // negative: it hangs
 	err, dead error

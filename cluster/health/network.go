@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/netip"
 	"net/textproto"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -114,7 +116,7 @@ func (p *Prober) connect(ctx context.Context, address netip.AddrPort, h cluster.
 		return Result{}
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	switch status, err := get(conn, address, h.Path); {
+	switch status, err := get(conn, request(address, h)); {
 	case err != nil && timedOut(ctx):
 		return failure("the HTTP request to port %d gets no response within %s", h.Port, h.Timeout)
 	case errors.Is(err, errNotHTTP):
@@ -137,10 +139,23 @@ var (
 	errNotHTTP = errors.New("not an HTTP response")
 )
 
+// request is the HTTP request of a check. The check's headers replace the default ones.
+func request(address netip.AddrPort, h cluster.Health) []byte {
+	headers := map[string]string{"Host": address.String(), "User-Agent": "ciao-health", "Accept": "*/*"}
+	for name, value := range h.Headers {
+		headers[textproto.CanonicalMIMEHeaderKey(name)] = value
+	}
+	text := fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\n", h.Path, headers["Host"])
+	delete(headers, "Host")
+	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		text = fmt.Appendf(text, "%s: %s\r\n", name, headers[name])
+	}
+	return append(text, "Connection: close\r\n\r\n"...)
+}
+
 // get sends a request, and returns the status of its final response.
-func get(conn net.Conn, host netip.AddrPort, path string) (status int, err error) {
-	const request = "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: ciao-health\r\nAccept: */*\r\nConnection: close\r\n\r\n"
-	if _, err := fmt.Fprintf(conn, request, path, host); err != nil {
+func get(conn net.Conn, request []byte) (status int, err error) {
+	if _, err := conn.Write(request); err != nil {
 		return 0, err
 	}
 	response := textproto.NewReader(bufio.NewReader(io.LimitReader(conn, maxResponse)))

@@ -3,6 +3,8 @@ package nouns
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -105,6 +107,7 @@ func HealthCheck(check *cluster.Health) string {
 		set  bool
 		text string
 	}{
+		{len(h.Headers) > 0, "headers " + strings.Join(slices.Sorted(maps.Keys(h.Headers)), " ")},
 		{h.Interval != 0, "interval " + h.Interval.String()},
 		{h.Timeout != 0, "timeout " + h.Timeout.String()},
 		{h.Retries != 0, fmt.Sprint("retries ", h.Retries)},

@@ -1,6 +1,7 @@
 package payload
 
 import (
+	"maps"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -19,13 +20,15 @@ type Probe struct {
 	Retries     int           `cbor:"8,keyasint,omitempty"`
 	StartPeriod time.Duration `cbor:"9,keyasint,omitempty"`
 	// the status that the controller has recorded, for an agent that has none of its own
-	Seed cluster.HealthStatus `cbor:"10,keyasint,omitempty"`
+	Seed    cluster.HealthStatus `cbor:"10,keyasint,omitempty"`
+	Headers map[string]string    `cbor:"11,keyasint,omitempty"` // of the HTTP request
 }
 
 // Same reports whether two probes differ at most in their seeds.
 func (p Probe) Same(o Probe) bool {
-	p.Seed = o.Seed
-	return p == o
+	return p.Instance == o.Instance && p.Run == o.Run && p.Guest == o.Guest &&
+		p.Port == o.Port && p.Path == o.Path && maps.Equal(p.Headers, o.Headers) &&
+		p.Interval == o.Interval && p.Timeout == o.Timeout && p.Retries == o.Retries && p.StartPeriod == o.StartPeriod
 }
 
 // ProbeReport is a CNCI's verdict about one run of an instance.
@@ -33,6 +36,8 @@ type ProbeReport struct {
 	Instance string  `cbor:"1,keyasint"`
 	Run      string  `cbor:"2,keyasint"`
 	Verdict  Verdict `cbor:"3,keyasint"`
+	// the probe has headers; an older agent drops them
+	Headers bool `cbor:"4,keyasint,omitempty"`
 }
 
 // Verdict is the result of an instance's checks; it is zero while there is nothing to report.

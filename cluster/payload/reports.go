@@ -177,6 +177,8 @@ type CNCIState struct {
 	ProbeEpoch int64         `cbor:"32,keyasint,omitempty"`
 	// Resolves means that the agent's version resolves the aliases of projects.
 	Resolves bool `cbor:"75,keyasint,omitempty"`
+	// SendsHeaders means that the agent's version sends the headers of probes.
+	SendsHeaders bool `cbor:"33,keyasint,omitempty"`
 }
 
 // Unpublished is a port of the machine that a CNCI could not take, and why.

@@ -41,7 +41,7 @@ func (a *agent) probed(report payload.CNCIState) payload.CNCIState {
 		if verdict.Status != cluster.HealthPassing {
 			verdict.Reason = "its simulated health check fails"
 		}
-		report.Probes = append(report.Probes, payload.ProbeReport{Instance: probe.Instance, Run: probe.Run, Verdict: verdict})
+		report.Probes = append(report.Probes, payload.ProbeReport{Instance: probe.Instance, Run: probe.Run, Verdict: verdict, Headers: len(probe.Headers) > 0})
 	}
 	return report
 }

@@ -46,7 +46,7 @@ func (n *network) observeProbe(i cluster.Instance) {
 		p.Run = before.Run // so that its CNCI keeps the verdict
 	}
 	if h := i.Spec.Health.WithDefaults(); h.Port != 0 {
-		p.Port, p.Path, p.Retries = h.Port, h.Path, h.Retries
+		p.Port, p.Path, p.Headers, p.Retries = h.Port, h.Path, h.Headers, h.Retries
 		p.Interval, p.Timeout, p.StartPeriod = time.Duration(h.Interval), time.Duration(h.Timeout), time.Duration(h.StartPeriod)
 	}
 	if !p.Same(before.Probe) {
@@ -73,8 +73,8 @@ const agentTooOld = "its CNCI's version cannot check health; upgrade the network
 // probeReports records the verdicts of the CNCI that serves a subnet.
 func (r *Reconciler) probeReports(n *network, a *agent, body payload.CNCIState) {
 	settled := a.flight == nil && a.applied != nil && body.Revision == a.applied.body.Revision
-	if body.Probing && settled && len(body.Probes) != len(a.applied.body.Probes) {
-		a.applied = nil // an older agent has stored the configuration without its probes
+	if body.Probing && settled && !hasProbes(body, a.applied.body.Probes) {
+		a.applied = nil // an older agent has stored the configuration without its probes or their headers
 		a.outdate()
 	}
 	if a != n.agent {
@@ -91,8 +91,19 @@ func (r *Reconciler) probeReports(n *network, a *agent, body payload.CNCIState) 
 	}
 }
 
+// hasProbes reports whether an agent makes the probes that it was sent, as far as its version can.
+// Both lists are sorted by instance.
+func hasProbes(body payload.CNCIState, sent []payload.Probe) bool {
+	return slices.EqualFunc(body.Probes, sent, func(report payload.ProbeReport, p payload.Probe) bool {
+		return report.Headers || len(p.Headers) == 0 || !body.SendsHeaders
+	})
+}
+
 func (r *Reconciler) probeReport(n *network, report payload.ProbeReport) {
 	p, known := n.probes.wanted[report.Instance]
+	if len(p.Headers) > 0 && !report.Headers { // the verdict is about another request
+		report.Verdict = payload.Verdict{Status: cluster.HealthStarting, Reason: agentTooOld}
+	}
 	if !known || p.Run != report.Run || p.heard == report.Verdict {
 		return
 	}

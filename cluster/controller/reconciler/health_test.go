@@ -98,3 +98,32 @@ func TestUpgradedAgentIsConfiguredAgain(t *testing.T) {
 		}
 	}
 }
+
+// An older agent drops the headers, also from the configuration that it stores for its successor.
+func TestProbeWithoutItsHeadersDoesNotCount(t *testing.T) {
+	db, err := memstore.Open(t.Context(), state.Schema(), nil)
+	require.NoError(t, err)
+	defer db.Close()
+	i := cluster.Instance{ID: "i", Name: "web", Tenant: "t", Node: "node", Subnet: "s", State: cluster.Active, Desired: cluster.WantActive}
+	i.Spec.Health = &cluster.Health{Port: 80, Path: "/", Headers: map[string]string{"Host": "shop.test"}}
+	_, err = db.Update(t.Context(), func(tx store.Tx) error { return state.Instances.Put(tx, i) })
+	require.NoError(t, err)
+	r, err := New(Config{Store: db})
+	require.NoError(t, err)
+	n := newNetwork(new(dueNetworks))
+	n.observeProbe(i)
+	for _, c := range []struct {
+		canSend, sent bool
+		want          cluster.HealthStatus
+		configured    bool
+	}{{false, false, cluster.HealthStarting, true}, {true, false, cluster.HealthStarting, false}, {true, true, cluster.HealthFailed, true}} {
+		n.agent = &agent{applied: &wanted{body: payload.CNCI{Probes: n.probes.list()}}}
+		report := payload.ProbeReport{Instance: "i", Run: runOf(i), Headers: c.sent, Verdict: payload.Verdict{Status: cluster.HealthFailed}}
+		r.probeReports(n, n.agent, payload.CNCIState{Probing: true, SendsHeaders: c.canSend, Probes: []payload.ProbeReport{report}})
+		require.NoError(t, r.commit(t.Context()))
+		got, _ := state.Instances.Get(db.Latest(), "i")
+		if got.Probe.Status != c.want || (n.agent.applied != nil) != c.configured {
+			t.Errorf("%+v: the verdict is %+v, and the applied configuration %v", c, got.Probe, n.agent.applied)
+		}
+	}
+}
