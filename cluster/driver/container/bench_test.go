@@ -3,6 +3,7 @@ package container_test
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -24,6 +25,45 @@ func BenchmarkStart50(b *testing.B) { benchmarkStart(b, 50, 1, 2, 4, 8) }
 // BenchmarkStart1 compares one container.
 func BenchmarkStart1(b *testing.B) { benchmarkStart(b, 1, 1) }
 
+// BenchmarkNetworks compares the two ways to connect a container (docs/adr/0060), with 20 starts in
+// each round and alternating order. It reports medians of wall time, and of the CPU time of the
+// whole test machine. Run it there, with -benchtime=7x.
+func BenchmarkNetworks(b *testing.B) {
+	require.Docker(b)
+	nodes := map[string]*node{"fuse": newNode(b, ""), "network": newNetworkedNode(b)}
+	order, times := []string{"fuse", "network"}, map[string][]time.Duration{}
+	for _, n := range nodes {
+		n.timeDriver(b, 20) // engine networks are kept for the next containers
+	}
+	for b.Loop() {
+		for _, way := range order {
+			wall, cpu := nodes[way].timeDriver(b, 20)
+			times[way+"-s"], times[way+"-cpu-s"] = append(times[way+"-s"], wall), append(times[way+"-cpu-s"], cpu)
+		}
+		slices.Reverse(order)
+	}
+	for unit, all := range times {
+		b.Log(unit, all)
+		b.ReportMetric(median(all).Seconds(), unit)
+	}
+	b.ReportMetric(0, "ns/op")
+}
+
+// machineCPU is the CPU time of the root control group, which in a test machine is only its own.
+func machineCPU(b *testing.B) time.Duration {
+	var used time.Duration
+	if text, err := os.ReadFile("/sys/fs/cgroup/cpuacct/cpuacct.usage"); err == nil {
+		_, err = fmt.Sscanf(string(text), "%d", &used)
+		require.NoError(b, err)
+		return used
+	}
+	text, err := os.ReadFile("/sys/fs/cgroup/cpu.stat")
+	require.NoError(b, err)
+	_, err = fmt.Sscanf(string(text), "usage_usec %d", &used)
+	require.NoError(b, err)
+	return used * time.Microsecond
+}
+
 func benchmarkStart(b *testing.B, count int, parallel ...int) {
 	require.Docker(b)
 	n := newNode(b, "")
@@ -32,7 +72,8 @@ func benchmarkStart(b *testing.B, count int, parallel ...int) {
 	ours, bare := []time.Duration{}, map[int][]time.Duration{}
 	b.ResetTimer()
 	for range b.N {
-		ours = append(ours, n.timeDriver(b, count))
+		wall, _ := n.timeDriver(b, count)
+		ours = append(ours, wall)
 		for _, p := range parallel {
 			bare[p] = append(bare[p], n.timeEngine(b, count, p))
 		}
@@ -51,17 +92,17 @@ func benchmarkStart(b *testing.B, count int, parallel ...int) {
 }
 
 // timeDriver starts instances the way the launcher does, each in a goroutine of its own.
-func (n *node) timeDriver(b *testing.B, count int) time.Duration {
+func (n *node) timeDriver(b *testing.B, count int) (wall, cpu time.Duration) {
 	n.last.Store(10)
 	instances := make([]driver.Instance, count)
 	for i := range instances {
 		instances[i] = n.instance(b, untilStopped)
 	}
-	begun := time.Now()
+	begun, used := time.Now(), machineCPU(b)
 	n.begin(b, instances)
-	took := time.Since(begun)
+	wall, cpu = time.Since(begun), machineCPU(b)-used
 	n.each(b, 8, instances, func(ctx context.Context, instance driver.Instance) error { return n.driver.Delete(ctx, instance.ID) })
-	return took
+	return wall, cpu
 }
 
 func (n *node) begin(b *testing.B, instances []driver.Instance) {
