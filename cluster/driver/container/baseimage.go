@@ -18,11 +18,11 @@ import (
 
 // baseImage finds the image that the workload names, and fetches it if the engine lacks it. It also
 // returns the engine's name of it.
-func (d *Driver) baseImage(ctx context.Context, instance driver.Instance, progress func(step, message string)) (name string, found image.InspectResponse, err error) {
-	err = d.pullAgain(ctx, instance, progress)
+func (s *imageStore) baseImage(ctx context.Context, instance driver.Instance, progress func(step, message string)) (name string, found image.InspectResponse, err error) {
+	err = s.pullAgain(ctx, instance, progress)
 	for fetches := 0; err == nil; fetches++ {
 		var usable bool
-		switch name, found, usable, err = d.usableImage(ctx, instance); {
+		switch name, found, usable, err = s.usableImage(ctx, instance); {
 		case err != nil:
 		case usable:
 			return name, found, nil
@@ -30,7 +30,7 @@ func (d *Driver) baseImage(ctx context.Context, instance driver.Instance, progre
 		case fetches == 2 && instance.Image == nil:
 			err = fmt.Errorf("the node's engine does not have it after the pull: %w", cluster.ErrNotFound)
 		default:
-			err = d.fetch(ctx, instance, progress)
+			err = s.fetch(ctx, instance, progress)
 		}
 	}
 	return "", image.InspectResponse{}, fmt.Errorf("image %s: %w", instance.Spec.Image, err)
@@ -38,26 +38,26 @@ func (d *Driver) baseImage(ctx context.Context, instance driver.Instance, progre
 
 // usableImage looks up the instance's image in the engine. One that the instance may not use is
 // treated as missing, so a tenant cannot tell the two apart.
-func (d *Driver) usableImage(ctx context.Context, instance driver.Instance) (name string, found image.InspectResponse, usable bool, err error) {
-	if grant := d.grant(instance); grant != "" {
-		if found, usable, err = d.findImage(ctx, grant); usable || err != nil {
+func (s *imageStore) usableImage(ctx context.Context, instance driver.Instance) (name string, found image.InspectResponse, usable bool, err error) {
+	if grant := s.grant(instance); grant != "" {
+		if found, usable, err = s.findImage(ctx, grant); usable || err != nil {
 			return grant, found, usable, err
 		}
 	}
-	name, find := d.reference(instance), d.sharedImage
+	name, find := s.reference(instance), s.sharedImage
 	if instance.Image != nil {
-		find = d.findImage
+		find = s.findImage
 	}
 	found, usable, err = find(ctx, name)
 	return pinned(name, found), found, usable, err
 }
 
-func (d *Driver) findImage(ctx context.Context, name string) (found image.InspectResponse, exists bool, err error) {
-	if found, err = d.inspectImage(ctx, name); cerrdefs.IsNotFound(err) {
+func (s *imageStore) findImage(ctx context.Context, name string) (found image.InspectResponse, exists bool, err error) {
+	if found, err = s.inspectImage(ctx, name); cerrdefs.IsNotFound(err) {
 		return found, false, nil
 	}
 	if err == nil && !described(found) && len(foreignNames(found.RepoTags, found.RepoDigests)) > 0 {
-		found, err = d.describeImage(ctx, found.ID) // its labels may make it private
+		found, err = s.describeImage(ctx, found.ID) // its labels may make it private
 	}
 	return found, err == nil, classify("look up the image", err)
 }
@@ -66,25 +66,25 @@ func (d *Driver) findImage(ctx context.Context, name string) (found image.Inspec
 const optionalPull = 5 * time.Second
 
 // pullAgain follows a tag that may have moved, if the instance's service asks for that.
-func (d *Driver) pullAgain(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
+func (s *imageStore) pullAgain(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
 	switch {
 	case instance.Image != nil:
 	case instance.Spec.Pull == cluster.PullAlways:
-		return d.fetch(ctx, instance, progress)
+		return s.fetch(ctx, instance, progress)
 	case instance.Spec.Pull == cluster.PullNewer:
 		// A registry that is down must not delay a repair. One that has begun to send is awaited.
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		silence := time.AfterFunc(optionalPull, cancel)
 		defer silence.Stop()
-		err := d.fetch(ctx, instance, func(step, message string) {
+		err := s.fetch(ctx, instance, func(step, message string) {
 			if strings.HasPrefix(message, "downloading") {
 				silence.Stop()
 			}
 			progress(step, message)
 		})
 		if err != nil {
-			d.log.Warn("cannot pull the image again; using the node's", "image", instance.Spec.Image, "error", err)
+			s.log.Warn("cannot pull the image again; using the node's", "image", instance.Spec.Image, "error", err)
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ func (d *Driver) Clean(ctx context.Context) error {
 	if err := errors.Join(errs...); err != nil {
 		return classify("remove the containers of this node", err)
 	}
-	if err := d.configs.collect(ctx); err != nil {
+	if err := d.images.configs.collect(ctx); err != nil {
 		return err
 	}
 	if err := d.endNetworks(ctx); err != nil {
@@ -44,10 +44,10 @@ func (d *Driver) Clean(ctx context.Context) error {
 	if err := d.forgetAllKept(ctx); err != nil {
 		return err
 	}
-	if err := d.dropAll(ctx); err != nil {
+	if err := d.images.dropAll(ctx); err != nil {
 		return err
 	}
-	if err := d.dropPrivate(ctx); err != nil {
+	if err := d.images.dropPrivate(ctx); err != nil {
 		return err
 	}
 	return d.unmountAbandoned(ctx)

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/docker/docker/client"
@@ -37,25 +36,15 @@ const (
 
 // Driver runs the containers of one node.
 type Driver struct {
-	config Config
-	log    *slog.Logger
-	engine *client.Client
-	agree  sync.Once
-	agreed atomic.Bool
+	*connection
+	images *imageStore
+	logs   *logReader
 	gate   gate // for calls that create or start a container
 	copies gate // for calls that copy a container's files, so that they never delay a start
-
-	life  context.Context // ends at Close; bounds calls that outlive their callers
-	end   context.CancelFunc
-	owned sync.WaitGroup
 
 	creating   sync.Map // creates that the engine has not answered: a chan error by instance, closed by the answer
 	leaving    sync.Map // containers being removed: ids by instance
 	discarding sync.Map // anonymous volumes of containers being deleted: an []ownVolume by instance
-	pulls      sync.Map // a *pull by its key
-	tails      sync.Map // unfinished lines of running containers: a *tail by instance
-	retries    retries
-	configs    *imageConfigs
 	networks   networks
 	ports      netplugin.Gate
 	gating     gating
@@ -74,8 +63,8 @@ func New(config Config) (*Driver, error) {
 	if err != nil {
 		return nil, fmt.Errorf("container driver: %w: %w", cluster.ErrInvalid, err)
 	}
-	d := &Driver{config: config, log: cmp.Or(config.Log, slog.New(slog.DiscardHandler)), engine: engine, networks: newNetworks()}
-	d.configs = &imageConfigs{engine: engine, cluster: config.Cluster, node: config.Node}
+	c := &connection{config: config, log: cmp.Or(config.Log, slog.New(slog.DiscardHandler)), engine: engine}
+	d := &Driver{connection: c, images: newImageStore(c), logs: &logReader{connection: c}, networks: newNetworks()}
 	d.ports = netplugin.GateOf(config.Cluster, config.Node)
 	d.config.Parallel = cmp.Or(config.Parallel, DefaultParallel)
 	d.gate = make(gate, d.config.Parallel)
@@ -94,25 +83,6 @@ func dial(host string) (*client.Client, error) {
 		client.WithHTTPClient(&http.Client{Transport: transport, CheckRedirect: client.CheckRedirect}),
 		client.WithTLSClientConfigFromEnv(),
 		client.WithHost(cmp.Or(host, os.Getenv(client.EnvOverrideHost), client.DefaultDockerHost)))
-}
-
-// ready agrees with the engine on an API version before the first call. The client's own
-// negotiation would race with concurrent calls.
-func (d *Driver) ready(ctx context.Context) error {
-	if d.agreed.Load() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, quickCall)
-	defer cancel()
-	ping, err := d.engine.Ping(ctx)
-	if err != nil {
-		return classify("connect to the Docker Engine", err)
-	}
-	d.agree.Do(func() {
-		d.engine.NegotiateAPIVersionPing(ping)
-		d.agreed.Store(true)
-	})
-	return nil
 }
 
 // Close waits for calls whose callers left, and closes the connections. The containers stay.

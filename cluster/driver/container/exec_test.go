@@ -26,7 +26,7 @@ func TestLateExitCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &Driver{engine: client}
+	d := &Driver{connection: &connection{engine: client}}
 	if code, err := d.executed(t.Context(), "x", "execute"); code != 7 || err != nil {
 		t.Errorf("exit code %d, %v; want 7", code, err)
 	}

@@ -19,7 +19,7 @@ func (d *Driver) ImageCheck(ctx context.Context, id string) (cluster.Health, err
 	if err != nil {
 		return cluster.Health{}, err
 	}
-	image, err := d.describeImage(ctx, found.Image)
+	image, err := d.images.describeImage(ctx, found.Image)
 	if err != nil && !cerrdefs.IsNotFound(err) { // containerd's store lets an operator remove it
 		return cluster.Health{}, classify("read the health check of the image", err)
 	}

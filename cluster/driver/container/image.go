@@ -29,27 +29,27 @@ type pull struct {
 }
 
 // fetch gets a missing image.
-func (d *Driver) fetch(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
-	switch reference := d.reference(instance); {
+func (s *imageStore) fetch(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
+	switch reference := s.reference(instance); {
 	case instance.Image != nil:
-		return d.join(ctx, reference, progress, func(tell func(string)) error { return d.load(*instance.Image, reference, tell) })
+		return s.join(ctx, reference, progress, func(tell func(string)) error { return s.load(*instance.Image, reference, tell) })
 	case instance.Spec.Pull == cluster.PullNever:
 		return fmt.Errorf("the node's engine does not have it, and the workload forbids pulling (pull: never): %w", cluster.ErrNotFound)
 	case reserved(reference): // a pull would replace another tenant's image
 		return fmt.Errorf("the node's engine does not have it, and ciao pulls nothing from this repository: %w", cluster.ErrNotFound)
 	}
-	return d.pullFor(ctx, instance, progress)
+	return s.pullFor(ctx, instance, progress)
 }
 
 // join runs get once for all who wait with the same key. It continues if one of them leaves.
-func (d *Driver) join(ctx context.Context, key string, progress func(step, message string), get func(tell func(string)) error) error {
-	found, joined := d.pulls.LoadOrStore(key, &pull{done: make(chan struct{})})
+func (s *imageStore) join(ctx context.Context, key string, progress func(step, message string), get func(tell func(string)) error) error {
+	found, joined := s.pulls.LoadOrStore(key, &pull{done: make(chan struct{})})
 	running := found.(*pull)
 	if !joined {
-		d.owned.Go(func() {
+		s.owned.Go(func() {
 			defer close(running.done)
 			running.err = get(running.tell)
-			d.pulls.Delete(key)
+			s.pulls.Delete(key)
 		})
 	}
 	heard := make(chan string, 1)
@@ -88,33 +88,33 @@ func (p *pull) tell(message string) {
 // pull makes one attempt to pull an image, for all who wait with the same key. If a later one may
 // succeed, the error is cluster.ErrUnavailable, for which the launcher retries, and pull delays
 // that attempt. If anonymous names the image, the registry is asked first whether it wants a pause.
-func (d *Driver) pull(ctx context.Context, key, anonymous string, progress func(step, message string), attempt func(tell func(string)) error) error {
-	if err := d.retries.await(ctx, key, progress); err != nil {
+func (s *imageStore) pull(ctx context.Context, key, anonymous string, progress func(step, message string), attempt func(tell func(string)) error) error {
+	if err := s.retries.await(ctx, key, progress); err != nil {
 		return err
 	}
-	return d.join(ctx, key, progress, func(tell func(string)) error {
-		asked := d.retryAfter(anonymous)
+	return s.join(ctx, key, progress, func(tell func(string)) error {
+		asked := s.retryAfter(anonymous)
 		err := fmt.Errorf("the registry asks for a pause of %s", asked)
 		if asked == 0 {
 			err = attempt(tell)
 		}
 		if err == nil || engineFailed(err) || classified(err) {
-			d.retries.forget(key)
+			s.retries.forget(key)
 			return classify("pull", err)
 		}
-		return d.retries.failed(key, err, asked)
+		return s.retries.failed(key, err, asked)
 	})
 }
 
 // pullNow gives up when the registry sends nothing for pullSilence. login is encoded, or empty.
-func (d *Driver) pullNow(reference, login string, tell func(string)) error {
-	ctx, cancel := context.WithCancelCause(d.life)
+func (s *imageStore) pullNow(reference, login string, tell func(string)) error {
+	ctx, cancel := context.WithCancelCause(s.life)
 	defer cancel(nil)
 	silence := time.AfterFunc(pullSilence, func() {
 		cancel(fmt.Errorf("the registry sent nothing for %s", pullSilence))
 	})
 	defer silence.Stop()
-	stream, err := d.engine.ImagePull(ctx, reference, image.PullOptions{RegistryAuth: login})
+	stream, err := s.engine.ImagePull(ctx, reference, image.PullOptions{RegistryAuth: login})
 	if err == nil {
 		defer stream.Close()
 		err = readPull(stream, func(message string) { silence.Reset(pullSilence); tell(message) })

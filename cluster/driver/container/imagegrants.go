@@ -28,7 +28,7 @@ import (
 
 const privateRepositories = "ciao-private"
 
-func (d *Driver) grantRepository() string { return privateRepositories + "/" + d.config.Cluster }
+func (s *imageStore) grantRepository() string { return privateRepositories + "/" + s.config.Cluster }
 
 func markRepository(clusterName string) string {
 	return privateRepositories + "/" + clusterName + "/marks"
@@ -42,12 +42,12 @@ var notInTag = regexp.MustCompile(`[^A-Za-z0-9.-]`)
 
 // grant names the grant of the instance's tenant for its image; empty if that cannot be pulled. The
 // tag begins with the reference only so that `docker images` shows where the image is from.
-func (d *Driver) grant(instance driver.Instance) string {
+func (s *imageStore) grant(instance driver.Instance) string {
 	named, err := reference.ParseDockerRef(instance.Spec.Image)
 	if err != nil || instance.Image != nil {
 		return ""
 	}
-	return fmt.Sprintf("%s:%.60s-%s", d.grantRepository(), notInTag.ReplaceAllString(named.String(), "_"), hashOf(instance.Tenant, named.String()))
+	return fmt.Sprintf("%s:%.60s-%s", s.grantRepository(), notInTag.ReplaceAllString(named.String(), "_"), hashOf(instance.Tenant, named.String()))
 }
 
 // markOf returns the tag of a name's mark; empty unless it is a name with a digest.
@@ -60,10 +60,10 @@ func markOf(name string) string {
 }
 
 // hasMark reports whether any cluster on the engine has a mark whose tag matches a pattern.
-func (d *Driver) hasMark(ctx context.Context, pattern string) (bool, error) {
+func (s *imageStore) hasMark(ctx context.Context, pattern string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	found, err := d.engine.ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("reference", markRepository("*")+":"+pattern))})
+	found, err := s.engine.ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("reference", markRepository("*")+":"+pattern))})
 	return len(found) > 0, classify("list the engine's private images", err)
 }
 
@@ -71,7 +71,7 @@ func (d *Driver) hasMark(ctx context.Context, pattern string) (bool, error) {
 // an operator. The engine also resolves ids, their prefixes and digests, so the text of a reference
 // decides nothing. An image without a name is private, because ours have none while the engine
 // imports or commits them, or once they are only the parent of another.
-func (d *Driver) shared(ctx context.Context, found image.InspectResponse) (bool, error) {
+func (s *imageStore) shared(ctx context.Context, found image.InspectResponse) (bool, error) {
 	if tenantsBuild(found) {
 		return false, nil
 	}
@@ -80,7 +80,7 @@ func (d *Driver) shared(ctx context.Context, found image.InspectResponse) (bool,
 		return true, nil
 	}
 	for _, name := range names {
-		if marked, err := d.hasMark(ctx, markOf(name)); err != nil || !marked {
+		if marked, err := s.hasMark(ctx, markOf(name)); err != nil || !marked {
 			return err == nil, err
 		}
 	}
@@ -99,19 +99,19 @@ func foreignNames(tags, digests []string) []string {
 }
 
 // sharedImage looks up an image that every tenant may use.
-func (d *Driver) sharedImage(ctx context.Context, name string) (found image.InspectResponse, usable bool, err error) {
-	if found, usable, err = d.findImage(ctx, name); usable {
-		usable, err = d.shared(ctx, found)
+func (s *imageStore) sharedImage(ctx context.Context, name string) (found image.InspectResponse, usable bool, err error) {
+	if found, usable, err = s.findImage(ctx, name); usable {
+		usable, err = s.shared(ctx, found)
 	}
 	return found, usable && !reserved(name), err
 }
 
 // pullPrivately asks the registry whether the login, which may be nil, gives access to an image. It
 // then pulls the image by digest, which moves no tag that others use, and grants it.
-func (d *Driver) pullPrivately(named reference.Named, grant string, login *cluster.Credentials, tell func(string)) error {
-	ctx, cancel := context.WithTimeout(d.life, pullSilence)
+func (s *imageStore) pullPrivately(named reference.Named, grant string, login *cluster.Credentials, tell func(string)) error {
+	ctx, cancel := context.WithTimeout(s.life, pullSilence)
 	defer cancel()
-	resolved, err := d.engine.DistributionInspect(ctx, named.String(), encodeLogin(login))
+	resolved, err := s.engine.DistributionInspect(ctx, named.String(), encodeLogin(login))
 	if err != nil {
 		return err
 	}
@@ -120,16 +120,16 @@ func (d *Driver) pullPrivately(named reference.Named, grant string, login *clust
 		return fmt.Errorf("%w: the registry named no valid digest: %v", cluster.ErrInvalid, err)
 	}
 	name := exact.String()
-	if err := d.mark(d.life, name); err != nil {
+	if err := s.mark(s.life, name); err != nil {
 		return err
 	}
 	// Another pull of the image may remove its name before this one has granted it.
 	for range 8 {
-		if err := d.pullNow(name, encodeLogin(login), tell); err != nil {
+		if err := s.pullNow(name, encodeLogin(login), tell); err != nil {
 			return err
 		}
-		if err = d.tag(d.life, name, grant); err == nil {
-			return d.dropMarkedName(d.life, name)
+		if err = s.tag(s.life, name, grant); err == nil {
+			return s.dropMarkedName(s.life, name)
 		} else if !cerrdefs.IsNotFound(err) {
 			return classify("name the pulled image", err)
 		}
@@ -138,53 +138,53 @@ func (d *Driver) pullPrivately(named reference.Named, grant string, login *clust
 }
 
 // mark marks a name before its image is pulled, unless all tenants have that image already.
-func (d *Driver) mark(ctx context.Context, name string) error {
-	if _, shared, err := d.sharedImage(ctx, name); shared || err != nil {
+func (s *imageStore) mark(ctx context.Context, name string) error {
+	if _, shared, err := s.sharedImage(ctx, name); shared || err != nil {
 		return err
 	}
-	mark := markRepository(d.config.Cluster) + ":" + markOf(name)
-	if _, marked, err := d.findImage(ctx, mark); marked || err != nil {
+	mark := markRepository(s.config.Cluster) + ":" + markOf(name)
+	if _, marked, err := s.findImage(ctx, mark); marked || err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
 	const emptyTar = 1024 // bytes, all zero
-	return d.importTar(ctx, bytes.NewReader(make([]byte, emptyTar)), mark)
+	return s.importTar(ctx, bytes.NewReader(make([]byte, emptyTar)), mark)
 }
 
 // dropMarkedName removes a marked name from a private image, which then stays private even if
 // `docker image prune --all` removes the mark.
-func (d *Driver) dropMarkedName(ctx context.Context, name string) error {
-	if found, shared, err := d.sharedImage(ctx, name); shared || err != nil || tenantsBuild(found) {
+func (s *imageStore) dropMarkedName(ctx context.Context, name string) error {
+	if found, shared, err := s.sharedImage(ctx, name); shared || err != nil || tenantsBuild(found) {
 		return err
 	}
-	return d.removeImage(ctx, name)
+	return s.removeImage(ctx, name)
 }
 
-func (d *Driver) tag(ctx context.Context, name, as string) error {
+func (s *imageStore) tag(ctx context.Context, name, as string) error {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	return d.engine.ImageTag(ctx, name, as)
+	return s.engine.ImageTag(ctx, name, as)
 }
 
 // dropPrivate removes the cluster's private images, and then its marks. While another node of the
 // cluster has containers on the engine, it leaves them to that node.
-func (d *Driver) dropPrivate(ctx context.Context) error {
+func (s *imageStore) dropPrivate(ctx context.Context) error {
 	const doing = "remove the cluster's private images"
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
-	others, err := d.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", LabelCluster+"="+d.config.Cluster))})
+	others, err := s.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", LabelCluster+"="+s.config.Cluster))})
 	if err != nil || len(others) > 0 {
 		return classify(doing, err)
 	}
-	all, err := d.engine.ImageList(ctx, image.ListOptions{})
+	all, err := s.engine.ImageList(ctx, image.ListOptions{})
 	if err != nil {
 		return classify(doing, err)
 	}
 	var marked, grants, marks []string
-	prefix := markRepository(d.config.Cluster) + ":"
+	prefix := markRepository(s.config.Cluster) + ":"
 	for _, one := range all {
-		grants = append(grants, slices.DeleteFunc(slices.Clone(one.RepoTags), func(tag string) bool { return !strings.HasPrefix(tag, d.grantRepository()+":") })...)
+		grants = append(grants, slices.DeleteFunc(slices.Clone(one.RepoTags), func(tag string) bool { return !strings.HasPrefix(tag, s.grantRepository()+":") })...)
 		marks = append(marks, slices.DeleteFunc(slices.Clone(one.RepoTags), func(tag string) bool { return !strings.HasPrefix(tag, prefix) })...)
 	}
 	for _, one := range all {
@@ -194,7 +194,7 @@ func (d *Driver) dropPrivate(ctx context.Context) error {
 		}
 	}
 	for _, name := range slices.Concat(marked, grants, marks) {
-		if err := d.removeImage(ctx, name); err != nil {
+		if err := s.removeImage(ctx, name); err != nil {
 			return err
 		}
 	}

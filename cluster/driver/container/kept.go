@@ -49,7 +49,7 @@ func (d *Driver) keptImage(id string) string { return d.keptRepository() + ":" +
 // keptSource reads the instance's kept image. The result is zero only if the engine has no such
 // image, or if its label names another node that shares the engine.
 func (d *Driver) keptSource(ctx context.Context, id string) (source, error) {
-	found, err := d.describeImage(ctx, d.keptImage(id))
+	found, err := d.images.describeImage(ctx, d.keptImage(id))
 	if cerrdefs.IsNotFound(err) {
 		return source{}, nil
 	}
@@ -111,7 +111,7 @@ func (d *Driver) keep(ctx context.Context, instance driver.Instance, found conta
 		return err
 	}
 	return d.save(ctx, instance, found, keptRecord{
-		Image:   d.reference(instance),
+		Image:   d.images.reference(instance),
 		Volumes: ownVolumes(found, earlier.kept.Volumes),
 		Filled:  filledIn(found),
 	}, nil)
@@ -120,7 +120,7 @@ func (d *Driver) keep(ctx context.Context, instance driver.Instance, found conta
 // save makes a container the instance's kept image, without the unwanted VOLUME paths. It succeeds
 // only if it can read the image back the way the next Create will.
 func (d *Driver) save(ctx context.Context, instance driver.Instance, found container.InspectResponse, record keptRecord, unwanted []string) error {
-	parent, err := d.describeImage(ctx, found.Image)
+	parent, err := d.images.describeImage(ctx, found.Image)
 	if err != nil && !cerrdefs.IsNotFound(err) && !errors.Is(err, errUnreadable) {
 		return err
 	}
@@ -212,7 +212,7 @@ func (d *Driver) forgetKept(ctx context.Context, id string) error {
 	if err := d.dropSuperseded(ctx, id); err != nil {
 		return err
 	}
-	if err := d.drop(ctx, from.kept.Image); err != nil {
+	if err := d.images.drop(ctx, from.kept.Image); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, slowCall)

@@ -30,17 +30,17 @@ const LabelUploaded = "ciao.uploaded"
 // elsewhere. The engine's names are unique, so an instance never has two containers on a node.
 func Name(node, instance string) string { return "ciao-" + instance + "-" + node[:min(8, len(node))] }
 
-func (d *Driver) name(instance string) string { return Name(d.config.Node, instance) }
+func (c *connection) name(instance string) string { return Name(c.config.Node, instance) }
 
 // mine selects what belongs to this node.
-func (d *Driver) mine() filters.Args {
+func (c *connection) mine() filters.Args {
 	return filters.NewArgs(
-		filters.Arg("label", LabelCluster+"="+d.config.Cluster),
-		filters.Arg("label", LabelNode+"="+d.config.Node))
+		filters.Arg("label", LabelCluster+"="+c.config.Cluster),
+		filters.Arg("label", LabelNode+"="+c.config.Node))
 }
 
-func (d *Driver) owns(labels map[string]string) bool {
-	return labels[LabelCluster] == d.config.Cluster && labels[LabelNode] == d.config.Node
+func (c *connection) owns(labels map[string]string) bool {
+	return labels[LabelCluster] == c.config.Cluster && labels[LabelNode] == c.config.Node
 }
 
 // Kind is cluster.KindContainer.

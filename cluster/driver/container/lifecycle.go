@@ -80,7 +80,7 @@ func (d *Driver) start(ctx context.Context, id string) error {
 		}
 		return err
 	}
-	d.listen(ctx, id)
+	d.logs.listen(ctx, id)
 	begun := time.Now()
 	err = launch()
 	d.seen.started(id, begun, !errors.Is(classify("", err), cluster.ErrUnavailable))
@@ -98,7 +98,7 @@ func (d *Driver) start(ctx context.Context, id string) error {
 	if !was || ending != nil {
 		return errors.Join(err, ending)
 	}
-	d.listen(ctx, id)
+	d.logs.listen(ctx, id)
 	return launch()
 }
 
@@ -136,7 +136,7 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 			return classify(doing, err)
 		}
 		if found.Config.Image != d.keptImage(id) {
-			if err := d.drop(ctx, found.Config.Image); err != nil {
+			if err := d.images.drop(ctx, found.Config.Image); err != nil {
 				return err
 			}
 		}
@@ -151,7 +151,7 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 		}
 		d.discarding.Delete(id)
 	}
-	d.tails.Delete(id)
+	d.logs.forget(id)
 	if err := d.forgetGated(ctx, id); err != nil {
 		return err
 	}

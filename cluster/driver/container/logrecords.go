@@ -52,14 +52,14 @@ func storedBytes(records []record) (size int) {
 }
 
 // lastRecords reads the last records of a container's log; all of them if count is not positive.
-func (d *Driver) lastRecords(ctx context.Context, id string, count int) (records []record, err error) {
+func (l *logReader) lastRecords(ctx context.Context, id string, count int) (records []record, err error) {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
 	options := container.LogsOptions{ShowStdout: true, ShowStderr: true, Timestamps: true, Tail: "all"}
 	if count > 0 {
 		options.Tail = strconv.Itoa(count)
 	}
-	stream, err := d.engine.ContainerLogs(ctx, d.name(id), options)
+	stream, err := l.engine.ContainerLogs(ctx, l.name(id), options)
 	if err != nil {
 		return nil, err
 	}

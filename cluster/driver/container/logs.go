@@ -7,6 +7,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -25,6 +26,15 @@ const (
 	followPace = 50 * time.Millisecond // between polls while there is output
 	idlePace   = time.Second           // between polls otherwise; output ends this pause
 )
+
+// logReader reads the logs of a node's containers, and tracks their unfinished lines.
+type logReader struct {
+	*connection
+	tails sync.Map // unfinished lines of running containers: a *tail by instance
+}
+
+// forget drops what is known of a deleted container.
+func (l *logReader) forget(id string) { l.tails.Delete(id) }
 
 // logConfig selects the engine's local driver, which keeps bytes as they are; json-file replaces
 // invalid UTF-8. The engine reads each container's log with the driver that it was created with.
@@ -50,7 +60,7 @@ func fullLog(config container.LogConfig) int {
 // it, including unfinished lines.
 func (d *Driver) Logs(ctx context.Context, id string, lines int, follow bool, w io.Writer) error {
 	whole, incomplete := lines == driver.WholeLog, false
-	err := d.logs(ctx, id, driver.LogQuery{Lines: lines, Follow: follow}, func(s *screen, u update) (err error) {
+	err := d.logs.read(ctx, id, driver.LogQuery{Lines: lines, Follow: follow}, func(s *screen, u update) (err error) {
 		var text []byte
 		if whole {
 			incomplete = incomplete || u.missed || u.doubtful
@@ -82,8 +92,8 @@ type update struct {
 	quiet         bool          // no record is about to come, so unfinished lines may be shown
 }
 
-func (d *Driver) logs(ctx context.Context, id string, q driver.LogQuery, show func(*screen, update) error) error {
-	err := (&follower{driver: d, id: id, show: show}).run(ctx, q)
+func (l *logReader) read(ctx context.Context, id string, q driver.LogQuery, show func(*screen, update) error) error {
+	err := (&follower{reader: l, id: id, show: show}).run(ctx, q)
 	if cerrdefs.IsNotFound(err) {
 		return fmt.Errorf("logs of instance %s: this node does not have its container: %w", id, cluster.ErrNotFound)
 	}
@@ -94,7 +104,7 @@ func (d *Driver) logs(ctx context.Context, id string, q driver.LogQuery, show fu
 }
 
 func (f *follower) run(ctx context.Context, q driver.LogQuery) error {
-	if err := f.driver.ready(ctx); err != nil {
+	if err := f.reader.ready(ctx); err != nil {
 		return err
 	}
 	running, err := f.look(ctx)
@@ -131,7 +141,7 @@ func (f *follower) run(ctx context.Context, q driver.LogQuery) error {
 
 // follower reads one container's log for one user.
 type follower struct {
-	driver *Driver
+	reader *logReader
 	id     string
 	show   func(*screen, update) error
 	tail   *tail
@@ -150,14 +160,14 @@ func (f *follower) doubtful(records []record) bool {
 func (f *follower) look(ctx context.Context) (running bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	found, err := f.driver.engine.ContainerInspect(ctx, f.driver.name(f.id))
+	found, err := f.reader.engine.ContainerInspect(ctx, f.reader.name(f.id))
 	if err != nil {
 		return false, err
 	}
 	f.full = fullLog(found.HostConfig.LogConfig)
 	// API 1.42 is Docker 23.
-	f.screen.lacksNewlines = found.HostConfig.LogConfig.Type == "local" && versions.LessThan(f.driver.engine.ClientVersion(), "1.42")
-	if f.tail = f.driver.tailOf(f.id); !found.State.Running {
+	f.screen.lacksNewlines = found.HostConfig.LogConfig.Type == "local" && versions.LessThan(f.reader.engine.ClientVersion(), "1.42")
+	if f.tail = f.reader.tailOf(f.id); !found.State.Running {
 		f.tail.awaitEnd(ctx)
 	}
 	return found.State.Running, nil
@@ -167,7 +177,7 @@ func (f *follower) look(ctx context.Context) (running bool, err error) {
 // 0 asks for all at once.
 func (f *follower) read(ctx context.Context, count int, enough func([]record) bool) ([]record, error) {
 	for ; ; count *= 8 {
-		records, err := f.driver.lastRecords(ctx, f.id, count)
+		records, err := f.reader.lastRecords(ctx, f.id, count)
 		if err != nil || count <= 0 || len(records) < count || enough(records) {
 			return records, err
 		}

@@ -90,7 +90,7 @@ func TestReservedNetworkName(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer engine.Close()
-	d := &Driver{engine: engine, config: Config{Cluster: "test", Node: uuid.NewString()}}
+	d := &Driver{connection: &connection{engine: engine, config: Config{Cluster: "test", Node: uuid.NewString()}}}
 	if id, err := d.makeNetwork(t.Context(), d.networkNames(false)...); id != "plain" || err != nil {
 		t.Errorf("the network is %q, %v", id, err)
 	}

@@ -13,7 +13,7 @@ import (
 func TestLoneShim(t *testing.T) {
 	mine, other := strings.Repeat("a", 64), strings.Repeat("b", 64)
 	ended, lives := likeShim(t, mine), likeShim(t, other)
-	d := &Driver{log: slog.New(slog.DiscardHandler)}
+	d := &Driver{connection: &connection{log: slog.New(slog.DiscardHandler)}}
 	was, err := d.endOrphan(t.Context(), mine)
 	if !was || err != nil {
 		t.Fatalf("what was left: %v, %v", was, err)

@@ -103,7 +103,7 @@ func (d *Driver) prepare(ctx context.Context, instance driver.Instance, from sou
 		progress("volume", "copying the image without its VOLUME "+absolute(unwanted[0]))
 	}
 	copying, ready.reference = true, d.keptImage(instance.ID)
-	record := keptRecord{Image: d.reference(instance), Volumes: from.kept.Volumes, Filled: from.kept.Filled}
+	record := keptRecord{Image: d.images.reference(instance), Volumes: from.kept.Volumes, Filled: from.kept.Filled}
 	if err := d.save(ctx, instance, probe, record, unwanted); err != nil {
 		return ready, err
 	}

@@ -16,12 +16,12 @@ import (
 
 // pullFor pulls an instance's image with its tenant's login, or else anonymously. A public image
 // does not depend on the login being right, nor on a controller delivering it.
-func (d *Driver) pullFor(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
+func (s *imageStore) pullFor(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
 	named, err := reference.ParseDockerRef(instance.Spec.Image)
 	if err != nil {
 		return fmt.Errorf("pull: %w: %v", cluster.ErrInvalid, err)
 	}
-	grant, host := d.grant(instance), cluster.RegistryOf(instance.Spec.Image)
+	grant, host := s.grant(instance), cluster.RegistryOf(instance.Spec.Image)
 	var login *cluster.Credentials
 	var undelivered error
 	if instance.Login != nil {
@@ -32,14 +32,14 @@ func (d *Driver) pullFor(ctx context.Context, instance driver.Instance, progress
 	if login != nil {
 		// New credentials neither join a pull with the old ones nor wait for its next attempt.
 		key := grant + " " + hashOf(login.User, login.Password, login.IdentityToken)
-		err := d.pull(ctx, key, "", progress, func(tell func(string)) error {
-			return withoutPassword(d.pullPrivately(named, grant, login, tell), *login)
+		err := s.pull(ctx, key, "", progress, func(tell func(string)) error {
+			return withoutPassword(s.pullPrivately(named, grant, login, tell), *login)
 		})
 		if !errors.As(err, &denied) {
 			return err
 		}
 	}
-	err = d.pullAnonymously(ctx, named, grant, progress)
+	err = s.pullAnonymously(ctx, named, grant, progress)
 	switch {
 	case err == nil:
 		return nil
@@ -55,29 +55,29 @@ func (d *Driver) pullFor(ctx context.Context, instance driver.Instance, progress
 	return err
 }
 
-func (d *Driver) pullAnonymously(ctx context.Context, named reference.Named, grant string, progress func(step, message string)) error {
+func (s *imageStore) pullAnonymously(ctx context.Context, named reference.Named, grant string, progress func(step, message string)) error {
 	name := named.String()
 	privately := func() error {
-		return d.pull(ctx, grant, name, progress, func(tell func(string)) error { return d.pullPrivately(named, grant, nil, tell) })
+		return s.pull(ctx, grant, name, progress, func(tell func(string)) error { return s.pullPrivately(named, grant, nil, tell) })
 	}
 	// The engine answers a pull by digest from its cache, without asking the registry.
 	if _, byDigest := named.(reference.Digested); byDigest {
-		if some, err := d.hasMark(ctx, "*"); err != nil {
+		if some, err := s.hasMark(ctx, "*"); err != nil {
 			return err
 		} else if some {
 			return privately()
 		}
 	}
-	err := d.pull(ctx, name, name, progress, func(tell func(string)) error { return d.pullShared(named, tell) })
+	err := s.pull(ctx, name, name, progress, func(tell func(string)) error { return s.pullShared(named, tell) })
 	if errors.Is(err, errPrivate) {
 		return privately()
 	} else if err != nil {
 		return err
 	}
 	// An earlier grant would hide the new image.
-	_, err = d.inspectImage(ctx, grant)
+	_, err = s.inspectImage(ctx, grant)
 	if err == nil {
-		err = d.tag(ctx, name, grant)
+		err = s.tag(ctx, name, grant)
 	}
 	if cerrdefs.IsNotFound(err) {
 		return nil

@@ -59,10 +59,10 @@ func TestPullsBackOff(t *testing.T) {
 }
 
 func TestReservedNamesAreNeverPulled(t *testing.T) {
-	d := &Driver{} // without an engine
+	s := newImageStore(&connection{}) // without an engine
 	for _, name := range []string{"ciao-uploaded/c:tar-1", "docker.io/ciao-kept/c:1", "index.docker.io/ciao-uploaded/other"} {
 		instance := driver.Instance{Spec: cluster.WorkloadSpec{Image: name, Pull: cluster.PullMissing}}
-		if err := d.fetch(t.Context(), instance, nil); !errors.Is(err, cluster.ErrNotFound) {
+		if err := s.fetch(t.Context(), instance, nil); !errors.Is(err, cluster.ErrNotFound) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

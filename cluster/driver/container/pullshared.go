@@ -18,20 +18,20 @@ var errPrivate = fmt.Errorf("%w: the engine has the image as a private one", clu
 // pullShared pulls an image anonymously, for all tenants. The engine downloads nothing that it has,
 // so a pull proves nothing about an image that was there before. If that was private, pullShared
 // takes the new names away again, and returns errPrivate.
-func (d *Driver) pullShared(named reference.Named, tell func(string)) error {
-	ctx, name := d.life, named.String()
-	private, err := d.privateImages(ctx)
+func (s *imageStore) pullShared(named reference.Named, tell func(string)) error {
+	ctx, name := s.life, named.String()
+	private, err := s.privateImages(ctx)
 	if err != nil {
 		return err
 	}
-	before, existed, err := d.findImage(ctx, name)
+	before, existed, err := s.findImage(ctx, name)
 	if err != nil {
 		return err
 	}
-	if err := d.pullNow(name, "", tell); err != nil {
+	if err := s.pullNow(name, "", tell); err != nil {
 		return err
 	}
-	pulled, _, err := d.findImage(ctx, name)
+	pulled, _, err := s.findImage(ctx, name)
 	if tenantsBuild(pulled) { // it was pushed to the registry; its names may be its builder's, and expose nothing
 		return errPrivate
 	}
@@ -40,13 +40,13 @@ func (d *Driver) pullShared(named reference.Named, tell func(string)) error {
 	}
 	for _, added := range foreignNames(pulled.RepoTags, pulled.RepoDigests) {
 		if other, _ := reference.ParseNormalizedNamed(added); other.Name() == named.Name() {
-			if err := d.removeImage(ctx, added); err != nil {
+			if err := s.removeImage(ctx, added); err != nil {
 				return err
 			}
 		}
 	}
 	if existed && isTag(name) && before.ID != pulled.ID { // others may depend on the tag
-		if err := d.tag(ctx, before.ID, name); err != nil && !cerrdefs.IsNotFound(err) {
+		if err := s.tag(ctx, before.ID, name); err != nil && !cerrdefs.IsNotFound(err) {
 			return classify("restore the image's tag", err)
 		}
 	}
@@ -54,10 +54,10 @@ func (d *Driver) pullShared(named reference.Named, tell func(string)) error {
 }
 
 // privateImages returns the ids of the uploaded, kept and granted images that are not shared.
-func (d *Driver) privateImages(ctx context.Context) (map[string]bool, error) {
+func (s *imageStore) privateImages(ctx context.Context) (map[string]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
-	all, err := d.engine.ImageList(ctx, image.ListOptions{})
+	all, err := s.engine.ImageList(ctx, image.ListOptions{})
 	if err != nil {
 		return nil, classify("list the engine's images", err)
 	}
@@ -66,7 +66,7 @@ func (d *Driver) privateImages(ctx context.Context) (map[string]bool, error) {
 		if !slices.ContainsFunc(one.RepoTags, reserved) {
 			continue
 		}
-		shared, err := d.shared(ctx, image.InspectResponse{RepoTags: one.RepoTags, RepoDigests: one.RepoDigests})
+		shared, err := s.shared(ctx, image.InspectResponse{RepoTags: one.RepoTags, RepoDigests: one.RepoDigests})
 		if err != nil {
 			return nil, err
 		}

@@ -30,14 +30,14 @@ var registryClient = &http.Client{
 // retryAfter asks a registry whether it wants a pause before an image is pulled, because the engine
 // drops the header Retry-After. It is 0 if the registry wants none or cannot be asked. The engine
 // is never bypassed: behind its proxy or its mirrors nothing is asked.
-func (d *Driver) retryAfter(name string) time.Duration {
-	ctx, cancel := context.WithTimeout(d.life, retryAfterLimit)
+func (s *imageStore) retryAfter(name string) time.Duration {
+	ctx, cancel := context.WithTimeout(s.life, retryAfterLimit)
 	defer cancel()
 	named, err := reference.ParseDockerRef(name)
 	if err != nil {
 		return 0
 	}
-	info, err := d.engine.Info(ctx)
+	info, err := s.engine.Info(ctx)
 	if err != nil || info.HTTPProxy != "" || info.HTTPSProxy != "" || info.RegistryConfig == nil {
 		return 0
 	}

@@ -25,32 +25,17 @@ func (d *Driver) sourceOf(ctx context.Context, instance driver.Instance, progres
 	if err != nil || kept.isKept {
 		return kept, err
 	}
-	name, base, err := d.baseImage(ctx, instance, progress)
+	name, base, err := d.images.baseImage(ctx, instance, progress)
 	if err != nil {
 		return source{}, err
 	}
-	if base, err = d.configs.complete(ctx, base); err == nil {
+	if base, err = d.images.configs.complete(ctx, base); err == nil {
 		err = checkImage(base)
 	}
 	if err != nil {
 		return source{}, classify("image "+instance.Spec.Image, err)
 	}
 	return source{reference: name, declared: declaredBy(base)}, nil
-}
-
-func (d *Driver) inspectImage(ctx context.Context, reference string) (image.InspectResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, quickCall)
-	defer cancel()
-	return d.engine.ImageInspect(ctx, reference)
-}
-
-// describeImage is inspectImage for callers that need the configuration.
-func (d *Driver) describeImage(ctx context.Context, reference string) (image.InspectResponse, error) {
-	found, err := d.inspectImage(ctx, reference)
-	if err != nil {
-		return found, err
-	}
-	return d.configs.complete(ctx, found)
 }
 
 func declaredBy(found image.InspectResponse) []string {

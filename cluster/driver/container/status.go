@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
 
@@ -46,16 +45,6 @@ func (d *Driver) List(ctx context.Context) ([]driver.Status, error) {
 	return slices.DeleteFunc(all, func(status driver.Status) bool { return status.Condition == driver.Absent }), nil
 }
 
-func (d *Driver) containers(ctx context.Context) ([]container.Summary, error) {
-	if err := d.ready(ctx); err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, quickCall)
-	defer cancel()
-	found, err := d.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: d.mine()})
-	return found, classify("list the containers of this node", err)
-}
-
 // each calls do for 0 to n-1, with as many parallel calls as for starts.
 func (d *Driver) each(n int, do func(int)) {
 	var all sync.WaitGroup
@@ -65,19 +54,6 @@ func (d *Driver) each(n int, do func(int)) {
 		all.Go(func() { defer func() { <-places }(); do(i) })
 	}
 	all.Wait()
-}
-
-func (d *Driver) inspect(ctx context.Context, id string) (found container.InspectResponse, known bool, err error) {
-	if err := d.ready(ctx); err != nil {
-		return found, false, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, quickCall)
-	defer cancel()
-	found, err = d.engine.ContainerInspect(ctx, d.name(id))
-	if cerrdefs.IsNotFound(err) {
-		return found, false, nil
-	}
-	return found, err == nil, classify("look up the container of instance "+id, err)
 }
 
 func (d *Driver) status(ctx context.Context, found container.InspectResponse) (driver.Status, error) {

@@ -14,7 +14,7 @@ var _ driver.TimedLogger = (*Driver)(nil)
 // the engine gives it its time then.
 func (d *Driver) TimedLogs(ctx context.Context, id string, q driver.LogQuery, emit func([]driver.LogChunk) error) error {
 	var last string // time of the last record
-	return d.logs(ctx, id, q, func(s *screen, u update) error {
+	return d.logs.read(ctx, id, q, func(s *screen, u update) error {
 		var chunks []driver.LogChunk
 		var text []byte
 		if u.missed {

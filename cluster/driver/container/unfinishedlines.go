@@ -117,37 +117,37 @@ func (t *tail) awaitEnd(ctx context.Context) {
 }
 
 // tailOf is nil for a container that does not run, unless it ended in the middle of a long line.
-func (d *Driver) tailOf(id string) *tail {
-	found, _ := d.tails.Load(id)
+func (l *logReader) tailOf(id string) *tail {
+	found, _ := l.tails.Load(id)
 	known, _ := found.(*tail)
 	return known
 }
 
 // listen attaches to a run of a container and returns when it receives all output. It does not wait
 // for an engine that does not answer; then the beginning of a line may be missed.
-func (d *Driver) listen(ctx context.Context, id string) { d.attach(ctx, id, false) }
+func (l *logReader) listen(ctx context.Context, id string) { l.attach(ctx, id, false) }
 
 // attach is listen for a container that may be running already.
-func (d *Driver) attach(ctx context.Context, id string, running bool) {
+func (l *logReader) attach(ctx context.Context, id string, running bool) {
 	tail := &tail{changed: make(chan struct{}), done: make(chan struct{})}
 	tail.out[0].partway, tail.out[1].partway = running, running
-	d.tails.Store(id, tail)
+	l.tails.Store(id, tail)
 	ctx, cancel := context.WithTimeout(ctx, attachWait)
 	defer cancel()
 	attached := make(chan struct{})
 	go func() { // the client cannot cancel an attachment that a frozen engine does not answer
 		defer func() {
 			if !tail.end() { // else screen.add needs it until the next start or the deletion
-				d.tails.CompareAndDelete(id, tail)
+				l.tails.CompareAndDelete(id, tail)
 			}
 		}()
-		stream, err := d.engine.ContainerAttach(d.life, d.name(id), container.AttachOptions{Stream: true, Stdout: true, Stderr: true})
+		stream, err := l.engine.ContainerAttach(l.life, l.name(id), container.AttachOptions{Stream: true, Stdout: true, Stderr: true})
 		close(attached)
 		if err != nil {
 			return
 		}
 		defer stream.Close()
-		defer context.AfterFunc(d.life, stream.Close)()
+		defer context.AfterFunc(l.life, stream.Close)()
 		// ends with the container's run
 		_, _ = stdcopy.StdCopy(heard{tail, 0}, heard{tail, 1}, stream.Reader)
 	}()
@@ -158,15 +158,15 @@ func (d *Driver) attach(ctx context.Context, id string, running bool) {
 }
 
 // listenAll attaches to all running containers.
-func (d *Driver) listenAll(ctx context.Context) {
-	found, err := d.containers(ctx)
+func (l *logReader) listenAll(ctx context.Context) {
+	found, err := l.containers(ctx)
 	if err != nil {
 		return // the next event stream tries again
 	}
 	for _, one := range found {
 		id := one.Labels[LabelInstance]
-		if heard, changed := d.tailOf(id).now(); one.State == container.StateRunning && (changed == nil || heard[0].ended) {
-			d.attach(ctx, id, true)
+		if heard, changed := l.tailOf(id).now(); one.State == container.StateRunning && (changed == nil || heard[0].ended) {
+			l.attach(ctx, id, true)
 		}
 	}
 }

@@ -19,41 +19,41 @@ import (
 
 // reference is the engine's name of the instance's image. An uploaded image is named by its digest,
 // in a repository that no registry has.
-func (d *Driver) reference(instance driver.Instance) string {
+func (s *imageStore) reference(instance driver.Instance) string {
 	if instance.Image == nil {
 		return instance.Spec.Image
 	}
-	return d.repository() + ":" + string(instance.Image.Format) + "-" + strings.TrimPrefix(instance.Image.Digest, "sha256:")
+	return s.repository() + ":" + string(instance.Image.Format) + "-" + strings.TrimPrefix(instance.Image.Digest, "sha256:")
 }
 
 // repository of uploaded images in the engine. Nodes of a cluster that share an engine share the
 // images.
-func (d *Driver) repository() string { return "ciao-uploaded/" + d.config.Cluster }
+func (s *imageStore) repository() string { return "ciao-uploaded/" + s.config.Cluster }
 
 // load gives an uploaded image to the engine.
-func (d *Driver) load(uploaded driver.Image, reference string, tell func(string)) error {
+func (s *imageStore) load(uploaded driver.Image, reference string, tell func(string)) error {
 	file, err := os.Open(uploaded.Path)
 	if err != nil {
 		return fmt.Errorf("open the content of the image: %w", err)
 	}
 	defer file.Close()
 	tell("loading the image into the engine")
-	ctx, cancel := context.WithTimeout(d.life, loadCall)
+	ctx, cancel := context.WithTimeout(s.life, loadCall)
 	defer cancel()
 	archive, err := imagearchive.OpenUpload(ctx, file, uploaded.Format)
 	if err != nil {
 		return err
 	}
 	if archive == nil {
-		return d.importTar(ctx, file, reference)
+		return s.importTar(ctx, file, reference)
 	}
-	return d.loadArchive(ctx, archive, reference)
+	return s.loadArchive(ctx, archive, reference)
 }
 
 // importTar imports and labels an image. Nodes that share an engine may import the same content
 // together, which makes several images. The last one gets the name; the label finds the others.
-func (d *Driver) importTar(ctx context.Context, file io.Reader, reference string) error {
-	answer, err := d.engine.ImageImport(ctx, image.ImportSource{Source: file, SourceName: "-"}, reference, image.ImportOptions{
+func (s *imageStore) importTar(ctx context.Context, file io.Reader, reference string) error {
+	answer, err := s.engine.ImageImport(ctx, image.ImportSource{Source: file, SourceName: "-"}, reference, image.ImportOptions{
 		Changes: []string{"LABEL " + LabelUploaded + "=" + reference},
 	})
 	if err == nil {
@@ -65,10 +65,10 @@ func (d *Driver) importTar(ctx context.Context, file io.Reader, reference string
 
 // loadArchive loads an image under our own name, because the names in its archive could be those
 // of other tenants' images.
-func (d *Driver) loadArchive(ctx context.Context, archive *imagearchive.Image, reference string) error {
+func (s *imageStore) loadArchive(ctx context.Context, archive *imagearchive.Image, reference string) error {
 	write := func(w io.Writer) error { return archive.WriteDocker(ctx, w, reference) }
 	return imagearchive.Pipe(write, func(converted io.Reader) error {
-		answer, err := d.engine.ImageLoad(ctx, converted)
+		answer, err := s.engine.ImageLoad(ctx, converted)
 		if err == nil {
 			defer answer.Body.Close()
 			err = readPull(answer.Body, func(string) {})
@@ -88,25 +88,25 @@ func unusable(err error) error {
 
 // drop removes an uploaded image from the engine, unless a container uses it. The node still has
 // its content in a file.
-func (d *Driver) drop(ctx context.Context, reference string) error {
-	if !d.ownReference(reference) {
+func (s *imageStore) drop(ctx context.Context, reference string) error {
+	if !s.ownReference(reference) {
 		return nil
 	}
-	if err := d.removeImage(ctx, reference); err != nil {
+	if err := s.removeImage(ctx, reference); err != nil {
 		return err
 	}
-	return d.dropUnnamed(ctx, LabelUploaded+"="+reference)
+	return s.dropUnnamed(ctx, LabelUploaded+"="+reference)
 }
 
 // ownReference says whether only this cluster uses this name.
-func (d *Driver) ownReference(reference string) bool {
-	return strings.HasPrefix(reference, d.repository()+":")
+func (s *imageStore) ownReference(reference string) bool {
+	return strings.HasPrefix(reference, s.repository()+":")
 }
 
-func (d *Driver) removeImage(ctx context.Context, which string) error {
+func (s *imageStore) removeImage(ctx context.Context, which string) error {
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
-	_, err := d.engine.ImageRemove(ctx, which, image.RemoveOptions{PruneChildren: true})
+	_, err := s.engine.ImageRemove(ctx, which, image.RemoveOptions{PruneChildren: true})
 	if cerrdefs.IsConflict(err) || cerrdefs.IsNotFound(err) {
 		return nil
 	}
@@ -114,18 +114,18 @@ func (d *Driver) removeImage(ctx context.Context, which string) error {
 }
 
 // dropUnnamed removes uploaded images whose name went to another import of the same content.
-func (d *Driver) dropUnnamed(ctx context.Context, label string) error {
-	found, err := d.engine.ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("dangling", "true"), filters.Arg("label", label))})
+func (s *imageStore) dropUnnamed(ctx context.Context, label string) error {
+	found, err := s.engine.ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("dangling", "true"), filters.Arg("label", label))})
 	if err != nil {
 		return classify("list the cluster's own images", err)
 	}
 	for _, one := range found {
 		// A kept image inherits the label, and has no name while the engine makes it.
 		name := one.Labels[LabelUploaded]
-		if !d.ownReference(name) && !strings.HasPrefix(name, markRepository(d.config.Cluster)+":") || one.Labels[LabelInstance] != "" {
+		if !s.ownReference(name) && !strings.HasPrefix(name, markRepository(s.config.Cluster)+":") || one.Labels[LabelInstance] != "" {
 			continue
 		}
-		if err := d.removeImage(ctx, one.ID); err != nil {
+		if err := s.removeImage(ctx, one.ID); err != nil {
 			return err
 		}
 	}
@@ -133,19 +133,19 @@ func (d *Driver) dropUnnamed(ctx context.Context, label string) error {
 }
 
 // dropAll removes all uploaded images of the cluster that no container uses.
-func (d *Driver) dropAll(ctx context.Context) error {
-	found, err := d.engine.ImageList(ctx, image.ListOptions{
-		Filters: filters.NewArgs(filters.Arg("reference", d.repository())),
+func (s *imageStore) dropAll(ctx context.Context) error {
+	found, err := s.engine.ImageList(ctx, image.ListOptions{
+		Filters: filters.NewArgs(filters.Arg("reference", s.repository())),
 	})
 	if err != nil {
 		return classify("list the cluster's own images", err)
 	}
 	for _, one := range found {
 		for _, reference := range one.RepoTags {
-			if err := d.removeImage(ctx, reference); err != nil {
+			if err := s.removeImage(ctx, reference); err != nil {
 				return err
 			}
 		}
 	}
-	return d.dropUnnamed(ctx, LabelUploaded)
+	return s.dropUnnamed(ctx, LabelUploaded)
 }

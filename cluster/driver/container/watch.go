@@ -105,9 +105,9 @@ func (d *Driver) stream(ctx context.Context, changed chan<- string) (worked bool
 	if !send(ctx, changed, "") {
 		return true, ctx.Err()
 	}
-	d.owned.Go(func() { d.listenAll(ctx) })
+	d.owned.Go(func() { d.logs.listenAll(ctx) })
 	d.owned.Go(func() {
-		if err := d.configs.collect(ctx); err != nil && ctx.Err() == nil {
+		if err := d.images.configs.collect(ctx); err != nil && ctx.Err() == nil {
 			d.log.Warn("cannot clean up after an earlier launcher or engine", "error", err)
 		}
 	})

@@ -1,0 +1,36 @@
+package container
+
+import (
+	"context"
+	"sync"
+
+	"github.com/docker/docker/api/types/image"
+)
+
+// imageStore gets the images of workloads into the engine, by pulls and loads, and decides which
+// tenant may use which. Start reading at baseImage.
+type imageStore struct {
+	*connection
+	configs *imageConfigs
+	pulls   sync.Map // a *pull by its key
+	retries retries
+}
+
+func newImageStore(c *connection) *imageStore {
+	return &imageStore{connection: c, configs: &imageConfigs{engine: c.engine, cluster: c.config.Cluster, node: c.config.Node}}
+}
+
+func (s *imageStore) inspectImage(ctx context.Context, reference string) (image.InspectResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, quickCall)
+	defer cancel()
+	return s.engine.ImageInspect(ctx, reference)
+}
+
+// describeImage is inspectImage for callers that need the configuration.
+func (s *imageStore) describeImage(ctx context.Context, reference string) (image.InspectResponse, error) {
+	found, err := s.inspectImage(ctx, reference)
+	if err != nil {
+		return found, err
+	}
+	return s.configs.complete(ctx, found)
+}
