@@ -20,6 +20,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/fair"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -38,9 +39,8 @@ type Store struct {
 	Reserve int64
 
 	directory string
-	checks    chan struct{} // bounds concurrent checks, which take memory for decompression
-	turns     sync.Map      // a *sync.Mutex by tenant, so that one tenant cannot take all checks
-	sums      sync.Map      // a sum by upload, of those that this process has seen from their beginning
+	checks    *fair.Slots // bounds concurrent checks, which take memory for decompression
+	sums      sync.Map    // a sum by upload, of those that this process has seen from their beginning
 }
 
 const (
@@ -65,7 +65,7 @@ func Open(directory string) (*Store, error) {
 	if err := os.WriteFile(filepath.Join(directory, "lock"), nil, 0o600); err != nil {
 		return nil, fmt.Errorf("make the directory of images: %w", err)
 	}
-	return &Store{directory: directory, checks: make(chan struct{}, parallelChecks)}, nil
+	return &Store{directory: directory, checks: fair.NewSlots(parallelChecks, 1)}, nil
 }
 
 // Uploaded is how many bytes of an upload have arrived.
@@ -219,16 +219,12 @@ func (s *Store) check(ctx context.Context, file *os.File, image cluster.Image, l
 		return image, err
 	}
 	image.Digest, image.Bytes = digest, info.Size()
-	turn, _ := s.turns.LoadOrStore(image.Tenant, new(sync.Mutex))
-	turn.(*sync.Mutex).Lock()
-	defer turn.(*sync.Mutex).Unlock()
-	select {
-	case s.checks <- struct{}{}:
-		defer func() { <-s.checks }()
-		return inspect(ctx, file, image, limit)
-	case <-ctx.Done():
-		return image, context.Cause(ctx)
+	release, err := s.checks.Acquire(ctx, image.Tenant)
+	if err != nil {
+		return image, err
 	}
+	defer release()
+	return inspect(ctx, file, image, limit)
 }
 
 // sumOf takes the running digest of an upload; nil unless this process wrote all of it.

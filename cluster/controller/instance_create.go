@@ -20,16 +20,17 @@ func (c *Controller) CreateInstances(ctx context.Context, tenant string, request
 	if err := validateInstances(tenant, request); err != nil {
 		return nil, err
 	}
+	if err := c.pace.wait(ctx, tenant, request.Count); err != nil {
+		return nil, err
+	}
 	var batch cluster.Batch
-	err := c.pace.run(ctx, tenant, request.Count, func() error {
-		return c.afterDeletions(ctx, tenant, func(tx store.Tx) error {
-			template, err := c.template(tx, tenant, request)
-			if err != nil {
-				return err
-			}
-			batch, err = state.Admit(tx, template)
+	err := c.afterDeletions(ctx, tenant, func(tx store.Tx) error {
+		template, err := c.template(tx, tenant, request)
+		if err != nil {
 			return err
-		})
+		}
+		batch, err = state.Admit(tx, template)
+		return err
 	})
 	c.noteRefusal(ctx, tenant, err)
 	if err != nil {

@@ -99,38 +99,22 @@ func TestLargeBatchSurvivesACrashBetweenPlacingAndStoring(t *testing.T) {
 	})
 }
 
-func TestOnlyAdmittedLargeRequestsDelayLargeOnes(t *testing.T) {
-	inOffice(t, func(w *world) {
-		begun := time.Now()
-		w.create(1000, "large")
-		w.create(unpacedCount, "small")
-		if waited := time.Since(begun); waited != 0 {
-			t.Errorf("a small request waited %s", waited)
-		}
-		request := InstanceRequest{Workload: "web", Count: cluster.MaxBatch, Name: "large"}
-		if _, err := w.c.CreateInstances(w.ctx, w.tenant.ID, request); !errors.Is(err, cluster.ErrExists) {
-			t.Fatalf("taken names: %v", err)
-		}
-		w.create(1000, "next")
-		if waited, want := time.Since(begun), 1000*timePerInstance+2*attemptTime; waited != want {
-			t.Errorf("the next large request waited %s, want %s", waited, want)
-		}
-	})
-}
-
-func TestManyLargeRequestsOfOneTenantDelayAnotherByOneTurn(t *testing.T) {
+func TestLargeRequestsDelayOnlyTheirTenantsLargeOnes(t *testing.T) {
 	inOffice(t, func(w *world) {
 		other, begun := w.addTenant("blue"), time.Now()
 		var requests sync.WaitGroup
-		defer requests.Wait()
 		for range 10 {
 			requests.Go(func() { w.createFor(w.tenant, 100) })
 		}
 		synctest.Wait()
-		w.createFor(other, 100)
-		// The first request was admitted, and the second is in the queue.
-		if waited, limit := time.Since(begun), 2*(100*timePerInstance+attemptTime); waited > limit {
-			t.Errorf("the other tenant waited %s, want at most %s", waited, limit)
+		w.create(unpacedCount, "small")
+		w.createFor(other, 1000)
+		if waited := time.Since(begun); waited != 0 {
+			t.Errorf("a small request and another tenant's large one waited %s", waited)
+		}
+		requests.Wait()
+		if waited, want := time.Since(begun), 9*(timePerRequest+100*timePerInstance); waited != want {
+			t.Errorf("the tenth large request waited %s, want %s", waited, want)
 		}
 	})
 }

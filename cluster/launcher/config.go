@@ -61,7 +61,7 @@ type Config struct {
 	// Overcommit must be the scheduler's own; default cluster.DefaultOvercommit.
 	Overcommit cluster.Overcommit
 	// MaxParallelStarts bounds how many instances are created and started at one time. Default
-	// DefaultMaxParallelStarts.
+	// DefaultMaxParallelStarts. On a node with several tenants, each gets at most half of that.
 	MaxParallelStarts int
 	// Boot identifies the machine's present boot; default the kernel's. Instances that ran in
 	// another boot and did not exit are started again.

@@ -29,7 +29,7 @@ type Launcher struct {
 	engines map[cluster.Kind]*engine
 	records records
 	outbox  *outbox
-	starts  chan struct{} // one token for each start in progress
+	slots   *slots
 	fabric  *fabric
 	busy    sync.Map // volumes with an order in progress
 	making  sync.Map // see lockVolume
@@ -70,7 +70,7 @@ func New(config Config) (*Launcher, error) {
 		config: config, logger: config.Logger, link: config.Link, roles: config.Link.roles(),
 		drivers: map[cluster.Kind]driver.Driver{}, engines: map[cluster.Kind]*engine{},
 		records: records{InstancesDirectory(config.Directory)}, outbox: newOutbox(config.scaled(holdTime)),
-		starts: make(chan struct{}, config.MaxParallelStarts), tally: newTally(),
+		slots: newSlots(config.MaxParallelStarts), tally: newTally(),
 		owners: map[string]*owner{}, tombstones: newTombstones(), unreadable: map[string]bool{}, reach: config.firstReach(),
 	}
 	for _, d := range config.Drivers {
@@ -169,6 +169,10 @@ func (l *Launcher) publish(o *owner, asked bool) {
 // report replaces what the rest of the launcher knows of an instance. l.mu is held.
 func (l *Launcher) report(o *owner, report payload.InstanceReport) {
 	l.allocated = l.allocated.Sub(o.reported.Resources).Add(report.Resources)
+	if report.Tenant != o.reported.Tenant {
+		l.slots.count(o.reported.Tenant, -1)
+		l.slots.count(report.Tenant, 1)
+	}
 	o.reported = report
 }
 

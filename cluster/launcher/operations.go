@@ -62,20 +62,32 @@ func (o *owner) begin(ctx context.Context, op operation) {
 	if op == remove && len(j.record.Fill) > 0 {
 		limit += o.launcher.config.scaled(deadlines[create])
 	}
-	limited, cancel := context.WithTimeoutCause(ctx, limit, overdue{op, limit})
-	o.cancel = cancel
+	ctx, o.cancel = context.WithCancel(ctx)
 	result := outcome{operation: op, generation: o.machine.generation}
 	go func() { // leave waits for the result
 		var err error
-		result.status, err = j.do(limited)
-		if err != nil {
-			if limited.Err() != nil {
-				err = fmt.Errorf("%w (%w)", context.Cause(limited), err)
-			}
+		if result.status, err = j.run(ctx, limit); err != nil {
 			result.failed, result.reason = classify(op, err), bounded(err.Error())
 		}
 		o.results <- result
 	}()
+}
+
+// run does the job when it is its turn. The wait for that does not count against the limit: every
+// job ahead of it has its own.
+func (j *job) run(ctx context.Context, limit time.Duration) (driver.Status, error) {
+	release, err := j.awaitTurn(ctx)
+	if err != nil {
+		return driver.Status{}, err
+	}
+	defer release()
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, overdue{j.operation, limit})
+	defer cancel()
+	status, err := j.do(ctx)
+	if err != nil && ctx.Err() != nil {
+		err = fmt.Errorf("%w (%w)", context.Cause(ctx), err)
+	}
+	return status, err
 }
 
 func (j *job) do(ctx context.Context) (status driver.Status, err error) {
@@ -130,18 +142,15 @@ func (j *job) connect(ctx context.Context) error {
 	return err
 }
 
-// create waits for a free slot. It gives the slot to another instance while it downloads an image
-// or waits for a certificate or secrets, because that does not use this node's processors, and
-// while it copies files for a volume, because a tenant decides how long that takes.
+// create gives its slot to another instance while it downloads an image or waits for a certificate
+// or secrets, because that does not use this node's processors, and while it copies files for a
+// volume, because a tenant decides how long that takes.
 func (j *job) create(ctx context.Context) error {
-	if err := j.owner.acquire(ctx); err != nil {
-		return err
-	}
 	tell := func(step, message string) {
 		j.progress(step, message)
 		if step == "pull" || step == "certificate" || step == "volume" || step == "secrets" {
 			j.owner.release()
-		} else if err := j.owner.acquire(ctx); err != nil {
+		} else if err := j.acquire(ctx); err != nil {
 			j.launcher.logger.Debug("start cancelled while it waited for a free slot", "instance", j.record.ID, "error", err)
 		}
 	}
@@ -161,9 +170,6 @@ func (j *job) create(ctx context.Context) error {
 }
 
 func (j *job) start(ctx context.Context) error {
-	if err := j.owner.acquire(ctx); err != nil {
-		return err
-	}
 	if err := errors.Join(j.takeVolumes(ctx), j.awaitFills(ctx)); err != nil {
 		return err
 	}
@@ -225,27 +231,6 @@ func (j *job) instance() driver.Instance {
 		}
 	}
 	return instance
-}
-
-// acquire waits for a free slot, unless the instance has one. The slots bound parallel starts.
-func (o *owner) acquire(ctx context.Context) error {
-	if o.slot {
-		return nil
-	}
-	select {
-	case o.launcher.starts <- struct{}{}:
-		o.slot = true
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-func (o *owner) release() {
-	if o.slot {
-		o.slot = false
-		<-o.launcher.starts
-	}
 }
 
 // forget removes the record. The owner does that itself, so that no command comes in between.

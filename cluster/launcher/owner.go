@@ -32,7 +32,7 @@ type owner struct {
 	backoff <-chan time.Time   // nil unless it waits
 	cancel  context.CancelFunc // of the operation in progress
 	results chan outcome
-	slot    bool // counts as one of the parallel starts
+	slot    func() // releases its slot for starts; nil without one
 
 	wanted    map[string]payload.VolumeOrder // volume changes that are not done yet
 	following payload.VolumeOrder            // the volume change in progress

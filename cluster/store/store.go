@@ -72,6 +72,9 @@ type WatchOptions struct {
 	// Buffer is how many commits wait for a slow watcher before one Resync replaces them; zero
 	// means 1024. Their bytes are bounded, too.
 	Buffer int
+	// Ready is the capacity of the channel, for a watcher that polls it between other work. Without
+	// any, a poll may find one commit while many wait.
+	Ready int
 }
 
 // ByOwner is the name of the index that WatchOptions.Owners refers to.

@@ -60,7 +60,7 @@ func (db *DB) Watch(ctx context.Context, opts WatchOptions) <-chan Commit {
 	if w.limit <= 0 {
 		w.limit = 1024
 	}
-	out := make(chan Commit)
+	out := make(chan Commit, opts.Ready)
 	db.mu.Lock()
 	defer db.mu.Unlock()
 	if db.ctx.Err() != nil {

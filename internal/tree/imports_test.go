@@ -34,7 +34,7 @@ func TestImportsGoDownOnly(t *testing.T) {
 			continue
 		}
 		for _, path := range fields[1:] {
-			if imported := local(path); imported != "" && imported != "internal/wait" && imported != "internal/lazyregexp" && !rule.allows(imported) {
+			if imported := local(path); imported != "" && imported != "internal/fair" && imported != "internal/wait" && imported != "internal/lazyregexp" && !rule.allows(imported) {
 				t.Errorf("%s imports %s, which its row (%s) in docs/develop/architecture.md does not allow", importer, imported, rule.packages)
 			}
 		}

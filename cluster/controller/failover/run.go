@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/fair"
 )
 
 // subnetsPerTransaction keeps a transaction within the store's limits. A dead node may have had
@@ -39,20 +39,20 @@ func Run(ctx context.Context, env loop.Env) error {
 	return loop.Follow(store.MakingRoom(ctx), env, round, state.Instances, state.Nodes, state.Subnets)
 }
 
-// due are the ids of the subnets whose rows must change.
+// due are the ids of the subnets whose rows must change. Their tenants take turns.
 func due(r store.Reader) []string {
-	ids := map[string]bool{}
+	tenants := map[string]string{} // by subnet
 	for cnci := range state.LostCNCIs(r) {
-		ids[cnci.Subnet] = true
+		tenants[cnci.Subnet] = cnci.Tenant
 	}
 	for subnet := range state.InFailover(r) {
-		ids[subnet.ID] = true
+		tenants[subnet.ID] = subnet.Tenant
 	}
-	if len(ids) == 0 {
+	if len(tenants) == 0 {
 		return nil
 	}
 	nodes := surveyNodes(r)
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(ids)), func(id string) bool {
+	return slices.DeleteFunc(fair.Interleave(tenants), func(id string) bool {
 		subnet, err := state.Subnets.Get(r, id)
 		if err != nil {
 			return true

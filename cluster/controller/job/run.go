@@ -1,8 +1,10 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -12,29 +14,35 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Timers follow the monotonic clock, and schedules the wall clock. So the loop looks at the wall
-// clock at least this often while anything is due in the future.
-const longestSleep = time.Minute
+const (
+	retryAfter = time.Second // a step that could not be committed
+	// sweepInterval is how often the loop looks for what no commit announces: a jump of the clock,
+	// or the end of an obstacle outside the tenant.
+	sweepInterval = time.Minute
+	// sweepID stands for that sweep in the agenda.
+	sweepID = "sweep"
+)
 
-// Run is the loop.
+// Run is the loop. Each step of a job changes a row, and so causes its next step.
 func Run(ctx context.Context, env loop.Env) error {
-	r := runner{env: env}
-	return loop.Follow(ctx, env, r.round, state.Jobs, state.Instances, state.Volumes)
+	ctx = store.MakingRoom(ctx) // on a full disk, runs must still end and jobs must still be deleted
+	r := &runner{env: env, leases: map[string]lease{}}
+	return r.agenda.Run(ctx, env, r.follow, r.step, state.Jobs, state.Instances, state.Volumes, state.Tenants, state.Usages)
 }
 
-// summary is what a round reads of every job. The store caches it, so an idle job is neither
-// copied nor planned.
+// summary is what a sweep reads of every job. The store caches it, so an idle job is neither copied
+// nor planned.
 type summary struct {
-	id        string
-	busy      bool
-	scheduled time.Time
-	next      time.Time
-	lease     uint64
+	id, tenant string
+	busy       bool
+	scheduled  time.Time
+	next       time.Time
 }
 
 var summaries = store.Project(state.Jobs.Table, func(j cluster.Job) summary {
 	_, running := underWay(j)
-	return summary{id: j.ID, busy: running || j.Deleting || expiredRun(j) > 0, scheduled: j.Scheduled, next: Next(j), lease: j.Lease}
+	busy := running || j.Deleting || j.Lease > 0 || expiredRun(j) > 0
+	return summary{id: j.ID, tenant: j.Tenant, busy: busy, scheduled: j.Scheduled, next: Next(j)}
 })
 
 // lease is timed in memory. So neither a jump of the clock nor an outage of the controllers, during
@@ -46,53 +54,66 @@ type lease struct {
 
 type runner struct {
 	env    loop.Env
+	agenda loop.Agenda
 	leases map[string]lease // by job
 }
 
-// round takes one step for each job that needs one. Each step changes a row, and so causes the next
-// round.
-func (r *runner) round(ctx context.Context) (due time.Time, err error) {
-	view, now := r.env.Store.Latest(), time.Now()
-	active, leases := map[string]bool{}, map[string]lease{}
-	for i := range state.Unreleased(view) {
-		active[i.Job] = true
+// follow adds the jobs that a commit concerns.
+func (r *runner) follow(commit store.Commit) {
+	if commit.Resync {
+		r.agenda.Add("", sweepID)
 	}
-	for j := range summaries.All(view) {
-		if j.lease > 0 {
-			l := r.leases[j.id]
-			if l.value != j.lease {
-				l = lease{j.lease, now.Add(cluster.JobLease)}
-			}
-			if leases[j.id] = l; now.Before(l.ends) {
-				due = earlier(due, l.ends)
-			} else {
-				err = errors.Join(err, r.abandon(ctx, j.id, l))
+	for before, after := range state.Jobs.PeekChanges(commit) {
+		if j := cmp.Or(after, before); j != nil {
+			r.agenda.Add(j.Tenant, j.ID)
+		}
+	}
+	for before, after := range state.Instances.PeekChanges(commit) {
+		if i := cmp.Or(after, before); i != nil {
+			r.agenda.Add(i.Tenant, i.Job)
+			if after == nil {
+				r.agenda.Unblock(i.Tenant)
 			}
 		}
-		next := j.next
-		if j.busy || active[j.id] || !next.IsZero() && (!now.Before(next) || j.scheduled.Sub(now) > longestRewind) {
-			var failed error
-			next, failed = r.advance(ctx, j.id)
-			err = errors.Join(err, cluster.Wrap(failed, "job %s", j.id))
-		}
-		due = earlier(due, next)
 	}
-	r.leases = leases
-	if !due.IsZero() {
-		due = earlier(due, now.Add(longestSleep))
-	}
-	return due, err
 }
 
-// advance takes the next step of a job, and returns when the job is due again by itself.
-func (r *runner) advance(ctx context.Context, id string) (time.Time, error) {
+// sweep adds every job that may need a step.
+func (r *runner) sweep() {
+	view, now := r.env.Store.Latest(), time.Now()
+	for i := range state.Unreleased(view) {
+		r.agenda.Add(i.Tenant, i.Job)
+	}
+	for j := range summaries.All(view) {
+		if j.busy || !j.next.IsZero() && j.scheduled.Sub(now) > longestRewind {
+			r.agenda.Add(j.tenant, j.id)
+		} else {
+			r.agenda.Remind(j.tenant, j.id, j.next)
+		}
+	}
+	r.agenda.Remind("", sweepID, now.Add(sweepInterval))
+}
+
+func (r *runner) step(ctx context.Context, tenant, id string) {
+	if id == sweepID {
+		r.sweep()
+		return
+	}
+	err := errors.Join(r.tendLease(ctx, id), r.advance(ctx, tenant, id))
+	if err != nil && ctx.Err() == nil {
+		r.env.Logger.Warn("cannot advance a job; retrying", slog.String("job", id), slog.Any("error", err))
+		r.agenda.Remind(tenant, id, time.Now().Add(retryAfter))
+	}
+}
+
+// advance takes the next step of a job, and notes what it waits for.
+func (r *runner) advance(ctx context.Context, tenant, id string) error {
 	var next step
 	var refusal error
-	// On a full disk, runs must still end and jobs must still be deleted.
 	update := func(take func(*change) error) error {
-		_, err := r.env.Store.Update(store.MakingRoom(ctx), func(tx store.Tx) error {
+		_, err := r.env.Store.Update(ctx, func(tx store.Tx) error {
 			j, err := state.Jobs.Get(tx, id)
-			if err != nil {
+			if next = (step{}); err != nil {
 				return nil // it is gone
 			}
 			c := newChange(tx, r.env.Site, j)
@@ -113,14 +134,36 @@ func (r *runner) advance(ctx context.Context, id string) (time.Time, error) {
 			}
 			return c.refuse(refusal)
 		})
-		next.at = earlier(next.at, time.Now().Add(longestSleep)) // its wait may have a limit
+		r.agenda.Block(tenant, id)
 	}
-	return next.at, err
+	if err == nil {
+		r.agenda.Remind(tenant, id, next.at)
+	}
+	return err
+}
+
+// tendLease notes the renewal of a temporary job's lease, and deletes the job when that has expired.
+func (r *runner) tendLease(ctx context.Context, id string) error {
+	j, _ := state.Jobs.Get(r.env.Store.Latest(), id) // zero if it is gone
+	if j.Lease == 0 {
+		delete(r.leases, id)
+		return nil
+	}
+	l, now := r.leases[id], time.Now()
+	if l.value != j.Lease {
+		l = lease{j.Lease, now.Add(cluster.JobLease)}
+		r.leases[id] = l
+	}
+	if now.Before(l.ends) {
+		r.agenda.Remind(j.Tenant, id, l.ends)
+		return nil
+	}
+	return r.abandon(ctx, id, l)
 }
 
 // abandon deletes a temporary job whose client has stopped renewing its lease.
 func (r *runner) abandon(ctx context.Context, id string, l lease) error {
-	_, err := r.env.Store.Update(store.MakingRoom(ctx), func(tx store.Tx) error {
+	_, err := r.env.Store.Update(ctx, func(tx store.Tx) error {
 		j, err := state.Jobs.Get(tx, id)
 		if err != nil || j.Lease != l.value || j.Deleting {
 			return nil

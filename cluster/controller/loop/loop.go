@@ -35,16 +35,21 @@ type Round func(ctx context.Context) (due time.Time, err error)
 // retryAfter is the pause after a round that failed.
 const retryAfter = time.Second
 
+var errClosed = fmt.Errorf("controller: %w: the store has closed", cluster.ErrUnavailable)
+
+func names(tables []store.AnyTable) (names []string) {
+	for _, table := range tables {
+		names = append(names, table.Name())
+	}
+	return names
+}
+
 // Follow runs a round at once, after each change of the tables, and when it is due. Changes that
 // arrive together cause one round. A round that fails is logged and repeated after a pause. Follow
 // returns nil when ctx ends, and an error if the store closes.
 func Follow(ctx context.Context, env Env, round Round, tables ...store.AnyTable) error {
 	// a round reads the newest rows, so a resync can stand for any number of commits
-	options := store.WatchOptions{Buffer: 1}
-	for _, table := range tables {
-		options.Tables = append(options.Tables, table.Name())
-	}
-	commits := env.Store.Watch(ctx, options)
+	commits := env.Store.Watch(ctx, store.WatchOptions{Buffer: 1, Tables: names(tables)})
 	var alarm <-chan time.Time
 	for wake := commits; ; {
 		select {
@@ -53,7 +58,7 @@ func Follow(ctx context.Context, env Env, round Round, tables ...store.AnyTable)
 		case <-alarm:
 		case _, open := <-wake:
 			if !open && ctx.Err() == nil {
-				return fmt.Errorf("controller: %w: the store has closed", cluster.ErrUnavailable)
+				return errClosed
 			}
 		}
 		if ctx.Err() != nil {

@@ -35,10 +35,10 @@ func (r *Reconciler) dropNetwork(subnet string) {
 	}
 }
 
-// tendTenant removes the networks of a deleted tenant without waiting for the idle time.
+// tendTenant wakes the networks of a tenant that have no CNCI or no instances.
 func (r *Reconciler) tendTenant(tenant string) {
 	for _, n := range r.networks {
-		if n.subnet.Tenant == tenant {
+		if n.subnet.Tenant == tenant && (n.subnet.CNCI == "" || len(n.subnet.Allocated) == 0) {
 			n.wake()
 		}
 	}
@@ -61,7 +61,7 @@ func (r *Reconciler) tendNetworks(view store.Reader, now time.Time) {
 			n.idle = now
 		}
 		switch {
-		case n.subnet.CNCI == "" && used:
+		case n.subnet.CNCI == "" && used && n.needsCNCI(r.networks):
 			r.createCNCI(n)
 		case !used:
 			r.retire(view, n, now)
@@ -245,9 +245,12 @@ func (r *Reconciler) tellUnpublished(n *network, a *agent, ports []payload.Unpub
 
 // wakeScheduled decides again the instances of a subnet that wait for its CNCI.
 func (r *Reconciler) wakeScheduled(n *network) {
+	for _, id := range n.scouting.waiting.Take(n.scouting.waiting.Len()) {
+		r.wake(id)
+	}
 	for id := range n.endpoints {
 		if i, err := state.Instances.Get(r.store.Latest(), id); err == nil && i.State == cluster.Scheduled {
-			r.dirty[id] = true
+			r.wake(id)
 		}
 	}
 }

@@ -43,6 +43,7 @@ type decision struct {
 // memory is what is remembered of an instance beside the store. Losing it costs time, and nothing
 // else.
 type memory struct {
+	tenant    string // in whose turns it is decided; empty for CNCIs, which take turns of their own
 	last      command
 	waiting   time.Time // when it began to want a node
 	isolated  time.Time // when it began to wait for its network
@@ -93,6 +94,7 @@ type surroundings struct {
 	leaving     bool          // its node is being evacuated and takes nothing new
 	succeeded   bool          // its replacement is active
 	stays       bool          // it has local data, or no other node suits it
+	refused     int           // instances of its tenant that have found no node
 	company     company       // the others that it must share a node with
 	ready       bool          // its subnet's CNCI serves it and its node
 	obstacle    string        // why it is not ready
@@ -190,8 +192,9 @@ func (d decider) pending() decision {
 	if d.now.Before(d.s.settling) {
 		return decision{wake: d.s.settling}
 	}
-	if again := d.m.refusedAt.Add(d.t.PlaceAgain); d.m.refusal != "" && d.now.Before(again) {
-		return decision{wake: again}
+	pause := d.t.PlaceAgain * time.Duration(1+d.s.refused/refusedPerPause)
+	if again := d.m.refusedAt.Add(pause); d.m.refusal != "" && d.now.Before(again) {
+		return decision{wake: again}.before(d.m.waiting.Add(d.t.Queue))
 	}
 	return d.command(place, d.t.Answer, "place it")
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
-// decideDirty decides what each instance needs to which something has happened.
-func (r *Reconciler) decideDirty(view store.Reader, now time.Time) {
+// decideInstances decides what the next instances of the agenda need.
+func (r *Reconciler) decideInstances(view store.Reader, now time.Time) {
 	var unplaced []placing
-	for id := range r.dirty {
+	for _, id := range r.agenda.instances.Take(perRound) {
 		i, err := state.Instances.Get(view, id)
 		if err != nil {
 			continue
@@ -28,10 +28,12 @@ func (r *Reconciler) decideDirty(view store.Reader, now time.Time) {
 		if delete(r.awaiting, id); s.company.awaits != "" {
 			r.awaiting[id] = groupName{i.Tenant, i.Spec.Requirements.Together}
 		}
-		if delete(r.wantRoom, id); m.stays || m.refusal != "" && !m.permanent {
-			r.wantRoom[id] = true
-		}
+		r.agenda.note(id, m)
+		s.refused = r.agenda.refused.LenOf(m.tenant)
 		d := decide(i, *m, s, r.timing, now)
+		if n := r.networks[i.Subnet]; d.action == place && n != nil && n.subnet.CNCI == "" && !n.scouting.admits(id, now, r.timing.Answer) {
+			d = decision{wake: now.Add(r.timing.PlaceAgain)}
+		}
 		r.deadlines.set(subject{ofInstance, id}, d.wake)
 		if d.action == place {
 			request := state.PlacementRequest(view, i, s.company.Company)
@@ -46,7 +48,6 @@ func (r *Reconciler) decideDirty(view store.Reader, now time.Time) {
 		}
 		r.perform(view, i, m, d, now)
 	}
-	r.dirty = map[string]bool{} // a cleared map would keep the size of the largest round
 	r.orderPlaces(inOrder(unplaced))
 }
 

@@ -26,6 +26,7 @@
 //     nodes know is stopped and kept, not deleted, and nothing is placed before the nodes have had
 //     time to report. That a generation is started on one node only cannot be promised across a
 //     restore; a second copy is stopped as soon as its node reports it.
+//   - Tenants take turns: a round decides a bounded number of each tenant's instances and volumes.
 //   - Only a window of new instances is on its way at a time, so queues stay short under any load.
 //   - An external IP is mapped to another instance only when the CNCI that had it has let it go, or
 //     is gone itself.

@@ -54,7 +54,7 @@ func (r *Reconciler) wakeGroup(before, i cluster.Instance) {
 	}
 	for id, other := range r.awaiting {
 		if id != i.ID && other.tenant == i.Tenant && (shares || other.name == group) {
-			r.dirty[id] = true
+			r.wake(id)
 		}
 	}
 }

@@ -25,6 +25,7 @@ type intake struct {
 	batches  map[string]folded
 	backlog  map[string]int    // instances in batches, by tenant
 	underway map[string]string // new instances that no node has acknowledged, and their tenants
+	load     map[string]int    // instances in underway, by tenant
 	arrivals []arrival         // of those instances, oldest first; it may include finished ones
 	awaited  store.Revision    // of the last step, whose instances are not in underway before it is seen
 	byAge    bool              // the next turn is the oldest batch's
@@ -55,7 +56,7 @@ type arrival struct {
 }
 
 func newIntake() intake {
-	return intake{batches: map[string]folded{}, backlog: map[string]int{}, underway: map[string]string{}}
+	return intake{batches: map[string]folded{}, backlog: map[string]int{}, underway: map[string]string{}, load: map[string]int{}}
 }
 
 func (in *intake) observeBatch(b cluster.Batch) {
@@ -81,10 +82,21 @@ func (in *intake) drop(id string) {
 func (in *intake) observeInstance(i *cluster.Instance, isNew bool) {
 	switch waits := i.State == cluster.Pending || i.State == cluster.Scheduled; {
 	case !waits || i.Reason != "":
-		delete(in.underway, i.ID)
+		in.settle(i.ID)
 	case isNew && in.underway[i.ID] == "":
 		in.underway[i.ID] = i.Tenant
+		in.load[i.Tenant]++
 		in.arrivals = append(in.arrivals, arrival{i.ID, time.Now()})
+	}
+}
+
+// settle takes an instance out of the window.
+func (in *intake) settle(id string) {
+	if tenant, counted := in.underway[id]; counted {
+		delete(in.underway, id)
+		if in.load[tenant]--; in.load[tenant] == 0 {
+			delete(in.load, tenant)
+		}
 	}
 }
 
@@ -92,7 +104,7 @@ func (in *intake) observeInstance(i *cluster.Instance, isNew bool) {
 // that a silent node or CNCI cannot block other tenants.
 func (in *intake) room(stale time.Time) int {
 	for len(in.arrivals) > 0 && (in.underway[in.arrivals[0].instance] == "" || !in.arrivals[0].at.After(stale)) {
-		delete(in.underway, in.arrivals[0].instance)
+		in.settle(in.arrivals[0].instance)
 		in.arrivals = in.arrivals[1:]
 	}
 	return window - len(in.underway)
@@ -101,7 +113,16 @@ func (in *intake) room(stale time.Time) int {
 // next returns the batch whose turn it is; empty if none may be unfolded now. Turns alternate
 // between the tenant with the smallest backlog, who is then served at once, and the oldest batch,
 // which then cannot starve.
+//
+// The tenant that has most of the window does not count against the others, so that it cannot shut
+// them out.
 func (in *intake) next(room int) (id string) {
+	busiest := ""
+	for tenant, load := range in.load {
+		if load > in.load[busiest] {
+			busiest = tenant
+		}
+	}
 	rank := func(b folded) int {
 		if in.byAge {
 			return 0
@@ -110,6 +131,10 @@ func (in *intake) next(room int) (id string) {
 	}
 	var best folded
 	for other, b := range in.batches {
+		room := room
+		if b.tenant != busiest {
+			room += in.load[busiest]
+		}
 		fits := room > 0 || room > -window && b.left <= smallBacklog && in.backlog[b.tenant] <= smallBacklog
 		if fits && (id == "" || cmp.Or(b.failures-best.failures, rank(b)-rank(best), b.created.Compare(best.created)) < 0) {
 			id, best = other, b

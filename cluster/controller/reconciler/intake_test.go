@@ -76,3 +76,22 @@ func TestLargeBatchesWaitBrieflyForOneSmallTenantAtATime(t *testing.T) {
 		t.Errorf("large batches wait: %v, want %v", got, want)
 	}
 }
+
+func TestOneTenantCannotCloseTheWindowForOthers(t *testing.T) {
+	in := newIntake()
+	arrive := func(tenant string, count int) {
+		for n := range count {
+			in.observeInstance(&cluster.Instance{ID: fmt.Sprint(tenant, n), Tenant: tenant, State: cluster.Pending}, true)
+		}
+	}
+	arrive("red", 3*window) // those of jobs and services do not wait for it
+	in.set("red", folded{tenant: "red", left: 20})
+	in.set("blue", folded{tenant: "blue", left: 1000})
+	if turn := in.next(in.room(noTime)); turn != "blue" {
+		t.Errorf("the turn is %q, want blue", turn)
+	}
+	arrive("blue", window)
+	if turn := in.next(in.room(noTime)); turn != "" {
+		t.Errorf("%s has a turn although it has a window of its own on the way", turn)
+	}
+}

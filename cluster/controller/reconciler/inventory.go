@@ -46,7 +46,7 @@ func (r *Reconciler) missingFrom(node string, reports map[string]payload.Instanc
 		if _, matters := absent(i); matters && !present {
 			r.report(node, payload.InstanceReport{Instance: i.ID, Generation: i.Generation, State: cluster.Gone}, came)
 		}
-		r.dirty[i.ID] = true
+		r.wake(i.ID)
 	}
 }
 

@@ -20,9 +20,10 @@ type network struct {
 	endpoints map[string]payload.Endpoint
 	at        map[string]string // instance → node; empty: none yet
 	// node → number of instances; those without a node are under the empty key
-	nodes  map[string]int
-	paths  paths
-	probes probes
+	nodes    map[string]int
+	paths    paths
+	probes   probes
+	scouting scouting
 
 	external map[netip.Addr]cluster.ExternalIP
 	balancer balancer

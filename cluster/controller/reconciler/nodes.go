@@ -125,7 +125,7 @@ func (r *Reconciler) lose(node string, now time.Time) {
 // wakeNode has all instances of a node decided. With anew, commands to it are repeated at once.
 func (r *Reconciler) wakeNode(node string, anew bool) {
 	for i := range state.Instances.By(r.store.Latest(), state.ByNode, node) {
-		r.dirty[i.ID] = true
+		r.wake(i.ID)
 		if m := r.memories[i.ID]; m != nil && anew {
 			m.last.sent = noTime
 		}
@@ -165,7 +165,7 @@ func (r *Reconciler) observeNode(n cluster.Node) {
 		known.features = n.Features
 		r.wakeNode(n.ID, false)
 	}
-	r.roomier = true // waiting instances may fit on it now
+	r.agenda.roomier = true // waiting instances may fit on it now
 	if slices.Equal(known.underlay, n.Underlay) {
 		return
 	}

@@ -2,7 +2,6 @@ package reconciler
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -65,7 +64,7 @@ func (r *Reconciler) observe(ctx context.Context, batch store.Commit) {
 	}
 	for row := range state.Tenants.Changes(batch) {
 		if row.Deleted {
-			r.tendTenant(row.Key)
+			r.tendTenant(row.Key) // its networks are removed without waiting for the idle time
 		}
 	}
 	r.observeVolumes(batch)
@@ -131,9 +130,9 @@ func (r *Reconciler) resync(view store.Reader) {
 func (r *Reconciler) observeInstance(before, i cluster.Instance, deleted bool) {
 	if deleted {
 		delete(r.memories, before.ID)
-		delete(r.wantRoom, before.ID)
+		r.agenda.forget(before.ID)
 		delete(r.awaiting, before.ID)
-		delete(r.intake.underway, before.ID)
+		r.intake.settle(before.ID)
 		r.deadlines.set(subject{ofInstance, before.ID}, noTime)
 		delete(r.cncis, before.ID)
 		if n := r.networks[before.Subnet]; n != nil && before.IsCNCI() {
@@ -141,18 +140,19 @@ func (r *Reconciler) observeInstance(before, i cluster.Instance, deleted bool) {
 		} else if n != nil {
 			n.leave(before.ID)
 		}
-		r.roomier = true
+		r.agenda.roomier = true
 		r.wakeGroup(cluster.Instance{}, before)
 		r.wakeOriginal(before)
 		return
 	}
-	r.dirty[i.ID] = true
+	m := r.memory(i.ID)
+	if m.settle(i); !i.IsCNCI() {
+		m.tenant = i.Tenant
+	}
+	r.wake(i.ID)
 	r.intake.observeInstance(&i, before.ID == "")
 	r.wakeGroup(before, i)
 	r.wakeOriginal(i)
-	if m := r.memories[i.ID]; m != nil {
-		m.settle(i)
-	}
 	n := r.networks[i.Subnet]
 	switch {
 	case n == nil:
@@ -161,7 +161,10 @@ func (r *Reconciler) observeInstance(before, i cluster.Instance, deleted bool) {
 		n.observeCNCI(i)
 		r.wakeScheduled(n)
 	default:
-		n.join(i)
+		placed := n.placed()
+		if n.join(i); !placed && n.placed() {
+			r.tendTenant(i.Tenant) // its next subnet may need a CNCI now
+		}
 		r.observeProject(n, i)
 		r.observeMember(n, before, i)
 		n.observeProbe(i)
@@ -171,7 +174,7 @@ func (r *Reconciler) observeInstance(before, i cluster.Instance, deleted bool) {
 // wakeOriginal has the instance decided that a changed one replaces.
 func (r *Reconciler) wakeOriginal(i cluster.Instance) {
 	if i.Replaces != "" {
-		r.dirty[i.Replaces] = true
+		r.wake(i.Replaces)
 	}
 }
 
@@ -184,16 +187,12 @@ func (m *memory) settle(i cluster.Instance) {
 	if i.State == cluster.Active {
 		revivals = 0
 	}
-	*m = memory{last: m.last, revivals: revivals, flaps: m.flaps}
+	*m = memory{tenant: m.tenant, last: m.last, revivals: revivals, flaps: m.flaps}
 }
 
-// retryRefused decides again the instances that found no room, and those that no other node suited:
-// there may be room now.
-func (r *Reconciler) retryRefused() {
-	maps.Copy(r.dirty, r.wantRoom)
-	for id := range r.dirty {
-		if m := r.memories[id]; m != nil && m.refusal != "" && !m.permanent {
-			m.refusedAt = noTime
-		}
+// wake adds an instance to the agenda. One that has not been observed yet is added when it is.
+func (r *Reconciler) wake(id string) {
+	if m := r.memories[id]; m != nil {
+		r.agenda.instances.Add(m.tenant, id)
 	}
 }

@@ -150,7 +150,7 @@ func (r *Reconciler) resendPaths(node string, body payload.RequestPaths) {
 func (r *Reconciler) repeatStart(instance string, concerned bool) {
 	if m := r.memories[instance]; concerned && m != nil && m.last.action == start {
 		m.last.sent = noTime
-		r.dirty[instance] = true
+		r.wake(instance)
 	}
 }
 

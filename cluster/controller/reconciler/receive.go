@@ -50,7 +50,7 @@ func (r *Reconciler) linkUp(resumed bool) {
 	r.resumeVolumes(view, "")
 	for i := range state.Instances.All(view) {
 		if !i.State.Settled() || i.State == cluster.Missing || i.State == cluster.Active {
-			r.dirty[i.ID] = true
+			r.wake(i.ID)
 		}
 	}
 }
@@ -77,7 +77,7 @@ func (r *Reconciler) receiveFrame(ctx context.Context, m message) {
 	case ssntp.Ready, ssntp.Full, ssntp.Maintenance:
 		r.hear(source)
 		err = payload.Handle(f.Payload, func(body payload.NodeStatus) { r.nodeArrived(source, nodeState(f.Operand), body) })
-		r.roomier = true
+		r.agenda.roomier = true
 	case ssntp.Statistics, ssntp.Progress:
 		r.hear(source)
 	case ssntp.NodeConnected:
@@ -137,7 +137,7 @@ func (r *Reconciler) placed(body payload.Placed) {
 			}
 			i := before
 			assign(&i, d)
-			return nil, putInstance(tx, before, i)
+			return func() { r.agenda.placed(r.memories[d.Instance]) }, putInstance(tx, before, i)
 		}})
 	}
 }
@@ -153,7 +153,7 @@ func (r *Reconciler) placeElsewhere(d payload.Decision) {
 	m := r.memory(d.Instance)
 	m.last = command{}
 	m.avoid = append(m.avoid, d.Node)
-	r.dirty[d.Instance] = true
+	r.wake(d.Instance)
 }
 
 func (r *Reconciler) notPlaced(body payload.PlacementFailure, now time.Time) {
@@ -167,7 +167,12 @@ func (r *Reconciler) notPlaced(body payload.PlacementFailure, now time.Time) {
 		reason += "; the last node said: " + m.refusal
 	}
 	m.refusal, m.refusedAt, m.permanent, m.avoid = state.Clip(reason), now, body.Permanent, nil
-	r.dirty[body.Instance] = true
+	r.agenda.note(body.Instance, m)
+	r.wake(body.Instance)
+	i, _ := state.Instances.Get(r.store.Latest(), body.Instance)
+	if n := r.networks[i.Subnet]; n != nil {
+		r.wake(n.scouting.refused(i.ID))
+	}
 }
 
 // report records what a node says of one instance; came is when the report arrived.
@@ -272,7 +277,7 @@ func (r *Reconciler) nodeConnected(body payload.NodeConnected) {
 	r.wakeNode(body.Node, true)
 	r.resumeVolumes(r.store.Latest(), body.Node)
 	r.nodeArrived(body.Node, "", payload.NodeStatus{Roles: body.Roles})
-	r.roomier = true
+	r.agenda.roomier = true
 }
 
 // undeliverable notes that a node or agent is not connected, as the scheduler says. If it is

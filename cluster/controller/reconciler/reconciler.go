@@ -57,19 +57,16 @@ type Reconciler struct {
 	revoked       []byte          // the list of revoked certificates that all were told
 	doubted       map[string]bool // nodes that may have missed paths
 	intake        intake
-	wantRoom      map[string]bool      // instances that found no node, or no other one
+	agenda        agenda
 	awaiting      map[string]groupName // instances that wait for others of their group
-	dirty         map[string]bool      // instances to decide
-	volumes       map[string]bool      // volumes to look at
 	ordered       map[string]time.Time // when each volume's node was last sent an order
 	restoredNotes                      // what matters only after a restore
 	deadlines     *deadlines
 	// how long the oldest message has waited: it may be an answer that seems overdue
-	behind  time.Duration
-	roomier bool           // a node may have more room than before
-	edits   []edit         // to be committed next
-	orders  []order        // to be sent next
-	asked   map[order]bool // orders without a body that are in orders already
+	behind time.Duration
+	edits  []edit         // to be committed next
+	orders []order        // to be sent next
+	asked  map[order]bool // orders without a body that are in orders already
 }
 
 var _ ssntp.Handler = (*Reconciler)(nil)
@@ -85,7 +82,8 @@ func New(config Config) (*Reconciler, error) {
 		address: config.Address, lone: config.Lone, revocations: config.Revocations, leads: config.Leads,
 		meter: cmp.Or(config.Meter, &state.Meter{}), log: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
 		memories: map[string]*memory{}, nodes: map[string]*node{}, networks: map[string]*network{}, cncis: map[string]string{},
-		version: rand.Uint64() >> 1, doubted: map[string]bool{}, intake: newIntake(), wantRoom: map[string]bool{}, awaiting: map[string]groupName{}, dirty: map[string]bool{}, volumes: map[string]bool{}, ordered: map[string]time.Time{}, restoredNotes: newRestoredNotes(), deadlines: newDeadlines(), asked: map[order]bool{},
+		version: rand.Uint64() >> 1, doubted: map[string]bool{}, intake: newIntake(), agenda: agenda{staying: map[string]bool{}},
+		awaiting: map[string]groupName{}, ordered: map[string]time.Time{}, restoredNotes: newRestoredNotes(), deadlines: newDeadlines(), asked: map[order]bool{},
 	}, nil
 }
 
@@ -145,7 +143,7 @@ func (r *Reconciler) run(ctx context.Context) error {
 	defer end()
 	rounds := make(chan struct{}, 1)
 	trimming.Go(func() { r.trim(ctx, rounds) })
-	commits := r.store.Watch(ctx, store.WatchOptions{Tables: watched()})
+	commits := r.store.Watch(ctx, store.WatchOptions{Tables: watched(), Ready: maxTaken})
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	r.deadlines.set(subject{kind: ofCluster}, r.since.Add(r.timing.Refresh))
@@ -223,13 +221,10 @@ func (r *Reconciler) act(ctx context.Context) error {
 	for _, s := range r.deadlines.due(now.Add(-r.behind)) {
 		r.expire(s, now)
 	}
-	if r.roomier {
-		r.roomier = false
-		r.retryRefused()
-	}
+	r.agenda.retry(r.memories)
 	if err := r.look(ctx, func(view store.Reader) {
 		r.tendNetworks(view, now)
-		r.decideDirty(view, now)
+		r.decideInstances(view, now)
 		r.tendVolumes(view, now)
 	}); err != nil {
 		return err
@@ -254,9 +249,10 @@ func (r *Reconciler) look(ctx context.Context, read func(store.Reader)) error {
 func (r *Reconciler) expire(s subject, now time.Time) {
 	switch s.kind {
 	case ofInstance:
-		r.dirty[s.id] = true
+		r.wake(s.id)
 	case ofVolume:
-		r.volumes[s.id] = true
+		v, _ := state.Volumes.Get(r.store.Latest(), s.id) // tendVolumes skips one that is gone
+		r.agenda.volumes.Add(v.Tenant, s.id)
 	case ofNode:
 		r.expireNode(s.id)
 	case ofSubnet:
@@ -278,7 +274,10 @@ func (r *Reconciler) expire(s subject, now time.Time) {
 
 func (r *Reconciler) untilNext() time.Duration {
 	next, ok := r.deadlines.next()
-	if !ok {
+	switch {
+	case !r.agenda.empty():
+		return 0
+	case !ok:
 		return time.Hour
 	}
 	return max(0, time.Until(next))

@@ -138,7 +138,7 @@ func (r *Reconciler) tendDrains(n *network, now time.Time) {
 			delete(n.balancer.drains, id)
 		case until.After(soon) && n.applied != nil && !n.applied.balances(id) && !n.flight.balances(id):
 			n.balancer.drains[id] = soon
-			r.dirty[id] = true
+			r.wake(id)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func (r *Reconciler) wakeVolumes(before, i cluster.Instance) {
 	for v := range state.Volumes.By(r.store.Latest(), state.ByInstance, i.ID) {
 		if v.State.Changing() {
 			delete(r.ordered, v.ID)
-			r.volumes[v.ID] = true
+			r.agenda.volumes.Add(v.Tenant, v.ID)
 		}
 	}
 }

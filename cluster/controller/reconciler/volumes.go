@@ -26,7 +26,7 @@ func (r *Reconciler) observeVolumes(batch store.Commit) {
 			r.deadlines.set(subject{ofVolume, row.Key}, noTime)
 		}
 		if !row.Deleted && unfinished(row.New) {
-			r.volumes[row.Key] = true
+			r.agenda.volumes.Add(row.New.Tenant, row.Key)
 		}
 	}
 	for row := range state.Nodes.Changes(batch) {
@@ -49,7 +49,7 @@ func (r *Reconciler) resumeVolumes(view store.Reader, node string) {
 		for v := range state.Volumes.By(view, state.ByState, string(unfinished)) {
 			if node == "" || node == v.Node || v.Shared() {
 				delete(r.ordered, v.ID)
-				r.volumes[v.ID] = true
+				r.agenda.volumes.Add(v.Tenant, v.ID)
 			}
 		}
 	}
@@ -57,7 +57,7 @@ func (r *Reconciler) resumeVolumes(view store.Reader, node string) {
 
 // tendVolumes sends the orders that are due.
 func (r *Reconciler) tendVolumes(view store.Reader, now time.Time) {
-	for id := range r.volumes {
+	for _, id := range r.agenda.volumes.Take(perRound) {
 		v, err := state.Volumes.Get(view, id)
 		if err != nil || !unfinished(v) {
 			continue
@@ -89,7 +89,6 @@ func (r *Reconciler) tendVolumes(view store.Reader, now time.Time) {
 			r.deadlines.set(subject{ofVolume, id}, now.Add(r.timing.Answer))
 		}
 	}
-	clear(r.volumes)
 }
 
 // explainWaiting records why a volume waits.

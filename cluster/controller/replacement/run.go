@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"time"
 
@@ -13,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/fair"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
@@ -28,23 +27,23 @@ func Run(ctx context.Context, env loop.Env) error {
 	return loop.Follow(store.MakingRoom(ctx), env, round, state.Instances, state.Nodes, state.Volumes)
 }
 
-// candidates are the ids of the instances that may need a step.
+// candidates are the ids of the instances that may need a step. Their tenants take turns.
 func candidates(r store.Reader) []string {
-	ids := map[string]bool{}
+	tenants := map[string]string{} // by instance
 	for i := range state.InReplacement(r) {
-		ids[i.ID] = true
+		tenants[i.ID] = i.Tenant
 		if i.Replaces != "" {
-			ids[i.Replaces] = true
+			tenants[i.Replaces] = i.Tenant
 		}
 	}
 	for node := range state.EvacuatedNodes(r) {
 		for i := range state.Instances.By(r, state.ByNode, node.ID) {
 			if state.StartsFirst(i) && i.Service == "" {
-				ids[i.ID] = true
+				tenants[i.ID] = i.Tenant
 			}
 		}
 	}
-	return slices.Sorted(maps.Keys(ids))
+	return fair.Interleave(tenants)
 }
 
 // observe reads the situation of an instance; false if it is gone.

@@ -1,0 +1,139 @@
+package loop
+
+import (
+	"context"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/fair"
+)
+
+// Timers follow the monotonic clock, and stored times the wall clock. So an agenda checks its
+// reminders at least this often.
+const longestSleep = time.Minute
+
+// Agenda runs a loop whose work is caused by tenants. It takes one step for one row at a time, and
+// tenants take turns. The zero value is ready. Call its other methods only from the functions that
+// Run calls.
+type Agenda struct {
+	queue     fair.Queue[string]
+	reminders map[string]reminder        // by id
+	blocked   map[string]map[string]bool // ids, by tenant
+	alarm     *time.Timer
+	rings     time.Time // when the alarm does; zero if it is not set
+}
+
+type reminder struct {
+	tenant string
+	at     time.Time
+}
+
+// Add schedules a step for a tenant's row. It ignores an empty id.
+func (a *Agenda) Add(tenant, id string) {
+	if id != "" {
+		a.queue.Add(tenant, id)
+	}
+}
+
+// Remind adds a row at a time, unless it has a step before. It ignores the zero time.
+func (a *Agenda) Remind(tenant, id string, at time.Time) {
+	if at.IsZero() {
+		return
+	}
+	if before, has := a.reminders[id]; !has || at.Before(before.at) {
+		a.reminders[id] = reminder{tenant, at}
+	}
+	sleep := min(time.Until(at), longestSleep)
+	if rings := time.Now().Add(sleep); a.rings.IsZero() || rings.Before(a.rings) {
+		a.rings = rings
+		a.alarm.Reset(sleep)
+	}
+}
+
+// Block adds a row when its tenant may have more room, unless it has a step before. That is when
+// the tenant's quota, usage or volumes change, if Run watches their tables.
+func (a *Agenda) Block(tenant, id string) {
+	if a.blocked[tenant] == nil {
+		a.blocked[tenant] = map[string]bool{}
+	}
+	a.blocked[tenant][id] = true
+}
+
+// Unblock adds the blocked rows of a tenant.
+func (a *Agenda) Unblock(tenant string) {
+	for id := range a.blocked[tenant] {
+		a.Add(tenant, id)
+	}
+	delete(a.blocked, tenant)
+}
+
+// Run calls follow for each commit that changes the tables, beginning with a resync, and step for
+// each row that is added. It follows all commits before each step, so a tenant's new work waits for
+// only one step of each other tenant. It returns nil when ctx ends, and an error if the store closes.
+func (a *Agenda) Run(ctx context.Context, env Env, follow func(store.Commit), step func(ctx context.Context, tenant, id string), tables ...store.AnyTable) error {
+	a.reminders, a.blocked, a.alarm = map[string]reminder{}, map[string]map[string]bool{}, time.NewTimer(0)
+	defer a.alarm.Stop()
+	commits := env.Store.Watch(ctx, store.WatchOptions{Tables: names(tables), Ready: 256})
+	for ctx.Err() == nil {
+		var commit store.Commit
+		open, rang := true, false
+		select {
+		case commit, open = <-commits:
+		case <-a.alarm.C:
+			rang = true
+		default:
+			if tenant, id, ok := a.queue.Next(); ok {
+				delete(a.reminders, id)
+				delete(a.blocked[tenant], id)
+				step(ctx, tenant, id)
+				continue
+			}
+			select {
+			case commit, open = <-commits:
+			case <-a.alarm.C:
+				rang = true
+			}
+		}
+		switch {
+		case ctx.Err() != nil:
+		case !open:
+			return errClosed
+		case rang:
+			a.addDue()
+		default:
+			follow(commit)
+			a.followRoom(commit)
+		}
+	}
+	return nil
+}
+
+func (a *Agenda) addDue() {
+	a.rings = time.Time{}
+	now := time.Now()
+	for id, r := range a.reminders {
+		if now.Before(r.at) {
+			a.Remind(r.tenant, id, r.at)
+			continue
+		}
+		delete(a.reminders, id)
+		a.Add(r.tenant, id)
+	}
+}
+
+// followRoom unblocks the tenants that may have more room after a commit.
+func (a *Agenda) followRoom(commit store.Commit) {
+	if len(a.blocked) == 0 {
+		return
+	}
+	for row := range state.Tenants.Changes(commit) {
+		a.Unblock(row.Key)
+	}
+	for row := range state.Usages.Changes(commit) {
+		a.Unblock(row.Key)
+	}
+	for row := range state.Volumes.Changes(commit) {
+		a.Unblock(row.Old.Tenant)
+	}
+}
