@@ -3,22 +3,20 @@
 package schedule
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 	_ "time/tzdata"
 
-	cron "github.com/netresearch/go-cron"
-
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
-// maxLength is the longest schedule, in bytes. It holds a list of all minutes.
-const maxLength = 256
+// maxLength is the longest schedule, in bytes. It holds all values of every field.
+const maxLength = 1024
 
 // Schedule is a set of times. Get one from [Parse].
 type Schedule struct {
@@ -26,6 +24,7 @@ type Schedule struct {
 	// a date matches if its day or its weekday does, because both are restricted
 	eitherDay bool
 	zone      *time.Location
+	every     time.Duration // of @every, which uses none of the others
 }
 
 // set has bit n set if it contains n.
@@ -43,27 +42,16 @@ var words = map[string]string{
 	"@annually": "0 0 1 1 *",
 }
 
-var fields = []struct{ name, values string }{
-	{"minute", "0 to 59"},
-	{"hour", "0 to 23"},
-	{"day of the month", "1 to 31"},
-	{"month", "1 to 12 or jan to dec"},
-	{"day of the week", "0 to 7 or sun to sat"},
-}
+// Parse parses a schedule as crontab(5) or a Kubernetes CronJob has it: five fields, a word such as
+// @daily, or @every and a duration. An empty zone is UTC. The error is a cluster.Problems with the
+// paths "schedule" and "time_zone".
+func Parse(text, zone string) (Schedule, error) { return ParseFor("", text, zone) }
 
-// The library also accepts typing errors such as "*-5" and "1,,2", so fields must have this form.
-const item = `(\*|[0-9a-z]{1,3}(-[0-9a-z]{1,3})?)(/[0-9]{1,2})?`
-
-var (
-	fieldForm = lazyregexp.New(`^` + item + `(,` + item + `)*$`)
-	parser    = cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow)
-)
-
-// Parse parses five fields as in crontab(5), or a word such as @daily. An empty zone is UTC. The
-// error is a cluster.Problems with the paths "schedule" and "time_zone".
-func Parse(text, zone string) (Schedule, error) {
+// ParseFor is Parse for the job with an id. The id chooses the values of random ranges such as 0~30,
+// so that they differ between jobs and never change.
+func ParseFor(id, text, zone string) (Schedule, error) {
 	var problems cluster.Problems
-	s, err := parseTimes(text)
+	s, err := parseTimes(id, text)
 	problems.AddIf(err != nil, "schedule", "%v", err)
 	s.zone = loadZone(zone)
 	problems.AddIf(s.zone == nil, "time_zone", "%.60q is not a time zone; use an IANA name such as Europe/Dublin, or UTC", zone)
@@ -81,68 +69,38 @@ func Validate(spec cluster.JobSpec) error {
 	return append(problems, more...).Err()
 }
 
-func parseTimes(text string) (Schedule, error) {
-	parts, err := split(text)
-	if err != nil {
-		return Schedule{}, err
+func parseTimes(id, text string) (Schedule, error) {
+	lower := strings.ToLower(strings.TrimSpace(text))
+	parts := strings.Fields(cmp.Or(words[lower], lower))
+	switch {
+	case len(text) > maxLength:
+		return Schedule{}, fmt.Errorf("must be at most %d bytes; use ranges and steps, such as 0-30/5", maxLength)
+	case len(parts) > 0 && parts[0] == "@every":
+		every, err := time.ParseDuration(strings.Join(parts[1:], " "))
+		if err != nil || every <= 0 {
+			return Schedule{}, fmt.Errorf(`%q needs a positive duration, such as "@every 1h30m"`, text)
+		}
+		return Schedule{every: max(time.Second, every.Truncate(time.Second))}, nil
+	case lower == "@reboot":
+		return Schedule{}, errors.New("@reboot has no meaning in a cluster; use a service, or start the job on request")
+	case words[lower] == "" && strings.HasPrefix(lower, "@"):
+		return Schedule{}, fmt.Errorf(`%q is not known; use @hourly, @daily, @weekly, @monthly, @yearly, @every, or five fields such as "*/10 * * * *"`, text)
+	case strings.Contains(lower, "tz="):
+		return Schedule{}, errors.New("must not contain a time zone; set the job's time zone instead")
+	case len(parts) != len(fields):
+		return Schedule{}, fmt.Errorf(`%q must have five fields (minute, hour, day of the month, month, day of the week), such as "30 2 * * *"`, text)
 	}
-	spec, ok := parseFields(parts)
-	if !ok {
-		return Schedule{}, badField(parts)
-	}
-	s := Schedule{
-		minutes:   set(spec.Minute),
-		hours:     set(spec.Hour),
-		days:      set(spec.Dom),
-		months:    set(spec.Month),
-		weekdays:  set(spec.Dow),
-		eitherDay: parts[2][0] != '*' && parts[4][0] != '*',
-	}
-	if s.nextWall(time.Unix(0, 0).UTC()).IsZero() {
-		return s, fmt.Errorf("%q never comes, because its months have no such day; change the day or the month", text)
+	s := Schedule{eitherDay: restricts(parts[2]) && restricts(parts[4])}
+	for n, into := range []*set{&s.minutes, &s.hours, &s.days, &s.months, &s.weekdays} {
+		if *into = parseField(n, parts[n], id); *into == 0 {
+			return Schedule{}, fmt.Errorf("%q is not a valid %s; use %s, a list (1,3), a range (1-5), * or a step (*/2)", parts[n], fields[n].name, fields[n].values)
+		}
 	}
 	return s, nil
 }
 
-// split returns the five fields of a schedule, in lower case.
-func split(text string) ([]string, error) {
-	lower := strings.ToLower(strings.TrimSpace(text))
-	parts := strings.Fields(lower)
-	switch {
-	case len(text) > maxLength:
-		return nil, fmt.Errorf("must be at most %d bytes; use ranges and steps, such as 0-30/5", maxLength)
-	case words[lower] != "":
-		return strings.Fields(words[lower]), nil
-	case strings.HasPrefix(lower, "@"):
-		return nil, fmt.Errorf(`%q is not known; use @hourly, @daily, @weekly, @monthly, @yearly, or five fields such as "*/10 * * * *"`, text)
-	case strings.Contains(lower, "tz="):
-		return nil, errors.New("must not contain a time zone; set the job's time zone instead")
-	case len(parts) != len(fields):
-		return nil, fmt.Errorf(`%q must have five fields (minute, hour, day of the month, month, day of the week), such as "30 2 * * *"`, text)
-	}
-	return parts, nil
-}
-
-func parseFields(parts []string) (*cron.SpecSchedule, bool) {
-	if slices.ContainsFunc(parts, func(part string) bool { return !fieldForm.MatchString(part) }) {
-		return nil, false
-	}
-	parsed, err := parser.Parse(strings.Join(parts, " "))
-	spec, ok := parsed.(*cron.SpecSchedule)
-	return spec, ok && err == nil
-}
-
-// badField names the first field that does not parse. The library's errors do not.
-func badField(parts []string) error {
-	for n, field := range fields {
-		alone := strings.Fields("* * * * *")
-		alone[n] = parts[n]
-		if _, ok := parseFields(alone); !ok {
-			return fmt.Errorf("%q is not a valid %s; use %s, a list (1,3), a range (1-5), * or a step within the range (*/2)", parts[n], field.name, field.values)
-		}
-	}
-	return fmt.Errorf("%q is not a valid schedule; see crontab(5)", strings.Join(parts, " "))
-}
+// restricts reports whether a field of days counts as restricted.
+func restricts(field string) bool { return field[0] != '*' && field[0] != '?' }
 
 var (
 	// excludes the other files of a system's database, such as localtime and right/UTC

@@ -2,6 +2,8 @@ package schedule
 
 import (
 	"errors"
+	"math/bits"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -63,25 +65,92 @@ func TestTimes(t *testing.T) {
 	}
 }
 
+func mustParse(t *testing.T, id, text string) Schedule {
+	t.Helper()
+	s, err := ParseFor(id, text, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestFormsOfCrontabAndKubernetes(t *testing.T) {
+	for text, same := range map[string]string{
+		"*/60 * * * *":            "0 * * * *",
+		"*/1440 */24 */31 */12 *": "0 0 1 1 *",
+		"5/90,10-20/11 * * * *":   "5,10 * * * *",
+		"59/2 22-2/5 * * *":       "59 22 * * *",
+		"0 0 * * */7":             "0 0 * * 0",
+		"0 0 * * mon-fri/9":       "0 0 * * 1",
+		"0 0 ? * mon":             "0 0 * * 1",
+		"0 0 1 ? ?":               "0 0 1 * *",
+		"0005 1,,2, * * *":        "5 1,2 * * *",
+		"7~7 * * * *":             "7 * * * *",
+	} {
+		if got, want := mustParse(t, "", text), mustParse(t, "", same); got != want {
+			t.Errorf("%q is %+v, and %q is %+v", text, got, same, want)
+		}
+	}
+}
+
+// People give a CronJob such a date to run it only on request.
+func TestDateThatNeverComes(t *testing.T) {
+	s, now := mustParse(t, "", "0 0 31 2 *"), time.Now()
+	if next, latest := s.Next(now), s.Latest(now.AddDate(-9, 0, 0), now); !next.IsZero() || !latest.IsZero() {
+		t.Errorf("the next time is %v, and the latest %v", next, latest)
+	}
+}
+
+func TestEvery(t *testing.T) {
+	s, since := mustParse(t, "", "@every 1h30m"), time.Date(2026, 1, 1, 0, 7, 0, 0, time.UTC)
+	if got := s.Next(since).Sub(since); got != 90*time.Minute {
+		t.Errorf("the next time is after %s", got)
+	}
+	if got := s.Latest(since, since.Add(4*time.Hour)).Sub(since); got != 3*time.Hour {
+		t.Errorf("the latest time is after %s", got)
+	}
+	if got := s.Latest(since, since.Add(time.Hour)); !got.IsZero() {
+		t.Errorf("it is due early, at %v", got)
+	}
+}
+
+func TestRandomRangeIsFixedForEachJob(t *testing.T) {
+	var seen set
+	for n := range 100 {
+		id := strconv.Itoa(n)
+		s := mustParse(t, id, "10~13 ~ * * *")
+		if s != mustParse(t, id, "10~13 ~ * * *") || bits.OnesCount64(uint64(s.minutes)) != 1 || bits.OnesCount64(uint64(s.hours)) != 1 {
+			t.Fatalf("job %s has %+v", id, s)
+		}
+		seen |= s.minutes
+	}
+	if seen != 0b1111<<10 {
+		t.Errorf("the jobs have the minutes %b", seen)
+	}
+}
+
 func TestErrors(t *testing.T) {
 	for _, c := range []struct{ text, zone, want string }{
 		{"* * * *", "", "five fields"},
 		{"0 0 0 * * *", "", "five fields"},
-		{"@every 5m", "", "use @hourly"},
 		{"CRON_TZ=UTC 0 0 * *", "", "set the job's time zone"},
 		{"60 * * * *", "", `"60" is not a valid minute`},
 		{"*/0 * * * *", "", "minute"},
-		{"*/90 * * * *", "", "minute"},
-		{"*-5 * * * *", "", "minute"},
-		{"1,,2 * * * *", "", "minute"},
 		{"0 24 * * *", "", "hour"},
 		{"0 0 0 * *", "", "day of the month"},
 		{"0 0 L * *", "", "day of the month"},
 		{"0 0 * mon *", "", "valid month"},
 		{"0 0 * * 8", "", "day of the week"},
-		{"0 0 30 2 *", "", "never comes"},
-		{"0 0 31 4,6 *", "", "never comes"},
-		{strings.Repeat("1,", 200) + "1 * * * *", "", "at most 256 bytes"},
+		{strings.Repeat("1,", 600) + "1 * * * *", "", "at most 1024 bytes"},
+		{"@often", "", "use @hourly"},
+		{"@reboot", "", "use a service"},
+		{"@every", "", "positive duration"},
+		{"@every -5m", "", "positive duration"},
+		{", * * * *", "", "minute"},
+		{"60/90 * * * *", "", "minute"},
+		{"/5 * * * *", "", "minute"},
+		{"0~60 * * * *", "", "minute"},
+		{"0 0 * * 5#2", "", "day of the week"},
 		{"@daily", "Europe/Atlantis", "time_zone: "},
 		{"@daily", "Local", "time_zone: "},
 		{"@daily", "localtime", "time_zone: "},

@@ -13,12 +13,16 @@ const (
 	searchYears = 41
 )
 
-// Next returns the first time of the schedule after t, in UTC.
+// Next returns the first time of the schedule after t, in UTC, or the zero time if there is
+// none. The times of @every count from t.
 //
 // A time that the clock skips comes right after the gap, and a time that the clock repeats comes
 // only the first time. A schedule for every hour follows elapsed time instead: it continues through
 // a repeated hour, and makes up nothing for a skipped one.
 func (s Schedule) Next(t time.Time) time.Time {
+	if s.every > 0 {
+		return t.UTC().Truncate(time.Second).Add(s.every)
+	}
 	fixed := s.hours&allHours != allHours
 	// Each pass looks at one period in which the zone's offset is constant.
 	for from := t.UTC().Truncate(time.Second).Add(time.Second); ; {
@@ -52,6 +56,10 @@ func (s Schedule) Next(t time.Time) time.Time {
 func (s Schedule) Latest(since, now time.Time) time.Time {
 	if first := s.Next(since); first.IsZero() || first.After(now) {
 		return time.Time{}
+	}
+	if s.every > 0 {
+		first := s.Next(since)
+		return first.Add(now.Sub(first).Truncate(s.every))
 	}
 	at := func(minutes int) time.Time { return s.Next(since.Add(time.Duration(minutes) * time.Minute)) }
 	beyond := sort.Search(int(now.Sub(since)/time.Minute)+1, func(n int) bool { return at(n).After(now) })

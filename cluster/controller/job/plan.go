@@ -247,7 +247,7 @@ func scheduleOf(j cluster.Job) (schedule.Schedule, bool) {
 	if j.Spec.Schedule == "" || j.Deleting {
 		return schedule.Schedule{}, false
 	}
-	times, err := schedule.Parse(j.Spec.Schedule, j.Spec.TimeZone)
+	times, err := schedule.ParseFor(j.ID, j.Spec.Schedule, j.Spec.TimeZone)
 	return times, err == nil // Put has validated it
 }
 
