@@ -36,6 +36,7 @@ const (
 	FeatureSubpath        Feature = "subpath"
 	FeatureAliases        Feature = "aliases"        // its CNCIs resolve them
 	FeatureHealthHeaders  Feature = "health_headers" // its CNCIs send them
+	FeatureFreeAddresses  Feature = "free_addresses" // a job's instance loses its port when it ends
 )
 
 // Features are those of this program.
@@ -44,7 +45,7 @@ func Features() []Feature {
 		FeatureMachineTunnels, FeatureEntrypoint, FeatureOnExit, FeatureNewPrivileges,
 		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only, FeatureOCIArchive, FeatureRunOnce,
 		FeatureHealthCommand, FeatureSecrets, FeatureFiles, FeatureCapabilities, FeatureShm,
-		FeatureVMEnvironment, FeaturePullAlways, FeatureAliases, FeatureHealthHeaders, FeatureLogins,
+		FeatureVMEnvironment, FeaturePullAlways, FeatureAliases, FeatureHealthHeaders, FeatureLogins, FeatureFreeAddresses,
 		FeatureLimits, FeatureContainerKeys, FeatureImageHealth, FeatureSecretTargets, FeatureSharedVolumes, FeatureSubpath,
 	}
 }

@@ -82,7 +82,7 @@ const (
 	MaxKeep       = 100
 	MaxJobCount   = 1000
 	MaxJobRetries = 100
-	// A job keeps at most this many finished instances, because each has an address.
+	// A job keeps at most this many finished instances, with their logs.
 	MaxKeptInstances = 100
 )
 

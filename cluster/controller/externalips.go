@@ -149,6 +149,8 @@ func attach(tx store.Tx, scope, ref string, row *cluster.ExternalIP) error {
 		return fmt.Errorf("instance %q: %w: it does not belong to the same tenant as %s", ref, cluster.ErrConflict, row.Address)
 	case instance.Desired == cluster.WantDeleted:
 		return fmt.Errorf("instance %q: %w: it is being deleted", ref, cluster.ErrConflict)
+	case instance.Released:
+		return fmt.Errorf("instance %q: %w: its run has finished; attach it to an instance that runs", ref, cluster.ErrConflict)
 	case !state.AddressFor(row.Address, instance.Addresses).IsValid():
 		return fmt.Errorf("instance %q: %w: it has no IPv6 address to map %s to; attach an IPv4 address", ref, cluster.ErrConflict, row.Address)
 	case instance.Retired:

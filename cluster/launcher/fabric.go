@@ -166,16 +166,21 @@ func (f *fabric) connect(ctx context.Context, port network.Port) (network.NodeFa
 
 // disconnect removes an instance's port, and its subnet with the last port.
 func (f *fabric) disconnect(ctx context.Context, instance string) error {
+	if !f.removePort(instance) {
+		return nil
+	}
+	return f.converge(ctx)
+}
+
+// removePort takes an instance's port out of the next Apply, and reports whether it had one.
+func (f *fabric) removePort(instance string) bool {
 	f.mu.Lock()
+	defer f.mu.Unlock()
 	at, found := f.findPort(instance)
 	if found {
 		f.ports = slices.Delete(f.ports, at, at+1)
 	}
-	f.mu.Unlock()
-	if !found {
-		return nil
-	}
-	return f.converge(ctx)
+	return found
 }
 
 // converge waits for an Apply that begins after this call.

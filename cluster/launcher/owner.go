@@ -188,6 +188,9 @@ func (o *owner) act(ctx context.Context, a action) {
 	o.dropSecrets()
 	o.noteActive()
 	o.tellStart()
+	if o.machine.finished() && o.launcher.fabric.removePort(o.id) { // before the controller hears of it
+		o.launcher.fabric.wakeUp()
+	}
 	o.launcher.publish(o, false)
 	if !o.machine.holdsSlot() {
 		o.release()

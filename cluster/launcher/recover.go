@@ -79,7 +79,7 @@ func (l *Launcher) restoreOne(r record, carried map[cluster.Kind]map[string]driv
 		}
 		o.machine.observe(status)
 	}
-	if port, wanted := r.port(); wanted {
+	if port, wanted := r.port(); wanted && !o.machine.finished() {
 		l.fabric.adopt(port)
 	}
 	l.report(o, o.report())

@@ -48,6 +48,13 @@ func (m *machine) state() cluster.State {
 	return cluster.Starting
 }
 
+// finished reports whether an instance that runs once has ended. The controller may then give its
+// address to another instance.
+func (m *machine) finished() bool {
+	state := m.state()
+	return m.once() && (state == cluster.Exited || state == cluster.Stopped || state == cluster.Failed)
+}
+
 func (m *machine) stoppedState() cluster.State {
 	switch {
 	case m.settled == cluster.Stopped && m.carrier.Condition != driver.Running:

@@ -365,7 +365,51 @@ func TestQuota(t *testing.T) {
 	})
 }
 
-func TestLargeRunKeepsFewAddresses(t *testing.T) {
+func (w *world) addressesInUse() (n int) {
+	for subnet := range state.Subnets.All(w.db.Latest()) {
+		for _, r := range subnet.Allocated {
+			n += r.Len()
+		}
+	}
+	return n
+}
+
+func TestFinishedInstancesLeaveTheirAddressesToOthers(t *testing.T) {
+	inWorld(t, func(w *world) {
+		const count = 20 // a /28 has 13 addresses
+		w.write(func(tx store.Tx) error {
+			return state.Tenants.Put(tx, cluster.Tenant{ID: tenant, Name: tenant, SubnetBits: 28, Quota: cluster.NoQuota()})
+		})
+		w.put(cluster.JobSpec{Count: count})
+		require.NoError(t, w.change(startNow))
+		for range count {
+			w.report(w.live()[0], cluster.Exited, 0)
+		}
+		w.expect(1, cluster.RunSucceeded, "")
+		if kept, subnets := len(w.instances()), state.Subnets.Len(w.db.Latest()); kept != count || subnets != 1 || w.addressesInUse() > 0 {
+			t.Errorf("%d instances are kept, with %d addresses in %d subnets", kept, w.addressesInUse(), subnets)
+		}
+	})
+}
+
+// That node keeps the instance's port, so a second instance with the address would collide with it.
+func TestAddressStaysUntilAnOlderNodeIsUpgraded(t *testing.T) {
+	inWorld(t, func(w *world) {
+		i, _ := w.onNode()
+		w.report(i, cluster.Exited, 0)
+		if w.pass(time.Hour); !w.instances()[0].Released || w.addressesInUse() != 1 {
+			t.Errorf("on the older node: %+v", w.instances())
+		}
+		w.write(func(tx store.Tx) error {
+			return state.Nodes.Put(tx, cluster.Node{ID: i.Node, Features: cluster.Features()})
+		})
+		if w.pass(sweepInterval); len(w.instances()[0].Addresses) > 0 || w.addressesInUse() > 0 {
+			t.Errorf("after its upgrade: %+v", w.instances())
+		}
+	})
+}
+
+func TestLargeRunKeepsFewInstances(t *testing.T) {
 	inWorld(t, func(w *world) {
 		const count = cluster.MaxKeptInstances + 2
 		w.put(cluster.JobSpec{Count: count})

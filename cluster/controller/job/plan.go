@@ -29,6 +29,7 @@ const (
 	fail           // begin to end the run as failed
 	stop           // stop the instance
 	release        // release the ended instance, and count it if it succeeded
+	vacate         // take the address of an instance that was released with it
 	finish         // record the run's result
 	remove         // delete the instance
 	drop           // forget the oldest run
@@ -48,6 +49,7 @@ type situation struct {
 	job       cluster.Job
 	instances []cluster.Instance
 	now       time.Time
+	keepsPort func(cluster.Instance) bool // see state.KeepsPort
 }
 
 const (
@@ -116,6 +118,8 @@ func (s situation) tidy() step {
 		case i.Desired == cluster.WantDeleted:
 		case i.Run <= expired:
 			return step{action: remove, instance: i}
+		case i.Released && len(i.Addresses) > 0 && !s.keepsPort(i):
+			return step{action: vacate, instance: i}
 		case i.Released:
 			kept = append(kept, i)
 		case succeeded(i), !current && state.Ended(i.State):

@@ -117,7 +117,12 @@ func (r *runner) advance(ctx context.Context, tenant, id string) error {
 				return nil // it is gone
 			}
 			c := newChange(tx, r.env.Site, j)
-			next = plan(situation{job: j, instances: slices.Collect(state.Instances.By(tx, state.ByJob, id)), now: c.now})
+			next = plan(situation{
+				job:       j,
+				instances: slices.Collect(state.Instances.By(tx, state.ByJob, id)),
+				now:       c.now,
+				keepsPort: func(i cluster.Instance) bool { return state.KeepsPort(r.env.Store.Latest(), i) },
+			})
 			return take(c)
 		})
 		return err

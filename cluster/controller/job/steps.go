@@ -63,6 +63,8 @@ func (c *change) take(s step) error {
 			c.run().Succeeded++
 		}
 		return errors.Join(state.Release(c.tx, i, c.now), c.save())
+	case vacate:
+		return state.Vacate(c.tx, i)
 	case finish:
 		return c.finish()
 	case remove:
@@ -125,7 +127,7 @@ func (c *change) create() error {
 		return err
 	}
 	if t.Subnet != "" && batch.Segments[0].Subnet != t.Subnet {
-		return fmt.Errorf("%w: the subnet of its services has no free address; delete instances there, or keep fewer runs", cluster.ErrNoCapacity)
+		return fmt.Errorf("%w: the subnet of its services has no free address; delete instances there, or lower a count", cluster.ErrNoCapacity)
 	}
 	_, err = state.Unfold(c.tx, batch.ID, c.site.SharedPorts)
 	return err

@@ -55,7 +55,8 @@ func (r *Reconciler) tendNetworks(view store.Reader, now time.Time) {
 		n.due = false
 		r.deadlines.set(subject{ofSubnet, id}, noTime)
 		used := len(n.subnet.Allocated) > 0
-		if used {
+		idle := !used && len(n.finished) == 0
+		if !idle {
 			n.idle = noTime
 		} else if n.idle.IsZero() {
 			n.idle = now
@@ -63,7 +64,7 @@ func (r *Reconciler) tendNetworks(view store.Reader, now time.Time) {
 		switch {
 		case n.subnet.CNCI == "" && used && n.needsCNCI(r.networks):
 			r.createCNCI(n)
-		case !used:
+		case idle:
 			r.retire(view, n, now)
 		}
 		for _, a := range n.agents {

@@ -20,7 +20,9 @@ type network struct {
 	endpoints map[string]payload.Endpoint
 	at        map[string]string // instance → node; empty: none yet
 	// node → number of instances; those without a node are under the empty key
-	nodes    map[string]int
+	nodes map[string]int
+	// finished instances of jobs; they have no address, but keep the CNCI and so its address
+	finished map[string]bool
 	paths    paths
 	probes   probes
 	scouting scouting
@@ -69,7 +71,7 @@ func (n *network) wake() {
 // clear forgets what follows from the store.
 func (n *network) clear() {
 	n.endpoints, n.at, n.nodes = map[string]payload.Endpoint{}, map[string]string{}, map[string]int{}
-	n.external = map[netip.Addr]cluster.ExternalIP{}
+	n.external, n.finished = map[netip.Addr]cluster.ExternalIP{}, map[string]bool{}
 	n.balancer.clear()
 	n.projects.clear()
 	n.probes.wanted = map[string]probed{}
@@ -109,6 +111,10 @@ func (n *network) join(i cluster.Instance) {
 }
 
 func (n *network) leave(id string) {
+	if n.finished[id] {
+		delete(n.finished, id)
+		n.wake()
+	}
 	node, known := n.at[id]
 	if !known {
 		return

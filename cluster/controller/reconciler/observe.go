@@ -160,6 +160,9 @@ func (r *Reconciler) observeInstance(before, i cluster.Instance, deleted bool) {
 		r.cncis[i.ID] = i.Subnet
 		n.observeCNCI(i)
 		r.wakeScheduled(n)
+	case i.Released && len(i.Addresses) == 0:
+		n.leave(i.ID)
+		n.finished[i.ID] = true
 	default:
 		placed := n.placed()
 		if n.join(i); !placed && n.placed() {

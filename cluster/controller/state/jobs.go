@@ -38,15 +38,16 @@ func JobName(r store.Reader, id string) string {
 	return cmp.Or(row.Name, id)
 }
 
-var unreleased = flag("unreleased", func(i cluster.Instance) bool { return i.Job != "" && !i.Released })
+var unreleased = flag("unreleased", func(i cluster.Instance) bool { return i.Job != "" && (!i.Released || len(i.Addresses) > 0) })
 
-// Unreleased yields the instances of jobs that [Release] has not been called for.
+// Unreleased yields the instances of jobs that [Release] has not been called for, or that still have
+// an address.
 func Unreleased(r store.Reader) iter.Seq[cluster.Instance] {
 	return flagged(r, Instances.Table, unreleased)
 }
 
-// Release stores a job's ended instance without what the next run may need: quota, groups, ports
-// and volumes. Ephemeral volumes are deleted. The instance keeps its name, address and disk space.
+// Release stores a job's ended instance without what the next run may need: quota, groups, ports,
+// volumes and addresses. Ephemeral volumes are deleted. The instance keeps its name and disk space.
 //
 // If only the node knows whether the program has written to a new volume, the instance is deleted
 // instead, because the node says so when it confirms that.
@@ -66,7 +67,26 @@ func Release(tx store.Tx, i cluster.Instance, now time.Time) (err error) {
 	err = errors.Join(err, ReleasePorts(tx, i), LeaveVolumes(tx, i))
 	i.Released, i.FirstPort, i.Spec.Ports = true, 0, nil
 	i.Spec.Requirements.Together, i.Spec.Requirements.Spread = "", ""
-	return errors.Join(err, GiveBack(tx, i.Tenant, quota.Sub(held, instanceUsage(i))), Instances.Put(tx, i))
+	return errors.Join(err, GiveBack(tx, i.Tenant, quota.Sub(held, instanceUsage(i))), Vacate(tx, i))
+}
+
+// Vacate stores a released instance without its addresses and external IPs. On a node of an older
+// version it keeps them, because that node keeps its port.
+func Vacate(tx store.Tx, i cluster.Instance) (err error) {
+	if !KeepsPort(tx, i) {
+		err = errors.Join(ReleaseAddress(tx, i), DetachInstanceIPs(tx, i.ID))
+		i.Addresses, i.MAC = nil, ""
+	}
+	return errors.Join(err, Instances.Put(tx, i))
+}
+
+// KeepsPort reports whether the node of a job's ended instance still has its network port.
+func KeepsPort(r store.Reader, i cluster.Instance) bool {
+	if i.Node == "" {
+		return false
+	}
+	node, _ := Nodes.Get(r, i.Node)
+	return !slices.Contains(node.Features, cluster.FeatureFreeAddresses)
 }
 
 // restoredJob rewrites a job of a backup. Any scheduled time until now may have had its run, and a

@@ -215,8 +215,11 @@ func withIPv6(within netip.Prefix, subnet cluster.Subnet) cluster.Subnet {
 	return subnet
 }
 
-// ReleaseAddress releases an instance's host number.
+// ReleaseAddress releases an instance's host number, if it still has one.
 func ReleaseAddress(tx store.Tx, instance cluster.Instance) error {
+	if len(instance.Addresses) == 0 {
+		return nil
+	}
 	return releaseAddresses(tx, instance.Subnet, instance.Addresses...)
 }
 
