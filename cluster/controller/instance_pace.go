@@ -16,9 +16,9 @@ const (
 	timePerRequest  = 5 * time.Millisecond
 )
 
-// pace rate-limits requests for many instances. Their checks and responses are large, so hundreds at
-// once would leave no CPU for other users. Each holds one of two slots for a time that grows with
-// its size. A tenant gets only one of them, so it cannot delay another tenant by itself.
+// pace rate-limits requests for many instances. Their checks and responses are large, so hundreds
+// at once would leave no CPU for other users. Each holds one of two slots for a time that grows
+// with its size. A tenant gets only one of them, so it cannot delay another tenant by itself.
 type pace struct{ slots *fair.Slots }
 
 func newPace() *pace { return &pace{fair.NewSlots(2, 1)} }

@@ -70,7 +70,8 @@ func (a *Agenda) Unblock(tenant string) {
 
 // Run calls follow for each commit that changes the tables, beginning with a resync, and step for
 // each row that is added. It follows all commits before each step, so a tenant's new work waits for
-// only one step of each other tenant. It returns nil when ctx ends, and an error if the store closes.
+// only one step of each other tenant. It returns nil when ctx ends, and an error if the store
+// closes.
 func (a *Agenda) Run(ctx context.Context, env Env, follow func(store.Commit), step func(ctx context.Context, tenant, id string), tables ...store.AnyTable) error {
 	a.reminders, a.blocked, a.alarm = map[string]reminder{}, map[string]map[string]bool{}, time.NewTimer(0)
 	defer a.alarm.Stop()

@@ -8,7 +8,8 @@ import (
 
 const (
 	// perRound bounds the instances, and the volumes, of one tenant that a round decides. That also
-	// bounds the tenant's edits and orders, and the answers to those, so the other queues stay short.
+	// bounds the tenant's edits and orders, and the answers to those, so the other queues stay
+	// short.
 	perRound = 128
 	// retriesPerRound is how many of a tenant's refused instances ask again at once when a node may
 	// have more room. If one of them is placed, the next ones follow.

@@ -7,8 +7,8 @@ import (
 )
 
 // A tenant can fill hundreds of subnets with instances that fit no node, and a CNCI for each would
-// take room and start slots from everybody. So a subnet gets its CNCI only when one of its instances
-// has a node, or when it is next in line.
+// take room and start slots from everybody. So a subnet gets its CNCI only when one of its
+// instances has a node, or when it is next in line.
 
 // placed reports whether one of the subnet's instances has a node.
 func (n *network) placed() bool {
@@ -16,9 +16,9 @@ func (n *network) placed() bool {
 	return len(n.nodes) > 1 || len(n.nodes) == 1 && !unplaced
 }
 
-// needsCNCI reports whether a subnet that is in use should have a CNCI. Subnets fill in the order of
-// their prefixes. The one after a subnet with a placed instance gets its CNCI in advance, and so does
-// the tenant's first, so that instances rarely wait for it.
+// needsCNCI reports whether a subnet that is in use should have a CNCI. Subnets fill in the order
+// of their prefixes. The one after a subnet with a placed instance gets its CNCI in advance, and so
+// does the tenant's first, so that instances rarely wait for it.
 func (n *network) needsCNCI(all map[string]*network) bool {
 	if n.placed() || len(n.external) > 0 {
 		return true
@@ -36,8 +36,8 @@ func (n *network) precedes(other *network) bool {
 	return n.subnet.Prefix.Addr().Less(other.subnet.Prefix.Addr())
 }
 
-// scouting lets the instances of a subnet without a CNCI ask for a node one at a time. Together they
-// could take the last room from the CNCI that they need.
+// scouting lets the instances of a subnet without a CNCI ask for a node one at a time. Together
+// they could take the last room from the CNCI that they need.
 type scouting struct {
 	instance string    // that has asked
 	until    time.Time // when its answer is overdue

@@ -19,7 +19,8 @@ const (
 	retryObstacle = time.Minute
 )
 
-// Run is the loop. It plans only the services that a commit concerns, so idle services cost nothing.
+// Run is the loop. It plans only the services that a commit concerns, so idle services cost
+// nothing.
 func Run(ctx context.Context, env loop.Env) error {
 	ctx = store.MakingRoom(ctx) // deletions and evacuations must finish on a full disk, too
 	a := &agenda{env: env, since: time.Now().UTC()}
