@@ -23,8 +23,8 @@ var fields = []struct {
 
 var parser = cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow)
 
-// parseField returns the values of field n, or none if it is invalid. Like Kubernetes, it skips empty
-// items of a list.
+// parseField returns the values of field n, or none if it is invalid. Like Kubernetes, it skips
+// empty items of a list.
 func parseField(n int, text, id string) (values set) {
 	for item := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' }) {
 		more := parseItem(n, item, id)

@@ -47,8 +47,8 @@ var words = map[string]string{
 // paths "schedule" and "time_zone".
 func Parse(text, zone string) (Schedule, error) { return ParseFor("", text, zone) }
 
-// ParseFor is Parse for the job with an id. The id chooses the values of random ranges such as 0~30,
-// so that they differ between jobs and never change.
+// ParseFor is Parse for the job with an id. The id chooses the values of random ranges such as
+// 0~30, so that they differ between jobs and never change.
 func ParseFor(id, text, zone string) (Schedule, error) {
 	var problems cluster.Problems
 	s, err := parseTimes(id, text)
