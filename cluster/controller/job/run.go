@@ -147,7 +147,8 @@ func (r *runner) advance(ctx context.Context, tenant, id string) error {
 	return err
 }
 
-// tendLease notes the renewal of a temporary job's lease, and deletes the job when that has expired.
+// tendLease notes the renewal of a temporary job's lease, and deletes the job when that has
+// expired.
 func (r *runner) tendLease(ctx context.Context, id string) error {
 	j, _ := state.Jobs.Get(r.env.Store.Latest(), id) // zero if it is gone
 	if j.Lease == 0 {

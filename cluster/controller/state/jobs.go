@@ -40,8 +40,8 @@ func JobName(r store.Reader, id string) string {
 
 var unreleased = flag("unreleased", func(i cluster.Instance) bool { return i.Job != "" && (!i.Released || len(i.Addresses) > 0) })
 
-// Unreleased yields the instances of jobs that [Release] has not been called for, or that still have
-// an address.
+// Unreleased yields the instances of jobs that [Release] has not been called for, or that still
+// have an address.
 func Unreleased(r store.Reader) iter.Seq[cluster.Instance] {
 	return flagged(r, Instances.Table, unreleased)
 }
