@@ -12,9 +12,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
+	"path"
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/docker/docker/api/types/container"
@@ -173,5 +175,43 @@ func TestContainerStaysUntilItsCopyIsReadBack(t *testing.T) {
 			t.Errorf("got %v, want an error that is retried", err)
 		}
 		c.with(v).want("cat /file", word)
+	}
+}
+
+func TestInterruptedReadIsCollected(t *testing.T) {
+	require.Docker(t)
+	n := newNode(t, "")
+	var name atomic.Value
+	killed := n.behind(t, func(w http.ResponseWriter, q *http.Request, engine http.Handler) {
+		switch {
+		case name.Load() != nil:
+			panic(http.ErrAbortHandler)
+		case strings.HasSuffix(q.URL.Path, "/containers/create"):
+			name.Store(q.URL.Query().Get("name"))
+		case strings.HasSuffix(q.URL.Path, busybox+"/json"):
+			found, _ := n.engine.ImageInspect(q.Context(), busybox)
+			json.NewEncoder(w).Encode(image.InspectResponse{ID: found.ID, RepoTags: found.RepoTags})
+			return
+		case strings.Contains(q.URL.Path, "/images/sha256:"):
+			json.NewEncoder(w).Encode(image.InspectResponse{ID: path.Base(path.Dir(q.URL.Path))})
+			return
+		}
+		engine.ServeHTTP(w, q)
+	})
+	if err := killed.Create(t.Context(), n.instance(t, untilStopped), nil); err == nil {
+		t.Fatal("the driver was not interrupted")
+	}
+	left, err := n.engine.ContainerInspect(t.Context(), name.Load().(string))
+	if err != nil || !strings.HasPrefix(left.Name, "/ciao-config-") {
+		t.Fatalf("no temporary container is left: %v", err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), patient)
+	defer cancel()
+	removed, failed := n.engine.ContainerWait(ctx, left.ID, container.WaitConditionRemoved)
+	n.driver.Watch(ctx)
+	select {
+	case <-removed:
+	case err := <-failed:
+		t.Errorf("the next launcher does not remove it: %v", err)
 	}
 }
