@@ -1,12 +1,14 @@
 package state
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -155,22 +157,55 @@ func CopiesOtherContent(recipe cluster.Recipe, digests map[string]string) bool {
 }
 
 // Differences lists the top-level JSON keys in which two structs differ, in alphabetical order.
-func Differences[T any](a, b T) (keys []string) {
-	if reflect.DeepEqual(a, b) { // the usual case, and much cheaper
-		return nil
-	}
-	fields := func(value T) (all map[string]any) {
-		text, _ := json.Marshal(value) // it is stored as JSON
-		_ = json.Unmarshal(text, &all)
-		return all
-	}
-	one, other := fields(a), fields(b)
-	both := maps.Clone(one)
-	maps.Copy(both, other)
-	for _, key := range slices.Sorted(maps.Keys(both)) {
-		if !reflect.DeepEqual(one[key], other[key]) {
-			keys = append(keys, key)
+func Differences[T any](a, b T) []string {
+	keys := differences(reflect.ValueOf(&a).Elem(), reflect.ValueOf(&b).Elem())
+	slices.Sort(keys)
+	return keys
+}
+
+func differences(a, b reflect.Value) (keys []string) {
+	for k := range a.NumField() {
+		x, y := a.Field(k), b.Field(k)
+		if alikeAtAGlance(x, y) {
+			continue
+		}
+		field := a.Type().Field(k)
+		key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		switch {
+		case field.Anonymous && key == "":
+			keys = append(keys, differences(x, y)...)
+		case field.IsExported() && key != "-" && !storedAlike(x, y):
+			keys = append(keys, cmp.Or(key, field.Name))
 		}
 	}
 	return keys
+}
+
+// alikeAtAGlance finds most equal values without allocating. An empty list is stored like none.
+func alikeAtAGlance(x, y reflect.Value) bool {
+	switch x.Kind() {
+	case reflect.Slice, reflect.Map:
+		return x.Len() == y.Len() && (x.Len() == 0 || x.UnsafePointer() == y.UnsafePointer())
+	case reflect.Struct:
+		for k := range x.NumField() {
+			if !alikeAtAGlance(x.Field(k), y.Field(k)) {
+				return false
+			}
+		}
+		return true
+	}
+	return x.Equal(y)
+}
+
+// storedAlike reports whether two values are the same once they have been stored.
+func storedAlike(x, y reflect.Value) bool {
+	if x.Kind() == reflect.String {
+		return x.Equal(y)
+	}
+	if reflect.DeepEqual(x.Addr().Interface(), y.Addr().Interface()) {
+		return true
+	}
+	one, _ := json.Marshal(x.Interface())
+	other, _ := json.Marshal(y.Interface())
+	return bytes.Equal(one, other)
 }
