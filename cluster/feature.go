@@ -37,6 +37,7 @@ const (
 	FeatureAliases        Feature = "aliases"        // its CNCIs resolve them
 	FeatureHealthHeaders  Feature = "health_headers" // its CNCIs send them
 	FeatureFreeAddresses  Feature = "free_addresses" // a job's instance loses its port when it ends
+	FeatureEarlyPull      Feature = "early_pull"     // it pulls an image before an instance needs it
 )
 
 // Features are those of this program.
@@ -46,6 +47,7 @@ func Features() []Feature {
 		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only, FeatureOCIArchive, FeatureRunOnce,
 		FeatureHealthCommand, FeatureSecrets, FeatureFiles, FeatureCapabilities, FeatureShm,
 		FeatureVMEnvironment, FeaturePullAlways, FeatureAliases, FeatureHealthHeaders, FeatureLogins, FeatureFreeAddresses,
+		FeatureEarlyPull,
 		FeatureLimits, FeatureContainerKeys, FeatureImageHealth, FeatureSecretTargets, FeatureSharedVolumes, FeatureSubpath,
 	}
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -17,20 +18,46 @@ type Service struct {
 	Current Revision `json:"current"`
 	// Previous is the last good revision before Current.
 	Previous *Revision `json:"previous,omitempty"`
+	// History has the other earlier revisions, the most recently used first.
+	History []Revision `json:"history,omitempty"`
 	// Revisions is the highest revision number so far. A rollback lowers only Current's.
 	Revisions uint64  `json:"revisions,omitempty"`
 	Rollout   Rollout `json:"rollout,omitzero"`
 	// Numbers are those that should have an instance, in ascending order. A number outlives its
 	// instance, so that the next one gets the same name and volumes.
-	Numbers  []int      `json:"numbers,omitempty"`
-	Obstacle Obstacle   `json:"obstacle,omitzero"`
-	Wait     Wait       `json:"wait,omitzero"`
-	Subnet   string     `json:"subnet"`  // of its address and all its instances
-	Address  netip.Addr `json:"address"` // virtual, IPv4
-	Awaits   Awaited    `json:"awaits,omitzero"`
+	Numbers []int `json:"numbers,omitempty"`
+	// Ahead are the numbers whose volumes a revision after the last good one may have migrated.
+	Ahead []int `json:"ahead,omitempty"`
+	// Shares is the quota that it holds for the successors of replaced instances, by number.
+	Shares      map[int]Resources `json:"shares,omitempty"`
+	LastFailure UpdateFailure     `json:"last_failure,omitzero"`
+	// Evacuation says since when its instances wait to leave a node, and why once that is overdue.
+	Evacuation Obstacle   `json:"evacuation,omitzero"`
+	Obstacle   Obstacle   `json:"obstacle,omitzero"`
+	Wait       Wait       `json:"wait,omitzero"`
+	Subnet     string     `json:"subnet"`  // of its address and all its instances
+	Address    netip.Addr `json:"address"` // virtual, IPv4
+	Awaits     Awaited    `json:"awaits,omitzero"`
 	// it is removed when its instances are gone
 	Deleting bool      `json:"deleting,omitempty"`
 	Created  time.Time `json:"created"`
+}
+
+// Reserved is the sum of the service's shares.
+func (s Service) Reserved() (u Usage) {
+	for _, share := range s.Shares {
+		u.Instances++
+		u.CPU, u.MemoryMiB, u.DiskMiB = u.CPU+share.CPU, u.MemoryMiB+share.MemoryMiB, u.DiskMiB+share.DiskMiB
+	}
+	return u
+}
+
+// UpdateFailure describes a failed update until a later update is complete.
+type UpdateFailure struct {
+	Revision uint64    `json:"revision" doc:"number of the revision that failed"`
+	Time     time.Time `json:"time"`
+	Instance string    `json:"instance,omitempty" doc:"name of the instance that failed, if any"`
+	Log      string    `json:"log,omitempty" doc:"the last lines that the instance printed; hidden from viewers"`
 }
 
 // ServiceSpec is what a user says about a service beside its workload.
@@ -102,7 +129,7 @@ type Membership struct {
 	Cohort   uint64            `json:"cohort,omitempty"`
 	// digests of the images that its ephemeral volumes were copied from, by their names in its spec
 	VolumeImages map[string]string `json:"volume_images,omitempty"`
-	// Trial is when its update began. It is zero once the instance has passed the gate.
+	// Trial is when its update began. It is zero once the instance has stayed ready.
 	Trial time.Time `json:"trial,omitzero"`
 	// Served says that it has been ready, so that its local data counts as a user's.
 	Served bool `json:"served,omitempty"`
@@ -115,6 +142,36 @@ type Membership struct {
 	Retried time.Time `json:"retried,omitzero"`
 	// Kept says that its service no longer needs it, and has only stopped it because of its data.
 	Kept bool `json:"kept,omitempty"`
+	// Extra says that it was created beyond the count, and has not taken another one's place yet.
+	Extra bool `json:"extra,omitempty"`
+	// Rechecking says that it was ready when it got a new check, and is on trial for that alone.
+	Rechecking bool `json:"rechecking,omitempty"`
+	// HandedOver says that its quota has become one of its service's Shares.
+	HandedOver bool `json:"handed_over,omitempty"`
+	// Pull is the latest request to its node to pull the image of its successor.
+	Pull ImagePull `json:"pull,omitzero"`
+	// LogUntil is how long its service leaves it alone, so that its log can be saved.
+	LogUntil time.Time `json:"log_until,omitzero"`
+}
+
+// ImagePull is a request to pull the image of a revision, with its result.
+type ImagePull struct {
+	Revision uint64     `json:"revision"`
+	Image    string     `json:"image"`
+	Policy   PullPolicy `json:"policy,omitempty"`
+	Since    time.Time  `json:"since"`
+	Ended    bool       `json:"ended,omitempty"`
+	Error    string     `json:"error,omitempty"` // of the last attempt; final if it has ended
+}
+
+// Open reports whether the pull was requested, and has not ended.
+func (p ImagePull) Open() bool { return p.Revision != 0 && !p.Ended }
+
+// MovedByService reports whether the instance's service decides when it leaves an evacuated node.
+// Instances that must share a node cannot take turns, so the reconciler moves them all at once.
+func (i Instance) MovedByService() bool {
+	return i.Service != "" && i.Desired == WantActive && i.Spec.Requirements.Together == "" &&
+		!slices.ContainsFunc(i.Spec.Volumes, func(v VolumeSpec) bool { return v.Shared })
 }
 
 // Peers names the instances that placement spreads over the nodes together with this one. It is
@@ -172,6 +229,8 @@ type Rollout struct {
 	Held bool `json:"held,omitempty"`
 	// Force allows it to discard the local data of outdated instances.
 	Force bool `json:"force,omitempty"`
+	// Failing says that an instance of its revision has failed, and none has been ready since.
+	Failing bool `json:"failing,omitempty"`
 }
 
 // Active reports whether an update or a rollback is under way.

@@ -9,34 +9,56 @@ import (
 
 // Service keeps a number of instances of a workload running behind one name and one address.
 type Service struct {
-	ID          string               `json:"id" doc:"UUID"`
-	Name        string               `json:"name" doc:"its DNS name; its instances are NAME-1, NAME-2, …"`
-	Tenant      string               `json:"tenant" doc:"id of its owner"`
-	Project     string               `json:"project" doc:"name of the manifest that it belongs to, if any"`
-	Workload    string               `json:"workload" doc:"name of its workload"`
-	Kind        cluster.Kind         `json:"kind"`
-	Image       string               `json:"image" doc:"image of its current revision"`
-	Labels      map[string]string    `json:"labels" nullable:"false"`
-	Count       int                  `json:"count" doc:"number of instances that it should have"`
-	Ready       int                  `json:"ready" doc:"number of its instances that are ready"`
-	Updated     int                  `json:"updated" doc:"number of its instances that run the current revision and are ready"`
-	Ended       int                  `json:"ended" doc:"number of its instances that have exited with code 0 and stay so, as their on_exit allows"`
-	State       ServiceState         `json:"state" doc:"ready, degraded, waiting, updating, rolling-back, paused, failed, ended or deleting"`
-	Reason      string               `json:"reason" doc:"what it waits for, or why its last update failed"`
-	Address     netip.Addr           `json:"address" doc:"virtual address in its tenant's network"`
-	ExternalIPs []netip.Addr         `json:"external_ips" nullable:"false"`
-	Ports       []PublishedPort      `json:"ports" nullable:"false" doc:"endpoints of its published ports"`
-	Revision    uint64               `json:"revision" doc:"number of the revision that its instances should run"`
-	Previous    uint64               `json:"previous_revision,omitempty" doc:"number of the revision that a rollback returns to"`
-	Rollout     cluster.RolloutState `json:"rollout" doc:"state of its last update: updating, paused, rolling-back, rolled-back, complete or failed"`
-	Update      cluster.UpdatePolicy `json:"update" doc:"with its defaults"`
-	OnLost      cluster.LostPolicy   `json:"on_lost,omitempty" doc:"replace or wait: what it does about instances on a missing node; absent if the workload and its data decide"`
-	Aliases     []string             `json:"aliases,omitempty" doc:"further DNS names within its project"`
-	DependsOn   []cluster.Dependency `json:"depends_on,omitempty" doc:"services that each of its revisions waits for"`
-	WaitsFor    []Awaited            `json:"waits_for,omitempty" doc:"in the state waiting: the dependencies that are not met yet"`
-	Failure     *ServiceFailure      `json:"failure,omitempty" doc:"why it is unlikely to become ready without help; absent otherwise"`
-	Created     time.Time            `json:"created"`
+	ID          string                 `json:"id" doc:"UUID"`
+	Name        string                 `json:"name" doc:"its DNS name; its instances are NAME-1, NAME-2, …"`
+	Tenant      string                 `json:"tenant" doc:"id of its owner"`
+	Project     string                 `json:"project" doc:"name of the manifest that it belongs to, if any"`
+	Workload    string                 `json:"workload" doc:"name of its workload"`
+	Kind        cluster.Kind           `json:"kind"`
+	Image       string                 `json:"image" doc:"image of its current revision"`
+	Labels      map[string]string      `json:"labels" nullable:"false"`
+	Count       int                    `json:"count" doc:"number of instances that it should have"`
+	Ready       int                    `json:"ready" doc:"number of its instances that are ready"`
+	Updated     int                    `json:"updated" doc:"number of its instances that run the current revision and are ready"`
+	Ended       int                    `json:"ended" doc:"number of its instances that have exited with code 0 and stay so, as their on_exit allows"`
+	Leaving     int                    `json:"leaving,omitempty" doc:"number of instances that it no longer wants, and that may still run"`
+	State       ServiceState           `json:"state" doc:"ready, degraded, waiting, updating, rolling-back, paused, failed, ended or deleting"`
+	Reason      string                 `json:"reason" doc:"what it waits for, or why its last update failed"`
+	Address     netip.Addr             `json:"address" doc:"virtual address in its tenant's network"`
+	ExternalIPs []netip.Addr           `json:"external_ips" nullable:"false"`
+	Ports       []PublishedPort        `json:"ports" nullable:"false" doc:"endpoints of its published ports"`
+	Revision    uint64                 `json:"revision" doc:"number of the revision that its instances should run"`
+	Previous    uint64                 `json:"previous_revision,omitempty" doc:"number of the revision that a rollback returns to"`
+	Rollout     cluster.RolloutState   `json:"rollout" doc:"state of its last update: updating, paused, rolling-back, rolled-back, complete or failed"`
+	Update      cluster.UpdatePolicy   `json:"update" doc:"with its defaults"`
+	OnLost      cluster.LostPolicy     `json:"on_lost,omitempty" doc:"replace or wait: what it does about instances on a missing node; absent if the workload and its data decide"`
+	Aliases     []string               `json:"aliases,omitempty" doc:"further DNS names within its project"`
+	DependsOn   []cluster.Dependency   `json:"depends_on,omitempty" doc:"services that each of its revisions waits for"`
+	WaitsFor    []Awaited              `json:"waits_for,omitempty" doc:"in the state waiting: the dependencies that are not met yet"`
+	Failure     *ServiceFailure        `json:"failure,omitempty" doc:"why it is unlikely to become ready without help; absent otherwise"`
+	LastFailure *cluster.UpdateFailure `json:"last_failure,omitempty" doc:"its last failed update, until a later update is complete"`
+	Created     time.Time              `json:"created"`
 }
+
+// ServiceRevision is one version of what a service runs.
+type ServiceRevision struct {
+	Revision uint64        `json:"revision" doc:"its number"`
+	State    RevisionState `json:"state" doc:"current, previous, good or abandoned"`
+	Workload Workload      `json:"workload" doc:"as it was in this revision"`
+	Changes  []string      `json:"changes" nullable:"false" doc:"keys in which it differs from the revision before it in the list"`
+	Created  time.Time     `json:"created"`
+}
+
+// RevisionState says what has become of a revision.
+type RevisionState string
+
+// States of a revision.
+const (
+	RevisionCurrent   RevisionState = "current"
+	RevisionPrevious  RevisionState = "previous"  // a rollback returns to it by default
+	RevisionGood      RevisionState = "good"      // it was rolled out completely
+	RevisionAbandoned RevisionState = "abandoned" // it failed, or another came before it was complete
+)
 
 // Awaited is a dependency that is not met yet.
 type Awaited struct {

@@ -55,6 +55,8 @@ func redactFor(ctx context.Context, value any) any {
 		return redactService(value)
 	case api.List[api.Service]:
 		return redactList(value, redactService)
+	case api.List[api.ServiceRevision]:
+		return redactList(value, redactRevision)
 	case api.List[api.Event]:
 		return redactList(value, redactEvent)
 	}

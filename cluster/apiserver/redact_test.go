@@ -46,6 +46,16 @@ func TestViewersDoNotReadHealthHeaders(t *testing.T) {
 	}
 }
 
+func TestViewersDoNotReadSavedLogsOrRevisions(t *testing.T) {
+	s := api.Service{LastFailure: &cluster.UpdateFailure{Revision: 2, Log: "password=secret"}}
+	if got := redactService(s).LastFailure; got.Log != api.Hidden || got.Revision != 2 || s.LastFailure.Log == api.Hidden {
+		t.Errorf("a viewer reads %+v, and the stored failure is %+v", got, s.LastFailure)
+	}
+	if got := redactRevision(api.ServiceRevision{Workload: api.Workload{Command: []string{"mysql", "-psecret"}}}); len(got.Workload.Command) > 0 {
+		t.Errorf("a viewer reads %+v", got)
+	}
+}
+
 func TestViewersDoNotReadHealthCommands(t *testing.T) {
 	var w api.Workload
 	w.Health = &cluster.Health{Command: []string{"mysql", "-psecret"}, Path: "/ok?token=secret"}

@@ -37,13 +37,6 @@ type restartService struct {
 	Body *api.RestartService
 }
 
-type rollBackService struct {
-	ForTenant
-	Named
-	Matching
-	Force bool `query:"force" doc:"allow it to discard data that is on no volume"`
-}
-
 func (s *Server) registerServices(to audiences) {
 	const tag = "services"
 	changing := func(change func(store.Tx, *cluster.Service) error) func(context.Context, *changeOfTenant) (cluster.Service, error) {
@@ -61,6 +54,10 @@ func (s *Server) registerServices(to audiences) {
 	handleThing(s, to.tenants, action("scale-service", "/services/{ref}/scale", "Set the number of a service's instances", tag), s.scaleService, s.serviceOf)
 	handleThing(s, to.tenants, action("restart-service", "/services/{ref}/restart", "Restart a service's instances as an update does", tag), s.restartService, s.serviceOf)
 	handleThing(s, to.tenants, action("rollback-service", "/services/{ref}/rollback", "Return a service to its last good revision", tag), s.rollBackService, s.serviceOf)
+	handleThing(s, to.tenants, action("rollback-service-to", "/services/{ref}/revisions/{revision}/rollback", "Return a service to a revision", tag),
+		s.rollBackServiceTo, s.serviceOf)
+	handle(s, to.tenants, operation("list-revisions", http.MethodGet, "/services/{ref}/revisions", "List the revisions that a service keeps", tag),
+		s.listRevisions)
 	handleThing(s, to.tenants, action("pause-service", "/services/{ref}/pause", "Pause a service's update", tag), changing(service.Pause), s.serviceOf)
 	handleThing(s, to.tenants, action("resume-service", "/services/{ref}/resume", "Continue a paused or failed update", tag), changing(service.Resume), s.serviceOf)
 }
@@ -145,12 +142,6 @@ func (s *Server) restartService(ctx context.Context, in *restartService) (cluste
 	})
 }
 
-func (s *Server) rollBackService(ctx context.Context, in *rollBackService) (cluster.Service, error) {
-	return s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
-		return service.RollBack(tx, s.config.Controller.Site(), row, in.Force)
-	})
-}
-
 // changeService runs a use case that changes one service.
 func (s *Server) changeService(ctx context.Context, ref string, m Matching, change func(store.Tx, *cluster.Service) error) (row cluster.Service, err error) {
 	err = s.config.Controller.Transact(ctx, scopeOf(ctx), func(tx store.Tx) (err error) {
@@ -181,12 +172,14 @@ func (s *Server) serviceOf(row cluster.Service) api.Service {
 		Ready:       status.Ready,
 		Updated:     status.Updated,
 		Ended:       status.Ended,
+		Leaving:     status.Leaving,
 		State:       serviceStateOf(row, status),
 		Reason:      status.Reason,
 		Address:     row.Address,
 		ExternalIPs: list(cases.ServiceAddresses(row.ID)),
 		Ports:       portsOf(cases.ServicePorts(row)),
 		Revision:    row.Current.Number,
+		Previous:    service.RollbackTarget(row),
 		Rollout:     row.Rollout.State,
 		Update:      row.Policy(),
 		OnLost:      row.Spec.OnLost,
@@ -194,8 +187,8 @@ func (s *Server) serviceOf(row cluster.Service) api.Service {
 		DependsOn:   row.Spec.DependsOn,
 		Created:     row.Created,
 	}
-	if row.Previous != nil {
-		shown.Previous = row.Previous.Number
+	if row.LastFailure.Revision != 0 {
+		shown.LastFailure = &row.LastFailure
 	}
 	for _, d := range status.WaitsFor {
 		shown.WaitsFor = append(shown.WaitsFor, api.Awaited{Service: d.Service, Condition: d.Until()})
@@ -238,6 +231,10 @@ func redactService(s api.Service) api.Service {
 	if s.Reason = redact(s.Reason); s.Failure != nil {
 		s.Failure = new(*s.Failure)
 		s.Failure.Reason = redact(s.Failure.Reason)
+	}
+	if s.LastFailure != nil && s.LastFailure.Log != "" {
+		s.LastFailure = new(*s.LastFailure)
+		s.LastFailure.Log = api.Hidden
 	}
 	return s
 }

@@ -115,6 +115,12 @@ func (e serviceExplanation) lines(ctx context.Context, c *client.Client) []strin
 	if more := e.Unready - len(e.Instances); more > 0 {
 		lines = append(lines, "", fmt.Sprintf("%d more are not ready; `ciao list instances` shows why", more))
 	}
+	if f := v.LastFailure; f != nil && f.Log != "" {
+		lines = append(lines, "", fmt.Sprintf("Revision %d failed %s ago. The log of %s ended with:", f.Revision, nouns.Age(f.Time), f.Instance))
+		for line := range strings.Lines(f.Log) {
+			lines = append(lines, "  "+strings.TrimRight(line, "\r\n"))
+		}
+	}
 	for _, dependency := range e.Dependencies {
 		lines = append(append(lines, ""), dependency.lines(ctx, c)...)
 	}

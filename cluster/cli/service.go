@@ -103,15 +103,6 @@ func (s *session) scale() *cli.Command {
 	})
 }
 
-func (s *session) rollback() *cli.Command {
-	const usage = "Return services to their last good revision"
-	var force bool
-	service := s.changeServices("rollback", usage, []cli.Flag{forceFlag(&force)}, func(c *client.Client, ctx context.Context, ref string) (api.Service, error) {
-		return c.RollBackService(ctx, ref, force)
-	})
-	return &cli.Command{Name: "rollback", Usage: usage, UsageText: service.UsageText, Subcommands: []*cli.Command{service}}
-}
-
 func (s *session) restartService() *cli.Command {
 	var request api.RestartService
 	flags := []cli.Flag{

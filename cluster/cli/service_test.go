@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/driver/simulate"
 )
 
 func TestServiceCommands(t *testing.T) {
@@ -47,4 +48,44 @@ func TestServiceCommands(t *testing.T) {
 	if left := works(t, "list", "instances", "-f", "{{.name}}"); left != "" {
 		t.Errorf("instances are left: %s", left)
 	}
+}
+
+func TestRevisionsAndFailedUpdates(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	apply := func(keys string) []string {
+		return []string{"apply", "--wait", "-f", file(t, "workloads: [{name: web, kind: container, stop_grace: 0s, "+keys+"}]\n"+
+			"services: [{name: web, workload: web, update: {stable: 0s}}]")}
+	}
+	expect := func(want string, args ...string) {
+		t.Helper()
+		if got := works(t, args...); !strings.Contains(got, want) {
+			t.Fatalf("%s prints %q, want %q", args, got, want)
+		}
+	}
+	fails := func(says string, args []string) {
+		t.Helper()
+		if s := ciao(t, args...); s.code != 4 || !strings.Contains(s.err, says) {
+			t.Fatalf("%s: exit code %d, want 4 and %q: %s", args, s.code, says, s.err)
+		}
+	}
+	history := []string{"list", "revisions", "web", "-f", "{{.revision}} {{.state}} {{.workload.image}} {{join \",\" .changes}}"}
+	for _, image := range []string{"v1", "v2", "v3"} {
+		works(t, apply("image: "+image)...)
+	}
+	works(t, "restart", "service", "web", "--wait")
+	expect("1 good v1 \n2 previous v2 image\n4 current v3 image\n", history...)
+	expect("previous", "list", "revisions", "web")
+	expect("v2", "rollback", "service", "web", "--wait", "-f", "{{.image}}")
+	expect("v1", "rollback", "service", "web", "--to", "1", "--wait", "-f", "{{.image}}")
+	refuses(t, 4, []string{"rollback", "service", "web", "--to", "3"}, "earlier revisions: 2, 4")
+	refuses(t, 2, []string{"rollback", "service", "web", "--to", "0"}, "begin with 1")
+	refuses(t, 3, []string{"list", "revisions", "webb"}, "did you mean web?")
+
+	id := works(t, "show", "instance", "web-1", "-f", "{{.id}}")
+	fails("its image could not be pulled", apply("image: "+simulate.AbsentImage))
+	expect(id, "show", "instance", "web-1", "-f", "{{.id}}")
+
+	fails("`ciao explain service web` shows the end of its log", apply("image: v4, command: [exit, '3'], on_exit: stay, health: {port: 80, path: /fail}"))
+	expect("The log of web-1 ended with:\n  ", "explain", "service", "web")
+	expect("6 abandoned v4", history...)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"strconv"
 
 	"github.com/ciaocloud/ciao/cluster/api"
 )
@@ -47,6 +48,17 @@ func (c *Client) RestartService(ctx context.Context, ref string, request api.Res
 // that is on no volume.
 func (c *Client) RollBackService(ctx context.Context, ref string, force bool) (api.Service, error) {
 	return exchange[api.Service](ctx, c, http.MethodPost, servicePath(ref)+"/rollback", forced(force), nil)
+}
+
+// RollBackServiceTo is RollBackService for one of the revisions that ServiceRevisions lists.
+func (c *Client) RollBackServiceTo(ctx context.Context, ref string, revision uint64, force bool) (api.Service, error) {
+	path := servicePath(ref) + "/revisions/" + strconv.FormatUint(revision, 10) + "/rollback"
+	return exchange[api.Service](ctx, c, http.MethodPost, path, forced(force), nil)
+}
+
+// ServiceRevisions lists the revisions that a service keeps, by number.
+func (c *Client) ServiceRevisions(ctx context.Context, ref string) ([]api.ServiceRevision, error) {
+	return all[api.ServiceRevision](ctx, c, servicePath(ref)+"/revisions", nil)
 }
 
 // PauseService pauses a service's update.

@@ -143,6 +143,14 @@ func logsHint(s api.Service) string {
 	return "; see `ciao logs " + s.Failure.Instance + "`"
 }
 
+// savedLogHint names the command that shows the output of an instance that a rollback has removed.
+func savedLogHint(s api.Service) string {
+	if s.LastFailure == nil || s.LastFailure.Log == "" {
+		return ""
+	}
+	return "; `ciao explain service " + s.Name + "` shows the end of its log"
+}
+
 // advanced gives the next step of an update its time.
 func (w *serviceWait) advanced(policy cluster.UpdatePolicy) {
 	limit := stallMargin + time.Duration(policy.Deadline+*cmp.Or(policy.Stable, new(cluster.Duration)))
@@ -159,8 +167,10 @@ func (g ServiceGoal) reached(s api.Service, exists bool) (bool, error) {
 		return !exists || s.State != api.ServiceDeleting, nil // another may have its name by now
 	case !exists || s.State == api.ServiceDeleting:
 		return false, failed(cluster.ErrNotFound, "service %s was deleted meanwhile", cmp.Or(s.Name, g.Name))
-	case g.Revision == 0 && (settled || stuck && s.Ready+s.Ended == s.Count):
+	case g.Revision == 0 && (settled || stuck && s.Ready+s.Ended >= s.Count && s.Leaving == 0):
 		return true, nil
+	case g.Revision == 0 && stuck && s.Leaving > 0:
+		return false, nil
 	case s.State == api.ServicePaused:
 		return false, failed(cluster.ErrConflict, "the update of service %s is paused: %s; use `ciao update service %[1]s --resume` or `ciao rollback service %[1]s`", s.Name, serviceReason(s))
 	case s.State == api.ServiceFailed:
@@ -169,7 +179,7 @@ func (g ServiceGoal) reached(s api.Service, exists bool) (bool, error) {
 		// It was ready for a moment, so its update is complete.
 		return false, failed(cluster.ErrConflict, "service %s has failed: %s%s", s.Name, s.Failure.Reason, logsHint(s))
 	case g.Revision != 0 && s.Revision != g.Revision && s.Rollout == cluster.RolloutRolledBack:
-		return false, failed(cluster.ErrConflict, "service %s was rolled back to revision %d: %s", s.Name, s.Revision, serviceReason(s))
+		return false, failed(cluster.ErrConflict, "service %s was rolled back to revision %d: %s%s", s.Name, s.Revision, serviceReason(s), savedLogHint(s))
 	}
 	return settled, nil
 }

@@ -22,6 +22,8 @@ func TestServiceGoals(t *testing.T) {
 		{"the rollback is under way", 5, api.Service{State: api.ServiceRollingBack, Revision: 4, Rollout: cluster.RolloutRollingBack}, "waits"},
 		{"a later update took over", 5, api.Service{State: api.ServiceReady, Revision: 6, Rollout: cluster.RolloutComplete}, "done"},
 		{"it scales while paused", 0, api.Service{State: api.ServicePaused, Count: 2, Ready: 2}, "done"},
+		{"it scales to 0 while paused", 0, api.Service{State: api.ServicePaused, Leaving: 1}, "waits"},
+		{"it scales beside an extra instance", 0, api.Service{State: api.ServicePaused, Count: 2, Ready: 3}, "done"},
 		{"it has run to its end", 1, api.Service{State: api.ServiceEnded, Revision: 1}, "done"},
 		{"the first revision failed", 1, api.Service{State: api.ServiceFailed, Reason: "no image"}, "has failed: no image"},
 		{"it waits for a dependency", 1, api.Service{State: api.ServiceWaiting, Revision: 1}, "waits"},

@@ -251,6 +251,9 @@ func (c *Controller) staying(r store.Reader, n cluster.Node) (list []cluster.Sta
 		if next, err := state.Instances.Get(r, i.Replacement); reason == "" && err == nil && next.State == cluster.Failed && next.Replaces == i.ID {
 			reason = fmt.Sprintf("its replacement %s failed: %s; delete the replacement to retry", next.Name, next.Reason)
 		}
+		if s, err := state.Services.Get(r, i.Service); reason == "" && err == nil && i.Ready() && i.MovedByService() {
+			reason = s.Evacuation.Reason
+		}
 		if reason != "" {
 			list = append(list, cluster.Stay{Instance: i.ID, Name: i.Name, Tenant: i.Tenant, Reason: reason})
 		}

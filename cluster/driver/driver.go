@@ -229,6 +229,13 @@ type Housed interface {
 	Full(ctx context.Context) string
 }
 
+// Puller is a driver that pulls images from registries.
+type Puller interface {
+	// Pull fetches an instance's image as Create would, and creates nothing. It uses the instance's
+	// Tenant, Login, Spec.Image and Spec.Pull.
+	Pull(ctx context.Context, instance Instance) error
+}
+
 // Logger is a driver that keeps what its instances print.
 type Logger interface {
 	// Logs writes the last lines that the instance printed to w; all of them if lines is negative.

@@ -79,6 +79,8 @@ func (l *Launcher) stream(ctx context.Context, o payload.OpenStream, ends stream
 		return 0, logger.Logs(ctx, o.Instance, lines, o.Logs.Follow, ends.Output)
 	case o.TimedLogs != nil:
 		return 0, timedLogs(ctx, d, o.Instance, *o.TimedLogs, ends.Output)
+	case o.Pull != nil:
+		return 0, l.pull(ctx, o)
 	case o.Copy != nil:
 		return 0, l.copyFiles(ctx, d, o.Instance, *o.Copy, ends)
 	case o.Forward != nil:

@@ -247,6 +247,14 @@ type OpenStream struct {
 	Copy      *Copy      `cbor:"51,keyasint,omitempty"`
 	Forward   *Forward   `cbor:"52,keyasint,omitempty"` // Instance is a CNCI
 	ExecWith  *ExecWith  `cbor:"53,keyasint,omitempty"`
+	Pull      *Pull      `cbor:"54,keyasint,omitempty"`
+}
+
+// Pull fetches the container image of the instance's successor. It needs cluster.FeatureEarlyPull.
+type Pull struct {
+	Tenant string             `cbor:"1,keyasint"`
+	Image  string             `cbor:"2,keyasint"`
+	Policy cluster.PullPolicy `cbor:"3,keyasint,omitempty"`
 }
 
 // TimedLogs is Logs with times. It has its own key, because an older node would ignore new fields

@@ -7,6 +7,7 @@ package loop
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"time"
 
@@ -23,6 +24,16 @@ type Env struct {
 	Overcommit cluster.Overcommit
 	// StoreSize is store.DB.Size; nil does not know.
 	StoreSize func() (used, quota int64)
+	// Nodes may be nil. Services then neither pull images early nor save the logs of failed updates.
+	Nodes Nodes
+}
+
+// Nodes sends requests to the nodes of instances, which are given by id.
+type Nodes interface {
+	// Log writes the last lines that an instance has printed.
+	Log(ctx context.Context, instance string, lines int, w io.Writer) error
+	// Pull returns when an instance's node has an image for the instance's tenant.
+	Pull(ctx context.Context, instance, image string, policy cluster.PullPolicy) error
 }
 
 // Func runs a loop. It returns nil when ctx ends; an error ends the controller.

@@ -320,7 +320,7 @@ func (d decider) leave() (next decision, leaves bool) {
 		}
 		return d.mark(cluster.Pending, reason), wanted
 	case cluster.Active:
-		return d.mark(cluster.Stopping, reason), wanted && !state.StartsFirst(d.i)
+		return d.mark(cluster.Stopping, reason), wanted && !state.StartsFirst(d.i) && !d.i.MovedByService()
 	case cluster.Stopped, cluster.Exited, cluster.Failed:
 		return d.tell(withdraw, "give it up"), d.i.Node != ""
 	}

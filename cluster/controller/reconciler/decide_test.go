@@ -150,3 +150,17 @@ func TestTimingScales(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestServicesDecideWhenTheirInstancesLeave(t *testing.T) {
+	alone := cluster.Instance{State: cluster.Active, Desired: cluster.WantActive, Node: "n1"}
+	member, grouped := alone, alone
+	member.Service, grouped.Service, grouped.Spec.Requirements.Together = "web", "web", "shop"
+	for name, c := range map[string]struct {
+		i    cluster.Instance
+		want action
+	}{"no service": {alone, mark}, "a service": {member, rest}, "a group, which moves as one": {grouped, mark}} {
+		if got := decide(c.i, memory{}, surroundings{linked: true, leaving: true}, Timing{}.withDefaults(), time.Now()); got.action != c.want {
+			t.Errorf("%s: the decision is %+v", name, got)
+		}
+	}
+}

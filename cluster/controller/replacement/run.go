@@ -38,7 +38,7 @@ func candidates(r store.Reader) []string {
 	}
 	for node := range state.EvacuatedNodes(r) {
 		for i := range state.Instances.By(r, state.ByNode, node.ID) {
-			if state.StartsFirst(i) && i.Service == "" {
+			if state.StartsFirst(i) {
 				tenants[i.ID] = i.Tenant
 			}
 		}

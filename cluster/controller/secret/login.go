@@ -62,6 +62,9 @@ func (v *Vault) DeliverLogin(ctx context.Context, node, instance, registry strin
 	if err != nil {
 		return nil, err
 	}
+	if pull := i.Member.Pull; pull.Open() && cluster.RegistryOf(pull.Image) == registry { // its node pulls for its successor
+		i.Spec, i.Image = cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: pull.Image}, nil
+	}
 	if i.Registry() != registry {
 		return nil, fmt.Errorf("instance %s: %w: its image is not pulled from %.100q", i.Name, cluster.ErrPermission, registry)
 	}

@@ -37,6 +37,16 @@ func TestOnlyTheInstancesNodeGetsItsRegistrysLogin(t *testing.T) {
 			t.Errorf("%s asked for %s and got %v", node, registry, err)
 		}
 	}
+	for _, ended := range []bool{false, true} { // while its node pulls the image of its successor, and afterwards
+		f.write(func(tx store.Tx) error {
+			i, err := state.Instances.Get(tx, "i")
+			i.Member.Pull = cluster.ImagePull{Revision: 2, Image: "ghcr.io/shop/app:2", Ended: ended}
+			return errors.Join(err, state.Instances.Put(tx, i))
+		})
+		if got, err := f.DeliverLogin(t.Context(), "n1", "i", "ghcr.io"); (got == nil) != ended {
+			t.Errorf("with an ended pull: %t, the node got %v, %v", ended, got, err)
+		}
+	}
 	f.sealer, _ = newSealer(fixedKey(2))
 	if _, err := f.DeliverLogin(t.Context(), "n1", "i", "docker.io"); !errors.Is(err, cluster.ErrConflict) {
 		t.Errorf("under another key, the node got %v", err)

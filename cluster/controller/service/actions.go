@@ -70,53 +70,74 @@ func pullAgain(r store.Reader, next *cluster.Revision) (err error) {
 	return nil
 }
 
-// RollBack returns a service to its last good revision. Instances that still run that are left
-// alone.
+// RollBack returns a service to its last good revision that has another workload.
 func RollBack(tx store.Tx, site state.Site, s *cluster.Service, force bool) error {
-	old := *s
-	switch {
-	case s.Deleting:
-		return checkLives(*s)
-	case s.Rollout.Back && s.Rollout.State != cluster.RolloutRolledBack && force && awaitsForce(tx, *s):
-		resume(&s.Rollout, time.Now().UTC())
+	return RollBackTo(tx, site, s, 0, force)
+}
+
+// RollBackTo returns a service to an earlier revision; 0 chooses it as RollBack does. Instances
+// that still run it are left alone. One that was never good is tried again as a new revision.
+func RollBackTo(tx store.Tx, site state.Site, s *cluster.Service, number uint64, force bool) error {
+	old, now := *s, time.Now().UTC()
+	if err := checkLives(old); err != nil {
+		return err
+	}
+	if s.Rollout.Back && (number == 0 || number == s.Current.Number) && force && awaitsForce(tx, *s) {
+		resume(&s.Rollout, now)
 		_, err := save(tx, site, old, s, force)
 		return err
-	case s.Rollout.Back && s.Rollout.State != cluster.RolloutRolledBack:
-		return state.Conflictf("it is already rolling back to revision %d; resume that if it has stopped, or apply another workload", s.Current.Number)
-	case s.Previous == nil && s.Rollout.Back:
-		return state.Conflictf("it has already rolled back to revision %d, and keeps no older one; to change it, apply a manifest", s.Current.Number)
-	case s.Previous == nil:
-		return state.Conflictf("it has no good revision before revision %d; apply another workload instead", s.Current.Number)
 	}
-	if volume := droppedByRollback(tx, *s); volume != "" && !force {
-		return state.Conflictf("revision %d does not have volume %s, so it would run on older data or none; apply a workload that keeps the volume, or use --force, which keeps it detached",
-			s.Previous.Number, volume)
-	}
-	secrets, err := state.SecretVersions(tx, s.Tenant, s.Previous.Spec.Secrets)
+	target, err := rollbackTarget(old, number)
 	if err != nil {
 		return err
 	}
-	revert(s, secrets, "", time.Now().UTC())
+	if volume := droppedByRollback(tx, old, target); volume != "" && !force {
+		return state.Conflictf("revision %d does not have volume %s, so it would run on older data or none; "+
+			"apply a workload that keeps the volume, or use --force, which keeps it detached", target.Number, volume)
+	}
+	secrets, err := state.SecretVersions(tx, s.Tenant, target.Spec.Secrets)
+	if err = cmp.Or(err, checkSources(tx, target)); err != nil {
+		return err
+	}
+	event := eventOf(*s, cluster.Info, "ServiceRollingBack", "is rolling back to revision %d on request.", target.Number)
+	if target.Good {
+		revert(s, target, secrets, "", now)
+	} else {
+		target.Secrets = secrets
+		revise(s, target, now)
+		event = eventOf(*s, cluster.Info, "ServiceUpdating", "is trying revision %d again, as revision %d.", target.Number, s.Current.Number)
+	}
 	if err := state.CheckVolumeClaims(tx, *s); err != nil {
 		return err
 	}
 	if _, err := save(tx, site, old, s, force); err != nil {
 		return err
 	}
-	return state.PutEvent(tx, eventOf(*s, cluster.Info, "ServiceRollingBack", "is rolling back to revision %d on request.", s.Current.Number))
+	return state.PutEvent(tx, event)
+}
+
+// checkSources refuses a revision whose workload or uploaded images have been deleted. Only those
+// of the current and the previous revision are protected from that.
+func checkSources(r store.Reader, revision cluster.Revision) error {
+	if !state.Workloads.Has(r, revision.Workload) {
+		return state.Conflictf("workload %s of revision %d has been deleted; apply a manifest with it instead", revision.Name, revision.Number)
+	}
+	for _, id := range state.ImageIDs(revision.Recipe) {
+		if !state.Images.Has(r, id) {
+			return state.Conflictf("an uploaded image of revision %d has been deleted; upload it again, and apply a manifest with it", revision.Number)
+		}
+	}
+	return nil
 }
 
 // droppedByRollback names a volume that a rollback would detach; empty if there is none. A service
 // without instances is judged by its first number.
-func droppedByRollback(r store.Reader, s cluster.Service) string {
-	if s.Previous == nil {
-		return ""
-	}
+func droppedByRollback(r store.Reader, s cluster.Service, to cluster.Revision) string {
 	numbers := s.Numbers
 	if len(numbers) == 0 {
 		numbers = []int{1}
 	}
-	return state.DroppedVolume(r, s, s.Current.Spec, s.Previous.Spec, numbers)
+	return state.DroppedVolume(r, s, s.Current.Spec, to.Spec, numbers)
 }
 
 // Pause pauses a service's update or rollback. Instances that are being updated carry on.
@@ -129,7 +150,7 @@ func Pause(tx store.Tx, s *cluster.Service) error {
 	case !r.Active() && !r.Halted():
 		return state.Conflictf("it has no update under way")
 	default:
-		r.State, r.Reason, r.Held, r.Changed = cluster.RolloutPaused, "paused on request", true, time.Now().UTC()
+		hold(r, time.Now().UTC())
 	}
 	event := eventOf(*s, cluster.Info, "ServicePaused", "has paused its update to revision %d on request.", s.Current.Number)
 	return errors.Join(state.Services.Put(tx, *s), state.PutEvent(tx, event))

@@ -61,7 +61,7 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 	r := env.Store.Latest()
 	s.service, s.members, s.now = service, membersOf(tx, service), time.Now().UTC()
 	s.secrets, s.room, s.taken = newestSecrets(r, service), state.RoomFor(r, service), takenNumbers(r, service)
-	s.dropped = func() string { return droppedByRollback(r, service) }
+	s.dropped, s.logs = func(to cluster.Revision) string { return droppedByRollback(r, service, to) }, env.Nodes != nil
 	s.waiting, s.needed = waitingOf(r, service), service.Deleting && hasLeavingDependents(r, service)
 	subnet, _ := state.Subnets.Get(r, service.Subnet)
 	cnci, _ := state.ServingCNCI(r, subnet)
@@ -72,7 +72,8 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 		m.restored = restored && m.Created.Before(restoration.Time)
 		node := locate(r, m)
 		m.unjudged = m.away || node.Impaired || cnciAway
-		m.evacuating = state.Leaving(node) && state.StartsFirst(m.Instance) && m.State == cluster.Active &&
+		m.canPull = env.Nodes != nil && slices.Contains(node.Features, cluster.FeatureEarlyPull)
+		m.evacuating = state.Leaving(node) && m.MovedByService() && !m.Retired && m.State == cluster.Active &&
 			state.NoOtherNode(r, env.Overcommit, m.Instance) == ""
 	}
 	return s, true
@@ -133,10 +134,18 @@ func commit(tx store.Tx, env loop.Env, before cluster.Service, d decision) error
 			return err
 		}
 	}
-	running := d.row
-	running.Current = d.runs
+	if err := giveBackShares(tx, before, d); err != nil {
+		return err
+	}
 	for _, step := range d.steps {
-		if err := step.take(tx, env, running); err != nil {
+		service := d.row
+		if last := service.Previous; last != nil && last.Number == step.after.Revision && (step.after.ID == "" || service.Waits()) {
+			service.Current = *last
+		}
+		if step.after.ID == "" {
+			service.Shares = before.Shares
+		}
+		if err := step.take(tx, env, service); err != nil {
 			return err
 		}
 	}
@@ -163,7 +172,8 @@ func keepPortsIfTaken(tx store.Tx, site state.Site, before cluster.Service, s *c
 	return errors.Join(err, state.SerializeTenant(tx, s.Tenant))
 }
 
-// take writes a step, with what it needs of quota, volumes and ports.
+// take writes a step, with what it needs of quota, volumes and ports. The current revision of
+// service is the one that the instance gets.
 func (s step) take(tx store.Tx, env loop.Env, service cluster.Service) error {
 	i := s.after
 	refuse := func(verb string, err error) error {
@@ -174,6 +184,9 @@ func (s step) take(tx store.Tx, env loop.Env, service cluster.Service) error {
 	}
 	if i.ID == "" {
 		return refuse("create", env.Site.AdmitMember(tx, service, i, s.beyondQuota))
+	}
+	if i.Member.HandedOver && !s.before.Member.HandedOver {
+		return refuse("replace", errors.Join(chargeShare(tx, env, service, s.before), state.Instances.Put(tx, i)))
 	}
 	if i.Generation > s.before.Generation {
 		if err := prepareStart(tx, env, service, s.before, &i); err != nil {

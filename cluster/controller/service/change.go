@@ -13,7 +13,7 @@ type change int
 
 const (
 	relabel change = iota // only its row changes, at once
-	recheck               // only its row changes, but it must pass the gate with its new check
+	recheck               // only its row changes, but it must pass a trial with its new check
 	restart               // a new generation with the same root
 	replace               // a new instance
 )
@@ -142,7 +142,7 @@ func digestOf(image *cluster.ImageContent) string {
 
 // changesTo returns a function that says what an instance needs in order to run a revision. It
 // compares the recipe of each other revision once.
-func changesTo(to cluster.Revision) func(*cluster.Instance) change {
+func changesTo(to *cluster.Revision) func(*cluster.Instance) change {
 	known := map[uint64]change{to.Number: relabel}
 	return func(i *cluster.Instance) change {
 		needed, ok := known[i.Revision]

@@ -183,44 +183,26 @@ func (m *member) meets(condition cluster.Condition, s cluster.Service) bool {
 	return m.Ready() && (!m.onTrial() || s.Revisions == 1) // an update on trial may be rolled back
 }
 
-// planWait plans a service that waits for its dependencies. Its instances are maintained as if its
-// update were paused at the last good revision, so that the new one does not start early.
-func planWait(s situation) decision {
-	row := s.service
-	if len(s.waiting.unmet) == 0 {
-		if row.Wait = (cluster.Wait{}); row.Rollout.Active() {
-			row.Rollout.Changed = s.now // its deadlines begin now
+// noteDependencies ends a service's wait when its dependencies are met, and reports whether it did.
+// Meanwhile its update stands still, so that the new revision does not start early.
+func (p *planner) noteDependencies() (met bool) {
+	s, w := &p.service, p.s.waiting
+	switch {
+	case !s.Waits():
+	case len(w.unmet) == 0:
+		if s.Wait = (cluster.Wait{}); s.Rollout.Active() {
+			s.Rollout.Changed = p.s.now // its deadlines begin now
 		}
-		s.service = row
-		return plan(s)
-	}
-	if !row.Current.Good && row.Previous != nil {
-		s.service.Current = *row.Previous
-		s.service.Current.Secrets = versionsOf(*row.Previous, s.secrets)
-	}
-	s.service.Rollout.State = cluster.RolloutPaused
-	p := newPlanner(s)
-	p.dismiss()
-	p.repair()
-	if p.service.Current.Good && len(row.Numbers) > 0 {
-		p.note()
-		p.update()
-		p.shrink()
-		p.fill()
-	}
-	p.noteObstacle()
-	if f := s.waiting.failure; f != nil && f.Service != row.Wait.Blocker {
-		row.Wait.Blocker = f.Service
-		event := eventOf(row, cluster.Warning, "DependencyFailed", "%s", s.waiting.reason())
-		if event.Instance = f.quotes; f.quotes == "" { // only events of instances are redacted
+		return true
+	case w.failure != nil && w.failure.Service != s.Wait.Blocker:
+		s.Wait.Blocker = w.failure.Service
+		event := eventOf(*s, cluster.Warning, "DependencyFailed", "%s", w.reason())
+		if event.Instance = w.failure.quotes; event.Instance == "" { // only events of instances are redacted
 			event.Message, _, _ = strings.Cut(event.Message, ": ")
 		}
 		p.events = append(p.events, event)
 	}
-	d := p.finish()
-	row.Numbers, row.Obstacle = d.row.Numbers, d.row.Obstacle
-	d.row = row
-	return d
+	return false
 }
 
 // hasLeavingDependents reports whether a service that is being deleted must keep running for

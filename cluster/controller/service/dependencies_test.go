@@ -17,13 +17,15 @@ import (
 type project struct{ *world }
 
 func inProject(t *testing.T, story func(p project)) {
-	inWorld(t, func(w *world) {
-		ctx, stop := context.WithCancel(w.Context())
-		defer synctest.Wait()
-		defer stop()
-		go func() { _ = Run(ctx, w.env) }()
-		story(project{w})
-	})
+	inWorld(t, func(w *world) { w.withLoop(story) })
+}
+
+func (w *world) withLoop(story func(p project)) {
+	ctx, stop := context.WithCancel(w.Context())
+	defer synctest.Wait()
+	defer stop()
+	go func() { _ = Run(ctx, w.env) }()
+	story(project{w})
 }
 
 // putAs puts a service. Its dependencies are written as NAME, NAME:CONDITION, or NAME? if optional.

@@ -31,23 +31,33 @@ const (
 // waits for the next one. Its node's pauses add up to 7 s by then.
 const crashLoop = 5
 
+// cause says how an instance has failed; empty if it has not.
+func (m *member) cause() Cause {
+	switch {
+	case m.good() || m.excused() || m.Desired != cluster.WantActive:
+	case m.exitedForGood():
+		return OfExit
+	case m.State == cluster.Failed:
+		return OfStart
+	case m.State == cluster.Starting && m.Restarts >= crashLoop:
+		return OfCrashLoop
+	case m.State == cluster.Active && (m.Probe.Fails() || m.Check.Fails()):
+		return OfCheck
+	}
+	return ""
+}
+
 // failure returns nil unless an instance that should run the current revision has failed.
 func (m *member) failure(s cluster.Service) *Failure {
-	f := Failure{Service: s.Name, Instance: m.Name, Reason: m.Name + " " + m.trouble(), quotes: m.ID}
-	switch {
-	case m.outdated() || m.good() || m.excused() || m.Desired != cluster.WantActive:
+	if m.outdated() || m.cause() == "" {
 		return nil
-	case m.exitedForGood():
-		f.Cause = OfExit
-	case m.State == cluster.Failed:
-		f.Cause = OfStart
-	case m.State == cluster.Starting && m.Restarts >= crashLoop:
-		f.Cause, f.Reason = OfCrashLoop, m.Name+" keeps exiting: "+cmp.Or(m.Reason, "it is being restarted")
-	case m.State == cluster.Active && (m.Probe.Fails() || m.Check.Fails()):
-		f.Cause = OfCheck
+	}
+	f := Failure{Service: s.Name, Instance: m.Name, Cause: m.cause(), Reason: m.Name + " " + m.trouble(), quotes: m.ID}
+	switch f.Cause {
+	case OfCrashLoop:
+		f.Reason = m.Name + " keeps exiting: " + cmp.Or(m.Reason, "it is being restarted")
+	case OfCheck:
 		f.Reason += prefixed(": ", m.Check.Output)
-	default:
-		return nil
 	}
 	return &f
 }

@@ -13,11 +13,14 @@ type member struct {
 	cluster.Instance
 	away       bool // its node is not connected
 	unjudged   bool // its node is away or impaired, or its CNCI is away, so failed checks prove nothing
-	evacuating bool // it starts first, and can and must leave its node
+	evacuating bool // it can and must leave its node
 	misplaced  bool // the volumes of the current revision are on another node
 	restored   bool // its row is from a backup, so it may have been ready since
+	canPull    bool // its node can pull an image before an instance needs it
 
-	needs change // to run the current revision
+	needs       change // to run the current revision
+	edited      bool   // it is a step of the plan
+	beyondQuota bool   // it is created even if that exceeds the quota
 }
 
 // leaving reports whether it is on its way out.
@@ -36,7 +39,9 @@ func (m *member) exitedForGood() bool {
 }
 
 // good reports whether it counts towards the service's count.
-func (m *member) good() bool { return !m.leaving() && (m.Ready() || m.ended()) }
+func (m *member) good() bool {
+	return !m.leaving() && (m.State == cluster.Active && m.Ready() || m.ended())
+}
 
 func (m *member) onTrial() bool { return !m.Member.Trial.IsZero() }
 
@@ -67,9 +72,38 @@ func (m *member) lostTo(s *cluster.Service) bool {
 	return gone && s.Lost() == cluster.ReplaceLost && (s.Spec.OnLost != "" || !m.protected())
 }
 
+// What a service loses with an instance, from the least to the most.
+const (
+	broken = iota
+	unready
+	evacuated
+	replaceable
+	temporary
+	sound
+	irreplaceable
+)
+
+func (m *member) worth() int {
+	switch {
+	case !m.good() && (!m.Member.Served || m.cause() != ""):
+		return broken
+	case !m.good():
+		return unready
+	case m.evacuating:
+		return evacuated
+	case m.needs == replace:
+		return replaceable
+	case m.Member.Extra:
+		return temporary
+	}
+	return sound
+}
+
 // trouble says why it is not ready. Only what follows a colon may quote the instance's program.
 func (m *member) trouble() string {
 	switch {
+	case m.leaving() && m.away:
+		return "may still run on a node that is not connected; if that node is gone for good, an operator can run `ciao evacuate --lost`"
 	case m.leaving():
 		return "is being deleted"
 	case m.Member.Restarting:

@@ -1,7 +1,6 @@
 package service
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -19,9 +18,10 @@ type situation struct {
 	room    int               // how many more instances the quota and the subnet hold
 	cutOff  bool              // most nodes are missing
 	taken   func(number int) bool
-	dropped func() string // names a volume that a rollback would detach
-	waiting waiting       // for its dependencies
-	needed  bool          // it is being deleted, but its dependents stop first
+	dropped func(to cluster.Revision) string // names a volume that a rollback would detach
+	waiting waiting                          // for its dependencies
+	needed  bool                             // it is being deleted, but its dependents stop first
+	logs    bool                             // the loop can read the logs of instances
 
 	now   time.Time
 	since time.Time // when this leader began; deadlines do not run without one
@@ -33,12 +33,12 @@ type situation struct {
 
 // decision is what to write in one transaction.
 type decision struct {
-	row    cluster.Service
-	runs   cluster.Revision // of new instances; not the row's current one while it waits
-	gone   bool             // remove the service
-	steps  []step
-	events []cluster.Event
-	due    time.Time // when to plan again even if nothing changes; zero is never
+	row     cluster.Service
+	gone    bool // remove the service
+	steps   []step
+	events  []cluster.Event
+	errands []errand  // that are open after the steps
+	due     time.Time // when to plan again even if nothing changes; zero is never
 }
 
 // step changes one instance, or creates one if after has no id.
@@ -49,38 +49,46 @@ type step struct {
 
 // plan decides the next steps of a service. It is pure, but takes the members over.
 func plan(s situation) decision {
-	if s.service.Waits() {
-		return planWait(s)
-	}
-	p := newPlanner(s)
+	p := &planner{roster: newRoster(s.service, s.members), s: s, policy: s.service.Policy()}
 	switch {
 	case s.needed:
 	case s.service.Deleting:
 		p.service.Numbers = nil
 		p.dismiss()
 		p.gone = len(p.members) == 0
-	case p.rotate(), p.abandonPull(), p.judge(): // the revision or the rollout has changed, so the next plan acts
 	default:
-		p.dismiss()
-		p.note()
-		p.repair()
-		p.update()
-		p.shrink()
-		p.fill()
-		p.conclude()
+		p.maintain()
 	}
 	return p.finish()
 }
 
-func newPlanner(s situation) *planner {
-	return &planner{roster: newRoster(s.service, s.members), s: s, policy: s.service.Policy(), stepOf: map[*member]int{}}
+// maintain runs the phases of a plan. One that changes the revision or the state of the rollout
+// ends the plan, and the next plan acts on that change.
+func (p *planner) maintain() {
+	p.noteFailing()
+	if p.noteDependencies() || !p.service.Waits() && (p.rotate() || p.abandonPull() || p.judge()) {
+		return
+	}
+	p.dismiss()
+	p.note()
+	p.repair()
+	if p.update() {
+		return
+	}
+	p.shrink()
+	p.fill()
+	p.noteObstacle()
+	p.conclude()
 }
 
 func (p *planner) finish() decision {
-	for m, k := range p.stepOf {
-		p.steps[k].after = m.Instance
+	p.steps = make([]step, len(p.edits))
+	for k, e := range p.edits {
+		p.steps[k] = step{before: *e.before, after: e.member.Instance, beyondQuota: e.member.beyondQuota}
 	}
-	p.row, p.runs = p.service, p.service.Current
+	p.noteAhead()
+	p.releaseShares()
+	p.row, p.errands = p.service, p.openErrands()
 	return p.decision
 }
 
@@ -90,24 +98,32 @@ type planner struct {
 	decision
 	s      situation
 	policy cluster.UpdatePolicy
-	stepOf map[*member]int // index in steps
+	edits  []edited
+}
+
+type edited struct {
+	member *member
+	before *cluster.Instance
 }
 
 // edit reports whether a member may be changed in this transaction, and makes it a step.
 func (p *planner) edit(m *member) bool {
-	if _, has := p.stepOf[m]; has {
-		return true
+	if !m.edited && len(p.edits) < p.s.limit && p.reached(m.Member.LogUntil) {
+		p.edits, m.edited = append(p.edits, edited{m, new(m.Instance)}), true
 	}
-	if len(p.steps) >= p.s.limit {
-		return false
-	}
-	p.stepOf[m] = len(p.steps)
-	p.steps = append(p.steps, step{before: m.Instance})
-	return true
+	return m.edited
 }
 
 // attempt is edit for a change that the store may refuse, because it needs quota or volumes.
 func (p *planner) attempt(m *member) bool { return !p.s.refused[m.Number] && p.edit(m) }
+
+// maxRefusals is after how many refused steps a plan creates and updates nothing more.
+const maxRefusals = 8
+
+// exhausted reports whether the plan has no room for more steps, or too many have been refused.
+func (p *planner) exhausted() bool {
+	return len(p.edits) >= p.s.limit || len(p.s.refused) >= maxRefusals
+}
 
 // reached reports whether a time has come. If not, the service is planned again then.
 func (p *planner) reached(t time.Time) bool {
@@ -118,6 +134,11 @@ func (p *planner) reached(t time.Time) bool {
 		p.due = t
 	}
 	return false
+}
+
+// overdue reports whether the update's deadline has passed for something that began at a time.
+func (p *planner) overdue(begun time.Time) bool {
+	return p.reached(latest(begun, p.s.since).Add(time.Duration(p.policy.Deadline)))
 }
 
 func (p *planner) tell(m *member, severity cluster.Severity, reason, format string, arguments ...any) {
@@ -135,8 +156,10 @@ func (p *planner) dismiss() {
 }
 
 func (p *planner) retire(m *member) {
-	if event := state.DiscardEvent(m.Instance, "its node is being evacuated"); m.evacuating && !m.Retired && event.Reason != "" {
-		p.events = append(p.events, event)
+	if m.evacuating && !m.Retired {
+		if event := state.DiscardEvent(m.Instance, "its node is being evacuated"); event.Reason != "" {
+			p.events = append(p.events, event)
+		}
 	}
 	m.Retired, m.Desired, m.Member.Restarting = true, cluster.WantStopped, false
 	if state.Ended(m.State) {
@@ -144,21 +167,25 @@ func (p *planner) retire(m *member) {
 	}
 }
 
-// note records what needs no step on a node: who has served, who has passed the gate, and changes
+// note records what needs no step on a node: who has served, who has passed its trial, and changes
 // that leave instances running.
 func (p *planner) note() {
+	surplus := len(p.counted()) > p.service.Spec.Count
 	for _, m := range p.staying() {
 		if m.good() && !m.Member.Served && p.edit(m) {
 			m.Member.Served = true
 		}
-		if m.onTrial() && !m.outdated() && p.passes(m) && p.edit(m) {
-			m.Member.Trial = time.Time{}
+		if m.onTrial() && p.passes(m) && p.edit(m) {
+			m.Member.Trial, m.Member.Rechecking = time.Time{}, false
 			if m.Spec.Pull == cluster.PullAlways {
 				m.Spec.Pull = cluster.PullNewer // a later move must not depend on the registry
 			}
 		}
-		if !m.outdated() && m.Revision != p.service.Current.Number && p.attempt(m) {
-			p.adopt(m)
+		if m.Member.Extra && !surplus && !m.onTrial() && !p.parked(m) && p.edit(m) {
+			m.Member.Extra = false
+		}
+		if !m.outdated() && m.Revision != p.service.Current.Number && !p.service.Waits() && p.attempt(m) {
+			m.adopt(&p.service.Current)
 		}
 		if !maps.Equal(m.Labels, p.service.Spec.Labels) && p.edit(m) {
 			m.Labels = p.service.Spec.Labels
@@ -166,149 +193,43 @@ func (p *planner) note() {
 	}
 }
 
-// passes reports whether an instance on trial is through the gate. Only an update has something to
-// protect by waiting for it to be stable.
+// passes reports whether an instance has passed its trial. Only an update has something to protect
+// by waiting for it to be stable.
 func (p *planner) passes(m *member) bool {
 	updating := p.service.Revisions > 1 && (p.service.Rollout.Active() || p.service.Rollout.Halted())
 	if !m.good() || m.ended() || !updating {
 		return m.good()
 	}
+	if m.Member.Rechecking && m.unjudged { // it is ready by the old check, and the new one cannot run
+		if p.reached(m.Member.Trial.Add(-p.timeToFail()/2)) && p.edit(m) {
+			m.Member.Trial = p.s.now.Add(p.timeToFail())
+		}
+		return false
+	}
 	return p.reached(latest(m.ReadySince(), m.Member.Trial).Add(time.Duration(*p.policy.Stable)))
 }
 
-// adopt gives an instance the current revision.
-func (p *planner) adopt(m *member) {
-	current, pull := p.service.Current, m.Spec.Pull
-	m.Revision, m.Workload, m.Spec, m.Image, m.needs = current.Number, current.Workload, current.Spec, current.Image, relabel
-	m.Member.Secrets, m.Member.Restarts, m.Member.Pulls = current.Secrets, current.Restarts, current.Pulls
-	m.Member.VolumeImages = state.VolumeDigests(current.Recipe)
-	if current.Pulls > 0 && m.Spec.Pull == cluster.PullMissing {
-		m.Spec.Pull = cluster.PullNewer
-		if pull == cluster.PullAlways {
-			m.Spec.Pull = pull
-		}
-	}
+// adopt gives an instance a revision.
+func (m *member) adopt(r *cluster.Revision) {
+	pull := m.Spec.Pull
+	m.Revision, m.Workload, m.Spec, m.Image, m.needs = r.Number, r.Workload, r.Spec, r.Image, relabel
+	m.Member.Secrets, m.Member.Restarts, m.Member.Pulls = r.Secrets, r.Restarts, r.Pulls
+	m.Member.VolumeImages = state.VolumeDigests(r.Recipe)
+	m.Spec.Pull = pullPolicy(r, pull == cluster.PullAlways)
 }
 
-// shrink gives up the numbers that the service no longer needs: after an update's extra instance
-// has done its part, and when a lost instance has returned.
-func (p *planner) shrink() {
-	counted := p.counted()
-	surplus := len(counted) - p.service.Spec.Count - p.surge(true)
-	if surplus <= 0 {
+// noteAhead records the numbers whose volumes the current revision has had while it is unproven.
+func (p *planner) noteAhead() {
+	s := &p.service
+	lasting := func(v cluster.VolumeSpec) bool { return !v.Ephemeral }
+	if s.Current.Good || s.Previous == nil || !slices.ContainsFunc(s.Current.Spec.Volumes, lasting) {
 		return
 	}
-	for _, number := range p.surplusOrder(counted) {
-		m := p.byNumber[number]
-		switch {
-		case surplus == 0:
-			return
-		case p.vacant(number):
-		case m.stopped(), m.excused(), m.onTrial() && m.Member.Served && !m.outdated():
-			continue
-		case m.outdated() && m.needs < replace && (m.good() || m.Member.Served), m.evacuating && m.good():
-			continue // update takes it down when its turn comes
-		case m.good() && !p.spares(m, p.running()), !p.edit(m):
-			return
-		case m.protected() && !(m.needs == replace && p.service.Rollout.Force):
-			m.Member.Kept, m.Member.Restarting, m.Desired = true, false, cluster.WantStopped
-			p.tell(m, cluster.Warning, "InstanceKept", "Service %s %s.", p.service.Name, keeps(m))
-		default:
-			p.retire(m)
-		}
-		p.drop(number)
-		surplus--
-	}
-}
-
-func keeps(m *member) string {
-	return fmt.Sprintf("has stopped an extra instance, and keeps %s; `ciao delete instance %s` discards it", m.data(), m.Name)
-}
-
-// surplusOrder is expendable, but keeps the oldest of the ready instances, and above all of those
-// with data: the one that was lost or restarted, and not its stand-in.
-func (p *planner) surplusOrder(numbers []int) []int {
-	order := p.expendable(numbers)
-	if hasLastingVolumes(p.service.Current.Spec) {
-		return order
-	}
-	worth := func(number int) (rank int, created time.Time) {
-		switch m := p.byNumber[number]; {
-		case m == nil || m.outdated():
-		case m.protected():
-			return 2, m.Created
-		case m.good() && !m.evacuating:
-			return 1, m.Created
-		}
-		return 0, time.Time{}
-	}
-	slices.SortStableFunc(order, func(a, b int) int {
-		x, xCreated := worth(a)
-		y, yCreated := worth(b)
-		return cmp.Or(x-y, yCreated.Compare(xCreated))
-	})
-	return order
-}
-
-// running is how many instances should be ready.
-func (p *planner) running() int { return p.service.Spec.Count - count(p.staying(), (*member).stopped) }
-
-// spares reports whether at least floor instances are ready without this one. Instances on trial do
-// not make up for one that has passed the gate.
-func (p *planner) spares(m *member, floor int) bool {
-	staying := p.staying()
-	proven := count(staying, func(m *member) bool { return m.good() && !m.onTrial() })
-	return count(staying, (*member).good) > floor && (m.onTrial() || proven > floor)
-}
-
-// fill creates an instance for each number without one, and adds numbers up to the count.
-func (p *planner) fill() {
-	for _, number := range p.service.Numbers {
-		if p.byNumber[number] == nil {
-			p.create(number, false)
+	for _, m := range p.members {
+		if at, found := slices.BinarySearch(s.Ahead, m.Number); !found && m.Revision == s.Current.Number {
+			s.Ahead = slices.Insert(slices.Clone(s.Ahead), at, m.Number)
 		}
 	}
-	have := len(p.counted())
-	if p.s.cutOff {
-		have = len(p.service.Numbers)
-	}
-	wanted, surge := p.service.Spec.Count, p.surge(false)
-	for number := 0; have < wanted+surge && len(p.steps) < p.s.limit && len(p.s.refused) < maxRefusals; have++ {
-		extra := have >= wanted
-		if extra && (p.s.room <= 0 || p.inFlight() >= p.policy.Parallel) {
-			return
-		}
-		number = p.nextNumber(number, p.s.taken)
-		p.add(number)
-		if p.byNumber[number] == nil && !p.create(number, extra) && extra {
-			p.drop(number)
-		}
-	}
-}
-
-// maxRefusals is after how many refused steps a plan creates nothing more.
-const maxRefusals = 8
-
-// create adds an instance. One that stands in for a lost instance may exceed the quota.
-func (p *planner) create(number int, extra bool) bool {
-	m := &member{Instance: cluster.Instance{Number: number, Labels: p.service.Spec.Labels}}
-	if len(p.s.refused) >= maxRefusals || !p.attempt(m) {
-		return false
-	}
-	m.Name, m.Desired, m.State = state.MemberName(p.service, number), cluster.WantActive, cluster.Pending
-	m.Member.Cohort = p.service.Current.Cohort
-	if rollout := p.service.Rollout; extra || rollout.Active() || rollout.Halted() {
-		m.Member.Trial = p.s.now
-		if p.service.Current.Pulls > 0 && !p.service.Current.Good {
-			m.Spec.Pull = cluster.PullAlways
-		}
-	}
-	p.adopt(m)
-	numbers := len(p.service.Numbers)
-	p.steps[p.stepOf[m]].beyondQuota = !extra && numbers > p.service.Spec.Count && numbers > len(p.counted())
-	p.members, p.byNumber[number] = append(p.members, m), m
-	p.s.room--
-	return true
 }
 
 func latest(times ...time.Time) (last time.Time) {

@@ -20,31 +20,88 @@ func (m *member) pullFailed() bool {
 
 // abandonPull gives up a requested pull at its first failure, and reports whether it did. The
 // previous instance may be gone already, so its successor is replaced by one that uses the node's
-// image. If only the pull was new, that is a rollback, whatever the policy: the workload is the
-// same, so no older version meets migrated data.
+// image.
 func (p *planner) abandonPull() bool {
-	s, staying := &p.service, p.staying()
+	staying := p.staying()
 	at := slices.IndexFunc(staying, (*member).pullFailed)
 	if at < 0 {
 		return false
 	}
 	culprit := staying[at]
-	reason := "its image could not be pulled, so it falls back to the node's copy; repeat --pull when the registry and its login work: " + culprit.Reason
 	for _, m := range staying {
 		if m.mustPull() && p.edit(m) {
 			p.retire(m)
 		}
 	}
-	if s.Current.Good || s.Current.Pulls == 0 {
+	if p.mustPull() {
+		p.giveUpPull(culprit, culprit.Reason)
+	}
+	return true
+}
+
+// giveUpPull ends an update whose requested pull has failed. If only the pull was new, that is a
+// rollback, whatever the policy: the workload is the same, so no older version meets migrated data.
+func (p *planner) giveUpPull(culprit *member, why string) {
+	s := &p.service
+	reason := "its image could not be pulled, so it falls back to the node's copy; repeat --pull when the registry and its login work: " + why
+	s.Current.Pulls = 0
+	switch {
+	case s.Previous == nil || s.Rollout.Held:
+		p.halt(cluster.RolloutPaused, culprit, reason)
+	case p.changeOfRollback() == relabel:
+		p.rollBack(culprit, reason)
+	default:
+		p.abandon(culprit, reason, p.policy.OnFailure)
+	}
+}
+
+// mustPull reports whether a user has asked for the pull that the current revision makes.
+func (p *planner) mustPull() bool {
+	return p.service.Current.Pulls > 0 && !p.service.Current.Good && !p.service.Rollout.Back
+}
+
+// pullPolicy is that of an instance of a revision. With must, it does not start without a pull.
+func pullPolicy(r *cluster.Revision, must bool) cluster.PullPolicy {
+	switch {
+	case r.Pulls == 0 || r.Spec.Pull != cluster.PullMissing:
+		return r.Spec.Pull
+	case must:
+		return cluster.PullAlways
+	}
+	return cluster.PullNewer
+}
+
+// lacksImage reports whether an instance that has served must wait until its node has pulled the
+// image of its successor.
+func (p *planner) lacksImage(m *member) bool {
+	next, pull := &p.service.Current, m.Member.Pull
+	other := m.Image != nil || m.Spec.Image != next.Spec.Image || m.Member.Pulls < next.Pulls
+	pulled := pull.Revision == next.Number && pull.Ended && pull.Error == ""
+	return m.canPull && m.State == cluster.Active && (m.good() || m.Member.Served) && other && !pulled &&
+		cluster.Instance{Spec: next.Spec, Image: next.Image}.MayPull()
+}
+
+// pull asks an instance's node for the image of its successor. If the node has failed to pull it,
+// pull ends the update, and reports that.
+func (p *planner) pull(m *member) (failed bool) {
+	s, pull := &p.service, m.Member.Pull
+	stale := pull.Revision != s.Current.Number || pull.Since.Before(latest(s.Rollout.Changed, m.Changed))
+	switch {
+	case stale, pull.Ended && !s.Rollout.Active() && p.overdue(pull.Since):
+		if p.edit(m) {
+			m.Member.Pull = cluster.ImagePull{Revision: s.Current.Number, Image: s.Current.Spec.Image, Policy: pullPolicy(&s.Current, p.mustPull()), Since: p.s.now}
+		}
+		return false
+	case !pull.Ended || !s.Rollout.Active():
+		return false
+	case p.mustPull():
+		p.giveUpPull(m, pull.Error)
 		return true
 	}
-	s.Current.Pulls = 0
-	if s.Previous == nil || s.Rollout.Held {
-		p.halt(cluster.RolloutPaused, culprit, reason)
-	} else if _, needed := compare(s.Current.Recipe, s.Previous.Recipe); needed == relabel {
-		p.rollBack(culprit, reason)
-	} else {
-		p.fail(culprit, reason)
+	policy := p.policy.OnFailure
+	if s.Spec.Update.OnFailure == "" && len(s.Ahead) == 0 { // nothing can have been migrated
+		policy = cluster.RollBackOnFailure
 	}
+	p.abandon(m, "its image could not be pulled: "+pull.Error, policy)
 	return true
 }

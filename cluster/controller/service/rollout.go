@@ -18,29 +18,28 @@ func revise(s *cluster.Service, next cluster.Revision, now time.Time) {
 	if _, needed := compare(s.Current.Recipe, next.Recipe); needed == replace || next.Pulls == next.Number {
 		next.Cohort = next.Number
 	}
-	if s.Current.Good {
-		s.Previous = new(s.Current)
-	}
-	s.Current = next
+	switchTo(s, next)
 	s.Rollout = cluster.Rollout{State: cluster.RolloutUpdating, Started: now, Changed: now}
 	await(s, now)
 }
 
 // revert begins a rollback, which does not wait for dependencies. Nodes get only the newest values
 // of secrets, so those stay.
-func revert(s *cluster.Service, secrets map[string]uint64, reason string, now time.Time) {
-	from := s.Current
-	s.Current, s.Previous = *s.Previous, nil
-	if from.Good {
-		s.Previous = &from
-	}
-	s.Current.Secrets, s.Wait = versionsOf(s.Current, secrets), cluster.Wait{}
+func revert(s *cluster.Service, to cluster.Revision, secrets map[string]uint64, reason string, now time.Time) {
+	to.Secrets = versionsOf(to, secrets)
+	switchTo(s, to)
+	s.Wait, s.Ahead = cluster.Wait{}, nil
 	s.Rollout = cluster.Rollout{State: cluster.RolloutRollingBack, Reason: reason, Started: now, Changed: now, Back: true}
 }
 
-// resume continues a halted update or rollback. Its deadlines begin anew.
+// hold pauses an update or rollback for a user.
+func hold(r *cluster.Rollout, now time.Time) {
+	r.State, r.Reason, r.Held, r.Changed = cluster.RolloutPaused, "paused on request", true, now
+}
+
+// resume continues a halted update or rollback. It gets new deadlines, and another try.
 func resume(r *cluster.Rollout, now time.Time) {
-	r.State, r.Reason, r.Held, r.Changed = cluster.RolloutUpdating, "", false, now
+	r.State, r.Reason, r.Held, r.Failing, r.Changed = cluster.RolloutUpdating, "", false, false, now
 	if r.Back {
 		r.State = cluster.RolloutRollingBack
 	}
@@ -73,31 +72,45 @@ func (p *planner) announce(quoted *member, severity cluster.Severity, reason, fo
 // rotate begins an update if a secret has a new value. A rollback takes the value along instead,
 // and an update that a user has paused stays paused.
 func (p *planner) rotate() bool {
-	next, before := p.service.Current, p.service.Rollout
-	if next.Secrets = versionsOf(next, p.s.secrets); maps.Equal(next.Secrets, p.service.Current.Secrets) {
+	s, before := &p.service, p.service.Rollout
+	versions := versionsOf(s.Current, p.s.secrets)
+	if maps.Equal(versions, s.Current.Secrets) {
 		return false
 	}
 	if before.State == cluster.RolloutRollingBack {
-		p.service.Current = next
+		s.Current.Secrets, s.Rollout.Failing = versions, false
 		return true
 	}
-	revise(&p.service, next, p.s.now)
-	p.service.Rollout.Force = before.Force
-	if before.Held {
-		p.service.Rollout = before
+	next := s.Current
+	next.Secrets = versions
+	untried := !s.Current.Good && (s.Previous == nil || !sameWorkload(s.Previous, &next)) // so the old value is not the only suspect
+	revise(s, next, p.s.now)
+	if s.Rollout.Force, s.Rollout.Failing = before.Force, before.Failing && untried; before.Held {
+		s.Rollout = before
 	}
-	p.announce(nil, cluster.Info, "ServiceUpdating", "is updating to revision %d, because a secret has a new value.", p.service.Current.Number)
+	p.announce(nil, cluster.Info, "ServiceUpdating", "is updating to revision %d, because a secret has a new value.", s.Current.Number)
 	return true
 }
 
-// judge ends an update that has missed a deadline, and reports whether it did.
+// works reports whether an instance is ready by the check of the current revision.
+func (p *planner) works() bool {
+	return slices.ContainsFunc(p.staying(), func(m *member) bool { return !m.outdated() && m.good() && !m.Member.Rechecking })
+}
+
+// noteFailing records that an instance of the current revision has failed while none is ready. No
+// ready instance is then stopped for that revision, even if the failed one is removed.
+func (p *planner) noteFailing() {
+	r := &p.service.Rollout
+	open := r.Active() || r.Halted() || slices.ContainsFunc(p.members, (*member).outdated)
+	failed := func(m *member) bool { return !m.outdated() && m.cause() != "" }
+	r.Failing = open && (r.Failing || slices.ContainsFunc(p.staying(), failed)) && !p.works()
+}
+
+// judge ends an update that has missed a deadline or cannot meet it, and reports whether it did.
 func (p *planner) judge() bool {
-	if !p.service.Rollout.Active() || p.s.cutOff {
+	s := &p.service
+	if !s.Rollout.Active() || p.s.cutOff {
 		return false
-	}
-	deadline := time.Duration(p.policy.Deadline)
-	missed := func(begun time.Time) bool {
-		return p.reached(latest(begun, p.service.Rollout.Changed, p.s.since).Add(deadline))
 	}
 	for _, m := range p.staying() {
 		switch {
@@ -106,39 +119,56 @@ func (p *planner) judge() bool {
 			p.fail(m, fmt.Sprintf("%s has exited with an error: %s", m.Name, m.Reason))
 			return true
 		case m.excused(): // at least half of the deadline is left when it can be judged again
-			if p.reached(m.Member.Trial.Add(deadline/2)) && p.edit(m) {
+			if p.reached(m.Member.Trial.Add(time.Duration(p.policy.Deadline)/2)) && p.edit(m) {
 				m.Member.Trial = p.s.now
 			}
-		case missed(m.Member.Trial):
+		case m.Member.Rechecking && m.cause() == OfCheck && !s.Rollout.Back && p.changeOfRollback() == recheck:
+			// The program is the same, so the old check puts it back into service at no risk.
+			p.rollBack(m, fmt.Sprintf("%s was ready, and fails the new check: %s", m.Name, m.Unready()))
+			return true
+		case p.overdue(latest(m.Member.Trial, s.Rollout.Changed)):
 			p.fail(m, fmt.Sprintf("after %s, %s %s", p.policy.Deadline, m.Name, m.trouble()))
 			return true
 		}
 	}
-	if obstacle := p.service.Obstacle; p.s.refusal != "" && obstacle.Reason != "" && missed(obstacle.Since) {
+	if p.s.refusal != "" && s.Obstacle.Reason != "" && p.overdue(latest(s.Obstacle.Since, s.Rollout.Changed)) {
 		p.fail(nil, fmt.Sprintf("after %s, it still %s", p.policy.Deadline, p.s.refusal))
 		return true
 	}
 	return false
 }
 
-// fail follows the service's policy for a failed update, as far as a rollback can help and discards
-// no data.
+// fail ends an update by the service's policy, and saves the log of the instance that has failed.
 func (p *planner) fail(culprit *member, reason string) {
 	s := &p.service
+	s.LastFailure = cluster.UpdateFailure{Revision: s.Current.Number, Time: p.s.now}
+	if culprit != nil {
+		s.LastFailure.Instance, s.Rollout.Failing = culprit.Name, !p.works()
+		if p.s.logs && culprit.Node != "" && p.edit(culprit) {
+			culprit.Member.LogUntil = p.s.now.Add(logWait)
+		}
+	}
+	p.abandon(culprit, reason, p.policy.OnFailure)
+}
+
+// abandon follows a policy for a failed update, as far as a rollback can help and discards no data.
+func (p *planner) abandon(culprit *member, reason string, policy cluster.FailurePolicy) {
+	s := &p.service
 	if s.Previous == nil || s.Rollout.Back {
+		s.Current.Good = s.Current.Good && s.Previous == nil // then the revision that it comes from is the last good one
 		p.halt(cluster.RolloutFailed, culprit, reason)
 		return
 	}
-	back := changesTo(*s.Previous)
+	back := changesTo(s.Previous)
 	at := slices.IndexFunc(p.members, func(m *member) bool { return back(&m.Instance) == replace && m.protected() && !m.Member.Kept })
-	switch _, needed := compare(s.Current.Recipe, s.Previous.Recipe); {
-	case p.policy.OnFailure == cluster.PauseOnFailure:
-	case needed == relabel:
+	switch {
+	case policy == cluster.PauseOnFailure:
+	case p.changeOfRollback() == relabel:
 		reason = "a rollback would change nothing, because revision " + fmt.Sprint(s.Previous.Number) + " has the same workload; " + reason
 	case at >= 0:
 		reason = fmt.Sprintf("a rollback would discard %s, so it needs --force; %s", p.members[at].data(), reason)
-	case p.s.dropped() != "":
-		reason = fmt.Sprintf("a rollback would detach volume %s, so it needs --force; %s", p.s.dropped(), reason)
+	case p.s.dropped(*s.Previous) != "":
+		reason = fmt.Sprintf("a rollback would detach volume %s, so it needs --force; %s", p.s.dropped(*s.Previous), reason)
 	default:
 		p.rollBack(culprit, reason)
 		return
@@ -149,7 +179,7 @@ func (p *planner) fail(culprit *member, reason string) {
 func (p *planner) rollBack(culprit *member, reason string) {
 	s := &p.service
 	reason = fmt.Sprintf("revision %d failed; %s", s.Current.Number, reason)
-	revert(s, p.s.secrets, state.Clip(reason), p.s.now)
+	revert(s, *s.Previous, p.s.secrets, state.Clip(reason), p.s.now)
 	p.announce(culprit, cluster.Warning, "ServiceRollingBack", "is rolling back to revision %d, because %s", s.Current.Number, reason)
 }
 
@@ -168,7 +198,7 @@ const cutOffReason = "replaces no missing instance while more than half of the n
 // noteObstacle records what is in the service's way.
 func (p *planner) noteObstacle() {
 	s, obstacle := &p.service, p.s.refusal
-	if p.s.cutOff && len(p.counted()) < min(s.Spec.Count, len(s.Numbers)) {
+	if p.s.cutOff && p.lost() > 0 && len(p.counted()) < s.Spec.Count {
 		obstacle = cutOffReason
 	}
 	switch {
@@ -182,23 +212,25 @@ func (p *planner) noteObstacle() {
 	}
 }
 
-// conclude records the end of an update, or what prevents it.
+// conclude records the end of an update.
 func (p *planner) conclude() {
-	s, counted := &p.service, p.counted()
-	if p.noteObstacle(); s.Obstacle.Reason != "" || p.inFlight() > 0 {
+	s := &p.service
+	if s.Waits() || s.Obstacle.Reason != "" || p.inFlight() > 0 {
 		return
-	}
-	if s.Rollout.State == cluster.RolloutFailed { // its instances have become ready after all
-		resume(&s.Rollout, p.s.now)
 	}
 	staying := p.staying()
-	if len(counted) != s.Spec.Count || slices.ContainsFunc(staying, func(m *member) bool {
-		return m.Revision != s.Current.Number && !m.stopped() || m.outdated() && !m.stopped()
-	}) {
+	behind := slices.ContainsFunc(staying, func(m *member) bool { return (m.outdated() || m.Revision != s.Current.Number) && !m.stopped() })
+	if s.Rollout.State == cluster.RolloutFailed && (!behind || p.recovered()) {
+		resume(&s.Rollout, p.s.now)
 		return
 	}
-	s.Current.Good = s.Current.Good || slices.ContainsFunc(staying, (*member).good)
-	if !s.Rollout.Active() || slices.ContainsFunc(p.members, func(m *member) bool { return m.leaving() && !m.away }) {
+	if behind || len(p.counted()) != s.Spec.Count {
+		return
+	}
+	if !s.Current.Good && slices.ContainsFunc(staying, func(m *member) bool { return m.good() && !m.onTrial() }) {
+		markGood(s)
+	}
+	if !s.Rollout.Active() || slices.ContainsFunc(p.members, p.departs) {
 		return
 	}
 	s.Rollout.Changed = p.s.now
@@ -207,6 +239,16 @@ func (p *planner) conclude() {
 		p.announce(nil, cluster.Info, "ServiceRolledBack", "has rolled back to revision %d.", s.Current.Number)
 		return
 	}
-	s.Rollout.State = cluster.RolloutComplete
+	s.Rollout.State, s.LastFailure = cluster.RolloutComplete, cluster.UpdateFailure{}
 	p.announce(nil, cluster.Info, "ServiceUpdated", "runs revision %d.", s.Current.Number)
+}
+
+// recovered reports whether a failed rollout may go on by itself: at once if an instance has become
+// ready after all, and after a pause if no instance was to blame.
+func (p *planner) recovered() bool {
+	r, updated := p.service.Rollout, slices.DeleteFunc(p.staying(), (*member).outdated)
+	if r.Failing || slices.ContainsFunc(updated, (*member).onTrial) {
+		return false
+	}
+	return slices.ContainsFunc(updated, func(m *member) bool { return m.good() && m.ReadySince().After(r.Changed) }) || p.overdue(r.Changed)
 }

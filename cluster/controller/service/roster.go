@@ -12,13 +12,15 @@ type roster struct {
 	service  cluster.Service
 	members  []*member // in order of their numbers
 	byNumber map[int]*member
+	unproven bool // its update stands still, and a rollback would run something else
 }
 
 // newRoster takes the members over. It has its own copy of the service's numbers.
 func newRoster(service cluster.Service, members []member) *roster {
 	service.Numbers = slices.Clone(service.Numbers)
 	r := &roster{service: service, byNumber: make(map[int]*member, len(members))}
-	needs := changesTo(service.Current)
+	r.unproven = r.halted() && !service.Current.Good && service.Previous != nil && r.changeOfRollback() > relabel
+	needs := changesTo(&r.service.Current)
 	for k := range members {
 		m := &members[k]
 		if m.needs = needs(&m.Instance); m.misplaced {
@@ -47,16 +49,51 @@ func (r *roster) drop(number int) {
 	}
 }
 
-// counted are the service's numbers without those whose instances are lost.
+// changeOfRollback is what instances need to return to the previous revision; replace without one.
+func (r *roster) changeOfRollback() change {
+	if r.service.Previous == nil {
+		return replace
+	}
+	_, needed := compare(r.service.Current.Recipe, r.service.Previous.Recipe)
+	return needed
+}
+
+// halted reports whether the service's update stands still.
+func (r *roster) halted() bool { return r.service.Rollout.Halted() || !r.service.Wait.Since.IsZero() }
+
+// parked reports whether an instance is an extra one of an update that stands still. It stays for
+// the user to look at, but takes no place that the last good revision could fill better.
+func (r *roster) parked(m *member) bool {
+	return m.Member.Extra && r.unproven && m.Revision != r.service.Previous.Number && !m.leaving()
+}
+
+// counted are the service's numbers without those whose instances are lost or parked.
 func (r *roster) counted() []int {
 	return slices.DeleteFunc(slices.Clone(r.service.Numbers), func(number int) bool {
 		m := r.byNumber[number]
-		return m != nil && m.lostTo(&r.service)
+		return m != nil && (m.lostTo(&r.service) || r.parked(m))
 	})
 }
 
+// lost is how many of the service's numbers have a lost instance.
+func (r *roster) lost() int {
+	return count(r.members, func(m *member) bool { return m.lostTo(&r.service) && r.wants(m.Number) })
+}
+
+// departs reports whether the service waits for an instance to go.
+func (r *roster) departs(m *member) bool {
+	return (m.leaving() || !r.wants(m.Number) && !m.Member.Kept) && !(m.away && m.lostTo(&r.service))
+}
+
+// lingers reports whether an instance has lost its number, but keeps its place until it is gone,
+// because a new one must not run beside it.
+func (r *roster) lingers(m *member) bool {
+	return !r.wants(m.Number) && r.departs(m) && (m.away || r.service.Current.Spec.Drain != cluster.StartFirst)
+}
+
 // staying are the instances that have a number, and are neither leaving nor lost.
-func (r *roster) staying() (members []*member) {
+func (r *roster) staying() []*member {
+	members := make([]*member, 0, len(r.members))
 	for _, m := range r.members {
 		if r.wants(m.Number) && !m.leaving() && !m.lostTo(&r.service) {
 			members = append(members, m)
@@ -83,21 +120,36 @@ func (r *roster) nextNumber(after int, taken func(int) bool) int {
 	}
 }
 
-// expendable sorts numbers in the order in which the service gives them up: those without an
-// instance, then unready instances, then outdated ones, then the highest. A service with lasting
-// volumes goes by number alone, so that a count always means the same volumes.
+// expendable sorts numbers in the order in which the service gives them up when it is scaled down.
 func (r *roster) expendable(numbers []int) []int {
-	byNumber := hasLastingVolumes(r.service.Current.Spec)
-	return slices.SortedFunc(slices.Values(numbers), func(a, b int) int {
-		if byNumber {
-			return b - a
+	return r.order(numbers, (*member).worth, func(a, b *member) int { return 0 })
+}
+
+// order sorts numbers: those without an instance first, then by worth. Among equals, those on the
+// nodes with the most instances come first, then tie decides, and then the highest number. A
+// service with lasting volumes goes by number alone, so that a count always means the same volumes.
+func (r *roster) order(numbers []int, worth func(*member) int, tie func(a, b *member) int) (sorted []int) {
+	var members []*member
+	for _, number := range slices.Backward(numbers) {
+		if r.vacant(number) || hasLastingVolumes(r.service.Current.Spec) {
+			sorted = append(sorted, number)
+		} else {
+			members = append(members, r.byNumber[number])
 		}
-		if r.vacant(a) || r.vacant(b) {
-			return cmp.Or(first(r.vacant(a), r.vacant(b)), b-a)
+	}
+	slices.SortStableFunc(members, func(a, b *member) int { return cmp.Or(worth(a)-worth(b), tie(a, b)) })
+	neighbours, onNode := map[*member]int{}, map[string]int{} // those of its node that stay longer
+	for _, m := range slices.Backward(members) {
+		if worth(m) != irreplaceable {
+			neighbours[m] = onNode[m.Node]
 		}
-		x, y := r.byNumber[a], r.byNumber[b]
-		return cmp.Or(first(!x.good(), !y.good()), first(x.outdated(), y.outdated()), first(x.evacuating, y.evacuating), b-a)
-	})
+		onNode[m.Node]++
+	}
+	slices.SortStableFunc(members, func(a, b *member) int { return cmp.Or(worth(a)-worth(b), neighbours[b]-neighbours[a]) })
+	for _, m := range members {
+		sorted = append(sorted, m.Number)
+	}
+	return sorted
 }
 
 func count(members []*member, holds func(*member) bool) (n int) {

@@ -23,7 +23,10 @@ const (
 // nothing.
 func Run(ctx context.Context, env loop.Env) error {
 	ctx = store.MakingRoom(ctx) // deletions and evacuations must finish on a full disk, too
-	a := &agenda{env: env, since: time.Now().UTC()}
+	a := &agenda{env: env, since: time.Now().UTC(), errands: errands{env: env, tenants: map[string]*tenantErrands{}}}
+	defer a.errands.group.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	return a.Run(ctx, env, a.follow, a.planNext,
 		state.Services, state.Instances, state.Nodes, state.Subnets, state.Secrets, state.Tenants, state.Usages, state.Volumes)
 }
@@ -31,9 +34,10 @@ func Run(ctx context.Context, env loop.Env) error {
 // agenda says which services to plan. Losing it costs one look at each.
 type agenda struct {
 	loop.Agenda
-	env    loop.Env
-	since  time.Time
-	cutOff bool
+	env     loop.Env
+	since   time.Time
+	cutOff  bool
+	errands errands
 }
 
 func (a *agenda) addAll(services iter.Seq[cluster.Service]) {
@@ -55,6 +59,7 @@ func (a *agenda) planNext(ctx context.Context, tenant, id string) {
 	if err == nil {
 		a.Remind(tenant, id, d.due)
 		a.addNeighbours(d.row)
+		a.errands.follow(ctx, d.row, d.errands)
 	}
 }
 

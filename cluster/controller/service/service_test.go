@@ -300,7 +300,7 @@ func TestLostInstances(t *testing.T) {
 		w.floor = 3
 		w.setNode("a", cluster.NodeReady)
 		w.run(5)
-		w.expect("2:1.1 3:1.1 4:1.1")
+		w.expect("1:1.1 2:1.1 3:1.1") // one on each node again
 	})
 }
 

@@ -13,8 +13,9 @@ type Status struct {
 	Ready   int
 	Updated int // ready, and of the current revision
 	Ended   int
-	// Settled says that it has exactly its count of instances, each ready or ended. Instances that
-	// it has given up on a missing node, or keeps for their data, are left out.
+	Leaving int // instances that it no longer wants, and waits for
+	// Settled says that it has exactly its count of instances, each up to date, and ready or ended.
+	// Instances that it has given up on a missing node, or keeps for their data, are left out.
 	Settled bool
 	// Reason says what it waits for, or why its last update failed. Only what follows the first
 	// colon may quote an instance's program.
@@ -26,9 +27,28 @@ type Status struct {
 }
 
 // StatusOf derives the status of a service.
-func StatusOf(r store.Reader, s cluster.Service) (status Status) {
+func StatusOf(r store.Reader, s cluster.Service) Status {
 	all := locatedRoster(r, s)
-	for _, m := range all.members {
+	status := all.status()
+	status.Reason = all.reason(status)
+	switch w := waitingOf(r, s); {
+	case s.Deleting && hasLeavingDependents(r, s):
+		status.Reason = "waits until the services that depend on it are deleted"
+	case len(w.unmet) > 0 && !s.Rollout.Held:
+		status.Reason, status.WaitsFor, status.Failure = w.reason(), w.unmet, w.failure
+	case !s.Deleting && !s.Waits():
+		for _, m := range all.staying() {
+			if status.Failure = m.failure(s); status.Failure != nil {
+				break
+			}
+		}
+	}
+	return status
+}
+
+// status counts the instances.
+func (r *roster) status() (status Status) {
+	for _, m := range r.members {
 		switch {
 		case m.ended():
 			status.Ended++
@@ -39,22 +59,9 @@ func StatusOf(r store.Reader, s cluster.Service) (status Status) {
 			status.Updated++
 		}
 	}
-	staying := all.staying()
-	leaving := count(all.members, func(m *member) bool { return !m.away && (m.leaving() || !all.wants(m.Number) && !m.Member.Kept) })
-	status.Settled = len(staying) == s.Spec.Count && count(staying, (*member).good) == s.Spec.Count && leaving == 0
-	status.Reason = all.reason(status)
-	switch w := waitingOf(r, s); {
-	case s.Deleting && hasLeavingDependents(r, s):
-		status.Reason = "waits until the services that depend on it are deleted"
-	case len(w.unmet) > 0 && !s.Rollout.Held:
-		status.Reason, status.WaitsFor, status.Failure = w.reason(), w.unmet, w.failure
-	case !s.Deleting && !s.Waits():
-		for _, m := range staying {
-			if status.Failure = m.failure(s); status.Failure != nil {
-				break
-			}
-		}
-	}
+	staying, wanted := r.staying(), r.service.Spec.Count
+	status.Leaving = count(r.members, r.departs)
+	status.Settled = len(staying) == wanted && status.Leaving == 0 && count(staying, func(m *member) bool { return m.good() && !m.outdated() }) == wanted
 	return status
 }
 
@@ -69,7 +76,7 @@ func (r *roster) reason(status Status) string {
 	unready := find(r.staying(), func(m *member) bool { return !m.good() && m.onTrial() && !m.outdated() })
 	if unready == nil {
 		unready = find(r.members, func(m *member) bool {
-			return !m.good() && !m.Member.Kept && (!m.away || r.wants(m.Number) && !m.lostTo(&s) || s.Deleting)
+			return !m.good() && !m.Member.Kept && (!m.away || !m.lostTo(&s) || s.Deleting)
 		})
 	}
 	progress := ""
@@ -77,6 +84,7 @@ func (r *roster) reason(status Status) string {
 		progress = fmt.Sprintf("%d of %d; ", min(status.Updated+status.Ended, s.Spec.Count), s.Spec.Count)
 	}
 	trial := find(r.staying(), (*member).onTrial)
+	pulling := find(r.staying(), func(m *member) bool { return m.Member.Pull.Open() && m.Member.Pull.Revision == s.Current.Number })
 	kept := find(r.members, func(m *member) bool { return m.Member.Kept && !m.leaving() })
 	switch {
 	case s.Rollout.Reason != "" && !s.Deleting && (s.Rollout.State != cluster.RolloutRolledBack || status.Settled):
@@ -85,6 +93,8 @@ func (r *roster) reason(status Status) string {
 		return s.Obstacle.Reason
 	case unready != nil:
 		return fmt.Sprintf("%swaits for %s, which %s", progress, unready.Name, unready.trouble())
+	case pulling != nil:
+		return fmt.Sprintf("%spulls the new image before it stops %s%s", progress, pulling.Name, prefixed(": ", pulling.Member.Pull.Error))
 	case trial != nil && s.Rollout.Active():
 		return fmt.Sprintf("%swaits for %s to stay ready for %s", progress, trial.Name, s.Policy().Stable)
 	case kept != nil:

@@ -10,10 +10,11 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
-// pending lists the instances that are outdated or must leave their node, in the order of their
-// turns. An instance that a user has stopped waits until it is started.
+// pending lists the instances that must leave their node, or that are outdated while the update
+// goes on, in the order of their turns. One that a user has stopped waits until it is started.
 func (p *planner) pending() []*member {
-	members := slices.DeleteFunc(p.staying(), func(m *member) bool { return m.stopped() || !m.outdated() && !m.evacuating })
+	halted := p.halted()
+	members := slices.DeleteFunc(p.staying(), func(m *member) bool { return m.stopped() || !m.evacuating && (halted || !m.outdated()) })
 	slices.SortFunc(members, func(a, b *member) int {
 		return cmp.Or(first(!a.good(), !b.good()), first(a.evacuating, b.evacuating), first(a.onTrial(), b.onTrial()), b.Number-a.Number)
 	})
@@ -21,18 +22,20 @@ func (p *planner) pending() []*member {
 }
 
 // startsFirst reports whether another instance must be ready before this one goes down. An instance
-// that keeps its data through a restart gets none, because the other could not be deleted again.
+// that keeps its data through an update gets none, because the other could not be deleted again.
 func (p *planner) startsFirst(m *member) bool {
-	return p.service.Current.Spec.Drain == cluster.StartFirst &&
-		(m.evacuating || m.needs == replace || m.needs == restart && m.data() == "")
+	if p.service.Current.Spec.Drain != cluster.StartFirst {
+		return false
+	}
+	if m.evacuating { // the extra instance needs a revision that can work
+		return m.Spec.Drain == cluster.StartFirst && !p.parked(m) && (!p.halted() || p.lastGood() != nil)
+	}
+	return m.needs == replace || m.data() == ""
 }
 
-// surge is how many instances the service may have beyond its count. A halted update keeps those
-// that it has, and gets no more.
+// surge is how many instances the service may have beyond its count. It keeps those for instances
+// that cannot be judged, but creates none.
 func (p *planner) surge(keeping bool) int {
-	if p.service.Rollout.Halted() && !keeping {
-		return 0
-	}
 	return min(p.policy.Parallel, count(p.pending(), func(m *member) bool { return p.startsFirst(m) && (keeping || !m.excused()) }))
 }
 
@@ -46,87 +49,161 @@ func (p *planner) inFlight() (n int) {
 	return n
 }
 
-// cramped reports whether there is no room for an extra instance, and none is about to be freed.
+// cramped reports whether the service can have no extra instance, now or soon.
 func (p *planner) cramped() bool {
 	freeing := slices.ContainsFunc(p.members, func(m *member) bool { return m.leaving() && !m.away && !p.wants(m.Number) })
 	return p.s.room <= 0 && !freeing && len(p.counted()) <= p.service.Spec.Count
 }
 
-// update takes the pending instances down, as far as the others make up for them.
-func (p *planner) update() {
-	var waiting *member // the first that had to wait
-	for _, m := range p.pending() {
-		halted := p.service.Rollout.Halted()
-		early := p.startsFirst(m) && !p.cramped()
-		switch {
-		case m.excused() || p.s.cutOff:
-		case m.evacuating && (halted || !early):
-			p.move(m)
-		case halted:
-		case m.needs == replace && m.protected() && !p.service.Rollout.Force && !m.evacuating:
-			p.halt(cluster.RolloutPaused, nil, fmt.Sprintf("the update would discard %s; repeat it with --force, or roll it back", m.data()))
-			return
-		case waiting != nil && m.good() && waiting.good() && p.startsFirst(m) == p.startsFirst(waiting) && m.onTrial() == waiting.onTrial():
-			// the answer would be the same, and it costs a pass over all instances
-		case !p.mayGoDown(m, early):
-			waiting = m
-		case !p.takeDown(m, early) && len(p.steps) >= p.s.limit:
-			return
-		}
-	}
+// running is how many instances should be ready.
+func (p *planner) running() int { return p.service.Spec.Count - count(p.staying(), (*member).stopped) }
+
+// spares reports whether at least floor other instances serve. Instances on trial do not make up
+// for one that has passed it. Every ready instance that the service takes down passes this test.
+func (p *planner) spares(m *member, floor int) bool {
+	return floor <= count(p.staying(), func(other *member) bool {
+		return other != m && other.good() && !other.away && !other.Member.Rechecking && (m.onTrial() || !other.onTrial())
+	})
 }
 
-// mayGoDown reports whether it is an instance's turn. With early, another has to be ready first.
-func (p *planner) mayGoDown(m *member, early bool) bool {
+// undecided reports whether an instance that has served runs, and its check has no result yet, as
+// after the return of its node. It may be as good as any, so decisions about it wait.
+func (p *planner) undecided(m *member) bool {
+	return state.Runs(m.Instance) && m.Member.Served && !m.onTrial() && !m.good() && !m.Probe.Fails() && !m.Check.Fails() && !p.overdue(m.Changed)
+}
+
+// update takes the pending instances down, as far as the others make up for them. It reports
+// whether it has stopped the update instead.
+func (p *planner) update() (stopped bool) {
+	pending := p.pending()
+	defer p.noteEvacuation(pending, count(pending, isEvacuating))
+	if len(pending) == 0 {
+		return false
+	}
+	// Ready instances of one kind get the same answer, and each answer costs a pass over all.
+	type kind struct{ early, evacuating, onTrial bool }
+	waits, cramped, pulls := map[kind]bool{}, p.cramped(), 0
+	for _, m := range pending {
+		early := p.startsFirst(m) && !cramped
+		switch k := (kind{early, m.evacuating, m.onTrial()}); {
+		case m.evacuating && !m.good():
+			p.move(m)
+		case m.excused(), p.s.cutOff && (early || !m.evacuating), p.undecided(m):
+		case m.needs == replace && p.keeps(m):
+			p.halt(cluster.RolloutPaused, nil, fmt.Sprintf("the update would discard %s; repeat it with --force, or roll it back", m.data()))
+			return true
+		case p.exhausted(), m.good() && waits[k]:
+		case !p.hasTurn(m, early):
+			waits[k] = m.good()
+		case m.evacuating && !early:
+			p.move(m)
+		case m.good() && !m.evacuating && p.service.Rollout.Failing:
+			if waits[k] = true; p.service.Rollout.Active() && p.inFlight() == 0 {
+				p.fail(nil, "its new instances have failed, and none is left to try it")
+				return true
+			}
+		case (!early || !m.good()) && p.lacksImage(m):
+			if p.pull(m) {
+				return true
+			}
+			if pulls++; pulls == p.policy.Parallel {
+				return false
+			}
+		default:
+			p.takeDown(m, early)
+		}
+	}
+	return false
+}
+
+// hasTurn reports whether the others make up for an instance. With early, they must do so fully.
+func (p *planner) hasTurn(m *member, early bool) bool {
 	switch {
 	case !m.good():
 		return !m.Member.Served || p.inFlight() < p.policy.Parallel
-	case early && m.evacuating: // an instance that is broken elsewhere must not hold up a node
-		return p.spares(m, p.running()-count(p.staying(), func(m *member) bool { return !m.good() && !m.onTrial() && !m.stopped() }))
-	case early:
+	case early && m.evacuating && p.madeUpFor(): // an instance that is broken elsewhere must not hold up a node
+		return true
+	case early, p.parked(m):
 		return p.spares(m, p.running())
 	}
-	return p.inFlight() < p.policy.Parallel && (m.needs == recheck || p.spares(m, p.running()-p.policy.Parallel))
+	return (m.evacuating || p.inFlight() < p.policy.Parallel) && p.spares(m, p.running()-p.policy.Parallel)
 }
 
-func (p *planner) takeDown(m *member, early bool) bool {
-	if m.needs == replace || m.evacuating {
-		if !p.edit(m) {
-			return false
-		}
-		if early {
+// madeUpFor reports whether the service has extra instances, and all have passed their trial.
+func (p *planner) madeUpFor() bool {
+	extras := p.extras()
+	return len(extras) > 0 && len(p.counted()) > p.service.Spec.Count &&
+		!slices.ContainsFunc(extras, func(m *member) bool { return !m.good() || m.onTrial() || m.away || m.evacuating })
+}
+
+func (p *planner) takeDown(m *member, early bool) {
+	switch replaced := m.needs == replace || m.evacuating; {
+	case replaced && early:
+		if p.edit(m) {
+			p.promote()
 			p.drop(m.Number)
+			p.retire(m)
 		}
+	case !p.attempt(m):
+	case replaced:
+		p.handOver(m)
 		p.retire(m)
-		return true
+	case m.needs == restart:
+		m.adopt(&p.service.Current)
+		m.Member.Trial, m.Member.Rechecking, m.Member.Restarting, m.Desired = p.s.now, false, true, cluster.WantStopped
+	default:
+		m.Member.Trial, m.Member.Rechecking = p.s.now, m.Ready()
+		if m.Ready() && !p.works() { // it is ready by the old check
+			m.Member.Trial = p.s.now.Add(p.timeToFail())
+		}
+		m.adopt(&p.service.Current)
 	}
-	if !p.attempt(m) {
-		return false
-	}
-	needed, trial := m.needs, p.s.now
-	if needed == recheck && m.Ready() && !slices.ContainsFunc(p.staying(), func(m *member) bool { return m.good() && !m.outdated() }) {
-		// It is ready by the old check. The first instance gives the new one the time to fail.
-		check := p.service.Current.Spec.Health.WithDefaults()
-		trial = trial.Add(time.Duration(min((check.Interval+check.Timeout)*cluster.Duration(check.Retries), p.policy.Deadline)))
-	}
-	p.adopt(m)
-	m.Member.Trial = trial
-	if needed == restart {
-		m.Member.Restarting, m.Desired = true, cluster.WantStopped
-	}
-	return true
 }
 
-// move has an instance leave its node as with drain: stop-first.
+// promote lets an extra instance that has passed its trial take the place of another.
+func (p *planner) promote() {
+	for _, m := range p.extras() {
+		if m.good() && !m.onTrial() && p.edit(m) {
+			m.Member.Extra = false
+			return
+		}
+	}
+}
+
+// timeToFail is how long the current revision's check needs to find an instance unready.
+func (p *planner) timeToFail() time.Duration {
+	check := p.service.Current.Spec.Health.WithDefaults()
+	return time.Duration(min((check.Interval+check.Timeout)*cluster.Duration(check.Retries), p.policy.Deadline))
+}
+
+// move stops an instance, so that the reconciler starts it on another node.
 func (p *planner) move(m *member) {
 	if !p.edit(m) {
 		return
 	}
-	why := "there is no room for another instance"
-	if p.service.Rollout.Halted() {
-		why = "its service's update is " + string(p.service.Rollout.State)
+	reason := fmt.Sprintf("node %s is being evacuated", m.Node)
+	if m.good() && p.startsFirst(m) {
+		const why = "there is no room for another instance"
+		p.tell(m, cluster.Warning, "NotReplaced", "Instance %s stops before it starts elsewhere, because %s.", m.Name, why)
+		reason += ", and " + why
 	}
-	p.tell(m, cluster.Warning, "NotReplaced", "Instance %s stops before it starts elsewhere, because %s.", m.Name, why)
-	state.Enter(&m.Instance, cluster.Stopping, fmt.Sprintf("node %s is being evacuated, and %s", m.Node, why), p.s.now)
-	m.evacuating = false
+	state.Enter(&m.Instance, cluster.Stopping, reason, p.s.now)
+	m.evacuating, m.Member.Rechecking = false, false
+}
+
+func isEvacuating(m *member) bool { return m.evacuating && !m.leaving() }
+
+// noteEvacuation tells the operator when no instance has left its node within the deadline, though
+// some must. before is how many of the pending instances had to leave when the plan began.
+func (p *planner) noteEvacuation(pending []*member, before int) {
+	e, left := &p.service.Evacuation, count(pending, isEvacuating)
+	if left < before || e.Since.IsZero() {
+		*e = cluster.Obstacle{Since: p.s.now}
+	}
+	switch {
+	case left == 0:
+		*e = cluster.Obstacle{}
+	case p.overdue(e.Since.Add(time.Duration(*p.policy.Stable))):
+		e.Reason = fmt.Sprintf("service %s has too few other ready instances; repair those, or stop this one to let it leave", p.service.Name)
+	}
 }

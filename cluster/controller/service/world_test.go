@@ -252,7 +252,7 @@ func (w *world) step(tx store.Tx, i cluster.Instance) (err error) {
 	before, now := i, time.Now().UTC()
 	node, _ := state.Nodes.Get(tx, i.Node)
 	verdict := cluster.HealthPassing
-	if i.Spec.Image == "broken" || w.sick[i.Name] {
+	if i.Spec.Image == "broken" || w.sick[i.Name] || i.Spec.Health.WithDefaults().Port == wrongPort {
 		verdict = cluster.HealthFailed
 	}
 	switch {
@@ -262,6 +262,10 @@ func (w *world) step(tx store.Tx, i cluster.Instance) (err error) {
 		}
 	case i.State == cluster.Deleting:
 		for v := range state.Volumes.By(tx, state.ByInstance, i.ID) {
+			if v.Ephemeral {
+				err = errors.Join(err, state.Volumes.Remove(tx, v))
+				continue
+			}
 			state.DetachVolume(&v)
 			err = errors.Join(err, state.Volumes.Put(tx, v))
 		}

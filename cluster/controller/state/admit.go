@@ -38,6 +38,7 @@ type Template struct {
 	// BeyondQuota charges the instances even if that exceeds the tenant's quota.
 	BeyondQuota bool
 
+	share    cluster.Usage // that the tenant is charged already, and that the instances take over
 	site     Site
 	volumes  []cluster.Volume  // created with each instance
 	attached []Attachment      // existing volumes; for a single instance, unless they are shared
@@ -102,7 +103,7 @@ func Admit(tx store.Tx, t Template) (cluster.Batch, error) {
 	if t.BeyondQuota {
 		tenant.Quota = cluster.NoQuota()
 	}
-	if err := reserveQuota(tx, tenant, batch); err != nil {
+	if err := reserveQuota(tx, tenant, batch, t.share); err != nil {
 		return cluster.Batch{}, err
 	}
 	if batch.Template.Name, err = chooseNames(tx, batch, workload); err != nil {
@@ -164,12 +165,16 @@ func (t Template) batch(now time.Time) cluster.Batch {
 }
 
 // reserveQuota charges the instances of a batch and their new volumes to the tenant.
-func reserveQuota(tx store.Tx, tenant cluster.Tenant, batch cluster.Batch) error {
+func reserveQuota(tx store.Tx, tenant cluster.Tenant, batch cluster.Batch, share cluster.Usage) error {
 	row, err := Usages.Get(tx, tenant.ID)
 	if err != nil {
 		return err
 	}
-	row.Usage, err = quota.Reserve(tenant.Quota, row.Usage, batch.Template.Spec.Requirements.Resources(), batch.Count)
+	if each := batch.Template.Spec.Requirements.Resources(); share == (cluster.Usage{}) {
+		row.Usage, err = quota.Reserve(tenant.Quota, row.Usage, each, batch.Count)
+	} else {
+		row.Usage, err = quota.Add(tenant.Quota, row.Usage, quota.Sub(quota.Of(each, batch.Count), share))
+	}
 	if err == nil {
 		row.Usage, err = quota.Add(tenant.Quota, row.Usage, VolumesUsage(batch.Volumes, batch.Count))
 	}

@@ -53,27 +53,35 @@ func NoOtherNode(r store.Reader, overcommit cluster.Overcommit, i cluster.Instan
 			return fmt.Sprintf("the %s of %s is on this node; `ciao evacuate --discard-data` moves it and deletes that data", data, mover.Name)
 		}
 	}
-	obstacle := obstacles(r, overcommit, movers)
+	switch why, none := unsuitable(r, i.Node, obstacles(r, overcommit, movers)); {
+	case !none:
+		return ""
+	case why == "":
+		return "there is no other node"
+	default:
+		return "no other node is suitable: " + why
+	}
+}
+
+// unsuitable reports whether all nodes but one have an obstacle, and counts them by obstacle.
+func unsuitable(r store.Reader, except string, obstacle func(cluster.Node) string) (counts string, all bool) {
 	refused, order := map[string]int{}, []string(nil)
 	for n := range Nodes.All(r) {
-		if n.ID == i.Node {
+		if n.ID == except {
 			continue
 		}
 		why := obstacle(n)
 		if why == "" {
-			return ""
+			return "", false
 		}
 		if refused[why]++; refused[why] == 1 {
 			order = append(order, why)
 		}
 	}
-	if order == nil {
-		return "there is no other node"
-	}
 	for k, why := range order {
 		order[k] = fmt.Sprintf("%d %s", refused[why], why)
 	}
-	return "no other node is suitable: " + strings.Join(order, ", ")
+	return strings.Join(order, ", "), true
 }
 
 // moversWith is an instance and the others that it must share a node with.

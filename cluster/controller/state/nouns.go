@@ -36,6 +36,9 @@ var Instances = own(Noun[cluster.Instance]{
 })
 
 func instanceUsage(i cluster.Instance) cluster.Usage {
+	if i.Member.HandedOver { // its service holds it
+		return cluster.Usage{}
+	}
 	if i.Released {
 		return cluster.Usage{DiskMiB: i.Resources().DiskMiB}
 	}

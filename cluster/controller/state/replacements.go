@@ -8,9 +8,9 @@ import (
 )
 
 // StartsFirst reports whether an instance leaves an evacuated node by being replaced. The
-// reconciler leaves such an instance to package replacement, or to its service, while it is active.
+// reconciler leaves such an instance to package replacement while it is active.
 func StartsFirst(i cluster.Instance) bool {
-	return i.Spec.Drain == cluster.StartFirst && i.Desired == cluster.WantActive && i.Replaces == "" && !i.Retired
+	return i.Spec.Drain == cluster.StartFirst && i.Service == "" && i.Desired == cluster.WantActive && i.Replaces == "" && !i.Retired
 }
 
 // Leaving reports whether instances must leave a node. That begins only when the node takes nothing

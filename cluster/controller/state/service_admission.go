@@ -8,7 +8,9 @@ import (
 	"strconv"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/quota"
+	"github.com/ciaocloud/ciao/cluster/scheduler/placement"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -91,6 +93,7 @@ func (s Site) demandOf(r store.Reader, service cluster.Service, numbers []int) (
 	}
 	asked := quota.Of(service.Current.Spec.Requirements.Resources(), len(numbers))
 	asked.Volumes, asked.DiskMiB = volumes.Volumes, asked.DiskMiB+volumes.DiskMiB
+	asked = quota.Sub(asked, service.Reserved())
 	for i := range Instances.By(r, ByService, service.ID) {
 		if !i.Member.Kept {
 			asked = quota.Sub(asked, Instances.usage(i))
@@ -130,6 +133,9 @@ func (s Site) AdmitMember(tx store.Tx, service cluster.Service, member cluster.I
 		return err
 	}
 	t.Subnet, t.BeyondQuota = service.Subnet, beyondQuota
+	if share, has := service.Shares[member.Number]; has {
+		t.share = quota.Of(share, 1)
+	}
 	i := &t.Instance
 	i.Name, i.Service, i.Number = MemberName(service, member.Number), service.ID, member.Number
 	i.Revision, i.Member, i.Labels, i.Spec = member.Revision, member.Member, member.Labels, member.Spec
@@ -139,6 +145,49 @@ func (s Site) AdmitMember(tx store.Tx, service cluster.Service, member cluster.I
 	}
 	_, err = Unfold(tx, batch.ID, s.SharedPorts)
 	return err
+}
+
+// CheckSuccessor says why an instance of a service's current revision could not take the place of
+// another once that is gone. It leaves out the quota of the instance itself, and what is free on
+// the nodes now.
+func (s Site) CheckSuccessor(r store.Reader, overcommit cluster.Overcommit, service cluster.Service, old cluster.Instance) error {
+	t, err := s.memberTemplate(r, service, old.Number)
+	if err != nil {
+		return err
+	}
+	tenant, err := t.permitted(r)
+	if err != nil {
+		return err
+	}
+	row, _ := Usages.Get(r, tenant.ID)
+	for v := range Volumes.By(r, ByInstance, old.ID) {
+		if v.Ephemeral {
+			row.Usage = quota.Sub(row.Usage, Volumes.usage(v))
+		}
+	}
+	next := t.Instance
+	next.ID, next.Subnet = old.ID, old.Subnet
+	_, oversized := quota.Reserve(tenant.Quota, cluster.Usage{}, next.Resources(), 0)
+	if _, err := quota.Add(tenant.Quota, row.Usage, VolumesUsage(t.volumes, 1)); err != nil || oversized != nil {
+		return fmt.Errorf("tenant %s: %w", tenant.Name, cmp.Or(err, oversized))
+	}
+	request := PlacementRequest(r, next, Company{})
+	request.Node = next.Spec.Requirements.Node
+	for _, one := range t.attached {
+		if v, _ := peekVolume(r, service.Tenant, one.Volume); v.Stays() {
+			request.Node = v.Node
+		}
+	}
+	move := placement.Move{
+		Requests:   []payload.PlacementRequest{request},
+		Overcommit: overcommit,
+		Nodes:      Nodes.All(r),
+		Crowded:    func(_ int, node string) bool { return Crowded(r, next, node) },
+	}
+	if why, none := unsuitable(r, "", move.Obstacle); none {
+		return fmt.Errorf("%w: no node suits its successor: %s", cluster.ErrNoCapacity, why)
+	}
+	return nil
 }
 
 // ReviseMember stores an instance whose recipe its service has changed. The tenant's usage follows

@@ -18,6 +18,7 @@ var Services = own(Noun[cluster.Service]{
 	Meta:    func(s cluster.Service) Meta { return Meta{ID: s.ID, Tenant: s.Tenant, Name: s.Name} },
 	Bound:   Bound{Rows: 2000, Bytes: 32 << 20},
 	Cascade: BlockTenant,
+	Usage:   cluster.Service.Reserved,
 	Indexes: []store.Index[cluster.Service]{
 		index(byProject, func(s cluster.Service) string { return projectKey(s.Tenant, s.Spec.Project) }),
 		{Name: byResource, Keys: resourcesOf},

@@ -167,6 +167,24 @@ func TestPull(t *testing.T) {
 	}
 }
 
+func TestPullWithoutAContainer(t *testing.T) {
+	require.Docker(t)
+	r, engine, n := newRegistry(t), dial(t, ""), newNode(t, "")
+	repository := strings.TrimPrefix(r.server.URL, "http://") + "/nested/busybox"
+	instance := n.instance(t, "")
+	instance.Spec.Image = repository + ":2"
+	if err := n.driver.Pull(t.Context(), instance); !errors.Is(err, cluster.ErrNotFound) {
+		t.Errorf("an image that the registry lacks: %v", err)
+	}
+	instance.Spec.Image = repository + ":1"
+	require.NoError(t, n.driver.Pull(t.Context(), instance))
+	if all, err := n.driver.List(t.Context()); len(all) > 0 || err != nil {
+		t.Errorf("the pull has created %v, %v", all, err)
+	}
+	_, err := engine.ImageRemove(t.Context(), instance.Spec.Image, image.RemoveOptions{})
+	require.NoError(t, err)
+}
+
 // TestPullOutlastsAnOutage has a registry fail in each way, and then recover.
 func TestPullOutlastsAnOutage(t *testing.T) {
 	require.Docker(t)

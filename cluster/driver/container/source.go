@@ -38,6 +38,12 @@ func (d *Driver) sourceOf(ctx context.Context, instance driver.Instance, progres
 	return source{reference: name, declared: declaredBy(base)}, nil
 }
 
+// Pull implements driver.Puller.
+func (d *Driver) Pull(ctx context.Context, instance driver.Instance) error {
+	_, _, err := d.images.baseImage(ctx, instance, func(string, string) {})
+	return err
+}
+
 func declaredBy(found image.InspectResponse) []string {
 	return slices.Sorted(maps.Keys(found.Config.Volumes))
 }

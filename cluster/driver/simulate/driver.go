@@ -42,6 +42,9 @@ func (d *Driver) Create(ctx context.Context, wanted driver.Instance, progress fu
 	if _, err := parse(wanted.Spec.Command); err != nil {
 		return err
 	}
+	if err := d.Pull(ctx, wanted); err != nil {
+		return err
+	}
 	if progress != nil {
 		progress("create", "simulating")
 	}
@@ -70,6 +73,17 @@ func (d *Driver) Create(ctx context.Context, wanted driver.Instance, progress fu
 
 // ImageWithVolume names an image that declares a VOLUME.
 const ImageWithVolume = "simulated/volume:1"
+
+// AbsentImage names an image that no registry has.
+const AbsentImage = "simulated/absent:1"
+
+// Pull has every image but AbsentImage at once.
+func (d *Driver) Pull(_ context.Context, wanted driver.Instance) error {
+	if wanted.Spec.Image == AbsentImage {
+		return fmt.Errorf("image %s: pull: %w: the registry does not have it", AbsentImage, cluster.ErrNotFound)
+	}
+	return nil
+}
 
 // Start takes its time, then has the instance run, and end by itself when its command says so.
 func (d *Driver) Start(ctx context.Context, id string) error {

@@ -1,0 +1,76 @@
+package apiserver
+
+import (
+	"context"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+type ofService struct {
+	ForTenant
+	Named
+}
+
+type rollBackService struct {
+	ForTenant
+	Named
+	Matching
+	Force bool `query:"force" doc:"allow it to discard data that is on no volume"`
+}
+
+// rollBackServiceTo has a route of its own, because an older controller would ignore a parameter,
+// and return to another revision.
+type rollBackServiceTo struct {
+	ForTenant
+	Named
+	Matching
+	Revision uint64 `path:"revision" minimum:"1" doc:"its number"`
+	Force    bool   `query:"force" doc:"allow it to discard data that is on no volume"`
+}
+
+func (s *Server) rollBackService(ctx context.Context, in *rollBackService) (cluster.Service, error) {
+	return s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
+		return service.RollBack(tx, s.config.Controller.Site(), row, in.Force)
+	})
+}
+
+func (s *Server) rollBackServiceTo(ctx context.Context, in *rollBackServiceTo) (cluster.Service, error) {
+	return s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
+		return service.RollBackTo(tx, s.config.Controller.Site(), row, in.Revision, in.Force)
+	})
+}
+
+func (s *Server) listRevisions(ctx context.Context, in *ofService) (revisions api.List[api.ServiceRevision], err error) {
+	row, err := controller.Of(s.config.Controller, state.Services).Get(ctx, scopeOf(ctx), in.Ref)
+	if err != nil {
+		return revisions, err
+	}
+	previous := service.RollbackTarget(row)
+	for _, entry := range service.History(row) {
+		workload := cluster.Workload{ID: entry.Workload, Name: entry.Name, Tenant: row.Tenant, Project: entry.Project, Spec: entry.Spec, Created: entry.Created}
+		workload.Visibility = cluster.Private
+		shown := api.ServiceRevision{Revision: entry.Number, Workload: workloadOf(workload), Changes: list(entry.Changes), Created: entry.Created}
+		switch {
+		case entry.Number == row.Current.Number:
+			shown.State = api.RevisionCurrent
+		case entry.Number == previous:
+			shown.State = api.RevisionPrevious
+		case entry.Good:
+			shown.State = api.RevisionGood
+		default:
+			shown.State = api.RevisionAbandoned
+		}
+		revisions.Items = append(revisions.Items, shown)
+	}
+	return revisions, nil
+}
+
+func redactRevision(r api.ServiceRevision) api.ServiceRevision {
+	r.Workload = redactWorkload(r.Workload)
+	return r
+}

@@ -1,0 +1,35 @@
+package controller
+
+import (
+	"context"
+	"io"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/stream"
+)
+
+// NodeRequests lets control loops use a controller's streams. It implements loop.Nodes.
+type NodeRequests struct{ Controller *Controller }
+
+// Log writes the last lines that an instance has printed.
+func (n NodeRequests) Log(ctx context.Context, instance string, lines int, w io.Writer) error {
+	conn, err := n.Controller.OpenLogs(ctx, Operator, instance, LogsRequest{Lines: lines})
+	if err == nil {
+		_, err = stream.Attend(ctx, conn, stream.Terminal{Output: w, Errors: w})
+	}
+	return err
+}
+
+// Pull returns when an instance's node has an image for the instance's tenant.
+func (n NodeRequests) Pull(ctx context.Context, instance, image string, policy cluster.PullPolicy) error {
+	i, err := n.Controller.Instance(ctx, Operator, instance)
+	if err != nil {
+		return err
+	}
+	conn, err := n.Controller.open(ctx, i, payload.OpenStream{Pull: &payload.Pull{Tenant: i.Tenant, Image: image, Policy: policy}})
+	if err == nil {
+		_, err = stream.Attend(ctx, conn, stream.Terminal{Output: io.Discard, Errors: io.Discard})
+	}
+	return err
+}
