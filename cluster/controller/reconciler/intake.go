@@ -30,8 +30,6 @@ type intake struct {
 	awaited  store.Revision    // of the last step, whose instances are not in underway before it is seen
 	byAge    bool              // the next turn is the oldest batch's
 	priority priority
-
-	preplacement *preplacement // nil unless one waits for the scheduler
 }
 
 // priority pauses large batches for one small tenant, whose instance and CNCI would otherwise queue
@@ -173,21 +171,10 @@ func (in *intake) yields(now time.Time) bool {
 // unfold creates as many instances of batches as the window has room for.
 func (r *Reconciler) unfold(ctx context.Context) error {
 	in, patience := &r.intake, r.timing.Answer/5
-	stale := time.Now().Add(-r.behind - patience)
-	room := in.room(stale)
-	if a := in.preplacement; a != nil && (len(a.unanswered) == 0 || !a.asked.After(stale)) {
-		in.preplacement = nil
-		for done := false; !done; {
-			created, err := r.unfoldStep(ctx, a.batch, a.end, a.place)
-			if err != nil {
-				return r.pause(ctx, "unfold a batch", err)
-			}
-			room, done = room-created, created == 0
-		}
-	}
+	room := in.room(time.Now().Add(-r.behind - patience))
 	yields := in.yields(time.Now())
 	for range maxUnfolds {
-		if in.preplacement != nil || yields {
+		if yields {
 			room = min(room, 0)
 		}
 		id := in.next(room)
@@ -195,18 +182,13 @@ func (r *Reconciler) unfold(ctx context.Context) error {
 			break
 		}
 		yields = in.recordTurn(id, time.Now().Add(patience/4)) || yields
-		if in.preplacement == nil && r.preplace(ctx, id) {
-			continue
-		}
-		created, err := r.unfoldStep(ctx, id, cluster.MaxBatch, nil)
+		created, err := r.unfoldStep(ctx, id)
 		if err != nil {
 			return r.pause(ctx, "unfold a batch", err)
 		}
 		room -= created
 	}
-	if in.preplacement != nil {
-		r.deadlines.set(subject{kind: ofIntake}, in.preplacement.asked.Add(patience))
-	} else if len(in.batches) > 0 && yields {
+	if len(in.batches) > 0 && yields {
 		r.deadlines.set(subject{kind: ofIntake}, in.priority.until)
 	} else if len(in.batches) > 0 && len(in.arrivals) > 0 {
 		r.deadlines.set(subject{kind: ofIntake}, in.arrivals[0].at.Add(patience))
@@ -214,16 +196,13 @@ func (r *Reconciler) unfold(ctx context.Context) error {
 	return nil
 }
 
-// unfoldStep runs state.UnfoldPlaced in a transaction, and returns how many instances it created.
-func (r *Reconciler) unfoldStep(ctx context.Context, id string, end int, place func(*cluster.Instance) cluster.Event) (created int, err error) {
+// unfoldStep runs state.Unfold in a transaction, and returns how many instances it created.
+func (r *Reconciler) unfoldStep(ctx context.Context, id string) (created int, err error) {
 	in := &r.intake
 	var before, after cluster.Batch // zero if it is not there
 	revision, err := r.store.Update(ctx, func(tx store.Tx) error {
 		before, _ = state.Batches.Get(tx, id)
-		err := state.PackEvents(tx, func(tx store.Tx) error {
-			_, err := state.UnfoldPlaced(tx, id, r.sharedPorts, end, place)
-			return err
-		})
+		_, err := state.Unfold(tx, id, r.sharedPorts)
 		after, _ = state.Batches.Get(tx, id)
 		return err
 	})

@@ -114,7 +114,7 @@ func nodeState(o ssntp.Operand) cluster.NodeState {
 // placed records the nodes that the scheduler chose. Starts follow from the records.
 func (r *Reconciler) placed(body payload.Placed) {
 	for _, d := range body.Decisions {
-		if !cluster.ValidID(d.Node) || r.keepPreplaced(d) {
+		if !cluster.ValidID(d.Node) {
 			continue
 		}
 		r.edits = append(r.edits, edit{cost: 3, apply: func(tx store.Tx) (func(), error) {
@@ -136,15 +136,11 @@ func (r *Reconciler) placed(body payload.Placed) {
 				return nil, err
 			}
 			i := before
-			assign(&i, d)
+			i.Node, i.Explanation = d.Node, state.Clip(d.Explanation)
+			state.Enter(&i, cluster.Scheduled, "", time.Now().UTC())
 			return func() { r.agenda.placed(r.memories[d.Instance]) }, putInstance(tx, before, i)
 		}})
 	}
-}
-
-func assign(i *cluster.Instance, d payload.Decision) {
-	i.Node, i.Explanation = d.Node, state.Clip(d.Explanation)
-	state.Enter(i, cluster.Scheduled, "", time.Now().UTC())
 }
 
 // placeElsewhere asks for another node. The scheduler knows groups only from what nodes report, so
@@ -158,7 +154,7 @@ func (r *Reconciler) placeElsewhere(d payload.Decision) {
 
 func (r *Reconciler) notPlaced(body payload.PlacementFailure, now time.Time) {
 	m := r.memories[body.Instance]
-	if r.intake.preplacement.answers(body.Instance) || m == nil || m.last.action != place || m.last.generation != body.Generation {
+	if m == nil || m.last.action != place || m.last.generation != body.Generation {
 		return
 	}
 	m.last = command{}

@@ -11,7 +11,7 @@ import (
 
 // Bounds of one step of unfolding, within the store's limits of a transaction.
 const (
-	unfoldRows  = store.MaxOperations - 8 - store.MaxOperations/eventsPerRow // and the events
+	unfoldRows  = store.MaxOperations - 8
 	unfoldBytes = store.MaxTransactionBytes * 3 / 4
 )
 
@@ -19,23 +19,16 @@ const (
 // whether there are more. Any controller may do it, because each step reads and writes the row of
 // the batch. onMachines is Site.SharedPorts.
 func Unfold(tx store.Tx, id string, onMachines bool) (more bool, err error) {
-	return UnfoldPlaced(tx, id, onMachines, cluster.MaxBatch, nil)
-}
-
-// UnfoldPlaced is Unfold for the instances before number end. If place is not nil, it may assign
-// each to a node before it is stored, and returns the event of that. tx must then be one of
-// [PackEvents].
-func UnfoldPlaced(tx store.Tx, id string, onMachines bool, end int, place func(*cluster.Instance) cluster.Event) (more bool, err error) {
 	batch, err := Batches.Get(tx, id)
-	if err != nil || batch.Unfolded >= end {
-		return err == nil, nil // it is unfolded that far
+	if err != nil {
+		return false, nil // it is unfolded
 	}
 	drawn := onMachines || needsAutomaticPorts(batch.Template) && namesHighPorts(tx)
 	rows := 1 + len(batch.Volumes)
 	if drawn {
 		rows++ // its numbers
 	}
-	end = min(end, batch.Count, batch.Unfolded+unfoldStep(batch, rows))
+	end := min(batch.Count, batch.Unfolded+unfoldStep(batch, rows))
 	for instance := range batch.Instances(batch.Unfolded) {
 		if batch.Unfolded == end {
 			break
@@ -45,11 +38,7 @@ func UnfoldPlaced(tx store.Tx, id string, onMachines bool, end int, place func(*
 				return false, err
 			}
 		}
-		var placed cluster.Event
-		if place != nil {
-			placed = place(&instance)
-		}
-		if err := errors.Join(Instances.Create(tx, instance), createVolumes(tx, batch, batch.Unfolded), PutEvent(tx, placed)); err != nil {
+		if err := errors.Join(Instances.Create(tx, instance), createVolumes(tx, batch, batch.Unfolded)); err != nil {
 			return false, err
 		}
 		batch.Unfolded++
@@ -66,7 +55,7 @@ func unfoldStep(batch cluster.Batch, rows int) int {
 	if err != nil {
 		return 1 // Create will report the error
 	}
-	const more = 4096 // what an instance adds to the template, its event, and their operations
+	const more = 4096 // what an instance adds to the template, and its operations
 	return max(1, min(unfoldRows, unfoldBytes/(len(row)+more))/rows)
 }
 
