@@ -3,19 +3,17 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -104,91 +102,43 @@ func (s *session) applyManifest(ctx context.Context, c *client.Client, files *co
 		return err
 	}
 	if options.dry {
-		return p.print(streams.Out, s.output, true)
+		return printPlan(streams.Out, p, s.output, true)
 	}
-	if err := p.carryOut(ctx, c, streams.Err); err != nil {
+	if err := p.Apply(ctx); err != nil {
 		return err
 	}
-	if p.deployment == nil {
-		if err := p.awaitInstances(ctx, c, options.wait, streams); err != nil {
+	if p.InstancesOnly() {
+		if err := awaitInstances(ctx, c, p, options.wait, streams); err != nil {
 			return err
 		}
-		return p.print(streams.Out, s.output, false)
+		return printPlan(streams.Out, p, s.output, false)
 	}
 	// An update can take long and can fail, so the results come first.
-	if err := p.print(streams.Out, s.output, false); err != nil {
+	if err := printPlan(streams.Out, p, s.output, false); err != nil {
 		return err
 	}
-	if _, err := options.wait.until(ctx, c, streams.Err, p.deployment.goals()); err != nil {
+	if _, err := options.wait.until(ctx, c, streams.Err, p.Goals()); err != nil {
 		return err
 	}
-	return p.awaitInstances(ctx, c, options.wait, streams)
+	return awaitInstances(ctx, c, p, options.wait, streams)
 }
 
-func (p *plan) awaitInstances(ctx context.Context, c *client.Client, flags serviceWait, streams terminal.Streams) error {
+// checkedPlan returns the plan for the client's tenant, if it passes every check.
+func checkedPlan(ctx context.Context, c *client.Client, files *config.Files, o applyOptions, log io.Writer) (*deploy.Plan, error) {
+	return deploy.NewPlan(ctx, c, files, deploy.Options{
+		Prune:     o.prune,
+		PruneOnly: o.pruneOnly,
+		Force:     o.force,
+		Forced:    o.forced,
+		TakeOver:  o.takeOver,
+		Assumed:   o.assumed,
+		Observer:  printEvents(log),
+		Hint:      func(workload string, err error) error { return workloads.hint(ctx, c, workload, err) },
+	})
+}
+
+func awaitInstances(ctx context.Context, c *client.Client, p *deploy.Plan, flags serviceWait, streams terminal.Streams) error {
 	wait := waitFlags{wait: flags.wait, timeout: cmp.Or(flags.timeout, instanceTimeout)}
-	_, err := wait.until(ctx, c, streams, "active", append(p.created, p.there...), client.Ready)
+	_, err := wait.until(ctx, c, streams, "active", slices.Concat(p.Created, p.Existing), client.Ready)
 	return err
-}
-
-// carryOut takes the steps in the order in which they were checked. It fails only if the cluster
-// has changed since the check, or cannot be reached.
-func (p *plan) carryOut(ctx context.Context, c *client.Client, log io.Writer) error {
-	failed := func(err error, workloads int) error {
-		switch changes := p.done + workloads + len(p.created); {
-		case changes == 0:
-			return err
-		case p.deployment != nil:
-			return fmt.Errorf("%w; apply stopped after %s, and continues when you repeat it", err, plural(changes, "change"))
-		}
-		return fmt.Errorf("%w; %s and %s were already created and are kept", err, plural(workloads, "workload"), plural(len(p.created), "instance"))
-	}
-	if p.deployment != nil {
-		if err := p.prune(ctx, c, log); err != nil {
-			return failed(err, 0)
-		}
-		if err := p.supplyVolumes(ctx, c); err != nil {
-			return failed(err, 0)
-		}
-	}
-	for n, w := range p.workloads {
-		created, err := c.CreateWorkload(ctx, w.request)
-		if err != nil {
-			err = fmt.Errorf("create workload %s: %w", w.request.Name, overtaken(err, cluster.ErrExists))
-			return failed(p.files.InWorkload(w.entry, "", err), n)
-		}
-		p.recipes[w.request.Name] = created.ID
-	}
-	if p.deployment != nil {
-		if err := p.deploy(ctx, c); err != nil {
-			return failed(err, len(p.workloads))
-		}
-	}
-	for _, r := range p.requests {
-		created, err := p.createInstances(ctx, c, r.request)
-		if err != nil {
-			err = fmt.Errorf("create instances of %s: %w", r.request.Workload, overtaken(err, cluster.ErrExists))
-			return failed(p.files.InInstances(r.entry, "", err), len(p.workloads))
-		}
-		p.created = append(p.created, created...)
-	}
-	return nil
-}
-
-// createInstances names a workload of the file by its id: another one may have its name by now.
-func (p *plan) createInstances(ctx context.Context, c *client.Client, request api.CreateInstances) ([]api.Instance, error) {
-	name := request.Workload
-	id, known := p.recipes[name]
-	if !known {
-		created, err := c.CreateInstances(ctx, request)
-		return created, workloads.hint(ctx, c, name, err)
-	}
-	request.Workload = id
-	created, err := c.CreateInstances(ctx, request)
-	if errors.Is(err, cluster.ErrNotFound) {
-		if _, gone := c.Workload(ctx, id); gone != nil {
-			return nil, overtaken(gone, cluster.ErrNotFound)
-		}
-	}
-	return created, err
 }

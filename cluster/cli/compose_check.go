@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 )
 
 // survey compares the files with the project's services before anything is built. It labels the
@@ -18,12 +19,12 @@ func (u *upRun) survey() error {
 	live, files := u.before, u.project.Files
 	if !u.takeOver {
 		if err := live.CheckDirectory(); err != nil {
-			return unchanged(config.Errors{err})
+			return deploy.Unchanged(config.Errors{err})
 		}
 		if err := live.CheckFolders(u.project); err != nil {
-			return unchanged(config.Errors{err})
+			return deploy.Unchanged(config.Errors{err})
 		}
-		if err := unchanged(u.takenNames()); err != nil {
+		if err := deploy.Unchanged(u.takenNames()); err != nil {
 			return err
 		}
 	}
@@ -106,12 +107,12 @@ func (u *upRun) chooseRecreated() error {
 				"recreating %s would detach its external IP; run `ciao detach external-ip %s` first, and attach it again afterwards", composeName(s), s.ExternalIPs[0])))
 		}
 	}
-	return unchanged(problems)
+	return deploy.Unchanged(problems)
 }
 
 // plan asks the controller for a dry run of all changes. It first waits for deletions that an
 // interrupted down has started.
-func (u *upRun) plan(ctx context.Context) (*plan, error) {
+func (u *upRun) plan(ctx context.Context) (*deploy.Plan, error) {
 	deleting := where(u.before.Services, func(s api.Service) bool { return s.State == api.ServiceDeleting })
 	if err := u.before.Delete(ctx, deleting); err != nil {
 		return nil, err
@@ -136,7 +137,7 @@ func (u *upRun) plan(ctx context.Context) (*plan, error) {
 	}
 	var problems config.Errors
 	for _, s := range holders {
-		switch step := forced.deployment.steps.Services[u.entryOf(s.Name)]; {
+		switch step := forced.ServiceSteps()[u.entryOf(s.Name)]; {
 		case step.Effect == cluster.EffectReplace:
 			problems = append(problems, u.wouldDiscard(s, "this change of"))
 		case step.Count < step.WasCount:
@@ -146,7 +147,7 @@ func (u *upRun) plan(ctx context.Context) (*plan, error) {
 	if len(problems) == 0 {
 		return nil, err
 	}
-	return nil, unchanged(problems)
+	return nil, deploy.Unchanged(problems)
 }
 
 func (u *upRun) wouldDiscard(s api.Service, doing string) error {

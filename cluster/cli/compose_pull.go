@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 )
 
 // applyPullPolicy applies --pull to the services whose images come from a registry. Only a new
@@ -35,14 +36,14 @@ func (u *upRun) applyPullPolicy(supplies *supply.Supply) error {
 			}
 		}
 	}
-	return unchanged(problems)
+	return deploy.Unchanged(problems)
 }
 
 // pullAgain starts a revision that pulls, and records it in the plan. A new service needs one too,
 // because its node may have cached an older image.
-func (u *upRun) pullAgain(ctx context.Context, p *plan) error {
-	for n := range p.deployment.steps.Services {
-		step := &p.deployment.steps.Services[n]
+func (u *upRun) pullAgain(ctx context.Context, p *deploy.Plan) error {
+	for n := range p.ServiceSteps() {
+		step := &p.ServiceSteps()[n]
 		if !slices.Contains(u.pulled, step.Name) {
 			continue
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -175,10 +176,10 @@ func (u *upRun) run(ctx context.Context, output terminal.Output, out io.Writer) 
 	if err != nil {
 		return err
 	}
-	p.supplied = supplies.Changes
+	p.Supplied = suppliedResults(supplies)
 	if u.dry {
 		u.describeRest()
-		return p.print(out, output, true)
+		return printPlan(out, p, output, true)
 	}
 	u.begun = true
 	defer u.recordDirectory(ctx)
@@ -186,7 +187,7 @@ func (u *upRun) run(ctx context.Context, output terminal.Output, out io.Writer) 
 		return err
 	}
 	w := project.NewWatch(u.before)
-	for _, step := range p.deployment.steps.Services {
+	for _, step := range p.ServiceSteps() {
 		w.Expect(step.Name, step.Revision, step.Effect == cluster.EffectReplace)
 	}
 	now, err := w.Wait(ctx, u.wait.timeout)
@@ -197,7 +198,7 @@ func (u *upRun) run(ctx context.Context, output terminal.Output, out io.Writer) 
 		fmt.Fprintln(u.log, "warning: cannot delete some unused resources:", terminal.Printable(err.Error()))
 	}
 	if output.Format != "table" {
-		return p.print(out, output, false)
+		return printPlan(out, p, output, false)
 	}
 	return u.summarize(out, p, now, w)
 }
@@ -216,7 +217,7 @@ func (u *upRun) recordDirectory(ctx context.Context) {
 
 // change uploads images and secrets, and applies the plan. If that rotates a secret or deletes a
 // service, it plans again first. It returns the plan that it applied.
-func (u *upRun) change(ctx context.Context, p *plan, supplies *supply.Supply) (*plan, error) {
+func (u *upRun) change(ctx context.Context, p *deploy.Plan, supplies *supply.Supply) (*deploy.Plan, error) {
 	if err := u.releaseExternals(ctx); err != nil {
 		return nil, err
 	}
@@ -233,14 +234,24 @@ func (u *upRun) change(ctx context.Context, p *plan, supplies *supply.Supply) (*
 	if rotated || len(u.recreated) > 0 {
 		u.assumed = api.Assumed{}
 		if p, err = checkedPlan(ctx, u.client, u.project.Files, u.applyOptions, u.log); err != nil {
-			return nil, reworded{err, strings.TrimPrefix(err.Error(), nothingChanged)}
+			if refused, ok := errors.AsType[*deploy.UnchangedError](err); ok {
+				err = refused.Err
+			}
+			return nil, err
 		}
-		p.supplied = supplies.Changes
+		p.Supplied = suppliedResults(supplies)
 	}
-	if err := p.carryOut(ctx, u.client, u.log); err != nil {
+	if err := p.Apply(ctx); err != nil {
 		return nil, err
 	}
 	return p, u.pullAgain(ctx, p)
+}
+
+func suppliedResults(supplies *supply.Supply) (results []deploy.Result) {
+	for _, change := range supplies.Changes {
+		results = append(results, deploy.Result{Kind: change.Kind, Name: change.Name, Result: string(change.Result)})
+	}
+	return results
 }
 
 // rotationTimeout bounds the wait for the revisions that a new value of a secret causes.
@@ -308,9 +319,9 @@ func (u *upRun) describeRest() {
 }
 
 // summarize prints each service's result, status and published ports.
-func (u *upRun) summarize(out io.Writer, p *plan, now *project.Project, w *project.Watch) error {
+func (u *upRun) summarize(out io.Writer, p *deploy.Plan, now *project.Project, w *project.Watch) error {
 	results := map[string]string{}
-	for _, step := range p.deployment.steps.Services {
+	for _, step := range p.ServiceSteps() {
 		was, existed := u.before.Service(step.Name)
 		is, _ := now.Service(step.Name)
 		switch {

@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 )
 
@@ -31,7 +32,7 @@ func (u *upRun) checkVolumes(ctx context.Context) error {
 			problems = append(problems, files.InService(n, "", err))
 		}
 	}
-	return unchanged(problems)
+	return deploy.Unchanged(problems)
 }
 
 // claims refuses volumes of the nth service that are held by a service which this run does not
@@ -78,7 +79,7 @@ func (u *upRun) checkHidden(ctx context.Context, holders []api.Service) error {
 			}
 		}
 	}
-	return unchanged(problems)
+	return deploy.Unchanged(problems)
 }
 
 // probeTimeout bounds the check of a path in one instance.

@@ -2,14 +2,13 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"io"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/internal/terminal"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 )
 
 // serviceWait holds the flags of commands that can wait for services. It has no time-out by
@@ -23,9 +22,6 @@ func (w *serviceWait) flags() []cli.Flag {
 	}
 }
 
-// maxFollowed is the most services whose every step is printed.
-const maxFollowed = 20
-
 // until waits if that was asked for, and prints progress to log.
 func (w serviceWait) until(ctx context.Context, c *client.Client, log io.Writer, goals []client.ServiceGoal) ([]api.Service, error) {
 	if !w.wait {
@@ -36,17 +32,5 @@ func (w serviceWait) until(ctx context.Context, c *client.Client, log io.Writer,
 		ctx, cancel = context.WithTimeout(ctx, w.timeout)
 		defer cancel()
 	}
-	if len(goals) <= maxFollowed {
-		return c.WaitServices(ctx, goals, func(s api.Service) { fmt.Fprintf(log, "%s: %s\n", s.Name, terminal.Escape(s.Status())) })
-	}
-	line, ready := newProgress(log), map[string]bool{}
-	defer line.end()
-	return c.WaitServices(ctx, goals, func(s api.Service) {
-		if s.State == api.ServiceReady || s.State == api.ServiceEnded {
-			ready[s.ID] = true
-		}
-		if line.due() {
-			line.draw("waiting for %s: %d ready", plural(len(goals), "service"), len(ready))
-		}
-	})
+	return deploy.WaitServices(ctx, c, goals, printEvents(log))
 }

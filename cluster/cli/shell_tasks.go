@@ -114,13 +114,13 @@ ids and data, and nothing is deleted.`,
 				return fmt.Errorf("%w\nif you have changed a task, `delete instance NAME --wait` and `delete workload NAME` remove the old one, with its data", err)
 			}
 			if err == nil {
-				err = p.carryOut(ctx, c, streams.Err)
+				err = p.Apply(ctx)
 			}
 			if err != nil {
 				return err
 			}
-			started, problem := startAgain(ctx, c, p.there, wait, streams)
-			started = append(started, p.created...)
+			started, problem := startAgain(ctx, c, p.Existing, wait, streams)
+			started = append(started, p.Created...)
 			slices.SortFunc(started, nouns.ByName(instances.Name))
 			if started, err = wait.until(ctx, c, streams, "active", started, client.Ready); err != nil {
 				return also(problem, err)

@@ -2,8 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -76,13 +74,5 @@ func updated[T any](ctx context.Context, c *client.Client, n resource, name stri
 		return found, n.hint(ctx, c, name, err)
 	}
 	changed, err := change(c)
-	return changed, overtaken(err, cluster.ErrNotFound)
-}
-
-// overtaken turns an error of a class that only a concurrent change can cause into a conflict.
-func overtaken(err, class error) error {
-	if !errors.Is(err, class) {
-		return err
-	}
-	return fmt.Errorf("%w: it has changed since you read it; read it again and retry", cluster.ErrConflict)
+	return changed, client.Overtaken(err, cluster.ErrNotFound)
 }

@@ -1,9 +1,13 @@
 package client
 
 import (
+	"errors"
+	"fmt"
 	"net/http"
 	"path"
 	"sync"
+
+	"github.com/ciaocloud/ciao/cluster"
 )
 
 // Guarded is the same client for who looks at things, decides, and changes them: it changes what it
@@ -21,6 +25,14 @@ func (c *Client) IfUnchanged(tag string) *Client {
 	other := *c
 	other.seen = &seen{tags: map[string]string{}, expected: &tag}
 	return &other
+}
+
+// Overtaken turns an error of a class that only a concurrent change can cause into a conflict.
+func Overtaken(err, class error) error {
+	if !errors.Is(err, class) {
+		return err
+	}
+	return fmt.Errorf("%w: it has changed since you read it; read it again and retry", cluster.ErrConflict)
 }
 
 // seen has the ETag of each thing as it was last answered.

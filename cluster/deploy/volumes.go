@@ -1,4 +1,4 @@
-package cli
+package deploy
 
 import (
 	"context"
@@ -51,7 +51,7 @@ func (d *deployment) planVolumes(ctx context.Context, c *client.Client, files *c
 		}
 		d.volumes = append(d.volumes, step)
 	}
-	return unchanged(problems)
+	return Unchanged(problems)
 }
 
 func volumeRequest(files *config.Files, n int) api.CreateVolume {
@@ -60,14 +60,14 @@ func volumeRequest(files *config.Files, n int) api.CreateVolume {
 }
 
 // supplyVolumes creates the missing volumes, and takes over those of other projects.
-func (p *plan) supplyVolumes(ctx context.Context, c *client.Client) error {
+func (p *Plan) supplyVolumes(ctx context.Context) error {
 	for n, step := range p.deployment.volumes {
 		var err error
 		switch step.result {
 		case api.PutCreated:
-			err = createAfterDeletion(ctx, c, volumeRequest(p.files, n), step.old)
+			err = createAfterDeletion(ctx, p.client, volumeRequest(p.files, n), step.old)
 		case api.PutChanged:
-			_, err = c.UpdateVolume(ctx, step.old.ID, api.UpdateVolume{Project: p.files.Name})
+			_, err = p.client.UpdateVolume(ctx, step.old.ID, api.UpdateVolume{Project: p.files.Name})
 		default:
 			continue
 		}
@@ -88,14 +88,14 @@ func createAfterDeletion(ctx context.Context, c *client.Client, request api.Crea
 		}
 	}
 	_, err := c.CreateVolume(ctx, request)
-	return cluster.Wrap(overtaken(err, cluster.ErrExists), "create volume %s", request.Name)
+	return cluster.Wrap(client.Overtaken(err, cluster.ErrExists), "create volume %s", request.Name)
 }
 
-func (d *deployment) volumeResults(files *config.Files) (list []applied) {
+func (d *deployment) volumeResults(files *config.Files) (list []Result) {
 	for n, step := range d.volumes {
-		line := applied{Kind: "volume", Name: files.Volumes[n].Name, Result: string(step.result)}
+		line := Result{Kind: "volume", Name: files.Volumes[n].Name, Result: string(step.result)}
 		if step.result == api.PutChanged {
-			line.Changes, line.step.WasIn = []string{"project"}, step.old.Project
+			line.Changes, line.Step.WasIn = []string{"project"}, step.old.Project
 		}
 		list = append(list, line)
 	}

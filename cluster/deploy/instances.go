@@ -1,4 +1,4 @@
-package cli
+package deploy
 
 import (
 	"cmp"
@@ -76,7 +76,7 @@ func (f families) of(entry int, stem string) []placed {
 
 // planInstances finds out how many instances of an entry are missing. It asks for all at once if
 // none is there, so that all or none are made, and else for each that is missing.
-func (p *plan) planInstances(entry int, all families) {
+func (p *Plan) planInstances(entry int, all families) {
 	wanted := p.files.Instances[entry]
 	var names []string
 	var different []*api.Instance
@@ -85,7 +85,7 @@ func (p *plan) planInstances(entry int, all families) {
 		if i.State != cluster.Deleting && i.Workload == wanted.Workload && maps.Equal(i.Labels, wanted.Labels) {
 			names = append(names, i.Name)
 			numbers[i.number] = append(numbers[i.number], i.Name)
-			p.there = append(p.there, *i.Instance)
+			p.Existing = append(p.Existing, *i.Instance)
 		} else if _, named := all.entry[i.Name]; named {
 			different = append(different, i.Instance)
 		}

@@ -1,10 +1,9 @@
-package cli
+package deploy
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -36,13 +35,13 @@ type recipe struct {
 }
 
 // deploymentOf returns nil if the files have no services, jobs or volumes, and nothing is pruned.
-func deploymentOf(files *config.Files, options applyOptions) *deployment {
-	if len(files.Services)+len(files.Jobs)+len(files.Volumes) == 0 && !options.prune {
+func deploymentOf(files *config.Files, options Options) *deployment {
+	if len(files.Services)+len(files.Jobs)+len(files.Volumes) == 0 && !options.Prune {
 		return nil
 	}
-	d := &deployment{request: api.PlanRequest{Assumed: options.assumed, Force: options.force, TakeOver: options.takeOver}, recipes: map[string]*recipe{}}
-	if options.prune {
-		d.request.Prune, d.request.PruneOnly = files.Name, options.pruneOnly
+	d := &deployment{request: api.PlanRequest{Assumed: options.Assumed, Force: options.Force, TakeOver: options.TakeOver}, recipes: map[string]*recipe{}}
+	if options.Prune {
+		d.request.Prune, d.request.PruneOnly = files.Name, options.PruneOnly
 	}
 	used := map[string]bool{}
 	for _, s := range files.Services {
@@ -56,13 +55,13 @@ func deploymentOf(files *config.Files, options applyOptions) *deployment {
 			OnLost:    s.OnLost,
 			Aliases:   s.Aliases,
 			DependsOn: s.DependsOn,
-			Force:     options.force || slices.Contains(options.forced, s.Name),
-			TakeOver:  options.takeOver,
+			Force:     options.Force || slices.Contains(options.Forced, s.Name),
+			TakeOver:  options.TakeOver,
 		}})
 	}
 	for _, j := range files.Jobs {
 		used[j.Workload] = true
-		d.request.Jobs = append(d.request.Jobs, api.PlannedJob{Name: j.Name, PutJob: api.PutJob{Workload: j.Workload, JobSpec: j.JobSpec, TakeOver: options.takeOver}})
+		d.request.Jobs = append(d.request.Jobs, api.PlannedJob{Name: j.Name, PutJob: api.PutJob{Workload: j.Workload, JobSpec: j.JobSpec, TakeOver: options.TakeOver}})
 	}
 	for n, w := range files.Workloads {
 		if used[w.Name] && w.Visibility == cluster.Private {
@@ -91,7 +90,7 @@ func (r *recipe) compare(have api.Workload) {
 }
 
 // checkWorkloadsOfOwners refuses services and jobs whose workload is not known.
-func (p *plan) checkWorkloadsOfOwners(known map[string]bool) {
+func (p *Plan) checkWorkloadsOfOwners(known map[string]bool) {
 	for n, s := range p.files.Services {
 		if !known[s.Workload] && !p.problems.Full() {
 			p.problems = append(p.problems, p.files.InService(n, "workload", noWorkload(s.Workload, known)))
@@ -105,21 +104,21 @@ func (p *plan) checkWorkloadsOfOwners(known map[string]bool) {
 }
 
 // checkDeployment has the controller try the whole plan in one transaction, and records its steps.
-func (p *plan) checkDeployment(ctx context.Context, c *client.Client, trial api.DryRun, requests []planned[api.CreateInstances]) (err error) {
+func (p *Plan) checkDeployment(ctx context.Context, trial api.DryRun, requests []planned[api.CreateInstances]) (err error) {
 	d := p.deployment
-	if err := d.planVolumes(ctx, c, p.files); err != nil {
+	if err := d.planVolumes(ctx, p.client, p.files); err != nil {
 		return err
 	}
 	request := d.request
 	request.Workloads, request.Instances = trial.Workloads, trial.Instances
-	if d.steps, err = c.Plan(ctx, request); errors.Is(err, cluster.ErrTooLarge) {
-		return fmt.Errorf("nothing was changed: %w: the files are too large to check in one request; apply fewer services and jobs at a time", cluster.ErrTooLarge)
+	if d.steps, err = p.client.Plan(ctx, request); errors.Is(err, cluster.ErrTooLarge) {
+		return &UnchangedError{fmt.Errorf("%w: the files are too large to check in one request; apply fewer services and jobs at a time", cluster.ErrTooLarge)}
 	} else if err != nil {
-		return fmt.Errorf("nothing was changed: %w", err)
+		return &UnchangedError{err}
 	}
 	var problems config.Errors
 	for _, r := range d.steps.Refusals {
-		problem, key := workloads.hint(ctx, c, "", &r.Problem), keyOf(r.Problem)
+		problem, key := p.hint("", &r.Problem), keyOf(r.Problem)
 		switch n := r.Index; {
 		case r.List == api.PlanVolumes && within(n, d.volumeEntries):
 			problem = p.files.InVolume(d.volumeEntries[n], key, problem)
@@ -130,26 +129,26 @@ func (p *plan) checkDeployment(ctx context.Context, c *client.Client, trial api.
 		case r.List == api.PlanJobs && within(n, request.Jobs):
 			problem = p.files.InJob(n, key, problem)
 		default:
-			problem = p.locate(ctx, c, api.DryRunRefusal(r), requests)
+			problem = p.locate(api.DryRunRefusal(r), requests)
 		}
 		problems = append(problems, problem)
 	}
 	if len(problems) == 0 && (len(d.steps.Services) != len(request.Services) || len(d.steps.Jobs) != len(request.Jobs)) {
-		return errors.New("nothing was changed: the controller's plan is incomplete")
+		return &UnchangedError{errors.New("the controller's plan is incomplete")}
 	}
-	return unchanged(problems)
+	return Unchanged(problems)
 }
 
 func within[T any](n int, list []T) bool { return n >= 0 && n < len(list) }
 
 // prune deletes what has left the manifest. If anything is to be created or changed afterwards, it
 // waits until the names, ports, volumes and quota are free.
-func (p *plan) prune(ctx context.Context, c *client.Client, log io.Writer) error {
+func (p *Plan) prune(ctx context.Context) error {
 	d := p.deployment
 	for _, step := range d.steps.Prune {
-		remove := c.IfUnchanged(step.ETag).DeleteService
+		remove := p.client.IfUnchanged(step.ETag).DeleteService
 		if step.Kind == "job" {
-			remove = c.IfUnchanged(step.ETag).DeleteJob
+			remove = p.client.IfUnchanged(step.ETag).DeleteJob
 		}
 		if err := remove(ctx, step.Name); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 			return fmt.Errorf("delete %s %s: %w", step.Kind, step.Name, err)
@@ -160,15 +159,15 @@ func (p *plan) prune(ctx context.Context, c *client.Client, log io.Writer) error
 	if len(p.requests)+len(d.request.Volumes) == 0 && !slices.ContainsFunc(d.steps.Services, changes) && !slices.ContainsFunc(d.steps.Jobs, changes) {
 		return nil
 	}
-	_, err := serviceWait{wait: true}.until(ctx, c, log, d.pruned())
+	_, err := WaitServices(ctx, p.client, d.pruned(), p.options.Observer)
 	return err
 }
 
 // deploy sends the services and jobs that differ, on condition that they are as they were planned.
-func (p *plan) deploy(ctx context.Context, c *client.Client) error {
+func (p *Plan) deploy(ctx context.Context) error {
 	d := p.deployment
 	for n, s := range d.request.Services {
-		err := p.put(&d.steps.Services[n], s.Workload, c, func(c *client.Client, recipe *api.CreateWorkload) (api.Applied, error) {
+		err := p.put(&d.steps.Services[n], s.Workload, func(c *client.Client, recipe *api.CreateWorkload) (api.Applied, error) {
 			s.Recipe, s.Await = recipe, d.awaitedBy(n)
 			s.AwaitVolumes = d.steps.Services[n].AwaitVolumes
 			return c.PutService(ctx, s.Name, s.PutService)
@@ -178,7 +177,7 @@ func (p *plan) deploy(ctx context.Context, c *client.Client) error {
 		}
 	}
 	for n, j := range d.request.Jobs {
-		err := p.put(&d.steps.Jobs[n], j.Workload, c, func(c *client.Client, recipe *api.CreateWorkload) (api.Applied, error) {
+		err := p.put(&d.steps.Jobs[n], j.Workload, func(c *client.Client, recipe *api.CreateWorkload) (api.Applied, error) {
 			j.Recipe = recipe
 			return c.PutJob(ctx, j.Name, j.PutJob)
 		})
@@ -202,7 +201,7 @@ func (d *deployment) awaitedBy(n int) (name string) {
 }
 
 // put sends a service or job if it differs, or if it is the first to run a workload that does.
-func (p *plan) put(step *api.PlanStep, workload string, c *client.Client, send func(*client.Client, *api.CreateWorkload) (api.Applied, error)) (err error) {
+func (p *Plan) put(step *api.PlanStep, workload string, send func(*client.Client, *api.CreateWorkload) (api.Applied, error)) (err error) {
 	r := p.deployment.recipes[workload]
 	if step.Result == api.PutUnchanged && (r == nil || r.sent || r.result == api.PutUnchanged) {
 		return nil
@@ -211,7 +210,7 @@ func (p *plan) put(step *api.PlanStep, workload string, c *client.Client, send f
 	if r != nil {
 		request, r.sent = &r.request, true
 	}
-	if step.Applied, err = send(c.IfUnchanged(step.ETag), request); err != nil {
+	if step.Applied, err = send(p.client.IfUnchanged(step.ETag), request); err != nil {
 		return fmt.Errorf("%s %s: %w", step.Kind, step.Name, err)
 	}
 	p.done++
@@ -227,12 +226,28 @@ func (d *deployment) pruned() (goals []client.ServiceGoal) {
 	return goals
 }
 
-// goals include the unchanged services, so that a repeated apply follows an update that an
-// interrupted one began.
-func (d *deployment) goals() []client.ServiceGoal {
+// Goals are the states that the services reach after [Plan.Apply]. They include the unchanged
+// services, so that a repeated apply follows an update that an interrupted one began.
+func (p *Plan) Goals() []client.ServiceGoal {
+	d := p.deployment
+	if d == nil {
+		return nil
+	}
 	goals := d.pruned()
 	for _, step := range d.steps.Services {
 		goals = append(goals, client.ServiceGoal{Name: step.Name, Revision: step.Revision})
 	}
 	return goals
 }
+
+// ServiceSteps returns the controller's step for each service of the files, in their order.
+// [Plan.Apply] updates the steps in place with the actual results.
+func (p *Plan) ServiceSteps() []api.PlanStep {
+	if p.deployment == nil {
+		return nil
+	}
+	return p.deployment.steps.Services
+}
+
+// InstancesOnly reports whether the plan concerns only workloads and plain instances.
+func (p *Plan) InstancesOnly() bool { return p.deployment == nil }

@@ -1,10 +1,8 @@
-package cli
+package deploy
 
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -14,7 +12,7 @@ import (
 
 // check has the controller try the plan without storing it. That finds what depends on the cluster:
 // quotas, permissions, images, volumes and ports.
-func (p *plan) check(ctx context.Context, c *client.Client, warnings io.Writer) error {
+func (p *Plan) check(ctx context.Context) error {
 	var trial api.DryRun
 	for _, w := range p.workloads {
 		trial.Workloads = append(trial.Workloads, w.request)
@@ -24,37 +22,37 @@ func (p *plan) check(ctx context.Context, c *client.Client, warnings io.Writer) 
 		trial.Instances = append(trial.Instances, r.request)
 	}
 	if p.deployment != nil {
-		return p.checkDeployment(ctx, c, trial, requests)
+		return p.checkDeployment(ctx, trial, requests)
 	}
 	if len(trial.Workloads)+len(trial.Instances) == 0 {
 		return nil
 	}
-	refusals, err := c.DryRun(ctx, trial)
+	refusals, err := p.client.DryRun(ctx, trial)
 	switch {
 	case errors.Is(err, cluster.ErrNotFound): // the route: the tenant was there a moment ago
-		fmt.Fprintln(warnings, "warning: the controller is too old to check quotas, images, volumes and ports in advance")
+		p.options.Observer.Send(Warning{"the controller is too old to check quotas, images, volumes and ports in advance"})
 		return nil
 	case errors.Is(err, cluster.ErrTooLarge):
-		fmt.Fprintln(warnings, "warning: the files are too large to check quotas, images, volumes and ports in advance")
+		p.options.Observer.Send(Warning{"the files are too large to check quotas, images, volumes and ports in advance"})
 		return nil
 	case err != nil:
-		return fmt.Errorf("nothing was changed: %w", err)
+		return &UnchangedError{err}
 	}
 	var problems config.Errors
 	for _, refusal := range refusals {
-		problems = append(problems, p.locate(ctx, c, refusal, requests))
+		problems = append(problems, p.locate(refusal, requests))
 	}
-	return unchanged(problems)
+	return Unchanged(problems)
 }
 
 // locate adds file and line to the refusal of a workload or of instances.
-func (p *plan) locate(ctx context.Context, c *client.Client, refusal api.DryRunRefusal, requests []planned[api.CreateInstances]) error {
+func (p *Plan) locate(refusal api.DryRunRefusal, requests []planned[api.CreateInstances]) error {
 	problem, n, key := &refusal.Problem, refusal.Index, keyOf(refusal.Problem)
 	switch {
 	case refusal.List == api.DryRunWorkloads && within(n, p.workloads):
-		return p.files.InWorkload(p.workloads[n].entry, key, overtaken(problem, cluster.ErrExists))
+		return p.files.InWorkload(p.workloads[n].entry, key, client.Overtaken(problem, cluster.ErrExists))
 	case refusal.List == api.DryRunInstances && within(n, requests):
-		return p.files.InInstances(requests[n].entry, key, workloads.hint(ctx, c, "", problem))
+		return p.files.InInstances(requests[n].entry, key, p.hint("", problem))
 	}
 	return problem
 }

@@ -1,9 +1,8 @@
-package cli
+package deploy
 
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"reflect"
 	"slices"
@@ -12,27 +11,44 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/internal/terminal"
+	"github.com/ciaocloud/ciao/internal/spelling"
 )
 
-// plan is what must be done so that the cluster matches the files.
-type plan struct {
+// Options say how a manifest is applied.
+type Options struct {
+	Prune     bool        // delete the services and jobs that have left the manifest
+	PruneOnly []string    // limits pruning to these services
+	Force     bool        // allow changes that discard, hide or detach data
+	Forced    []string    // services that have Force although the others do not
+	TakeOver  bool        // take resources from other projects
+	Assumed   api.Assumed // images and secrets that exist by the time the plan is applied
+
+	Observer Observer
+	// Hint, if set, may add a suggestion to an error of the API. workload is the name that the
+	// request used, if known.
+	Hint func(workload string, err error) error
+}
+
+// Plan is the set of changes that makes the cluster match the files.
+type Plan struct {
+	Existing []api.Instance // plain instances of the files that already exist
+	Created  []api.Instance // plain instances that Apply has created
+	// Supplied are the results for [Options.Assumed]. Results lists them after the volumes.
+	Supplied []Result
+
+	client    *client.Client
+	options   Options
 	files     *config.Files
 	workloads []planned[api.CreateWorkload]
 	requests  []planned[api.CreateInstances]
 	recipes   map[string]string // ids of the workloads that were compared or created, by name
 	missing   map[thing]bool
 	names     []string // of the instances, in the order of the files
-	there     []api.Instance
-	created   []api.Instance
 	problems  config.Errors
 
 	deployment *deployment // nil without services and jobs
 	done       int         // of its steps
-
-	supplied []supply.Change // the images and secrets of a Compose project
 }
 
 // planned is a request, with the index of its entry in the manifest.
@@ -43,8 +59,9 @@ type planned[T any] struct {
 
 type thing struct{ kind, name string }
 
-// checkedPlan returns the plan for the client's tenant, if it passes every check.
-func checkedPlan(ctx context.Context, c *client.Client, files *config.Files, options applyOptions, warnings io.Writer) (*plan, error) {
+// NewPlan compares the files with the cluster and runs every check. It changes nothing. The client
+// must act for one tenant.
+func NewPlan(ctx context.Context, c *client.Client, files *config.Files, options Options) (*Plan, error) {
 	workloads, err := c.Workloads(ctx)
 	if err != nil {
 		return nil, err
@@ -59,12 +76,20 @@ func checkedPlan(ctx context.Context, c *client.Client, files *config.Files, opt
 	if err != nil {
 		return nil, err
 	}
-	return p, p.check(ctx, c, warnings)
+	p.client, p.options = c, options
+	return p, p.check(ctx)
+}
+
+func (p *Plan) hint(workload string, err error) error {
+	if p.options.Hint == nil {
+		return err
+	}
+	return p.options.Hint(workload, err)
 }
 
 // planOf compares the files with what exists, in time linear in both.
-func planOf(files *config.Files, d *deployment, workloads []api.Workload, instances []api.Instance) (*plan, error) {
-	p := &plan{files: files, deployment: d, recipes: map[string]string{}, missing: map[thing]bool{}}
+func planOf(files *config.Files, d *deployment, workloads []api.Workload, instances []api.Instance) (*Plan, error) {
+	p := &Plan{files: files, deployment: d, recipes: map[string]string{}, missing: map[thing]bool{}}
 	known := p.planWorkloads(workloads)
 	p.checkWorkloadsOfOwners(known)
 	families := familiesOf(files.Instances, instances)
@@ -78,18 +103,22 @@ func planOf(files *config.Files, d *deployment, workloads []api.Workload, instan
 			p.problems = append(p.problems, files.InInstances(n, "workload", noWorkload(wanted.Workload, known)))
 		}
 	}
-	return p, unchanged(p.problems)
+	return p, Unchanged(p.problems)
 }
 
-// unchanged is the error of an apply that was refused before its first change, or nil.
-func unchanged(problems config.Errors) error {
+// UnchangedError is a failure before the first change.
+type UnchangedError struct{ Err error }
+
+func (e *UnchangedError) Error() string { return "nothing was changed: " + e.Err.Error() }
+func (e *UnchangedError) Unwrap() error { return e.Err }
+
+// Unchanged returns an [UnchangedError] for the problems, or nil if there are none.
+func Unchanged(problems config.Errors) error {
 	if len(problems) == 0 {
 		return nil
 	}
-	return fmt.Errorf(nothingChanged+"%w", problems)
+	return &UnchangedError{problems}
 }
-
-const nothingChanged = "nothing was changed: "
 
 func conflict(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", cluster.ErrConflict, fmt.Sprintf(format, args...))
@@ -97,14 +126,14 @@ func conflict(format string, args ...any) error {
 
 func noWorkload(ref string, known map[string]bool) error {
 	err := cluster.NotFound("workload", ref)
-	if near := terminal.Nearest(ref, slices.Collect(maps.Keys(known))); len(near) > 0 {
+	if near := spelling.Nearest(ref, slices.Collect(maps.Keys(known))); len(near) > 0 {
 		return fmt.Errorf("%w; did you mean %s?", err, strings.Join(near, " or "))
 	}
 	return fmt.Errorf("%w; use one from the file or from `ciao list workloads`", err)
 }
 
 // planWorkloads returns the names and ids by which instances can refer to a workload.
-func (p *plan) planWorkloads(workloads []api.Workload) (known map[string]bool) {
+func (p *Plan) planWorkloads(workloads []api.Workload) (known map[string]bool) {
 	known = map[string]bool{}
 	existing := map[thing]api.Workload{}
 	for _, w := range workloads {

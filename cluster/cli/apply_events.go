@@ -1,0 +1,44 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/deploy"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// maxFollowed is the most services whose every step is printed.
+const maxFollowed = 20
+
+// printEvents returns an observer that prints the events of package deploy.
+func printEvents(log io.Writer) deploy.Observer {
+	var awaited int
+	var line *progress
+	var ready map[string]bool
+	return func(event deploy.Event) {
+		switch e := event.(type) {
+		case deploy.Note:
+			notes(log)(e.Text)
+		case deploy.Warning:
+			fmt.Fprintln(log, "warning:", terminal.Printable(e.Text))
+		case deploy.WaitStarted:
+			awaited, line, ready = e.Services, newProgress(log), map[string]bool{}
+		case deploy.WaitEnded:
+			line.end()
+		case deploy.ServiceChanged:
+			s := e.Service
+			if awaited <= maxFollowed {
+				fmt.Fprintf(log, "%s: %s\n", s.Name, terminal.Escape(s.Status()))
+				return
+			}
+			if s.State == api.ServiceReady || s.State == api.ServiceEnded {
+				ready[s.ID] = true
+			}
+			if line.due() {
+				line.draw("waiting for %s: %d ready", plural(awaited, "service"), len(ready))
+			}
+		}
+	}
+}
