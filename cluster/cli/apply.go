@@ -9,21 +9,18 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy"
+	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // applyOptions say how a manifest is applied.
 type applyOptions struct {
-	pruneOnly                   []string // limits pruning to these services
-	forced                      []string // services that have force although the others do not
 	dry, prune, force, takeOver bool
 	wait                        serviceWait
-	assumed                     api.Assumed // exists by the time the plan is carried out
 }
 
 // instanceTimeout bounds the wait for a manifest's instances, unless --timeout does.
@@ -68,7 +65,13 @@ It also reads workload files of Intel's ciao and the specs.json of valsov/orches
 				return err
 			} else if isCompose {
 				m := &composer{session: s, flags: compose.Options{Files: unique(names)}}
-				return m.runUp(run, nil, upOptions{applyOptions: options})
+				return m.runUp(run, nil, upOptions{UpOptions: project.UpOptions{
+					DryRun:        options.dry,
+					RemoveOrphans: options.prune,
+					Force:         options.force,
+					TakeOver:      options.takeOver,
+					Timeout:       options.wait.timeout,
+				}})
 			}
 			files, err := interruptible(run.Context, func() (*config.Files, error) {
 				files := &config.Files{Notify: notes(run.App.ErrWriter)}
@@ -126,14 +129,11 @@ func (s *session) applyManifest(ctx context.Context, c *client.Client, files *co
 // checkedPlan returns the plan for the client's tenant, if it passes every check.
 func checkedPlan(ctx context.Context, c *client.Client, files *config.Files, o applyOptions, log io.Writer) (*deploy.Plan, error) {
 	return deploy.NewPlan(ctx, c, files, deploy.Options{
-		Prune:     o.prune,
-		PruneOnly: o.pruneOnly,
-		Force:     o.force,
-		Forced:    o.forced,
-		TakeOver:  o.takeOver,
-		Assumed:   o.assumed,
-		Observer:  printEvents(log),
-		Hint:      func(workload string, err error) error { return workloads.hint(ctx, c, workload, err) },
+		Prune:    o.prune,
+		Force:    o.force,
+		TakeOver: o.takeOver,
+		Observer: printEvents(log),
+		Hint:     func(workload string, err error) error { return workloads.hint(ctx, c, workload, err) },
 	})
 }
 

@@ -160,8 +160,6 @@ func tenantClient(ctx context.Context, c *client.Client) (*client.Client, error)
 // composeName is the name of a service in its Compose file.
 func composeName(s api.Service) string { return nouns.LocalName(s) }
 
-func composeNames(all []api.Service) string { return strings.Join(namesOf(all, composeName), ", ") }
-
 func where[T any](items []T, holds func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !holds(item) })
 }

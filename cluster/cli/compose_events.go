@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -18,18 +19,15 @@ type composePrinter struct {
 	log    io.Writer
 	line   *progress
 	pulsed time.Time
+	others deploy.Observer
 }
 
-func printComposeEvents(log io.Writer) project.Observer {
-	return (&composePrinter{log: log, line: newProgress(log), pulsed: time.Now()}).print
+func printComposeEvents(log io.Writer) deploy.Observer {
+	return (&composePrinter{log: log, line: newProgress(log), pulsed: time.Now(), others: printEvents(log)}).print
 }
 
-func (p *composePrinter) print(event project.Event) {
+func (p *composePrinter) print(event deploy.Event) {
 	switch e := event.(type) {
-	case project.Note:
-		notes(p.log)(e.Text)
-	case project.Warning:
-		p.say("warning: %s", e.Text)
 	case project.StatusChanged:
 		p.say("%s: %s", e.Service, e.Status)
 	case project.LogLine:
@@ -48,6 +46,8 @@ func (p *composePrinter) print(event project.Event) {
 		}
 	case project.Settled:
 		p.line.end()
+	default:
+		p.others(event)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 )
@@ -73,8 +74,8 @@ func deleteProjectServices(r *request) (outcome, error) {
 		return outcome{}, err
 	}
 	var warnings string
-	p, err := project.Find(r.Context(), r.Client, compose.Identity{Name: found.Name}, func(event project.Event) {
-		if warning, ok := event.(project.Warning); ok {
+	p, err := project.Find(r.Context(), r.Client, compose.Identity{Name: found.Name}, func(event deploy.Event) {
+		if warning, ok := event.(deploy.Warning); ok {
 			warnings += " Warning: " + warning.Text + "."
 		}
 	})

@@ -18,9 +18,9 @@ import (
 // volumes. Two directories with the same base name are thus told apart for as long as either
 // exists.
 
-// Home returns the recorded directory. It is empty for a new project, and for one whose services
+// home returns the recorded directory. It is empty for a new project, and for one whose services
 // were deleted before volumes recorded it.
-func (p *Project) Home() string {
+func (p *Project) home() string {
 	for _, s := range p.Services {
 		if home := s.Labels[cluster.ComposeDirectoryLabel]; home != "" {
 			return home
@@ -34,15 +34,15 @@ func (p *Project) Home() string {
 	return ""
 }
 
-// Here returns the current directory of the project, shortened to fit in a label.
-func (p *Project) Here() string {
+// here returns the current directory of the project, shortened to fit in a label.
+func (p *Project) here() string {
 	return strings.ToValidUTF8(p.Directory[max(0, len(p.Directory)-cluster.MaxLabelValue):], "")
 }
 
 // away reports whether another directory than the current one has started the project.
 func (p *Project) away() bool {
-	home := p.Home()
-	if home == "" || home == p.Here() {
+	home := p.home()
+	if home == "" || home == p.here() {
 		return false
 	}
 	there, err := os.Stat(home)
@@ -56,7 +56,7 @@ func (p *Project) CheckDirectory() error {
 	if !p.Implied || !p.away() {
 		return nil
 	}
-	state := "was started from " + p.Home()
+	state := "was started from " + p.home()
 	if len(p.Services) == 0 {
 		state += " and still has volumes"
 	}
@@ -64,22 +64,22 @@ func (p *Project) CheckDirectory() error {
 		"for the same one, use -p %[1]s, or move it here with `ciao compose up --take-over`", p.Name, state, p.Directory)
 }
 
-// CheckFolders judges the use of existing volumes for the folders that the files mount. A named
+// checkFolders judges the use of existing volumes for the folders that the files mount. A named
 // project can be managed from any machine, but a second copy of it on one machine has its own
 // folders, and must not get the first one's data.
-func (p *Project) CheckFolders(files *compose.Project) error {
+func (p *Project) checkFolders(files *compose.Project) error {
 	existing := namesOf(where(p.Volumes, func(v api.Volume) bool {
 		return v.Project == p.Name && slices.Contains(files.FolderVolumes, v.Name)
 	}), volumeName)
 	names := strings.Join(existing, ", ")
 	switch {
 	case len(existing) == 0:
-	case p.Home() == "":
+	case p.home() == "":
 		p.note("the directory that created %s is unknown; from now on it is %s", names, p.Directory)
 	case p.hasTwin():
 		return p.twinError(names)
 	case p.away():
-		p.note("the mounted folders in %s are those of %s, not of this directory", names, p.Home())
+		p.note("the mounted folders in %s are those of %s, not of this directory", names, p.home())
 	}
 	return nil
 }
@@ -87,18 +87,18 @@ func (p *Project) CheckFolders(files *compose.Project) error {
 // hasTwin reports whether the project's recorded directory is another one on this machine, and the
 // user has not said that both are the same project.
 func (p *Project) hasTwin() bool {
-	_, err := os.Stat(p.Home())
+	_, err := os.Stat(p.home())
 	return err == nil && p.away() && !p.Pinned
 }
 
 func (p *Project) twinError(volumes string) error {
 	return conflict("project %s keeps the mounted folders of %s in %s, and this is %s; for another project, give it another name; "+
-		"for the same one, use -p %[1]s, or move it here with `ciao compose up --take-over`", p.Name, p.Home(), volumes, p.Directory)
+		"for the same one, use -p %[1]s, or move it here with `ciao compose up --take-over`", p.Name, p.home(), volumes, p.Directory)
 }
 
-// RecordDirectory records a directory in the volumes that the project's services, past or present,
+// recordDirectory records a directory in the volumes that the project's services, past or present,
 // have created. files may be nil.
-func (p *Project) RecordDirectory(ctx context.Context, directory string, files *compose.Project) error {
+func (p *Project) recordDirectory(ctx context.Context, directory string, files *compose.Project) error {
 	all, err := persistentVolumes(ctx, p.Client)
 	if err != nil || directory == "" {
 		return err

@@ -51,7 +51,7 @@ func (p *Project) PlanDown(selected []api.Service, options DownOptions) *Teardow
 	t.binding = options.Files != nil && !(options.Incidental && p.away())
 	for _, s := range selected {
 		discards := options.Volumes && (!t.orphan(s) || options.Orphans || options.Partial)
-		if p.HoldsData(s) && !discards && s.State != api.ServiceDeleting {
+		if p.holdsData(s) && !discards && s.State != api.ServiceDeleting {
 			t.Stopped = append(t.Stopped, s)
 		} else {
 			t.Deleted = append(t.Deleted, s)
@@ -69,7 +69,7 @@ func (t *Teardown) orphan(s api.Service) bool {
 // Begin requests the deletions and stops of the services, and does not wait for them. It leaves
 // workloads, secrets, volumes and uploads alone.
 func (t *Teardown) Begin(ctx context.Context) error {
-	if err := t.RecordDirectory(ctx, t.Home(), t.files); err != nil {
+	if err := t.recordDirectory(ctx, t.home(), t.files); err != nil {
 		return err
 	}
 	t.releasePorts(ctx)
@@ -85,7 +85,7 @@ func (t *Teardown) Run(ctx context.Context) error {
 	if err := t.checkFolderDeletion(); err != nil {
 		return err
 	}
-	if err := t.RecordDirectory(ctx, t.Home(), t.files); err != nil {
+	if err := t.recordDirectory(ctx, t.home(), t.files); err != nil {
 		return err
 	}
 	if err := t.setGrace(ctx, t.selected, t.options.Grace); err != nil {
@@ -120,7 +120,7 @@ func (t *Teardown) checkFolderDeletion() error {
 	names := strings.Join(namesOf(doomed, volumeName), ", ")
 	switch {
 	case len(doomed) == 0 || t.Pinned:
-	case t.Home() == "":
+	case t.home() == "":
 		return conflict("the directory that created %s is unknown; if that data is this project's, repeat the command with -p %s", names, t.Name)
 	case t.away():
 		return t.twinError(names)
@@ -130,7 +130,7 @@ func (t *Teardown) checkFolderDeletion() error {
 
 func (t *Teardown) removeServices(ctx context.Context) error {
 	if len(t.Stopped) == 0 {
-		return t.Delete(ctx, t.Deleted) // the controller orders them
+		return t.delete(ctx, t.Deleted) // the controller orders them
 	}
 	t.releasePorts(ctx)
 	stays := func(s api.Service) bool { return includes(t.Stopped, s.Name) }
@@ -138,7 +138,7 @@ func (t *Teardown) removeServices(ctx context.Context) error {
 		if err := t.stop(ctx, where(layer, stays), true); err != nil {
 			return err
 		}
-		if err := t.Delete(ctx, slices.DeleteFunc(layer, stays)); err != nil {
+		if err := t.delete(ctx, slices.DeleteFunc(layer, stays)); err != nil {
 			return err
 		}
 	}
@@ -169,7 +169,7 @@ func (t *Teardown) removeWorkloads(ctx context.Context) error {
 			unused = append(unused, w.ID)
 		}
 	}
-	return DeleteUnused(ctx, unused, t.Client.DeleteWorkload)
+	return deleteUnused(ctx, unused, t.Client.DeleteWorkload)
 }
 
 // removeSecrets treats secrets as data: the cluster may have the only copy of the password that a
@@ -198,7 +198,7 @@ func (t *Teardown) removeSecrets(ctx context.Context) error {
 	}
 	t.reportKept(KindSecrets, kept[KeptUndeclared], KeptUndeclared)
 	t.reportKept(KindSecrets, kept[KeptData], KeptData)
-	return DeleteUnused(ctx, doomed, t.Client.DeleteSecret)
+	return deleteUnused(ctx, doomed, t.Client.DeleteSecret)
 }
 
 // removeVolumes deletes or lists each volume that down concerns, and returns their number.
@@ -220,7 +220,7 @@ func (t *Teardown) removeVolumes(ctx context.Context) (int, error) {
 	for _, reason := range reasons {
 		t.reportKept(KindVolumes, namesOf(verdicts[reason], volumeName), reason)
 	}
-	deleted, err := t.DeleteVolumes(ctx, verdicts[0])
+	deleted, err := t.deleteVolumes(ctx, verdicts[0])
 	t.reportDeleted(KindVolumes, deleted)
 	return len(own), err
 }
@@ -232,7 +232,7 @@ func (t *Teardown) concerns(v api.Volume) bool {
 // keeps returns the reason to keep a volume, or 0 if it is deleted.
 func (t *Teardown) keeps(v api.Volume) Reason {
 	staying := append(where(t.Services, func(s api.Service) bool { return !includes(t.selected, s.Name) }), t.Others...)
-	switch declared := Declares(t.files.Files, v); {
+	switch declared := declares(t.files.Files, v); {
 	case len(t.Inactive) > 0 && !declared && !t.mountedBy(t.selected, v):
 		return KeptInactive
 	case t.mountedBy(staying, v):
@@ -252,14 +252,14 @@ func (t *Teardown) keeps(v api.Volume) Reason {
 // isFolder reports whether a volume stands for a mounted folder or file. Without the files, only
 // its name tells.
 func (t *Teardown) isFolder(v api.Volume) bool {
-	if t.binding && Declares(t.files.Files, v) {
+	if t.binding && declares(t.files.Files, v) {
 		return slices.Contains(t.files.FolderVolumes, v.Name)
 	}
 	return compose.IsFolderVolume(t.Name, v.Name)
 }
 
-// DeleteUnused deletes resources, and skips those that are still in use.
-func DeleteUnused(ctx context.Context, refs []string, remove func(context.Context, string) error) error {
+// deleteUnused deletes resources, and skips those that are still in use.
+func deleteUnused(ctx context.Context, refs []string, remove func(context.Context, string) error) error {
 	for _, ref := range refs {
 		if err := unlessGone(remove(ctx, ref)); err != nil && !errors.Is(err, cluster.ErrConflict) {
 			return err

@@ -1,25 +1,14 @@
 package project
 
-import "fmt"
+import (
+	"fmt"
 
-// Event reports progress. Texts are not escaped, and services have their Compose names.
-type Event interface{ DeployEvent() }
+	"github.com/ciaocloud/ciao/cluster/deploy"
+)
 
-// Observer receives events on the goroutine of the call that causes them.
-type Observer func(Event)
-
-// Send passes an event to the observer, which may be nil.
-func (o Observer) Send(e Event) {
-	if o != nil {
-		o(e)
-	}
-}
-
+// Events that this package sends besides those of package deploy. Services have their Compose
+// names.
 type (
-	// Note is information that needs no action.
-	Note struct{ Text string }
-	// Warning is a problem that does not stop the work.
-	Warning struct{ Text string }
 	// StatusChanged carries a service's new status, such as "healthy" or "deleted".
 	StatusChanged struct{ Service, Status string }
 	// Stopping repeats while a service is being deleted.
@@ -77,8 +66,6 @@ const (
 	KeptData                         // it holds data, and deleting data was not requested
 )
 
-func (Note) DeployEvent()            {}
-func (Warning) DeployEvent()         {}
 func (StatusChanged) DeployEvent()   {}
 func (Stopping) DeployEvent()        {}
 func (Starting) DeployEvent()        {}
@@ -89,11 +76,11 @@ func (Kept) DeployEvent()            {}
 func (DeletionRefused) DeployEvent() {}
 
 func (p *Project) note(format string, args ...any) {
-	p.Observer.Send(Note{Text: fmt.Sprintf(format, args...)})
+	p.Observer.Send(deploy.Note{Text: fmt.Sprintf(format, args...)})
 }
 
 func (p *Project) warn(format string, args ...any) {
-	p.Observer.Send(Warning{Text: fmt.Sprintf(format, args...)})
+	p.Observer.Send(deploy.Warning{Text: fmt.Sprintf(format, args...)})
 }
 
 func (p *Project) reportDeleted(kind Kind, names []string) {

@@ -22,7 +22,7 @@ const (
 )
 
 // failure returns why a service will not come up, or nil while it still may.
-func (w *Watch) failure(now *Project, s api.Service, at time.Time) *api.ServiceFailure {
+func (w *watch) failure(now *Project, s api.Service, at time.Time) *api.ServiceFailure {
 	f, members := s.Failure, now.Instances[s.Name]
 	for _, i := range members {
 		if !retrying(i) {
@@ -69,7 +69,7 @@ const (
 )
 
 // report shows the end of a failed instance's log, and returns the error.
-func (w *Watch) report(ctx context.Context, now *Project, f api.ServiceFailure) error {
+func (w *watch) report(ctx context.Context, now *Project, f api.ServiceFailure) error {
 	s, _ := now.Service(f.Service)
 	text := fmt.Sprintf("service %s %s: %s", composeName(s), cmp.Or(causeWords[f.Cause], "has failed"), f.Reason)
 	silent := slices.IndexFunc(now.Instances[s.Name], func(i api.Instance) bool {

@@ -11,16 +11,17 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/compose/supply"
 )
 
 // Start starts stopped or failed services and their dependencies, and waits until they are up. A
 // timeout of zero waits for as long as they make progress.
 func (p *Project) Start(ctx context.Context, selected []api.Service, timeout time.Duration) error {
-	w := NewWatch(p)
+	w := newWatch(p)
 	for _, s := range p.withDependencies(selected) {
-		w.Expect(s.Name, s.Revision, false)
+		w.expect(s.Name, s.Revision, false)
 	}
-	_, err := w.Wait(ctx, timeout)
+	_, err := w.wait(ctx, timeout)
 	return err
 }
 
@@ -38,17 +39,17 @@ func (p *Project) withDependencies(selected []api.Service) (all []api.Service) {
 
 // Restart restarts services, and waits as Start does.
 func (p *Project) Restart(ctx context.Context, selected []api.Service, request api.RestartService, timeout time.Duration) error {
-	w := NewWatch(p)
+	w := newWatch(p)
 	for _, s := range selected {
 		restarted, err := p.Client.RestartService(ctx, s.ID, request)
 		if err != nil {
 			return fmt.Errorf("restart %s: %w", composeName(s), err)
 		}
-		w.Expect(s.Name, restarted.Revision, false)
+		w.expect(s.Name, restarted.Revision, false)
 		// Without this, a restart that finishes before the first poll reports nothing.
 		w.show(s, "restarting", false)
 	}
-	_, err := w.Wait(ctx, timeout)
+	_, err := w.wait(ctx, timeout)
 	return err
 }
 
@@ -110,9 +111,9 @@ func (p *Project) requestStop(ctx context.Context, selected []api.Service, again
 	return stopping, nil
 }
 
-// Delete deletes services that are in start order, whatever data they hold, and waits until they
+// delete deletes services that are in start order, whatever data they hold, and waits until they
 // are gone.
-func (p *Project) Delete(ctx context.Context, doomed []api.Service) error {
+func (p *Project) delete(ctx context.Context, doomed []api.Service) error {
 	if err := p.requestDeletion(ctx, doomed); err != nil {
 		return err
 	}
@@ -194,4 +195,26 @@ func (p *Project) putWorkload(ctx context.Context, s api.Service, w api.Workload
 		Aliases:   s.Aliases,
 		DependsOn: s.DependsOn,
 	})
+}
+
+// rotationTimeout bounds the wait for the revisions that a new value of a secret causes.
+const rotationTimeout = 5 * time.Second
+
+// awaitRotation waits until the services that read a rotated secret have started to update. Until
+// then they would appear ready.
+func (p *Project) awaitRotation(ctx context.Context, changes []supply.Change) (rotated bool, err error) {
+	readers := where(p.Services, func(s api.Service) bool {
+		return slices.ContainsFunc(changes, func(c supply.Change) bool {
+			return c.Kind == "secret" && c.Result == api.PutChanged && slices.Contains(p.Workloads[s.Workload].Secrets, c.Name)
+		})
+	})
+	limited, cancel := context.WithTimeout(ctx, rotationTimeout)
+	defer cancel()
+	for _, s := range readers {
+		_ = p.Client.OnChange(limited, []string{"service"}, func() (bool, error) { // a rollback gets no revision
+			now, err := p.Client.Service(limited, s.ID)
+			return now.Revision != s.Revision, err
+		})
+	}
+	return len(readers) > 0, ctx.Err()
 }

@@ -19,15 +19,16 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/nouns"
-	"github.com/ciaocloud/ciao/internal/terminal"
+	"github.com/ciaocloud/ciao/internal/spelling"
 )
 
 // Project is a snapshot of a Compose project in the cluster.
 type Project struct {
 	compose.Identity
 	Client   *client.Client // acts for the project's tenant
-	Observer Observer
+	Observer deploy.Observer
 
 	Services  []api.Service             // in start order
 	Others    []api.Service             // the tenant's other services
@@ -42,7 +43,7 @@ type Project struct {
 }
 
 // Find reads a project, which need not exist. The client must act for one tenant.
-func Find(ctx context.Context, c *client.Client, id compose.Identity, observer Observer) (*Project, error) {
+func Find(ctx context.Context, c *client.Client, id compose.Identity, observer deploy.Observer) (*Project, error) {
 	all, err := c.Workloads(ctx)
 	if err != nil {
 		return nil, err
@@ -128,7 +129,7 @@ func (p *Project) Select(names []string) ([]api.Service, error) {
 	}
 	known := namesOf(p.Services, composeName)
 	for _, name := range names {
-		switch near := terminal.Nearest(name, known); {
+		switch near := spelling.Nearest(name, known); {
 		case slices.Contains(known, name):
 		case len(known) == 0:
 			return nil, p.NotUp()
@@ -184,9 +185,9 @@ func (p *Project) NotUp() error {
 	return fmt.Errorf("%w; `ciao compose up` creates it, and `ciao compose ls` lists the projects", cluster.NotFound("project", p.Name))
 }
 
-// HoldsData reports whether deleting a service's instances would discard the only copy of data,
+// holdsData reports whether deleting a service's instances would discard the only copy of data,
 // such as that in a VOLUME of their image.
-func (p *Project) HoldsData(s api.Service) bool {
+func (p *Project) holdsData(s api.Service) bool {
 	return slices.ContainsFunc(p.Instances[s.Name], func(i api.Instance) bool { return i.OnlyCopy })
 }
 

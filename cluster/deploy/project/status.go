@@ -28,7 +28,7 @@ func (p *Project) WaitingFor(all []api.Awaited) string {
 }
 
 // status describes a service in a few words, and reports whether it is up.
-func (w *Watch) status(now *Project, s api.Service, at time.Time) (status string, up bool) {
+func (w *watch) status(now *Project, s api.Service, at time.Time) (status string, up bool) {
 	members := now.Instances[s.Name]
 	settled, ready := true, 0
 	for _, i := range members {
@@ -71,7 +71,7 @@ func (w *Watch) status(now *Project, s api.Service, at time.Time) (status string
 }
 
 // settled reports whether an active instance has run for long enough.
-func (w *Watch) settled(i api.Instance, checked bool, at time.Time) bool {
+func (w *watch) settled(i api.Instance, checked bool, at time.Time) bool {
 	since, seen := w.runs[runOf(i)]
 	if !seen {
 		since, w.runs[runOf(i)] = at, at
@@ -80,7 +80,7 @@ func (w *Watch) settled(i api.Instance, checked bool, at time.Time) bool {
 }
 
 // mustComplete reports whether an expected service depends on the completion of this one.
-func (w *Watch) mustComplete(now *Project, s api.Service) bool {
+func (w *watch) mustComplete(now *Project, s api.Service) bool {
 	return slices.ContainsFunc(now.Services, func(other api.Service) bool {
 		return w.goals[other.Name] != nil && slices.ContainsFunc(other.DependsOn, func(d cluster.Dependency) bool {
 			return d.Service == s.Name && d.Until() == cluster.UntilCompleted
@@ -113,7 +113,7 @@ func (p *Project) InstanceStatus(i api.Instance) string {
 }
 
 // show reports each new status, except for a service that was up from the start.
-func (w *Watch) show(s api.Service, status string, up bool) {
+func (w *watch) show(s api.Service, status string, up bool) {
 	last := w.shown[s.Name]
 	if between := status == "starting" || status == "restarting"; between && (strings.HasPrefix(last, "restarting") || strings.HasPrefix(last, "pulling")) {
 		return // it would alternate with these
@@ -125,11 +125,8 @@ func (w *Watch) show(s api.Service, status string, up bool) {
 	w.shown[s.Name] = status
 }
 
-// Status returns the last status of a service.
-func (w *Watch) Status(name string) string { return w.shown[name] }
-
 // pulse reports the overall progress. An advancing pull counts as progress.
-func (w *Watch) pulse(open int, pulls []Pull) {
+func (w *watch) pulse(open int, pulls []Pull) {
 	if !slices.Equal(pulls, w.pulls) {
 		w.pulls, w.advanced = pulls, time.Now()
 	}

@@ -30,52 +30,52 @@ func noFiles() *compose.Project { return &compose.Project{Files: &config.Files{}
 // of the same name has volumes, too.
 func (p *Project) owns(v api.Volume, files *compose.Project) bool {
 	return v.Project == p.Name && !v.Ephemeral && !files.IsExternal("volume", v.Name) &&
-		(p.named(v.Name) || p.mountedBy(p.Services, v) || Declares(files.Files, v))
+		(p.named(v.Name) || p.mountedBy(p.Services, v) || declares(files.Files, v))
 }
 
-// MountsOf returns the entries by which a service with this workload mounts a volume.
-func MountsOf(v api.Volume, s api.Service, w api.Workload) []api.VolumeSpec {
+// mountsOf returns the entries by which a service with this workload mounts a volume.
+func mountsOf(v api.Volume, s api.Service, w api.Workload) []api.VolumeSpec {
 	return where(w.Volumes, func(entry api.VolumeSpec) bool {
-		return entry.Volume != "" && (entry.Volume == v.Name || entry.Volume == v.ID) || IsOwnVolume(v, s, entry)
+		return entry.Volume != "" && (entry.Volume == v.Name || entry.Volume == v.ID) || isOwnVolume(v, s, entry)
 	})
 }
 
-// IsAnonymous reports whether a volume belongs to one instance of a service.
-func IsAnonymous(v api.Volume, s api.Service, w api.Workload) bool {
-	entries := MountsOf(v, s, w)
+// isAnonymous reports whether a volume belongs to one instance of a service.
+func isAnonymous(v api.Volume, s api.Service, w api.Workload) bool {
+	entries := mountsOf(v, s, w)
 	return len(entries) > 0 && !slices.ContainsFunc(entries, func(entry api.VolumeSpec) bool { return entry.Volume != "" })
 }
 
-// IsOwnVolume reports whether v is the anonymous volume that one of a service's instances got for
+// isOwnVolume reports whether v is the anonymous volume that one of a service's instances got for
 // an entry.
-func IsOwnVolume(v api.Volume, s api.Service, entry api.VolumeSpec) bool {
+func isOwnVolume(v api.Volume, s api.Service, entry api.VolumeSpec) bool {
 	mounted := entry.Target == v.Target || entry.Target == v.LastTarget
 	return entry.Volume == "" && !entry.Ephemeral && mounted && volumename.BelongsTo(v.Name, s.Name, entry.Target)
 }
 
 // mountedBy reports whether any of the services mounts a volume.
 func (p *Project) mountedBy(some []api.Service, v api.Volume) bool {
-	return slices.ContainsFunc(some, func(s api.Service) bool { return len(MountsOf(v, s, p.Workloads[s.Workload])) > 0 })
+	return slices.ContainsFunc(some, func(s api.Service) bool { return len(mountsOf(v, s, p.Workloads[s.Workload])) > 0 })
 }
 
-// Declares reports whether files have a volume, by its name or as a service's anonymous one.
-func Declares(files *config.Files, v api.Volume) bool {
+// declares reports whether files have a volume, by its name or as a service's anonymous one.
+func declares(files *config.Files, v api.Volume) bool {
 	return slices.ContainsFunc(files.Volumes, func(entry config.Volume) bool { return entry.Name == v.Name }) ||
 		slices.ContainsFunc(files.Workloads, func(w config.Workload) bool {
-			return slices.ContainsFunc(w.Spec.Volumes, func(entry cluster.VolumeSpec) bool { return IsMountOf(v, w.Name, entry) })
+			return slices.ContainsFunc(w.Spec.Volumes, func(entry cluster.VolumeSpec) bool { return isMountOf(v, w.Name, entry) })
 		})
 }
 
-// IsMountOf reports whether an entry of the files gives a service an existing volume.
-func IsMountOf(v api.Volume, service string, entry cluster.VolumeSpec) bool {
-	return entry.Volume == v.Name || IsOwnVolume(v, api.Service{Name: service}, api.VolumeSpec{Volume: entry.Volume, Target: entry.Target, Ephemeral: entry.Ephemeral})
+// isMountOf reports whether an entry of the files gives a service an existing volume.
+func isMountOf(v api.Volume, service string, entry cluster.VolumeSpec) bool {
+	return entry.Volume == v.Name || isOwnVolume(v, api.Service{Name: service}, api.VolumeSpec{Volume: entry.Volume, Target: entry.Target, Ephemeral: entry.Ephemeral})
 }
 
 // volumeTimeout bounds the wait for nodes to delete volumes.
 const volumeTimeout = 5 * time.Minute
 
-// DeleteVolumes deletes volumes that are not in use, and waits until their names are free.
-func (p *Project) DeleteVolumes(ctx context.Context, doomed []api.Volume) (deleted []string, err error) {
+// deleteVolumes deletes volumes that are not in use, and waits until their names are free.
+func (p *Project) deleteVolumes(ctx context.Context, doomed []api.Volume) (deleted []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, volumeTimeout)
 	defer cancel()
 	for _, v := range doomed {

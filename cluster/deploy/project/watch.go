@@ -19,9 +19,9 @@ const (
 	stallTime = 30 * time.Minute // without any progress, if no time-out is given
 )
 
-// Watch waits until services are up. The controller orders their updates; the watch only
+// watch waits until services are up. The controller orders their updates; the watch only
 // restarts instances that were down, also in dependency order.
-type Watch struct {
+type watch struct {
 	before   *Project
 	goals    map[string]*serviceGoal // by name
 	runs     map[instanceRun]time.Time
@@ -49,10 +49,10 @@ type instanceRun struct {
 
 func runOf(i api.Instance) instanceRun { return instanceRun{i.ID, i.Generation, i.Restarts} }
 
-// NewWatch returns a watch that expects nothing yet. before is the state before any change.
-func NewWatch(before *Project) *Watch {
+// newWatch returns a watch that expects nothing yet. before is the state before any change.
+func newWatch(before *Project) *watch {
 	now := time.Now()
-	w := &Watch{
+	w := &watch{
 		before:   before,
 		goals:    map[string]*serviceGoal{},
 		runs:     map[instanceRun]time.Time{},
@@ -75,16 +75,16 @@ func NewWatch(before *Project) *Watch {
 	return w
 }
 
-// Expect adds a service and the revision that it must reach.
-func (w *Watch) Expect(name string, revision uint64, replaces bool) {
+// expect adds a service and the revision that it must reach.
+func (w *watch) expect(name string, revision uint64, replaces bool) {
 	s, _ := w.before.Service(name)
-	w.goals[name] = &serviceGoal{revision: revision, replaces: replaces, down: w.before.Idle(s), halted: halted(s) && s.Revision == revision}
+	w.goals[name] = &serviceGoal{revision: revision, replaces: replaces, down: w.before.idle(s), halted: halted(s) && s.Revision == revision}
 }
 
 func halted(s api.Service) bool { return s.State == api.ServicePaused || s.State == api.ServiceFailed }
 
-// Idle lists the instances of a service that are stopped, have failed or keep crashing.
-func (p *Project) Idle(s api.Service) []api.Instance {
+// idle lists the instances of a service that are stopped, have failed or keep crashing.
+func (p *Project) idle(s api.Service) []api.Instance {
 	if s.Ready+s.Ended >= s.Count {
 		return nil
 	}
@@ -102,8 +102,8 @@ func retrying(i api.Instance) bool {
 	return i.State == cluster.Starting && strings.HasPrefix(i.Reason, "retrying") && (i.Progress == nil || i.Progress.Percent <= 0)
 }
 
-// Wait waits until all expected services are up, and returns the project's state.
-func (w *Watch) Wait(ctx context.Context, timeout time.Duration) (*Project, error) {
+// wait waits until all expected services are up, and returns the project's state.
+func (w *watch) wait(ctx context.Context, timeout time.Duration) (*Project, error) {
 	defer w.before.Observer.Send(Settled{})
 	began, open := time.Now(), []string{"the controller is not responding"}
 	read := func() (*Project, error) { return Find(ctx, w.before.Client, w.before.Identity, w.before.Observer) }
@@ -129,7 +129,7 @@ func (w *Watch) Wait(ctx context.Context, timeout time.Duration) (*Project, erro
 }
 
 // poll shows the progress, and returns the status of each service that is not up yet.
-func (w *Watch) poll(ctx context.Context, now *Project) (open []string, err error) {
+func (w *watch) poll(ctx context.Context, now *Project) (open []string, err error) {
 	for name := range w.goals {
 		if s, exists := now.Service(name); !exists || s.State == api.ServiceDeleting {
 			return nil, failed(cluster.ErrNotFound, "service %s was deleted during the wait", name)
@@ -202,18 +202,18 @@ func (g *serviceGoal) revive(ctx context.Context, now *Project, s api.Service) (
 }
 
 // unmet lists the dependencies that a service has to wait for before it is started again.
-func (w *Watch) unmet(now *Project, s api.Service) (unmet []api.Awaited) {
+func (w *watch) unmet(now *Project, s api.Service) (unmet []api.Awaited) {
 	for _, d := range s.DependsOn {
 		other, _ := now.Service(d.Service)
-		if w.goals[d.Service] != nil && other.Count > 0 && !now.Meets(d) {
+		if w.goals[d.Service] != nil && other.Count > 0 && !now.meets(d) {
 			unmet = append(unmet, api.Awaited{Service: d.Service, Condition: d.Until()})
 		}
 	}
 	return unmet
 }
 
-// Meets reports whether a dependency's condition holds.
-func (p *Project) Meets(d cluster.Dependency) bool {
+// meets reports whether a dependency's condition holds.
+func (p *Project) meets(d cluster.Dependency) bool {
 	other, _ := p.Service(d.Service)
 	started := slices.ContainsFunc(p.Instances[other.Name], func(i api.Instance) bool { return i.State == cluster.Active || i.Restarts > 0 })
 	return other.State == api.ServiceEnded ||

@@ -12,8 +12,8 @@ import (
 func TestCrashLoopIsNoSuccess(t *testing.T) {
 	app := api.Service{Name: "app", State: api.ServiceReady, Count: 1, Ready: 1}
 	p := &Project{Services: []api.Service{app}, Instances: map[string][]api.Instance{}}
-	w := NewWatch(p)
-	w.Expect("app", 1, false)
+	w := newWatch(p)
+	w.expect("app", 1, false)
 	at := time.Now()
 	for _, step := range []struct {
 		restarts int
@@ -41,8 +41,8 @@ func TestUnreachableRegistryEndsTheWait(t *testing.T) {
 	app := api.Service{Name: "app", State: api.ServiceUpdating, Count: 1}
 	i := api.Instance{State: cluster.Starting, Reason: "retrying; last attempt: connection refused", Progress: &api.Progress{Step: "pull"}}
 	p := &Project{Instances: map[string][]api.Instance{"app": {i}}}
-	w, at := NewWatch(p), time.Now()
-	w.Expect("app", 1, false)
+	w, at := newWatch(p), time.Now()
+	w.expect("app", 1, false)
 	if w.failure(p, app, at) != nil || w.failure(p, app, at.Add(retryPatience)) == nil {
 		t.Error("it does not give up exactly when the retries have had their time")
 	}
@@ -54,7 +54,7 @@ func TestUnreachableRegistryEndsTheWait(t *testing.T) {
 func TestSilentInstanceNamesItsNode(t *testing.T) {
 	p := &Project{Instances: map[string][]api.Instance{"db": {{Name: "db-1", Node: "node-2"}}}}
 	f := api.ServiceFailure{Service: "db", Instance: "db-1", Cause: api.CauseCheck, Reason: "db-1 is not ready: it does not answer on the network"}
-	if text := NewWatch(p).report(t.Context(), p, f).Error(); !strings.Contains(text, "node node-2 may be down") || strings.Contains(text, "logs") {
+	if text := newWatch(p).report(t.Context(), p, f).Error(); !strings.Contains(text, "node node-2 may be down") || strings.Contains(text, "logs") {
 		t.Error(text)
 	}
 }

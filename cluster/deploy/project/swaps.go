@@ -1,9 +1,8 @@
-package cli
+package project
 
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/deploy/project"
 )
 
 // swap is an edit after which a path no longer shows the data that a volume had there.
@@ -36,8 +34,8 @@ func (u *upRun) swaps(ctx context.Context, n int) (problems []error) {
 		for _, w := range found {
 			switch {
 			case seen[w.target]: // each instance has its own anonymous volume
-			case u.force || w.doubtful:
-				notes(u.log)(fmt.Sprintf("%s does not get volume %s at %s, where it was mounted; the volume keeps its data", wanted.Aliases[0], w.was, w.target))
+			case u.Force || w.doubtful:
+				u.before.note("%s does not get volume %s at %s, where it was mounted; the volume keeps its data", wanted.Aliases[0], w.was, w.target)
 			default:
 				problems = append(problems, conflict("%s would get %s at %s, in place of %s, which has its data; undo the edit, or use --force, which deletes nothing",
 					wanted.Aliases[0], w.now, w.target, w.was))
@@ -51,15 +49,15 @@ func (u *upRun) swaps(ctx context.Context, n int) (problems []error) {
 // swapsOfService compares an existing service's mounts of a volume with those in the files.
 func (u *upRun) swapsOfService(ctx context.Context, n int, s api.Service, v api.Volume) (found []swap) {
 	before, mounts := u.before.Workloads[s.Workload], allMounts(u.specOf(n))
-	renewed := u.renew && slices.ContainsFunc(u.recreated, func(other api.Service) bool { return other.ID == s.ID })
+	renewed := u.Renew && slices.ContainsFunc(u.recreated, func(other api.Service) bool { return other.ID == s.ID })
 	had := slices.Concat(namesOf(before.Volumes, func(e api.VolumeSpec) string { return e.Target }),
 		namesOf(before.Files, func(f cluster.File) string { return f.Target }), namesOf(before.Tmpfs, func(t cluster.Tmpfs) string { return t.Target }))
-	for _, old := range project.MountsOf(v, s, before) {
+	for _, old := range mountsOf(v, s, before) {
 		if renewed && old.Volume == "" {
 			continue
 		}
 		next := shownAt(mounts, old.Target)
-		if !project.IsMountOf(v, s.Name, next) || path.Clean(next.Subpath) != path.Clean(old.Subpath) {
+		if !isMountOf(v, s.Name, next) || path.Clean(next.Subpath) != path.Clean(old.Subpath) {
 			found = append(found, swap{target: old.Target, was: path.Join(v.Name, old.Subpath), now: mountName(next)})
 			continue
 		}
@@ -87,7 +85,7 @@ func (u *upRun) swapsAfterDown(n int, v api.Volume) []swap {
 	keptBy := func(v api.Volume) bool { // some service of the files has it at that target
 		return slices.ContainsFunc(files.Workloads, func(w config.Workload) bool {
 			return slices.ContainsFunc(w.Spec.Volumes, func(entry cluster.VolumeSpec) bool {
-				return entry.Target == target && project.IsMountOf(v, w.Name, entry)
+				return entry.Target == target && isMountOf(v, w.Name, entry)
 			})
 		})
 	}
@@ -105,10 +103,10 @@ func (u *upRun) swapsAfterDown(n int, v api.Volume) []swap {
 	replaced := slices.ContainsFunc(mounts, func(entry cluster.VolumeSpec) bool {
 		_, above := below(target, entry.Target)
 		_, inside := below(entry.Target, target)
-		used := slices.ContainsFunc(u.before.Volumes, func(other api.Volume) bool { return other.Node != "" && project.IsMountOf(other, name, entry) })
+		used := slices.ContainsFunc(u.before.Volumes, func(other api.Volume) bool { return other.Node != "" && isMountOf(other, name, entry) })
 		return (above || inside) && !used && !entry.Ephemeral
 	})
-	if !replaced || v.Instance != "" || project.Declares(files, v) {
+	if !replaced || v.Instance != "" || declares(files, v) {
 		return nil
 	}
 	w.doubtful = partial || slices.ContainsFunc(u.before.Volumes, func(other api.Volume) bool { return other.Node != "" && keptBy(other) })

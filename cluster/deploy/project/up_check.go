@@ -1,8 +1,7 @@
-package cli
+package project
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -17,19 +16,19 @@ import (
 // belongs to another owner.
 func (u *upRun) survey() error {
 	live, files := u.before, u.project.Files
-	if !u.takeOver {
+	if !u.TakeOver {
 		if err := live.CheckDirectory(); err != nil {
 			return deploy.Unchanged(config.Errors{err})
 		}
-		if err := live.CheckFolders(u.project); err != nil {
+		if err := live.checkFolders(u.project); err != nil {
 			return deploy.Unchanged(config.Errors{err})
 		}
 		if err := deploy.Unchanged(u.takenNames()); err != nil {
 			return err
 		}
 	}
-	if u.home = live.Home(); u.home == "" || u.takeOver { // another checkout of a named project changes nothing
-		u.home = live.Here()
+	if u.home = live.home(); u.home == "" || u.TakeOver { // another checkout of a named project changes nothing
+		u.home = live.here()
 	}
 	labels := map[string]string{cluster.ComposeProjectLabel: live.Name, cluster.ComposeDirectoryLabel: u.home}
 	for n, s := range files.Services {
@@ -40,10 +39,9 @@ func (u *upRun) survey() error {
 	u.orphans = where(live.Services, func(s api.Service) bool {
 		return !u.starts(s) && !slices.Contains(u.project.Inactive, s.Name) && s.State != api.ServiceDeleting
 	})
-	if len(u.orphans) > 0 && !u.prune {
-		notes(u.log)(fmt.Sprintf("project %s has services that are not in its files: %s; --remove-orphans deletes them", live.Name, composeNames(u.orphans)))
+	if len(u.orphans) > 0 && !u.RemoveOrphans {
+		u.before.note("project %s has services that are not in its files: %s; --remove-orphans deletes them", live.Name, composeNames(u.orphans))
 	}
-	u.prune, u.pruneOnly = u.prune && len(u.orphans) > 0, namesOf(u.orphans, services.Name)
 	return u.chooseRecreated()
 }
 
@@ -53,7 +51,7 @@ func (u *upRun) dropUnmetDependencies() {
 	all := u.project.Files.Services
 	for n := range all {
 		all[n].DependsOn = slices.DeleteFunc(all[n].DependsOn, func(d cluster.Dependency) bool {
-			return u.entryOf(d.Service) < 0 && !u.before.Meets(d)
+			return u.entryOf(d.Service) < 0 && !u.before.meets(d)
 		})
 	}
 }
@@ -95,11 +93,11 @@ func (u *upRun) takenNames() (problems config.Errors) {
 func (u *upRun) chooseRecreated() error {
 	var problems config.Errors
 	for _, s := range u.before.Services {
-		if !u.starts(s) || !u.recreate && !u.renew || len(u.chosen) > 0 && !slices.Contains(u.chosen, composeName(s)) {
+		if !u.starts(s) || !u.Recreate && !u.Renew || len(u.Services) > 0 && !slices.Contains(u.Services, composeName(s)) {
 			continue
 		}
 		u.recreated = append(u.recreated, s)
-		if u.before.HoldsData(s) && !u.renew && !u.force {
+		if u.before.holdsData(s) && !u.Renew && !u.Force {
 			problems = append(problems, u.wouldDiscard(s, "recreating"))
 		}
 		if len(s.ExternalIPs) > 0 {
@@ -114,14 +112,13 @@ func (u *upRun) chooseRecreated() error {
 // interrupted down has started.
 func (u *upRun) plan(ctx context.Context) (*deploy.Plan, error) {
 	deleting := where(u.before.Services, func(s api.Service) bool { return s.State == api.ServiceDeleting })
-	if err := u.before.Delete(ctx, deleting); err != nil {
+	if err := u.before.delete(ctx, deleting); err != nil {
 		return nil, err
 	}
-	options := u.applyOptions
-	options.forced = namesOf(u.recreated, services.Name)
-	p, err := checkedPlan(ctx, u.client, u.project.Files, options, u.log)
+	allowed := namesOf(u.recreated, serviceName)
+	p, err := u.newPlan(ctx, allowed)
 	holders := where(u.before.Services, func(s api.Service) bool {
-		return u.starts(s) && u.before.HoldsData(s) && !slices.Contains(options.forced, s.Name)
+		return u.starts(s) && u.before.holdsData(s) && !slices.Contains(allowed, s.Name)
 	})
 	if err == nil {
 		return p, u.checkHidden(ctx, holders)
@@ -130,8 +127,7 @@ func (u *upRun) plan(ctx context.Context) (*deploy.Plan, error) {
 		return nil, err
 	}
 	// If VOLUME data is the only obstacle, report that in Compose terms.
-	options.forced = append(options.forced, namesOf(holders, services.Name)...)
-	forced, other := checkedPlan(ctx, u.client, u.project.Files, options, u.log)
+	forced, other := u.newPlan(ctx, append(allowed, namesOf(holders, serviceName)...))
 	if other != nil {
 		return nil, other
 	}

@@ -1,4 +1,4 @@
-package cli
+package project
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 // applyPullPolicy applies --pull to the services whose images come from a registry. Only a new
 // instance pulls, so "always" is refused where replacing one would discard data.
 func (u *upRun) applyPullPolicy(supplies *supply.Supply) error {
-	if u.pull == "" || u.pull == "policy" {
+	if u.Pull == "" || u.Pull == "policy" {
 		return nil
 	}
 	var problems config.Errors
@@ -25,13 +25,13 @@ func (u *upRun) applyPullPolicy(supplies *supply.Supply) error {
 			continue
 		}
 		spec.Pull = cluster.PullMissing
-		switch u.pull {
+		switch u.Pull {
 		case "never":
 			spec.Pull = cluster.PullNever
 		case "always":
 			u.pulled = append(u.pulled, wanted.Name)
 			s, _ := u.before.Service(wanted.Name)
-			if u.before.HoldsData(s) && !u.force && !slices.Contains(namesOf(u.recreated, services.Name), s.Name) {
+			if u.before.holdsData(s) && !u.Force && !slices.Contains(namesOf(u.recreated, serviceName), s.Name) {
 				problems = append(problems, u.wouldDiscard(s, "pulling the image of"))
 			}
 		}
@@ -47,7 +47,7 @@ func (u *upRun) pullAgain(ctx context.Context, p *deploy.Plan) error {
 		if !slices.Contains(u.pulled, step.Name) {
 			continue
 		}
-		s, err := u.client.RestartService(ctx, step.Name, api.RestartService{Pull: true, Force: u.force || step.Result == api.PutCreated})
+		s, err := u.client.RestartService(ctx, step.Name, api.RestartService{Pull: true, Force: u.Force || step.Result == api.PutCreated})
 		if err != nil {
 			return fmt.Errorf("pull the image of %s: %w", step.Name, err)
 		}

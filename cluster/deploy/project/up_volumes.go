@@ -1,4 +1,4 @@
-package cli
+package project
 
 import (
 	"context"
@@ -14,7 +14,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy"
-	"github.com/ciaocloud/ciao/cluster/deploy/project"
 )
 
 // specOf returns the workload that the files give to their nth service.
@@ -43,8 +42,8 @@ func (u *upRun) claims(n int) (problems []error) {
 		return nil
 	}
 	for _, other := range u.before.Services {
-		orphan := slices.Contains(u.pruneOnly, other.Name)
-		if u.starts(other) || other.Count == 0 || other.State == api.ServiceDeleting || orphan && u.prune {
+		orphan := includes(u.orphans, other.Name)
+		if u.starts(other) || other.Count == 0 || other.State == api.ServiceDeleting || orphan && u.RemoveOrphans {
 			continue
 		}
 		remedy := fmt.Sprintf("to let them share it, run `ciao compose up %s %s`", wanted.Aliases[0], composeName(other))
@@ -72,7 +71,7 @@ func (u *upRun) checkHidden(ctx context.Context, holders []api.Service) error {
 			had := slices.ContainsFunc(u.before.Workloads[s.Workload].Volumes, func(old api.VolumeSpec) bool {
 				return old.Target == entry.Target && old.Volume == entry.Volume && old.Subpath == entry.Subpath && old.Ephemeral == entry.Ephemeral
 			})
-			if !had && !u.force && !u.takesCopy(s, entry) && !u.lacksPath(ctx, where(u.before.Instances[s.Name], func(i api.Instance) bool { return i.OnlyCopy }), entry.Target) {
+			if !had && !u.Force && !u.takesCopy(s, entry) && !u.lacksPath(ctx, where(u.before.Instances[s.Name], func(i api.Instance) bool { return i.OnlyCopy }), entry.Target) {
 				problems = append(problems, u.project.Files.InService(n, "", conflict(
 					"%s has data in a VOLUME of its image, and the new mount at %s may hide it without a copy; "+
 						"first run up with a new, unshared volume at the VOLUME's path as the only change; if that path is elsewhere, use --force", composeName(s), entry.Target)))
@@ -103,7 +102,7 @@ func (u *upRun) lacksPath(ctx context.Context, members []api.Instance, target st
 // covers.
 func (u *upRun) takesCopy(s api.Service, entry cluster.VolumeSpec) bool {
 	filled := slices.ContainsFunc(u.before.Volumes, func(v api.Volume) bool {
-		same := entry.Volume != "" && v.Name == entry.Volume || project.IsOwnVolume(v, s, api.VolumeSpec{Volume: entry.Volume, Target: entry.Target})
+		same := entry.Volume != "" && v.Name == entry.Volume || isOwnVolume(v, s, api.VolumeSpec{Volume: entry.Volume, Target: entry.Target})
 		return same && v.Node+v.Image+v.Source != ""
 	})
 	uploaded := slices.ContainsFunc(u.project.Files.Volumes, func(v config.Volume) bool { return v.Name == entry.Volume && v.Image != "" })
@@ -119,7 +118,7 @@ func (u *upRun) releaseExternals(ctx context.Context) error {
 	all, err := u.client.Volumes(ctx)
 	for _, v := range all {
 		if v.Project == u.before.Name && u.project.IsExternal("volume", v.Name) {
-			if _, err := u.client.UpdateVolume(ctx, v.ID, api.UpdateVolume{}); err != nil && !errors.Is(err, cluster.ErrNotFound) {
+			if _, err := u.client.UpdateVolume(ctx, v.ID, api.UpdateVolume{}); unlessGone(err) != nil {
 				return fmt.Errorf("release the external volume %s: %w", v.Name, err)
 			}
 		}

@@ -1,0 +1,281 @@
+package project
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/compose/supply"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/deploy"
+)
+
+// UpOptions say how up creates and updates services.
+type UpOptions struct {
+	Services []string // the Compose names that the user has named, if any
+	// Supply concerns images, folders and secrets. Up sets DryRun, TakeOver and Pull.
+	Supply supply.Options
+	Pull   string // always, missing or never; empty follows the files
+
+	Recreate      bool // delete and create the services even if they have not changed
+	Renew         bool // the same, and discard their anonymous volumes
+	RemoveOrphans bool // delete the services that have left the files
+	Force         bool // allow changes that discard, hide or detach data
+	TakeOver      bool // take resources from other projects and directories
+	DryRun        bool // run every check, and change nothing
+
+	Timeout time.Duration // of the wait; zero waits for as long as services make progress
+	// Hint is as in [deploy.Options].
+	Hint func(workload string, err error) error
+}
+
+// Outcome is what up has done, or would do.
+type Outcome struct {
+	Plan     *deploy.Plan
+	Services []ServiceOutcome // in start order; empty after a dry run
+}
+
+// ServiceOutcome is what up has done to one service.
+type ServiceOutcome struct {
+	Service string // in the Compose file
+	Result  string // created, changed, recreated, started or unchanged
+	Status  string
+	Ports   []api.PublishedPort
+}
+
+// Up makes the project match its files, which it edits, and waits until the services are up. It
+// runs every check before its first change.
+func (p *Project) Up(ctx context.Context, files *compose.Project, options UpOptions) (Outcome, error) {
+	u := &upRun{UpOptions: options, project: files, client: p.Client, before: p}
+	switch outcome, err := u.run(ctx); {
+	case !errors.Is(ctx.Err(), context.Canceled) || err == nil:
+		return outcome, err
+	case u.begun:
+		return outcome, failed(ctx.Err(), "interrupted; nothing is lost, and the same command continues from here")
+	}
+	return Outcome{}, failed(ctx.Err(), "interrupted; nothing was changed")
+}
+
+// SetCount overrides the number of instances of the service with a Compose name, and reports
+// whether the files have it. As with Docker, a later up returns to the count in the files.
+func SetCount(files *config.Files, name string, count int) bool {
+	at := slices.IndexFunc(files.Services, func(s config.Service) bool { return s.Aliases[0] == name })
+	if at >= 0 {
+		files.Services[at].Count = &count
+		shareVolumes(files, files.Services[at])
+	}
+	return at >= 0
+}
+
+// shareVolumes lets the instances of a scaled service share its named volumes.
+func shareVolumes(files *config.Files, s config.Service) {
+	at := slices.IndexFunc(files.Workloads, func(w config.Workload) bool { return w.Name == s.Workload })
+	for n, v := range files.Workloads[at].Spec.Volumes {
+		if v.Volume != "" && *s.Count > 1 {
+			files.Workloads[at].Spec.Volumes[n].Shared = true
+		}
+	}
+}
+
+// upRun is one run of up.
+type upRun struct {
+	UpOptions
+	project *compose.Project
+
+	client    *client.Client
+	before    *Project
+	home      string // the directory that the project records
+	orphans   []api.Service
+	assumed   api.Assumed // the uploads and secrets that have not been sent yet
+	recreated []api.Service
+	pulled    []string // names of the services whose images nodes pull again
+	begun     bool     // the cluster may have been changed
+}
+
+func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
+	if err := u.survey(); err != nil {
+		return none, err
+	}
+	u.dropUnmetDependencies()
+	if err := u.checkVolumes(ctx); err != nil {
+		return none, err
+	}
+	u.Supply.DryRun, u.Supply.TakeOver, u.Supply.Pull = u.DryRun, u.TakeOver, u.Pull == "always"
+	supplies, err := supply.Prepare(ctx, u.client, u.project, u.Supply)
+	if err != nil {
+		return none, err
+	}
+	defer supplies.Close()
+	u.assumed = supplies.Assumed
+	if err := u.applyPullPolicy(supplies); err != nil {
+		return none, err
+	}
+	p, err := u.plan(ctx)
+	if err != nil {
+		return none, err
+	}
+	p.Supplied = suppliedResults(supplies)
+	if u.DryRun {
+		u.describeRest()
+		return Outcome{Plan: p}, nil
+	}
+	u.begun = true
+	defer u.recordDirectory(ctx)
+	if p, err = u.change(ctx, p, supplies); err != nil {
+		return none, err
+	}
+	return u.finish(ctx, p, supplies)
+}
+
+// finish waits for the services, and deletes what they no longer use.
+func (u *upRun) finish(ctx context.Context, p *deploy.Plan, supplies *supply.Supply) (Outcome, error) {
+	w := newWatch(u.before)
+	for _, step := range p.ServiceSteps() {
+		w.expect(step.Name, step.Revision, step.Effect == cluster.EffectReplace)
+	}
+	now, err := w.wait(ctx, u.Timeout)
+	if err != nil {
+		return Outcome{}, err
+	}
+	if err := cmp.Or(u.collectOrphans(ctx), supplies.Collect(ctx)); err != nil {
+		u.before.warn("cannot delete some unused resources: %v", err)
+	}
+	return Outcome{Plan: p, Services: u.summarize(p, now, w)}, nil
+}
+
+// newPlan checks the files against the cluster. forced names services that may lose data.
+func (u *upRun) newPlan(ctx context.Context, forced []string) (*deploy.Plan, error) {
+	return deploy.NewPlan(ctx, u.client, u.project.Files, deploy.Options{
+		Prune:     u.RemoveOrphans && len(u.orphans) > 0,
+		PruneOnly: namesOf(u.orphans, serviceName),
+		Force:     u.Force,
+		Forced:    forced,
+		TakeOver:  u.TakeOver,
+		Assumed:   u.assumed,
+		Observer:  u.before.Observer,
+		Hint:      u.Hint,
+	})
+}
+
+// recordTimeout bounds recordDirectory, which also runs after an interruption.
+const recordTimeout = 5 * time.Second
+
+// recordDirectory records the project's directory in the volumes that exist by now.
+func (u *upRun) recordDirectory(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
+	defer cancel()
+	if err := u.before.recordDirectory(ctx, u.home, u.project); err != nil {
+		u.before.warn("%v", err)
+	}
+}
+
+// change uploads images and secrets, and applies the plan. If that rotates a secret or deletes a
+// service, it plans again first. It returns the plan that it applied.
+func (u *upRun) change(ctx context.Context, p *deploy.Plan, supplies *supply.Supply) (*deploy.Plan, error) {
+	if err := u.releaseExternals(ctx); err != nil {
+		return nil, err
+	}
+	if err := supplies.Send(ctx); err != nil {
+		return nil, err
+	}
+	rotated, err := u.before.awaitRotation(ctx, supplies.Changes)
+	if err != nil {
+		return nil, err
+	}
+	if err := u.deleteRecreated(ctx); err != nil {
+		return nil, err
+	}
+	if rotated || len(u.recreated) > 0 {
+		u.assumed = api.Assumed{}
+		if p, err = u.newPlan(ctx, nil); err != nil {
+			if refused, ok := errors.AsType[*deploy.UnchangedError](err); ok {
+				err = refused.Err
+			}
+			return nil, err
+		}
+		p.Supplied = suppliedResults(supplies)
+	}
+	if err := p.Apply(ctx); err != nil {
+		return nil, err
+	}
+	return p, u.pullAgain(ctx, p)
+}
+
+func suppliedResults(supplies *supply.Supply) (results []deploy.Result) {
+	for _, change := range supplies.Changes {
+		results = append(results, deploy.Result{Kind: change.Kind, Name: change.Name, Result: string(change.Result)})
+	}
+	return results
+}
+
+// deleteRecreated deletes the services that are recreated, so that the controller stops them and
+// starts their successors in dependency order. With -V their anonymous volumes go, too.
+func (u *upRun) deleteRecreated(ctx context.Context) error {
+	if err := u.before.delete(ctx, u.recreated); err != nil || !u.Renew || len(u.recreated) == 0 {
+		return err
+	}
+	all, err := u.client.Volumes(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = u.before.deleteVolumes(ctx, where(all, func(v api.Volume) bool {
+		return v.Project == u.before.Name && slices.ContainsFunc(u.recreated, func(s api.Service) bool {
+			return isAnonymous(v, s, u.before.Workloads[s.Workload])
+		})
+	}))
+	return err
+}
+
+func (u *upRun) collectOrphans(ctx context.Context) error {
+	if !u.RemoveOrphans {
+		return nil
+	}
+	if err := u.before.delete(ctx, u.orphans); err != nil { // only waits
+		return err
+	}
+	return deleteUnused(ctx, namesOf(u.orphans, func(s api.Service) string { return s.Workload }), u.client.DeleteWorkload)
+}
+
+// describeRest prints the actions that a dry run's plan omits.
+func (u *upRun) describeRest() {
+	if len(u.recreated) > 0 {
+		u.before.note("would recreate %s", composeNames(u.recreated))
+	}
+	if len(u.pulled) > 0 {
+		u.before.note("would pull the images of %s again, and replace their instances", strings.Join(u.pulled, ", "))
+	}
+	idle := where(u.before.Services, func(s api.Service) bool { return u.starts(s) && len(u.before.idle(s)) > 0 })
+	if len(idle) > 0 {
+		u.before.note("would start %s again", composeNames(idle))
+	}
+}
+
+// summarize lists each service's result, status and published ports.
+func (u *upRun) summarize(p *deploy.Plan, now *Project, w *watch) (all []ServiceOutcome) {
+	results := map[string]string{}
+	for _, step := range p.ServiceSteps() {
+		was, existed := u.before.Service(step.Name)
+		is, _ := now.Service(step.Name)
+		switch {
+		case existed && was.ID != is.ID:
+			results[is.Name] = "recreated"
+		case existed && was.Ready+was.Ended < was.Count && step.Effect != cluster.EffectReplace:
+			results[is.Name] = "started"
+		case existed && was.Revision != is.Revision:
+			results[is.Name] = string(api.PutChanged)
+		default:
+			results[is.Name] = string(step.Result)
+		}
+	}
+	for _, s := range where(now.Services, u.starts) {
+		all = append(all, ServiceOutcome{composeName(s), results[s.Name], w.shown[s.Name], now.Ports(s)})
+	}
+	return all
+}
