@@ -14,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/client/logmerge"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -130,11 +131,11 @@ func (m *composer) logs() *cli.Command {
 	var logs client.Logs
 	flags := append(logFlags(&logs), ignoredFlags("no-color")...)
 	return m.onServices("logs", "Print the logs of services, merged in order of time", flags, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
-		var sources []target
+		var sources []logmerge.Source
 		for _, s := range selected {
-			sources = append(sources, target{service: &s})
+			sources = append(sources, logmerge.Service(s.ID))
 		}
-		return endOfLogs(logs, mergeLogs(ctx, p.Client, sources, logs, streams))
+		return endOfLogs(logs, mergeLogs(ctx, p.Client, sources, logmerge.Options{Logs: logs}, streams))
 	})
 }
 

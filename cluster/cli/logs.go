@@ -11,9 +11,9 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/client/logmerge"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -89,7 +89,13 @@ func printLogs(ctx context.Context, c *client.Client, names []string, logs clien
 	case problem != nil:
 		return problem
 	case len(plain) < len(sources):
-		return mergeLogs(ctx, c, sources, logs, streams)
+		merged := make([]logmerge.Source, len(sources))
+		for n, source := range sources {
+			if merged[n], problem = source.logSource(); problem != nil {
+				return problem
+			}
+		}
+		return mergeLogs(ctx, c, merged, logmerge.Options{Logs: logs}, streams)
 	case len(plain) == 1:
 		return c.Logs(ctx, plain[0].ID, logs, streams.Out)
 	}
@@ -109,8 +115,7 @@ func logsOfSeveral(ctx context.Context, c *client.Client, several []api.Instance
 	return reading.Wait()
 }
 
-// temporary reports whether an error depends on the present state of an instance or the cluster.
-func temporary(err error) bool {
-	return errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrTimeout) ||
-		errors.Is(err, cluster.ErrConflict) || errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrOverQuota)
+func mergeLogs(ctx context.Context, c *client.Client, sources []logmerge.Source, logs logmerge.Options, streams terminal.Streams) error {
+	logs.Out, logs.Warn = streams.Out, func(text string) { tell(streams.Err, "warning: %s", terminal.Printable(text)) }
+	return logmerge.Print(ctx, c, sources, logs)
 }

@@ -158,7 +158,7 @@ func (f *forwarder) serve(ctx context.Context, listener *net.TCPListener, port u
 			local, _ := errors.AsType[*net.OpError](err)
 			switch {
 			case err == nil, ctx.Err() != nil:
-			case local != nil && !temporary(err): // the local program has reset its connection
+			case local != nil && !client.Temporary(err): // the local program has reset its connection
 			case errors.Is(err, cluster.ErrPermission), errors.Is(err, cluster.ErrInvalid):
 				fail(err) // no other connection would work either
 			default:

@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/client/logmerge"
 )
 
 // targets are the arguments of commands that accept a service, or also a job, in place of an
@@ -71,44 +72,15 @@ func pointerTo[T any](result T, err error) (*T, error) {
 	return &result, nil
 }
 
-// members lists the instances of a target; for a job, those of the run that was its last when it
-// was found. over means that no others will start.
-func (t target) members(ctx context.Context, c *client.Client) (members []api.Instance, over bool, err error) {
+// logSource returns the instances whose logs a target stands for.
+func (t target) logSource() (logmerge.Source, error) {
 	switch {
 	case t.instance != nil:
-		var instance api.Instance
-		instance, err = c.Instance(ctx, t.instance.ID)
-		members, over = []api.Instance{instance}, instance.State.Settled() && !printing(instance) && instance.State != cluster.Missing
+		return logmerge.Instance(t.instance.ID), nil
 	case t.service != nil:
-		members, err = c.Instances(ctx, client.InstanceFilter{Service: t.service.ID})
-	default:
-		members, over, err = runMembers(ctx, c, *t.job)
+		return logmerge.Service(t.service.ID), nil
+	case len(t.job.Runs) == 0:
+		return nil, conflict("job %s has not run yet; `ciao start job %[1]s` runs it", t.job.Name)
 	}
-	if errors.Is(err, cluster.ErrNotFound) {
-		return nil, true, nil
-	}
-	return members, over, err
-}
-
-func runMembers(ctx context.Context, c *client.Client, job api.Job) (members []api.Instance, over bool, err error) {
-	number := job.Runs[len(job.Runs)-1].Number
-	if job, err = c.Job(ctx, job.ID); err != nil { // first, so that a finished run has all its instances
-		return nil, false, err
-	}
-	over = true
-	for _, run := range job.Runs {
-		over = over && (run.Number != number || run.State != cluster.RunRunning)
-	}
-	all, err := c.Instances(ctx, client.InstanceFilter{Job: job.ID})
-	for _, instance := range all {
-		if instance.Run == number {
-			members = append(members, instance)
-		}
-	}
-	return members, over, err
-}
-
-// printing reports whether an instance's log may grow without a change of its state.
-func printing(i api.Instance) bool {
-	return i.State == cluster.Starting || i.State == cluster.Active || i.State == cluster.Stopping
+	return logmerge.Run(t.job.ID, t.job.Runs[len(t.job.Runs)-1].Number), nil
 }

@@ -97,3 +97,9 @@ func changes(stream io.Reader, alive func()) iter.Seq[api.Change] {
 		}
 	}
 }
+
+// Temporary reports whether an error depends on the present state of an instance or the cluster.
+func Temporary(err error) bool {
+	return errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrTimeout) ||
+		errors.Is(err, cluster.ErrConflict) || errors.Is(err, cluster.ErrNotFound) || errors.Is(err, cluster.ErrOverQuota)
+}

@@ -1,10 +1,13 @@
-package cli
+// Package logmerge prints the logs of a changing set of instances in order of time, in bounded
+// memory and with a bounded number of streams.
+package logmerge
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,7 +21,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/cluster/stream"
-	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 const (
@@ -32,18 +34,27 @@ const (
 	lastRetries = 5           // of an unreachable log that will not grow
 )
 
+// Options say which lines are printed, and where.
+type Options struct {
+	client.Logs
+	Out io.Writer
+	// Warn receives the problems that do not end the logs, one at a time.
+	Warn func(text string)
+	// End, if it is closed while the logs are followed, makes Print read them once more and return.
+	End <-chan struct{}
+}
+
 // merger prints the logs of a changing set of instances in order of time.
 type merger struct {
 	client  *client.Client
-	sources []target
-	logs    client.Logs
-	streams terminal.Streams
+	sources []Source
+	logs    Options
 	readers map[string]*logReader // by instance id
 
 	lines              lineSorter
 	following, polling *semaphore.Weighted
 	width              atomic.Int64 // of the longest name
-	warning            sync.Mutex   // guards streams.Err
+	warning            sync.Mutex   // guards logs.Warn
 }
 
 // logReader reads the log of one instance.
@@ -54,15 +65,16 @@ type logReader struct {
 	order    int64         // of its last line
 }
 
-func mergeLogs(ctx context.Context, c *client.Client, sources []target, logs client.Logs, streams terminal.Streams) error {
-	for _, source := range sources {
-		if source.job != nil && len(source.job.Runs) == 0 {
-			return fmt.Errorf("%w: job %s has not run yet; `ciao start job %[2]s` runs it", cluster.ErrConflict, source.job.Name)
-		}
-	}
+// Print prints the logs of the sources' instances. Each line begins with its instance's name.
+func Print(ctx context.Context, c *client.Client, sources []Source, logs Options) error {
 	m := &merger{
-		client: c, sources: sources, logs: logs, streams: streams, readers: map[string]*logReader{},
-		lines: lineSorter{out: streams.Out, limit: mergeBytes}, following: semaphore.NewWeighted(logFollowers), polling: semaphore.NewWeighted(logReaders),
+		client:    c,
+		sources:   sources,
+		logs:      logs,
+		readers:   map[string]*logReader{},
+		lines:     lineSorter{out: logs.Out, limit: mergeBytes},
+		following: semaphore.NewWeighted(logFollowers),
+		polling:   semaphore.NewWeighted(logReaders),
 	}
 	members, _, err := m.members(ctx)
 	if err != nil {
@@ -78,7 +90,10 @@ func mergeLogs(ctx context.Context, c *client.Client, sources []target, logs cli
 func (m *merger) members(ctx context.Context) (all []api.Instance, over bool, err error) {
 	over, seen := true, map[string]bool{}
 	for _, source := range m.sources {
-		members, ended, err := source.members(ctx, m.client)
+		members, ended, err := source(ctx, m.client)
+		if errors.Is(err, cluster.ErrNotFound) {
+			continue
+		}
 		if err != nil {
 			return nil, false, err
 		}
@@ -92,7 +107,7 @@ func (m *merger) members(ctx context.Context) (all []api.Instance, over bool, er
 	for _, member := range all {
 		m.width.Store(max(m.width.Load(), int64(len(member.Name))))
 	}
-	slices.SortFunc(all, nouns.ByName(instances.Name))
+	slices.SortFunc(all, nouns.ByName(nouns.Instances.Name))
 	return all, over, nil
 }
 
@@ -123,7 +138,7 @@ func (m *merger) readEarlier(ctx context.Context, members []api.Instance) (probl
 	_ = reading.Wait()
 	for i, err := range failures {
 		// An instance that is being created or deleted has no log.
-		if err != nil && !errors.Is(err, cluster.ErrNotFound) && !(m.logs.Follow && temporary(err)) && problem == nil {
+		if err != nil && !errors.Is(err, cluster.ErrNotFound) && !(m.logs.Follow && client.Temporary(err)) && problem == nil {
 			problem = fmt.Errorf("the log of %s is missing: %w", members[i].Name, err)
 		}
 	}
@@ -190,13 +205,7 @@ func (m *merger) follow(ctx context.Context) error {
 	for _, r := range m.readers {
 		start(r)
 	}
-	err := m.client.OnChange(ctx, []string{api.ChangeInstance, "service", "job"}, func() (bool, error) {
-		members, over, err := m.members(ctx)
-		if err == nil {
-			m.update(members, start)
-		}
-		return over, err
-	})
+	err := m.track(ctx, start)
 	if err != nil {
 		cancel(err)
 	}
@@ -207,6 +216,31 @@ func (m *merger) follow(ctx context.Context) error {
 	printer.Wait()
 	if failure := m.lines.printDue(true); err == nil {
 		return failure
+	}
+	return err
+}
+
+// track follows the changes of the sources until they are over, or until End is closed.
+func (m *merger) track(ctx context.Context, start func(*logReader)) error {
+	look := func() (bool, error) {
+		members, over, err := m.members(ctx)
+		if err == nil {
+			m.update(members, start)
+		}
+		return over, err
+	}
+	watching, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-m.logs.End:
+			cancel()
+		case <-watching.Done():
+		}
+	}()
+	err := m.client.OnChange(watching, []string{api.ChangeInstance, "service", "job"}, look)
+	if watching.Err() != nil && ctx.Err() == nil {
+		_, err = look()
 	}
 	return err
 }
@@ -242,20 +276,20 @@ func (m *merger) followOne(ctx context.Context, r *logReader) error {
 		if instance.Node != "" && instance.State != cluster.Pending && instance.State != cluster.Scheduled {
 			err = m.readNew(ctx, r, more && printing(instance))
 		}
-		unreachable := temporary(err) && !errors.Is(err, cluster.ErrNotFound)
+		unreachable := client.Temporary(err) && !errors.Is(err, cluster.ErrNotFound)
 		if failures++; !unreachable {
 			failures = 0
 		}
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && !temporary(err), !more && failures > lastRetries:
+		case err != nil && !client.Temporary(err), !more && failures > lastRetries:
 			return fmt.Errorf("the log of %s is incomplete: %w", instance.Name, err)
 		case !more && !unreachable:
 			return nil
 		case failures == lastRetries && more:
 			m.warning.Lock()
-			fmt.Fprintf(m.streams.Err, "warning: waiting for the log of %s: %s\n", instance.Name, terminal.Printable(err.Error()))
+			m.logs.Warn(fmt.Sprintf("waiting for the log of %s: %v", instance.Name, err))
 			m.warning.Unlock()
 		}
 		var retry <-chan time.Time
