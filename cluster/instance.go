@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 )
@@ -46,6 +47,8 @@ type Instance struct {
 	// the last nodes that could not start it, since it was last asked to start
 	Refusals []Refusal `json:"refusals,omitempty"`
 	ExitCode *int      `json:"exit_code,omitempty"`
+	// replaces Spec.StopGrace until it is started again, if its stop was requested with one
+	Grace Duration `json:"grace,omitempty"`
 	// how often its node has restarted it by itself since its last start
 	Restarts    int       `json:"restarts,omitempty"`
 	Explanation string    `json:"explanation,omitempty"` // why it was placed on its node
@@ -102,6 +105,9 @@ func (i Instance) Resources() Resources {
 	}
 	return i.Spec.Requirements.Resources()
 }
+
+// StopGrace is how long the instance may take to stop before it is killed.
+func (i Instance) StopGrace() Duration { return cmp.Or(i.Grace, i.Spec.StopGrace) }
 
 // IsCNCI reports whether the instance is a CNCI, which belongs to the cluster: tenants neither see
 // it nor pay for it.

@@ -39,6 +39,8 @@ var least = map[string]Level{
 	"delete-instances": Member,
 	"read-logs":        Member, // programs print their passwords
 	"exec":             Member,
+	"exec-detached":    Member,
+	"signal-instance":  Member,
 	"join-console":     Member,
 
 	// Files and ports of instances

@@ -93,6 +93,19 @@ type CreateInstances struct {
 	DNSName string `json:"dns_name,omitempty" maxLength:"63" doc:"replaces the name in the subnet's DNS; instances that share it resolve to all their addresses"`
 }
 
+// SignalInstance sends a signal to the main process of a container.
+type SignalInstance struct {
+	Signal cluster.Signal `json:"signal" minLength:"1" maxLength:"32" doc:"a name such as SIGHUP or HUP, or a number"`
+}
+
+// ExecDetached starts a command in a container, without input or output.
+type ExecDetached struct {
+	Command     []string `json:"command" doc:"the program and its arguments"`
+	User        string   `json:"user,omitempty" doc:"run as NAME, UID, NAME:GROUP or UID:GID"`
+	Directory   string   `json:"directory,omitempty" doc:"absolute path of the working directory"`
+	Environment []string `json:"environment,omitempty" doc:"NAME=VALUE; added to the instance's"`
+}
+
 // InstanceUsage is what an active instance uses, by its node's last sample.
 type InstanceUsage struct {
 	ID            string    `json:"id" doc:"refers to the instance"`

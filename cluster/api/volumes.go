@@ -23,27 +23,28 @@ type VolumeSpec struct {
 
 // Volume is storage that outlives instances.
 type Volume struct {
-	ID         string                `json:"id" doc:"UUID"`
-	Name       string                `json:"name" doc:"empty if it was created with its instance"`
-	Tenant     string                `json:"tenant" doc:"id of its owner"`
-	Project    string                `json:"project,omitempty" doc:"the project that created it or took it over"`
-	Directory  string                `json:"directory,omitempty" doc:"the directory of its Compose project on the user's machine"`
-	State      cluster.VolumeState   `json:"state" doc:"creating, available, attaching, attached, detaching, deleting, failed or lost"`
-	Content    cluster.VolumeContent `json:"content" doc:"disk (VMs) or filesystem (containers, processes); empty until it is first attached"`
-	Storage    cluster.Storage       `json:"storage" doc:"local (on its node) or ceph (shared); if not specified, empty until it is first attached"`
-	SizeMiB    int64                 `json:"size_mib"`
-	Image      string                `json:"image" doc:"name of the image that it was copied from"`
-	Source     string                `json:"source" doc:"id of the volume that it was copied from"`
-	Node       string                `json:"node" doc:"id of the node that it is on; empty before its first instance is placed, and for a volume in Ceph"`
-	Instance   string                `json:"instance" doc:"id of the instance that it is attached to"`
-	Target     string                `json:"target" doc:"mount path in the instance"`
-	LastTarget string                `json:"last_target,omitempty" doc:"mount path that it had before it was last detached"`
-	ReadOnly   bool                  `json:"read_only"`
-	Subpath    string                `json:"subpath,omitempty" doc:"the file or directory in it that appears at target"`
-	SharedBy   *[]VolumeMount        `json:"shared_by,omitempty" doc:"all its mounts, if it is shared; instance, target, read_only and subpath describe the first"`
-	Ephemeral  bool                  `json:"ephemeral" doc:"deleted with its instance"`
-	Reason     string                `json:"reason" doc:"human-readable reason for its state"`
-	Created    time.Time             `json:"created"`
+	ID          string                `json:"id" doc:"UUID"`
+	Name        string                `json:"name" doc:"empty if it was created with its instance"`
+	Tenant      string                `json:"tenant" doc:"id of its owner"`
+	Project     string                `json:"project,omitempty" doc:"the project that created it or took it over"`
+	Directory   string                `json:"directory,omitempty" doc:"the directory of its Compose project on the user's machine"`
+	State       cluster.VolumeState   `json:"state" doc:"creating, available, attaching, attached, detaching, deleting, failed or lost"`
+	Content     cluster.VolumeContent `json:"content" doc:"disk (VMs) or filesystem (containers, processes); empty until it is first attached"`
+	Storage     cluster.Storage       `json:"storage" doc:"local (on its node) or ceph (shared); if not specified, empty until it is first attached"`
+	SizeMiB     int64                 `json:"size_mib"`
+	Image       string                `json:"image" doc:"name of the image that it was copied from"`
+	Source      string                `json:"source" doc:"id of the volume that it was copied from"`
+	Node        string                `json:"node" doc:"id of the node that it is on; empty before its first instance is placed, and for a volume in Ceph"`
+	NodeMissing bool                  `json:"node_missing,omitempty" doc:"its data is on a node that does not answer"`
+	Instance    string                `json:"instance" doc:"id of the instance that it is attached to"`
+	Target      string                `json:"target" doc:"mount path in the instance"`
+	LastTarget  string                `json:"last_target,omitempty" doc:"mount path that it had before it was last detached"`
+	ReadOnly    bool                  `json:"read_only"`
+	Subpath     string                `json:"subpath,omitempty" doc:"the file or directory in it that appears at target"`
+	SharedBy    *[]VolumeMount        `json:"shared_by,omitempty" doc:"all its mounts, if it is shared; instance, target, read_only and subpath describe the first"`
+	Ephemeral   bool                  `json:"ephemeral" doc:"deleted with its instance"`
+	Reason      string                `json:"reason" doc:"human-readable reason for its state"`
+	Created     time.Time             `json:"created"`
 }
 
 // VolumeMount is one use of a volume by an instance.

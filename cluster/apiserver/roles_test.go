@@ -45,6 +45,7 @@ var expected = map[string]string{
 		POST /instances/{}/stop, GET /instances/{}/logs, GET /instances/{}/exec, GET /instances/{}/console,
 		GET /instances/{}/copy-in, GET /instances/{}/copy-out, GET /instances/{}/forward, GET /services/{}/forward,
 		PUT /jobs/{}, DELETE /jobs/{}, POST /jobs/{}/start, POST /jobs/{}/stop, POST /jobs/{}/renew, POST /runs,
+		POST /instances/{}/signal, POST /instances/{}/commands,
 		POST /dry-runs, POST /plans, POST /explanations,
 		POST /workloads, DELETE /workloads/{}, POST /images, PATCH /images/{},
 		DELETE /images/{}, GET /images/{}/content, PUT /images/{}/content, POST /volumes, DELETE /volumes/{},

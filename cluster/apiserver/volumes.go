@@ -28,16 +28,16 @@ func (s *Server) registerVolumes(to audiences) {
 	const tag = "volumes"
 	cases := s.config.Controller
 	handle(s, to.oneTenant, operation("create-volume", http.MethodPost, "/volumes", "Create a volume: empty, or a copy of an image or a volume", tag), s.createVolume)
-	serveReads(s, to, controller.Of(cases, state.Volumes), volumeOf)
-	handleThing(s, to.tenants, operation("update-volume", http.MethodPatch, "/volumes/{ref}", "Transfer a volume to a project", tag), s.updateVolume, volumeOf)
-	handleThing(s, to.tenants, action("attach-volume", "/volumes/{ref}/attach", "Attach a volume to a VM or a stopped instance; with a running VM, the volume is attaching until that is done", tag), s.attachVolume, volumeOf)
-	handleThing(s, to.tenants, action("detach-volume", "/volumes/{ref}/detach", "Detach a volume from a VM or a stopped instance; with a running VM, the volume is detaching until that is done", tag), changing(cases.DetachVolume), volumeOf)
-	handleThing(s, to.tenants, operation("delete-volume", http.MethodDelete, "/volumes/{ref}", "Delete a detached volume", tag), changing(cases.DeleteVolume), volumeOf)
+	serveReads(s, to, controller.Of(cases, state.Volumes), s.volumeOf)
+	handleThing(s, to.tenants, operation("update-volume", http.MethodPatch, "/volumes/{ref}", "Transfer a volume to a project", tag), s.updateVolume, s.volumeOf)
+	handleThing(s, to.tenants, action("attach-volume", "/volumes/{ref}/attach", "Attach a volume to a VM or a stopped instance; with a running VM, the volume is attaching until that is done", tag), s.attachVolume, s.volumeOf)
+	handleThing(s, to.tenants, action("detach-volume", "/volumes/{ref}/detach", "Detach a volume from a VM or a stopped instance; with a running VM, the volume is detaching until that is done", tag), changing(cases.DetachVolume), s.volumeOf)
+	handleThing(s, to.tenants, operation("delete-volume", http.MethodDelete, "/volumes/{ref}", "Delete a detached volume", tag), changing(cases.DeleteVolume), s.volumeOf)
 }
 
 func (s *Server) createVolume(ctx context.Context, in *creation[api.CreateVolume]) (api.Volume, error) {
 	created, err := s.config.Controller.CreateVolume(ctx, scopeOf(ctx), controller.VolumeRequest(in.Body))
-	return volumeOf(created), err
+	return s.volumeOf(created), err
 }
 
 func (s *Server) updateVolume(ctx context.Context, in *updateVolume) (cluster.Volume, error) {
@@ -49,33 +49,34 @@ func (s *Server) attachVolume(ctx context.Context, in *attachVolume) (cluster.Vo
 	return s.config.Controller.AttachVolume(ctx, scopeOf(ctx), in.Ref, in.Body.Instance, place, in.match()...)
 }
 
-func volumeOf(v cluster.Volume) api.Volume {
+func (s *Server) volumeOf(v cluster.Volume) api.Volume {
 	image := ""
 	if v.Image != nil {
 		image = v.Image.Name
 	}
 	return api.Volume{
-		ID:         v.ID,
-		Name:       v.Name,
-		Tenant:     v.Tenant,
-		Project:    v.Owner,
-		Directory:  v.Directory,
-		State:      v.State,
-		Content:    v.Content,
-		Storage:    storageOf(v),
-		SizeMiB:    v.SizeMiB,
-		Image:      image,
-		Source:     v.Source,
-		Node:       v.Node,
-		Instance:   v.Instance,
-		Target:     v.Place.Target,
-		LastTarget: v.LastTarget,
-		ReadOnly:   v.Place.ReadOnly,
-		Subpath:    v.Place.Subpath,
-		SharedBy:   sharersOf(v),
-		Ephemeral:  v.Ephemeral,
-		Reason:     v.Reason,
-		Created:    v.Created,
+		ID:          v.ID,
+		Name:        v.Name,
+		Tenant:      v.Tenant,
+		Project:     v.Owner,
+		Directory:   v.Directory,
+		State:       v.State,
+		Content:     v.Content,
+		Storage:     storageOf(v),
+		SizeMiB:     v.SizeMiB,
+		Image:       image,
+		Source:      v.Source,
+		Node:        v.Node,
+		NodeMissing: controller.OnMissingNode(s.config.Controller, v),
+		Instance:    v.Instance,
+		Target:      v.Place.Target,
+		LastTarget:  v.LastTarget,
+		ReadOnly:    v.Place.ReadOnly,
+		Subpath:     v.Place.Subpath,
+		SharedBy:    sharersOf(v),
+		Ephemeral:   v.Ephemeral,
+		Reason:      v.Reason,
+		Created:     v.Created,
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -38,12 +39,28 @@ func (m *composer) listFlags(quiet *bool, what string) []cli.Flag {
 
 func (m *composer) ps() *cli.Command {
 	var all, quiet, names bool
+	var statuses []string
+	var filter string
 	return &cli.Command{
 		Name: "ps", ArgsUsage: "[SERVICE…]", Usage: "List the project's instances", UsageText: "  ciao compose ps -a",
 		Flags: append(m.listFlags(&quiet, "their ids"),
 			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, Destination: &all, Usage: "include exited and stopped instances"},
+			terminal.Repeated(&cli.StringFlag{Name: "status", Usage: "only this `STATUS` of Docker's, such as running or exited"}, &statuses),
+			&cli.StringFlag{Name: "filter", Destination: &filter, Usage: "`status=STATUS`, the same as --status"},
 			&cli.BoolFlag{Name: "services", Destination: &names, Usage: "print only the names of their services"}),
-		Before:       func(*cli.Context) error { return m.output.Check() },
+		Before: func(*cli.Context) error {
+			if status, found := strings.CutPrefix(filter, "status="); found {
+				statuses = append(statuses, status)
+			} else if filter != "" {
+				return terminal.Usage("--filter %q: write status=STATUS", filter)
+			}
+			for _, status := range statuses {
+				if known := "created restarting running removing paused exited dead"; !slices.Contains(strings.Fields(known), status) {
+					return terminal.Usage("%q is not a status; use one of: %s", status, known)
+				}
+			}
+			return m.output.Check()
+		},
 		BashComplete: m.completeServices,
 		Action: m.inProject(func(_ context.Context, p *project.Project, args []string, streams terminal.Streams) error {
 			selected, err := p.Select(args)
@@ -56,7 +73,8 @@ func (m *composer) ps() *cli.Command {
 					notes(streams.Err)(composeName(s) + " is " + p.WaitingFor(s.WaitsFor))
 				}
 				for _, i := range p.Instances[s.Name] {
-					if all || i.State != cluster.Exited && i.State != cluster.Stopped {
+					listed := all || i.State != cluster.Exited && i.State != cluster.Stopped
+					if len(statuses) == 0 && listed || slices.Contains(statuses, project.DockerStatus(i)) {
 						rows = append(rows, psRow{i, composeName(s), s.Image, p.InstanceStatus(i), slices.Concat([]api.PublishedPort{}, s.Ports, i.Ports)})
 					}
 				}
@@ -152,6 +170,7 @@ func (m *composer) exec() *cli.Command {
 		UsageText:   "  ciao compose exec db psql -U postgres\n  ciao compose exec db psql -U postgres < dump.sql",
 		Description: "It forwards standard input, and allocates a terminal if both input and output are terminals.",
 		Flags: append(append(o.flags(), ignoredFlags("tty t")...), indexFlag(&index),
+			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Destination: &o.detach, Usage: "run the command in the background"},
 			&cli.BoolFlag{Name: "no-tty", Aliases: []string{"T", "no-TTY"}, Destination: &plain, Usage: "allocate no terminal"},
 			&cli.BoolFlag{Name: "interactive", Aliases: []string{"i"}, Value: true, Destination: &o.input, Hidden: true}),
 		BashComplete: m.completeServices,

@@ -2,39 +2,73 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
+type servicesAction func(context.Context, *project.Project, []api.Service, terminal.Streams) error
+
 // onServices returns a command for the named services of a project that is up, or for all.
-func (m *composer) onServices(verb, usage string, flags []cli.Flag, do func(context.Context, *project.Project, []api.Service, terminal.Streams) error) *cli.Command {
-	return &cli.Command{
+func (m *composer) onServices(verb, usage string, flags []cli.Flag, do servicesAction) *cli.Command {
+	return m.onAny(verb, usage, flags, true, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
+		switch {
+		case len(p.Services) == 0:
+			return p.NotUp()
+		case len(selected) == 0:
+			return nil
+		}
+		return do(ctx, p, selected, streams)
+	})
+}
+
+// onAny is onServices for a project that may be down. Unless strict is set, it skips the named
+// services that are only in the files.
+func (m *composer) onAny(verb, usage string, flags []cli.Flag, strict bool, do servicesAction) *cli.Command {
+	command := &cli.Command{
 		Name: verb, ArgsUsage: "[SERVICE…]", Usage: usage, UsageText: "  ciao compose " + verb + " web", Flags: flags,
 		BashComplete: m.completeServices,
-		Action: m.inProfiles(func(ctx context.Context, p *project.Project, args []string, streams terminal.Streams) error {
-			selected, err := p.Select(args)
-			switch {
-			case err != nil:
-				return err
-			case len(p.Services) == 0:
-				return p.NotUp()
+	}
+	command.Action = func(run *cli.Context) error {
+		return m.inProfiles(func(ctx context.Context, p *project.Project, args []string, streams terminal.Streams) error {
+			names := args
+			if !strict {
+				names = where(args, func(name string) bool {
+					return slices.Contains(namesOf(p.Services, composeName), name) || !m.declares(run, name)
+				})
 			}
-			if p.NoteSkipped(verb); len(selected) == 0 {
-				return nil
+			selected, err := p.Select(names)
+			if err != nil {
+				return err
+			}
+			if p.NoteSkipped(verb); len(names) == 0 && len(args) > 0 {
+				selected = nil
 			}
 			return do(ctx, p, selected, streams)
-		}),
+		})(run)
 	}
+	return command
+}
+
+// declares reports whether the files have a service.
+func (m *composer) declares(run *cli.Context, name string) bool {
+	files := m.outline(run)
+	return files != nil && slices.ContainsFunc(files.Files.Services, func(s config.Service) bool { return s.Aliases[0] == name })
 }
 
 func (m *composer) stop() *cli.Command {
-	return m.onServices("stop", "Stop services; they keep their files and ports", nil, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
-		return p.Stop(ctx, selected)
+	var grace *time.Duration
+	flags := []cli.Flag{graceFlag(&grace)}
+	return m.onServices("stop", "Stop services; they keep their files and ports", flags, func(ctx context.Context, p *project.Project, selected []api.Service, _ terminal.Streams) error {
+		return p.Stop(ctx, selected, grace)
 	})
 }
 
@@ -47,13 +81,30 @@ func (m *composer) start() *cli.Command {
 }
 
 func (m *composer) restart() *cli.Command {
-	var timeout time.Duration
-	var request api.RestartService
+	var o project.RestartOptions
 	flags := []cli.Flag{
-		&cli.BoolFlag{Name: "pull", Destination: &request.Pull, Usage: "pull the images again, and replace the instances"},
-		forceFlag(&request.Force), waitTimeoutFlag(&timeout),
+		&cli.BoolFlag{Name: "pull", Destination: &o.Pull, Usage: "pull the images again, and replace the instances"},
+		forceFlag(&o.Force), waitTimeoutFlag(&o.Timeout),
 	}
-	return m.onServices("restart", "Restart services, and wait for them", flags, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
-		return p.Restart(ctx, selected, request, timeout)
-	})
+	command := m.onServices("restart", "Restart services with their current mounted files, and wait for them", flags,
+		func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
+			o.Incidental, o.Supply.Progress, o.Supply.Meter = m.onlyName(), streams.Err, newProgress(streams.Err)
+			return p.Restart(ctx, selected, o)
+		})
+	command.Before = func(run *cli.Context) error {
+		o.Load = func(services []string) (*compose.Project, error) {
+			options, err := m.options(run, services)
+			if err != nil {
+				return nil, err
+			}
+			options.NoDeps = true
+			files, err := interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
+			if errors.Is(err, compose.ErrNoFile) {
+				return nil, nil
+			}
+			return files, err
+		}
+		return nil
+	}
+	return command
 }

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +13,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/client/logmerge"
+	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/nouns"
@@ -35,6 +39,11 @@ func (m *composer) up() *cli.Command {
 			&cli.BoolFlag{Name: "no-deps", Destination: &m.flags.NoDeps, Usage: "leave the dependencies of the named services alone"},
 			&cli.BoolFlag{Name: "send-images", Destination: &o.Supply.SendImages, Usage: "pull images with your own Docker, and upload them"},
 			&cli.BoolFlag{Name: "force-recreate", Destination: &o.Recreate, Usage: "recreate services even if they have not changed"},
+			&cli.BoolFlag{Name: "no-recreate", Destination: &o.NoRecreate, Usage: "only start and scale the services that exist"},
+			&cli.BoolFlag{Name: "abort-on-container-exit", Destination: &o.Abort.OnExit, Usage: "print logs, and stop when a container exits"},
+			&cli.BoolFlag{Name: "abort-on-container-failure", Destination: &o.Abort.OnFailure, Usage: "print logs, and stop when a container fails"},
+			&cli.StringFlag{Name: "exit-code-from", Destination: &o.Abort.CodeFrom, Action: terminal.NotEmpty("exit-code-from"),
+				Usage: "the same, and exit with the code of this `SERVICE`"},
 			&cli.BoolFlag{Name: "renew-anon-volumes", Aliases: []string{"V"}, Destination: &o.Renew, Usage: "recreate services, and discard their anonymous volumes"},
 			&cli.BoolFlag{Name: "remove-orphans", Destination: &o.RemoveOrphans, Usage: "delete services that are no longer in the files"},
 			terminal.Repeated(&cli.StringFlag{Name: "scale", Usage: "`SERVICE=COUNT` of instances; may be repeated"}, &o.scale),
@@ -45,15 +54,30 @@ func (m *composer) up() *cli.Command {
 		Before:       func(*cli.Context) error { return m.output.Check() },
 		BashComplete: m.completeFromFiles,
 		Action: func(run *cli.Context) error {
-			if o.Supply.Build && o.Supply.NoBuild {
-				return terminal.Usage("use either --build or --no-build")
-			}
-			if !slices.Contains([]string{"", "policy", "always", "missing", "never"}, o.Pull) {
-				return terminal.Usage("--pull %q: write always, missing or never", o.Pull)
+			if err := o.check(run.Bool("detach") || run.Bool("wait")); err != nil {
+				return err
 			}
 			return m.runUp(run, run.Args().Slice(), o)
 		},
 	}
+}
+
+// check refuses flags that contradict each other, and sets those that others imply.
+func (o *upOptions) check(detached bool) error {
+	o.Abort.OnExit = o.Abort.OnExit || o.Abort.CodeFrom != "" && !o.Abort.OnFailure
+	switch {
+	case o.Supply.Build && o.Supply.NoBuild:
+		return terminal.Usage("use either --build or --no-build")
+	case !slices.Contains([]string{"", "policy", "always", "missing", "never"}, o.Pull):
+		return terminal.Usage("--pull %q: write always, missing or never", o.Pull)
+	case o.NoRecreate && (o.Recreate || o.Renew):
+		return terminal.Usage("--no-recreate cannot be combined with --force-recreate or -V")
+	case o.Abort.OnExit && o.Abort.OnFailure:
+		return terminal.Usage("use either --abort-on-container-exit or --abort-on-container-failure")
+	case o.Abort.Enabled() && detached:
+		return terminal.Usage("--detach and --wait cannot be combined with a flag that waits for a container's exit")
+	}
+	return nil
 }
 
 func waitTimeoutFlag(into *time.Duration) cli.Flag {
@@ -82,6 +106,9 @@ func (m *composer) runUp(run *cli.Context, chosen []string, o upOptions) error {
 	if err := setCounts(files.Files, o.scale); err != nil {
 		return err
 	}
+	if from := o.Abort.CodeFrom; from != "" && !slices.ContainsFunc(files.Files.Services, func(s config.Service) bool { return s.Aliases[0] == from }) {
+		return terminal.Usage("--exit-code-from %q: this command starts no such service", from)
+	}
 	return m.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
 		p, err := m.find(ctx, c, files.Identity, streams.Err)
 		if err != nil {
@@ -89,6 +116,9 @@ func (m *composer) runUp(run *cli.Context, chosen []string, o upOptions) error {
 		}
 		o.Services, o.Supply.Progress, o.Supply.Meter = chosen, streams.Err, newProgress(streams.Err)
 		o.Hint = func(workload string, err error) error { return workloads.hint(ctx, p.Client, workload, err) }
+		if o.Abort.Enabled() && !o.DryRun {
+			return upAttached(ctx, p, files, o.UpOptions, streams)
+		}
 		switch outcome, err := p.Up(ctx, files, o.UpOptions); {
 		case err != nil:
 			return err
@@ -98,6 +128,27 @@ func (m *composer) runUp(run *cli.Context, chosen []string, o upOptions) error {
 			return terminal.List(streams.Out, terminal.Output{Format: "table"}, outcome.Services, outcomeColumns)
 		}
 	})(run)
+}
+
+// upAttached prints the services' logs during up, and exits with a container's code.
+func upAttached(ctx context.Context, p *project.Project, files *compose.Project, o project.UpOptions, streams terminal.Streams) error {
+	source, since := p.Output(files, o.Services)
+	end, printed := make(chan struct{}), make(chan error, 1)
+	var warnings bytes.Buffer // up writes to streams.Err meanwhile
+	go func() {
+		logs := logmerge.Options{Logs: client.Logs{Follow: true, Tail: -1, Since: since}, End: end}
+		printed <- mergeLogs(ctx, p.Client, []logmerge.Source{source}, logs, terminal.Streams{Out: streams.Out, Err: &warnings})
+	}()
+	outcome, err := p.Up(ctx, files, o)
+	close(end)
+	if failure := <-printed; failure != nil && ctx.Err() == nil {
+		tell(&warnings, "warning: %v", failure)
+	}
+	fmt.Fprint(streams.Err, &warnings)
+	if err == nil && outcome.ExitCode != 0 {
+		return terminal.Silent(commandEnded(outcome.ExitCode))
+	}
+	return err
 }
 
 var outcomeColumns = terminal.Columns("service, result, status, ports", map[string]func(project.ServiceOutcome) string{

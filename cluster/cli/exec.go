@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -23,9 +24,9 @@ func (c commandEnded) Error() string {
 
 // execOptions are the flags of `ciao exec` and `ciao compose exec`.
 type execOptions struct {
-	input, tty      bool
-	user, directory string
-	environment     environmentFlags
+	input, tty, detach bool
+	user, directory    string
+	environment        environmentFlags
 }
 
 // flags returns the flags that both commands spell alike.
@@ -66,6 +67,9 @@ func runCommand(ctx context.Context, c *client.Client, instance string, command 
 	}
 	if o.directory != "" {
 		e.Directory = path.Clean(o.directory)
+	}
+	if o.detach {
+		return c.ExecDetached(ctx, instance, api.ExecDetached{Command: command, User: e.User, Directory: e.Directory, Environment: e.Environment})
 	}
 	if o.input {
 		e.Input = streams.In

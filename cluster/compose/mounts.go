@@ -175,7 +175,7 @@ func (s *service) file(m *mount) {
 	}
 	if _, secret := below(cluster.SecretsDirectory, m.Target); secret {
 		secret := hashed(slug(t.name+"-"+path.Base(name), maxName), name, maxName)
-		t.addSecret(secret, data, m.key)
+		t.addSecret(secret, data, true, m.key)
 		s.addSecret(secret, m.Target, m.key)
 		return
 	}

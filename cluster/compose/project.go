@@ -60,6 +60,38 @@ func (p *Project) IsExternal(kind, name string) bool {
 	return slices.Contains(p.Foreign, External{Kind: kind, Name: name})
 }
 
+// Omit makes the services with these cluster names inactive, and removes the images, folders,
+// volumes and secrets that no other service needs.
+func (p *Project) Omit(names []string) {
+	f := p.Files
+	for n := len(f.Services) - 1; n >= 0; n-- {
+		if slices.Contains(names, f.Services[n].Name) {
+			p.Inactive = append(p.Inactive, f.Services[n].Name)
+			f.RemoveService(n)
+		}
+	}
+	images, volumes, secrets := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	for _, w := range f.Workloads {
+		images[w.Spec.Image] = true
+		for _, v := range w.Spec.Volumes {
+			images[v.Image], volumes[v.Volume] = true, true
+		}
+		for _, name := range w.Spec.Secrets {
+			secrets[name] = true
+		}
+	}
+	for n := len(f.Volumes) - 1; n >= 0; n-- {
+		if volumes[f.Volumes[n].Name] {
+			images[f.Volumes[n].Image] = true
+		} else {
+			f.RemoveVolume(n)
+		}
+	}
+	p.Builds = slices.DeleteFunc(p.Builds, func(b Build) bool { return !images[b.Image] })
+	p.Folders = slices.DeleteFunc(p.Folders, func(f Folder) bool { return !images[f.Image] })
+	p.Secrets = slices.DeleteFunc(p.Secrets, func(s Secret) bool { return !secrets[s.Name] })
+}
+
 // Build is an image that is built on the user's machine and uploaded.
 type Build struct {
 	Place   string // FILE:LINE, for messages
@@ -94,6 +126,8 @@ type Secret struct {
 	Place string // FILE:LINE, for messages
 	Name  string // in the cluster
 	Value []byte
+	// FromFile means that Docker would mount a file, so that a restart shows its current content.
+	FromFile bool
 }
 
 // External is a volume or secret that must exist already.

@@ -40,7 +40,7 @@ func (s *service) secrets() {
 		case bool(secret.External):
 			s.t.needs("secret", name, at)
 		case first:
-			s.t.addSecret(name, s.t.content(types.FileObjectConfig(secret), at, cluster.MaxSecretBytes), at)
+			s.t.addSecret(name, s.t.content(types.FileObjectConfig(secret), at, cluster.MaxSecretBytes), secret.File != "", at)
 		}
 		target := cmp.Or(use.Target, use.Source)
 		if !path.IsAbs(target) {
@@ -50,10 +50,10 @@ func (s *service) secrets() {
 	}
 }
 
-func (t *translator) addSecret(name string, value []byte, at key) {
+func (t *translator) addSecret(name string, value []byte, fromFile bool, at key) {
 	switch n := slices.IndexFunc(t.out.Secrets, func(s Secret) bool { return s.Name == name }); {
 	case n < 0:
-		t.out.Secrets = append(t.out.Secrets, Secret{Place: t.locate(at).String(), Name: name, Value: value})
+		t.out.Secrets = append(t.out.Secrets, Secret{Place: t.locate(at).String(), Name: name, Value: value, FromFile: fromFile})
 	case !slices.Equal(t.out.Secrets[n].Value, value):
 		t.refuse(at, "has the name of the secret at %s; rename one of the two", t.out.Secrets[n].Place)
 	}

@@ -1,6 +1,9 @@
 package config
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Locator returns where a key of an entry came from, such as compose.yaml:12. The key may be empty.
 type Locator func(key string) string
@@ -13,6 +16,17 @@ type locators struct{ services, volumes []Locator }
 func (f *Files) AddService(w Workload, s Service, locate Locator) {
 	f.Workloads, f.Services = append(f.Workloads, w), append(f.Services, s)
 	f.located.services = append(f.located.services, locate)
+}
+
+// RemoveService removes a service and its workload that AddService has added.
+func (f *Files) RemoveService(n int) {
+	f.Workloads, f.Services = slices.Delete(f.Workloads, n, n+1), slices.Delete(f.Services, n, n+1)
+	f.located.services = slices.Delete(f.located.services, n, n+1)
+}
+
+// RemoveVolume removes a volume that AddVolume has added.
+func (f *Files) RemoveVolume(n int) {
+	f.Volumes, f.located.volumes = slices.Delete(f.Volumes, n, n+1), slices.Delete(f.located.volumes, n, n+1)
 }
 
 // AddVolume adds a valid volume that was translated from another format.

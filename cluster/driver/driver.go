@@ -266,6 +266,13 @@ type ImageChecker interface {
 	ImageCheck(ctx context.Context, id string) (cluster.Health, error)
 }
 
+// Signaller is a driver that sends signals to running instances.
+type Signaller interface {
+	// Signal sends a signal to the main process. An instance that does not run is
+	// cluster.ErrConflict.
+	Signal(ctx context.Context, id string, number int) error
+}
+
 // Consoler is a driver whose instances have a console for one user at a time.
 type Consoler interface {
 	// Console connects a user to the console of a running instance until the instance ends, which
@@ -297,6 +304,9 @@ type Execution struct {
 	// User and Directory, if set, replace the instance's. Only containers accept a User.
 	User, Directory string
 	Environment     []string // NAME=VALUE; added to the instance's
+	// Detach, for containers only, means that Exec returns once the command has started. It has no
+	// input or output.
+	Detach bool
 	// Kill means that the command and its children are killed as soon as ctx ends.
 	Kill bool
 }

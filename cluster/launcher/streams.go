@@ -85,10 +85,18 @@ func (l *Launcher) stream(ctx context.Context, o payload.OpenStream, ends stream
 		return 0, l.copyFiles(ctx, d, o.Instance, *o.Copy, ends)
 	case o.Forward != nil:
 		return 0, l.forward(ctx, d, o.Instance, *o.Forward, ends)
+	case o.Signal != nil:
+		signaller, able := d.(driver.Signaller)
+		if !able {
+			return 0, fmt.Errorf("%w: instances of kind %s receive no signals", cluster.ErrInvalid, d.Kind())
+		}
+		return 0, signaller.Signal(ctx, o.Instance, o.Signal.Number)
+	case o.ExecDetached != nil && len(o.ExecDetached.Exec.Command) > 0 && d.Kind() == cluster.KindContainer:
+		return execute(ctx, d, o.Instance, *o.ExecDetached, true, ends)
 	case o.Exec != nil && len(o.Exec.Command) > 0:
-		return execute(ctx, d, o.Instance, payload.ExecWith{Exec: *o.Exec}, ends)
+		return execute(ctx, d, o.Instance, payload.ExecWith{Exec: *o.Exec}, false, ends)
 	case o.ExecWith != nil && len(o.ExecWith.Exec.Command) > 0:
-		return execute(ctx, d, o.Instance, *o.ExecWith, ends)
+		return execute(ctx, d, o.Instance, *o.ExecWith, false, ends)
 	case o.Console != nil:
 		consoler, able := d.(driver.Consoler)
 		if !able {
@@ -113,7 +121,7 @@ func (l *Launcher) driverOf(instance string) (driver.Driver, error) {
 	return d, nil
 }
 
-func execute(ctx context.Context, d driver.Driver, instance string, request payload.ExecWith, ends stream.Ends) (int, error) {
+func execute(ctx context.Context, d driver.Driver, instance string, request payload.ExecWith, detach bool, ends stream.Ends) (int, error) {
 	executor, able := d.(driver.Executor)
 	if !able {
 		return 0, fmt.Errorf("%w: instances of kind %s cannot execute commands", cluster.ErrInvalid, d.Kind())
@@ -128,6 +136,7 @@ func execute(ctx context.Context, d driver.Driver, instance string, request payl
 		User:        request.User,
 		Directory:   request.Directory,
 		Environment: request.Environment,
+		Detach:      detach,
 		TTY:         e.TTY,
 		Size:        cluster.TerminalSize{Width: e.Width, Height: e.Height},
 		Resize:      ends.Sizes,

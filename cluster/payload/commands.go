@@ -243,6 +243,9 @@ type OpenStream struct {
 	Exec       *Exec    `cbor:"6,keyasint,omitempty"`
 	Console    *Console `cbor:"7,keyasint,omitempty"`
 
+	Signal       *Signal   `cbor:"60,keyasint,omitempty"`
+	ExecDetached *ExecWith `cbor:"61,keyasint,omitempty"` // ends once the command has started
+
 	TimedLogs *TimedLogs `cbor:"50,keyasint,omitempty"`
 	Copy      *Copy      `cbor:"51,keyasint,omitempty"`
 	Forward   *Forward   `cbor:"52,keyasint,omitempty"` // Instance is a CNCI
@@ -255,6 +258,11 @@ type Pull struct {
 	Tenant string             `cbor:"1,keyasint"`
 	Image  string             `cbor:"2,keyasint"`
 	Policy cluster.PullPolicy `cbor:"3,keyasint,omitempty"`
+}
+
+// Signal sends a signal to the main process of a container.
+type Signal struct {
+	Number int `cbor:"1,keyasint"`
 }
 
 // TimedLogs is Logs with times. It has its own key, because an older node would ignore new fields

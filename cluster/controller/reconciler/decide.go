@@ -279,7 +279,7 @@ func (d decider) await(last command, what string) decision {
 // patience is how long a node may work on a command before it is asked about it.
 func (d decider) patience(a action) time.Duration {
 	if a == stop {
-		return d.t.Answer + time.Duration(d.i.Spec.StopGrace)
+		return d.t.Answer + time.Duration(d.i.StopGrace())
 	}
 	return d.t.Poll
 }

@@ -140,7 +140,7 @@ func (r *Reconciler) command(view store.Reader, i cluster.Instance, m *memory, a
 	case start:
 		r.order(ssntp.Start, i.Node, r.startOf(view, i))
 	case stop:
-		r.order(ssntp.Stop, i.Node, payload.Stop{Instance: i.ID, Generation: i.Generation, Grace: i.Spec.StopGrace})
+		r.order(ssntp.Stop, i.Node, payload.Stop{Instance: i.ID, Generation: i.Generation, Grace: i.StopGrace()})
 	case withdraw:
 		r.order(ssntp.Delete, i.Node, r.deleteOf(view, i))
 	case inquire:

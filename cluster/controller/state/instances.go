@@ -79,7 +79,7 @@ func InstanceName(r store.Reader, id string) string {
 func Restart(i *cluster.Instance, now time.Time) {
 	i.Generation++
 	i.Desired = cluster.WantActive
-	i.ExitCode, i.Refusals, i.Restarts = nil, nil, 0
+	i.ExitCode, i.Refusals, i.Restarts, i.Grace = nil, nil, 0, 0
 	if i.Node == "" {
 		Enter(i, cluster.Pending, "", now)
 	} else {

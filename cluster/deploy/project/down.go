@@ -76,7 +76,7 @@ func (t *Teardown) Begin(ctx context.Context) error {
 	if err := t.requestDeletion(ctx, t.Deleted); err != nil {
 		return err
 	}
-	_, err := t.requestStop(ctx, t.Stopped, true)
+	_, err := t.requestStop(ctx, t.Stopped, stopOptions{again: true})
 	return err
 }
 
@@ -135,7 +135,7 @@ func (t *Teardown) removeServices(ctx context.Context) error {
 	t.releasePorts(ctx)
 	stays := func(s api.Service) bool { return includes(t.Stopped, s.Name) }
 	for _, layer := range stopOrder(t.selected) {
-		if err := t.stop(ctx, where(layer, stays), true); err != nil {
+		if err := t.stop(ctx, where(layer, stays), stopOptions{again: true}); err != nil {
 			return err
 		}
 		if err := t.delete(ctx, slices.DeleteFunc(layer, stays)); err != nil {
@@ -155,7 +155,7 @@ func (t *Teardown) releasePorts(ctx context.Context) {
 			continue
 		}
 		w.Ports = nil
-		if _, err := t.putWorkload(ctx, s, w); err != nil {
+		if _, err := t.putWorkload(ctx, s, w, false); err != nil {
 			t.warn("%s keeps its ports: %v", composeName(s), err)
 		}
 	}

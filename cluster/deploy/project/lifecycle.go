@@ -17,8 +17,12 @@ import (
 // Start starts stopped or failed services and their dependencies, and waits until they are up. A
 // timeout of zero waits for as long as they make progress.
 func (p *Project) Start(ctx context.Context, selected []api.Service, timeout time.Duration) error {
+	selected = p.withDependencies(selected)
+	if err := p.checkReachable(func(v api.Volume) bool { return p.mountedBy(selected, v) }); err != nil {
+		return err
+	}
 	w := newWatch(p)
-	for _, s := range p.withDependencies(selected) {
+	for _, s := range selected {
 		w.expect(s.Name, s.Revision, false)
 	}
 	_, err := w.wait(ctx, timeout)
@@ -37,26 +41,11 @@ func (p *Project) withDependencies(selected []api.Service) (all []api.Service) {
 	return all
 }
 
-// Restart restarts services, and waits as Start does.
-func (p *Project) Restart(ctx context.Context, selected []api.Service, request api.RestartService, timeout time.Duration) error {
-	w := newWatch(p)
-	for _, s := range selected {
-		restarted, err := p.Client.RestartService(ctx, s.ID, request)
-		if err != nil {
-			return fmt.Errorf("restart %s: %w", composeName(s), err)
-		}
-		w.expect(s.Name, restarted.Revision, false)
-		// Without this, a restart that finishes before the first poll reports nothing.
-		w.show(s, "restarting", false)
-	}
-	_, err := w.wait(ctx, timeout)
-	return err
-}
-
-// Stop stops services, dependents first, and waits for that.
-func (p *Project) Stop(ctx context.Context, selected []api.Service) error {
+// Stop stops services, dependents first, and waits for that. grace, unless it is nil, replaces
+// their grace periods this time.
+func (p *Project) Stop(ctx context.Context, selected []api.Service, grace *time.Duration) error {
 	for _, layer := range stopOrder(selected) {
-		if err := p.stop(ctx, layer, false); err != nil {
+		if err := p.stop(ctx, layer, stopOptions{grace: grace}); err != nil {
 			return err
 		}
 		for _, s := range where(layer, func(s api.Service) bool { return s.State != api.ServiceEnded }) {
@@ -82,27 +71,38 @@ func stopOrder(all []api.Service) (layers [][]api.Service) {
 	return layers
 }
 
+type stopOptions struct {
+	again bool           // stop completed instances, too, so that they run again at the next up
+	grace *time.Duration // replaces the grace periods
+}
+
 // stop stops the instances of services, and waits for that.
-func (p *Project) stop(ctx context.Context, selected []api.Service, again bool) error {
-	stopping, err := p.requestStop(ctx, selected, again)
+func (p *Project) stop(ctx context.Context, selected []api.Service, o stopOptions) error {
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	stopping, err := p.requestStop(ctx, selected, o)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(cluster.MaxStopGrace)+time.Minute)
-	defer cancel()
 	_, err = p.Client.Wait(ctx, stopping, client.Inactive, nil)
 	return err
 }
 
-// requestStop returns the instances that it has asked to stop. With again, completed instances are
-// stopped, too, so that they run again at the next up.
-func (p *Project) requestStop(ctx context.Context, selected []api.Service, again bool) (stopping []api.Instance, err error) {
+const stopTimeout = time.Duration(cluster.MaxStopGrace) + time.Minute
+
+// requestStop returns the instances that it has asked to stop.
+func (p *Project) requestStop(ctx context.Context, selected []api.Service, o stopOptions) (stopping []api.Instance, err error) {
 	for _, s := range selected {
 		for _, i := range p.Instances[s.Name] {
-			if completed(i) && !again || i.Desired == cluster.WantDeleted {
+			switch {
+			case completed(i) && !o.again || i.Desired == cluster.WantDeleted:
 				continue
+			case o.grace != nil:
+				_, err = p.Client.StopInstanceWithin(ctx, i.ID, *o.grace)
+			default:
+				_, err = p.Client.StopInstance(ctx, i.ID)
 			}
-			if _, err := p.Client.StopInstance(ctx, i.ID); unlessGone(err) != nil {
+			if unlessGone(err) != nil {
 				return nil, err
 			}
 			stopping = append(stopping, i)
@@ -159,7 +159,7 @@ func (p *Project) setGrace(ctx context.Context, selected []api.Service, grace *t
 		}
 		w := p.Workloads[s.Workload]
 		w.StopGrace = grace.String()
-		applied, err := p.putWorkload(ctx, s, w)
+		applied, err := p.putWorkload(ctx, s, w, false)
 		if err != nil {
 			return fmt.Errorf("apply --timeout to %s: %w; run the command without it", composeName(s), err)
 		}
@@ -179,7 +179,7 @@ func (p *Project) setGrace(ctx context.Context, selected []api.Service, grace *t
 
 // putWorkload gives a service an edited copy of its workload. A change of ports or of the grace
 // period restarts nothing.
-func (p *Project) putWorkload(ctx context.Context, s api.Service, w api.Workload) (api.Applied, error) {
+func (p *Project) putWorkload(ctx context.Context, s api.Service, w api.Workload, force bool) (api.Applied, error) {
 	var recipe api.CreateWorkload
 	shown, err := json.Marshal(w)
 	if err := errors.Join(err, json.Unmarshal(shown, &recipe)); err != nil {
@@ -194,6 +194,7 @@ func (p *Project) putWorkload(ctx context.Context, s api.Service, w api.Workload
 		OnLost:    s.OnLost,
 		Aliases:   s.Aliases,
 		DependsOn: s.DependsOn,
+		Force:     force,
 	})
 }
 

@@ -112,6 +112,23 @@ func (p *Project) InstanceStatus(i api.Instance) string {
 	return string(i.State)
 }
 
+// DockerStatus returns the word that Docker has for an instance's state.
+func DockerStatus(i api.Instance) string {
+	switch {
+	case i.State == cluster.Active, i.State == cluster.Stopping:
+		return "running"
+	case i.State == cluster.Exited, i.State == cluster.Stopped:
+		return "exited"
+	case i.State == cluster.Deleting:
+		return "removing"
+	case i.State == cluster.Missing:
+		return "dead"
+	case crashing(i):
+		return "restarting"
+	}
+	return "created"
+}
+
 // show reports each new status, except for a service that was up from the start.
 func (w *watch) show(s api.Service, status string, up bool) {
 	last := w.shown[s.Name]

@@ -26,11 +26,13 @@ type UpOptions struct {
 
 	Recreate      bool // delete and create the services even if they have not changed
 	Renew         bool // the same, and discard their anonymous volumes
+	NoRecreate    bool // only start and scale the services that exist
 	RemoveOrphans bool // delete the services that have left the files
 	Force         bool // allow changes that discard, hide or detach data
 	TakeOver      bool // take resources from other projects and directories
 	DryRun        bool // run every check, and change nothing
 
+	Abort   Abort
 	Timeout time.Duration // of the wait; zero waits for as long as services make progress
 	// Hint is as in [deploy.Options].
 	Hint func(workload string, err error) error
@@ -39,7 +41,8 @@ type UpOptions struct {
 // Outcome is what up has done, or would do.
 type Outcome struct {
 	Plan     *deploy.Plan
-	Services []ServiceOutcome // in start order; empty after a dry run
+	Services []ServiceOutcome // in start order; empty after a dry run, and with Abort
+	ExitCode int              // with Abort
 }
 
 // ServiceOutcome is what up has done to one service.
@@ -56,6 +59,8 @@ func (p *Project) Up(ctx context.Context, files *compose.Project, options UpOpti
 	u := &upRun{UpOptions: options, project: files, client: p.Client, before: p}
 	switch outcome, err := u.run(ctx); {
 	case !errors.Is(ctx.Err(), context.Canceled) || err == nil:
+		return outcome, err
+	case u.begun && u.Abort.Enabled():
 		return outcome, err
 	case u.begun:
 		return outcome, failed(ctx.Err(), "interrupted; nothing is lost, and the same command continues from here")
@@ -93,7 +98,8 @@ type upRun struct {
 	before    *Project
 	home      string // the directory that the project records
 	orphans   []api.Service
-	assumed   api.Assumed // the uploads and secrets that have not been sent yet
+	assumed   api.Assumed    // the uploads and secrets that have not been sent yet
+	kept      map[string]int // the counts of the services that NoRecreate leaves as they are, by name
 	recreated []api.Service
 	pulled    []string // names of the services whose images nodes pull again
 	begun     bool     // the cluster may have been changed
@@ -104,6 +110,12 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 		return none, err
 	}
 	u.dropUnmetDependencies()
+	if err := u.before.checkReachable(u.needs); err != nil {
+		return none, err
+	}
+	if u.NoRecreate {
+		u.keepExisting()
+	}
 	if err := u.checkVolumes(ctx); err != nil {
 		return none, err
 	}
@@ -128,6 +140,11 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 	}
 	u.begun = true
 	defer u.recordDirectory(ctx)
+	if u.Abort.Enabled() {
+		if err := u.rearm(ctx); err != nil {
+			return none, err
+		}
+	}
 	if p, err = u.change(ctx, p, supplies); err != nil {
 		return none, err
 	}
@@ -139,6 +156,13 @@ func (u *upRun) finish(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 	w := newWatch(u.before)
 	for _, step := range p.ServiceSteps() {
 		w.expect(step.Name, step.Revision, step.Effect == cluster.EffectReplace)
+	}
+	if err := u.scaleKept(ctx, w); err != nil {
+		return Outcome{}, err
+	}
+	if u.Abort.Enabled() {
+		code, err := u.attend(ctx, w)
+		return Outcome{Plan: p, ExitCode: code}, err
 	}
 	now, err := w.wait(ctx, u.Timeout)
 	if err != nil {
@@ -221,15 +245,7 @@ func (u *upRun) deleteRecreated(ctx context.Context) error {
 	if err := u.before.delete(ctx, u.recreated); err != nil || !u.Renew || len(u.recreated) == 0 {
 		return err
 	}
-	all, err := u.client.Volumes(ctx)
-	if err != nil {
-		return err
-	}
-	_, err = u.before.deleteVolumes(ctx, where(all, func(v api.Volume) bool {
-		return v.Project == u.before.Name && slices.ContainsFunc(u.recreated, func(s api.Service) bool {
-			return isAnonymous(v, s, u.before.Workloads[s.Workload])
-		})
-	}))
+	_, err := u.before.deleteAnonymous(ctx, u.recreated)
 	return err
 }
 
@@ -260,7 +276,15 @@ func (u *upRun) describeRest() {
 // summarize lists each service's result, status and published ports.
 func (u *upRun) summarize(p *deploy.Plan, now *Project, w *watch) (all []ServiceOutcome) {
 	results := map[string]string{}
-	for _, step := range p.ServiceSteps() {
+	steps := slices.Clone(p.ServiceSteps())
+	for name, count := range u.kept {
+		step := api.PlanStep{Name: name, Applied: api.Applied{Result: api.PutUnchanged}}
+		if was, _ := u.before.Service(name); was.Count != count {
+			step.Result = api.PutChanged
+		}
+		steps = append(steps, step)
+	}
+	for _, step := range steps {
 		was, existed := u.before.Service(step.Name)
 		is, _ := now.Service(step.Name)
 		switch {

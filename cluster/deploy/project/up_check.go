@@ -57,7 +57,26 @@ func (u *upRun) dropUnmetDependencies() {
 }
 
 // starts reports whether a service is among those that this run starts.
-func (u *upRun) starts(s api.Service) bool { return u.entryOf(s.Name) >= 0 }
+func (u *upRun) starts(s api.Service) bool {
+	_, kept := u.kept[s.Name]
+	return kept || u.updates(s)
+}
+
+// updates reports whether this run applies a service's definition in the files.
+func (u *upRun) updates(s api.Service) bool { return u.entryOf(s.Name) >= 0 }
+
+// needs reports whether a service that is to run mounts a volume. Renew replaces anonymous ones.
+func (u *upRun) needs(v api.Volume) bool {
+	for n, s := range u.project.Files.Services {
+		mounts := slices.ContainsFunc(u.specOf(n).Volumes, func(entry cluster.VolumeSpec) bool {
+			return isMountOf(v, s.Name, entry) && !(entry.Volume == "" && u.Renew && includes(u.recreated, s.Name))
+		})
+		if mounts && (s.Count == nil || *s.Count > 0) {
+			return true
+		}
+	}
+	return false
+}
 
 func (u *upRun) entryOf(name string) int {
 	return slices.IndexFunc(u.project.Files.Services, func(s config.Service) bool { return s.Name == name })
@@ -118,7 +137,7 @@ func (u *upRun) plan(ctx context.Context) (*deploy.Plan, error) {
 	allowed := namesOf(u.recreated, serviceName)
 	p, err := u.newPlan(ctx, allowed)
 	holders := where(u.before.Services, func(s api.Service) bool {
-		return u.starts(s) && u.before.holdsData(s) && !slices.Contains(allowed, s.Name)
+		return u.updates(s) && u.before.holdsData(s) && !slices.Contains(allowed, s.Name)
 	})
 	if err == nil {
 		return p, u.checkHidden(ctx, holders)

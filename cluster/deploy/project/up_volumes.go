@@ -43,7 +43,7 @@ func (u *upRun) claims(n int) (problems []error) {
 	}
 	for _, other := range u.before.Services {
 		orphan := includes(u.orphans, other.Name)
-		if u.starts(other) || other.Count == 0 || other.State == api.ServiceDeleting || orphan && u.RemoveOrphans {
+		if u.updates(other) || other.Count == 0 || other.State == api.ServiceDeleting || orphan && u.RemoveOrphans {
 			continue
 		}
 		remedy := fmt.Sprintf("to let them share it, run `ciao compose up %s %s`", wanted.Aliases[0], composeName(other))

@@ -3,6 +3,7 @@ package project
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/cluster/volumename"
 )
@@ -69,6 +71,26 @@ func declares(files *config.Files, v api.Volume) bool {
 // isMountOf reports whether an entry of the files gives a service an existing volume.
 func isMountOf(v api.Volume, service string, entry cluster.VolumeSpec) bool {
 	return entry.Volume == v.Name || isOwnVolume(v, api.Service{Name: service}, api.VolumeSpec{Volume: entry.Volume, Target: entry.Target, Ephemeral: entry.Ephemeral})
+}
+
+// checkReachable refuses to start services whose volumes are on a lost or missing node. They would
+// wait for that node indefinitely.
+func (p *Project) checkReachable(needed func(api.Volume) bool) error {
+	var problems config.Errors
+	for _, v := range where(p.Volumes, needed) {
+		remedy := fmt.Sprintf("`ciao delete volume %s` and `ciao compose up`", v.Name)
+		if users := where(p.Services, func(s api.Service) bool { return p.mountedBy([]api.Service{s}, v) }); len(users) > 0 {
+			remedy = fmt.Sprintf("`ciao compose down %s`, %s", strings.Join(namesOf(users, composeName), " "), remedy)
+		}
+		switch {
+		case v.State == cluster.VolumeLost:
+			problems = append(problems, conflict("volume %s is lost: %s; bring that node back, or give up the data with %s", v.Name, v.Reason, remedy))
+		case v.NodeMissing:
+			problems = append(problems, conflict("volume %s is on node %s, which does not answer; bring that node back, "+
+				"or ask an operator to run `ciao evacuate --lost` on it, and give up the data with %s", v.Name, v.Node, remedy))
+		}
+	}
+	return deploy.Unchanged(problems)
 }
 
 // volumeTimeout bounds the wait for nodes to delete volumes.

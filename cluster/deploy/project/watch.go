@@ -27,6 +27,8 @@ type watch struct {
 	runs     map[instanceRun]time.Time
 	retrying map[string]time.Time // since when, by instance id
 	busy     time.Time            // when a service that does not crash was last starting
+	// until, if set, replaces the end of the wait, which is otherwise when all services are up
+	until func(now *Project) bool
 
 	shown    map[string]string // last status of each service
 	advanced time.Time         // when any status last changed
@@ -112,11 +114,16 @@ func (w *watch) wait(ctx context.Context, timeout time.Duration) (*Project, erro
 		now, err := read()
 		if err == nil {
 			read = func() (*Project, error) { return now.Refresh(ctx) }
+			if w.until != nil && w.until(now) {
+				return now, nil
+			}
 			open, err = w.poll(ctx, now)
 		}
 		switch {
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
+		case err == nil && len(open) == 0 && w.until != nil:
+			timeout, w.advanced = 0, time.Now() // the services may run for any time
 		case err == nil && len(open) == 0:
 			return now, nil
 		case err != nil && !errors.Is(err, cluster.ErrUnavailable) && !errors.Is(err, cluster.ErrTimeout):

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -36,8 +37,8 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 		Env:          e.Environment,
 		Tty:          e.TTY,
 		AttachStdin:  e.Stdin != nil,
-		AttachStdout: true,
-		AttachStderr: !e.TTY,
+		AttachStdout: !e.Detach,
+		AttachStderr: !e.Detach && !e.TTY,
 		ConsoleSize:  consoleSize(e.Size),
 	}
 	made, err := d.engine.ContainerExecCreate(ctx, d.name(id), options)
@@ -48,6 +49,8 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 		return 0, fmt.Errorf("%s: it is not running; start it first: %w", doing, cluster.ErrConflict)
 	case err != nil:
 		return 0, classify(doing, err)
+	case e.Detach:
+		return 0, classify(doing, d.engine.ContainerExecStart(ctx, made.ID, container.ExecStartOptions{Detach: true}))
 	}
 	attached, err := d.engine.ContainerExecAttach(ctx, made.ID, container.ExecAttachOptions{Tty: e.TTY, ConsoleSize: consoleSize(e.Size)})
 	if err != nil {
@@ -66,6 +69,21 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 		return 0, err
 	}
 	return complaint.judge(code, cmp.Or(e.Stderr, complaint.out))
+}
+
+// Signal sends a signal to the container's main process.
+func (d *Driver) Signal(ctx context.Context, id string, number int) error {
+	if err := d.ready(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, slowCall)
+	defer cancel()
+	doing := "signal instance " + id
+	err := d.engine.ContainerKill(ctx, d.name(id), strconv.Itoa(number))
+	if cerrdefs.IsNotFound(err) || cerrdefs.IsConflict(err) {
+		return fmt.Errorf("%s: it is not running: %w", doing, cluster.ErrConflict)
+	}
+	return classify(doing, err)
 }
 
 // attend copies input, output and terminal sizes until the command or ctx ends.

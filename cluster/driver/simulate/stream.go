@@ -91,6 +91,9 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 	if status.Condition != driver.Running {
 		return 0, fmt.Errorf("execute a command in instance %s: it does not run; start it first: %w", id, cluster.ErrConflict)
 	}
+	if e.Detach {
+		return 0, nil
+	}
 	words := strings.Join(e.Command[1:], " ")
 	if e.Command[0] == "sh" && e.TTY && e.Stdin != nil {
 		return prompt(e), nil
@@ -112,6 +115,17 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 		_, err = fmt.Fprintln(e.Stdout, strings.Join(e.Command, " "))
 	}
 	return 0, err
+}
+
+// Signal ends an instance as a signal ends a program without handlers.
+func (d *Driver) Signal(ctx context.Context, id string, number int) error {
+	return d.step(ctx, id, Stop, func(_ *Engine, i *instance) error {
+		if i == nil || i.status.Condition != driver.Running {
+			return fmt.Errorf("signal instance %s: it is not running: %w", id, cluster.ErrConflict)
+		}
+		i.end(128+number, "signalled")
+		return nil
+	})
 }
 
 // Console echoes what is typed, until the instance ends.

@@ -1,0 +1,177 @@
+package cli_test
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
+	"github.com/ciaocloud/ciao/cluster/cli"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+func TestComposeStopKillAndDetach(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	enterProject(t, "shop", `services:
+  web: {image: web}
+  slow: {image: web, command: ignore stop, stop_grace_period: 10m, restart: always}
+`)
+	says(t, 0, "compose kill", `^No container to kill\n$`)
+	says(t, 0, "compose up")
+	says(t, 0, "compose exec -d -u app web hello", `^$`)
+	says(t, 2, "compose exec -d -w srv web hello", `not an absolute path`)
+
+	says(t, 2, "compose stop -t 1h", `at most 10m`)
+	says(t, 0, "compose stop -t 0 slow", `^slow: stopped\n$`)
+	says(t, 0, "compose ps --services --status exited", `^slow\n$`)
+	says(t, 0, "compose ps --services --filter status=running", `^web\n$`)
+	says(t, 0, "compose ps --services --status exited --status running", `^slow\nweb\n$`)
+	says(t, 2, "compose ps --status up", `not a status`)
+	says(t, 0, "compose up", `slow +started`)
+	says(t, 0, "show service shop-slow -f {{.revision}}", `^1\n$`)
+
+	says(t, 0, "compose kill slow", `^slow: killed\n$`)
+	says(t, 0, "compose kill slow", `^No container to kill\n$`)
+	says(t, 2, "compose kill -s NONE", `not a signal`)
+	says(t, 3, "compose kill wob", `did you mean web`)
+	says(t, 0, "compose kill -s HUP", `^web: signalled\n$`)
+	says(t, 0, "wait instance shop-web-1 --for stopped")
+	says(t, 0, "compose ps -a web", `exited \(129\)`)
+}
+
+func TestComposeRemove(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	enterProject(t, "shop", `services:
+  web: {image: web, volumes: ["site:/www", /cache, "./data:/data"]}
+  cache: {image: "simulated/volume:1"}
+  once: {image: web, command: exit 0}
+volumes: {site: {}}
+`)
+	says(t, 0, "compose up")
+	says(t, 0, "compose rm -f web", `^No stopped containers\n$`)
+	says(t, 0, "compose rm", `nothing is removed.*Going to remove shop-once-1 \[y/N\]`)
+	var out, log strings.Builder
+	if code := cli.Run(t.Context(), "1", []string{"compose", "rm"}, terminal.Streams{In: strings.NewReader("y\n"), Out: &out, Err: &log}); code != 0 || log.String() != "once: deleted\n" {
+		t.Errorf("after y: exit code %d, %s%s", code, &out, &log)
+	}
+	says(t, 0, "compose rm -f once", `^No stopped containers\n$`)
+	says(t, 0, "compose rm -sf", `cache is kept.*rm -v cache`, `web: deleted`, `Going to remove shop-web-1\n$`)
+	says(t, 0, "compose up", `cache +started`, `once +created`)
+	says(t, 0, "compose rm -fsv", `cache: deleted`, `deleted volumes: shop-web-1-cache\n`)
+	says(t, 0, "list volumes -f {{.name}}", `^shop-mount-data\nshop-site\n$`)
+}
+
+func TestComposeNoRecreate(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services:
+  web: {image: web, secrets: [key], environment: [A=1], depends_on: [db]}
+  db: {image: db, volumes: ["data:/data"]}
+volumes: {data: {}, other: {}}
+secrets: {key: {environment: SHOP_KEY}}
+`
+	enterProject(t, "shop", text)
+	says(t, 0, "compose up")
+	says(t, 0, "compose stop db")
+	t.Setenv("SHOP_KEY", "two")
+	rewrite(t, text, "A=1", "A=2", "data:/data", "other:/data", "services:", "services:\n  new: {image: web, depends_on: [db]}")
+	says(t, 2, "compose up --no-recreate --force-recreate", `cannot be combined`)
+	says(t, 0, "compose up --no-recreate", `db +started`, `new +created`, `web +unchanged`)
+	says(t, 0, "compose up --no-recreate --scale web=2", `db +unchanged`, `web +changed`)
+	says(t, 0, "show service shop-web -f {{.revision}},{{.ready}}", `^1,2\n$`)
+	says(t, 0, "list volumes -f {{.name}}", `^shop-data\n$`)
+}
+
+func TestComposeExitCodeFrom(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services:
+  db: {image: db}
+  migrate: {image: web, command: exit 0}
+  tests: {image: web, command: exit 7, depends_on: {db: {condition: service_started}, migrate: {condition: service_completed_successfully}}}
+`
+	enterProject(t, "shop", text)
+	says(t, 2, "compose up -d --exit-code-from tests", `cannot be combined`)
+	says(t, 2, "compose up --exit-code-from test", `no such service`)
+	if s := ciao(t, "compose", "up", "--exit-code-from", "tests"); s.code != 7 || !strings.Contains(s.out, "shop-tests-1") || !strings.Contains(s.err, "db: stopped") {
+		t.Fatalf("%+v", s)
+	}
+	says(t, 0, "compose ps -a tests", `exited \(7\)`)
+	says(t, 7, "compose up --abort-on-container-failure")
+
+	rewrite(t, text, "exit 7", "exit 0")
+	says(t, 0, "compose up --abort-on-container-exit", `tests exited with code 0`)
+	before := works(t, "show", "instance", "shop-tests-1", "-f", "{{.generation}}")
+	says(t, 143, "compose up --exit-code-from db")
+	if works(t, "show", "instance", "shop-tests-1", "-f", "{{.generation}}") == before {
+		t.Error("the completed service has not run again")
+	}
+	says(t, 0, "compose up --exit-code-from tests tests") // the dependencies stay
+	says(t, 0, "compose ps --services", `^db\n$`)
+}
+
+func TestComposeRestartSendsMountedFiles(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services:
+  proxy: {image: web, environment: [A=1], volumes: ["./nginx.conf:/etc/nginx.conf"], secrets: [key]}
+  site: {image: web, volumes: ["./html:/www:ro"]}
+  tls: {image: web, secrets: [cert]}
+secrets: {key: {environment: SHOP_KEY}, cert: {file: cert.pem}}
+`
+	enterProject(t, "shop", text)
+	require.NoError(t, os.CopyFS(".", fstest.MapFS{"nginx.conf": {Data: []byte("old")}, "html/index": {Data: []byte("old")}, "cert.pem": {Data: []byte("old")}}))
+	says(t, 0, "compose up")
+	for _, name := range []string{"nginx.conf", "html/index", "cert.pem"} {
+		require.NoError(t, os.WriteFile(name, []byte("edited"), 0o644))
+	}
+	rewrite(t, text, "A=1", "A=2")
+	t.Setenv("SHOP_KEY", "two")
+	says(t, 0, "compose restart proxy", `proxy: running\n$`)
+	says(t, 0, "show workload shop-proxy -o json", `"content": *"edited"`, `"A": *"1"`)
+	says(t, 0, "compose up --dry-run", `image +shop-mount-html +outdated`, `secret +shop-cert +outdated`, `secret +shop-key +outdated`)
+
+	before := works(t, "show", "instance", "shop-site-1", "-f", "{{.id}}")
+	says(t, 0, "compose restart site tls")
+	if works(t, "show", "instance", "shop-site-1", "-f", "{{.id}}") == before {
+		t.Error("site has kept its copy of the folder")
+	}
+	rewrite(t, text)
+	t.Setenv("SHOP_KEY", "one")
+	if plan := works(t, "compose", "up", "--dry-run"); strings.Contains(plan, "outdated") {
+		t.Errorf("restart has not sent everything:\n%s", plan)
+	}
+
+	before = works(t, "show", "instance", "shop-proxy-1", "-f", "{{.id}}")
+	says(t, 0, "compose restart proxy") // without an edit, it keeps its container
+	says(t, 0, "show instance shop-proxy-1 -f {{.id}}", before)
+	require.NoError(t, os.Remove("cert.pem"))
+	says(t, 0, "compose restart tls", `warning: the services keep the mounted files.*cert.pem`)
+}
+
+func TestComposeNamesTheRemedyForALostVolume(t *testing.T) {
+	a := apiservertest.NewCluster(t)
+	become(t, a)
+	enterProject(t, "shop", `services: {db: {image: db, volumes: ["data:/data"]}, web: {image: web}}
+volumes: {data: {}}`)
+	says(t, 0, "compose up")
+	says(t, 0, "compose down")
+	gone := cluster.Node{ID: "0b5c1f0e-7a52-4c52-9d5e-6f2f3c1d8a11", Hostname: "gone", State: cluster.NodeMissing}
+	edit := func(change func(store.Tx, cluster.Volume) error) {
+		a.Change(func(tx store.Tx) error {
+			v, err := state.Volumes.Find(tx, apiservertest.Blue, "shop-data")
+			v.Node = gone.ID
+			return errors.Join(err, change(tx, v))
+		})
+	}
+	edit(func(tx store.Tx, v cluster.Volume) error {
+		return errors.Join(state.Nodes.Put(tx, gone), state.Volumes.Put(tx, v))
+	})
+	says(t, 4, "compose up", `nothing was changed.*volume shop-data is on node \S+, which does not answer.*evacuate --lost`)
+	edit(func(tx store.Tx, v cluster.Volume) error { return state.LoseVolume(tx, v, "gone") })
+	says(t, 4, "compose up", "nothing was changed.*volume shop-data is lost.*`ciao delete volume shop-data` and `ciao compose up`")
+	says(t, 0, "compose up web")
+}

@@ -1,0 +1,137 @@
+package project
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/compose/supply"
+	"github.com/ciaocloud/ciao/cluster/config"
+)
+
+// RestartOptions say how services are restarted.
+type RestartOptions struct {
+	api.RestartService
+	// Load translates the files for the services with these Compose names, without their
+	// dependencies. It returns nil if there are no files.
+	Load func(services []string) (*compose.Project, error)
+	// Incidental is as in [DownOptions].
+	Incidental bool
+	Supply     supply.Options
+	Timeout    time.Duration
+}
+
+// Restart restarts services, and waits as Start does. As with Docker, they see the current content
+// of the files that they mount, and no edit of the Compose files.
+func (p *Project) Restart(ctx context.Context, selected []api.Service, o RestartOptions) error {
+	if err := p.checkReachable(func(v api.Volume) bool { return p.mountedBy(selected, v) }); err != nil {
+		return err
+	}
+	updated, err := p.resend(ctx, selected, o)
+	if err != nil {
+		return err
+	}
+	w := newWatch(p)
+	for _, s := range selected {
+		applied := updated[s.Name]
+		if o.Pull || applied.Effect != cluster.EffectReplace && applied.Effect != cluster.EffectRestart {
+			restarted, err := p.Client.RestartService(ctx, s.ID, o.RestartService)
+			if err != nil {
+				return fmt.Errorf("restart %s: %w", composeName(s), err)
+			}
+			applied.Revision = restarted.Revision
+		}
+		w.expect(s.Name, applied.Revision, applied.Effect == cluster.EffectReplace)
+		// Without this, a restart that finishes before the first poll reports nothing.
+		w.show(s, "restarting", false)
+	}
+	_, err = w.wait(ctx, o.Timeout)
+	return err
+}
+
+// resend sends the files, folders and secret files that the services mount, and returns the updates
+// that this has caused, by service name.
+func (p *Project) resend(ctx context.Context, selected []api.Service, o RestartOptions) (map[string]api.Applied, error) {
+	mounting := where(selected, func(s api.Service) bool {
+		w := p.Workloads[s.Workload]
+		return len(w.Files)+len(w.Secrets)+len(w.Volumes) > 0
+	})
+	if len(mounting) == 0 || o.Load == nil || o.Incidental && p.away() {
+		return nil, nil
+	}
+	files, err := o.Load(namesOf(mounting, composeName))
+	if err != nil && ctx.Err() == nil {
+		p.warn("the services keep the mounted files of the last up: %v", err)
+	}
+	if err != nil || files == nil {
+		return nil, ctx.Err()
+	}
+	supplies, err := supply.Prepare(ctx, p.Client, p.mountedParts(files, mounting), o.Supply)
+	if err != nil {
+		return nil, err
+	}
+	defer supplies.Close()
+	if err := supplies.Send(ctx); err != nil {
+		return nil, err
+	}
+	if _, err := p.awaitRotation(ctx, supplies.Changes); err != nil {
+		return nil, err
+	}
+	updated := map[string]api.Applied{}
+	for _, s := range mounting {
+		w, edited := withCurrentFiles(p.Workloads[s.Workload], files)
+		if !edited && !slices.ContainsFunc(supplies.Changes, func(c supply.Change) bool {
+			return c.Kind == "image" && c.Result != api.PutUnchanged && copies(w, c.Name)
+		}) {
+			continue
+		}
+		if updated[s.Name], err = p.putWorkload(ctx, s, w, o.Force); err != nil {
+			return nil, fmt.Errorf("send the mounted files of %s: %w", composeName(s), err)
+		}
+	}
+	return updated, nil
+}
+
+// mountedParts reduces the files to the folders and secret files that the services already mount.
+func (p *Project) mountedParts(files *compose.Project, some []api.Service) *compose.Project {
+	used := func(by func(api.Workload) bool) bool {
+		return slices.ContainsFunc(some, func(s api.Service) bool { return by(p.Workloads[s.Workload]) })
+	}
+	return &compose.Project{
+		Identity: files.Identity,
+		Files:    &config.Files{Manifest: config.Manifest{Name: p.Name}},
+		Inactive: namesOf(p.Services, serviceName), // so that their uploads stay
+		Folders: where(files.Folders, func(f compose.Folder) bool {
+			return used(func(w api.Workload) bool {
+				return copies(w, f.Image) || f.Volume != "" && slices.ContainsFunc(w.Volumes, func(v api.VolumeSpec) bool { return v.Volume == f.Volume })
+			})
+		}),
+		Secrets: where(files.Secrets, func(secret compose.Secret) bool {
+			return secret.FromFile && used(func(w api.Workload) bool { return slices.Contains(w.Secrets, secret.Name) })
+		}),
+	}
+}
+
+// copies reports whether a workload's instances get a copy of an upload.
+func copies(w api.Workload, image string) bool {
+	return slices.ContainsFunc(w.Volumes, func(v api.VolumeSpec) bool { return v.Image == image })
+}
+
+// withCurrentFiles gives a workload's files the content that the Compose files have for their
+// targets.
+func withCurrentFiles(w api.Workload, files *compose.Project) (_ api.Workload, edited bool) {
+	w.Files = slices.Clone(w.Files)
+	for _, wanted := range where(files.Files.Workloads, func(wanted config.Workload) bool { return wanted.Name == w.Name }) {
+		for _, f := range wanted.Spec.Files {
+			at := slices.IndexFunc(w.Files, func(old cluster.File) bool { return old.Target == f.Target })
+			if at >= 0 && w.Files[at] != f {
+				w.Files[at], edited = f, true
+			}
+		}
+	}
+	return w, edited
+}
