@@ -54,7 +54,7 @@ test-push: test-deps build bin/testmachine test-images ## Run what CI adds to `m
 test-all: test-deps build bin/testmachine test-images ## Prove what `make test` leaves out
 	@$(MAKE) $(SIDE_BY_SIDE) test-bat check test-race test-pages test-slow test-release test-race-rest
 	@$(MAKE) --no-print-directory test-machine test-vm
-	@$(MAKE) $(SIDE_BY_SIDE) test-ceph test-fuzz
+	@$(MAKE) $(SIDE_BY_SIDE) test-ceph test-model test-fuzz
 
 # Tests run on a machine of their own, with a network and a Docker Engine that nobody else uses (internal/testmachine). It has no way
 # out: modules are fetched before.
@@ -91,6 +91,10 @@ test-code: bin/testmachine test-images ## Test every package, except for the tes
 .PHONY: test-slow
 test-slow: bin/testmachine test-images ## Run the packages' slowest tests
 	@$(CODE) -run '^$(SLOW)$$' $(call having,$(SLOW))
+
+.PHONY: test-model
+test-model: ## Check the guarantees of services over 100,000 random sequences
+	@CIAO_MODEL_SEQUENCES=100000 $(GO) $(TEST) -count=1 -timeout 30m -run '^TestModel' ./cluster/controller/service
 
 # Their goroutines share state: the control plane, and what carries its frames.
 CONCURRENT = ssntp|cluster/(client|cnci|controller(/(audit|election|loop|reconciler))?|daemon|edge/(host|peer|reach)|imagecache|launcher|scheduler|simulation|store(/etcdstore|/memstore)?|stream)
