@@ -73,9 +73,11 @@ func (m *model) count(holds func(*modelInstance) bool) (n int) {
 	return n
 }
 
-// crowded reports whether the service has more numbers than its count, without missing instances.
+// crowded reports whether the service has more numbers than its count, without lost instances.
 func (m *model) crowded() bool {
-	missing := m.count(func(i *modelInstance) bool { return m.wants(i.Number) && i.State == cluster.Missing })
+	missing := m.count(func(i *modelInstance) bool {
+		return m.wants(i.Number) && i.State == cluster.Missing && m.service.Lost() == cluster.ReplaceLost
+	})
 	return len(m.service.Numbers)-missing > m.service.Spec.Count
 }
 
@@ -87,13 +89,14 @@ func (m *model) retried() { m.watched, m.failed, m.proved = m.service.Current.Nu
 func (m *model) watchRevision() {
 	s := &m.service
 	if s.Current.Number != m.watched {
-		untried := !s.Rollout.Back && s.Previous != nil && s.Previous.Spec.Image != s.Current.Spec.Image
+		untried := !s.Rollout.Back && (s.Previous == nil || s.Previous.Spec.Image != s.Current.Spec.Image)
 		if m.watched = s.Current.Number; !untried {
 			m.retried()
 		}
 	}
 	for _, i := range m.instances {
-		if i.Revision == s.Current.Number && m.stays(i) && maps.Equal(i.Member.Secrets, s.Current.Secrets) {
+		newest := i.Member.Secrets["key"] == uint64(len(m.secrets))
+		if i.Revision == s.Current.Number && m.stays(i) && maps.Equal(i.Member.Secrets, s.Current.Secrets) && (newest || !s.Rollout.Back) {
 			judged := !m.away(&i.Instance) && !m.cnciAway && i.Desired == cluster.WantActive
 			m.failed = m.failed || judged && (i.State == cluster.Failed || i.Probe.Fails())
 			m.proved = m.proved || i.Ready()
@@ -124,7 +127,7 @@ func (m *model) checkSteps(before cluster.Service, d decision) (down []outage) {
 			m.breaks(keepsSpread, "an instance that has returned is deleted before its check")
 		}
 		if i.Ready() && (!after.Ready() || after.Spec.Health.Port == wrongPort) {
-			down = append(down, outage{Instance: i.Instance, evacuated: m.mustLeave(&i.Instance), surplus: !m.wants(i.Number) && !after.Member.HandedOver})
+			down = append(down, outage{Instance: i.Instance, evacuated: m.mustLeave(&i.Instance), surplus: !m.wants(i.Number)})
 		}
 	}
 	return down
@@ -181,13 +184,21 @@ func (m *model) checkOutage(down []outage) {
 		return m.stays(i) && i.Desired == cluster.WantStopped && !i.Member.Restarting
 	}
 	serving, wanted := m.count(m.serves), s.Spec.Count-m.count(stopped)
+	turns := 0
+	for _, o := range down {
+		if !o.surplus {
+			turns++
+		}
+	}
 	for _, o := range down {
 		floor := wanted - s.Policy().Parallel
 		cramped := m.limited || m.cutOff() || m.helpless
 		switch {
 		case o.evacuated && o.surplus: // it was replaced, and others may be unready by themselves
 			floor = wanted - (len(s.Numbers) - serving - m.count(stopped))
-		case o.surplus, o.Spec.Drain == startFirst && !cramped:
+		case o.surplus: // the same plan may go on to take others down for the update
+			floor = wanted - turns
+		case o.Spec.Drain == startFirst && !cramped:
 			floor = wanted
 		}
 		if serving < floor {
@@ -214,8 +225,8 @@ func (m *model) checkOutage(down []outage) {
 func (m *model) checkSurplus(removed cluster.Instance) {
 	s := &m.service
 	unequal := func(i *modelInstance) bool {
-		return (m.stays(i) || i.ID == removed.ID) && (i.Revision != s.Current.Number || !i.Member.Trial.IsZero() || m.mustLeave(&i.Instance)) ||
-			i.ID == removed.ID && i.extra
+		behind := i.Revision != s.Current.Number || !maps.Equal(i.Member.Secrets, s.Current.Secrets) || !i.Member.Trial.IsZero()
+		return (m.stays(i) || i.ID == removed.ID) && (behind || m.mustLeave(&i.Instance)) || i.ID == removed.ID && i.extra
 	}
 	if len(removed.Spec.Volumes) > 0 || m.count(unequal) > 0 {
 		return
@@ -256,7 +267,7 @@ func (m *model) rests() bool {
 		return false
 	case serving >= s.Spec.Count && m.count(func(i *modelInstance) bool { return m.mustLeave(&i.Instance) }) > 0:
 		return false
-	case s.Rollout.State == paused, !sound(s.Current.Spec):
+	case s.Rollout.State == paused, !sound(s.Current.Spec), s.Rollout.Halted() && m.failed && !m.proved:
 		return true
 	}
 	return s.Rollout.State != cluster.RolloutFailed && newRoster(*s, m.members()).status().Settled

@@ -79,6 +79,7 @@ const (
 	evacuated
 	replaceable
 	temporary
+	stale
 	sound
 	irreplaceable
 )
@@ -95,6 +96,8 @@ func (m *member) worth() int {
 		return replaceable
 	case m.Member.Extra:
 		return temporary
+	case m.outdated():
+		return stale
 	}
 	return sound
 }

@@ -72,10 +72,10 @@ func (p *planner) maintain() {
 	p.dismiss()
 	p.note()
 	p.repair()
+	p.shrink()
 	if p.update() {
 		return
 	}
-	p.shrink()
 	p.fill()
 	p.noteObstacle()
 	p.conclude()
