@@ -13,7 +13,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"slices"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -107,10 +107,10 @@ func (s *session) app(version string) *cli.App {
 			together("Attach volumes and external IPs to instances, and detach them", s.attach(), s.detach()),
 			together("Add addresses to a pool, and remove them (operator)", s.add(), s.remove()),
 			together("Drain nodes, and return them to service (operator)", s.evacuate(), s.restore()),
-			together("Create, join or leave a cluster; pool machines without a centre", initialise(), join(), leave(), s.edge()),
+			together("Create, join or leave a cluster; pool machines without a centre", hostcli.Init(), hostcli.Join(), hostcli.Leave(), hostcli.Edge(&s.output)),
 			[]*cli.Command{s.store(), s.revoke()},
-			together("Trace commands, and inspect traffic between the daemons", s.trace(), s.ssntp()),
-			[]*cli.Command{simulate(), s.run(version)},
+			together("Trace commands, and inspect traffic between the daemons", s.trace(), hostcli.SSNTP(&s.output)),
+			[]*cli.Command{hostcli.Simulate(), s.run(version)},
 		),
 	}
 }
@@ -156,22 +156,8 @@ func (s *session) as(operator bool, do action) cli.ActionFunc {
 func (s *session) user(do action) cli.ActionFunc     { return s.as(false, do) }
 func (s *session) operator(do action) cli.ActionFunc { return s.as(true, do) }
 
-// interruptible returns when read does, or when ctx ends. Opening and reading a file cannot be
-// cancelled, and a pipe may never end, so read is then left to the end of the process.
 func interruptible[T any](ctx context.Context, read func() (T, error)) (T, error) {
-	var result, none T
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		result, err = read()
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		return result, err
-	case <-ctx.Done():
-		return none, fmt.Errorf("interrupted while reading; nothing was changed: %w", ctx.Err())
-	}
+	return terminal.Interruptible(ctx, read)
 }
 
 // work is what a command does for its result.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -34,7 +35,7 @@ func (s *session) settings(operator bool) (client.Config, error) {
 }
 
 // findLocalOperator is a variable so that tests never use a cluster of the machine they run on.
-var findLocalOperator = localOperator
+var findLocalOperator = hostcli.LocalOperator
 
 func selected(config client.Config) bool {
 	return config.Controller != "" || config.Certificate != "" || config.APIKey != ""
@@ -91,18 +92,11 @@ func singlevmIsDown(controller string, root fs.FS, own func() ([]net.Addr, error
 	})
 }
 
-// onThisMachine guards a command that changes this machine's cluster. It refuses flags that select
-// a cluster, which the command would ignore.
-func onThisMachine(action cli.ActionFunc, flags ...string) cli.ActionFunc {
-	return func(run *cli.Context) error {
-		for _, flag := range flags {
-			if run.String(flag) != "" {
-				return terminal.Usage("this command changes only the machine that it runs on; run it on the machine that you mean, without --%s", flag)
-			}
-		}
-		return action(run)
-	}
-}
+// The cluster file of this machine, and the variable that names another one.
+const (
+	DefaultConfig = hostcli.DefaultConfig
+	EnvConfig     = hostcli.EnvConfig
+)
 
 // refuseEmptyTenant guards commands that delete or revoke in bulk. An unset shell variable in
 // --tenant would select the default tenant, or all tenants.

@@ -147,7 +147,7 @@ func workloadsToExplain(args []string, streams terminal.Streams) (asked []api.Ex
 			return nil, err
 		}
 		if len(file.Workloads)+len(file.Instances) == 0 {
-			return nil, fmt.Errorf("%s: %w: the file has no workload", title(arg), cluster.ErrInvalid)
+			return nil, fmt.Errorf("%s: %w: the file has no workload", terminal.FileTitle(arg), cluster.ErrInvalid)
 		}
 		asked = append(asked, workloadsOf(file.Manifest)...)
 	}

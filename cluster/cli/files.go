@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"os"
 
@@ -17,7 +16,7 @@ import (
 func readFiles(files *config.Files, names []string, in io.Reader) (err error) {
 	for _, name := range names {
 		if name == "-" {
-			err = files.Read(title(name), in)
+			err = files.Read(terminal.FileTitle(name), in)
 		} else {
 			err = files.Load(name)
 		}
@@ -31,7 +30,7 @@ func readFiles(files *config.Files, names []string, in io.Reader) (err error) {
 // peekCompose reports whether a file is a Compose file, and leaves it to be read again.
 func peekCompose(name string, in *io.Reader) (bool, error) {
 	if name == "-" {
-		data, err := config.ReadAll(title(name), *in)
+		data, err := config.ReadAll(terminal.FileTitle(name), *in)
 		*in = bytes.NewReader(data)
 		return compose.IsCompose(data), err
 	}
@@ -42,18 +41,7 @@ func peekCompose(name string, in *io.Reader) (bool, error) {
 	return compose.IsCompose(data), err
 }
 
-// title is a file's name in messages.
-func title(name string) string {
-	if name == "-" {
-		return "standard input"
-	}
-	return name
-}
-
-// notes returns a function that prints the notes about a file of another system.
-func notes(stderr io.Writer) func(note string) {
-	return func(note string) { fmt.Fprintln(stderr, "note:", terminal.Escape(note)) }
-}
+func notes(stderr io.Writer) func(note string) { return terminal.Notes(stderr) }
 
 // printManifest prints a manifest that `ciao apply` reads back, as JSON if format says so and
 // otherwise as YAML.

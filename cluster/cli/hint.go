@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -14,8 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// lookupTimeout bounds the listing of names for completion and hints.
-const lookupTimeout = 2 * time.Second
+const lookupTimeout = terminal.LookupTimeout
 
 // hinted is an error that has its hint already.
 type hinted struct{ error }

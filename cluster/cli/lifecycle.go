@@ -1,10 +1,8 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -12,20 +10,21 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 func (s *session) start() *cli.Command {
 	start := s.change("start", "Start stopped, exited or failed instances on their nodes", "active", client.Ready, (*client.Client).StartInstance)
 	start.Usage = "Start instances, or a run of a job"
-	start.Subcommands = append(start.Subcommands, s.startJob(), controllerCommand("start", "Start this machine's controller, and wait until it answers"))
+	start.Subcommands = append(start.Subcommands, s.startJob(), hostcli.ControllerCommand("start", "Start this machine's controller, and wait until it answers"))
 	return start
 }
 
 func (s *session) stop() *cli.Command {
 	stop := s.change("stop", "Stop instances; they keep names, addresses and disks", "stopped", client.Inactive, (*client.Client).StopInstance)
 	stop.Usage = "Stop instances, or the run of a job"
-	stop.Subcommands = append(stop.Subcommands, s.stopJob(), controllerCommand("stop", "Stop this machine's controller, for example to restore a backup"))
+	stop.Subcommands = append(stop.Subcommands, s.stopJob(), hostcli.ControllerCommand("stop", "Stop this machine's controller, for example to restore a backup"))
 	return stop
 }
 
@@ -96,13 +95,7 @@ func eachInstance(ctx context.Context, c *client.Client, names []string, do chan
 	return changed, problem
 }
 
-// also joins two errors, either of which may be nil, in one sentence.
-func also(first, second error) error {
-	if first == nil || second == nil {
-		return cmp.Or(first, second)
-	}
-	return fmt.Errorf("%w; %w", first, second)
-}
+func also(first, second error) error { return terminal.Also(first, second) }
 
 // changed writes the instances that were changed, if any, and returns the problem of the others.
 func (s *session) changed(streams terminal.Streams, changed []api.Instance, problem error) error {

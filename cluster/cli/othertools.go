@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -11,7 +12,7 @@ const interactive = "`ciao exec -it` in an instance: `ciao run` has no input"
 
 // hints complete flags, and help people who know Docker, Kubernetes, Nomad or Incus.
 func (s *session) hints() terminal.Hints {
-	hints := terminal.Hints{Values: s.values(), Command: meant, Verbatim: afterEdgeImage, Flags: map[string]string{
+	hints := terminal.Hints{Values: s.values(), Command: meant, Verbatim: hostcli.AfterEdgeImage, Flags: map[string]string{
 		"--format": "-f TEMPLATE or -o json", "--quiet": "-f '{{.id}}'", "-q": "-f '{{.id}}'", "--namespace": "--tenant", "-n": "--tenant for a namespace",
 		"--all-namespaces": "--admin", "-A": "--admin", "--replicas": "--instances", "--count": "--instances", "--selector": "--label", "-l": "--label",
 		"--filter": "--label or --state", "--filename": "--file", "--json": "-o json", "--yaml": "-o yaml",

@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/client/dockerconfig"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/internal/textfile"
@@ -51,7 +52,7 @@ func (s *session) createRegistryLogin() *cli.Command {
 			credentials := cluster.Credentials{User: name}
 			switch {
 			case fromDocker && name == "" && !stdin:
-				credentials, err = dockerCredentials(ctx, registry, streams.Err)
+				credentials, err = dockerconfig.Credentials(ctx, registry, func(note string) { tell(streams.Err, "%s", note) })
 			case !fromDocker && name != "" && stdin:
 				credentials.Password, err = readRegistryPassword(ctx, streams)
 			default:

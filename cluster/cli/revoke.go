@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -29,7 +30,7 @@ func (s *session) revoke() *cli.Command {
 		Name:      "revoke",
 		Usage:     "Revoke certificates (operator)",
 		UsageText: examples,
-		Flags:     []cli.Flag{configFlag(&clusterFile)},
+		Flags:     []cli.Flag{hostcli.ConfigFlag(&clusterFile)},
 		Subcommands: []*cli.Command{{
 			Name:      "certificate",
 			Aliases:   []string{"certificates"},
@@ -144,7 +145,7 @@ func (s *session) hasOwnCA(clusterFile string, args []string) bool {
 
 // revokeOffline asks no controller, because that may be down, or be what was stolen.
 func revokeOffline(run *cli.Context, clusterFile string) error {
-	list, err := revokeLocally(clusterFile, run.Args().Slice())
+	list, err := hostcli.RevokeLocally(clusterFile, run.Args().Slice())
 	if err != nil {
 		return err
 	}

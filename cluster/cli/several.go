@@ -36,18 +36,7 @@ func allThere[T any](ctx context.Context, c *client.Client, n resource, names []
 	return nil
 }
 
-// unique are the names without those that were given before.
-func unique(names []string) []string {
-	var list []string
-	seen := map[string]bool{}
-	for _, name := range names {
-		if !seen[name] {
-			seen[name] = true
-			list = append(list, name)
-		}
-	}
-	return list
-}
+func unique(names []string) []string { return terminal.Unique(names) }
 
 // each does the same to several things, all of which must be there, and shows those that it was
 // done to.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/backupfile"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -27,18 +28,6 @@ type savedStore struct {
 }
 
 var savedStoreColumns = terminal.Columns[savedStore]("name, cluster, time, rows, schema, revision, format, keys", nil)
-
-// backupWriter writes a complete backup.
-type backupWriter = func(io.Writer) error
-
-// localStore is the store and the CA on the controller's machine: a daemon.Environment.
-type localStore interface {
-	StoreName() string
-	AddAuthority(backupWriter) backupWriter
-	BackupStore(ctx context.Context, name string, wrap func(backupWriter) backupWriter) (backup.Summary, error)
-	CheckStore(ctx context.Context) (backup.Summary, error)
-	RestoreStore(ctx context.Context, name string, may backupfile.Restoring) (found backup.Summary, kept string, err error)
-}
 
 // store groups the commands for the cluster's state as a whole. They ask a running controller, or
 // open the store directly on the controller's machine.
@@ -58,17 +47,17 @@ func (s *session) backupStore() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "stopped", Destination: &stopped, Usage: "read the store directly; the controller must be stopped"},
 			&cli.BoolFlag{Name: "keys", Destination: &keys, Usage: "include the CA key (on the controller's machine only)"},
-			configFlag(&config),
+			hostcli.ConfigFlag(&config),
 		},
 		Action: func(run *cli.Context) (err error) {
 			name := run.Args().First()
-			var local localStore
+			var local hostcli.LocalStore
 			if stopped || keys {
-				if local, err = openLocalStore(run, config); err != nil {
+				if local, err = hostcli.OpenLocalStore(run, config); err != nil {
 					return err
 				}
 			}
-			wrap := func(write backupWriter) backupWriter { return write }
+			wrap := func(write hostcli.BackupWriter) hostcli.BackupWriter { return write }
 			if keys {
 				wrap = local.AddAuthority
 			}
@@ -88,13 +77,13 @@ func (s *session) checkStore() *cli.Command {
 	var config string
 	return s.output.For(&cli.Command{
 		Name: "check", ArgsUsage: "[FILE]", Usage: "Verify a backup, or the store of a stopped controller",
-		UsageText: "  ciao store check /var/backups/ciao-2026-12-24.backup", Flags: []cli.Flag{configFlag(&config)},
+		UsageText: "  ciao store check /var/backups/ciao-2026-12-24.backup", Flags: []cli.Flag{hostcli.ConfigFlag(&config)},
 		Action: func(run *cli.Context) error {
 			if name := run.Args().First(); name != "" {
 				found, err := backupfile.Check(run.Context, name)
 				return s.showStore(run, name, found, err)
 			}
-			local, err := openLocalStore(run, config)
+			local, err := hostcli.OpenLocalStore(run, config)
 			if err != nil {
 				return err
 			}
@@ -113,10 +102,10 @@ func (s *session) restoreStore() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "force", Destination: &may.Replace, Usage: "replace a store that is not empty"},
 			&cli.BoolFlag{Name: "other-cluster", Destination: &may.OtherCluster, Usage: "accept the backup of a cluster with a different name"},
-			configFlag(&config),
+			hostcli.ConfigFlag(&config),
 		},
-		Action: onThisMachine(func(run *cli.Context) error {
-			local, err := openLocalStore(run, config)
+		Action: hostcli.OnThisMachine(func(run *cli.Context) error {
+			local, err := hostcli.OpenLocalStore(run, config)
 			if err != nil {
 				return err
 			}

@@ -1,6 +1,6 @@
 //go:build linux && !clientonly
 
-package cli
+package hostcli
 
 import (
 	"cmp"
@@ -18,8 +18,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// simulate measures the cluster's own daemons on this machine; it needs no cluster.
-func simulate() *cli.Command {
+// Simulate measures the cluster's own daemons on this machine; it needs no cluster.
+func Simulate() *cli.Command {
 	config := simulation.Config{}
 	var output terminal.Output
 	var delay string

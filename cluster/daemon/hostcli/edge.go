@@ -1,6 +1,6 @@
 //go:build linux && !clientonly
 
-package cli
+package hostcli
 
 import (
 	"context"
@@ -20,8 +20,9 @@ type edgeCommands struct {
 	output  *terminal.Output
 }
 
-func (s *session) edge() *cli.Command {
-	e := &edgeCommands{output: &s.output}
+// Edge is `ciao edge`.
+func Edge(output *terminal.Output) *cli.Command {
+	e := &edgeCommands{output: output}
 	ps, stop := e.list("ps"), e.stop()
 	ps.UsageText, stop.UsageText = "  sudo ciao edge container ps", "  sudo ciao edge container stop web"
 	return &cli.Command{
@@ -45,7 +46,7 @@ func (s *session) edge() *cli.Command {
 
 // local refuses the flags that select a cluster or a tenant.
 func (e *edgeCommands) local(action cli.ActionFunc) cli.ActionFunc {
-	return onThisMachine(action, "context", "controller", "tenant")
+	return OnThisMachine(action, "context", "controller", "tenant")
 }
 
 // connected returns the action of a command that calls this machine's member daemon.
@@ -68,7 +69,7 @@ func (e *edgeCommands) completeContainers(run *cli.Context) {
 	if err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(run.Context, lookupTimeout)
+	ctx, cancel := context.WithTimeout(run.Context, terminal.LookupTimeout)
 	defer cancel()
 	containers, _ := daemon.List(ctx) // an error must not disturb the line
 	for _, c := range containers {
@@ -76,4 +77,12 @@ func (e *edgeCommands) completeContainers(run *cli.Context) {
 			fmt.Fprintln(run.App.Writer, terminal.Printable(c.Name))
 		}
 	}
+}
+
+func namesOf[T any](items []T, name func(T) string) []string {
+	names := make([]string, len(items))
+	for n, item := range items {
+		names[n] = name(item)
+	}
+	return names
 }

@@ -1,6 +1,6 @@
 //go:build linux && !clientonly
 
-package cli
+package hostcli
 
 import (
 	"context"
@@ -103,16 +103,16 @@ If a host does not answer, the command fails, and the member keeps asking in the
 			&cli.BoolFlag{Name: "force", Destination: &request.Force, Usage: "free the name even if the host does not answer"},
 		},
 		Action: e.connected(func(run *cli.Context, daemon *edge.Client) (problem error) {
-			refs := unique(run.Args().Slice())
+			refs := terminal.Unique(run.Args().Slice())
 			if len(refs) > 1 { // a typo must not leave half of the work done
 				names, err := containerNames(run.Context, daemon, refs)
 				if err != nil {
 					return fmt.Errorf("nothing was stopped: %w", err)
 				}
-				refs = unique(names)
+				refs = terminal.Unique(names)
 			}
 			for _, ref := range refs {
-				problem = also(problem, byNameOrID(run.Context, daemon, ref, func(name string) error {
+				problem = terminal.Also(problem, byNameOrID(run.Context, daemon, ref, func(name string) error {
 					request.Name = name
 					err := daemon.Stop(run.Context, request)
 					if err == nil {
@@ -166,7 +166,7 @@ func containerNames(ctx context.Context, daemon *edge.Client, refs []string) (na
 		if near := terminal.Nearest(ref, known); len(near) > 0 {
 			hint = "did you mean " + strings.Join(near, " or ") + "?"
 		}
-		problem = also(problem, edgeapi.Errorf(cluster.ErrNotFound, "this member has no container %s; %s", terminal.Quote(ref), hint))
+		problem = terminal.Also(problem, edgeapi.Errorf(cluster.ErrNotFound, "this member has no container %s; %s", terminal.Quote(ref), hint))
 	}
 	return names, problem
 }

@@ -1,6 +1,6 @@
 //go:build linux && !clientonly
 
-package cli
+package hostcli
 
 import (
 	"fmt"
@@ -76,8 +76,8 @@ for standard input. It returns when all containers run; if one cannot, the other
 	})
 }
 
-// afterEdgeImage is terminal.Hints.Verbatim: flags after the image belong to the container.
-func afterEdgeImage(command string, arguments []string) bool {
+// AfterEdgeImage is terminal.Hints.Verbatim: flags after the image belong to the container.
+func AfterEdgeImage(command string, arguments []string) bool {
 	return command == "ciao edge run" && len(arguments) == 1 && !isRequestFile(arguments[0])
 }
 
@@ -124,21 +124,21 @@ func containersOfFile(run *cli.Context) ([]edgeapi.Container, error) {
 			return nil, terminal.Usage("--%s applies to an image; with a file, set it there for each container", flag)
 		}
 	}
-	data, err := interruptible(run.Context, func() ([]byte, error) {
+	data, err := terminal.Interruptible(run.Context, func() ([]byte, error) {
 		if name == "-" {
-			return config.ReadAll(title(name), run.App.Reader)
+			return config.ReadAll(terminal.FileTitle(name), run.App.Reader)
 		}
 		return config.ReadFile(name)
 	})
 	if err != nil {
 		return nil, err
 	}
-	request, said, err := foreign.ParseRequest(title(name), data)
+	request, said, err := foreign.ParseRequest(terminal.FileTitle(name), data)
 	if err != nil {
 		return nil, err
 	}
 	for _, note := range said {
-		notes(run.App.ErrWriter)(note)
+		terminal.Notes(run.App.ErrWriter)(note)
 	}
 	return request.Containers, nil
 }

@@ -1,6 +1,6 @@
 //go:build linux && !clientonly
 
-package cli
+package hostcli
 
 // This file has what portable commands need from a machine of the cluster. host_other.go replaces
 // it where only the client is built.
@@ -13,11 +13,11 @@ import (
 	"github.com/ciaocloud/ciao/cluster/install"
 )
 
-// localOperator returns the connection settings of root on the cluster's first machine.
-func localOperator() (client.Config, bool) { return install.Machine{}.Operator() }
+// LocalOperator returns the connection settings of root on the cluster's first machine.
+func LocalOperator() (client.Config, bool) { return install.Machine{}.Operator() }
 
-// revokeLocally adds certificates to the revocation list, and returns the list's path.
-func revokeLocally(file string, certificates []string) (list string, err error) {
+// RevokeLocally adds certificates to the revocation list, and returns the list's path.
+func RevokeLocally(file string, certificates []string) (list string, err error) {
 	cluster, err := loadCluster(file)
 	if err != nil {
 		return "", err
@@ -25,8 +25,8 @@ func revokeLocally(file string, certificates []string) (list string, err error) 
 	return cluster.PKI.Revoked, daemon.Revoke(cluster.PKI, certificates)
 }
 
-// openLocalStore gives access to the store and the CA that a cluster file names.
-func openLocalStore(run *cli.Context, file string) (localStore, error) {
+// OpenLocalStore gives access to the store and the CA that a cluster file names.
+func OpenLocalStore(run *cli.Context, file string) (LocalStore, error) {
 	cluster, err := loadCluster(file)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,6 @@
 //go:build linux && !clientonly
 
-package cli
+package hostcli
 
 import (
 	"context"

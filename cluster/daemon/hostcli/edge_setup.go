@@ -1,6 +1,6 @@
 //go:build linux && !clientonly
 
-package cli
+package hostcli
 
 import (
 	"fmt"
@@ -175,7 +175,7 @@ func joinArguments(run *cli.Context) (addresses []string, token string, err erro
 		return nil, "", terminal.Usage("join needs the IPv4 address of a member, and then a token; %s", remedy)
 	}
 	if token == "-" {
-		if token, err = interruptible(run.Context, func() (string, error) { return readToken(run.App.Reader) }); err != nil {
+		if token, err = terminal.Interruptible(run.Context, func() (string, error) { return readToken(run.App.Reader) }); err != nil {
 			return nil, "", err
 		}
 	}

@@ -1,6 +1,6 @@
 //go:build linux && !clientonly
 
-package cli
+package hostcli
 
 import (
 	"bufio"
@@ -25,8 +25,8 @@ func rootFlag(m *install.Machine) cli.Flag {
 	return &cli.StringFlag{Name: "root", Hidden: true, Destination: &m.Root}
 }
 
-// initialise is `ciao init`.
-func initialise() *cli.Command {
+// Init is `ciao init`.
+func Init() *cli.Command {
 	var machine install.Machine
 	var first install.First
 	return &cli.Command{
@@ -71,8 +71,8 @@ func tellOfBoot(run *cli.Context) {
 	}
 }
 
-// join is `ciao join`.
-func join() *cli.Command {
+// Join is `ciao join`.
+func Join() *cli.Command {
 	var machine install.Machine
 	var newcomer install.Newcomer
 	return &cli.Command{
@@ -128,14 +128,14 @@ func readToken(from io.Reader) (string, error) {
 	return string(slices.DeleteFunc(line, func(b byte) bool { return b == 0 || b > unicode.MaxASCII })), nil
 }
 
-// leave is `ciao leave`.
-func leave() *cli.Command {
+// Leave is `ciao leave`.
+func Leave() *cli.Command {
 	var machine install.Machine
 	var force bool
 	return &cli.Command{
 		Name: "leave", Usage: "Move everything off this machine, and remove ciao's daemons and files from it", UsageText: "  sudo ciao leave",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "delete local volumes, disks and images; leave even an unreachable cluster"}, rootFlag(&machine)},
-		Action: onThisMachine(func(run *cli.Context) error {
+		Action: OnThisMachine(func(run *cli.Context) error {
 			backup, err := machine.Leave(run.Context, force, saveBackup)
 			switch {
 			case err != nil:
@@ -154,15 +154,15 @@ func saveBackup(file string, write func(io.Writer) error) error {
 	return err
 }
 
-// controllerCommand is `ciao start controller` or `ciao stop controller`.
-func controllerCommand(verb, usage string) *cli.Command {
+// ControllerCommand is `ciao start controller` or `ciao stop controller`.
+func ControllerCommand(verb, usage string) *cli.Command {
 	var machine install.Machine
 	return &cli.Command{
 		Name:      "controller",
 		Usage:     usage,
 		UsageText: "  sudo ciao " + verb + " controller",
 		Flags:     []cli.Flag{rootFlag(&machine)},
-		Action: onThisMachine(func(run *cli.Context) error {
+		Action: OnThisMachine(func(run *cli.Context) error {
 			return machine.SetController(run.Context, verb == "start")
 		}, "context", "controller"),
 	}

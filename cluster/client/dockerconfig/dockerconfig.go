@@ -1,4 +1,5 @@
-package cli
+// Package dockerconfig reads the registry logins that the docker command has stored.
+package dockerconfig
 
 import (
 	"cmp"
@@ -7,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -39,9 +39,9 @@ const dockerHubServer = "https://index.docker.io/v1/"
 // helperTimeout leaves the user time to unlock a keychain.
 const helperTimeout = 2 * time.Minute
 
-// dockerCredentials finds a registry's credentials where the docker command does: with the
+// Credentials finds a registry's credentials where the docker command does: with the
 // registry's own credential helper, with the default one, or in config.json.
-func dockerCredentials(ctx context.Context, registry string, notes io.Writer) (none cluster.Credentials, err error) {
+func Credentials(ctx context.Context, registry string, note func(string)) (none cluster.Credentials, err error) {
 	home, _ := os.UserHomeDir() // without one, the file is reported as missing
 	path := filepath.Join(cmp.Or(os.Getenv("DOCKER_CONFIG"), filepath.Join(home, ".docker")), "config.json")
 	config, err := readDockerConfig(path)
@@ -62,7 +62,7 @@ func dockerCredentials(ctx context.Context, registry string, notes io.Writer) (n
 		}
 		if credentials != none {
 			if own {
-				tell(notes, "docker-credential-%s may issue tokens that expire. If so, repeat this command before then.", helper)
+				note(fmt.Sprintf("docker-credential-%s may issue tokens that expire. If so, repeat this command before then.", helper))
 			}
 			return credentials, nil
 		}

@@ -1,8 +1,7 @@
-package cli
+package dockerconfig
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -40,7 +39,7 @@ esac
 		{"r.test", `{"auths": `, "not a valid configuration"},
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(directory, "config.json"), []byte(test.config), 0o600))
-		if got := fmt.Sprint(dockerCredentials(t.Context(), test.registry, io.Discard)); !strings.Contains(got, test.want) {
+		if got := fmt.Sprint(Credentials(t.Context(), test.registry, func(string) {})); !strings.Contains(got, test.want) {
 			t.Errorf("%s in %s: %s, want %s", test.registry, test.config, got, test.want)
 		}
 	}

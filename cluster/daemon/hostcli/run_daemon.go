@@ -1,6 +1,6 @@
 //go:build linux && !clientonly
 
-package cli
+package hostcli
 
 import (
 	"errors"
@@ -14,9 +14,9 @@ import (
 	"github.com/ciaocloud/ciao/internal/idleheap"
 )
 
-// daemonCommands returns the subcommands of `ciao run`, and the flags that they share. Each runs a
+// DaemonCommands returns the subcommands of `ciao run`, and the flags that they share. Each runs a
 // daemon in the foreground until it is told to end.
-func daemonCommands(version string) (commands []*cli.Command, shared []cli.Flag) {
+func DaemonCommands(version string) (commands []*cli.Command, shared []cli.Flag) {
 	var file string
 	for _, role := range daemon.Roles() {
 		commands = append(commands, &cli.Command{
@@ -38,7 +38,7 @@ func daemonCommands(version string) (commands []*cli.Command, shared []cli.Flag)
 			},
 		})
 	}
-	return append(commands, runMachine()), []cli.Flag{configFlag(&file)}
+	return append(commands, runMachine()), []cli.Flag{ConfigFlag(&file)}
 }
 
 // loadCluster reads the cluster file of commands that work on the machine they run on.
