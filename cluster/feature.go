@@ -34,6 +34,7 @@ const (
 	FeatureSecretTargets  Feature = "secret_targets"
 	FeatureSharedVolumes  Feature = "shared_volumes"
 	FeatureSubpath        Feature = "subpath"
+	FeatureOneOff         Feature = "one_off"
 	FeatureAliases        Feature = "aliases"        // its CNCIs resolve them
 	FeatureHealthHeaders  Feature = "health_headers" // its CNCIs send them
 	FeatureFreeAddresses  Feature = "free_addresses" // a job's instance loses its port when it ends
@@ -43,7 +44,7 @@ const (
 // Features are those of this program.
 func Features() []Feature {
 	return []Feature{
-		FeatureMachineTunnels, FeatureEntrypoint, FeatureOnExit, FeatureNewPrivileges,
+		FeatureMachineTunnels, FeatureEntrypoint, FeatureOnExit, FeatureNewPrivileges, FeatureOneOff,
 		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only, FeatureOCIArchive, FeatureRunOnce,
 		FeatureHealthCommand, FeatureSecrets, FeatureFiles, FeatureCapabilities, FeatureShm,
 		FeatureVMEnvironment, FeaturePullAlways, FeatureAliases, FeatureHealthHeaders, FeatureLogins, FeatureFreeAddresses,
@@ -65,6 +66,9 @@ func (i Instance) Needs() (needs []Feature) {
 	}
 	if i.Spec.OnExit == RunOnce {
 		needs = append(needs, FeatureRunOnce)
+	}
+	if i.Spec.OneOff != nil {
+		needs = append(needs, FeatureOneOff)
 	}
 	if i.Spec.NewPrivileges {
 		needs = append(needs, FeatureNewPrivileges)

@@ -65,6 +65,18 @@ const (
 	RunStopped   RunState = "stopped" // on request
 )
 
+// OneOff marks the container of `ciao compose run`. It may mount a volume that a service has
+// exclusively, and the service can be updated meanwhile.
+type OneOff struct {
+	Attach bool `json:"attach,omitempty" doc:"start only when a client has attached; the job has a lease only then"`
+	Input  bool `json:"input,omitempty" doc:"keep standard input open until the attached client closes it"`
+	TTY    bool `json:"tty,omitempty" doc:"allocate a terminal, which merges output and error output"`
+	Remove bool `json:"remove,omitempty" doc:"delete the job when the program has exited; not with attach"`
+}
+
+// StepAttach is the step of a start in which a container waits for its client; see [OneOff].
+const StepAttach = "attach"
+
 // LastRun returns the job's newest run; false before the first.
 func (j Job) LastRun() (Run, bool) {
 	if len(j.Runs) == 0 {

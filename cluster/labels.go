@@ -15,6 +15,9 @@ const (
 	ComposeDirectoryLabel = "compose.directory"
 )
 
+// ComposeOneOffLabel names the service of a container that `ciao compose run` has created.
+const ComposeOneOffLabel = "compose.one-off"
+
 // AddLabels adds a problem for each label beyond the bounds. path is where the document has the
 // labels.
 func (p *Problems) AddLabels(path string, labels map[string]string) {

@@ -131,6 +131,9 @@ type WorkloadSpec struct {
 	// image's. That needs no permission, because any image may run as root anyway.
 	NewPrivileges bool `json:"new_privileges,omitempty"`
 
+	// OneOff is set only in the recipe of a job. No stored workload has it.
+	OneOff *OneOff `json:"one_off,omitempty"`
+
 	Options
 }
 

@@ -43,6 +43,10 @@ var least = map[string]Level{
 	"signal-instance":  Member,
 	"join-console":     Member,
 
+	// One-off containers
+	"attach-instance":   Member,
+	"get-image-digests": Member,
+
 	// Files and ports of instances
 	"copy-from-instance":  Member,
 	"copy-to-instance":    Member,

@@ -32,7 +32,7 @@ const (
 // ChangeJob is the type of a job's changes in a watch.
 const ChangeJob = "job"
 
-// CreateRun runs a command once. It needs either Image or Workload.
+// CreateRun runs a command once. It needs one of Image, Workload and Recipe.
 type CreateRun struct {
 	Image       string            `json:"image,omitempty" doc:"run a container of this image"`
 	Workload    string            `json:"workload,omitempty" maxLength:"64" doc:"name or id; it runs without its ports and health check"`
@@ -43,6 +43,15 @@ type CreateRun struct {
 	Project     string            `json:"project,omitempty" doc:"run in the subnet of this project's services"`
 	Labels      map[string]string `json:"labels,omitempty" maxProperties:"64"`
 	Timeout     cluster.Duration  `json:"timeout,omitempty" doc:"time after which it is stopped; none by default"`
+
+	Recipe *CreateWorkload `json:"recipe,omitempty" doc:"run this container as a one-off, with its ports; the workload is not stored"`
+	OneOff cluster.OneOff  `json:"one_off,omitzero" required:"false" doc:"needs recipe"`
+	Pull   bool            `json:"pull,omitempty" doc:"pull the image even if the node has it; needs recipe"`
+}
+
+// ImageDigests identifies the image of an instance's container.
+type ImageDigests struct {
+	Digests []string `json:"digests" nullable:"false" doc:"two images are the same if they have one of these in common"`
 }
 
 // PutJob creates a job, or makes it match. Empty fields take their defaults.

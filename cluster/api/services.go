@@ -115,6 +115,7 @@ type PutService struct {
 	Force    bool                 `json:"force,omitempty" doc:"allow the change to discard data that is on no volume, such as a VM's root disk"`
 	TakeOver bool                 `json:"take_over,omitempty" doc:"allow it to replace or run another project's workload, and to get the volumes that another project's service has left"`
 
+	Pull         bool `json:"pull,omitempty" doc:"replace its instances with ones that pull their image from its registry again"`
 	AwaitVolumes bool `json:"await_volumes,omitempty" doc:"accept volumes that another service still uses; its instances wait until that service gives them up or shares them"`
 
 	Aliases   []string             `json:"aliases,omitempty" maxItems:"32" doc:"further DNS names, which only the instances of its project can resolve"`

@@ -115,6 +115,9 @@ func (s *Server) changingJob(change func(store.Tx, cluster.Job) (cluster.Job, er
 
 func (s *Server) createRun(ctx context.Context, in *creation[api.CreateRun]) (j cluster.Job, err error) {
 	tenant, request := scopeOf(ctx), in.Body
+	if request.Recipe != nil || request.OneOff != (cluster.OneOff{}) || request.Pull {
+		return s.createOneOff(ctx, tenant, request)
+	}
 	if (request.Image == "") == (request.Workload == "") {
 		return j, fmt.Errorf("%w: give either image or workload", cluster.ErrInvalid)
 	}

@@ -43,6 +43,7 @@ var expected = map[string]string{
 		GET /tenants/{}, GET /tenants/{}/quota`,
 	"member": `POST /instances, DELETE /instances, DELETE /instances/{}, POST /instances/{}/start,
 		POST /instances/{}/stop, GET /instances/{}/logs, GET /instances/{}/exec, GET /instances/{}/console,
+		GET /instances/{}/attach, GET /instances/{}/image,
 		GET /instances/{}/copy-in, GET /instances/{}/copy-out, GET /instances/{}/forward, GET /services/{}/forward,
 		PUT /jobs/{}, DELETE /jobs/{}, POST /jobs/{}/start, POST /jobs/{}/stop, POST /jobs/{}/renew, POST /runs,
 		POST /instances/{}/signal, POST /instances/{}/commands,

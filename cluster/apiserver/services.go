@@ -92,6 +92,7 @@ func (s *Server) putServiceIn(tx store.Tx, tenant, name string, request api.PutS
 		Workload:  request.Workload,
 		Spec:      cluster.ServiceSpec{Project: request.Project, Labels: request.Labels, Update: request.Update, OnLost: request.OnLost, Aliases: request.Aliases, DependsOn: request.DependsOn},
 		Await:     request.Await,
+		Pull:      request.Pull,
 		KeepCount: request.Count == nil,
 		Force:     request.Force,
 		TakeOver:  request.TakeOver,

@@ -37,6 +37,7 @@ func (s *Server) registerStreams(to audiences) {
 	register(s, to.tenants, socket("exec", "/instances/{ref}/exec", "Execute a command in an active instance, over a WebSocket", ""), s.exec)
 	register(s, to.tenants, socket("join-console", "/instances/{ref}/console", "Connect to the serial console of an active virtual machine, over a WebSocket",
 		"The stream ends when the machine stops, not at the end of the input. Only one caller can use a console at a time. "), s.console)
+	s.registerOneOffs(to)
 	s.registerCopies(to)
 	s.registerForwards(to)
 }

@@ -41,9 +41,10 @@ func (s *session) compose() *cli.Command {
 			terminal.Repeated(&cli.StringFlag{Name: "profile", Usage: "enable the services of this `PROFILE`; may be repeated"}, &f.Profiles),
 			&cli.StringFlag{Name: "ansi", Hidden: true}, &cli.StringFlag{Name: "progress", Hidden: true},
 		},
-		Subcommands: append([]*cli.Command{m.up(), m.down(), m.composeConfig(), m.ps(), m.ls(), m.logs(), m.exec(), m.stop(), m.start(), m.restart(),
-			m.kill(), m.rm(), m.cp(), m.port()},
-			otherComposeVerbs()...),
+		Subcommands: append([]*cli.Command{
+			m.up(), m.down(), m.oneOff(), m.pull(), m.build(), m.composeConfig(),
+			m.ps(), m.ls(), m.logs(), m.exec(), m.stop(), m.start(), m.restart(), m.kill(), m.rm(), m.cp(), m.port(),
+		}, otherComposeVerbs()...),
 	}
 }
 

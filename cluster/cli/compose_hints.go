@@ -13,9 +13,6 @@ import (
 // otherComposeVerbs are the Docker Compose commands that ciao lacks. Each names its equivalent.
 func otherComposeVerbs() (commands []*cli.Command) {
 	for _, verb := range [][2]string{
-		{"run", "use `ciao compose exec SERVICE COMMAND`, or give a one-time service a profile and run `ciao compose up --force-recreate SERVICE`"},
-		{"build", "`ciao compose up --build` builds and uploads the images"},
-		{"pull", "nodes pull missing images by themselves, and `ciao compose restart --pull` follows a tag that has moved"},
 		{"push", "`ciao compose up` uploads the images that it builds"},
 		{"create", "`ciao compose up` creates and starts services, and --dry-run only checks"},
 		{"scale", "use `ciao compose up --scale SERVICE=COUNT`"},
@@ -68,6 +65,12 @@ func addComposeHints(hints map[string]string) {
 		{"up restart", "-t --timeout", "stop_grace_period in the Compose file"},
 		{"restart", "--no-deps", without + "only the named services restart"},
 		{"down stop start restart", "--dry-run", "`ciao compose ps -a` to list the project's instances"},
+		{"run", "-v --volume -l --label --cap-add --cap-drop", "the service's key of that name, in an override file that you add with -f"},
+		{"run", "--publish", "--service-ports"},
+		{"run", "--name", "the name that -d prints"},
+		{"run", "--use-aliases", without + "a one-off container never gets its service's traffic"},
+		{"pull", "--policy", without + "pull always asks the registry"},
+		{"build", "--push --builder --ssh -m --memory --print --check", "`docker compose build` for that"},
 		{"exec", "--privileged", "privileged: true in the workload or Compose file"},
 		{"logs", "--index --no-log-prefix", "`ciao logs INSTANCE`"},
 		{"logs", "--until", "--timestamps, and filter the output"},

@@ -30,6 +30,21 @@ func (m *composer) onServices(verb, usage string, flags []cli.Flag, do servicesA
 	})
 }
 
+// onExisting is onServices for a command that, as with Docker, has nothing to do for a service that
+// is only in the files. With only -p, which may be misspelt, a project that is down is an error.
+func (m *composer) onExisting(verb, usage string, flags []cli.Flag, do servicesAction) *cli.Command {
+	return m.onAny(verb, usage, flags, false, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
+		switch {
+		case len(p.Services) == 0 && m.onlyName():
+			return p.NotUp()
+		case len(selected) == 0:
+			notes(streams.Err)("there is no container to " + verb + "; `ciao compose up` creates them")
+			return nil
+		}
+		return do(ctx, p, selected, streams)
+	})
+}
+
 // onAny is onServices for a project that may be down. Unless strict is set, it skips the named
 // services that are only in the files.
 func (m *composer) onAny(verb, usage string, flags []cli.Flag, strict bool, do servicesAction) *cli.Command {
@@ -67,7 +82,7 @@ func (m *composer) declares(run *cli.Context, name string) bool {
 func (m *composer) stop() *cli.Command {
 	var grace *time.Duration
 	flags := []cli.Flag{graceFlag(&grace)}
-	return m.onServices("stop", "Stop services; they keep their files and ports", flags, func(ctx context.Context, p *project.Project, selected []api.Service, _ terminal.Streams) error {
+	return m.onExisting("stop", "Stop services; they keep their files and ports", flags, func(ctx context.Context, p *project.Project, selected []api.Service, _ terminal.Streams) error {
 		return p.Stop(ctx, selected, grace)
 	})
 }
@@ -86,7 +101,7 @@ func (m *composer) restart() *cli.Command {
 		&cli.BoolFlag{Name: "pull", Destination: &o.Pull, Usage: "pull the images again, and replace the instances"},
 		forceFlag(&o.Force), waitTimeoutFlag(&o.Timeout),
 	}
-	command := m.onServices("restart", "Restart services with their current mounted files, and wait for them", flags,
+	command := m.onExisting("restart", "Restart services with their current mounted files, and wait for them", flags,
 		func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
 			o.Incidental, o.Supply.Progress, o.Supply.Meter = m.onlyName(), streams.Err, newProgress(streams.Err)
 			return p.Restart(ctx, selected, o)

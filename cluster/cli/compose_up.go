@@ -35,7 +35,7 @@ func (m *composer) up() *cli.Command {
 		Flags: append(ignoredFlags("detach d", "wait", "no-color", "quiet-pull", "yes y"),
 			&cli.BoolFlag{Name: "build", Destination: &o.Supply.Build, Usage: "build images even if they have been uploaded"},
 			&cli.BoolFlag{Name: "no-build", Destination: &o.Supply.NoBuild, Usage: "never build an image"},
-			&cli.StringFlag{Name: "pull", Destination: &o.Pull, Usage: "when to pull images: `POLICY` is always, missing or never"},
+			pullPolicyFlag(&o.Pull),
 			&cli.BoolFlag{Name: "no-deps", Destination: &m.flags.NoDeps, Usage: "leave the dependencies of the named services alone"},
 			&cli.BoolFlag{Name: "send-images", Destination: &o.Supply.SendImages, Usage: "pull images with your own Docker, and upload them"},
 			&cli.BoolFlag{Name: "force-recreate", Destination: &o.Recreate, Usage: "recreate services even if they have not changed"},
@@ -68,8 +68,6 @@ func (o *upOptions) check(detached bool) error {
 	switch {
 	case o.Supply.Build && o.Supply.NoBuild:
 		return terminal.Usage("use either --build or --no-build")
-	case !slices.Contains([]string{"", "policy", "always", "missing", "never"}, o.Pull):
-		return terminal.Usage("--pull %q: write always, missing or never", o.Pull)
 	case o.NoRecreate && (o.Recreate || o.Renew):
 		return terminal.Usage("--no-recreate cannot be combined with --force-recreate or -V")
 	case o.Abort.OnExit && o.Abort.OnFailure:

@@ -74,7 +74,7 @@ func runCommand(ctx context.Context, c *client.Client, instance string, command 
 	if o.input {
 		e.Input = streams.In
 	}
-	code, err := execute(ctx, c, instance, e, o.tty, streams)
+	code, err := execute(ctx, e, o.tty, streams, func(ctx context.Context, e client.Execution) (int, error) { return c.Exec(ctx, instance, e) })
 	switch {
 	case err != nil:
 		return instances.hint(ctx, c, instance, err)
@@ -84,10 +84,10 @@ func runCommand(ctx context.Context, c *client.Client, instance string, command 
 	return nil
 }
 
-// execute runs a command. With tty, it attaches this terminal to it.
-func execute(ctx context.Context, c *client.Client, instance string, e client.Execution, tty bool, streams terminal.Streams) (int, error) {
+// execute runs a command through call. With tty, it attaches this terminal to it.
+func execute(ctx context.Context, e client.Execution, tty bool, streams terminal.Streams, call func(context.Context, client.Execution) (int, error)) (int, error) {
 	if !tty {
-		return c.Exec(ctx, instance, e)
+		return call(ctx, e)
 	}
 	screen, err := terminal.OpenScreen(streams, e.Input != nil)
 	if err != nil {
@@ -112,5 +112,5 @@ func execute(ctx context.Context, c *client.Client, instance string, e client.Ex
 	defer func() { cancel(); <-followed }()
 	e.TTY, e.Sizes = true, sizes
 	e.Size.Width, e.Size.Height = screen.Size()
-	return c.Exec(ctx, instance, e)
+	return call(ctx, e)
 }

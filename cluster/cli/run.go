@@ -79,7 +79,13 @@ func runOnce(ctx context.Context, c *client.Client, request api.CreateRun, strea
 		return workloads.hint(ctx, c, request.Workload, err)
 	}
 	noteKeptVolumes(ctx, c, request.Workload, streams.Err)
-	if err = runError("the command", run); err != nil && plainExit.MatchString(run.Reason) {
+	return commandError(run)
+}
+
+// commandError returns the exit code of a finished run as an error, or why it has none.
+func commandError(run cluster.Run) error {
+	err := runError("the command", run)
+	if err != nil && plainExit.MatchString(run.Reason) {
 		return terminal.Silent(err)
 	}
 	return err

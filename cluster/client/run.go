@@ -30,6 +30,10 @@ type Run struct {
 	// Starting is called with each change of the instance, up to the one that ends its start. It
 	// may be nil.
 	Starting func(api.Instance)
+	// Attached is required with Request.OneOff.Attach. It is called when the container waits for
+	// its client, and replaces the copying of the log to Output. The container starts when it calls
+	// [Client.Attach].
+	Attached func(context.Context, api.Instance) error
 }
 
 // Run runs a command as a temporary job, copies its output from the first line to the last, and
@@ -37,33 +41,52 @@ type Run struct {
 // controller that is away for up to cluster.JobLease. It is an error if any output may be missing.
 func (c *Client) Run(ctx context.Context, r Run) (run cluster.Run, err error) {
 	// not cancelled, because only the answer says what there is to delete
-	job, err := exchange[api.Job](context.WithoutCancel(ctx), c, http.MethodPost, "runs", nil, r.Request)
-	if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Kind == "" && r.Request.Project == "" && errors.Is(err, cluster.ErrNotFound) {
-		return run, c.tooOld("`ciao run`")
-	}
+	job, err := c.CreateRun(context.WithoutCancel(ctx), r.Request)
 	if err != nil {
 		return run, err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	var renewing sync.WaitGroup
-	renewing.Go(func() { cancel(c.keepLease(ctx, job)) })
-	defer func() {
-		cancel(nil)
-		renewing.Wait()
-		c.discard(context.WithoutCancel(ctx), job)
-	}()
-	unread := c.copyOutput(ctx, job, r)
+	ctx, discard := c.hold(ctx, job)
+	defer discard()
+	follow := c.copyOutput
+	if r.Attached != nil {
+		follow = c.attachOutput
+	}
+	unread := follow(ctx, job, r)
 	if ctx.Err() != nil {
 		return run, context.Cause(ctx)
 	}
-	if _, ok := errors.AsType[*api.Problem](unread); unread != nil && !ok && !passing(unread) && unread != errNoLog {
-		return run, unread // the output cannot be written
+	_, refused := errors.AsType[*api.Problem](unread)
+	if unread != nil && (!refused || r.Attached != nil) && !passing(unread) && unread != errNoLog {
+		return run, unread // the output cannot be written, or the container will never start
 	}
 	_, run, err = c.WaitRun(ctx, job)
 	if err == nil && unread != nil && run.ExitCode != nil {
 		err = fmt.Errorf("the command exited with code %d, but its output may be incomplete: %v", *run.ExitCode, unread)
 	}
 	return run, err
+}
+
+// CreateRun starts a command as a job. Only a one-off that does not attach needs no lease; use
+// [Client.Run] for the others.
+func (c *Client) CreateRun(ctx context.Context, request api.CreateRun) (api.Job, error) {
+	job, err := exchange[api.Job](ctx, c, http.MethodPost, "runs", nil, request)
+	if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Kind == "" && request.Project == "" && errors.Is(err, cluster.ErrNotFound) {
+		return job, c.tooOld("`ciao run`")
+	}
+	return job, err
+}
+
+// hold renews a temporary job's lease until discard deletes the job. The context ends if the lease
+// is lost.
+func (c *Client) hold(ctx context.Context, job api.Job) (_ context.Context, discard func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var renewing sync.WaitGroup
+	renewing.Go(func() { cancel(c.keepLease(ctx, job)) })
+	return ctx, func() {
+		cancel(nil)
+		renewing.Wait()
+		c.discard(context.WithoutCancel(ctx), job)
+	}
 }
 
 // keepLease renews a temporary job's lease until ctx ends, or until it has failed for too long.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/job"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
@@ -317,5 +318,29 @@ func TestSharersStayWithTheirData(t *testing.T) {
 		w.evacuate(home, true)
 		w.untilState(cluster.Failed, 2)
 		w.expectRefusal(w.createSharers("x", 1, "v1+"), "it is lost")
+	})
+}
+
+func TestOneOffSharesAnExclusiveVolume(t *testing.T) {
+	inSharingWorld(t, func(w *world) {
+		w.applyUsers(user{name: "db", count: 1, volumes: "v1"})
+		spec := containerSpec().WithDefaults()
+		spec.OneOff, spec.Volumes = &cluster.OneOff{}, []cluster.VolumeSpec{{Volume: "v1", Target: "/a", Shared: true}}
+		var j cluster.Job
+		require.NoError(t, w.c.Transact(w.ctx, w.tenant.ID, func(tx store.Tx) (err error) {
+			j, err = job.StartOneOff(tx, w.c.site, cluster.Workload{Name: "task", Tenant: w.tenant.ID, Spec: spec}, cluster.JobSpec{})
+			return err
+		}))
+		w.until("the one-off runs", func() bool {
+			return slices.Collect(state.Instances.By(w.db.Latest(), state.ByJob, j.ID))[0].State == cluster.Active
+		})
+		both := "db-1/a+ " + j.Name + "-1-1/a+"
+		w.expectMounts("v1", both)
+
+		// The service is replaced meanwhile, and nobody else may join.
+		w.applyUsers(user{name: "db", count: 1, volumes: "v1", edit: func(s *cluster.WorkloadSpec) { s.Command = []string{"v2"} }})
+		w.expectMounts("v1", both)
+		w.expectRefusal(w.createSharers("other", 1, "v1+"), "does not share it")
+		w.expectRefusal(w.tryApply(user{name: "second", count: 1, volumes: "v1+"}), "service db uses it")
 	})
 }

@@ -21,6 +21,7 @@ type Options struct {
 	PruneOnly []string    // limits pruning to these services
 	Force     bool        // allow changes that discard, hide or detach data
 	Forced    []string    // services that have Force although the others do not
+	Pulled    []string    // services whose images the nodes pull again
 	TakeOver  bool        // take resources from other projects
 	Assumed   api.Assumed // images and secrets that exist by the time the plan is applied
 

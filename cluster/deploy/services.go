@@ -55,6 +55,7 @@ func deploymentOf(files *config.Files, options Options) *deployment {
 			OnLost:    s.OnLost,
 			Aliases:   s.Aliases,
 			DependsOn: s.DependsOn,
+			Pull:      slices.Contains(options.Pulled, s.Name),
 			Force:     options.Force || slices.Contains(options.Forced, s.Name),
 			TakeOver:  options.TakeOver,
 		}})

@@ -259,6 +259,18 @@ type Executor interface {
 	Exec(ctx context.Context, id string, e Execution) (exitCode int, err error)
 }
 
+// OneOffRunner is a driver that runs one-off containers; see cluster.OneOff.
+type OneOffRunner interface {
+	// AttachMain connects e to the main process of a created instance, and calls attached, after
+	// which the instance may start. It returns at the end of the output. The instance keeps running
+	// when ctx ends. Only the streams and terminal sizes of e apply.
+	AttachMain(ctx context.Context, id string, e Execution, attached func()) error
+
+	// ImageDigests identifies the image of a created instance. Two images are the same if they have
+	// a digest in common, also on different nodes.
+	ImageDigests(ctx context.Context, id string) ([]string, error)
+}
+
 // ImageChecker is a driver whose images can have a health check.
 type ImageChecker interface {
 	// ImageCheck returns the check of a created instance's image, without defaults or bounds. It

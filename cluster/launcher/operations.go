@@ -170,6 +170,9 @@ func (j *job) create(ctx context.Context) error {
 }
 
 func (j *job) start(ctx context.Context) error {
+	if err := j.awaitClient(ctx); err != nil {
+		return err
+	}
 	if err := errors.Join(j.takeVolumes(ctx), j.awaitFills(ctx)); err != nil {
 		return err
 	}

@@ -46,6 +46,9 @@ type owner struct {
 	// the image's check, from the start operation to the check of that run
 	imageCheck atomic.Pointer[cluster.Health]
 
+	// While a one-off container waits for its client, this takes the result of the attachment.
+	attachment atomic.Pointer[chan error]
+
 	reported payload.InstanceReport // guarded by launcher.mu
 	heard    bool                   // as in the record; guarded by launcher.mu
 	// digest of the uploaded image that it starts from, if any; guarded by launcher.mu

@@ -97,6 +97,8 @@ func (l *Launcher) stream(ctx context.Context, o payload.OpenStream, ends stream
 		return execute(ctx, d, o.Instance, payload.ExecWith{Exec: *o.Exec}, false, ends)
 	case o.ExecWith != nil && len(o.ExecWith.Exec.Command) > 0:
 		return execute(ctx, d, o.Instance, *o.ExecWith, false, ends)
+	case o.Attach != nil, o.ImageDigests:
+		return 0, l.serveOneOff(ctx, d, o, ends)
 	case o.Console != nil:
 		consoler, able := d.(driver.Consoler)
 		if !able {

@@ -251,6 +251,16 @@ type OpenStream struct {
 	Forward   *Forward   `cbor:"52,keyasint,omitempty"` // Instance is a CNCI
 	ExecWith  *ExecWith  `cbor:"53,keyasint,omitempty"`
 	Pull      *Pull      `cbor:"54,keyasint,omitempty"`
+
+	Attach *Attach `cbor:"90,keyasint,omitempty"`
+	// in place of a pointer: print the digests of the container's image, one on each line
+	ImageDigests bool `cbor:"91,keyasint,omitempty"`
+}
+
+// Attach connects to the main process of a one-off container that waits for its client.
+type Attach struct {
+	Width  int `cbor:"1,keyasint,omitempty"` // of the terminal, in characters; 0 is unknown
+	Height int `cbor:"2,keyasint,omitempty"`
 }
 
 // Pull fetches the container image of the instance's successor. It needs cluster.FeatureEarlyPull.

@@ -60,13 +60,7 @@ type Supply struct {
 // tenant. Prepare edits the project's manifest: it points workloads to the uploads of sent images,
 // and makes volumes large enough for their folders.
 func Prepare(ctx context.Context, c *client.Client, project *compose.Project, options Options) (*Supply, error) {
-	if options.Progress == nil {
-		options.Progress = io.Discard
-	}
-	if options.Meter == nil {
-		options.Meter = noMeter{}
-	}
-	s := &Supply{c: c, project: project, name: project.Files.Name, options: options, wanted: map[string]bool{}}
+	s := newSupply(c, project, options)
 	// Builds come last, so that no cheaper refusal has to wait for them.
 	for _, step := range []func(context.Context) error{s.survey, s.check, s.prepareSecrets, s.prepareFolders, s.preparePulls, s.prepareBuilds} {
 		if err := step(ctx); err != nil {
@@ -78,6 +72,16 @@ func Prepare(ctx context.Context, c *client.Client, project *compose.Project, op
 		s.Assumed.Collect = s.obsolete()
 	}
 	return s, nil
+}
+
+func newSupply(c *client.Client, project *compose.Project, options Options) *Supply {
+	if options.Progress == nil {
+		options.Progress = io.Discard
+	}
+	if options.Meter == nil {
+		options.Meter = noMeter{}
+	}
+	return &Supply{c: c, project: project, name: project.Files.Name, options: options, wanted: map[string]bool{}}
 }
 
 // survey reads the tenant's existing resources.

@@ -569,3 +569,21 @@ func (h *history) check(w *world, spec cluster.JobSpec) {
 		w.t.Fatalf("runs: %+v", j.Runs)
 	}
 }
+
+func TestDetachedOneOffNeedsNoClient(t *testing.T) {
+	for _, remove := range []bool{false, true} {
+		inWorld(t, func(w *world) {
+			w.spec.OneOff = &cluster.OneOff{Remove: remove}
+			w.write(func(tx store.Tx) error {
+				_, err := StartOneOff(tx, state.Site{}, cluster.Workload{Name: "shop-app", Tenant: tenant, Spec: w.spec}, cluster.JobSpec{Project: "shop"})
+				return err
+			})
+			w.pass(2 * cluster.JobLease)
+			w.expect(1, cluster.RunRunning, "")
+			w.report(w.live()[0], cluster.Exited, 3)
+			if w.obey(); (w.job().ID == "") != remove || (len(w.instances()) == 0) != remove {
+				t.Errorf("with remove %t, it leaves %+v and %+v", remove, w.job(), w.instances())
+			}
+		})
+	}
+}

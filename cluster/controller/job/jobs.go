@@ -183,11 +183,37 @@ func StartTemporary(tx store.Tx, site state.Site, tenant string, workload cluste
 	if spec.Project != "" && state.ProjectSubnet(tx, tenant, spec.Project) == "" {
 		return cluster.Job{}, fmt.Errorf("project %q: %w: it has no services; `ciao list services` shows the projects", spec.Project, cluster.ErrNotFound)
 	}
+	workload.Spec.Ports = nil // its other instances have them
+	return startUnstored(tx, site, tenant, workload, spec, "run-", 1)
+}
+
+// StartOneOff creates the job of a one-off container, whose spec has OneOff, and starts it. The job
+// has a lease only if a client attaches. Its project need not have services.
+func StartOneOff(tx store.Tx, site state.Site, workload cluster.Workload, spec cluster.JobSpec) (cluster.Job, error) {
+	const infix, idLength = "-run-", 8
+	var problems cluster.Problems
+	errors.As(spec.Validate(), &problems)
+	oneOff := workload.Spec.OneOff
+	problems.AddIf(workload.Spec.Kind != cluster.KindContainer, "recipe.kind", "must be container")
+	problems.AddIf(oneOff.Attach && oneOff.Remove, "one_off.remove", "cannot be combined with attach; the client deletes the job")
+	if err := cmp.Or(problems.Err(), checkRecipe(tx, workload.Tenant, spec, cluster.Recipe{Name: workload.Name, Spec: workload.Spec})); err != nil {
+		return cluster.Job{}, err
+	}
+	var lease uint64
+	if oneOff.Attach {
+		lease = 1
+	}
+	workload.ID = ""
+	prefix := workload.Name[:min(len(workload.Name), cluster.MaxOwnerName-len(infix)-idLength)] + infix
+	return startUnstored(tx, site, workload.Tenant, workload, spec, prefix, lease)
+}
+
+// startUnstored creates and starts a job whose name is the prefix and the start of its id.
+func startUnstored(tx store.Tx, site state.Site, tenant string, workload cluster.Workload, spec cluster.JobSpec, prefix string, lease uint64) (cluster.Job, error) {
 	if _, err := state.SecretVersions(tx, tenant, workload.Spec.Secrets); err != nil {
 		return cluster.Job{}, err
 	}
-	// The workload's other instances have its ports.
-	workload.Spec.Ports, workload.Spec.Health = nil, nil
+	workload.Spec.Health = nil
 	t, err := site.Template(tx, tenant, workload)
 	if err != nil {
 		return cluster.Job{}, err
@@ -195,11 +221,11 @@ func StartTemporary(tx store.Tx, site state.Site, tenant string, workload cluste
 	id := uuid.NewString()
 	j := cluster.Job{
 		ID:      id,
-		Name:    "run-" + id[:8],
+		Name:    prefix + id[:8],
 		Tenant:  tenant,
 		Spec:    spec.WithDefaults(),
 		Recipe:  cluster.Recipe{Workload: workload.ID, Name: workload.Name, Spec: workload.Spec, Image: t.Instance.Image},
-		Lease:   1,
+		Lease:   lease,
 		Created: time.Now().UTC(),
 	}
 	if err := state.Jobs.Add(tx, j); err != nil {

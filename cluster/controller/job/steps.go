@@ -227,6 +227,10 @@ func (c *change) finish() (err error) {
 		run.Reason, run.ExitCode = "", new(0)
 		err = c.runEvent(cluster.Info, "RunSucceeded", "", "has succeeded.")
 	}
+	// One that could not start stays until its client has read why.
+	if o := c.job.Recipe.Spec.OneOff; o != nil && o.Remove && (run.ExitCode != nil || run.State == cluster.RunStopped) {
+		c.job.Deleting = true
+	}
 	return errors.Join(err, c.save())
 }
 

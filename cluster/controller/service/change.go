@@ -66,6 +66,7 @@ var changes = map[string]change{
 	"ipv4_only":             replace,
 	"kind":                  replace,
 	"new_privileges":        replace,
+	"one_off":               replace,
 	"privileged":            replace,
 	"read_only":             replace,
 	"secret_targets":        replace,

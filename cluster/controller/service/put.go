@@ -23,6 +23,8 @@ type Request struct {
 	Spec   cluster.ServiceSpec
 	// Await names a service that the caller is about to create; see cluster.Awaited.
 	Await string
+	// Pull starts a revision whose instances pull their image, if that comes from a registry.
+	Pull bool
 	// KeepCount ignores Spec.Count: a service keeps its count, and a new one starts with 1.
 	KeepCount bool
 	Force     bool // allow it to discard data that is on no volume, or to swap volumes for empty ones
@@ -109,6 +111,11 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 	keys, _ := compare(old.Current.Recipe, next.Recipe)
 	if slices.Contains(keys, "image") {
 		next.Pulls = 0
+	}
+	if request.Pull && next.Image == nil && next.Spec.Pull == cluster.PullMissing {
+		if next.Pulls = old.Revisions + 1; !slices.Contains(keys, "image") {
+			keys = append(keys, "image")
+		}
 	}
 	if next.Workload != old.Current.Workload {
 		keys = append(keys, "workload")

@@ -30,7 +30,7 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 	if err := problems.Err(); err != nil {
 		return err
 	}
-	unsuited, taken := checkContent(*v, i.Kind), checkJoin(tx, *v, i.ID, place.Shared)
+	unsuited, taken := checkContent(*v, i.Kind), checkJoin(tx, *v, i, place.Shared)
 	switch {
 	case i.Retired:
 		return fmt.Errorf("%w: instance %s is about to be deleted; attach it to %s, which has taken over", cluster.ErrConflict, i.Name, InstanceName(tx, i.Replacement))

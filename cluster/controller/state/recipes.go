@@ -80,6 +80,9 @@ func putWorkload(tx store.Tx, edited cluster.Workload) error {
 // their names by now.
 func (s Site) TemplateOf(r store.Reader, tenant string, recipe cluster.Recipe) (Template, error) {
 	workload := workloadOf(r, recipe)
+	if recipe.Workload == "" { // it was never stored
+		workload.Tenant = tenant
+	}
 	workload.Spec.Volumes = slices.Clone(recipe.Spec.Volumes)
 	for k, v := range recipe.Spec.Volumes {
 		if image, pinned := recipe.VolumeImages[v.Image]; pinned && v.Ephemeral {

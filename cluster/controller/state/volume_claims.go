@@ -105,7 +105,7 @@ func checkClaim(r store.Reader, service cluster.Service, v cluster.Volume, share
 		holder := peek(r, Instances, m.Instance)
 		other, managed := managingService(r, holder)
 		switch {
-		case holder.Service == service.ID, shared && m.Place.Shared:
+		case holder.Service == service.ID, shared && m.Place.Shared, isOneOff(holder):
 		case !managed:
 			return attachedTo(r, m, shared)
 		case sharesIn(other.Current.Spec, v), m.Place.Shared && stopsSharing(service, v):
@@ -149,9 +149,23 @@ func stopsSharing(s cluster.Service, v cluster.Volume) bool {
 	return s.Previous != nil && sharesIn(s.Previous.Spec, v) && !sharesIn(s.Current.Spec, v)
 }
 
-// sharesMeanwhile reports whether a service that stops sharing a volume still shares it with other
-// services' instances, which have yet to give it up. They may depend on this service.
+func isOneOff(i cluster.Instance) bool { return i.Spec.OneOff != nil }
+
+// admitsOneOff reports whether a one-off container may join a mount. A service's exclusive one
+// allows that, unless its node may be creating the instance; see admitsSharers.
+func admitsOneOff(r store.Reader, m cluster.VolumeMount) bool {
+	holder, err := Instances.Get(r, m.Instance) // protects it
+	created := holder.State == cluster.Active || holder.State == cluster.Stopping || Ended(holder.State) || holder.Restarts > 0
+	return m.Place.Shared || err == nil && holder.Service != "" && created
+}
+
+// sharesMeanwhile reports whether a service must share a volume that it claims exclusively: with a
+// one-off container, or, if it stops sharing, with other services' instances, which have yet to
+// give the volume up. They may depend on this service.
 func sharesMeanwhile(r store.Reader, s cluster.Service, v cluster.Volume) bool {
+	if v.Place.Shared && slices.ContainsFunc(v.Mounts(), func(m cluster.VolumeMount) bool { return isOneOff(peek(r, Instances, m.Instance)) }) {
+		return true
+	}
 	return stopsSharing(s, v) && v.Place.Shared && !slices.ContainsFunc(v.Mounts(), func(m cluster.VolumeMount) bool {
 		other, managed := managingService(r, peek(r, Instances, m.Instance))
 		return !managed || other.ID == s.ID
@@ -191,11 +205,14 @@ func attachedTo(r store.Reader, m cluster.VolumeMount, wantsShared bool) error {
 }
 
 // checkJoin refuses a new mount of a volume beside those that it has.
-func checkJoin(r store.Reader, v cluster.Volume, instance string, shared bool) error {
+func checkJoin(r store.Reader, v cluster.Volume, i cluster.Instance, shared bool) error {
 	for _, m := range v.Mounts() {
 		admits := m.Place.Shared
-		if shared && m.Instance != instance {
-			admits = admitsSharers(r, v, m)
+		if shared && m.Instance != i.ID {
+			admits = admitsSharers(r, v, m) || isOneOff(i) && admitsOneOff(r, m)
+		}
+		if !admits && isOneOff(i) && peek(r, Instances, m.Instance).Service != "" {
+			return passingConflict("instance %s has it, and has not started yet; try again when it has, or stop it", InstanceName(r, m.Instance))
 		}
 		if !shared || !admits {
 			return attachedTo(r, m, shared)

@@ -91,6 +91,9 @@ func (t *Teardown) Run(ctx context.Context) error {
 	if err := t.setGrace(ctx, t.selected, t.options.Grace); err != nil {
 		return err
 	}
+	if err := t.removeOneOffs(ctx); err != nil {
+		return err
+	}
 	if err := t.removeServices(ctx); err != nil {
 		return err
 	}
@@ -165,7 +168,7 @@ func (t *Teardown) removeWorkloads(ctx context.Context) error {
 	var unused []string
 	for name, w := range t.Workloads {
 		ran := slices.ContainsFunc(t.selected, func(s api.Service) bool { return s.Workload == name })
-		if w.Project == t.Name && (ran || !t.options.Partial && t.named(name)) {
+		if t.options.Uploads && !t.options.Partial && t.named(name) && isMark(name) || w.Project == t.Name && (ran || !t.options.Partial && t.named(name)) {
 			unused = append(unused, w.ID)
 		}
 	}

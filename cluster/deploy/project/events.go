@@ -52,6 +52,7 @@ const (
 	KindVolumes  Kind = "volumes"
 	KindSecrets  Kind = "secrets"
 	KindUploads  Kind = "uploads"
+	KindOneOffs  Kind = "one-off containers"
 )
 
 // Reason is why a resource is kept.

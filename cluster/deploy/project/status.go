@@ -81,10 +81,9 @@ func (w *watch) settled(i api.Instance, checked bool, at time.Time) bool {
 
 // mustComplete reports whether an expected service depends on the completion of this one.
 func (w *watch) mustComplete(now *Project, s api.Service) bool {
-	return slices.ContainsFunc(now.Services, func(other api.Service) bool {
-		return w.goals[other.Name] != nil && slices.ContainsFunc(other.DependsOn, func(d cluster.Dependency) bool {
-			return d.Service == s.Name && d.Until() == cluster.UntilCompleted
-		})
+	awaits := func(d cluster.Dependency) bool { return d.Service == s.Name && d.Until() == cluster.UntilCompleted }
+	return slices.ContainsFunc(w.required, awaits) || slices.ContainsFunc(now.Services, func(other api.Service) bool {
+		return w.goals[other.Name] != nil && slices.ContainsFunc(other.DependsOn, awaits)
 	})
 }
 

@@ -57,6 +57,10 @@ type ServiceOutcome struct {
 // runs every check before its first change.
 func (p *Project) Up(ctx context.Context, files *compose.Project, options UpOptions) (Outcome, error) {
 	u := &upRun{UpOptions: options, project: files, client: p.Client, before: p}
+	return u.runOrInterrupt(ctx)
+}
+
+func (u *upRun) runOrInterrupt(ctx context.Context) (Outcome, error) {
 	switch outcome, err := u.run(ctx); {
 	case !errors.Is(ctx.Err(), context.Canceled) || err == nil:
 		return outcome, err
@@ -93,6 +97,7 @@ func shareVolumes(files *config.Files, s config.Service) {
 type upRun struct {
 	UpOptions
 	project *compose.Project
+	task    *task // only for run
 
 	client    *client.Client
 	before    *Project
@@ -126,9 +131,8 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 	}
 	defer supplies.Close()
 	u.assumed = supplies.Assumed
-	if err := u.applyPullPolicy(supplies); err != nil {
-		return none, err
-	}
+	u.applyPullPolicy(supplies)
+	u.withdrawTask()
 	p, err := u.plan(ctx)
 	if err != nil {
 		return none, err
@@ -154,6 +158,9 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 // finish waits for the services, and deletes what they no longer use.
 func (u *upRun) finish(ctx context.Context, p *deploy.Plan, supplies *supply.Supply) (Outcome, error) {
 	w := newWatch(u.before)
+	if u.task != nil {
+		w.required = u.task.entry.DependsOn
+	}
 	for _, step := range p.ServiceSteps() {
 		w.expect(step.Name, step.Revision, step.Effect == cluster.EffectReplace)
 	}
@@ -181,6 +188,7 @@ func (u *upRun) newPlan(ctx context.Context, forced []string) (*deploy.Plan, err
 		PruneOnly: namesOf(u.orphans, serviceName),
 		Force:     u.Force,
 		Forced:    forced,
+		Pulled:    u.pulled,
 		TakeOver:  u.TakeOver,
 		Assumed:   u.assumed,
 		Observer:  u.before.Observer,
@@ -229,7 +237,7 @@ func (u *upRun) change(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 	if err := p.Apply(ctx); err != nil {
 		return nil, err
 	}
-	return p, u.pullAgain(ctx, p)
+	return p, u.before.unmark(ctx, where(u.pulled, func(name string) bool { return u.entryOf(name) >= 0 }))
 }
 
 func suppliedResults(supplies *supply.Supply) (results []deploy.Result) {

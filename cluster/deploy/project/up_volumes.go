@@ -18,8 +18,11 @@ import (
 
 // specOf returns the workload that the files give to their nth service.
 func (u *upRun) specOf(n int) *cluster.WorkloadSpec {
-	files := u.project.Files
-	return &files.Workloads[slices.IndexFunc(files.Workloads, func(w config.Workload) bool { return w.Name == files.Services[n].Workload })].Spec
+	return workloadOf(u.project.Files, u.project.Files.Services[n])
+}
+
+func workloadOf(files *config.Files, s config.Service) *cluster.WorkloadSpec {
+	return &files.Workloads[slices.IndexFunc(files.Workloads, func(w config.Workload) bool { return w.Name == s.Workload })].Spec
 }
 
 // checkVolumes refuses mounts that would abandon data or conflict with other services.

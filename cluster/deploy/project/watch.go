@@ -24,6 +24,7 @@ const (
 type watch struct {
 	before   *Project
 	goals    map[string]*serviceGoal // by name
+	required []cluster.Dependency    // beside those of the goals
 	runs     map[instanceRun]time.Time
 	retrying map[string]time.Time // since when, by instance id
 	busy     time.Time            // when a service that does not crash was last starting

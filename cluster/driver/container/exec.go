@@ -59,7 +59,7 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 	defer attached.Close()
 	complaint := &complaint{out: e.Stdout}
 	e.Stdout = complaint
-	if err := d.attend(ctx, made.ID, e, &attached); err != nil {
+	if err := attend(ctx, e, &attached, func(ctx context.Context) { d.resize(ctx, made.ID, e) }); err != nil {
 		// Before the connection is closed: an engine that cannot write calls the command ended.
 		d.endLeft(context.WithoutCancel(ctx), made.ID, e)
 		return 0, classify(doing, err)
@@ -86,8 +86,9 @@ func (d *Driver) Signal(ctx context.Context, id string, number int) error {
 	return classify(doing, err)
 }
 
-// attend copies input, output and terminal sizes until the command or ctx ends.
-func (d *Driver) attend(ctx context.Context, execution string, e driver.Execution, attached *types.HijackedResponse) error {
+// attend copies input and output until the command or ctx ends. With a terminal, it runs resize
+// meanwhile.
+func attend(ctx context.Context, e driver.Execution, attached *types.HijackedResponse, resize func(context.Context)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = attached.Conn.SetReadDeadline(time.Unix(1, 0)) })
@@ -99,7 +100,7 @@ func (d *Driver) attend(ctx context.Context, execution string, e driver.Executio
 		}()
 	}
 	if e.TTY {
-		go d.resize(ctx, execution, e)
+		go resize(ctx)
 		_, err := io.Copy(e.Stdout, attached.Reader)
 		return ended(ctx, err)
 	}

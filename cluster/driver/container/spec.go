@@ -92,6 +92,10 @@ func (d *Driver) engineConfig(instance driver.Instance, from string) *container.
 	if strings.Contains(spec.Hostname, ".") { // it is fully qualified
 		config.Domainname = ""
 	}
+	if o := spec.OneOff; o != nil {
+		// StdinOnce passes the end of the client's input on to the program.
+		config.Tty, config.OpenStdin, config.StdinOnce = o.TTY, o.Input, o.Input && o.Attach
+	}
 	if label := subpathsLabel(instance); label != "" {
 		config.Labels[labelSubpaths] = label
 	}

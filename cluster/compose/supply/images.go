@@ -1,0 +1,47 @@
+package supply
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/compose"
+)
+
+// Build builds and uploads a project's images, and supplies nothing else. Services use them from
+// the next up on.
+func Build(ctx context.Context, c *client.Client, project *compose.Project, options Options) ([]Change, error) {
+	options.Build = true
+	s := imagesOf(c, project, options)
+	err := s.sendImages(ctx, s.check, s.prepareBuilds)
+	return s.Changes, err
+}
+
+// Pull pulls and uploads a project's images again, if the project sends its images. It edits the
+// manifest as Prepare does. [Supply.NodesPull] of the result tells the other images.
+func Pull(ctx context.Context, c *client.Client, project *compose.Project, options Options) (*Supply, error) {
+	options.Pull = true
+	s := imagesOf(c, project, options)
+	return s, s.sendImages(ctx, s.preparePulls)
+}
+
+func imagesOf(c *client.Client, p *compose.Project, options Options) *Supply {
+	return newSupply(c, &compose.Project{Identity: p.Identity, Files: p.Files, Builds: p.Builds, BuildEnv: p.BuildEnv}, options)
+}
+
+// sendImages runs some steps of Prepare, and sends their uploads. It collects only superseded
+// uploads, because the other steps might want the rest.
+func (s *Supply) sendImages(ctx context.Context, steps ...func(context.Context) error) error {
+	defer s.Close()
+	for _, step := range slices.Insert(steps, 0, s.listImages) {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	for name, image := range s.images {
+		if image.Project == s.name && !s.wanted[name] && spent(image) {
+			s.Assumed.Collect = append(s.Assumed.Collect, image.ID)
+		}
+	}
+	return s.Send(ctx)
+}
