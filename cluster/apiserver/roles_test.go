@@ -38,7 +38,7 @@ var expected = map[string]string{
 		GET /usage, GET /summary, GET /history, GET /events, GET /watch, GET /workloads, GET /workloads/{},
 		GET /images, GET /images/{}, GET /volumes, GET /volumes/{}, GET /ssh-keys, GET /ssh-keys/{},
 		GET /services, GET /services/{}, GET /jobs, GET /jobs/{}, GET /secrets, GET /secrets/{},
-		GET /logins, GET /logins/{},
+		GET /services/{}/revisions, GET /logins, GET /logins/{},
 		GET /external-ips, GET /external-ips/{}, GET /pools, GET /pools/{}, GET /cncis, GET /cncis/{},
 		GET /tenants/{}, GET /tenants/{}/quota`,
 	"member": `POST /instances, DELETE /instances, DELETE /instances/{}, POST /instances/{}/start,
@@ -52,6 +52,7 @@ var expected = map[string]string{
 		DELETE /images/{}, GET /images/{}/content, PUT /images/{}/content, POST /volumes, DELETE /volumes/{},
 		PUT /services/{}, DELETE /services/{}, POST /services/{}/scale, POST /services/{}/restart,
 		POST /services/{}/rollback, POST /services/{}/pause, POST /services/{}/resume,
+		POST /services/{}/revisions/{}/rollback,
 		PATCH /volumes/{},
 		POST /volumes/{}/attach, POST /volumes/{}/detach, POST /ssh-keys, DELETE /ssh-keys/{},
 		POST /secrets, PATCH /secrets/{}, DELETE /secrets/{}, PUT /logins/{}, DELETE /logins/{},
@@ -150,7 +151,8 @@ func (p prober) call(r route, ref, tenant string) (*http.Response, string) {
 		body = "{}"
 	}
 	query := "?tenant=" + tenant + queries[path.Base(r.path)]
-	return p.send(r.method, api.Version+strings.Replace(r.path, "{}", ref, 1)+query, body)
+	target := strings.Replace(strings.Replace(r.path, "{}", ref, 1), "{}", "1", 1) // a second parameter is a number
+	return p.send(r.method, api.Version+target+query, body)
 }
 
 // routesOf returns the operations of the OpenAPI document, and checks the roles that it states.

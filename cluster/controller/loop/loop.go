@@ -24,7 +24,7 @@ type Env struct {
 	Overcommit cluster.Overcommit
 	// StoreSize is store.DB.Size; nil does not know.
 	StoreSize func() (used, quota int64)
-	// Nodes may be nil. Services then neither pull images early nor save the logs of failed updates.
+	// Nodes may be nil. Services then neither pull images early nor save the logs of failures.
 	Nodes Nodes
 }
 
