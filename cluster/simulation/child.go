@@ -21,24 +21,9 @@ import (
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
-// childName as argv[0] turns any program that links this package into the nodes' process.
-const childName = "ciao-simulated-nodes"
-
-func init() {
-	if len(os.Args) != 1 || os.Args[0] != childName {
-		return
-	}
-	signal.Ignore(os.Interrupt, syscall.SIGTERM) // the parent ends it
-	// Thousands of nodes would otherwise compete with the control plane for every processor.
-	runtime.GOMAXPROCS(max(1, runtime.GOMAXPROCS(0)/2))
-	go idleheap.Grow(context.Background())
-	code := 0
-	if err := serveNodes(os.Stdin, os.Stdout); err != nil {
-		fmt.Fprintln(os.Stderr, "simulated nodes:", err)
-		code = 1
-	}
-	os.Exit(code)
-}
+// NodesRole is the hidden role of `ciao run` in which [Run] starts its own program. That program
+// must then call [ServeNodes].
+const NodesRole = "simulated-nodes"
 
 // setup is the first message to the child. Requests follow, each with an answer, all in JSON. The
 // child ends with its input, and so with its parent.
@@ -82,8 +67,8 @@ func (s *simulation) startChild(ctx context.Context) (*child, error) {
 	if err != nil {
 		return nil, err
 	}
-	command := exec.CommandContext(ctx, "/proc/self/exe")
-	command.Args, command.Stderr = []string{childName}, os.Stderr
+	command := exec.CommandContext(ctx, "/proc/self/exe", "run", NodesRole)
+	command.Args[0], command.Stderr = os.Args[0], os.Stderr
 	input, err := command.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -117,8 +102,13 @@ func (c *child) ask(r request) (a answer, err error) {
 	return a, nil
 }
 
-// serveNodes is the child. It returns at the end of its input, or when a node fails.
-func serveNodes(input io.Reader, output io.Writer) (err error) {
+// ServeNodes is the child, and changes the settings of its whole process. It returns at the end of
+// its input, or when a node fails.
+func ServeNodes(input io.Reader, output io.Writer) (err error) {
+	signal.Ignore(os.Interrupt, syscall.SIGTERM) // the parent ends it
+	// Thousands of nodes would otherwise compete with the control plane for every processor.
+	runtime.GOMAXPROCS(max(1, runtime.GOMAXPROCS(0)/2))
+	go idleheap.Grow(context.Background())
 	requests := json.NewDecoder(input)
 	var given setup
 	if err := requests.Decode(&given); err != nil {

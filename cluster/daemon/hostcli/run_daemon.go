@@ -38,7 +38,7 @@ func DaemonCommands(version string) (commands []*cli.Command, shared []cli.Flag)
 			},
 		})
 	}
-	return append(commands, runMachine()), []cli.Flag{ConfigFlag(&file)}
+	return append(commands, runMachine(), runSimulatedNodes()), []cli.Flag{ConfigFlag(&file)}
 }
 
 // loadCluster reads the cluster file of commands that work on the machine they run on.

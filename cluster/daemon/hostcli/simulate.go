@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 
@@ -63,6 +64,18 @@ func Simulate() *cli.Command {
 			return simulated(report)
 		},
 	})
+}
+
+// runSimulatedNodes is the child process of `ciao simulate`.
+func runSimulatedNodes() *cli.Command {
+	return &cli.Command{
+		Name:      simulation.NodesRole,
+		Hidden:    true,
+		UsageText: "  ciao run " + simulation.NodesRole,
+		Action: func(*cli.Context) error {
+			return cluster.Wrap(simulation.ServeNodes(os.Stdin, os.Stdout), "simulated nodes")
+		},
+	}
 }
 
 // simulated is an error when not all instances came to run.
