@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -58,9 +57,9 @@ const blanks = " \t"
 var (
 	exportPrefix  = lazyregexp.New(`^[ \t]*export[ \t]+([^= \t])`)
 	inlineComment = lazyregexp.New(`[ \t]#.*`)
-	closingQuote  = map[string]*regexp.Regexp{
-		`"`: regexp.MustCompile(`"([ \t]+#.*|[ \t]*)$`),
-		`'`: regexp.MustCompile(`'([ \t]+#.*|[ \t]*)$`),
+	closingQuote  = map[string]*lazyregexp.Regexp{
+		`"`: lazyregexp.New(`"([ \t]+#.*|[ \t]*)$`),
+		`'`: lazyregexp.New(`'([ \t]+#.*|[ \t]*)$`),
 	}
 )
 
@@ -97,11 +96,11 @@ func parseVariable(lines []string) (v Variable, more int, problem string) {
 // variable.
 func unquote(quote, first string, rest []string) (value string, more int, closed bool) {
 	if strings.Contains(first, quote) {
-		end := closingQuote[quote].FindStringIndex(first)
-		if end == nil {
+		end := closingQuote[quote].FindString(first)
+		if end == "" {
 			return "", 0, false
 		}
-		return first[:end[0]], 0, true
+		return strings.TrimSuffix(first, end), 0, true
 	}
 	for n, line := range rest {
 		if last, after, found := strings.Cut(line, quote); found {

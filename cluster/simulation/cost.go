@@ -3,7 +3,6 @@ package simulation
 import (
 	"fmt"
 	"os"
-	"regexp"
 	"runtime"
 	"strconv"
 	"syscall"
@@ -12,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // usage is what one process has used so far.
@@ -103,7 +103,7 @@ func more(before, after map[string]uint64) map[string]uint64 {
 	return grown
 }
 
-var highWater = regexp.MustCompile(`(?m)^VmHWM:\s+(\d+) kB$`)
+var highWater = lazyregexp.New(`(?m)^VmHWM:\s+(\d+) kB$`)
 
 // peakMiB is the most memory that this process ever had (proc_pid_status(5)).
 func peakMiB() (int, error) {

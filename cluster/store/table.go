@@ -7,9 +7,10 @@ import (
 	"fmt"
 	"iter"
 	"reflect"
-	"regexp"
 	"slices"
 	"sync"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Table is a typed table with rows of type T, stored as JSON and ordered by key. It contains no
@@ -73,7 +74,7 @@ type AnyTable interface {
 	definition() *tableDef
 }
 
-var tableName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,62}$`)
+var tableName = lazyregexp.New(`^[a-z][a-z0-9-]{0,62}$`)
 
 // NewTable describes a table. The name has lower-case letters, digits and hyphens and begins with a
 // letter; otherwise NewTable panics. key returns a row's key, which must not be empty, is valid

@@ -2,23 +2,24 @@ package web
 
 import (
 	"fmt"
-	"regexp"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // tenantField has the id of the tenant that a page was rendered for. Addresses have only its name,
 // which another tenant may take while the page is open.
 const tenantField = "tenant-id"
 
-var postForm = regexp.MustCompile(`<form [^>]*method="post"[^>]*>`)
+var postForm = lazyregexp.New(`<form [^>]*method="post"[^>]*>`)
 
 // pinForms adds tenantField to every form, so that no template can forget it.
 func (r *request) pinForms(rendered []byte) []byte {
 	if r.Tenant.ID == "" {
 		return rendered
 	}
-	return postForm.ReplaceAll(rendered, []byte(`$0<input type="hidden" name="`+tenantField+`" value="`+r.Tenant.ID+`">`)) // a UUID
+	field := `<input type="hidden" name="` + tenantField + `" value="` + r.Tenant.ID + `">` // a UUID
+	return []byte(postForm.ReplaceAllString(string(rendered), "$0"+field))
 }
 
 // sameTenant refuses a request from a page that was rendered for the tenant with another id.

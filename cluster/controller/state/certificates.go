@@ -3,12 +3,12 @@ package state
 import (
 	"context"
 	"encoding/json"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // OperatorOrganization is what an operator's certificate has instead of tenants.
@@ -20,7 +20,7 @@ var Certificates = table("certificates", func(c cluster.UserCertificate) string 
 	index(ByName, func(c cluster.UserCertificate) string { return c.Name }))
 
 // issuedEvent matches the event that was the only record of a certificate up to schema 2.
-var issuedEvent = regexp.MustCompile(`^A certificate for (?:an operator|tenant ([^"]+)) was issued to (".*"); its serial number is ([0-9a-f]+)\.$`)
+var issuedEvent = lazyregexp.New(`^A certificate for (?:an operator|tenant ([^"]+)) was issued to (".*"); its serial number is ([0-9a-f]+)\.$`)
 
 // recoverCertificates is the migration that makes records from those events. An event lacks the
 // expiry and may name a tenant that was renamed since, so the certificate's next use corrects its

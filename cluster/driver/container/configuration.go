@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // A workload's files and secrets are read-only bind mounts. So the engine's records hold only their
@@ -67,7 +67,7 @@ func (d *Driver) giveFiles(ctx context.Context, instance driver.Instance) error 
 }
 
 // badMount is runc's message about a file that it cannot mount.
-var badMount = regexp.MustCompile(`error mounting "[^"]*(?:/` + driver.FilesDirectory + `/|/values\.)\d+" to rootfs at (".*?")`)
+var badMount = lazyregexp.New(`error mounting "[^"]*(?:/` + driver.FilesDirectory + `/|/values\.)\d+" to rootfs at (".*?")`)
 
 // misplacedConfiguration rewords the error of a file whose target is unusable; nil for others.
 func misplacedConfiguration(err error) error {

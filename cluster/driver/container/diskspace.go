@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/docker/docker/api/types/system"
 	"golang.org/x/sys/unix"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Free bytes on the engine's disk below which it counts as full, and above which it no longer does.
@@ -107,4 +108,4 @@ func directoriesOf(info system.Info, configuration string) []string {
 	return append(directories, "/var/lib/containerd")
 }
 
-var containerdRoot = regexp.MustCompile(`(?m)^\s*root\s*=\s*["']([^"']+)["']`)
+var containerdRoot = lazyregexp.New(`(?m)^\s*root\s*=\s*["']([^"']+)["']`)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,6 +16,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // An image that is pulled with a login never has a name that makes it shared (docs/adr/0050). The
@@ -38,7 +38,7 @@ func hashOf(parts ...string) string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", parts)))
 }
 
-var notInTag = regexp.MustCompile(`[^A-Za-z0-9.-]`)
+var notInTag = lazyregexp.New(`[^A-Za-z0-9.-]`)
 
 // grant names the grant of the instance's tenant for its image; empty if that cannot be pulled. The
 // tag begins with the reference only so that `docker images` shows where the image is from.

@@ -1,7 +1,6 @@
 package container
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -9,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // lostOutOfMemory says whether the kernel killed an ended container for its memory, though the
@@ -47,7 +47,7 @@ func kernelLog() string {
 
 // memoryKill is the kernel's line about a process that exceeded the limit of a control group: its
 // seconds since the boot, and the group.
-var memoryKill = regexp.MustCompile(`\[ *([0-9.]+)\].* oom-kill:constraint=CONSTRAINT_MEMCG,.*,oom_memcg=([^,]*),`)
+var memoryKill = lazyregexp.New(`\[ *([0-9.]+)\].* oom-kill:constraint=CONSTRAINT_MEMCG,.*,oom_memcg=([^,]*),`)
 
 // killedForMemory looks for a kill in the container after a time since the boot.
 func killedForMemory(log, container string, after time.Duration) bool {

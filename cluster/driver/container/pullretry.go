@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"sync"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -26,11 +26,11 @@ const (
 // The engine passes on a registry's answer only as text, which differs between its image stores.
 // What matches none of these is retried.
 var (
-	pullOutage      = regexp.MustCompile(`toomanyrequests|(HTTP|status:|status .*:) (408|429|5\d\d)\b`)
-	pullUnreachable = regexp.MustCompile(`dial \w+:? lookup |network is unreachable`)
-	pullMissing     = regexp.MustCompile(`(?i)manifest unknown|name unknown|not found`)
-	pullDenied      = regexp.MustCompile(`(?i)access denied|denied:|: denied\b|unauthorized|forbidden|no basic auth|authentication required`)
-	pullUnusable    = regexp.MustCompile(`x509: |HTTP response to HTTPS client|no match(ing manifest| for platform)|unsupported|cannot be used on this platform|failed to register layer|failed to extract layer|invalid reference`)
+	pullOutage      = lazyregexp.New(`toomanyrequests|(HTTP|status:|status .*:) (408|429|5\d\d)\b`)
+	pullUnreachable = lazyregexp.New(`dial \w+:? lookup |network is unreachable`)
+	pullMissing     = lazyregexp.New(`(?i)manifest unknown|name unknown|not found`)
+	pullDenied      = lazyregexp.New(`(?i)access denied|denied:|: denied\b|unauthorized|forbidden|no basic auth|authentication required`)
+	pullUnusable    = lazyregexp.New(`x509: |HTTP response to HTTPS client|no match(ing manifest| for platform)|unsupported|cannot be used on this platform|failed to register layer|failed to extract layer|invalid reference`)
 )
 
 // denial is the message of a registry that wants a login, or another one.

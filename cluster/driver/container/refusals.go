@@ -3,19 +3,19 @@ package container
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Messages of the engine and of runc about starts that can never succeed.
 var (
-	noUser       = regexp.MustCompile(`[Uu]nable to find (?:user|group) ([^\s:]*)`)
-	noDirectory  = regexp.MustCompile(`error mounting ".*" to rootfs at (".*?").*(read-only file system|not a directory)`)
-	badDirectory = regexp.MustCompile(`Cannot mkdir: .* is not a directory|chdir to cwd|container init: mkdir /.*: (?:read-only file system|not a directory)`)
-	badSysctl    = regexp.MustCompile(`proc/(?:\./)?sys/([a-z0-9_/]+): (invalid argument|numerical result out of range|no such file or directory)`)
-	badUlimit    = regexp.MustCompile(`error setting rlimit.*(?:operation not permitted|invalid argument)`)
+	noUser       = lazyregexp.New(`[Uu]nable to find (?:user|group) ([^\s:]*)`)
+	noDirectory  = lazyregexp.New(`error mounting ".*" to rootfs at (".*?").*(read-only file system|not a directory)`)
+	badDirectory = lazyregexp.New(`Cannot mkdir: .* is not a directory|chdir to cwd|container init: mkdir /.*: (?:read-only file system|not a directory)`)
+	badSysctl    = lazyregexp.New(`proc/(?:\./)?sys/([a-z0-9_/]+): (invalid argument|numerical result out of range|no such file or directory)`)
+	badUlimit    = lazyregexp.New(`error setting rlimit.*(?:operation not permitted|invalid argument)`)
 )
 
 // explainStart rewords a start's error that only the user can correct; nil for any other result.
@@ -67,7 +67,7 @@ func unknownUser(name string) error {
 }
 
 // notThere is runc's complaint about a container's program, at the end of the engine's long one.
-var notThere = regexp.MustCompile(`exec: (".*"): (?:executable file not found|stat .*: no such file)`)
+var notThere = lazyregexp.New(`exec: (".*"): (?:executable file not found|stat .*: no such file)`)
 
 // missingProgram says in a user's words that a container's program is missing; nil for any other
 // result of a start.

@@ -9,11 +9,12 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"regexp"
 	"strconv"
 	"time"
 
 	"github.com/distribution/reference"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 const (
@@ -67,7 +68,7 @@ func (s *imageStore) retryAfter(name string) time.Duration {
 	return parseRetryAfter(answer.Header.Get("Retry-After"))
 }
 
-var challengeParameter = regexp.MustCompile(`(realm|service|scope)="([^"]*)"`)
+var challengeParameter = lazyregexp.New(`(realm|service|scope)="([^"]*)"`)
 
 // askRegistry sends HEAD for a manifest, with an anonymous token if the registry wants one. The
 // body of the answer is closed.

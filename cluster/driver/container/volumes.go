@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/subpath"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Stores implements driver.Storer. A container finds a volume's files in a directory.
@@ -33,7 +33,7 @@ type ownVolume struct {
 }
 
 // anonymousName matches the random names of anonymous volumes, which nobody can guess.
-var anonymousName = regexp.MustCompile(`^[0-9a-f]{64}$`)
+var anonymousName = lazyregexp.New(`^[0-9a-f]{64}$`)
 
 // ownVolumes adds a container's anonymous volumes to those that are recorded.
 func ownVolumes(found container.InspectResponse, recorded []ownVolume) []ownVolume {

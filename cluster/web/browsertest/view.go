@@ -5,12 +5,12 @@ package browsertest
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -63,7 +63,7 @@ func (tab *Tab) Screenshots(name string) {
 	}
 }
 
-var notInFileNames = regexp.MustCompile(`[^\w.-]+`)
+var notInFileNames = lazyregexp.New(`[^\w.-]+`)
 
 // Screenshot saves the whole page as bin/screenshots/NAME.png.
 func (tab *Tab) Screenshot(name string) {

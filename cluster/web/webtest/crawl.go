@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"maps"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"golang.org/x/net/html"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Crawl follows links from the start page, and returns all responses. To save time, it follows only
@@ -40,7 +41,7 @@ func (u *User) Crawl() (pages []Page) {
 	return pages
 }
 
-var tenantInPath = regexp.MustCompile(`^/t/[^/]+`)
+var tenantInPath = lazyregexp.New(`^/t/[^/]+`)
 
 // Elements returns the elements of the page, or none if it is not HTML.
 func (p Page) Elements() (elements []*html.Node) {
@@ -112,7 +113,7 @@ func (p Page) Problem() string {
 	return ""
 }
 
-var stateInHeading = regexp.MustCompile(`</h1>\s*<span class="state (\w+)`)
+var stateInHeading = lazyregexp.New(`</h1>\s*<span class="state (\w+)`)
 
 // Kind is the same for pages that differ only in their data. It is the route, and on the page of an
 // object the tone of its state.
