@@ -12,39 +12,31 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
+var apiKeyPages = nounPages[api.APIKey]{
+	Noun:       nouns.APIKeys,
+	word:       "API key",
+	clusterToo: true,
+	about:      "An API key lets a CI job or a script use ciao without a certificate. It expires, and can be revoked at any time.",
+	create:     "Create API key",
+	watch:      []string{api.ChangeUser}, // a key depends on its creator
+	buttons: func(r *request, key api.APIKey) []button {
+		return []button{{Label: "Audit log", Path: r.Path("audit") + "?user=api-key/" + key.Name, operation: "list-audit"}}
+	},
+	deleteVerb:  "Revoke",
+	deleteInRow: true,
+	loss: func(key api.APIKey) string {
+		return "Programs that use this key are refused from now on. Last use: " + ago(key.Seen) + "."
+	},
+}
+
 func (s *Site) apiKeyRoutes() {
-	s.everywhere("/api-keys", listAPIKeys)
-	s.everywhere("/new/api-key", apiKeyForm)
-	for _, prefix := range []string{"", "/t/{tenant}"} {
-		s.action(prefix+"/api-keys", revokeAPIKey, listAPIKeys)
-		s.action(prefix+"/new/api-key", createAPIKey, apiKeyForm)
-	}
+	apiKeyPages.register(s)
+	s.form("/new/api-key", apiKeyForm, createAPIKey)
+	s.page("/new/api-key", apiKeyForm)
+	s.action("/new/api-key", createAPIKey, apiKeyForm)
 }
 
-func listAPIKeys(r *request) (page, error) {
-	if err := r.need("list-api-keys"); err != nil {
-		return page{}, err
-	}
-	keys, err := r.Client.APIKeys(r.Context())
-	if err != nil {
-		return page{}, err
-	}
-	keys, pager, err := pageOf(r, nouns.APIKeys, keys)
-	var tenants []string
-	if r.Tenant.ID == "" {
-		tenants = mapped(keys, func(k api.APIKey) string { return k.Tenant })
-	}
-	return page{
-		template: "api-keys.html",
-		Title:    "API keys",
-		Command:  r.listCommand(pager, "api-keys"),
-		Data:     map[string]any{"Rows": keys, "Pager": pager, "Tenants": r.names(tenants...)},
-		watch:    []string{api.ChangeAPIKey, api.ChangeUser}, // a key depends on its creator
-	}, err
-}
-
-// apiKeyPage returns a page below the list of keys.
-func (r *request) apiKeyPage(template, title string) page {
+func apiKeyForm(r *request) (page, error) {
 	role := cluster.RoleMember
 	if r.Tenant.ID == "" {
 		role = cluster.RoleOperator
@@ -53,19 +45,7 @@ func (r *request) apiKeyPage(template, title string) page {
 	if days := r.text("days"); days != "" {
 		command = append(command, "--valid-for", days+"d")
 	}
-	return page{
-		template: template,
-		Title:    title,
-		Section:  "api-keys",
-		Crumbs:   []link{{Title: "API keys", Path: r.Path("api-keys")}},
-		Command:  r.command(command...),
-	}
-}
-
-func apiKeyForm(r *request) (page, error) {
-	p := r.apiKeyPage("api-key-create.html", "Create an API key")
-	p.watch = []string{api.ChangeTenant} // the stream also updates the command
-	return p, r.need("create-api-key")
+	return apiKeyPages.newForm(r, "Create an API key", r.command(command...), nil)
 }
 
 func createAPIKey(r *request) (outcome, error) {
@@ -79,34 +59,11 @@ func createAPIKey(r *request) (outcome, error) {
 		Role:     cluster.Role(r.text("role")),
 		ValidFor: cluster.Duration(time.Duration(days) * 24 * time.Hour),
 	})
-	p := r.apiKeyPage("api-key.html", "API key "+key.Name)
+	p, _ := apiKeyForm(r) // the API has checked the caller's role
+	p.template, p.Title, p.watch = "api-key.html", "API key "+key.Name, nil
 	p.Data = struct {
 		api.APIKey
 		Setup string
 	}{key, "export " + client.EnvController + "=" + terminal.Quote(r.Client.Address()) + " " + client.EnvCA + "=ca.pem\nciao list instances"}
 	return outcome{show: &p}, err
-}
-
-func revokeAPIKey(r *request) (outcome, error) {
-	if !cluster.ValidID(r.Value("id")) {
-		return outcome{}, invalid("the form names no API key; reload the page and try again")
-	}
-	key, err := r.Client.APIKey(r.Context(), r.Value("id"))
-	if err != nil {
-		return outcome{}, err
-	}
-	back, ref := r.Back(r.Path("api-keys")), key.Name
-	if key.Tenant != r.Tenant.ID { // an operator's key of that name would take precedence
-		ref = key.ID
-	}
-	if !r.confirmed() {
-		return r.confirm(confirmation{
-			Title:   "Revoke " + key.Name + "?",
-			Text:    "Programs that use this key are refused from now on. Last use: " + ago(key.Seen) + ".",
-			Button:  "Revoke",
-			Cancel:  back,
-			Command: r.command("delete", "api-key", ref),
-		})
-	}
-	return outcome{to: back, notice: "API key " + key.Name + " was revoked."}, r.Client.DeleteAPIKey(r.Context(), key.ID)
 }

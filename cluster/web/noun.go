@@ -16,6 +16,7 @@ type nounPages[T any] struct {
 	nouns.Noun[T]
 	word        string // singular, as in a sentence: volume, SSH key
 	clusterOnly bool   // it belongs to no tenant, so there are no pages below /t/
+	clusterToo  bool   // operators also create it outside tenants, and get its buttons there
 	derived     bool   // it is not stored, so it has no changes of its own to watch
 
 	about    string   // what the noun is for, shown while there are none
@@ -26,10 +27,11 @@ type nounPages[T any] struct {
 	columns string   // of the list; the default is the noun's without id
 	watch   []string // types of changes besides the noun's own
 
-	buttons    func(r *request, item T) []button  // of an item and its row; it must not call the API
-	deleteVerb string                             // the default is Delete
-	loss       func(item T) string                // what a deletion destroys
-	members    func(item T) client.InstanceFilter // the instances that are deleted with it
+	buttons     func(r *request, item T) []button  // of an item and its row; it must not call the API
+	deleteVerb  string                             // the default is Delete
+	deleteInRow bool                               // the list has that button, too
+	loss        func(item T) string                // what a deletion destroys
+	members     func(item T) client.InstanceFilter // the instances that are deleted with it
 
 	omit     []string                              // fields that the detail page leaves to its template
 	template string                                // of the detail page; the default is noun.html
@@ -164,6 +166,10 @@ func (n nounPages[T]) delete(r *request) (outcome, error) {
 	}
 	verb, name := cmp.Or(n.deleteVerb, "Delete"), n.Name(item)
 	if !r.confirmed() {
+		ref := n.ref(item)
+		if r.Tenant.ID == "" && n.Has("tenant") { // other tenants may have the same name
+			ref = n.id(item)
+		}
 		text := "This cannot be undone."
 		if n.loss != nil {
 			text = n.loss(item)
@@ -172,8 +178,8 @@ func (n nounPages[T]) delete(r *request) (outcome, error) {
 			Title:   verb + " " + n.word + " " + name + "?",
 			Text:    text,
 			Button:  verb + " " + n.word,
-			Cancel:  r.Back(r.Path(n.Plural, n.ref(item))),
-			Command: n.commandFor(r, item, "delete", n.Singular(), n.ref(item)),
+			Cancel:  r.Back(r.Path(n.Plural, ref)),
+			Command: n.commandFor(r, item, "delete", n.Singular(), ref),
 		}
 		if n.members != nil {
 			if c.Lost, c.Kept, err = r.dataOfMembers(n.members(item)); err != nil {

@@ -73,7 +73,7 @@ func (n nounPages[T]) cells(r *request, items []T, columns []terminal.Column[T])
 			title, text := column.Title, texts[i][j]
 			c := cell{Label: label(title), Text: text, State: title == "state", Code: slices.Contains(codeColumns, title)}
 			switch {
-			case text == "":
+			case text == "" && title != "seen":
 			case times[j] != nil:
 				c.showTime(title, times[j](item))
 			case nouns.Refers(title) || title == "pool" || title == "project" && slices.Contains(projectParts, n.Plural):
@@ -102,7 +102,7 @@ func (c *cell) showTime(title string, t time.Time) {
 	case title != "valid for":
 		c.Time = t
 	case time.Until(t) > 0:
-		c.Text = span(time.Until(t))
+		c.Text = until(t)
 	}
 }
 

@@ -75,8 +75,13 @@ func (n nounPages[T]) ownButtons(r *request, item T) []button {
 
 func (n nounPages[T]) buttonsFor(r *request, item T) []button {
 	buttons := n.ownButtons(r, item)
-	if n.Remove != nil && n.may(r, "delete-"+n.Singular(), item) {
-		buttons = append(buttons, button{Label: cmp.Or(n.deleteVerb, "Delete") + "…", Path: r.Path(n.Plural, n.id(item), "delete"), Post: true, Class: "danger"})
+	return append(buttons, n.deleteButton(r, item)...)
+}
+
+// deleteButton returns the button that deletes an item, if the caller may.
+func (n nounPages[T]) deleteButton(r *request, item T) []button {
+	if n.Remove == nil || !n.may(r, "delete-"+n.Singular(), item) {
+		return nil
 	}
-	return buttons
+	return []button{{Label: cmp.Or(n.deleteVerb, "Delete") + "…", Path: r.Path(n.Plural, n.id(item), "delete"), Post: true, Class: "danger"}}
 }

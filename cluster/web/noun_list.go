@@ -73,7 +73,7 @@ func (n nounPages[T]) list(r *request) (page, error) {
 }
 
 func (n nounPages[T]) offerCreation(r *request, data *nounList) {
-	if n.create == "" || r.Tenant.ID == "" && !n.clusterOnly {
+	if n.create == "" || r.Tenant.ID == "" && !n.clusterOnly && !n.clusterToo {
 		return
 	}
 	if data.Denied = !r.May(n.createOperation()); data.Denied {
@@ -127,8 +127,10 @@ func (n nounPages[T]) rows(r *request, items []T, columns []terminal.Column[T], 
 		default:
 			row.Path = r.Path(n.Plural, name)
 		}
-		if r.Tenant.ID != "" || n.clusterOnly {
-			row.Buttons = n.ownButtons(r, item)
+		if r.Tenant.ID != "" || n.clusterOnly || n.clusterToo {
+			if row.Buttons = n.ownButtons(r, item); n.deleteInRow {
+				row.Buttons = append(row.Buttons, n.deleteButton(r, item)...)
+			}
 		}
 		rows[i] = row
 	}

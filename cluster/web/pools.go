@@ -7,16 +7,26 @@ import (
 	"unicode"
 
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 )
+
+// poolPages has the form and the deletion. The list is of cards, which also edit the ranges.
+var poolPages = nounPages[api.Pool]{
+	Noun: nouns.Pools,
+	word: "pool",
+	loss: func(pool api.Pool) string {
+		return "Tenants can no longer take external IPs from it. Its ranges: " + cmp.Or(strings.Join(pool.Addresses, ", "), "none") + "."
+	},
+}
 
 func (s *Site) poolRoutes() {
 	s.page("/pools", poolList)
-	s.page("/pools/{pool}", func(*request) (page, error) { return page{redirect: "/pools"}, nil }) // lists link to it
+	s.page("/pools/{ref}", func(*request) (page, error) { return page{redirect: "/pools"}, nil }) // lists link to it
 	s.page("/new/pool", poolForm)
 	s.action("/new/pool", createPool, poolForm)
-	s.action("/pools/{pool}/add", addToPool, poolList)
-	s.action("/pools/{pool}/remove", removeFromPool, poolList)
-	s.action("/pools/{pool}/delete", deletePool, poolList)
+	s.action("/pools/{ref}/add", addToPool, poolList)
+	s.action("/pools/{ref}/remove", removeFromPool, poolList)
+	s.action("/pools/{ref}/delete", poolPages.delete, poolList)
 }
 
 // maxHolders is how many of a pool's addresses in use its card lists.
@@ -63,7 +73,7 @@ func poolList(r *request) (page, error) {
 			Meter:   newGauge("Addresses in use", float64(pool.Total-pool.Free), float64(pool.Total), decimal),
 			Held:    all[:min(len(all), maxHolders)],
 			More:    max(len(all)-maxHolders, 0),
-			Refused: r.Problem != nil && r.PathValue("pool") == pool.ID,
+			Refused: r.Problem != nil && r.PathValue("ref") == pool.ID,
 		}
 		tenants = append(tenants, mapped(card.Held, func(e api.ExternalIP) string { return e.Tenant })...)
 		data.Pools, data.Refused = append(data.Pools, card), data.Refused || card.Refused
@@ -100,14 +110,7 @@ func poolForm(r *request) (page, error) {
 		}
 		words = append(words, flag, one)
 	}
-	return page{
-		template: "pool-create.html",
-		Title:    "Create a pool",
-		Section:  "pools",
-		Crumbs:   []link{{Title: "Pools", Path: "/pools"}},
-		Command:  r.command(words...),
-		watch:    []string{api.ChangePool}, // the stream previews the command
-	}, r.need("create-pool")
+	return poolPages.newForm(r, "Create a pool", r.command(words...), nil)
 }
 
 func poolLabel(path string) string {
@@ -129,32 +132,11 @@ func addToPool(r *request) (outcome, error) {
 	if len(r.ranges()) == 0 {
 		return outcome{}, errNoRange
 	}
-	pool, err := r.Client.UpdatePool(r.Context(), r.PathValue("pool"), api.UpdatePool{Add: r.ranges()})
+	pool, err := r.Client.UpdatePool(r.Context(), r.PathValue("ref"), api.UpdatePool{Add: r.ranges()})
 	return outcome{to: "/pools", notice: "Pool " + pool.Name + " now includes " + strings.Join(r.ranges(), ", ") + "."}, relabel(err, poolLabel)
 }
 
 func removeFromPool(r *request) (outcome, error) {
-	pool, err := r.Client.UpdatePool(r.Context(), r.PathValue("pool"), api.UpdatePool{Remove: []string{r.text("range")}})
+	pool, err := r.Client.UpdatePool(r.Context(), r.PathValue("ref"), api.UpdatePool{Remove: []string{r.text("range")}})
 	return outcome{to: "/pools", notice: r.text("range") + " was removed from pool " + pool.Name + "."}, err
-}
-
-func deletePool(r *request) (outcome, error) {
-	if err := r.need("delete-pool"); err != nil {
-		return outcome{}, err
-	}
-	pool, err := r.Client.Pool(r.Context(), r.PathValue("pool"))
-	if err != nil {
-		return outcome{}, err
-	}
-	if !r.confirmed() {
-		return r.confirm(confirmation{
-			Title:   "Delete pool " + pool.Name + "?",
-			Text:    "Tenants can no longer take external IPs from it.",
-			Items:   pool.Addresses,
-			Button:  "Delete pool",
-			Cancel:  "/pools",
-			Command: r.command("delete", "pool", pool.Name),
-		})
-	}
-	return outcome{to: "/pools", notice: "Pool " + pool.Name + " was deleted."}, r.Client.DeletePool(r.Context(), pool.ID)
 }

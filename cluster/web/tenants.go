@@ -85,15 +85,8 @@ func tenantForm(r *request) (page, error) {
 	if r.Value("privileged") != "" {
 		words = append(words, "--create-privileged-containers")
 	}
-	return page{
-		template: "tenant-create.html",
-		Title:    "Create a tenant",
-		Section:  "tenants",
-		Crumbs:   []link{{Title: "Tenants", Path: "/tenants"}},
-		Command:  r.command(words...),
-		Data:     api.Tenant{SubnetBits: cluster.DefaultSubnetBits},
-		watch:    []string{api.ChangeTenant}, // the stream previews the command
-	}, r.need("create-tenant")
+	pages := nounPages[api.Tenant]{Noun: nouns.Tenants, word: "tenant"}
+	return pages.newForm(r, "Create a tenant", r.command(words...), api.Tenant{SubnetBits: cluster.DefaultSubnetBits})
 }
 
 // subnetBits reads the field bits. The API checks its range.

@@ -87,12 +87,13 @@ func TestAPIKeyWorksUntilRevoked(t *testing.T) {
 	owner.Post("/t/blue/new/api-key", "name", "ci", "days", "99999999999").Expect(t, http.StatusUnprocessableEntity, "1 to 365 days", `value="ci"`)
 	ci := owner.Client.WithToken(shownOnce(t, owner.Post("/t/blue/new/api-key", "name", "ci", "role", "viewer", "days", "3")))
 	key, _ := owner.Client.APIKey(t.Context(), "ci")
-	owner.Get("/t/blue/api-keys").Expect(t, http.StatusOK, ">ci<", "<td>viewer", "3 days")
-	owner.Post("/t/blue/api-keys", "id", key.ID).Expect(t, http.StatusOK, "Revoke ci?")
+	owner.Get("/t/blue/api-keys").Expect(t, http.StatusOK, ">ci<", ">viewer<", "3 days", "Revoke…", "/t/blue/audit?user=api-key/ci")
+	revoke := "/t/blue/api-keys/" + key.ID + "/delete"
+	owner.Post(revoke).Expect(t, http.StatusOK, "Revoke API key ci?")
 	if _, err := ci.Caller(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	owner.Post("/t/blue/api-keys", "id", key.ID, "confirmed", "yes").Expect(t, http.StatusOK, "ci was revoked.", "No API keys yet")
+	owner.Post(revoke, "confirmed", "yes").Expect(t, http.StatusOK, "ci was revoked.", "No API keys yet")
 	if _, err := ci.Caller(t.Context()); !errors.Is(err, cluster.ErrPermission) {
 		t.Errorf("the revoked key: %v", err)
 	}
@@ -104,9 +105,11 @@ func TestOperatorsAPIKeys(t *testing.T) {
 	operator.Get("/new/api-key").Expect(t, http.StatusOK, `value="operator" checked`, "--role operator")
 	shownOnce(t, operator.Post("/new/api-key", "name", "ci", "role", "operator"))
 	shownOnce(t, operator.Post("/t/blue/new/api-key", "name", "ci", "role", "viewer"))
-	operator.Get("/api-keys").Expect(t, http.StatusOK, "<td>operator<", "<td>viewer in blue<")
+	operator.Get("/api-keys").Expect(t, http.StatusOK, ">operator<", ">viewer<", ">blue<", `href="/new/api-key"`)
+	blues, _ := operator.Client.ForTenant("blue").APIKey(t.Context(), "ci")
+	operator.Post("/api-keys/"+blues.ID+"/delete").Expect(t, http.StatusOK, "delete api-key "+blues.ID) // the name would mean the operator's
 	key, _ := operator.Client.APIKey(t.Context(), "ci")
-	operator.Post("/api-keys", "id", key.ID, "confirmed", "yes").Expect(t, http.StatusOK, "1–1 of 1", "viewer in blue")
+	operator.Post("/api-keys/"+key.ID+"/delete", "confirmed", "yes").Expect(t, http.StatusOK, "1–1 of 1", ">viewer<")
 }
 
 func TestAuditPageEscapesAndFilters(t *testing.T) {
