@@ -158,6 +158,7 @@ const (
 type Verdict struct {
 	Status HealthStatus `json:"status,omitempty"`
 	Reason string       `json:"reason,omitempty"` // why the last check failed
+	Cause  Cause        `json:"cause,omitempty"`  // of Reason
 	Output string       `json:"output,omitempty"` // the end of what a failed command printed
 	Since  time.Time    `json:"since,omitzero"`   // when the controller recorded Status
 }

@@ -44,6 +44,7 @@ type Instance struct {
 	FirstPort uint16 `json:"first_port,omitempty"`
 	// why it is in its state, for the user
 	Reason string `json:"reason,omitempty"`
+	Cause  Cause  `json:"cause,omitempty"` // of Reason; read it with Why
 	// the last nodes that could not start it, since it was last asked to start
 	Refusals []Refusal `json:"refusals,omitempty"`
 	ExitCode *int      `json:"exit_code,omitempty"`

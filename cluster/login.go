@@ -106,8 +106,7 @@ func RegistryOf(image string) string {
 	return canonicalRegistry(reference.Domain(named))
 }
 
-// LoginCommand is the command that stores a login, for messages. The reason of an instance contains
-// it exactly if a login may repair its pull.
+// LoginCommand is the command that stores a login, for messages.
 func LoginCommand(registry string) string {
 	return "`ciao create login " + registry + " --user NAME --password-stdin`"
 }

@@ -80,6 +80,8 @@ type Stay struct {
 	Name     string `json:"name"`
 	Tenant   string `json:"tenant"`
 	Reason   string `json:"reason"`
+	Cause    Cause  `json:"cause,omitempty" doc:"local-data, local-volume, no-node or replacement"`
+	Volume   string `json:"volume,omitempty" doc:"with local-volume: its name or id"`
 }
 
 // IsHost says whether a typed name means a host. Case does not matter (RFC 4343), and the first

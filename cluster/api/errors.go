@@ -20,6 +20,8 @@ type Problem struct {
 	Kind   string          `json:"kind,omitempty" doc:"with not-found and exists: the kind of resource, such as instance or ssh-key"`
 	Ref    string          `json:"ref,omitempty" doc:"the name or id that was not found, or is taken"`
 	Errors []ProblemDetail `json:"errors,omitempty" doc:"the fields that are wrong"`
+
+	Diagnosis cluster.Diagnosis `json:"diagnosis,omitzero" required:"false" doc:"classifies the refused change of a service"`
 }
 
 // ProblemDetail is a problem of one field.
@@ -39,7 +41,7 @@ func (p *Problem) Unwrap() error {
 		if p.Kind != "" {
 			return &cluster.RefError{Kind: p.Kind, Ref: p.Ref, Err: class.err}
 		}
-		return class.err
+		return cluster.Diagnose(class.err, p.Diagnosis)
 	}
 	return nil
 }
@@ -89,6 +91,8 @@ func (c class) problem(err error) *Problem {
 		// The code has the class already, so the sentence need not begin with it.
 		Detail: strings.TrimPrefix(err.Error(), c.err.Error()+": "),
 		Errors: details(err),
+
+		Diagnosis: cluster.DiagnosisOf(err),
 	}
 	var about *cluster.RefError
 	if errors.As(err, &about) && errors.Is(about, c.err) {

@@ -31,6 +31,7 @@ type Instance struct {
 	Created     time.Time         `json:"created"`
 	Changed     time.Time         `json:"changed" doc:"when it entered its state"`
 	Reason      string            `json:"reason" doc:"human-readable reason for its state"`
+	Cause       cluster.Cause     `json:"cause,omitempty" doc:"pull, login or start if its start has failed or is being retried; unreachable if it is active and does not answer on the network"`
 	Explanation string            `json:"explanation" doc:"why it was placed on its node"`
 	Refusals    []cluster.Refusal `json:"refusals" nullable:"false" doc:"the last five nodes that failed to start it since the last start request, with their errors"`
 	ExitCode    *int              `json:"exit_code,omitempty" doc:"exit code, if it exited on its own"`
@@ -51,6 +52,15 @@ type Instance struct {
 	Revision uint64               `json:"revision,omitempty" doc:"the revision of that service that it runs"`
 	Job      string               `json:"job,omitempty" doc:"name of the job that it belongs to"`
 	Run      uint64               `json:"run,omitempty" doc:"number of that job's run"`
+}
+
+// Why returns the instance's cause, also if the controller is too old to send one.
+func (i Instance) Why() cluster.Cause {
+	known := cluster.Instance{State: i.State, Reason: i.Reason, Cause: i.Cause}
+	if i.Cause == "" && i.Unready != "" {
+		return cluster.ReleasedCause(i.Unready)
+	}
+	return known.Why()
 }
 
 // Values of Instance.LocalData.

@@ -247,15 +247,16 @@ func (c *Controller) staying(r store.Reader, n cluster.Node) (list []cluster.Sta
 		if i.Desired == cluster.WantDeleted {
 			continue
 		}
-		reason := state.NoOtherNode(r, c.overcommit, i)
-		if next, err := state.Instances.Get(r, i.Replacement); reason == "" && err == nil && next.State == cluster.Failed && next.Replaces == i.ID {
-			reason = fmt.Sprintf("its replacement %s failed: %s; delete the replacement to retry", next.Name, next.Reason)
+		stay := state.StayOf(r, c.overcommit, i)
+		if next, err := state.Instances.Get(r, i.Replacement); stay.Reason == "" && err == nil && next.State == cluster.Failed && next.Replaces == i.ID {
+			stay.Cause = cluster.CauseReplacement
+			stay.Reason = fmt.Sprintf("its replacement %s failed: %s; delete the replacement to retry", next.Name, next.Reason)
 		}
-		if s, err := state.Services.Get(r, i.Service); reason == "" && err == nil && i.Ready() && i.MovedByService() {
-			reason = s.Evacuation.Reason
+		if s, err := state.Services.Get(r, i.Service); stay.Reason == "" && err == nil && i.Ready() && i.MovedByService() {
+			stay.Reason = s.Evacuation.Reason
 		}
-		if reason != "" {
-			list = append(list, cluster.Stay{Instance: i.ID, Name: i.Name, Tenant: i.Tenant, Reason: reason})
+		if stay.Reason != "" {
+			list = append(list, stay)
 		}
 	}
 	slices.SortFunc(list, func(a, b cluster.Stay) int { return strings.Compare(a.Instance, b.Instance) })

@@ -79,7 +79,7 @@ func TestEvacuationDiscardsLocalDataOnlyOnRequest(t *testing.T) {
 				if n.Instances == 0 || len(n.Staying) != n.Instances || w.fake.live() != live || w.hasEvent("DataDiscarded") != 0 {
 					t.Fatalf("the node is %+v, and %d of %d run", n, w.fake.live(), live)
 				}
-				if reason := n.Staying[0].Reason; !strings.Contains(reason, "--discard-data") {
+				if reason := n.Staying[0].Reason; !strings.Contains(reason, "--discard-data") || n.Staying[0].Cause != cluster.CauseLocalData {
 					t.Errorf("the reason is %q", reason)
 				}
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -16,7 +15,7 @@ import (
 // Those that cannot be started, such as a job's, stay failed.
 func (c *Controller) RetryPulls(ctx context.Context, tenant, registry string) error {
 	denied := func(i cluster.Instance) bool {
-		return i.State == cluster.Failed && i.Desired == cluster.WantActive && strings.Contains(i.Reason, cluster.LoginCommand(registry))
+		return i.State == cluster.Failed && i.Desired == cluster.WantActive && i.Why() == cluster.CauseLogin && cluster.RegistryOf(i.Spec.Image) == registry
 	}
 	if err := c.store.Sync(ctx); err != nil {
 		return state.Classify(err)

@@ -36,9 +36,10 @@ func TestLoginsAvoidOlderNodesAndRepairPulls(t *testing.T) {
 		}
 
 		require.NoError(w.t, w.c.update(w.ctx, func(tx store.Tx) (err error) {
-			for name, registry := range map[string]string{"m-1": cluster.DockerHub, "m-2": "ghcr.io"} {
+			for name, image := range map[string]string{"m-1": "shop/app", "m-2": "ghcr.io/shop/app"} {
 				i := w.instance(name)
-				state.Enter(&i, cluster.Failed, "store a login with "+cluster.LoginCommand(registry), time.Now())
+				state.Enter(&i, cluster.Failed, "denied", time.Now())
+				i.Spec.Image, i.Cause = image, cluster.CauseLogin
 				err = errors.Join(err, state.Instances.Put(tx, i))
 			}
 			return err

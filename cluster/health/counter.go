@@ -68,7 +68,7 @@ func (c *counter) count(result Result, begun time.Time) (verdict cluster.Verdict
 		c.failures, c.due = min(c.failures+1, 2*c.retries), c.due.Add(c.interval)
 	}
 	if verdict.Status = c.status(); verdict.Status != cluster.HealthPassing {
-		verdict.Reason, verdict.Output = result.Reason, result.Output
+		verdict.Reason, verdict.Cause, verdict.Output = result.Reason, result.Cause, result.Output
 	}
 	switch {
 	case verdict.Status != c.reported.Status:

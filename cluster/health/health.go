@@ -31,8 +31,9 @@ const (
 // Result is the result of one check.
 type Result struct {
 	Outcome Outcome
-	Reason  string // why it did not pass; it quotes neither the workload nor the program
-	Output  string // what a command printed last, or the checker's own error
+	Reason  string        // why it did not pass; it quotes neither the workload nor the program
+	Cause   cluster.Cause // of Reason
+	Output  string        // what a command printed last, or the checker's own error
 }
 
 // Watch checks an instance until ctx ends, and calls report when its verdict changes. It continues

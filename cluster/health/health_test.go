@@ -161,8 +161,8 @@ func TestCommand(t *testing.T) {
 	down := errors.New("down")
 	for runner, want := range map[fakeRunner]Result{
 		{}:                      {},
-		{code: 2}:               {Fail, "its health command exits with code 2", "no db"},
-		{code: -1}:              {Fail, "its health command does not finish within 1s", "no db"},
+		{code: 2}:               {Outcome: Fail, Reason: "its health command exits with code 2", Output: "no db"},
+		{code: -1}:              {Outcome: Fail, Reason: "its health command does not finish within 1s", Output: "no db"},
 		{err: down}:             unknown(down),
 		{code: -1, dead: down}:  unknown(down),
 		{code: 137, dead: down}: unknown(down),

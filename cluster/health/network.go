@@ -71,7 +71,7 @@ func (p *Prober) ARP(target Target) Check {
 		case errors.Is(err, cluster.ErrUnavailable):
 			return unknown(err)
 		}
-		return Result{Outcome: Unreachable, Reason: "it does not answer on the network"}
+		return Result{Outcome: Unreachable, Reason: "it does not answer on the network", Cause: cluster.CauseUnreachable}
 	}
 }
 

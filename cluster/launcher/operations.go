@@ -67,7 +67,7 @@ func (o *owner) begin(ctx context.Context, op operation) {
 	go func() { // leave waits for the result
 		var err error
 		if result.status, err = j.run(ctx, limit); err != nil {
-			result.failed, result.reason = classify(op, err), bounded(err.Error())
+			result.failed, result.reason, result.cause = classify(op, err), bounded(err.Error()), cluster.CauseOf(err)
 		}
 		o.results <- result
 	}()

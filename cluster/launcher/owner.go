@@ -219,6 +219,7 @@ func (o *owner) keep() {
 	durable := r.Want != m.want || r.Generation != m.generation || o.kept.launched != m.launched
 	r.Launched = m.launched
 	r.Want, r.Generation, r.Settled, r.Boot, r.Failure, r.Retry = m.want, m.generation, m.settled, m.ran, m.failure, m.retry
+	r.Cause = m.cause
 	r.keepRestarts(&m.restarts)
 	if r.Kind == cluster.KindContainer {
 		r.ImageVolumes = m.imageVolumes
@@ -264,7 +265,7 @@ func (o *owner) report() payload.InstanceReport {
 	m := &o.machine
 	report := payload.InstanceReport{
 		Instance: o.id, Generation: m.generation, Tenant: o.record.Tenant, Kind: o.record.Kind,
-		State: m.state(), Reason: bounded(cmp.Or(m.reason(), o.pidsProblem(), o.guestProblem())), Restarts: m.restarts.count,
+		State: m.state(), Reason: bounded(cmp.Or(m.reason(), o.pidsProblem(), o.guestProblem())), Cause: m.why(), Restarts: m.restarts.count,
 	}
 	if report.Kind == cluster.KindContainer && report.State != cluster.Gone {
 		report.ImageVolumes = m.imageVolumes

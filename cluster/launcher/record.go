@@ -58,9 +58,10 @@ type record struct {
 	Restarts int    `json:"restarts,omitempty"` // see restarts
 	Row      int    `json:"row,omitempty"`      // of them, after short runs
 	// when it starts again
-	Again   time.Time `json:"again,omitzero"`
-	Failure string    `json:"failure,omitempty"`
-	Retry   bool      `json:"retry,omitempty"`
+	Again   time.Time     `json:"again,omitzero"`
+	Failure string        `json:"failure,omitempty"`
+	Cause   cluster.Cause `json:"cause,omitempty"` // of Failure
+	Retry   bool          `json:"retry,omitempty"`
 	// it runs once, and this generation's program may have started
 	Launched bool `json:"launched,omitempty"`
 	// status of the health command in the present run

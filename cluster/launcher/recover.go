@@ -2,6 +2,7 @@ package launcher
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -89,6 +90,7 @@ func (l *Launcher) restoreOne(r record, carried map[cluster.Kind]map[string]driv
 // restored is the machine of a recorded instance. Its carrier is not known yet.
 func restored(r record, boot string) machine {
 	m := machine{want: r.Want, generation: r.Generation, settled: r.Settled, boot: boot, ran: r.Boot, failure: r.Failure, retry: r.Retry}
+	m.cause = cmp.Or(r.Cause, cluster.ReleasedCause(r.Failure))
 	m.restarts, m.imageVolumes, m.launched = r.keptRestarts(), r.ImageVolumes, r.Launched
 	switch r.Settled {
 	case cluster.Stopped:

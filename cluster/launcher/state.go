@@ -92,3 +92,11 @@ func (m *machine) reason() string {
 	}
 	return m.problem
 }
+
+// why classifies the reason of a start that has failed, or is being retried.
+func (m *machine) why() cluster.Cause {
+	if state := m.state(); state == cluster.Failed || state == cluster.Starting && m.blocked == "" && m.lastTry != "" {
+		return cmp.Or(m.cause, cluster.CauseStart)
+	}
+	return ""
+}

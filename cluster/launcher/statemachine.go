@@ -29,6 +29,7 @@ type outcome struct {
 	generation uint64 // that was wanted when the operation began
 	failed     failure
 	reason     string        // of the failure, for the user
+	cause      cluster.Cause // of the failure, if its error has one
 	status     driver.Status // look, create, stop
 }
 
@@ -66,6 +67,8 @@ type machine struct {
 	lastTry   string // why the last attempt of the present start failed
 	blocked   string // what the present start waits for
 	blocks    int    // how often in a row it was blocked
+
+	cause cluster.Cause // of the last failed attempt of this generation's start; on disk
 
 	restarts restarts
 	launched bool // it runs once, and the start of this generation has begun; on disk
@@ -137,7 +140,7 @@ func (m *machine) setWanted(want cluster.Desired, generation uint64) {
 	m.want, m.generation = want, generation
 	m.settled, m.ran, m.failure, m.killed, m.retry = "", "", "", "", false
 	m.attempts, m.setbacks, m.waiting, m.problem, m.lastTry = 0, 0, false, "", ""
-	m.blocked, m.blocks = "", 0
+	m.blocked, m.blocks, m.cause = "", 0, ""
 	m.prepared, m.removed, m.detached, m.changes = fresh, false, false, false
 }
 
@@ -201,7 +204,7 @@ func (m *machine) failed(o outcome) action {
 	m.problem, m.waiting = o.reason, true
 	switch o.operation {
 	case connect, create, start:
-		m.prepared, m.carrier.Condition, m.lastTry = fresh, "", o.reason
+		m.prepared, m.carrier.Condition, m.lastTry, m.cause = fresh, "", o.reason, o.cause
 		if o.failed == blocked { // the reason is the whole story, and no attempt is used up
 			m.lastTry, m.blocked = "", o.reason
 			m.blocks++
@@ -242,7 +245,7 @@ func (m *machine) succeed(o outcome) {
 		m.prepared, m.imageVolumes = created, imageVolumesOf(o.status, "")
 		m.carrier = driver.Status{Condition: driver.Created, Generation: o.generation}
 	case start:
-		m.attempts, m.prepared = 0, fresh
+		m.attempts, m.prepared, m.cause = 0, fresh, ""
 		m.carrier = driver.Status{Condition: driver.Running, Generation: m.carrier.Generation}
 	case stop:
 		m.carrier = driver.Status{Condition: driver.Ended, Generation: m.carrier.Generation}

@@ -450,3 +450,29 @@ func TestParkedOwnerIsResumedOnce(t *testing.T) {
 		t.Errorf("two events resumed a parked owner %d times", resumed)
 	}
 }
+
+func TestCauseOfAFailedStart(t *testing.T) {
+	m := newly()
+	m.command(cluster.WantActive, 1)
+	for _, step := range []struct {
+		class       failure
+		cause, want cluster.Cause
+		state       cluster.State
+	}{
+		{unavailable, cluster.CausePull, cluster.CausePull, cluster.Starting},
+		{unavailable, "", cluster.CauseStart, cluster.Starting},
+		{blocked, "", "", cluster.Starting},
+		{refused, cluster.CauseLogin, cluster.CauseLogin, cluster.Failed},
+	} {
+		m.ended(outcome{operation: create, generation: 1, failed: step.class, reason: "any text", cause: step.cause})
+		if m.running == look {
+			found(nothing)(&m)
+		}
+		if m.state() != step.state || m.why() != step.want {
+			t.Errorf("after %+v it is %s, with the cause %q", step, m.state(), m.why())
+		}
+	}
+	if m.command(cluster.WantActive, 2); m.why() != "" {
+		t.Errorf("the next generation has the cause %q", m.why())
+	}
+}

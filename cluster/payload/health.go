@@ -45,9 +45,10 @@ type Verdict struct {
 	Status cluster.HealthStatus `cbor:"1,keyasint,omitempty"`
 	Reason string               `cbor:"2,keyasint,omitempty"`
 	Output string               `cbor:"3,keyasint,omitempty"` // of a command
+	Cause  cluster.Cause        `cbor:"4,keyasint,omitempty"`
 }
 
 // VerdictOf converts a verdict for a frame.
 func VerdictOf(v cluster.Verdict) Verdict {
-	return Verdict{Status: v.Status, Reason: v.Reason, Output: v.Output}
+	return Verdict{Status: v.Status, Reason: v.Reason, Output: v.Output, Cause: v.Cause}
 }

@@ -102,6 +102,8 @@ type InstanceReport struct {
 	ImageVolumes cluster.ImageVolumes `cbor:"13,keyasint,omitempty"`
 	// of an active instance's health command
 	Check Verdict `cbor:"30,keyasint,omitzero"`
+	// of Reason, if the start has failed or is being retried
+	Cause cluster.Cause `cbor:"70,keyasint,omitempty"`
 }
 
 // VolumeReport is the state of one volume, in the body of VolumeState (agent → controllers).

@@ -137,34 +137,34 @@ func (r *request) staying(stays []cluster.Stay) []concern {
 	names := r.names(mapped(stays, func(s cluster.Stay) string { return s.Tenant })...)
 	return mapped(stays, func(s cluster.Stay) concern {
 		tenant := named(s.Tenant, names)
-		return concern{Tone: "warn", Name: tenant + "/" + s.Name, Text: plainStay(s.Reason), Address: pathIn(tenant, "instances", s.Name)}
+		return concern{Tone: "warn", Name: tenant + "/" + s.Name, Text: plainStay(s), Address: pathIn(tenant, "instances", s.Name)}
 	})
 }
 
-// Parts of the controller's reasons for a stay, which count the other nodes by their objection.
-var (
-	boundVolume = lazyregexp.New(`\d+ without its volume ([^ ,]+)`)
-	nodeCount   = lazyregexp.New(`[:,] \d+ `)
-)
+// nodeCount matches the counts of nodes in the reason of a stay with cluster.CauseNoNode.
+var nodeCount = lazyregexp.New(`[:,] \d+ `)
 
 // plainStay rewords the reason why an instance stays on an evacuated node.
-func plainStay(reason string) string {
-	if !strings.HasPrefix(reason, "no other node is suitable: ") {
-		return reason
-	}
-	if match := boundVolume.FindStringSubmatch(reason); match != nil {
-		volume := "the local volume `" + match[1] + "`"
-		if cluster.ValidID(match[1]) {
+func plainStay(s cluster.Stay) string {
+	switch s.Cause {
+	case cluster.CauseLocalVolume:
+		volume := "the local volume `" + s.Volume + "`"
+		if cluster.ValidID(s.Volume) {
 			volume = "an unnamed local volume"
 		}
 		return "it needs " + volume + ", which is stored on this node and cannot move"
+	case cluster.CauseNoNode:
+		return withNodeCounts(s.Reason)
 	}
+	return s.Reason
+}
+
+func withNodeCounts(reason string) string {
 	return nodeCount.ReplaceAllStringFunc(reason, func(part string) string {
 		n, _ := strconv.Atoi(strings.Trim(part, ":, ")) // digits
 		return part[:2] + count(n, "node") + " "
 	})
 }
 
-// heldByLocalData reports whether an instance stays only until local data is discarded. The
-// controller offers the flag to exactly those.
-func heldByLocalData(s cluster.Stay) bool { return strings.Contains(s.Reason, "--discard-data") }
+// heldByLocalData reports whether an instance stays only until local data is discarded.
+func heldByLocalData(s cluster.Stay) bool { return s.Why() == cluster.CauseLocalData }

@@ -143,7 +143,7 @@ func judged(recorded cluster.Verdict, report payload.Verdict, now time.Time) clu
 		recorded = cluster.Verdict{Status: report.Status, Since: now}
 	}
 	if report.Reason != "" { // a seeded checker has none before its first check
-		recorded.Reason, recorded.Output = state.Clip(report.Reason), state.Clip(report.Output)
+		recorded.Reason, recorded.Cause, recorded.Output = state.Clip(report.Reason), clipCause(report.Cause), state.Clip(report.Output)
 	}
 	return recorded
 }

@@ -73,7 +73,7 @@ func record(i cluster.Instance, node string, report payload.InstanceReport, leav
 		return before, changed
 	}
 	state.Enter(&i, next, state.Clip(report.Reason), now)
-	i.ExitCode, i.Restarts = nil, report.Restarts
+	i.ExitCode, i.Restarts, i.Cause = nil, report.Restarts, clipCause(report.Cause)
 	if i.Restarts != before.Restarts || i.Generation != before.Generation { // a new run
 		i.Probe, i.Check = cluster.Verdict{}, cluster.Verdict{}
 	}
@@ -93,6 +93,9 @@ func record(i cluster.Instance, node string, report payload.InstanceReport, leav
 	}
 	return i, changed
 }
+
+// clipCause bounds a cause from a node, which may know causes that this version does not.
+func clipCause(cause cluster.Cause) cluster.Cause { return cluster.Cause(state.Clip(string(cause))) }
 
 // maxRefusals is how many refusals are kept with an instance.
 const maxRefusals = 5
@@ -187,7 +190,7 @@ func same(a, b cluster.Instance) bool {
 	}
 	return a.State == b.State && a.Reason == b.Reason && a.Bound == b.Bound && a.Node == b.Node &&
 		a.Generation == b.Generation && a.Restarts == b.Restarts && code(a.ExitCode) == code(b.ExitCode) &&
-		a.ImageVolumes == b.ImageVolumes
+		a.ImageVolumes == b.ImageVolumes && a.Cause == b.Cause
 }
 
 // changeEvent is the event of a changed instance; none, without a reason, when the change is not

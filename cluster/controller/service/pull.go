@@ -2,7 +2,6 @@ package service
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 )
@@ -15,7 +14,7 @@ func (m *member) mustPull() bool {
 
 // pullFailed reports whether such a pull has failed, even if its node will retry it.
 func (m *member) pullFailed() bool {
-	return m.mustPull() && strings.Contains(m.Reason, "image "+m.Spec.Image+": pull: ")
+	return m.mustPull() && m.Why().OfPull()
 }
 
 // abandonPull gives up a requested pull at its first failure, and reports whether it did. The

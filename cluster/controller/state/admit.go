@@ -150,7 +150,7 @@ func (t Template) batch(now time.Time) cluster.Batch {
 	i.Node, i.Bound, i.Underlay, i.Explanation = "", false, netip.Addr{}, ""
 	i.ImageVolumes = ""
 	i.Probe, i.Check, i.AgentLost = cluster.Verdict{}, cluster.Verdict{}, time.Time{}
-	i.Reason, i.Refusals, i.ExitCode, i.Restarts = "", nil, nil, 0
+	i.Reason, i.Cause, i.Refusals, i.ExitCode, i.Restarts = "", "", nil, nil, 0
 	i.Replaces, i.Replacement, i.Retired = "", "", false
 	i.Created, i.Changed = now, now
 	if t.original != nil {

@@ -101,7 +101,7 @@ func Enter(i *cluster.Instance, state cluster.State, reason string, now time.Tim
 		i.State, i.Changed = state, now
 		i.Probe, i.Check = cluster.Verdict{}, cluster.Verdict{}
 	}
-	i.Reason = reason
+	i.Reason, i.Cause = reason, ""
 }
 
 // LeaveNode takes an instance from its node, which has nothing of it any more. A CNCI gets another

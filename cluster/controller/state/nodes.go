@@ -45,22 +45,34 @@ var byPresence = store.Index[cluster.Node]{
 // node; empty when they keep no local data and another node suits them. It ignores what is free on
 // the other nodes, because an instance may wait for room.
 func NoOtherNode(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) string {
+	return StayOf(r, overcommit, i).Reason
+}
+
+// StayOf is [NoOtherNode] with the cause.
+func StayOf(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) cluster.Stay {
+	stay := cluster.Stay{Instance: i.ID, Name: i.Name, Tenant: i.Tenant}
 	movers := moversWith(r, i)
 	for _, mover := range movers {
-		data := keptData(r, mover)
+		data, volume := keptData(r, mover), BoundVolume(r, mover.ID)
 		// The flag does not help an instance with a local volume.
-		if data != "" && BoundVolume(r, mover.ID) == "" {
-			return fmt.Sprintf("the %s of %s is on this node; `ciao evacuate --discard-data` moves it and deletes that data", data, mover.Name)
+		if data != "" && volume == "" {
+			stay.Cause, stay.Volume = cluster.CauseLocalData, ""
+			stay.Reason = fmt.Sprintf("the %s of %s is on this node; `ciao evacuate --discard-data` moves it and deletes that data", data, mover.Name)
+			return stay
 		}
+		stay.Volume = cmp.Or(stay.Volume, volume)
 	}
 	switch why, none := unsuitable(r, i.Node, obstacles(r, overcommit, movers)); {
 	case !none:
-		return ""
 	case why == "":
-		return "there is no other node"
+		stay.Cause, stay.Volume, stay.Reason = cluster.CauseNoNode, "", "there is no other node"
 	default:
-		return "no other node is suitable: " + why
+		stay.Cause, stay.Reason = cluster.CauseNoNode, "no other node is suitable: "+why
 	}
+	if stay.Volume != "" {
+		stay.Cause = cluster.CauseLocalVolume
+	}
+	return stay
 }
 
 // unsuitable reports whether all nodes but one have an obstacle, and counts them by obstacle.

@@ -38,7 +38,7 @@ func (s *imageStore) fetch(ctx context.Context, instance driver.Instance, progre
 	case reserved(reference): // a pull would replace another tenant's image
 		return fmt.Errorf("the node's engine does not have it, and ciao pulls nothing from this repository: %w", cluster.ErrNotFound)
 	}
-	return s.pullFor(ctx, instance, progress)
+	return cluster.WithCause(s.pullFor(ctx, instance, progress), cluster.CausePull)
 }
 
 // join runs get once for all who wait with the same key. It continues if one of them leaves.

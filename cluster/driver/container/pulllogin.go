@@ -44,13 +44,15 @@ func (s *imageStore) pullFor(ctx context.Context, instance driver.Instance, prog
 	case err == nil:
 		return nil
 	case denied != "":
-		return fmt.Errorf("pull: %w: the registry refused the tenant's login; check the image's name, or replace the login with %s: %v",
+		err = fmt.Errorf("pull: %w: the registry refused the tenant's login; check the image's name, or replace the login with %s: %v",
 			cluster.ErrNotFound, cluster.LoginCommand(host), denied)
+		return cluster.WithCause(err, cluster.CauseLogin)
 	case undelivered != nil && errors.Is(err, cluster.ErrNotFound):
-		return undelivered
+		return cluster.WithCause(undelivered, cluster.CauseStart) // the registry is not at fault
 	case errors.As(err, &denied):
-		return fmt.Errorf("pull: %w: the image is private or does not exist; check its name, or store a login with %s: %v",
+		err = fmt.Errorf("pull: %w: the image is private or does not exist; check its name, or store a login with %s: %v",
 			cluster.ErrNotFound, cluster.LoginCommand(host), denied)
+		return cluster.WithCause(err, cluster.CauseLogin)
 	}
 	return err
 }

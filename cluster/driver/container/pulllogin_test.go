@@ -59,6 +59,8 @@ func (p puller) lacks(policy cluster.PullPolicy, says string, names ...string) {
 	for _, name := range names {
 		if err := p.create(name, policy); !errors.Is(err, cluster.ErrNotFound) || !strings.Contains(err.Error(), says) {
 			p.Errorf("%s with pull: %s got %v, want not found and %q", name, policy, err, says)
+		} else if cause := cluster.CauseOf(err); (cause == cluster.CauseLogin) != strings.Contains(err.Error(), "ciao create login") {
+			p.Errorf("%v has the cause %q", err, cause)
 		}
 	}
 }

@@ -1,0 +1,103 @@
+package cluster
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+)
+
+// Cause classifies a message for programs, so that no decision depends on its wording. Empty means
+// unclassified. Later versions may add values.
+type Cause string
+
+// Causes of an instance's state. While it is [Starting], the first three mean that its node retries.
+const (
+	CausePull        Cause = "pull"        // its image could not be pulled
+	CauseLogin       Cause = "login"       // the registry denied the pull; a registry login may help
+	CauseStart       Cause = "start"       // its start failed in another way
+	CauseUnreachable Cause = "unreachable" // it is active, and does not answer on the network
+)
+
+// Causes of a [Stay], and of a refused change of a service.
+const (
+	CauseLocalData   Cause = "local-data"   // a root disk or VOLUME data would be discarded or hidden
+	CauseLocalVolume Cause = "local-volume" // a volume is stored on the node
+	CauseNoNode      Cause = "no-node"      // no other node is suitable
+	CauseReplacement Cause = "replacement"  // the replacement has failed
+
+	CauseVolume        Cause = "volume"         // a path would no longer show a named volume's data
+	CauseOwnVolume     Cause = "own-volume"     // the same, of a volume that each instance has for itself
+	CauseClaimedVolume Cause = "claimed-volume" // another service uses the volume
+)
+
+// OfPull reports whether a pull has failed.
+func (c Cause) OfPull() bool { return c == CausePull || c == CauseLogin }
+
+// Diagnosis is the machine-readable part of an error.
+type Diagnosis struct {
+	Cause   Cause  `json:"cause"`
+	Volume  string `json:"volume,omitempty" doc:"name of the volume concerned"`
+	Service string `json:"service,omitempty" doc:"name of the other service concerned"`
+	// Only a running container can tell whether a new mount covers files.
+	Paths []string `json:"paths,omitempty" doc:"the refusal applies only if one of these paths exists in an instance of the service; see absent_paths"`
+}
+
+type diagnosed struct {
+	error
+	diagnosis Diagnosis
+}
+
+func (d diagnosed) Unwrap() error { return d.error }
+
+// Diagnose attaches a diagnosis to an error, unless that is nil or has one.
+func Diagnose(err error, d Diagnosis) error {
+	if err == nil || d.Cause == "" || CauseOf(err) != "" {
+		return err
+	}
+	return diagnosed{err, d}
+}
+
+// WithCause is [Diagnose] with only a cause.
+func WithCause(err error, cause Cause) error { return Diagnose(err, Diagnosis{Cause: cause}) }
+
+// DiagnosisOf returns the diagnosis of an error; it is zero if there is none.
+func DiagnosisOf(err error) Diagnosis {
+	d, _ := errors.AsType[diagnosed](err)
+	return d.diagnosis
+}
+
+// CauseOf returns the cause of an error, if it has one.
+func CauseOf(err error) Cause { return DiagnosisOf(err).Cause }
+
+// Why returns the cause of the instance's state, or of its failed network check.
+func (i Instance) Why() Cause {
+	if i.State == Active && i.Probe.Fails() {
+		return cmp.Or(i.Probe.Cause, ReleasedCause(i.Probe.Reason))
+	}
+	if i.Cause != "" || i.State == Active || i.State == Exited { // those may quote the program
+		return i.Cause
+	}
+	return ReleasedCause(i.Reason)
+}
+
+// Why returns the cause of the stay.
+func (s Stay) Why() Cause { return cmp.Or(s.Cause, ReleasedCause(s.Reason)) }
+
+// ReleasedCause classifies a reason from a daemon or a stored row of release 0.3 or earlier, which
+// have no causes. These are the texts of those releases: they do not follow today's messages.
+func ReleasedCause(reason string) Cause {
+	switch pull := strings.Contains(reason, "image ") && strings.Contains(reason, ": pull: "); {
+	case reason == "":
+	case pull && strings.Contains(reason, "`ciao create login "):
+		return CauseLogin
+	case pull:
+		return CausePull
+	case strings.HasPrefix(reason, "retrying; last attempt: "):
+		return CauseStart
+	case reason == "it does not answer on the network":
+		return CauseUnreachable
+	case strings.Contains(reason, "`ciao evacuate --discard-data`"):
+		return CauseLocalData
+	}
+	return ""
+}
