@@ -44,7 +44,7 @@ func (s *Server) registerInstances(to audiences) {
 	const tag = "instances"
 	cases := s.config.Controller
 	handle(s, to.oneTenant, operation("create-instances", http.MethodPost, "/instances", "Create instances of a workload, all or none", tag), s.createInstances)
-	s.registerDryRun(to)
+	s.registerPlans(to)
 	s.registerExplanations(to)
 	handle(s, to.tenants, operation("list-instances", http.MethodGet, "/instances", "List instances", tag), s.listInstances)
 	handle(s, to.tenants, operation("get-summary", http.MethodGet, "/summary", "Count instances by state and by tenant", tag), s.summary)

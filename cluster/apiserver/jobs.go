@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/job"
+	"github.com/ciaocloud/ciao/cluster/controller/plan"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -48,68 +49,27 @@ func (s *Server) putJob(ctx context.Context, in *putJob) (applied api.Applied, e
 	if err != nil {
 		return applied, err
 	}
-	err = s.config.Controller.Transact(ctx, tenant, func(tx store.Tx) error {
-		old, missing := state.Jobs.Find(tx, tenant, in.Ref)
-		switch {
-		case missing != nil && (len(in.match()) > 0 || cluster.ValidID(in.Ref)):
-			return missing
-		case missing != nil:
-		case in.IfNoneMatch != "" && !old.Deleting:
-			return state.Final(cluster.NameTaken("job", old.Name, "choose another, or change it with `ciao update job`"))
-		}
-		if err := controller.CheckMatch("job", in.Ref, old, in.match()); err != nil {
-			return err
-		}
-		applied, err = s.putJobIn(tx, tenant, cmp.Or(old.Name, in.Ref), in.Body)
-		return err
-	})
-	return applied, err
+	wanted, err := jobRequestOf(tenant, in.Ref, in.Body)
+	if err != nil {
+		return applied, err
+	}
+	change, err := s.planner().PutJob(ctx, wanted, plan.Precondition{Match: in.match(), New: in.IfNoneMatch != ""})
+	return appliedOf(change), err
 }
 
-// putJobIn creates a job or makes it match. After an error the transaction must fail.
-func (s *Server) putJobIn(tx store.Tx, tenant, name string, request api.PutJob) (api.Applied, error) {
+func jobRequestOf(tenant, name string, request api.PutJob) (plan.Job, error) {
 	wanted := job.Request{Tenant: tenant, Name: name, Spec: request.JobSpec, Workload: request.Workload, TakeOver: request.TakeOver}
-	if recipe := request.Recipe; recipe != nil {
-		spec, err := specOf(*recipe)
-		if err != nil {
-			return api.Applied{}, err
-		}
-		edited, err := s.config.Controller.NewWorkload(tenant, controller.WorkloadRequest{Name: recipe.Name, Visibility: recipe.Visibility, Spec: spec})
-		if err != nil {
-			return api.Applied{}, err
-		}
-		edited.Project, wanted.Edited = request.Project, &edited
-		if !request.TakeOver {
-			if err := controller.CheckRecipe(tx, "job "+name, edited); err != nil {
-				return api.Applied{}, err
-			}
-		}
-	}
-	created, changed, err := job.Put(tx, s.config.Controller.Site(), wanted)
-	applied := api.Applied{Result: api.PutUnchanged, Fields: append([]string{}, changed...)}
-	switch {
-	case created:
-		applied.Result = api.PutCreated
-	case len(changed) > 0:
-		applied.Result = api.PutChanged
-	}
-	return applied, err
+	edit, err := editOf(request.Recipe)
+	return plan.Job{Request: wanted, Edit: edit}, err
 }
 
 // changingJob makes the handler of a use case that changes one job.
 func (s *Server) changingJob(change func(store.Tx, cluster.Job) (cluster.Job, error)) func(context.Context, *changeOfTenant) (cluster.Job, error) {
-	return func(ctx context.Context, in *changeOfTenant) (j cluster.Job, err error) {
-		err = s.config.Controller.Transact(ctx, scopeOf(ctx), func(tx store.Tx) (err error) {
-			if j, err = state.Jobs.FindOwn(tx, scopeOf(ctx), in.Ref); err != nil {
-				return err
-			}
-			if err := controller.CheckMatch("job", in.Ref, j, in.match()); err != nil {
-				return err
-			}
-			j, err = change(tx, j)
+	return func(ctx context.Context, in *changeOfTenant) (cluster.Job, error) {
+		return controller.Of(s.config.Controller, state.Jobs).Change(ctx, scopeOf(ctx), in.Ref, in.match(), func(tx store.Tx, j *cluster.Job) (err error) {
+			*j, err = change(tx, *j)
 			return err
 		})
-		return j, err
 	}
 }
 

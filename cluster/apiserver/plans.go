@@ -5,76 +5,127 @@ import (
 	"context"
 	"runtime"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
-	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/controller/plan"
 )
 
 func (s *Server) registerPlans(to audiences) {
-	op := action("plan", "/plans", "List what applying a manifest would change or what would be refused, and change nothing", "services")
+	op := action("dry-run", "/dry-runs", "List the creations of workloads and instances that would be refused, and create nothing", "instances")
+	op.MaxBodyBytes = api.MaxDryRunBytes
+	handle(s, to.oneTenant, op, s.dryRun)
+	op = action("plan", "/plans", "List what applying a manifest would change or what would be refused, and change nothing", "services")
 	op.MaxBodyBytes = api.MaxDryRunBytes
 	handle(s, to.oneTenant, op, s.plan)
 }
 
-func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (_ api.Plan, err error) {
+func (s *Server) planner() plan.Planner {
+	return plan.Planner{Controller: s.config.Controller, Secrets: s.config.Secrets}
+}
+
+// dryRun serves the older route, whose requests are a subset of a plan's.
+func (s *Server) dryRun(ctx context.Context, in *creation[api.DryRun]) (api.List[api.DryRunRefusal], error) {
+	found, err := s.plan(ctx, &creation[api.PlanRequest]{Body: api.PlanRequest{Workloads: in.Body.Workloads, Instances: in.Body.Instances}})
+	return api.List[api.DryRunRefusal]{Items: each(found.Refusals, func(r api.PlanRefusal) api.DryRunRefusal { return api.DryRunRefusal(r) })}, err
+}
+
+func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (api.Plan, error) {
 	tenant, body := scopeOf(ctx), in.Body
-	request := controller.PlanRequest{Prune: body.Prune, PruneOnly: body.PruneOnly, SparedLabel: api.ComposeLabel, Instances: each(body.Instances, instanceRequestOf), Force: body.Force, TakeOver: body.TakeOver}
-	if request.Workloads, err = workloadRequestsOf(api.DryRunWorkloads, body.Workloads); err != nil {
+	request, err := planRequestOf(tenant, body)
+	if err != nil {
 		return api.Plan{}, err
 	}
-	if request.Recipes, err = workloadRequestsOf(api.PlanRecipes, body.Recipes); err != nil {
-		return api.Plan{}, err
+	found, err := s.planner().Plan(ctx, tenant, request)
+	shown := api.Plan{Prune: []api.PlanStep{}, Services: []api.PlanStep{}, Jobs: []api.PlanStep{}, Platform: "linux/" + runtime.GOARCH}
+	shown.Refusals = each(found.Refusals, func(r plan.Refusal) api.PlanRefusal {
+		return api.PlanRefusal{List: r.List, Index: r.Index, Problem: *s.translate(ctx, r.Err)}
+	})
+	if err != nil || len(shown.Refusals) > 0 {
+		return shown, err
 	}
-	request.Collect = body.Collect
-	request.Images = each(body.Images, func(i api.CreateImage) controller.ImageRequest { return controller.ImageRequest(i) })
-	request.Volumes = each(body.Volumes, func(v api.CreateVolume) controller.VolumeRequest { return controller.VolumeRequest(v) })
-	secrets := make([]api.PutResult, len(body.Secrets))
-	for n, wanted := range body.Secrets {
-		request.Secrets = append(request.Secrets, func(tx store.Tx) (err error) {
-			secrets[n], err = s.putSecretIn(tx, tenant, wanted)
-			return err
-		})
+	shown.Unused, shown.Secrets = found.Unused, each(found.Secrets, func(c plan.Change) api.PutResult { return appliedOf(c).Result })
+	for _, step := range found.Pruned {
+		shown.Prune = append(shown.Prune, stepOf(step, step.Project, api.Applied{Result: api.PlanDeleted, Fields: []string{}}))
+	}
+	for n, step := range found.Services {
+		shown.Services = append(shown.Services, stepOf(step, body.Services[n].Project, serviceApplied(step.Service)))
+	}
+	for n, step := range found.Jobs {
+		shown.Jobs = append(shown.Jobs, stepOf(step, body.Jobs[n].Project, appliedOf(step.Job)))
+	}
+	return shown, nil
+}
+
+func planRequestOf(tenant string, body api.PlanRequest) (request plan.Request, err error) {
+	request = plan.Request{
+		Prune:       body.Prune,
+		PruneOnly:   body.PruneOnly,
+		SparedLabel: api.ComposeLabel,
+		Collect:     body.Collect,
+		Images:      each(body.Images, func(i api.CreateImage) controller.ImageRequest { return controller.ImageRequest(i) }),
+		Volumes:     each(body.Volumes, func(v api.CreateVolume) controller.VolumeRequest { return controller.VolumeRequest(v) }),
+		Instances:   each(body.Instances, instanceRequestOf),
+		Force:       body.Force,
+		TakeOver:    body.TakeOver,
 	}
 	recipes := map[string]*api.CreateWorkload{}
 	for n, recipe := range body.Recipes {
 		recipes[recipe.Name] = &body.Recipes[n]
 	}
-	services, jobs := make([]api.Applied, len(body.Services)), make([]api.Applied, len(body.Jobs))
-	for n, wanted := range body.Services {
+	request.Workloads = convertList(&err, api.DryRunWorkloads, body.Workloads, workloadRequestOf)
+	request.Recipes = convertList(&err, api.PlanRecipes, body.Recipes, workloadRequestOf)
+	request.Secrets = convertList(&err, api.PlanSecrets, body.Secrets, func(wanted api.CreateSecret) (plan.Secret, error) {
+		value, err := bytesOf(wanted.SecretValue)
+		return plan.Secret{Name: wanted.Name, Project: wanted.Project, Value: value}, err
+	})
+	request.Services = convertList(&err, api.PlanServices, body.Services, func(wanted api.PlannedService) (plan.Service, error) {
 		wanted.Recipe, wanted.TakeOver = cmp.Or(wanted.Recipe, recipes[wanted.Workload]), wanted.TakeOver || body.TakeOver
-		wanted.AwaitVolumes = true // the plan checks them after the last service
-		request.Services = append(request.Services, controller.PlannedPut{Name: wanted.Name, Project: wanted.Project, DependsOn: wanted.DependsOn, Put: func(tx store.Tx) (_ bool, err error) {
-			services[n], err = s.putServiceIn(tx, tenant, wanted.Name, wanted.PutService)
-			return services[n].Result != api.PutUnchanged, err
-		}})
-	}
-	for n, wanted := range body.Jobs {
+		return serviceRequestOf(tenant, wanted.Name, wanted.PutService)
+	})
+	request.Jobs = convertList(&err, api.PlanJobs, body.Jobs, func(wanted api.PlannedJob) (plan.Job, error) {
 		wanted.Recipe, wanted.TakeOver = cmp.Or(wanted.Recipe, recipes[wanted.Workload]), wanted.TakeOver || body.TakeOver
-		request.Jobs = append(request.Jobs, controller.PlannedPut{Name: wanted.Name, Project: wanted.Project, Put: func(tx store.Tx) (_ bool, err error) {
-			jobs[n], err = s.putJobIn(tx, tenant, wanted.Name, wanted.PutJob)
-			return jobs[n].Result != api.PutUnchanged, err
-		}})
-	}
-	found, err := s.config.Controller.Plan(ctx, tenant, request)
-	plan := api.Plan{Prune: []api.PlanStep{}, Services: []api.PlanStep{}, Jobs: []api.PlanStep{}, Platform: "linux/" + runtime.GOARCH}
-	plan.Refusals = each(found.Refusals, func(r controller.Refusal) api.PlanRefusal { return api.PlanRefusal(s.refusalOf(ctx, r)) })
-	if err != nil || len(plan.Refusals) > 0 {
-		return plan, err
-	}
-	plan.Unused, plan.Secrets = found.Unused, secrets
-	for _, step := range found.Pruned {
-		plan.Prune = append(plan.Prune, stepOf(step, step.Project, api.Applied{Result: api.PlanDeleted, Fields: []string{}}))
-	}
-	for n, step := range found.Services {
-		plan.Services = append(plan.Services, stepOf(step, body.Services[n].Project, services[n]))
-	}
-	for n, step := range found.Jobs {
-		plan.Jobs = append(plan.Jobs, stepOf(step, body.Jobs[n].Project, jobs[n]))
-	}
-	return plan, nil
+		return jobRequestOf(tenant, wanted.Name, wanted.PutJob)
+	})
+	return request, err
 }
 
-func stepOf(step controller.Step, project string, applied api.Applied) api.PlanStep {
+// convertList converts the items of a list of a request until *failure is set, which the first
+// error does.
+func convertList[From, To any](failure *error, list string, items []From, convert func(From) (To, error)) (converted []To) {
+	for n := 0; n < len(items) && *failure == nil; n++ {
+		item, err := convert(items[n])
+		converted, *failure = append(converted, item), cluster.Wrap(err, "%s[%d]", list, n)
+	}
+	return converted
+}
+
+func workloadRequestOf(w api.CreateWorkload) (controller.WorkloadRequest, error) {
+	spec, err := specOf(w)
+	return controller.WorkloadRequest{Name: w.Name, Visibility: w.Visibility, Spec: spec}, err
+}
+
+// editOf converts the recipe of a PUT, which may be nil.
+func editOf(recipe *api.CreateWorkload) (*controller.WorkloadRequest, error) {
+	if recipe == nil {
+		return nil, nil
+	}
+	edit, err := workloadRequestOf(*recipe)
+	return &edit, err
+}
+
+func appliedOf(change plan.Change) api.Applied {
+	applied := api.Applied{Result: api.PutUnchanged, Fields: list(change.Fields)}
+	switch {
+	case change.Created:
+		applied.Result = api.PutCreated
+	case len(change.Fields) > 0:
+		applied.Result = api.PutChanged
+	}
+	return applied
+}
+
+func stepOf(step plan.Step, project string, applied api.Applied) api.PlanStep {
 	shown := api.PlanStep{Kind: step.Kind, Name: step.Name, ETag: entityTag(step.Tag), Applied: applied, Count: step.NewCount, WasCount: step.Count}
 	shown.AwaitVolumes = step.AwaitsVolumes
 	if step.Project != project {

@@ -10,7 +10,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 type updateSecret struct {
@@ -43,22 +42,6 @@ func (s *Server) updateSecret(ctx context.Context, in *updateSecret) (cluster.Se
 		return cluster.Secret{}, err
 	}
 	return s.config.Secrets.Rotate(ctx, scopeOf(ctx), in.Ref, in.Body.Project, value, secretMatches(in.Matching))
-}
-
-// putSecretIn is for plans.
-func (s *Server) putSecretIn(tx store.Tx, tenant string, wanted api.CreateSecret) (api.PutResult, error) {
-	value, err := bytesOf(wanted.SecretValue)
-	if err != nil {
-		return "", err
-	}
-	switch created, changed, err := s.config.Secrets.Put(tx, tenant, wanted.Name, wanted.Project, value); {
-	case created:
-		return api.PutCreated, err
-	case changed:
-		return api.PutChanged, err
-	default:
-		return api.PutUnchanged, err
-	}
 }
 
 func (s *Server) deleteSecret(ctx context.Context, in *changeOfTenant) error {

@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/plan"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/metrics"
@@ -67,25 +68,15 @@ func (s *Server) putService(ctx context.Context, in *putService) (applied api.Ap
 	if err != nil {
 		return applied, err
 	}
-	err = s.config.Controller.Transact(ctx, tenant, func(tx store.Tx) error {
-		old, missing := state.Services.Find(tx, tenant, in.Ref)
-		switch {
-		case missing != nil && (len(in.match()) > 0 || cluster.ValidID(in.Ref)):
-			return missing
-		case missing == nil && in.IfNoneMatch != "" && !old.Deleting:
-			return state.Final(cluster.NameTaken("service", old.Name, "choose another, or change it with `ciao apply`"))
-		}
-		if err := controller.CheckMatch("service", in.Ref, old, in.match()); err != nil {
-			return err
-		}
-		applied, err = s.putServiceIn(tx, tenant, cmp.Or(old.Name, in.Ref), in.Body)
-		return err
-	})
-	return applied, err
+	wanted, err := serviceRequestOf(tenant, in.Ref, in.Body)
+	if err != nil {
+		return applied, err
+	}
+	result, err := s.planner().PutService(ctx, wanted, plan.Precondition{Match: in.match(), New: in.IfNoneMatch != ""})
+	return serviceApplied(result), err
 }
 
-// putServiceIn creates a service or makes it match. After an error the transaction must fail.
-func (s *Server) putServiceIn(tx store.Tx, tenant, name string, request api.PutService) (api.Applied, error) {
+func serviceRequestOf(tenant, name string, request api.PutService) (plan.Service, error) {
 	wanted := service.Request{
 		Tenant:    tenant,
 		Name:      name,
@@ -102,32 +93,14 @@ func (s *Server) putServiceIn(tx store.Tx, tenant, name string, request api.PutS
 	if request.Count != nil {
 		wanted.Spec.Count = *request.Count
 	}
-	if recipe := request.Recipe; recipe != nil {
-		spec, err := specOf(*recipe)
-		if err != nil {
-			return api.Applied{}, err
-		}
-		spec.OnExit = cmp.Or(spec.OnExit, cluster.RestartAlways)
-		edited, err := s.config.Controller.NewWorkload(tenant, controller.WorkloadRequest{Name: recipe.Name, Visibility: recipe.Visibility, Spec: spec})
-		if err != nil {
-			return api.Applied{}, err
-		}
-		edited.Project, wanted.Recipe = request.Project, &edited
-		if !request.TakeOver {
-			if err := controller.CheckRecipe(tx, "service "+name, edited); err != nil {
-				return api.Applied{}, err
-			}
-		}
-	}
-	result, err := service.Put(tx, s.config.Controller.Site(), wanted)
-	applied := api.Applied{Result: api.PutUnchanged, Fields: list(result.Fields), Effect: result.Effect, Revision: result.Service.Current.Number, Reattached: result.Reattached}
-	switch {
-	case result.Created:
-		applied.Result = api.PutCreated
-	case len(result.Fields) > 0:
-		applied.Result = api.PutChanged
-	}
-	return applied, err
+	edit, err := editOf(request.Recipe)
+	return plan.Service{Request: wanted, Edit: edit}, err
+}
+
+func serviceApplied(result service.Result) api.Applied {
+	applied := appliedOf(plan.Change{Created: result.Created, Fields: result.Fields})
+	applied.Effect, applied.Revision, applied.Reattached = result.Effect, result.Service.Current.Number, result.Reattached
+	return applied
 }
 
 func (s *Server) scaleService(ctx context.Context, in *scaleService) (cluster.Service, error) {
@@ -144,17 +117,10 @@ func (s *Server) restartService(ctx context.Context, in *restartService) (cluste
 }
 
 // changeService runs a use case that changes one service.
-func (s *Server) changeService(ctx context.Context, ref string, m Matching, change func(store.Tx, *cluster.Service) error) (row cluster.Service, err error) {
-	err = s.config.Controller.Transact(ctx, scopeOf(ctx), func(tx store.Tx) (err error) {
-		if row, err = state.Services.FindOwn(tx, scopeOf(ctx), ref); err != nil {
-			return err
-		}
-		if err := controller.CheckMatch("service", ref, row, m.match()); err != nil {
-			return err
-		}
-		return cluster.Wrap(change(tx, &row), "service %q", row.Name)
+func (s *Server) changeService(ctx context.Context, ref string, m Matching, change func(store.Tx, *cluster.Service) error) (cluster.Service, error) {
+	return controller.Of(s.config.Controller, state.Services).Change(ctx, scopeOf(ctx), ref, m.match(), func(tx store.Tx, row *cluster.Service) error {
+		return cluster.Wrap(change(tx, row), "service %q", row.Name)
 	})
-	return row, err
 }
 
 func (s *Server) serviceOf(row cluster.Service) api.Service {

@@ -23,7 +23,7 @@ func (c *Controller) afterDeletions(ctx context.Context, scope string, change fu
 		return c.update(ctx, func(tx store.Tx) error {
 			refused = false
 			err := change(tx)
-			refused = mayPass(err) && anyLeaving(tx, scope)
+			refused = MayPass(err) && anyLeaving(tx, scope)
 			return err
 		})
 	}
@@ -45,8 +45,8 @@ func (c *Controller) afterDeletions(ctx context.Context, scope string, change fu
 	return err
 }
 
-// mayPass reports whether a deletion may be the reason of a refusal.
-func mayPass(err error) bool {
+// MayPass reports whether a deletion may be the reason of a refusal.
+func MayPass(err error) bool {
 	return !errors.Is(err, ErrChanged) && !state.IsFinal(err) &&
 		(errors.Is(err, cluster.ErrExists) || errors.Is(err, cluster.ErrConflict) || errors.Is(err, cluster.ErrOverQuota))
 }

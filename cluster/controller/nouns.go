@@ -44,6 +44,18 @@ func (s Resources[T]) Add(ctx context.Context, row T) error {
 	return err
 }
 
+// Change runs a use case of another package on one row, and returns the row as that has left it.
+// The use case stores it.
+func (s Resources[T]) Change(ctx context.Context, scope, ref string, match []Tag, change func(store.Tx, *T) error) (row T, err error) {
+	err = s.c.Transact(ctx, scope, func(tx store.Tx) error {
+		if row, err = findOwn(tx, s.noun, scope, ref, match...); err != nil {
+			return err
+		}
+		return change(tx, &row)
+	})
+	return row, err
+}
+
 // Delete deletes a row at once. A noun whose rows can be in use needs a use case of its own.
 func (s Resources[T]) Delete(ctx context.Context, scope, ref string, match ...Tag) error {
 	return s.c.update(ctx, func(tx store.Tx) error {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -41,7 +42,7 @@ type user struct {
 	edit    func(*cluster.WorkloadSpec)
 }
 
-func (w *world) putOf(u user, awaitVolumes bool) func(store.Tx) (bool, error) {
+func (w *world) requestOf(u user) service.Request {
 	spec := containerSpec()
 	for k, word := range strings.Fields(u.volumes) {
 		name, shared := strings.CutSuffix(word, "+")
@@ -52,32 +53,32 @@ func (w *world) putOf(u user, awaitVolumes bool) func(store.Tx) (bool, error) {
 	}
 	recipe, err := w.c.NewWorkload(w.tenant.ID, WorkloadRequest{Name: u.name, Spec: spec})
 	require.NoError(w.t, err)
-	request := service.Request{Tenant: w.tenant.ID, Name: u.name, Workload: u.name, Recipe: &recipe, AwaitVolumes: awaitVolumes}
+	request := service.Request{Tenant: w.tenant.ID, Name: u.name, Workload: u.name, Recipe: &recipe}
 	request.Spec = cluster.ServiceSpec{Count: u.count, Update: cluster.UpdatePolicy{Stable: new(cluster.Duration)}}
 	if u.needs != "" {
 		request.Spec.DependsOn = []cluster.Dependency{{Service: u.needs}}
 	}
-	return func(tx store.Tx) (bool, error) {
-		result, err := service.Put(tx, w.c.site, request)
-		return result.Created || len(result.Fields) > 0, err
-	}
+	return request
 }
+
+// PlanServices returns the first refusal of a plan, or which services await volumes. Package plan
+// imports this one, so an external test file sets it.
+var PlanServices func(ctx context.Context, c *Controller, tenant string, services []service.Request) (awaits []bool, err error)
 
 // tryApply plans services and puts them, as the client does. It returns the first refusal.
 func (w *world) tryApply(users ...user) error {
 	w.t.Helper()
-	var request PlanRequest
+	var requests []service.Request
 	for _, u := range users {
-		request.Services = append(request.Services, PlannedPut{Name: u.name, Put: w.putOf(u, true)})
+		requests = append(requests, w.requestOf(u))
 	}
-	plan, err := w.c.Plan(w.ctx, w.tenant.ID, request)
-	require.NoError(w.t, err)
-	if len(plan.Refusals) > 0 {
-		return plan.Refusals[0].Err
+	awaits, err := PlanServices(w.ctx, w.c, w.tenant.ID, requests)
+	if err != nil {
+		return err
 	}
-	for n, u := range users {
-		put := w.putOf(u, plan.Services[n].AwaitsVolumes)
-		require.NoError(w.t, w.c.Transact(w.ctx, w.tenant.ID, func(tx store.Tx) error { _, err := put(tx); return err }))
+	for n, request := range requests {
+		request.AwaitVolumes = awaits[n]
+		require.NoError(w.t, w.c.Transact(w.ctx, w.tenant.ID, func(tx store.Tx) error { _, err := service.Put(tx, w.c.site, request); return err }))
 	}
 	return nil
 }

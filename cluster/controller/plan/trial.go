@@ -1,7 +1,6 @@
-package controller
+package plan
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,8 +8,8 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
-	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 // Bounds of the work that one dry run can cause.
@@ -40,22 +39,9 @@ const (
 	RefusedInstances = "instances"
 )
 
-// errDiscard ends the transaction of a dry run.
-var errDiscard = errors.New("discard the transaction")
-
-// DryRun returns the refusals that CreateWorkload and then CreateInstances would give for these
-// requests, at most one more than cluster.MaxProblems. It stores nothing.
-func (c *Controller) DryRun(ctx context.Context, tenant string, workloads []WorkloadRequest, instances []InstanceRequest) ([]Refusal, error) {
-	return c.try(ctx, tenant, len(workloads), instances, func(t *trial) {
-		t.createWorkloads(workloads)
-		t.stopIfRefused() // instances would only miss those workloads
-		t.createInstances(instances)
-	})
-}
-
 // try runs steps in a transaction that it discards, and returns their refusals. It may run them
 // more than once. The steps make the given requests for instances, and a number of others.
-func (c *Controller) try(ctx context.Context, tenant string, others int, instances []InstanceRequest, steps func(*trial)) ([]Refusal, error) {
+func (p Planner) try(ctx context.Context, tenant string, others int, instances []controller.InstanceRequest, steps func(*trial)) ([]Refusal, error) {
 	count := 0
 	for _, request := range instances {
 		count += min(max(request.Count, 1), cluster.MaxBatch)
@@ -67,37 +53,25 @@ func (c *Controller) try(ctx context.Context, tenant string, others int, instanc
 		fmt.Errorf("%w: the requests could not be checked in %s; send fewer at a time", cluster.ErrTooLarge, dryRunTimeout))
 	defer cancel()
 	var t trial
-	err := c.afterDeletions(ctx, tenant, func(tx store.Tx) error {
-		t = trial{DryRun: state.DryRun{Tx: tx}, c: c, ctx: ctx, tenant: tenant}
+	err := controller.Try(ctx, p.Controller, tenant, func(inner *controller.Trial) error {
+		t = trial{Trial: inner, planner: p, ctx: ctx, tenant: tenant}
 		steps(&t)
 		if len(t.refusals) > 0 { // waiting for deletions helps only if they may lift every refusal
-			at := slices.IndexFunc(t.refusals, func(r Refusal) bool { return !mayPass(r.Err) })
+			at := slices.IndexFunc(t.refusals, func(r Refusal) bool { return !controller.MayPass(r.Err) })
 			return t.refusals[max(at, 0)].Err
 		}
-		return cmp.Or(context.Cause(ctx), errDiscard)
+		return context.Cause(ctx)
 	})
-	if len(t.refusals) > 0 || errors.Is(err, errDiscard) {
+	if len(t.refusals) > 0 {
 		return t.refusals, nil
 	}
 	return nil, err
 }
 
-func (c *Controller) tryInstances(admissions *state.DryRun, tenant string, request InstanceRequest) error {
-	request.Count = cmp.Or(request.Count, 1)
-	if err := validateInstances(tenant, request); err != nil {
-		return err
-	}
-	template, err := c.template(admissions.Tx, tenant, request)
-	if err != nil {
-		return err
-	}
-	return admissions.Admit(template)
-}
-
 // trial collects the refusals of a dry run.
 type trial struct {
-	state.DryRun
-	c        *Controller
+	*controller.Trial
+	planner  Planner
 	ctx      context.Context
 	tenant   string
 	refusals []Refusal
@@ -115,9 +89,9 @@ func (t *trial) each(list string, n int, try func(int) error) {
 	}
 }
 
-func (t *trial) createWorkloads(requests []WorkloadRequest) {
+func (t *trial) createWorkloads(requests []controller.WorkloadRequest) {
 	t.each(RefusedWorkload, len(requests), func(i int) error {
-		workload, err := t.c.NewWorkload(t.tenant, requests[i])
+		workload, err := t.planner.Controller.NewWorkload(t.tenant, requests[i])
 		if err != nil {
 			return err
 		}
@@ -125,8 +99,8 @@ func (t *trial) createWorkloads(requests []WorkloadRequest) {
 	})
 }
 
-func (t *trial) createInstances(requests []InstanceRequest) {
-	t.each(RefusedInstances, len(requests), func(i int) error { return t.c.tryInstances(&t.DryRun, t.tenant, requests[i]) })
+func (t *trial) createInstances(requests []controller.InstanceRequest) {
+	t.each(RefusedInstances, len(requests), func(i int) error { return t.CreateInstances(requests[i]) })
 }
 
 // note ignores a request without an error. A full quota would refuse every later request, too.

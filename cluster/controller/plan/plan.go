@@ -1,4 +1,4 @@
-package controller
+package plan
 
 import (
 	"cmp"
@@ -10,33 +10,34 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/quota"
-	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// PlanRequest is what applying a manifest would request, in the order of its fields.
-type PlanRequest struct {
+// Request is what applying a manifest would request, in the order of its fields.
+type Request struct {
 	Prune              string   // a project whose other services and jobs are deleted
 	PruneOnly          []string // if any, only these services are
 	SparedLabel        string   // services with this label are pruned only if PruneOnly names them
 	Collect            []string // images that are deleted if they are unused
-	Images             []ImageRequest
-	Secrets            []func(store.Tx) error
-	Volumes            []VolumeRequest
-	Workloads, Recipes []WorkloadRequest
-	Services, Jobs     []PlannedPut
-	Instances          []InstanceRequest
+	Images             []controller.ImageRequest
+	Secrets            []Secret
+	Volumes            []controller.VolumeRequest
+	Workloads, Recipes []controller.WorkloadRequest
+	Services           []Service
+	Jobs               []Job
+	Instances          []controller.InstanceRequest
 
 	Force    bool // pruning may discard local data
 	TakeOver bool // services and jobs may leave their project, and recipes replace the workloads of others
 }
 
-// PlannedPut creates or changes a service or job.
-type PlannedPut struct {
+// Secret is a secret to create or rotate.
+type Secret struct {
 	Name, Project string
-	DependsOn     []cluster.Dependency
-	Put           func(store.Tx) (changed bool, err error)
+	Value         []byte
 }
 
 // Plan is what a request would do. It is incomplete if there are refusals.
@@ -44,25 +45,29 @@ type Plan struct {
 	Refusals               []Refusal
 	Pruned, Services, Jobs []Step
 	Unused                 []string // of the images to collect
+	Secrets                []Change
 }
 
-// Step describes a service or job before its change.
+// Step describes a service or job before its change, and that change.
 type Step struct {
 	Kind, Name      string
-	Tag             Tag // empty if it does not exist
+	Tag             controller.Tag // empty if it does not exist
 	Project         string
 	Count, NewCount int // of a service
 	// AwaitsVolumes says that a later service of the request has to give up or share a volume.
 	AwaitsVolumes bool
+
+	Service service.Result // of the PUT of a service
+	Job     Change         // of the PUT of a job
 }
 
 // Plan tries a request in one transaction, which it discards. It returns at most one refusal more
 // than cluster.MaxProblems.
-func (c *Controller) Plan(ctx context.Context, tenant string, request PlanRequest) (plan Plan, err error) {
+func (p Planner) Plan(ctx context.Context, tenant string, request Request) (plan Plan, err error) {
 	others := len(request.Workloads) + len(request.Recipes) + len(request.Services) + len(request.Jobs) +
 		len(request.Images) + len(request.Secrets) + len(request.Volumes)
 	var before state.UsageRow
-	plan.Refusals, err = c.try(ctx, tenant, others, request.Instances, func(t *trial) {
+	plan.Refusals, err = p.try(ctx, tenant, others, request.Instances, func(t *trial) {
 		plan = Plan{}
 		p := planning{trial: t, request: request, plan: &plan, users: usersOf(t.Tx, tenant, request.listed(), request.projects()), refused: map[string]bool{}}
 		p.prune()
@@ -97,22 +102,25 @@ func (r restated) Unwrap() error { return r.error }
 
 type planning struct {
 	*trial
-	request PlanRequest
+	request Request
 	plan    *Plan
 	users   workloadUsers   // before anything changes
 	refused map[string]bool // names of services
 }
 
-func (r PlanRequest) projects() map[string]bool {
+func (r Request) projects() map[string]bool {
 	projects := map[string]bool{r.Prune: true}
-	for _, put := range slices.Concat(r.Services, r.Jobs) {
-		projects[put.Project] = true
+	for _, put := range r.Services {
+		projects[put.Spec.Project] = true
+	}
+	for _, put := range r.Jobs {
+		projects[put.Spec.Project] = true
 	}
 	return projects
 }
 
 // listed has the services and jobs of a request, as "service NAME" and "job NAME".
-func (r PlanRequest) listed() map[string]bool {
+func (r Request) listed() map[string]bool {
 	listed := map[string]bool{}
 	for _, put := range r.Services {
 		listed["service "+put.Name] = true
@@ -124,11 +132,11 @@ func (r PlanRequest) listed() map[string]bool {
 }
 
 func serviceStep(s cluster.Service) Step {
-	return Step{Kind: "service", Name: s.Name, Tag: TagOf(s), Project: s.Spec.Project, Count: s.Spec.Count}
+	return Step{Kind: "service", Name: s.Name, Tag: controller.TagOf(s), Project: s.Spec.Project, Count: s.Spec.Count}
 }
 
 func jobStep(j cluster.Job) Step {
-	return Step{Kind: "job", Name: j.Name, Tag: TagOf(j), Project: j.Spec.Project}
+	return Step{Kind: "job", Name: j.Name, Tag: controller.TagOf(j), Project: j.Spec.Project}
 }
 
 func (p planning) prune() {
@@ -172,8 +180,41 @@ func (p planning) remove(step Step, instances iter.Seq[cluster.Instance]) {
 	}
 }
 
+// assumeContent stores the images, secrets and volumes that the rest of a plan may use.
+func (p planning) assumeContent() {
+	before := len(p.refusals)
+	p.each(RefusedImage, len(p.request.Collect), p.collectImage)
+	p.each(RefusedImage, len(p.request.Images), func(n int) error { return p.AssumeImage(p.request.Images[n]) })
+	p.each(RefusedSecret, len(p.request.Secrets), p.putSecret)
+	if len(p.refusals) == before {
+		p.each(RefusedVolume, len(p.request.Volumes), func(n int) error { return p.CreateVolume(p.request.Volumes[n]) })
+	}
+	if len(p.refusals) > before { // the workloads would only miss them
+		p.stopIfRefused()
+	}
+}
+
+func (p planning) collectImage(n int) error {
+	id, err := p.CollectImage(p.request.Collect[n])
+	if id != "" {
+		p.plan.Unused = append(p.plan.Unused, id)
+	}
+	return err
+}
+
+func (p planning) putSecret(n int) error {
+	wanted := p.request.Secrets[n]
+	created, changed, err := p.planner.Secrets.Put(p.Tx, p.tenant, wanted.Name, wanted.Project, wanted.Value)
+	change := Change{Created: created}
+	if changed {
+		change.Fields = []string{"value"}
+	}
+	p.plan.Secrets = append(p.plan.Secrets, change)
+	return err
+}
+
 func (p planning) putRecipe(n int) error {
-	workload, err := p.c.NewWorkload(p.tenant, p.request.Recipes[n])
+	workload, err := p.planner.Controller.NewWorkload(p.tenant, p.request.Recipes[n])
 	if err != nil {
 		return err
 	}
@@ -182,7 +223,7 @@ func (p planning) putRecipe(n int) error {
 			return err
 		}
 	}
-	_, err = p.c.site.RecipeOf(p.Tx, p.tenant, workload.Name, &workload)
+	_, err = p.planner.Controller.Site().RecipeOf(p.Tx, p.tenant, workload.Name, &workload)
 	return err
 }
 
@@ -192,7 +233,11 @@ func (p planning) putService(n int) error {
 	if old, err := state.Services.Find(p.Tx, p.tenant, put.Name); err == nil {
 		step = serviceStep(old)
 	}
-	changed, err := p.put(step, put)
+	put.AwaitVolumes = true // checkAwaitedVolumes follows the last service
+	err := p.checkProject(step, put.Spec.Project)
+	if err == nil {
+		step.Service, err = p.planner.putService(p.Tx, put)
+	}
 	if err != nil {
 		p.refused[put.Name] = true
 		if p.followsFromRefusal(put, err) {
@@ -200,20 +245,21 @@ func (p planning) putService(n int) error {
 		}
 		return err
 	}
+	changed := step.Service.Created || len(step.Service.Fields) > 0
 	now, err := state.Services.Find(p.Tx, p.tenant, put.Name)
 	step.NewCount, step.AwaitsVolumes = now.Spec.Count, changed && state.IsClaimed(state.CheckVolumeClaims(p.Tx, now))
 	p.plan.Services = append(p.plan.Services, step)
 	if err != nil || !changed {
 		return err
 	}
-	return cluster.Wrap(p.Reserve(p.c.site, now), "service %q", put.Name)
+	return cluster.Wrap(p.Reserve(p.planner.Controller.Site(), now), "service %q", put.Name)
 }
 
 // followsFromRefusal reports whether a service is refused only because a dependency was.
-func (p planning) followsFromRefusal(put PlannedPut, err error) bool {
+func (p planning) followsFromRefusal(put Service, err error) bool {
 	problems, _ := errors.AsType[cluster.Problems](err)
 	return len(problems) > 0 && strings.HasPrefix(problems[0].Path, "depends_on[") &&
-		slices.ContainsFunc(put.DependsOn, func(d cluster.Dependency) bool { return d.Service != put.Name && p.refused[d.Service] })
+		slices.ContainsFunc(put.Spec.DependsOn, func(d cluster.Dependency) bool { return d.Service != put.Name && p.refused[d.Service] })
 }
 
 // checkAwaitedVolumes refuses a service that still cannot have its volumes when all services have
@@ -233,15 +279,19 @@ func (p planning) putJob(n int) error {
 	if old, err := state.Jobs.Find(p.Tx, p.tenant, put.Name); err == nil {
 		step = jobStep(old)
 	}
+	err := p.checkProject(step, put.Spec.Project)
+	if err == nil {
+		step.Job, err = p.planner.putJob(p.Tx, put)
+	}
 	p.plan.Jobs = append(p.plan.Jobs, step)
-	_, err := p.put(step, put)
 	return err
 }
 
-func (p planning) put(old Step, put PlannedPut) (changed bool, err error) {
-	if old.Project != "" && old.Project != put.Project && !p.request.TakeOver {
-		return false, state.Conflictf("%s %s belongs to the manifest named %s; give this one another name, or use --take-over",
+// checkProject refuses to take a service or job from another project.
+func (p planning) checkProject(old Step, project string) error {
+	if old.Project != "" && old.Project != project && !p.request.TakeOver {
+		return state.Conflictf("%s %s belongs to the manifest named %s; give this one another name, or use --take-over",
 			old.Kind, old.Name, old.Project)
 	}
-	return put.Put(p.Tx)
+	return nil
 }

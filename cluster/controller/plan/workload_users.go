@@ -1,4 +1,4 @@
-package controller
+package plan
 
 import (
 	"github.com/ciaocloud/ciao/cluster"
@@ -62,9 +62,9 @@ func (u workloadUsers) check(r store.Reader, recipe cluster.Workload) error {
 	return state.Conflictf("workload %s exists with other values, and %s uses it; give this one another name, or use --take-over to replace it", recipe.Name, user)
 }
 
-// CheckRecipe refuses the recipe of one service or job as a plan would. The owner is "service NAME"
+// checkRecipe refuses the recipe of one service or job as a plan would. The owner is "service NAME"
 // or "job NAME".
-func CheckRecipe(r store.Reader, owner string, recipe cluster.Workload) error {
+func checkRecipe(r store.Reader, owner string, recipe cluster.Workload) error {
 	if old, replaced := replacedBy(r, recipe); !replaced || old.Project != "" && old.Project == recipe.Project {
 		return nil
 	}

@@ -1,0 +1,119 @@
+package plan
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/job"
+	"github.com/ciaocloud/ciao/cluster/controller/secret"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Planner runs the use cases of this package.
+type Planner struct {
+	Controller *controller.Controller
+	Secrets    *secret.Vault
+}
+
+// Service declares a service. Edit, if set, creates or replaces its workload.
+type Service struct {
+	service.Request
+	Edit *controller.WorkloadRequest
+}
+
+// Job declares a job. Edit, if set, creates or replaces its workload.
+type Job struct {
+	job.Request
+	Edit *controller.WorkloadRequest
+}
+
+// Change says what a PUT of a job or secret did.
+type Change struct {
+	Created bool
+	Fields  []string // that differ; none if nothing has changed
+}
+
+// Precondition limits a PUT.
+type Precondition struct {
+	Match []controller.Tag // if any, the resource must exist and have one of them
+	New   bool             // the resource must not exist
+}
+
+// PutService creates a service or makes it match. The request's Name may be an id.
+func (p Planner) PutService(ctx context.Context, wanted Service, only Precondition) (result service.Result, err error) {
+	ref := wanted.Name
+	err = p.Controller.Transact(ctx, wanted.Tenant, func(tx store.Tx) error {
+		deleting := func(s cluster.Service) bool { return s.Deleting }
+		if wanted.Name, err = resolve(tx, state.Services, wanted.Tenant, ref, only, deleting, "ciao apply"); err != nil {
+			return err
+		}
+		result, err = p.putService(tx, wanted)
+		return err
+	})
+	return result, err
+}
+
+// PutJob creates a job or makes it match. The request's Name may be an id.
+func (p Planner) PutJob(ctx context.Context, wanted Job, only Precondition) (change Change, err error) {
+	ref := wanted.Name
+	err = p.Controller.Transact(ctx, wanted.Tenant, func(tx store.Tx) error {
+		deleting := func(j cluster.Job) bool { return j.Deleting }
+		if wanted.Name, err = resolve(tx, state.Jobs, wanted.Tenant, ref, only, deleting, "ciao update job"); err != nil {
+			return err
+		}
+		change, err = p.putJob(tx, wanted)
+		return err
+	})
+	return change, err
+}
+
+// resolve checks the precondition of a PUT, and returns the name of its resource. command is the
+// one that changes an existing resource.
+func resolve[T any](r store.Reader, noun *state.Owned[T], tenant, ref string, only Precondition, deleting func(T) bool, command string) (string, error) {
+	old, missing := noun.Find(r, tenant, ref)
+	if missing != nil {
+		if len(only.Match) > 0 || cluster.ValidID(ref) {
+			return "", missing
+		}
+		return ref, nil
+	}
+	name := noun.Meta(old).Name
+	if only.New && !deleting(old) {
+		return "", state.Final(cluster.NameTaken(noun.Word(), name, "choose another, or change it with `"+command+"`"))
+	}
+	return name, controller.CheckMatch(noun.Word(), ref, old, only.Match)
+}
+
+func (p Planner) putService(tx store.Tx, wanted Service) (_ service.Result, err error) {
+	if wanted.Edit != nil {
+		edit := *wanted.Edit
+		edit.Spec.OnExit = cmp.Or(edit.Spec.OnExit, cluster.RestartAlways)
+		if wanted.Recipe, err = p.recipe(tx, wanted.Tenant, "service "+wanted.Name, wanted.Spec.Project, edit, wanted.TakeOver); err != nil {
+			return service.Result{}, err
+		}
+	}
+	return service.Put(tx, p.Controller.Site(), wanted.Request)
+}
+
+func (p Planner) putJob(tx store.Tx, wanted Job) (change Change, err error) {
+	if wanted.Edit != nil {
+		if wanted.Edited, err = p.recipe(tx, wanted.Tenant, "job "+wanted.Name, wanted.Spec.Project, *wanted.Edit, wanted.TakeOver); err != nil {
+			return change, err
+		}
+	}
+	change.Created, change.Fields, err = job.Put(tx, p.Controller.Site(), wanted.Request)
+	return change, err
+}
+
+// recipe validates the workload of one service or job. The owner is "service NAME" or "job NAME".
+func (p Planner) recipe(r store.Reader, tenant, owner, project string, edit controller.WorkloadRequest, takeOver bool) (*cluster.Workload, error) {
+	workload, err := p.Controller.NewWorkload(tenant, edit)
+	if workload.Project = project; err != nil || takeOver {
+		return &workload, err
+	}
+	return &workload, checkRecipe(r, owner, workload)
+}

@@ -1,0 +1,26 @@
+package controller_test
+
+import (
+	"context"
+
+	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/plan"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
+)
+
+func init() {
+	controller.PlanServices = func(ctx context.Context, c *controller.Controller, tenant string, services []service.Request) (awaits []bool, err error) {
+		var request plan.Request
+		for _, s := range services {
+			request.Services = append(request.Services, plan.Service{Request: s})
+		}
+		found, err := plan.Planner{Controller: c}.Plan(ctx, tenant, request)
+		if len(found.Refusals) > 0 {
+			return nil, found.Refusals[0].Err
+		}
+		for _, step := range found.Services {
+			awaits = append(awaits, step.AwaitsVolumes)
+		}
+		return awaits, err
+	}
+}
