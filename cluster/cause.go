@@ -20,7 +20,8 @@ const (
 
 // Causes of a [Stay], and of a refused change of a service.
 const (
-	CauseLocalData   Cause = "local-data"   // a root disk or VOLUME data would be discarded or hidden
+	CauseLocalData   Cause = "local-data"   // a root disk or VOLUME data would be discarded
+	CauseHiddenData  Cause = "hidden-data"  // a new mount could hide VOLUME data
 	CauseLocalVolume Cause = "local-volume" // a volume is stored on the node
 	CauseNoNode      Cause = "no-node"      // no other node is suitable
 	CauseReplacement Cause = "replacement"  // the replacement has failed

@@ -39,6 +39,7 @@ const (
 	FeatureHealthHeaders  Feature = "health_headers" // its CNCIs send them
 	FeatureFreeAddresses  Feature = "free_addresses" // a job's instance loses its port when it ends
 	FeatureEarlyPull      Feature = "early_pull"     // it pulls an image before an instance needs it
+	FeatureNewRoot        Feature = "new_root"       // see Instance.Root
 )
 
 // Features are those of this program.
@@ -48,7 +49,7 @@ func Features() []Feature {
 		FeatureInit, FeatureStopSignal, FeatureContainerUser, FeatureIPv4Only, FeatureOCIArchive, FeatureRunOnce,
 		FeatureHealthCommand, FeatureSecrets, FeatureFiles, FeatureCapabilities, FeatureShm,
 		FeatureVMEnvironment, FeaturePullAlways, FeatureAliases, FeatureHealthHeaders, FeatureLogins, FeatureFreeAddresses,
-		FeatureEarlyPull,
+		FeatureEarlyPull, FeatureNewRoot,
 		FeatureLimits, FeatureContainerKeys, FeatureImageHealth, FeatureSecretTargets, FeatureSharedVolumes, FeatureSubpath,
 	}
 }
@@ -90,6 +91,9 @@ func (i Instance) Needs() (needs []Feature) {
 	}
 	if slices.ContainsFunc(i.Spec.Volumes, func(v VolumeSpec) bool { return v.Subpath != "" }) {
 		needs = append(needs, FeatureSubpath)
+	}
+	if i.Root != 0 && i.Bound {
+		needs = append(needs, FeatureNewRoot)
 	}
 	needs = append(needs, i.Spec.Options.features()...)
 	// With OCI archives, processes also learned to start from those of docker save.

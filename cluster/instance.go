@@ -30,6 +30,9 @@ type Instance struct {
 	Bound bool `json:"bound,omitempty"`
 	// container: what Node last reported
 	ImageVolumes ImageVolumes `json:"image_volumes,omitempty"`
+	// container: its node discards the root file system whenever this changes, and keeps the VOLUME
+	// directories; zero until its service first does that
+	Root uint64 `json:"root,omitempty"`
 	// id of the instance that it will replace
 	Replaces string `json:"replaces,omitempty"`
 	// id of the instance that will replace it

@@ -48,6 +48,8 @@ type Volume struct {
 	Directory string `json:"directory,omitempty"`
 	// where it was mounted before it was last detached
 	LastTarget string `json:"last_target,omitempty"`
+	// how deleted services had it; see Remembered
+	LastMounts *[]LastMount `json:"last_mounts,omitempty"`
 	// of the last change while Instance ran; orders and reports carry it, so that late ones are
 	// recognised
 	Revision  uint64    `json:"revision,omitempty"`

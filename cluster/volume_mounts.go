@@ -63,3 +63,22 @@ func (v VolumeSpec) Place(number int) VolumePlace {
 		Shared:   v.Shared,
 	}
 }
+
+// LastMount is how a deleted service of a project had a volume.
+type LastMount struct {
+	Service string `json:"service"` // name
+	Project string `json:"project"`
+	Program string `json:"program"` // its image without the tag, or else its workload's name
+	Number  int    `json:"number"`  // of the instance
+	Target  string `json:"target,omitempty"`
+	Subpath string `json:"subpath,omitempty"`
+	Own     bool   `json:"own,omitempty"` // each instance had its own volume there
+}
+
+// Remembered returns a copy of the volume's last mounts, the oldest first.
+func (v Volume) Remembered() []LastMount {
+	if v.LastMounts == nil {
+		return nil
+	}
+	return slices.Clone(*v.LastMounts)
+}

@@ -8,7 +8,7 @@ import "github.com/ciaocloud/ciao/cluster"
 type PlanRequest struct {
 	Assumed
 	Prune     string            `json:"prune,omitempty" doc:"a project whose services and jobs are deleted unless they are listed here; a service with the label compose.project must be in prune_only"`
-	PruneOnly []string          `json:"prune_only,omitempty" doc:"limits pruning to the services of these names"`
+	PruneOnly []string          `json:"prune_only,omitempty" doc:"limits pruning to the services of these names; without prune, they have left the files and are kept"`
 	Volumes   []CreateVolume    `json:"volumes,omitempty" doc:"created"`
 	Workloads []CreateWorkload  `json:"workloads,omitempty" doc:"created"`
 	Recipes   []CreateWorkload  `json:"recipes,omitempty" doc:"workloads that are created or replaced; each is the recipe of the services and jobs that name it"`

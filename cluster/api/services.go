@@ -112,11 +112,12 @@ type PutService struct {
 	Labels   map[string]string    `json:"labels,omitempty" maxProperties:"64"`
 	Update   cluster.UpdatePolicy `json:"update,omitzero" required:"false"`
 	OnLost   cluster.LostPolicy   `json:"on_lost,omitempty" doc:"replace or wait; the default is replace for containers and processes without volumes or requirements.together"`
-	Force    bool                 `json:"force,omitempty" doc:"allow the change to discard data that is on no volume, such as a VM's root disk"`
+	Force    bool                 `json:"force,omitempty" doc:"allow the change to discard data that is on no volume, such as a VM's root disk, and to swap, drop or cover a mount that has data"`
 	TakeOver bool                 `json:"take_over,omitempty" doc:"allow it to replace or run another project's workload, and to get the volumes that another project's service has left"`
 
-	Pull         bool `json:"pull,omitempty" doc:"replace its instances with ones that pull their image from its registry again"`
-	AwaitVolumes bool `json:"await_volumes,omitempty" doc:"accept volumes that another service still uses; its instances wait until that service gives them up or shares them"`
+	Pull         bool     `json:"pull,omitempty" doc:"replace its instances with ones that pull their image from its registry again"`
+	AwaitVolumes bool     `json:"await_volumes,omitempty" doc:"accept volumes that another service still uses; its instances wait until that service gives them up or shares them"`
+	AbsentPaths  []string `json:"absent_paths,omitempty" maxItems:"256" doc:"paths that the caller has found in none of its instances, so that new mounts there cover no files"`
 
 	Aliases   []string             `json:"aliases,omitempty" maxItems:"32" doc:"further DNS names, which only the instances of its project can resolve"`
 	DependsOn []cluster.Dependency `json:"depends_on,omitempty" maxItems:"64" doc:"services that each of its revisions waits for"`
@@ -130,6 +131,7 @@ type Applied struct {
 	Effect     cluster.Effect `json:"effect,omitempty" doc:"what happens to a service's instances: none, restart or replace"`
 	Revision   uint64         `json:"revision,omitempty" doc:"the service's revision afterwards"`
 	Reattached []string       `json:"reattached,omitempty" doc:"existing volumes that the service's instances get in place of new ones"`
+	Notes      []string       `json:"notes,omitempty" doc:"for the user: the mounts whose loss force has allowed"`
 }
 
 // PutResult is the result of a PUT.

@@ -89,6 +89,7 @@ func serviceRequestOf(tenant, name string, request api.PutService) (plan.Service
 		TakeOver:  request.TakeOver,
 
 		AwaitVolumes: request.AwaitVolumes,
+		AbsentPaths:  request.AbsentPaths,
 	}
 	if request.Count != nil {
 		wanted.Spec.Count = *request.Count
@@ -100,6 +101,7 @@ func serviceRequestOf(tenant, name string, request api.PutService) (plan.Service
 func serviceApplied(result service.Result) api.Applied {
 	applied := appliedOf(plan.Change{Created: result.Created, Fields: result.Fields})
 	applied.Effect, applied.Revision, applied.Reattached = result.Effect, result.Service.Current.Number, result.Reattached
+	applied.Notes = result.Notes
 	return applied
 }
 

@@ -141,7 +141,10 @@ func TestComposeDockerFlags(t *testing.T) {
 	says(t, 0, "compose up --pull never")
 	says(t, 0, "show workload shop-web -f {{.pull}}", `never`)
 
-	says(t, 4, "compose up --pull always", `nothing was changed.*up -V cache`)
+	cache := works(t, "show", "instance", "shop-cache-1", "-f", "{{.id}}")
+	says(t, 0, "compose stop cache")
+	says(t, 0, "compose up --pull always", `cache +(changed|started)`)
+	says(t, 0, "show instance shop-cache-1 -f {{.id}}", cache)
 	before := works(t, "show", "instance", "shop-web-1", "-f", "{{.id}}")
 	says(t, 0, "compose up --pull always --no-deps web", `web +changed`)
 	if works(t, "show", "instance", "shop-web-1", "-f", "{{.id}}") == before {
@@ -239,7 +242,7 @@ volumes: {outer: {external: true, name: shop-outer}}
 	says(t, 0, "compose up", `cache +started +running +\S+:6379`)
 	says(t, 4, "compose up --force-recreate", "nothing was changed.*up -V cache")
 	rewrite(t, text, "A=1", "A=2")
-	says(t, 4, "compose up", "nothing was changed.*up -V cache")
+	says(t, 0, "compose up", `cache +changed`)
 	if identity() != first {
 		t.Fatal("the instance or its volume was replaced")
 	}

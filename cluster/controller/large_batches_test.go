@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"testing"
@@ -31,6 +32,9 @@ func TestLargeRequestsDelayOnlyTheirTenantsLargeOnes(t *testing.T) {
 	})
 }
 
+// PlanRecipe returns a plan's refusal of a recipe. It is set as PlanServices is.
+var PlanRecipe func(ctx context.Context, c *Controller, tenant string, recipe WorkloadRequest) error
+
 func TestInstanceInABatchProtectsItsWorkload(t *testing.T) {
 	inOffice(t, func(w *world) {
 		recipe, err := w.c.CreateWorkload(w.ctx, w.tenant.ID, WorkloadRequest{Name: "own", Spec: containerSpec()})
@@ -39,7 +43,7 @@ func TestInstanceInABatchProtectsItsWorkload(t *testing.T) {
 		}
 		w.createOf("own", "mine", 1)
 		recipe.Spec.Description = "edited"
-		if err := CheckRecipe(reader(w), "service new", recipe); !errors.Is(err, cluster.ErrConflict) {
+		if err := PlanRecipe(w.ctx, w.c, w.tenant.ID, WorkloadRequest{Name: "own", Spec: recipe.Spec}); !errors.Is(err, cluster.ErrConflict) {
 			t.Errorf("replacing the workload: %v", err)
 		}
 	})

@@ -9,6 +9,13 @@ import (
 )
 
 func init() {
+	controller.PlanRecipe = func(ctx context.Context, c *controller.Controller, tenant string, recipe controller.WorkloadRequest) error {
+		found, err := plan.Planner{Controller: c}.Plan(ctx, tenant, plan.Request{Recipes: []controller.WorkloadRequest{recipe}})
+		if len(found.Refusals) > 0 {
+			return found.Refusals[0].Err
+		}
+		return err
+	}
 	controller.PlanServices = func(ctx context.Context, c *controller.Controller, tenant string, services []service.Request) (awaits []bool, err error) {
 		var request plan.Request
 		for _, s := range services {

@@ -53,7 +53,7 @@ func (w *world) requestOf(u user) service.Request {
 	}
 	recipe, err := w.c.NewWorkload(w.tenant.ID, WorkloadRequest{Name: u.name, Spec: spec})
 	require.NoError(w.t, err)
-	request := service.Request{Tenant: w.tenant.ID, Name: u.name, Workload: u.name, Recipe: &recipe}
+	request := service.Request{Tenant: w.tenant.ID, Name: u.name, Workload: u.name, Recipe: &recipe, Force: true} // they give up volumes
 	request.Spec = cluster.ServiceSpec{Count: u.count, Update: cluster.UpdatePolicy{Stable: new(cluster.Duration)}}
 	if u.needs != "" {
 		request.Spec.DependsOn = []cluster.Dependency{{Service: u.needs}}

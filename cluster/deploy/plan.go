@@ -18,10 +18,10 @@ import (
 // Options say how a manifest is applied.
 type Options struct {
 	Prune     bool        // delete the services and jobs that have left the manifest
-	PruneOnly []string    // limits pruning to these services
+	PruneOnly []string    // if any, only these services have left it
 	Force     bool        // allow changes that discard, hide or detach data
-	Forced    []string    // services that have Force although the others do not
 	Pulled    []string    // services whose images the nodes pull again
+	Renew     []string    // services whose own volumes and local data the caller is about to delete
 	TakeOver  bool        // take resources from other projects
 	Assumed   api.Assumed // images and secrets that exist by the time the plan is applied
 
@@ -29,6 +29,8 @@ type Options struct {
 	// Hint, if set, may add a suggestion to an error of the API. workload is the name that the
 	// request used, if known.
 	Hint func(workload string, err error) error
+	// Explain, if set, may return its own error for the controller's refusal of a service, or nil.
+	Explain func(service string, found cluster.Diagnosis) error
 }
 
 // Plan is the set of changes that makes the cluster match the files.

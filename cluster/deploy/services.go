@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,8 +41,8 @@ func deploymentOf(files *config.Files, options Options) *deployment {
 		return nil
 	}
 	d := &deployment{request: api.PlanRequest{Assumed: options.Assumed, Force: options.Force, TakeOver: options.TakeOver}, recipes: map[string]*recipe{}}
-	if options.Prune {
-		d.request.Prune, d.request.PruneOnly = files.Name, options.PruneOnly
+	if d.request.PruneOnly = options.PruneOnly; options.Prune {
+		d.request.Prune = files.Name
 	}
 	used := map[string]bool{}
 	for _, s := range files.Services {
@@ -56,7 +57,7 @@ func deploymentOf(files *config.Files, options Options) *deployment {
 			Aliases:   s.Aliases,
 			DependsOn: s.DependsOn,
 			Pull:      slices.Contains(options.Pulled, s.Name),
-			Force:     options.Force || slices.Contains(options.Forced, s.Name),
+			Force:     options.Force,
 			TakeOver:  options.TakeOver,
 		}})
 	}
@@ -110,12 +111,17 @@ func (p *Plan) checkDeployment(ctx context.Context, trial api.DryRun, requests [
 	if err := d.planVolumes(ctx, p.client, p.files); err != nil {
 		return err
 	}
-	request := d.request
+	request := d.request // shares its services, which answerRefusals edits
 	request.Workloads, request.Instances = trial.Workloads, trial.Instances
-	if d.steps, err = p.client.Plan(ctx, request); errors.Is(err, cluster.ErrTooLarge) {
-		return &UnchangedError{fmt.Errorf("%w: the files are too large to check in one request; apply fewer services and jobs at a time", cluster.ErrTooLarge)}
-	} else if err != nil {
-		return &UnchangedError{err}
+	for again := true; again; {
+		if d.steps, err = p.client.Plan(ctx, request); errors.Is(err, cluster.ErrTooLarge) {
+			err = fmt.Errorf("%w: the files are too large to check in one request; apply fewer services and jobs at a time", cluster.ErrTooLarge)
+		} else if err == nil {
+			again, err = p.answerRefusals(ctx)
+		}
+		if err != nil {
+			return &UnchangedError{err}
+		}
 	}
 	var problems config.Errors
 	for _, r := range d.steps.Refusals {
@@ -126,6 +132,9 @@ func (p *Plan) checkDeployment(ctx context.Context, trial api.DryRun, requests [
 		case r.List == api.PlanRecipes && within(n, d.entries):
 			problem = p.files.InWorkload(d.entries[n], key, problem)
 		case r.List == api.PlanServices && within(n, request.Services):
+			if p.options.Explain != nil {
+				problem = cmp.Or(p.options.Explain(request.Services[n].Name, r.Problem.Diagnosis), problem)
+			}
 			problem = p.files.InService(n, key, problem)
 		case r.List == api.PlanJobs && within(n, request.Jobs):
 			problem = p.files.InJob(n, key, problem)
@@ -136,6 +145,13 @@ func (p *Plan) checkDeployment(ctx context.Context, trial api.DryRun, requests [
 	}
 	if len(problems) == 0 && (len(d.steps.Services) != len(request.Services) || len(d.steps.Jobs) != len(request.Jobs)) {
 		return &UnchangedError{errors.New("the controller's plan is incomplete")}
+	}
+	for _, step := range d.steps.Services {
+		for _, note := range step.Notes {
+			if p.options.Force { // else it is about data that Renew deletes
+				p.options.Observer.Send(Note{note})
+			}
+		}
 	}
 	return Unchanged(problems)
 }

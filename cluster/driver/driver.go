@@ -30,6 +30,9 @@ type Instance struct {
 	Directory  string // the instance's own directory on the node; exists, mode 0700
 	// the uploaded image that it starts from; nil: the driver finds the image by Spec.Image
 	Image *Image
+	// A container whose newer generation has another Root, but not zero, starts from its image
+	// again, with the VOLUME directories that it had. Its Spec and Image may differ in any way.
+	Root uint64 `json:",omitempty"`
 	// in order; a newer generation may have others
 	Volumes []Volume
 	// Secrets is a directory in memory that WriteSecrets has filled; empty without Spec.Secrets. It

@@ -172,7 +172,7 @@ func (o *owner) accept(s *payload.Start) *refusal {
 	next.Name, next.Tenant, next.Kind, next.Spec, next.Privileged, next.Image, next.Volumes = s.Name, s.Tenant, s.Kind, new(s.Spec), s.Privileged, s.Image, s.Volumes
 	next.Subnet, next.MAC, next.Addresses = s.Network.Subnet.ID, s.Network.MAC, s.Network.Addresses
 	next.Changed, next.Heard, next.Check, next.Launched = nil, false, "", false
-	next.SecretsAt, next.Peers = s.SecretsAt, s.Peers
+	next.SecretsAt, next.Peers, next.Root = s.SecretsAt, s.Peers, s.Root
 	next.Restarts, next.Row, next.Again = 0, 0, time.Time{}
 	next.Boot, next.Settled, next.ExitCode, next.Reason, next.Failure, next.Retry = "", "", nil, "", "", false
 	if err := o.launcher.records.save(&next, true); err != nil {

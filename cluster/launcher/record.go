@@ -37,6 +37,7 @@ type record struct {
 	// host:port of the controller that sent the start; the values of secrets are never recorded
 	SecretsAt string `json:"secrets_at,omitempty"`
 	Peers     string `json:"peers,omitempty"` // see payload.Start
+	Root      uint64 `json:"root,omitempty"`  // see cluster.Instance
 	// the volumes to create the carrier with once more before it is deleted; see fillVolumes
 	Fill []payload.Volume `json:"fill,omitempty"`
 	// how the last change of each volume ended, in this generation

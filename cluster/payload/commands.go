@@ -66,6 +66,7 @@ type Start struct {
 	SecretsAt string `cbor:"11,keyasint,omitempty"`
 	// as in PlacementRequest; the node reports it as Spread, so that a new scheduler learns it
 	Peers string `cbor:"60,keyasint,omitempty"`
+	Root  uint64 `cbor:"70,keyasint,omitempty"` // see cluster.Instance
 }
 
 // RequestInventory asks a node to report all its instances (controller → agent, netagent). Older

@@ -19,7 +19,7 @@ import (
 // Request is what applying a manifest would request, in the order of its fields.
 type Request struct {
 	Prune              string   // a project whose other services and jobs are deleted
-	PruneOnly          []string // if any, only these services are
+	PruneOnly          []string // if any, only these services are; without Prune, they have left the files and stay
 	SparedLabel        string   // services with this label are pruned only if PruneOnly names them
 	Collect            []string // images that are deleted if they are unused
 	Images             []controller.ImageRequest
@@ -70,6 +70,7 @@ func (p Planner) Plan(ctx context.Context, tenant string, request Request) (plan
 	plan.Refusals, err = p.try(ctx, tenant, others, request.Instances, func(t *trial) {
 		plan = Plan{}
 		p := planning{trial: t, request: request, plan: &plan, users: usersOf(t.Tx, tenant, request.listed(), request.projects()), refused: map[string]bool{}}
+		p.rememberDeparted()
 		p.prune()
 		before, _ = state.Usages.Get(t.Tx, tenant) // without it, no step gets as far as a quota
 		p.assumeContent()
@@ -79,6 +80,7 @@ func (p Planner) Plan(ctx context.Context, tenant string, request Request) (plan
 		t.each(RefusedService, len(request.Services), p.putService)
 		if len(t.refusals) == 0 {
 			t.each(RefusedService, len(request.Services), p.checkAwaitedVolumes)
+			t.each(RefusedService, len(request.Services), p.checkRename)
 		}
 		t.each(RefusedJob, len(request.Jobs), p.putJob)
 		t.createInstances(request.Instances)
@@ -139,6 +141,42 @@ func jobStep(j cluster.Job) Step {
 	return Step{Kind: "job", Name: j.Name, Tag: controller.TagOf(j), Project: j.Spec.Project}
 }
 
+// hasLeft reports whether a service of the request's project is no longer in its files.
+func (r Request) hasLeft(s cluster.Service, listed map[string]bool) bool {
+	return !listed["service "+s.Name] && (len(r.PruneOnly) == 0 && s.Spec.Labels[r.SparedLabel] == "" || slices.Contains(r.PruneOnly, s.Name))
+}
+
+// rememberDeparted prepares checkRename: a service that has left the files counts as deleted,
+// whether or not it is pruned.
+func (p planning) rememberDeparted() {
+	isNew := func(put Service) bool {
+		_, exists := state.ServiceNamed(p.Tx, p.tenant, put.Name)
+		return !exists
+	}
+	if !slices.ContainsFunc(p.request.Services, isNew) {
+		return
+	}
+	listed, projects := p.request.listed(), p.request.projects()
+	for _, s := range slices.Collect(state.Services.By(p.Tx, state.ByTenant, p.tenant)) {
+		if projects[s.Spec.Project] && p.request.hasLeft(s, listed) && p.goesOn() {
+			p.note(Refusal{List: RefusedPruning, Err: service.RememberMounts(p.Tx, s)})
+		}
+	}
+}
+
+func (p planning) checkRename(n int) error {
+	result := &p.plan.Services[n].Service
+	if !result.Created {
+		return nil
+	}
+	named := func(v cluster.Volume) bool {
+		return slices.ContainsFunc(p.plan.Services, func(step Step) bool { return state.NamesVolume(step.Service.Service.Current.Spec, v) })
+	}
+	notes, err := service.CheckRename(p.Tx, result.Service, named, p.request.Services[n].Force)
+	result.Notes = append(result.Notes, notes...)
+	return err
+}
+
 func (p planning) prune() {
 	if p.request.Prune == "" {
 		return
@@ -146,8 +184,7 @@ func (p planning) prune() {
 	listed, only := p.request.listed(), p.request.PruneOnly
 	dependencies := map[string][]cluster.Dependency{} // of the pruned services
 	for _, s := range slices.Collect(state.Services.By(p.Tx, state.ByTenant, p.tenant)) {
-		chosen := len(only) == 0 && s.Spec.Labels[p.request.SparedLabel] == "" || slices.Contains(only, s.Name)
-		if s.Spec.Project == p.request.Prune && !listed["service "+s.Name] && chosen && p.goesOn() {
+		if s.Spec.Project == p.request.Prune && p.request.hasLeft(s, listed) && p.goesOn() {
 			dependencies[s.Name] = s.Spec.DependsOn
 			p.remove(serviceStep(s), state.Instances.By(p.Tx, state.ByService, s.ID))
 			p.note(Refusal{List: RefusedPruning, Err: p.RemoveService(s)})

@@ -198,7 +198,7 @@ func (r *Reconciler) startOf(view store.Reader, i cluster.Instance) payload.Star
 		Network:    payload.Attachment{MAC: i.MAC, Addresses: i.Addresses},
 		Privileged: i.Spec.NeedsPrivilege() && tenant.Permissions.PrivilegedContainers,
 	}
-	body.Volumes, body.Peers = r.volumesOn(view, i.ID), i.Peers()
+	body.Volumes, body.Peers, body.Root = r.volumesOn(view, i.ID), i.Peers(), i.Root
 	if i.Image != nil {
 		body.Image = &payload.Image{Content: *i.Image, Controller: r.address}
 	}

@@ -36,7 +36,7 @@ func Scale(tx store.Tx, site state.Site, s *cluster.Service, count int, force bo
 	if _, err := save(tx, site, old, s, force); err != nil || force || count < old.Spec.Count {
 		return err
 	}
-	return state.CheckVolumesOrigin(tx, *s, eventualNumbers(tx, *s))
+	return checkVolumesOrigin(tx, *s, eventualNumbers(tx, *s))
 }
 
 // Restart restarts the instances of a service as an update does. With pull it looks for a new image
@@ -91,7 +91,7 @@ func RollBackTo(tx store.Tx, site state.Site, s *cluster.Service, number uint64,
 	if err != nil {
 		return err
 	}
-	if volume := droppedByRollback(tx, old, target); volume != "" && !force {
+	if volume := droppedVolume(tx, old, target.Spec); volume != "" && !force {
 		return state.Conflictf("revision %d does not have volume %s, so it would run on older data or none; "+
 			"apply a workload that keeps the volume, or use --force, which keeps it detached", target.Number, volume)
 	}
@@ -130,16 +130,6 @@ func checkSources(r store.Reader, revision cluster.Revision) error {
 	return nil
 }
 
-// droppedByRollback names a volume that a rollback would detach; empty if there is none. A service
-// without instances is judged by its first number.
-func droppedByRollback(r store.Reader, s cluster.Service, to cluster.Revision) string {
-	numbers := s.Numbers
-	if len(numbers) == 0 {
-		numbers = []int{1}
-	}
-	return state.DroppedVolume(r, s, s.Current.Spec, to.Spec, numbers)
-}
-
 // Pause pauses a service's update or rollback. Instances that are being updated carry on.
 func Pause(tx store.Tx, s *cluster.Service) error {
 	switch r := &s.Rollout; {
@@ -174,5 +164,5 @@ func Delete(tx store.Tx, s *cluster.Service) error {
 		return nil
 	}
 	s.Deleting = true
-	return errors.Join(state.DetachServiceIPs(tx, s.ID), state.Services.Put(tx, *s))
+	return errors.Join(RememberMounts(tx, *s), state.DetachServiceIPs(tx, s.ID), state.Services.Put(tx, *s))
 }

@@ -61,7 +61,7 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 	r := env.Store.Latest()
 	s.service, s.members, s.now = service, membersOf(tx, service), time.Now().UTC()
 	s.secrets, s.room, s.taken = newestSecrets(r, service), state.RoomFor(r, service), takenNumbers(r, service)
-	s.dropped, s.logs = func(to cluster.Revision) string { return droppedByRollback(r, service, to) }, env.Nodes != nil
+	s.dropped, s.logs = func(to cluster.Revision) string { return droppedVolume(r, service, to.Spec) }, env.Nodes != nil
 	s.waiting, s.needed = waitingOf(r, service), service.Deleting && hasLeavingDependents(r, service)
 	subnet, _ := state.Subnets.Get(r, service.Subnet)
 	cnci, _ := state.ServingCNCI(r, subnet)
@@ -82,7 +82,7 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 func membersOf(r store.Reader, service cluster.Service) (members []member) {
 	home := state.HomeOf(r, service)
 	for i := range state.Instances.By(r, state.ByService, service.ID) {
-		members = append(members, member{Instance: i, misplaced: home != "" && i.Node != "" && i.Node != home})
+		members = append(members, member{Instance: i, misplaced: home != "" && i.Node != "" && i.Node != home, carries: canTakeNewRoot(r, i)})
 	}
 	return members
 }
@@ -193,7 +193,7 @@ func (s step) take(tx store.Tx, env loop.Env, service cluster.Service) error {
 			return refuse("start", err)
 		}
 	}
-	if err := state.MarkVolumes(tx, service, i.ID); err != nil {
+	if err := markVolumes(tx, service, i.ID); err != nil {
 		return err
 	}
 	if i.Revision == s.before.Revision {
@@ -202,6 +202,7 @@ func (s step) take(tx store.Tx, env loop.Env, service cluster.Service) error {
 	if err := checkRoom(env, s.before, i); err != nil {
 		return refuse("update", err)
 	}
+	i.Root = rootAfter(s.before, i)
 	return refuse("update", env.Site.ReviseMember(tx, i))
 }
 

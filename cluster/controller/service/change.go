@@ -143,16 +143,19 @@ func digestOf(image *cluster.ImageContent) string {
 
 // changesTo returns a function that says what an instance needs in order to run a revision. It
 // compares the recipe of each other revision once.
-func changesTo(to *cluster.Revision) func(*cluster.Instance) change {
+func changesTo(to *cluster.Revision) func(*member) change {
 	known := map[uint64]change{to.Number: relabel}
-	return func(i *cluster.Instance) change {
+	return func(i *member) change {
 		needed, ok := known[i.Revision]
 		if !ok {
 			_, needed = compare(cluster.Recipe{Spec: i.Spec, Image: i.Image}, to.Recipe)
 			known[i.Revision] = needed
 		}
 		switch {
-		case i.Member.Pulls < to.Pulls, state.CopiesOtherContent(to.Recipe, i.Member.VolumeImages):
+		case needed == replace, i.Member.Pulls < to.Pulls, state.CopiesOtherContent(to.Recipe, i.Member.VolumeImages):
+			if i.takesNewRoot(to.Recipe) {
+				return restart
+			}
 			return replace
 		case i.Member.Restarts < to.Restarts, !maps.Equal(i.Member.Secrets, to.Secrets):
 			return max(needed, restart)

@@ -149,7 +149,7 @@ func (p *planner) create(number int, extra bool) bool {
 	}
 	m.adopt(revision)
 	if m.Spec.Pull = pullPolicy(revision, current && m.onTrial() && p.mustPull()); !current {
-		m.needs = changesTo(&s.Current)(&m.Instance)
+		m.needs = changesTo(&s.Current)(m)
 	}
 	lost := p.lost()
 	m.beyondQuota = !extra && lost > 0 && len(p.counted())+lost > s.Spec.Count
@@ -165,7 +165,7 @@ func (p *planner) create(number int, extra bool) bool {
 func (p *planner) cohortOf(revision *cluster.Revision) uint64 {
 	needs := changesTo(revision)
 	for _, m := range p.members {
-		if p.wants(m.Number) && !m.leaving() && needs(&m.Instance) < replace {
+		if p.wants(m.Number) && !m.leaving() && needs(m) < replace {
 			return m.Member.Cohort
 		}
 	}

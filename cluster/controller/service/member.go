@@ -17,6 +17,7 @@ type member struct {
 	misplaced  bool // the volumes of the current revision are on another node
 	restored   bool // its row is from a backup, so it may have been ready since
 	canPull    bool // its node can pull an image before an instance needs it
+	carries    bool // its node can carry its VOLUME directories over to a new root
 
 	needs       change // to run the current revision
 	edited      bool   // it is a step of the plan

@@ -27,11 +27,13 @@ type Request struct {
 	Pull bool
 	// KeepCount ignores Spec.Count: a service keeps its count, and a new one starts with 1.
 	KeepCount bool
-	Force     bool // allow it to discard data that is on no volume, or to swap volumes for empty ones
+	Force     bool // allow it to discard data that is on no volume, or to take data from a path
 	TakeOver  bool // allow it to run another project's workload; it or Force allows that project's volumes
 	// AwaitVolumes accepts volumes that another service still claims. Instances wait until that
 	// service gives them up or shares them.
 	AwaitVolumes bool
+	// AbsentPaths exist in none of its instances, so new mounts there cover no files.
+	AbsentPaths []string
 }
 
 // Result says what Put did.
@@ -42,6 +44,8 @@ type Result struct {
 	Effect  cluster.Effect
 	// Reattached names the existing volumes that instances get in place of new ones.
 	Reattached []string
+	// Notes name the mounts whose loss Force has allowed.
+	Notes []string
 }
 
 // Put creates a service or makes it match. It refuses what can never work, and after an error the
@@ -60,13 +64,13 @@ func Put(tx store.Tx, site state.Site, request Request) (Result, error) {
 // reattached names the detached volumes that a service is about to get.
 func reattached(r store.Reader, s cluster.Service, takeOver bool) (names []string, err error) {
 	numbers := eventualNumbers(r, s)
-	for _, v := range state.WaitingVolumes(r, s, numbers) {
+	for _, v := range waitingVolumes(r, s, numbers) {
 		names = append(names, v.Name)
 	}
 	if takeOver {
 		return names, nil
 	}
-	return names, state.CheckVolumesOrigin(r, s, numbers)
+	return names, checkVolumesOrigin(r, s, numbers)
 }
 
 func eventualNumbers(r store.Reader, s cluster.Service) []int {
@@ -128,10 +132,16 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 			return Result{}, err
 		}
 	}
-	if created {
-		return create(tx, site, s)
+	notes, err := checkMounts(tx, old, s, created, request)
+	if err != nil {
+		return Result{}, err
 	}
-	result := Result{Service: s, Fields: slices.Concat(specChanges(old, s), keys), Effect: cluster.EffectNone}
+	if created {
+		result, err := create(tx, site, s)
+		result.Notes = notes
+		return result, err
+	}
+	result := Result{Service: s, Fields: slices.Concat(specChanges(old, s), keys), Effect: cluster.EffectNone, Notes: notes}
 	if len(keys) == 0 && request.Force && awaitsForce(tx, s) {
 		resume(&s.Rollout, now)
 		result.Fields = append(result.Fields, "force")
@@ -222,15 +232,11 @@ func save(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service,
 		}
 	}
 	if err := cluster.WouldLose(discarded); err != nil && !force {
-		return 0, state.Final(fmt.Errorf("%w; %s, or use --force to discard it", err, r.wayToKeepData()))
+		err = state.Final(fmt.Errorf("%w; %s, or use --force to discard it", err, r.wayToKeepData()))
+		return 0, cluster.WithCause(err, cluster.CauseLocalData)
 	}
 	s.Numbers = r.service.Numbers
 	numbers := r.eventual(takenNumbers(tx, *s))
-	if !force {
-		if err := state.CheckVolumesStay(tx, *s, old.Current.Spec, numbers); err != nil {
-			return 0, err
-		}
-	}
 	if updates || s.Spec.Count > old.Spec.Count {
 		if err := site.CheckServiceFits(tx, *s, numbers); err != nil {
 			return 0, err

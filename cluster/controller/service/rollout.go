@@ -160,7 +160,7 @@ func (p *planner) abandon(culprit *member, reason string, policy cluster.Failure
 		return
 	}
 	back := changesTo(s.Previous)
-	at := slices.IndexFunc(p.members, func(m *member) bool { return back(&m.Instance) == replace && m.protected() && !m.Member.Kept })
+	at := slices.IndexFunc(p.members, func(m *member) bool { return back(m) == replace && m.protected() && !m.Member.Kept })
 	switch {
 	case policy == cluster.PauseOnFailure:
 	case p.changeOfRollback() == relabel:

@@ -23,7 +23,7 @@ func newRoster(service cluster.Service, members []member) *roster {
 	needs := changesTo(&r.service.Current)
 	for k := range members {
 		m := &members[k]
-		if m.needs = needs(&m.Instance); m.misplaced {
+		if m.needs = needs(m); m.misplaced {
 			m.needs = replace
 		}
 		r.members, r.byNumber[m.Number] = append(r.members, m), m

@@ -212,6 +212,7 @@ func TestRestoredStoreDiscardsNoData(t *testing.T) {
 		w.must(func(tx store.Tx) error { return state.Unsettle(tx, "a") })
 	}
 	inWorld(t, func(w *world) {
+		w.withoutNewRoot()
 		w.deploy(complete, container("postgres:1", stopFirst), 1)
 		w.ok(w.put(container("postgres:2", stopFirst), 1, forced))
 		restore(w)
@@ -238,6 +239,7 @@ func TestRestoredStoreDiscardsNoData(t *testing.T) {
 
 func TestDataOnNoVolumeNeedsForce(t *testing.T) {
 	inWorld(t, func(w *world) {
+		w.withoutNewRoot()
 		w.deploy(complete, container("postgres:1", stopFirst), 2)
 		w.refused(w.put(container("postgres:2", stopFirst), 2), "the VOLUME data of web-1, the VOLUME data of web-2")
 		w.refused(w.scale(1, false), "the VOLUME data of web-2;")
@@ -267,6 +269,7 @@ func TestDataOnNoVolumeNeedsForce(t *testing.T) {
 
 func TestDataCopiedToAVolumeNeedsNoForce(t *testing.T) {
 	inWorld(t, func(w *world) {
+		w.withoutNewRoot()
 		db, log := cluster.VolumeSpec{SizeMiB: 1, Target: "/db"}, cluster.VolumeSpec{SizeMiB: 1, Target: "/log"}
 		w.deploy(complete, container("postgres:1", stopFirst), 1)
 		w.deploy(complete, container("postgres:1", stopFirst, log), 1)
@@ -277,8 +280,10 @@ func TestDataCopiedToAVolumeNeedsNoForce(t *testing.T) {
 		volume, _ := state.Volumes.Find(w.db.Latest(), tenant, "web-1-db")
 		node := w.instance("web-1").Node
 		edit(w, state.Volumes.Table, volume.ID, func(v *cluster.Volume) { v.Made, v.Node = true, node })
-		w.deploy(complete, container("postgres:2", stopFirst, log), 1)
-		w.deploy(complete, container("postgres:2", stopFirst, log, db), 1) // it hides what was written since
+		w.refused(w.put(container("postgres:2", stopFirst, log), 1), "no volume at /db, in place of web-1-db")
+		w.deploy(complete, container("postgres:2", stopFirst, log), 1, forced)
+		w.refused(w.put(container("postgres:2", stopFirst, log, db), 1), "the new mount at /db may hide it")
+		w.deploy(complete, container("postgres:2", stopFirst, log, db), 1, forced) // it hides what was written since
 		w.refused(w.put(container("postgres:3", stopFirst, log, db), 1), "the hidden VOLUME data of web-1")
 	})
 }

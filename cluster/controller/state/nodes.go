@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -39,6 +40,15 @@ var byPresence = store.Index[cluster.Node]{
 	},
 	Weigh:      one[cluster.Node],
 	TotalsOnly: true,
+}
+
+// NodeHas reports whether a node has reported a feature. Like peek, it costs a transaction no
+// operation.
+func NodeHas(r store.Reader, id string, feature cluster.Feature) bool {
+	for n := range Nodes.Backward(r, id+"\x00") {
+		return n.ID == id && slices.Contains(n.Features, feature)
+	}
+	return false
 }
 
 // NoOtherNode says why an instance, with those that it must share a node with, cannot leave its

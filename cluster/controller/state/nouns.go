@@ -55,6 +55,7 @@ var Volumes = own(Noun[cluster.Volume]{
 	Indexes: []store.Index[cluster.Volume]{
 		index(ByNode, func(v cluster.Volume) string { return v.Node }),
 		{Name: ByInstance, Keys: cluster.Volume.Users},
+		{Name: byLastMount, Keys: lastMountKeys},
 		index(ByState, func(v cluster.Volume) string { return string(v.State) }),
 	},
 	Usage:    func(v cluster.Volume) cluster.Usage { return VolumesUsage([]cluster.Volume{v}, 1) },

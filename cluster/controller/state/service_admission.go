@@ -174,7 +174,7 @@ func (s Site) CheckSuccessor(r store.Reader, overcommit cluster.Overcommit, serv
 	request := PlacementRequest(r, next, Company{})
 	request.Node = next.Spec.Requirements.Node
 	for _, one := range t.attached {
-		if v, _ := peekVolume(r, service.Tenant, one.Volume); v.Stays() {
+		if v, _ := PeekVolume(r, service.Tenant, one.Volume); v.Stays() {
 			request.Node = v.Node
 		}
 	}

@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -26,9 +25,9 @@ func volumeNamed(r store.Reader, tenant, name string) (cluster.Volume, bool) {
 	return cluster.Volume{}, false
 }
 
-// volumeNames names the volume of each entry of an instance's recipe; empty where the entry is not
+// VolumeNames names the volume of each entry of an instance's recipe; empty where the entry is not
 // PerNumber.
-func volumeNames(r store.Reader, tenant, instance string, spec cluster.WorkloadSpec) []string {
+func VolumeNames(r store.Reader, tenant, instance string, spec cluster.WorkloadSpec) []string {
 	if spec.Kind == cluster.KindVM {
 		return diskNames(r, tenant, instance, spec.Volumes)
 	}
@@ -64,97 +63,21 @@ func diskNames(r store.Reader, tenant, instance string, entries []cluster.Volume
 	return names
 }
 
-// CheckVolumesStay refuses a revision with which one of the numbers would lose a volume that has
-// data and get a new one, as after an edit of a target. A service without instances is judged by
-// its first number.
-func CheckVolumesStay(r store.Reader, service cluster.Service, before cluster.WorkloadSpec, numbers []int) error {
-	if slices.Equal(before.Volumes, service.Current.Spec.Volumes) {
-		return nil
+const byLastMount = "last-mount"
+
+// lastMountKeys are the projects and services that a volume remembers.
+func lastMountKeys(v cluster.Volume) (keys []string) {
+	for _, m := range v.Remembered() {
+		keys = append(keys, v.Tenant+"/"+m.Project+"/", v.Tenant+"/"+m.Project+"/"+m.Service)
 	}
-	if len(numbers) == 0 {
-		numbers = []int{1}
-	}
-	for _, number := range numbers {
-		instance := MemberName(service, number)
-		had, _ := lastingVolumes(r, service.Tenant, instance, before)
-		has, missing := lastingVolumes(r, service.Tenant, instance, service.Current.Spec)
-		for _, v := range had {
-			if v.Made && len(missing) > 0 && !slices.ContainsFunc(has, func(kept cluster.Volume) bool { return kept.ID == v.ID }) {
-				return Conflictf("%s would get the new volume %s in place of %s, which has its data; undo that edit, or use --force, which keeps the old volume detached",
-					instance, missing[0], VolumeName(v))
-			}
-		}
-	}
-	return nil
+	slices.Sort(keys)
+	return slices.Compact(keys)
 }
 
-// DroppedVolume names a volume that may have data, and that one of the numbers has with one recipe
-// and not with the next; empty if there is none.
-func DroppedVolume(r store.Reader, service cluster.Service, from, to cluster.WorkloadSpec, numbers []int) string {
-	if slices.Equal(from.Volumes, to.Volumes) {
-		return ""
-	}
-	for _, number := range numbers {
-		had, _ := lastingVolumes(r, service.Tenant, MemberName(service, number), from)
-		has, _ := lastingVolumes(r, service.Tenant, MemberName(service, number), to)
-		for _, v := range had {
-			if (v.Made || v.Instance != "") && !slices.ContainsFunc(has, func(kept cluster.Volume) bool { return kept.ID == v.ID }) {
-				return VolumeName(v)
-			}
-		}
-	}
-	return ""
-}
-
-// WaitingVolumes returns the detached volumes that the numbers would get by name alone.
-func WaitingVolumes(r store.Reader, service cluster.Service, numbers []int) (waiting []cluster.Volume) {
-	for _, number := range numbers {
-		for _, name := range volumeNames(r, service.Tenant, MemberName(service, number), service.Current.Spec) {
-			if v, exists := volumeNamed(r, service.Tenant, name); name != "" && exists && v.Instance == "" {
-				waiting = append(waiting, v)
-			}
-		}
-	}
-	return waiting
-}
-
-// CheckVolumesOrigin refuses to give the numbers volumes that another project's service has left.
-func CheckVolumesOrigin(r store.Reader, service cluster.Service, numbers []int) error {
-	for _, v := range WaitingVolumes(r, service, numbers) {
-		if v.Service != "" && v.Service != service.ID && v.Project != service.Spec.Project {
-			return Conflictf("it would get volume %s, which has the data of an earlier service %s; choose another name, delete the volume, or use --force to take it over",
-				v.Name, ofProject(v.Project))
-		}
-	}
-	return nil
-}
-
-// MarkVolumes records a service in the lasting volumes of one of its instances.
-func MarkVolumes(tx store.Tx, service cluster.Service, instance string) (err error) {
-	for _, v := range slices.Collect(Volumes.By(tx, ByInstance, instance)) {
-		if !v.Ephemeral && (v.Service != service.ID || v.Project != service.Spec.Project) {
-			v.Service, v.Project = service.ID, service.Spec.Project
-			if v.Owner != "" && slices.Contains(volumeNames(tx, v.Tenant, InstanceName(tx, instance), service.Current.Spec), v.Name) {
-				v.Owner = v.Project // it was taken over with the service's name
-			}
-			err = errors.Join(err, Volumes.Put(tx, v))
-		}
-	}
-	return err
-}
-
-// lastingVolumes returns the existing volumes that a recipe gives an instance, and the names of the
-// lasting ones that it would create.
-func lastingVolumes(r store.Reader, tenant, instance string, spec cluster.WorkloadSpec) (existing []cluster.Volume, missing []string) {
-	for k, name := range volumeNames(r, tenant, instance, spec) {
-		switch v, err := findVolume(r, tenant, cmp.Or(name, spec.Volumes[k].Volume)); {
-		case err == nil:
-			existing = append(existing, v)
-		case name != "":
-			missing = append(missing, name)
-		}
-	}
-	return existing, missing
+// VolumesLeftBy returns the volumes that remember a deleted service of a project, sorted by name.
+// An empty name stands for any service.
+func VolumesLeftBy(r store.Reader, tenant, project, service string) []cluster.Volume {
+	return slices.SortedFunc(Volumes.By(r, byLastMount, tenant+"/"+project+"/"+service), func(a, b cluster.Volume) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 // findVolume is Volumes.Find, but a lookup by name costs the transaction no operation.
@@ -185,7 +108,7 @@ func describes(entry cluster.VolumeSpec, disk cluster.Volume) bool {
 // and creates the others.
 func (s Site) memberTemplate(r store.Reader, service cluster.Service, number int) (Template, error) {
 	recipe := service.Current.Recipe
-	names := volumeNames(r, service.Tenant, MemberName(service, number), recipe.Spec)
+	names := VolumeNames(r, service.Tenant, MemberName(service, number), recipe.Spec)
 	recipe.Spec.Volumes = slices.Clone(recipe.Spec.Volumes)
 	for k, name := range names {
 		if _, exists := volumeNamed(r, service.Tenant, name); name != "" && exists {
@@ -195,7 +118,7 @@ func (s Site) memberTemplate(r store.Reader, service cluster.Service, number int
 	}
 	t, err := s.TemplateOf(r, service.Tenant, recipe)
 	for k, one := range t.attached {
-		if v, exists := peekVolume(r, service.Tenant, one.Volume); exists && sharesMeanwhile(r, service, v) {
+		if v, exists := PeekVolume(r, service.Tenant, one.Volume); exists && sharesMeanwhile(r, service, v) {
 			t.attached[k].Place.Shared = true
 		}
 	}

@@ -123,7 +123,7 @@ func (g *sharingGroup) addService(s cluster.Service) {
 	spec := s.Current.Spec
 	g.addNamedVolumes(spec)
 	for _, number := range numbersAtCount(s) {
-		for k, name := range volumeNames(g.r, s.Tenant, MemberName(s, number), spec) {
+		for k, name := range VolumeNames(g.r, s.Tenant, MemberName(s, number), spec) {
 			if v, exists := volumeNamed(g.r, s.Tenant, name); name != "" && exists {
 				g.addVolume(v, false)
 			} else {
@@ -147,7 +147,7 @@ func (g *sharingGroup) addJob(j cluster.Job) {
 
 func (g *sharingGroup) addNamedVolumes(spec cluster.WorkloadSpec) {
 	for _, entry := range spec.Volumes {
-		if v, exists := peekVolume(g.r, g.tenant, entry.Volume); exists {
+		if v, exists := PeekVolume(g.r, g.tenant, entry.Volume); exists {
 			g.addVolume(v, entry.Shared)
 		}
 	}
@@ -155,7 +155,7 @@ func (g *sharingGroup) addNamedVolumes(spec cluster.WorkloadSpec) {
 
 // addSource adds the volume that an entry will be a copy of, because the copy is made on its node.
 func (g *sharingGroup) addSource(entry cluster.VolumeSpec) {
-	if v, exists := peekVolume(g.r, g.tenant, entry.CopyOf); exists && v.Made {
+	if v, exists := PeekVolume(g.r, g.tenant, entry.CopyOf); exists && v.Made {
 		g.addVolume(v, false)
 	}
 }
@@ -311,8 +311,8 @@ func peek[T any](r store.Reader, rows *Owned[T], id string) (none T) {
 	return none
 }
 
-// peekVolume looks a tenant's volume up by name or id, as peek does.
-func peekVolume(r store.Reader, tenant, ref string) (cluster.Volume, bool) {
+// PeekVolume looks a tenant's volume up by name or id, as peek does.
+func PeekVolume(r store.Reader, tenant, ref string) (cluster.Volume, bool) {
 	if ref == "" {
 		return cluster.Volume{}, false
 	}

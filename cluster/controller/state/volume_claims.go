@@ -79,7 +79,7 @@ func CheckVolumeClaims(r store.Reader, service cluster.Service) error {
 	}
 	listed := map[string]bool{}
 	for _, entry := range service.Current.Spec.Volumes {
-		v, exists := peekVolume(r, service.Tenant, entry.Volume)
+		v, exists := PeekVolume(r, service.Tenant, entry.Volume)
 		if !exists {
 			continue
 		}
@@ -98,7 +98,8 @@ func CheckVolumeClaims(r store.Reader, service cluster.Service) error {
 func checkClaim(r store.Reader, service cluster.Service, v cluster.Volume, shared bool) error {
 	for _, other := range servicesNaming(r, v) {
 		if other.ID != service.ID && !(shared && sharesIn(other.Current.Spec, v)) {
-			return claimed{passingConflict("service %s uses it; use another volume, or set shared: true for it in both workloads", other.Name)}
+			err := claimed{passingConflict("service %s uses it; use another volume, or set shared: true for it in both workloads", other.Name)}
+			return cluster.Diagnose(err, cluster.Diagnosis{Cause: cluster.CauseClaimedVolume, Volume: VolumeName(v), Service: other.Name})
 		}
 	}
 	for _, m := range v.Mounts() {
@@ -109,7 +110,7 @@ func checkClaim(r store.Reader, service cluster.Service, v cluster.Volume, share
 		case !managed:
 			return attachedTo(r, m, shared)
 		case sharesIn(other.Current.Spec, v), m.Place.Shared && stopsSharing(service, v):
-		case slices.Contains(volumeNames(r, v.Tenant, holder.Name, other.Current.Spec), v.Name) && v.Name != "", v.Ephemeral:
+		case slices.Contains(VolumeNames(r, v.Tenant, holder.Name, other.Current.Spec), v.Name) && v.Name != "", v.Ephemeral:
 			return claimed{attachedTo(r, m, shared)}
 		case waitsFor(r, other, service.Name, map[string]bool{}):
 			return Conflictf("service %s can give it up only after this service has been updated; remove the volume from %[1]s in an earlier apply", other.Name)
@@ -127,7 +128,7 @@ func waitsFor(r store.Reader, s cluster.Service, name string, seen map[string]bo
 		awaited = append(awaited, dependency.Service)
 	}
 	for _, entry := range s.Current.Spec.Volumes {
-		if v, _ := peekVolume(r, s.Tenant, entry.Volume); v.Instance != "" && !v.Place.Shared {
+		if v, _ := PeekVolume(r, s.Tenant, entry.Volume); v.Instance != "" && !v.Place.Shared {
 			if holder, managed := managingService(r, peek(r, Instances, v.Instance)); managed && !sharesIn(holder.Current.Spec, v) {
 				awaited = append(awaited, holder.Name)
 			}

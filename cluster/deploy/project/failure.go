@@ -77,7 +77,7 @@ func (w *watch) report(ctx context.Context, now *Project, f api.ServiceFailure) 
 	s, _ := now.Service(f.Service)
 	text := fmt.Sprintf("service %s %s: %s", composeName(s), cmp.Or(causeWords[f.Cause], "has failed"), f.Reason)
 	silent := slices.IndexFunc(now.Instances[s.Name], func(i api.Instance) bool {
-		return i.Name == f.Instance && strings.Contains(f.Reason, "does not answer on the network")
+		return i.Name == f.Instance && i.Why() == cluster.CauseUnreachable
 	})
 	if silent >= 0 { // the cluster reports a node as missing only after its grace period
 		text = fmt.Sprintf("service %s is unreachable: %s does not answer on the network, so its node %s may be down",

@@ -47,7 +47,7 @@ func (p *Project) Restart(ctx context.Context, selected []api.Service, o Restart
 		}
 		w.expect(s.Name, applied.Revision, applied.Effect == cluster.EffectReplace)
 		// Without this, a restart that finishes before the first poll reports nothing.
-		w.show(s, "restarting", false)
+		w.show(s, status{"restarting", recurring}, false)
 	}
 	_, err = w.wait(ctx, o.Timeout)
 	return err

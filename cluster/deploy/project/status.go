@@ -27,8 +27,25 @@ func (p *Project) WaitingFor(all []api.Awaited) string {
 	}), ", and ")
 }
 
+// status is the state of a service or instance in a few words.
+type status struct {
+	text  string
+	phase phase
+}
+
+// phase tells which statuses alternate quickly.
+type phase int
+
+const (
+	steady    phase = iota
+	recurring       // a pull, or the pause of a crash loop
+	transient       // passed between two recurring ones
+)
+
+var starting = status{"starting", transient}
+
 // status describes a service in a few words, and reports whether it is up.
-func (w *watch) status(now *Project, s api.Service, at time.Time) (status string, up bool) {
+func (w *watch) status(now *Project, s api.Service, at time.Time) (_ status, up bool) {
 	members := now.Instances[s.Name]
 	settled, ready := true, 0
 	for _, i := range members {
@@ -42,32 +59,32 @@ func (w *watch) status(now *Project, s api.Service, at time.Time) (status string
 	unready := slices.IndexFunc(members, func(i api.Instance) bool { return !i.Ready && !completed(i) })
 	switch {
 	case s.State == api.ServiceWaiting && len(s.WaitsFor) > 0:
-		return now.WaitingFor(s.WaitsFor), false
+		return status{text: now.WaitingFor(s.WaitsFor)}, false
 	case s.Count == 0 && len(members) == 0:
-		return "no instances", true
+		return status{text: "no instances"}, true
 	case s.State == api.ServiceEnded:
-		return "completed", true
+		return status{text: "completed"}, true
 	case s.State == api.ServiceReady && len(members) > 0 && len(where(members, completed)) == len(members):
-		return "running", false // the service was read before they ended
+		return status{text: "running"}, false // the service was read before they ended
 	case s.State == api.ServiceReady && ready >= s.Count && settled && w.mustComplete(now, s):
-		return "running", false
+		return status{text: "running"}, false
 	case s.State == api.ServiceReady && ready >= s.Count && settled:
-		return now.InstanceStatus(members[0]), true
+		return now.instanceStatus(members[0]), true
 	case !slices.ContainsFunc(members, func(i api.Instance) bool { return i.Restarts > 0 }):
 		w.busy = at
 	}
 	switch {
 	case unready >= 0 && retrying(members[unready]):
-		return members[unready].Reason, false
+		return status{text: members[unready].Reason}, false
 	case unready >= 0 && members[unready].Progress != nil && members[unready].Progress.Step == "pull":
-		return "pulling " + s.Image, false
+		return status{"pulling " + s.Image, recurring}, false
 	case unready >= 0:
-		return now.InstanceStatus(members[unready]), false
+		return now.instanceStatus(members[unready]), false
 	}
 	if len(members) < s.Count && s.State != api.ServiceWaiting && s.Reason != "" {
-		return s.Reason, false // such as a full quota
+		return status{text: s.Reason}, false // such as a full quota
 	}
-	return "starting", false
+	return starting, false
 }
 
 // settled reports whether an active instance has run for long enough.
@@ -88,27 +105,31 @@ func (w *watch) mustComplete(now *Project, s api.Service) bool {
 }
 
 // InstanceStatus describes an instance in the terms of Compose.
-func (p *Project) InstanceStatus(i api.Instance) string {
+func (p *Project) InstanceStatus(i api.Instance) string { return p.instanceStatus(i).text }
+
+func (p *Project) instanceStatus(i api.Instance) status {
 	switch {
 	case i.State == cluster.Active && (i.Health == cluster.HealthFailing || i.Health == cluster.HealthFailed):
-		return "unhealthy"
+		return status{text: "unhealthy"}
 	case i.State == cluster.Active && p.checked(i) && i.Ready:
-		return "healthy"
+		return status{text: "healthy"}
 	case i.State == cluster.Active && p.checked(i):
-		return "running (health: starting)"
+		return status{text: "running (health: starting)"}
 	case i.State == cluster.Active && i.Ready:
-		return "running"
+		return status{text: "running"}
 	case i.State == cluster.Exited && i.ExitCode != nil:
-		return fmt.Sprintf("exited (%d)", *i.ExitCode)
+		return status{text: fmt.Sprintf("exited (%d)", *i.ExitCode)}
+	case crashing(i) && i.Reason == "":
+		return status{"restarting", transient}
 	case crashing(i):
-		end, _, _ := strings.Cut(i.Reason, "; ") // the backoff delay follows
-		return strings.TrimSuffix("restarting: "+end, ": ")
+		summary, _, _ := strings.Cut(i.Reason, "; ") // only shortens the text
+		return status{"restarting: " + summary, recurring}
 	case i.State == cluster.Active, i.State == cluster.Scheduled, i.State == cluster.Starting, i.State == cluster.Pending && i.Reason == "":
-		return "starting"
+		return starting
 	case i.State == cluster.Pending, i.State == cluster.Failed, i.State == cluster.Missing:
-		return fmt.Sprintf("%s: %s", i.State, i.Reason)
+		return status{text: fmt.Sprintf("%s: %s", i.State, i.Reason)}
 	}
-	return string(i.State)
+	return status{text: string(i.State)}
 }
 
 // DockerStatus returns the word that Docker has for an instance's state.
@@ -129,16 +150,16 @@ func DockerStatus(i api.Instance) string {
 }
 
 // show reports each new status, except for a service that was up from the start.
-func (w *watch) show(s api.Service, status string, up bool) {
+func (w *watch) show(s api.Service, current status, up bool) {
 	last := w.shown[s.Name]
-	if between := status == "starting" || status == "restarting"; between && (strings.HasPrefix(last, "restarting") || strings.HasPrefix(last, "pulling")) {
-		return // it would alternate with these
+	if current.phase == transient && last.phase == recurring {
+		return // the two would alternate
 	}
-	if status != last && (last != "" || !up) {
-		w.before.Observer.Send(StatusChanged{composeName(s), status})
+	if current != last && (last.text != "" || !up) {
+		w.before.Observer.Send(StatusChanged{composeName(s), current.text})
 		w.advanced = time.Now()
 	}
-	w.shown[s.Name] = status
+	w.shown[s.Name] = current
 }
 
 // pulse reports the overall progress. An advancing pull counts as progress.

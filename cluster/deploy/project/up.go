@@ -121,9 +121,6 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 	if u.NoRecreate {
 		u.keepExisting()
 	}
-	if err := u.checkVolumes(ctx); err != nil {
-		return none, err
-	}
 	u.Supply.DryRun, u.Supply.TakeOver, u.Supply.Pull = u.DryRun, u.TakeOver, u.Pull == "always"
 	supplies, err := supply.Prepare(ctx, u.client, u.project, u.Supply)
 	if err != nil {
@@ -181,18 +178,23 @@ func (u *upRun) finish(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 	return Outcome{Plan: p, Services: u.summarize(p, now, w)}, nil
 }
 
-// newPlan checks the files against the cluster. forced names services that may lose data.
-func (u *upRun) newPlan(ctx context.Context, forced []string) (*deploy.Plan, error) {
+// newPlan checks the files against the cluster.
+func (u *upRun) newPlan(ctx context.Context) (*deploy.Plan, error) {
+	var renewed []string
+	if u.Renew {
+		renewed = namesOf(u.recreated, serviceName)
+	}
 	return deploy.NewPlan(ctx, u.client, u.project.Files, deploy.Options{
 		Prune:     u.RemoveOrphans && len(u.orphans) > 0,
 		PruneOnly: namesOf(u.orphans, serviceName),
 		Force:     u.Force,
-		Forced:    forced,
 		Pulled:    u.pulled,
+		Renew:     renewed,
 		TakeOver:  u.TakeOver,
 		Assumed:   u.assumed,
 		Observer:  u.before.Observer,
 		Hint:      u.Hint,
+		Explain:   u.explain,
 	})
 }
 
@@ -226,7 +228,7 @@ func (u *upRun) change(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 	}
 	if rotated || len(u.recreated) > 0 {
 		u.assumed = api.Assumed{}
-		if p, err = u.newPlan(ctx, nil); err != nil {
+		if p, err = u.newPlan(ctx); err != nil {
 			if refused, ok := errors.AsType[*deploy.UnchangedError](err); ok {
 				err = refused.Err
 			}
@@ -307,7 +309,7 @@ func (u *upRun) summarize(p *deploy.Plan, now *Project, w *watch) (all []Service
 		}
 	}
 	for _, s := range where(now.Services, u.starts) {
-		all = append(all, ServiceOutcome{composeName(s), results[s.Name], w.shown[s.Name], now.Ports(s)})
+		all = append(all, ServiceOutcome{composeName(s), results[s.Name], w.shown[s.Name].text, now.Ports(s)})
 	}
 	return all
 }

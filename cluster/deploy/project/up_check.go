@@ -117,7 +117,7 @@ func (u *upRun) chooseRecreated() error {
 		}
 		u.recreated = append(u.recreated, s)
 		if u.before.holdsData(s) && !u.Renew && !u.Force {
-			problems = append(problems, u.wouldDiscard(s, "recreating"))
+			problems = append(problems, u.project.Files.InService(u.entryOf(s.Name), "", wouldDiscard(composeName(s), "recreating")))
 		}
 		if len(s.ExternalIPs) > 0 {
 			problems = append(problems, u.project.Files.InService(u.entryOf(s.Name), "", conflict(
@@ -134,39 +134,5 @@ func (u *upRun) plan(ctx context.Context) (*deploy.Plan, error) {
 	if err := u.before.delete(ctx, deleting); err != nil {
 		return nil, err
 	}
-	allowed := namesOf(u.recreated, serviceName)
-	p, err := u.newPlan(ctx, allowed)
-	holders := where(u.before.Services, func(s api.Service) bool {
-		return u.updates(s) && u.before.holdsData(s) && !slices.Contains(allowed, s.Name)
-	})
-	if err == nil {
-		return p, u.checkHidden(ctx, holders)
-	}
-	if len(holders) == 0 {
-		return nil, err
-	}
-	// If VOLUME data is the only obstacle, report that in Compose terms.
-	forced, other := u.newPlan(ctx, append(allowed, namesOf(holders, serviceName)...))
-	if other != nil {
-		return nil, other
-	}
-	var problems config.Errors
-	for _, s := range holders {
-		switch step := forced.ServiceSteps()[u.entryOf(s.Name)]; {
-		case step.Effect == cluster.EffectReplace:
-			problems = append(problems, u.wouldDiscard(s, "this change of"))
-		case step.Count < step.WasCount:
-			problems = append(problems, u.wouldDiscard(s, "scaling down"))
-		}
-	}
-	if len(problems) == 0 {
-		return nil, err
-	}
-	return nil, deploy.Unchanged(problems)
-}
-
-func (u *upRun) wouldDiscard(s api.Service, doing string) error {
-	return u.project.Files.InService(u.entryOf(s.Name), "", conflict(
-		"%s %s would discard the data in a VOLUME of its image; to keep it, first run up with a named volume at that path as the only change, "+
-			"which copies the data; to discard it, run `ciao compose up -V %[2]s`", doing, composeName(s)))
+	return u.newPlan(ctx)
 }

@@ -31,7 +31,7 @@ type watch struct {
 	// until, if set, replaces the end of the wait, which is otherwise when all services are up
 	until func(now *Project) bool
 
-	shown    map[string]string // last status of each service
+	shown    map[string]status // last status of each service
 	advanced time.Time         // when any status last changed
 	pulls    []Pull
 }
@@ -61,7 +61,7 @@ func newWatch(before *Project) *watch {
 		runs:     map[instanceRun]time.Time{},
 		retrying: map[string]time.Time{},
 		busy:     now,
-		shown:    map[string]string{},
+		shown:    map[string]status{},
 		advanced: now,
 	}
 	for _, members := range before.Instances {
@@ -102,7 +102,7 @@ func crashing(i api.Instance) bool { return i.State == cluster.Starting && i.Res
 
 // retrying reports whether a node repeats a failed start, and no pull is advancing.
 func retrying(i api.Instance) bool {
-	return i.State == cluster.Starting && strings.HasPrefix(i.Reason, "retrying") && (i.Progress == nil || i.Progress.Percent <= 0)
+	return i.State == cluster.Starting && i.Why() != "" && (i.Progress == nil || i.Progress.Percent <= 0)
 }
 
 // wait waits until all expected services are up, and returns the project's state.
@@ -149,22 +149,22 @@ func (w *watch) poll(ctx context.Context, now *Project) (open []string, err erro
 		if g == nil {
 			continue
 		}
-		status, up := w.status(now, s, time.Now())
+		current, up := w.status(now, s, time.Now())
 		if len(g.down) > 0 || g.halted {
 			up = false
 			if unmet := w.unmet(now, s); len(unmet) > 0 {
-				status = now.WaitingFor(unmet)
+				current = status{text: now.WaitingFor(unmet)}
 			} else if err := g.revive(ctx, now, s); err != nil {
-				return []string{composeName(s) + ": " + status}, err
+				return []string{composeName(s) + ": " + current.text}, err
 			} else {
-				status = "starting"
+				current = starting
 			}
 		} else if failure := w.failure(now, s, time.Now()); failure != nil {
 			return nil, w.report(ctx, now, *failure)
 		}
-		w.show(s, status, up)
+		w.show(s, current, up)
 		if !up {
-			open = append(open, composeName(s)+": "+status)
+			open = append(open, composeName(s)+": "+current.text)
 		}
 		for _, i := range now.Instances[s.Name] {
 			if i.Progress != nil && i.Progress.Step == "pull" && i.Progress.Percent >= 0 {
@@ -193,7 +193,7 @@ func (g *serviceGoal) revive(ctx context.Context, now *Project, s api.Service) (
 			waiting = append(waiting, was)
 		case i.Desired == cluster.WantStopped && i.State != cluster.Stopped && i.State != cluster.Failed:
 			waiting = append(waiting, was)
-		case g.replaces && i.Revision != s.Revision: // it must not run its old revision once more
+		case g.replaces && i.Revision != s.Revision && !i.OnlyCopy: // it must not run its old revision once more
 			_, err = c.DeleteInstance(ctx, i.ID)
 		default:
 			_, err = c.StartInstance(ctx, i.ID)

@@ -52,8 +52,8 @@ func TestUnreachableRegistryEndsTheWait(t *testing.T) {
 }
 
 func TestSilentInstanceNamesItsNode(t *testing.T) {
-	p := &Project{Instances: map[string][]api.Instance{"db": {{Name: "db-1", Node: "node-2"}}}}
-	f := api.ServiceFailure{Service: "db", Instance: "db-1", Cause: api.CauseCheck, Reason: "db-1 is not ready: it does not answer on the network"}
+	p := &Project{Instances: map[string][]api.Instance{"db": {{Name: "db-1", Node: "node-2", Cause: cluster.CauseUnreachable}}}}
+	f := api.ServiceFailure{Service: "db", Instance: "db-1", Cause: api.CauseCheck, Reason: "db-1 is not ready"}
 	if text := newWatch(p).report(t.Context(), p, f).Error(); !strings.Contains(text, "node node-2 may be down") || strings.Contains(text, "logs") {
 		t.Error(text)
 	}

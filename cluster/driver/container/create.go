@@ -72,7 +72,7 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 	if err != nil {
 		return err
 	}
-	if ready.reference != from.reference || from.isKept {
+	if ready.reference != from.reference || from.root != "" || from.isKept {
 		if err := d.dropSuperseded(ctx, instance.ID); err != nil {
 			return err
 		}
@@ -183,7 +183,8 @@ func (d *Driver) adopt(ctx context.Context, instance driver.Instance, progress f
 	resized := found.HostConfig.Memory != 0 && found.HostConfig.Memory != wanted.Memory && found.HostConfig.ShmSize != wanted.ShmSize
 	// Nor can it remove a reservation or a weight.
 	reranked := found.HostConfig.MemoryReservation != wanted.MemoryReservation || found.HostConfig.CPUShares != wanted.CPUShares
-	if !usable || resized || reranked || !sameVolumes(found, instance) || !sameConfiguration(found, instance) {
+	if !usable || resized || reranked || isOldRoot(found.Config.Labels[labelRoot], instance) ||
+		!sameVolumes(found, instance) || !sameConfiguration(found, instance) {
 		progress("volume", "saving the container's files")
 		return false, d.retire(ctx, instance, found)
 	}

@@ -41,3 +41,27 @@ func TestStatusReportsImageVolumes(t *testing.T) {
 	}
 	c.delete()
 }
+
+func TestNewRootKeepsImageVolumes(t *testing.T) {
+	require.Docker(t)
+	n := newNode(t, "")
+	c := n.changing(t, n.image(t, declaring("/srv/db"), 2)).with()
+	const show = "cat /srv/db/row; cat /scratch 2>/dev/null || echo fresh; echo $MODE"
+	c.want("echo one >/srv/db/row; echo old >/scratch", "")
+
+	c.instance.Root, c.instance.Spec.Environment = 1, map[string]string{"MODE": "new"}
+	c.with().want(show, "one fresh new")
+	c.want("echo two >/srv/db/row; echo kept >/scratch", "")
+	c.with().want(show, "two kept new")
+	c.with(emptyVolume(t, "/other")).want(show, "two kept new") // from its kept image
+
+	c.instance.Root, c.instance.Spec.Environment = 2, nil
+	c.instance.Spec.Image = n.image(t, declaring("/srv/db", "/srv/more"), 2)
+	c.with().want(show, "two fresh")
+
+	c.instance.Root = 3
+	named := emptyVolume(t, "/srv/db")
+	c.with(named).want(show, "two fresh")
+	wantFile(t, named, "row", "two\n")
+	c.delete()
+}

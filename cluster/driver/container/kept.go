@@ -67,6 +67,7 @@ func (d *Driver) keptSource(ctx context.Context, id string) (source, error) {
 		declared:  declaredBy(found),
 		kept:      parseRecord(found.Config.Labels[labelKept]),
 		isKept:    true,
+		root:      found.Config.Labels[labelRoot],
 	}, nil
 }
 
@@ -110,8 +111,14 @@ func (d *Driver) keep(ctx context.Context, instance driver.Instance, found conta
 	if err != nil {
 		return err
 	}
+	base := d.images.reference(instance)
+	if isOldRoot(found.Config.Labels[labelRoot], instance) { // the instance may have another image now
+		if base = found.Config.Image; base == d.keptImage(instance.ID) {
+			base = earlier.kept.Image
+		}
+	}
 	return d.save(ctx, instance, found, keptRecord{
-		Image:   d.images.reference(instance),
+		Image:   base,
 		Volumes: ownVolumes(found, earlier.kept.Volumes),
 		Filled:  filledIn(found),
 	}, nil)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/docker/docker/api/types/image"
 
@@ -18,12 +19,19 @@ type source struct {
 	declared  []string // the image's VOLUME paths, as written
 	kept      keptRecord
 	isKept    bool
+	root      string // labelRoot of the kept image, if the instance has one
 }
 
 func (d *Driver) sourceOf(ctx context.Context, instance driver.Instance, progress func(step, message string)) (source, error) {
 	kept, err := d.keptSource(ctx, instance.ID)
-	if err != nil || kept.isKept {
+	if err != nil || kept.isKept && !isOldRoot(kept.root, instance) {
 		return kept, err
+	}
+	// An old root's kept image stays until the next one replaces it, because it lists the volumes.
+	if kept.kept.Image != d.images.reference(instance) {
+		if err := d.images.drop(ctx, kept.kept.Image); err != nil {
+			return source{}, err
+		}
 	}
 	name, base, err := d.images.baseImage(ctx, instance, progress)
 	if err != nil {
@@ -35,7 +43,12 @@ func (d *Driver) sourceOf(ctx context.Context, instance driver.Instance, progres
 	if err != nil {
 		return source{}, classify("image "+instance.Spec.Image, err)
 	}
-	return source{reference: name, declared: declaredBy(base)}, nil
+	return source{reference: name, declared: declaredBy(base), kept: kept.kept, root: kept.root}, nil
+}
+
+// isOldRoot reports whether an instance has discarded the root file system with this labelRoot.
+func isOldRoot(label string, instance driver.Instance) bool {
+	return instance.Root != 0 && label != strconv.FormatUint(instance.Root, 10)
 }
 
 // Pull implements driver.Puller.

@@ -86,6 +86,7 @@ func (d *Driver) engineConfig(instance driver.Instance, from string) *container.
 			LabelGeneration: strconv.FormatUint(instance.Generation, 10),
 			LabelTenant:     instance.Tenant,
 			LabelSubnet:     instance.Network.Subnet,
+			labelRoot:       strconv.FormatUint(instance.Root, 10),
 			labelReserved:   strconv.FormatInt(driver.MemoryReservation(spec.Requirements), 10),
 		},
 	}

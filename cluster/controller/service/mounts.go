@@ -1,0 +1,281 @@
+package service
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// This file has the rule for edits of mounts: a path that shows data keeps showing that data,
+// unless the request has Force. docs/use/data.md states it for users.
+
+// mount is an entry of a workload, as one instance gets it.
+type mount struct {
+	cluster.VolumeSpec
+	name   string         // of its volume; empty if that is ephemeral
+	volume cluster.Volume // zero if it does not exist yet
+}
+
+// mountsOf resolves the volumes of a workload for one number of a service.
+func mountsOf(r store.Reader, s cluster.Service, spec cluster.WorkloadSpec, number int) (mounts []mount) {
+	for k, own := range state.VolumeNames(r, s.Tenant, state.MemberName(s, number), spec) {
+		m := mount{VolumeSpec: spec.Volumes[k], name: cmp.Or(own, spec.Volumes[k].Volume)}
+		if v, exists := state.PeekVolume(r, s.Tenant, m.name); exists {
+			m.volume, m.name = v, state.VolumeName(v)
+		}
+		mounts = append(mounts, m)
+	}
+	return mounts
+}
+
+// temporaryMounts returns a workload's tmpfs mounts and files as ephemeral entries.
+func temporaryMounts(spec cluster.WorkloadSpec) (tmpfs, files []mount) {
+	for _, t := range spec.Tmpfs {
+		tmpfs = append(tmpfs, mount{VolumeSpec: cluster.VolumeSpec{Target: t.Target, Ephemeral: true}})
+	}
+	for _, f := range spec.Files {
+		files = append(files, mount{VolumeSpec: cluster.VolumeSpec{Target: f.Target, Ephemeral: true}})
+	}
+	return tmpfs, files
+}
+
+func allMounts(r store.Reader, s cluster.Service, spec cluster.WorkloadSpec, number int) []mount {
+	tmpfs, files := temporaryMounts(spec)
+	return slices.Concat(mountsOf(r, s, spec, number), tmpfs, files)
+}
+
+func (m mount) hasData() bool { return m.volume.Made && m.volume.State != cluster.VolumeDeleting }
+
+// startsEmpty reports whether it is a lasting volume that has no data and is no copy of another.
+func (m mount) startsEmpty() bool {
+	return m.name != "" && !m.hasData() && m.volume.Source == "" && m.CopyOf == ""
+}
+
+// takesCopy reports whether it is certain to be filled with the files that it covers.
+func (m mount) takesCopy() bool {
+	v := m.volume
+	v.Content = cluster.ContentFiles
+	return m.startsEmpty() && m.Image == "" && state.Mount{Volume: v, Place: m.Place(0)}.TakesCopy()
+}
+
+func (m mount) sameData(other mount) bool {
+	return m.name == other.name && path.Clean(m.Subpath) == path.Clean(other.Subpath)
+}
+
+func (m mount) String() string {
+	switch {
+	case m.Target == "" && m.name == "":
+		return "no volume"
+	case m.Ephemeral:
+		return "a temporary mount"
+	case state.PerNumber(m.VolumeSpec) && m.volume.ID == "":
+		return path.Join("an anonymous volume", m.Subpath)
+	}
+	return path.Join(m.name, m.Subpath)
+}
+
+// shownAt returns the innermost mount at or above a path, with the subpath that appears at that
+// path. It is zero if there is none.
+func shownAt(mounts []mount, name string) (shown mount) {
+	for _, m := range mounts {
+		if rest, inside := below(name, m.Target); inside && len(m.Target) > len(shown.Target) {
+			shown = m
+			shown.Subpath = path.Join(m.Subpath, rest)
+		}
+	}
+	return shown
+}
+
+// below reports whether a path is at or below a directory, and returns the relative path.
+func below(name, directory string) (rest string, inside bool) {
+	rest, inside = strings.CutPrefix(path.Clean(name)+"/", path.Clean(directory)+"/")
+	return strings.TrimSuffix(rest, "/"), inside && directory != ""
+}
+
+// A loss is data that an instance would no longer see.
+type loss struct {
+	cause   cluster.Cause
+	volume  string // empty for VOLUME data
+	ifAt    string // if set, there is a loss only if this path exists in the instance
+	refusal string
+	note    string // for a request that has Force
+}
+
+// lossOf describes that an instance gets now in place of was.
+func lossOf(s cluster.Service, number int, was, now mount) loss {
+	l := loss{cause: cluster.CauseVolume, volume: was.name}
+	if state.PerNumber(was.VolumeSpec) {
+		l.cause = cluster.CauseOwnVolume
+	}
+	gets, at := now.String(), ""
+	if was.Target != "" {
+		at = " at " + was.Target
+	}
+	if state.PerNumber(was.VolumeSpec) && state.PerNumber(now.VolumeSpec) && now.name != "" && now.volume.ID == "" {
+		gets = "the new volume " + now.name // the user may create it as a copy
+	} else if at != "" {
+		gets += at + ","
+	}
+	l.refusal = fmt.Sprintf("%s would get %s in place of %s, which has its data; undo the edit, or use --force, which deletes no volume",
+		state.MemberName(s, number), gets, was)
+	l.note = fmt.Sprintf("%s does not get volume %s%s, where it was mounted; the volume keeps its data", s.Name, was, at)
+	return l
+}
+
+// successorOf returns what an instance gets in place of a mount, and whether that is other data.
+func successorOf(was mount, mounts []mount) (now mount, swapped bool) {
+	if was.Target != "" {
+		if now = shownAt(mounts, was.Target); now.sameData(was) {
+			return now, false
+		}
+	} else if slices.ContainsFunc(mounts, was.sameData) { // a VM's disk
+		return was, false
+	}
+	own := state.PerNumber(was.VolumeSpec)
+	for _, m := range mounts {
+		if own && m.volume.Source == was.volume.ID {
+			return m, false
+		}
+	}
+	for _, m := range mounts {
+		if now.name == "" && m.startsEmpty() && (was.Target == "" || own && state.PerNumber(m.VolumeSpec) && m.volume.ID == "") {
+			return m, true
+		}
+	}
+	return now, true
+}
+
+// checkMounts applies the rule to a request that makes old into s.
+func checkMounts(tx store.Tx, old, s cluster.Service, created bool, request Request) (notes []string, err error) {
+	var losses []loss
+	if created {
+		if losses, err = recallLosses(tx, s); err != nil {
+			return nil, err
+		}
+	} else if s.Current.Number != old.Current.Number {
+		losses = mountLosses(tx, old, s)
+	}
+	return judgeLosses(losses, request)
+}
+
+// mountLosses compares the mounts of a service's current revision with those of the one before.
+func mountLosses(r store.Reader, old, s cluster.Service) (losses []loss) {
+	from, to := old.Current.Spec, s.Current.Spec
+	members := newRoster(s, membersOf(r, s)).members
+	for _, number := range numbersOrFirst(old) {
+		before, after := allMounts(r, s, from, number), allMounts(r, s, to, number)
+		for _, was := range before {
+			if !was.hasData() {
+				continue
+			}
+			if now, swapped := successorOf(was, after); swapped {
+				losses = append(losses, lossOf(s, number, was, now))
+			} else if len(members) > 0 {
+				losses = append(losses, coveredFiles(s, number, was, now, before, after)...)
+			}
+		}
+	}
+	for _, m := range members {
+		if m.Kind == cluster.KindContainer && m.data() != "" && m.needs != replace {
+			losses = append(losses, hiddenImageVolumes(r, s, from, m)...)
+		}
+	}
+	return losses
+}
+
+// numbersOrFirst judges a service without instances by its first number.
+func numbersOrFirst(s cluster.Service) []int {
+	if len(s.Numbers) == 0 {
+		return []int{1}
+	}
+	return s.Numbers
+}
+
+// coveredFiles finds the new mounts inside a volume that get no copy of the files that they cover.
+func coveredFiles(s cluster.Service, number int, was, now mount, before, after []mount) (losses []loss) {
+	for _, inner := range after {
+		rest, inside := below(inner.Target, was.Target)
+		if !inside || slices.ContainsFunc(before, func(m mount) bool { return m.Target == inner.Target }) {
+			continue
+		}
+		part := was
+		part.Target, part.Subpath = inner.Target, path.Join(was.Subpath, rest)
+		copied := !was.Shared && !now.Shared && inner.takesCopy() // nodes copy nothing from a shared volume
+		if !copied && !inner.sameData(part) {
+			l := lossOf(s, number, part, inner)
+			l.ifAt = inner.Target
+			losses = append(losses, l)
+		}
+	}
+	return losses
+}
+
+// hiddenImageVolumes finds the new mounts that could hide the VOLUME data of an instance. Only its
+// node knows the VOLUME's path, so any existing path may be that one.
+func hiddenImageVolumes(r store.Reader, s cluster.Service, from cluster.WorkloadSpec, m *member) (losses []loss) {
+	before := allMounts(r, s, from, m.Number)
+	tmpfs, _ := temporaryMounts(s.Current.Spec)
+	for _, now := range append(mountsOf(r, s, s.Current.Spec, m.Number), tmpfs...) {
+		had := slices.ContainsFunc(before, func(was mount) bool { return was.Target == now.Target && was.sameData(now) })
+		if !had && !now.takesCopy() {
+			losses = append(losses, loss{cause: cluster.CauseHiddenData, ifAt: now.Target, refusal: fmt.Sprintf(
+				"%s has data in a VOLUME of its image, and the new mount at %s may hide it without a copy; "+
+					"first add only a new, unshared volume at the VOLUME's path; if that path is elsewhere, use --force", m.Name, now.Target)})
+		}
+	}
+	return losses
+}
+
+// lossOrder puts the losses first that fewer requests accept: a client that renews a service's own
+// volumes answers their refusal with Force, which must not accept anything else.
+var lossOrder = []cluster.Cause{cluster.CauseVolume, cluster.CauseOwnVolume, cluster.CauseHiddenData}
+
+// judgeLosses refuses the gravest loss. With Force it returns a note for each lost mount instead.
+func judgeLosses(losses []loss, request Request) (notes []string, err error) {
+	losses = slices.DeleteFunc(losses, func(l loss) bool { return l.ifAt != "" && slices.Contains(request.AbsentPaths, l.ifAt) })
+	if len(losses) == 0 {
+		return nil, nil
+	}
+	if request.Force {
+		for _, l := range losses {
+			if l.note != "" && len(notes) < cluster.MaxProblems && !slices.Contains(notes, l.note) {
+				notes = append(notes, l.note)
+			}
+		}
+		return notes, nil
+	}
+	worst := slices.MinFunc(losses, func(a, b loss) int {
+		return cmp.Or(slices.Index(lossOrder, a.cause)-slices.Index(lossOrder, b.cause), first(a.ifAt == "", b.ifAt == ""))
+	})
+	diagnosis := cluster.Diagnosis{Cause: worst.cause, Volume: worst.volume}
+	for _, l := range losses {
+		if worst.ifAt != "" && l.ifAt != "" && !slices.Contains(diagnosis.Paths, l.ifAt) {
+			diagnosis.Paths = append(diagnosis.Paths, l.ifAt)
+		}
+	}
+	return nil, cluster.Diagnose(state.Conflictf("%s", worst.refusal), diagnosis)
+}
+
+// droppedVolume names a volume that may have data, and that a service has now but not with another
+// workload; empty if there is none. It is the rule for rollbacks, which may return a volume to its
+// earlier target.
+func droppedVolume(r store.Reader, s cluster.Service, to cluster.WorkloadSpec) string {
+	if slices.Equal(s.Current.Spec.Volumes, to.Volumes) {
+		return ""
+	}
+	for _, number := range numbersOrFirst(s) {
+		after := mountsOf(r, s, to, number)
+		for _, was := range mountsOf(r, s, s.Current.Spec, number) {
+			if (was.volume.Made || was.volume.Instance != "") && !slices.ContainsFunc(after, func(m mount) bool { return m.name == was.name }) {
+				return was.name
+			}
+		}
+	}
+	return ""
+}
