@@ -1,11 +1,9 @@
 package apiserver
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -81,32 +79,18 @@ func (s *Server) createRun(ctx context.Context, in *creation[api.CreateRun]) (j 
 	if (request.Image == "") == (request.Workload == "") {
 		return j, fmt.Errorf("%w: give either image or workload", cluster.ErrInvalid)
 	}
-	err = s.config.Controller.Transact(ctx, tenant, func(tx store.Tx) (err error) {
-		workload := job.ImageWorkload(tenant, request.Image)
-		if request.Workload != "" {
-			if workload, err = state.Workloads.Find(tx, tenant, request.Workload); err != nil {
-				return err
-			}
-		}
-		if workload.Spec, err = overridden(workload.Spec, request); err != nil {
-			return err
-		}
-		spec := cluster.JobSpec{Project: request.Project, Labels: request.Labels, Timeout: request.Timeout}
-		j, err = job.StartTemporary(tx, s.config.Controller.Site(), tenant, workload, spec)
-		return err
-	})
-	return j, err
+	return s.planner().StartRun(ctx, runOf(tenant, request), request.Workload, request.Image)
 }
 
-// overridden applies a request to a workload's spec, and validates the result.
-func overridden(spec cluster.WorkloadSpec, request api.CreateRun) (cluster.WorkloadSpec, error) {
-	if len(request.Command) > 0 {
-		spec.Command = request.Command
+func runOf(tenant string, request api.CreateRun) plan.Run {
+	return plan.Run{
+		Tenant:      tenant,
+		Job:         cluster.JobSpec{Project: request.Project, Labels: request.Labels, Timeout: request.Timeout},
+		Command:     request.Command,
+		Secrets:     request.Secrets,
+		Environment: request.Environment,
+		MemoryMiB:   request.MemoryMiB,
 	}
-	spec.Secrets = slices.Compact(slices.Sorted(slices.Values(slices.Concat(spec.Secrets, request.Secrets))))
-	spec.Requirements.MemoryMiB = cmp.Or(request.MemoryMiB, spec.Requirements.MemoryMiB)
-	spec, err := spec.WithDefaults().WithEnvironment(request.Environment)
-	return spec, cmp.Or(err, spec.Validate())
 }
 
 func jobOf(row cluster.Job) api.Job {

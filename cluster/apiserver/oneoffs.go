@@ -10,8 +10,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
-	"github.com/ciaocloud/ciao/cluster/controller/job"
-	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 type attachInstance struct {
@@ -53,22 +51,9 @@ func (s *Server) createOneOff(ctx context.Context, tenant string, request api.Cr
 		return j, fmt.Errorf("%w: a one-off needs recipe, and neither image nor workload", cluster.ErrInvalid)
 	}
 	spec, err := specOf(*request.Recipe)
-	if err == nil {
-		spec, err = overridden(spec, request)
-	}
 	if err != nil {
 		return j, err
 	}
-	workload, err := s.config.Controller.NewWorkload(tenant, controller.WorkloadRequest{Name: request.Recipe.Name, Spec: spec})
-	if err != nil {
-		return j, err
-	}
-	if workload.Spec.OneOff = &request.OneOff; request.Pull && spec.Pull != cluster.PullNever {
-		workload.Spec.Pull = cluster.PullAlways
-	}
-	err = s.config.Controller.Transact(ctx, tenant, func(tx store.Tx) (err error) {
-		j, err = job.StartOneOff(tx, s.config.Controller.Site(), workload, cluster.JobSpec{Project: request.Project, Labels: request.Labels, Timeout: request.Timeout})
-		return err
-	})
-	return j, err
+	recipe := controller.WorkloadRequest{Name: request.Recipe.Name, Spec: spec}
+	return s.planner().StartOneOff(ctx, runOf(tenant, request), recipe, request.OneOff, request.Pull)
 }
