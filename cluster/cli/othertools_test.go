@@ -25,7 +25,7 @@ func TestCommandsOfOtherTools(t *testing.T) {
 	}
 	for typed, want := range map[string]string{
 		"stop instnace web": "did you mean instance?", "list pool5": "did you mean pools?", "edit instance web": "`ciao --help` lists the choices",
-		"list instances --namespace x": "use --tenant", "list instances -q": "use -f '{{.id}}'", "compose up --exit-code-from test": "compose ps -a",
+		"list instances --namespace x": "use --tenant", "list instances -q": "use -f '{{.id}}'", "compose up --no-start": "--dry-run",
 		"compose pause": "use `ciao compose stop`",
 	} {
 		t.Run(typed, func(t *testing.T) { refuses(t, 2, strings.Fields(typed), want) })
