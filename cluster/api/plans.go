@@ -65,6 +65,7 @@ type PlanStep struct {
 	WasCount     int    `json:"was_count,omitempty" doc:"the service's count now"`
 	WasIn        string `json:"was_in,omitempty" doc:"the project that it is taken over from"`
 	AwaitVolumes bool   `json:"await_volumes,omitempty" doc:"put the service with await_volumes: a later one gives up or shares a volume that it needs"`
+	ProjectSize  int    `json:"project_size,omitempty" doc:"put the service with this project_size: it is the first of its project"`
 }
 
 // PlanDeleted is the result of a step that prunes.

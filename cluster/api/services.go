@@ -119,6 +119,8 @@ type PutService struct {
 	AwaitVolumes bool     `json:"await_volumes,omitempty" doc:"accept volumes that another service still uses; its instances wait until that service gives them up or shares them"`
 	AbsentPaths  []string `json:"absent_paths,omitempty" maxItems:"256" doc:"paths that the caller has found in none of its instances, so that new mounts there cover no files"`
 
+	ProjectSize int `json:"project_size,omitempty" minimum:"0" doc:"addresses that all services of a new project need, one for each service and instance; the first service goes into a subnet with room for them"`
+
 	Aliases   []string             `json:"aliases,omitempty" maxItems:"32" doc:"further DNS names, which only the instances of its project can resolve"`
 	DependsOn []cluster.Dependency `json:"depends_on,omitempty" maxItems:"64" doc:"services that each of its revisions waits for"`
 	Await     string               `json:"await,omitempty" maxLength:"63" doc:"name of a service of its project that the caller is about to create; instances start only when that one's aliases resolve, or after 30 s"`

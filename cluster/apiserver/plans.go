@@ -127,7 +127,7 @@ func appliedOf(change plan.Change) api.Applied {
 
 func stepOf(step plan.Step, project string, applied api.Applied) api.PlanStep {
 	shown := api.PlanStep{Kind: step.Kind, Name: step.Name, ETag: entityTag(step.Tag), Applied: applied, Count: step.NewCount, WasCount: step.Count}
-	shown.AwaitVolumes = step.AwaitsVolumes
+	shown.AwaitVolumes, shown.ProjectSize = step.AwaitsVolumes, step.ProjectSize
 	if step.Project != project {
 		shown.WasIn = step.Project
 	}

@@ -89,6 +89,7 @@ func serviceRequestOf(tenant, name string, request api.PutService) (plan.Service
 		TakeOver:  request.TakeOver,
 
 		AwaitVolumes: request.AwaitVolumes,
+		ProjectSize:  request.ProjectSize,
 		AbsentPaths:  request.AbsentPaths,
 	}
 	if request.Count != nil {

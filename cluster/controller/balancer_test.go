@@ -25,7 +25,7 @@ func (w *world) addService(tenant, name string, count int, ports ...cluster.Port
 	err = w.c.update(w.ctx, func(tx store.Tx) error {
 		s = cluster.Service{ID: uuid.NewString(), Name: name, Tenant: tenant, Spec: cluster.ServiceSpec{Count: count}}
 		s.Current = cluster.Revision{Number: 1, Recipe: cluster.Recipe{Name: name, Spec: spec.WithDefaults()}}
-		err := state.AddService(tx, &s)
+		err := state.AddService(tx, &s, 0)
 		if err == nil {
 			err = state.ClaimServicePorts(tx, s, w.sharedPorts)
 		}

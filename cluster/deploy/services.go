@@ -186,7 +186,7 @@ func (p *Plan) deploy(ctx context.Context) error {
 	for n, s := range d.request.Services {
 		err := p.put(&d.steps.Services[n], s.Workload, func(c *client.Client, recipe *api.CreateWorkload) (api.Applied, error) {
 			s.Recipe, s.Await = recipe, d.awaitedBy(n)
-			s.AwaitVolumes = d.steps.Services[n].AwaitVolumes
+			s.AwaitVolumes, s.ProjectSize = d.steps.Services[n].AwaitVolumes, d.steps.Services[n].ProjectSize
 			return c.PutService(ctx, s.Name, s.PutService)
 		})
 		if err != nil {

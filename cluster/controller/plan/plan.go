@@ -56,6 +56,8 @@ type Step struct {
 	Count, NewCount int // of a service
 	// AwaitsVolumes says that a later service of the request has to give up or share a volume.
 	AwaitsVolumes bool
+	// ProjectSize is that of service.Request, for the service that begins a project.
+	ProjectSize int
 
 	Service service.Result // of the PUT of a service
 	Job     Change         // of the PUT of a job
@@ -119,6 +121,20 @@ func (r Request) projects() map[string]bool {
 		projects[put.Spec.Project] = true
 	}
 	return projects
+}
+
+// addressesOf is how many addresses the services of a new project and their instances need.
+func (r Request) addressesOf(project string) (n int) {
+	for _, put := range r.Services {
+		switch {
+		case put.Spec.Project != project:
+		case put.KeepCount:
+			n += 2
+		default:
+			n += 1 + put.Spec.Count
+		}
+	}
+	return n
 }
 
 // listed has the services and jobs of a request, as "service NAME" and "job NAME".
@@ -269,6 +285,10 @@ func (p planning) putService(n int) error {
 	step := Step{Kind: "service", Name: put.Name}
 	if old, err := state.Services.Find(p.Tx, p.tenant, put.Name); err == nil {
 		step = serviceStep(old)
+	}
+	if put.Spec.Project != "" && state.ProjectSubnet(p.Tx, p.tenant, put.Spec.Project) == "" {
+		step.ProjectSize = p.request.addressesOf(put.Spec.Project)
+		put.ProjectSize = step.ProjectSize
 	}
 	put.AwaitVolumes = true // checkAwaitedVolumes follows the last service
 	err := p.checkProject(step, put.Spec.Project)

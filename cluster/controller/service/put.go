@@ -25,6 +25,9 @@ type Request struct {
 	Await string
 	// Pull starts a revision whose instances pull their image, if that comes from a registry.
 	Pull bool
+	// ProjectSize is how many addresses all services of the project need, if the caller knows. It
+	// decides the subnet of a project's first service.
+	ProjectSize int
 	// KeepCount ignores Spec.Count: a service keeps its count, and a new one starts with 1.
 	KeepCount bool
 	Force     bool // allow it to discard data that is on no volume, or to take data from a path
@@ -137,7 +140,7 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 		return Result{}, err
 	}
 	if created {
-		result, err := create(tx, site, s)
+		result, err := create(tx, site, request.ProjectSize, s)
 		result.Notes = notes
 		return result, err
 	}
@@ -191,8 +194,8 @@ func revisionFor(tx store.Tx, site state.Site, old cluster.Service, request Requ
 	return next, err
 }
 
-func create(tx store.Tx, site state.Site, s cluster.Service) (Result, error) {
-	if err := cmp.Or(checkWorkload(s), state.AddService(tx, &s)); err != nil {
+func create(tx store.Tx, site state.Site, projectSize int, s cluster.Service) (Result, error) {
+	if err := cmp.Or(checkWorkload(s), state.AddService(tx, &s, projectSize)); err != nil {
 		return Result{}, err
 	}
 	err := cmp.Or(

@@ -197,7 +197,7 @@ func (t Template) reserveNetwork(tx store.Tx, tenant cluster.Tenant, now time.Ti
 			return nil, err
 		}
 	}
-	segments, err := reserveAddresses(tx, tenant, t.Instance.Network, t.Count, preferred, now)
+	segments, err := t.reserveAddresses(tx, tenant, preferred, now)
 	if err != nil || t.original != nil && segments[0].Subnet == preferred {
 		return segments, err
 	}

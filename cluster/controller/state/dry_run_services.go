@@ -9,8 +9,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/quota"
 )
 
-// Reserve charges the quota and addresses that a service's loop will take, so that later requests
-// find them used. What a service will release is not credited, because that happens only later.
+// Reserve charges the quota that a service's loop will take, so that later requests find it used.
+// What a service will release is not credited, because that happens only later. Its addresses need
+// no reservation: see spareAddresses.
 func (d *DryRun) Reserve(site Site, service cluster.Service) error {
 	asked, err := site.demandOf(d.Tx, service, numbersAtCount(service))
 	if err != nil {
@@ -30,11 +31,6 @@ func (d *DryRun) Reserve(site Site, service cluster.Service) error {
 	}
 	if row.Usage, err = quota.Add(tenant.Quota, row.Usage, asked); err != nil {
 		return fmt.Errorf("tenant %s: %w", tenant.Name, err)
-	}
-	if asked.Instances > 0 {
-		if _, err := reserveAddresses(d.Tx, tenant, "", int(asked.Instances), service.Subnet, service.Created); err != nil {
-			return err
-		}
 	}
 	return Usages.Put(d.Tx, row)
 }

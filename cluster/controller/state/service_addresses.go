@@ -10,24 +10,25 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// spareAddresses is how many addresses of a subnet a service can count on. The others' instances
-// are created after their services, so those that do not exist yet are counted, too.
+// spareAddresses is how many free addresses of a subnet are not owed to other services than the one
+// with an id, which may be empty. Instances are created after their services, so a service is owed
+// an address for each that does not exist yet.
 func spareAddresses(r store.Reader, subnet cluster.Subnet, service string) int {
-	free, owed := freeAddresses(subnet), 0
-	if free == 0 {
+	spare := freeAddresses(subnet)
+	if spare == 0 {
 		return 0
 	}
 	for s := range ServicesUsing(r, subnet.ID) {
-		if s.ID != service {
-			owed += s.Spec.Count
+		if s.ID == service || s.Deleting {
+			continue
 		}
-	}
-	for i := range Instances.By(r, bySubnet, subnet.ID) {
-		if i.Service != "" && i.Service != service {
+		owed := s.Spec.Count
+		for range Instances.By(r, ByService, s.ID) {
 			owed--
 		}
+		spare -= max(0, owed)
 	}
-	return max(0, free-max(0, owed))
+	return max(0, spare)
 }
 
 // checkSpareAddresses returns ErrNoCapacity if a service cannot count on n more addresses.
@@ -71,13 +72,15 @@ func subnetsTooSmall(tenant cluster.Tenant, needed int) error {
 		cluster.ErrNoCapacity, needed, tenant.SubnetBits, tenant.Name, bits)
 }
 
-// projectSpare is how many addresses a subnet must have left for the later services of a project.
+// projectSpare is how many addresses a subnet must have left beside a new project, so that it can
+// grow.
 const projectSpare = 16
 
 // reserveVirtualAddress gives a new service its subnet and address. The subnet is its project's, or
-// else the tenant's first with room for its instances. Virtual addresses are taken from the top,
-// where neighbours are unlikely to have cached the MAC address of a deleted instance.
-func reserveVirtualAddress(tx store.Tx, tenant cluster.Tenant, s *cluster.Service) error {
+// else the tenant's first with room for its instances and for projectSize. Virtual addresses are
+// taken from the top, where neighbours are unlikely to have cached the MAC address of a deleted
+// instance.
+func reserveVirtualAddress(tx store.Tx, tenant cluster.Tenant, s *cluster.Service, projectSize int) error {
 	within, err := ownRange6(tx)
 	if err != nil {
 		return err
@@ -91,7 +94,9 @@ func reserveVirtualAddress(tx store.Tx, tenant cluster.Tenant, s *cluster.Servic
 		case project != "":
 			return subnet.ID == project
 		case s.Spec.Project != "":
-			return spareAddresses(tx, subnet, s.ID) >= max(needed, min(needed+projectSpare, ipam.Capacity(subnet.Prefix)))
+			// an empty subnet always suits, because a new one would have no more room
+			wanted := min(max(needed, projectSize), ipam.Capacity(subnet.Prefix)-projectSpare) + projectSpare
+			return spareAddresses(tx, subnet, s.ID) >= max(needed, wanted)
 		}
 		return freeAddresses(subnet) >= needed && spareAddresses(tx, subnet, s.ID) >= needed
 	})

@@ -31,9 +31,10 @@ func NameHolder(r store.Reader, s cluster.Service, name string) string {
 	return ""
 }
 
-// AddService stores a new service, and gives it its subnet and virtual address. The errors are
-// those of [Owned.Add], and ErrNoCapacity.
-func AddService(tx store.Tx, s *cluster.Service) error {
+// AddService stores a new service, and gives it its subnet and virtual address. projectSize is how
+// many addresses all services of its project need, or 0. The errors are those of [Owned.Add], and
+// ErrNoCapacity.
+func AddService(tx store.Tx, s *cluster.Service, projectSize int) error {
 	tenant, err := Tenants.Get(tx, s.Tenant)
 	if err != nil {
 		return NoSuch("tenant", s.Tenant)
@@ -52,7 +53,7 @@ func AddService(tx store.Tx, s *cluster.Service) error {
 				cluster.ErrExists, cmp.Or(holder, "instance "+name))
 		}
 	}
-	if err := reserveVirtualAddress(tx, tenant, s); err != nil {
+	if err := reserveVirtualAddress(tx, tenant, s, projectSize); err != nil {
 		return err
 	}
 	return Services.Add(tx, *s)

@@ -64,10 +64,12 @@ func RemoveCNCI(tx store.Tx, cnci cluster.Instance) error {
 // new, its key.
 const maxSubnetsPerRequest = 55
 
-// reserveAddresses takes n host numbers from the subnets of a tenant's network: the preferred one
-// first, then the oldest, and new ones when all are full. The same transaction must write the usage
-// row of the tenant.
-func reserveAddresses(tx store.Tx, tenant cluster.Tenant, network string, n int, preferred string, now time.Time) (segments []cluster.BatchSegment, err error) {
+// reserveAddresses takes a host number for each instance from the subnets of its network: the
+// preferred one first, then the oldest, and new ones when all are full. Only the instances of
+// services may take what is owed to services. The same transaction must write the usage row of the
+// tenant.
+func (t Template) reserveAddresses(tx store.Tx, tenant cluster.Tenant, preferred string, now time.Time) (segments []cluster.BatchSegment, err error) {
+	network, n := t.Instance.Network, t.Count
 	within, err := ownRange6(tx)
 	if err != nil {
 		return nil, err
@@ -81,7 +83,11 @@ func reserveAddresses(tx store.Tx, tenant cluster.Tenant, network string, n int,
 	}
 	touched := 0
 	take := func(subnet cluster.Subnet) error {
-		taken, after := ipam.Allocate(subnet.Prefix, subnet.Allocated, n)
+		most := n
+		if t.Instance.Service == "" {
+			most = min(n, spareAddresses(tx, subnet, ""))
+		}
+		taken, after := ipam.Allocate(subnet.Prefix, subnet.Allocated, most)
 		if taken == nil {
 			return nil
 		}
