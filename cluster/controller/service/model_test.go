@@ -48,13 +48,14 @@ func TestModel(t *testing.T) {
 	}
 	workers.Wait()
 	for _, g := range slices.Sorted(maps.Keys(seeds)) {
-		seed := slices.Min(seeds[g])
-		m := runModel(seed, true)
+		some := slices.Sorted(slices.Values(seeds[g]))[:min(len(seeds[g]), 10)]
+		m := runModel(some[0], true)
 		story := m.story[:m.broken[g]]
 		if sequences > 1 {
 			story = story[max(0, len(story)-12):]
 		}
-		t.Errorf("%d of %d sequences break %q, first CIAO_MODEL_SEED=%d (%s):\n%s", len(seeds[g]), sequences, g, seed, m.setup, strings.Join(story, "\n"))
+		t.Errorf("%d of %d sequences break %q, with seeds %v; the first (%s) ends:\n%s",
+			len(seeds[g]), sequences, g, some, m.setup, strings.Join(story, "\n"))
 	}
 }
 

@@ -170,12 +170,14 @@ func (p *planner) retire(m *member) {
 // note records what needs no step on a node: who has served, who has passed its trial, and changes
 // that leave instances running.
 func (p *planner) note() {
-	surplus := len(p.counted()) > p.service.Spec.Count
+	surplus, rollout := len(p.counted()) > p.service.Spec.Count, p.service.Rollout
+	// Instances that were stopped or missing are updated after the rollout is complete.
+	updating := p.service.Revisions > 1 && (rollout.Active() || rollout.Halted() || slices.ContainsFunc(p.staying(), (*member).outdated))
 	for _, m := range p.staying() {
 		if m.good() && !m.Member.Served && p.edit(m) {
 			m.Member.Served = true
 		}
-		if m.onTrial() && p.passes(m) && p.edit(m) {
+		if m.onTrial() && p.passes(m, updating) && p.edit(m) {
 			m.Member.Trial, m.Member.Rechecking = time.Time{}, false
 			if m.Spec.Pull == cluster.PullAlways {
 				m.Spec.Pull = cluster.PullNewer // a later move must not depend on the registry
@@ -195,8 +197,7 @@ func (p *planner) note() {
 
 // passes reports whether an instance has passed its trial. Only an update has something to protect
 // by waiting for it to be stable.
-func (p *planner) passes(m *member) bool {
-	updating := p.service.Revisions > 1 && (p.service.Rollout.Active() || p.service.Rollout.Halted())
+func (p *planner) passes(m *member, updating bool) bool {
 	if !m.good() || m.ended() || !updating {
 		return m.good()
 	}

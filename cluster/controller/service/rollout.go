@@ -143,7 +143,8 @@ func (p *planner) fail(culprit *member, reason string) {
 	s := &p.service
 	s.LastFailure = cluster.UpdateFailure{Revision: s.Current.Number, Time: p.s.now}
 	if culprit != nil {
-		s.LastFailure.Instance, s.Rollout.Failing = culprit.Name, !p.works()
+		started := culprit.State != cluster.Pending && culprit.State != cluster.Scheduled // or else the cluster is to blame
+		s.LastFailure.Instance, s.Rollout.Failing = culprit.Name, s.Rollout.Failing || started && !p.works()
 		if p.s.logs && culprit.Node != "" && p.edit(culprit) {
 			culprit.Member.LogUntil = p.s.now.Add(logWait)
 		}
