@@ -58,3 +58,20 @@ func TestSilentInstanceNamesItsNode(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestMissingNodeWithDataEndsTheWait(t *testing.T) {
+	db := api.Service{Name: "db", Workload: "db", State: api.ServiceDegraded, Count: 1}
+	p := &Project{
+		Instances: map[string][]api.Instance{"db": {{Name: "db-1", Node: "node-2", State: cluster.Missing}}},
+		Volumes:   []api.Volume{{Name: "data"}},
+	}
+	w := newWatch(p)
+	w.expect("db", 1, false)
+	if f := w.failure(p, db, time.Now()); f != nil {
+		t.Errorf("it gives up on a service that can be replaced elsewhere: %+v", f)
+	}
+	p.Workloads = map[string]api.Workload{"db": {Volumes: []api.VolumeSpec{{Volume: "data", Target: "/data"}}}}
+	if f := w.failure(p, db, time.Now()); f == nil || !strings.Contains(f.Reason, "evacuate --lost") {
+		t.Errorf("it waits for the node of a volume: %+v", f)
+	}
+}
