@@ -19,7 +19,7 @@ const leavingWait = 20 * time.Second
 // and workload until it is gone.
 func (c *Controller) afterDeletions(ctx context.Context, scope string, change func(store.Tx) error) error {
 	refused := false // while something is being deleted
-	try := func() error {
+	attempt := func() error {
 		return c.update(ctx, func(tx store.Tx) error {
 			refused = false
 			err := change(tx)
@@ -27,6 +27,7 @@ func (c *Controller) afterDeletions(ctx context.Context, scope string, change fu
 			return err
 		})
 	}
+	try := func() error { return c.pace.transact(ctx, scope, attempt) }
 	err := try()
 	if !refused {
 		return err

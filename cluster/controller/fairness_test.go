@@ -149,3 +149,21 @@ func TestOneTenantsBacklogDelaysAnothersCommandByOneRound(t *testing.T) {
 		})
 	})
 }
+
+func TestBusyTenantsTransactionsLeaveOthersHalfOfTheTime(t *testing.T) {
+	inOffice(t, func(w *world) {
+		const each = 10 * time.Millisecond
+		timeOfTen := func() time.Duration {
+			begun := time.Now()
+			for range 10 {
+				require.NoError(t, w.c.Transact(w.ctx, w.tenant.ID, func(store.Tx) error { time.Sleep(each); return nil }))
+			}
+			return time.Since(begun)
+		}
+		alone := timeOfTen()
+		w.createFor(w.addTenant("blue"), 1)
+		if beside := timeOfTen(); alone != 10*each || beside != 19*each {
+			t.Errorf("ten transactions took %s alone, and %s beside another tenant", alone, beside)
+		}
+	})
+}

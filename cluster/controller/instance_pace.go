@@ -6,6 +6,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/internal/fair"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 const (
@@ -19,9 +20,12 @@ const (
 // pace rate-limits requests for many instances. Their checks and responses are large, so hundreds
 // at once would leave no CPU for other users. Each holds one of two slots for a time that grows
 // with its size. A tenant gets only one of them, so it cannot delay another tenant by itself.
-type pace struct{ slots *fair.Slots }
+type pace struct {
+	slots    *fair.Slots
+	throttle fair.Throttle // of all transactions that create or change what runs
+}
 
-func newPace() *pace { return &pace{fair.NewSlots(2, 1)} }
+func newPace() *pace { return &pace{slots: fair.NewSlots(2, 1)} }
 
 // wait returns when it is the turn of a tenant's request for count instances.
 func (p *pace) wait(ctx context.Context, tenant string, count int) error {
@@ -34,4 +38,14 @@ func (p *pace) wait(ctx context.Context, tenant string, count int) error {
 	}
 	time.AfterFunc(timePerRequest+time.Duration(count)*timePerInstance, release)
 	return nil
+}
+
+// transact runs a transaction of a tenant, or of the operator, after the tenant's rest.
+func (p *pace) transact(ctx context.Context, scope string, transaction func() error) error {
+	p.throttle.Note(scope)
+	if rest := p.throttle.Rest(scope); rest > 0 && wait.Sleep(ctx, rest) != nil {
+		return state.Classify(ctx.Err())
+	}
+	defer p.throttle.Charge(scope, time.Now())
+	return transaction()
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // An item's first letter is its tenant.
@@ -95,5 +96,27 @@ func TestSlots(t *testing.T) {
 		if s.free != 3 || len(s.held) > 0 || s.waiting.Len() > 0 {
 			t.Errorf("in the end %d are free, %v are held, and %d wait", s.free, s.held, s.waiting.Len())
 		}
+	})
+}
+
+func TestThrottle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var throttle Throttle
+		work := func(when string, d, want time.Duration) {
+			t.Helper()
+			time.Sleep(throttle.Rest("a"))
+			begun := time.Now()
+			throttle.Note("a")
+			time.Sleep(d)
+			if throttle.Charge("a", begun); throttle.Rest("a") != want || throttle.Rest("b") != 0 {
+				t.Errorf("%s, a rests for %s, want %s; b for %s", when, throttle.Rest("a"), want, throttle.Rest("b"))
+			}
+		}
+		throttle.Note("")
+		work("alone", time.Millisecond, 0)
+		throttle.Note("b")
+		work("beside b", time.Millisecond, time.Millisecond)
+		work("after long work", longestRest*3/2, longestRest)
+		work("when b has gone", time.Millisecond, 0)
 	})
 }

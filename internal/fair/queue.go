@@ -1,6 +1,7 @@
 // Package fair makes tenants take turns. A loop that works for several tenants takes its work from
 // a [Queue], and goroutines that compete for a resource wait for [Slots]. In both, a tenant's wait
 // depends on how many other tenants wait, and not on how much work they have.
+// A [Throttle] leaves the others processor time, too.
 package fair
 
 import (
@@ -79,11 +80,11 @@ func (q *Queue[T]) LenOf(tenant string) int {
 // Next removes and returns the oldest item of the tenant whose turn it is. It reports false if the
 // queue is empty.
 func (q *Queue[T]) Next() (tenant string, item T, ok bool) {
-	return q.nextOf(func(string) bool { return true })
+	return q.NextOf(func(string) bool { return true })
 }
 
-// nextOf is Next among the eligible tenants. The others keep their places.
-func (q *Queue[T]) nextOf(eligible func(tenant string) bool) (tenant string, item T, ok bool) {
+// NextOf is Next among the eligible tenants. The others keep their places.
+func (q *Queue[T]) NextOf(eligible func(tenant string) bool) (tenant string, item T, ok bool) {
 	if q.served != nil {
 		q.turns.MoveToBack(q.served.turn) // does nothing if the lane has been removed
 		q.served = nil

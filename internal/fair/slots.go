@@ -71,7 +71,7 @@ func (s *Slots) release(tenant string) {
 // grant hands out the free slots. s.mu is held.
 func (s *Slots) grant() {
 	for s.free > 0 {
-		tenant, granted, ok := s.waiting.nextOf(func(tenant string) bool { return s.held[tenant] < s.share })
+		tenant, granted, ok := s.waiting.NextOf(func(tenant string) bool { return s.held[tenant] < s.share })
 		if !ok {
 			return
 		}

@@ -18,19 +18,25 @@ const longestSleep = time.Minute
 // Run calls.
 type Agenda struct {
 	queue     fair.Queue[string]
+	throttle  fair.Throttle
 	reminders map[string]reminder        // by id
 	blocked   map[string]map[string]bool // ids, by tenant
 	alarm     *time.Timer
 	rings     time.Time // when the alarm does; zero if it is not set
 }
 
+// Step does what a tenant's row needs next.
+type Step func(ctx context.Context, tenant, id string)
+
 type reminder struct {
 	tenant string
 	at     time.Time
 }
 
-// Add schedules a step for a tenant's row. It ignores an empty id.
+// Add schedules a step for a tenant's row. With an empty id it only notes that the tenant is
+// active, so that busy tenants leave it processor time.
 func (a *Agenda) Add(tenant, id string) {
+	a.throttle.Note(tenant)
 	if id != "" {
 		a.queue.Add(tenant, id)
 	}
@@ -72,7 +78,7 @@ func (a *Agenda) Unblock(tenant string) {
 // each row that is added. It follows all commits before each step, so a tenant's new work waits for
 // only one step of each other tenant. It returns nil when ctx ends, and an error if the store
 // closes.
-func (a *Agenda) Run(ctx context.Context, env Env, follow func(store.Commit), step func(ctx context.Context, tenant, id string), tables ...store.AnyTable) error {
+func (a *Agenda) Run(ctx context.Context, env Env, follow func(store.Commit), step Step, tables ...store.AnyTable) error {
 	a.reminders, a.blocked, a.alarm = map[string]reminder{}, map[string]map[string]bool{}, time.NewTimer(0)
 	defer a.alarm.Stop()
 	commits := env.Store.Watch(ctx, store.WatchOptions{Tables: names(tables), Ready: 256})
@@ -84,16 +90,16 @@ func (a *Agenda) Run(ctx context.Context, env Env, follow func(store.Commit), st
 		case <-a.alarm.C:
 			rang = true
 		default:
-			if tenant, id, ok := a.queue.Next(); ok {
-				delete(a.reminders, id)
-				delete(a.blocked[tenant], id)
-				step(ctx, tenant, id)
+			stepped, rested := a.stepNext(ctx, step)
+			if stepped {
 				continue
 			}
 			select {
 			case commit, open = <-commits:
 			case <-a.alarm.C:
 				rang = true
+			case <-rested:
+				continue
 			}
 		}
 		switch {
@@ -108,6 +114,28 @@ func (a *Agenda) Run(ctx context.Context, env Env, follow func(store.Commit), st
 		}
 	}
 	return nil
+}
+
+// stepNext takes the step whose turn it is. If all tenants with work are resting, it returns a
+// channel that tells when the first may continue.
+func (a *Agenda) stepNext(ctx context.Context, step Step) (stepped bool, rested <-chan time.Time) {
+	shortest := longestSleep
+	tenant, id, ok := a.queue.NextOf(func(tenant string) bool {
+		rest := a.throttle.Rest(tenant)
+		shortest = min(shortest, rest)
+		return rest == 0
+	})
+	switch {
+	case ok:
+		delete(a.reminders, id)
+		delete(a.blocked[tenant], id)
+		begun := time.Now()
+		step(ctx, tenant, id)
+		a.throttle.Charge(tenant, begun)
+	case a.queue.Len() > 0:
+		rested = time.After(shortest)
+	}
+	return ok, rested
 }
 
 func (a *Agenda) addDue() {

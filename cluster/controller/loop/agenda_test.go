@@ -16,7 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// bench runs an agenda with a step for each changed job. A step takes a second.
+// bench runs an agenda with a step for each changed job. A step takes stepTime.
 type bench struct {
 	Agenda
 	t     *testing.T
@@ -24,6 +24,8 @@ type bench struct {
 	steps []string
 	then  func(tenant, id string) // ends each step
 }
+
+const stepTime = 10 * time.Millisecond
 
 func onBench(t *testing.T, test func(*bench)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -37,7 +39,7 @@ func onBench(t *testing.T, test func(*bench)) {
 		}
 		step := func(_ context.Context, tenant, id string) {
 			b.steps = append(b.steps, id)
-			time.Sleep(time.Second)
+			time.Sleep(stepTime)
 			b.then(tenant, id)
 		}
 		go func() { done <- b.Run(t.Context(), Env{Store: db}, follow, step, state.Jobs, state.Usages) }()
@@ -75,7 +77,10 @@ func TestAgendaAlternatesBetweenTenants(t *testing.T) {
 		}
 		b.touch("blue", "blue0")
 		b.touch("blue", "blue1")
-		b.expectAfter(5*time.Second, "red0", "red1", "blue0", "red2", "blue1", "red3")
+		turns := []string{"red0", "red1", "blue0", "red2", "blue1", "red3"}
+		b.expectAfter(stepTime*11/2, turns...)
+		b.expectAfter(stepTime, turns...) // red rests, because blue was active
+		b.expectAfter(stepTime, append(turns, "red4")...)
 	})
 }
 
