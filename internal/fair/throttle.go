@@ -14,8 +14,8 @@ const (
 )
 
 // Throttle makes a tenant rest for as long as it has worked, while another tenant is active. Turns
-// alone would let it use all the time in which the other's work is elsewhere, such as on a node, and
-// that may need the same processors. A tenant who is alone never rests.
+// alone would let it use all the time in which the other's work is elsewhere, such as on a node,
+// and that may need the same processors. A tenant who is alone never rests.
 //
 // The zero value is ready, and safe for concurrent use. It ignores the empty tenant.
 type Throttle struct {

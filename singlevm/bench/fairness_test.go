@@ -16,7 +16,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// unfit is a workload that no node has the label for. Its instances wait for one, and fail after 30 s.
+// unfit is a workload that no node has the label for. Its instances wait for one, and fail after 30
+// s.
 var unfit = api.CreateWorkload{
 	Name: "unfit", Visibility: cluster.Public, Kind: cluster.KindContainer, Image: recipe.Image,
 	Requirements: api.Requirements{VCPUs: 0.1, MemoryMiB: 16, Labels: map[string]string{"gpu": "yes"}},
@@ -143,8 +144,8 @@ func scale(ctx context.Context, c *client.Client, count int) error {
 	return err
 }
 
-// manyJobs has 1,000 jobs that fit no node. They are due every second, so the loop is always as busy
-// as it is at the start of a minute with "* * * * *".
+// manyJobs has 1,000 jobs that fit no node. They are due every second, so the loop is always as
+// busy as it is at the start of a minute with "* * * * *".
 func manyJobs(ctx context.Context, c *client.Client, begun func()) error {
 	for n := range 1000 {
 		if _, err := c.PutJob(ctx, fmt.Sprint("job", n), api.PutJob{Workload: oversized.Name, JobSpec: cluster.JobSpec{Schedule: "@every 1s"}}); err != nil {
