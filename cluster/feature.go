@@ -40,6 +40,12 @@ const (
 	FeatureFreeAddresses  Feature = "free_addresses" // a job's instance loses its port when it ends
 	FeatureEarlyPull      Feature = "early_pull"     // it pulls an image before an instance needs it
 	FeatureNewRoot        Feature = "new_root"       // see Instance.Root
+
+	FeatureDNS              Feature = "dns"
+	FeatureImageCommand     Feature = "image_command" // an empty entrypoint runs the image's command
+	FeaturePortSysctls      Feature = "port_sysctls"
+	FeatureTerminal         Feature = "terminal" // tty and stdin_open
+	FeatureUnsetEnvironment Feature = "unset_environment"
 )
 
 // Features are those of this program.
@@ -51,6 +57,7 @@ func Features() []Feature {
 		FeatureVMEnvironment, FeaturePullAlways, FeatureAliases, FeatureHealthHeaders, FeatureLogins, FeatureFreeAddresses,
 		FeatureEarlyPull, FeatureNewRoot,
 		FeatureLimits, FeatureContainerKeys, FeatureImageHealth, FeatureSecretTargets, FeatureSharedVolumes, FeatureSubpath,
+		FeatureDNS, FeatureImageCommand, FeaturePortSysctls, FeatureTerminal, FeatureUnsetEnvironment,
 	}
 }
 
@@ -58,6 +65,9 @@ func Features() []Feature {
 func (i Instance) Needs() (needs []Feature) {
 	if len(i.Spec.Entrypoint) > 0 {
 		needs = append(needs, FeatureEntrypoint)
+	}
+	if i.Spec.RunsImageCommand() {
+		needs = append(needs, FeatureImageCommand)
 	}
 	if i.Spec.OnExit != "" && i.Spec.OnExit != StayExited {
 		needs = append(needs, FeatureOnExit)

@@ -126,7 +126,7 @@ func limitsTable(c constants) string {
 	row("labels", fmt.Sprintf("%s, with keys of %s and values of %s bytes", count(".MaxLabels"), count(".MaxLabelKey"), count(".MaxLabelValue")))
 	row("vCPUs, reserved or as a limit", count(".MaxVCPUs")+"; a VM "+humanize.Comma(c.number(".maxVMVCPUs")/c.number(".VCPU")))
 	row("memory, reserved or as a limit", bytesText(c.number(".MaxMemoryMiB")<<20))
-	row("volumes", count(".MaxVolumesPerInstance")+" of "+bytesText(c.number(".MaxVolumeMiB")<<20))
+	row("volumes", count(".MaxMountsPerInstance")+" of "+bytesText(c.number(".MaxVolumeMiB")<<20)+"; a VM "+count(".MaxVolumesPerInstance"))
 	row("mounts of a shared volume, with those of other instances", count(".MaxVolumeMounts"))
 	row("external IPs", count(".MaxExternalIPsPerInstance"))
 	text := func(name string) string { return constant.StringVal(c.value(name)) }

@@ -46,6 +46,8 @@ type Volume struct {
 	Owner string `json:"owner,omitempty"`
 	// the directory of Owner on its user's machine, if that is a Compose project
 	Directory string `json:"directory,omitempty"`
+	// the path on that machine that the volume stands for, if the project mounts one
+	Folder VolumeFolder `json:"folder,omitzero"`
 	// where it was mounted before it was last detached
 	LastTarget string `json:"last_target,omitempty"`
 	// how deleted services had it; see Remembered
@@ -56,6 +58,16 @@ type Volume struct {
 	Ephemeral bool      `json:"ephemeral,omitempty"` // goes with its instance
 	Reason    string    `json:"reason,omitempty"`
 	Created   time.Time `json:"created"`
+}
+
+// MaxFolderPath bounds VolumeFolder.Path, in bytes.
+const MaxFolderPath = 1024
+
+// VolumeFolder is the path on a user's machine that a volume replaces. Only clients interpret it.
+type VolumeFolder struct {
+	Path string `json:"path" maxLength:"1024" doc:"absolute, on the user's machine"`
+	File bool   `json:"file,omitempty" doc:"the path is a file, which the volume has under its base name"`
+	Hash string `json:"hash,omitempty" maxLength:"64" doc:"of the path's content when it was last copied"`
 }
 
 // Storage is what keeps a volume.
@@ -193,12 +205,21 @@ type VolumeSpec struct {
 // Bounds of volumes.
 const (
 	MaxVolumeMiB          = 64 << 20
-	MaxVolumesPerInstance = 16
+	MaxVolumesPerInstance = 16 // of a VM, which has a port for each
+	MaxMountsPerInstance  = 64 // of a container or process
 )
 
+// MaxVolumes bounds the volumes of an instance of a kind.
+func MaxVolumes(kind Kind) int {
+	if kind == KindVM {
+		return MaxVolumesPerInstance
+	}
+	return MaxMountsPerInstance
+}
+
 func (s WorkloadSpec) validateVolumes(problems *Problems) {
-	if len(s.Volumes) > MaxVolumesPerInstance {
-		problems.Add("volumes", "must be at most %d", MaxVolumesPerInstance)
+	if len(s.Volumes) > MaxVolumes(s.Kind) {
+		problems.Add("volumes", "must be at most %d", MaxVolumes(s.Kind))
 		return
 	}
 	for i, v := range s.Volumes {

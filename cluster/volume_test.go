@@ -66,7 +66,7 @@ func TestVolumesOfWorkloads(t *testing.T) {
 		"half shared":         {container(VolumeSpec{Volume: "v", Target: "/a", Shared: true}, VolumeSpec{Volume: "v", Target: "/b"}), "volumes[1].shared"},
 		"shared and new":      {container(VolumeSpec{SizeMiB: 1, Target: "/a", Shared: true}), "needs an existing volume"},
 		"a shared disk":       {WorkloadSpec{Kind: KindVM, Volumes: []VolumeSpec{{Volume: "v", Shared: true}}}.WithDefaults(), "VMs cannot share"},
-		"too many":            {container(make([]VolumeSpec, 17)...), "must be at most 16"},
+		"too many":            {container(make([]VolumeSpec, 65)...), "must be at most 64"},
 		"a target for a disk": {WorkloadSpec{Kind: KindVM, Volumes: []VolumeSpec{{SizeMiB: 1, Target: "/a"}}}.WithDefaults(), "a VM sees a disk"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -17,7 +17,7 @@ func (s WorkloadSpec) validateContainer(problems *Problems) {
 	if !slices.Contains([]PullPolicy{PullMissing, PullNever}, s.Pull) {
 		problems.Add("pull", "%q is not a pull policy; use missing or never", s.Pull)
 	}
-	problems.AddIf(len(s.Entrypoint) > 0 && s.Entrypoint[0] == "" && (len(s.Entrypoint) > 1 || len(s.Command) == 0),
+	problems.AddIf(len(s.Entrypoint) > 1 && s.Entrypoint[0] == "",
 		"entrypoint", "names no program; name one, or leave entrypoint empty ([]) and name the program in command")
 	problems.AddIf(s.User != "" && !containerUser.MatchString(s.User), "user", "%q is not a user; write NAME, UID, NAME:GROUP or UID:GID", s.User)
 	problems.AddIf(s.Directory != "" && (!cleanPath(s.Directory) || strings.ContainsFunc(s.Directory, unicode.IsControl)),
@@ -29,12 +29,25 @@ func (s WorkloadSpec) validateContainer(problems *Problems) {
 	s.validateSysctls(problems)
 	s.validateGroups(problems)
 	s.validateHosts(problems)
+	s.validateDNS(problems)
+	s.validateUnsetEnvironment(problems)
 }
+
+// RunsImageCommand reports whether a container runs its image's command without the image's
+// entrypoint.
+func (s WorkloadSpec) RunsImageCommand() bool {
+	return len(s.Command) == 0 && slices.Equal(s.Entrypoint, []string{""})
+}
+
+// MaxDNSServers bounds a container's own DNS servers. Resolvers ask three, and the first is the
+// gateway.
+const MaxDNSServers = 2
 
 // Bounds of a container's keys.
 const (
 	maxKernelHostname = 64 // HOST_NAME_MAX
-	maxTmpfs          = 16
+	maxTmpfs          = 64
+	maxDNSSearch      = 5 // older resolvers read six, and the first is the cluster's
 	maxGroups         = 32
 	maxHosts          = 64
 	maxAccountID      = 1<<31 - 1 // the engine's bound
@@ -55,6 +68,11 @@ func (o Options) withoutContainer(kind Kind, problems *Problems) {
 		{"groups", len(o.Groups) > 0, "set user to UID:GID, or use kind: container"},
 		{"hosts", len(o.Hosts) > 0, "use kind: container"},
 		{"docker_dns", o.DockerDNS, "a process asks its gateway"},
+		{"dns", len(o.DNS) > 0, "a process asks its gateway"},
+		{"dns_search", len(o.DNSSearch) > 0, "use full names"},
+		{"tty", o.TTY, "use `ciao exec -t`, or kind: container"},
+		{"stdin_open", o.StdinOpen, "use `ciao exec -i`, or kind: container"},
+		{"unset_environment", len(o.UnsetEnvironment) > 0, "start the command with env -u"},
 	} {
 		remedy := key.process
 		if kind == KindVM {
@@ -91,6 +109,29 @@ func (o Options) validateHosts(problems *Problems) {
 			at+"name", "%.80q is not a host name; use at most %d letters, digits, hyphens, underscores and dots", host.Name, maxHostname)
 		address, err := netip.ParseAddr(host.Address)
 		problems.AddIf(err != nil || address.Zone() != "", at+"address", "%.60q is not an IP address, such as 192.0.2.1 or 2001:db8::1", host.Address)
+	}
+}
+
+func (o Options) validateDNS(problems *Problems) {
+	problems.AddIf(len(o.DNS) > MaxDNSServers, "dns", "must be at most %d", MaxDNSServers)
+	for n, server := range o.DNS[:min(len(o.DNS), MaxDNSServers)] {
+		address, err := netip.ParseAddr(server)
+		problems.AddIf(err != nil || address.Zone() != "", fmt.Sprintf("dns[%d]", n), "%.60q is not an IP address, such as 192.0.2.1 or 2001:db8::1", server)
+	}
+	problems.AddIf(len(o.DNSSearch) > maxDNSSearch, "dns_search", "must be at most %d", maxDNSSearch)
+	for n, domain := range o.DNSSearch[:min(len(o.DNSSearch), maxDNSSearch)] {
+		valid := len(domain) <= maxHostname && hostName.MatchString(strings.TrimSuffix(domain, "."))
+		problems.AddIf(!valid, fmt.Sprintf("dns_search[%d]", n), "%.80q is not a domain, such as example.org", domain)
+	}
+}
+
+func (o Options) validateUnsetEnvironment(problems *Problems) {
+	if len(o.UnsetEnvironment) > MaxEnvironment {
+		problems.Add("unset_environment", "must have at most %d variables", MaxEnvironment)
+		return
+	}
+	for n, name := range o.UnsetEnvironment {
+		problems.AddIf(!programVariableName.MatchString(name), fmt.Sprintf("unset_environment[%d]", n), "%.60q is not the name of an environment variable", name)
 	}
 }
 

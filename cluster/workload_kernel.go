@@ -62,27 +62,54 @@ func (o Options) validateUlimits(problems *Problems) {
 	}
 }
 
-// allowedSysctl matches the parameters of a container's IPC and network namespaces that affect only
-// the container. It leaves out those that change which addresses the container claims (ARP, router
-// advertisements, temporary addresses), write to the node's log, or size the node's tables.
-var allowedSysctl = lazyregexp.New(`^(` + strings.Join(strings.Fields(`
-	kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)
-	fs\.mqueue\.(msg_default|msg_max|msgsize_default|msgsize_max|queues_max)
-	net\.core\.somaxconn
-	net\.unix\.max_dgram_qlen
-	net\.ipv4\.tcp_(abort_on_overflow|dsack|ecn|fastopen|fin_timeout|keepalive_(intvl|probes|time))
-	net\.ipv4\.tcp_(max_syn_backlog|mtu_probing|no_metrics_save|notsent_lowat|orphan_retries)
-	net\.ipv4\.tcp_(retries[12]|rfc1337|[rw]mem|sack|slow_start_after_idle|syn(ack)?_retries)
-	net\.ipv4\.tcp_(syncookies|timestamps|tw_reuse|window_scaling)
-	net\.ipv4\.ip_(default_ttl|forward|local_port_range|local_reserved_ports|no_pmtu_disc)
-	net\.ipv4\.(ip_unprivileged_port_start|ping_group_range|icmp_echo_ignore_(all|broadcasts))
-	net\.ipv[46]\.ip_nonlocal_bind
-	net\.ipv[46]\.conf\.(all|default|lo)\.(accept_redirects|accept_source_route|forwarding)
-	net\.ipv4\.conf\.(all|default|lo)\.(route_localnet|rp_filter|send_redirects|src_valid_mark)
-	net\.ipv6\.(bindv6only|conf\.(all|default|lo)\.disable_ipv6)`), "|") + `)$`)
+// anyOf matches a whole text against patterns that are separated by white space.
+func anyOf(patterns string) string { return `^(` + strings.Join(strings.Fields(patterns), "|") + `)$` }
 
-// sysctlValue matches numbers, and lists and ranges of them. No allowed parameter takes a word.
-var sysctlValue = lazyregexp.New(`^-?[0-9][0-9a-fx,\t -]*$`)
+var (
+	// namespacedSysctl matches the parameters of a container's IPC and network namespaces.
+	namespacedSysctl = lazyregexp.New(anyOf(`
+		kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)
+		fs\.mqueue\.(msg_default|msg_max|msgsize_default|msgsize_max|queues_max)
+		net\.core\.(optmem_max|somaxconn|txrehash|xfrm_\w{1,40})
+		net\.(ipv4|ipv6|ipv4\.vs|ipv6\.icmp|ipv[46]\.route|mptcp|sctp|unix)\.\w{1,60}
+		net\.ipv[46]\.(conf|neigh)\.(all|default|lo|eth0)\.\w{1,60}
+		net\.bridge\.bridge-nf-[a-z0-9-]{1,40}
+		net\.netfilter\.nf_conntrack_\w{1,60}`))
+
+	// nodeSysctl matches parameters that have one value for the whole node, at least in some
+	// kernels.
+	nodeSysctl = lazyregexp.New(anyOf(`
+		vm\..* fs\.file-max fs\.inotify\..*
+		net\.core\.([rw]mem_(default|max)|netdev_.*|default_qdisc|bpf_.*|busy_.*)
+		net\.ipv4\.(tcp_mem|udp_mem|tcp_max_orphans|tcp_low_latency|tcp_allowed_congestion_control|inet_peer_.*|route\.(max_size|gc_.*))
+		net\.ipv[46]\.neigh\.default\..* net\.sctp\.sctp_[rw]?mem
+		net\.netfilter\.nf_conntrack_(max|buckets|expect_max) net\.nf_conntrack_max`))
+
+	// intrusiveSysctl matches parameters of the namespace that can answer for other addresses,
+	// write to the node's log, or take memory that the container's limit does not count. They may
+	// be 0.
+	intrusiveSysctl = lazyregexp.New(anyOf(`
+		.*\.(proxy_arp|proxy_arp_pvlan|proxy_ndp|log_martians)
+		.*hash_entries .*frag6?_high_thresh .*\.unres_qlen(_bytes)? net\.ipv6\.route\.max_size`))
+
+	// sysctlValue matches numbers, and lists and ranges of them.
+	sysctlValue = lazyregexp.New(`^-?[0-9][0-9a-fx,\t -]*$`)
+)
+
+// congestionControls are the values of the only allowed parameter that takes a word. The kernel
+// would load a module for any other name.
+var congestionControls = []string{"bbr", "cubic", "reno"}
+
+// PortSysctls returns the names of the parameters of the container's network interface, sorted.
+func (o Options) PortSysctls() (names []string) {
+	for name := range o.Sysctls {
+		if strings.Contains(name, ".eth0.") {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
 
 func (o Options) validateSysctls(problems *Problems) {
 	if len(o.Sysctls) > maxSysctls {
@@ -91,12 +118,18 @@ func (o Options) validateSysctls(problems *Problems) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.Sysctls)) {
 		switch value := o.Sysctls[name]; {
-		case strings.HasPrefix(name, "vm.") || slices.Contains([]string{"fs.file-max", "net.core.rmem_max", "net.core.wmem_max"}, name) || strings.HasPrefix(name, "fs.inotify."):
+		case nodeSysctl.MatchString(name):
 			problems.Add("sysctls", "%.60q applies to the whole node; remove it, and ask an operator to set it on the nodes", name)
-		case !allowedSysctl.MatchString(name):
+		case !namespacedSysctl.MatchString(name):
 			problems.Add("sysctls", "%.60q is not among the parameters that affect only the container, such as net.core.somaxconn; remove it, or use a virtual machine", name)
+		case intrusiveSysctl.MatchString(name) && value != "0":
+			problems.Add("sysctls", "%.60q would affect the node or other instances; remove it, or use a virtual machine", name)
+		case name == "net.ipv4.tcp_congestion_control":
+			problems.AddIf(!slices.Contains(congestionControls, value), "sysctls."+name, "%.40q is not available; use %s", value, strings.Join(congestionControls, ", "))
 		case len(value) > maxSysctlValue || !sysctlValue.MatchString(value):
 			problems.Add("sysctls."+name, "%.40q is not a number or a list of numbers, of at most %d bytes", value, maxSysctlValue)
+		case strings.Contains(name, ".eth0.") && strings.Contains(value, ","): // the engine's separator
+			problems.Add("sysctls."+name, "%.40q is not a number", value)
 		case strings.HasSuffix(name, ".disable_ipv6") && !strings.Contains(name, ".lo.") && value != "0" && !o.IPv4Only:
 			problems.Add("sysctls."+name, "would leave the instance with an AAAA record that does not answer; set ipv4_only: true as well")
 		}

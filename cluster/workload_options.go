@@ -20,13 +20,21 @@ type Options struct {
 
 	Hostname string            `json:"hostname,omitempty" doc:"container: its host name; the instance's name by default"`
 	ReadOnly bool              `json:"read_only,omitempty" doc:"container: mount its root file system read-only"`
-	Tmpfs    []Tmpfs           `json:"tmpfs,omitempty" maxItems:"16" doc:"container: directories in memory"`
+	Tmpfs    []Tmpfs           `json:"tmpfs,omitempty" maxItems:"64" doc:"container: directories in memory"`
 	Ulimits  map[string]Ulimit `json:"ulimits,omitempty" maxProperties:"16" doc:"container: resource limits by name, such as nofile"`
 	Sysctls  map[string]string `json:"sysctls,omitempty" maxProperties:"32" doc:"container: kernel parameters of its own namespaces"`
 	Groups   []string          `json:"groups,omitempty" maxItems:"32" doc:"container: names or GIDs of supplementary groups"`
 	Hosts    []HostEntry       `json:"hosts,omitempty" maxItems:"64" doc:"container: additional lines of /etc/hosts"`
 
 	DockerDNS bool `json:"docker_dns,omitempty" doc:"container: resolve names through Docker's embedded DNS server at 127.0.0.11"`
+
+	DNS       []string `json:"dns,omitempty" maxItems:"2" doc:"container: addresses of the DNS servers for names outside the cluster"`
+	DNSSearch []string `json:"dns_search,omitempty" maxItems:"5" doc:"container: search domains after the cluster's"`
+
+	TTY       bool `json:"tty,omitempty" doc:"container: give its program a terminal"`
+	StdinOpen bool `json:"stdin_open,omitempty" doc:"container: keep its program's standard input open"`
+
+	UnsetEnvironment []string `json:"unset_environment,omitempty" maxItems:"256" doc:"container: variables of the image that its programs do not get"`
 }
 
 func (o Options) validate(kind Kind, problems *Problems) {
@@ -97,6 +105,18 @@ func (o Options) features() (needs []Feature) {
 	}
 	if len(o.SecretTargets) > 0 {
 		needs = append(needs, FeatureSecretTargets)
+	}
+	if len(o.DNS)+len(o.DNSSearch) > 0 {
+		needs = append(needs, FeatureDNS)
+	}
+	if o.TTY || o.StdinOpen {
+		needs = append(needs, FeatureTerminal)
+	}
+	if len(o.UnsetEnvironment) > 0 {
+		needs = append(needs, FeatureUnsetEnvironment)
+	}
+	if len(o.PortSysctls()) > 0 {
+		needs = append(needs, FeaturePortSysctls)
 	}
 	return needs
 }

@@ -48,7 +48,7 @@ func TestValidateNamesEveryField(t *testing.T) {
 		{"on exit", func(s *WorkloadSpec) { s.OnExit = "always" }, []string{"on_exit"}},
 		{"entrypoint", func(s *WorkloadSpec) { s.Entrypoint = []string{"sh", "-c"} }, nil},
 		{"no entrypoint", func(s *WorkloadSpec) { s.Entrypoint, s.Command = []string{""}, []string{"sh"} }, nil},
-		{"neither entrypoint nor command", func(s *WorkloadSpec) { s.Entrypoint = []string{""} }, []string{"entrypoint"}},
+		{"neither entrypoint nor command", func(s *WorkloadSpec) { s.Entrypoint = []string{""} }, nil},
 		{"arguments without a program", func(s *WorkloadSpec) { s.Entrypoint, s.Command = []string{"", "a"}, []string{"sh"} }, []string{"entrypoint"}},
 		{"zero byte in the entrypoint", func(s *WorkloadSpec) { s.Entrypoint = []string{"a\x00"} }, []string{"entrypoint"}},
 		{"grace", func(s *WorkloadSpec) { s.StopGrace = Duration(time.Hour) }, []string{"stop_grace"}},

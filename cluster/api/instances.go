@@ -97,7 +97,7 @@ type CreateInstances struct {
 
 	SSHKeyNames []string `json:"ssh_key_names,omitempty" maxItems:"64" doc:"names or ids of the tenant's stored SSH keys to add"`
 
-	Volumes []InstanceVolume `json:"volumes,omitempty" maxItems:"16" doc:"existing volumes to attach in addition to the workload's; for one instance only, unless they are shared"`
+	Volumes []InstanceVolume `json:"volumes,omitempty" maxItems:"64" doc:"existing volumes to attach in addition to the workload's; for one instance only, unless they are shared"`
 
 	Network string `json:"network,omitempty" maxLength:"63" doc:"a named network, isolated from the tenant's other instances; it is created with its first instance, and removed after its last"`
 	DNSName string `json:"dns_name,omitempty" maxLength:"63" doc:"replaces the name in the subnet's DNS; instances that share it resolve to all their addresses"`

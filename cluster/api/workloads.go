@@ -92,7 +92,7 @@ type CreateWorkload struct {
 	Directory    string                `json:"directory,omitempty" doc:"working directory of a process; / is the default"`
 	Requirements Requirements          `json:"requirements,omitempty"`
 	Ports        []PortSpec            `json:"ports,omitempty" maxItems:"264" doc:"published ports"`
-	Volumes      []VolumeSpec          `json:"volumes,omitempty" maxItems:"16"`
+	Volumes      []VolumeSpec          `json:"volumes,omitempty" maxItems:"64"`
 	Privileged   bool                  `json:"privileged,omitempty"`
 	Restart      cluster.RestartPolicy `json:"restart,omitempty"`
 	OnExit       cluster.ExitPolicy    `json:"on_exit,omitempty" doc:"stay (the default), restart-on-failure or restart: what happens when an instance exits on its own"`

@@ -31,6 +31,7 @@ services:
     stop_grace_period: 0s
     ulimits: {core: 0, memlock: -1}
     tty: true
+    expose: [80]
     scale: 0
   a: {image: a, cpus: 0.333, healthcheck: {test: "true"}, depends_on: {"no": {condition: service_completed_successfully}}}
 volumes: {data: {name: shared}}
@@ -48,7 +49,7 @@ secrets: {password: {file: password}}
 		var out, notes bytes.Buffer
 		code := Run(t.Context(), "test", []string{"compose", "config", "-o", format}, terminal.Streams{In: strings.NewReader(""), Out: &out, Err: &notes})
 		got, err := config.ParseManifest(format, out.Bytes())
-		if code != 0 || err != nil || !strings.Contains(notes.String(), "tty") || strings.Contains(out.String()+notes.String(), "hunter2") {
+		if code != 0 || err != nil || !strings.Contains(notes.String(), "expose") || strings.Contains(out.String()+notes.String(), "hunter2") {
 			t.Fatalf("exit code %d, %v\n%s%s", code, err, &notes, &out)
 		}
 		if diff := cmp.Diff(want.Files.Manifest, got, cmpopts.IgnoreUnexported(config.Workload{})); diff != "" {

@@ -60,11 +60,13 @@ func TestProjects(t *testing.T) {
 			for variable, value := range spec.Environment {
 				got.Environment[variable] = &value
 			}
-			unset := cmpopts.IgnoreMapEntries(func(_ string, value *string) bool { return value == nil })
+			for _, variable := range spec.UnsetEnvironment {
+				got.Environment[variable] = nil
+			}
 			if want.Environment == nil {
 				want.Environment = map[string]*string{}
 			}
-			if diff := cmp.Diff(want, got, unset, cmp.FilterValues(func(a, b []string) bool { return true }, cmpopts.EquateEmpty())); diff != "" {
+			if diff := cmp.Diff(want, got, cmp.FilterValues(func(a, b []string) bool { return true }, cmpopts.EquateEmpty())); diff != "" {
 				t.Errorf("%s: %s (-Docker +ours):\n%s", dir, name, diff)
 			}
 			compared++

@@ -80,6 +80,11 @@ func (t *translator) addBuild(s types.ServiceConfig) {
 		Flags:      t.buildFlags(b, k),
 		Always:     s.PullPolicy == types.PullPolicyBuild,
 	}
+	if s.Image != "" && !build.Always {
+		if build.Pull = cluster.PullMissing; s.PullPolicy == types.PullPolicyNever {
+			build.Pull = cluster.PullNever
+		}
+	}
 	switch {
 	case b.Dockerfile != "" && b.DockerfileInline != "":
 		t.refuse(k.at("dockerfile_inline"), "conflicts with dockerfile; remove one of the two")

@@ -57,6 +57,12 @@ func (s *service) network() {
 		alias(s.key, docker+"-1") // its container's name in Docker
 	}
 
+	s.spec.DNS = nonEmpty(s.DNS[:min(len(s.DNS), cluster.MaxDNSServers)])
+	if len(s.DNS) > cluster.MaxDNSServers {
+		s.ignore("dns", fmt.Sprintf("only the first %d servers are asked", cluster.MaxDNSServers))
+	}
+	s.spec.DNSSearch = nonEmpty(slices.DeleteFunc(slices.Clone(s.DNSSearch), func(domain string) bool { return domain == "." || domain == "" }))
+
 	for _, name := range sorted(s.ExtraHosts) {
 		for _, address := range s.ExtraHosts[name] {
 			k := s.key.at("extra_hosts", name)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
 )
 
@@ -108,6 +109,9 @@ type Build struct {
 	Flags []string
 	// Always means that pull_policy requests a build at each up.
 	Always bool
+	// Pull is set if an existing image named Tag comes before a build. With PullNever, only the
+	// user's Docker is asked for it.
+	Pull cluster.PullPolicy
 }
 
 // Folder is a mounted directory with content, or a large file. It is uploaded as a tar image; that

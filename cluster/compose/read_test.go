@@ -137,7 +137,7 @@ volumes: {data: }
 `,
 		"compose.override.yaml": "services:\n  a:\n    volumes:\n      - /proc:/host\n    cap_add: [FLY]\n",
 		"base.yaml":             "services:\n  base:\n    image: b\n    gpus: all\n",
-		"other.yaml":            "services:\n  c:\n    image: c\n    dns: 192.0.2.1\n    init: perhaps\n  d: {}\n",
+		"other.yaml":            "services:\n  c:\n    image: c\n    pid: host\n    init: perhaps\n  d: {}\n",
 		"bad.env":               "A=1\nPASSWORD='hunter2\nB=2\n",
 	}.write(t)),
 		"bad.env:2: a quote is not closed",
@@ -156,7 +156,7 @@ volumes: {data: }
 		"compose.yaml:20: …forms a cycle, a -> b -> a",
 		"compose.yaml:20: …nobody is not defined",
 		"compose.yaml:22: services.b.healthcheck.interval: …like 30s",
-		"other.yaml:4: services.c.dns:",
+		"other.yaml:4: services.c.pid:",
 		"other.yaml:5: services.c.init: …perhaps",
 		"other.yaml:6: services.d.image: is missing",
 	)

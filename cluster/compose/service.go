@@ -76,14 +76,17 @@ func (s *service) process() {
 	spec := &s.spec
 	spec.Command, spec.Entrypoint = nonEmpty(s.Command), s.Entrypoint
 	if s.Entrypoint != nil && strings.Join(s.Entrypoint, "") == "" {
-		if spec.Entrypoint = []string{""}; spec.Command == nil {
-			s.refuse("entrypoint", "is empty, and there is no command; add command")
-			spec.Entrypoint = nil
-		}
+		spec.Entrypoint = []string{""}
 	}
 	if variables := s.Environment.ToMapping(); len(variables) > 0 {
 		spec.Environment = variables
 	}
+	for _, name := range sorted(s.Environment) {
+		if s.Environment[name] == nil && cluster.ValidVariableName(name) {
+			spec.UnsetEnvironment = append(spec.UnsetEnvironment, name)
+		}
+	}
+	spec.TTY, spec.StdinOpen = s.Tty, s.StdinOpen
 	if s.WorkingDir != "" {
 		spec.Directory = path.Clean(s.WorkingDir)
 	}
@@ -283,6 +286,7 @@ var composeKeys = map[string]string{
 	"secret_targets":                 "secrets",
 	"shm_mib":                        "shm_size",
 	"stop_grace":                     "stop_grace_period",
+	"unset_environment":              "environment",
 	"update":                         "deploy.update_config",
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // maxMounts is an upper bound on the mounts of a workload.
-const maxMounts = cluster.MaxVolumesPerInstance + cluster.MaxFiles + cluster.MaxWorkloadSecrets
+const maxMounts = cluster.MaxMountsPerInstance + cluster.MaxFiles + cluster.MaxWorkloadSecrets
 
 // storage is the plan for all mounts of a project.
 type storage struct {

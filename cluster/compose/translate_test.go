@@ -46,6 +46,7 @@ services:
     image: app
     links: ["db_main:legacy"]
     mem_limit: 64m
+    <<: {tty: true, stdin_open: true, entrypoint: [], environment: [TOKEN, UNSET], dns: 192.0.2.53, dns_search: [., example.org]}
     pids_limit: 9
     healthcheck: {retries: 9}
     networks: [six]
@@ -93,6 +94,13 @@ workloads:
   image: app
   on_exit: restart-on-failure
   drain: start-first
+  tty: true
+  stdin_open: true
+  entrypoint: []
+  environment: {TOKEN: t0ken}
+  unset_environment: [UNSET]
+  dns: [192.0.2.53]
+  dns_search: [example.org]
   health: {from_image: true, retries: 9, no_restart: true}
   requirements: {vcpus: 0.25, memory_mib: 64, pids: 9, limits: {vcpus: 0.5, memory_mib: 64}}
   new_privileges: true
@@ -112,10 +120,10 @@ services:
 	if diff := cmp.Diff(want, p.Files.Manifest, cmp.AllowUnexported(config.Workload{})); diff != "" {
 		t.Error(diff)
 	}
-	if got := fmt.Sprintf("%q %v", p.Secrets, p.Externals); got != `[{"compose.yaml:43" "shop-db-password" "hunter2\n"} {"compose.yaml:43" "shop-token" "t0ken"}] [{compose.yaml:43 secret Theirs}]` {
+	if got := fmt.Sprintf("%q %v", p.Secrets, p.Externals); got != `[{"compose.yaml:44" "shop-db-password" "hunter2\n"} {"compose.yaml:44" "shop-token" "t0ken"}] [{compose.yaml:44 secret Theirs}]` {
 		t.Errorf("secrets: %s", got)
 	}
-	wantLines(t, p.Notes, "compose.yaml:28: shop-db-main-1 1: ports on a loopback", "compose.yaml:42: default, six: "+notIsolated)
+	wantLines(t, p.Notes, "compose.yaml:28: shop-db-main-1 1: ports on a loopback", "compose.yaml:43: default, six: "+notIsolated)
 	if err := p.Files.InWorkload(0, "ports[1].published", errors.New("taken")); err.Error() != "compose.yaml:28: taken" {
 		t.Errorf("a later refusal: %v", err)
 	}
@@ -193,7 +201,7 @@ secrets: {t: {environment: T}}
 `}.write(t)
 	p, dir := load(t, options), options.WorkingDir
 	want := []Build{{
-		Place: "compose.yaml:2", Service: "a", Image: "shop-a", Tag: "app",
+		Place: "compose.yaml:2", Service: "a", Image: "shop-a", Tag: "app", Pull: "missing",
 		Context: filepath.Join(dir, "src"), Dockerfile: filepath.Join(dir, "src/a/File"),
 		Args: map[string]string{"A": "1", "T": "secret"}, Flags: []string{"--no-cache", "--secret=id=t,env=T"},
 	}, {Place: "compose.yaml:7", Service: "d", Image: "shop-d", Context: dir, Args: map[string]string{}, Always: true}}

@@ -23,6 +23,8 @@ func (w *world) install(node string, lacks cluster.Feature) {
 // TestStartsGoWhereTheyAreKnown has a scheduler that knows nothing of features, like an older one.
 func TestStartsGoWhereTheyAreKnown(t *testing.T) {
 	for feature, use := range map[cluster.Feature]func(*cluster.WorkloadSpec){
+		cluster.FeatureDNS:           func(s *cluster.WorkloadSpec) { s.DNS = []string{"192.0.2.1"} },
+		cluster.FeatureTerminal:      func(s *cluster.WorkloadSpec) { s.TTY = true },
 		cluster.FeatureEntrypoint:    func(s *cluster.WorkloadSpec) { s.Entrypoint = []string{"env"} },
 		cluster.FeatureOnExit:        func(s *cluster.WorkloadSpec) { s.OnExit = cluster.RestartAlways },
 		cluster.FeatureNewPrivileges: func(s *cluster.WorkloadSpec) { s.NewPrivileges = true },

@@ -15,6 +15,7 @@ type ProjectMember struct {
 	Address   netip.Addr // virtual
 	Aliases   []string
 	Instances []netip.Addr // the IPv4 addresses of endpoints
+	OwnDNS    []netip.Addr // those of Instances that ask other servers for outside names
 }
 
 // Ports of the gateway's addresses. dnsmasq cannot answer by client, so the queries of projects'
@@ -31,6 +32,7 @@ type view struct {
 	own     netip.Addr              // IPv4
 	service netip.Addr              // virtual address of its own service
 	aliases map[string][]netip.Addr // of its project, in lower case
+	ownDNS  bool
 }
 
 // Views returns the views of the projects' instances.
@@ -44,7 +46,7 @@ func (c CNCI) Views() Views {
 				aliases[alias] = append(aliases[alias], member.Address)
 			}
 			for _, instance := range member.Instances {
-				views[instance] = view{instance, member.Address, aliases}
+				views[instance] = view{instance, member.Address, aliases, slices.Contains(member.OwnDNS, instance)}
 			}
 		}
 	}
@@ -72,6 +74,9 @@ func (v Views) Lookup(client netip.Addr, alias string) []netip.Addr {
 	}
 	return view.aliases[alias]
 }
+
+// HasOwnDNS reports whether a client asks other servers for the names that the gateway refuses.
+func (v Views) HasOwnDNS(client netip.Addr) bool { return v[client].ownDNS }
 
 // redirectAliases adds the rules that send the DNS queries of projects' instances to AliasPort.
 func redirectAliases(table Table, gateway netip.Addr, views Views) Table {

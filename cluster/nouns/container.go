@@ -11,10 +11,10 @@ import (
 )
 
 // containerKeys are shown only if they are set. The title "hostname" is that of a requirement.
-const containerKeys = "secret targets, container hostname, read only, tmpfs, ulimits, sysctls, groups, hosts"
+const containerKeys = "secret targets, container hostname, read only, tmpfs, ulimits, sysctls, groups, hosts, dns, dns search, tty, stdin open, unset environment"
 
-func readOnlyRoot(w api.Workload) string {
-	if !w.ReadOnly {
+func ifSet(flag bool) string {
+	if !flag {
 		return ""
 	}
 	return terminal.Text(true)

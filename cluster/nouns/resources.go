@@ -64,7 +64,9 @@ var Workloads = Noun[api.Workload]{
 		"ports":        func(w api.Workload) string { return PortSpecs(w.Ports) },
 
 		"container hostname": func(w api.Workload) string { return w.Hostname },
-		"read only":          readOnlyRoot,
+		"read only":          func(w api.Workload) string { return ifSet(w.ReadOnly) },
+		"tty":                func(w api.Workload) string { return ifSet(w.TTY) },
+		"stdin open":         func(w api.Workload) string { return ifSet(w.StdinOpen) },
 		"tmpfs":              tmpfsMounts,
 		"ulimits":            ulimits,
 		"hosts":              hostEntries,

@@ -34,6 +34,8 @@ func (s *Supply) prebuilt(b compose.Build) bool {
 	switch {
 	case old.State != cluster.ImageActive, old.Project != "" && old.Project != s.name:
 		return false
+	case old.Project != "" && (s.renamed(b) || s.options.Pull && b.Pull == cluster.PullMissing && !b.Always):
+		return false
 	case s.options.NoBuild:
 		return true
 	}
@@ -44,9 +46,13 @@ func (s *Supply) checkBuild(b compose.Build) error {
 	if s.prebuilt(b) {
 		return nil
 	}
-	if err := s.checkImageOwner(b.Image); err != nil || !s.options.NoBuild {
+	if err := s.checkImageOwner(b.Image); err != nil || !s.options.NoBuild || s.takesNamed(b) {
 		return err
 	}
+	return notBuilt(b)
+}
+
+func notBuilt(b compose.Build) error {
 	return fmt.Errorf("%w: service %s has no image yet; omit --no-build, or %s", cluster.ErrNotFound, b.Service, uploadByHand(b))
 }
 
@@ -66,6 +72,14 @@ func (s *Supply) prepareBuilds(ctx context.Context) error {
 }
 
 func (s *Supply) prepareBuild(ctx context.Context, b compose.Build) error {
+	if s.takesNamed(b) {
+		if found, err := s.prepareNamed(ctx, b); found || err != nil {
+			return err
+		}
+	}
+	if s.options.NoBuild {
+		return notBuilt(b)
+	}
 	if err := s.needDocker(ctx); err != nil {
 		return cmp.Or(context.Cause(ctx), fmt.Errorf("that needs Docker on this machine, and %w; make it available, or %s", err, uploadByHand(b)))
 	}
@@ -82,7 +96,7 @@ func (s *Supply) prepareBuild(ctx context.Context, b compose.Build) error {
 	if err != nil {
 		return err
 	}
-	return s.offer(ctx, c, fromBuild, image)
+	return s.offerBuild(ctx, c, b, image)
 }
 
 func (d *docker) build(ctx context.Context, b compose.Build) (localImage, error) {

@@ -161,13 +161,19 @@ func (i localImage) fingerprint() string {
 	return fmt.Sprintf("%x", sha256.Sum256(text))
 }
 
+// built reports whether a client has built the image for a project.
+func (i localImage) built() bool {
+	labels, _ := i.Config["Labels"].(map[string]any)
+	return labels[imagearchive.BuildLabel] != nil
+}
+
 // dropBuildLabel restores the settings that the same build has without our label, so that the
 // upload of a client that set none still matches.
 func (i localImage) dropBuildLabel() {
-	labels, _ := i.Config["Labels"].(map[string]any)
-	if labels[imagearchive.BuildLabel] == nil {
+	if !i.built() {
 		return
 	}
+	labels := i.Config["Labels"].(map[string]any)
 	delete(labels, imagearchive.BuildLabel)
 	switch _, printsEmptyFields := i.Config["OnBuild"]; {
 	case len(labels) > 0:

@@ -119,7 +119,7 @@ file() { echo "image-$1" | tr /: __; }
 case "$1 $2 $3" in "image inspect --platform="*) exec cat variant;; esac
 case "$1 $2" in
 "build --help") echo "  --load  Shorthand";;
-build*|pull*) test -e next || exit 1; cp next "$(file "$last")"
+build*|pull*) test "$1" = pull -a -e offline && exit 1; test -e next || exit 1; cp next "$(file "$last")"
 	for word; do case $word in --tag=*) cp next "$(file "${word#*=}")";; esac; done;;
 "image inspect") cat "$(file "$last")" 2>/dev/null || { echo "Error: No such image: $last" >&2; exit 1; };;
 "image rm") rm "$(file "$last")";;

@@ -22,6 +22,7 @@ type Options struct {
 	NoBuild    bool // never build
 	SendImages bool // upload the images that nodes would pull
 	Pull       bool // pull the images to upload even if Docker has them
+	NoPull     bool // build an image that Docker lacks without asking its registry
 	DryRun     bool // do not build or pull
 	TakeOver   bool // replace images and secrets that are not the project's
 

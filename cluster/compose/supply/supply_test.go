@@ -63,6 +63,51 @@ func TestBuilds(t *testing.T) {
 	f.refuses(f.built(), Options{Build: true}, "nothing was changed: compose.yaml:3: build service web: docker build failed")
 }
 
+func TestImageComesBeforeItsBuild(t *testing.T) {
+	f := newFixture(t)
+	project := func(tag string) *compose.Project {
+		p := f.built()
+		p.Builds = []compose.Build{{Service: "web", Image: "shop-web", Tag: tag, Context: "/src", Pull: cluster.PullMissing}}
+		return p
+	}
+	up := func(tag string, options Options, ran string, changes ...string) {
+		t.Helper()
+		f.up(project(tag), options, changes...)
+		var got []string
+		for call := range strings.Lines(f.calls()) {
+			if verb, _, found := strings.Cut(call, " --platform"); found && (verb == "pull" || verb == "build") {
+				got = append(got, verb)
+			}
+		}
+		if strings.Join(got, " ") != ran {
+			t.Errorf("%s with %+v: ran %q, want %q", tag, options, got, ran)
+		}
+	}
+	f.yields("1")
+	up("me/web:1", Options{NoBuild: true}, "pull", "shop-web created")
+	up("me/web:1", Options{}, "")
+	f.yields("2")
+	up("me/web:1", Options{Pull: true}, "pull", "shop-web changed")
+
+	write(t, f.engine+"/offline", "")
+	up("me/web:1", Options{Pull: true}, "pull")
+	f.yields("3")
+	f.refuses(project("me/web:3"), Options{NoBuild: true}, "omit --no-build")
+	f.calls()
+	up("me/web:3", Options{}, "pull build", "shop-web changed")
+	f.yields("4")
+	write(t, f.engine+"/image-me_web_4", inspected("the user's", runtime.GOARCH, "4"))
+	up("me/web:4", Options{}, "", "shop-web changed")
+	f.yields("5")
+	up("me/web:4", Options{Build: true}, "build", "shop-web changed")
+
+	t.Setenv("PATH", t.TempDir())
+	p := project("me/web:6")
+	if f.up(p, Options{}); p.Files.Workloads[0].Spec.Image != "me/web:6" {
+		t.Errorf("without Docker, the image is %s", p.Files.Workloads[0].Spec.Image)
+	}
+}
+
 func TestBuildsWithoutDocker(t *testing.T) {
 	f := newFixture(t)
 	t.Setenv("PATH", t.TempDir())

@@ -26,11 +26,12 @@ type projectService struct {
 	awaits  cluster.Awaited
 }
 
-// projectInstance is an instance of a service, or of a job in a project.
+// projectInstance is an instance of a service or job, or one with DNS servers of its own.
 type projectInstance struct {
 	service string // id
 	project string // of its job
 	address netip.Addr
+	ownDNS  bool
 }
 
 func (p *projects) clear() {
@@ -52,11 +53,12 @@ func (n *network) observeAliases(s cluster.Service) {
 // observeProject follows the row of one of the subnet's instances. A job's instance stays in the
 // project that it began in.
 func (r *Reconciler) observeProject(n *network, i cluster.Instance) {
-	if _, known := n.projects.instances[i.ID]; known || i.Service == "" && i.Job == "" {
+	ownDNS := len(i.Spec.DNS) > 0
+	if _, known := n.projects.instances[i.ID]; known || i.Service == "" && i.Job == "" && !ownDNS {
 		return
 	}
 	job, _ := state.Jobs.Get(r.store.Latest(), i.Job) // the zero value has no project
-	n.projects.instances[i.ID] = projectInstance{i.Service, job.Spec.Project, state.IPv4Of(i.Addresses)}
+	n.projects.instances[i.ID] = projectInstance{i.Service, job.Spec.Project, state.IPv4Of(i.Addresses), ownDNS}
 }
 
 // aliases returns the aliases of a project's services, by service; empty if it has none.
@@ -78,7 +80,8 @@ func (p projects) projectOf(i projectInstance) string {
 	return i.project
 }
 
-// list returns the projects that have aliases, in a fixed order.
+// list returns the projects that have aliases, in a fixed order. Other instances with DNS servers
+// of their own form a last project.
 func (p projects) list() (list []payload.Project) {
 	members := map[string]map[string]payload.ProjectMember{} // by project and service
 	for id, s := range p.services {
@@ -90,20 +93,31 @@ func (p projects) list() (list []payload.Project) {
 		}
 		members[s.project][id] = payload.ProjectMember{Address: s.address, Aliases: s.aliases}
 	}
+	var others []netip.Addr
 	for _, i := range p.instances {
 		if project := members[p.projectOf(i)]; project != nil {
 			member := project[i.service]
 			member.Instances = append(member.Instances, i.address)
+			if i.ownDNS {
+				member.OwnDNS = append(member.OwnDNS, i.address)
+			}
 			project[i.service] = member
+		} else if i.ownDNS {
+			others = append(others, i.address)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		var project payload.Project
 		for _, id := range slices.Sorted(maps.Keys(members[name])) {
 			slices.SortFunc(members[name][id].Instances, netip.Addr.Compare)
+			slices.SortFunc(members[name][id].OwnDNS, netip.Addr.Compare)
 			project.Members = append(project.Members, members[name][id])
 		}
 		list = append(list, project)
+	}
+	if len(others) > 0 {
+		slices.SortFunc(others, netip.Addr.Compare)
+		list = append(list, payload.Project{Members: []payload.ProjectMember{{Instances: others, OwnDNS: others}}})
 	}
 	return list
 }

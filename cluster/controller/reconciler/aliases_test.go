@@ -26,18 +26,20 @@ func TestProjectsOfACNCI(t *testing.T) {
 	n.addAliased("plain", "plain", host(251))
 	n.projects.instances = map[string]projectInstance{
 		"shop-db-1":  {service: "shop-db", address: host(2)},
-		"shop-web-1": {service: "shop-web", address: host(3)},
+		"shop-web-1": {service: "shop-web", address: host(3), ownDNS: true},
 		"backup":     {project: "shop", address: host(4)},
 		"plain-1":    {service: "plain", address: host(5)},
 		"other-job":  {address: host(6)},
+		"alone":      {address: host(7), ownDNS: true},
 	}
 	want := []payload.Project{
 		{Members: []payload.ProjectMember{{Address: host(252), Aliases: []string{"db"}}}},
 		{Members: []payload.ProjectMember{
 			{Instances: []netip.Addr{host(4)}},
 			{Address: host(254), Aliases: []string{"db"}, Instances: []netip.Addr{host(2)}},
-			{Instances: []netip.Addr{host(3)}},
+			{Instances: []netip.Addr{host(3)}, OwnDNS: []netip.Addr{host(3)}},
 		}},
+		{Members: []payload.ProjectMember{{Instances: []netip.Addr{host(7)}, OwnDNS: []netip.Addr{host(7)}}}},
 	}
 	if diff := cmp.Diff(want, n.build(1, "ciao", nil).body.Projects, cmpopts.EquateComparable(netip.Addr{})); diff != "" {
 		t.Error("(-want +got):", diff)

@@ -115,7 +115,7 @@ func Admit(tx store.Tx, t Template) (cluster.Batch, error) {
 	if err := errors.Join(t.createBatch(tx, batch), PutEvent(tx, t.event(batch, workload))); err != nil {
 		return cluster.Batch{}, err
 	}
-	return batch, t.attachVolumes(tx, batch)
+	return batch, PackEvents(tx, func(tx store.Tx) error { return t.attachVolumes(tx, batch) })
 }
 
 // permitted returns the tenant if it may run the instances and has their secrets.

@@ -16,6 +16,10 @@ import (
 // before it starts again. Volumes that left the list are detached and kept. Its ephemeral volumes
 // must be those of the recipe.
 func (s Site) ArrangeVolumes(tx store.Tx, service cluster.Service, i cluster.Instance) error {
+	return PackEvents(tx, func(tx store.Tx) error { return s.arrangeVolumes(tx, service, i) })
+}
+
+func (s Site) arrangeVolumes(tx store.Tx, service cluster.Service, i cluster.Instance) error {
 	t, err := s.memberTemplate(tx, service, i.Number)
 	if err != nil {
 		return err

@@ -43,7 +43,7 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 	case v.Node != "" && i.Node != "" && v.Node != i.Node:
 		return fmt.Errorf("%w: it is on node %s, and instance %s belongs to node %s; attach it when you create an instance (`ciao create instance … --volume`)",
 			cluster.ErrConflict, v.Node, i.Name, i.Node)
-	case len(own) >= cluster.MaxVolumesPerInstance:
+	case len(own) >= cluster.MaxVolumes(i.Kind):
 		return fmt.Errorf("%w: instance %s has %d volumes, which is the limit", cluster.ErrConflict, i.Name, len(own))
 	}
 	if err := cmp.Or(checkNotAwaited(tx, *v), addMounts(v, cluster.VolumeMount{Instance: i.ID, Place: place})); err != nil {

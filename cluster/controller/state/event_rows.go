@@ -84,6 +84,9 @@ func EventsBefore(id string, rows iter.Seq[EventRow]) iter.Seq[cluster.Event] {
 // PackEvents runs fn with a transaction in which consecutive events of one owner share a row. Use
 // it for transactions that change many instances. fn does not see the events that it has put.
 func PackEvents(tx store.Tx, fn func(store.Tx) error) error {
+	if _, packs := tx.(*packingTx); packs {
+		return fn(tx)
+	}
 	p := &packingTx{Tx: tx}
 	if err := fn(p); err != nil {
 		return err

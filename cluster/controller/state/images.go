@@ -48,9 +48,27 @@ func suitable(kind cluster.Kind) string {
 	return strings.Join(formats, " or ")
 }
 
+// findVolumeImage is Images.Find, but all of a tenant's own images together cost the transaction
+// one operation: the row of its usage, which the deletion of an image changes.
+func findVolumeImage(r store.Reader, scope, ref string) (cluster.Image, error) {
+	if scope != Operator {
+		byID, own := cluster.ValidID(ref), Images.InScope(r, scope, ByName, ref)
+		if byID {
+			own = Images.By(r, ByTenant, scope)
+		}
+		for image := range own {
+			if !byID || image.ID == ref {
+				_, _ = Usages.Get(r, scope)
+				return image, nil
+			}
+		}
+	}
+	return Images.Find(r, scope, ref)
+}
+
 // BeginAsImage makes a volume a copy of an image that the scope may see.
 func BeginAsImage(r store.Reader, volume *cluster.Volume, scope, ref string) error {
-	image, err := Images.Find(r, scope, ref)
+	image, err := findVolumeImage(r, scope, ref)
 	switch {
 	case err != nil:
 		return err

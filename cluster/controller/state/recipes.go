@@ -115,7 +115,7 @@ func volumeImages(r store.Reader, workload cluster.Workload) (images map[string]
 		if v.Image == "" || !v.Ephemeral {
 			continue
 		}
-		if image, err := Images.Find(r, workload.Tenant, v.Image); err == nil && image.State == cluster.ImageActive {
+		if image, err := findVolumeImage(r, workload.Tenant, v.Image); err == nil && image.State == cluster.ImageActive {
 			if images == nil {
 				images = map[string]cluster.ImageContent{}
 			}

@@ -89,7 +89,7 @@ func findVolume(r store.Reader, tenant, ref string) (cluster.Volume, error) {
 }
 
 // maxDisks bounds the names of one number's disks, including those that left the workload.
-const maxDisks = 4 * cluster.MaxVolumesPerInstance
+const maxDisks = 4 * cluster.MaxMountsPerInstance
 
 // describes reports whether a disk may have been created for an entry.
 func describes(entry cluster.VolumeSpec, disk cluster.Volume) bool {

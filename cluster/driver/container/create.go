@@ -81,6 +81,7 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 		progress("create", "making the container")
 	}
 	host := hostConfig(instance)
+	host.Sysctls = namespaceSysctls(instance.Spec, d.engine.ClientVersion())
 	host.Mounts = append(ready.mounts, configurationMounts(instance)...)
 	host.Tmpfs, host.Ulimits = tmpfsOptions(ready.tmpfs, instance.Spec.Requirements), limits
 	release, err := subpath.Stage(instance.ID, instance.Volumes)

@@ -111,12 +111,7 @@ func canGate(info system.Info) bool {
 // needsEngineNetwork reports whether a workload needs a Docker network: for Docker's embedded DNS,
 // or for per-interface sysctls, which newer engines apply to the network endpoint.
 func needsEngineNetwork(instance driver.Instance) bool {
-	for name := range instance.Spec.Sysctls {
-		if strings.Contains(name, ".eth") {
-			return true
-		}
-	}
-	return instance.Spec.DockerDNS || !instance.Network.Gateway.IsValid()
+	return instance.Spec.DockerDNS || len(instance.Spec.PortSysctls()) > 0 || !instance.Network.Gateway.IsValid()
 }
 
 // requestGated creates a gated container. It returns errNoGate if that is not possible.
@@ -227,8 +222,8 @@ func etcContents(found container.InspectResponse, end netplugin.Endpoint) map[st
 		}
 	}
 	resolver := ""
-	for _, domain := range found.HostConfig.DNSSearch { // at most one
-		resolver += "search " + domain + "\n"
+	if domains := found.HostConfig.DNSSearch; len(domains) > 0 {
+		resolver += "search " + strings.Join(domains, " ") + "\n"
 	}
 	for _, server := range found.HostConfig.DNS {
 		resolver += "nameserver " + server + "\n"

@@ -3,7 +3,9 @@ package container_test
 import (
 	"archive/tar"
 	"bytes"
+	"context"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -79,6 +81,55 @@ func TestContainerKeys(t *testing.T) {
 	c.delete()
 }
 
+// A shell without a script stays up only while its input is open.
+func TestTerminal(t *testing.T) {
+	require.Docker(t)
+	require.Root(t)
+	n := newNode(t, "")
+	c := n.changing(t, n.image(t, container.Config{
+		Entrypoint: []string{"false"},
+		Cmd:        []string{"sh", "-c", "test -t 0 && printf '\\1first\\nprompt'; touch /begun; read line"},
+		Env:        []string{"GONE=image", "KEPT=image", "SET=image"},
+	}, 0))
+	spec := &c.instance.Spec
+	spec.Entrypoint, spec.Command, spec.Environment = []string{""}, nil, map[string]string{"SET": "own"}
+	spec.Options = cluster.Options{
+		TTY:              true,
+		StdinOpen:        true,
+		UnsetEnvironment: []string{"GONE", "SET"},
+		DNS:              []string{"127.0.0.2"},
+		DNSSearch:        []string{"a.test"},
+	}
+	// The second run is in a container that replaces the first.
+	for _, volumes := range [][]driver.Volume{nil, {emptyVolume(t, "/data")}} {
+		c.with(volumes...)
+		c.want("until rm /begun 2>/dev/null; do :; done; echo ${GONE-unset} $KEPT $SET; grep search /etc/resolv.conf", "unset image own search tenant.test a.test")
+		ctx, cancel := context.WithTimeout(t.Context(), patient)
+		reader, writer := io.Pipe()
+		go func() { writer.CloseWithError(n.driver.Logs(ctx, c.instance.ID, -1, true, writer)) }()
+		const want = "\x01first\r\nprompt"
+		got := make([]byte, len(want))
+		_, err := io.ReadFull(reader, got)
+		cancel()
+		reader.Close()
+		if err != nil || string(got) != want || !c.inspect().State.Running {
+			t.Errorf("the log is %q, %v; the state is %+v", got, err, c.inspect().State)
+		}
+	}
+	c.delete()
+}
+
+func TestNetworkSysctls(t *testing.T) {
+	require.Docker(t)
+	require.Root(t)
+	c := newNode(t, "").changing(t, busybox)
+	c.instance.Spec.Sysctls = map[string]string{"net.ipv4.conf.all.secure_redirects": "0", "net.ipv4.conf.eth0.arp_ignore": "2"}
+	for range 2 {
+		c.with().want("cd /proc/sys/net/ipv4/conf; cat all/secure_redirects eth0/arp_ignore", "0 2")
+	}
+	c.delete()
+}
+
 func TestImpossibleKeys(t *testing.T) {
 	require.Docker(t)
 	n := newNode(t, "")
@@ -89,6 +140,9 @@ func TestImpossibleKeys(t *testing.T) {
 		"sysctl net.ipv4.ip_default_ttl": func(s *cluster.WorkloadSpec) { s.Sysctls = map[string]string{"net.ipv4.ip_default_ttl": "999"} },
 		"this node allows at most": func(s *cluster.WorkloadSpec) {
 			s.Ulimits = map[string]cluster.Ulimit{"nofile": {Soft: 1 << 40, Hard: -1}}
+		},
+		"has no command": func(s *cluster.WorkloadSpec) {
+			s.Image, s.Entrypoint, s.Command = n.image(t, container.Config{}, 0), []string{""}, nil
 		},
 		"working directory is a file":     func(s *cluster.WorkloadSpec) { s.Directory = "/bin/sh" },
 		`"/conf/a" is inside a read-only`: func(s *cluster.WorkloadSpec) { s.Files = []cluster.File{{Target: "/conf/a"}} },

@@ -1,13 +1,17 @@
 package container
 
 import (
+	"bufio"
 	"context"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/pkg/stdcopy"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // pieceBytes is the size at which the engine splits long lines (daemon/logger/copier.go).
@@ -64,8 +68,34 @@ func (l *logReader) lastRecords(ctx context.Context, id string, count int) (reco
 		return nil, err
 	}
 	defer stream.Close()
-	_, err = stdcopy.StdCopy(recorder{&records, 0}, recorder{&records, 1}, stream)
+	// Every record begins with its time, so the container cannot choose the first byte.
+	buffered := bufio.NewReader(stream)
+	if first, _ := buffered.Peek(1); len(first) == 1 && stdcopy.StdType(first[0]) > stdcopy.Systemerr {
+		text, err := io.ReadAll(buffered)
+		return terminalRecords(string(text)), err
+	}
+	_, err = stdcopy.StdCopy(recorder{&records, 0}, recorder{&records, 1}, buffered)
 	return records, err
+}
+
+var recordTime = lazyregexp.New(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z `)
+
+// terminalRecords splits the log of a container with a terminal, which the engine sends without
+// frames. A record that lacks a newline, such as the last prompt of a run, ends at the next one's
+// time. A time that the program has printed is earlier than that of its record.
+func terminalRecords(log string) (records []record) {
+	for line := range strings.Lines(log) {
+		time, text, _ := strings.Cut(line, " ")
+		start := 0
+		for _, at := range recordTime.FindAllStringSubmatchIndex(text, -1) {
+			if next := text[at[0] : at[1]-1]; at[0] > start && next >= time {
+				records = append(records, record{0, time, text[start:at[0]]})
+				time, start = next, at[1]
+			}
+		}
+		records = append(records, record{0, time, text[start:]})
+	}
+	return records
 }
 
 // recorder collects the records of one stream. Each Write is one record.

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -24,5 +25,18 @@ func TestPositionInALog(t *testing.T) {
 		if next, found := endOf(test.read).next(test.now); next != test.next || found != test.found {
 			t.Errorf("%s: %d, %t", name, next, found)
 		}
+	}
+}
+
+func TestTerminalRecords(t *testing.T) {
+	const t1, t2, t3 = "2026-01-01T00:00:01.000000000Z", "2026-01-01T00:00:02.000000000Z", "2026-01-01T00:00:03.000000000Z"
+	piece := strings.Repeat("x", pieceBytes)
+	want := []record{{0, t2, "printed at " + t1 + " \r\n"}, {0, t2, "/ # "}, {0, t3, piece}, {0, t3, "end\r\n"}, {0, t3, "/ # "}}
+	log := ""
+	for _, r := range want {
+		log += r.time + " " + r.text
+	}
+	if got := terminalRecords(log); !slices.Equal(got, want) {
+		t.Errorf("got %.60v", got)
 	}
 }

@@ -3,12 +3,14 @@ package container
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 
 	"github.com/docker/docker/api/types/image"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/imagearchive"
 )
@@ -42,6 +44,9 @@ func (d *Driver) sourceOf(ctx context.Context, instance driver.Instance, progres
 	}
 	if err != nil {
 		return source{}, classify("image "+instance.Spec.Image, err)
+	}
+	if instance.Spec.RunsImageCommand() && len(base.Config.Cmd) == 0 {
+		return source{}, fmt.Errorf("%w: its entrypoint is empty, and image %s has no command; add command to the workload", cluster.ErrInvalid, instance.Spec.Image)
 	}
 	return source{reference: name, declared: declaredBy(base), kept: kept.kept, root: kept.root}, nil
 }

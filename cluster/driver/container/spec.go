@@ -3,6 +3,7 @@ package container
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"net/netip"
 	"os"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/network"
+	"github.com/docker/docker/api/types/versions"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
@@ -28,6 +30,9 @@ const optionGeneration = "ciao.generation"
 
 // optionEnded is the option with the end of the last run in an older generation, if there was one.
 const optionEnded = "ciao.ended"
+
+// optionSysctls is the engine's option with the sysctls of the endpoint's interface.
+const optionSysctls = "com.docker.network.endpoint.sysctls"
 
 // Bounds of an instance's kept output.
 const (
@@ -74,7 +79,9 @@ func (d *Driver) engineConfig(instance driver.Instance, from string) *container.
 		Image:       from,
 		Entrypoint:  spec.Entrypoint,
 		Cmd:         spec.Command,
-		Env:         environment(spec.Environment),
+		Env:         environment(spec),
+		Tty:         spec.TTY,
+		OpenStdin:   spec.StdinOpen,
 		User:        spec.User,
 		StopSignal:  stopSignal(spec.StopSignal),
 		StopTimeout: &grace, // for the engine's own shutdown
@@ -89,6 +96,9 @@ func (d *Driver) engineConfig(instance driver.Instance, from string) *container.
 			labelRoot:       strconv.FormatUint(instance.Root, 10),
 			labelReserved:   strconv.FormatInt(driver.MemoryReservation(spec.Requirements), 10),
 		},
+	}
+	if spec.RunsImageCommand() { // with one empty word, the engine would drop the command, too
+		config.Entrypoint = []string{}
 	}
 	if strings.Contains(spec.Hostname, ".") { // it is fully qualified
 		config.Domainname = ""
@@ -115,7 +125,6 @@ func hostConfig(instance driver.Instance) *container.HostConfig {
 		LogConfig:      logConfig(spec),
 		ShmSize:        spec.ShmBytes(),
 		ReadonlyRootfs: spec.ReadOnly,
-		Sysctls:        spec.Sysctls,
 		GroupAdd:       spec.Groups,
 		Resources: container.Resources{
 			Memory:     memory,
@@ -148,6 +157,8 @@ func hostConfig(instance driver.Instance) *container.HostConfig {
 	if instance.Network.Domain != "" {
 		host.DNSSearch = []string{instance.Network.Domain}
 	}
+	// The gateway refuses outside names to a container with servers of its own.
+	host.DNS, host.DNSSearch = append(host.DNS, spec.DNS...), append(host.DNSSearch, spec.DNSSearch...)
 	return host
 }
 
@@ -166,7 +177,25 @@ func endpoint(instance driver.Instance, ended string) *network.EndpointSettings 
 	if ended != "" {
 		options[optionEnded] = ended
 	}
+	var sysctls []string
+	for _, name := range instance.Spec.PortSysctls() {
+		sysctls = append(sysctls, strings.Replace(name, ".eth0.", ".IFNAME.", 1)+"="+instance.Spec.Sysctls[name])
+	}
+	if len(sysctls) > 0 {
+		options[optionSysctls] = strings.Join(sysctls, ",")
+	}
 	return &network.EndpointSettings{DriverOpts: options}
+}
+
+// namespaceSysctls leaves out those that an engine reads from the endpoint. API 1.46 is Docker 27.
+func namespaceSysctls(spec cluster.WorkloadSpec, apiVersion string) map[string]string {
+	sysctls := maps.Clone(spec.Sysctls)
+	if versions.GreaterThanOrEqualTo(apiVersion, "1.46") {
+		for _, name := range spec.PortSysctls() {
+			delete(sysctls, name)
+		}
+	}
+	return sysctls
 }
 
 // place is the port's first address of a family; zero if there is none.
@@ -194,10 +223,15 @@ func stopSignal(signal cluster.Signal) string {
 	return strconv.Itoa(signal.Number())
 }
 
-func environment(variables map[string]string) []string {
-	lines := make([]string, 0, len(variables))
-	for name, value := range variables {
+// environment lists the variables. A name without a value removes the image's variable.
+func environment(spec cluster.WorkloadSpec) (lines []string) {
+	for name, value := range spec.Environment {
 		lines = append(lines, name+"="+value)
+	}
+	for _, name := range spec.UnsetEnvironment {
+		if _, set := spec.Environment[name]; !set {
+			lines = append(lines, name)
+		}
 	}
 	slices.Sort(lines)
 	return lines

@@ -3,9 +3,11 @@ package container
 import (
 	"bytes"
 	"context"
+	"io"
 	"sync"
 	"time"
 
+	"github.com/docker/docker/api/types"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/pkg/stdcopy"
 )
@@ -148,6 +150,17 @@ func (l *logReader) attach(ctx context.Context, id string, running bool) {
 		}
 		defer stream.Close()
 		defer context.AfterFunc(l.life, stream.Close)()
+		// Before Docker 23, every stream has the media type of a terminal's.
+		if media, _ := stream.MediaType(); media != types.MediaTypeMultiplexedStream {
+			found, known, err := l.inspect(l.life, id)
+			if err != nil || !known {
+				return
+			}
+			if found.Config.Tty {
+				_, _ = io.Copy(heard{tail, 0}, stream.Reader)
+				return
+			}
+		}
 		// ends with the container's run
 		_, _ = stdcopy.StdCopy(heard{tail, 0}, heard{tail, 1}, stream.Reader)
 	}()

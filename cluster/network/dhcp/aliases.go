@@ -79,10 +79,28 @@ func (s *AliasServer) answer(transport string, client netip.Addr, query *dns.Msg
 			return aliasReply(query, addresses)
 		}
 	}
+	if short == name && z.views.HasOwnDNS(client) {
+		return s.answerOrRefuse(transport, query, name, z.gateway)
+	}
 	if short != name || !strings.Contains(name, ".") {
 		return s.local.forward(transport, query, z.gateway)
 	}
 	return s.outside.forward(transport, query, z.gateway)
+}
+
+// answerOrRefuse answers only the subnet's short names and addresses. After REFUSED, unlike after
+// NXDOMAIN, a resolver asks its next server.
+func (s *AliasServer) answerOrRefuse(transport string, query *dns.Msg, name string, gateway netip.Addr) *dns.Msg {
+	var reply *dns.Msg
+	if !strings.Contains(name, ".") {
+		reply = s.local.forward(transport, query, gateway)
+	} else if strings.HasSuffix(name, ".in-addr.arpa") || strings.HasSuffix(name, ".ip6.arpa") {
+		reply = s.outside.forward(transport, query, gateway)
+	}
+	if reply != nil && reply.Rcode == dns.RcodeSuccess {
+		return reply
+	}
+	return new(dns.Msg).SetRcode(query, dns.RcodeRefused)
 }
 
 // aliasReply has A records, or no data for other types: after NXDOMAIN for AAAA, musl and nginx

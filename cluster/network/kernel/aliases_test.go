@@ -124,6 +124,17 @@ func TestAliases(t *testing.T) {
 			t.Errorf("the next agent answers %s", got)
 		}
 	})
+	t.Run("an instance with its own servers is refused outside names", func(t *testing.T) {
+		red.wanted.Projects[0][len(red.wanted.Projects[0])-1].OwnDNS = []netip.Addr{job.address}
+		red.configure()
+		for name, want := range map[string]string{
+			"db": virtual, "web-5": "172.16.0.5", "web-5.red.ciao": "172.16.0.5", "nobody.red.ciao": "NXDOMAIN", "nobody": "REFUSED", "host.test": "REFUSED",
+		} {
+			if got := lookUp(kept, name, dns.TypeA); got != want {
+				t.Errorf("%s: got %s, want %s", name, got, want)
+			}
+		}
+	})
 	t.Run("a removed project", func(t *testing.T) {
 		red.wanted.Projects = slices.Delete(red.wanted.Projects, 0, 1)
 		red.configure()
