@@ -28,6 +28,7 @@ type Volume struct {
 	Tenant      string                `json:"tenant" doc:"id of its owner"`
 	Project     string                `json:"project,omitempty" doc:"the project that created it or took it over"`
 	Directory   string                `json:"directory,omitempty" doc:"the directory of its Compose project on the user's machine"`
+	Folder      cluster.VolumeFolder  `json:"folder,omitzero" doc:"the mounted path on that machine that it replaces"`
 	State       cluster.VolumeState   `json:"state" doc:"creating, available, attaching, attached, detaching, deleting, failed or lost"`
 	Content     cluster.VolumeContent `json:"content" doc:"disk (VMs) or filesystem (containers, processes); empty until it is first attached"`
 	Storage     cluster.Storage       `json:"storage" doc:"local (on its node) or ceph (shared); if not specified, empty until it is first attached"`
@@ -80,6 +81,8 @@ type CreateVolume struct {
 type UpdateVolume struct {
 	Project   string `json:"project" maxLength:"63" doc:"the project that it belongs to; empty for none"`
 	Directory string `json:"directory,omitempty" maxLength:"255" doc:"the directory of that project, if it is a Compose project"`
+
+	Folder *cluster.VolumeFolder `json:"folder,omitempty" doc:"the mounted path that it replaces; unchanged if omitted"`
 }
 
 // AttachVolume attaches a volume to a running VM, or to an instance that does not run.

@@ -41,7 +41,7 @@ func (s *Server) createVolume(ctx context.Context, in *creation[api.CreateVolume
 }
 
 func (s *Server) updateVolume(ctx context.Context, in *updateVolume) (cluster.Volume, error) {
-	return s.config.Controller.TransferVolume(ctx, scopeOf(ctx), in.Ref, in.Body.Project, in.Body.Directory, in.match()...)
+	return s.config.Controller.TransferVolume(ctx, scopeOf(ctx), in.Ref, in.Body.Project, in.Body.Directory, in.Body.Folder, in.match()...)
 }
 
 func (s *Server) attachVolume(ctx context.Context, in *attachVolume) (cluster.Volume, error) {
@@ -60,6 +60,7 @@ func (s *Server) volumeOf(v cluster.Volume) api.Volume {
 		Tenant:      v.Tenant,
 		Project:     v.Owner,
 		Directory:   v.Directory,
+		Folder:      v.Folder,
 		State:       v.State,
 		Content:     v.Content,
 		Storage:     storageOf(v),

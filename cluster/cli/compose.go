@@ -56,20 +56,13 @@ func (m *composer) options(run *cli.Context, services []string) (options compose
 	return options, err
 }
 
-// load translates the project, and prints its notes.
+// load translates the project.
 func (m *composer) load(run *cli.Context, services []string) (*compose.Project, error) {
 	options, err := m.options(run, services)
 	if err != nil {
 		return nil, err
 	}
-	files, err := interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
-	if err != nil {
-		return nil, err
-	}
-	for _, note := range files.Notes {
-		notes(run.App.ErrWriter)(note)
-	}
-	return files, nil
+	return interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
 }
 
 // outline returns the outline of the files, or nil if they cannot be read. Unless inProfiles has

@@ -28,9 +28,15 @@ names the project's secrets, built images and uploaded folders, but does not con
 				return terminal.Usage("%q is not an output format; use yaml or json", format)
 			}
 			project, err := m.load(run, run.Args().Slice())
-			switch {
-			case err != nil || quiet:
+			if err != nil {
 				return err
+			}
+			for _, note := range project.Notes {
+				notes(run.App.ErrWriter)(note)
+			}
+			switch {
+			case quiet:
+				return nil
 			case services:
 				return printComposeServices(run, project)
 			}

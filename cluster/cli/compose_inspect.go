@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/client/logmerge"
+	"github.com/ciaocloud/ciao/cluster/compose/supply"
 	"github.com/ciaocloud/ciao/cluster/deploy/project"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -198,17 +199,27 @@ func (m *composer) cp() *cli.Command {
 		UsageText:   "  ciao compose cp db:/tmp/dump.sql .",
 		Description: "One of the two is SERVICE:PATH. See `ciao cp --help`.",
 		Flags:       []cli.Flag{indexFlag(&index), followLinkFlag(&follow)},
-		Action: m.inProject(func(ctx context.Context, p *project.Project, args []string, streams terminal.Streams) error {
+		Action: m.inProject(func(ctx context.Context, p *project.Project, args []string, streams terminal.Streams) (err error) {
+			var i api.Instance
+			var local, remote string
 			for n, arg := range args {
-				if name, path := splitRemote(arg, runtime.GOOS); name != "" {
-					i, err := p.Member(name, index)
-					if err != nil {
-						return err
-					}
-					args[n] = i.Name + ":" + path
+				name, path := splitRemote(arg, runtime.GOOS)
+				if name == "" {
+					local = path
+					continue
 				}
+				if i, err = p.Member(name, index); err != nil {
+					return err
+				}
+				args[n], remote = i.Name+":"+path, path
 			}
-			return copyFiles(ctx, p.Client, args, follow, streams)
+			if err := copyFiles(ctx, p.Client, args, follow, streams); err != nil {
+				return err
+			}
+			if err := supply.Copied(ctx, p.Client, local, i, remote); err != nil {
+				tell(streams.Err, "warning: %v", err)
+			}
+			return nil
 		}),
 	}
 }

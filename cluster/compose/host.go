@@ -117,6 +117,14 @@ func (t *translator) inProject(path string) bool {
 	return inside
 }
 
+// resolved is the function of that name, with a cache.
+func (t *translator) resolved(path string) string {
+	if t.targets[path] == "" {
+		t.targets[path] = resolved(path)
+	}
+	return t.targets[path]
+}
+
 // resolved follows the symbolic links of the part of a path that exists.
 func resolved(path string) string {
 	if target, err := filepath.EvalSymlinks(path); err == nil {

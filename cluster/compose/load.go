@@ -27,17 +27,22 @@ func Load(ctx context.Context, options Options) (*Project, error) {
 	if err != nil {
 		return nil, err
 	}
-	var project *Project
-	if source != nil {
-		project = translate(r.report, source)
-		project.Identity = r.identity
+	if source == nil || ctx.Err() != nil {
+		return nil, cmp.Or(ctx.Err(), r.refusal())
 	}
-	if err := ctx.Err(); err != nil {
+	return r.translate(source, existing{})
+}
+
+// translate leaves the reader's report as it is, so that it can be called again.
+func (r *reader) translate(from *source, known existing) (*Project, error) {
+	report := *r.report
+	report.problems, report.notes = slices.Clone(r.problems), slices.Clone(r.notes)
+	project := translate(&report, from, known)
+	if err := report.refusal(); err != nil {
 		return nil, err
 	}
-	if err := r.refusal(); err != nil {
-		return nil, err
-	}
+	project.Identity = r.identity
+	project.translate = func(known existing) (*Project, error) { return r.translate(from, known) }
 	return project, nil
 }
 
@@ -72,7 +77,7 @@ func Outline(ctx context.Context, options Options) (*Project, error) {
 	if err != nil || source == nil {
 		return nil, cmp.Or(err, ctx.Err(), r.refusal())
 	}
-	project := translate(r.report, source)
+	project := translate(r.report, source, existing{})
 	project.Identity = r.identity
 	return project, ctx.Err()
 }

@@ -24,6 +24,7 @@ const (
 	uploadedFromOutside = "outside the project's directory, and uploaded to the cluster"
 	becomesVolume       = "replaced by a volume in the cluster, which starts empty; what services write there does not reach this machine"
 	copiedOnce          = "copied into a volume once; your later edits do not reach the cluster (mount with :ro if they should), and what services write does not reach this machine"
+	nestedVolume        = "also shown in the mounted folder around it, so the services that mount either run on one node"
 	copiedFile          = "copied at each up, and read-only in the container; if a service must write to such a file, mount its folder"
 )
 
@@ -145,6 +146,7 @@ func (s *service) volume(m *mount) {
 
 func (s *service) bind(m *mount) {
 	t, host, name := s.t, s.t.inspect(m.Source), s.t.hostName(m.Source)
+	t.out.MountsPaths = true
 	switch source := filepath.ToSlash(m.Source); {
 	case source == "/dev/null":
 		s.addFile(m.Target, nil, "", m.key)
@@ -157,8 +159,10 @@ func (s *service) bind(m *mount) {
 	case host.kind == absent && m.Bind != nil && !bool(m.Bind.CreateHostPath):
 		t.refuse(m.key, "%s does not exist; create it, or correct the path", name)
 	case m.store == nil:
+		s.checkOtherProjects(m)
 		s.file(m)
 	default:
+		s.checkOtherProjects(m)
 		s.folder(m)
 	}
 }
@@ -200,10 +204,16 @@ func (s *service) folder(m *mount) {
 	t, store := s.t, m.store
 	kind, name := t.inspect(store.path).kind, t.hostName(store.path)
 	volume := config.Volume{Name: store.name, SizeMiB: volumeMiB}
+	if m.nested {
+		t.note(m.key, name, nestedVolume)
+	}
+	if store.writable {
+		t.addWritten(store, s.Name, m)
+	}
 	if kind == absent || kind == emptyFolder {
 		t.note(m.key, name, becomesVolume)
 	} else {
-		folder := Folder{Place: t.locate(m.key).String(), Source: store.path, Image: store.name}
+		folder := Folder{Place: t.locate(m.key).String(), Source: store.path, Image: store.name, MountPoints: store.mountPoints}
 		if volume.Image = store.name; store.writable {
 			folder.Volume = store.name
 			t.note(m.key, name, copiedOnce)
@@ -224,4 +234,16 @@ func (s *service) folder(m *mount) {
 		t.out.FolderVolumes = append(t.out.FolderVolumes, store.name)
 	}
 	s.attach(m, cluster.VolumeSpec{Volume: store.name, Shared: store.users > 1})
+}
+
+// addWritten records the volume of a path, and its outermost writable mount.
+func (t *translator) addWritten(store *store, service string, m *mount) {
+	if t.use("written", store.name) {
+		folder := cluster.VolumeFolder{Path: t.resolved(store.path), File: t.isFile(store.path)}
+		t.out.Written = append(t.out.Written, WrittenPath{Volume: store.name, Folder: folder})
+	}
+	w := &t.out.Written[slices.IndexFunc(t.out.Written, func(w WrittenPath) bool { return w.Volume == store.name })]
+	if !m.ReadOnly && (w.Service == "" || len(t.shown(m.Source)) < len(w.Source)) {
+		w.Service, w.Target, w.Source = service, m.Target, t.shown(m.Source)
+	}
 }

@@ -42,6 +42,7 @@ type Project struct {
 
 	Builds    []Build
 	Folders   []Folder
+	Written   []WrittenPath
 	Secrets   []Secret
 	Externals []External
 	// FolderVolumes names the volumes that stand for mounted folders and files.
@@ -54,6 +55,10 @@ type Project struct {
 	Inactive []string
 	// Notes name what is ignored or changed, one line each.
 	Notes []string
+	// MountsPaths reports whether [Project.Retranslate] can make a difference.
+	MountsPaths bool
+
+	translate func(existing) (*Project, error)
 }
 
 // IsExternal reports whether the files declare a volume or secret external.
@@ -123,6 +128,23 @@ type Folder struct {
 	// Volume is the manifest's volume that is filled from the image once. It is empty if all mounts
 	// are read-only: then each instance gets its own copy, and a change is a new revision.
 	Volume string
+	// MountPoints are empty in the upload, whatever Source has there.
+	MountPoints []MountPoint
+}
+
+// MountPoint is a path in a read-only folder at which a volume is mounted.
+type MountPoint struct {
+	Path string // relative, with slashes
+	File bool
+}
+
+// WrittenPath is a mounted path that services write to, and the volume that replaces it.
+type WrittenPath struct {
+	Volume string
+	Folder cluster.VolumeFolder // without a hash
+
+	// A writable mount of it, for messages; empty if only inactive services have one.
+	Service, Source, Target string
 }
 
 // Secret is a secret that up creates or rotates.

@@ -18,6 +18,7 @@ const maxMounts = cluster.MaxMountsPerInstance + cluster.MaxFiles + cluster.MaxW
 type storage struct {
 	mounts    map[string][]*mount // by service
 	hostPaths map[string]hostPath
+	targets   map[string]string // of the symbolic links in paths
 }
 
 // mount is an entry of a service's volumes, a config with a file, or one from volumes_from.
@@ -26,6 +27,7 @@ type mount struct {
 	key     key
 	store   *store // nil for a tmpfs, and for what becomes one of the workload's files
 	subpath string
+	nested  bool // it shows a volume inside the mount of a folder around it
 }
 
 // store is the source of one or more mounts: a named volume, a host path, or an anonymous volume.
@@ -37,16 +39,17 @@ type store struct {
 	writable bool
 	users    int  // mounts, times their replicas
 	private  bool // anonymous, and of one service
+
+	writers     []string // services
+	mountPoints []MountPoint
 }
 
 // planStorage decides what each mount becomes.
 func (t *translator) planStorage() {
-	t.storage = storage{mounts: map[string][]*mount{}, hostPaths: map[string]hostPath{}}
-	var all []*mount
-	for _, name := range sorted(t.Services) {
-		all = append(all, t.mountsOf(name)...)
-	}
-	stores, roots := map[string]*store{}, t.roots(all)
+	t.storage = storage{mounts: map[string][]*mount{}, hostPaths: map[string]hostPath{}, targets: map[string]string{}}
+	all := t.allMounts()
+	state := t.stateFiles(all)
+	stores, roots := map[string]*store{}, t.roots(all, state)
 	for _, name := range sorted(t.Services) {
 		service, room, files := t.Services[name], int64(cluster.MaxFileBytes), len(t.Services[name].Configs)
 		for _, use := range service.Configs {
@@ -54,7 +57,7 @@ func (t *translator) planStorage() {
 		}
 		// Small files come first, so that as many as possible are updated when they change.
 		for _, m := range slices.SortedStableFunc(slices.Values(t.mounts[name]), func(a, b *mount) int { return cmp.Compare(t.size(a), t.size(b)) }) {
-			if size := t.size(m); size >= 0 && size <= room && files < cluster.MaxFiles && !t.holdsState(m) {
+			if size := t.size(m); size >= 0 && size <= room && files < cluster.MaxFiles && !state[m.Source] && roots[m.Source] == "" {
 				room, files = room-size, files+1
 				continue
 			}
@@ -65,19 +68,47 @@ func (t *translator) planStorage() {
 			m.store = cmp.Or(stores[s.id], s)
 			stores[s.id] = m.store
 			m.store.users += max(service.GetScale(), 1)
-			m.store.writable = m.store.writable || !m.ReadOnly
+			if !m.ReadOnly {
+				m.store.writable, m.store.writers = true, append(m.store.writers, name)
+			}
 			m.store.private = m.store.private && m.key[1] == name
 		}
+	}
+	for _, name := range sorted(t.Services) {
+		t.nestVolumes(name, stores)
 	}
 	texts := map[string]string{}
 	for _, s := range stores {
 		texts[s.id] = s.text
 	}
 	for id, name := range distinct(texts, maxName) {
-		if stores[id].name = name; stores[id].path != "" && len(name) > maxUploadName {
-			stores[id].name = hashed(name, id, maxUploadName)
+		if stores[id].name = name; stores[id].path != "" {
+			stores[id].name = folderName(name, id)
 		}
 	}
+}
+
+// folderIdentity returns the id and text of a path's store. "mount" keeps ./web apart from the
+// volume web, and from the image of the service web.
+func folderIdentity(project, hostName string) (id, text string) {
+	return "\x00" + hostName, project + "-mount-" + pathWords.Replace(hostName)
+}
+
+var pathWords = strings.NewReplacer("..", "up", "~", "home")
+
+// folderName shortens the name of a path's store, which is also that of an upload.
+func folderName(name, id string) string {
+	if len(name) > maxUploadName {
+		return hashed(name, id, maxUploadName)
+	}
+	return name
+}
+
+func (t *translator) allMounts() (all []*mount) {
+	for _, name := range sorted(t.Services) {
+		all = append(all, t.mountsOf(name)...)
+	}
+	return all
 }
 
 // mountsOf returns a service's own mounts, and those that volumes_from gives it.
@@ -144,49 +175,6 @@ func (t *translator) size(m *mount) int64 {
 	return -1
 }
 
-// holdsState reports whether a mounted file is meant to be written, such as a database or an empty
-// acme.json. As one of a workload's files, it would lose those writes with its instance.
-func (t *translator) holdsState(m *mount) bool {
-	extensions := []string{".db", ".sqlite", ".sqlite3"}
-	return !m.ReadOnly && !isTimeZone(m.Source) && (t.size(m) == 0 || slices.Contains(extensions, filepath.Ext(m.Source)))
-}
-
-// roots returns, for each mounted folder, the outermost one that must be the same volume, because
-// what is written through one mount is seen through the other. A read-only mount of the whole
-// project does not count: it must follow the user's edits.
-func (t *translator) roots(all []*mount) map[string]string {
-	writable := map[string]bool{}
-	for _, m := range all {
-		if m.Type == types.VolumeTypeBind && t.inspect(m.Source).err == nil && t.size(m) < 0 {
-			writable[m.Source] = writable[m.Source] || !m.ReadOnly
-		}
-	}
-	outermost := func(path string, counts func(outer string) bool) string {
-		for dir, root := path, path; ; dir = filepath.Dir(dir) {
-			if _, mounted := writable[dir]; mounted && counts(dir) {
-				root = dir
-			}
-			if dir == filepath.Dir(dir) {
-				return root
-			}
-		}
-	}
-	written := map[string]bool{}
-	for path := range writable {
-		if writable[path] {
-			written[outermost(path, func(outer string) bool {
-				_, hasProject := below(outer, t.WorkingDir)
-				return writable[outer] || !hasProject
-			})] = true
-		}
-	}
-	roots := map[string]string{}
-	for path := range writable {
-		roots[path] = outermost(path, func(outer string) bool { return written[outer] })
-	}
-	return roots
-}
-
 // storeOf returns a new store for a mount, or nil, and completes the mount's subpath.
 func (t *translator) storeOf(m *mount, roots map[string]string) *store {
 	switch volume, defined := t.Volumes[m.Source]; {
@@ -198,13 +186,11 @@ func (t *translator) storeOf(m *mount, roots map[string]string) *store {
 		return nil
 	}
 	root := cmp.Or(roots[m.Source], m.Source)
-	if t.size(m) >= 0 {
-		m.subpath = filepath.Base(root)
-	} else if root != m.Source {
+	if root != m.Source {
 		m.subpath, _ = below(root, m.Source)
+	} else if t.isFile(root) {
+		m.subpath = filepath.Base(root)
 	}
-	// "mount" keeps ./web apart from the volume web, and from the image of the service web.
-	name := t.hostName(root)
-	text := strings.NewReplacer("..", "up", "~", "home").Replace(name)
-	return &store{id: "\x00" + name, text: t.name + "-mount-" + text, path: root}
+	id, text := folderIdentity(t.name, t.hostName(root))
+	return &store{id: id, text: text, path: root}
 }

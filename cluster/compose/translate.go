@@ -11,6 +11,7 @@ import (
 type translator struct {
 	*report
 	*source
+	existing
 	name string // the project's name in the cluster
 	out  *Project
 
@@ -24,8 +25,8 @@ type translator struct {
 	used map[string]bool
 }
 
-func translate(r *report, from *source) *Project {
-	t := &translator{report: r, source: from, name: projectName(from.Name), used: map[string]bool{}}
+func translate(r *report, from *source, known existing) *Project {
+	t := &translator{report: r, source: from, existing: known, name: projectName(from.Name), used: map[string]bool{}}
 	t.out = &Project{Files: &config.Files{Manifest: config.Manifest{Name: t.name}}}
 	t.serviceNames = from.clusterNames()
 	t.nameSecrets()

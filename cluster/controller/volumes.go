@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -83,17 +84,19 @@ func (c *Controller) addVolume(tx store.Tx, tenant string, request VolumeRequest
 }
 
 // TransferVolume makes a volume the project's; an empty project releases it. Only a Compose project
-// has a directory.
-func (c *Controller) TransferVolume(ctx context.Context, scope, ref, project, directory string, match ...Tag) (cluster.Volume, error) {
+// has a directory. A nil folder keeps the volume's.
+func (c *Controller) TransferVolume(ctx context.Context, scope, ref, project, directory string, folder *cluster.VolumeFolder, match ...Tag) (cluster.Volume, error) {
 	var problems cluster.Problems
 	problems.AddProject(project)
 	problems.AddIf(len(directory) > cluster.MaxLabelValue, "directory", "must be at most %d bytes", cluster.MaxLabelValue)
 	problems.AddIf(directory != "" && project == "", "directory", "needs a project")
+	problems.AddIf(folder != nil && len(folder.Path) > cluster.MaxFolderPath, "folder.path", "must be at most %d bytes", cluster.MaxFolderPath)
 	if err := problems.Err(); err != nil {
 		return cluster.Volume{}, err
 	}
 	return c.changeVolume(ctx, scope, ref, match, func(_ store.Tx, v *cluster.Volume) error {
 		v.Owner, v.Directory = project, directory
+		v.Folder = *cmp.Or(folder, &v.Folder)
 		return nil
 	})
 }

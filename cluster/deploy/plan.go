@@ -177,6 +177,11 @@ func (p *Plan) planWorkloads(workloads []api.Workload) (known map[string]bool) {
 	return known
 }
 
+// Describes reports whether a workload of the cluster has exactly a spec.
+func Describes(spec cluster.WorkloadSpec, have api.Workload) bool {
+	return len(differences(api.NewWorkload(have.Name, have.Visibility, spec), have)) == 0
+}
+
 // differences names the keys in which a workload differs from the request, apart from name and
 // visibility.
 func differences(wanted api.CreateWorkload, have api.Workload) (fields []string) {

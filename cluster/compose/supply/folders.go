@@ -14,7 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
-// filled reports whether a writable folder has its volume. The folder then no longer matters.
+// filled reports whether a writable folder has its volume. The folder is then not uploaded.
 func (s *Supply) filled(f compose.Folder) bool {
 	volume, exists := s.volumes[f.Volume]
 	return f.Volume != "" && exists && volume.State != cluster.VolumeDeleting
@@ -22,22 +22,20 @@ func (s *Supply) filled(f compose.Folder) bool {
 
 func (s *Supply) prepareFolders(ctx context.Context) error {
 	for _, f := range s.project.Folders {
-		if s.filled(f) && s.volumes[f.Volume].Image == "" {
-			s.say("note: %s is not copied, because volume %s was created empty; use `ciao cp`, or mount it with :ro", f.Source, f.Volume)
-		}
-		if s.filled(f) || s.wanted[f.Image] {
-			continue
-		}
-		if err := s.prepareFolder(ctx, f); err != nil {
-			return at(f.Place, err)
+		if s.filled(f) {
+			s.compareFolder(ctx, f)
+		} else if !s.wanted[f.Image] {
+			if err := s.prepareFolder(ctx, f); err != nil {
+				return at(f.Place, err)
+			}
 		}
 	}
-	return nil
+	return context.Cause(ctx)
 }
 
 func (s *Supply) prepareFolder(ctx context.Context, f compose.Folder) error {
 	defer s.options.Meter.Clear()
-	t, err := scan(ctx, f.Source, f.Volume != "", limits{maxFolderEntries, maxFolderBytes})
+	t, err := scan(ctx, f.Source, f.Volume != "", limits{maxFolderEntries, maxFolderBytes}, f.MountPoints...)
 	if err != nil {
 		return err
 	}
@@ -46,6 +44,7 @@ func (s *Supply) prepareFolder(ctx context.Context, f compose.Folder) error {
 		kind = forFill
 	}
 	c := s.newContent(f.Place, f.Image, cluster.FormatTar)
+	defer func() { s.hashes[f.Volume] = strings.TrimPrefix(c.request.Origin, kind) }()
 	if _, exists := s.images[f.Image]; exists {
 		sum, err := s.hashOf(ctx, t)
 		if err != nil {

@@ -53,8 +53,9 @@ type Supply struct {
 	volumes map[string]api.Volume
 	secrets map[string]api.Secret
 
-	wanted  map[string]bool // names of the uploads that the project needs
-	uploads []*content      // that differ from the cluster's
+	wanted  map[string]bool   // names of the uploads that the project needs
+	hashes  map[string]string // to record, by volume
+	uploads []*content        // that differ from the cluster's
 }
 
 // Prepare builds, packs and checks, and changes nothing in the cluster. The client acts for one
@@ -82,7 +83,7 @@ func newSupply(c *client.Client, project *compose.Project, options Options) *Sup
 	if options.Meter == nil {
 		options.Meter = noMeter{}
 	}
-	return &Supply{c: c, project: project, name: project.Files.Name, options: options, wanted: map[string]bool{}}
+	return &Supply{c: c, project: project, name: project.Files.Name, options: options, wanted: map[string]bool{}, hashes: map[string]string{}}
 }
 
 // survey reads the tenant's existing resources.

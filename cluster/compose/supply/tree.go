@@ -10,12 +10,15 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"syscall"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/imageupload"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -38,12 +41,13 @@ const clockTick = 2 * time.Second
 
 // tree is the metadata of a mounted folder or file.
 type tree struct {
-	source  string
-	entries []entry // parents first, siblings by name
-	bytes   int64
-	skipped []string // special files
-	stamp   string   // hash of the metadata
-	settled bool     // any later change will change the stamp
+	source   string
+	entries  []entry // parents first, siblings by name
+	bytes    int64
+	skipped  []string  // special files
+	stamp    string    // hash of the metadata
+	modified time.Time // the latest change of an entry
+	settled  bool      // any later change will change the stamp
 }
 
 type entry struct {
@@ -52,7 +56,7 @@ type entry struct {
 }
 
 // scan follows a source that is a symbolic link, as a bind mount does, and no link inside it.
-func scan(ctx context.Context, source string, writable bool, most limits) (*tree, error) {
+func scan(ctx context.Context, source string, writable bool, most limits, points ...compose.MountPoint) (*tree, error) {
 	root, err := filepath.EvalSymlinks(source)
 	if err != nil {
 		return nil, unreadable(source, err)
@@ -60,6 +64,13 @@ func scan(ctx context.Context, source string, writable bool, most limits) (*tree
 	t := &tree{source: source, settled: true}
 	stamp, recent := sha256.New(), time.Now().Add(-clockTick)
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+		name, _ := filepath.Rel(root, path)
+		if slices.ContainsFunc(points, func(p compose.MountPoint) bool { return p.Path == filepath.ToSlash(name) }) {
+			if d.IsDir() {
+				return fs.SkipDir
+			}
+			return nil
+		}
 		var h *tar.Header
 		if err == nil {
 			h, err = headerOf(path, d)
@@ -74,12 +85,12 @@ func scan(ctx context.Context, source string, writable bool, most limits) (*tree
 			return nil
 		}
 		asMounted(h, runtime.GOOS, writable)
-		name, _ := filepath.Rel(root, path)
 		if h.Name = filepath.ToSlash(name); path == root && !d.IsDir() {
 			h.Name = filepath.Base(source)
 		}
 		describe(stamp, h)
 		fmt.Fprintln(stamp, h.ModTime.UnixNano(), h.ChangeTime.UnixNano())
+		t.modified = slices.MaxFunc([]time.Time{t.modified, h.ModTime, h.ChangeTime}, time.Time.Compare)
 		t.settled = t.settled && h.ModTime.Before(recent) && h.ChangeTime.Before(recent)
 		h.ModTime, h.AccessTime, h.ChangeTime = h.ModTime.Truncate(time.Second), time.Time{}, time.Time{}
 		t.entries, t.bytes = append(t.entries, entry{path, h}), t.bytes+h.Size
@@ -88,8 +99,25 @@ func scan(ctx context.Context, source string, writable bool, most limits) (*tree
 	if err == nil && len(t.entries) == 0 {
 		err = fmt.Errorf("%w: %s is neither a file nor a directory, so it cannot be copied to the cluster; remove the mount", cluster.ErrInvalid, source)
 	}
+	for _, p := range points {
+		t.addEmpty(p.Path, p.File)
+		fmt.Fprintln(stamp, p)
+	}
 	t.stamp = fmt.Sprintf("%x", stamp.Sum(nil))
 	return t, err
+}
+
+// addEmpty adds an empty file or directory and its parents, unless the tree has them.
+func (t *tree) addEmpty(name string, file bool) {
+	if name == "." || slices.ContainsFunc(t.entries, func(e entry) bool { return e.header.Name == name }) {
+		return
+	}
+	t.addEmpty(path.Dir(name), false)
+	h := &tar.Header{Name: name, Typeflag: tar.TypeDir, Mode: 0o755}
+	if file {
+		h.Typeflag, h.Mode = tar.TypeReg, 0o644
+	}
+	t.entries = append(t.entries, entry{header: h})
 }
 
 func (t *tree) check(most limits) error {

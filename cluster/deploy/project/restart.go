@@ -64,6 +64,9 @@ func (p *Project) resend(ctx context.Context, selected []api.Service, o RestartO
 		return nil, nil
 	}
 	files, err := o.Load(namesOf(mounting, composeName))
+	if err == nil && files != nil {
+		err = supply.Settle(ctx, p.Client, files, true) // it adds no mount that could be refused
+	}
 	if err != nil && ctx.Err() == nil {
 		p.warn("the services keep the mounted files of the last up: %v", err)
 	}

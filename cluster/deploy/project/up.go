@@ -20,7 +20,7 @@ import (
 // UpOptions say how up creates and updates services.
 type UpOptions struct {
 	Services []string // the Compose names that the user has named, if any
-	// Supply concerns images, folders and secrets. Up sets DryRun, TakeOver and Pull.
+	// Supply concerns images, folders and secrets. Up sets DryRun, TakeOver, Pull and NoPull.
 	Supply supply.Options
 	Pull   string // always, missing or never; empty follows the files
 
@@ -111,6 +111,9 @@ type upRun struct {
 }
 
 func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
+	if err := u.settle(ctx); err != nil {
+		return none, err
+	}
 	if err := u.survey(); err != nil {
 		return none, err
 	}
@@ -122,6 +125,7 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 		u.keepExisting()
 	}
 	u.Supply.DryRun, u.Supply.TakeOver, u.Supply.Pull = u.DryRun, u.TakeOver, u.Pull == "always"
+	u.Supply.NoPull = u.Pull == "never"
 	supplies, err := supply.Prepare(ctx, u.client, u.project, u.Supply)
 	if err != nil {
 		return none, err
@@ -130,6 +134,7 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 	u.assumed = supplies.Assumed
 	u.applyPullPolicy(supplies)
 	u.withdrawTask()
+	u.deferNewKeys()
 	p, err := u.plan(ctx)
 	if err != nil {
 		return none, err
@@ -238,6 +243,9 @@ func (u *upRun) change(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 	}
 	if err := p.Apply(ctx); err != nil {
 		return nil, err
+	}
+	if err := supplies.Record(ctx); err != nil {
+		u.before.warn("%v", err)
 	}
 	return p, u.before.unmark(ctx, where(u.pulled, func(name string) bool { return u.entryOf(name) >= 0 }))
 }

@@ -1,0 +1,133 @@
+package compose
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Copy is a volume or an upload that a tenant's project has in place of a mounted path.
+type Copy struct {
+	Name      string
+	Project   string
+	Directory string // of its project; empty if that is unknown
+	// Folder is zero for an upload, and for a volume whose client did not record it.
+	Folder   cluster.VolumeFolder
+	Volume   bool
+	Filled   bool // the volume began as a copy of the path
+	ReadOnly bool // no service writes to it
+}
+
+// Retranslate translates the project's files again, and now takes the tenant's copies of paths into
+// account. It discards all edits of the project. A mount that would miss another project's data is
+// refused, or with force gets a note.
+func (p *Project) Retranslate(copies []Copy, force bool) error {
+	again, err := p.translate(existing{copies, force})
+	if err == nil {
+		*p = *again
+	}
+	return err
+}
+
+// existing is what a translation knows about the cluster.
+type existing struct {
+	copies []Copy
+	force  bool
+}
+
+// isNamedFor reports whether a copy has a name that its project gives to a path in this form.
+func (c Copy) isNamedFor(hostName string) bool {
+	id, text := folderIdentity(c.Project, hostName)
+	plain := slug(text, maxName)
+	return c.Name == folderName(plain, id) || c.Name == folderName(hashed(plain, id, maxName), id)
+}
+
+// ownCopy finds the project's volume for a mounted path.
+func (t *translator) ownCopy(path string) (Copy, bool) {
+	name := t.hostName(path)
+	for _, c := range t.copies {
+		if c.Volume && c.Project == t.name && c.isNamedFor(name) {
+			return c, true
+		}
+	}
+	return Copy{}, false
+}
+
+// pathOf returns the path that a copy stands for, if that is at, above or below another path.
+// Without a record, only the names that its project would give to these paths tell.
+func (t *translator) pathOf(c Copy, path string) (string, bool) {
+	if c.Folder.Path != "" {
+		_, inside := below(c.Folder.Path, path)
+		_, around := below(path, c.Folder.Path)
+		return c.Folder.Path, inside || around
+	}
+	if c.Directory == "" {
+		return "", false
+	}
+	directory := t.resolved(c.Directory)
+	for above := path; above != filepath.Dir(above); above = filepath.Dir(above) {
+		relative, inside := below(directory, above)
+		if inside && relative != "." {
+			relative = "./" + relative
+		}
+		if c.isNamedFor(relative) || !inside && above == path && c.isNamedFor(filepath.ToSlash(above)) {
+			return above, true
+		}
+	}
+	rest, named := strings.CutPrefix(c.Name, c.Project+"-mount-")
+	_, around := below(path, directory)
+	return filepath.Join(directory, rest), around && named && !strings.HasPrefix(rest, "up-")
+}
+
+// checkOtherProjects reports a mount of a path that another project has in the cluster, too, if
+// either writes there. Each would see only its own copy.
+func (s *service) checkOtherProjects(m *mount) {
+	t := s.t
+	path, name := t.resolved(m.Source), t.hostName(m.Source)
+	for _, c := range t.copies {
+		if c.Project == t.name || m.nested {
+			continue
+		}
+		theirs, overlaps := t.pathOf(c, path)
+		switch writes := m.store != nil && m.store.writable; {
+		case overlaps && c.ReadOnly && writes:
+			t.note(m.key, name, fmt.Sprintf("project %s has its own copy of this path, and does not see what is written here", c.Project))
+		case !overlaps || c.ReadOnly || t.unrelated(m, theirs):
+		case t.force || writes && t.hasVolume(m.store.path):
+			t.note(m.key, name, fmt.Sprintf("a separate copy, without what project %s writes to its volume %s", c.Project, c.Name))
+		default:
+			t.refuse(m.key, "%s would lack the data that project %s has in its volume %s; mount that volume in both projects, "+
+				"with `external: true` and `name: %[3]s`, or use --force for a separate copy", name, c.Project, c.Name)
+		}
+	}
+}
+
+func (t *translator) hasVolume(path string) bool {
+	_, exists := t.ownCopy(path)
+	return exists
+}
+
+// unrelated reports whether a mount is not meant to show another project's data, although their
+// paths overlap.
+func (t *translator) unrelated(m *mount, theirs string) bool {
+	path := t.resolved(m.Source)
+	if _, aroundProject := below(theirs, t.resolved(t.WorkingDir)); aroundProject && path != theirs && t.inProject(path) {
+		return true // this project is a part of their source tree
+	}
+	if m.store == nil { // a small file follows the user's edits
+		return path != theirs && !isDatabase(path)
+	}
+	// This project writes there itself, and the mount that does so is checked.
+	return !m.store.writable && slices.ContainsFunc(t.allMounts(), func(other *mount) bool {
+		if other.Type != types.VolumeTypeBind || other.store == nil || !other.store.writable {
+			return false
+		}
+		_, inside := below(t.resolved(other.Source), theirs)
+		return inside
+	})
+}

@@ -1,0 +1,174 @@
+package supply
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
+)
+
+// Settle completes the translation of a project's mounts with what the tenant has in the cluster.
+// Call it before anything edits the project; see [compose.Project.Retranslate].
+func Settle(ctx context.Context, c *client.Client, project *compose.Project, force bool) error {
+	if !project.MountsPaths {
+		return nil
+	}
+	services, err := c.Services(ctx)
+	if err != nil {
+		return err
+	}
+	volumes, err := c.Volumes(ctx)
+	if err != nil {
+		return err
+	}
+	images, err := c.Images(ctx)
+	if err != nil {
+		return err
+	}
+	directories := map[string]string{}
+	for _, s := range services {
+		directories[s.Project] = cmp.Or(directories[s.Project], s.Labels[cluster.ComposeDirectoryLabel])
+	}
+	var copies []compose.Copy
+	for _, v := range volumes {
+		if v.State == cluster.VolumeDeleting || !compose.IsFolderVolume(v.Project, v.Name) {
+			continue
+		}
+		mounts := v.Mounts()
+		copies = append(copies, compose.Copy{
+			Name:      v.Name,
+			Project:   v.Project,
+			Directory: cmp.Or(v.Directory, directories[v.Project]),
+			Folder:    v.Folder,
+			Volume:    true,
+			Filled:    v.Image != "",
+			ReadOnly:  v.Folder.Path == "" && len(mounts) > 0 && !slices.ContainsFunc(mounts, func(m api.VolumeMount) bool { return !m.ReadOnly }),
+		})
+	}
+	for _, image := range images {
+		if strings.HasPrefix(image.Origin, fromFolder) {
+			copies = append(copies, compose.Copy{Name: image.Name, Project: image.Project, Directory: directories[image.Project], ReadOnly: true})
+		}
+	}
+	return project.Retranslate(copies, force)
+}
+
+// compareFolder notes that a path has changed since it was copied to its volume.
+func (s *Supply) compareFolder(ctx context.Context, f compose.Folder) {
+	defer s.options.Meter.Clear()
+	at := slices.IndexFunc(s.project.Written, func(w compose.WrittenPath) bool { return w.Volume == f.Volume })
+	if at < 0 || s.project.Written[at].Service == "" {
+		return
+	}
+	w, v := s.project.Written[at], s.volumes[f.Volume]
+	t, sum, err := s.readWritten(ctx, f.Source)
+	switch {
+	case ctx.Err() != nil:
+		return
+	case err != nil: // it was readable, and within the bounds, when it was copied
+	case v.Folder.Hash == sum, v.Folder.Hash == "" && v.Image != "" && t.modified.Before(v.Created):
+		s.hashes[f.Volume] = sum
+		return
+	}
+	source := filepath.ToSlash(w.Source)
+	if filepath.IsLocal(w.Source) && source != "." {
+		source = "./" + source
+	}
+	command := fmt.Sprintf("ciao compose cp %s %s", quoted(source+"/."), quoted(w.Service+":"+w.Target))
+	if w.Folder.File { // cp cannot replace a mounted file, so nothing would end the note
+		command = fmt.Sprintf("ciao compose exec -T %s tee %s < %s", w.Service, quoted(w.Target), quoted(source))
+		s.hashes[f.Volume] = sum
+	}
+	s.say("note: %s has changed on this machine, but %s keeps the data in its volume %s; to send it, run `%s`", source, w.Service, f.Volume, command)
+}
+
+// readWritten returns the tree and the hash of a path that fills a volume.
+func (s *Supply) readWritten(ctx context.Context, source string) (t *tree, sum string, err error) {
+	if t, err = scan(ctx, source, true, limits{maxFolderEntries, maxFolderBytes}); err == nil {
+		sum, err = s.hashOf(ctx, t)
+	}
+	return t, sum, err
+}
+
+var plainWord = lazyregexp.New(`^[\w./:@%+=,-]+$`)
+
+// quoted makes a word safe for a POSIX shell.
+func quoted(word string) string {
+	if plainWord.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// Record stores in the project's volumes which paths they replace, and what these contained. Call
+// it once the volumes exist.
+func (s *Supply) Record(ctx context.Context) error {
+	if len(s.project.Written) == 0 {
+		return nil
+	}
+	volumes, err := byName(ctx, s.c.Volumes, func(v api.Volume) string { return v.Name })
+	if err != nil {
+		return err
+	}
+	for _, w := range s.project.Written {
+		v, folder := volumes[w.Volume], w.Folder
+		if v.Folder.Path != "" && !s.options.TakeOver {
+			folder.Path = v.Folder.Path // another checkout of a named project changes nothing
+		}
+		folder.Hash = cmp.Or(s.hashes[w.Volume], v.Folder.Hash)
+		if v.Project == s.name && len(folder.Path) <= cluster.MaxFolderPath {
+			if err := record(ctx, s.c, v, folder); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func record(ctx context.Context, c *client.Client, v api.Volume, folder cluster.VolumeFolder) error {
+	if folder == v.Folder {
+		return nil
+	}
+	_, err := c.UpdateVolume(ctx, v.ID, api.UpdateVolume{Project: v.Project, Directory: v.Directory, Folder: &folder})
+	return cluster.Wrap(err, "record the folder of volume %s", v.Name)
+}
+
+// Copied records that files were copied, in either direction, between a local path and a path in an
+// instance. If these are a mounted folder and its volume, up no longer reports the folder as
+// changed.
+func Copied(ctx context.Context, c *client.Client, local string, instance api.Instance, remote string) error {
+	if !strings.HasSuffix(filepath.ToSlash(local), "/.") && !strings.HasSuffix(remote, "/.") {
+		return nil // the folder itself was copied into the other
+	}
+	local, err := filepath.Abs(local)
+	if err == nil {
+		local, err = filepath.EvalSymlinks(local)
+	}
+	if err != nil {
+		return nil // it is no folder of a volume
+	}
+	volumes, err := c.Volumes(ctx)
+	for _, v := range volumes {
+		mounted := v.Folder.Path != "" && slices.ContainsFunc(v.Mounts(), func(m api.VolumeMount) bool {
+			return m.Instance == instance.ID && m.Target == path.Join("/", remote) && filepath.Join(v.Folder.Path, m.Subpath) == local
+		})
+		if !mounted {
+			continue
+		}
+		folder, s := v.Folder, Supply{options: Options{Meter: noMeter{}}}
+		if _, folder.Hash, err = s.readWritten(ctx, folder.Path); err != nil {
+			return context.Cause(ctx) // the note stays
+		}
+		return record(ctx, c, v, folder)
+	}
+	return err
+}
