@@ -58,6 +58,9 @@ func isOldRoot(label string, instance driver.Instance) bool {
 
 // Pull implements driver.Puller.
 func (d *Driver) Pull(ctx context.Context, instance driver.Instance) error {
+	if err := d.ready(ctx); err != nil {
+		return err
+	}
 	_, _, err := d.images.baseImage(ctx, instance, func(string, string) {})
 	return err
 }
