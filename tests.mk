@@ -48,13 +48,13 @@ test: test-deps build bin/testmachine test-images ## Prove the main things in a 
 # test-acceptance takes the longest, and often leaves a core idle.
 .PHONY: test-push
 test-push: test-deps build bin/testmachine test-images ## Run what CI adds to `make test`
-	@$(MAKE) $(SIDE_BY_SIDE) test-acceptance check test-race test-browser test-edge
+	@$(MAKE) $(SIDE_BY_SIDE) test-acceptance check test-race test-browser test-edge test-compose
 
 .PHONY: test-all
 test-all: test-deps build bin/testmachine test-images ## Prove what `make test` leaves out
 	@$(MAKE) $(SIDE_BY_SIDE) test-bat check test-race test-pages test-slow test-release test-race-rest
 	@$(MAKE) --no-print-directory test-machine test-vm
-	@$(MAKE) $(SIDE_BY_SIDE) test-ceph test-model test-fuzz
+	@$(MAKE) $(SIDE_BY_SIDE) test-ceph test-model test-fuzz test-compose-long
 
 # Tests run on a machine of their own, with a network and a Docker Engine that nobody else uses (internal/testmachine). It has no way
 # out: modules are fetched before.
@@ -157,6 +157,14 @@ test-cluster: build bin/testmachine ## Set a cluster up, have it prove all that 
 .PHONY: test-edge
 test-edge: build bin/testmachine ## Run containers on an edge of three hosts
 	@$(MACHINE) -short -run '$(EDGE)' ./cluster/install
+
+.PHONY: test-compose
+test-compose: build bin/testmachine test-images ## Compare `ciao compose` with Docker Compose, step by step
+	@$(MACHINE) -short ./singlevm/composetest
+
+.PHONY: test-compose-long
+test-compose-long: build bin/testmachine test-images ## The same, with more and longer random sequences
+	@$(MACHINE) ./singlevm/composetest
 
 .PHONY: test-acceptance
 test-acceptance: build bin/testmachine ## Run bat's suites of networks, isolation, access and services on three nodes
