@@ -15,6 +15,7 @@ type PlanRequest struct {
 	Services  []PlannedService  `json:"services,omitempty"`
 	Jobs      []PlannedJob      `json:"jobs,omitempty"`
 	Instances []CreateInstances `json:"instances,omitempty" doc:"created"`
+	Recreate  []string          `json:"recreate,omitempty" doc:"names of listed services that the client will delete first; the quota must allow their new instances"`
 	Force     bool              `json:"force,omitempty" doc:"allow pruning to discard data that is on no volume"`
 	TakeOver  bool              `json:"take_over,omitempty" doc:"allow changes of services and jobs that belong to another project"`
 }

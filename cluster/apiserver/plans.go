@@ -66,6 +66,7 @@ func planRequestOf(tenant string, body api.PlanRequest) (request plan.Request, e
 		Images:      each(body.Images, func(i api.CreateImage) controller.ImageRequest { return controller.ImageRequest(i) }),
 		Volumes:     each(body.Volumes, func(v api.CreateVolume) controller.VolumeRequest { return controller.VolumeRequest(v) }),
 		Instances:   each(body.Instances, instanceRequestOf),
+		Recreate:    body.Recreate,
 		Force:       body.Force,
 		TakeOver:    body.TakeOver,
 	}

@@ -41,6 +41,7 @@ network, and gets none of its traffic. It is deleted when the command ends, unle
 			&cli.BoolFlag{Name: "service-ports", Aliases: []string{"P"}, Destination: &o.ports, Usage: "publish the service's ports, if they are free"},
 			&cli.BoolFlag{Name: "build", Destination: &o.up.Supply.Build, Usage: "build images even if they have been uploaded"},
 			&cli.BoolFlag{Name: "remove-orphans", Destination: &o.up.RemoveOrphans, Usage: "delete services that are no longer in the files"},
+			&cli.BoolFlag{Name: "force", Destination: &o.up.Force, Usage: "allow changes that discard, hide or detach data"},
 			pullPolicyFlag(&o.up.Pull),
 		}),
 		BashComplete: m.completeFromFiles,

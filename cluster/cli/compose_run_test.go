@@ -39,6 +39,26 @@ func TestComposeRun(t *testing.T) {
 	says(t, 0, "compose down -v --remove-orphans", `deleted one-off containers`, `deleted volumes: shop-data`)
 }
 
+func TestComposeRunDefeatsNoGuard(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services:
+  db: {image: db, volumes: ["data:/data"]}
+  cache: {image: "simulated/volume:1", volumes: []}
+volumes: {data: {}, two: {}}
+`
+	enterProject(t, "shop", text)
+	says(t, 0, "compose up")
+	rewrite(t, text, "volumes: []", `volumes: ["two:/data"]`)
+	says(t, 4, "compose run cache exit 0", "nothing was changed.*finish `ciao compose up cache` first")
+	rewrite(t, text, "data:/data", "two:/data")
+	says(t, 4, "compose run db exit 0", `(?s)nothing was changed.*in place of shop-data`)
+	rewrite(t, text)
+	says(t, 0, "compose down")
+	rewrite(t, text, `db: {image: db, volumes: ["data:`, `kv: {image: db, volumes: ["two:`)
+	says(t, 4, "compose run kv exit 0", `(?s)nothing was changed.*if you have renamed that service`)
+	says(t, 0, "compose run --force kv exit 0")
+}
+
 func TestComposePullUpdatesOnlyWhatHasChanged(t *testing.T) {
 	a := apiservertest.NewCluster(t)
 	become(t, a)

@@ -198,6 +198,25 @@ func TestComposeQuotaCountsTheProjectAsRequested(t *testing.T) {
 	says(t, 6, "compose up", `the limit is 2, 0 are in use, and 3 more were requested`)
 }
 
+func TestComposeRecreatesNothingOverQuota(t *testing.T) {
+	a := apiservertest.NewCluster(t)
+	become(t, a)
+	limit := func(instances cluster.Limit) {
+		a.Change(func(tx store.Tx) error {
+			tenant, err := state.Tenants.Get(tx, apiservertest.Blue)
+			tenant.Quota.Instances = instances
+			return errors.Join(err, state.Tenants.Put(tx, tenant))
+		})
+	}
+	enterProject(t, "shop", "services: {a: {image: web}, b: {image: web, scale: 2}}")
+	says(t, 0, "compose up", `a +created`)
+	limit(2)
+	says(t, 6, "compose up --force-recreate a", `nothing was changed.*recreating service "shop-a".*the limit is 2, 2 are in use, and 1 more`)
+	says(t, 0, "compose up", `a +unchanged`)
+	limit(3)
+	says(t, 0, "compose up --force-recreate", `a +recreated`)
+}
+
 func TestComposeFailures(t *testing.T) {
 	become(t, apiservertest.NewCluster(t))
 	enterProject(t, "shop", composeShop)

@@ -21,6 +21,7 @@ type Options struct {
 	PruneOnly []string    // if any, only these services have left it
 	Force     bool        // allow changes that discard, hide or detach data
 	Pulled    []string    // services whose images the nodes pull again
+	Recreate  []string    // services that the caller is about to delete and create again
 	Renew     []string    // services whose own volumes and local data the caller is about to delete
 	TakeOver  bool        // take resources from other projects
 	Assumed   api.Assumed // images and secrets that exist by the time the plan is applied

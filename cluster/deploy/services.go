@@ -113,9 +113,12 @@ func (p *Plan) checkDeployment(ctx context.Context, trial api.DryRun, requests [
 	}
 	request := d.request // shares its services, which answerRefusals edits
 	request.Workloads, request.Instances = trial.Workloads, trial.Instances
+	request.Recreate = p.options.Recreate
 	for again := true; again; {
 		if d.steps, err = p.client.Plan(ctx, request); errors.Is(err, cluster.ErrTooLarge) {
 			err = fmt.Errorf("%w: the files are too large to check in one request; apply fewer services and jobs at a time", cluster.ErrTooLarge)
+		} else if errors.Is(err, cluster.ErrInvalid) && request.Recreate != nil { // an older controller lacks the field
+			request.Recreate, err = nil, nil
 		} else if err == nil {
 			again, err = p.answerRefusals(ctx)
 		}

@@ -30,6 +30,8 @@ type Request struct {
 	Jobs               []Job
 	Instances          []controller.InstanceRequest
 
+	Recreate []string // services that the client deletes before it puts them
+
 	Force    bool // pruning may discard local data
 	TakeOver bool // services and jobs may leave their project, and recipes replace the workloads of others
 }
@@ -83,6 +85,7 @@ func (p Planner) Plan(ctx context.Context, tenant string, request Request) (plan
 		if len(t.refusals) == 0 {
 			t.each(RefusedService, len(request.Services), p.checkAwaitedVolumes)
 			t.each(RefusedService, len(request.Services), p.checkRename)
+			t.each(RefusedService, len(request.Services), p.checkRecreation)
 		}
 		t.each(RefusedJob, len(request.Jobs), p.putJob)
 		t.createInstances(request.Instances)
@@ -306,10 +309,24 @@ func (p planning) putService(n int) error {
 	now, err := state.Services.Find(p.Tx, p.tenant, put.Name)
 	step.NewCount, step.AwaitsVolumes = now.Spec.Count, changed && state.IsClaimed(state.CheckVolumeClaims(p.Tx, now))
 	p.plan.Services = append(p.plan.Services, step)
-	if err != nil || !changed {
+	if err != nil || !changed && !slices.Contains(p.request.Recreate, put.Name) {
 		return err
 	}
 	return cluster.Wrap(p.Reserve(p.planner.Controller.Site(), now), "service %q", put.Name)
+}
+
+// checkRecreation refuses to delete a service that could not be created again. Unlike an update, a
+// new service cannot take over the quota of its predecessor.
+func (p planning) checkRecreation(n int) error {
+	name := p.request.Services[n].Name
+	if !slices.Contains(p.request.Recreate, name) {
+		return nil
+	}
+	s, err := state.Services.Find(p.Tx, p.tenant, name)
+	if err != nil {
+		return err
+	}
+	return cluster.Wrap(p.CheckRecreation(p.planner.Controller.Site(), s), "recreating service %q", name)
 }
 
 // followsFromRefusal reports whether a service is refused only because a dependency was.

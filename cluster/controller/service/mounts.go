@@ -224,9 +224,13 @@ func hiddenImageVolumes(r store.Reader, s cluster.Service, from cluster.Workload
 	for _, now := range append(mountsOf(r, s, s.Current.Spec, m.Number), tmpfs...) {
 		had := slices.ContainsFunc(before, func(was mount) bool { return was.Target == now.Target && was.sameData(now) })
 		if !had && !now.takesCopy() {
+			remedy := "first add only a new, unshared volume at the VOLUME's path"
+			if now.hasData() {
+				remedy = "volume " + now.name + " has been used, so " + remedy
+			}
 			losses = append(losses, loss{cause: cluster.CauseHiddenData, ifAt: now.Target, refusal: fmt.Sprintf(
-				"%s has data in a VOLUME of its image, and the new mount at %s may hide it without a copy; "+
-					"first add only a new, unshared volume at the VOLUME's path; if that path is elsewhere, use --force", m.Name, now.Target)})
+				"%s has data in a VOLUME of its image, and the new mount at %s may hide it without a copy; %s; "+
+					"if that path is elsewhere, use --force", m.Name, now.Target, remedy)})
 		}
 	}
 	return losses

@@ -17,22 +17,49 @@ func (d *DryRun) Reserve(site Site, service cluster.Service) error {
 	if err != nil {
 		return err
 	}
-	asked = cluster.Usage{
-		Instances: max(asked.Instances, 0),
-		CPU:       max(asked.CPU, 0),
-		MemoryMiB: max(asked.MemoryMiB, 0),
-		DiskMiB:   max(asked.DiskMiB, 0),
-		Volumes:   max(asked.Volumes, 0),
-	}
 	tenant, missing := Tenants.Get(d.Tx, service.Tenant)
 	row, err := Usages.Get(d.Tx, service.Tenant)
 	if err := errors.Join(missing, err); err != nil {
 		return err
 	}
-	if row.Usage, err = quota.Add(tenant.Quota, row.Usage, asked); err != nil {
+	if row.Usage, err = quota.Add(tenant.Quota, row.Usage, positive(asked)); err != nil {
 		return fmt.Errorf("tenant %s: %w", tenant.Name, err)
 	}
 	return Usages.Put(d.Tx, row)
+}
+
+// CheckRecreation refuses a reserved service whose instances the quota would not admit again after
+// their deletion. That happens in a tenant that is over its quota.
+func (d *DryRun) CheckRecreation(site Site, service cluster.Service) error {
+	tenant, usage, err := quotaOf(d.Tx, service.Tenant)
+	growth, unknown := site.demandOf(d.Tx, service, numbersAtCount(service))
+	if err := errors.Join(err, unknown); err != nil {
+		return err
+	}
+	asked := quota.Of(service.Current.Spec.Requirements.Resources(), service.Spec.Count)
+	for i := range Instances.By(d.Tx, ByService, service.ID) {
+		for v := range Volumes.By(d.Tx, ByInstance, i.ID) {
+			if v.Ephemeral {
+				asked.Volumes, asked.DiskMiB = asked.Volumes+1, asked.DiskMiB+Volumes.usage(v).DiskMiB
+			}
+		}
+	}
+	shrinkage := quota.Sub(positive(growth), growth) // Reserve has not credited it
+	if _, err := quota.Add(tenant.Quota, quota.Sub(quota.Sub(usage, shrinkage), asked), asked); err != nil {
+		return fmt.Errorf("tenant %s: %w", tenant.Name, err)
+	}
+	return nil
+}
+
+// positive replaces negative amounts with zero.
+func positive(u cluster.Usage) cluster.Usage {
+	return cluster.Usage{
+		Instances: max(u.Instances, 0),
+		CPU:       max(u.CPU, 0),
+		MemoryMiB: max(u.MemoryMiB, 0),
+		DiskMiB:   max(u.DiskMiB, 0),
+		Volumes:   max(u.Volumes, 0),
+	}
 }
 
 // RemoveService releases what a service holds, as its deletion will in the end.

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
@@ -86,6 +87,47 @@ type task struct {
 
 func (u *upRun) taskEntry() int {
 	return slices.IndexFunc(u.project.Files.Services, func(s config.Service) bool { return s.Aliases[0] == u.task.service })
+}
+
+// checkTask refuses a one-off container whose mounts up would refuse for its service, or that
+// would defeat a later up: a volume that it has written to no longer counts as new.
+func (u *upRun) checkTask(ctx context.Context) error {
+	if u.task == nil || u.Force {
+		return nil
+	}
+	n := u.taskEntry()
+	name := u.project.Files.Services[n].Name
+	for _, entry := range u.specOf(n).Volumes {
+		if s, found := u.before.awaitsCopy(name, entry); found {
+			return deploy.Unchanged(config.Errors{conflict("%s has data in a VOLUME of its image, which only an unused volume %s gets a copy of; "+
+				"finish `ciao compose up %[1]s` first, or use --force", composeName(s), entry.Volume)})
+		}
+	}
+	options, swaps := u.planOptions(), false
+	options.Observer = nil
+	options.Explain = func(service string, found cluster.Diagnosis) error {
+		swaps = swaps || service == name && (found.Cause == cluster.CauseVolume || found.Cause == cluster.CauseOwnVolume)
+		return nil
+	}
+	if _, err := deploy.NewPlan(ctx, u.client, u.project.Files, options); swaps {
+		return err
+	}
+	return nil // other refusals concern only the service, or recur in the plan of its dependencies
+}
+
+// awaitsCopy finds a service with VOLUME data that may be about to copy it to the unused volume of
+// a task's entry: the task's own service, or one whose pending update mounts that volume.
+func (p *Project) awaitsCopy(task string, entry cluster.VolumeSpec) (api.Service, bool) {
+	used := func(v api.Volume) bool { return (v.Name == entry.Volume || v.ID == entry.Volume) && v.Node != "" }
+	if entry.Volume == "" || slices.ContainsFunc(p.Volumes, used) {
+		return api.Service{}, false
+	}
+	for _, s := range where(p.Services, p.holdsData) {
+		if s.Name == task || p.mountedBy([]api.Service{s}, api.Volume{Name: entry.Volume}) {
+			return s, true
+		}
+	}
+	return api.Service{}, false
 }
 
 // withdrawTask takes the task's service out of the files, once its supplies are prepared.

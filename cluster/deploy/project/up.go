@@ -133,6 +133,9 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 	defer supplies.Close()
 	u.assumed = supplies.Assumed
 	u.applyPullPolicy(supplies)
+	if err := u.checkTask(ctx); err != nil {
+		return none, err
+	}
 	u.withdrawTask()
 	u.deferNewKeys()
 	p, err := u.plan(ctx)
@@ -185,22 +188,27 @@ func (u *upRun) finish(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 
 // newPlan checks the files against the cluster.
 func (u *upRun) newPlan(ctx context.Context) (*deploy.Plan, error) {
+	return deploy.NewPlan(ctx, u.client, u.project.Files, u.planOptions())
+}
+
+func (u *upRun) planOptions() deploy.Options {
 	var renewed []string
 	if u.Renew {
 		renewed = namesOf(u.recreated, serviceName)
 	}
-	return deploy.NewPlan(ctx, u.client, u.project.Files, deploy.Options{
+	return deploy.Options{
 		Prune:     u.RemoveOrphans && len(u.orphans) > 0,
 		PruneOnly: namesOf(u.orphans, serviceName),
 		Force:     u.Force,
 		Pulled:    u.pulled,
+		Recreate:  namesOf(u.recreated, serviceName),
 		Renew:     renewed,
 		TakeOver:  u.TakeOver,
 		Assumed:   u.assumed,
 		Observer:  u.before.Observer,
 		Hint:      u.Hint,
 		Explain:   u.explain,
-	})
+	}
 }
 
 // recordTimeout bounds recordDirectory, which also runs after an interruption.
