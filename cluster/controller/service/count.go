@@ -28,7 +28,7 @@ func (p *planner) shrink() {
 	}
 	for _, number := range p.surplusOrder(counted) {
 		m := p.byNumber[number]
-		extra := !p.vacant(number) && m.Member.Extra
+		extra := !p.vacant(number) && p.isExtra(m)
 		switch {
 		case surplus == 0:
 			return
@@ -50,9 +50,14 @@ func (p *planner) shrink() {
 	}
 }
 
-// extras are the instances that the service has created beyond its count, and still counts on.
+// extras are the instances that the service has created beyond its count, and still counts on. A
+// rollback that stands still does not count on those of the revision that it has abandoned.
 func (p *planner) extras() []*member {
-	return slices.DeleteFunc(p.staying(), func(m *member) bool { return !m.Member.Extra || p.parked(m) })
+	return slices.DeleteFunc(p.staying(), func(m *member) bool { return !p.isExtra(m) })
+}
+
+func (p *planner) isExtra(m *member) bool {
+	return m.Member.Extra && !p.parked(m) && !(p.halted() && p.service.Current.Good && m.outdated())
 }
 
 // keeps reports whether an instance has data that nobody has allowed the service to discard.

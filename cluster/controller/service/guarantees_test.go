@@ -192,7 +192,7 @@ func (m *model) checkOutage(down []outage) {
 	}
 	for _, o := range down {
 		floor := wanted - s.Policy().Parallel
-		cramped := m.limited || m.cutOff() || m.helpless
+		cramped := m.limited || m.cutOff() || m.helpless || s.Rollout.Halted() && o.evacuated && o.Member.Extra
 		switch {
 		case o.evacuated && o.surplus: // it was replaced, and others may be unready by themselves
 			floor = wanted - (len(s.Numbers) - serving - m.count(stopped))
@@ -267,7 +267,7 @@ func (m *model) rests() bool {
 		return false
 	case serving >= s.Spec.Count && m.count(func(i *modelInstance) bool { return m.mustLeave(&i.Instance) }) > 0:
 		return false
-	case s.Rollout.State == paused, !sound(s.Current.Spec), s.Rollout.Halted() && m.failed && !m.proved:
+	case s.Rollout.State == paused, !sound(s.Current.Spec), s.Rollout.Halted() && m.failed:
 		return true
 	}
 	return s.Rollout.State != cluster.RolloutFailed && newRoster(*s, m.members()).status().Settled
