@@ -113,6 +113,8 @@ type Revision struct {
 	// last one that asked to pull the image again.
 	Restarts uint64 `json:"restarts,omitempty"`
 	Pulls    uint64 `json:"pulls,omitempty"`
+	// Recreates is the number of the last revision that asked for new root file systems.
+	Recreates uint64 `json:"recreates,omitempty"`
 	// Cohort is the number of the last revision that needed new instances.
 	Cohort uint64 `json:"cohort,omitempty"`
 	// Good says that it was rolled out completely, and its instances were ready.
@@ -123,10 +125,11 @@ type Revision struct {
 // Membership is what a service records in each of its instances.
 type Membership struct {
 	// those of the revision that it last started with
-	Secrets  map[string]uint64 `json:"secrets,omitempty"`
-	Restarts uint64            `json:"restarts,omitempty"`
-	Pulls    uint64            `json:"pulls,omitempty"`
-	Cohort   uint64            `json:"cohort,omitempty"`
+	Secrets   map[string]uint64 `json:"secrets,omitempty"`
+	Restarts  uint64            `json:"restarts,omitempty"`
+	Pulls     uint64            `json:"pulls,omitempty"`
+	Recreates uint64            `json:"recreates,omitempty"`
+	Cohort    uint64            `json:"cohort,omitempty"`
 	// digests of the images that its ephemeral volumes were copied from, by their names in its spec
 	VolumeImages map[string]string `json:"volume_images,omitempty"`
 	// Trial is when its update began. It is zero once the instance has stayed ready.

@@ -117,6 +117,7 @@ type PutService struct {
 
 	Pull         bool     `json:"pull,omitempty" doc:"replace its instances with ones that pull their image from its registry again"`
 	AwaitVolumes bool     `json:"await_volumes,omitempty" doc:"accept volumes that another service still uses; its instances wait until that service gives them up or shares them"`
+	Recreate     bool     `json:"recreate,omitempty" doc:"update its instances as a change of their command would, even if nothing has changed"`
 	AbsentPaths  []string `json:"absent_paths,omitempty" maxItems:"256" doc:"paths that the caller has found in none of its instances, so that new mounts there cover no files"`
 
 	ProjectSize int `json:"project_size,omitempty" minimum:"0" doc:"addresses that all services of a new project need, one for each service and instance; the first service goes into a subnet with room for them"`

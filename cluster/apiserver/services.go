@@ -91,6 +91,7 @@ func serviceRequestOf(tenant, name string, request api.PutService) (plan.Service
 		AwaitVolumes: request.AwaitVolumes,
 		ProjectSize:  request.ProjectSize,
 		AbsentPaths:  request.AbsentPaths,
+		Recreate:     request.Recreate,
 	}
 	if request.Count != nil {
 		wanted.Spec.Count = *request.Count

@@ -259,7 +259,8 @@ volumes: {outer: {external: true, name: shop-outer}}
 	says(t, 0, "compose down", `cache: stopped and kept`)
 	says(t, 3, "compose port cache 6379", `publishes none`)
 	says(t, 0, "compose up", `cache +started +running +\S+:6379`)
-	says(t, 4, "compose up --force-recreate", "nothing was changed.*up -V cache")
+	says(t, 0, "compose up --force-recreate", `cache +recreated`)
+	says(t, 4, "compose up --scale cache=0", "nothing was changed.*up -V cache")
 	rewrite(t, text, "A=1", "A=2")
 	says(t, 0, "compose up", `cache +changed`)
 	if identity() != first {

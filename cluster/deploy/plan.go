@@ -22,6 +22,7 @@ type Options struct {
 	Force     bool        // allow changes that discard, hide or detach data
 	Pulled    []string    // services whose images the nodes pull again
 	Recreate  []string    // services that the caller is about to delete and create again
+	NewRoot   []string    // services whose instances get new root file systems in any case
 	Renew     []string    // services whose own volumes and local data the caller is about to delete
 	TakeOver  bool        // take resources from other projects
 	Assumed   api.Assumed // images and secrets that exist by the time the plan is applied

@@ -57,6 +57,7 @@ func deploymentOf(files *config.Files, options Options) *deployment {
 			Aliases:   s.Aliases,
 			DependsOn: s.DependsOn,
 			Pull:      slices.Contains(options.Pulled, s.Name),
+			Recreate:  slices.Contains(options.NewRoot, s.Name),
 			Force:     options.Force,
 			TakeOver:  options.TakeOver,
 		}})

@@ -157,7 +157,7 @@ func changesTo(to *cluster.Revision) func(*member) change {
 			known[i.Revision] = needed
 		}
 		switch {
-		case needed == replace, i.Member.Pulls < to.Pulls, state.CopiesOtherContent(to.Recipe, i.Member.VolumeImages):
+		case needed == replace, i.Member.Pulls < to.Pulls, i.Member.Recreates < to.Recreates, state.CopiesOtherContent(to.Recipe, i.Member.VolumeImages):
 			if i.takesNewRoot(to.Recipe) {
 				return restart
 			}

@@ -32,7 +32,7 @@ func (m *member) takesNewRoot(to cluster.Recipe) bool {
 // the clock, so that a restored store repeats none.
 func rootAfter(before, i cluster.Instance) uint64 {
 	_, needed := compare(cluster.Recipe{Spec: before.Spec, Image: before.Image}, cluster.Recipe{Spec: i.Spec, Image: i.Image})
-	if needed != replace && i.Member.Pulls <= before.Member.Pulls {
+	if needed != replace && i.Member.Pulls <= before.Member.Pulls && i.Member.Recreates <= before.Member.Recreates {
 		return before.Root
 	}
 	return max(before.Root+1, uint64(time.Now().UnixMilli()))

@@ -46,6 +46,9 @@ func TestUpdatesCarryImageVolumesOver(t *testing.T) {
 		w.ok(w.act(func(tx store.Tx, s *cluster.Service) error { return Restart(tx, w.env.Site, s, true, false) }))
 		w.settle(complete)
 		expectRoot("a pull", true)
+		spec.Image = "postgres:1"
+		w.deploy(complete, spec, 1, func(r *Request) { r.Recreate = true })
+		expectRoot("a request to recreate it", true)
 
 		for _, edit := range []func(*cluster.WorkloadSpec){
 			func(s *cluster.WorkloadSpec) { s.Drain = startFirst },
@@ -54,7 +57,7 @@ func TestUpdatesCarryImageVolumesOver(t *testing.T) {
 				s.Volumes = []cluster.VolumeSpec{{SizeMiB: 1, Target: "/tmp", Ephemeral: true}}
 			},
 		} {
-			next := spec
+			next := container("postgres:3", stopFirst)
 			edit(&next)
 			w.refused(w.put(next, 1), "the VOLUME data of web-1")
 		}

@@ -215,7 +215,7 @@ func (m *member) adopt(r *cluster.Revision) {
 	pull := m.Spec.Pull
 	m.Revision, m.Workload, m.Spec, m.Image, m.needs = r.Number, r.Workload, r.Spec, r.Image, relabel
 	m.Member.Secrets, m.Member.Restarts, m.Member.Pulls = r.Secrets, r.Restarts, r.Pulls
-	m.Member.VolumeImages = state.VolumeDigests(r.Recipe)
+	m.Member.Recreates, m.Member.VolumeImages = r.Recreates, state.VolumeDigests(r.Recipe)
 	m.Spec.Pull = pullPolicy(r, pull == cluster.PullAlways)
 }
 

@@ -35,6 +35,8 @@ type Request struct {
 	// AwaitVolumes accepts volumes that another service still claims. Instances wait until that
 	// service gives them up or shares them.
 	AwaitVolumes bool
+	// Recreate updates its instances as a change of their command would.
+	Recreate bool
 	// AbsentPaths exist in none of its instances, so new mounts there cover no files.
 	AbsentPaths []string
 }
@@ -123,6 +125,9 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 		if next.Pulls = old.Revisions + 1; !slices.Contains(keys, "image") {
 			keys = append(keys, "image")
 		}
+	}
+	if request.Recreate {
+		next.Recreates, keys = old.Revisions+1, append(keys, "recreate")
 	}
 	if next.Workload != old.Current.Workload {
 		keys = append(keys, "workload")

@@ -15,7 +15,7 @@ import (
 func revise(s *cluster.Service, next cluster.Revision, now time.Time) {
 	s.Revisions++
 	next.Number, next.Good, next.Created = s.Revisions, false, now
-	if _, needed := compare(s.Current.Recipe, next.Recipe); needed == replace || next.Pulls == next.Number {
+	if _, needed := compare(s.Current.Recipe, next.Recipe); needed == replace || next.Pulls == next.Number || next.Recreates == next.Number {
 		next.Cohort = next.Number
 	}
 	switchTo(s, next)

@@ -106,6 +106,7 @@ type upRun struct {
 	assumed   api.Assumed    // the uploads and secrets that have not been sent yet
 	kept      map[string]int // the counts of the services that NoRecreate leaves as they are, by name
 	recreated []api.Service
+	rerooted  []string // names of the services that are recreated in place, because of their VOLUME data
 	pulled    []string // names of the services whose images nodes pull again
 	begun     bool     // the cluster may have been changed
 }
@@ -202,6 +203,7 @@ func (u *upRun) planOptions() deploy.Options {
 		Force:     u.Force,
 		Pulled:    u.pulled,
 		Recreate:  namesOf(u.recreated, serviceName),
+		NewRoot:   u.rerooted,
 		Renew:     renewed,
 		TakeOver:  u.TakeOver,
 		Assumed:   u.assumed,
@@ -236,7 +238,7 @@ func (u *upRun) change(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 	if err != nil {
 		return nil, err
 	}
-	if err := u.deleteRecreated(ctx); err != nil {
+	if err := u.deleteNewRoot(ctx); err != nil {
 		return nil, err
 	}
 	if rotated || len(u.recreated) > 0 {
@@ -265,9 +267,9 @@ func suppliedResults(supplies *supply.Supply) (results []deploy.Result) {
 	return results
 }
 
-// deleteRecreated deletes the services that are recreated, so that the controller stops them and
+// deleteNewRoot deletes the services that are recreated, so that the controller stops them and
 // starts their successors in dependency order. With -V their anonymous volumes go, too.
-func (u *upRun) deleteRecreated(ctx context.Context) error {
+func (u *upRun) deleteNewRoot(ctx context.Context) error {
 	if err := u.before.delete(ctx, u.recreated); err != nil || !u.Renew || len(u.recreated) == 0 {
 		return err
 	}
@@ -314,7 +316,7 @@ func (u *upRun) summarize(p *deploy.Plan, now *Project, w *watch) (all []Service
 		was, existed := u.before.Service(step.Name)
 		is, _ := now.Service(step.Name)
 		switch {
-		case existed && was.ID != is.ID:
+		case existed && was.ID != is.ID, slices.Contains(u.rerooted, step.Name):
 			results[is.Name] = "recreated"
 		case existed && was.Ready+was.Ended < was.Count && step.Effect != cluster.EffectReplace:
 			results[is.Name] = "started"

@@ -115,10 +115,11 @@ func (u *upRun) chooseRecreated() error {
 		if !u.starts(s) || !u.Recreate && !u.Renew || len(u.Services) > 0 && !slices.Contains(u.Services, composeName(s)) {
 			continue
 		}
-		u.recreated = append(u.recreated, s)
-		if u.before.holdsData(s) && !u.Renew && !u.Force {
-			problems = append(problems, u.project.Files.InService(u.entryOf(s.Name), "", wouldDiscard(composeName(s), "recreating")))
+		if u.before.holdsData(s) && !u.Renew {
+			u.rerooted = append(u.rerooted, s.Name)
+			continue
 		}
+		u.recreated = append(u.recreated, s)
 		if len(s.ExternalIPs) > 0 {
 			problems = append(problems, u.project.Files.InService(u.entryOf(s.Name), "", conflict(
 				"recreating %s would detach its external IP; run `ciao detach external-ip %s` first, and attach it again afterwards", composeName(s), s.ExternalIPs[0])))

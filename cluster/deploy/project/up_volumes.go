@@ -26,7 +26,8 @@ func (u *upRun) explain(name string, found cluster.Diagnosis) error {
 	other, inProject := u.before.Service(found.Service)
 	switch {
 	case found.Cause == cluster.CauseLocalData:
-		return wouldDiscard(own, "this change of")
+		return conflict("this change of %s would discard the data in a VOLUME of its image; to keep it, first run up with a named volume at that path "+
+			"as the only change, which copies the data; to discard it, run `ciao compose up -V %[1]s`", own)
 	case found.Cause != cluster.CauseClaimedVolume || !inProject || u.updates(other):
 		return nil
 	case includes(u.orphans, other.Name):
@@ -34,11 +35,6 @@ func (u *upRun) explain(name string, found cluster.Diagnosis) error {
 			"so run `ciao compose up --remove-orphans`, which keeps the volume", own, found.Volume, composeName(other))
 	}
 	return conflict("%s needs volume %s, which %s uses; to let them share it, run `ciao compose up %[1]s %[3]s`", own, found.Volume, composeName(other))
-}
-
-func wouldDiscard(service, doing string) error {
-	return conflict("%s %s would discard the data in a VOLUME of its image; to keep it, first run up with a named volume at that path as the only change, "+
-		"which copies the data; to discard it, run `ciao compose up -V %[2]s`", doing, service)
 }
 
 // releaseExternals removes from the project the volumes that its files now declare external, so
