@@ -46,7 +46,8 @@ func init() {
 				Runs: []cluster.Run{{ID: "bbbbbbbb-0000-4000-8000-000000000004", Number: 1, State: cluster.RunSucceeded, Reason: "none", Scheduled: now, Started: now, Finished: now, Count: 1, Created: 1, Succeeded: 1, ExitCode: new(int), Ending: cluster.RunSucceeded, Restored: true}},
 			}),
 			addServiceFields(tx, now),
-			addContentFields(tx))
+			addContentFields(tx),
+			addRevisionFields(tx))
 	})
 }
 
