@@ -66,7 +66,7 @@ func plan(s situation) decision {
 // ends the plan, and the next plan acts on that change.
 func (p *planner) maintain() {
 	p.noteFailing()
-	if p.noteDependencies() || !p.service.Waits() && (p.rotate() || p.abandonPull() || p.judge()) {
+	if p.noteDependencies() || !p.service.Waits() && (p.rotate() || p.reopen() || p.abandonPull() || p.judge()) {
 		return
 	}
 	p.dismiss()

@@ -92,6 +92,21 @@ func (p *planner) rotate() bool {
 	return true
 }
 
+// reopen continues an update that was complete only because no instance was to run, as soon as one
+// is. The revision then has to pass the same trial as in a running service.
+func (p *planner) reopen() bool {
+	s := &p.service
+	if s.Rollout.State != cluster.RolloutComplete || s.Current.Good || s.Revisions == 1 {
+		return false
+	}
+	counted, started := p.counted(), func(m *member) bool { return m.outdated() && !m.stopped() }
+	if len(counted) >= s.Spec.Count && !slices.ContainsFunc(counted, p.vacant) && !slices.ContainsFunc(p.staying(), started) {
+		return false
+	}
+	resume(&s.Rollout, p.s.now)
+	return true
+}
+
 // works reports whether an instance is ready by the check of the current revision.
 func (p *planner) works() bool {
 	return slices.ContainsFunc(p.staying(), func(m *member) bool { return !m.outdated() && m.good() && !m.Member.Rechecking })
