@@ -175,3 +175,19 @@ volumes: {data: {}}`)
 	says(t, 4, "compose up", "nothing was changed.*volume shop-data is lost.*`ciao delete volume shop-data` and `ciao compose up`")
 	says(t, 0, "compose up web")
 }
+
+func TestComposeUpJudgesTheEditOfAStoppedService(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services: {db: {image: "simulated/volume:1", environment: [A=1]}}`
+	enterProject(t, "shop", text)
+	says(t, 0, "compose up")
+	says(t, 0, "compose stop")
+	rewrite(t, text, "environment", "command: exit 127 after 50ms, environment")
+	says(t, 4, "compose up", `service db has failed: .*127`)
+
+	rewrite(t, text)
+	says(t, 0, "compose up")
+	says(t, 0, "compose stop")
+	rewrite(t, text, "A=1", "A=2")
+	says(t, 0, "compose up", `db +changed +running`)
+}

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// An instance without a health check counts as running once it has not exited for settleTime.
-	// After a crash it needs recoveryTime.
+	// An instance without a health check counts as running once it has been ready for settleTime.
+	// After a crash it needs recoveryTime. Being active proves less: its node reports an exit late.
 	settleTime   = 500 * time.Millisecond
 	recoveryTime = 5 * time.Second
 )
@@ -49,7 +49,7 @@ func (w *watch) status(now *Project, s api.Service, at time.Time) (_ status, up 
 	members := now.Instances[s.Name]
 	settled, ready := true, 0
 	for _, i := range members {
-		if i.State == cluster.Active {
+		if i.Ready {
 			settled = w.settled(i, now.checked(i), at) && settled
 		}
 		if i.Ready || completed(i) {
@@ -87,7 +87,7 @@ func (w *watch) status(now *Project, s api.Service, at time.Time) (_ status, up 
 	return starting, false
 }
 
-// settled reports whether an active instance has run for long enough.
+// settled reports whether an instance has been ready for long enough.
 func (w *watch) settled(i api.Instance, checked bool, at time.Time) bool {
 	since, seen := w.runs[runOf(i)]
 	if !seen {

@@ -318,7 +318,7 @@ func (u *upRun) summarize(p *deploy.Plan, now *Project, w *watch) (all []Service
 		switch {
 		case existed && was.ID != is.ID, slices.Contains(u.rerooted, step.Name):
 			results[is.Name] = "recreated"
-		case existed && was.Ready+was.Ended < was.Count && step.Effect != cluster.EffectReplace:
+		case existed && was.Ready+was.Ended < was.Count && !u.edits(step, was):
 			results[is.Name] = "started"
 		case existed && was.Revision != is.Revision:
 			results[is.Name] = string(api.PutChanged)
@@ -330,4 +330,13 @@ func (u *upRun) summarize(p *deploy.Plan, now *Project, w *watch) (all []Service
 		all = append(all, ServiceOutcome{composeName(s), results[s.Name], w.shown[s.Name].text, now.Ports(s)})
 	}
 	return all
+}
+
+// edits reports whether a step changes a service's definition. Ports that down has released, and
+// dependencies, which --no-deps drops, do not count.
+func (u *upRun) edits(step api.PlanStep, was api.Service) bool {
+	released := len(u.before.Workloads[was.Workload].Ports) == 0
+	return slices.ContainsFunc(step.Fields, func(key string) bool {
+		return key != "workload" && key != "depends_on" && (key != "ports" || !released)
+	})
 }

@@ -37,6 +37,18 @@ func TestCrashLoopIsNoSuccess(t *testing.T) {
 	}
 }
 
+func TestSettleTimeBeginsWhenAnInstanceIsReady(t *testing.T) {
+	app := api.Service{Name: "app", State: api.ServiceReady, Count: 1, Ready: 1}
+	p := &Project{Services: []api.Service{app}, Instances: map[string][]api.Instance{}}
+	w, at := newWatch(p), time.Now()
+	for n, step := range []struct{ ready, up bool }{{false, false}, {true, false}, {true, true}} {
+		p.Instances["app"] = []api.Instance{{State: cluster.Active, Ready: step.ready}}
+		if _, up := w.status(p, app, at.Add(time.Duration(n)*settleTime)); up != step.up {
+			t.Errorf("poll %d: up is %t", n, up)
+		}
+	}
+}
+
 func TestUnreachableRegistryEndsTheWait(t *testing.T) {
 	app := api.Service{Name: "app", State: api.ServiceUpdating, Count: 1}
 	i := api.Instance{State: cluster.Starting, Reason: "retrying; last attempt: connection refused", Progress: &api.Progress{Step: "pull"}}
