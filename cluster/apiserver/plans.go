@@ -46,7 +46,7 @@ func (s *Server) plan(ctx context.Context, in *creation[api.PlanRequest]) (api.P
 	}
 	shown.Unused, shown.Secrets = found.Unused, each(found.Secrets, func(c plan.Change) api.PutResult { return appliedOf(c).Result })
 	for _, step := range found.Pruned {
-		shown.Prune = append(shown.Prune, stepOf(step, step.Project, api.Applied{Result: api.PlanDeleted, Fields: []string{}}))
+		shown.Prune = append(shown.Prune, stepOf(step, step.Project, api.Applied{Result: api.PlanDeleted, Fields: []string{}, Notes: step.Service.Notes}))
 	}
 	for n, step := range found.Services {
 		shown.Services = append(shown.Services, stepOf(step, body.Services[n].Project, serviceApplied(step.Service)))

@@ -102,7 +102,8 @@ func (s *service) checkOtherProjects(m *mount) {
 			t.note(m.key, name, fmt.Sprintf("a separate copy, without what project %s writes to its volume %s", c.Project, c.Name))
 		default:
 			t.refuse(m.key, "%s would lack the data that project %s has in its volume %s; mount that volume in both projects, "+
-				"with `external: true` and `name: %[3]s`, or use --force for a separate copy", name, c.Project, c.Name)
+				"with `external: true` and `name: %[3]s`, or use --force for a separate copy; "+
+				"--force also permits discarding data, which `up --force --dry-run` lists", name, c.Project, c.Name)
 		}
 	}
 }

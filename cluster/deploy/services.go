@@ -150,7 +150,7 @@ func (p *Plan) checkDeployment(ctx context.Context, trial api.DryRun, requests [
 	if len(problems) == 0 && (len(d.steps.Services) != len(request.Services) || len(d.steps.Jobs) != len(request.Jobs)) {
 		return &UnchangedError{errors.New("the controller's plan is incomplete")}
 	}
-	for _, step := range d.steps.Services {
+	for _, step := range slices.Concat(d.steps.Prune, d.steps.Services) {
 		for _, note := range step.Notes {
 			if p.options.Force { // else it is about data that Renew deletes
 				p.options.Observer.Send(Note{note})

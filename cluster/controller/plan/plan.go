@@ -61,7 +61,7 @@ type Step struct {
 	// ProjectSize is that of service.Request, for the service that begins a project.
 	ProjectSize int
 
-	Service service.Result // of the PUT of a service
+	Service service.Result // of the PUT of a service; a pruned service or job has only Notes
 	Job     Change         // of the PUT of a job
 }
 
@@ -84,9 +84,9 @@ func (p Planner) Plan(ctx context.Context, tenant string, request Request) (plan
 		t.each(RefusedService, len(request.Services), p.putService)
 		if len(t.refusals) == 0 {
 			t.each(RefusedService, len(request.Services), p.checkAwaitedVolumes)
-			t.each(RefusedService, len(request.Services), p.checkRename)
 			t.each(RefusedService, len(request.Services), p.checkRecreation)
 		}
+		t.each(RefusedService, len(request.Services), p.checkRename) // in any case: the Force that another refusal advises permits this, too
 		t.each(RefusedJob, len(request.Jobs), p.putJob)
 		t.createInstances(request.Instances)
 	})
@@ -184,14 +184,24 @@ func (p planning) rememberDeparted() {
 }
 
 func (p planning) checkRename(n int) error {
-	result := &p.plan.Services[n].Service
-	if !result.Created {
+	at := slices.IndexFunc(p.plan.Services, func(step Step) bool { return step.Name == p.request.Services[n].Name })
+	if at < 0 || !p.plan.Services[at].Service.Created {
 		return nil
 	}
 	named := func(v cluster.Volume) bool {
-		return slices.ContainsFunc(p.plan.Services, func(step Step) bool { return state.NamesVolume(step.Service.Service.Current.Spec, v) })
+		return slices.ContainsFunc(p.plan.Services, func(step Step) bool { return state.NamesVolume(step.Service.Service.Current.Spec, v) }) ||
+			slices.ContainsFunc(p.request.Services, func(put Service) bool {
+				return p.refused[put.Name] && put.Edit != nil && state.NamesVolume(put.Edit.Spec, v)
+			})
 	}
-	notes, err := service.CheckRename(p.Tx, result.Service, named, p.request.Services[n].Force)
+	var pruned []string
+	for _, step := range p.plan.Pruned {
+		if step.Kind == "service" {
+			pruned = append(pruned, step.Name)
+		}
+	}
+	result := &p.plan.Services[at].Service
+	notes, err := service.CheckRename(p.Tx, result.Service, named, pruned, p.request.Services[n].Force)
 	result.Notes = append(result.Notes, notes...)
 	return err
 }
@@ -226,14 +236,21 @@ func (p planning) prune() {
 }
 
 func (p planning) remove(step Step, instances iter.Seq[cluster.Instance]) {
-	p.plan.Pruned = append(p.plan.Pruned, step)
+	var discarded []string
 	for i := range instances {
-		if data := state.DataOutsideVolumes(i); data != "" && !p.request.Force {
-			p.note(Refusal{List: RefusedPruning, Err: state.Conflictf(
-				"pruning %s %s would discard the %s of instance %s; use --force to allow that", step.Kind, step.Name, data, i.Name)})
-			return
+		if data := state.DataOutsideVolumes(i); data != "" {
+			discarded = append(discarded, "the "+data+" of instance "+i.Name)
 		}
 	}
+	slices.Sort(discarded)
+	switch list := service.ListSome(discarded, ", "); {
+	case list == "":
+	case p.request.Force:
+		step.Service.Notes = []string{"this data is discarded: " + list}
+	default:
+		p.note(Refusal{List: RefusedPruning, Err: state.Conflictf("pruning %s %s would discard %s; use --force to allow that", step.Kind, step.Name, list)})
+	}
+	p.plan.Pruned = append(p.plan.Pruned, step)
 }
 
 // assumeContent stores the images, secrets and volumes that the rest of a plan may use.
@@ -301,7 +318,7 @@ func (p planning) putService(n int) error {
 	if err != nil {
 		p.refused[put.Name] = true
 		if p.followsFromRefusal(put, err) {
-			return nil
+			return p.checkLosses(put)
 		}
 		return err
 	}
@@ -334,6 +351,16 @@ func (p planning) followsFromRefusal(put Service, err error) bool {
 	problems, _ := errors.AsType[cluster.Problems](err)
 	return len(problems) > 0 && strings.HasPrefix(problems[0].Path, "depends_on[") &&
 		slices.ContainsFunc(put.Spec.DependsOn, func(d cluster.Dependency) bool { return d.Service != put.Name && p.refused[d.Service] })
+}
+
+// checkLosses judges the data of a service whose dependency was refused, because the Force that lifts
+// that refusal would permit its losses, too.
+func (p planning) checkLosses(put Service) error {
+	put.Spec.DependsOn = nil
+	if _, err := p.planner.putService(p.Tx, put); cluster.CauseOf(err) != "" {
+		return err
+	}
+	return nil
 }
 
 // checkAwaitedVolumes refuses a service that still cannot have its volumes when all services have

@@ -33,10 +33,11 @@ func Scale(tx store.Tx, site state.Site, s *cluster.Service, count int, force bo
 			return err
 		}
 	}
-	if _, err := save(tx, site, old, s, force); err != nil || force || count < old.Spec.Count {
+	if err := save(tx, site, old, s, force); err != nil || force || count < old.Spec.Count {
 		return err
 	}
-	return checkVolumesOrigin(tx, *s, eventualNumbers(tx, *s))
+	_, err := judgeLosses(foreignVolumes(tx, *s, eventualNumbers(tx, *s)), Request{})
+	return err
 }
 
 // Restart restarts the instances of a service as an update does. With pull it looks for a new image
@@ -53,7 +54,7 @@ func Restart(tx store.Tx, site state.Site, s *cluster.Service, pull, force bool)
 		}
 	}
 	revise(s, next, time.Now().UTC())
-	if _, err := save(tx, site, old, s, force); err != nil {
+	if err := save(tx, site, old, s, force); err != nil {
 		return err
 	}
 	return state.PutEvent(tx, eventOf(*s, cluster.Info, "ServiceUpdating", "is restarting as revision %d.", s.Current.Number))
@@ -84,16 +85,17 @@ func RollBackTo(tx store.Tx, site state.Site, s *cluster.Service, number uint64,
 	}
 	if s.Rollout.Back && (number == 0 || number == s.Current.Number) && force && awaitsForce(tx, *s) {
 		resume(&s.Rollout, now)
-		_, err := save(tx, site, old, s, force)
-		return err
+		return save(tx, site, old, s, force)
 	}
 	target, err := rollbackTarget(old, number)
 	if err != nil {
 		return err
 	}
-	if volume := droppedVolume(tx, old, target.Spec); volume != "" && !force {
-		return state.Conflictf("revision %d does not have volume %s, so it would run on older data or none; "+
-			"apply a workload that keeps the volume, or use --force, which keeps it detached", target.Number, volume)
+	var losses []loss
+	for _, volume := range droppedVolumes(tx, old, target.Spec) {
+		losses = append(losses, loss{note: "volume " + volume + " is detached", refusal: fmt.Sprintf(
+			"revision %d does not have volume %s, so it would run on older data or none; "+
+				"apply a workload that keeps the volume, or use --force, which keeps it detached", target.Number, volume)})
 	}
 	secrets, err := state.SecretVersions(tx, s.Tenant, target.Spec.Secrets)
 	if err = cmp.Or(err, checkSources(tx, target)); err != nil {
@@ -110,7 +112,7 @@ func RollBackTo(tx store.Tx, site state.Site, s *cluster.Service, number uint64,
 	if err := state.CheckVolumeClaims(tx, *s); err != nil {
 		return err
 	}
-	if _, err := save(tx, site, old, s, force); err != nil {
+	if _, _, err := saveWith(tx, site, old, s, losses, Request{Force: force}); err != nil {
 		return err
 	}
 	return state.PutEvent(tx, event)

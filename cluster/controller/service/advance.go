@@ -61,7 +61,7 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 	r := env.Store.Latest()
 	s.service, s.members, s.now = service, membersOf(tx, service), time.Now().UTC()
 	s.secrets, s.room, s.taken = newestSecrets(r, service), state.RoomFor(r, service), takenNumbers(r, service)
-	s.dropped, s.logs = func(to cluster.Revision) string { return droppedVolume(r, service, to.Spec) }, env.Nodes != nil
+	s.dropped, s.logs = func(to cluster.Revision) string { return ListSome(droppedVolumes(r, service, to.Spec), ", ") }, env.Nodes != nil
 	s.waiting, s.needed = waitingOf(r, service), service.Deleting && hasLeavingDependents(r, service)
 	subnet, _ := state.Subnets.Get(r, service.Subnet)
 	cnci, _ := state.ServingCNCI(r, subnet)

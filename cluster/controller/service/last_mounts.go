@@ -104,11 +104,12 @@ func recallLosses(tx store.Tx, s cluster.Service) (losses []loss, err error) {
 
 // CheckRename refuses a new service that looks like a renamed one without its data: it runs the
 // program of a service that has left the project, and gets an empty volume where that had data.
+// If that service is among the pruned ones, getting no volume there is refused too.
 // Only a whole manifest can be judged, so a plan calls it after the last [Put], with the volumes
 // that the manifest's services name. With force it returns notes instead.
-func CheckRename(r store.Reader, s cluster.Service, named func(cluster.Volume) bool, force bool) (notes []string, err error) {
+func CheckRename(r store.Reader, s cluster.Service, named func(cluster.Volume) bool, pruned []string, force bool) (notes []string, err error) {
 	mounts, program := allMounts(r, s, s.Current.Spec, numbersOrFirst(s)[0]), programOf(s)
-	if !slices.ContainsFunc(mounts, mount.startsEmpty) {
+	if !slices.ContainsFunc(mounts, mount.startsEmpty) && len(pruned) == 0 {
 		return nil, nil
 	}
 	var losses []loss
@@ -118,12 +119,19 @@ func CheckRename(r store.Reader, s cluster.Service, named func(cluster.Volume) b
 			if last.Project != s.Spec.Project || last.Program != program || !was.hasData() || named(v) {
 				continue
 			}
-			if now, swapped := successorOf(was, mounts); swapped && now.startsEmpty() && now.Target == was.Target {
-				l := lossOf(s, last.Number, was, now)
-				l.refusal = fmt.Sprintf("it would get the new volume %s in place of %s, which has the data of service %s; "+
-					"if you have renamed that service, keep its name or mount its volume; to start without that data, use --force", now.name, was, last.Service)
-				losses = append(losses, l)
+			now, swapped := successorOf(was, mounts)
+			gets := "the new volume " + now.name
+			switch {
+			case swapped && now.startsEmpty() && now.Target == was.Target:
+			case swapped && now.name == "" && slices.Contains(pruned, last.Service):
+				gets = now.String()
+			default:
+				continue
 			}
+			l := lossOf(s, last.Number, was, now)
+			l.refusal = fmt.Sprintf("it would get %s in place of %s, which has the data of service %s; "+
+				"if you have renamed that service, keep its name or mount its volume; to start without that data, use --force", gets, was, last.Service)
+			losses = append(losses, l)
 		}
 	}
 	notes, err = judgeLosses(losses, Request{Force: force})
@@ -145,8 +153,8 @@ func waitingVolumes(r store.Reader, s cluster.Service, numbers []int) (waiting [
 	return waiting
 }
 
-// checkVolumesOrigin refuses to give the numbers volumes that another project's service has left.
-func checkVolumesOrigin(r store.Reader, s cluster.Service, numbers []int) error {
+// foreignVolumes finds the volumes of the numbers that another project's service has left.
+func foreignVolumes(r store.Reader, s cluster.Service, numbers []int) (losses []loss) {
 	for _, v := range waitingVolumes(r, s, numbers) {
 		if v.Service == "" || v.Service == s.ID || v.Project == s.Spec.Project {
 			continue
@@ -155,10 +163,13 @@ func checkVolumesOrigin(r store.Reader, s cluster.Service, numbers []int) error 
 		if v.Project != "" {
 			owner = "of project " + v.Project
 		}
-		return state.Conflictf("it would get volume %s, which has the data of an earlier service %s; "+
-			"choose another name, delete the volume, or use --force to take it over", v.Name, owner)
+		volume := fmt.Sprintf("volume %s, which has the data of an earlier service %s", v.Name, owner)
+		losses = append(losses, loss{
+			refusal: "it would get " + volume + "; choose another name, delete the volume, or use --force to take it over",
+			note:    s.Name + " takes over " + volume,
+		})
 	}
-	return nil
+	return losses
 }
 
 // markVolumes records a service in the lasting volumes of one of its instances.

@@ -98,15 +98,6 @@ func below(name, directory string) (rest string, inside bool) {
 	return strings.TrimSuffix(rest, "/"), inside && directory != ""
 }
 
-// A loss is data that an instance would no longer see.
-type loss struct {
-	cause   cluster.Cause
-	volume  string // empty for VOLUME data
-	ifAt    string // if set, there is a loss only if this path exists in the instance
-	refusal string
-	note    string // for a request that has Force
-}
-
 // lossOf describes that an instance gets now in place of was.
 func lossOf(s cluster.Service, number int, was, now mount) loss {
 	l := loss{cause: cluster.CauseVolume, volume: was.name}
@@ -122,7 +113,7 @@ func lossOf(s cluster.Service, number int, was, now mount) loss {
 	} else if at != "" {
 		gets += at + ","
 	}
-	l.refusal = fmt.Sprintf("%s would get %s in place of %s, which has its data; undo the edit, or use --force, which deletes no volume",
+	l.refusal = fmt.Sprintf("%s would get %s in place of %s, which has its data; undo the edit, or use --force, which keeps that volume",
 		state.MemberName(s, number), gets, was)
 	l.note = fmt.Sprintf("%s does not get volume %s%s, where it was mounted; the volume keeps its data", s.Name, was, at)
 	return l
@@ -151,25 +142,27 @@ func successorOf(was mount, mounts []mount) (now mount, swapped bool) {
 	return now, true
 }
 
-// checkMounts applies the rule to a request that makes old into s.
-func checkMounts(tx store.Tx, old, s cluster.Service, created bool, request Request) (notes []string, err error) {
-	var losses []loss
-	if created {
-		if losses, err = recallLosses(tx, s); err != nil {
-			return nil, err
-		}
-	} else if s.Current.Number != old.Current.Number {
-		losses = mountLosses(tx, old, s)
-	}
-	return judgeLosses(losses, request)
-}
-
-// mountLosses compares the mounts of a service's current revision with those of the one before.
+// mountLosses applies the rule to a request that makes old into s. It compares the mounts of s with
+// those that each instance runs, which may be older than those of old.
 func mountLosses(r store.Reader, old, s cluster.Service) (losses []loss) {
-	from, to := old.Current.Spec, s.Current.Spec
-	members := newRoster(s, membersOf(r, s)).members
+	roster := newRoster(s, membersOf(r, s))
+	members, revised := roster.members, s.Current.Number != old.Current.Number
+	for _, m := range members {
+		// A volume may have been used since a waiting update was accepted.
+		waits := m.Revision != s.Current.Number && !s.Rollout.Force && !s.Rollout.Back
+		if (revised || waits) && m.Kind == cluster.KindContainer && m.data() != "" && m.needs != replace {
+			losses = append(losses, hiddenImageVolumes(r, s, m, revised)...)
+		}
+	}
+	if !revised {
+		return losses
+	}
 	for _, number := range numbersOrFirst(old) {
-		before, after := allMounts(r, s, from, number), allMounts(r, s, to, number)
+		from := old.Current.Spec
+		if !roster.vacant(number) {
+			from = roster.byNumber[number].Spec
+		}
+		before, after := allMounts(r, s, from, number), allMounts(r, s, s.Current.Spec, number)
 		for _, was := range before {
 			if !was.hasData() {
 				continue
@@ -179,11 +172,6 @@ func mountLosses(r store.Reader, old, s cluster.Service) (losses []loss) {
 			} else if len(members) > 0 {
 				losses = append(losses, coveredFiles(s, number, was, now, before, after)...)
 			}
-		}
-	}
-	for _, m := range members {
-		if m.Kind == cluster.KindContainer && m.data() != "" && m.needs != replace {
-			losses = append(losses, hiddenImageVolumes(r, s, from, m)...)
 		}
 	}
 	return losses
@@ -217,18 +205,23 @@ func coveredFiles(s cluster.Service, number int, was, now mount, before, after [
 }
 
 // hiddenImageVolumes finds the new mounts that could hide the VOLUME data of an instance. Only its
-// node knows the VOLUME's path, so any existing path may be that one.
-func hiddenImageVolumes(r store.Reader, s cluster.Service, from cluster.WorkloadSpec, m *member) (losses []loss) {
-	before := allMounts(r, s, from, m.Number)
+// node knows the VOLUME's path, so any existing path may be that one. Unless the revision is new, only
+// used volumes count.
+func hiddenImageVolumes(r store.Reader, s cluster.Service, m *member, revised bool) (losses []loss) {
+	before := allMounts(r, s, m.Spec, m.Number)
+	if m.Member.Restarting { // it gets its copies when it starts
+		before = slices.DeleteFunc(before, mount.takesCopy)
+	}
 	tmpfs, _ := temporaryMounts(s.Current.Spec)
 	for _, now := range append(mountsOf(r, s, s.Current.Spec, m.Number), tmpfs...) {
 		had := slices.ContainsFunc(before, func(was mount) bool { return was.Target == now.Target && was.sameData(now) })
-		if !had && !now.takesCopy() {
+		if !had && !now.takesCopy() && (revised || now.hasData()) {
 			remedy := "first add only a new, unshared volume at the VOLUME's path"
 			if now.hasData() {
 				remedy = "volume " + now.name + " has been used, so " + remedy
 			}
-			losses = append(losses, loss{cause: cluster.CauseHiddenData, ifAt: now.Target, refusal: fmt.Sprintf(
+			note := fmt.Sprintf("the new mount at %s may hide VOLUME data of %s", now.Target, s.Name)
+			losses = append(losses, loss{cause: cluster.CauseHiddenData, ifAt: now.Target, note: note, refusal: fmt.Sprintf(
 				"%s has data in a VOLUME of its image, and the new mount at %s may hide it without a copy; %s; "+
 					"if that path is elsewhere, use --force", m.Name, now.Target, remedy)})
 		}
@@ -236,50 +229,20 @@ func hiddenImageVolumes(r store.Reader, s cluster.Service, from cluster.Workload
 	return losses
 }
 
-// lossOrder puts the losses first that fewer requests accept: a client that renews a service's own
-// volumes answers their refusal with Force, which must not accept anything else.
-var lossOrder = []cluster.Cause{cluster.CauseVolume, cluster.CauseOwnVolume, cluster.CauseHiddenData}
-
-// judgeLosses refuses the gravest loss. With Force it returns a note for each lost mount instead.
-func judgeLosses(losses []loss, request Request) (notes []string, err error) {
-	losses = slices.DeleteFunc(losses, func(l loss) bool { return l.ifAt != "" && slices.Contains(request.AbsentPaths, l.ifAt) })
-	if len(losses) == 0 {
-		return nil, nil
-	}
-	if request.Force {
-		for _, l := range losses {
-			if l.note != "" && len(notes) < cluster.MaxProblems && !slices.Contains(notes, l.note) {
-				notes = append(notes, l.note)
-			}
-		}
-		return notes, nil
-	}
-	worst := slices.MinFunc(losses, func(a, b loss) int {
-		return cmp.Or(slices.Index(lossOrder, a.cause)-slices.Index(lossOrder, b.cause), first(a.ifAt == "", b.ifAt == ""))
-	})
-	diagnosis := cluster.Diagnosis{Cause: worst.cause, Volume: worst.volume}
-	for _, l := range losses {
-		if worst.ifAt != "" && l.ifAt != "" && !slices.Contains(diagnosis.Paths, l.ifAt) {
-			diagnosis.Paths = append(diagnosis.Paths, l.ifAt)
-		}
-	}
-	return nil, cluster.Diagnose(state.Conflictf("%s", worst.refusal), diagnosis)
-}
-
-// droppedVolume names a volume that may have data, and that a service has now but not with another
-// workload; empty if there is none. It is the rule for rollbacks, which may return a volume to its
-// earlier target.
-func droppedVolume(r store.Reader, s cluster.Service, to cluster.WorkloadSpec) string {
+// droppedVolumes names the volumes that may have data, and that a service has now but not with
+// another workload. It is the rule for rollbacks, which may return a volume to its earlier target.
+func droppedVolumes(r store.Reader, s cluster.Service, to cluster.WorkloadSpec) (names []string) {
 	if slices.Equal(s.Current.Spec.Volumes, to.Volumes) {
-		return ""
+		return nil
 	}
 	for _, number := range numbersOrFirst(s) {
 		after := mountsOf(r, s, to, number)
 		for _, was := range mountsOf(r, s, s.Current.Spec, number) {
 			if (was.volume.Made || was.volume.Instance != "") && !slices.ContainsFunc(after, func(m mount) bool { return m.name == was.name }) {
-				return was.name
+				names = append(names, was.name)
 			}
 		}
 	}
-	return ""
+	slices.Sort(names)
+	return slices.Compact(names)
 }

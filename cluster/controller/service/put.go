@@ -49,7 +49,7 @@ type Result struct {
 	Effect  cluster.Effect
 	// Reattached names the existing volumes that instances get in place of new ones.
 	Reattached []string
-	// Notes name the mounts whose loss Force has allowed.
+	// Notes name the losses that Force has allowed.
 	Notes []string
 }
 
@@ -57,8 +57,10 @@ type Result struct {
 // transaction must fail.
 func Put(tx store.Tx, site state.Site, request Request) (Result, error) {
 	result, err := put(tx, site, request)
-	if err == nil && (result.Created || slices.Contains(result.Fields, "count") || slices.Contains(result.Fields, "volumes")) {
-		result.Reattached, err = reattached(tx, result.Service, request.Force || request.TakeOver)
+	if err == nil && (result.Created || getsVolumes(result.Fields)) {
+		for _, v := range waitingVolumes(tx, result.Service, eventualNumbers(tx, result.Service)) {
+			result.Reattached = append(result.Reattached, v.Name)
+		}
 	}
 	if errors.As(err, new(cluster.Problems)) {
 		return Result{}, err
@@ -66,16 +68,9 @@ func Put(tx store.Tx, site state.Site, request Request) (Result, error) {
 	return result, cluster.Wrap(err, "service %q", request.Name)
 }
 
-// reattached names the detached volumes that a service is about to get.
-func reattached(r store.Reader, s cluster.Service, takeOver bool) (names []string, err error) {
-	numbers := eventualNumbers(r, s)
-	for _, v := range waitingVolumes(r, s, numbers) {
-		names = append(names, v.Name)
-	}
-	if takeOver {
-		return names, nil
-	}
-	return names, checkVolumesOrigin(r, s, numbers)
+// getsVolumes reports whether a change of these fields can give a service detached volumes.
+func getsVolumes(fields []string) bool {
+	return slices.Contains(fields, "count") || slices.Contains(fields, "volumes")
 }
 
 func eventualNumbers(r store.Reader, s cluster.Service) []int {
@@ -140,25 +135,25 @@ func put(tx store.Tx, site state.Site, request Request) (Result, error) {
 			return Result{}, err
 		}
 	}
-	notes, err := checkMounts(tx, old, s, created, request)
-	if err != nil {
-		return Result{}, err
+	result := Result{Service: s, Fields: slices.Concat(specChanges(old, s), keys), Effect: cluster.EffectNone}
+	var losses []loss
+	if !request.TakeOver && (created || getsVolumes(result.Fields)) {
+		losses = foreignVolumes(tx, s, eventualNumbers(tx, s))
 	}
 	if created {
-		result, err := create(tx, site, request.ProjectSize, s)
-		result.Notes = notes
-		return result, err
+		return create(tx, site, s, losses, request)
 	}
-	result := Result{Service: s, Fields: slices.Concat(specChanges(old, s), keys), Effect: cluster.EffectNone, Notes: notes}
+	losses = append(losses, mountLosses(tx, old, s)...)
 	if len(keys) == 0 && request.Force && awaitsForce(tx, s) {
 		resume(&s.Rollout, now)
 		result.Fields = append(result.Fields, "force")
 	}
 	if len(result.Fields) == 0 {
-		return result, nil
+		result.Notes, err = judgeLosses(losses, request)
+		return result, err
 	}
-	needed, err := save(tx, site, old, &s, request.Force)
-	result.Service, result.Effect = s, needed.effect()
+	needed, notes, err := saveWith(tx, site, old, &s, losses, request)
+	result.Service, result.Effect, result.Notes = s, needed.effect(), notes
 	if len(keys) > 0 {
 		err = cmp.Or(err, state.PutEvent(tx, eventOf(s, cluster.Info, "ServiceUpdating", "is updating to revision %d.", s.Current.Number)))
 	}
@@ -199,15 +194,23 @@ func revisionFor(tx store.Tx, site state.Site, old cluster.Service, request Requ
 	return next, err
 }
 
-func create(tx store.Tx, site state.Site, projectSize int, s cluster.Service) (Result, error) {
-	if err := cmp.Or(checkWorkload(s), state.AddService(tx, &s, projectSize)); err != nil {
+func create(tx store.Tx, site state.Site, s cluster.Service, losses []loss, request Request) (Result, error) {
+	recalled, err := recallLosses(tx, s)
+	if err != nil {
 		return Result{}, err
 	}
-	err := cmp.Or(
+	notes, err := judgeLosses(append(losses, recalled...), request)
+	if err != nil {
+		return Result{}, err
+	}
+	if err := cmp.Or(checkWorkload(s), state.AddService(tx, &s, request.ProjectSize)); err != nil {
+		return Result{}, err
+	}
+	err = cmp.Or(
 		state.ClaimServicePorts(tx, s, site.SharedPorts),
 		site.CheckServiceFits(tx, s, eventualNumbers(tx, s)),
 		state.PutEvent(tx, eventOf(s, cluster.Info, "ServiceCreated", "was created with a count of %d.", s.Spec.Count)))
-	return Result{Service: s, Created: true}, err
+	return Result{Service: s, Created: true, Notes: notes}, err
 }
 
 // awaitsForce reports whether a service's update is held up only by the data of its instances.
@@ -215,13 +218,20 @@ func awaitsForce(r store.Reader, s cluster.Service) bool {
 	return s.Rollout.Halted() && !s.Rollout.Force && !s.Rollout.Held && len(newRoster(s, membersOf(r, s)).replacedData()) > 0
 }
 
-// save checks and stores a change of a service. It returns the most that an instance needs for it.
-func save(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service, force bool) (needed change, err error) {
+// save checks and stores a change of a service that edits no mounts.
+func save(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service, force bool) error {
+	_, _, err := saveWith(tx, site, old, s, nil, Request{Force: force})
+	return err
+}
+
+// saveWith checks and stores a change of a service. It judges the caller's losses together with the
+// data that the change discards, and returns the most that an instance needs for it.
+func saveWith(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service, losses []loss, request Request) (needed change, notes []string, err error) {
 	if err := checkWorkload(*s); err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	if shared := state.ProjectSubnet(tx, s.Tenant, s.Spec.Project); shared != "" && shared != s.Subnet {
-		return 0, fmt.Errorf("%w: the services of project %s are in another subnet, and a service cannot move; delete it first", cluster.ErrConflict, s.Spec.Project)
+		return 0, nil, fmt.Errorf("%w: the services of project %s are in another subnet, and a service cannot move; delete it first", cluster.ErrConflict, s.Spec.Project)
 	}
 	if old.Spec.Count == 0 && s.Spec.Count > 0 {
 		await(s, time.Now().UTC())
@@ -234,31 +244,33 @@ func save(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service,
 	updates := s.Current.Number != old.Current.Number || s.Rollout.Active() && old.Rollout.Halted()
 	if updates {
 		discarded = append(discarded, r.replacedData()...)
-		s.Rollout.Force = force
+		s.Rollout.Force = request.Force
 		for _, m := range r.staying() {
 			needed = max(needed, m.needs)
 		}
 	}
-	if err := cluster.WouldLose(discarded); err != nil && !force {
-		err = state.Final(fmt.Errorf("%w; %s, or use --force to discard it", err, r.wayToKeepData()))
-		return 0, cluster.WithCause(err, cluster.CauseLocalData)
+	if len(discarded) > 0 {
+		losses = append(losses, r.discardOf(discarded))
+	}
+	if notes, err = judgeLosses(losses, request); err != nil {
+		return 0, nil, err
 	}
 	s.Numbers = r.service.Numbers
 	numbers := r.eventual(takenNumbers(tx, *s))
 	if updates || s.Spec.Count > old.Spec.Count {
 		if err := site.CheckServiceFits(tx, *s, numbers); err != nil {
-			return 0, err
+			return 0, nil, err
 		}
 	}
 	if !slices.Equal(s.Current.Spec.Ports, old.Current.Spec.Ports) {
 		if err := state.ClaimServicePorts(tx, *s, site.SharedPorts); err != nil {
-			return 0, err
+			return 0, nil, err
 		}
 	}
 	if s.Spec.Count != old.Spec.Count {
 		err = state.PutEvent(tx, eventOf(*s, cluster.Info, "ServiceScaled", "was scaled from %d to %d.", old.Spec.Count, s.Spec.Count))
 	}
-	return needed, cmp.Or(err, state.Services.Update(tx, *s))
+	return needed, notes, cmp.Or(err, state.Services.Update(tx, *s))
 }
 
 func (r *roster) wayToKeepData() string {

@@ -177,15 +177,24 @@ func (p *planner) abandon(culprit *member, reason string, policy cluster.Failure
 		return
 	}
 	back := changesTo(s.Previous)
-	at := slices.IndexFunc(p.members, func(m *member) bool { return back(m) == replace && m.protected() && !m.Member.Kept })
+	var discarded, losses []string
+	for _, m := range p.members {
+		if back(m) == replace && m.protected() && !m.Member.Kept {
+			discarded = append(discarded, m.data())
+		}
+	}
+	if len(discarded) > 0 {
+		losses = append(losses, "discard "+ListSome(discarded, ", "))
+	}
+	if volumes := p.s.dropped(*s.Previous); volumes != "" {
+		losses = append(losses, "detach volume "+volumes)
+	}
 	switch {
 	case policy == cluster.PauseOnFailure:
 	case p.changeOfRollback() == relabel:
 		reason = "a rollback would change nothing, because revision " + fmt.Sprint(s.Previous.Number) + " has the same workload; " + reason
-	case at >= 0:
-		reason = fmt.Sprintf("a rollback would discard %s, so it needs --force; %s", p.members[at].data(), reason)
-	case p.s.dropped(*s.Previous) != "":
-		reason = fmt.Sprintf("a rollback would detach volume %s, so it needs --force; %s", p.s.dropped(*s.Previous), reason)
+	case len(losses) > 0:
+		reason = fmt.Sprintf("a rollback would %s, so it needs --force; %s", ListSome(losses, " and "), reason)
 	default:
 		p.rollBack(culprit, reason)
 		return

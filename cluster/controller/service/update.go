@@ -90,7 +90,7 @@ func (p *planner) update() (stopped bool) {
 			p.move(m)
 		case m.excused(), p.s.cutOff && (early || !m.evacuating), p.undecided(m):
 		case m.needs == replace && p.keeps(m):
-			p.halt(cluster.RolloutPaused, nil, fmt.Sprintf("the update would discard %s; repeat it with --force, or roll it back", m.data()))
+			p.halt(cluster.RolloutPaused, nil, fmt.Sprintf("the update would discard %s; repeat it with --force, or roll it back", ListSome(p.replacedData(), ", ")))
 			return true
 		case p.exhausted(), m.good() && waits[k]:
 		case !p.hasTurn(m, early):
