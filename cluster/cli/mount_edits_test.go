@@ -72,7 +72,7 @@ func TestMountEditsGetOneVerdict(t *testing.T) {
 	edits := []struct {
 		name, service, old, new string
 		refusal                 string // with P for the project; empty if the edit is accepted
-		running                 bool   // only a running container has files to cover
+		running                 bool   // it is refused only while the service exists
 	}{
 		{name: "nothing"},
 		{name: "add", old: "/own", new: "/own new:/more"},
@@ -94,7 +94,7 @@ func TestMountEditsGetOneVerdict(t *testing.T) {
 		{name: "name", old: "/own", new: "new:/own", refusal: "P-new at /own, in place of P-db-1-own,"},
 		{name: "move anonymous", old: "/own", new: "/mine", refusal: "the new volume P-db-1-mine in place of P-db-1-own,"},
 		{name: "rename", service: "pg", refusal: "the new volume P-pg-1-own in place of P-db-1-own, which has the data of service P-db;"},
-		{name: "rename with named volumes", service: "pg", old: "/own"},
+		{name: "rename and drop", service: "pg", old: "/own", refusal: "no volume in place of P-db-1-own,", running: true},
 		{name: "rename and swap", service: "pg", old: before, new: "new:/data", refusal: "the new volume P-new in place of P-a,"},
 	}
 	check := func(deleted bool) {
@@ -129,4 +129,24 @@ func TestMountEditsGetOneVerdict(t *testing.T) {
 	says(t, 0, "compose down")
 	says(t, 0, "compose up") // --force has settled it
 	says(t, 0, "list volumes -f {{.name}}", `c-a\n`, `m-a\n`, `m-db-1-own\n`)
+}
+
+func TestForceDiscardsNothingUnannounced(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services:
+  db: {image: "simulated/volume:1", volumes: ["logs:/logs"]}
+  old: {image: app, volumes: ["data:/b"]}
+volumes: {logs: {}, data: {}, new: {}}
+`
+	enterProject(t, "shop", text)
+	says(t, 0, "compose up")
+	const discard = `this data is discarded: the VOLUME data of shop-db-1`
+	rewrite(t, text, `["logs:/logs"]`, `["logs:/logs2"], scale: 0`, "old:", "renamed:", "data:/b", "new:/b")
+	says(t, 4, "compose up", `no volume at /logs.*`+discard, `if you have renamed that service`)
+	says(t, 0, "compose up --force --dry-run", discard)
+
+	rewrite(t, text, `db: {image: "simulated/volume:1", volumes: ["logs:/logs"]}`, "", "old:", "renamed:")
+	says(t, 0, "compose up --remove-orphans --force --dry-run", `discarded: the VOLUME data of instance shop-db-1`)
+	rewrite(t, text, "old:", "renamed:")
+	says(t, 0, "compose up --remove-orphans --dry-run")
 }
