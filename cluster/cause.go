@@ -10,7 +10,8 @@ import (
 // unclassified. Later versions may add values.
 type Cause string
 
-// Causes of an instance's state. While it is [Starting], the first three mean that its node retries.
+// Causes of an instance's state. While it is [Starting], the first three mean that its node
+// retries.
 const (
 	CausePull        Cause = "pull"        // its image could not be pulled
 	CauseLogin       Cause = "login"       // the registry denied the pull; a registry login may help

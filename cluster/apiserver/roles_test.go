@@ -79,6 +79,8 @@ var bodies = map[string]string{
 	"PATCH /secrets/{}":            `{"value": "new"}`,
 	"PUT /services/{}":             `{"workload": "web"}`,
 	"POST /services/{}/scale":      `{"count": 0}`,
+	"POST /instances/{}/signal":    `{"signal": "HUP"}`,
+	"POST /instances/{}/commands":  `{"command": ["true"]}`,
 	"PATCH /users/{}":              `{"role": "viewer"}`,
 	"PATCH /volumes/{}":            `{"project": "shop"}`,
 	"POST /volumes/{}/attach":      `{"instance": "web"}`,

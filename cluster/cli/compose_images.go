@@ -19,6 +19,9 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
+// imagesHelpLine describes both pull and build in the help of `ciao compose`.
+const imagesHelpLine = "Pull or build the images of services; the next up uses them"
+
 func pullPolicyFlag(into *string) cli.Flag {
 	return &cli.StringFlag{Name: "pull", Destination: into, Usage: "when to pull images: `POLICY` is always, missing or never", Action: func(_ *cli.Context, policy string) error {
 		if !slices.Contains([]string{"", "policy", "always", "missing", "never"}, policy) {
@@ -72,6 +75,7 @@ func (m *composer) pull() *cli.Command {
 	var o project.PullOptions
 	return &cli.Command{
 		Name: "pull", ArgsUsage: "[SERVICE…]", Usage: "Pull the images of services; the next up replaces those that have changed",
+		Category:  imagesHelpLine,
 		UsageText: "  ciao compose pull && ciao compose up -d",
 		Flags: slices.Concat(shared.flags("include-deps"), ignoredFlags("ignore-buildable", "parallel", "no-parallel"), []cli.Flag{
 			&cli.BoolFlag{Name: "ignore-pull-failures", Destination: &o.IgnoreFailures, Usage: "exit with 0 even if an image cannot be pulled"},
@@ -90,6 +94,7 @@ func (m *composer) build() *cli.Command {
 	var noCache, pull bool
 	return &cli.Command{
 		Name: "build", ArgsUsage: "[SERVICE…]", Usage: "Build and upload the images of services; the next up uses them",
+		Category:  imagesHelpLine,
 		UsageText: "  ciao compose build --pull web && ciao compose up -d",
 		Flags: slices.Concat(shared.flags("with-dependencies"), ignoredFlags("force-rm", "parallel", "compress"), []cli.Flag{
 			terminal.Repeated(&cli.StringFlag{Name: "build-arg", Usage: "set the build argument `NAME[=VALUE]`; may be repeated"}, &arguments),

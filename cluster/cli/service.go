@@ -171,4 +171,4 @@ func (s *session) changedServices(ctx context.Context, c *client.Client, streams
 	return terminal.List(streams.Out, s.output, changed, services.ListColumns())
 }
 
-const ownersListLine = "List services and the progress of their updates, or their projects"
+const ownersListLine = "List services, their projects, or one's revisions"

@@ -120,7 +120,8 @@ services:
 	if diff := cmp.Diff(want, p.Files.Manifest, cmp.AllowUnexported(config.Workload{})); diff != "" {
 		t.Error(diff)
 	}
-	if got := fmt.Sprintf("%q %v", p.Secrets, p.Externals); got != `[{"compose.yaml:44" "shop-db-password" "hunter2\n"} {"compose.yaml:44" "shop-token" "t0ken"}] [{compose.yaml:44 secret Theirs}]` {
+	const secrets = "[{compose.yaml:44 shop-db-password hunter2\n true} {compose.yaml:44 shop-token t0ken false}] [{compose.yaml:44 secret Theirs}]"
+	if got := fmt.Sprintf("%v %v", p.Secrets, p.Externals); got != secrets {
 		t.Errorf("secrets: %s", got)
 	}
 	wantLines(t, p.Notes, "compose.yaml:28: shop-db-main-1 1: ports on a loopback", "compose.yaml:43: default, six: "+notIsolated)

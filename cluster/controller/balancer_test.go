@@ -52,7 +52,13 @@ func (w *world) balanced() (s payload.Service) {
 func TestBackendsAreDrained(t *testing.T) {
 	stop := func(w *world) error { _, err := w.c.StopInstance(w.ctx, w.tenant.ID, "app-1"); return err }
 	remove := func(w *world) error { _, err := w.c.DeleteInstance(w.ctx, w.tenant.ID, "app-1"); return err }
-	evacuate := func(w *world) error { w.evacuate(w.instance("app-1").Node, false); return nil }
+	evacuate := func(w *world) error { // the reconciler moves only groups; a service replaces its other instances
+		i := w.instance("app-1")
+		i.Spec.Requirements.Together = "group"
+		err := w.c.update(w.ctx, func(tx store.Tx) error { return state.Instances.Update(tx, i) })
+		w.evacuate(i.Node, false)
+		return err
+	}
 	const linger, limit = 500 * time.Millisecond, 5 * time.Second
 	for _, c := range []struct {
 		name          string

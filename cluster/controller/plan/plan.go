@@ -353,8 +353,8 @@ func (p planning) followsFromRefusal(put Service, err error) bool {
 		slices.ContainsFunc(put.Spec.DependsOn, func(d cluster.Dependency) bool { return d.Service != put.Name && p.refused[d.Service] })
 }
 
-// checkLosses judges the data of a service whose dependency was refused, because the Force that lifts
-// that refusal would permit its losses, too.
+// checkLosses judges the data of a service whose dependency was refused, because the Force that
+// lifts that refusal would permit its losses, too.
 func (p planning) checkLosses(put Service) error {
 	put.Spec.DependsOn = nil
 	if _, err := p.planner.putService(p.Tx, put); cluster.CauseOf(err) != "" {

@@ -23,8 +23,8 @@ type loss struct {
 }
 
 // lossOrder puts the losses first that fewer requests accept: a client that renews a service's own
-// volumes answers their refusal with Force, which must not accept anything else. Discards come last,
-// because a client may reword their refusal.
+// volumes answers their refusal with Force, which must not accept anything else. Discards come
+// last, because a client may reword their refusal.
 var lossOrder = []cluster.Cause{cluster.CauseVolume, "", cluster.CauseOwnVolume, cluster.CauseHiddenData, cluster.CauseLocalData}
 
 // judgeLosses refuses the first loss in lossOrder, and names the others. With Force it returns a

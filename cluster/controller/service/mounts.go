@@ -205,8 +205,8 @@ func coveredFiles(s cluster.Service, number int, was, now mount, before, after [
 }
 
 // hiddenImageVolumes finds the new mounts that could hide the VOLUME data of an instance. Only its
-// node knows the VOLUME's path, so any existing path may be that one. Unless the revision is new, only
-// used volumes count.
+// node knows the VOLUME's path, so any existing path may be that one. Unless the revision is new,
+// only used volumes count.
 func hiddenImageVolumes(r store.Reader, s cluster.Service, m *member, revised bool) (losses []loss) {
 	before := allMounts(r, s, m.Spec, m.Number)
 	if m.Member.Restarting { // it gets its copies when it starts

@@ -158,7 +158,8 @@ func (p *planner) fail(culprit *member, reason string) {
 	s := &p.service
 	s.LastFailure = cluster.UpdateFailure{Revision: s.Current.Number, Time: p.s.now}
 	if culprit != nil {
-		// The cluster is to blame for one that has not started, and a good revision has worked before.
+		// The cluster is to blame for one that has not started, and a good revision has worked
+		// before.
 		suspect := culprit.State != cluster.Pending && culprit.State != cluster.Scheduled && !s.Current.Good
 		s.LastFailure.Instance, s.Rollout.Failing = culprit.Name, s.Rollout.Failing || suspect && !p.works()
 		if p.s.logs && culprit.Node != "" && p.edit(culprit) {
