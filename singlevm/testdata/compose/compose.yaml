@@ -30,7 +30,8 @@ services:
 
   db:
     image: ciao-postgresql:local
-    volumes: ["data:/var/lib/postgresql/data"]
+    environment: {TZ: "${ZONE:-UTC}"}
+    volumes: ["${DATA:-data}:/var/lib/postgresql/data"]
     healthcheck:
       test: [CMD, psql, -h, 127.0.0.1, -U, postgres, -c, select 1]
       interval: 1s
