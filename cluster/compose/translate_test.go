@@ -120,9 +120,12 @@ services:
 	if diff := cmp.Diff(want, p.Files.Manifest, cmp.AllowUnexported(config.Workload{})); diff != "" {
 		t.Error(diff)
 	}
-	const secrets = "[{compose.yaml:44 shop-db-password hunter2\n true} {compose.yaml:44 shop-token t0ken false}] [{compose.yaml:44 secret Theirs}]"
-	if got := fmt.Sprintf("%v %v", p.Secrets, p.Externals); got != secrets {
-		t.Errorf("secrets: %s", got)
+	secrets := []Secret{
+		{Place: "compose.yaml:44", Name: "shop-db-password", Value: []byte("hunter2\n"), FromFile: true},
+		{Place: "compose.yaml:44", Name: "shop-token", Value: []byte("t0ken")},
+	}
+	if !cmp.Equal(p.Secrets, secrets) || fmt.Sprint(p.Externals) != "[{compose.yaml:44 secret Theirs}]" {
+		t.Errorf("secrets: %+v %v", p.Secrets, p.Externals)
 	}
 	wantLines(t, p.Notes, "compose.yaml:28: shop-db-main-1 1: ports on a loopback", "compose.yaml:43: default, six: "+notIsolated)
 	if err := p.Files.InWorkload(0, "ports[1].published", errors.New("taken")); err.Error() != "compose.yaml:28: taken" {
