@@ -36,10 +36,13 @@ func failed(class error, format string, args ...any) error {
 }
 
 // refused converts an error response.
-func (c *Client) refused(response *http.Response) error {
+func (c *Client) refused(ctx context.Context, response *http.Response) error {
 	problem := &api.Problem{}
 	data, err := io.ReadAll(io.LimitReader(response.Body, maxProblem))
-	if err == nil && json.Unmarshal(data, problem) == nil && problem.Code != "" {
+	if err != nil { // the controller stopped between the header and the body
+		return c.unreachable(ctx, err)
+	}
+	if json.Unmarshal(data, problem) == nil && problem.Code != "" {
 		if problem.Status == http.StatusUnauthorized && c.config.Context != "" && c.bearer == "" {
 			problem.Detail += fmt.Sprintf(", then run `ciao login --name %s FILE`", c.config.Context)
 		}

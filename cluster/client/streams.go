@@ -127,7 +127,7 @@ func (c *Client) dial(ctx context.Context, path string, query url.Values) (strea
 	conn, answer, err := stream.Dial(ctx, c.stream, request.URL.String(), request.Header)
 	switch {
 	case answer != nil:
-		return nil, c.refused(answer)
+		return nil, c.refused(ctx, answer)
 	case err != nil:
 		return nil, c.unreachable(ctx, err)
 	}

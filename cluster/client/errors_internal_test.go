@@ -1,0 +1,21 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"testing"
+	"testing/iotest"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+func TestTruncatedRefusalIsATimeout(t *testing.T) {
+	c := &Client{base: &url.URL{Host: "192.0.2.1:8889"}}
+	response := &http.Response{StatusCode: http.StatusForbidden, Body: io.NopCloser(iotest.ErrReader(context.DeadlineExceeded))}
+	if err := c.refused(t.Context(), response); !errors.Is(err, cluster.ErrTimeout) {
+		t.Errorf("got %v, want a timeout", err)
+	}
+}
