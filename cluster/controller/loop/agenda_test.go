@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,6 +22,7 @@ type bench struct {
 	Agenda
 	t     *testing.T
 	db    *store.DB
+	mu    sync.Mutex // orders a step after the test's last read of steps
 	steps []string
 	then  func(tenant, id string) // ends each step
 }
@@ -38,7 +40,9 @@ func onBench(t *testing.T, test func(*bench)) {
 			}
 		}
 		step := func(_ context.Context, tenant, id string) {
+			b.mu.Lock()
 			b.steps = append(b.steps, id)
+			b.mu.Unlock()
 			time.Sleep(stepTime)
 			b.then(tenant, id)
 		}
@@ -65,7 +69,10 @@ func (b *bench) touch(tenant, id string) {
 func (b *bench) expectAfter(d time.Duration, steps ...string) {
 	b.t.Helper()
 	time.Sleep(d)
-	if synctest.Wait(); !slices.Equal(b.steps, steps) {
+	synctest.Wait()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !slices.Equal(b.steps, steps) {
 		b.t.Errorf("the steps are %v, want %v", b.steps, steps)
 	}
 }
