@@ -159,8 +159,10 @@ func manyJobs(ctx context.Context, c *client.Client, begun func()) error {
 // manyPending requests 10,000 instances that fit no node every 10 s, and deletes the earlier ones.
 func manyPending(ctx context.Context, c *client.Client, begun func()) error {
 	for round := 0; ; round++ {
-		if _, err := c.CreateInstances(ctx, api.CreateInstances{Workload: unfit.Name, Count: cluster.MaxBatch}); err != nil {
-			return err
+		for range 2 { // one request may use only so many subnets, and deletions leave some partly full
+			if _, err := c.CreateInstances(ctx, api.CreateInstances{Workload: unfit.Name, Count: cluster.MaxBatch / 2}); err != nil {
+				return err
+			}
 		}
 		if round == 0 {
 			begun()
