@@ -87,6 +87,39 @@ func TestWaitingUpdateIsRefusedOnceItsVolumeIsUsed(t *testing.T) {
 	})
 }
 
+func TestWaitingUpdateReservesItsEmptyVolume(t *testing.T) {
+	outer := cluster.VolumeSpec{SizeMiB: 1, Target: "/srv"}
+	for name, c := range map[string]struct {
+		image, target string
+		force, want   bool
+	}{
+		"over VOLUME data":      {image: "postgres", target: "/db", want: true},
+		"inside another volume": {image: "nginx", target: "/srv/files", want: true},
+		"over no data":          {image: "nginx", target: "/srv2"},
+		"forced":                {image: "postgres", target: "/db", force: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.deploy(complete, container(c.image, stopFirst, outer), 1)
+				v := cluster.Volume{ID: uuid.NewString(), Tenant: tenant, Name: "data", SizeMiB: 1, State: cluster.VolumeAvailable}
+				w.must(func(tx store.Tx) error { return state.Volumes.Add(tx, v) })
+				spec := container(c.image, stopFirst, outer, cluster.VolumeSpec{Volume: "data", Target: c.target})
+				w.ok(w.put(spec, 1, func(r *Request) { r.Force = c.force }))
+				other := cluster.Instance{ID: uuid.NewString(), Tenant: tenant, Kind: cluster.KindContainer}
+				err := w.try(func(tx store.Tx) error {
+					return w.env.Site.AttachVolume(tx, new(v), other, cluster.VolumePlace{Target: "/mnt"})
+				})
+				if c.want {
+					w.refused(err, "must stay empty until it has a copy of the data of instance web-1")
+				} else {
+					w.ok(err)
+				}
+				w.settle(complete)
+			})
+		})
+	}
+}
+
 func TestRenameThatDropsAVolume(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.deploy(complete, container("postgres", stopFirst, cluster.VolumeSpec{SizeMiB: 1, Target: "/db"}), 1, func(r *Request) { r.Spec.Project = "shop" })

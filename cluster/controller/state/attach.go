@@ -46,7 +46,7 @@ func (s Site) AttachVolume(tx store.Tx, v *cluster.Volume, i cluster.Instance, p
 	case len(own) >= cluster.MaxVolumes(i.Kind):
 		return fmt.Errorf("%w: instance %s has %d volumes, which is the limit", cluster.ErrConflict, i.Name, len(own))
 	}
-	if err := cmp.Or(checkNotAwaited(tx, *v), addMounts(v, cluster.VolumeMount{Instance: i.ID, Place: place})); err != nil {
+	if err := cmp.Or(checkNotAwaited(tx, *v), checkStaysEmpty(tx, *v, i), addMounts(v, cluster.VolumeMount{Instance: i.ID, Place: place})); err != nil {
 		return err
 	}
 	v.State, v.Content, v.Reason = cluster.VolumeAttached, cluster.ContentFor(i.Kind), ""

@@ -1,9 +1,12 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -114,6 +117,28 @@ func checkClaim(r store.Reader, service cluster.Service, v cluster.Volume, share
 			return claimed{attachedTo(r, m, shared)}
 		case waitsFor(r, other, service.Name, map[string]bool{}):
 			return Conflictf("service %s can give it up only after this service has been updated; remove the volume from %[1]s in an earlier apply", other.Name)
+		}
+	}
+	return nil
+}
+
+// checkStaysEmpty keeps other instances from an empty volume that a service's pending update will
+// mount over data. Only an unused volume gets a copy of that data; a used one would hide it.
+func checkStaysEmpty(r store.Reader, v cluster.Volume, i cluster.Instance) error {
+	v.Content = cmp.Or(v.Content, cluster.ContentFiles)
+	for _, s := range servicesNaming(r, v) {
+		entry, _ := entryFor(s.Current.Spec, v)
+		if s.ID == i.Service || s.Rollout.Force || !(Mount{v, entry.Place(0)}).TakesCopy() {
+			continue
+		}
+		around := func(outer cluster.VolumeSpec) bool {
+			return !outer.Ephemeral && strings.HasPrefix(path.Clean(entry.Target), path.Clean(outer.Target)+"/")
+		}
+		for member := range Instances.By(r, ByService, s.ID) {
+			hasData := DataOutsideVolumes(member) != "" || slices.ContainsFunc(member.Spec.Volumes, around)
+			if hasData && v.PlacesIn(member.ID) == nil {
+				return passingConflict("it must stay empty until it has a copy of the data of instance %s; finish or roll back the update of service %s", member.Name, s.Name)
+			}
 		}
 	}
 	return nil

@@ -98,9 +98,9 @@ func (u *upRun) checkTask(ctx context.Context) error {
 	n := u.taskEntry()
 	name := u.project.Files.Services[n].Name
 	for _, entry := range u.specOf(n).Volumes {
-		if s, found := u.before.awaitsCopy(name, entry); found {
+		if u.before.awaitsCopy(name, entry) {
 			return deploy.Unchanged(config.Errors{conflict("%s has data in a VOLUME of its image, which only an unused volume %s gets a copy of; "+
-				"finish `ciao compose up %[1]s` first, or use --force", composeName(s), entry.Volume)})
+				"finish `ciao compose up %[1]s` first, or use --force", u.task.service, entry.Volume)})
 		}
 	}
 	options, swaps := u.planOptions(), false
@@ -115,19 +115,12 @@ func (u *upRun) checkTask(ctx context.Context) error {
 	return nil // other refusals concern only the service, or recur in the plan of its dependencies
 }
 
-// awaitsCopy finds a service with VOLUME data that may be about to copy it to the unused volume of
-// a task's entry: the task's own service, or one whose pending update mounts that volume.
-func (p *Project) awaitsCopy(task string, entry cluster.VolumeSpec) (api.Service, bool) {
+// awaitsCopy reports whether a task's own service has VOLUME data that the next up would copy to
+// the unused volume of an entry. Once that update is pending, the controller reserves the volume.
+func (p *Project) awaitsCopy(service string, entry cluster.VolumeSpec) bool {
 	used := func(v api.Volume) bool { return (v.Name == entry.Volume || v.ID == entry.Volume) && v.Node != "" }
-	if entry.Volume == "" || slices.ContainsFunc(p.Volumes, used) {
-		return api.Service{}, false
-	}
-	for _, s := range where(p.Services, p.holdsData) {
-		if s.Name == task || p.mountedBy([]api.Service{s}, api.Volume{Name: entry.Volume}) {
-			return s, true
-		}
-	}
-	return api.Service{}, false
+	holds := func(s api.Service) bool { return s.Name == service && p.holdsData(s) }
+	return entry.Volume != "" && !slices.ContainsFunc(p.Volumes, used) && slices.ContainsFunc(p.Services, holds)
 }
 
 // withdrawTask takes the task's service out of the files, once its supplies are prepared.
