@@ -23,18 +23,19 @@ type Column[T any] struct {
 // that show something else.
 func Columns[T any](titles string, special map[string]func(T) string) []Column[T] {
 	var columns []Column[T]
+	fields := reflect.VisibleFields(reflect.TypeFor[T]())
 	for title := range strings.SplitSeq(titles, ", ") {
 		value := special[title]
 		if value == nil {
-			value = field[T](strings.ReplaceAll(title, " ", "_"))
+			value = field[T](fields, strings.ReplaceAll(title, " ", "_"))
 		}
 		columns = append(columns, Column[T]{Title: title, Value: value})
 	}
 	return columns
 }
 
-func field[T any](name string) func(T) string {
-	for _, field := range reflect.VisibleFields(reflect.TypeFor[T]()) {
+func field[T any](fields []reflect.StructField, name string) func(T) string {
+	for _, field := range fields {
 		if own, _, _ := strings.Cut(field.Tag.Get("json"), ","); own == name {
 			return func(item T) string { return Text(reflect.ValueOf(item).FieldByIndex(field.Index).Interface()) }
 		}
