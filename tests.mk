@@ -76,10 +76,15 @@ CODE = REQUIRE=$${REQUIRE-root,docker,qemu,commands} $(OWN) $(GO) $(TEST) $(AS_R
 
 PACKAGES = ./...
 # These begin first, or the others would be done long before them.
-LONGEST = ./cluster/network/kernel ./cluster/driver/vm ./cluster/driver/container ./ssntp ./cluster/simulation ./cluster/store/etcdembed ./cluster/store/etcdstore ./cluster/storage/local
+LONGEST = ./cluster/driver/container ./cluster/network/kernel ./cluster/driver/vm ./cluster/cli ./cluster/driver/process ./ssntp ./cluster/simulation ./cluster/controller ./cluster/daemon
 
-# These kill a real program at every step, or repeat a change many times.
-SLOW = Test(WholeLog|ContainerKeys|ImageVolume.*|AnyNumberOfVolumeChanges|ImageConfiguration|ConformanceLoss|TinySeed|TinyIsConfigured|KilledAt(EveryStep|AnyMoment)|KilledWhileAttaching|KillWriting|KillStarting|RestoreKilled|RewritesDoNotFillTheQuota)
+# These repeat one thing thousands of times.
+EXHAUSTIVE = Test(ThousandsOfInstances|EveryByteOfTheHandshake|EveryBitOfTheHeader|IdleConnections|GroupsHoldUnderRandomRequests|AnyFrameMayBeLost|ManySubnetsOnManyNodes|TokensAreForgotten)
+# These kill or freeze a real program at every step.
+KILLING = Test(ConformanceLoss|KilledAt(EveryStep|AnyMoment)|KilledWhileAttaching|KillWriting|KillStarting|RestoreKilled|FrozenQEMUIsReported)
+# These start many containers or guests, or write many megabytes.
+HEAVY = Test(WholeLog|ContainerKeys|ImageVolume.*|StatusReportsImageVolumes|VolumeFromImage|AnyNumberOfVolumeChanges|ImageConfiguration|TinySeed|TinyIsConfigured|RewritesDoNotFillTheQuota|RemoteConformance)
+SLOW = ($(EXHAUSTIVE)|$(KILLING)|$(HEAVY))
 
 # The packages that have a test of these names.
 having = $$(git grep -lE '^func $(1)[(]' -- '*_test.go' | xargs dirname | sort -u | sed 's|^|./|')
@@ -104,9 +109,6 @@ ADAPTERS = network/kernel|network/firewall|driver/vm|driver/container|storage/lo
 CONTRACTS = Conformance$$|Suite|AtOnce|FollowsDocker|DelayOthers
 # These compute a lot, and start no goroutine.
 SEQUENTIAL = scheduler/placement|cluster/config|cluster/payload|internal/(released|yamlfile|tree)
-
-# These repeat one thing thousands of times. `make test` runs them, and test-race-rest with the race detector.
-EXHAUSTIVE = Test(ThousandsOfInstances|EveryByteOfTheHandshake|EveryBitOfTheHeader|IdleConnections|GroupsHoldUnderRandomRequests|AnyFrameMayBeLost|ManySubnetsOnManyNodes|TokensAreForgotten)
 
 # Without GORACE, each program that a test starts would sleep for a second at its end.
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(CODE) -race -p 4
