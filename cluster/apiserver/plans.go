@@ -91,8 +91,8 @@ func planRequestOf(tenant string, body api.PlanRequest) (request plan.Request, e
 	return request, err
 }
 
-// convertList converts the items of a list of a request until *failure is set, which the first
-// error does.
+// convertList converts the items of a list in a request. It stops at the first error and stores it
+// in *failure. If *failure is already set, it converts nothing.
 func convertList[From, To any](failure *error, list string, items []From, convert func(From) (To, error)) (converted []To) {
 	for n := 0; n < len(items) && *failure == nil; n++ {
 		item, err := convert(items[n])

@@ -40,7 +40,7 @@ type Store struct {
 
 	directory string
 	checks    *fair.Slots // bounds concurrent checks, which take memory for decompression
-	sums      sync.Map    // a sum by upload, of those that this process has seen from their beginning
+	sums      sync.Map    // checksums by upload, if this process has received it from the start
 }
 
 const (

@@ -65,8 +65,8 @@ func (m *composer) load(run *cli.Context, services []string) (*compose.Project, 
 	return interruptible(run.Context, func() (*compose.Project, error) { return compose.Load(run.Context, options) })
 }
 
-// outline returns the outline of the files, or nil if they cannot be read. Unless inProfiles has
-// read them, it has the services of all profiles.
+// outline returns the outline of the files, or nil if they cannot be read. It includes the services
+// of all profiles, unless inProfiles has already read the files.
 func (m *composer) outline(run *cli.Context) *compose.Project {
 	if options, err := m.options(run, nil); err == nil && m.files == nil {
 		options.Stdin, options.Profiles = strings.NewReader(""), []string{"*"}

@@ -30,8 +30,8 @@ func (m *composer) onServices(verb, usage string, flags []cli.Flag, do servicesA
 	})
 }
 
-// onExisting is onServices for a command that, as with Docker, has nothing to do for a service that
-// is only in the files. With only -p, which may be misspelt, a project that is down is an error.
+// onExisting is like onServices, but skips services that exist only in the files, as Docker does.
+// If -p alone names a project that is down, the command fails, because the name may be misspelt.
 func (m *composer) onExisting(verb, usage string, flags []cli.Flag, do servicesAction) *cli.Command {
 	return m.onAny(verb, usage, flags, false, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
 		switch {

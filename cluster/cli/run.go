@@ -82,7 +82,8 @@ func runOnce(ctx context.Context, c *client.Client, request api.CreateRun, strea
 	return commandError(run)
 }
 
-// commandError returns the exit code of a finished run as an error, or why it has none.
+// commandError returns an error with the exit code of a finished run, or with the reason why it has
+// no exit code. It returns nil if the run succeeded.
 func commandError(run cluster.Run) error {
 	err := runError("the command", run)
 	if err != nil && plainExit.MatchString(run.Reason) {

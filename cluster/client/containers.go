@@ -11,8 +11,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 )
 
-// StopInstanceWithin is StopInstance with another grace period than the workload's. An instance
-// that is already being stopped keeps its own, and so does one of an older controller.
+// StopInstanceWithin is like StopInstance, but overrides the workload's grace period. The override
+// has no effect if the instance is already stopping, or if the controller is too old to support it.
 func (c *Client) StopInstanceWithin(ctx context.Context, ref string, grace time.Duration) (api.Instance, error) {
 	return exchange[api.Instance](ctx, c, http.MethodPost, "instances/"+url.PathEscape(ref)+"/stop", values("grace", grace.String()), nil)
 }

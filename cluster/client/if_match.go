@@ -27,7 +27,8 @@ func (c *Client) IfUnchanged(tag string) *Client {
 	return &other
 }
 
-// Overtaken turns an error of a class that only a concurrent change can cause into a conflict.
+// Overtaken returns a conflict error if err is of the given class, and err otherwise. Use it where
+// only a concurrent change can cause that class of error.
 func Overtaken(err, class error) error {
 	if !errors.Is(err, class) {
 		return err

@@ -33,9 +33,9 @@ func (c *Client) ImageDigests(ctx context.Context, ref string) ([]string, error)
 	return answer.Digests, err
 }
 
-// Pull makes a node pull the image of a workload, and returns its digests. The node creates a
-// one-off container for that, which never starts. starting is called with each state of that
-// instance; its error ends the wait.
+// Pull makes a node pull the image of a workload, and returns the image's digests. To do so, the
+// node creates a one-off container that never starts. starting is called with each state of that
+// instance; an error from it ends the wait.
 func (c *Client) Pull(ctx context.Context, workload api.CreateWorkload, starting func(api.Instance) error) ([]string, error) {
 	job, err := c.CreateRun(context.WithoutCancel(ctx), api.CreateRun{Recipe: &workload, OneOff: cluster.OneOff{Attach: true}, Pull: true})
 	if err != nil {
@@ -109,8 +109,8 @@ func (c *Client) awaitCreated(ctx context.Context, job api.Job, see func(api.Ins
 	}
 }
 
-// RunDetached starts a one-off container that does not attach, and returns its instance once that
-// has started. If it cannot start, its job is deleted. starting is as in [Run].
+// RunDetached starts a one-off container without attaching to it, and returns its instance once it
+// has started. If the container cannot start, its job is deleted. starting is as in [Run].
 func (c *Client) RunDetached(ctx context.Context, request api.CreateRun, starting func(api.Instance)) (api.Instance, error) {
 	job, err := c.CreateRun(context.WithoutCancel(ctx), request)
 	if err != nil {

@@ -66,8 +66,8 @@ func (c *Client) Run(ctx context.Context, r Run) (run cluster.Run, err error) {
 	return run, err
 }
 
-// CreateRun starts a command as a job. Only a one-off that does not attach needs no lease; use
-// [Client.Run] for the others.
+// CreateRun starts a command as a job. Use it only for a detached one-off container; all other runs
+// need a lease, which [Client.Run] renews.
 func (c *Client) CreateRun(ctx context.Context, request api.CreateRun) (api.Job, error) {
 	job, err := exchange[api.Job](ctx, c, http.MethodPost, "runs", nil, request)
 	if problem, ok := errors.AsType[*api.Problem](err); ok && problem.Kind == "" && request.Project == "" && errors.Is(err, cluster.ErrNotFound) {

@@ -11,7 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// Copy is a volume or an upload that a tenant's project has in place of a mounted path.
+// Copy is a volume or an upload that replaces a mounted path in one of the tenant's projects.
 type Copy struct {
 	Name      string
 	Project   string
@@ -34,13 +34,13 @@ func (p *Project) Retranslate(copies []Copy, force bool) error {
 	return err
 }
 
-// existing is what a translation knows about the cluster.
+// existing is the cluster state that a translation takes into account.
 type existing struct {
 	copies []Copy
 	force  bool
 }
 
-// isNamedFor reports whether a copy has a name that its project gives to a path in this form.
+// isNamedFor reports whether the copy's name is one that its project derives from hostName.
 func (c Copy) isNamedFor(hostName string) bool {
 	id, text := folderIdentity(c.Project, hostName)
 	plain := slug(text, maxName)
@@ -58,8 +58,8 @@ func (t *translator) ownCopy(path string) (Copy, bool) {
 	return Copy{}, false
 }
 
-// pathOf returns the path that a copy stands for, if that is at, above or below another path.
-// Without a record, only the names that its project would give to these paths tell.
+// pathOf returns the path that a copy replaces, and whether it equals, contains or lies inside
+// path. If the copy records no path, pathOf infers it from the copy's name.
 func (t *translator) pathOf(c Copy, path string) (string, bool) {
 	if c.Folder.Path != "" {
 		_, inside := below(c.Folder.Path, path)
@@ -84,8 +84,8 @@ func (t *translator) pathOf(c Copy, path string) (string, bool) {
 	return filepath.Join(directory, rest), around && named && !strings.HasPrefix(rest, "up-")
 }
 
-// checkOtherProjects reports a mount of a path that another project has in the cluster, too, if
-// either writes there. Each would see only its own copy.
+// checkOtherProjects reports a mount whose path overlaps one that another project has copied to the
+// cluster, if either project writes to it. Each would see only its own copy.
 func (s *service) checkOtherProjects(m *mount) {
 	t := s.t
 	path, name := t.resolved(m.Source), t.hostName(m.Source)
@@ -123,7 +123,7 @@ func (t *translator) unrelated(m *mount, theirs string) bool {
 	if m.store == nil { // a small file follows the user's edits
 		return path != theirs && !isDatabase(path)
 	}
-	// This project writes there itself, and the mount that does so is checked.
+	// This project also writes to the path, and its writable mount is checked instead.
 	return !m.store.writable && slices.ContainsFunc(t.allMounts(), func(other *mount) bool {
 		if other.Type != types.VolumeTypeBind || other.store == nil || !other.store.writable {
 			return false

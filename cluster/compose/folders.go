@@ -38,9 +38,9 @@ func (t *translator) stateFiles(all []*mount) map[string]bool {
 	return state
 }
 
-// roots returns, for each mounted folder and read-only database, the outermost folder that must be
-// the same volume, because what is written through one mount is seen through the other. A read-only
-// mount of the whole project does not count: it must follow the user's edits.
+// roots maps each mounted folder and read-only database to the outermost folder that must share its
+// volume, so that writes through one mount are visible through the other. A read-only mount of the
+// whole project is exempt, because it must follow the user's edits.
 func (t *translator) roots(all []*mount, state map[string]bool) map[string]string {
 	writable := map[string]bool{}
 	for _, m := range all {
@@ -110,7 +110,8 @@ func (t *translator) nestVolumes(name string, stores map[string]*store) {
 	}
 }
 
-// hides reports whether a service's files mount something inside a directory that covers a target.
+// hides reports whether the Compose files give a service a mount inside directory that covers
+// target.
 func (t *translator) hides(name, directory, target string) bool {
 	var others []string
 	for _, m := range t.mounts[name] {

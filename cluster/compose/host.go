@@ -117,7 +117,7 @@ func (t *translator) inProject(path string) bool {
 	return inside
 }
 
-// resolved is the function of that name, with a cache.
+// resolved calls the package-level function resolved, and caches the result.
 func (t *translator) resolved(path string) string {
 	if t.targets[path] == "" {
 		t.targets[path] = resolved(path)

@@ -33,7 +33,8 @@ func Load(ctx context.Context, options Options) (*Project, error) {
 	return r.translate(source, existing{})
 }
 
-// translate leaves the reader's report as it is, so that it can be called again.
+// translate builds a project from a source. It works on a copy of the reader's report, so it can be
+// called repeatedly.
 func (r *reader) translate(from *source, known existing) (*Project, error) {
 	report := *r.report
 	report.problems, report.notes = slices.Clone(r.problems), slices.Clone(r.notes)

@@ -114,8 +114,8 @@ type Build struct {
 	Flags []string
 	// Always means that pull_policy requests a build at each up.
 	Always bool
-	// Pull is set if an existing image named Tag comes before a build. With PullNever, only the
-	// user's Docker is asked for it.
+	// Pull is set if an existing image named Tag is preferred to a build. With PullNever, the image
+	// is looked up only in the user's Docker.
 	Pull cluster.PullPolicy
 }
 
@@ -128,7 +128,7 @@ type Folder struct {
 	// Volume is the manifest's volume that is filled from the image once. It is empty if all mounts
 	// are read-only: then each instance gets its own copy, and a change is a new revision.
 	Volume string
-	// MountPoints are empty in the upload, whatever Source has there.
+	// MountPoints are empty in the upload, even if they have content in Source.
 	MountPoints []MountPoint
 }
 

@@ -46,7 +46,7 @@ func (c *Controller) afterDeletions(ctx context.Context, scope string, change fu
 	return err
 }
 
-// MayPass reports whether a deletion may be the reason of a refusal.
+// MayPass reports whether err is a refusal that may end when a pending deletion completes.
 func MayPass(err error) bool {
 	return !errors.Is(err, ErrChanged) && !state.IsFinal(err) &&
 		(errors.Is(err, cluster.ErrExists) || errors.Is(err, cluster.ErrConflict) || errors.Is(err, cluster.ErrOverQuota))

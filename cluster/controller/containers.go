@@ -18,8 +18,8 @@ type Containers struct{ Controller *Controller }
 // containerTimeout bounds a node's answer.
 const containerTimeout = time.Minute
 
-// StopWithin is [Controller.StopInstance] with another grace period than the workload's, unless
-// that is empty. It accepts instances of any kind.
+// StopWithin is like [Controller.StopInstance], but a non-empty grace period overrides the
+// workload's. It accepts instances of any kind.
 func (c Containers) StopWithin(ctx context.Context, scope, ref, grace string, match ...Tag) (cluster.Instance, error) {
 	if grace == "" {
 		return c.Controller.StopInstance(ctx, scope, ref, match...)

@@ -27,7 +27,7 @@ type pace struct {
 
 func newPace() *pace { return &pace{slots: fair.NewSlots(2, 1)} }
 
-// wait returns when it is the turn of a tenant's request for count instances.
+// wait blocks until a tenant's request for count instances may proceed.
 func (p *pace) wait(ctx context.Context, tenant string, count int) error {
 	if count <= unpacedCount {
 		return nil
@@ -40,7 +40,8 @@ func (p *pace) wait(ctx context.Context, tenant string, count int) error {
 	return nil
 }
 
-// transact runs a transaction of a tenant, or of the operator, after the tenant's rest.
+// transact runs a transaction for a tenant or the operator, after any delay that the throttle
+// imposes.
 func (p *pace) transact(ctx context.Context, scope string, transaction func() error) error {
 	p.throttle.Note(scope)
 	if rest := p.throttle.Rest(scope); rest > 0 && wait.Sleep(ctx, rest) != nil {

@@ -44,8 +44,8 @@ func (s Resources[T]) Add(ctx context.Context, row T) error {
 	return err
 }
 
-// Change runs a use case of another package on one row, and returns the row as that has left it.
-// The use case stores it.
+// Change runs a use case of another package on one row, and returns the changed row. The use case
+// must store the row.
 func (s Resources[T]) Change(ctx context.Context, scope, ref string, match []Tag, change func(store.Tx, *T) error) (row T, err error) {
 	err = s.c.Transact(ctx, scope, func(tx store.Tx) error {
 		if row, err = findOwn(tx, s.noun, scope, ref, match...); err != nil {

@@ -81,7 +81,8 @@ func (t *Trial) AssumeImage(request ImageRequest) error {
 	return cluster.Wrap(state.Images.Add(t.Tx, image), "image %q", image.Name)
 }
 
-// CreateVolume takes a volume that is being deleted for gone, because clients wait for that.
+// CreateVolume tries to create a volume. It treats a volume of the same name that is being deleted
+// as gone, because clients wait for the deletion.
 func (t *Trial) CreateVolume(request VolumeRequest) error {
 	if err := t.c.validateVolume(t.tenant, request); err != nil {
 		return err

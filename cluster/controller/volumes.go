@@ -83,8 +83,8 @@ func (c *Controller) addVolume(tx store.Tx, tenant string, request VolumeRequest
 	return volume, state.Volumes.Add(tx, volume)
 }
 
-// TransferVolume makes a volume the project's; an empty project releases it. Only a Compose project
-// has a directory. A nil folder keeps the volume's.
+// TransferVolume assigns a volume to a project; an empty project releases it. Only a Compose
+// project has a directory. A nil folder leaves the volume's folder unchanged.
 func (c *Controller) TransferVolume(ctx context.Context, scope, ref, project, directory string, folder *cluster.VolumeFolder, match ...Tag) (cluster.Volume, error) {
 	var problems cluster.Problems
 	problems.AddProject(project)

@@ -73,8 +73,8 @@ func (o *owner) begin(ctx context.Context, op operation) {
 	}()
 }
 
-// run does the job when it is its turn. The wait for that does not count against the limit: every
-// job ahead of it has its own.
+// run waits for the job's turn, and then runs it. The wait does not count against limit, because
+// every job ahead of it has its own limit.
 func (j *job) run(ctx context.Context, limit time.Duration) (driver.Status, error) {
 	release, err := j.awaitTurn(ctx)
 	if err != nil {
@@ -142,9 +142,9 @@ func (j *job) connect(ctx context.Context) error {
 	return err
 }
 
-// create gives its slot to another instance while it downloads an image or waits for a certificate
-// or secrets, because that does not use this node's processors, and while it copies files for a
-// volume, because a tenant decides how long that takes.
+// create creates the instance. It releases its slot while it downloads an image or waits for a
+// certificate or secrets, which does not use this node's processors. It also does so while it
+// copies files for a volume, because a tenant controls how long that takes.
 func (j *job) create(ctx context.Context) error {
 	tell := func(step, message string) {
 		j.progress(step, message)

@@ -46,7 +46,7 @@ type owner struct {
 	// the image's check, from the start operation to the check of that run
 	imageCheck atomic.Pointer[cluster.Health]
 
-	// While a one-off container waits for its client, this takes the result of the attachment.
+	// attachment receives the result of attaching, while a one-off container waits for its client.
 	attachment atomic.Pointer[chan error]
 
 	reported payload.InstanceReport // guarded by launcher.mu

@@ -21,7 +21,7 @@ type slots struct {
 	instances    map[string]int // by tenant; guarded by Launcher.mu
 }
 
-// newSlots takes Config.MaxParallelStarts.
+// newSlots returns a node's slots. starts is Config.MaxParallelStarts.
 func newSlots(starts int) *slots {
 	share := max(1, starts/2)
 	if starts == DefaultMaxParallelStarts() { // it has a minimum that small machines cannot run at once

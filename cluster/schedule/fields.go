@@ -36,8 +36,8 @@ func parseField(n int, text, id string) (values set) {
 	return values
 }
 
-// parseItem adds to the library what cron implements and the library refuses: random ranges, and
-// steps that leave the range, which select only its first value.
+// parseItem parses one item of field n. It adds two forms that cron accepts and the library
+// refuses: random ranges, and steps larger than the range, which select only its first value.
 func parseItem(n int, item, id string) set {
 	if from, to, random := strings.Cut(item, "~"); random {
 		hash := fnv.New32a()
@@ -71,7 +71,7 @@ func parseRange(n int, item string) set {
 	return set([]uint64{spec.Minute, spec.Hour, spec.Dom, spec.Month, spec.Dow}[n]) & values
 }
 
-// pick returns the set of the one member that a lot selects.
+// pick returns a set with the single member of s that lot selects.
 func (s set) pick(lot uint32) set {
 	if s == 0 {
 		return 0

@@ -99,7 +99,7 @@ func parseTimes(id, text string) (Schedule, error) {
 	return s, nil
 }
 
-// restricts reports whether a field of days counts as restricted.
+// restricts reports whether a field is restricted in cron's sense: it begins with neither * nor ?.
 func restricts(field string) bool { return field[0] != '*' && field[0] != '?' }
 
 var (

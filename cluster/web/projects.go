@@ -63,8 +63,8 @@ func projectTables(_ *request, p nouns.Project) (any, error) {
 
 func firstPage[T any](all []T) []T { return all[:min(len(all), pageSize)] }
 
-// deleteProjectServices does to the services that the confirmation has listed what `ciao compose
-// down` does.
+// deleteProjectServices runs the equivalent of `ciao compose down` on the services that the
+// confirmation listed.
 func deleteProjectServices(r *request) (outcome, error) {
 	if err := r.need("delete-service"); err != nil {
 		return outcome{}, err

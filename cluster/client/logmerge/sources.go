@@ -9,10 +9,11 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 )
 
-// Source lists instances. over means that no others will start, and that these print no more.
+// Source lists instances. over reports that no more instances will start, and that the listed ones
+// will print nothing more.
 type Source func(context.Context, *client.Client) (members []api.Instance, over bool, err error)
 
-// Instance is one instance. It is over when that has ended.
+// Instance returns a source of one instance. The source is over when the instance has ended.
 func Instance(id string) Source {
 	return func(ctx context.Context, c *client.Client) ([]api.Instance, bool, error) {
 		i, err := c.Instance(ctx, id)
@@ -20,7 +21,8 @@ func Instance(id string) Source {
 	}
 }
 
-// Service is the instances of a service. It is over when that is deleted.
+// Service returns a source of a service's instances. The source is over when the service is
+// deleted.
 func Service(id string) Source {
 	return func(ctx context.Context, c *client.Client) ([]api.Instance, bool, error) {
 		members, err := c.Instances(ctx, client.InstanceFilter{Service: id})
@@ -28,7 +30,7 @@ func Service(id string) Source {
 	}
 }
 
-// Run is the instances of one run of a job.
+// Run returns a source of the instances of one run of a job.
 func Run(id string, number uint64) Source {
 	return func(ctx context.Context, c *client.Client) ([]api.Instance, bool, error) {
 		job, err := c.Job(ctx, id) // first, so that a finished run has all its instances

@@ -167,8 +167,8 @@ func (i localImage) built() bool {
 	return labels[imagearchive.BuildLabel] != nil
 }
 
-// dropBuildLabel restores the settings that the same build has without our label, so that the
-// upload of a client that set none still matches.
+// dropBuildLabel removes the build label from the image's configuration, so that the image still
+// matches an upload from a client that set no label.
 func (i localImage) dropBuildLabel() {
 	if !i.built() {
 		return

@@ -18,7 +18,7 @@ func Build(ctx context.Context, c *client.Client, project *compose.Project, opti
 }
 
 // Pull pulls and uploads a project's images again, if the project sends its images. It edits the
-// manifest as Prepare does. [Supply.NodesPull] of the result tells the other images.
+// manifest as Prepare does. For the images that nodes pull instead, see [Supply.NodesPull].
 func Pull(ctx context.Context, c *client.Client, project *compose.Project, options Options) (*Supply, error) {
 	options.Pull = true
 	s := imagesOf(c, project, options)
@@ -30,7 +30,7 @@ func imagesOf(c *client.Client, p *compose.Project, options Options) *Supply {
 }
 
 // sendImages runs some steps of Prepare, and sends their uploads. It collects only superseded
-// uploads, because the other steps might want the rest.
+// uploads, because the steps that did not run may need the others.
 func (s *Supply) sendImages(ctx context.Context, steps ...func(context.Context) error) error {
 	defer s.Close()
 	for _, step := range slices.Insert(steps, 0, s.listImages) {

@@ -14,7 +14,8 @@ import (
 // A service with both image and build gets the image of that name from the user's Docker, or else
 // from its registry. As in Docker Compose, it is built only if neither has it.
 
-// originKind is the prefix of the origin of a service's upload. It tells which name the image had.
+// originKind returns the prefix of the origin of a build's upload. The prefix includes a hash of
+// the image's name, if it has one.
 func originKind(b compose.Build) string {
 	if b.Tag == "" {
 		return fromBuild
@@ -28,7 +29,8 @@ func (s *Supply) renamed(b compose.Build) bool {
 	return strings.Count(origin, ":") > 1 && !strings.HasPrefix(origin, originKind(b))
 }
 
-// takesNamed reports whether an existing image of a service's image name comes before a build.
+// takesNamed reports whether an existing image with the service's image name is preferred to a
+// build.
 func (s *Supply) takesNamed(b compose.Build) bool {
 	return b.Pull != "" && !b.Always && !s.options.Build
 }

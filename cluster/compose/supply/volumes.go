@@ -16,8 +16,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
-// Settle completes the translation of a project's mounts with what the tenant has in the cluster.
-// Call it before anything edits the project; see [compose.Project.Retranslate].
+// Settle completes the translation of a project's mounts, using the tenant's volumes and uploads.
+// Call it before editing the project; see [compose.Project.Retranslate].
 func Settle(ctx context.Context, c *client.Client, project *compose.Project, force bool) error {
 	if !project.MountsPaths {
 		return nil
@@ -109,8 +109,8 @@ func quoted(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// Record stores in the project's volumes which paths they replace, and what these contained. Call
-// it once the volumes exist.
+// Record stores in each of the project's volumes the path that it replaces and a hash of that
+// path's content. Call it once the volumes exist.
 func (s *Supply) Record(ctx context.Context) error {
 	if len(s.project.Written) == 0 {
 		return nil
@@ -154,7 +154,7 @@ func Copied(ctx context.Context, c *client.Client, local string, instance api.In
 		local, err = filepath.EvalSymlinks(local)
 	}
 	if err != nil {
-		return nil // it is no folder of a volume
+		return nil // the path is not a volume's folder
 	}
 	volumes, err := c.Volumes(ctx)
 	for _, v := range volumes {

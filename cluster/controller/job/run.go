@@ -16,8 +16,8 @@ import (
 
 const (
 	retryAfter = time.Second // a step that could not be committed
-	// sweepInterval is how often the loop looks for what no commit announces: a jump of the clock,
-	// or the end of an obstacle outside the tenant.
+	// sweepInterval is how often the loop checks for changes that no commit announces: a jump of
+	// the clock, or the end of an obstacle outside the tenant.
 	sweepInterval = time.Minute
 	// sweepID stands for that sweep in the agenda.
 	sweepID = "sweep"
@@ -30,8 +30,8 @@ func Run(ctx context.Context, env loop.Env) error {
 	return r.agenda.Run(ctx, env, r.follow, r.step, state.Jobs, state.Instances, state.Volumes, state.Tenants, state.Usages)
 }
 
-// summary is what a sweep reads of every job. The store caches it, so an idle job is neither copied
-// nor planned.
+// summary holds the fields of a job that a sweep reads. The store caches it, so an idle job is
+// neither copied nor planned.
 type summary struct {
 	id, tenant string
 	busy       bool
@@ -106,7 +106,7 @@ func (r *runner) step(ctx context.Context, tenant, id string) {
 	}
 }
 
-// advance takes the next step of a job, and notes what it waits for.
+// advance takes the next step of a job, and records the condition that the job then waits for.
 func (r *runner) advance(ctx context.Context, tenant, id string) error {
 	var next step
 	var refusal error

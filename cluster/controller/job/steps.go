@@ -227,7 +227,7 @@ func (c *change) finish() (err error) {
 		run.Reason, run.ExitCode = "", new(0)
 		err = c.runEvent(cluster.Info, "RunSucceeded", "", "has succeeded.")
 	}
-	// One that could not start stays until its client has read why.
+	// A one-off container that failed to start is kept until its client has read the reason.
 	if o := c.job.Recipe.Spec.OneOff; o != nil && o.Remove && (run.ExitCode != nil || run.State == cluster.RunStopped) {
 		c.job.Deleting = true
 	}

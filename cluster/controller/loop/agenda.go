@@ -22,10 +22,10 @@ type Agenda struct {
 	reminders map[string]reminder        // by id
 	blocked   map[string]map[string]bool // ids, by tenant
 	alarm     *time.Timer
-	rings     time.Time // when the alarm does; zero if it is not set
+	rings     time.Time // when the alarm fires; zero if it is not set
 }
 
-// Step does what a tenant's row needs next.
+// Step takes the next step for a tenant's row.
 type Step func(ctx context.Context, tenant, id string)
 
 type reminder struct {
@@ -42,7 +42,8 @@ func (a *Agenda) Add(tenant, id string) {
 	}
 }
 
-// Remind adds a row at a time, unless it has a step before. It ignores the zero time.
+// Remind schedules a step for a row at the given time. An earlier step of the row cancels the
+// reminder. Remind ignores the zero time.
 func (a *Agenda) Remind(tenant, id string, at time.Time) {
 	if at.IsZero() {
 		return
@@ -57,8 +58,9 @@ func (a *Agenda) Remind(tenant, id string, at time.Time) {
 	}
 }
 
-// Block adds a row when its tenant may have more room, unless it has a step before. That is when
-// the tenant's quota, usage or volumes change, if Run watches their tables.
+// Block schedules a step for a row when its tenant may have more room: when the tenant's quota,
+// usage or volumes change, provided that Run watches their tables. An earlier step of the row
+// unblocks it.
 func (a *Agenda) Block(tenant, id string) {
 	if a.blocked[tenant] == nil {
 		a.blocked[tenant] = map[string]bool{}
@@ -116,8 +118,8 @@ func (a *Agenda) Run(ctx context.Context, env Env, follow func(store.Commit), st
 	return nil
 }
 
-// stepNext takes the step whose turn it is. If all tenants with work are resting, it returns a
-// channel that tells when the first may continue.
+// stepNext takes the next step in the queue. If all tenants with work are throttled, it returns a
+// channel that fires when the first may continue.
 func (a *Agenda) stepNext(ctx context.Context, step Step) (stepped bool, rested <-chan time.Time) {
 	shortest := longestSleep
 	tenant, id, ok := a.queue.NextOf(func(tenant string) bool {

@@ -16,10 +16,10 @@ import (
 	"github.com/ciaocloud/ciao/cluster/quota"
 )
 
-// Request is what applying a manifest would request, in the order of its fields.
+// Request lists the requests that applying a manifest would make, in the order of its fields.
 type Request struct {
 	Prune              string   // a project whose other services and jobs are deleted
-	PruneOnly          []string // if any, only these services are; without Prune, they have left the files and stay
+	PruneOnly          []string // limits pruning to these services; without Prune, they have left the files but are kept
 	SparedLabel        string   // services with this label are pruned only if PruneOnly names them
 	Collect            []string // images that are deleted if they are unused
 	Images             []controller.ImageRequest
@@ -58,7 +58,7 @@ type Step struct {
 	Count, NewCount int // of a service
 	// AwaitsVolumes says that a later service of the request has to give up or share a volume.
 	AwaitsVolumes bool
-	// ProjectSize is that of service.Request, for the service that begins a project.
+	// ProjectSize is as in service.Request. It is set for the first service of a project.
 	ProjectSize int
 
 	Service service.Result // of the PUT of a service; a pruned service or job has only Notes
@@ -126,7 +126,7 @@ func (r Request) projects() map[string]bool {
 	return projects
 }
 
-// addressesOf is how many addresses the services of a new project and their instances need.
+// addressesOf returns the number of addresses that a new project's services and instances need.
 func (r Request) addressesOf(project string) (n int) {
 	for _, put := range r.Services {
 		switch {
@@ -353,8 +353,8 @@ func (p planning) followsFromRefusal(put Service, err error) bool {
 		slices.ContainsFunc(put.Spec.DependsOn, func(d cluster.Dependency) bool { return d.Service != put.Name && p.refused[d.Service] })
 }
 
-// checkLosses judges the data of a service whose dependency was refused, because the Force that
-// lifts that refusal would permit its losses, too.
+// checkLosses checks for data loss in a service whose dependency was refused, because the Force
+// that overrides that refusal would also permit the loss.
 func (p planning) checkLosses(put Service) error {
 	put.Spec.DependsOn = nil
 	if _, err := p.planner.putService(p.Tx, put); cluster.CauseOf(err) != "" {

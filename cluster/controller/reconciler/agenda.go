@@ -11,10 +11,11 @@ const (
 	// bounds the tenant's edits and orders, and the answers to those, so the other queues stay
 	// short.
 	perRound = 128
-	// retriesPerRound is how many of a tenant's refused instances ask again at once when a node may
-	// have more room. If one of them is placed, the next ones follow.
+	// retriesPerRound is the number of a tenant's refused instances that are retried at once when a
+	// node may have more room. If one of them is placed, the next ones follow.
 	retriesPerRound = 16
-	// refusedPerPause is how many of a tenant's refused instances ask again in Timing.PlaceAgain.
+	// refusedPerPause is the number of a tenant's refused instances that are retried per
+	// Timing.PlaceAgain.
 	refusedPerPause = 256
 )
 
@@ -52,7 +53,7 @@ func (a *agenda) forget(id string) {
 	a.instances.Remove(id)
 }
 
-// retry adds instances that wait for room, if there may be more of it.
+// retry queues the instances that wait for room, if a node may have more room than before.
 func (a *agenda) retry(memories map[string]*memory) {
 	if !a.roomier {
 		return

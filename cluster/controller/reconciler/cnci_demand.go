@@ -44,7 +44,7 @@ type scouting struct {
 	waiting  fair.Queue[string]
 }
 
-// admits reports whether an instance may ask now. Otherwise it waits.
+// admits reports whether an instance may request a node now. If not, it queues the instance.
 func (p *scouting) admits(instance string, now time.Time, patience time.Duration) bool {
 	if instance != p.instance && now.Before(p.until) {
 		p.waiting.Add("", instance)

@@ -43,7 +43,7 @@ type decision struct {
 // memory is what is remembered of an instance beside the store. Losing it costs time, and nothing
 // else.
 type memory struct {
-	tenant    string // in whose turns it is decided; empty for CNCIs, which take turns of their own
+	tenant    string // its queue in the agenda; empty for CNCIs, which have their own
 	last      command
 	waiting   time.Time // when it began to want a node
 	isolated  time.Time // when it began to wait for its network

@@ -14,7 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
-// decideInstances decides what the next instances of the agenda need.
+// decideInstances decides the next action for each instance of the agenda's next round.
 func (r *Reconciler) decideInstances(view store.Reader, now time.Time) {
 	var unplaced []placing
 	for _, id := range r.agenda.instances.Take(perRound) {

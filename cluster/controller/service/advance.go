@@ -172,8 +172,8 @@ func keepPortsIfTaken(tx store.Tx, site state.Site, before cluster.Service, s *c
 	return errors.Join(err, state.SerializeTenant(tx, s.Tenant))
 }
 
-// take writes a step, with what it needs of quota, volumes and ports. The current revision of
-// service is the one that the instance gets.
+// take writes a step, and claims the quota, volumes and ports that it needs. The instance gets the
+// current revision of service.
 func (s step) take(tx store.Tx, env loop.Env, service cluster.Service) error {
 	i := s.after
 	refuse := func(verb string, err error) error {

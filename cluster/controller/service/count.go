@@ -50,8 +50,8 @@ func (p *planner) shrink() {
 	}
 }
 
-// extras are the instances that the service has created beyond its count, and still counts on. A
-// rollback that stands still does not count on those of the revision that it has abandoned.
+// extras returns the instances that the service has created beyond its count and still relies on. A
+// halted rollback does not rely on those of the revision that it has abandoned.
 func (p *planner) extras() []*member {
 	return slices.DeleteFunc(p.staying(), func(m *member) bool { return !p.isExtra(m) })
 }
@@ -60,7 +60,7 @@ func (p *planner) isExtra(m *member) bool {
 	return m.Member.Extra && !p.parked(m) && !(p.halted() && p.service.Current.Good && m.outdated())
 }
 
-// keeps reports whether an instance has data that nobody has allowed the service to discard.
+// keeps reports whether an instance has data that the service is not permitted to discard.
 func (p *planner) keeps(m *member) bool {
 	return m.protected() && !m.evacuating && !(m.needs == replace && p.service.Rollout.Force && !p.halted())
 }
@@ -69,8 +69,8 @@ func keeps(m *member) string {
 	return fmt.Sprintf("has stopped an extra instance, and keeps %s; `ciao delete instance %s` discards it", m.data(), m.Name)
 }
 
-// surplusOrder is expendable, but keeps the oldest of equal instances, and above all of those with
-// data: the one that was lost or restarted, and not its stand-in.
+// surplusOrder is like expendable, but puts instances with data last, and the oldest last among
+// equals. The service thus keeps an instance that was lost or restarted rather than its stand-in.
 func (p *planner) surplusOrder(numbers []int) []int {
 	return p.order(numbers, func(m *member) int {
 		if p.keeps(m) {
@@ -117,8 +117,9 @@ func (r *roster) lastGood() *cluster.Revision {
 	return r.service.Previous
 }
 
-// revisionOfNew chooses the revision for a new instance. While the update stands still that is the
-// last good one, unless it would get volumes that a newer one may have migrated.
+// revisionOfNew chooses the revision for a new instance. While the update is halted, it chooses the
+// last good revision, unless the instance would get volumes that a newer revision may have
+// migrated.
 func (p *planner) revisionOfNew(number int) *cluster.Revision {
 	s, good := &p.service, p.lastGood()
 	if !p.halted() || good == nil || good == &s.Current {
@@ -165,8 +166,8 @@ func (p *planner) create(number int, extra bool) bool {
 	return true
 }
 
-// cohortOf returns the cohort of the instances that a new one of a revision will run beside for
-// good, so that placement spreads them all.
+// cohortOf returns the cohort for a new instance of a revision. It is the cohort of the existing
+// instances that the revision does not replace, so that placement spreads them all.
 func (p *planner) cohortOf(revision *cluster.Revision) uint64 {
 	needs := changesTo(revision)
 	for _, m := range p.members {

@@ -184,7 +184,7 @@ func (m *member) meets(condition cluster.Condition, s cluster.Service) bool {
 }
 
 // noteDependencies ends a service's wait when its dependencies are met, and reports whether it did.
-// Meanwhile its update stands still, so that the new revision does not start early.
+// The update does not advance during the wait, so that the new revision does not start early.
 func (p *planner) noteDependencies() (met bool) {
 	s, w := &p.service, p.s.waiting
 	switch {

@@ -62,7 +62,8 @@ type started struct {
 	cancel context.CancelFunc
 }
 
-// follow starts the open errands of a service that do not run yet, and cancels its others.
+// follow starts the open errands of a service that are not running yet, and cancels those that are
+// no longer open.
 func (e *errands) follow(ctx context.Context, s cluster.Service, open []errand) {
 	tenant, id := s.Tenant, s.ID
 	t := e.tenants[tenant]
@@ -158,8 +159,8 @@ func (e *errands) pull(ctx context.Context, deadline time.Duration, one errand, 
 	}
 }
 
-// mayPass reports whether a pull is worth repeating. One that a user asked for ends at its first
-// failure, because the instances can do without it.
+// mayPass reports whether a failed pull should be retried. A pull that a user requested ends at its
+// first failure, because the instances can run without it.
 func mayPass(err error, policy cluster.PullPolicy) bool {
 	return errors.Is(err, cluster.ErrOverQuota) ||
 		policy != cluster.PullAlways && (errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrTimeout))

@@ -76,7 +76,8 @@ func otherGood(s *cluster.Service, among []*cluster.Revision) *cluster.Revision 
 	return nil
 }
 
-// keepHistory makes the distinct ones of some revisions the service's history, as far as they fit.
+// keepHistory sets the service's history to the candidates that are not redundant, up to maxEarlier
+// and maxHistoryBytes.
 func keepHistory(s *cluster.Service, candidates []*cluster.Revision) {
 	s.History = nil
 	kept, size := append([]*cluster.Revision{&s.Current}, earlier(s)...), 0

@@ -12,7 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// Volumes outlive their services. They remember how a deleted service of a project had them, so
+// Volumes outlive their services. They record how a deleted service of a project mounted them, so
 // that an edit gets the same verdict whether or not the service was deleted in between.
 
 // maxLastMountBytes bounds the text that one volume remembers. The oldest entries go first.
@@ -56,8 +56,8 @@ func RememberMounts(tx store.Tx, s cluster.Service) error {
 	return errors.Join(failures...)
 }
 
-// programOf identifies what a service runs, across upgrades: its image without the tag, or else its
-// workload.
+// programOf identifies a service's program across upgrades: by its image without the tag, or else
+// by its workload.
 func programOf(s cluster.Service) string {
 	if named, err := reference.ParseNormalizedNamed(s.Current.Spec.Image); err == nil && s.Current.Image == nil {
 		return named.Name()
@@ -102,10 +102,10 @@ func recallLosses(tx store.Tx, s cluster.Service) (losses []loss, err error) {
 	return losses, err
 }
 
-// CheckRename refuses a new service that looks like a renamed one without its data: it runs the
-// program of a service that has left the project, and gets an empty volume where that had data.
-// If that service is among the pruned ones, getting no volume there is refused too.
-// Only a whole manifest can be judged, so a plan calls it after the last [Put], with the volumes
+// CheckRename refuses a new service that appears to be a renamed one without its data: it runs the
+// program of a service that has left the project, and gets an empty volume at a path where the old
+// service had data. If the old service is pruned, mounting no volume at that path is refused too.
+// The check needs the whole manifest, so a plan calls it after the last [Put], with the volumes
 // that the manifest's services name. With force it returns notes instead.
 func CheckRename(r store.Reader, s cluster.Service, named func(cluster.Volume) bool, pruned []string, force bool) (notes []string, err error) {
 	mounts, program := allMounts(r, s, s.Current.Spec, numbersOrFirst(s)[0]), programOf(s)
@@ -138,7 +138,8 @@ func CheckRename(r store.Reader, s cluster.Service, named func(cluster.Volume) b
 	return notes, cluster.Wrap(err, "service %q", s.Name)
 }
 
-// waitingVolumes returns the detached volumes that the numbers would get by name alone.
+// waitingVolumes returns the detached volumes that the instances with these numbers would get only
+// because the names match.
 func waitingVolumes(r store.Reader, s cluster.Service, numbers []int) (waiting []cluster.Volume) {
 	if !slices.ContainsFunc(s.Current.Spec.Volumes, state.PerNumber) {
 		return nil

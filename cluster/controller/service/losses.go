@@ -22,9 +22,9 @@ type loss struct {
 	note    string // what happens with Force
 }
 
-// lossOrder puts the losses first that fewer requests accept: a client that renews a service's own
-// volumes answers their refusal with Force, which must not accept anything else. Discards come
-// last, because a client may reword their refusal.
+// lossOrder is the order in which losses are refused. Losses that fewer requests accept come first:
+// a client that renews a service's own volumes answers their refusal with Force, which must not
+// permit any other loss. Discards come last, because a client may reword their refusal.
 var lossOrder = []cluster.Cause{cluster.CauseVolume, "", cluster.CauseOwnVolume, cluster.CauseHiddenData, cluster.CauseLocalData}
 
 // judgeLosses refuses the first loss in lossOrder, and names the others. With Force it returns a
@@ -79,7 +79,7 @@ func ListSome(items []string, separator string) string {
 	return fmt.Sprintf("%s%sand %d more", strings.Join(items[:most], separator), separator, len(items)-most)
 }
 
-// discardOf describes that data outside volumes would be deleted.
+// discardOf returns the loss for deleting data outside volumes.
 func (r *roster) discardOf(data []string) loss {
 	list := ListSome(data, ", ")
 	return loss{

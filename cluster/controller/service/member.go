@@ -73,7 +73,7 @@ func (m *member) lostTo(s *cluster.Service) bool {
 	return gone && s.Lost() == cluster.ReplaceLost && (s.Spec.OnLost != "" || !m.protected())
 }
 
-// What a service loses with an instance, from the least to the most.
+// The value of an instance to its service, from lowest to highest.
 const (
 	broken = iota
 	unready

@@ -52,12 +52,12 @@ func allMounts(r store.Reader, s cluster.Service, spec cluster.WorkloadSpec, num
 
 func (m mount) hasData() bool { return m.volume.Made && m.volume.State != cluster.VolumeDeleting }
 
-// startsEmpty reports whether it is a lasting volume that has no data and is no copy of another.
+// startsEmpty reports whether m is a lasting volume that has no data and is not a copy of another.
 func (m mount) startsEmpty() bool {
 	return m.name != "" && !m.hasData() && m.volume.Source == "" && m.CopyOf == ""
 }
 
-// takesCopy reports whether it is certain to be filled with the files that it covers.
+// takesCopy reports whether m is certain to be filled with the files that it covers.
 func (m mount) takesCopy() bool {
 	v := m.volume
 	v.Content = cluster.ContentFiles
@@ -98,7 +98,7 @@ func below(name, directory string) (rest string, inside bool) {
 	return strings.TrimSuffix(rest, "/"), inside && directory != ""
 }
 
-// lossOf describes that an instance gets now in place of was.
+// lossOf returns the loss for replacing an instance's mount was with now.
 func lossOf(s cluster.Service, number int, was, now mount) loss {
 	l := loss{cause: cluster.CauseVolume, volume: was.name}
 	if state.PerNumber(was.VolumeSpec) {
@@ -119,7 +119,7 @@ func lossOf(s cluster.Service, number int, was, now mount) loss {
 	return l
 }
 
-// successorOf returns what an instance gets in place of a mount, and whether that is other data.
+// successorOf returns the mount that replaces was, and whether it shows different data.
 func successorOf(was mount, mounts []mount) (now mount, swapped bool) {
 	if was.Target != "" {
 		if now = shownAt(mounts, was.Target); now.sameData(was) {
@@ -229,8 +229,9 @@ func hiddenImageVolumes(r store.Reader, s cluster.Service, m *member, revised bo
 	return losses
 }
 
-// droppedVolumes names the volumes that may have data, and that a service has now but not with
-// another workload. It is the rule for rollbacks, which may return a volume to its earlier target.
+// droppedVolumes returns the names of the volumes that may hold data and that the service would no
+// longer mount with the workload to. It is the rule for rollbacks, which may return a volume to its
+// earlier target.
 func droppedVolumes(r store.Reader, s cluster.Service, to cluster.WorkloadSpec) (names []string) {
 	if slices.Equal(s.Current.Spec.Volumes, to.Volumes) {
 		return nil

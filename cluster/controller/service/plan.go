@@ -117,7 +117,8 @@ func (p *planner) edit(m *member) bool {
 // attempt is edit for a change that the store may refuse, because it needs quota or volumes.
 func (p *planner) attempt(m *member) bool { return !p.s.refused[m.Number] && p.edit(m) }
 
-// maxRefusals is after how many refused steps a plan creates and updates nothing more.
+// maxRefusals is the number of refused steps after which a plan stops creating and updating
+// instances.
 const maxRefusals = 8
 
 // exhausted reports whether the plan has no room for more steps, or too many have been refused.
@@ -167,8 +168,8 @@ func (p *planner) retire(m *member) {
 	}
 }
 
-// note records what needs no step on a node: who has served, who has passed its trial, and changes
-// that leave instances running.
+// note records the changes that need no step on a node: which instances have served, which have
+// passed their trial, and updates that leave instances running.
 func (p *planner) note() {
 	surplus, rollout := len(p.counted()) > p.service.Spec.Count, p.service.Rollout
 	// Instances that were stopped or missing are updated after the rollout is complete.
@@ -195,8 +196,8 @@ func (p *planner) note() {
 	}
 }
 
-// passes reports whether an instance has passed its trial. Only an update has something to protect
-// by waiting for it to be stable.
+// passes reports whether an instance has passed its trial. Only during an update must it also have
+// been ready for the stable period.
 func (p *planner) passes(m *member, updating bool) bool {
 	if !m.good() || m.ended() || !updating {
 		return m.good()
@@ -219,7 +220,7 @@ func (m *member) adopt(r *cluster.Revision) {
 	m.Spec.Pull = pullPolicy(r, pull == cluster.PullAlways)
 }
 
-// noteAhead records the numbers whose volumes the current revision has had while it is unproven.
+// noteAhead records the numbers whose volumes the current revision has used while it is unproven.
 func (p *planner) noteAhead() {
 	s := &p.service
 	lasting := func(v cluster.VolumeSpec) bool { return !v.Ephemeral }

@@ -54,12 +54,13 @@ func (p *planner) giveUpPull(culprit *member, why string) {
 	}
 }
 
-// mustPull reports whether a user has asked for the pull that the current revision makes.
+// mustPull reports whether a user has requested the current revision's pull.
 func (p *planner) mustPull() bool {
 	return p.service.Current.Pulls > 0 && !p.service.Current.Good && !p.service.Rollout.Back
 }
 
-// pullPolicy is that of an instance of a revision. With must, it does not start without a pull.
+// pullPolicy returns the pull policy for an instance of a revision. With must, the instance does
+// not start without a pull.
 func pullPolicy(r *cluster.Revision, must bool) cluster.PullPolicy {
 	switch {
 	case r.Pulls == 0 || r.Spec.Pull != cluster.PullMissing:

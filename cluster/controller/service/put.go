@@ -225,7 +225,7 @@ func save(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service,
 }
 
 // saveWith checks and stores a change of a service. It judges the caller's losses together with the
-// data that the change discards, and returns the most that an instance needs for it.
+// data that the change discards, and returns the largest change that any instance needs.
 func saveWith(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service, losses []loss, request Request) (needed change, notes []string, err error) {
 	if err := checkWorkload(*s); err != nil {
 		return 0, nil, err

@@ -92,8 +92,8 @@ func (p *planner) rotate() bool {
 	return true
 }
 
-// reopen continues an update that was complete only because no instance was to run, as soon as one
-// is. The revision then has to pass the same trial as in a running service.
+// reopen resumes an update that completed only because no instance was due to run, as soon as one
+// is due. The revision then has to pass the same trial as in a running service.
 func (p *planner) reopen() bool {
 	s := &p.service
 	if s.Rollout.State != cluster.RolloutComplete || s.Current.Good || s.Revisions == 1 {
@@ -158,8 +158,8 @@ func (p *planner) fail(culprit *member, reason string) {
 	s := &p.service
 	s.LastFailure = cluster.UpdateFailure{Revision: s.Current.Number, Time: p.s.now}
 	if culprit != nil {
-		// The cluster is to blame for one that has not started, and a good revision has worked
-		// before.
+		// The revision is not suspect if the instance has not started, or if the revision has
+		// worked before.
 		suspect := culprit.State != cluster.Pending && culprit.State != cluster.Scheduled && !s.Current.Good
 		s.LastFailure.Instance, s.Rollout.Failing = culprit.Name, s.Rollout.Failing || suspect && !p.works()
 		if p.s.logs && culprit.Node != "" && p.edit(culprit) {

@@ -12,7 +12,7 @@ type roster struct {
 	service  cluster.Service
 	members  []*member // in order of their numbers
 	byNumber map[int]*member
-	unproven bool // its update stands still, and a rollback would run something else
+	unproven bool // its update is halted, and a rollback would run something else
 }
 
 // newRoster takes the members over. It has its own copy of the service's numbers.
@@ -49,7 +49,8 @@ func (r *roster) drop(number int) {
 	}
 }
 
-// changeOfRollback is what instances need to return to the previous revision; replace without one.
+// changeOfRollback returns the change that instances need to return to the previous revision, or
+// replace if the service has none.
 func (r *roster) changeOfRollback() change {
 	if r.service.Previous == nil {
 		return replace
@@ -58,16 +59,16 @@ func (r *roster) changeOfRollback() change {
 	return needed
 }
 
-// halted reports whether the service's update stands still.
+// halted reports whether the service's update is halted.
 func (r *roster) halted() bool { return r.service.Rollout.Halted() || !r.service.Wait.Since.IsZero() }
 
-// parked reports whether an instance is an extra one of an update that stands still. It stays for
-// the user to look at, but takes no place that the last good revision could fill better.
+// parked reports whether m is an extra instance of a halted update. It is kept for the user to
+// inspect, but does not displace an instance of the last good revision.
 func (r *roster) parked(m *member) bool {
 	return m.Member.Extra && r.unproven && m.Revision != r.service.Previous.Number && !m.leaving()
 }
 
-// counted are the service's numbers without those whose instances are lost or parked.
+// counted returns the service's numbers, except those of lost or parked instances.
 func (r *roster) counted() []int {
 	return slices.DeleteFunc(slices.Clone(r.service.Numbers), func(number int) bool {
 		m := r.byNumber[number]
@@ -75,7 +76,7 @@ func (r *roster) counted() []int {
 	})
 }
 
-// lost is how many of the service's numbers have a lost instance.
+// lost returns how many of the service's numbers have a lost instance.
 func (r *roster) lost() int {
 	return count(r.members, func(m *member) bool { return m.lostTo(&r.service) && r.wants(m.Number) })
 }

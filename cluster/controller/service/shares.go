@@ -40,8 +40,8 @@ func (p *planner) releaseShares() {
 	}
 }
 
-// chargeShare refuses to hand an instance over unless its successor can be created, and charges
-// what the share has beyond the instance.
+// chargeShare refuses to hand an instance over unless its successor can be created. It charges the
+// tenant for the amount by which the share exceeds the instance's resources.
 func chargeShare(tx store.Tx, env loop.Env, service cluster.Service, i cluster.Instance) error {
 	if i.Ready() {
 		if err := env.Site.CheckSuccessor(env.Store.Latest(), env.Overcommit, service, i); err != nil {
@@ -52,7 +52,8 @@ func chargeShare(tx store.Tx, env loop.Env, service cluster.Service, i cluster.I
 	return state.Charge(tx, service.Tenant, cluster.Usage{CPU: more.CPU, MemoryMiB: more.MemoryMiB, DiskMiB: more.DiskMiB})
 }
 
-// giveBackShares gives back the shares that a decision drops without creating their successors.
+// giveBackShares returns to the tenant's quota the shares that a decision drops without creating
+// their successors.
 func giveBackShares(tx store.Tx, before cluster.Service, d decision) error {
 	before.Shares = maps.Clone(before.Shares)
 	for number := range d.row.Shares {

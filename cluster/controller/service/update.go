@@ -10,8 +10,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
-// pending lists the instances that must leave their node, or that are outdated while the update
-// goes on, in the order of their turns. One that a user has stopped waits until it is started.
+// pending returns, in update order, the instances that must leave their node and, unless the update
+// is halted, the outdated ones. It omits instances that a user has stopped.
 func (p *planner) pending() []*member {
 	halted := p.halted()
 	members := slices.DeleteFunc(p.staying(), func(m *member) bool { return m.stopped() || !m.evacuating && (halted || !m.outdated()) })
@@ -21,8 +21,9 @@ func (p *planner) pending() []*member {
 	return members
 }
 
-// startsFirst reports whether another instance must be ready before this one goes down. An instance
-// that keeps its data through an update gets none, because the other could not be deleted again.
+// startsFirst reports whether an extra instance must be ready before m goes down. An instance that
+// keeps its data through an update gets no extra instance, because the extra one could not be
+// deleted afterwards.
 func (p *planner) startsFirst(m *member) bool {
 	if p.service.Current.Spec.Drain != cluster.StartFirst {
 		return false
@@ -33,8 +34,8 @@ func (p *planner) startsFirst(m *member) bool {
 	return m.needs == replace || m.data() == ""
 }
 
-// surge is how many instances the service may have beyond its count. It keeps those for instances
-// that cannot be judged, but creates none.
+// surge returns the number of instances that the service may have beyond its count. For an instance
+// that cannot be judged, the service keeps an existing extra instance but creates none.
 func (p *planner) surge(keeping bool) int {
 	return min(p.policy.Parallel, count(p.pending(), func(m *member) bool { return p.startsFirst(m) && (keeping || !m.excused()) }))
 }
@@ -116,7 +117,8 @@ func (p *planner) update() (stopped bool) {
 	return false
 }
 
-// hasTurn reports whether the others make up for an instance. With early, they must do so fully.
+// hasTurn reports whether m may go down, because enough other instances serve. With early, they
+// must make up for it fully.
 func (p *planner) hasTurn(m *member, early bool) bool {
 	switch {
 	case !m.good():

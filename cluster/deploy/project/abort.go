@@ -24,7 +24,7 @@ type Abort struct {
 // Enabled reports whether up waits for an exit.
 func (a Abort) Enabled() bool { return a.OnExit || a.OnFailure }
 
-// Exit codes for containers whose own is not reported.
+// Exit codes for containers that report none.
 const (
 	stoppedCode   = 143 // up has stopped it
 	restartedCode = 1   // its node has restarted it

@@ -32,7 +32,7 @@ type DownOptions struct {
 	Grace         *time.Duration // overrides the services' grace periods
 }
 
-// Teardown is the verdict of down on a project's services.
+// Teardown lists the services of a project that down deletes, and those that it only stops.
 type Teardown struct {
 	Deleted []api.Service // in start order
 	Stopped []api.Service // kept, because they hold the only copy of data
@@ -80,7 +80,8 @@ func (t *Teardown) Begin(ctx context.Context) error {
 	return err
 }
 
-// Run removes the services in dependency order, and then whatever else the options delete.
+// Run removes the services in dependency order, and then the other resources that the options
+// select.
 func (t *Teardown) Run(ctx context.Context) error {
 	if err := t.checkFolderDeletion(); err != nil {
 		return err

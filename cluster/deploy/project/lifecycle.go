@@ -41,8 +41,8 @@ func (p *Project) withDependencies(selected []api.Service) (all []api.Service) {
 	return all
 }
 
-// Stop stops services, dependents first, and waits for that. grace, unless it is nil, replaces
-// their grace periods this time.
+// Stop stops services, dependents first, and waits until they have stopped. A non-nil grace
+// overrides their grace periods for this stop only.
 func (p *Project) Stop(ctx context.Context, selected []api.Service, grace *time.Duration) error {
 	for _, layer := range stopOrder(selected) {
 		if err := p.stop(ctx, layer, stopOptions{grace: grace}); err != nil {
@@ -76,7 +76,7 @@ type stopOptions struct {
 	grace *time.Duration // replaces the grace periods
 }
 
-// stop stops the instances of services, and waits for that.
+// stop stops the instances of services, and waits until they are inactive.
 func (p *Project) stop(ctx context.Context, selected []api.Service, o stopOptions) error {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()

@@ -38,14 +38,14 @@ type UpOptions struct {
 	Hint func(workload string, err error) error
 }
 
-// Outcome is what up has done, or would do.
+// Outcome is the result of up, or of its dry run.
 type Outcome struct {
 	Plan     *deploy.Plan
 	Services []ServiceOutcome // in start order; empty after a dry run, and with Abort
 	ExitCode int              // with Abort
 }
 
-// ServiceOutcome is what up has done to one service.
+// ServiceOutcome is the result of up for one service.
 type ServiceOutcome struct {
 	Service string // in the Compose file
 	Result  string // created, changed, recreated, started or unchanged
@@ -161,7 +161,7 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 	return u.finish(ctx, p, supplies)
 }
 
-// finish waits for the services, and deletes what they no longer use.
+// finish waits for the services, and deletes the resources that they no longer use.
 func (u *upRun) finish(ctx context.Context, p *deploy.Plan, supplies *supply.Supply) (Outcome, error) {
 	w := newWatch(u.before)
 	if u.task != nil {

@@ -28,7 +28,7 @@ type watch struct {
 	runs     map[instanceRun]time.Time
 	retrying map[string]time.Time // since when, by instance id
 	busy     time.Time            // when a service that does not crash was last starting
-	// until, if set, replaces the end of the wait, which is otherwise when all services are up
+	// until, if set, reports whether the wait is over. By default it ends when all services are up.
 	until func(now *Project) bool
 
 	shown    map[string]status // last status of each service

@@ -21,7 +21,7 @@ const (
 // labelReserved has a container's driver.MemoryReservation, which the engine's list lacks.
 const labelReserved = "ciao.reserved"
 
-// labelRoot has the driver.Instance.Root of a container, and of the image that it is saved as.
+// labelRoot holds the driver.Instance.Root of a container, and of its kept image.
 const labelRoot = "ciao.root"
 
 // LabelUploaded marks an image that was imported from an uploaded archive, and its containers. Its

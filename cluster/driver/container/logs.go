@@ -33,7 +33,7 @@ type logReader struct {
 	tails sync.Map // unfinished lines of running containers: a *tail by instance
 }
 
-// forget drops what is known of a deleted container.
+// forget drops the unfinished lines of a deleted container.
 func (l *logReader) forget(id string) { l.tails.Delete(id) }
 
 // logConfig selects the engine's local driver, which keeps bytes as they are; json-file replaces

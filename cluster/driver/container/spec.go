@@ -187,7 +187,8 @@ func endpoint(instance driver.Instance, ended string) *network.EndpointSettings 
 	return &network.EndpointSettings{DriverOpts: options}
 }
 
-// namespaceSysctls leaves out those that an engine reads from the endpoint. API 1.46 is Docker 27.
+// namespaceSysctls returns the workload's sysctls, except those that the engine reads from the
+// endpoint since API 1.46 (Docker 27).
 func namespaceSysctls(spec cluster.WorkloadSpec, apiVersion string) map[string]string {
 	sysctls := maps.Clone(spec.Sysctls)
 	if versions.GreaterThanOrEqualTo(apiVersion, "1.46") {

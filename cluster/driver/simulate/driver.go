@@ -77,7 +77,7 @@ const ImageWithVolume = "simulated/volume:1"
 // AbsentImage names an image that no registry has.
 const AbsentImage = "simulated/absent:1"
 
-// Pull has every image but AbsentImage at once.
+// Pull succeeds immediately for every image except AbsentImage.
 func (d *Driver) Pull(_ context.Context, wanted driver.Instance) error {
 	if wanted.Spec.Image == AbsentImage {
 		return fmt.Errorf("image %s: pull: %w: the registry does not have it", AbsentImage, cluster.ErrNotFound)

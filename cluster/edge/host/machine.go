@@ -11,7 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 )
 
-// cnciMemoryMiB is what the CNCI of each asker's network takes of the node.
+// cnciMemoryMiB is the node memory that the CNCI of each asker's network uses.
 const cnciMemoryMiB = 64
 
 // measureMachine returns what the machine can give to containers.

@@ -46,7 +46,8 @@ func (h *Host) Offer(ctx context.Context) (edgeapi.Offer, error) {
 		offer.Free = cluster.Resources{}
 		return offer, unavailable(err)
 	}
-	// CNCIs take the machine's memory, but not the quota's. Machine allows for one.
+	// CNCIs count against the machine's memory, but not against the quota. Config.Machine already
+	// allows for one CNCI.
 	used := offer.Total.MemoryMiB - offer.Free.MemoryMiB + cnciMemoryMiB*int64(max(0, len(cncis)-1))
 	offer.Free.MemoryMiB = max(0, min(offer.Free.MemoryMiB, h.config.Machine.MemoryMiB-used))
 	h.mu.Lock()

@@ -156,7 +156,8 @@ func (r *Reach) setPorts(ports []ownPort) {
 	r.poke()
 }
 
-// forgetPortsOfGoneAgents notices CNCIs that were deleted while this daemon was down.
+// forgetPortsOfGoneAgents drops the ports of agents that have been absent for agentGrace, such as
+// those of CNCIs that were deleted while this daemon was down.
 func (r *Reach) forgetPortsOfGoneAgents() {
 	now, seen := time.Now(), map[netip.Addr]time.Time{}
 	for _, port := range r.state.Published {
