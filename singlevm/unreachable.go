@@ -65,7 +65,8 @@ const (
 // the network is up.
 func bootCommands(ip string) (commands [][]string) {
 	for _, route := range unreachableRoutes() {
-		commands = append(commands, []string{ip, "route", "replace", "unreachable", route.Dst.String(), "proto", "kernel", "metric", strconv.Itoa(route.Priority)})
+		metric := strconv.Itoa(route.Priority)
+		commands = append(commands, []string{ip, "route", "replace", "unreachable", route.Dst.String(), "proto", "kernel", "metric", metric})
 	}
 	return commands
 }

@@ -29,10 +29,16 @@ func (s *Server) registerVolumes(to audiences) {
 	cases := s.config.Controller
 	handle(s, to.oneTenant, operation("create-volume", http.MethodPost, "/volumes", "Create a volume: empty, or a copy of an image or a volume", tag), s.createVolume)
 	serveReads(s, to, controller.Of(cases, state.Volumes), s.volumeOf)
-	handleThing(s, to.tenants, operation("update-volume", http.MethodPatch, "/volumes/{ref}", "Transfer a volume to a project", tag), s.updateVolume, s.volumeOf)
-	handleThing(s, to.tenants, action("attach-volume", "/volumes/{ref}/attach", "Attach a volume to a VM or a stopped instance; with a running VM, the volume is attaching until that is done", tag), s.attachVolume, s.volumeOf)
-	handleThing(s, to.tenants, action("detach-volume", "/volumes/{ref}/detach", "Detach a volume from a VM or a stopped instance; with a running VM, the volume is detaching until that is done", tag), changing(cases.DetachVolume), s.volumeOf)
-	handleThing(s, to.tenants, operation("delete-volume", http.MethodDelete, "/volumes/{ref}", "Delete a detached volume", tag), changing(cases.DeleteVolume), s.volumeOf)
+	handleThing(s, to.tenants, operation("update-volume", http.MethodPatch, "/volumes/{ref}", "Transfer a volume to a project", tag),
+		s.updateVolume, s.volumeOf)
+	handleThing(s, to.tenants, action("attach-volume", "/volumes/{ref}/attach",
+		"Attach a volume to a VM or a stopped instance; with a running VM, the volume is attaching until that is done", tag),
+		s.attachVolume, s.volumeOf)
+	handleThing(s, to.tenants, action("detach-volume", "/volumes/{ref}/detach",
+		"Detach a volume from a VM or a stopped instance; with a running VM, the volume is detaching until that is done", tag),
+		changing(cases.DetachVolume), s.volumeOf)
+	handleThing(s, to.tenants, operation("delete-volume", http.MethodDelete, "/volumes/{ref}", "Delete a detached volume", tag),
+		changing(cases.DeleteVolume), s.volumeOf)
 }
 
 func (s *Server) createVolume(ctx context.Context, in *creation[api.CreateVolume]) (api.Volume, error) {

@@ -26,7 +26,8 @@ func printPlan(w io.Writer, p *deploy.Plan, output terminal.Output, dry bool) er
 	if !p.InstancesOnly() {
 		titles += ", changes, instances"
 	}
-	return terminal.List(w, terminal.Output{Format: output.Format, Rewrite: output.Rewrite}, results, terminal.Columns(titles, map[string]func(deploy.Result) string{
+	format := terminal.Output{Format: output.Format, Rewrite: output.Rewrite}
+	return terminal.List(w, format, results, terminal.Columns(titles, map[string]func(deploy.Result) string{
 		"changes":   changesOf,
 		"instances": func(a deploy.Result) string { return effectOf(a.Step, dry) },
 	}))

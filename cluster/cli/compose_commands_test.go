@@ -57,7 +57,8 @@ volumes: {site: {}}
 	says(t, 0, "compose rm -f web", `^No stopped containers\n$`)
 	says(t, 0, "compose rm", `nothing is removed.*Going to remove shop-once-1 \[y/N\]`)
 	var out, log strings.Builder
-	if code := cli.Run(t.Context(), "1", []string{"compose", "rm"}, terminal.Streams{In: strings.NewReader("y\n"), Out: &out, Err: &log}); code != 0 || log.String() != "once: deleted\n" {
+	code := cli.Run(t.Context(), "1", []string{"compose", "rm"}, terminal.Streams{In: strings.NewReader("y\n"), Out: &out, Err: &log})
+	if code != 0 || log.String() != "once: deleted\n" {
 		t.Errorf("after y: exit code %d, %s%s", code, &out, &log)
 	}
 	says(t, 0, "compose rm -f once", `^No stopped containers\n$`)
@@ -97,7 +98,8 @@ func TestComposeExitCodeFrom(t *testing.T) {
 	enterProject(t, "shop", text)
 	says(t, 2, "compose up -d --exit-code-from tests", `cannot be combined`)
 	says(t, 2, "compose up --exit-code-from test", `no such service`)
-	if s := ciao(t, "compose", "up", "--exit-code-from", "tests"); s.code != 7 || !strings.Contains(s.out, "shop-tests-1") || !strings.Contains(s.err, "db: stopped") {
+	if s := ciao(t, "compose", "up", "--exit-code-from", "tests"); s.code != 7 ||
+		!strings.Contains(s.out, "shop-tests-1") || !strings.Contains(s.err, "db: stopped") {
 		t.Fatalf("%+v", s)
 	}
 	says(t, 0, "compose ps -a tests", `exited \(7\)`)
@@ -123,7 +125,11 @@ func TestComposeRestartSendsMountedFiles(t *testing.T) {
 secrets: {key: {environment: SHOP_KEY}, cert: {file: cert.pem}}
 `
 	enterProject(t, "shop", text)
-	require.NoError(t, os.CopyFS(".", fstest.MapFS{"nginx.conf": {Data: []byte("old")}, "html/index": {Data: []byte("old")}, "cert.pem": {Data: []byte("old")}}))
+	require.NoError(t, os.CopyFS(".", fstest.MapFS{
+		"nginx.conf": {Data: []byte("old")},
+		"html/index": {Data: []byte("old")},
+		"cert.pem":   {Data: []byte("old")},
+	}))
 	says(t, 0, "compose up")
 	for _, name := range []string{"nginx.conf", "html/index", "cert.pem"} {
 		require.NoError(t, os.WriteFile(name, []byte("edited"), 0o644))

@@ -23,7 +23,8 @@ func (m *composer) down() *cli.Command {
 of its image is only stopped, unless you pass -v. Even -v keeps mounted folders, and the volumes
 that are no longer in the files.`,
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "volumes", Aliases: []string{"v"}, Destination: &o.Volumes, Usage: "also delete the declared volumes, with their data, and secrets"},
+			&cli.BoolFlag{Name: "volumes", Aliases: []string{"v"}, Destination: &o.Volumes,
+				Usage: "also delete the declared volumes, with their data, and secrets"},
 			&cli.BoolFlag{Name: "folder-volumes", Destination: &o.FolderVolumes, Usage: "also delete what services wrote to mounted folders"},
 			&cli.BoolFlag{Name: "remove-orphans", Destination: &o.Orphans, Usage: "with -v, discard VOLUME data of services not in the files"},
 			graceFlag(&o.Grace),

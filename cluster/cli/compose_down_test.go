@@ -24,7 +24,8 @@ secrets: {key: {environment: SHOP_KEY}}
 	enterProject(t, "shop", text)
 	require.NoError(t, os.CopyFS(".", fstest.MapFS{"full/a": {}, "app.db": {}}))
 	says(t, 0, "compose up")
-	says(t, 0, "compose down -v app", "kept volumes of mounted folders: "+folders+"; `down -v --folder-volumes`", `deleted volumes: shop-app-1-cache, shop-mount-x\n`)
+	says(t, 0, "compose down -v app", "kept volumes of mounted folders: "+folders+"; `down -v --folder-volumes`",
+		`deleted volumes: shop-app-1-cache, shop-mount-x\n`)
 
 	says(t, 0, "compose up")
 	require.NoError(t, os.Unsetenv("SHOP_KEY")) // the files no longer translate

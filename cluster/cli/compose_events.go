@@ -84,7 +84,8 @@ func (p *composePrinter) kept(e project.Kept) {
 func (p *composePrinter) pulse(e project.Starting) {
 	text := fmt.Sprintf("%d of %d up", e.Up, e.Total)
 	if len(e.Pulls) > 0 {
-		text += "; pulling " + strings.Join(namesOf(e.Pulls, func(pull project.Pull) string { return fmt.Sprintf("%s %d%%", pull.Service, pull.Percent) }), ", ")
+		pulls := namesOf(e.Pulls, func(pull project.Pull) string { return fmt.Sprintf("%s %d%%", pull.Service, pull.Percent) })
+		text += "; pulling " + strings.Join(pulls, ", ")
 	}
 	switch {
 	case p.line.due():

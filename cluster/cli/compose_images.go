@@ -23,12 +23,17 @@ import (
 const imagesHelpLine = "Pull or build the images of services; the next up uses them"
 
 func pullPolicyFlag(into *string) cli.Flag {
-	return &cli.StringFlag{Name: "pull", Destination: into, Usage: "when to pull images: `POLICY` is always, missing or never", Action: func(_ *cli.Context, policy string) error {
-		if !slices.Contains([]string{"", "policy", "always", "missing", "never"}, policy) {
-			return terminal.Usage("--pull %q: write always, missing or never", policy)
-		}
-		return nil
-	}}
+	return &cli.StringFlag{
+		Name:        "pull",
+		Destination: into,
+		Usage:       "when to pull images: `POLICY` is always, missing or never",
+		Action: func(_ *cli.Context, policy string) error {
+			if !slices.Contains([]string{"", "policy", "always", "missing", "never"}, policy) {
+				return terminal.Usage("--pull %q: write always, missing or never", policy)
+			}
+			return nil
+		},
+	}
 }
 
 // imageFlags are the flags that pull and build share.

@@ -149,7 +149,8 @@ func listProjects(ctx context.Context, c *client.Client) (rows []projectRow, err
 func (m *composer) logs() *cli.Command {
 	var logs client.Logs
 	flags := append(logFlags(&logs), ignoredFlags("no-color")...)
-	return m.onServices("logs", "Print the logs of services, merged in order of time", flags, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
+	const usage = "Print the logs of services, merged in order of time"
+	return m.onServices("logs", usage, flags, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
 		var sources []logmerge.Source
 		for _, s := range selected {
 			sources = append(sources, logmerge.Service(s.ID))

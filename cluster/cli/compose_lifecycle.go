@@ -82,7 +82,8 @@ func (m *composer) declares(run *cli.Context, name string) bool {
 func (m *composer) stop() *cli.Command {
 	var grace *time.Duration
 	flags := []cli.Flag{graceFlag(&grace)}
-	return m.onExisting("stop", "Stop services; they keep their files and ports", flags, func(ctx context.Context, p *project.Project, selected []api.Service, _ terminal.Streams) error {
+	const usage = "Stop services; they keep their files and ports"
+	return m.onExisting("stop", usage, flags, func(ctx context.Context, p *project.Project, selected []api.Service, _ terminal.Streams) error {
 		return p.Stop(ctx, selected, grace)
 	})
 }
@@ -90,7 +91,8 @@ func (m *composer) stop() *cli.Command {
 func (m *composer) start() *cli.Command {
 	var timeout time.Duration
 	flags := append(ignoredFlags("wait"), waitTimeoutFlag(&timeout))
-	return m.onServices("start", "Start stopped or failed services, and wait for them", flags, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
+	const usage = "Start stopped or failed services, and wait for them"
+	return m.onServices("start", usage, flags, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
 		return p.Start(ctx, selected, timeout)
 	})
 }

@@ -19,7 +19,8 @@ func (m *composer) kill() *cli.Command {
 	var signal string
 	flags := append(ignoredFlags("remove-orphans"),
 		&cli.StringFlag{Name: "signal", Aliases: []string{"s"}, Value: "SIGKILL", Destination: &signal, Usage: "the `SIGNAL`, by name or number"})
-	return m.onAny("kill", "Kill services, or send them a signal", flags, false, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
+	const usage = "Kill services, or send them a signal"
+	return m.onAny("kill", usage, flags, false, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) error {
 		if cluster.Signal(signal).Number() == 0 {
 			return terminal.Usage("--signal %q is not a signal; write a name such as HUP, or a number", signal)
 		}
@@ -37,7 +38,8 @@ func (m *composer) rm() *cli.Command {
 		&cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Destination: &force, Usage: "do not ask for confirmation"},
 		&cli.BoolFlag{Name: "stop", Aliases: []string{"s"}, Destination: &stop, Usage: "stop the services first"},
 		&cli.BoolFlag{Name: "volumes", Aliases: []string{"v"}, Destination: &volumes, Usage: "also delete their anonymous volumes and VOLUME data"})
-	return m.onAny("rm", "Delete stopped services", flags, false, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) (err error) {
+	const usage = "Delete stopped services"
+	return m.onAny("rm", usage, flags, false, func(ctx context.Context, p *project.Project, selected []api.Service, streams terminal.Streams) (err error) {
 		if stop {
 			if err := p.Stop(ctx, selected, nil); err != nil {
 				return err

@@ -31,7 +31,8 @@ func (m *composer) oneOff() *cli.Command {
 		Description: `It starts the service's dependencies first. The container has the service's mounts, secrets and
 network, and gets none of its traffic. It is deleted when the command ends, unless it is detached.`,
 		Flags: slices.Concat(o.flags(), ignoredFlags("tty t", "quiet-pull", "quiet-build", "quiet q"), []cli.Flag{
-			terminal.Repeated(&cli.StringFlag{Name: "env-from-file", TakesFile: true, Usage: "read NAME=VALUE lines from `FILE`; may be repeated"}, &o.environment.files),
+			terminal.Repeated(&cli.StringFlag{Name: "env-from-file", TakesFile: true, Usage: "read NAME=VALUE lines from `FILE`; may be repeated"},
+				&o.environment.files),
 			&cli.StringFlag{Name: "entrypoint", Destination: &o.entrypoint, Usage: "replace the entrypoint with `COMMAND`"},
 			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Destination: &o.detach, Usage: "run in the background, and print the instance's name"},
 			&cli.BoolFlag{Name: "rm", Destination: &o.remove, Usage: "delete even a detached container when it exits"},

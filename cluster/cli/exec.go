@@ -85,7 +85,9 @@ func runCommand(ctx context.Context, c *client.Client, instance string, command 
 }
 
 // execute runs a command through call. With tty, it attaches this terminal to it.
-func execute(ctx context.Context, e client.Execution, tty bool, streams terminal.Streams, call func(context.Context, client.Execution) (int, error)) (int, error) {
+func execute(ctx context.Context, e client.Execution, tty bool, streams terminal.Streams,
+	call func(context.Context, client.Execution) (int, error),
+) (int, error) {
 	if !tty {
 		return call(ctx, e)
 	}

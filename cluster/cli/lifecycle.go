@@ -17,14 +17,16 @@ import (
 func (s *session) start() *cli.Command {
 	start := s.change("start", "Start stopped, exited or failed instances on their nodes", "active", client.Ready, (*client.Client).StartInstance)
 	start.Usage = "Start instances, or a run of a job"
-	start.Subcommands = append(start.Subcommands, s.startJob(), hostcli.ControllerCommand("start", "Start this machine's controller, and wait until it answers"))
+	start.Subcommands = append(start.Subcommands, s.startJob(),
+		hostcli.ControllerCommand("start", "Start this machine's controller, and wait until it answers"))
 	return start
 }
 
 func (s *session) stop() *cli.Command {
 	stop := s.change("stop", "Stop instances; they keep names, addresses and disks", "stopped", client.Inactive, (*client.Client).StopInstance)
 	stop.Usage = "Stop instances, or the run of a job"
-	stop.Subcommands = append(stop.Subcommands, s.stopJob(), hostcli.ControllerCommand("stop", "Stop this machine's controller, for example to restore a backup"))
+	stop.Subcommands = append(stop.Subcommands, s.stopJob(),
+		hostcli.ControllerCommand("stop", "Stop this machine's controller, for example to restore a backup"))
 	return stop
 }
 

@@ -100,7 +100,8 @@ ids and data, and nothing is deleted.`,
 				return terminal.Usage("%s has services or jobs; use `apply -f FILE`", terminal.FileTitle(args[0]))
 			}
 			if len(files.Instances) == 0 {
-				return terminal.Usage("%s has no instances to start; use `create workload FILE`, and then `create instance WORKLOAD`", terminal.FileTitle(args[0]))
+				return terminal.Usage("%s has no instances to start; use `create workload FILE`, and then `create instance WORKLOAD`",
+					terminal.FileTitle(args[0]))
 			}
 			tenant, err := actingTenant(ctx, c, nil)
 			if terminal.ExitCode(err, exitCode) == terminal.ExitUsage {

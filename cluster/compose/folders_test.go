@@ -39,7 +39,8 @@ services:
   parts: {image: a, volumes: ["./state.json:/state:ro", "./db/app.db:/app.db:ro", "./db/app.conf:/conf:ro"]}
   covered: {image: a, volumes: [".:/src:ro", "./db:/src/db", "/src/var"], tmpfs: [/src/state.json]}
 `}.write(t))
-	wantLines(t, mountsOf(t, p, "app"), "/data shop-mount-var-data/ shared.", "/state.json shop-mount-state-json/state.json shared.", "/db shop-mount-db/ shared.")
+	wantLines(t, mountsOf(t, p, "app"),
+		"/data shop-mount-var-data/ shared.", "/state.json shop-mount-state-json/state.json shared.", "/db shop-mount-db/ shared.")
 	wantLines(t, mountsOf(t, p, "backup"), "/src shop-mount/ ro ephemeral.", "/src/db shop-mount-db/ ro shared.",
 		"/src/state.json shop-mount-state-json/state.json ro shared.", "/src/var/data shop-mount-var-data/ ro shared.")
 	wantLines(t, mountsOf(t, p, "parts"), "/state shop-mount-state-json/state.json ro shared.", "/app.db shop-mount-db/app.db ro shared.", "/conf file.")
@@ -74,7 +75,11 @@ func TestMountsOfAnotherProjectsData(t *testing.T) {
 		"../app/data-old:/data:ro":  "",
 		"./data:/data":              "",
 	} {
-		options := files{"../app/data/app.db": "rows", "../app/data/a.conf": "text", "compose.yaml": `services: {backup: {image: a, volumes: ["` + mount + `"]}}`}.write(t)
+		options := files{
+			"../app/data/app.db": "rows",
+			"../app/data/a.conf": "text",
+			"compose.yaml":       `services: {backup: {image: a, volumes: ["` + mount + `"]}}`,
+		}.write(t)
 		app := resolved(filepath.Join(options.WorkingDir, "../app"))
 		require.NoError(t, os.Symlink("app/data", filepath.Join(app, "../link")))
 		// An earlier client recorded no path.
@@ -95,6 +100,7 @@ func TestMountsOfAnotherProjectsData(t *testing.T) {
 func TestWriterLearnsOfAnotherProjectsCopy(t *testing.T) {
 	options := files{"compose.yaml": `services: {app: {image: a, volumes: ["./data:/data"]}}`}.write(t)
 	p := load(t, options)
-	require.NoError(t, p.Retranslate([]Copy{{Name: "backup-mount-up-shop", Project: "backup", Directory: options.WorkingDir + "-backup", ReadOnly: true}}, false))
+	backup := Copy{Name: "backup-mount-up-shop", Project: "backup", Directory: options.WorkingDir + "-backup", ReadOnly: true}
+	require.NoError(t, p.Retranslate([]Copy{backup}, false))
 	wantLines(t, p.Notes, "compose.yaml:1: ./data: project backup has its own copy", "compose.yaml:1: ./data: "+becomesVolume)
 }

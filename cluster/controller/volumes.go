@@ -85,7 +85,9 @@ func (c *Controller) addVolume(tx store.Tx, tenant string, request VolumeRequest
 
 // TransferVolume assigns a volume to a project; an empty project releases it. Only a Compose
 // project has a directory. A nil folder leaves the volume's folder unchanged.
-func (c *Controller) TransferVolume(ctx context.Context, scope, ref, project, directory string, folder *cluster.VolumeFolder, match ...Tag) (cluster.Volume, error) {
+func (c *Controller) TransferVolume(ctx context.Context, scope, ref, project, directory string,
+	folder *cluster.VolumeFolder, match ...Tag,
+) (cluster.Volume, error) {
 	var problems cluster.Problems
 	problems.AddProject(project)
 	problems.AddIf(len(directory) > cluster.MaxLabelValue, "directory", "must be at most %d bytes", cluster.MaxLabelValue)

@@ -314,7 +314,8 @@ func TestDisksOfNodesStay(t *testing.T) {
 		w.until("the second is ready", func() bool { n, _ := w.c.Nodes(w.ctx); return len(n) == 2 && n[1].State == cluster.NodeReady })
 		w.evacuate(first, false)
 		n, err := w.c.Node(w.ctx, first)
-		if err != nil || len(n.Staying) != 1 || !strings.Contains(n.Staying[0].Reason, "without its volume "+n.Staying[0].Volume) || n.Staying[0].Cause != cluster.CauseLocalVolume {
+		if err != nil || len(n.Staying) != 1 || !strings.Contains(n.Staying[0].Reason, "without its volume "+n.Staying[0].Volume) ||
+			n.Staying[0].Cause != cluster.CauseLocalVolume {
 			t.Errorf("what stays: %+v, %v", n.Staying, err)
 		}
 		if v := w.onlyVolume(); v.Shared() || v.Node != first || v.Token != 0 {

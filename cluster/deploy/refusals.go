@@ -25,7 +25,8 @@ func (p *Plan) answerRefusals(ctx context.Context) (changed bool, err error) {
 			s.Force, changed = true, true
 			continue
 		}
-		absent, err := p.absentPaths(ctx, s.Name, slices.DeleteFunc(slices.Clone(found.Paths), func(name string) bool { return slices.Contains(s.AbsentPaths, name) }))
+		unchecked := slices.DeleteFunc(slices.Clone(found.Paths), func(name string) bool { return slices.Contains(s.AbsentPaths, name) })
+		absent, err := p.absentPaths(ctx, s.Name, unchecked)
 		if err != nil {
 			return false, err
 		}

@@ -64,7 +64,10 @@ func deploymentOf(files *config.Files, options Options) *deployment {
 	}
 	for _, j := range files.Jobs {
 		used[j.Workload] = true
-		d.request.Jobs = append(d.request.Jobs, api.PlannedJob{Name: j.Name, PutJob: api.PutJob{Workload: j.Workload, JobSpec: j.JobSpec, TakeOver: options.TakeOver}})
+		d.request.Jobs = append(d.request.Jobs, api.PlannedJob{
+			Name:   j.Name,
+			PutJob: api.PutJob{Workload: j.Workload, JobSpec: j.JobSpec, TakeOver: options.TakeOver},
+		})
 	}
 	for n, w := range files.Workloads {
 		if used[w.Name] && w.Visibility == cluster.Private {

@@ -11,7 +11,8 @@ import (
 )
 
 // containerKeys are shown only if they are set. The title "hostname" is that of a requirement.
-const containerKeys = "secret targets, container hostname, read only, tmpfs, ulimits, sysctls, groups, hosts, dns, dns search, tty, stdin open, unset environment"
+const containerKeys = "secret targets, container hostname, read only, tmpfs, ulimits, sysctls, groups, " +
+	"hosts, dns, dns search, tty, stdin open, unset environment"
 
 func ifSet(flag bool) string {
 	if !flag {

@@ -129,7 +129,8 @@ var Volumes = Noun[api.Volume]{
 	Tenant:  func(v api.Volume) string { return v.Tenant },
 	Order:   ByName(func(v api.Volume) string { return v.Name }),
 	Columns: "name, state, size, content, instance, target, age, id, reason",
-	Details: "name, state, size, content, storage, instance, target, last target, read only, subpath, shared by, ephemeral, copy of, node, project, directory, tenant, created, id, reason",
+	Details: "name, state, size, content, storage, instance, target, last target, read only, subpath, shared by, ephemeral, " +
+		"copy of, node, project, directory, tenant, created, id, reason",
 	Values: map[string]func(api.Volume) string{
 		"size":     func(v api.Volume) string { return Size(v.SizeMiB << 20) },
 		"instance": func(v api.Volume) string { return ofMounts(v, func(m api.VolumeMount) string { return m.Instance }) },

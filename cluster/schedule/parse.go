@@ -93,7 +93,8 @@ func parseTimes(id, text string) (Schedule, error) {
 	s := Schedule{eitherDay: restricts(parts[2]) && restricts(parts[4])}
 	for n, into := range []*set{&s.minutes, &s.hours, &s.days, &s.months, &s.weekdays} {
 		if *into = parseField(n, parts[n], id); *into == 0 {
-			return Schedule{}, fmt.Errorf("%q is not a valid %s; use %s, a list (1,3), a range (1-5), * or a step (*/2)", parts[n], fields[n].name, fields[n].values)
+			return Schedule{}, fmt.Errorf("%q is not a valid %s; use %s, a list (1,3), a range (1-5), * or a step (*/2)",
+				parts[n], fields[n].name, fields[n].values)
 		}
 	}
 	return s, nil

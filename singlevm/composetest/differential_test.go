@@ -186,7 +186,8 @@ func (r *trial) compare(step string, docker, ciao result) {
 		excuses = append(excuses, excuse{exitCodes, "^exit$"})
 	}
 	for dependent, dependency := range map[string]string{"app-1": "db-1", "web-1": "app-1"} {
-		if theirs[dependent+" started"] == "true" && theirs[dependency+" started"] == "true" && !strings.HasPrefix(step, "restart") && !strings.Contains(step, "--force-recreate") {
+		if theirs[dependent+" started"] == "true" && theirs[dependency+" started"] == "true" &&
+			!strings.HasPrefix(step, "restart") && !strings.Contains(step, "--force-recreate") {
 			excuses = append(excuses, excuse{dependents, "^" + dependent + " started$"})
 		}
 	}

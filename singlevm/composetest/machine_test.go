@@ -179,7 +179,8 @@ func (m *machine) push(t *testing.T, s *side, version int) {
 		require.NoError(t, err)
 	}
 	require.NoError(t, w.Close())
-	config := fmt.Appendf(nil, `{"os": "linux", "architecture": %q, "config": {"Env": ["PATH=/bin"], "Labels": {"side": %q}}, "rootfs": {"type": "layers", "diff_ids": [%q, %q]}}`,
+	config := fmt.Appendf(nil, `{"os": "linux", "architecture": %q, "config": {"Env": ["PATH=/bin"], "Labels": {"side": %q}}, `+
+		`"rootfs": {"type": "layers", "diff_ids": [%q, %q]}}`,
 		runtime.GOARCH, s.repository, registrytest.Digest(m.busybox), registrytest.Digest(layer.Bytes()))
 	m.registry.Push(t, s.repository+":latest", config, m.busybox, layer.Bytes())
 }

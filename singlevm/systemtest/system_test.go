@@ -46,7 +46,8 @@ func system(t *testing.T, suite string) {
 	}
 	m.works("at first")
 	m.Reboot(t)
-	m.run("the underlay had no default route during the boot", `systemctl show --value -p ExecMainExitTimestampMonotonic ciao-underlay | grep -vx 0 && ip route | grep '^unreachable 198.51.100.0/24'`)
+	m.run("the underlay had no default route during the boot",
+		`systemctl show --value -p ExecMainExitTimestampMonotonic ciao-underlay | grep -vx 0 && ip route | grep '^unreachable 198.51.100.0/24'`)
 	m.run("singlevm wait", "cd ciao && sudo bin/singlevm wait")
 	m.works("after a reboot")
 	m.CutPower(t)

@@ -31,7 +31,8 @@ func TestBuilds(t *testing.T) {
 	f.refuses(f.built(), Options{NoBuild: true}, "compose.yaml:3", "omit --no-build")
 	f.up(f.built(), Options{DryRun: true}, "shop-web created")
 	f.up(f.built(), Options{}, "shop-web created")
-	want := "build --platform=linux/" + runtime.GOARCH + " --tag=ciao-compose:shop-web --tag=me/web --load --build-arg=A=$(b) c --label=ciao.build=shop-web -- /src\n"
+	want := "build --platform=linux/" + runtime.GOARCH +
+		" --tag=ciao-compose:shop-web --tag=me/web --load --build-arg=A=$(b) c --label=ciao.build=shop-web -- /src\n"
 	if calls := f.calls(); !strings.Contains(calls, want) || strings.Count(calls, "--platform") != 1 {
 		t.Errorf("the calls lack one %q:\n%s", want, calls)
 	}

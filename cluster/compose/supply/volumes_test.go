@@ -60,7 +60,11 @@ func TestChangedFolderIsReported(t *testing.T) {
 
 	i, err := f.c.CreateWorkload(t.Context(), api.CreateWorkload{Name: "app", Kind: cluster.KindContainer, Image: "a"})
 	require.NoError(t, err)
-	made, err := f.c.CreateInstances(t.Context(), api.CreateInstances{Workload: i.ID, Name: "app", Volumes: []api.InstanceVolume{{Volume: "shop-mount-my-data", Target: "/data"}}})
+	made, err := f.c.CreateInstances(t.Context(), api.CreateInstances{
+		Workload: i.ID,
+		Name:     "app",
+		Volumes:  []api.InstanceVolume{{Volume: "shop-mount-my-data", Target: "/data"}},
+	})
 	require.NoError(t, err)
 	require.NoError(t, Copied(t.Context(), f.c, directory+"/my data", made[0], "/data"))
 	says("cp './my data/.' app:/data", "cp ./empty/. app:/empty")

@@ -209,7 +209,9 @@ func StartOneOff(tx store.Tx, site state.Site, workload cluster.Workload, spec c
 }
 
 // startUnstored creates and starts a job whose name is the prefix and the start of its id.
-func startUnstored(tx store.Tx, site state.Site, tenant string, workload cluster.Workload, spec cluster.JobSpec, prefix string, lease uint64) (cluster.Job, error) {
+func startUnstored(tx store.Tx, site state.Site, tenant string, workload cluster.Workload, spec cluster.JobSpec,
+	prefix string, lease uint64,
+) (cluster.Job, error) {
 	if _, err := state.SecretVersions(tx, tenant, workload.Spec.Secrets); err != nil {
 		return cluster.Job{}, err
 	}

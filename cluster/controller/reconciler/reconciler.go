@@ -83,7 +83,8 @@ func New(config Config) (*Reconciler, error) {
 		meter: cmp.Or(config.Meter, &state.Meter{}), log: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
 		memories: map[string]*memory{}, nodes: map[string]*node{}, networks: map[string]*network{}, cncis: map[string]string{},
 		version: rand.Uint64() >> 1, doubted: map[string]bool{}, intake: newIntake(), agenda: agenda{staying: map[string]bool{}},
-		awaiting: map[string]groupName{}, ordered: map[string]time.Time{}, restoredNotes: newRestoredNotes(), deadlines: newDeadlines(), asked: map[order]bool{},
+		awaiting: map[string]groupName{}, ordered: map[string]time.Time{}, restoredNotes: newRestoredNotes(),
+		deadlines: newDeadlines(), asked: map[order]bool{},
 	}, nil
 }
 

@@ -123,7 +123,8 @@ func (m *model) checkSteps(before cluster.Service, d decision) (down []outage) {
 			continue
 		}
 		checked := m.now.Sub(i.Changed) >= modelDeadline || i.Spec.Image != s.Current.Spec.Image && !s.Rollout.Halted()
-		if i.returned && state.Runs(i.Instance) && after.Retired && !checked && i.Member.Trial.IsZero() && !m.mustLeave(&i.Instance) && len(i.Spec.Volumes) == 0 {
+		if i.returned && state.Runs(i.Instance) && after.Retired && !checked && i.Member.Trial.IsZero() &&
+			!m.mustLeave(&i.Instance) && len(i.Spec.Volumes) == 0 {
 			m.breaks(keepsSpread, "an instance that has returned is deleted before its check")
 		}
 		if i.Ready() && (!after.Ready() || after.Spec.Health.Port == wrongPort) {

@@ -76,7 +76,14 @@ func TestWaitingUpdateIsRefusedOnceItsVolumeIsUsed(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.deploy(complete, container("postgres", stopFirst), 1)
 		w.must(func(tx store.Tx) error {
-			return state.Volumes.Add(tx, cluster.Volume{ID: uuid.NewString(), Tenant: tenant, Name: "data", SizeMiB: 1, Content: cluster.ContentFiles, State: cluster.VolumeAvailable})
+			return state.Volumes.Add(tx, cluster.Volume{
+				ID:      uuid.NewString(),
+				Tenant:  tenant,
+				Name:    "data",
+				SizeMiB: 1,
+				Content: cluster.ContentFiles,
+				State:   cluster.VolumeAvailable,
+			})
 		})
 		spec := container("postgres", stopFirst, cluster.VolumeSpec{Volume: "data", Target: "/db"})
 		w.ok(w.put(spec, 1))

@@ -89,7 +89,12 @@ func (p *planner) pull(m *member) (failed bool) {
 	switch {
 	case stale, pull.Ended && !s.Rollout.Active() && p.overdue(pull.Since):
 		if p.edit(m) {
-			m.Member.Pull = cluster.ImagePull{Revision: s.Current.Number, Image: s.Current.Spec.Image, Policy: pullPolicy(&s.Current, p.mustPull()), Since: p.s.now}
+			m.Member.Pull = cluster.ImagePull{
+				Revision: s.Current.Number,
+				Image:    s.Current.Spec.Image,
+				Policy:   pullPolicy(&s.Current, p.mustPull()),
+				Since:    p.s.now,
+			}
 		}
 		return false
 	case !pull.Ended || !s.Rollout.Active():

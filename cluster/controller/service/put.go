@@ -226,12 +226,15 @@ func save(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service,
 
 // saveWith checks and stores a change of a service. It judges the caller's losses together with the
 // data that the change discards, and returns the largest change that any instance needs.
-func saveWith(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service, losses []loss, request Request) (needed change, notes []string, err error) {
+func saveWith(tx store.Tx, site state.Site, old cluster.Service, s *cluster.Service,
+	losses []loss, request Request,
+) (needed change, notes []string, err error) {
 	if err := checkWorkload(*s); err != nil {
 		return 0, nil, err
 	}
 	if shared := state.ProjectSubnet(tx, s.Tenant, s.Spec.Project); shared != "" && shared != s.Subnet {
-		return 0, nil, fmt.Errorf("%w: the services of project %s are in another subnet, and a service cannot move; delete it first", cluster.ErrConflict, s.Spec.Project)
+		return 0, nil, fmt.Errorf("%w: the services of project %s are in another subnet, and a service cannot move; delete it first",
+			cluster.ErrConflict, s.Spec.Project)
 	}
 	if old.Spec.Count == 0 && s.Spec.Count > 0 {
 		await(s, time.Now().UTC())

@@ -91,7 +91,8 @@ func (p *planner) update() (stopped bool) {
 			p.move(m)
 		case m.excused(), p.s.cutOff && (early || !m.evacuating), p.undecided(m):
 		case m.needs == replace && p.keeps(m):
-			p.halt(cluster.RolloutPaused, nil, fmt.Sprintf("the update would discard %s; repeat it with --force, or roll it back", ListSome(p.replacedData(), ", ")))
+			data := ListSome(p.replacedData(), ", ")
+			p.halt(cluster.RolloutPaused, nil, fmt.Sprintf("the update would discard %s; repeat it with --force, or roll it back", data))
 			return true
 		case p.exhausted(), m.good() && waits[k]:
 		case !p.hasTurn(m, early):

@@ -24,7 +24,12 @@ const EnvConfig = "CIAO_CONFIG"
 
 // ConfigFlag is --config.
 func ConfigFlag(file *string) cli.Flag {
-	return &cli.StringFlag{Name: "config", Value: cmp.Or(os.Getenv(EnvConfig), DefaultConfig), Destination: file, Usage: "the cluster `FILE` (" + EnvConfig + ")"}
+	return &cli.StringFlag{
+		Name:        "config",
+		Value:       cmp.Or(os.Getenv(EnvConfig), DefaultConfig),
+		Destination: file,
+		Usage:       "the cluster `FILE` (" + EnvConfig + ")",
+	}
 }
 
 // OnThisMachine guards a command that changes this machine's cluster. It refuses flags that select

@@ -25,8 +25,10 @@ const (
 func (w *watch) failure(now *Project, s api.Service, at time.Time) *api.ServiceFailure {
 	f, members := s.Failure, now.Instances[s.Name]
 	for _, i := range members {
-		if i.State == cluster.Missing && (i.OnlyCopy || slices.ContainsFunc(now.Volumes, func(v api.Volume) bool { return now.mountedBy([]api.Service{s}, v) })) {
-			reason := fmt.Sprintf("%s has its data on node %s, which does not answer; bring that node back, or ask an operator to run `ciao evacuate --lost` on it", i.Name, i.Node)
+		mounted := func(v api.Volume) bool { return now.mountedBy([]api.Service{s}, v) }
+		if i.State == cluster.Missing && (i.OnlyCopy || slices.ContainsFunc(now.Volumes, mounted)) {
+			reason := fmt.Sprintf("%s has its data on node %s, which does not answer; "+
+				"bring that node back, or ask an operator to run `ciao evacuate --lost` on it", i.Name, i.Node)
 			return &api.ServiceFailure{Service: s.Name, Instance: i.Name, Cause: api.CauseStart, Reason: reason}
 		}
 		if !retrying(i) {

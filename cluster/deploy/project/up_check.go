@@ -122,7 +122,8 @@ func (u *upRun) chooseRecreated() error {
 		u.recreated = append(u.recreated, s)
 		if len(s.ExternalIPs) > 0 {
 			problems = append(problems, u.project.Files.InService(u.entryOf(s.Name), "", conflict(
-				"recreating %s would detach its external IP; run `ciao detach external-ip %s` first, and attach it again afterwards", composeName(s), s.ExternalIPs[0])))
+				"recreating %s would detach its external IP; run `ciao detach external-ip %s` first, and attach it again afterwards",
+				composeName(s), s.ExternalIPs[0])))
 		}
 	}
 	return deploy.Unchanged(problems)

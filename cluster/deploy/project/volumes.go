@@ -70,7 +70,8 @@ func declares(files *config.Files, v api.Volume) bool {
 
 // isMountOf reports whether an entry of the files gives a service an existing volume.
 func isMountOf(v api.Volume, service string, entry cluster.VolumeSpec) bool {
-	return entry.Volume == v.Name || isOwnVolume(v, api.Service{Name: service}, api.VolumeSpec{Volume: entry.Volume, Target: entry.Target, Ephemeral: entry.Ephemeral})
+	return entry.Volume == v.Name ||
+		isOwnVolume(v, api.Service{Name: service}, api.VolumeSpec{Volume: entry.Volume, Target: entry.Target, Ephemeral: entry.Ephemeral})
 }
 
 // checkReachable refuses to start services whose volumes are on a lost or missing node. They would

@@ -18,7 +18,9 @@ import (
 
 // baseImage finds the image that the workload names, and fetches it if the engine lacks it. It also
 // returns the engine's name of it.
-func (s *imageStore) baseImage(ctx context.Context, instance driver.Instance, progress func(step, message string)) (name string, found image.InspectResponse, err error) {
+func (s *imageStore) baseImage(ctx context.Context, instance driver.Instance,
+	progress func(step, message string),
+) (name string, found image.InspectResponse, err error) {
 	err = s.pullAgain(ctx, instance, progress)
 	for fetches := 0; err == nil; fetches++ {
 		var usable bool

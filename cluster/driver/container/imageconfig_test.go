@@ -146,7 +146,8 @@ func TestIncompleteImageLosesNothing(t *testing.T) {
 			t.Errorf("got %v, want a refusal", err)
 		}
 	})
-	left, err := n.engine.ContainerList(t.Context(), container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", ours.LabelCluster+"="+n.config.Cluster))})
+	inCluster := filters.NewArgs(filters.Arg("label", ours.LabelCluster+"="+n.config.Cluster))
+	left, err := n.engine.ContainerList(t.Context(), container.ListOptions{All: true, Filters: inCluster})
 	if err != nil || len(left) != 1 {
 		t.Errorf("%d containers, %v; want only that of the uploaded image", len(left), err)
 	}

@@ -173,7 +173,8 @@ func (s *imageStore) dropPrivate(ctx context.Context) error {
 	const doing = "remove the cluster's private images"
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
-	others, err := s.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", LabelCluster+"="+s.config.Cluster))})
+	inCluster := filters.NewArgs(filters.Arg("label", LabelCluster+"="+s.config.Cluster))
+	others, err := s.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: inCluster})
 	if err != nil || len(others) > 0 {
 		return classify(doing, err)
 	}
@@ -184,7 +185,8 @@ func (s *imageStore) dropPrivate(ctx context.Context) error {
 	var marked, grants, marks []string
 	prefix := markRepository(s.config.Cluster) + ":"
 	for _, one := range all {
-		grants = append(grants, slices.DeleteFunc(slices.Clone(one.RepoTags), func(tag string) bool { return !strings.HasPrefix(tag, s.grantRepository()+":") })...)
+		notGrant := func(tag string) bool { return !strings.HasPrefix(tag, s.grantRepository()+":") }
+		grants = append(grants, slices.DeleteFunc(slices.Clone(one.RepoTags), notGrant)...)
 		marks = append(marks, slices.DeleteFunc(slices.Clone(one.RepoTags), func(tag string) bool { return !strings.HasPrefix(tag, prefix) })...)
 	}
 	for _, one := range all {

@@ -103,7 +103,8 @@ func TestTerminal(t *testing.T) {
 	// The second run is in a container that replaces the first.
 	for _, volumes := range [][]driver.Volume{nil, {emptyVolume(t, "/data")}} {
 		c.with(volumes...)
-		c.want("until rm /begun 2>/dev/null; do :; done; echo ${GONE-unset} $KEPT $SET; grep search /etc/resolv.conf", "unset image own search tenant.test a.test")
+		c.want("until rm /begun 2>/dev/null; do :; done; echo ${GONE-unset} $KEPT $SET; grep search /etc/resolv.conf",
+			"unset image own search tenant.test a.test")
 		ctx, cancel := context.WithTimeout(t.Context(), patient)
 		reader, writer := io.Pipe()
 		go func() { writer.CloseWithError(n.driver.Logs(ctx, c.instance.ID, -1, true, writer)) }()

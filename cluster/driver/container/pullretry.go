@@ -30,7 +30,8 @@ var (
 	pullUnreachable = lazyregexp.New(`dial \w+:? lookup |network is unreachable`)
 	pullMissing     = lazyregexp.New(`(?i)manifest unknown|name unknown|not found`)
 	pullDenied      = lazyregexp.New(`(?i)access denied|denied:|: denied\b|unauthorized|forbidden|no basic auth|authentication required`)
-	pullUnusable    = lazyregexp.New(`x509: |HTTP response to HTTPS client|no match(ing manifest| for platform)|unsupported|cannot be used on this platform|failed to register layer|failed to extract layer|invalid reference`)
+	pullUnusable    = lazyregexp.New(`x509: |HTTP response to HTTPS client|no match(ing manifest| for platform)|unsupported|` +
+		`cannot be used on this platform|failed to register layer|failed to extract layer|invalid reference`)
 )
 
 // denial is the message of a registry that wants a login, or another one.

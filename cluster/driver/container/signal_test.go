@@ -26,7 +26,11 @@ func TestSignalAndDetachedCommand(t *testing.T) {
 
 	// It can only go on after Exec has returned.
 	script := "until test -e /go; do sleep 0.05; done; echo $WORD >/detached"
-	_, err := n.driver.Exec(t.Context(), c.instance.ID, driver.Execution{Command: []string{"sh", "-c", script}, Environment: []string{"WORD=done"}, Detach: true})
+	_, err := n.driver.Exec(t.Context(), c.instance.ID, driver.Execution{
+		Command:     []string{"sh", "-c", script},
+		Environment: []string{"WORD=done"},
+		Detach:      true,
+	})
 	require.NoError(t, err)
 	c.want("touch /go", "")
 	awaits("/detached", "done")

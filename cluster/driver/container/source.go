@@ -46,7 +46,8 @@ func (d *Driver) sourceOf(ctx context.Context, instance driver.Instance, progres
 		return source{}, classify("image "+instance.Spec.Image, err)
 	}
 	if instance.Spec.RunsImageCommand() && len(base.Config.Cmd) == 0 {
-		return source{}, fmt.Errorf("%w: its entrypoint is empty, and image %s has no command; add command to the workload", cluster.ErrInvalid, instance.Spec.Image)
+		return source{}, fmt.Errorf("%w: its entrypoint is empty, and image %s has no command; add command to the workload",
+			cluster.ErrInvalid, instance.Spec.Image)
 	}
 	return source{reference: name, declared: declaredBy(base), kept: kept.kept, root: kept.root}, nil
 }
