@@ -89,7 +89,10 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 		return err
 	}
 	defer release()
-	if err := d.requestGated(ctx, instance, ready.reference, *host); !errors.Is(err, errNoGate) {
+	config := d.engineConfig(instance, ready.reference)
+	// A new root does not inherit the kept image's label, and Status needs its list of volumes.
+	config.Labels[labelKept] = keptRecord{Volumes: from.kept.Volumes}.label()
+	if err := d.requestGated(ctx, instance, *config, *host); !errors.Is(err, errNoGate) {
 		return err
 	}
 	on, err := d.network(ctx, instance.ID, instance.Spec.DockerDNS)
@@ -98,7 +101,7 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 	}
 	host.NetworkMode = container.NetworkMode(on)
 	networks := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{on: endpoint(instance, "")}}
-	return d.request(ctx, instance.ID, d.engineConfig(instance, ready.reference), host, networks)
+	return d.request(ctx, instance.ID, config, host, networks)
 }
 
 // request sends a create to the engine.

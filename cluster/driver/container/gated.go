@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -115,7 +116,7 @@ func needsEngineNetwork(instance driver.Instance) bool {
 }
 
 // requestGated creates a gated container. It returns errNoGate if that is not possible.
-func (d *Driver) requestGated(ctx context.Context, instance driver.Instance, image string, host container.HostConfig) error {
+func (d *Driver) requestGated(ctx context.Context, instance driver.Instance, config container.Config, host container.HostConfig) error {
 	if needsEngineNetwork(instance) {
 		return errNoGate
 	}
@@ -125,7 +126,7 @@ func (d *Driver) requestGated(ctx context.Context, instance driver.Instance, ima
 	} else if !usable {
 		return errNoGate
 	}
-	config := d.engineConfig(instance, image)
+	config.Labels = maps.Clone(config.Labels)
 	options, _ := json.Marshal(endpoint(instance, "").DriverOpts) // it holds only strings
 	config.NetworkDisabled, config.Labels[labelEndpoint] = true, string(options)
 	host.NetworkMode = network.NetworkNone
@@ -140,7 +141,7 @@ func (d *Driver) requestGated(ctx context.Context, instance driver.Instance, ima
 		}
 		host.Mounts = append(host.Mounts, mount.Mount{Type: mount.TypeBind, Source: source, Target: target, ReadOnly: host.ReadonlyRootfs})
 	}
-	err = d.request(ctx, instance.ID, config, &host, nil)
+	err = d.request(ctx, instance.ID, &config, &host, nil)
 	if err != nil && (strings.Contains(err.Error(), string(d.ports)) || strings.Contains(err.Error(), directory)) {
 		d.log.Debug("the container gets an engine network", "instance", instance.ID, "reason", err)
 		return errNoGate

@@ -63,5 +63,11 @@ func TestNewRootKeepsImageVolumes(t *testing.T) {
 	named := emptyVolume(t, "/srv/db")
 	c.with(named).want(show, "two fresh")
 	wantFile(t, named, "row", "two\n")
+
+	c.instance.Root, c.instance.Spec.Image = 4, n.image(t, declaring("/srv/db"), 2)
+	c.with(named, emptyVolume(t, "/srv/more"))
+	if status, err := n.driver.Status(t.Context(), c.instance.ID); err != nil || !status.Covered {
+		t.Errorf("a new root does not report the covered VOLUME data: %+v, %v", status, err)
+	}
 	c.delete()
 }

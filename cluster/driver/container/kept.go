@@ -26,7 +26,7 @@ import (
 // container removed, without those volumes. At every moment either the container or the kept image
 // has the newest data.
 
-// labelKept is the label of a kept image that holds its keptRecord, as JSON.
+// labelKept holds a kept image's keptRecord, as JSON. A container's has the record's volumes.
 const labelKept = "ciao.kept"
 
 // maxLayers is the depth at which a kept image is flattened. The engine allows 125 layers, and each
@@ -40,6 +40,11 @@ type keptRecord struct {
 	// fingerprints of the saved container's writable volumes, which are not filled again
 	Filled []string `json:"filled,omitempty"`
 	Nonce  string   `json:"nonce,omitempty"` // tells this kept image from an earlier one
+}
+
+func (r keptRecord) label() string {
+	label, _ := json.Marshal(r) // it holds only strings
+	return string(label)
 }
 
 func (d *Driver) keptRepository() string { return "ciao-kept/" + d.config.Cluster }
@@ -83,10 +88,9 @@ func parseRecord(label string) (record keptRecord) {
 
 // keptConfig is a container's configuration with a record, for its kept image.
 func keptConfig(found container.InspectResponse, record keptRecord) *container.Config {
-	label, _ := json.Marshal(record) // it holds only strings
 	config := *found.Config
 	config.Labels = maps.Clone(config.Labels)
-	config.Labels[labelKept] = string(label)
+	config.Labels[labelKept] = record.label()
 	return &config
 }
 

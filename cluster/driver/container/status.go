@@ -65,7 +65,6 @@ func (d *Driver) status(ctx context.Context, found container.InspectResponse) (d
 		Started:    instant(state.StartedAt),
 		Finished:   instant(state.FinishedAt),
 	}
-	// A container inherits the label of its kept image, which lists the covered volumes.
 	covered := parseRecord(found.Config.Labels[labelKept]).Volumes
 	status.ImageVolumes = len(ownVolumes(found, covered)) > 0
 	status.Covered = status.ImageVolumes && len(ownVolumes(found, nil)) == 0
