@@ -28,7 +28,7 @@ func (c Containers) StopWithin(ctx context.Context, scope, ref, grace string, ma
 	if err != nil || parsed < 0 || parsed > cluster.MaxStopGrace {
 		return cluster.Instance{}, fmt.Errorf("%w: grace must be a duration from 0s to %s", cluster.ErrInvalid, cluster.MaxStopGrace)
 	}
-	return c.Controller.changeInstance(ctx, scope, ref, match, func(r store.Reader, i *cluster.Instance, now time.Time) error {
+	return c.Controller.changeInstance(ctx, scope, ref, match, func(r store.Tx, i *cluster.Instance, now time.Time) error {
 		if i.Desired == cluster.WantActive {
 			i.Grace = parsed
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -14,7 +15,13 @@ import (
 // StartInstance starts an instance that has ended, on its node if it has one. An active one is left
 // alone.
 func (c *Controller) StartInstance(ctx context.Context, scope, ref string, match ...Tag) (cluster.Instance, error) {
-	return c.changeInstance(ctx, scope, ref, match, startAlone)
+	return c.changeInstance(ctx, scope, ref, match, func(tx store.Tx, i *cluster.Instance, now time.Time) error {
+		stopped := i.State == cluster.Stopped
+		if err := startAlone(tx, i, now); err != nil || !stopped {
+			return err
+		}
+		return service.ContinueUpdate(tx, c.site, i)
+	})
 }
 
 // StopInstance stops an instance, which keeps id, name, addresses and node. One that has ended is
@@ -27,14 +34,14 @@ func (c *Controller) StopInstance(ctx context.Context, scope, ref string, match 
 // DeleteInstance deletes an instance. It stays in the list as deleting until its node has
 // confirmed.
 func (c *Controller) DeleteInstance(ctx context.Context, scope, ref string, match ...Tag) (cluster.Instance, error) {
-	return c.changeInstance(ctx, scope, ref, match, func(_ store.Reader, i *cluster.Instance, now time.Time) error {
+	return c.changeInstance(ctx, scope, ref, match, func(_ store.Tx, i *cluster.Instance, now time.Time) error {
 		state.WantDeleted(i, now)
 		return nil
 	})
 }
 
 // changeInstance changes what is wanted of one instance, after unfolding its batch.
-func (c *Controller) changeInstance(ctx context.Context, scope, ref string, match []Tag, change func(store.Reader, *cluster.Instance, time.Time) error) (changed cluster.Instance, err error) {
+func (c *Controller) changeInstance(ctx context.Context, scope, ref string, match []Tag, change func(store.Tx, *cluster.Instance, time.Time) error) (changed cluster.Instance, err error) {
 	if err := c.unfoldFor(ctx, scope, ref); err != nil {
 		return changed, err
 	}
@@ -54,7 +61,7 @@ func (c *Controller) changeInstance(ctx context.Context, scope, ref string, matc
 			return fmt.Errorf("instance %q: %w", ref, err)
 		}
 		changed = instance
-		if instance.State == before.State && instance.Desired == before.Desired {
+		if instance.State == before.State && instance.Desired == before.Desired && instance.Member.Restarting == before.Member.Restarting {
 			return nil
 		}
 		if before.State == cluster.Failed { // it occupies its node again
@@ -102,7 +109,7 @@ func wantActive(i *cluster.Instance, now time.Time) error {
 	return fmt.Errorf("%w: it is %s; wait until that has finished", cluster.ErrConflict, i.State)
 }
 
-func wantStopped(r store.Reader, i *cluster.Instance, now time.Time) error {
+func wantStopped(r store.Tx, i *cluster.Instance, now time.Time) error {
 	switch {
 	case i.State == cluster.Deleting:
 		return fmt.Errorf("%w: it is being deleted", cluster.ErrConflict)
@@ -117,7 +124,7 @@ func wantStopped(r store.Reader, i *cluster.Instance, now time.Time) error {
 	case i.State == cluster.Pending && i.Node == "":
 		state.Enter(i, cluster.Stopped, "", now)
 	}
-	i.Desired = cluster.WantStopped
+	i.Desired, i.Member.Restarting = cluster.WantStopped, false // its service must not start it again
 	return nil
 }
 

@@ -24,7 +24,7 @@ func (c *Controller) RetryPulls(ctx context.Context, tenant, registry string) er
 		if !denied(instance) {
 			continue
 		}
-		_, err := c.changeInstance(ctx, tenant, instance.ID, nil, func(r store.Reader, i *cluster.Instance, now time.Time) error {
+		_, err := c.changeInstance(ctx, tenant, instance.ID, nil, func(r store.Tx, i *cluster.Instance, now time.Time) error {
 			if !denied(*i) { // a user has changed it meanwhile
 				return nil
 			}

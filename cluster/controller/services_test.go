@@ -118,3 +118,24 @@ func TestUpdateSurvivesAFaultAtEveryStep(t *testing.T) {
 		}
 	}
 }
+
+func TestStopDuringARestartByTheService(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.services = true
+		w.restart()
+		w.rollOut(containerSpec(), func() {})
+		w.services = false
+		w.restart()
+		i := w.instances()[0]
+		i.Desired, i.Member.Restarting = cluster.WantStopped, true
+		if _, err := w.db.Update(w.ctx, func(tx store.Tx) error { return state.Instances.Put(tx, i) }); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := w.c.StopInstance(w.ctx, w.tenant.ID, i.ID); err != nil {
+			t.Fatal(err)
+		}
+		if now, _ := state.Instances.Get(w.db.Latest(), i.ID); now.Member.Restarting {
+			t.Error("its service would start it again")
+		}
+	})
+}

@@ -220,7 +220,8 @@ func (p planning) prune() {
 		}
 	}
 	for j := range state.Jobs.By(p.Tx, state.ByTenant, p.tenant) {
-		if j.Spec.Project == p.request.Prune && !listed["job "+j.Name] && j.Lease == 0 && len(only) == 0 && p.goesOn() {
+		declared := j.Lease == 0 && j.Recipe.Spec.OneOff == nil // no manifest lists the others
+		if j.Spec.Project == p.request.Prune && !listed["job "+j.Name] && declared && len(only) == 0 && p.goesOn() {
 			p.remove(jobStep(j), state.Instances.By(p.Tx, state.ByJob, j.ID))
 		}
 	}

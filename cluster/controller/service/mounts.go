@@ -208,10 +208,7 @@ func coveredFiles(s cluster.Service, number int, was, now mount, before, after [
 // node knows the VOLUME's path, so any existing path may be that one. Unless the revision is new,
 // only used volumes count.
 func hiddenImageVolumes(r store.Reader, s cluster.Service, m *member, revised bool) (losses []loss) {
-	before := allMounts(r, s, m.Spec, m.Number)
-	if m.Member.Restarting { // it gets its copies when it starts
-		before = slices.DeleteFunc(before, mount.takesCopy)
-	}
+	before := slices.DeleteFunc(allMounts(r, s, m.Spec, m.Number), mount.takesCopy) // those have no copy yet
 	tmpfs, _ := temporaryMounts(s.Current.Spec)
 	for _, now := range append(mountsOf(r, s, s.Current.Spec, m.Number), tmpfs...) {
 		had := slices.ContainsFunc(before, func(was mount) bool { return was.Target == now.Target && was.sameData(now) })

@@ -63,3 +63,27 @@ func TestUpdatesCarryImageVolumesOver(t *testing.T) {
 		}
 	})
 }
+
+func TestFailedUpdateOfCarriedDataPauses(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.deploy(complete, container("postgres:1", stopFirst), 1)
+		w.sick["web-1"] = true
+		w.deploy(cluster.RolloutPaused, container("postgres:2", stopFirst), 1)
+		if image := w.instance("web-1").Spec.Image; image != "postgres:2" {
+			t.Errorf("%s was started on data that postgres:2 may have migrated", image)
+		}
+	})
+}
+
+func TestInstanceStoppedDuringItsUpdateGetsItsVolumes(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.deploy(complete, container("postgres", stopFirst), 1)
+		w.ok(w.put(container("postgres", stopFirst, cluster.VolumeSpec{SizeMiB: 1, Target: "/db"}), 1))
+		w.plan()
+		i := w.instance("web-1")
+		i.Member.Restarting = false // as a user's stop does
+		w.expectVolumes("")
+		w.must(func(tx store.Tx) error { return ContinueUpdate(tx, w.env.Site, &i) })
+		w.expectVolumes("web-1-db@web-1/0")
+	})
+}

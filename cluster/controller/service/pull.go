@@ -54,9 +54,11 @@ func (p *planner) giveUpPull(culprit *member, why string) {
 	}
 }
 
-// mustPull reports whether a user has requested the current revision's pull.
+// mustPull reports whether a user has requested a pull that no revision has completed yet.
 func (p *planner) mustPull() bool {
-	return p.service.Current.Pulls > 0 && !p.service.Current.Good && !p.service.Rollout.Back
+	s := &p.service
+	pulled := func(r *cluster.Revision) bool { return r.Good && r.Pulls == s.Current.Pulls }
+	return s.Current.Pulls > 0 && !s.Rollout.Back && !pulled(&s.Current) && !slices.ContainsFunc(earlier(s), pulled)
 }
 
 // pullPolicy returns the pull policy for an instance of a revision. With must, the instance does

@@ -54,3 +54,22 @@ func TestFailedPullFallsBackToTheNodesImage(t *testing.T) {
 		})
 	}
 }
+
+func TestEditAfterAPullNeedsNoRegistry(t *testing.T) {
+	inWorld(t, func(w *world) {
+		spec := container("web", stopFirst)
+		w.deploy(complete, spec, 1)
+		w.deploy(complete, spec, 1, func(r *Request) { r.Pull = true })
+		spec.Command = []string{"other"}
+		w.ok(w.put(spec, 1))
+		for range 10 {
+			w.run(1)
+			for _, i := range w.instances() {
+				if i.Spec.Pull == cluster.PullAlways {
+					t.Fatalf("%s cannot start without its registry", i.Name)
+				}
+			}
+		}
+		w.settle(complete)
+	})
+}

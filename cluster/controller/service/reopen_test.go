@@ -24,11 +24,12 @@ func TestEditOfAStoppedServiceIsTriedWhenItStarts(t *testing.T) {
 			t.Run(name+"/"+string(want), func(t *testing.T) {
 				inWorld(t, func(w *world) {
 					spec := container(c.image, stopFirst)
-					w.deploy(complete, spec, 1)
+					rollsBack := func(r *Request) { r.Spec.Update.OnFailure = cluster.RollBackOnFailure }
+					w.deploy(complete, spec, 1, rollsBack)
 					edit(w, state.Instances.Table, w.instance("web-1").ID, func(i *cluster.Instance) { i.Desired = cluster.WantStopped })
 					w.run(2)
 					spec.Command, spec.Health = []string{"other"}, &cluster.Health{Port: port}
-					w.ok(w.put(spec, 1))
+					w.ok(w.put(spec, 1, rollsBack))
 					w.run(2)
 					c.revive(w)
 					for n := 0; !StatusOf(w.db.Latest(), w.service()).Settled && n < 10; n++ {

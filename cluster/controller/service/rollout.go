@@ -166,7 +166,18 @@ func (p *planner) fail(culprit *member, reason string) {
 			culprit.Member.LogUntil = p.s.now.Add(logWait)
 		}
 	}
-	p.abandon(culprit, reason, p.policy.OnFailure)
+	policy := p.policy.OnFailure
+	if s.Spec.Update.OnFailure == "" && p.mayHaveMigrated() {
+		policy = cluster.PauseOnFailure
+	}
+	p.abandon(culprit, reason, policy)
+}
+
+// mayHaveMigrated reports whether the current revision has run another program on VOLUME data that
+// an instance has carried over. The previous one may be unable to read that data now.
+func (p *planner) mayHaveMigrated() bool {
+	return p.changeOfRollback() == replace &&
+		slices.ContainsFunc(p.members, func(m *member) bool { return m.carries && m.protected() && m.Revision == p.service.Current.Number })
 }
 
 // abandon follows a policy for a failed update, as far as a rollback can help and discards no data.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -28,9 +29,16 @@ func (d *DryRun) Reserve(site Site, service cluster.Service) error {
 	return Usages.Put(d.Tx, row)
 }
 
-// CheckRecreation refuses a reserved service whose instances the quota would not admit again after
-// their deletion. That happens in a tenant that is over its quota.
+// CheckRecreation refuses a reserved service whose instances would not be admitted again after
+// their deletion, because the tenant's quota or permissions have been reduced since their creation.
 func (d *DryRun) CheckRecreation(site Site, service cluster.Service) error {
+	t, err := site.memberTemplate(d.Tx, service, 1)
+	if err == nil {
+		_, err = t.permitted(d.Tx)
+	}
+	if err != nil {
+		return err
+	}
 	tenant, usage, err := quotaOf(d.Tx, service.Tenant)
 	growth, unknown := site.demandOf(d.Tx, service, numbersAtCount(service))
 	if err := errors.Join(err, unknown); err != nil {
@@ -45,8 +53,9 @@ func (d *DryRun) CheckRecreation(site Site, service cluster.Service) error {
 		}
 	}
 	shrinkage := quota.Sub(positive(growth), growth) // Reserve has not credited it
-	if _, err := quota.Add(tenant.Quota, quota.Sub(quota.Sub(usage, shrinkage), asked), asked); err != nil {
-		return fmt.Errorf("tenant %s: %w", tenant.Name, err)
+	_, oversized := quota.Reserve(tenant.Quota, cluster.Usage{}, t.Instance.Resources(), 0)
+	if _, err := quota.Add(tenant.Quota, quota.Sub(quota.Sub(usage, shrinkage), asked), asked); err != nil || oversized != nil {
+		return fmt.Errorf("tenant %s: %w", tenant.Name, cmp.Or(err, oversized))
 	}
 	return nil
 }

@@ -137,7 +137,8 @@ func checkStaysEmpty(r store.Reader, v cluster.Volume, i cluster.Instance) error
 		for member := range Instances.By(r, ByService, s.ID) {
 			hasData := DataOutsideVolumes(member) != "" || slices.ContainsFunc(member.Spec.Volumes, around)
 			if hasData && v.PlacesIn(member.ID) == nil {
-				return passingConflict("it must stay empty until it has a copy of the data of instance %s; finish or roll back the update of service %s", member.Name, s.Name)
+				return passingConflict("it must stay empty until it has a copy of the data of instance %s; "+
+					"finish or roll back the update of service %s", member.Name, s.Name)
 			}
 		}
 	}
