@@ -114,6 +114,9 @@ func TestComposeExitCodeFrom(t *testing.T) {
 	}
 	says(t, 0, "compose up --exit-code-from tests tests") // the dependencies stay
 	says(t, 0, "compose ps --services", `^db\n$`)
+
+	rewrite(t, text, "exit 7", "exit 3") // a rollback would run the tests that passed
+	says(t, 3, "compose up --exit-code-from tests")
 }
 
 func TestComposeRestartSendsMountedFiles(t *testing.T) {

@@ -134,3 +134,28 @@ func TestComposeNamedTwinGetsNoFolders(t *testing.T) {
 	require.NoError(t, os.RemoveAll(prod)) // as on another machine
 	says(t, 0, "compose up", `are those of .*app +unchanged`)
 }
+
+func TestComposeDownDeploysNothing(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services: {db: {image: "simulated/volume:1", ports: ["5432:5432"], environment: [VERSION=1]}}`
+	enterProject(t, "shop", text)
+	says(t, 0, "compose up")
+	rewrite(t, text, "VERSION=1", "VERSION=2")
+	says(t, 0, "compose up")
+	says(t, 0, "rollback service shop-db --wait")
+	says(t, 0, "compose down", "db keeps its ports")
+	says(t, 0, "show instance shop-db-1 -f {{.state}}{{.revision}}", `^stopped1\n`)
+}
+
+func TestComposeRenewsVolumesOfAProjectThatIsDown(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	enterProject(t, "shop", `services: {web: {image: web, volumes: [/cache]}, db: {image: db, volumes: [/data]}}`)
+	id := func(volume string) string { return works(t, "show", "volume", volume, "-f", "{{.id}}") }
+	says(t, 0, "compose up")
+	cache, data := id("shop-web-1-cache"), id("shop-db-1-data")
+	says(t, 0, "compose down")
+	says(t, 0, "compose up -V web")
+	if id("shop-web-1-cache") == cache || id("shop-db-1-data") != data {
+		t.Error("up -V web must renew the volume of web, and only that")
+	}
+}

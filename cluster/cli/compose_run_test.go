@@ -3,6 +3,7 @@ package cli_test
 import (
 	"bytes"
 	"net/http"
+	"os"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/cli"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -33,6 +35,8 @@ func TestComposeRun(t *testing.T) {
 	says(t, 0, "list jobs -f {{.name}}", `^$`)
 
 	says(t, 0, "compose run -d db_main", `(?m)^shop-db-main-run-\w+-1-1$`)
+	require.NoError(t, os.WriteFile("manifest.yaml", []byte("name: shop\nvolumes: [{name: other, size_mib: 1}]\n"), 0o600))
+	says(t, 0, "apply -f manifest.yaml --prune") // it lists no one-off container, and so prunes none
 	says(t, 0, "compose up --force-recreate")
 	says(t, 0, "compose down -v", `one-off container shop-db-main-run-\S+ still runs`)
 	says(t, 0, "list volumes -f {{.name}}", `shop-data\n`)

@@ -211,10 +211,17 @@ func TestComposeRecreatesNothingOverQuota(t *testing.T) {
 	enterProject(t, "shop", "services: {a: {image: web}, b: {image: web, scale: 2}}")
 	says(t, 0, "compose up", `a +created`)
 	limit(2)
-	says(t, 6, "compose up --force-recreate a", `nothing was changed.*recreating service "shop-a".*the limit is 2, 2 are in use, and 1 more`)
+	says(t, 6, "compose up -V a", `nothing was changed.*recreating service "shop-a".*the limit is 2, 2 are in use, and 1 more`)
 	says(t, 0, "compose up", `a +unchanged`)
+	says(t, 0, "compose up --force-recreate a", `a +recreated`) // the successor takes its predecessor's share
 	limit(3)
-	says(t, 0, "compose up --force-recreate", `a +recreated`)
+	says(t, 0, "compose up -V", `a +recreated`)
+	a.Change(func(tx store.Tx) error {
+		tenant, err := state.Tenants.Get(tx, apiservertest.Blue)
+		tenant.Quota.InstanceMemoryMiB = 16
+		return errors.Join(err, state.Tenants.Put(tx, tenant))
+	})
+	says(t, 6, "compose up -V a", `nothing was changed.*instance_memory_mib`)
 }
 
 func TestComposeFailures(t *testing.T) {
@@ -260,7 +267,7 @@ volumes: {outer: {external: true, name: shop-outer}}
 	says(t, 3, "compose port cache 6379", `publishes none`)
 	says(t, 0, "compose up", `cache +started +running +\S+:6379`)
 	says(t, 0, "compose up --force-recreate", `cache +recreated`)
-	says(t, 4, "compose up --scale cache=0", "nothing was changed.*up -V cache")
+	says(t, 4, "compose up --scale cache=0", "nothing was changed.*use --force")
 	rewrite(t, text, "A=1", "A=2")
 	says(t, 0, "compose up", `cache +changed`)
 	if identity() != first {

@@ -56,6 +56,14 @@ func (p *Project) Output(files *compose.Project, services []string) (_ logmerge.
 	}, since
 }
 
+// pauseOnFailure keeps a failed revision in place, so that its exit code counts. After a rollback,
+// the previous revision would run and report its own.
+func (u *upRun) pauseOnFailure() {
+	for n := range u.project.Files.Services {
+		u.project.Files.Services[n].Update.OnFailure = cluster.PauseOnFailure
+	}
+}
+
 // rearm stops the completed services, so that this run starts them again and judges no stale exit.
 func (u *upRun) rearm(ctx context.Context) (err error) {
 	finished := where(u.before.Services, func(s api.Service) bool {

@@ -159,7 +159,7 @@ func (t *Teardown) releasePorts(ctx context.Context) {
 			continue
 		}
 		w.Ports = nil
-		if _, err := t.putWorkload(ctx, s, w, false); err != nil {
+		if _, err := t.adjust(ctx, s, w); err != nil {
 			t.warn("%s keeps its ports: %v", composeName(s), err)
 		}
 	}

@@ -3,7 +3,6 @@ package project
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -159,7 +158,7 @@ func (p *Project) setGrace(ctx context.Context, selected []api.Service, grace *t
 		}
 		w := p.Workloads[s.Workload]
 		w.StopGrace = grace.String()
-		applied, err := p.putWorkload(ctx, s, w, false)
+		applied, err := p.adjust(ctx, s, w)
 		if err != nil {
 			return fmt.Errorf("apply --timeout to %s: %w; run the command without it", composeName(s), err)
 		}
@@ -177,15 +176,31 @@ func (p *Project) setGrace(ctx context.Context, selected []api.Service, grace *t
 	return ctx.Err()
 }
 
-// putWorkload gives a service an edited copy of its workload. A change of ports or of the grace
-// period restarts nothing.
-func (p *Project) putWorkload(ctx context.Context, s api.Service, w api.Workload, force bool) (api.Applied, error) {
-	var recipe api.CreateWorkload
-	shown, err := json.Marshal(w)
-	if err := errors.Join(err, json.Unmarshal(shown, &recipe)); err != nil {
+// adjust changes the ports or the grace period of a service, and restarts nothing. It refuses if
+// the instances differ from the workload in more, as after a build or a rollback.
+func (p *Project) adjust(ctx context.Context, s api.Service, w api.Workload) (api.Applied, error) {
+	put, err := withWorkload(s, w)
+	if err != nil {
 		return api.Applied{}, err
 	}
-	return p.Client.PutService(ctx, s.Name, api.PutService{
+	plan, err := p.Client.Plan(ctx, api.PlanRequest{Services: []api.PlannedService{{Name: s.Name, PutService: put}}})
+	if err != nil {
+		return api.Applied{}, err
+	}
+	if slices.ContainsFunc(plan.Services, func(step api.PlanStep) bool { return step.Effect != cluster.EffectNone }) {
+		return api.Applied{}, conflict("that would also update it to a version that it does not run yet")
+	}
+	return p.Client.PutService(ctx, s.Name, put) // it repeats a refusal of the plan
+}
+
+// withWorkload returns the request that gives a service an edited copy of its workload.
+func withWorkload(s api.Service, w api.Workload) (api.PutService, error) {
+	var recipe api.CreateWorkload
+	shown, err := json.Marshal(w)
+	if err == nil {
+		err = json.Unmarshal(shown, &recipe)
+	}
+	return api.PutService{
 		Workload:  s.Workload,
 		Recipe:    &recipe,
 		Project:   s.Project,
@@ -194,8 +209,7 @@ func (p *Project) putWorkload(ctx context.Context, s api.Service, w api.Workload
 		OnLost:    s.OnLost,
 		Aliases:   s.Aliases,
 		DependsOn: s.DependsOn,
-		Force:     force,
-	})
+	}, err
 }
 
 // rotationTimeout bounds the wait for the revisions that a new value of a secret causes.

@@ -81,7 +81,7 @@ func (p *Project) Remove(ctx context.Context, confirmed []api.Service, volumes b
 		return err
 	}
 	if volumes {
-		deleted, err := now.deleteAnonymous(ctx, doomed)
+		deleted, err := now.deleteOwn(ctx, func(v api.Volume) bool { return now.anonymousIn(doomed, v) })
 		if now.reportDeleted(KindVolumes, deleted); err != nil {
 			return err
 		}
@@ -89,13 +89,16 @@ func (p *Project) Remove(ctx context.Context, confirmed []api.Service, volumes b
 	return deleteUnused(ctx, namesOf(doomed, func(s api.Service) string { return s.Workload }), p.Client.DeleteWorkload)
 }
 
-// deleteAnonymous deletes the anonymous volumes of deleted services.
-func (p *Project) deleteAnonymous(ctx context.Context, gone []api.Service) ([]string, error) {
+// deleteOwn deletes the selected volumes of the project.
+func (p *Project) deleteOwn(ctx context.Context, selected func(api.Volume) bool) ([]string, error) {
 	all, err := p.Client.Volumes(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return p.deleteVolumes(ctx, where(all, func(v api.Volume) bool {
-		return v.Project == p.Name && slices.ContainsFunc(gone, func(s api.Service) bool { return isAnonymous(v, s, p.Workloads[s.Workload]) })
-	}))
+	return p.deleteVolumes(ctx, where(all, func(v api.Volume) bool { return v.Project == p.Name && selected(v) }))
+}
+
+// anonymousIn reports whether a volume is an anonymous one of one of the services.
+func (p *Project) anonymousIn(some []api.Service, v api.Volume) bool {
+	return slices.ContainsFunc(some, func(s api.Service) bool { return isAnonymous(v, s, p.Workloads[s.Workload]) })
 }

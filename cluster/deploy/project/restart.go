@@ -92,7 +92,11 @@ func (p *Project) resend(ctx context.Context, selected []api.Service, o RestartO
 		}) {
 			continue
 		}
-		if updated[s.Name], err = p.putWorkload(ctx, s, w, o.Force); err != nil {
+		put, err := withWorkload(s, w)
+		if put.Force = o.Force; err == nil {
+			updated[s.Name], err = p.Client.PutService(ctx, s.Name, put)
+		}
+		if err != nil {
 			return nil, fmt.Errorf("send the mounted files of %s: %w", composeName(s), err)
 		}
 	}

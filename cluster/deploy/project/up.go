@@ -24,8 +24,8 @@ type UpOptions struct {
 	Supply supply.Options
 	Pull   string // always, missing or never; empty follows the files
 
-	Recreate      bool // delete and create the services even if they have not changed
-	Renew         bool // the same, and discard their anonymous volumes
+	Recreate      bool // give the services new containers even if they have not changed
+	Renew         bool // delete and create them, and discard their anonymous volumes
 	NoRecreate    bool // only start and scale the services that exist
 	RemoveOrphans bool // delete the services that have left the files
 	Force         bool // allow changes that discard, hide or detach data
@@ -105,10 +105,11 @@ type upRun struct {
 	orphans   []api.Service
 	assumed   api.Assumed    // the uploads and secrets that have not been sent yet
 	kept      map[string]int // the counts of the services that NoRecreate leaves as they are, by name
-	recreated []api.Service
-	rerooted  []string // names of the services that are recreated in place, because of their VOLUME data
-	pulled    []string // names of the services whose images nodes pull again
-	begun     bool     // the cluster may have been changed
+	recreated []api.Service  // that Renew deletes
+	renewed   []string       // names of the services that lose their anonymous volumes, even if they are down
+	rerooted  []string       // names of the services that Recreate updates
+	pulled    []string       // names of the services whose images nodes pull again
+	begun     bool           // the cluster may have been changed
 }
 
 func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
@@ -139,6 +140,9 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 	}
 	u.withdrawTask()
 	u.deferNewKeys()
+	if u.Abort.Enabled() {
+		u.pauseOnFailure()
+	}
 	p, err := u.plan(ctx)
 	if err != nil {
 		return none, err
@@ -193,10 +197,6 @@ func (u *upRun) newPlan(ctx context.Context) (*deploy.Plan, error) {
 }
 
 func (u *upRun) planOptions() deploy.Options {
-	var renewed []string
-	if u.Renew {
-		renewed = namesOf(u.recreated, serviceName)
-	}
 	return deploy.Options{
 		Prune:     u.RemoveOrphans && len(u.orphans) > 0,
 		PruneOnly: namesOf(u.orphans, serviceName),
@@ -204,7 +204,7 @@ func (u *upRun) planOptions() deploy.Options {
 		Pulled:    u.pulled,
 		Recreate:  namesOf(u.recreated, serviceName),
 		NewRoot:   u.rerooted,
-		Renew:     renewed,
+		Renew:     u.renewed,
 		TakeOver:  u.TakeOver,
 		Assumed:   u.assumed,
 		Observer:  u.before.Observer,
@@ -238,10 +238,10 @@ func (u *upRun) change(ctx context.Context, p *deploy.Plan, supplies *supply.Sup
 	if err != nil {
 		return nil, err
 	}
-	if err := u.deleteNewRoot(ctx); err != nil {
+	if err := u.deleteRecreated(ctx); err != nil {
 		return nil, err
 	}
-	if rotated || len(u.recreated) > 0 {
+	if rotated || len(u.renewed) > 0 {
 		u.assumed = api.Assumed{}
 		if p, err = u.newPlan(ctx); err != nil {
 			if refused, ok := errors.AsType[*deploy.UnchangedError](err); ok {
@@ -267,13 +267,12 @@ func suppliedResults(supplies *supply.Supply) (results []deploy.Result) {
 	return results
 }
 
-// deleteNewRoot deletes the services that are recreated, so that the controller stops them and
-// starts their successors in dependency order. With -V their anonymous volumes go, too.
-func (u *upRun) deleteNewRoot(ctx context.Context) error {
-	if err := u.before.delete(ctx, u.recreated); err != nil || !u.Renew || len(u.recreated) == 0 {
+// deleteRecreated deletes the renewed services, and then their anonymous volumes.
+func (u *upRun) deleteRecreated(ctx context.Context) error {
+	if err := u.before.delete(ctx, u.recreated); err != nil || len(u.renewed) == 0 {
 		return err
 	}
-	_, err := u.before.deleteAnonymous(ctx, u.recreated)
+	_, err := u.before.deleteOwn(ctx, func(v api.Volume) bool { return u.before.anonymousIn(u.recreated, v) || u.renews(v) })
 	return err
 }
 
@@ -289,8 +288,9 @@ func (u *upRun) collectOrphans(ctx context.Context) error {
 
 // describeRest prints the actions that a dry run's plan omits.
 func (u *upRun) describeRest() {
-	if len(u.recreated) > 0 {
-		u.before.note("would recreate %s", composeNames(u.recreated))
+	recreates := func(s api.Service) bool { return includes(u.recreated, s.Name) || slices.Contains(u.rerooted, s.Name) }
+	if recreated := where(u.before.Services, recreates); len(recreated) > 0 {
+		u.before.note("would recreate %s", composeNames(recreated))
 	}
 	if len(u.pulled) > 0 {
 		u.before.note("would pull the images of %s again, and replace their instances", strings.Join(u.pulled, ", "))

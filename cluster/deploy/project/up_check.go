@@ -68,14 +68,28 @@ func (u *upRun) updates(s api.Service) bool { return u.entryOf(s.Name) >= 0 }
 // needs reports whether a service that is to run mounts a volume. Renew replaces anonymous ones.
 func (u *upRun) needs(v api.Volume) bool {
 	for n, s := range u.project.Files.Services {
-		mounts := slices.ContainsFunc(u.specOf(n).Volumes, func(entry cluster.VolumeSpec) bool {
-			return isMountOf(v, s.Name, entry) && !(entry.Volume == "" && u.Renew && includes(u.recreated, s.Name))
-		})
+		mounts := slices.ContainsFunc(u.specOf(n).Volumes, func(entry cluster.VolumeSpec) bool { return isMountOf(v, s.Name, entry) })
 		if mounts && (s.Count == nil || *s.Count > 0) {
-			return true
+			return !u.renews(v)
 		}
 	}
 	return false
+}
+
+// renews reports whether the files mount a volume only as an anonymous one of a renewed service.
+func (u *upRun) renews(v api.Volume) (renews bool) {
+	for n, s := range u.project.Files.Services {
+		for _, entry := range u.specOf(n).Volumes {
+			if !isMountOf(v, s.Name, entry) {
+				continue
+			}
+			if entry.Volume != "" || !slices.Contains(u.renewed, s.Name) {
+				return false
+			}
+			renews = true
+		}
+	}
+	return renews
 }
 
 func (u *upRun) entryOf(name string) int {
@@ -108,14 +122,20 @@ func (u *upRun) takenNames() (problems config.Errors) {
 }
 
 // chooseRecreated selects the services on the command line, or all. As with Docker, the
-// dependencies of named services are not recreated.
+// dependencies of named services are not recreated. Only Renew deletes a service; otherwise it is
+// an update, with all the guarantees of one.
 func (u *upRun) chooseRecreated() error {
+	for _, s := range u.project.Files.Services {
+		if u.Renew && (len(u.Services) == 0 || slices.Contains(u.Services, s.Aliases[0])) {
+			u.renewed = append(u.renewed, s.Name)
+		}
+	}
 	var problems config.Errors
 	for _, s := range u.before.Services {
 		if !u.starts(s) || !u.Recreate && !u.Renew || len(u.Services) > 0 && !slices.Contains(u.Services, composeName(s)) {
 			continue
 		}
-		if u.before.holdsData(s) && !u.Renew {
+		if !u.Renew {
 			u.rerooted = append(u.rerooted, s.Name)
 			continue
 		}

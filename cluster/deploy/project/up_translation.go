@@ -38,7 +38,7 @@ func (u *upRun) deferNewKeys() {
 		earlier.TTY, earlier.StdinOpen, earlier.UnsetEnvironment = false, false, nil
 		s, exists := u.before.Service(wanted.Name)
 		terminal := spec.TTY || spec.StdinOpen
-		replaced := slices.Contains(namesOf(u.recreated, serviceName), s.Name) || slices.Contains(u.pulled, s.Name)
+		replaced := slices.Contains(slices.Concat(namesOf(u.recreated, serviceName), u.rerooted, u.pulled), s.Name)
 		if !exists || replaced || !deploy.Describes(earlier, u.before.Workloads[s.Workload]) || terminal && s.Ready < s.Count && !u.awaited(s.Name) {
 			spec.Description = fmt.Sprintf("%s of Compose project %s", wanted.Aliases[0], u.before.Name)
 			continue
