@@ -15,6 +15,8 @@ const (
 	// After a crash it needs recoveryTime. Being active proves less: its node reports an exit late.
 	settleTime   = 500 * time.Millisecond
 	recoveryTime = 5 * time.Second
+	// An update whose instances are all ready counts as blocked after this time without progress.
+	blockedTime = 3 * time.Second
 )
 
 var conditionWords = map[cluster.Condition]string{cluster.UntilStarted: "start", cluster.UntilReady: "be healthy", cluster.UntilCompleted: "complete"}
@@ -83,6 +85,9 @@ func (w *watch) status(now *Project, s api.Service, at time.Time) (_ status, up 
 	}
 	if len(members) < s.Count && s.State != api.ServiceWaiting && s.Reason != "" {
 		return status{text: s.Reason}, false // such as a full quota
+	}
+	if s.State == api.ServiceUpdating && s.Reason != "" && (at.Sub(w.advanced) > blockedTime || w.shown[s.Name].text == s.Reason) {
+		return status{text: s.Reason}, false // such as no node for the successor
 	}
 	return starting, false
 }

@@ -87,3 +87,14 @@ func TestMissingNodeWithDataEndsTheWait(t *testing.T) {
 		t.Errorf("it waits for the node of a volume: %+v", f)
 	}
 }
+
+func TestBlockedUpdateShowsItsReason(t *testing.T) {
+	app := api.Service{Name: "app", State: api.ServiceUpdating, Count: 1, Ready: 1, Reason: "no node suits its successor"}
+	p := &Project{Instances: map[string][]api.Instance{"app": {{State: cluster.Active, Ready: true}}}}
+	w := newWatch(p)
+	for later, want := range map[time.Duration]string{0: starting.text, 2 * blockedTime: app.Reason} {
+		if got, _ := w.status(p, app, w.advanced.Add(later)); got.text != want {
+			t.Errorf("after %s it shows %q, want %q", later, got.text, want)
+		}
+	}
+}
