@@ -20,6 +20,7 @@ type check struct {
 	restarts   int
 	stop       context.CancelFunc
 	verdict    atomic.Pointer[cluster.Verdict]
+	recorded   cluster.Verdict // the owner's copy; a report is never ahead of the record
 }
 
 // tendCheck starts the health command when the instance becomes active, and stops it when that run
@@ -38,7 +39,8 @@ func (o *owner) tendCheck(ctx context.Context) {
 	if o.check == nil {
 		o.check = o.startCheck(ctx)
 	}
-	o.record.Check = o.check.verdict.Load().Status
+	o.check.recorded = *o.check.verdict.Load()
+	o.record.Check = o.check.recorded.Status
 }
 
 func (o *owner) startCheck(ctx context.Context) *check {
@@ -90,7 +92,7 @@ func (o *owner) verdict() payload.Verdict {
 	if o.check == nil {
 		return payload.Verdict{}
 	}
-	v := payload.VerdictOf(*o.check.verdict.Load())
+	v := payload.VerdictOf(o.check.recorded)
 	v.Output = bounded(v.Output)
 	return v
 }
