@@ -26,8 +26,8 @@ func (u *upRun) explain(name string, found cluster.Diagnosis) error {
 	other, inProject := u.before.Service(found.Service)
 	switch {
 	case found.Cause == cluster.CauseLocalData:
-		return conflict("this change of %s would discard the data in a VOLUME of its image; to keep it, first run up with a volume at that path "+
-			"as the only change (an anonymous one for several replicas), which copies the data; "+
+		return conflict("this change of %s would discard the data in a VOLUME of its image; to keep it, first run up with "+
+			"an unused volume at that path as the only change (an anonymous one for several replicas), which copies the data; "+
 			"to discard it, use --force, which --dry-run shows in advance", own)
 	case found.Cause != cluster.CauseClaimedVolume || !inProject || u.updates(other):
 		return nil
