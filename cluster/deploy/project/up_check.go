@@ -140,6 +140,11 @@ func (u *upRun) chooseRecreated() error {
 			continue
 		}
 		u.recreated = append(u.recreated, s)
+		if missing := where(u.before.Instances[s.Name], func(i api.Instance) bool { return i.State == cluster.Missing }); len(missing) > 0 {
+			problems = append(problems, u.project.Files.InService(u.entryOf(s.Name), "", conflict(
+				"-V would stop %s until the node of %s answers again; bring that node back, or ask an operator to run `ciao evacuate --lost` on it",
+				composeName(s), missing[0].Name)))
+		}
 		if len(s.ExternalIPs) > 0 {
 			problems = append(problems, u.project.Files.InService(u.entryOf(s.Name), "", conflict(
 				"recreating %s would detach its external IP; run `ciao detach external-ip %s` first, and attach it again afterwards",
