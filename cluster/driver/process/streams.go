@@ -86,7 +86,9 @@ func run(command *exec.Cmd, e driver.Execution, direct bool) error {
 	var relays sync.WaitGroup
 	var errs [2]error
 	relays.Go(func() { errs[0] = relay(e.Stdout, ours[1]) })
-	relays.Go(func() { errs[1] = relay(e.Stderr, ours[2]) })
+	if e.Stderr != e.Stdout {
+		relays.Go(func() { errs[1] = relay(e.Stderr, ours[2]) })
+	}
 	err := command.Wait()
 	for _, output := range ours[1:] {
 		_ = output.SetReadDeadline(time.Now().Add(outputWait)) // its relay may have closed it
