@@ -62,6 +62,9 @@ func (d *Driver) fill(ctx context.Context, probe container.InspectResponse, inst
 	if err != nil {
 		return err
 	}
+	if instance.Spec.OneOff != nil { // it may run as another user than its service, which must stay the owner
+		as = prefill.User{}
+	}
 	// An inner volume is filled from the outer one, so that comes first.
 	slices.SortFunc(volumes, func(a, b driver.Volume) int {
 		return strings.Compare(mounts.resolve(a.Target), mounts.resolve(b.Target))
