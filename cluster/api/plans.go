@@ -9,6 +9,7 @@ type PlanRequest struct {
 	Assumed
 	Prune     string            `json:"prune,omitempty" doc:"a project whose services and jobs are deleted unless they are listed here; a service with the label compose.project must be in prune_only"`
 	PruneOnly []string          `json:"prune_only,omitempty" doc:"limits pruning to the services of these names; without prune, they have left the files and are kept"`
+	Unlisted  []string          `json:"unlisted,omitempty" doc:"names of services that are still in the files but not in this request, so that no listed service counts as their renamed successor"`
 	Volumes   []CreateVolume    `json:"volumes,omitempty" doc:"created"`
 	Workloads []CreateWorkload  `json:"workloads,omitempty" doc:"created"`
 	Recipes   []CreateWorkload  `json:"recipes,omitempty" doc:"workloads that are created or replaced; each is the recipe of the services and jobs that name it"`

@@ -61,6 +61,7 @@ func planRequestOf(tenant string, body api.PlanRequest) (request plan.Request, e
 	request = plan.Request{
 		Prune:       body.Prune,
 		PruneOnly:   body.PruneOnly,
+		Unlisted:    body.Unlisted,
 		SparedLabel: api.ComposeLabel,
 		Collect:     body.Collect,
 		Images:      each(body.Images, func(i api.CreateImage) controller.ImageRequest { return controller.ImageRequest(i) }),

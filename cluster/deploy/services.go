@@ -41,6 +41,7 @@ func deploymentOf(files *config.Files, options Options) *deployment {
 		return nil
 	}
 	d := &deployment{request: api.PlanRequest{Assumed: options.Assumed, Force: options.Force, TakeOver: options.TakeOver}, recipes: map[string]*recipe{}}
+	d.request.Unlisted = options.Unlisted
 	if d.request.PruneOnly = options.PruneOnly; options.Prune {
 		d.request.Prune = files.Name
 	}

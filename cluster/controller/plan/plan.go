@@ -20,6 +20,7 @@ import (
 type Request struct {
 	Prune              string   // a project whose other services and jobs are deleted
 	PruneOnly          []string // limits pruning to these services; without Prune, they have left the files but are kept
+	Unlisted           []string // services that are in the files, but not in this request
 	SparedLabel        string   // services with this label are pruned only if PruneOnly names them
 	Collect            []string // images that are deleted if they are unused
 	Images             []controller.ImageRequest
@@ -181,29 +182,6 @@ func (p planning) rememberDeparted() {
 			p.note(Refusal{List: RefusedPruning, Err: service.RememberMounts(p.Tx, s)})
 		}
 	}
-}
-
-func (p planning) checkRename(n int) error {
-	at := slices.IndexFunc(p.plan.Services, func(step Step) bool { return step.Name == p.request.Services[n].Name })
-	if at < 0 || !p.plan.Services[at].Service.Created {
-		return nil
-	}
-	named := func(v cluster.Volume) bool {
-		return slices.ContainsFunc(p.plan.Services, func(step Step) bool { return state.NamesVolume(step.Service.Service.Current.Spec, v) }) ||
-			slices.ContainsFunc(p.request.Services, func(put Service) bool {
-				return p.refused[put.Name] && put.Edit != nil && state.NamesVolume(put.Edit.Spec, v)
-			})
-	}
-	var pruned []string
-	for _, step := range p.plan.Pruned {
-		if step.Kind == "service" {
-			pruned = append(pruned, step.Name)
-		}
-	}
-	result := &p.plan.Services[at].Service
-	notes, err := service.CheckRename(p.Tx, result.Service, named, pruned, p.request.Services[n].Force)
-	result.Notes = append(result.Notes, notes...)
-	return err
 }
 
 func (p planning) prune() {

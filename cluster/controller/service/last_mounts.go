@@ -105,9 +105,9 @@ func recallLosses(tx store.Tx, s cluster.Service) (losses []loss, err error) {
 // CheckRename refuses a new service that appears to be a renamed one without its data: it runs the
 // program of a service that has left the project, and gets an empty volume at a path where the old
 // service had data. If the old service is pruned, mounting no volume at that path is refused too.
-// The check needs the whole manifest, so a plan calls it after the last [Put], with the volumes
-// that the manifest's services name. With force it returns notes instead.
-func CheckRename(r store.Reader, s cluster.Service, named func(cluster.Volume) bool, pruned []string, force bool) (notes []string, err error) {
+// The check needs the whole manifest, so a plan calls it after the last [Put], with the mounts that
+// its services still use. With force it returns notes instead.
+func CheckRename(r store.Reader, s cluster.Service, inUse func(cluster.Volume, cluster.LastMount) bool, pruned []string, force bool) ([]string, error) {
 	mounts, program := allMounts(r, s, s.Current.Spec, numbersOrFirst(s)[0]), programOf(s)
 	if !slices.ContainsFunc(mounts, mount.startsEmpty) && len(pruned) == 0 {
 		return nil, nil
@@ -116,7 +116,7 @@ func CheckRename(r store.Reader, s cluster.Service, named func(cluster.Volume) b
 	for _, v := range state.VolumesLeftBy(r, s.Tenant, s.Spec.Project, "") {
 		for _, last := range v.Remembered() {
 			was := rememberedMount(v, last)
-			if last.Project != s.Spec.Project || last.Program != program || !was.hasData() || named(v) {
+			if last.Project != s.Spec.Project || last.Program != program || !was.hasData() || inUse(v, last) {
 				continue
 			}
 			now, swapped := successorOf(was, mounts)
@@ -134,7 +134,7 @@ func CheckRename(r store.Reader, s cluster.Service, named func(cluster.Volume) b
 			losses = append(losses, l)
 		}
 	}
-	notes, err = judgeLosses(losses, Request{Force: force})
+	notes, err := judgeLosses(losses, Request{Force: force})
 	return notes, cluster.Wrap(err, "service %q", s.Name)
 }
 

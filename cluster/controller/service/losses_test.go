@@ -134,7 +134,7 @@ func TestRenameThatDropsAVolume(t *testing.T) {
 		w.must(func(tx store.Tx) error { return RememberMounts(tx, w.service()) })
 		renamed := w.service()
 		renamed.Name, renamed.Current.Spec.Volumes = "kv", nil
-		unnamed := func(cluster.Volume) bool { return false }
+		unnamed := func(cluster.Volume, cluster.LastMount) bool { return false }
 		_, err := CheckRename(w.db.Latest(), renamed, unnamed, []string{"web"}, false)
 		w.refused(err, "it would get no volume in place of")
 		_, err = CheckRename(w.db.Latest(), renamed, unnamed, nil, false)

@@ -200,6 +200,7 @@ func (u *upRun) planOptions() deploy.Options {
 	return deploy.Options{
 		Prune:     u.RemoveOrphans && len(u.orphans) > 0,
 		PruneOnly: namesOf(u.orphans, serviceName),
+		Unlisted:  u.project.Inactive,
 		Force:     u.Force,
 		Pulled:    u.pulled,
 		Recreate:  namesOf(u.recreated, serviceName),
