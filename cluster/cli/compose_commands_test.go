@@ -200,3 +200,24 @@ func TestComposeUpJudgesTheEditOfAStoppedService(t *testing.T) {
 	rewrite(t, text, "A=1", "A=2")
 	says(t, 0, "compose up", `db +changed +running`)
 }
+
+func TestComposeRestartTouchesOnlyItsServices(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `services: {db: {image: db}, app: {image: web, depends_on: [db]}, old: {image: web}}`
+	enterProject(t, "shop", text)
+	says(t, 0, "compose up")
+	rewrite(t, text, ", old: {image: web}", "")
+	says(t, 0, "compose stop", "not in the files: old")
+	says(t, 0, "compose restart app") // its dependency is stopped
+	says(t, 0, "compose restart app")
+	says(t, 0, "compose ps --services", `^(app\nold|old\napp)\n$`)
+	says(t, 0, "show instance shop-app-1 -f {{.generation}}", `^3\n`)
+}
+
+func TestComposeSeesNoRenameInAServiceThatIsLeftOut(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	enterProject(t, "shop", `{services: {a: {image: db, volumes: ["one:/data"]}, b: {image: db, volumes: ["two:/data"]}}, volumes: {one: {}, two: {}}}`)
+	says(t, 0, "compose up a")
+	says(t, 0, "compose down")
+	says(t, 0, "compose up b")
+}

@@ -67,6 +67,9 @@ func (m *composer) onAny(verb, usage string, flags []cli.Flag, strict bool, do s
 			if p.NoteSkipped(verb); len(names) == 0 && len(args) > 0 {
 				selected = nil
 			}
+			if len(args) == 0 && m.files != nil {
+				selected = p.SkipOrphans(selected, m.files, verb)
+			}
 			return do(ctx, p, selected, streams)
 		})(run)
 	}

@@ -56,7 +56,7 @@ services:
     command: *idle
     environment: {RELEASE: r{{index .Releases "worker"}}}
     deploy: {replicas: {{.Workers}}}
-    volumes: ["queue:/m/data"]
+    volumes: ["queue:/m/queue"]
 {{- end}}
 {{- if .Store}}
   store:
@@ -68,7 +68,7 @@ services:
   task:
     image: ${IMAGE}
     command: [sh, -c, '{{.Task}}']
-    volumes: ["queue:/m/data"]
+    volumes: ["queue:/m/queue"]
 {{- end}}
 volumes: {data: {}, uploads: {}, logs: {}, queue: {}}
 secrets: {key: {file: key.txt}}

@@ -13,6 +13,7 @@ import (
 var (
 	oldSite   = excuse{readOnlyMounts, `^web-\d+ /m/(site|web.conf)`}
 	oldCache  = excuse{anonymousVolumes, `^app-\d+ /m/cache`}
+	newWeb    = excuse{movedTags, `^web-\d+ /m/(image|data/seed) content$`}
 	resharing = excuse{sharedVolumes, `^worker-1 started$`}
 )
 
@@ -21,6 +22,7 @@ func script(r *trial) {
 	r.task("", "exec", "-T", "db", "true") // nothing runs yet
 	r.run("db", "echo early > /m/data/early", 0)
 	r.up()
+	r.run("worker", "touch /m/queue/denied", 0, "-u", "70") // the empty volume stays root's
 	r.run("app", "ls /m/cache; cat /run/secrets/key; echo migrated > /m/uploads/schema; ping -c1 db > /dev/null && echo reached", 3)
 	r.task(strings.Repeat("\x00\xff binary\r\n", 100_000), "run", "--rm", "-T", "--no-deps", "--entrypoint", "cat", "db", "-")
 	r.task("", "run", "--rm", "-T", "db", "no-such-program")
@@ -61,10 +63,10 @@ func script(r *trial) {
 	r.editFile("add a service that shares a volume", func(p *project) { p.Task = "true" })
 	r.once = []excuse{{sharedVolumes, `^exit$`}}
 	r.await("up", "-d", "task")
-	r.editFile("give it a task", func(p *project) { p.Task = "echo once >> /m/data/runs" })
+	r.editFile("give it a task", func(p *project) { p.Task = "echo once >> /m/queue/runs" })
 	r.once = []excuse{resharing}
 	r.await("up", "-d", "task", "worker")
-	r.lasting[excuse{completedTasks, `^worker-1 /m/data/runs content$`}] = true
+	r.lasting[excuse{completedTasks, `^worker-1 /m/queue/runs content$`}] = true
 	r.await("up", "-d", "task")
 	r.editFile("make it fail", func(p *project) { p.Task = "exit 1" })
 	r.once = []excuse{{failedServices, `^exit$`}}
@@ -103,7 +105,7 @@ func randomStep(r *trial, random *rand.Rand) {
 		service = "db"
 	}
 	some := []string{service}[:random.IntN(2)] // or all
-	directory := map[string]string{"db": pick("/m/data", "/m/state"), "app": pick("/m/uploads", "/m/cache"), "web": "/m/site", "worker": "/m/data"}[service]
+	directory := map[string]string{"db": pick("/m/data", "/m/state"), "app": pick("/m/uploads", "/m/cache"), "web": "/m/site", "worker": "/m/queue"}[service]
 	file := directory + "/" + pick("a", "b", "c")
 	change := pick(
 		fmt.Sprintf("echo %d >> %s", random.IntN(1000), file),
@@ -148,6 +150,10 @@ func (r *trial) up(args ...string) {
 	all := len(args) == 0 || strings.HasPrefix(args[len(args)-1], "-")
 	if (all || slices.Contains(args, "web")) && !slices.Contains(args, "--no-recreate") {
 		r.sendsSite()
+		if r.lasting[newWeb] { // only Docker Compose may still have to replace it
+			delete(r.lasting, newWeb)
+			r.once = append(r.once, excuse{movedTags, `^web-\d+ started$`})
+		}
 	}
 	if (all || slices.Contains(args, "worker")) && !slices.Contains(args, "--no-recreate") && r.lasting[resharing] {
 		delete(r.lasting, resharing)
@@ -170,6 +176,9 @@ func (r *trial) sendsSite() {
 func (r *trial) restart(services ...string) {
 	r.Helper()
 	if len(services) == 0 || services[0] == "web" {
+		if r.lasting[oldSite] { // its new container has the image that was last pulled
+			r.lasting[newWeb] = true
+		}
 		r.sendsSite()
 	}
 	r.compose(append([]string{"restart"}, services...)...)
@@ -199,12 +208,13 @@ func (r *trial) exec(service, command string) {
 // run runs a command as a one-off container, which then exits with a code.
 func (r *trial) run(service, command string, code int, flags ...string) {
 	r.Helper()
-	r.task("input\n", slices.Concat([]string{"run", "--rm", "-T"}, flags, []string{service, "sh", "-c", taskScript(command, fmt.Sprint(code))})...)
+	r.task("input\n", slices.Concat([]string{"run", "--rm", "-T"}, flags, []string{service, "sh", "-c", "cat; " + taskScript(command, fmt.Sprint(code))})...)
 }
 
-// taskScript prints a task's surroundings and its input, and runs a command.
+// taskScript prints a task's surroundings, and runs a command. It reads no input, because the exec
+// of Docker Compose 2.26 sometimes fails to pass on the end of an empty one.
 func taskScript(command, code string) string {
-	return fmt.Sprintf(`echo "%s$(id -u) $PWD $RELEASE" >&2; cat; (%s) 2>&1; exit %s`, taskMark, command, code)
+	return fmt.Sprintf(`echo "%s$(id -u) $PWD $RELEASE" >&2; (%s) 2>&1; exit %s`, taskMark, command, code)
 }
 
 func (r *trial) editFile(what string, change func(*project)) {

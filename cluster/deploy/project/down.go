@@ -12,7 +12,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/compose/supply"
-	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 )
 
@@ -61,10 +60,7 @@ func (p *Project) PlanDown(selected []api.Service, options DownOptions) *Teardow
 }
 
 // orphan reports whether a service has left the files.
-func (t *Teardown) orphan(s api.Service) bool {
-	return t.binding && !slices.Contains(t.files.Inactive, s.Name) &&
-		!slices.ContainsFunc(t.files.Files.Services, func(entry config.Service) bool { return entry.Name == s.Name })
-}
+func (t *Teardown) orphan(s api.Service) bool { return t.binding && isOrphan(t.files, s) }
 
 // Begin requests the deletions and stops of the services, and does not wait for them. It leaves
 // workloads, secrets, volumes and uploads alone.

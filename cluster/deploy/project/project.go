@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/compose"
+	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/deploy"
 	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/spelling"
@@ -178,6 +179,21 @@ func (p *Project) NoteSkipped(command string) {
 	if skipped := where(p.Services, p.skips); len(skipped) > 0 {
 		p.note("skipped services of inactive profiles: %s; `ciao compose --profile '*' %s` includes them", composeNames(skipped), command)
 	}
+}
+
+// SkipOrphans removes the services that have left the files from a selection, and names them.
+func (p *Project) SkipOrphans(selected []api.Service, files *compose.Project, command string) []api.Service {
+	orphan := func(s api.Service) bool { return isOrphan(files, s) }
+	if orphans := where(selected, orphan); len(orphans) > 0 {
+		p.note("skipped services that are not in the files: %s; to include one, run `ciao compose %s SERVICE`", composeNames(orphans), command)
+	}
+	return slices.DeleteFunc(selected, orphan)
+}
+
+// isOrphan reports whether a service has left the files.
+func isOrphan(files *compose.Project, s api.Service) bool {
+	return !slices.Contains(files.Inactive, s.Name) &&
+		!slices.ContainsFunc(files.Files.Services, func(entry config.Service) bool { return entry.Name == s.Name })
 }
 
 // NotUp returns the error for a project without services.

@@ -38,7 +38,14 @@ func (p *Project) Restart(ctx context.Context, selected []api.Service, o Restart
 	w := newWatch(p)
 	for _, s := range selected {
 		applied := updated[s.Name]
-		if o.Pull || applied.Effect != cluster.EffectReplace && applied.Effect != cluster.EffectRestart {
+		switch {
+		case !o.Pull && (applied.Effect == cluster.EffectReplace || applied.Effect == cluster.EffectRestart):
+		case !o.Pull && len(p.withoutBlockers(s, selected)) < len(s.DependsOn): // an update would wait for them
+			if err := p.restartInstances(ctx, s, w); err != nil {
+				return fmt.Errorf("restart %s: %w", composeName(s), err)
+			}
+			continue
+		default:
 			restarted, err := p.Client.RestartService(ctx, s.ID, o.RestartService)
 			if err != nil {
 				return fmt.Errorf("restart %s: %w", composeName(s), err)
@@ -51,6 +58,19 @@ func (p *Project) Restart(ctx context.Context, selected []api.Service, o Restart
 	}
 	_, err = w.wait(ctx, o.Timeout)
 	return err
+}
+
+// withoutBlockers returns the dependencies of a service that are optional, met or restarted, too.
+func (p *Project) withoutBlockers(s api.Service, restarted []api.Service) []cluster.Dependency {
+	return where(s.DependsOn, func(d cluster.Dependency) bool { return d.Optional || includes(restarted, d.Service) || p.meets(d) })
+}
+
+// restartInstances stops the instances of a service, and has a watch start them again.
+func (p *Project) restartInstances(ctx context.Context, s api.Service, w *watch) error {
+	w.expect(s.Name, s.Revision, false)
+	w.goals[s.Name].down = p.Instances[s.Name]
+	w.show(s, status{"restarting", recurring}, false)
+	return p.stop(ctx, []api.Service{s}, stopOptions{again: true})
 }
 
 // resend sends the files, folders and secret files that the services mount, and returns the updates
@@ -92,6 +112,7 @@ func (p *Project) resend(ctx context.Context, selected []api.Service, o RestartO
 		}) {
 			continue
 		}
+		s.DependsOn = p.withoutBlockers(s, selected) // the next up restores them
 		put, err := withWorkload(s, w)
 		if put.Force = o.Force; err == nil {
 			updated[s.Name], err = p.Client.PutService(ctx, s.Name, put)
