@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
-	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -16,11 +15,16 @@ import (
 // alone.
 func (c *Controller) StartInstance(ctx context.Context, scope, ref string, match ...Tag) (cluster.Instance, error) {
 	return c.changeInstance(ctx, scope, ref, match, func(tx store.Tx, i *cluster.Instance, now time.Time) error {
-		stopped := i.State == cluster.Stopped
-		if err := startAlone(tx, i, now); err != nil || !stopped {
+		// One that was stopped during its update has the new revision, but not yet its volumes.
+		interrupted := i.State == cluster.Stopped && !i.Member.Trial.IsZero() && !i.Member.Restarting
+		if err := startAlone(tx, i, now); err != nil || !interrupted {
 			return err
 		}
-		return service.ContinueUpdate(tx, c.site, i)
+		service, err := state.Services.Get(tx, i.Service)
+		if err != nil {
+			return err
+		}
+		return c.site.ArrangeVolumes(tx, service, i)
 	})
 }
 

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/ssntp"
 )
 
@@ -119,7 +121,7 @@ func TestUpdateSurvivesAFaultAtEveryStep(t *testing.T) {
 	}
 }
 
-func TestStopDuringARestartByTheService(t *testing.T) {
+func TestStopAndStartDuringAnUpdate(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.services = true
 		w.restart()
@@ -127,15 +129,23 @@ func TestStopDuringARestartByTheService(t *testing.T) {
 		w.services = false
 		w.restart()
 		i := w.instances()[0]
-		i.Desired, i.Member.Restarting = cluster.WantStopped, true
-		if _, err := w.db.Update(w.ctx, func(tx store.Tx) error { return state.Instances.Put(tx, i) }); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := w.c.StopInstance(w.ctx, w.tenant.ID, i.ID); err != nil {
-			t.Fatal(err)
-		}
-		if now, _ := state.Instances.Get(w.db.Latest(), i.ID); now.Member.Restarting {
-			t.Error("its service would start it again")
+		_, err := w.db.Update(w.ctx, func(tx store.Tx) error { // as the update does that adds a volume
+			s, _ := state.Services.Get(tx, i.Service)
+			s.Current.Spec.Volumes = []cluster.VolumeSpec{{SizeMiB: 1, Target: "/db"}}
+			i.Spec.Volumes, i.Desired, i.Member.Trial, i.Member.Restarting = s.Current.Spec.Volumes, cluster.WantStopped, time.Now(), true
+			return errors.Join(state.Services.Put(tx, s), state.Instances.Put(tx, i))
+		})
+		require.NoError(t, err)
+		_, err = w.c.StopInstance(w.ctx, w.tenant.ID, i.ID)
+		require.NoError(t, err)
+		w.until("it has stopped, and its service will not start it", func() bool {
+			now, _ := state.Instances.Get(w.db.Latest(), i.ID)
+			return now.State == cluster.Stopped && !now.Member.Restarting
+		})
+		_, err = w.c.StartInstance(w.ctx, w.tenant.ID, i.ID)
+		require.NoError(t, err)
+		if mounts := state.MountsOf(w.db.Latest(), i.ID); len(mounts) != 1 {
+			t.Errorf("it starts with the mounts %v", mounts)
 		}
 	})
 }

@@ -159,22 +159,6 @@ func Resume(tx store.Tx, s *cluster.Service) error {
 	return errors.Join(state.Services.Put(tx, *s), state.PutEvent(tx, event))
 }
 
-// ContinueUpdate prepares an instance that a user starts. If it was stopped in the middle of its
-// update, it has the new revision, but not yet that revision's volumes.
-func ContinueUpdate(tx store.Tx, site state.Site, i *cluster.Instance) error {
-	if i.Service == "" || i.Member.Trial.IsZero() || i.Member.Restarting {
-		return nil
-	}
-	s, err := state.Services.Get(tx, i.Service)
-	if err != nil {
-		return err
-	}
-	if err := arrangeVolumes(tx, site, s, i); err != nil {
-		return err
-	}
-	return markVolumes(tx, s, i.ID)
-}
-
 // Delete begins to delete a service. The loop stops and deletes its instances, and then removes it.
 // Its volumes stay.
 func Delete(tx store.Tx, s *cluster.Service) error {

@@ -230,7 +230,7 @@ func hasDataOnNode(r store.Reader, i cluster.Instance) bool {
 // prepareStart gives an instance the volumes of its recipe. It sends the instance to another node
 // if it has failed and has no data on its own, or if it does not fit and has no files there.
 func prepareStart(tx store.Tx, env loop.Env, service cluster.Service, before cluster.Instance, i *cluster.Instance) error {
-	if err := arrangeVolumes(tx, env.Site, service, i); err != nil {
+	if err := env.Site.ArrangeVolumes(tx, service, i); err != nil {
 		return err
 	}
 	r := env.Store.Latest()
@@ -245,20 +245,4 @@ func prepareStart(tx store.Tx, env loop.Env, service cluster.Service, before clu
 		state.Enter(i, cluster.Pending, before.Reason, i.Changed) // its node deletes it first
 	}
 	return state.SerializeGroup(tx, *i)
-}
-
-// arrangeVolumes attaches the volumes that an instance's recipe lists, if that is the current one.
-func arrangeVolumes(tx store.Tx, site state.Site, service cluster.Service, i *cluster.Instance) error {
-	if !slices.Equal(i.Spec.Volumes, service.Current.Spec.Volumes) || i.Kind != service.Current.Spec.Kind {
-		return nil
-	}
-	held := state.MountsOf(tx, i.ID)
-	if err := site.ArrangeVolumes(tx, service, *i); err != nil {
-		return err
-	}
-	for _, m := range state.MountsOf(tx, i.ID) {
-		stays := slices.ContainsFunc(held, func(h state.Mount) bool { return h.Volume.ID == m.Volume.ID && h.Place.Target == m.Place.Target })
-		i.Member.Hides = i.Member.Hides || !stays && !m.TakesCopy()
-	}
-	return nil
 }

@@ -74,16 +74,3 @@ func TestFailedUpdateOfCarriedDataPauses(t *testing.T) {
 		}
 	})
 }
-
-func TestInstanceStoppedDuringItsUpdateGetsItsVolumes(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.deploy(complete, container("postgres", stopFirst), 1)
-		w.ok(w.put(container("postgres", stopFirst, cluster.VolumeSpec{SizeMiB: 1, Target: "/db"}), 1))
-		w.plan()
-		i := w.instance("web-1")
-		i.Member.Restarting = false // as a user's stop does
-		w.expectVolumes("")
-		w.must(func(tx store.Tx) error { return ContinueUpdate(tx, w.env.Site, &i) })
-		w.expectVolumes("web-1-db@web-1/0")
-	})
-}

@@ -14,9 +14,20 @@ import (
 
 // ArrangeVolumes gives an instance of the current revision the volumes that its recipe lists now,
 // before it starts again. Volumes that left the list are detached and kept. Its ephemeral volumes
-// must be those of the recipe.
-func (s Site) ArrangeVolumes(tx store.Tx, service cluster.Service, i cluster.Instance) error {
-	return PackEvents(tx, func(tx store.Tx) error { return s.arrangeVolumes(tx, service, i) })
+// must be those of the recipe. An instance whose recipe lists other volumes is left alone.
+func (s Site) ArrangeVolumes(tx store.Tx, service cluster.Service, i *cluster.Instance) error {
+	if !slices.Equal(i.Spec.Volumes, service.Current.Spec.Volumes) || i.Kind != service.Current.Spec.Kind {
+		return nil
+	}
+	held := MountsOf(tx, i.ID)
+	if err := PackEvents(tx, func(tx store.Tx) error { return s.arrangeVolumes(tx, service, *i) }); err != nil {
+		return err
+	}
+	for _, m := range MountsOf(tx, i.ID) {
+		stays := slices.ContainsFunc(held, func(h Mount) bool { return h.Volume.ID == m.Volume.ID && h.Place.Target == m.Place.Target })
+		i.Member.Hides = i.Member.Hides || !stays && !m.TakesCopy()
+	}
+	return nil
 }
 
 func (s Site) arrangeVolumes(tx store.Tx, service cluster.Service, i cluster.Instance) error {
