@@ -114,8 +114,8 @@ type Build struct {
 	Flags []string
 	// Always means that pull_policy requests a build at each up.
 	Always bool
-	// Pull is set if an existing image named Tag is preferred to a build. With PullNever, the image
-	// is looked up only in the user's Docker.
+	// Pull, if set, makes up use an existing image named Tag, and build only if there is none. With
+	// PullNever, up checks the local Docker Engine and no registry.
 	Pull cluster.PullPolicy
 }
 

@@ -15,7 +15,7 @@ import (
 // alone.
 func (c *Controller) StartInstance(ctx context.Context, scope, ref string, match ...Tag) (cluster.Instance, error) {
 	return c.changeInstance(ctx, scope, ref, match, func(tx store.Tx, i *cluster.Instance, now time.Time) error {
-		// One that was stopped during its update has the new revision, but not yet its volumes.
+		// An instance that was stopped mid-update has the new revision, but not its volumes yet.
 		interrupted := i.State == cluster.Stopped && !i.Member.Trial.IsZero() && !i.Member.Restarting
 		if err := startAlone(tx, i, now); err != nil || !interrupted {
 			return err

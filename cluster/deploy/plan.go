@@ -20,7 +20,7 @@ type Options struct {
 	Prune     bool        // delete the services and jobs that have left the manifest
 	PruneOnly []string    // if any, only these services have left it
 	Force     bool        // allow changes that discard, hide or detach data
-	Unlisted  []string    // services of the project that are in its files, but not in these
+	Unlisted  []string    // services that the project declares, but that this deployment leaves out
 	Pulled    []string    // services whose images the nodes pull again
 	Recreate  []string    // services that the caller is about to delete and create again
 	NewRoot   []string    // services whose instances get new root file systems in any case

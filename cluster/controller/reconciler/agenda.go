@@ -53,7 +53,7 @@ func (a *agenda) forget(id string) {
 	a.instances.Remove(id)
 }
 
-// retry queues the instances that wait for room, if a node may have more room than before.
+// retry requeues unplaced instances if a node may have gained free capacity.
 func (a *agenda) retry(memories map[string]*memory) {
 	if !a.roomier {
 		return

@@ -154,7 +154,7 @@ func waitingVolumes(r store.Reader, s cluster.Service, numbers []int) (waiting [
 	return waiting
 }
 
-// foreignVolumes finds the volumes of the numbers that another project's service has left.
+// foreignVolumes finds per-instance volumes that a service would inherit from another project.
 func foreignVolumes(r store.Reader, s cluster.Service, numbers []int) (losses []loss) {
 	for _, v := range waitingVolumes(r, s, numbers) {
 		if v.Service == "" || v.Service == s.ID || v.Project == s.Spec.Project {

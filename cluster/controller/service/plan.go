@@ -168,8 +168,8 @@ func (p *planner) retire(m *member) {
 	}
 }
 
-// note records the changes that need no step on a node: which instances have served, which have
-// passed their trial, and updates that leave instances running.
+// note makes the changes that affect only the store: it marks instances that have become ready or
+// have stayed ready for long enough, and applies updates that need no restart.
 func (p *planner) note() {
 	surplus, rollout := len(p.counted()) > p.service.Spec.Count, p.service.Rollout
 	// Instances that were stopped or missing are updated after the rollout is complete.

@@ -176,8 +176,8 @@ func (p *Project) setGrace(ctx context.Context, selected []api.Service, grace *t
 	return ctx.Err()
 }
 
-// adjust changes the ports or the grace period of a service, and restarts nothing. It refuses if
-// the instances differ from the workload in more, as after a build or a rollback.
+// adjust changes a service's ports or grace period without restarting it. It fails if the request
+// would also deploy another version, as happens after a build or a rollback.
 func (p *Project) adjust(ctx context.Context, s api.Service, w api.Workload) (api.Applied, error) {
 	put, err := withWorkload(s, w)
 	if err != nil {
@@ -188,9 +188,9 @@ func (p *Project) adjust(ctx context.Context, s api.Service, w api.Workload) (ap
 		return api.Applied{}, err
 	}
 	if slices.ContainsFunc(plan.Services, func(step api.PlanStep) bool { return step.Effect != cluster.EffectNone }) {
-		return api.Applied{}, conflict("that would also update it to a version that it does not run yet")
+		return api.Applied{}, conflict("changing it now would also deploy another version; run `ciao compose up` first")
 	}
-	return p.Client.PutService(ctx, s.Name, put) // it repeats a refusal of the plan
+	return p.Client.PutService(ctx, s.Name, put) // if the plan was refused, this returns the reason
 }
 
 // withWorkload returns the request that gives a service an edited copy of its workload.

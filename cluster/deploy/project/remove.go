@@ -98,7 +98,7 @@ func (p *Project) deleteOwn(ctx context.Context, selected func(api.Volume) bool)
 	return p.deleteVolumes(ctx, where(all, func(v api.Volume) bool { return v.Project == p.Name && selected(v) }))
 }
 
-// anonymousIn reports whether a volume is an anonymous one of one of the services.
+// anonymousIn reports whether v is an anonymous volume of any of the services.
 func (p *Project) anonymousIn(some []api.Service, v api.Volume) bool {
 	return slices.ContainsFunc(some, func(s api.Service) bool { return isAnonymous(v, s, p.Workloads[s.Workload]) })
 }

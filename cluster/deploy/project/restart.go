@@ -60,12 +60,12 @@ func (p *Project) Restart(ctx context.Context, selected []api.Service, o Restart
 	return err
 }
 
-// withoutBlockers returns the dependencies of a service that are optional, met or restarted, too.
+// withoutBlockers returns a service's dependencies, except those that would block its restart.
 func (p *Project) withoutBlockers(s api.Service, restarted []api.Service) []cluster.Dependency {
 	return where(s.DependsOn, func(d cluster.Dependency) bool { return d.Optional || includes(restarted, d.Service) || p.meets(d) })
 }
 
-// restartInstances stops the instances of a service, and has a watch start them again.
+// restartInstances stops all instances of a service, and registers them with w for a restart.
 func (p *Project) restartInstances(ctx context.Context, s api.Service, w *watch) error {
 	w.expect(s.Name, s.Revision, false)
 	w.goals[s.Name].down = p.Instances[s.Name]

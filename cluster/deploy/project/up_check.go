@@ -76,7 +76,7 @@ func (u *upRun) needs(v api.Volume) bool {
 	return false
 }
 
-// renews reports whether the files mount a volume only as an anonymous one of a renewed service.
+// renews reports whether v is an anonymous volume that -V deletes, and that nothing else mounts.
 func (u *upRun) renews(v api.Volume) (renews bool) {
 	for n, s := range u.project.Files.Services {
 		for _, entry := range u.specOf(n).Volumes {
@@ -142,7 +142,7 @@ func (u *upRun) chooseRecreated() error {
 		u.recreated = append(u.recreated, s)
 		if missing := where(u.before.Instances[s.Name], func(i api.Instance) bool { return i.State == cluster.Missing }); len(missing) > 0 {
 			problems = append(problems, u.project.Files.InService(u.entryOf(s.Name), "", conflict(
-				"-V would stop %s until the node of %s answers again; bring that node back, or ask an operator to run `ciao evacuate --lost` on it",
+				"-V would stop %s until the node of %s answers again; repeat the command when that node is back, or omit -V",
 				composeName(s), missing[0].Name)))
 		}
 		if len(s.ExternalIPs) > 0 {
