@@ -37,6 +37,7 @@ func TestLifeOfAnInstance(t *testing.T) {
 			becomes := func(state cluster.State) {
 				t.Helper()
 				if by == "no script" {
+					tab.Wait(`document.querySelector('#head .state') !== null`) // else the reload may cancel the redirect
 					tab.Until("the instance is "+string(state), func() bool {
 						instance, err := owner.Client.Instance(t.Context(), "shop")
 						return err == nil && instance.State == state
