@@ -214,7 +214,7 @@ func (s *Setup) portsFree(ctx context.Context) error {
 }
 
 // firewallOpen warns of a firewalld that drops what instances send outside, because somebody took
-// the link out of the zone into which the gateway puts it (ciao's issue 526).
+// the link out of the zone into which the gateway puts it.
 func firewallOpen(ctx context.Context) error {
 	firewalld := func(arguments ...string) bool {
 		return exec.CommandContext(ctx, "firewall-cmd", arguments...).Run() == nil

@@ -10,8 +10,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// TestStatusOfTheFirstRelease checks that `singlevm status -o json` has every field that it had at
-// commit 58271d7.
+// TestStatusOfTheFirstRelease checks that `singlevm status -o json` has every field that it had in
+// release 0.1.
 func TestStatusOfTheFirstRelease(t *testing.T) {
 	was, err := os.ReadFile("testdata/first/status.json")
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestOutputOfTheFirstRelease: scripts find every field that `-o json` had at commit 58271d7.
+// TestOutputOfTheFirstRelease: scripts find every field that `-o json` had in release 0.1.
 func TestOutputOfTheFirstRelease(t *testing.T) {
 	if err := os.CopyFS(filepath.Join(home(t), ".local/share/ccloudvm"), os.DirFS("../instance/testdata/first")); err != nil {
 		t.Fatal(err)

@@ -86,7 +86,7 @@ func TestScriptInSteps(t *testing.T) {
 	}
 }
 
-// TestResumeAfterAnUpgrade: the commands that 2aa68c5 ran are not repeated.
+// TestResumeAfterAnUpgrade: the commands that 0.2 ran are not repeated.
 func TestResumeAfterAnUpgrade(t *testing.T) {
 	f := newFakeSetUp(t)
 	builtIn, err := fs.Sub(workloads.Files, "ccloudvm")

@@ -25,7 +25,7 @@ func shell(t *testing.T, script string, args ...string) {
 	}
 }
 
-// legacy is an instance as 2aa68c5 left it: its disk is backed by a layer, and that by a built
+// legacy is an instance as 0.2 left it: its disk is backed by a layer, and that by a built
 // image in the cache.
 type legacy struct {
 	*Manager

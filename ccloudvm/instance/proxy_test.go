@@ -161,7 +161,7 @@ func TestProxyKeepsTheUsersSettings(t *testing.T) {
 	}
 }
 
-// TestProxyOfEarlierReleases starts from what the workloads of 58271d7 and 2aa68c5 wrote.
+// TestProxyOfEarlierReleases starts from what the workloads of 0.1 and 0.2 wrote.
 func TestProxyOfEarlierReleases(t *testing.T) {
 	t.Run("with its user data", func(t *testing.T) { proxyOfEarlierRelease(t, true) })
 	t.Run("from a RAM snapshot", func(t *testing.T) { proxyOfEarlierRelease(t, false) })

@@ -10,7 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 )
 
-// TestRecordOfTheFirstRelease opens an instance that ccloudvm made at commit 58271d7, and builds
+// TestRecordOfTheFirstRelease opens an instance that ccloudvm 0.1 made, and builds
 // the same machine from it.
 func TestRecordOfTheFirstRelease(t *testing.T) {
 	state := t.TempDir()

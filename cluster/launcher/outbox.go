@@ -37,7 +37,7 @@ type outbox struct {
 	released bool            // the traces may be sent
 }
 
-// holdTime is how long routine news is held back at most, before the time scale.
+// holdTime is how long routine reports wait, before the time scale, so a quick start is one report.
 const holdTime = 100 * time.Millisecond
 
 func newOutbox(hold time.Duration) *outbox {

@@ -5,7 +5,8 @@
 // and reports how long each phase took, what was sent and what it cost. The controller and the
 // scheduler run in the calling process, and all nodes in one child process, so that their costs can
 // be told apart. There is one network node for ten subnets. The launchers' records are in /dev/shm,
-// because each real node has a disk of its own. The store is on disk.
+// because each real node has a disk of its own. The store is on disk. Writing the records is
+// expensive, but without it the simulation would not measure what a real node does.
 package simulation
 
 import (

@@ -1,4 +1,3 @@
-// Package ciao_test holds the tree to its own rules.
 package tree_test
 
 import (
@@ -12,14 +11,14 @@ import (
 
 const module = "github.com/ciaocloud/ciao"
 
-// rule is a row of the table in docs/develop/architecture.md.
+// rule is a row of the table in docs/develop/imports.md.
 type rule struct {
 	packages string
 	imports  []string
 }
 
 // TestImportsGoDownOnly checks that packages import only what the table in
-// docs/develop/architecture.md allows.
+// docs/develop/imports.md allows.
 func TestImportsGoDownOnly(t *testing.T) {
 	rules := importRules(t)
 	for _, line := range goList(t, `{{.ImportPath}} {{join .Imports " "}}`, "./...") {
@@ -30,12 +29,12 @@ func TestImportsGoDownOnly(t *testing.T) {
 		}
 		rule, found := ruleFor(rules, importer)
 		if !found {
-			t.Errorf("docs/develop/architecture.md has no row for %s: add one", importer)
+			t.Errorf("docs/develop/imports.md has no row for %s: add one", importer)
 			continue
 		}
 		for _, path := range fields[1:] {
 			if imported := local(path); imported != "" && imported != "internal/fair" && imported != "internal/wait" && imported != "internal/lazyregexp" && !rule.allows(imported) {
-				t.Errorf("%s imports %s, which its row (%s) in docs/develop/architecture.md does not allow", importer, imported, rule.packages)
+				t.Errorf("%s imports %s, which its row (%s) in docs/develop/imports.md does not allow", importer, imported, rule.packages)
 			}
 		}
 	}
@@ -76,7 +75,7 @@ var tableRow = regexp.MustCompile("^\\| `([^`|]+)` \\|(.*)\\|$")
 
 func importRules(t *testing.T) []rule {
 	t.Helper()
-	file, err := os.Open("docs/develop/architecture.md")
+	file, err := os.Open("docs/develop/imports.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +87,7 @@ func importRules(t *testing.T) []rule {
 		}
 	}
 	if len(rules) < 10 {
-		t.Fatalf("docs/develop/architecture.md has only %d rows: is the table still there?", len(rules))
+		t.Fatalf("docs/develop/imports.md has only %d rows: is the table still there?", len(rules))
 	}
 	return rules
 }

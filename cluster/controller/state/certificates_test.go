@@ -13,7 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
 )
 
-// The messages are those that 2aa68c5 wrote.
+// The messages are those that 0.2 wrote.
 func TestUpgradeRecoversCertificatesFromEvents(t *testing.T) {
 	memory, old := memstore.New(), Schema()
 	old.Migrations = old.Migrations[:2]

@@ -13,7 +13,7 @@ import (
 )
 
 // EventRow holds consecutive events of one owner, oldest first. Only [PackEvents] writes more than
-// one (ADR 62).
+// one. That saves etcd keys and index entries, each of which costs more the more there are.
 type EventRow struct {
 	cluster.Event
 	Later []cluster.Event `json:"later,omitempty"`

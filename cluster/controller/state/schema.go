@@ -81,7 +81,7 @@ var (
 
 	Tokens = table("tokens", func(t cluster.Token) string { return t.ID })
 
-	Events = table("events", EventRow.key, eventsByOwner, eventsByTopic)
+	Events = table("events", EventRow.key, eventsByOwner, eventsByTopic) // a query by instance scans: events are bounded, and an index would cost more
 )
 
 // migrations are the changes of what released programs have stored (docs/develop/formats.md).
