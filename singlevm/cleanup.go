@@ -146,7 +146,7 @@ func (s *Setup) forestall(ctx context.Context, containers *container.Driver, dir
 	return containers.Forestall(ctx, busyboxImage, instances)
 }
 
-// removeSockets removes the sockets and gates by which the engine calls launchers, also those of
+// removeSockets removes the sockets and hooks by which the engine calls launchers, also those of
 // nodes without a certificate. The engine would wait for an answer whenever it looks for plugins.
 func removeSockets(context.Context) error {
 	names, err := filepath.Glob(filepath.Join(netplugin.DefaultDirectory, "ciao-"+ClusterName+"-*.sock"))
@@ -154,8 +154,8 @@ func removeSockets(context.Context) error {
 	for _, name := range names {
 		problems = append(problems, os.RemoveAll(name)) // or it has gone
 	}
-	for _, gate := range netplugin.Gates(ClusterName) {
-		problems = append(problems, gate.Remove())
+	for _, hook := range netplugin.Hooks(ClusterName) {
+		problems = append(problems, hook.Remove())
 	}
 	return errors.Join(problems...)
 }

@@ -38,7 +38,7 @@ func (d *Driver) Clean(ctx context.Context) error {
 	if err := d.endNetworks(ctx); err != nil {
 		return err
 	}
-	if err := d.forgetAllGated(ctx); err != nil {
+	if err := d.forgetAllHooked(ctx); err != nil {
 		return err
 	}
 	if err := d.forgetAllKept(ctx); err != nil {

@@ -167,8 +167,8 @@ func (d *Driver) toCopy(ctx context.Context, id string) (found container.Inspect
 		return found, nil, fmt.Errorf("%w: the node does not have the instance's container; start the instance first", cluster.ErrNotFound)
 	case err != nil:
 		return found, nil, classify("copy files", err)
-	case isGated(found) && !d.ports.Exists(): // the engine would say that every file is missing
-		return found, nil, errGateLost
+	case isHooked(found) && !d.ports.Exists(): // the engine would say that every file is missing
+		return found, nil, errHookLost
 	}
 	release, err = stageSubpaths(id, found)
 	return found, release, err

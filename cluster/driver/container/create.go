@@ -92,7 +92,7 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 	config := d.engineConfig(instance, ready.reference)
 	// A new root does not inherit the kept image's label, and Status needs its list of volumes.
 	config.Labels[labelKept] = keptRecord{Volumes: from.kept.Volumes}.label()
-	if err := d.requestGated(ctx, instance, *config, *host); !errors.Is(err, errNoGate) {
+	if err := d.requestHooked(ctx, instance, *config, *host); !errors.Is(err, errNoHook) {
 		return err
 	}
 	on, err := d.network(ctx, instance.ID, instance.Spec.DockerDNS)
@@ -106,7 +106,7 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 
 // request sends a create to the engine.
 func (d *Driver) request(ctx context.Context, id string, config *container.Config, host *container.HostConfig, networks *network.NetworkingConfig) error {
-	return d.complete(ctx, id, d.gate, slowCall, func(ctx context.Context) error {
+	return d.complete(ctx, id, d.starts, slowCall, func(ctx context.Context) error {
 		_, err := d.engine.ContainerCreate(ctx, config, host, networks, nil, d.name(id))
 		return cmp.Or(unusableDirectory(err), err)
 	})
@@ -115,7 +115,7 @@ func (d *Driver) request(ctx context.Context, id string, config *container.Confi
 // complete makes a call that creates a container or an image. The engine finishes such a call even
 // if the caller leaves, and shows the result only then. So the call continues without its caller,
 // and the instance's next Create or Delete waits for it.
-func (d *Driver) complete(ctx context.Context, id string, through gate, limit time.Duration, call func(context.Context) error) error {
+func (d *Driver) complete(ctx context.Context, id string, through semaphore, limit time.Duration, call func(context.Context) error) error {
 	leave, err := through.enter(ctx)
 	if err != nil {
 		return err
@@ -201,8 +201,8 @@ func (d *Driver) adopt(ctx context.Context, instance driver.Instance, progress f
 // networkOf returns the network for the endpoints of an existing container, and whether the
 // container can still be connected the way it was created.
 func (d *Driver) networkOf(ctx context.Context, instance driver.Instance, found container.InspectResponse) (on string, usable bool, err error) {
-	if isGated(found) {
-		_, usable, err = d.gateSupport(ctx)
+	if isHooked(found) {
+		_, usable, err = d.hookSupport(ctx)
 		return network.NetworkNone, usable, err
 	}
 	on, err = d.network(ctx, instance.ID, instance.Spec.DockerDNS)
@@ -259,7 +259,7 @@ func (d *Driver) renew(ctx context.Context, instance driver.Instance, found cont
 	}
 	end := endpoint(instance, found.State.FinishedAt)
 	err := d.engine.NetworkConnect(ctx, on, found.ID, end)
-	if cerrdefs.IsNotFound(err) && !isGated(found) { // somebody removed the network while the container was stopped
+	if cerrdefs.IsNotFound(err) && !isHooked(found) { // somebody removed the network while the container was stopped
 		d.networks.invalidate(instance.ID)
 		if on, err = d.network(ctx, instance.ID, instance.Spec.DockerDNS); err == nil {
 			err = d.engine.NetworkConnect(ctx, on, found.ID, end)

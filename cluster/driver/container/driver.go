@@ -39,15 +39,15 @@ type Driver struct {
 	*connection
 	images *imageStore
 	logs   *logReader
-	gate   gate // for calls that create or start a container
-	copies gate // for calls that copy a container's files, so that they never delay a start
+	starts semaphore // for calls that create or start a container
+	copies semaphore // for calls that copy a container's files, so that they never delay a start
 
 	creating   sync.Map // creates that the engine has not answered: a chan error by instance, closed by the answer
 	leaving    sync.Map // containers being removed: ids by instance
 	discarding sync.Map // anonymous volumes of containers being deleted: an []ownVolume by instance
 	networks   networks
-	ports      netplugin.Gate
-	gating     gating
+	ports      netplugin.Hook
+	hooking    hooking
 	meter      cgroup.Meter
 	seen       observedEnds
 	room       room
@@ -65,10 +65,10 @@ func New(config Config) (*Driver, error) {
 	}
 	c := &connection{config: config, log: cmp.Or(config.Log, slog.New(slog.DiscardHandler)), engine: engine}
 	d := &Driver{connection: c, images: newImageStore(c), logs: &logReader{connection: c}, networks: newNetworks()}
-	d.ports = netplugin.GateOf(config.Cluster, config.Node)
+	d.ports = netplugin.HookOf(config.Cluster, config.Node)
 	d.config.Parallel = cmp.Or(config.Parallel, DefaultParallel)
-	d.gate = make(gate, d.config.Parallel)
-	d.copies = make(gate, max(1, d.config.Parallel/2))
+	d.starts = make(semaphore, d.config.Parallel)
+	d.copies = make(semaphore, max(1, d.config.Parallel/2))
 	if err := subpath.Collect(); err != nil {
 		d.log.Warn("cannot remove the subpath mounts of a killed launcher", "error", err)
 	}
@@ -92,13 +92,13 @@ func (d *Driver) Close() error {
 	return d.engine.Close()
 }
 
-// gate bounds the number of parallel calls.
-type gate chan struct{}
+// semaphore bounds the number of parallel calls.
+type semaphore chan struct{}
 
-func (g gate) enter(ctx context.Context) (leave func(), err error) {
+func (s semaphore) enter(ctx context.Context) (leave func(), err error) {
 	select {
-	case g <- struct{}{}:
-		return func() { <-g }, nil
+	case s <- struct{}{}:
+		return func() { <-s }, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

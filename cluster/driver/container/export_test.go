@@ -1,4 +1,4 @@
 package container
 
 // UseEngineNetworks makes the driver create containers as released versions did.
-func (d *Driver) UseEngineNetworks() { d.gating.known, d.gating.usable = true, false }
+func (d *Driver) UseEngineNetworks() { d.hooking.known, d.hooking.usable = true, false }

@@ -32,7 +32,7 @@ func (d *Driver) Start(ctx context.Context, id string) error {
 		return lookup
 	case !known || !d.owns(found.Config.Labels):
 		return fmt.Errorf("start the container of instance %s: it was not created: %w", id, cluster.ErrNotFound)
-	case isGated(found):
+	case isHooked(found):
 		return classify("start the container of instance "+id, err)
 	}
 	network, err := d.networkAgain(ctx, id, found)
@@ -49,7 +49,7 @@ func (d *Driver) start(ctx context.Context, id string) error {
 	if err := d.ready(ctx); err != nil {
 		return err
 	}
-	leave, err := d.gate.enter(ctx)
+	leave, err := d.starts.enter(ctx)
 	if err != nil {
 		return err
 	}
@@ -67,15 +67,15 @@ func (d *Driver) start(ctx context.Context, id string) error {
 		}
 		defer release()
 	}
-	gated := known && !found.State.Running && isGated(found)
-	if gated {
+	hooked := known && !found.State.Running && isHooked(found)
+	if hooked {
 		if err := d.expect(id, found); err != nil {
 			return err
 		}
 	}
 	launch := func() error {
 		err := d.engine.ContainerStart(ctx, d.name(id), container.StartOptions{})
-		if gated {
+		if hooked {
 			return d.checkPassed(ctx, id, err)
 		}
 		return err
@@ -152,7 +152,7 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 		d.discarding.Delete(id)
 	}
 	d.logs.forget(id)
-	if err := d.forgetGated(ctx, id); err != nil {
+	if err := d.forgetHooked(ctx, id); err != nil {
 		return err
 	}
 	if err := d.forgetKept(ctx, id); err != nil {

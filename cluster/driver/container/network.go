@@ -25,7 +25,7 @@ import (
 const spareNetworks = 32
 
 // networks records the node's networks in the engine, and which instance has which. Each container
-// that is not gated (gated.go) has its own: an engine miscounts the endpoints of a network when
+// that is not hooked (hooked.go) has its own: an engine miscounts the endpoints of a network when
 // several containers come and go there together (moby/moby#42119). The record may be outdated; a
 // start that fails for that reason reads it again.
 type networks struct {

@@ -52,7 +52,7 @@ func (n *node) output(t testing.TB, instance driver.Instance) string {
 // once.
 func TestNetworkBeforeFirstInstruction(t *testing.T) {
 	require.Docker(t)
-	t.Run("gate", func(t *testing.T) { newNode(t, "").checkFirstInstruction(t) })
+	t.Run("hook", func(t *testing.T) { newNode(t, "").checkFirstInstruction(t) })
 	t.Run("engine network", func(t *testing.T) { newNetworkedNode(t).checkFirstInstruction(t) })
 }
 

@@ -22,7 +22,7 @@ import (
 // After a crash it counts as generation 0, and the next Create or Delete removes it.
 
 func isProbe(found container.InspectResponse) bool {
-	return found.Config.Labels[LabelGeneration] == "0" && found.HostConfig.NetworkMode.IsNone() && !isGated(found)
+	return found.Config.Labels[LabelGeneration] == "0" && found.HostConfig.NetworkMode.IsNone() && !isHooked(found)
 }
 
 // prepared is what a new container is made of.

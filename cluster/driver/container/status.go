@@ -128,7 +128,7 @@ func endpointOptions(found container.InspectResponse) (options map[string]string
 			}
 		}
 	}
-	if options == nil && isGated(found) {
+	if options == nil && isHooked(found) {
 		_ = json.Unmarshal([]byte(found.Config.Labels[labelEndpoint]), &options) // else it has none
 	}
 	return options

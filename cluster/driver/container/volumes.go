@@ -138,7 +138,7 @@ func binds(instance driver.Instance) (all []mount.Mount) {
 
 // attachedTo returns the volumes that are attached to a container.
 func attachedTo(found container.InspectResponse) []mount.Mount {
-	return slices.DeleteFunc(slices.Clone(found.HostConfig.Mounts), func(m mount.Mount) bool { return m.Type != mount.TypeBind || isConfiguration(m) || isGateMount(m) })
+	return slices.DeleteFunc(slices.Clone(found.HostConfig.Mounts), func(m mount.Mount) bool { return m.Type != mount.TypeBind || isConfiguration(m) || isHookMount(m) })
 }
 
 // sameVolumes says whether a container has its instance's volumes.

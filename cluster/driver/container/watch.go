@@ -69,7 +69,7 @@ func (d *Driver) follow(ctx context.Context, changed chan<- string) {
 		worked, err := d.stream(ctx, changed)
 		if worked {
 			retry = firstRetry
-			d.gating.forget()
+			d.hooking.forget()
 			// the engine may be gone; this finds out at once
 			send(ctx, changed, "")
 		}

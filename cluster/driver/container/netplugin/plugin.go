@@ -1,6 +1,6 @@
 // Package netplugin gives containers the ports that their node has prepared. A container has its
 // port, addresses and default route before its first instruction, and a new process can take over
-// at any time. Most containers get their port at the gate (gate.go). For those with an engine
+// at any time. Most containers get their port at the hook (hook.go). For those with an engine
 // network, the package is the Docker Engine's network driver (protocol.go, and libnetwork's
 // docs/remote.md).
 package netplugin
@@ -43,13 +43,13 @@ type Config struct {
 type Plugin struct {
 	log      *slog.Logger
 	listener net.Listener
-	stopGate func()
+	stopHook func()
 
 	mu        sync.Mutex
 	endpoints map[string]Endpoint // between the engine's CreateEndpoint and DeleteEndpoint
 }
 
-// Listen binds the node's socket and serves its gate. Calls that arrive before Run wait. The socket
+// Listen binds the node's socket and serves its hook. Calls that arrive before Run wait. The socket
 // of a killed process is replaced; that of a living one is cluster.ErrConflict.
 func Listen(config Config) (*Plugin, error) {
 	if config.Cluster == "" || config.Node == "" {
@@ -63,12 +63,12 @@ func Listen(config Config) (*Plugin, error) {
 	if err != nil {
 		return nil, err
 	}
-	stopGate, err := GateOf(config.Cluster, config.Node).serve(log)
+	stopHook, err := HookOf(config.Cluster, config.Node).serve(log)
 	if err != nil {
 		log.Warn("the node cannot use FUSE; new containers start more slowly, and those created with it cannot start", "error", err)
-		stopGate = func() {}
+		stopHook = func() {}
 	}
-	return &Plugin{log: log, listener: listener, stopGate: sync.OnceFunc(stopGate), endpoints: map[string]Endpoint{}}, nil
+	return &Plugin{log: log, listener: listener, stopHook: sync.OnceFunc(stopHook), endpoints: map[string]Endpoint{}}, nil
 }
 
 // bind replaces the socket of a process that died, but not of one that lives.
@@ -90,16 +90,16 @@ func bind(path string) (net.Listener, error) {
 	return listener, nil
 }
 
-// Run answers calls until ctx ends, then removes the gate and the socket. Call it once.
+// Run answers calls until ctx ends, then removes the hook and the socket. Call it once.
 func (p *Plugin) Run(ctx context.Context) error {
 	server := &http.Server{
 		Handler:           p.handler(),
 		ReadHeaderTimeout: time.Minute,
 		ErrorLog:          slog.NewLogLogger(p.log.Handler(), slog.LevelWarn),
 	}
-	defer p.stopGate()
+	defer p.stopHook()
 	stop := context.AfterFunc(ctx, func() {
-		p.stopGate() // while the socket still keeps other processes out
+		p.stopHook() // while the socket still keeps other processes out
 		server.Close()
 	})
 	defer stop()

@@ -22,7 +22,7 @@ const returnLimit = 10 * time.Second
 // ports moves each container's veth into its namespace at the start, and back when it exits.
 // Otherwise the kernel would delete a port with its namespace, at some time during the next start.
 type ports struct {
-	gate Gate
+	hook Hook
 	log  *slog.Logger
 	own  *os.File // the network namespace of the engine and of ports that no container has
 
@@ -39,14 +39,14 @@ type loan struct {
 }
 
 // newPorts takes over the loans of an earlier process.
-func newPorts(gate Gate, log *slog.Logger) (*ports, error) {
+func newPorts(hook Hook, log *slog.Logger) (*ports, error) {
 	own, err := netns.Open("")
 	if err != nil {
 		return nil, err
 	}
-	p := &ports{gate: gate, log: log, own: own}
+	p := &ports{hook: hook, log: log, own: own}
 	p.life, p.end = context.WithCancel(context.Background())
-	for _, name := range gate.records(holderSuffix) {
+	for _, name := range hook.records(holderSuffix) {
 		var h holder
 		if readRecord(name, &h) != nil {
 			continue
@@ -74,7 +74,7 @@ func namespaceOf(pid int) string { return fmt.Sprintf("/proc/%d/ns/net", pid) }
 // admit moves the instance's veth into a process's network namespace, if it is in that container.
 func (p *ports) admit(instance string, pid int) error {
 	var ticket Ticket
-	if err := readRecord(p.gate.record(instance, ticketSuffix), &ticket); err != nil {
+	if err := readRecord(p.hook.record(instance, ticketSuffix), &ticket); err != nil {
 		return fmt.Errorf("no start is expected: %w", err)
 	}
 	groups, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
@@ -107,7 +107,7 @@ func (p *ports) lend(instance string, ticket Ticket, pid int) error {
 	}
 	h := holder{Process: process.ID, Port: ticket.Endpoint.Port}
 	if h.Index, err = plug(ticket, namespace); err == nil {
-		err = writeRecord(p.gate.record(instance, holderSuffix), h)
+		err = writeRecord(p.hook.record(instance, holderSuffix), h)
 	}
 	if err == nil {
 		err = p.hold(instance, h, namespace)

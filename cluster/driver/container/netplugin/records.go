@@ -9,7 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/pidfd"
 )
 
-// The gate keeps its records in files, so that a new launcher can take over at any time. They need
+// The hook keeps its records in files, so that a new launcher can take over at any time. They need
 // not outlast a reboot, because each start writes them again.
 
 // Suffixes of an instance's records.
@@ -18,7 +18,7 @@ const (
 	holderSuffix = ".holder"
 )
 
-// Ticket tells the gate which container gets which port.
+// Ticket tells the hook which container gets which port.
 type Ticket struct {
 	Container string   `json:"container"` // the engine's id
 	Endpoint  Endpoint `json:"endpoint"`
@@ -33,43 +33,43 @@ type holder struct {
 	Index   int      `json:"index"` // the link's index inside
 }
 
-// Expect prepares the gate for the start of an instance's container.
-func (g Gate) Expect(instance string, ticket Ticket) error {
-	return errors.Join(removeFile(g.record(instance, holderSuffix)), writeRecord(g.record(instance, ticketSuffix), ticket))
+// Expect prepares the hook for the start of an instance's container.
+func (h Hook) Expect(instance string, ticket Ticket) error {
+	return errors.Join(removeFile(h.record(instance, holderSuffix)), writeRecord(h.record(instance, ticketSuffix), ticket))
 }
 
 // Passed reports whether the instance's container has received its port since Expect.
-func (g Gate) Passed(instance string) bool {
-	_, err := os.Stat(g.record(instance, holderSuffix))
+func (h Hook) Passed(instance string) bool {
+	_, err := os.Stat(h.record(instance, holderSuffix))
 	return err == nil
 }
 
 // Forget removes the records of an instance.
-func (g Gate) Forget(instance string) error {
-	return errors.Join(removeFile(g.record(instance, ticketSuffix)), removeFile(g.record(instance, holderSuffix)))
+func (h Hook) Forget(instance string) error {
+	return errors.Join(removeFile(h.record(instance, ticketSuffix)), removeFile(h.record(instance, holderSuffix)))
 }
 
-// Remove removes the gate and its records, if a killed process left them.
-func (g Gate) Remove() error {
-	err := g.ForgetAll()
-	g.unmount()
+// Remove removes the hook and its records, if a killed process left them.
+func (h Hook) Remove() error {
+	err := h.ForgetAll()
+	h.unmount()
 	return err
 }
 
 // ForgetAll removes the records of all instances.
-func (g Gate) ForgetAll() (err error) {
-	for _, name := range append(g.records(ticketSuffix), g.records(holderSuffix)...) {
+func (h Hook) ForgetAll() (err error) {
+	for _, name := range append(h.records(ticketSuffix), h.records(holderSuffix)...) {
 		err = errors.Join(err, removeFile(name))
 	}
 	return err
 }
 
-func (g Gate) record(instance, suffix string) string {
-	return filepath.Join(string(g), instance+suffix)
+func (h Hook) record(instance, suffix string) string {
+	return filepath.Join(string(h), instance+suffix)
 }
 
-func (g Gate) records(suffix string) []string {
-	names, _ := filepath.Glob(g.record("*", suffix)) // the pattern is well formed
+func (h Hook) records(suffix string) []string {
+	names, _ := filepath.Glob(h.record("*", suffix)) // the pattern is well formed
 	return names
 }
 

@@ -30,44 +30,44 @@ func (n *node) wantRunning(t *testing.T, instance driver.Instance) {
 	}
 }
 
-// A gated container sees what it would see on an engine network, with and without IPv6.
-func TestGateMatchesEngineNetwork(t *testing.T) {
+// A hooked container sees what it would see on an engine network, with and without IPv6.
+func TestHookMatchesEngineNetwork(t *testing.T) {
 	require.Docker(t)
-	gated, networked := newNode(t, ""), newNetworkedNode(t)
+	hooked, networked := newNode(t, ""), newNetworkedNode(t)
 	script := "ip -o addr | cut -d' ' -f2- | grep -v fe80; ip route; cat /etc/hostname; stat -c '%a %u' /etc/hosts /etc/resolv.conf"
-	if versions.LessThan(gated.engine.ClientVersion(), "1.44") { // newer engines format them differently
+	if versions.LessThan(hooked.engine.ClientVersion(), "1.44") { // newer engines format them differently
 		script += "; cat /etc/hosts /etc/resolv.conf"
 	}
 	for _, families := range []int{2, 1} {
 		var saw []string
-		for _, n := range []*node{gated, networked} {
+		for _, n := range []*node{hooked, networked} {
 			instance := n.instance(t, script)
 			instance.Name, instance.Network.Addresses = "web", instance.Network.Addresses[:families]
 			instance.Spec.Hosts = []cluster.HostEntry{{Name: "six", Address: "2001:db8::1"}}
 			saw = append(saw, n.output(t, instance))
 		}
 		if saw[0] != saw[1] {
-			t.Errorf("a gated container saw\n%s\nand the other one\n%s", saw[0], saw[1])
+			t.Errorf("a hooked container saw\n%s\nand the other one\n%s", saw[0], saw[1])
 		}
 	}
-	if got := gated.networks(t); got != 0 {
-		t.Errorf("gated containers have %d engine networks", got)
+	if got := hooked.networks(t); got != 0 {
+		t.Errorf("hooked containers have %d engine networks", got)
 	}
 }
 
 // A launcher dies before a start, and another one while the container runs.
-func TestGateOutlastsLaunchers(t *testing.T) {
+func TestHookOutlastsLaunchers(t *testing.T) {
 	require.Docker(t)
 	n := newNode(t, "")
 	instance := n.instance(t, "echo ran; "+untilStopped)
 	require.NoError(t, n.driver.Create(t.Context(), instance, nil))
-	// A child with the descriptor would keep a dead launcher's gate open, and starts would hang.
+	// A child with the descriptor would keep a dead launcher's hook open, and starts would hang.
 	if open, err := exec.Command("ls", "-l", "/proc/self/fd").Output(); err != nil || bytes.Contains(open, []byte("/dev/fuse")) {
 		t.Errorf("a child process has\n%s%v", open, err)
 	}
 	n.stopPlugin()
 	if err := n.driver.Start(t.Context(), instance.ID); !errors.Is(err, cluster.ErrUnavailable) {
-		t.Fatalf("a start without a gate: %v", err)
+		t.Fatalf("a start without a hook: %v", err)
 	}
 	var output bytes.Buffer
 	if err := n.driver.Logs(t.Context(), instance.ID, -1, false, &output); err != nil || output.Len() > 0 {
@@ -87,20 +87,20 @@ func TestGateOutlastsLaunchers(t *testing.T) {
 	require.NoError(t, n.driver.Delete(t.Context(), instance.ID))
 	info, err := n.engine.Info(t.Context())
 	require.NoError(t, err)
-	gate := netplugin.GateOf(n.config.Cluster, n.config.Node)
-	for _, directory := range []string{string(gate), filepath.Join(info.DockerRootDir, netplugin.Name(n.config.Cluster, n.config.Node))} {
+	hook := netplugin.HookOf(n.config.Cluster, n.config.Node)
+	for _, directory := range []string{string(hook), filepath.Join(info.DockerRootDir, netplugin.Name(n.config.Cluster, n.config.Node))} {
 		if left, err := filepath.Glob(filepath.Join(directory, instance.ID+"*")); err != nil || len(left) > 0 {
 			t.Errorf("the deleted instance left %v, %v", left, err)
 		}
 	}
 	n.stopPlugin()
-	if _, err := os.Stat(string(gate)); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the gate is still there: %v", err)
+	if _, err := os.Stat(string(hook)); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the hook is still there: %v", err)
 	}
 }
 
 // The start waits for the node to make a lost port again, and the program does not run before.
-func TestGateWithoutPort(t *testing.T) {
+func TestHookWithoutPort(t *testing.T) {
 	require.Docker(t)
 	n := newNode(t, "")
 	instance := n.instance(t, untilStopped)
@@ -118,19 +118,19 @@ func TestGateWithoutPort(t *testing.T) {
 	n.wantRunning(t, instance)
 }
 
-func TestGateRefusesAnotherContainer(t *testing.T) {
+func TestHookRefusesAnotherContainer(t *testing.T) {
 	require.Docker(t)
 	n := newNode(t, "")
 	instance := n.instance(t, "")
-	gate := netplugin.GateOf(n.config.Cluster, n.config.Node)
+	hook := netplugin.HookOf(n.config.Cluster, n.config.Node)
 	end := netplugin.Endpoint{Port: instance.Network.Port, MAC: instance.Network.MAC, Address: instance.Network.Places()[0].Address}
-	require.NoError(t, gate.Expect(instance.ID, netplugin.Ticket{Container: random(32), Endpoint: end}))
+	require.NoError(t, hook.Expect(instance.ID, netplugin.Ticket{Container: random(32), Endpoint: end}))
 	labels := map[string]string{container.LabelCluster: n.config.Cluster, container.LabelNode: n.config.Node}
 	other, err := n.engine.ContainerCreate(t.Context(),
 		&engine.Config{Image: busybox, Cmd: []string{"sleep", "1000"}, NetworkDisabled: true, Labels: labels},
-		&engine.HostConfig{Mounts: []mount.Mount{{Type: mount.TypeBind, Source: gate.Source(instance.ID), Target: "/gate"}}}, nil, nil, "")
+		&engine.HostConfig{Mounts: []mount.Mount{{Type: mount.TypeBind, Source: hook.Source(instance.ID), Target: "/hook"}}}, nil, nil, "")
 	require.NoError(t, err)
-	if err := n.engine.ContainerStart(t.Context(), other.ID, engine.StartOptions{}); err == nil || !strings.Contains(err.Error(), string(gate)) {
+	if err := n.engine.ContainerStart(t.Context(), other.ID, engine.StartOptions{}); err == nil || !strings.Contains(err.Error(), string(hook)) {
 		t.Errorf("its start: %v", err)
 	}
 	if _, err := netlink.LinkByName(instance.Network.Port); err != nil {
@@ -138,11 +138,11 @@ func TestGateRefusesAnotherContainer(t *testing.T) {
 	}
 }
 
-// An engine that cannot see the gate, as on a node without FUSE, gets a network.
-func TestWithoutGate(t *testing.T) {
+// An engine that cannot see the hook, as on a node without FUSE, gets a network.
+func TestWithoutHook(t *testing.T) {
 	require.Docker(t)
 	n := newNode(t, "")
-	require.NoError(t, netplugin.GateOf(n.config.Cluster, n.config.Node).Remove())
+	require.NoError(t, netplugin.HookOf(n.config.Cluster, n.config.Node).Remove())
 	instance := n.instance(t, untilStopped)
 	n.run(t, instance)
 	if got := n.networks(t); got != 1 {
@@ -151,12 +151,12 @@ func TestWithoutGate(t *testing.T) {
 }
 
 // A user must not be told that the container's files are gone.
-func TestGateIsLost(t *testing.T) {
+func TestHookIsLost(t *testing.T) {
 	require.Docker(t)
 	n := newNode(t, "")
 	instance := n.instance(t, untilStopped)
 	require.NoError(t, n.driver.Create(t.Context(), instance, nil))
-	require.NoError(t, netplugin.GateOf(n.config.Cluster, n.config.Node).Remove())
+	require.NoError(t, netplugin.HookOf(n.config.Cluster, n.config.Node).Remove())
 	for what, err := range map[string]error{
 		"start": n.driver.Start(t.Context(), instance.ID),
 		"copy":  n.driver.CopyOut(t.Context(), instance.ID, driver.Copy{Path: "/bin"}, io.Discard),

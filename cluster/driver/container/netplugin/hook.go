@@ -18,61 +18,61 @@ import (
 )
 
 // The engine has no hook between the creation of a container's network namespace and its program.
-// But the runtime resolves the sources of bind mounts from inside that namespace. So the gate is a
+// But the runtime resolves the sources of bind mounts from inside that namespace. So the hook is a
 // FUSE file system with a symbolic link for each instance, and reading the link blocks until the
-// reader has the instance's port. If nobody serves the gate, the mount fails, and so does the start
+// reader has the instance's port. If nobody serves the hook, the mount fails, and so does the start
 // (docs/adr/0060).
 //
-// The process that serves the gate must never access it: if it were killed meanwhile, it would wait
+// The process that serves the hook must never access it: if it were killed meanwhile, it would wait
 // for its own answer forever.
 
-// Gate is the directory of a node's gate and of the records that the gate reads.
-type Gate string
+// Hook is the directory of a node's hook and of the records that the hook reads.
+type Hook string
 
-// GateOf returns the gate of a node.
-func GateOf(clusterName, node string) Gate { return Gate("/run/" + Name(clusterName, node) + ".ports") }
+// HookOf returns the hook of a node.
+func HookOf(clusterName, node string) Hook { return Hook("/run/" + Name(clusterName, node) + ".ports") }
 
-// Gates lists the directories in /run with the FUSE mounts of a cluster's nodes on this machine.
-func Gates(clusterName string) (all []Gate) {
-	names, _ := filepath.Glob(string(GateOf(clusterName, "*"))) // a cluster's name is a valid pattern
+// Hooks lists the directories in /run with the FUSE mounts of a cluster's nodes on this machine.
+func Hooks(clusterName string) (all []Hook) {
+	names, _ := filepath.Glob(string(HookOf(clusterName, "*"))) // a cluster's name is a valid pattern
 	for _, name := range names {
-		all = append(all, Gate(name))
+		all = append(all, Hook(name))
 	}
 	return all
 }
 
 // Source is the path that an instance's container must bind-mount. It resolves to /dev/null.
-func (g Gate) Source(instance string) string { return filepath.Join(g.mountPoint(), instance) }
+func (h Hook) Source(instance string) string { return filepath.Join(h.mountPoint(), instance) }
 
-// Exists reports whether the gate is there. It does not access the gate.
-func (g Gate) Exists() bool {
-	entries, _ := os.ReadDir(string(g)) // a missing directory has none
-	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == filepath.Base(g.mountPoint()) })
+// Exists reports whether the hook is there. It does not access the hook.
+func (h Hook) Exists() bool {
+	entries, _ := os.ReadDir(string(h)) // a missing directory has none
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == filepath.Base(h.mountPoint()) })
 }
 
-func (g Gate) mountPoint() string { return filepath.Join(string(g), "gate") }
+func (h Hook) mountPoint() string { return filepath.Join(string(h), "gate") }
 
-// serve mounts the gate, in place of one that a killed process left, and serves it until stop.
-func (g Gate) serve(log *slog.Logger) (stop func(), err error) {
-	g.unmount()
-	if err := os.MkdirAll(g.mountPoint(), 0o700); err != nil {
+// serve mounts the hook, in place of one that a killed process left, and serves it until stop.
+func (h Hook) serve(log *slog.Logger) (stop func(), err error) {
+	h.unmount()
+	if err := os.MkdirAll(h.mountPoint(), 0o700); err != nil {
 		return nil, err
 	}
-	ports, err := newPorts(g, log)
+	ports, err := newPorts(h, log)
 	if err != nil {
-		g.unmount()
+		h.unmount()
 		return nil, err
 	}
-	server, err := g.mount(&gateRoot{ports: ports}, log)
+	server, err := h.mount(&hookRoot{ports: ports}, log)
 	if err != nil {
 		ports.close()
-		g.unmount()
-		return nil, fmt.Errorf("mount a FUSE file system at %s: %w", g.mountPoint(), err)
+		h.unmount()
+		return nil, fmt.Errorf("mount a FUSE file system at %s: %w", h.mountPoint(), err)
 	}
 	served := make(chan struct{})
 	go func() { defer close(served); server.Serve() }()
 	return func() {
-		if g.unmount() {
+		if h.unmount() {
 			<-served
 		}
 		ports.close()
@@ -81,14 +81,14 @@ func (g Gate) serve(log *slog.Logger) (stop func(), err error) {
 
 // mount does not leave the mount to the library. Its descriptor would be inherited by child
 // processes, and fs.Mount accesses the file system.
-func (g Gate) mount(root *gateRoot, log *slog.Logger) (*fuse.Server, error) {
+func (h Hook) mount(root *hookRoot, log *slog.Logger) (*fuse.Server, error) {
 	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open /dev/fuse: %w", err)
 	}
 	// allow_other, because the engine may have another group. Only root can enter the directory.
 	options := fmt.Sprintf("fd=%d,rootmode=%o,user_id=0,group_id=0,allow_other", fd, unix.S_IFDIR)
-	if err := unix.Mount("ciao", g.mountPoint(), "fuse.ciao", unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
+	if err := unix.Mount("ciao", h.mountPoint(), "fuse.ciao", unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
 		return nil, errors.Join(err, unix.Close(fd))
 	}
 	return fuse.NewServer(fs.NewNodeFS(root, &fs.Options{}), fmt.Sprintf("/dev/fd/%d", fd), &fuse.MountOptions{
@@ -97,31 +97,31 @@ func (g Gate) mount(root *gateRoot, log *slog.Logger) (*fuse.Server, error) {
 	})
 }
 
-// unmount removes the gate, and its directory if that has no records. MNT_FORCE also disconnects
+// unmount removes the hook, and its directory if that has no records. MNT_FORCE also disconnects
 // the copies in other mount namespaces.
-func (g Gate) unmount() (wasMounted bool) {
-	for unix.Unmount(g.mountPoint(), unix.MNT_FORCE|unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) == nil {
+func (h Hook) unmount() (wasMounted bool) {
+	for unix.Unmount(h.mountPoint(), unix.MNT_FORCE|unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) == nil {
 		wasMounted = true
 	}
-	_ = unix.Rmdir(g.mountPoint())
-	_ = unix.Rmdir(string(g))
+	_ = unix.Rmdir(h.mountPoint())
+	_ = unix.Rmdir(string(h))
 	return wasMounted
 }
 
-// gateRoot has a link of every name.
-type gateRoot struct {
+// hookRoot has a link of every name.
+type hookRoot struct {
 	fs.Inode
 	ports *ports
 }
 
-func (r *gateRoot) Lookup(ctx context.Context, name string, _ *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
+func (r *hookRoot) Lookup(ctx context.Context, name string, _ *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
 	if known := r.GetChild(name); known != nil {
 		return known, 0
 	}
-	return r.NewInode(ctx, &gateLink{ports: r.ports, instance: name}, fs.StableAttr{Mode: fuse.S_IFLNK}), 0
+	return r.NewInode(ctx, &hookLink{ports: r.ports, instance: name}, fs.StableAttr{Mode: fuse.S_IFLNK}), 0
 }
 
-type gateLink struct {
+type hookLink struct {
 	fs.Inode
 	ports    *ports
 	instance string
@@ -131,7 +131,7 @@ type gateLink struct {
 // if runc 1.2 or newer cannot stat a source, it resolves it from outside the container instead.
 const unmountable = "/proc/self/ns/mnt"
 
-func (l *gateLink) Readlink(ctx context.Context) ([]byte, syscall.Errno) {
+func (l *hookLink) Readlink(ctx context.Context) ([]byte, syscall.Errno) {
 	caller, known := fuse.FromContext(ctx)
 	if !known {
 		return nil, syscall.EIO

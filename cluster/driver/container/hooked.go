@@ -24,34 +24,34 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver/container/netplugin"
 )
 
-// A gated container has the engine's networking disabled, which more than halves the cost of its
-// start. It gets its port at the node's gate, and its files in /etc from the driver
+// A hooked container has the engine's networking disabled, which more than halves the cost of its
+// start. It gets its port at the node's hook, and its files in /etc from the driver
 // (docs/adr/0060). Other containers have an engine network (network.go).
 
-// labelEndpoint has the options of a gated container's first endpoint, as JSON, because the engine
+// labelEndpoint has the options of a hooked container's first endpoint, as JSON, because the engine
 // creates such a container without endpoints. Later ones are on the network "none".
 const labelEndpoint = "ciao.endpoint"
 
-// gateTarget is where a container mounts the gate. /dev is a tmpfs, so the root stays unchanged,
+// hookTarget is where a container mounts the hook. /dev is a tmpfs, so the root stays unchanged,
 // and workloads cannot mount anything there.
-const gateTarget = "/dev/.ciao"
+const hookTarget = "/dev/.ciao"
 
 // etcFiles are the files that the engine writes only for containers that it connects.
 var etcFiles = []string{"/etc/hostname", "/etc/hosts", "/etc/resolv.conf"}
 
-// errNoGate says that the engine cannot reach the gate.
-var errNoGate = errors.New("the Docker Engine cannot reach the node's gate")
+// errNoHook says that the engine cannot reach the hook.
+var errNoHook = errors.New("the Docker Engine cannot reach the node's hook")
 
-// errGateLost is the error of a gated container on a node that has no gate any more.
-var errGateLost = fmt.Errorf("%w: this container needs FUSE, which is unavailable on its node; no data is lost: ask an operator to restore /dev/fuse and restart the launcher",
+// errHookLost is the error of a hooked container on a node that has no hook any more.
+var errHookLost = fmt.Errorf("%w: this container needs FUSE, which is unavailable on its node; no data is lost: ask an operator to restore /dev/fuse and restart the launcher",
 	cluster.ErrUnavailable)
 
-func isGated(found container.InspectResponse) bool {
+func isHooked(found container.InspectResponse) bool {
 	return found.Config.NetworkDisabled && found.HostConfig.NetworkMode.IsNone()
 }
 
-// gating is what is known about the engine's support for gated containers.
-type gating struct {
+// hooking is what is known about the engine's support for hooked containers.
+type hooking struct {
 	mu        sync.Mutex
 	known     bool
 	directory string // for the files of this node's containers; empty if the engine's is not here
@@ -59,21 +59,21 @@ type gating struct {
 }
 
 // forget makes the next use ask the engine, which may have been restarted with other settings.
-func (g *gating) forget() {
+func (g *hooking) forget() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.known = false
 }
 
-func (g *gating) disable() {
+func (g *hooking) disable() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.usable = false
 }
 
-// gateSupport returns the directory of the containers' files, and whether new ones can be gated.
-func (d *Driver) gateSupport(ctx context.Context) (directory string, usable bool, err error) {
-	g := &d.gating
+// hookSupport returns the directory of the containers' files, and whether new ones can be hooked.
+func (d *Driver) hookSupport(ctx context.Context) (directory string, usable bool, err error) {
+	g := &d.hooking
 	g.mu.Lock()
 	known, directory, usable := g.known, g.directory, g.usable
 	g.mu.Unlock()
@@ -95,14 +95,14 @@ func (d *Driver) gateSupport(ctx context.Context) (directory string, usable bool
 	if exists(info.DockerRootDir) {
 		// Tenants can write to the files, so they belong on the disk of the containers' roots.
 		g.directory = filepath.Join(info.DockerRootDir, netplugin.Name(d.config.Cluster, d.config.Node))
-		g.usable = canGate(info)
+		g.usable = canHook(info)
 	}
 	return g.directory, g.usable, nil
 }
 
-// canGate reports whether an engine's containers pass the gate and can use the driver's files.
-// The gate relies on runc resolving bind mounts inside the container's network namespace.
-func canGate(info system.Info) bool {
+// canHook reports whether an engine's containers pass the hook and can use the driver's files.
+// The hook relies on runc resolving bind mounts inside the container's network namespace.
+func canHook(info system.Info) bool {
 	return info.DefaultRuntime == "runc" && !slices.ContainsFunc(info.SecurityOptions, func(option string) bool {
 		name, _, _ := strings.Cut(strings.TrimPrefix(option, "name="), ",")
 		return name == "userns" || name == "rootless" || name == "selinux"
@@ -115,22 +115,22 @@ func needsEngineNetwork(instance driver.Instance) bool {
 	return instance.Spec.DockerDNS || len(instance.Spec.PortSysctls()) > 0 || !instance.Network.Gateway.IsValid()
 }
 
-// requestGated creates a gated container. It returns errNoGate if that is not possible.
-func (d *Driver) requestGated(ctx context.Context, instance driver.Instance, config container.Config, host container.HostConfig) error {
+// requestHooked creates a hooked container. It returns errNoHook if that is not possible.
+func (d *Driver) requestHooked(ctx context.Context, instance driver.Instance, config container.Config, host container.HostConfig) error {
 	if needsEngineNetwork(instance) {
-		return errNoGate
+		return errNoHook
 	}
-	directory, usable, err := d.gateSupport(ctx)
+	directory, usable, err := d.hookSupport(ctx)
 	if err != nil {
 		return err
 	} else if !usable {
-		return errNoGate
+		return errNoHook
 	}
 	config.Labels = maps.Clone(config.Labels)
 	options, _ := json.Marshal(endpoint(instance, "").DriverOpts) // it holds only strings
 	config.NetworkDisabled, config.Labels[labelEndpoint] = true, string(options)
 	host.NetworkMode = network.NetworkNone
-	host.Mounts = append(slices.Clone(host.Mounts), mount.Mount{Type: mount.TypeBind, Source: d.ports.Source(instance.ID), Target: gateTarget, ReadOnly: true})
+	host.Mounts = append(slices.Clone(host.Mounts), mount.Mount{Type: mount.TypeBind, Source: d.ports.Source(instance.ID), Target: hookTarget, ReadOnly: true})
 	for _, target := range etcFiles {
 		if mountsAt(host, target) { // the workload's own takes precedence
 			continue
@@ -144,7 +144,7 @@ func (d *Driver) requestGated(ctx context.Context, instance driver.Instance, con
 	err = d.request(ctx, instance.ID, &config, &host, nil)
 	if err != nil && (strings.Contains(err.Error(), string(d.ports)) || strings.Contains(err.Error(), directory)) {
 		d.log.Debug("the container gets an engine network", "instance", instance.ID, "reason", err)
-		return errNoGate
+		return errNoHook
 	}
 	return err
 }
@@ -154,17 +154,17 @@ func mountsAt(host container.HostConfig, target string) bool {
 	return tmpfs || slices.ContainsFunc(host.Mounts, func(m mount.Mount) bool { return absolute(m.Target) == target })
 }
 
-// isGateMount tells the mounts that requestGated adds from volumes and configuration, which name
+// isHookMount tells the mounts that requestHooked adds from volumes and configuration, which name
 // their propagation.
-func isGateMount(m mount.Mount) bool {
+func isHookMount(m mount.Mount) bool {
 	return m.Type == mount.TypeBind && (m.BindOptions == nil || m.BindOptions.Propagation == "") &&
-		(m.Target == gateTarget || slices.Contains(etcFiles, m.Target))
+		(m.Target == hookTarget || slices.Contains(etcFiles, m.Target))
 }
 
-// expect writes the files of a gated container that is about to start, and its ticket.
+// expect writes the files of a hooked container that is about to start, and its ticket.
 func (d *Driver) expect(id string, found container.InspectResponse) error {
 	if !d.ports.Exists() {
-		return errGateLost
+		return errHookLost
 	}
 	end, err := netplugin.ParseEndpoint(endpointOptions(found))
 	if err != nil {
@@ -172,7 +172,7 @@ func (d *Driver) expect(id string, found container.InspectResponse) error {
 	}
 	contents := etcContents(found, end)
 	for _, m := range found.HostConfig.Mounts {
-		if content, isFile := contents[m.Target]; isFile && isGateMount(m) {
+		if content, isFile := contents[m.Target]; isFile && isHookMount(m) {
 			if err := writeEtcFile(m.Source, content); err != nil {
 				return err
 			}
@@ -186,7 +186,7 @@ func (d *Driver) expect(id string, found container.InspectResponse) error {
 	return nil
 }
 
-// checkPassed completes the result of a gated container's start. A container that runs without its
+// checkPassed completes the result of a hooked container's start. A container that runs without its
 // port is killed, and the next Create replaces it by one with an engine network.
 func (d *Driver) checkPassed(ctx context.Context, id string, started error) error {
 	switch {
@@ -195,7 +195,7 @@ func (d *Driver) checkPassed(ctx context.Context, id string, started error) erro
 	case started != nil || d.ports.Passed(id):
 		return started
 	}
-	d.gating.disable()
+	d.hooking.disable()
 	if err := d.Stop(ctx, id, 0); err != nil {
 		return err
 	}
@@ -244,18 +244,18 @@ func writeEtcFile(name, content string) error {
 	return err
 }
 
-// forgetGated removes the files and records of a deleted instance.
-func (d *Driver) forgetGated(ctx context.Context, id string) error {
-	directory, _, err := d.gateSupport(ctx)
+// forgetHooked removes the files and records of a deleted instance.
+func (d *Driver) forgetHooked(ctx context.Context, id string) error {
+	directory, _, err := d.hookSupport(ctx)
 	if err == nil && directory != "" && filepath.IsLocal(id) {
 		err = errors.Join(os.RemoveAll(filepath.Join(directory, id)), d.ports.Forget(id))
 	}
 	return classify("remove the network files of instance "+id, err)
 }
 
-// forgetAllGated removes the files and records of all instances.
-func (d *Driver) forgetAllGated(ctx context.Context) error {
-	directory, _, err := d.gateSupport(ctx)
+// forgetAllHooked removes the files and records of all instances.
+func (d *Driver) forgetAllHooked(ctx context.Context) error {
+	directory, _, err := d.hookSupport(ctx)
 	if err == nil && directory != "" {
 		err = errors.Join(os.RemoveAll(directory), d.ports.ForgetAll())
 	}
