@@ -16,6 +16,7 @@ let stream;
 let retry = 0;
 let typing = 0;
 let edited = false; // a form has text that a reload would discard
+let leftAt = -Infinity; // when the last navigation away from this page began
 
 /**
  * An option is known by its value, so that a new one above it cannot change what is selected.
@@ -88,6 +89,14 @@ function stale(why) {
   if (offline.textContent !== text) offline.textContent = text;
 }
 
+// A reload cancels a pending navigation, such as the log-out that has just ended this page's stream.
+// So it waits for the navigation, but not forever: a download never replaces the page.
+function reload() {
+  const wait = leftAt + 15000 - performance.now();
+  if (wait > 0) setTimeout(reload, wait);
+  else location.reload();
+}
+
 const NO_SERVER = "the web server is not answering";
 
 // The server sends an event every second. A connection that stays silent is replaced.
@@ -103,7 +112,7 @@ function expectEvent() {
 function receive(event) {
   const [name, data] = JSON.parse(event.data);
   expectEvent();
-  if (name === "pieces" && failed) return location.reload();
+  if (name === "pieces" && failed) return reload();
   if (name === "pieces") data.forEach(apply);
   if (name === "online") stale(data ? "" : "the cluster is not answering");
   if (name === "end") {
@@ -114,7 +123,7 @@ function receive(event) {
   if (name === "reload") {
     stream?.close();
     clearTimeout(retry);
-    if (!edited) location.reload();
+    if (!edited) reload();
     else stale(data ? "your session has ended. Log in again in another tab" : "reload it");
   }
   document.dispatchEvent(new CustomEvent("live", { detail: { name, data } }));
@@ -147,6 +156,10 @@ function connect() {
 }
 
 document.addEventListener("visibilitychange", connect);
+document.addEventListener("reload", reload); // for the page's other scripts
+addEventListener("beforeunload", () => {
+  leftAt = performance.now();
+});
 addEventListener("pagehide", () => stream?.close());
 addEventListener("pageshow", (event) => {
   for (const busy of document.querySelectorAll("[aria-busy]")) busy.removeAttribute("aria-busy");

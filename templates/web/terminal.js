@@ -401,7 +401,7 @@ function terminal(keys, address) {
 }
 
 // The server has replaced the screen with another one, such as that of a new terminal.
-on("pieces", () => !screen.isConnected && document.querySelector(".screen") && location.reload());
+on("pieces", () => !screen.isConnected && document.querySelector(".screen") && document.dispatchEvent(new Event("reload")));
 if (screen.classList.contains("log")) {
   log();
 } else {

@@ -3,15 +3,18 @@
 package browsertest
 
 import (
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/web/login"
 	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // It uses HTTPS, because the browser enforces the cookie's __Host- prefix and Secure attribute.
@@ -23,13 +26,20 @@ func TestInvitationLogOutAndLogIn(t *testing.T) {
 	base := "https://" + server.Listener.Addr().String()
 	gate, err := login.NewSessions(c.Site, login.Config{Web: config.Web{URL: base}, Client: c.Anonymous()})
 	require.NoError(t, err)
-	server.Config.Handler, server.EnableHTTP2 = c.Site.Handler(gate.Wrap), true
+	tab, site := NewTab(t), c.Site.Handler(gate.Wrap)
+	server.EnableHTTP2 = true
+	server.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		site.ServeHTTP(w, r)
+		// The log-out's response stays buffered until the page's stream has ended with the session.
+		// The page must still follow the redirect, and not reload.
+		for r.URL.Path == "/logout" && tab.Streams() > 0 && wait.Sleep(r.Context(), 25*time.Millisecond) == nil {
+		}
+	})
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	ann, err := owner.Client.CreateUser(t.Context(), api.CreateUser{Name: "ann"})
 	require.NoError(t, err)
 
-	tab := NewTab(t)
 	tab.Open(base + api.InvitationPath + ann.Invitation)
 	tab.check("invitation")
 	tab.Fill("Password", password)
@@ -39,6 +49,7 @@ func TestInvitationLogOutAndLogIn(t *testing.T) {
 	if cookies := Eval[string](tab, "document.cookie"); cookies != "" {
 		t.Errorf("scripts can read the cookie %s", cookies)
 	}
+	tab.Until("the stream opens", func() bool { return tab.Streams() == 1 })
 	tab.Click("Log out")
 	tab.WaitText("You have logged out")
 
