@@ -10,6 +10,9 @@
 // `go test -exec` takes testmachine, too. It needs root, dockerd, and the directory of the images
 // for virtual machines, which it fills first: the new machine has no way out to the network.
 //
+// CIAO_TEST_ENGINE selects an engine of bin/newest and its image store, as in 26/graph or
+// 28/containerd. The command is not run if the engine reports another version or store.
+//
 // How: the command's first process is in new namespaces (namespaces(7)); /run, /tmp, /var/log and
 // the directories of Docker and ciao are empty ones below /var/tmp/ciao-testmachine-*. Where
 // systemd runs, it gives the control groups. The kernel ends everything when the command has ended

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -32,6 +33,10 @@ func begin(dir string, words []string) error {
 			return err
 		}
 	}
+	engine, err := chooseEngine()
+	if err != nil {
+		return err
+	}
 	runtime.LockOSThread() // the roots of the control groups are this thread's, and its children's
 	if err := furnish(dir, command[0]); err != nil {
 		return err
@@ -40,11 +45,11 @@ func begin(dir string, words []string) error {
 	if err := os.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin:/sbin"); err != nil {
 		return err
 	}
-	if err := startEngine(filepath.Join(dir, "daemon.json")); err != nil {
+	if err := startEngine(engine, filepath.Join(dir, "daemon.json")); err != nil {
 		return err
 	}
 	ready := make(chan error, 1)
-	go func() { ready <- engineAnswers() }()
+	go func() { ready <- engineAnswers(engine) }()
 	if err := <-ready; err != nil {
 		log, _ := os.ReadFile(engineLog)
 		return fmt.Errorf("%w\n%s", err, log[max(0, len(log)-4096):])
@@ -77,7 +82,10 @@ func begin(dir string, words []string) error {
 
 const engineLog = "/var/log/dockerd.log"
 
-func startEngine(configuration string) error {
+func startEngine(engine engineChoice, configuration string) error {
+	if err := os.WriteFile(configuration, engine.configuration(), 0o644); err != nil {
+		return err
+	}
 	log, err := os.OpenFile(engineLog, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
@@ -101,17 +109,18 @@ func start(command []string, how *syscall.ProcAttr) (int, error) {
 	return pid, nil
 }
 
-func engineAnswers() error {
+func engineAnswers(engine engineChoice) error {
 	client := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", "/run/docker.sock")
 	}}}
 	defer client.CloseIdleConnections()
 	for deadline := time.Now().Add(engineTimeout); ; time.Sleep(50 * time.Millisecond) {
-		answer, err := client.Get("http://docker/_ping")
+		answer, err := client.Get("http://docker/info")
 		if err == nil {
+			info, _ := io.ReadAll(answer.Body) // check refuses an incomplete one
 			answer.Body.Close()
 			if answer.StatusCode == http.StatusOK {
-				return nil
+				return engine.check(info)
 			}
 			err = errors.New(answer.Status)
 		}
@@ -160,7 +169,7 @@ func furnish(dir, program string) error {
 	if err != nil {
 		return fmt.Errorf("loopback link: %w", err)
 	}
-	return os.WriteFile(filepath.Join(dir, "daemon.json"), []byte("{}"), 0o644)
+	return nil
 }
 
 // ownDirectories mounts empty directories over those that Docker and ciao write to. What the
