@@ -209,9 +209,12 @@ func (n noun[T]) withTenant(columns []column[T], items []T) []column[T] {
 	return columns
 }
 
+// pluralInProse turns a noun of the command line, such as ssh-keys, into its English spelling.
+var pluralInProse = strings.NewReplacer("api-", "API ", "ssh-", "SSH ", "-ips", " IPs", "cncis", "CNCIs", "logins", "registry logins")
+
 func (n noun[T]) showCommand(s *session) *cli.Command {
 	columns := n.DetailColumns()
-	usage := "Show details of " + strings.ReplaceAll(n.Plural, "-", " ")
+	usage := "Show details of " + pluralInProse.Replace(n.Plural)
 	return s.output.For(n.withNames(s, "show", usage, n.connected(s, func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
 		items, problem := found(ctx, c, n, args, n.Get)
 		if len(items) == 0 {
