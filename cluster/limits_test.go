@@ -75,7 +75,7 @@ func bytesText(n int64) string { return strings.Replace(humanize.IBytes(uint64(n
 // limitsTable is the table of the page.
 func limitsTable(c constants) string {
 	var table strings.Builder
-	table.WriteString("| of | what | at most | changed by |\n|---|---|---|---|\n")
+	table.WriteString("| scope | limit | maximum | setting |\n|---|---|---|---|\n")
 	of := ""
 	row := func(what, limit string, setting ...string) {
 		fmt.Fprintf(&table, "| %s | %s | %s | %s |\n", of, what, limit, strings.Join(setting, ", "))
@@ -119,8 +119,8 @@ func limitsTable(c constants) string {
 	row("`hostname`", count(".maxKernelHostname")+" characters")
 	row("`cloud_init`", size(".MaxCloudInit"))
 	row("SSH keys", count(".MaxSSHKeys")+" of "+size(".maxSSHKey"))
-	row("published ports with a named number", count(".MaxNamedPorts"))
-	row("other published ports", count(".MaxPorts")+", "+count(".MaxChosenPorts")+" of them at the CNCI")
+	row("fixed ports at the CNCI", count(".MaxNamedPorts"))
+	row("other published ports", count(".MaxPorts")+", "+count(".MaxChosenPorts")+" of them automatic")
 
 	of = "an instance"
 	row("labels", fmt.Sprintf("%s, with keys of %s and values of %s bytes", count(".MaxLabels"), count(".MaxLabelKey"), count(".MaxLabelValue")))
@@ -162,7 +162,7 @@ func limitsTable(c constants) string {
 	events := state.DefaultRetention()
 	row("events; as many for each node, and for the cluster", humanize.Comma(events.Each.Rows)+", "+bytesText(events.Each.Bytes))
 	row("aliases of its services", size(".MaxTenantAliasBytes"))
-	row("instances with chosen ports or SSH, with `external: shared`", humanize.Comma(state.MaxPortBlocks))
+	row("instances with automatic ports or SSH, with `external: shared`", humanize.Comma(state.MaxPortBlocks))
 
 	of = "what a tenant has open at one controller"
 	row("logs, commands, consoles and copies", count("controller.MaxStreams"))

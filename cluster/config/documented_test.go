@@ -44,15 +44,16 @@ func keys(prefix string, section reflect.Type) (all []string) {
 	return all
 }
 
-// TestExampleOfFiles reads the example of docs/use/files.md.
+// TestExampleOfFiles reads the example in the section "YAML files" of docs/use/workloads.md.
 func TestExampleOfFiles(t *testing.T) {
-	page, err := os.ReadFile("../../docs/use/files.md")
+	page, err := os.ReadFile("../../docs/use/workloads.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, example, _ := strings.Cut(string(page), "```yaml\n")
+	_, section, _ := strings.Cut(string(page), "\n## YAML files\n")
+	_, example, _ := strings.Cut(section, "```yaml\n")
 	example, _, _ = strings.Cut(example, "```")
-	w, err := ParseWorkload("docs/use/files.md", []byte(example))
+	w, err := ParseWorkload("docs/use/workloads.md", []byte(example))
 	if diff := cmp.Diff(map[string]string{"LANG": "C.UTF-8", "UMASK": "022", "RELEASE": "1.10"}, w.Spec.Environment); diff != "" || err != nil {
 		t.Errorf("(-want +got): %s%v", diff, err)
 	}
