@@ -75,7 +75,7 @@ func (d *Driver) forestall(ctx context.Context, image, id string) error {
 		if err != nil || known {
 			return err
 		}
-		_, err = d.engine.ContainerCreate(ctx, &container.Config{Image: image, Labels: labels}, nil, nil, nil, d.name(id))
+		_, err = d.engine().ContainerCreate(ctx, &container.Config{Image: image, Labels: labels}, nil, nil, nil, d.name(id))
 		// the other container appears in a moment, or never
 		if !cerrdefs.IsConflict(err) {
 			return err
@@ -92,7 +92,7 @@ func (d *Driver) forestall(ctx context.Context, image, id string) error {
 func (d *Driver) endNetworks(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
-	left, err := d.engine.NetworkList(ctx, network.ListOptions{Filters: d.mine()})
+	left, err := d.engine().NetworkList(ctx, network.ListOptions{Filters: d.mine()})
 	if err != nil {
 		return classify("list the networks of this node", err)
 	}
@@ -105,16 +105,16 @@ func (d *Driver) endNetworks(ctx context.Context) error {
 }
 
 func (d *Driver) endNetwork(ctx context.Context, id string) error {
-	found, err := d.engine.NetworkInspect(ctx, id, network.InspectOptions{})
+	found, err := d.engine().NetworkInspect(ctx, id, network.InspectOptions{})
 	if err != nil {
 		return err
 	}
 	for _, endpoint := range found.Containers {
-		if err := d.engine.NetworkDisconnect(ctx, id, endpoint.Name, true); err != nil && !cerrdefs.IsNotFound(err) {
+		if err := d.engine().NetworkDisconnect(ctx, id, endpoint.Name, true); err != nil && !cerrdefs.IsNotFound(err) {
 			return err
 		}
 	}
-	if err = d.engine.NetworkRemove(ctx, id); inUse(err) {
+	if err = d.engine().NetworkRemove(ctx, id); inUse(err) {
 		return fmt.Errorf("the Docker Engine counts endpoints there that no container has; restart the engine and try again: %w: %w", cluster.ErrUnavailable, err)
 	}
 	return err
@@ -136,7 +136,7 @@ const startPrecision = 20 * time.Millisecond
 func (d *Driver) unmountAbandoned(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	info, err := d.engine.Info(limited)
+	info, err := d.engine().Info(limited)
 	if err != nil {
 		return classify("ask the Docker Engine for its directory", err)
 	}

@@ -4,44 +4,21 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/client"
 )
 
 // connection is a node's client of the engine. The driver shares it with its image store and its
 // log reader.
 type connection struct {
+	*engineClient
 	config Config
 	log    *slog.Logger
-	engine *client.Client
-	agree  sync.Once
-	agreed atomic.Bool
 
 	life  context.Context // ends at Close; bounds calls that outlive their callers
 	end   context.CancelFunc
 	owned sync.WaitGroup
-}
-
-// ready agrees with the engine on an API version before the first call. The client's own
-// negotiation would race with concurrent calls.
-func (c *connection) ready(ctx context.Context) error {
-	if c.agreed.Load() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, quickCall)
-	defer cancel()
-	ping, err := c.engine.Ping(ctx)
-	if err != nil {
-		return classify("connect to the Docker Engine", err)
-	}
-	c.agree.Do(func() {
-		c.engine.NegotiateAPIVersionPing(ping)
-		c.agreed.Store(true)
-	})
-	return nil
 }
 
 func (c *connection) containers(ctx context.Context) ([]container.Summary, error) {
@@ -50,7 +27,7 @@ func (c *connection) containers(ctx context.Context) ([]container.Summary, error
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	found, err := c.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: c.mine()})
+	found, err := c.engine().ContainerList(ctx, container.ListOptions{All: true, Filters: c.mine()})
 	return found, classify("list the containers of this node", err)
 }
 
@@ -60,7 +37,7 @@ func (c *connection) inspect(ctx context.Context, id string) (found container.In
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	found, err = c.engine.ContainerInspect(ctx, c.name(id))
+	found, err = c.engine().ContainerInspect(ctx, c.name(id))
 	if cerrdefs.IsNotFound(err) {
 		return found, false, nil
 	}

@@ -50,7 +50,7 @@ func (d *Driver) CopyOut(ctx context.Context, id string, c driver.Copy, archive 
 	file, err := d.spools.spool(c, func(w io.Writer) error {
 		ctx, cancel := context.WithTimeout(ctx, loadCall)
 		defer cancel()
-		content, _, err := d.engine.CopyFromContainer(ctx, found.ID, source)
+		content, _, err := d.engine().CopyFromContainer(ctx, found.ID, source)
 		if err != nil {
 			return pathError(c.Path, err)
 		}
@@ -118,7 +118,7 @@ func (d *Driver) CopyIn(ctx context.Context, id string, c driver.Copy, archive i
 	defer file.Close()
 	finishing, cancel := context.WithTimeout(d.life, loadCall) // even if the user leaves
 	defer cancel()
-	return pathError(c.Path, d.engine.CopyToContainer(finishing, found.ID, directory, file, container.CopyToContainerOptions{}))
+	return pathError(c.Path, d.engine().CopyToContainer(finishing, found.ID, directory, file, container.CopyToContainerOptions{}))
 }
 
 // visibility returns a check that refuses a path in a file system that only the running container
@@ -162,7 +162,7 @@ func (d *Driver) toCopy(ctx context.Context, id string) (found container.Inspect
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	switch found, err = d.engine.ContainerInspect(ctx, d.name(id)); {
+	switch found, err = d.engine().ContainerInspect(ctx, d.name(id)); {
 	case cerrdefs.IsNotFound(err):
 		return found, nil, fmt.Errorf("%w: the node does not have the instance's container; start the instance first", cluster.ErrNotFound)
 	case err != nil:
@@ -179,10 +179,10 @@ func (d *Driver) look(ctx context.Context, containerID, name string) (target str
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
 	target = path.Clean(name)
-	about, err := d.engine.ContainerStatPath(ctx, containerID, target)
+	about, err := d.engine().ContainerStatPath(ctx, containerID, target)
 	if err == nil && about.Mode&os.ModeSymlink != 0 {
 		target = about.LinkTarget // the engine has followed all links
-		about, err = d.engine.ContainerStatPath(ctx, containerID, target)
+		about, err = d.engine().ContainerStatPath(ctx, containerID, target)
 	}
 	// The answer to a HEAD request has no message. A file in place of a parent is the usual cause.
 	if cerrdefs.IsInternal(err) && target != "/" {

@@ -81,7 +81,7 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 		progress("create", "making the container")
 	}
 	host := hostConfig(instance)
-	host.Sysctls = namespaceSysctls(instance.Spec, d.engine.ClientVersion())
+	host.Sysctls = namespaceSysctls(instance.Spec, d.engine().ClientVersion())
 	host.Mounts = append(ready.mounts, configurationMounts(instance)...)
 	host.Tmpfs, host.Ulimits = tmpfsOptions(ready.tmpfs, instance.Spec.Requirements), limits
 	release, err := subpath.Stage(instance.ID, instance.Volumes)
@@ -107,7 +107,7 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 // request sends a create to the engine.
 func (d *Driver) request(ctx context.Context, id string, config *container.Config, host *container.HostConfig, networks *network.NetworkingConfig) error {
 	return d.complete(ctx, id, d.starts, slowCall, func(ctx context.Context) error {
-		_, err := d.engine.ContainerCreate(ctx, config, host, networks, nil, d.name(id))
+		_, err := d.engine().ContainerCreate(ctx, config, host, networks, nil, d.name(id))
 		return cmp.Or(unusableDirectory(err), err)
 	})
 }
@@ -221,7 +221,7 @@ func (d *Driver) limit(ctx context.Context, instance driver.Instance, found cont
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	_, err := d.engine.ContainerUpdate(ctx, found.ID, container.UpdateConfig{Resources: wanted})
+	_, err := d.engine().ContainerUpdate(ctx, found.ID, container.UpdateConfig{Resources: wanted})
 	return classify("change the limits of instance "+instance.Name, err)
 }
 
@@ -253,16 +253,16 @@ func (d *Driver) renew(ctx context.Context, instance driver.Instance, found cont
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
 	for name := range found.NetworkSettings.Networks {
-		if err := d.engine.NetworkDisconnect(ctx, name, found.ID, true); err != nil && !cerrdefs.IsNotFound(err) {
+		if err := d.engine().NetworkDisconnect(ctx, name, found.ID, true); err != nil && !cerrdefs.IsNotFound(err) {
 			return classify(doing, err)
 		}
 	}
 	end := endpoint(instance, found.State.FinishedAt)
-	err := d.engine.NetworkConnect(ctx, on, found.ID, end)
+	err := d.engine().NetworkConnect(ctx, on, found.ID, end)
 	if cerrdefs.IsNotFound(err) && !isHooked(found) { // somebody removed the network while the container was stopped
 		d.networks.invalidate(instance.ID)
 		if on, err = d.network(ctx, instance.ID, instance.Spec.DockerDNS); err == nil {
-			err = d.engine.NetworkConnect(ctx, on, found.ID, end)
+			err = d.engine().NetworkConnect(ctx, on, found.ID, end)
 		}
 	}
 	return classify(doing, err)

@@ -75,12 +75,12 @@ func (d *disk) look() error {
 
 // directories are the directories of an engine on this machine; none if it does not answer.
 func (d *Driver) directories(ctx context.Context) []string {
-	if !strings.HasPrefix(d.engine.DaemonHost(), "unix://") || d.ready(ctx) != nil {
+	if !strings.HasPrefix(d.engine().DaemonHost(), "unix://") || d.ready(ctx) != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	info, err := d.engine.Info(ctx)
+	info, err := d.engine().Info(ctx)
 	if err != nil || info.DockerRootDir == "" {
 		return nil
 	}

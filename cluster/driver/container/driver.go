@@ -5,12 +5,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net/http"
-	"os"
 	"sync"
 	"time"
-
-	"github.com/docker/docker/client"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
@@ -59,11 +55,11 @@ func New(config Config) (*Driver, error) {
 	if err := config.validate(); err != nil {
 		return nil, err
 	}
-	engine, err := dial(config.Host)
+	engine, err := newEngineClient(config.Host)
 	if err != nil {
 		return nil, fmt.Errorf("container driver: %w: %w", cluster.ErrInvalid, err)
 	}
-	c := &connection{config: config, log: cmp.Or(config.Log, slog.New(slog.DiscardHandler)), engine: engine}
+	c := &connection{config: config, log: cmp.Or(config.Log, slog.New(slog.DiscardHandler)), engineClient: engine}
 	d := &Driver{connection: c, images: newImageStore(c), logs: &logReader{connection: c}, networks: newNetworks()}
 	d.ports = netplugin.HookOf(config.Cluster, config.Node)
 	d.config.Parallel = cmp.Or(config.Parallel, DefaultParallel)
@@ -76,20 +72,11 @@ func New(config Config) (*Driver, error) {
 	return d, nil
 }
 
-// dial makes a client that keeps a connection for each parallel call. The default client keeps two.
-func dial(host string) (*client.Client, error) {
-	transport := &http.Transport{MaxIdleConnsPerHost: 2 * DefaultParallel, IdleConnTimeout: time.Minute}
-	return client.NewClientWithOpts(
-		client.WithHTTPClient(&http.Client{Transport: transport, CheckRedirect: client.CheckRedirect}),
-		client.WithTLSClientConfigFromEnv(),
-		client.WithHost(cmp.Or(host, os.Getenv(client.EnvOverrideHost), client.DefaultDockerHost)))
-}
-
 // Close waits for calls whose callers left, and closes the connections. The containers stay.
 func (d *Driver) Close() error {
 	d.end()
 	d.owned.Wait()
-	return d.engine.Close()
+	return d.engine().Close()
 }
 
 // semaphore bounds the number of parallel calls.

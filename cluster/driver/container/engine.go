@@ -23,10 +23,10 @@ func (d *Driver) engineStarted(ctx context.Context) (started, restored time.Time
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
 	var process time.Time
-	if pid := socketOwner(ctx, d.engine.DaemonHost()); pid > 1 {
+	if pid := socketOwner(ctx, d.engine().DaemonHost()); pid > 1 {
 		process = processStarted(pid) // zero: then the bridge decides
 	}
-	bridge, err := d.engine.NetworkInspect(ctx, network.NetworkBridge, network.InspectOptions{})
+	bridge, err := d.engine().NetworkInspect(ctx, network.NetworkBridge, network.InspectOptions{})
 	if cerrdefs.IsNotFound(err) {
 		return process, process, nil
 	}
@@ -57,7 +57,7 @@ func startOf(process, bridge time.Time) (started, restored time.Time) {
 func (d *Driver) liveRestore(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	info, err := d.engine.Info(ctx)
+	info, err := d.engine().Info(ctx)
 	return info.LiveRestoreEnabled, classify("ask the Docker Engine for its settings", err)
 }
 

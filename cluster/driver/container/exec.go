@@ -41,7 +41,7 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 		AttachStderr: !e.Detach && !e.TTY,
 		ConsoleSize:  consoleSize(e.Size),
 	}
-	made, err := d.engine.ContainerExecCreate(ctx, d.name(id), options)
+	made, err := d.engine().ContainerExecCreate(ctx, d.name(id), options)
 	switch {
 	case cerrdefs.IsNotFound(err):
 		return 0, fmt.Errorf("%s: this node does not have its container: %w", doing, cluster.ErrNotFound)
@@ -50,9 +50,9 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 	case err != nil:
 		return 0, classify(doing, err)
 	case e.Detach:
-		return 0, classify(doing, d.engine.ContainerExecStart(ctx, made.ID, container.ExecStartOptions{Detach: true}))
+		return 0, classify(doing, d.engine().ContainerExecStart(ctx, made.ID, container.ExecStartOptions{Detach: true}))
 	}
-	attached, err := d.engine.ContainerExecAttach(ctx, made.ID, container.ExecAttachOptions{Tty: e.TTY, ConsoleSize: consoleSize(e.Size)})
+	attached, err := d.engine().ContainerExecAttach(ctx, made.ID, container.ExecAttachOptions{Tty: e.TTY, ConsoleSize: consoleSize(e.Size)})
 	if err != nil {
 		return 0, classify(doing, err)
 	}
@@ -79,7 +79,7 @@ func (d *Driver) Signal(ctx context.Context, id string, number int) error {
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
 	doing := "signal instance " + id
-	err := d.engine.ContainerKill(ctx, d.name(id), strconv.Itoa(number))
+	err := d.engine().ContainerKill(ctx, d.name(id), strconv.Itoa(number))
 	if cerrdefs.IsNotFound(err) || cerrdefs.IsConflict(err) {
 		return fmt.Errorf("%s: it is not running: %w", doing, cluster.ErrConflict)
 	}
@@ -121,7 +121,7 @@ func ended(ctx context.Context, err error) error {
 func (d *Driver) resize(ctx context.Context, execution string, e driver.Execution) {
 	for size := e.Size; ; {
 		if size != (cluster.TerminalSize{}) {
-			err := d.engine.ContainerExecResize(ctx, execution, container.ResizeOptions{Width: uint(size.Width), Height: uint(size.Height)})
+			err := d.engine().ContainerExecResize(ctx, execution, container.ResizeOptions{Width: uint(size.Width), Height: uint(size.Height)})
 			if err != nil {
 				d.log.Debug("cannot resize the terminal", "error", err)
 			}
@@ -154,7 +154,7 @@ func (d *Driver) executed(ctx context.Context, execution, doing string) (int, er
 func (d *Driver) inspectExecution(ctx context.Context, execution string) (container.ExecInspect, error) {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	return d.engine.ContainerExecInspect(ctx, execution)
+	return d.engine().ContainerExecInspect(ctx, execution)
 }
 
 // consoleSize is a terminal size in the engine's form.
@@ -201,7 +201,7 @@ func (d *Driver) endLeft(ctx context.Context, execution string, e driver.Executi
 // processOf opens the process of a running command; nil if it has ended or does not begin.
 func (d *Driver) processOf(ctx context.Context, execution string) (*pidfd.Process, error) {
 	for begun := time.Now(); ; {
-		now, err := d.engine.ContainerExecInspect(ctx, execution)
+		now, err := d.engine().ContainerExecInspect(ctx, execution)
 		switch {
 		case err != nil:
 			return nil, err
@@ -231,7 +231,7 @@ func (d *Driver) open(ctx context.Context, execution, container string, pid int)
 		err = fmt.Errorf("process %d does not seem to be in the container", pid)
 	}
 	if err == nil {
-		now, failure := d.engine.ContainerExecInspect(ctx, execution)
+		now, failure := d.engine().ContainerExecInspect(ctx, execution)
 		if failure == nil && now.Running && now.Pid == pid {
 			return process, nil
 		}

@@ -139,7 +139,7 @@ func (d *Driver) userOf(ctx context.Context, found container.InspectResponse) (p
 // content reads a path in a container as an archive; nil if there is nothing.
 func (d *Driver) content(ctx context.Context, id, path string) (io.ReadCloser, os.FileMode, error) {
 	for {
-		content, about, err := d.engine.CopyFromContainer(ctx, id, path)
+		content, about, err := d.engine().CopyFromContainer(ctx, id, path)
 		if cerrdefs.IsNotFound(err) || err != nil && strings.HasSuffix(err.Error(), "not a directory") {
 			return nil, 0, nil
 		}

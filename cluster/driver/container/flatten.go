@@ -40,7 +40,7 @@ func (d *Driver) flatten(ctx context.Context, instance driver.Instance, found co
 		archive, writing := io.Pipe()
 		defer archive.Close()
 		go func() { writing.CloseWithError(writeImage(writing, d.keptImage(instance.ID), config, layer)) }()
-		answer, err := d.engine.ImageLoad(ctx, archive)
+		answer, err := d.engine().ImageLoad(ctx, archive)
 		if err != nil {
 			return err
 		}
@@ -58,7 +58,7 @@ type layer struct {
 // export writes a container's root file system, without its mounts, to a file. It parses the
 // archive, because the engine reports a late failure only by appending a message to the stream.
 func (d *Driver) export(ctx context.Context, containerID string, to *os.File) (layer, error) {
-	stream, err := d.engine.ContainerExport(ctx, containerID)
+	stream, err := d.engine().ContainerExport(ctx, containerID)
 	if err != nil {
 		return layer{}, err
 	}
@@ -121,7 +121,10 @@ func writeImage(to io.Writer, reference string, config *container.Config, only l
 func loadResult(answer io.Reader) error {
 	var output bytes.Buffer
 	for decoder := json.NewDecoder(answer); ; {
-		var line struct{ Stream, Error string }
+		var line struct {
+			Stream string
+			streamError
+		}
 		switch err := decoder.Decode(&line); {
 		case err == io.EOF && bytes.Contains(output.Bytes(), []byte("Loaded image")) && !bytes.Contains(output.Bytes(), []byte("Error")):
 			return nil
@@ -129,8 +132,8 @@ func loadResult(answer io.Reader) error {
 			return fmt.Errorf("the engine did not load the image: %s", bytes.TrimSpace(output.Bytes()))
 		case err != nil:
 			return err
-		case line.Error != "":
-			return errors.New(line.Error)
+		case line.err() != nil:
+			return line.err()
 		}
 		output.WriteString(line.Stream)
 	}

@@ -77,7 +77,7 @@ func (d *Driver) hookSupport(ctx context.Context) (directory string, usable bool
 	g.mu.Lock()
 	known, directory, usable := g.known, g.directory, g.usable
 	g.mu.Unlock()
-	if known || !strings.HasPrefix(d.engine.DaemonHost(), "unix://") {
+	if known || !strings.HasPrefix(d.engine().DaemonHost(), "unix://") {
 		return directory, usable, nil
 	}
 	if err := d.ready(ctx); err != nil {
@@ -85,7 +85,7 @@ func (d *Driver) hookSupport(ctx context.Context) (directory string, usable bool
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	info, err := d.engine.Info(ctx)
+	info, err := d.engine().Info(ctx)
 	if err != nil {
 		return "", false, classify("ask the Docker Engine for its settings", err)
 	}
@@ -179,7 +179,7 @@ func (d *Driver) expect(id string, found container.InspectResponse) error {
 		}
 	}
 	// Docker 26 and newer leave IPv6 enabled on the loopback interface.
-	loopback6 := versions.GreaterThanOrEqualTo(d.engine.ClientVersion(), "1.45")
+	loopback6 := versions.GreaterThanOrEqualTo(d.engine().ClientVersion(), "1.45")
 	if err := d.ports.Expect(id, netplugin.Ticket{Container: found.ID, Endpoint: end, Loopback6: loopback6}); err != nil {
 		return fmt.Errorf("prepare the container's network interface: %w: %w", cluster.ErrUnavailable, err)
 	}

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -114,7 +115,7 @@ func (s *imageStore) pullNow(reference, login string, tell func(string)) error {
 		cancel(fmt.Errorf("the registry sent nothing for %s", pullSilence))
 	})
 	defer silence.Stop()
-	stream, err := s.engine.ImagePull(ctx, reference, image.PullOptions{RegistryAuth: login})
+	stream, err := s.engine().ImagePull(ctx, reference, image.PullOptions{RegistryAuth: login})
 	if err == nil {
 		defer stream.Close()
 		err = readPull(stream, func(message string) { silence.Reset(pullSilence); tell(message) })
@@ -133,16 +134,17 @@ func readPull(stream io.Reader, tell func(string)) error {
 	decoder := json.NewDecoder(stream)
 	for {
 		var line struct {
-			ID, Status, Error string
-			ProgressDetail    layer
+			ID, Status     string
+			ProgressDetail layer
+			streamError
 		}
 		if err := decoder.Decode(&line); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
 			return err
 		}
-		if line.Error != "" {
-			return refusal(line.Error)
+		if err := line.err(); err != nil {
+			return err
 		}
 		if line.Status == "Downloading" && line.ProgressDetail.Total > 0 {
 			layers[line.ID] = line.ProgressDetail
@@ -157,6 +159,19 @@ func readPull(stream io.Reader, tell func(string)) error {
 		}
 		tell(fmt.Sprintf("downloading, %d of %d MiB", sum.Current>>20, sum.Total>>20))
 	}
+}
+
+// streamError is the error in a JSON message of the engine. The field Error is deprecated.
+type streamError struct {
+	Error       string
+	ErrorDetail struct{ Message string }
+}
+
+func (e streamError) err() error {
+	if message := cmp.Or(e.ErrorDetail.Message, e.Error); message != "" {
+		return refusal(message)
+	}
+	return nil
 }
 
 // refusal is an error message of the engine that says an image is not available.

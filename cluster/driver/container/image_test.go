@@ -25,6 +25,14 @@ func TestReadPull(t *testing.T) {
 	}
 }
 
+func TestPullErrorInEitherField(t *testing.T) {
+	for _, stream := range []string{`{"errorDetail":{"code":404,"message":"manifest unknown"}}`, `{"error":"manifest unknown"}`} {
+		if err := readPull(strings.NewReader(stream), func(string) {}); err != refusal("manifest unknown") {
+			t.Errorf("%s gave %v", stream, err)
+		}
+	}
+}
+
 func FuzzReadPull(f *testing.F) {
 	f.Add(`{"status":"Downloading","id":"a","progressDetail":{"current":1,"total":2}}`)
 	f.Add(`{"error":"no"}{`)

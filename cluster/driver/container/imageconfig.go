@@ -13,7 +13,6 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/image"
-	"github.com/docker/docker/client"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/wait"
@@ -37,7 +36,7 @@ const maxCachedConfigs = 8 << 20
 
 // imageConfigs reads the configurations that the engine omits from inspect results.
 type imageConfigs struct {
-	engine  *client.Client
+	*engineClient
 	cluster string
 	node    string
 
@@ -79,17 +78,17 @@ func (c *imageConfigs) read(ctx context.Context, imageID string) ([]byte, error)
 	// The empty label hides a kept image's, so that the container is not taken for the instance.
 	config := &container.Config{Image: imageID, Labels: map[string]string{LabelCluster: c.cluster, LabelInstance: ""}}
 	host := &container.HostConfig{NetworkMode: "none"}
-	_, err := c.engine.ContainerCreate(ctx, config, host, nil, nil, name)
+	_, err := c.engine().ContainerCreate(ctx, config, host, nil, nil, name)
 	if cerrdefs.IsInvalidArgument(err) { // the image may have no command
 		config.Cmd = []string{noCommand}
-		_, err = c.engine.ContainerCreate(ctx, config, host, nil, nil, name)
+		_, err = c.engine().ContainerCreate(ctx, config, host, nil, nil, name)
 	}
 	if cerrdefs.IsNotFound(err) { // not wrapped: callers must not conclude that the image is absent
 		return nil, fmt.Errorf("%w: %v", errUnreadable, err)
 	} else if err != nil && !cerrdefs.IsConflict(err) {
 		return nil, err
 	}
-	found, err := c.engine.ContainerInspect(ctx, name)
+	found, err := c.engine().ContainerInspect(ctx, name)
 	if cerrdefs.IsNotFound(err) {
 		return nil, nil
 	} else if err != nil {
@@ -113,7 +112,7 @@ const noCommand = "/ciao-never-started"
 func (c *imageConfigs) prefix() string { return Name(c.node, "config") + "-" }
 
 func (c *imageConfigs) remove(ctx context.Context, containerID string) error {
-	err := c.engine.ContainerRemove(ctx, containerID, container.RemoveOptions{RemoveVolumes: true})
+	err := c.engine().ContainerRemove(ctx, containerID, container.RemoveOptions{RemoveVolumes: true})
 	if cerrdefs.IsNotFound(err) || cerrdefs.IsConflict(err) { // another caller was faster
 		return nil
 	}
@@ -125,7 +124,7 @@ func (c *imageConfigs) collect(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
 	filter := filters.NewArgs(filters.Arg("label", LabelCluster+"="+c.cluster), filters.Arg("name", "^/?"+c.prefix()))
-	left, err := c.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: filter})
+	left, err := c.engine().ContainerList(ctx, container.ListOptions{All: true, Filters: filter})
 	for _, one := range left {
 		err = errors.Join(err, c.remove(ctx, one.ID))
 	}

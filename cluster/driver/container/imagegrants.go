@@ -63,7 +63,7 @@ func markOf(name string) string {
 func (s *imageStore) hasMark(ctx context.Context, pattern string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	found, err := s.engine.ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("reference", markRepository("*")+":"+pattern))})
+	found, err := s.engine().ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("reference", markRepository("*")+":"+pattern))})
 	return len(found) > 0, classify("list the engine's private images", err)
 }
 
@@ -111,7 +111,7 @@ func (s *imageStore) sharedImage(ctx context.Context, name string) (found image.
 func (s *imageStore) pullPrivately(named reference.Named, grant string, login *cluster.Credentials, tell func(string)) error {
 	ctx, cancel := context.WithTimeout(s.life, pullSilence)
 	defer cancel()
-	resolved, err := s.engine.DistributionInspect(ctx, named.String(), encodeLogin(login))
+	resolved, err := s.engine().DistributionInspect(ctx, named.String(), encodeLogin(login))
 	if err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (s *imageStore) dropMarkedName(ctx context.Context, name string) error {
 func (s *imageStore) tag(ctx context.Context, name, as string) error {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	return s.engine.ImageTag(ctx, name, as)
+	return s.engine().ImageTag(ctx, name, as)
 }
 
 // dropPrivate removes the cluster's private images, and then its marks. While another node of the
@@ -174,11 +174,11 @@ func (s *imageStore) dropPrivate(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
 	inCluster := filters.NewArgs(filters.Arg("label", LabelCluster+"="+s.config.Cluster))
-	others, err := s.engine.ContainerList(ctx, container.ListOptions{All: true, Filters: inCluster})
+	others, err := s.engine().ContainerList(ctx, container.ListOptions{All: true, Filters: inCluster})
 	if err != nil || len(others) > 0 {
 		return classify(doing, err)
 	}
-	all, err := s.engine.ImageList(ctx, image.ListOptions{})
+	all, err := s.engine().ImageList(ctx, image.ListOptions{})
 	if err != nil {
 		return classify(doing, err)
 	}

@@ -17,13 +17,13 @@ type imageStore struct {
 }
 
 func newImageStore(c *connection) *imageStore {
-	return &imageStore{connection: c, configs: &imageConfigs{engine: c.engine, cluster: c.config.Cluster, node: c.config.Node}}
+	return &imageStore{connection: c, configs: &imageConfigs{engineClient: c.engineClient, cluster: c.config.Cluster, node: c.config.Node}}
 }
 
 func (s *imageStore) inspectImage(ctx context.Context, reference string) (image.InspectResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	return s.engine.ImageInspect(ctx, reference)
+	return s.engine().ImageInspect(ctx, reference)
 }
 
 // describeImage is inspectImage for callers that need the configuration.

@@ -163,7 +163,7 @@ func (d *Driver) save(ctx context.Context, instance driver.Instance, found conta
 
 func (d *Driver) commit(ctx context.Context, instance driver.Instance, found container.InspectResponse, config *container.Config) error {
 	return d.complete(ctx, instance.ID, d.copies, loadCall, func(ctx context.Context) error {
-		_, err := d.engine.ContainerCommit(ctx, found.ID, container.CommitOptions{Reference: d.keptImage(instance.ID), Config: config})
+		_, err := d.engine().ContainerCommit(ctx, found.ID, container.CommitOptions{Reference: d.keptImage(instance.ID), Config: config})
 		return err
 	})
 }
@@ -193,12 +193,12 @@ func (d *Driver) dropSuperseded(ctx context.Context, id string) error {
 	filter := d.mine()
 	filter.Add("label", LabelInstance+"="+id)
 	filter.Add("dangling", "true")
-	found, err := d.engine.ImageList(ctx, image.ListOptions{Filters: filter})
+	found, err := d.engine().ImageList(ctx, image.ListOptions{Filters: filter})
 	if err != nil {
 		return classify(doing, err)
 	}
 	for _, one := range found {
-		_, err := d.engine.ImageRemove(ctx, one.ID, image.RemoveOptions{PruneChildren: true})
+		_, err := d.engine().ImageRemove(ctx, one.ID, image.RemoveOptions{PruneChildren: true})
 		if err != nil && !cerrdefs.IsNotFound(err) && !cerrdefs.IsConflict(err) {
 			return classify(doing, err)
 		}
@@ -228,7 +228,7 @@ func (d *Driver) forgetKept(ctx context.Context, id string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
-	_, err = d.engine.ImageRemove(ctx, from.reference, image.RemoveOptions{Force: true, PruneChildren: true})
+	_, err = d.engine().ImageRemove(ctx, from.reference, image.RemoveOptions{Force: true, PruneChildren: true})
 	if cerrdefs.IsNotFound(err) {
 		return nil
 	}
@@ -239,7 +239,7 @@ func (d *Driver) forgetKept(ctx context.Context, id string) error {
 func (d *Driver) forgetAllKept(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
-	found, err := d.engine.ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("reference", d.keptRepository()))})
+	found, err := d.engine().ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("reference", d.keptRepository()))})
 	if err != nil {
 		return classify("list the saved files of instances", err)
 	}

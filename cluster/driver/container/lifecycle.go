@@ -74,7 +74,7 @@ func (d *Driver) start(ctx context.Context, id string) error {
 		}
 	}
 	launch := func() error {
-		err := d.engine.ContainerStart(ctx, d.name(id), container.StartOptions{})
+		err := d.engine().ContainerStart(ctx, d.name(id), container.StartOptions{})
 		if hooked {
 			return d.checkPassed(ctx, id, err)
 		}
@@ -112,7 +112,7 @@ func (d *Driver) Stop(ctx context.Context, id string, grace time.Duration) error
 	ctx, cancel := context.WithTimeout(ctx, grace+slowCall)
 	defer cancel()
 	defer d.seen.asked(id)()
-	err := d.engine.ContainerStop(ctx, d.name(id), container.StopOptions{Timeout: &timeout})
+	err := d.engine().ContainerStop(ctx, d.name(id), container.StopOptions{Timeout: &timeout})
 	if cerrdefs.IsNotFound(err) {
 		return nil
 	}
@@ -194,7 +194,7 @@ func (d *Driver) remove(ctx context.Context, instance, containerID string, runni
 	}
 	d.leaving.Store(instance, containerID)
 	for {
-		err := d.engine.ContainerRemove(ctx, containerID, container.RemoveOptions{Force: true, RemoveVolumes: bool(how)})
+		err := d.engine().ContainerRemove(ctx, containerID, container.RemoveOptions{Force: true, RemoveVolumes: bool(how)})
 		switch {
 		case err == nil:
 			d.leaving.Delete(instance)

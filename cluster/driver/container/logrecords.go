@@ -63,7 +63,7 @@ func (l *logReader) lastRecords(ctx context.Context, id string, count int) (reco
 	if count > 0 {
 		options.Tail = strconv.Itoa(count)
 	}
-	stream, err := l.engine.ContainerLogs(ctx, l.name(id), options)
+	stream, err := l.engine().ContainerLogs(ctx, l.name(id), options)
 	if err != nil {
 		return nil, err
 	}

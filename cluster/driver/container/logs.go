@@ -160,13 +160,13 @@ func (f *follower) doubtful(records []record) bool {
 func (f *follower) look(ctx context.Context) (running bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	found, err := f.reader.engine.ContainerInspect(ctx, f.reader.name(f.id))
+	found, err := f.reader.engine().ContainerInspect(ctx, f.reader.name(f.id))
 	if err != nil {
 		return false, err
 	}
 	f.full = fullLog(found.HostConfig.LogConfig)
 	// API 1.42 is Docker 23.
-	f.screen.lacksNewlines = found.HostConfig.LogConfig.Type == "local" && versions.LessThan(f.reader.engine.ClientVersion(), "1.42")
+	f.screen.lacksNewlines = found.HostConfig.LogConfig.Type == "local" && versions.LessThan(f.reader.engine().ClientVersion(), "1.42")
 	if f.tail = f.reader.tailOf(f.id); !found.State.Running {
 		f.tail.awaitEnd(ctx)
 	}

@@ -161,7 +161,7 @@ func (d *Driver) networkAgain(ctx context.Context, instance string, found contai
 	lost := string(found.HostConfig.NetworkMode)
 	inspect, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	if has, err := d.engine.NetworkInspect(inspect, lost, network.InspectOptions{}); !cerrdefs.IsNotFound(err) {
+	if has, err := d.engine().NetworkInspect(inspect, lost, network.InspectOptions{}); !cerrdefs.IsNotFound(err) {
 		return d.network(ctx, instance, strings.HasSuffix(has.Name, dnsSuffix))
 	}
 	pass, err := d.networksTurn(ctx)
@@ -222,7 +222,7 @@ func (d *Driver) lookAtNetworks(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	found, err := d.engine.NetworkList(ctx, network.ListOptions{Filters: d.mine()})
+	found, err := d.engine().NetworkList(ctx, network.ListOptions{Filters: d.mine()})
 	if err != nil {
 		return classify("list the networks of this node", err)
 	}
@@ -289,7 +289,7 @@ func (d *Driver) makeNetwork(ctx context.Context, names ...string) (string, erro
 	defer unlock()
 	var made network.CreateResponse
 	for _, name := range names {
-		made, err = d.engine.NetworkCreate(ctx, name, options)
+		made, err = d.engine().NetworkCreate(ctx, name, options)
 		// The newest engines answer 403 to a name that they have reserved.
 		if !cerrdefs.IsInvalidArgument(err) && !cerrdefs.IsPermissionDenied(err) {
 			break
@@ -305,14 +305,14 @@ func (d *Driver) reconnect(ctx context.Context, found container.InspectResponse,
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
 	for lost, endpoint := range found.NetworkSettings.Networks {
-		if _, err := d.engine.NetworkInspect(ctx, lost, network.InspectOptions{}); !cerrdefs.IsNotFound(err) {
+		if _, err := d.engine().NetworkInspect(ctx, lost, network.InspectOptions{}); !cerrdefs.IsNotFound(err) {
 			continue
 		}
-		err := d.engine.NetworkConnect(ctx, to, found.ID, &network.EndpointSettings{DriverOpts: endpoint.DriverOpts})
+		err := d.engine().NetworkConnect(ctx, to, found.ID, &network.EndpointSettings{DriverOpts: endpoint.DriverOpts})
 		if err != nil && !inUse(err) { // it may be connected from an earlier attempt
 			return err
 		}
-		if err := d.engine.NetworkDisconnect(ctx, lost, found.ID, true); err != nil && !cerrdefs.IsNotFound(err) {
+		if err := d.engine().NetworkDisconnect(ctx, lost, found.ID, true); err != nil && !cerrdefs.IsNotFound(err) {
 			return err
 		}
 	}
@@ -345,7 +345,7 @@ func (d *Driver) releaseNetwork(ctx context.Context, instance string) error {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
 	for _, id := range d.networks.release(instance) {
-		err := d.engine.NetworkRemove(ctx, id)
+		err := d.engine().NetworkRemove(ctx, id)
 		if err == nil || cerrdefs.IsNotFound(err) {
 			continue
 		}

@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strconv"
 	"testing"
 
-	"github.com/docker/docker/client"
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/internal/require"
@@ -77,20 +75,15 @@ func TestNetworksInvalidatedWhileRead(t *testing.T) {
 // The newest engines refuse the preferred name of a network with 403.
 func TestReservedNetworkName(t *testing.T) {
 	require.Root(t) // for the lock of the plugins' directory
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	c := fakeConnection(t, func(w http.ResponseWriter, r *http.Request) {
 		if body, _ := io.ReadAll(r.Body); bytes.Contains(body, []byte(`"container:`)) {
 			http.Error(w, "network name is reserved and cannot be created", http.StatusForbidden)
 			return
 		}
 		io.WriteString(w, `{"Id": "plain"}`)
-	}))
-	defer server.Close()
-	engine, err := client.NewClientWithOpts(client.WithHost("tcp://" + server.Listener.Addr().String()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer engine.Close()
-	d := &Driver{connection: &connection{engine: engine, config: Config{Cluster: "test", Node: uuid.NewString()}}}
+	})
+	c.config = Config{Cluster: "test", Node: uuid.NewString()}
+	d := &Driver{connection: c}
 	if id, err := d.makeNetwork(t.Context(), d.networkNames(false)...); id != "plain" || err != nil {
 		t.Errorf("the network is %q, %v", id, err)
 	}

@@ -25,13 +25,13 @@ func (d *Driver) AttachMain(ctx context.Context, id string, e driver.Execution, 
 	if e.TTY = found.Config.Tty; !found.Config.OpenStdin {
 		e.Stdin = nil
 	}
-	streams, err := d.engine.ContainerAttach(ctx, found.ID, container.AttachOptions{Stream: true, Stdin: e.Stdin != nil, Stdout: true, Stderr: true})
+	streams, err := d.engine().ContainerAttach(ctx, found.ID, container.AttachOptions{Stream: true, Stdin: e.Stdin != nil, Stdout: true, Stderr: true})
 	if err != nil {
 		return classify(doing, err)
 	}
 	defer streams.Close()
 	attached()
-	return classify(doing, attend(ctx, e, &streams, func(ctx context.Context) { resizeMain(ctx, d.engine, found.ID, e) }))
+	return classify(doing, attend(ctx, e, &streams, func(ctx context.Context) { resizeMain(ctx, d.engine(), found.ID, e) }))
 }
 
 // resizeMain passes on terminal sizes until ctx ends. The engine refuses a size until the container

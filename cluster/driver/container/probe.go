@@ -146,7 +146,7 @@ func (l *links) resolve(ctx context.Context, name string) string {
 	if l.directories[parent] && l.err == nil {
 		ctx, cancel := context.WithTimeout(ctx, quickCall)
 		defer cancel()
-		about, err := l.driver.engine.ContainerStatPath(ctx, l.container, resolved)
+		about, err := l.driver.engine().ContainerStatPath(ctx, l.container, resolved)
 		if err != nil && !cerrdefs.IsNotFound(err) {
 			l.err = fmt.Errorf("look up %s in the image: %w", resolved, err)
 		}

@@ -57,7 +57,7 @@ func (s *imageStore) pullShared(named reference.Named, tell func(string)) error 
 func (s *imageStore) privateImages(ctx context.Context) (map[string]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
-	all, err := s.engine.ImageList(ctx, image.ListOptions{})
+	all, err := s.engine().ImageList(ctx, image.ListOptions{})
 	if err != nil {
 		return nil, classify("list the engine's images", err)
 	}

@@ -38,7 +38,7 @@ func (s *imageStore) retryAfter(name string) time.Duration {
 	if err != nil {
 		return 0
 	}
-	info, err := s.engine.Info(ctx)
+	info, err := s.engine().Info(ctx)
 	if err != nil || info.HTTPProxy != "" || info.HTTPSProxy != "" || info.RegistryConfig == nil {
 		return 0
 	}

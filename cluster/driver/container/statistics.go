@@ -48,7 +48,7 @@ func (d *Driver) sample(ctx context.Context, containerID, reservation string) *c
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	reader, err := d.engine.ContainerStatsOneShot(ctx, containerID)
+	reader, err := d.engine().ContainerStatsOneShot(ctx, containerID)
 	if err != nil {
 		return nil
 	}

@@ -67,7 +67,7 @@ func arrangeTmpfs(all []cluster.Tmpfs, others []mount.Mount, plan mountPlan) []c
 func (d *Driver) ignoresTmpfsMode(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	version, err := d.engine.ServerVersion(ctx)
+	version, err := d.engine().ServerVersion(ctx)
 	for _, component := range version.Components {
 		var v [3]int
 		if _, err := fmt.Sscanf(component.Version, "%d.%d.%d", &v[0], &v[1], &v[2]); err == nil && component.Name == "runc" {
@@ -90,7 +90,7 @@ func (d *Driver) makeMountPoints(ctx context.Context, probe string, all []cluste
 			continue
 		}
 		const bits = fs.ModePerm | fs.ModeSticky | fs.ModeSetgid | fs.ModeSetuid
-		about, err := d.engine.ContainerStatPath(ctx, probe, plan.resolve(t.Target))
+		about, err := d.engine().ContainerStatPath(ctx, probe, plan.resolve(t.Target))
 		if cerrdefs.IsNotFound(err) || about.Mode.IsDir() && about.Mode&bits != header.FileInfo().Mode()&bits {
 			if err := archive.WriteHeader(header); err != nil {
 				return false, err
@@ -101,5 +101,5 @@ func (d *Driver) makeMountPoints(ctx context.Context, probe string, all []cluste
 	if err := archive.Close(); err != nil || !changed {
 		return false, err
 	}
-	return true, d.engine.CopyToContainer(ctx, probe, "/", &content, container.CopyToContainerOptions{})
+	return true, d.engine().CopyToContainer(ctx, probe, "/", &content, container.CopyToContainerOptions{})
 }

@@ -143,7 +143,7 @@ func (l *logReader) attach(ctx context.Context, id string, running bool) {
 				l.tails.CompareAndDelete(id, tail)
 			}
 		}()
-		stream, err := l.engine.ContainerAttach(l.life, l.name(id), container.AttachOptions{Stream: true, Stdout: true, Stderr: true})
+		stream, err := l.engine().ContainerAttach(l.life, l.name(id), container.AttachOptions{Stream: true, Stdout: true, Stderr: true})
 		close(attached)
 		if err != nil {
 			return

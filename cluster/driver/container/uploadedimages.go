@@ -53,7 +53,7 @@ func (s *imageStore) load(uploaded driver.Image, reference string, tell func(str
 // importTar imports and labels an image. Nodes that share an engine may import the same content
 // together, which makes several images. The last one gets the name; the label finds the others.
 func (s *imageStore) importTar(ctx context.Context, file io.Reader, reference string) error {
-	answer, err := s.engine.ImageImport(ctx, image.ImportSource{Source: file, SourceName: "-"}, reference, image.ImportOptions{
+	answer, err := s.engine().ImageImport(ctx, image.ImportSource{Source: file, SourceName: "-"}, reference, image.ImportOptions{
 		Changes: []string{"LABEL " + LabelUploaded + "=" + reference},
 	})
 	if err == nil {
@@ -68,7 +68,7 @@ func (s *imageStore) importTar(ctx context.Context, file io.Reader, reference st
 func (s *imageStore) loadArchive(ctx context.Context, archive *imagearchive.Image, reference string) error {
 	write := func(w io.Writer) error { return archive.WriteDocker(ctx, w, reference) }
 	return imagearchive.Pipe(write, func(converted io.Reader) error {
-		answer, err := s.engine.ImageLoad(ctx, converted)
+		answer, err := s.engine().ImageLoad(ctx, converted)
 		if err == nil {
 			defer answer.Body.Close()
 			err = readPull(answer.Body, func(string) {})
@@ -106,7 +106,7 @@ func (s *imageStore) ownReference(reference string) bool {
 func (s *imageStore) removeImage(ctx context.Context, which string) error {
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
-	_, err := s.engine.ImageRemove(ctx, which, image.RemoveOptions{PruneChildren: true})
+	_, err := s.engine().ImageRemove(ctx, which, image.RemoveOptions{PruneChildren: true})
 	if cerrdefs.IsConflict(err) || cerrdefs.IsNotFound(err) {
 		return nil
 	}
@@ -115,7 +115,7 @@ func (s *imageStore) removeImage(ctx context.Context, which string) error {
 
 // dropUnnamed removes uploaded images whose name went to another import of the same content.
 func (s *imageStore) dropUnnamed(ctx context.Context, label string) error {
-	found, err := s.engine.ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("dangling", "true"), filters.Arg("label", label))})
+	found, err := s.engine().ImageList(ctx, image.ListOptions{Filters: filters.NewArgs(filters.Arg("dangling", "true"), filters.Arg("label", label))})
 	if err != nil {
 		return classify("list the cluster's own images", err)
 	}
@@ -134,7 +134,7 @@ func (s *imageStore) dropUnnamed(ctx context.Context, label string) error {
 
 // dropAll removes all uploaded images of the cluster that no container uses.
 func (s *imageStore) dropAll(ctx context.Context) error {
-	found, err := s.engine.ImageList(ctx, image.ListOptions{
+	found, err := s.engine().ImageList(ctx, image.ListOptions{
 		Filters: filters.NewArgs(filters.Arg("reference", s.repository())),
 	})
 	if err != nil {

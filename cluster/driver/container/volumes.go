@@ -157,7 +157,7 @@ func (d *Driver) removeVolumes(ctx context.Context, volumes []ownVolume) error {
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
 	for _, v := range volumes {
-		err := d.engine.VolumeRemove(ctx, v.Name, false)
+		err := d.engine().VolumeRemove(ctx, v.Name, false)
 		if cerrdefs.IsConflict(err) {
 			d.log.Warn("a volume of a deleted container is still in use and stays", "volume", v.Name, "error", err)
 		} else if err != nil && !cerrdefs.IsNotFound(err) {

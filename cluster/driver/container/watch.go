@@ -96,7 +96,7 @@ func (d *Driver) stream(ctx context.Context, changed chan<- string) (worked bool
 	defer cancel()
 	// the engine answers before it subscribes, but it also sends events from before
 	since := time.Now()
-	messages, errs := d.engine.Events(ctx, events.ListOptions{Since: stamp(since), Filters: filter})
+	messages, errs := d.engine().Events(ctx, events.ListOptions{Since: stamp(since), Filters: filter})
 	select {
 	case err := <-errs:
 		return false, err

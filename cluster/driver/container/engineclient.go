@@ -1,0 +1,118 @@
+package container
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/docker/docker/api"
+	"github.com/docker/docker/api/types/versions"
+	"github.com/docker/docker/client"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// engineClient provides a client that speaks the engine's API version. The engine may be upgraded
+// or downgraded while the launcher runs, and a client cannot renegotiate. Every response names the
+// engine's version, so the client is replaced when that changes.
+type engineClient struct {
+	host      string
+	current   atomic.Pointer[client.Client]
+	replacing sync.Mutex
+	answered  atomic.Bool
+}
+
+var errEngineChanged = fmt.Errorf("%w: the Docker Engine has changed its API version", cluster.ErrUnavailable)
+
+// newEngineClient does not call the engine.
+func newEngineClient(host string) (*engineClient, error) {
+	e := &engineClient{host: cmp.Or(host, os.Getenv(client.EnvOverrideHost), client.DefaultDockerHost)}
+	first, err := e.dial("")
+	e.current.Store(first)
+	return e, err
+}
+
+func (e *engineClient) engine() *client.Client { return e.current.Load() }
+
+// ready learns the engine's API version before the first call.
+func (e *engineClient) ready(ctx context.Context) error {
+	if e.answered.Load() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, quickCall)
+	defer cancel()
+	if _, err := e.engine().Ping(ctx); err != nil {
+		return classify("connect to the Docker Engine", err)
+	}
+	e.answered.Store(true)
+	return nil
+}
+
+// dial creates a client for an engine whose newest API version is offered; empty is unknown.
+func (e *engineClient) dial(offered string) (*client.Client, error) {
+	version := api.DefaultVersion
+	if offered != "" && versions.LessThan(offered, version) {
+		version = offered
+	}
+	// One connection for each parallel call is kept.
+	web := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 2 * DefaultParallel, IdleConnTimeout: time.Minute}, CheckRedirect: client.CheckRedirect}
+	keepWeb := func(c *client.Client) error { // the TLS option may have replaced it
+		web = c.HTTPClient()
+		return client.WithHTTPClient(web)(c)
+	}
+	made, err := client.NewClientWithOpts(client.WithHTTPClient(web), client.WithTLSClientConfigFromEnv(), keepWeb, client.WithHost(e.host), client.WithVersion(version))
+	if err != nil {
+		return nil, err
+	}
+	web.Transport = &versionWatch{next: web.Transport, owner: e, client: made, offered: offered}
+	return made, nil
+}
+
+// replace does nothing if another response has already replaced the stale client.
+func (e *engineClient) replace(stale *client.Client, offered string) error {
+	e.replacing.Lock()
+	defer e.replacing.Unlock()
+	if e.engine() != stale {
+		return nil
+	}
+	next, err := e.dial(offered)
+	if err != nil {
+		return err
+	}
+	e.current.Store(next)
+	return stale.Close() // only its idle connections
+}
+
+// versionWatch is the transport of one client.
+type versionWatch struct {
+	next    http.RoundTripper
+	owner   *engineClient
+	client  *client.Client
+	offered string
+}
+
+func (w *versionWatch) RoundTrip(request *http.Request) (*http.Response, error) {
+	response, err := w.next.RoundTrip(request)
+	if err != nil {
+		return nil, err
+	}
+	offered := response.Header.Get("Api-Version")
+	if offered == "" || offered == w.offered {
+		return response, nil
+	}
+	err = w.owner.replace(w.client, offered)
+	// The engine refuses a version with the status of an invalid request, which nobody would retry.
+	if err == nil && response.StatusCode == http.StatusBadRequest {
+		err = errEngineChanged
+	}
+	if err != nil {
+		response.Body.Close()
+		return nil, err
+	}
+	return response, nil
+}
