@@ -95,18 +95,25 @@ func TestVerdictsAreCarriedOut(t *testing.T) {
 func TestKeysPage(t *testing.T) {
 	const page, marker = "../../docs/use/compose-keys.md", "<!-- The rest is generated: go test ./cluster/compose -run KeysPage -update -->\n"
 	var tables strings.Builder
+	var inert []string // keys that need no note of their own
 	for v, head := range []string{"Supported keys\n\n| below | keys | here |", "Ignored keys\n\n| below | keys | note |", "Refused keys\n\n| below | keys | cause and remedy |"} {
 		fmt.Fprintf(&tables, "\n## %s\n|---|---|---|\n", head)
 		for _, r := range rules {
-			if r.verdict != verdict(v) {
+			if r.verdict != verdict(v) || r.text == "see below" { // the children have rows
 				continue
 			}
-			parent := "`" + r.parent + "`"
-			parent = strings.NewReplacer("``", "the top level", "`"+inService+"`", "a service").Replace(parent)
-			if inner, ok := strings.CutPrefix(r.parent, inService+"."); ok {
-				parent = "a service's `" + inner + "`"
+			parent, keys := "`"+r.parent+"`", "`"+strings.ReplaceAll(r.keys, " ", "`, `")+"`"
+			if r.parent == "" {
+				parent = "top level"
 			}
-			fmt.Fprintf(&tables, "| %s | `%s` | %s |\n", parent, strings.ReplaceAll(r.keys, " ", "`, `"), r.text)
+			if r.text == noEffect {
+				inert = append(inert, fmt.Sprintf("| %s | %s |\n", parent, keys))
+				continue
+			}
+			fmt.Fprintf(&tables, "| %s | %s | %s |\n", parent, keys, r.text)
+		}
+		if verdict(v) == ignored {
+			tables.WriteString("\nThese have no effect:\n\n| below | keys |\n|---|---|\n" + strings.Join(inert, ""))
 		}
 	}
 	text, err := os.ReadFile(page)

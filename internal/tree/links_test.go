@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -50,6 +51,24 @@ func TestLinks(t *testing.T) {
 			if page, found := pages[file]; found && anchor != "" && !hasHeading(page, anchor) {
 				t.Errorf("%s links to %s, and there is no such heading", name, link[1])
 			}
+		}
+	}
+}
+
+// TestManualIndex checks that docs/README.md links to every page. ADRs have their own index.
+func TestManualIndex(t *testing.T) {
+	index, err := os.ReadFile("docs/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	pages, err := filepath.Glob("docs/*/*.md")
+	if err != nil || len(pages) == 0 {
+		t.Fatalf("found no pages: %v", err)
+	}
+	for _, page := range pages {
+		target := strings.TrimPrefix(page, "docs/")
+		if !strings.HasPrefix(target, "adr/0") && !strings.Contains(string(index), "]("+target+")") {
+			t.Errorf("docs/README.md has no link to %s", target)
 		}
 	}
 }
