@@ -20,14 +20,14 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// Run runs the command line and returns the exit code.
-func Run(ctx context.Context, version string, args []string, streams terminal.Streams) int {
-	s := &session{}
+// Main runs the command line and returns the exit code.
+func Main(ctx context.Context, version string, local host.Commands, args []string, streams terminal.Streams) int {
+	s := &session{host: local}
 	return terminal.Run(ctx, s.app(version), args, streams, exitCode, s.hints())
 }
 
@@ -69,6 +69,7 @@ func exitCode(err error) int {
 // session is what every command that talks to a cluster has: whom to ask, as whom, and how to
 // answer.
 type session struct {
+	host   host.Commands
 	config client.Selection
 	output terminal.Output
 	names  *directory // set once a command is connected
@@ -108,10 +109,10 @@ func (s *session) app(version string) *cli.App {
 			together("Add addresses to a pool, and remove them (operator)", s.add(), s.remove()),
 			together("Drain nodes, and return them to service (operator)", s.evacuate(), s.restore()),
 			together("Create, join or leave a cluster; pool machines without a centre",
-				hostcli.Init(), hostcli.Join(), hostcli.Leave(), hostcli.Edge(&s.output)),
+				s.host.Init(), s.host.Join(), s.host.Leave(), s.host.Edge(&s.output)),
 			[]*cli.Command{s.store(), s.revoke()},
-			together("Trace commands, and inspect traffic between the daemons", s.trace(), hostcli.SSNTP(&s.output)),
-			[]*cli.Command{hostcli.Simulate(), s.run(version)},
+			together("Trace commands, and inspect traffic between the daemons", s.trace(), s.host.SSNTP(&s.output)),
+			[]*cli.Command{s.host.Simulate(), s.run(version)},
 		),
 	}
 }

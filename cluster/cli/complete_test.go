@@ -52,7 +52,7 @@ func TestEveryNameCompletes(t *testing.T) {
 	serveNames(t)
 	words := map[string]string{}
 	for _, n := range entries() {
-		words[strings.TrimSuffix(n.command(&session{}, "show").ArgsUsage, "…")] = n.Singular() + "s"
+		words[strings.TrimSuffix(n.command(&session{host: testHost{}}, "show").ArgsUsage, "…")] = n.Singular() + "s"
 	}
 	found := map[string]int{}
 	var walk func(path []string, commands []*cli.Command)
@@ -80,7 +80,7 @@ func TestEveryNameCompletes(t *testing.T) {
 			}
 		}
 	}
-	walk(nil, (&session{}).app("test").Commands)
+	walk(nil, (&session{host: testHost{}}).app("test").Commands)
 	wantsNames(t, []string{"--tenant"}, "tenants")
 	for word, plural := range words {
 		if found[plural] == 0 {

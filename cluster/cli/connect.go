@@ -13,8 +13,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -27,15 +27,12 @@ func (s *session) settings(operator bool) (client.Config, error) {
 	if err != nil || selected(config) {
 		return config, err
 	}
-	if local, found := findLocalOperator(); found && readable(local.Certificate) {
+	if local, found := s.host.LocalOperator(); found && readable(local.Certificate) {
 		local.Tenant, local.Operator, local.Origin = config.Tenant, config.Operator, DefaultConfig
 		return local, nil
 	}
 	return config, nil
 }
-
-// findLocalOperator is a variable so that tests never use a cluster of the machine they run on.
-var findLocalOperator = hostcli.LocalOperator
 
 func selected(config client.Config) bool {
 	return config.Controller != "" || config.Certificate != "" || config.APIKey != ""
@@ -94,8 +91,8 @@ func singlevmIsDown(controller string, root fs.FS, own func() ([]net.Addr, error
 
 // The cluster file of this machine, and the variable that names another one.
 const (
-	DefaultConfig = hostcli.DefaultConfig
-	EnvConfig     = hostcli.EnvConfig
+	DefaultConfig = host.DefaultConfig
+	EnvConfig     = host.EnvConfig
 )
 
 // refuseEmptyTenant guards commands that delete or revoke in bulk. An unset shell variable in

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
-
-	"github.com/ciaocloud/ciao/cluster/client"
 )
 
 func TestRemedyFitsTheMachine(t *testing.T) {
@@ -39,8 +37,4 @@ func TestDefaultAddressWorksElsewhere(t *testing.T) {
 			t.Errorf("%+v: got %s", test, got)
 		}
 	}
-}
-
-func init() {
-	findLocalOperator = func() (client.Config, bool) { return client.Config{}, false }
 }

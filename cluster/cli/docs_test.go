@@ -39,7 +39,7 @@ func TestDocumentedCommands(t *testing.T) {
 		t.Fatalf("%s lacks the comments around the table", page)
 	}
 	table := "| command | purpose | subcommands |\n|---|---|---|\n"
-	for _, command := range visibleByName((&session{}).app("test").Commands) {
+	for _, command := range visibleByName((&session{host: testHost{}}).app("test").Commands) {
 		table += fmt.Sprintf("| `%s` | %s | %s |\n", command.Name, command.Usage, strings.Join(subcommands("", command), ", "))
 	}
 	if *update {

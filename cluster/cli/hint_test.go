@@ -10,7 +10,7 @@ import (
 // Hints follow kind and ref of an error, whatever its sentence says.
 func TestHint(t *testing.T) {
 	serveNames(t)
-	c, err := (&session{}).client(user)
+	c, err := (&session{host: testHost{}}).client(user)
 	if err != nil {
 		t.Fatal(err)
 	}

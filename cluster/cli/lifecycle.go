@@ -10,7 +10,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -18,7 +17,7 @@ func (s *session) start() *cli.Command {
 	start := s.change("start", "Start stopped, exited or failed instances on their nodes", "active", client.Ready, (*client.Client).StartInstance)
 	start.Usage = "Start instances, or a run of a job"
 	start.Subcommands = append(start.Subcommands, s.startJob(),
-		hostcli.ControllerCommand("start", "Start this machine's controller, and wait until it answers"))
+		s.host.ControllerCommand("start", "Start this machine's controller, and wait until it answers"))
 	return start
 }
 
@@ -26,7 +25,7 @@ func (s *session) stop() *cli.Command {
 	stop := s.change("stop", "Stop instances; they keep names, addresses and disks", "stopped", client.Inactive, (*client.Client).StopInstance)
 	stop.Usage = "Stop instances, or the run of a job"
 	stop.Subcommands = append(stop.Subcommands, s.stopJob(),
-		hostcli.ControllerCommand("stop", "Stop this machine's controller, for example to restore a backup"))
+		s.host.ControllerCommand("stop", "Stop this machine's controller, for example to restore a backup"))
 	return stop
 }
 

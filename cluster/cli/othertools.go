@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -12,7 +11,7 @@ const interactive = "`ciao exec -it` in an instance: `ciao run` has no input"
 
 // hints complete flags, and help people who know Docker, Kubernetes, Nomad or Incus.
 func (s *session) hints() terminal.Hints {
-	hints := terminal.Hints{Values: s.values(), Command: meant, Verbatim: verbatim, Flags: map[string]string{
+	hints := terminal.Hints{Values: s.values(), Command: meant, Verbatim: s.verbatim, Flags: map[string]string{
 		"--format": "-f TEMPLATE or -o json", "--quiet": "-f '{{.id}}'", "-q": "-f '{{.id}}'", "--namespace": "--tenant", "-n": "--tenant for a namespace",
 		"--all-namespaces": "--admin", "-A": "--admin", "--replicas": "--instances", "--count": "--instances", "--selector": "--label", "-l": "--label",
 		"--filter": "--label or --state", "--filename": "--file", "--json": "-o json", "--yaml": "-o yaml",
@@ -149,6 +148,6 @@ func sentence(verb, resource string, names []string) string {
 
 // verbatim is terminal.Hints.Verbatim: as with Docker, flags after the service of `compose run`
 // belong to the container.
-func verbatim(command string, arguments []string) bool {
-	return strings.HasSuffix(command, " compose run") && len(arguments) > 0 || hostcli.AfterEdgeImage(command, arguments)
+func (s *session) verbatim(command string, arguments []string) bool {
+	return strings.HasSuffix(command, " compose run") && len(arguments) > 0 || s.host.AfterEdgeImage(command, arguments)
 }

@@ -15,8 +15,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/config"
-	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -30,7 +30,7 @@ func (s *session) revoke() *cli.Command {
 		Name:      "revoke",
 		Usage:     "Revoke certificates (operator)",
 		UsageText: examples,
-		Flags:     []cli.Flag{hostcli.ConfigFlag(&clusterFile)},
+		Flags:     []cli.Flag{host.ConfigFlag(&clusterFile)},
 		Subcommands: []*cli.Command{{
 			Name:      "certificate",
 			Aliases:   []string{"certificates"},
@@ -57,7 +57,7 @@ controller, including those of daemons.`,
 				case run.IsSet("config") && s.config.Context != "":
 					return terminal.Usage("--config and --context each select a cluster; give only one")
 				case run.IsSet("config"), name < 0 && s.hasOwnCA(clusterFile, args) && !s.namesUser(run.Context, args):
-					return revokeOffline(run, clusterFile)
+					return s.revokeOffline(run, clusterFile)
 				}
 				return s.revokeOnline(run, request)
 			},
@@ -144,8 +144,8 @@ func (s *session) hasOwnCA(clusterFile string, args []string) bool {
 }
 
 // revokeOffline asks no controller, because that may be down, or be what was stolen.
-func revokeOffline(run *cli.Context, clusterFile string) error {
-	list, err := hostcli.RevokeLocally(clusterFile, run.Args().Slice())
+func (s *session) revokeOffline(run *cli.Context, clusterFile string) error {
+	list, err := s.host.RevokeLocally(clusterFile, run.Args().Slice())
 	if err != nil {
 		return err
 	}

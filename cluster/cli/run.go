@@ -12,7 +12,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -31,7 +30,7 @@ func (s *session) run(version string) *cli.Command {
 		&cli.StringFlag{Name: "project", Destination: &request.Project, Usage: "run in the subnet of this `PROJECT`'s services"},
 		&cli.DurationFlag{Name: "timeout", Destination: &timeout, Usage: "stop the command after this `TIME`"},
 	})
-	daemons, daemonFlags := hostcli.DaemonCommands(version)
+	daemons, daemonFlags := s.host.DaemonCommands(version)
 	for _, daemon := range daemons {
 		daemon.Before = func(run *cli.Context) error {
 			if at := slices.IndexFunc(own, func(f cli.Flag) bool { return run.IsSet(f.Names()[0]) }); at >= 0 {

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
+	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/cmdline"
 	"github.com/ciaocloud/ciao/internal/lineedit"
@@ -26,6 +27,7 @@ import (
 // shell is `ciao shell`. Each line runs in a new session with a new command tree, so only the
 // fields of shell outlast it.
 type shell struct {
+	host    host.Commands
 	version string
 	streams terminal.Streams
 	input   *lineedit.Input
@@ -50,6 +52,7 @@ For a shell inside an instance, use "ciao exec -it INSTANCE sh".`,
 		Action: func(run *cli.Context) error {
 			home, _ := os.UserHomeDir() // without one, ~ stays as it is
 			sh := &shell{
+				host:    s.host,
 				version: version,
 				streams: terminal.StreamsOf(run),
 				input:   lineedit.NewInput(run.App.Reader),

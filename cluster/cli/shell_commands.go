@@ -21,7 +21,9 @@ var notInShell = []string{
 }
 
 // app returns the command tree for one line.
-func (sh *shell) app() (*cli.App, terminal.Hints) { return sh.appOf(&session{shell: sh}) }
+func (sh *shell) app() (*cli.App, terminal.Hints) {
+	return sh.appOf(&session{host: sh.host, shell: sh})
+}
 
 func (sh *shell) appOf(s *session) (*cli.App, terminal.Hints) {
 	app := s.app(sh.version)
@@ -145,7 +147,7 @@ func (sh *shell) complete(ctx context.Context, before string) lineedit.Completio
 	app, hints := sh.app()
 	found, files := terminal.Complete(ctx, app, args, hints)
 	if len(found) == 0 && begun != "" && strings.Trim(begun, "0123456789abcdef-") == "" {
-		app, hints = sh.appOf(&session{shell: sh, offerIDs: true})
+		app, hints = sh.appOf(&session{host: sh.host, shell: sh, offerIDs: true})
 		found, _ = terminal.Complete(ctx, app, args, hints)
 	}
 	if files {

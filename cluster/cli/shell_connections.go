@@ -92,7 +92,7 @@ type prompt struct {
 }
 
 func (p *prompt) text(ctx context.Context, sh *shell) string {
-	s := &session{shell: sh, config: sh.selection}
+	s := &session{host: sh.host, shell: sh, config: sh.selection}
 	config, err := s.settings(user)
 	if settings := fmt.Sprint(credentialOf(config), config.Tenant, err); settings != p.asked || p.shown == "" && p.retry {
 		first := settings != p.asked

@@ -9,8 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/ciaocloud/ciao/cluster/backupfile"
+	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/client"
-	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -47,17 +47,17 @@ func (s *session) backupStore() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "stopped", Destination: &stopped, Usage: "read the store directly; the controller must be stopped"},
 			&cli.BoolFlag{Name: "keys", Destination: &keys, Usage: "include the CA key (on the controller's machine only)"},
-			hostcli.ConfigFlag(&config),
+			host.ConfigFlag(&config),
 		},
 		Action: func(run *cli.Context) (err error) {
 			name := run.Args().First()
-			var local hostcli.LocalStore
+			var local host.LocalStore
 			if stopped || keys {
-				if local, err = hostcli.OpenLocalStore(run, config); err != nil {
+				if local, err = s.host.OpenLocalStore(run, config); err != nil {
 					return err
 				}
 			}
-			wrap := func(write hostcli.BackupWriter) hostcli.BackupWriter { return write }
+			wrap := func(write host.BackupWriter) host.BackupWriter { return write }
 			if keys {
 				wrap = local.AddAuthority
 			}
@@ -77,13 +77,13 @@ func (s *session) checkStore() *cli.Command {
 	var config string
 	return s.output.For(&cli.Command{
 		Name: "check", ArgsUsage: "[FILE]", Usage: "Verify a backup, or the store of a stopped controller",
-		UsageText: "  ciao store check /var/backups/ciao-2026-12-24.backup", Flags: []cli.Flag{hostcli.ConfigFlag(&config)},
+		UsageText: "  ciao store check /var/backups/ciao-2026-12-24.backup", Flags: []cli.Flag{host.ConfigFlag(&config)},
 		Action: func(run *cli.Context) error {
 			if name := run.Args().First(); name != "" {
 				found, err := backupfile.Check(run.Context, name)
 				return s.showStore(run, name, found, err)
 			}
-			local, err := hostcli.OpenLocalStore(run, config)
+			local, err := s.host.OpenLocalStore(run, config)
 			if err != nil {
 				return err
 			}
@@ -102,10 +102,10 @@ func (s *session) restoreStore() *cli.Command {
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "force", Destination: &may.Replace, Usage: "replace a store that is not empty"},
 			&cli.BoolFlag{Name: "other-cluster", Destination: &may.OtherCluster, Usage: "accept the backup of a cluster with a different name"},
-			hostcli.ConfigFlag(&config),
+			host.ConfigFlag(&config),
 		},
-		Action: hostcli.OnThisMachine(func(run *cli.Context) error {
-			local, err := hostcli.OpenLocalStore(run, config)
+		Action: host.OnThisMachine(func(run *cli.Context) error {
+			local, err := s.host.OpenLocalStore(run, config)
 			if err != nil {
 				return err
 			}

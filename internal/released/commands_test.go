@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/bat/suite"
 	ccloudvm "github.com/ciaocloud/ciao/ccloudvm/cli"
 	"github.com/ciaocloud/ciao/cluster/cli"
+	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/singlevm"
 )
@@ -28,7 +29,7 @@ var programs = map[string]func(ctx context.Context, args []string, streams termi
 		return ccloudvm.Run(ctx, "test", args, streams)
 	},
 	"ciao": func(ctx context.Context, args []string, streams terminal.Streams) int {
-		return cli.Run(ctx, "test", args, streams)
+		return cli.Main(ctx, "test", hostcli.Commands{}, args, streams)
 	},
 	"singlevm": func(ctx context.Context, args []string, streams terminal.Streams) int {
 		return singlevm.Main(ctx, "test", args, streams)

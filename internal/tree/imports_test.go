@@ -64,7 +64,7 @@ func TestClientHasNoDaemons(t *testing.T) {
 		t.Setenv("GOOS", system)
 		for _, path := range goList(t, "{{.ImportPath}}", "-tags=clientonly", "-deps", "./cluster/cmd/ciao") {
 			if banned.MatchString(path) && !parsers.MatchString(path) {
-				t.Errorf("the client for %s links %s: see cluster/daemon/hostcli/host.go", system, path)
+				t.Errorf("the client for %s links %s: see cluster/cli/host", system, path)
 				break
 			}
 		}

@@ -36,6 +36,7 @@ func BenchmarkChange(b *testing.B) {
 		three := m.singlevm("setup") + m.singlevm("verify") + m.singlevm("cleanup")
 		took.add("build-s", build)
 		took.add("build+three-s", build+three.Seconds())
+		took.add("times-three", (build+three.Seconds())/three.Seconds())
 	}
 	took.report(b)
 }

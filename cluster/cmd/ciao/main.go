@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/ciaocloud/ciao/cluster/cli"
+	"github.com/ciaocloud/ciao/cluster/daemon/hostcli"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -16,7 +17,7 @@ var version string
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := cli.Run(ctx, terminal.Version(version), os.Args[1:], terminal.Standard())
+	code := cli.Main(ctx, terminal.Version(version), hostcli.Commands{}, os.Args[1:], terminal.Standard())
 	stop()
 	os.Exit(code)
 }

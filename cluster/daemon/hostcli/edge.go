@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/edge"
 	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -21,7 +22,7 @@ type edgeCommands struct {
 }
 
 // Edge is `ciao edge`.
-func Edge(output *terminal.Output) *cli.Command {
+func (Commands) Edge(output *terminal.Output) *cli.Command {
 	e := &edgeCommands{output: output}
 	ps, stop := e.list("ps"), e.stop()
 	ps.UsageText, stop.UsageText = "  sudo ciao edge container ps", "  sudo ciao edge container stop web"
@@ -46,7 +47,7 @@ func Edge(output *terminal.Output) *cli.Command {
 
 // local refuses the flags that select a cluster or a tenant.
 func (e *edgeCommands) local(action cli.ActionFunc) cli.ActionFunc {
-	return OnThisMachine(action, "context", "controller", "tenant")
+	return host.OnThisMachine(action, "context", "controller", "tenant")
 }
 
 // connected returns the action of a command that calls this machine's member daemon.

@@ -77,7 +77,7 @@ for standard input. It returns when all containers run; if one cannot, the other
 }
 
 // AfterEdgeImage is terminal.Hints.Verbatim: flags after the image belong to the container.
-func AfterEdgeImage(command string, arguments []string) bool {
+func (Commands) AfterEdgeImage(command string, arguments []string) bool {
 	return command == "ciao edge run" && len(arguments) == 1 && !isRequestFile(arguments[0])
 }
 

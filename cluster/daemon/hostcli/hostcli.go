@@ -1,58 +1,39 @@
-// Package hostcli has the commands of ciao that work on the machine they run on, and not through
-// the API: init, join, leave, edge, simulate, ssntp and the daemons. Where only the client is
-// built, they are stubs, and the package links no daemon.
+//go:build linux && !clientonly
+
+// Package hostcli implements the commands of ciao that work on the local machine: init, join,
+// leave, edge, simulate, ssntp and the daemons.
 package hostcli
 
 import (
-	"cmp"
-	"context"
-	"io"
-	"os"
-
 	"github.com/urfave/cli/v2"
 
-	"github.com/ciaocloud/ciao/cluster/backupfile"
-	"github.com/ciaocloud/ciao/cluster/store/backup"
-	"github.com/ciaocloud/ciao/internal/terminal"
+	"github.com/ciaocloud/ciao/cluster/cli/host"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/daemon"
+	"github.com/ciaocloud/ciao/cluster/install"
 )
 
-// DefaultConfig is where daemons look for the cluster file.
-const DefaultConfig = "/etc/ciao/cluster.yaml"
+// Commands implements [host.Commands].
+type Commands struct{}
 
-// EnvConfig names the cluster file, where it is not the default.
-const EnvConfig = "CIAO_CONFIG"
+// LocalOperator returns the connection settings of root on the cluster's first machine.
+func (Commands) LocalOperator() (client.Config, bool) { return install.Machine{}.Operator() }
 
-// ConfigFlag is --config.
-func ConfigFlag(file *string) cli.Flag {
-	return &cli.StringFlag{
-		Name:        "config",
-		Value:       cmp.Or(os.Getenv(EnvConfig), DefaultConfig),
-		Destination: file,
-		Usage:       "the cluster `FILE` (" + EnvConfig + ")",
+// RevokeLocally adds certificates to the revocation list, and returns the list's path.
+func (Commands) RevokeLocally(file string, certificates []string) (list string, err error) {
+	cluster, err := loadCluster(file)
+	if err != nil {
+		return "", err
 	}
+	return cluster.PKI.Revoked, daemon.Revoke(cluster.PKI, certificates)
 }
 
-// OnThisMachine guards a command that changes this machine's cluster. It refuses flags that select
-// a cluster, which the command would ignore.
-func OnThisMachine(action cli.ActionFunc, flags ...string) cli.ActionFunc {
-	return func(run *cli.Context) error {
-		for _, flag := range flags {
-			if run.String(flag) != "" {
-				return terminal.Usage("this command changes only the machine that it runs on; run it on the machine that you mean, without --%s", flag)
-			}
-		}
-		return action(run)
+// OpenLocalStore gives access to the store and the CA that a cluster file names.
+func (Commands) OpenLocalStore(run *cli.Context, file string) (host.LocalStore, error) {
+	cluster, err := loadCluster(file)
+	if err != nil {
+		return nil, err
 	}
-}
-
-// BackupWriter writes a complete backup.
-type BackupWriter = func(io.Writer) error
-
-// LocalStore is the store and the CA on the controller's machine: a daemon.Environment.
-type LocalStore interface {
-	StoreName() string
-	AddAuthority(BackupWriter) BackupWriter
-	BackupStore(ctx context.Context, name string, wrap func(BackupWriter) BackupWriter) (backup.Summary, error)
-	CheckStore(ctx context.Context) (backup.Summary, error)
-	RestoreStore(ctx context.Context, name string, may backupfile.Restoring) (found backup.Summary, kept string, err error)
+	cluster.LogLevel = "error" // warnings such as "slow disk" are meant for a daemon's log
+	return daemon.Environment{Config: cluster, Log: run.App.ErrWriter}, nil
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/backupfile"
+	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -26,7 +27,7 @@ func rootFlag(m *install.Machine) cli.Flag {
 }
 
 // Init is `ciao init`.
-func Init() *cli.Command {
+func (Commands) Init() *cli.Command {
 	var machine install.Machine
 	var first install.First
 	return &cli.Command{
@@ -72,7 +73,7 @@ func tellOfBoot(run *cli.Context) {
 }
 
 // Join is `ciao join`.
-func Join() *cli.Command {
+func (Commands) Join() *cli.Command {
 	var machine install.Machine
 	var newcomer install.Newcomer
 	return &cli.Command{
@@ -129,13 +130,13 @@ func readToken(from io.Reader) (string, error) {
 }
 
 // Leave is `ciao leave`.
-func Leave() *cli.Command {
+func (Commands) Leave() *cli.Command {
 	var machine install.Machine
 	var force bool
 	return &cli.Command{
 		Name: "leave", Usage: "Move everything off this machine, and remove ciao's daemons and files from it", UsageText: "  sudo ciao leave",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "delete local volumes, disks and images; leave even an unreachable cluster"}, rootFlag(&machine)},
-		Action: OnThisMachine(func(run *cli.Context) error {
+		Action: host.OnThisMachine(func(run *cli.Context) error {
 			backup, err := machine.Leave(run.Context, force, saveBackup)
 			switch {
 			case err != nil:
@@ -155,14 +156,14 @@ func saveBackup(file string, write func(io.Writer) error) error {
 }
 
 // ControllerCommand is `ciao start controller` or `ciao stop controller`.
-func ControllerCommand(verb, usage string) *cli.Command {
+func (Commands) ControllerCommand(verb, usage string) *cli.Command {
 	var machine install.Machine
 	return &cli.Command{
 		Name:      "controller",
 		Usage:     usage,
 		UsageText: "  sudo ciao " + verb + " controller",
 		Flags:     []cli.Flag{rootFlag(&machine)},
-		Action: OnThisMachine(func(run *cli.Context) error {
+		Action: host.OnThisMachine(func(run *cli.Context) error {
 			return machine.SetController(run.Context, verb == "start")
 		}, "context", "controller"),
 	}

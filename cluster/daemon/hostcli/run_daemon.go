@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/daemon"
 	"github.com/ciaocloud/ciao/internal/idleheap"
@@ -16,11 +17,11 @@ import (
 
 // DaemonCommands returns the subcommands of `ciao run`, and the flags that they share. Each runs a
 // daemon in the foreground until it is told to end.
-func DaemonCommands(version string) (commands []*cli.Command, shared []cli.Flag) {
+func (Commands) DaemonCommands(version string) (commands []*cli.Command, shared []cli.Flag) {
 	var file string
 	for _, role := range daemon.Roles() {
 		commands = append(commands, &cli.Command{
-			Name: role.Name, Usage: role.Summary, UsageText: "  ciao run " + role.Name + " --config " + DefaultConfig,
+			Name: role.Name, Usage: role.Summary, UsageText: "  ciao run " + role.Name + " --config " + host.DefaultConfig,
 			Action: func(run *cli.Context) error {
 				load := config.Load
 				if role.Name == "web" {
@@ -38,7 +39,7 @@ func DaemonCommands(version string) (commands []*cli.Command, shared []cli.Flag)
 			},
 		})
 	}
-	return append(commands, runMachine(), runSimulatedNodes()), []cli.Flag{ConfigFlag(&file)}
+	return append(commands, runMachine(), runSimulatedNodes()), []cli.Flag{host.ConfigFlag(&file)}
 }
 
 // loadCluster reads the cluster file of commands that work on the machine they run on.

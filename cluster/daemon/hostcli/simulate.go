@@ -20,7 +20,7 @@ import (
 )
 
 // Simulate measures the cluster's own daemons on this machine; it needs no cluster.
-func Simulate() *cli.Command {
+func (Commands) Simulate() *cli.Command {
 	config := simulation.Config{}
 	var output terminal.Output
 	var delay string

@@ -10,15 +10,16 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/daemon"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // SSNTP looks at the protocol of the daemons, on the machine of the scheduler.
-func SSNTP(output *terminal.Output) *cli.Command {
+func (Commands) SSNTP(output *terminal.Output) *cli.Command {
 	var file string
 	return &cli.Command{
-		Name: "ssntp", Usage: "Inspect the protocol between the daemons", UsageText: "  ciao ssntp tap", Flags: []cli.Flag{ConfigFlag(&file)},
+		Name: "ssntp", Usage: "Inspect the protocol between the daemons", UsageText: "  ciao ssntp tap", Flags: []cli.Flag{host.ConfigFlag(&file)},
 		Subcommands: []*cli.Command{output.For(&cli.Command{
 			Name: "tap", Usage: "Show the frames that pass through the scheduler on this machine, until Ctrl-C", UsageText: "  ciao ssntp tap -o json",
 			Action: func(run *cli.Context) error {
