@@ -13,9 +13,9 @@
 // CIAO_TEST_ENGINE selects an engine of bin/newest and its image store, as in 26/graph or
 // 28/containerd. The command is not run if the engine reports another version or store.
 //
-// How: the command's first process is in new namespaces (namespaces(7)); /run, /tmp, /var/log and
-// the directories of Docker and ciao are empty ones below /var/tmp/ciao-testmachine-*. Where
-// systemd runs, it gives the control groups. The kernel ends everything when the command has ended
-// or testmachine was killed; files and control groups that a killed one left are removed by the
-// next one.
+// The command's first process is in new namespaces (namespaces(7)). /run, /tmp, /var/log and the
+// directories of Docker and ciao are empty, and /etc is a copy without ciao's files; they are stored
+// below /var/tmp/ciao-testmachine-*. Where systemd runs, it provides the control groups. The kernel
+// ends all processes when the command ends or testmachine is killed. The next testmachine removes
+// the files and control groups that a killed one left.
 package main

@@ -130,9 +130,6 @@ func engineAnswers(engine engineChoice) error {
 	}
 }
 
-// own are the directories that the machine has for itself.
-var own = []string{"/var/lib/docker", "/var/lib/containerd", "/var/lib/ciao", "/var/log", "/tmp"}
-
 // furnish gives the machine its directories, kernel file systems and loopback link.
 func furnish(dir, program string) error {
 	// First: systemd shares them with everybody.
@@ -145,20 +142,15 @@ func furnish(dir, program string) error {
 	if err := enterGroups(filepath.Base(dir)); err != nil {
 		return err
 	}
-	resolver, _ := os.ReadFile("/etc/resolv.conf") // it may be a link into /run
-	if err := ownDirectories(dir, program); err != nil {
+	kept, err := needed(program)
+	if err != nil {
+		return err
+	}
+	if err := ownDirectories("/", dir, kept); err != nil {
 		return err
 	}
 	if err := kernelFiles(); err != nil {
 		return err
-	}
-	if target, err := os.Readlink("/etc/resolv.conf"); err == nil {
-		if !filepath.IsAbs(target) {
-			target = filepath.Join("/etc", target)
-		}
-		if err := errors.Join(os.MkdirAll(filepath.Dir(target), 0o755), os.WriteFile(target, resolver, 0o644)); err != nil {
-			return err
-		}
 	}
 	os.Unsetenv("XDG_RUNTIME_DIR") // it was in /run
 	os.Unsetenv("DOCKER_HOST")
@@ -170,51 +162,6 @@ func furnish(dir, program string) error {
 		return fmt.Errorf("loopback link: %w", err)
 	}
 	return nil
-}
-
-// ownDirectories mounts empty directories over those that Docker and ciao write to. What the
-// command needs of them stays.
-func ownDirectories(dir, program string) error {
-	kept, err := needed(program)
-	if err != nil {
-		return err
-	}
-	for _, path := range own {
-		if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
-			if err := makeMountPoint(dir, path); err != nil {
-				return err
-			}
-		}
-		from := filepath.Join(dir, path)
-		if err := os.MkdirAll(from, 0o755); err != nil {
-			return err
-		}
-		if path == "/tmp" {
-			if err := os.Chmod(from, 0o777|os.ModeSticky); err != nil {
-				return err
-			}
-		}
-		if err := keep(kept, path, dir); err != nil {
-			return err
-		}
-		if err := unix.Mount(from, path, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
-			return fmt.Errorf("mount %s: %w", path, err)
-		}
-	}
-	if err := unix.Mount("tmpfs", "/run", "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=755"); err != nil {
-		return fmt.Errorf("mount /run: %w", err)
-	}
-	return os.Mkdir("/run/lock", 0o777|os.ModeSticky)
-}
-
-// makeMountPoint makes a directory on the user's machine and writes down that it is to go again.
-func makeMountPoint(dir, path string) error {
-	list, err := os.OpenFile(mountPoints(dir), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintln(list, path)
-	return errors.Join(err, list.Close(), os.MkdirAll(path, 0o755))
 }
 
 // kernelFiles mounts what the kernel tells of the new namespaces in place of what it tells of the

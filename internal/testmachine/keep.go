@@ -1,13 +1,10 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"golang.org/x/sys/unix"
 )
 
 // needed lists the directories that a command needs even if they are in /tmp: its own, the
@@ -50,8 +47,8 @@ func keep(directories []string, hidden, root string) error {
 		if err := os.MkdirAll(inside, 0o755); err != nil {
 			return err
 		}
-		if err := unix.Mount(dir, inside, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
-			return fmt.Errorf("keep %s: %w", dir, err)
+		if err := bind(dir, inside); err != nil {
+			return err
 		}
 	}
 	return nil

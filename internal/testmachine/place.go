@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/gofrs/flock"
 )
@@ -69,54 +68,9 @@ func (p *place) remove() error {
 }
 
 func (p *place) clear() error {
-	err := errors.Join(removeGroups(filepath.Base(p.dir)), p.removeMountPoints(), os.RemoveAll(p.dir), p.lock.Close())
+	err := errors.Join(removeGroups(filepath.Base(p.dir)), os.RemoveAll(p.dir), p.lock.Close())
 	if err != nil {
 		return fmt.Errorf("remove %s: %w", p.dir, err)
 	}
 	return nil
-}
-
-// mountPoints is the file with the directories that were made on the user's machine to mount
-// something there.
-func mountPoints(dir string) string { return filepath.Join(dir, "mount-points") }
-
-// removeMountPoints leaves them to another machine while there is one: it may have mounted
-// something there, too, and the kernel would take that away with the directory.
-func (p *place) removeMountPoints() error {
-	made, err := os.ReadFile(mountPoints(p.dir))
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if heir, found := p.another(); found {
-		list, err := os.OpenFile(mountPoints(heir), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-		if err != nil {
-			return err
-		}
-		_, err = list.Write(made)
-		return errors.Join(err, list.Close())
-	}
-	for path := range strings.FieldsSeq(string(made)) {
-		_ = os.Remove(path) // the user may use it by now
-	}
-	return nil
-}
-
-// another finds the directory of another machine that lives.
-func (p *place) another() (string, bool) {
-	all, _ := filepath.Glob(placePattern) // the pattern is right
-	for _, dir := range all {
-		if dir == p.dir {
-			continue
-		}
-		lock := flock.New(filepath.Join(dir, "lock"))
-		dead, err := lock.TryLock()
-		if err == nil && !dead {
-			return dir, true
-		}
-		_ = lock.Close() // it was ours alone
-	}
-	return "", false
 }

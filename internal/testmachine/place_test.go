@@ -36,30 +36,3 @@ func TestConcurrentPlaces(t *testing.T) {
 	}
 	all.Wait()
 }
-
-// TestMountPointsStay checks that a machine that ends does not remove a directory on which another
-// one has mounted something.
-func TestMountPointsStay(t *testing.T) {
-	require.Root(t)
-	first, err := newPlace()
-	if err != nil {
-		t.Fatal(err)
-	}
-	second, err := newPlace()
-	if err != nil {
-		t.Fatal(err)
-	}
-	shared := filepath.Join(t.TempDir(), "shared")
-	if err := makeMountPoint(first.dir, shared); err != nil {
-		t.Fatal(err)
-	}
-	if err := first.remove(); err != nil {
-		t.Error(err)
-	}
-	if _, err := os.Stat(shared); err != nil {
-		t.Errorf("it went with the first machine: %v", err)
-	}
-	if err := second.remove(); err != nil {
-		t.Error(err)
-	}
-}
