@@ -192,23 +192,28 @@ func rangeFree(context.Context) error {
 	return nil
 }
 
-// portsFree refuses ports that somebody else uses. It tries all addresses before the first setup,
-// because the cluster's address does not exist yet.
+// portsFree refuses ports that another program uses.
 func (s *Setup) portsFree(ctx context.Context) error {
 	if status, err := s.supervisor.Status(ctx); err == nil && len(status) > 0 {
 		return nil // they are our own daemons'
 	}
+	return checkPorts(ctx)
+}
+
+// checkPorts binds the daemons' ports at the cluster's address, which need not exist yet. A listener
+// on another address, such as the forward of a development VM, is no conflict.
+func checkPorts(ctx context.Context) error {
+	anyAddress := net.ListenConfig{Control: func(_, _ string, socket syscall.RawConn) error {
+		var err error
+		failed := socket.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1) })
+		return errors.Join(failed, err)
+	}}
 	for name, port := range map[string]int{"scheduler": config.SSNTPPort, "controller": config.APIPort} {
-		for _, host := range []string{hostAddress, ""} {
-			listener, err := net.Listen("tcp", fmt.Sprintf("%s:%d", host, port))
-			if err == nil {
-				err = listener.Close()
-			}
-			if err == nil || errors.Is(err, syscall.EADDRNOTAVAIL) {
-				continue
-			}
+		listener, err := anyAddress.Listen(ctx, "tcp4", fmt.Sprintf("%s:%d", hostAddress, port))
+		if err != nil {
 			return fmt.Errorf("%w: port %d, which the %s needs, is in use (%w): `ss -ltnp` shows which process uses it", cluster.ErrConflict, port, name, err)
 		}
+		listener.Close()
 	}
 	return nil
 }
