@@ -6,6 +6,7 @@ import (
 	"os"
 	"syscall"
 
+	"github.com/fsnotify/fsnotify"
 	"golang.org/x/sys/unix"
 )
 
@@ -37,7 +38,7 @@ const (
 	noEvent event = '-'
 	written event = 'w' // IN_MODIFY and IN_CLOSE_WRITE
 	touched event = 'a' // IN_ATTRIB
-	removed event = 'x' // IN_ATTRIB on the parent
+	removed event = 'x' // IN_ATTRIB and IN_MODIFY on the parent
 )
 
 // maxPinnedSize is the size of the largest file that is pinned.
@@ -95,3 +96,7 @@ func versionOf(info fs.FileInfo) version {
 	}
 	return v
 }
+
+// inPlace reports whether a path is still the same inode after the events op. For a directory, a
+// write is a change of its modification time, which the agent also causes.
+func inPlace(op fsnotify.Op) bool { return op&^(fsnotify.Chmod|fsnotify.Write) == 0 }

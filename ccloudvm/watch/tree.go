@@ -128,7 +128,7 @@ func (t *tree) settle() {
 	t.dirty, t.settled = map[string]fsnotify.Op{}, [2]time.Time{t.settled[1], time.Now()}
 	// A watch follows a renamed directory, so it must go before the new name is watched.
 	for path, op := range dirty {
-		if op != fsnotify.Chmod {
+		if !inPlace(op) {
 			t.unwatch(path)
 		}
 	}
@@ -144,7 +144,6 @@ func (t *tree) settle() {
 
 // examine queues the changes of one path.
 func (t *tree) examine(path string, op fsnotify.Op) {
-	onlyAttributes := op == fsnotify.Chmod
 	if path != "." && t.dirs[parentOf(path)] == nil {
 		return
 	}
@@ -156,10 +155,10 @@ func (t *tree) examine(path string, op fsnotify.Op) {
 	case err != nil:
 		t.scan(path, touched, time.Time{})
 	case !info.IsDir():
-		if !onlyAttributes || t.reported[path] != versionOf(info) {
+		if op != fsnotify.Chmod || t.reported[path] != versionOf(info) {
 			t.queueFile(path, op)
 		}
-	case !onlyAttributes:
+	case !inPlace(op):
 		t.scan(path, touched, time.Time{})
 	case known != nil && known.version != versionOf(info):
 		known.version = versionOf(info)

@@ -97,6 +97,7 @@ func TestChanges(t *testing.T) {
 		"a program":             {"echo >> program", "-a ./program", `chown "$(id -u)" program`, "", "chmod 700 program", "-a ./program"},
 		"a setuid program":      {"chmod u+s program", "-- ./program"},
 		"directory attributes":  {`chown "$(id -u)" src`, "", "chmod 700 src", "da ./src"},
+		"directory time":        {"touch -m . src", ""},
 		"new tree":              {"mkdir -p n/m; echo > n/m/c", "da ./n, da ./n/m, rw ./n/m/c", "echo > n/m/c", "fw ./n/m/c"},
 		"file to directory":     {"rm src/a; mkdir src/a", "-x ./src/a, da ./src/a"},
 		"directory to symlink":  {"mv src/lib skipped; ln -s .. src/lib", "-a ./src/lib, -x ./src/lib, -x ./src/lib/b"},

@@ -10,16 +10,19 @@ import os
 import re
 import resource
 import select
+import stat
 import struct
 import time
 from contextlib import suppress
 from typing import Dict, List, Optional, Set, Tuple
 
 SYS_IO_URING_SETUP, SYS_IO_URING_ENTER, SYS_OPEN_TREE = 425, 426, 428
-AT_FDCWD, OPEN_TREE_CLONE = -100, 1
+AT_FDCWD, AT_SYMLINK_NOFOLLOW, OPEN_TREE_CLONE = -100, 0x100, 1
 IORING_OP_WRITE, IORING_ENTER_GETEVENTS, IORING_OFF_SQES = 23, 1, 0x10000000
 IN_MODIFY, IN_ATTRIB, IN_CLOSE_WRITE, IN_ISDIR = 0x2, 0x4, 0x8, 0x40000000
 IN_ENTRY = 0x3C0  # IN_MOVED_FROM, IN_MOVED_TO, IN_CREATE and IN_DELETE
+UTIME_OMIT = (1 << 30) - 2
+MAX_STAND_INS = 8  # extensions in one round, and files that are tried for each
 REPORTED = 1 << 32  # ours: the host has reported this change back
 ECHO_SECONDS = 1.0  # how long the host may take to report a change that the guest made
 LOCKS = "/run/ccloudvm-watch"  # unshare.sh waits on these
@@ -77,7 +80,10 @@ class Mount:
         self.own: Dict[bytes, Tuple[float, int]] = {}  # the guest's changes: time and last event
         self.opened: Set[bytes] = set()  # pinned files that the guest has had open for writing
         self.backlog = False  # the host has more batches ready
-        self.emptied: Dict[bytes, int] = {}  # directories that lost an entry, and their owners
+        self.changed: Dict[bytes, int] = {}  # directories whose entries changed, and their owners
+        self.round = 0  # counts the times that the host had no more batches
+        self.born: Dict[bytes, int] = {}  # the round in which the host created a directory
+        self.missed: Dict[bytes, Tuple[bytes, int]] = {}  # by extension: the arguments of stand_in
         self.retired: List[int] = []  # pins to close at the end of the batch
 
     def close(self) -> None:
@@ -131,10 +137,12 @@ class Mount:
         self.read_events()
         echo = event != b"-" and self.is_echo(path)
         keep = pin != b"-"
+        if event != b"-" and not echo:
+            self.note_entry(pin, event, owner, path)
         try:
             if keep:
                 self.pin(path, pin == b"d")
-            if event != b"-" and not echo:
+            if event in (b"w", b"a") and not echo:
                 self.notify(event, owner, path)
             # Until Linux 6.4, the inode would go on writing its mapped pages to the replaced file.
             if pin == b"r" and path in self.opened and not echo:
@@ -145,7 +153,24 @@ class Mount:
             keep = pin == b"d" and path in self.pins
         if not keep:
             self.opened.discard(path)
+            self.born.pop(path, None)
             self.unpin(path, later=echo)
+
+    def note_entry(self, pin: bytes, event: bytes, owner: int, path: bytes) -> None:
+        """Notes a new or deleted entry, for which no watcher can get an event of its own."""
+        parent, extension = os.path.dirname(path), os.path.splitext(path)[1]
+        born = self.born.get(parent, 0)
+        if event == b"x":
+            self.changed[parent] = owner
+            if path in self.pins and path not in self.watch_of:
+                self.missed[extension] = path, born
+        elif path in self.pins:
+            return
+        elif pin == b"d":
+            self.changed.setdefault(parent, -1)
+            self.born[path] = self.round + 1
+        elif pin != b"-" and born:  # older watchers do not know its directory
+            self.missed.setdefault(extension, (path, born - 1))
 
     def locate(self, path: bytes) -> Tuple[int, bytes]:
         """Returns the pinned parent and the name. No path is resolved through a symbolic link."""
@@ -177,9 +202,6 @@ class Mount:
             (self.retired.append if later else os.close)(self.pins.pop(path))
 
     def notify(self, event: bytes, owner: int, path: bytes) -> None:
-        if event == b"x":
-            self.emptied[os.path.dirname(path)] = owner
-            return
         parent, name = self.locate(path)
         if path in self.pins:
             os.fstat(self.pins[path])  # refreshes the size and mode of the pinned inode
@@ -201,14 +223,51 @@ class Mount:
         finally:
             os.close(fd)
 
+    def modify_directory(self, path: bytes) -> None:
+        """Raises IN_MODIFY by setting the modification time to its present value."""
+        parent, name = self.locate(path)
+        seconds, nanoseconds = divmod(os.fstat(self.pins[path]).st_mtime_ns, 10**9)
+        times = struct.pack("4l", 0, UTIME_OMIT, seconds, nanoseconds)
+        libc.utimensat(parent, name, times, AT_SYMLINK_NOFOLLOW)
+        self.read_events(ignored=path)
+
+    def stand_in(self, missed: bytes, born: int) -> None:
+        """Wakes watchers that filter by name, such as *.py, with a write event for a similar file.
+
+        That is the nearest one with the same extension, in a directory no younger than born.
+        """
+        extension = os.path.splitext(missed)[1]
+        similar = [path for path in self.pins if path.endswith(extension) and path not in self.own
+                   and path not in self.watch_of and os.path.splitext(path)[1] == extension
+                   and self.born.get(os.path.dirname(path), 0) <= born]
+        similar.sort(key=lambda path: distance(path, missed))
+        for path in similar[:MAX_STAND_INS]:
+            with suppress(OSError):
+                # A script cannot be started while it is open for writing.
+                if not os.fstat(self.pins[path]).st_mode & stat.S_IXUSR:
+                    self.notify(b"w", -1, path)
+                    return
+
     def end_batch(self, backlog: bool) -> None:
-        for path, owner in self.emptied.items():
-            if path in self.pins:
+        for path, owner in self.changed.items():
+            if path in self.watch_of:
                 with suppress(OSError):
                     self.notify(b"a", owner, path)
+                    self.modify_directory(path)
+        if not backlog:
+            for missed, born in list(self.missed.values())[:MAX_STAND_INS]:
+                self.stand_in(missed, born)
+            self.missed, self.round = {}, self.round + 1
         for fd in self.retired:
             os.close(fd)
-        self.emptied, self.retired, self.backlog = {}, [], backlog
+        self.changed, self.retired, self.backlog = {}, [], backlog
+
+
+def distance(a: bytes, b: bytes) -> int:
+    """Counts the steps between the directories of two files."""
+    ours, theirs = a.split(b"/")[:-1], b.split(b"/")[:-1]
+    shared = next((i for i, (x, y) in enumerate(zip(ours, theirs)) if x != y), min(len(ours), len(theirs)))
+    return len(ours) + len(theirs) - 2 * shared
 
 
 def unescape(field: bytes) -> bytes:

@@ -19,6 +19,7 @@ mount.apply(b"d", b"-", 0, b".")
 observer = watch.checked(watch.libc.inotify_init1(os.O_NONBLOCK))
 mask = watch.IN_MODIFY | watch.IN_ATTRIB | watch.IN_CLOSE_WRITE | watch.IN_ENTRY
 watch.checked(watch.libc.inotify_add_watch(observer, b".", mask))
+names: List[bytes] = []  # of the last events
 
 
 def events() -> List[int]:
@@ -27,9 +28,11 @@ def events() -> List[int]:
     except BlockingIOError:
         return []
     masks = []
+    names.clear()
     while data:
         _, mask, _, size = watch.struct.unpack_from("iIII", data)
         masks.append(mask)
+        names.append(data[16:16 + size].rstrip(b"\0"))
         data = data[16 + size:]
     return masks
 
@@ -63,6 +66,27 @@ expect("a file that is gone again", b"fw", b"./missing", [])
 expect("a file that became a link", b"-w", b"./link", [])
 expect("a directory that became a link", b"d-", b"./dirlink", [])
 expect("a file below it", b"-w", b"./dirlink/outside", [])
-expect("a deletion", b"-x", b"./deleted", [watch.IN_ATTRIB | watch.IN_ISDIR])
+attrib, modify = watch.IN_ATTRIB | watch.IN_ISDIR, watch.IN_MODIFY | watch.IN_ISDIR
+modified = os.stat(".").st_mtime_ns
+expect("the deletion of a temporary file", b"-x", b"./deleted", [attrib, modify])
+assert os.stat(".").st_mtime_ns == modified
 os.mkdir("made")
 expect("the guest's directory", b"da", b"./made", [])
+
+# From here on, the script's writes count as the host's.
+for name in "far", "pkg":
+    os.mkdir(name)
+for name in "far/far.py", "script.py", "gone.py", "app.py", "gone.txt", "pkg/new.py":
+    open(name, "w").close()
+os.chmod("script.py", 0o755)
+mount.apply(b"d", b"-", 0, b"./far")
+for path in b"./far/far.py", b"./script.py", b"./gone.py", b"./app.py", b"./gone.txt":
+    mount.apply(b"f", b"-", 0, path)
+mount.own.clear()
+expect("a deleted source file", b"-x", b"./gone.py", [attrib, modify] + written)
+assert names[-1] == b"app.py", names
+expect("a deleted file like no other", b"-x", b"./gone.txt", [attrib, modify])
+expect("the host's directory", b"da", b"./pkg", [attrib, modify])
+expect("a file in it", b"rw", b"./pkg/new.py", written)
+assert names[-1] == b"app.py", names
+expect("an edit of that file", b"fw", b"./pkg/new.py", [])
