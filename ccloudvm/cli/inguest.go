@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io"
 	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -42,6 +44,8 @@ func forwardAgent(client *guest.Client) error {
 
 // inGuest runs a command in a guest, attached to the caller's streams unless cmd.Stdout is set.
 func (c *command) inGuest(ctx context.Context, m *instance.Manager, name string, cmd guest.Command, s session) error {
+	ctx, stop := untilHangup(ctx)
+	defer stop()
 	client, err := m.Enter(ctx, name)
 	if err != nil {
 		return err
@@ -69,6 +73,16 @@ func (c *command) inGuest(ctx context.Context, m *instance.Manager, name string,
 		return &ccloudvm.Error{Class: ccloudvm.ErrGuest, Text: err.Error() + whyLost(ctx, m, name, err), Cause: err}
 	}
 	return err
+}
+
+// untilHangup returns a context that ends when the terminal is closed, unless nohup(1) has started
+// us. Without a pseudo-terminal, sshd leaves a command running when its client disappears. SIGHUP
+// stays caught until stop is called, because both the shell and the kernel send it.
+func untilHangup(ctx context.Context) (_ context.Context, stop func()) {
+	if signal.Ignored(syscall.SIGHUP) {
+		return ctx, func() {}
+	}
+	return signal.NotifyContext(ctx, syscall.SIGHUP)
 }
 
 // endLimit is how long to wait for QEMU to exit after the connection to its guest is lost.
