@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bufio"
 	"context"
 	"os"
 	"os/exec"
@@ -51,11 +52,20 @@ func TestDevelopmentVMWebProject(t *testing.T) {
 		}
 	}
 
+	identity := filepath.Join(t.TempDir(), "gitconfig")
+	require.NoError(t, os.WriteFile(identity, []byte("[user]\nname = Zoë O'Brien\nemail = zoe@example.com\n"), 0o644))
+	t.Setenv("GIT_CONFIG_GLOBAL", identity)
+
 	until(create)
 	p.dir = filepath.Join(p.dir, "notes")
 	if os.Geteuid() == 0 {
 		until("chown -R 1000 .") // as the page tells root
 	}
+	const commit = "git init -q && git add . && git commit -qm first && git log --format='%an <%ae>'"
+	if author := p.must("run", "--", "sh", "-c", commit); author != "Zoë O'Brien <zoe@example.com>\n" {
+		t.Errorf("the first commit is by %q", author)
+	}
+	p.closedTerminal()
 	p.must("run", "--", "sudo", "sed", "-i", "s/cache=mmap,directio/cache=none/", "/etc/fstab")
 	p.must("restart")
 	p.sharesMemory()
@@ -66,8 +76,37 @@ func TestDevelopmentVMWebProject(t *testing.T) {
 	t.Cleanup(func() { server.Wait() })
 	until(request)
 	until(edit)
+	p.wakesWatchers()
 	if out := p.must("status", "-f", "{{range .mounts}}{{.file_events}}{{end}}"); out != "on\n" {
 		t.Errorf("file events are %q", out)
+	}
+}
+
+// wakesWatchers checks that a watcher of *.py files notices a new package, and its deletion.
+func (p *binary) wakesWatchers() {
+	const script = `import threading
+from watchdog.events import PatternMatchingEventHandler
+from watchdog.observers import Observer
+woken, handler, observer = threading.Event(), PatternMatchingEventHandler(["*.py"], ignore_directories=True), Observer()
+handler.on_modified = handler.on_closed = lambda event: woken.set()
+observer.schedule(handler, ".", recursive=True)
+observer.start()
+print("watching", flush=True)
+print(woken.wait(120))`
+	t := p.t
+	for _, change := range []string{"mkdir pkg && echo > pkg/new.py", "rm pkg/new.py"} {
+		watcher := exec.CommandContext(t.Context(), p.path, "run", "--", "python3", "-c", script)
+		watcher.Dir, watcher.Env, watcher.Stderr = p.dir, append(os.Environ(), "XDG_DATA_HOME="+p.home), t.Output()
+		output, err := watcher.StdoutPipe()
+		require.NoError(t, err)
+		require.NoError(t, watcher.Start())
+		lines := bufio.NewScanner(output)
+		lines.Scan()
+		require.NoError(t, exec.CommandContext(t.Context(), "env", "-C", p.dir, "sh", "-c", change).Run())
+		if !lines.Scan() || lines.Text() != "True" {
+			t.Errorf("%s: the watcher did not wake", change)
+		}
+		require.NoError(t, watcher.Wait())
 	}
 }
 

@@ -59,7 +59,7 @@ func (c *creation) layered(ctx context.Context, setUp func(context.Context) erro
 		err = c.keepLayer(ctx, key)
 	}
 	if err == nil {
-		err = c.draft.FollowProxy(ctx, c.phases.pass)
+		err = c.draft.FollowHost(ctx, c.phases.pass)
 	}
 	if err != nil {
 		return err

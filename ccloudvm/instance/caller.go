@@ -4,13 +4,11 @@ import (
 	"bufio"
 	"context"
 	"os"
-	"os/exec"
 	"os/user"
 	"path/filepath"
 	"regexp"
 	"runtime/debug"
 	"strings"
-	"time"
 
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 )
@@ -67,7 +65,8 @@ func (c Caller) login() (name string, uid, gid int) {
 func (c Caller) Workspace(ctx context.Context) workload.Workspace {
 	ws := workload.Workspace{Home: c.Home, GoPath: c.goPath(), Checkout: c.checkout()}
 	ws.User, ws.UID, ws.GID = c.login()
-	ws.GitUserName, ws.GitEmail = c.git(ctx, "user.name"), c.git(ctx, "user.email")
+	identity := c.gitIdentity(ctx)
+	ws.GitUserName, ws.GitEmail = forTemplates(identity.name), forTemplates(identity.email)
 	return ws
 }
 
@@ -108,22 +107,14 @@ func firstLine(path string) string {
 	return strings.TrimSpace(line)
 }
 
-// git is a value of the caller's git configuration, or "".
-func (c Caller) git(ctx context.Context, key string) string {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "git", "config", "--global", "--get", key)
-	out, err := cmd.Output()
-	if err != nil {
-		return ""
-	}
-	// The value becomes text in YAML and in commands.
+// forTemplates drops the characters that could end a quoted string in YAML or in a shell.
+func forTemplates(text string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || strings.ContainsRune("\"\\`$'", r) {
 			return -1
 		}
 		return r
-	}, strings.TrimSpace(string(out)))
+	}, text)
 }
 
 // searchDomains are the host's DNS search domains.

@@ -129,11 +129,11 @@ func (d *Draft) SetUpProxy() (p workload.Proxy, script string, err error) {
 	return p, script, err
 }
 
-// FollowProxy gives the guest the caller's proxy and tells its peers about it. It does not connect
-// to a guest that neither has nor had a proxy.
-func (d *Draft) FollowProxy(ctx context.Context, report Report) error {
+// FollowHost gives the guest the caller's proxy and git identity, and tells its peers about it. It
+// does not connect if there is nothing to set or remove.
+func (d *Draft) FollowHost(ctx context.Context, report Report) error {
 	p, _ := workload.ProxyFromEnvironment(d.m.Caller.Getenv)
-	if _, err := os.Stat(d.file(proxyFile)); err != nil && p == (workload.Proxy{}) {
+	if _, err := os.Stat(d.file(proxyFile)); err != nil && p == (workload.Proxy{}) && d.m.Caller.gitIdentity(ctx) == (gitIdentity{}) {
 		d.m.updatePeers(ctx, d.Record, report)
 		return nil
 	}
@@ -147,8 +147,8 @@ func (d *Draft) FollowProxy(ctx context.Context, report Report) error {
 	return nil
 }
 
-// followHost updates a guest's name in /etc/hosts, its proxy, and the exceptions of its peers.
-// Failures are warnings: the instance is usable all the same.
+// followHost updates a guest's name in /etc/hosts, its proxy, its git identity, and the exceptions
+// of its peers. Failures are warnings: the instance is usable all the same.
 func (m *Manager) followHost(ctx context.Context, client *guest.Client, r *Record, resumed bool, report Report) {
 	run, _ := m.Layout.run(r.Name)
 	var said string
@@ -164,6 +164,10 @@ func (m *Manager) followHost(ctx context.Context, client *guest.Client, r *Recor
 	}
 	if said != "" {
 		report.say(Message, "warning: %s", said)
+	}
+	err = m.Caller.gitIdentity(ctx).apply(ctx, client, run.Stretch(settingsLimit))
+	if err != nil && ctx.Err() == nil {
+		report.say(Message, "warning: git in %s may lack your name and e-mail address: %v", r.Name, err)
 	}
 	m.updatePeers(ctx, r, report)
 }
