@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/ccloudvm"
 	"github.com/ciaocloud/ciao/ccloudvm/workload"
 	"github.com/ciaocloud/ciao/internal/packages"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 	"github.com/ciaocloud/ciao/workloads"
 )
@@ -69,7 +71,7 @@ func check(t *testing.T, name, variant string, config []byte) {
 		t.Errorf("%s sets the proxy itself:\n%s", name, text)
 	}
 	if name == "ciao" && variant == "full" {
-		for _, want := range []string{`PATH=\"/usr/local/lib/ciao:/usr/local/sbin:`, "checkout /home/me/ciao", `"Me Myself"`} {
+		for _, want := range []string{`PATH=\"/usr/local/lib/ciao:/usr/local/sbin:`, "checkout /home/me/ciao"} {
 			if !strings.Contains(text, want) {
 				t.Errorf("ciao does not say %s:\n%s", want, text)
 			}
@@ -123,4 +125,35 @@ func TestDocumented(t *testing.T) {
 			t.Errorf("docs/use/vm-workloads.md does not say what %s is", word)
 		}
 	}
+}
+
+func TestGoComesFromTheHostIfItCanBeMounted(t *testing.T) {
+	files, err := fs.Sub(workloads.Files, "ccloudvm")
+	require.NoError(t, err)
+	root := filepath.Join(t.TempDir(), `my "go", #1`)
+	for _, dir := range []string{"bin", "pkg/tool", "src"} {
+		require.NoError(t, os.MkdirAll(filepath.Join(root, dir), 0o755))
+	}
+	require.NoError(t, os.WriteFile(filepath.Join(root, "bin/go"), []byte("#!/bin/sh\necho \"${0%/bin/go}\"\n"), 0o755))
+	t.Setenv("PATH", filepath.Join(root, "bin"))
+	expect := func(name, mounted string, packages ...string) {
+		t.Helper()
+		w, err := workload.Load(t.Context(), workload.Finder{Embedded: files}, name, workload.Workspace{User: "me"})
+		require.NoError(t, err)
+		var paths string
+		for _, m := range w.Spec.VM.Mounts {
+			paths += m.Path
+		}
+		compilers := slices.DeleteFunc(w.Spec.Packages, func(p string) bool { return p != "gcc" && p != "golang-go" })
+		if paths != mounted || !slices.Equal(compilers, packages) {
+			t.Errorf("%s mounts %q and installs %q, want %q and %q", name, paths, compilers, mounted, packages)
+		}
+	}
+	expect("ciao", "")
+	expect("ciao-go", root, "gcc")
+	require.NoError(t, os.Remove(filepath.Join(root, "src")))
+	require.NoError(t, os.Symlink(t.TempDir(), filepath.Join(root, "src")))
+	expect("ciao-go", "", "gcc", "golang-go")
+	t.Setenv("PATH", "")
+	expect("ciao-go", "", "gcc", "golang-go")
 }

@@ -1,12 +1,17 @@
 package cli
 
 import (
+	"bufio"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // TestDevelopmentVMCiao is a developer's day: a VM with a cluster is created, which answers on the
@@ -36,11 +41,11 @@ func TestDevelopmentVMCiao(t *testing.T) {
 		t.Error("the guest did not find the host's image tiny, and built its own")
 	}
 	first := p.authority(checkout, "ciao")
-	if testing.Short() {
-		timed("a container and a process", "run", "ciao", "--", "sh", "-ec", processAsksContainer)
-	} else {
+	if !testing.Short() {
 		timed("verify", "run", "ciao", "--", "sudo", "singlevm", "verify")
 	}
+	timed("a container and a process", "run", "ciao", "--", "sh", "-ec", processAsksContainer)
+	p.browse(checkout, "ciao", "web")
 	smoke := "^smoke/"
 	if strings.HasPrefix(p.must("ls", "-f", "{{.accelerator}}"), "tcg") {
 		// QEMU 7.2 (Debian 12) emulates virtualisation with faults: while a nested machine boots,
@@ -108,6 +113,29 @@ func (p *binary) authority(checkout, name string) string {
 		t.Errorf("the nodes of %s, as ciao on the host lists them: %q, %v", name, said, err)
 	}
 	return certificate
+}
+
+// browse requests port 80 of an instance in a VM's cluster from the host, as the manual shows.
+func (p *binary) browse(checkout, vm, instance string) {
+	t := p.t
+	t.Helper()
+	forward := exec.CommandContext(t.Context(), "sh", "-c", `eval "$1" && exec "$2" port-forward "$3" :80 2>&1`,
+		"sh", p.must("env", vm), filepath.Join(checkout, "bin/ciao"), instance)
+	output, err := forward.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, forward.Start())
+	defer func() { forward.Process.Kill(); forward.Wait() }()
+	line, _ := bufio.NewReader(output).ReadString('\n')
+	port := regexp.MustCompile(`:\d+`).FindString(line)
+	if port == "" {
+		t.Fatalf("port-forward printed %q", line)
+	}
+	answer, err := (&http.Client{Timeout: 2 * time.Minute}).Get("http://127.0.0.1" + port)
+	require.NoError(t, err)
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK {
+		t.Errorf("%s answers the host with %s", instance, answer.Status)
+	}
 }
 
 // edit builds the ciao program anew, as after a change of its sources: only its version differs.

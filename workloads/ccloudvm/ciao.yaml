@@ -5,7 +5,8 @@
 #   ciao list nodes
 #
 # In a checkout of ciao, the VM mounts it at the same path and has its bin/ on the PATH. Edit and run
-# `make build` on the host, then `ccloudvm run ciao -- singlevm setup`: the VM needs no Go toolchain.
+# `make build` on the host, then `ccloudvm run ciao -- singlevm setup`: the VM needs no Go toolchain
+# (the workload ciao-go has one).
 # To use another checkout, pass --mount checkout,none,/path/to/checkout. Outside a checkout, the VM
 # gets the programs in ccloudvm's directory.
 ---
@@ -177,12 +178,6 @@ ${{- with .MountPath "image-tiny"}}
 - install -d /usr/local/share/ccloudvm/images/built && ln -sfn ${{.}} /usr/local/share/ccloudvm/images/built/
 ${{- end}}
 - usermod -aG docker ${{.User}}
-${{- with .GitUserName}}
-- [sudo, -Hu, "${{$.User}}", git, config, --global, user.name, "${{.}}"]
-${{- end}}
-${{- with .GitEmail}}
-- [sudo, -Hu, "${{$.User}}", git, config, --global, user.email, "${{.}}"]
-${{- end}}
 - ${{beginTask . "Docker Engine answers"}}
 - systemctl start docker && docker version > /dev/null
 - ${{endTaskCheck .}}
