@@ -200,8 +200,8 @@ func (s *Setup) portsFree(ctx context.Context) error {
 	return checkPorts(ctx)
 }
 
-// checkPorts binds the daemons' ports at the cluster's address, which need not exist yet. A listener
-// on another address, such as the forward of a development VM, is no conflict.
+// checkPorts binds the daemons' ports at the cluster's address, which need not exist yet. A
+// listener on another address, such as the forward of a development VM, is no conflict.
 func checkPorts(ctx context.Context) error {
 	anyAddress := net.ListenConfig{Control: func(_, _ string, socket syscall.RawConn) error {
 		var err error

@@ -135,7 +135,7 @@ func TestOutput(t *testing.T) {
 		t.Errorf("instances -o json: %d, %v, %q, %s", code, err, out, errs)
 	}
 	_, named, _ := call("workloads", "-f", "{{.name}}")
-	if !strings.HasPrefix(named, "alma\narch\nciao\ndebian-12\n") || strings.Contains(named, "_") {
+	if !strings.HasPrefix(named, "alma\narch\nciao\nciao-go\ndebian-12\n") || strings.Contains(named, "_") {
 		t.Errorf("workloads by template: %q", named)
 	}
 	if _, out, _ := call("workloads", "list", "-f", "{{.name}}"); out != named {

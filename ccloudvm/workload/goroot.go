@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// GoRoot returns the directory of the Go toolchain that the host uses in the checkout. It returns ""
+// GoRoot returns the root of the Go toolchain that the host uses in the checkout. It returns ""
 // if there is none, or if it would not work in a mount because its parts are links to other
 // directories, as in Debian's packages. Only workloads that ask for it run go(1).
 func (w Workspace) GoRoot() string {

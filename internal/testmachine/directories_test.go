@@ -10,7 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// TestDirectoriesAreNotShared plays a host in a temporary directory, and removes its cluster while a
+// TestDirectoriesAreNotShared makes a temporary directory the host, and removes its cluster while a
 // machine runs.
 func TestDirectoriesAreNotShared(t *testing.T) {
 	require.Root(t)

@@ -14,7 +14,7 @@
 // 28/containerd. The command is not run if the engine reports another version or store.
 //
 // The command's first process is in new namespaces (namespaces(7)). /run, /tmp, /var/log and the
-// directories of Docker and ciao are empty, and /etc is a copy without ciao's files; they are stored
+// directories of Docker and ciao are empty, and /etc is a copy without ciao's files. They are kept
 // below /var/tmp/ciao-testmachine-*. Where systemd runs, it provides the control groups. The kernel
 // ends all processes when the command ends or testmachine is killed. The next testmachine removes
 // the files and control groups that a killed one left.
