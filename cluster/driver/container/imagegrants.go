@@ -111,7 +111,7 @@ func (s *imageStore) sharedImage(ctx context.Context, name string) (found image.
 func (s *imageStore) pullPrivately(named reference.Named, grant string, login *cluster.Credentials, tell func(string)) error {
 	ctx, cancel := context.WithTimeout(s.life, pullSilence)
 	defer cancel()
-	resolved, err := s.engine().DistributionInspect(ctx, named.String(), encodeLogin(login))
+	resolved, err := s.resolve(ctx, named, encodeLogin(login))
 	if err != nil {
 		return err
 	}

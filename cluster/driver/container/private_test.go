@@ -2,6 +2,7 @@ package container_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/client"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -25,11 +27,14 @@ type privateEngine struct {
 	bridge    string
 	runtime   *exec.Cmd // containerd
 	process   *exec.Cmd // dockerd
+
+	settings    map[string]any // its daemon.json
+	environment []string
 }
 
 // newPrivateEngine starts one with its own containerd, data, socket and bridge. (Told to have no
-// bridge, an engine removes docker0, whosever it is.)
-func newPrivateEngine(t *testing.T) *privateEngine {
+// bridge, an engine removes docker0, whosever it is.) It has the image store of the machine's engine.
+func newPrivateEngine(t *testing.T, options ...func(*privateEngine)) *privateEngine {
 	t.Helper()
 	require.Command(t, "dockerd", "containerd")
 	directory, err := os.MkdirTemp("", "ciao-engine")
@@ -45,6 +50,17 @@ func newPrivateEngine(t *testing.T) *privateEngine {
 		t.Fatalf("mount a place for the private engine's data: %v", err)
 	}
 	e := &privateEngine{directory: directory, host: "unix://" + directory + "/d.sock", bridge: makeBridge(t)}
+	e.settings = map[string]any{"storage-driver": "overlay2"}
+	containerd := hasContainerdStore(t, dial(t, ""))
+	if containerd {
+		e.settings = map[string]any{"features": map[string]bool{"containerd-snapshotter": true}}
+	}
+	for _, option := range options {
+		option(e)
+	}
+	settings, err := json.Marshal(e.settings)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(directory+"/daemon.json", settings, 0o600))
 	t.Cleanup(func() {
 		e.end(t, syscall.SIGTERM)
 		e.runtime.Process.Signal(syscall.SIGTERM)
@@ -55,9 +71,19 @@ func newPrivateEngine(t *testing.T) *privateEngine {
 		}
 	})
 	// A containerd of its own, as on machines with systemd, stays when the engine is killed.
-	e.runtime = e.run(t, "containerd", "--root", directory+"/c", "--state", directory+"/s", "--address", directory+"/c.sock")
+	e.runtime = e.run(t, "containerd", "--root", data+"/c", "--state", directory+"/s", "--address", directory+"/c.sock")
 	e.begin(t)
+	if hasContainerdStore(t, dial(t, e.host)) != containerd {
+		t.Fatal("the private engine has another image store than the machine's")
+	}
 	return e
+}
+
+func hasContainerdStore(t *testing.T, engine *client.Client) bool {
+	t.Helper()
+	info, err := engine.Info(t.Context())
+	require.NoError(t, err)
+	return slices.Contains(info.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"})
 }
 
 func makeBridge(t *testing.T) string {
@@ -79,8 +105,9 @@ func makeBridge(t *testing.T) string {
 
 func (e *privateEngine) begin(t *testing.T) {
 	t.Helper()
-	e.process = e.run(t, "dockerd", "-H", e.host, "--data-root", e.directory+"/data", "--storage-driver", "overlay2", "--exec-root", e.directory+"/run",
-		"--containerd", e.directory+"/c.sock", "--pidfile", e.directory+"/pid", "--bridge", e.bridge, "--iptables=false", "--ip6tables=false")
+	e.process = e.run(t, "dockerd", "-H", e.host, "--data-root", e.directory+"/data", "--config-file", e.directory+"/daemon.json",
+		"--exec-root", e.directory+"/run", "--containerd", e.directory+"/c.sock", "--pidfile", e.directory+"/pid",
+		"--bridge", e.bridge, "--iptables=false", "--ip6tables=false")
 	engine := dial(t, e.host)
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -104,7 +131,7 @@ func (e *privateEngine) run(t *testing.T, program string, arguments ...string) *
 	}
 	defer log.Close()
 	command := exec.Command(program, arguments...)
-	command.Stdout, command.Stderr = log, log
+	command.Stdout, command.Stderr, command.Env = log, log, append(os.Environ(), e.environment...)
 	if err := command.Start(); err != nil {
 		t.Fatal(err)
 	}

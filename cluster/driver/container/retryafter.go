@@ -50,8 +50,8 @@ func (s *imageStore) retryAfter(name string) time.Duration {
 		manifest.Path += named.Tag()
 	}
 	index := info.RegistryConfig.IndexConfigs[manifest.Host]
-	if manifest.Host == "docker.io" {
-		if manifest.Host = "registry-1.docker.io"; len(info.RegistryConfig.Mirrors) > 0 {
+	if manifest.Host == hubDomain {
+		if manifest.Host = hubHost; len(info.RegistryConfig.Mirrors) > 0 {
 			return 0
 		}
 	}
