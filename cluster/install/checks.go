@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -54,20 +55,40 @@ func (m Machine) check(ctx context.Context, ports ...int) error {
 // Of the Docker Engine: how long it may take to answer, and the interface of the oldest one that
 // works.
 const (
-	engineTimeout = 5 * time.Second
-	oldestAPI     = "1.41"
+	engineTimeout     = 5 * time.Second
+	engineInfoTimeout = time.Minute // it runs several programs for that
+	oldestAPI         = "1.41"
 )
 
-// EngineAnswers refuses a Docker Engine that does not answer or is too old.
+// EngineAnswers refuses a Docker Engine that does not answer, is too old, or uses user namespaces.
 func EngineAnswers(ctx context.Context, docker *engine.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, scaled(engineTimeout))
+	brief, cancel := context.WithTimeout(ctx, scaled(engineTimeout))
 	defer cancel()
-	answer, err := docker.Ping(ctx)
+	answer, err := docker.Ping(brief)
 	if err != nil {
 		return fmt.Errorf("%w: the Docker Engine does not answer at %s: start it with `singlevm install` or `systemctl start docker` (%w)", cluster.ErrUnavailable, docker.DaemonHost(), err)
 	}
 	if packages.Older(answer.APIVersion, oldestAPI) {
 		return fmt.Errorf("%w: the Docker Engine has API version %s, but ciao needs %s (Docker 20.10 or newer): upgrade it", cluster.ErrConflict, answer.APIVersion, oldestAPI)
+	}
+	return engineIsolation(ctx, docker)
+}
+
+// engineIsolation refuses an engine whose containers are in a user namespace. They could neither
+// set their domain name nor write to their volumes.
+func engineIsolation(ctx context.Context, docker *engine.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, scaled(engineInfoTimeout))
+	defer cancel()
+	info, err := docker.Info(ctx)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: the Docker Engine does not report its settings: check it with `docker info` (%w)", cluster.ErrUnavailable, err)
+	case slices.Contains(info.SecurityOptions, "name=rootless"):
+		return fmt.Errorf("%w: the Docker Engine at %s is rootless, which ciao does not support: unset DOCKER_HOST, and start the system's engine",
+			cluster.ErrConflict, docker.DaemonHost())
+	case slices.Contains(info.SecurityOptions, "name=userns"):
+		return fmt.Errorf("%w: the Docker Engine uses userns-remap, which ciao does not support: remove it from /etc/docker/daemon.json, and restart Docker",
+			cluster.ErrConflict)
 	}
 	return nil
 }
