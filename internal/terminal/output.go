@@ -25,6 +25,8 @@ type Output struct {
 	// Rewrite may change the cells of a table before it is printed. JSON, YAML and templates are
 	// not affected.
 	Rewrite func(titles []string, rows [][]string)
+
+	notes io.Writer // for advice on a template; nil gives none
 }
 
 // Formats are the forms of results.
@@ -34,7 +36,10 @@ func Formats() []string { return []string{"table", "wide", "json", "yaml"} }
 func (o *Output) For(command *cli.Command) *cli.Command {
 	command.Flags = append(command.Flags, o.FormatFlag(),
 		&cli.StringFlag{Name: "template", Aliases: []string{"f"}, Destination: &o.Template, Usage: "Go `TEMPLATE` for each item, such as '{{.id}} {{.state}}'"})
-	command.Before = func(*cli.Context) error { return o.Check() }
+	command.Before = func(run *cli.Context) error {
+		o.notes = run.App.ErrWriter
+		return o.Check()
+	}
 	return command
 }
 

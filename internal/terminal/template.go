@@ -115,6 +115,8 @@ func execute[T any](w io.Writer, o Output, items ...T) error {
 	return nil
 }
 
+const countingNote = "note: the template is applied to each item, so `len .` counts its fields; to count the items, use -f x | wc -l"
+
 // executeList applies a template to each item, or once to all if it is written for a list.
 func executeList[T any](w io.Writer, o Output, items []T) error {
 	parsed, err := o.parse()
@@ -124,8 +126,14 @@ func executeList[T any](w io.Writer, o Output, items []T) error {
 	// tojson exists only for Intel's templates. Any other template may be meant for items, as
 	// `len .` and `range .` work on a map too, so it gets the list only if no item accepts it.
 	intel := callsToJSON(parsed)
-	if !takesList(parsed.Root) || !intel && len(items) == 0 {
+	eachItem := func() error {
+		if o.notes != nil && takesLength(parsed.Root) {
+			fmt.Fprintln(o.notes, countingNote)
+		}
 		return execute(w, o, items...)
+	}
+	if !takesList(parsed.Root) || !intel && len(items) == 0 {
+		return eachItem()
 	}
 	var fields map[string]any
 	list := make([]any, len(items))
@@ -134,7 +142,7 @@ func executeList[T any](w io.Writer, o Output, items []T) error {
 			return fmt.Errorf("write the result: %w", err)
 		}
 		if !intel && parsed.Execute(io.Discard, fields) == nil {
-			return execute(w, o, items...)
+			return eachItem()
 		}
 		list[i] = fields
 	}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"text/template"
 	"text/template/parse"
+
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
 // Templates may name fields as Go structs do (.ID for .id), and may take a whole list, as those of
@@ -148,6 +150,21 @@ func takesList(root *parse.ListNode) (list bool) {
 	}
 	return list
 }
+
+// takesLength reports whether a template has `len .` or `. | len` where the dot is its data.
+func takesLength(root *parse.ListNode) bool {
+	return root != nil && slices.ContainsFunc(root.Nodes, func(node parse.Node) bool {
+		switch n := node.(type) {
+		case *parse.ActionNode:
+			return lengthOfDot.MatchString(n.Pipe.String())
+		case *parse.IfNode:
+			return lengthOfDot.MatchString(n.Pipe.String()) || takesLength(n.List) || takesLength(n.ElseList)
+		}
+		return false
+	})
+}
+
+var lengthOfDot = lazyregexp.New(`\blen \.($|[ )])|(^|[ (])\. \| len\b`)
 
 func usesFields(body *parse.ListNode) (uses bool) {
 	eachCommand(body, func(command *parse.CommandNode) {

@@ -3,6 +3,8 @@ package terminal
 import (
 	"strings"
 	"testing"
+
+	"github.com/urfave/cli/v2"
 )
 
 func TestTemplatesWithGoNamesAndLists(t *testing.T) {
@@ -60,6 +62,36 @@ func TestTemplatesThatWorkOnItemsDoNotGetTheList(t *testing.T) {
 		var out strings.Builder
 		if err := List(&out, Output{Template: c.template}, c.items, nil); (err != nil) != c.fails || out.String() != c.want {
 			t.Errorf("%s on %d items: got %q, %v; want %q", c.template, len(c.items), out.String(), err, c.want)
+		}
+	}
+}
+
+func TestLengthOfAnItemSaysHowToCount(t *testing.T) {
+	type item struct {
+		ID string `json:"id"`
+	}
+	three := []item{{"a"}, {"b"}, {"c"}}
+	for _, c := range []struct {
+		template string
+		items    []item
+		want     string
+		noted    bool
+	}{
+		{`{{len .}}`, three, "1\n1\n1\n", true},
+		{`{{len .}}`, nil, "", true},
+		{`{{. | len}}`, three, "1\n1\n1\n", true},
+		{`{{if gt (len .) 2}}many{{end}}`, three, "\n\n\n", true},
+		{`{{len .id}}`, three, "1\n1\n1\n", false},
+		{`{{with .id}}{{len .}}{{end}}`, three, "1\n1\n1\n", false},
+		{`{{len .}} {{(index . 0).id}}`, three, "3 a\n", false},
+		{`x`, three, "x\nx\nx\n", false},
+	} {
+		var out, notes strings.Builder
+		var output Output
+		list := output.For(&cli.Command{Name: "list", Action: func(*cli.Context) error { return List(&out, output, c.items, nil) }})
+		err := (&cli.App{Commands: []*cli.Command{list}, ErrWriter: &notes}).Run([]string{"ciao", "list", "-f", c.template})
+		if err != nil || out.String() != c.want || strings.Contains(notes.String(), "-f x | wc -l") != c.noted {
+			t.Errorf("%s on %d items: got %q and the note %q, %v", c.template, len(c.items), out.String(), notes.String(), err)
 		}
 	}
 }
