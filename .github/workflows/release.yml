@@ -10,6 +10,8 @@ permissions:
   contents: read
 
 env:
+  # The newest patch release. go.mod names the oldest one, which lacks later security fixes.
+  GO_VERSION: 1.26.x
   BAT_FLAGS: --parallel 8 --time-scale 5
 
 jobs:
@@ -28,7 +30,8 @@ jobs:
           fetch-depth: 0 # the version comes from git describe
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: ${{ env.GO_VERSION }}
+          check-latest: true
       - name: Build
         run: |
           make deps
@@ -60,7 +63,8 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: ${{ env.GO_VERSION }}
+          check-latest: true
       - run: make packages
       - uses: actions/upload-artifact@v4
         with:
