@@ -3,12 +3,12 @@ package cli
 import (
 	"bytes"
 	"io"
-	"os"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/filekind"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -34,7 +34,7 @@ func peekCompose(name string, in *io.Reader) (bool, error) {
 		*in = bytes.NewReader(data)
 		return compose.IsCompose(data), err
 	}
-	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
+	if info, err := filekind.Stat(name); err != nil || !info.Mode().IsRegular() {
 		return false, nil // a pipe can be read only once
 	}
 	data, err := config.ReadFile(name)

@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/imageupload"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/filekind"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
@@ -113,7 +114,7 @@ func measure(ctx context.Context, request *api.CreateImage, file *os.File, shown
 	if err != nil {
 		return err
 	}
-	if !info.Mode().IsRegular() {
+	if !filekind.Plain(info).Mode().IsRegular() {
 		return terminal.Usage("%s is not a file", file.Name())
 	}
 	request.Bytes = info.Size()

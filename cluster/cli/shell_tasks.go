@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/config/foreign"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/filekind"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -62,7 +62,7 @@ func impliedNoun(verb string, args []string) string {
 
 // isFile tells a file from an instance, whose name has no dot or slash.
 func isFile(arg string) bool {
-	info, err := os.Stat(arg)
+	info, err := filekind.Stat(arg)
 	return arg == "-" || strings.ContainsAny(arg, `./\`) || err == nil && info.Mode().IsRegular()
 }
 

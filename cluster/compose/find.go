@@ -16,6 +16,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/filekind"
 	"github.com/ciaocloud/ciao/internal/textfile"
 )
 
@@ -165,7 +166,7 @@ func (r *report) readFile(path string, limit int64) ([]byte, error) {
 	if path == "/dev/null" {
 		return nil, nil
 	}
-	switch info, err := os.Stat(path); {
+	switch info, err := filekind.Stat(path); {
 	case err != nil:
 		return nil, r.unreadable(path, err)
 	case !info.Mode().IsRegular():

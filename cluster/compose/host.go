@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ciaocloud/ciao/internal/filekind"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
@@ -60,7 +61,7 @@ func (t *translator) classify(path string, found *hostPath) (err error) {
 	if t.isSystem(path) {
 		return fmt.Errorf("%s belongs to the host, which containers cannot see; use a volume and `ciao cp`, or a VM", t.hostName(path))
 	}
-	found.info, err = os.Stat(path)
+	found.info, err = filekind.Stat(path)
 	switch missing := errors.Is(err, fs.ErrNotExist); {
 	case missing && filepath.Ext(path) != ".sock":
 		return nil

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/filekind"
 	"github.com/ciaocloud/ciao/internal/yamlfile"
 )
 
@@ -38,7 +39,7 @@ func beside(name string) sideFiles {
 	if err != nil || directory == "/dev" || directory == "/dev/fd" || strings.HasPrefix(directory, "/proc/") {
 		return ""
 	}
-	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
+	if info, err := filekind.Stat(name); err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
 	return sideFiles(filepath.Dir(name))
@@ -66,7 +67,7 @@ func (s sideFiles) read(name string, limit int64, instead string) (path string, 
 
 // readRegular does not open anything else, because a pipe or a device could block.
 func readRegular(path string, limit int64) ([]byte, error) {
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+	if info, err := filekind.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file; name each file by itself", path)
 	}
 	file, err := os.Open(path)

@@ -13,15 +13,16 @@ import (
 	"syscall"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/filekind"
 )
 
 // Pack writes the archive of a file or directory of this machine, under its [Name]. Symbolic links
 // are copied as links; with follow, the source itself is followed. skipped is called for each
 // special file in a directory.
 func Pack(w io.Writer, source string, follow bool, skipped func(name string)) error {
-	stat := os.Lstat
+	stat := filekind.Lstat
 	if follow || WantsDirectory(filepath.ToSlash(source)) {
-		stat = os.Stat
+		stat = filekind.Stat
 	}
 	info, err := stat(source)
 	if err != nil {
@@ -129,7 +130,7 @@ const namesAtOnce = 1024
 
 func (p packer) addEntries(directory, name string, entries []string) error {
 	for _, entry := range entries {
-		info, err := os.Lstat(directory + entry)
+		info, err := filekind.Lstat(directory + entry)
 		switch {
 		case os.IsNotExist(err): // deleted in the meantime
 		case err != nil:

@@ -18,7 +18,8 @@ const (
 	containerdStore = "containerd"
 )
 
-// engineChoice is an engine's major version and image store. The zero value is the installed engine with its defaults.
+// engineChoice is an engine's major version and image store. The zero value is the installed engine
+// with its defaults.
 type engineChoice struct{ version, store string }
 
 func (c engineChoice) String() string { return c.version + "/" + c.store }

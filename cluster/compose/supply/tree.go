@@ -21,6 +21,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/compose"
 	"github.com/ciaocloud/ciao/cluster/imageupload"
 	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/filekind"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -73,7 +74,7 @@ func scan(ctx context.Context, source string, writable bool, most limits, points
 		}
 		var h *tar.Header
 		if err == nil {
-			h, err = headerOf(path, d)
+			h, err = headerOf(path)
 		}
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && path != root: // deleted meanwhile
@@ -129,8 +130,8 @@ func (t *tree) check(most limits) error {
 }
 
 // headerOf returns nil for a socket, pipe or device.
-func headerOf(path string, d fs.DirEntry) (*tar.Header, error) {
-	info, err := d.Info()
+func headerOf(path string) (*tar.Header, error) {
+	info, err := filekind.Lstat(path)
 	if err != nil || info.Mode().Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 {
 		return nil, err
 	}
