@@ -16,7 +16,7 @@ import (
 // those, and not one that the engine of now may be using; several nodes of one machine may do so at
 // the same time.
 func TestCleanUnmountsWhatAKilledEngineLeft(t *testing.T) {
-	engine := newPrivateEngine(t)
+	engine := newPrivateEngine(t, func(e *privateEngine) { e.useStore(false) }) // only a graph driver has such layers
 	want := make(map[string]bool)
 	for n := range 20 {
 		want[mountLayer(t, engine, fmt.Sprint("left", n))] = false

@@ -3,6 +3,7 @@ package container
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -60,6 +61,9 @@ func (d *Driver) giveFiles(ctx context.Context, instance driver.Instance) error 
 	}
 	defer release()
 	owner, err := d.userOf(ctx, found)
+	if errors.Is(err, cluster.ErrUnavailable) && misplacedConfiguration(err) == nil {
+		owner, err = userOfTwin(ctx, d, found)
+	}
 	if err != nil {
 		return cmp.Or(misplacedConfiguration(err), err)
 	}

@@ -170,8 +170,14 @@ func (d *Driver) toCopy(ctx context.Context, id string) (found container.Inspect
 	case isHooked(found) && !d.ports.Exists(): // the engine would say that every file is missing
 		return found, nil, errHookLost
 	}
-	release, err = stageSubpaths(id, found)
-	return found, release, err
+	if release, err = stageSubpaths(id, found); err != nil {
+		return found, nil, err
+	}
+	if err := checkReadable(ctx, d.connection, found); err != nil {
+		release()
+		return found, nil, err
+	}
+	return found, release, nil
 }
 
 // look is a filecopy.Look in a container.

@@ -75,8 +75,7 @@ func (c *imageConfigs) complete(ctx context.Context, found image.InspectResponse
 // removed the temporary container.
 func (c *imageConfigs) read(ctx context.Context, imageID string) ([]byte, error) {
 	name := c.prefix() + strings.TrimPrefix(imageID, "sha256:")
-	// The empty label hides a kept image's, so that the container is not taken for the instance.
-	config := &container.Config{Image: imageID, Labels: map[string]string{LabelCluster: c.cluster, LabelInstance: ""}}
+	config := &container.Config{Image: imageID, Labels: c.labels()}
 	host := &container.HostConfig{NetworkMode: "none"}
 	_, err := c.engine().ContainerCreate(ctx, config, host, nil, nil, name)
 	if cerrdefs.IsInvalidArgument(err) { // the image may have no command
@@ -110,6 +109,12 @@ const noCommand = "/ciao-never-started"
 
 // prefix begins the names of this node's temporary containers.
 func (c *imageConfigs) prefix() string { return Name(c.node, "config") + "-" }
+
+// labels are those of a temporary container. The empty one hides a kept image's, so that the
+// container is not taken for the instance.
+func (c *imageConfigs) labels() map[string]string {
+	return map[string]string{LabelCluster: c.cluster, LabelInstance: ""}
+}
 
 func (c *imageConfigs) remove(ctx context.Context, containerID string) error {
 	err := c.engine().ContainerRemove(ctx, containerID, container.RemoveOptions{RemoveVolumes: true})

@@ -69,7 +69,13 @@ func TestContainerKeys(t *testing.T) {
 	check()
 	c.with(conf, data)
 	check()
+	c.want("stat -c %U /conf/app", "web")
 
+	err := n.driver.CopyOut(t.Context(), c.instance.ID, driver.Copy{Path: "/conf/app", Scratch: t.TempDir()}, io.Discard)
+	if err != nil && !(errors.Is(err, cluster.ErrConflict) && strings.Contains(err.Error(), `"/conf/app" is mounted inside`)) {
+		t.Errorf("copy with a file in a read-only volume: got %v, want success or the engine's limit", err)
+	}
+	c.with(data)
 	for target, want := range map[string]error{"/data": nil, "/srv": cluster.ErrPermission, "/run": cluster.ErrInvalid, "/srv/db": cluster.ErrInvalid} {
 		archive := archiveOf(t, member{tar.Header{Name: "sent", Mode: 0o644}, "sent"})
 		err := n.driver.CopyIn(t.Context(), c.instance.ID, driver.Copy{Path: target, Scratch: t.TempDir()}, bytes.NewReader(archive))

@@ -27,7 +27,7 @@ func TestLoginPullsWhatAMirrorLacks(t *testing.T) {
 	require.Docker(t)
 	first, second, hub := registrytest.Start(t), registrytest.Start(t), registrytest.Start(t)
 	engine := newPrivateEngine(t, asDockerHub(t, hub), func(e *privateEngine) {
-		e.settings["registry-mirrors"] = []string{"http://" + first.Host, "http://" + second.Host}
+		e.settings["registry-mirrors"] = []string{asMirror(t, first), asMirror(t, second)}
 	})
 	n := newNode(t, engine.host)
 	blue, green := newPuller(t, n, "blue", registrytest.Password), newPuller(t, n, "green", "")
@@ -39,6 +39,16 @@ func TestLoginPullsWhatAMirrorLacks(t *testing.T) {
 		green.lacks(cluster.PullNever, "does not have it", name+":1")
 	}
 	blue.lacks(cluster.PullMissing, "", "shop/nowhere:1")
+}
+
+// asMirror serves a registry without a login, because containerd's store sends none to mirrors.
+func asMirror(t *testing.T, r *registrytest.Registry) (address string) {
+	mirror := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(q *httputil.ProxyRequest) {
+		q.SetURL(&url.URL{Scheme: "http", Host: r.Host})
+		q.Out.SetBasicAuth(registrytest.User, registrytest.Password)
+	}})
+	t.Cleanup(mirror.Close)
+	return mirror.URL
 }
 
 // asDockerHub gives an engine a proxy that connects every address to a registry, with a

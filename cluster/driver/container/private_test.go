@@ -28,12 +28,14 @@ type privateEngine struct {
 	runtime   *exec.Cmd // containerd
 	process   *exec.Cmd // dockerd
 
-	settings    map[string]any // its daemon.json
-	environment []string
+	settings        map[string]any // its daemon.json
+	environment     []string
+	containerdStore bool
 }
 
 // newPrivateEngine starts one with its own containerd, data, socket and bridge. (Told to have no
-// bridge, an engine removes docker0, whosever it is.) It has the image store of the machine's engine.
+// bridge, an engine removes docker0, whosever it is.) By default it has the image store of the
+// machine's engine.
 func newPrivateEngine(t *testing.T, options ...func(*privateEngine)) *privateEngine {
 	t.Helper()
 	require.Command(t, "dockerd", "containerd")
@@ -50,11 +52,7 @@ func newPrivateEngine(t *testing.T, options ...func(*privateEngine)) *privateEng
 		t.Fatalf("mount a place for the private engine's data: %v", err)
 	}
 	e := &privateEngine{directory: directory, host: "unix://" + directory + "/d.sock", bridge: makeBridge(t)}
-	e.settings = map[string]any{"storage-driver": "overlay2"}
-	containerd := hasContainerdStore(t, dial(t, ""))
-	if containerd {
-		e.settings = map[string]any{"features": map[string]bool{"containerd-snapshotter": true}}
-	}
+	e.useStore(hasContainerdStore(t, dial(t, "")))
 	for _, option := range options {
 		option(e)
 	}
@@ -73,10 +71,17 @@ func newPrivateEngine(t *testing.T, options ...func(*privateEngine)) *privateEng
 	// A containerd of its own, as on machines with systemd, stays when the engine is killed.
 	e.runtime = e.run(t, "containerd", "--root", data+"/c", "--state", directory+"/s", "--address", directory+"/c.sock")
 	e.begin(t)
-	if hasContainerdStore(t, dial(t, e.host)) != containerd {
-		t.Fatal("the private engine has another image store than the machine's")
+	if hasContainerdStore(t, dial(t, e.host)) != e.containerdStore {
+		t.Fatal("the private engine has another image store than it was given")
 	}
 	return e
+}
+
+func (e *privateEngine) useStore(containerd bool) {
+	e.containerdStore, e.settings = containerd, map[string]any{"features": map[string]bool{"containerd-snapshotter": containerd}}
+	if !containerd {
+		e.settings["storage-driver"] = "overlay2"
+	}
 }
 
 func hasContainerdStore(t *testing.T, engine *client.Client) bool {
