@@ -221,11 +221,33 @@ test-long: build bin/testmachine ## Before a release: more random faults, `verif
 	@$(MACHINE) -run '$(DEBIAN)' ./singlevm
 	@REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '$(CIAO_VM)|$(TINY)' ./ccloudvm/{cli,image}
 
+# Each is a major version of Docker and an image store. The first two are the defaults of a new installation and of Debian 13.
+# They get all of the container driver's tests, and the others those of ENGINE_TESTS.
+ENGINES_IN_FULL = 29-containerd 26-graph
+NEWEST = $(addprefix test-engine-,$(ENGINES_IN_FULL) 28-containerd 26-containerd 28-graph 29-graph)
+ENGINE_TESTS = ^Test(Conformance|IncompleteImageLosesNothing|ContainerKeys|UploadedImagesRun|Login.*)$$
+
 .PHONY: test-newest
-test-newest: ## Test drivers, a cluster and development VMs with the newest Docker Engine and QEMU, which are kept in bin/newest
-	@singlevm/systemtest/newest bin/newest
-	@PATH="$$PWD/bin/newest/bin:$$PATH" $(MAKE) --no-print-directory test-code test-cluster SLOW= LONGEST= PACKAGES='./cluster/driver/... ./cluster/storage/local ./ccloudvm/...'
-	@PATH="$$PWD/bin/newest/bin:$$PATH" REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '^TestDevelopmentVM(Debian12|Layer|Verbs|Network)$$' ./ccloudvm/{create,instance,cli}
+test-newest: test-deps build bin/testmachine test-images newest-engines ## Test the container driver, `verify` and Compose on Docker 26, 28 and 29, with both image stores
+	@$(MAKE) $(SIDE_BY_SIDE) -o newest-engines --keep-going --output-sync $(NEWEST)
+
+.PHONY: newest-engines
+newest-engines:
+	@singlevm/systemtest/newest bin/newest docker-{26,28,29}
+
+# A test machine refuses to start with another engine or store than this variable names.
+.PHONY: $(NEWEST)
+$(NEWEST): export CIAO_TEST_ENGINE = $(subst -,/,$*)
+$(NEWEST): test-engine-%: build bin/testmachine test-images newest-engines
+	@echo "Docker $$CIAO_TEST_ENGINE"
+	@$(CODE) -count=1 $(if $(filter $*,$(ENGINES_IN_FULL)),,-run '$(ENGINE_TESTS)') ./cluster/driver/container
+	@$(MACHINE) -parallel 1 -run '$(MAIN)|^TestMachineCompose$$' ./singlevm
+
+.PHONY: test-qemu
+test-qemu: ## Test the VM driver, disks and development VMs with the newest QEMU
+	@singlevm/systemtest/newest bin/newest qemu
+	@PATH="$$PWD/bin/newest/qemu/bin:$$PATH" $(MAKE) --no-print-directory test-code SLOW= LONGEST= PACKAGES='./cluster/driver/vm/... ./cluster/storage/local ./ccloudvm/...'
+	@PATH="$$PWD/bin/newest/qemu/bin:$$PATH" REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '^TestDevelopmentVM(Debian12|Layer|Verbs|Network)$$' ./ccloudvm/{create,instance,cli}
 
 .PHONY: test-systems
 test-systems: build bin/testmachine ## Boot clean Debian 12, 13 and unstable with systemd, and do there what README.md says (two hours; SYSTEMS='12|13')
