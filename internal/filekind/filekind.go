@@ -14,7 +14,7 @@ func Stat(name string) (fs.FileInfo, error) {
 	return Plain(info), err
 }
 
-// Lstat is like [os.Lstat]. A junction, or another link that is not a symbolic one, stays irregular.
+// Lstat is like [os.Lstat]. Junctions and other non-symbolic links stay irregular.
 func Lstat(name string) (fs.FileInfo, error) {
 	info, err := os.Lstat(name)
 	return unlessLink(info, func() (fs.FileInfo, error) { return os.Stat(name) }), err
