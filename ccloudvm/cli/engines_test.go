@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // TestDevelopmentVMEngines sets up one guest as the workloads docker and podman say, both on Debian
@@ -31,4 +33,22 @@ $0 run --rm local/echo /bin/echo hello`
 		}
 	}
 	p.must("run", "--", "sh", "-c", "docker compose version && docker buildx version && podman-compose --version")
+}
+
+// TestDevelopmentVMGo compiles with the toolchain of the workload ciao-go. It leaves out the
+// cluster, and imports nothing, because compiling Go's runtime takes minutes under emulation.
+func TestDevelopmentVMGo(t *testing.T) {
+	t.Parallel()
+	p := build(t)
+	t.Cleanup(func() { p.call("", "delete", "--all") })
+	workload, err := os.ReadFile("../../workloads/ccloudvm/ciao-go.yaml")
+	require.NoError(t, err)
+	file := filepath.Join(p.dir, "go.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(strings.Replace(string(workload), "inherits: ciao", "inherits: debian-12", 1)), 0o644))
+	p.must("create", file, "--image", "build")
+	const script = `echo 'package p' > p.go; go build p.go; go list fmt; go env CGO_ENABLED
+echo 'int main() { return 0; }' | gcc -x c -; ./a.out`
+	if out := p.must("run", "--", "sh", "-ec", script); out != "fmt\n1\n" {
+		t.Errorf("the standard library and cgo: %q", out)
+	}
 }
