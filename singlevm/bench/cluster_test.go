@@ -96,10 +96,12 @@ func (m *machine) operator() *client.Client {
 	return c
 }
 
+const tenantName = "bench"
+
 // emptyTenant creates a tenant, and returns a client that acts for it.
 func (m *machine) emptyTenant(ctx context.Context, operator *client.Client) *client.Client {
 	m.Helper()
-	made, err := operator.CreateTenant(ctx, api.CreateTenant{Name: "bench"})
+	made, err := operator.CreateTenant(ctx, api.CreateTenant{Name: tenantName})
 	if err != nil {
 		m.Fatal(err)
 	}

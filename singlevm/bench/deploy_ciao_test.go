@@ -15,9 +15,9 @@ type ciaoCluster struct {
 	tenant *client.Client
 }
 
+// startCiao needs prepareInit, and leaves the cluster to end with the test machine.
 func startCiao(m *machine, e bare) orchestrator {
-	m.singlevm("setup")
-	return ciaoCluster{e.B, m.emptyTenant(e.Context(), m.operator())}
+	return ciaoCluster{e.B, m.emptyTenant(e.Context(), m.init())}
 }
 
 func (c ciaoCluster) deploy(s service) {

@@ -10,20 +10,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster/install"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
-	"github.com/ciaocloud/ciao/singlevm"
 )
 
 // idleTime is how long nothing happens.
 const idleTime = time.Minute
 
-// BenchmarkIdle measures what the cluster's daemons take while one tenant's instance runs and
-// nobody asks for anything: processor time, that of children that ended included, and memory. The
-// engine's own processes and the instance's are not in it.
+// BenchmarkIdle measures the daemons of a machine that `ciao init` has set up, while one container
+// runs and nobody asks for anything: CPU time, that of children that ended included, and memory. The
+// engine and the container are not counted. Run it in bin/testmachine.
 func BenchmarkIdle(b *testing.B) {
-	m := newMachine(b)
-	m.singlevm("setup")
-	m.tenant(b.Context(), m.operator(), "busybox")
+	m, _ := newFirstMachine(b)
 	var took medians
 	for b.Loop() {
 		before := m.daemons()
@@ -38,11 +36,10 @@ func BenchmarkIdle(b *testing.B) {
 			byName[now.name] = byName[now.name].plus(used)
 		}
 		took.add("%-of-a-core", percent(total))
-		took.add("rss-MiB", mebibytes(total.rss))
 		took.add("pss-MiB", mebibytes(total.pss))
 		took.add("anonymous-MiB", mebibytes(total.anonymous))
 		for name, used := range byName {
-			b.Logf("%-12s %.2f %% of a core, %5.1f MiB resident", name, percent(used), mebibytes(used.rss))
+			b.Logf("%-12s %.2f %% of a core, %5.1f MiB PSS", name, percent(used), mebibytes(used.pss))
 		}
 	}
 	took.report(b)
@@ -62,10 +59,10 @@ type usage struct {
 	anonymous int64 // bytes that no file backs: heaps and stacks
 }
 
-// daemons are the cluster's processes, by id: all that carry its mark.
+// daemons are the processes of firstMachine, by id: all that carry its mark.
 func (m *machine) daemons() map[int]usage {
 	m.Helper()
-	mark := []byte(supervise.Mark + "=" + singlevm.ClusterName + "\x00")
+	mark := []byte(supervise.Mark + "=" + install.DefaultName + firstMachine.Root + "\x00")
 	found := map[int]usage{}
 	all, err := filepath.Glob("/proc/[0-9]*")
 	if err != nil {
@@ -134,9 +131,6 @@ func daemonName(directory string) (string, error) {
 	words := strings.Split(strings.TrimRight(string(line), "\x00"), "\x00")
 	if len(words) > 2 && words[1] == "run" {
 		return words[2], nil
-	}
-	if len(words) > 1 && filepath.Base(words[0]) == "singlevm" {
-		return words[1], nil
 	}
 	return filepath.Base(words[0]), nil
 }

@@ -24,25 +24,43 @@ var (
 	rowCluster = row{"cluster", "a new cluster, until its first container runs", "s"}
 	rowOne     = row{"one", "one container", "s"}
 	rowFifty   = row{"fifty", "50 containers", "s"}
+	rowCompose = row{"compose", "50 containers of a Compose service", "s"}
 	rowUpdate  = row{"update", "a rolling update of 10 containers", "s"}
 	rowCrash   = row{"crash", "a crashed container, until it runs again", "s"}
 	rowPSS     = row{"pss", "idle memory: the daemons' PSS + the engine's growth", "MiB"}
-	rowRSS     = row{"rss", "  with their RSS instead", "MiB"}
 	rowGrowth  = row{"growth", "  the engine's growth alone", "MiB"}
 
-	rows = []row{rowCluster, rowOne, rowFifty, rowUpdate, rowCrash, rowPSS, rowRSS, rowGrowth}
+	rows = []row{rowCluster, rowOne, rowFifty, rowCompose, rowUpdate, rowCrash, rowPSS}
 )
+
+func (r row) String() string { return r.key }
 
 // peer is a column of the table.
 type peer struct {
 	name    string
 	prepare func(*machine, bare) // optional, and not timed
 	start   func(*machine, bare) orchestrator
+	compose func(*machine, bare) orchestrator // for rowCompose; without it, rowFifty stands in
 	skips   []row
 }
 
+func (p peer) String() string { return p.name }
+
+// measures returns the rows that the peer needs for a table of the wanted ones.
+func (p peer) measures(wanted []row) (has []row) {
+	for _, r := range wanted {
+		if r == rowCompose && p.compose == nil {
+			r = rowFifty
+		}
+		if !slices.Contains(p.skips, r) && !slices.Contains(has, r) {
+			has = append(has, r)
+		}
+	}
+	return has
+}
+
 var peers = []peer{
-	{name: "ciao", start: startCiao},
+	{name: "ciao", prepare: prepareInit, start: startCiao, compose: startCompose},
 	// With an overlay network Swarm sleeps 2 s before each stop. BenchmarkUpdate measures that.
 	{name: "swarm-overlay", start: startSwarmOverlay, skips: []row{rowUpdate}},
 	{name: "swarm-bridge", start: startSwarm},
@@ -50,64 +68,77 @@ var peers = []peer{
 	{name: "engine", start: startEngineAlone, skips: []row{rowCluster, rowUpdate, rowPSS}},
 }
 
-// The benchmark runs itself in test machines. These variables name the peer to measure there.
-const timeVariable, memoryVariable = "BENCH_TIME_OF", "BENCH_MEMORY_OF"
+// The benchmark runs itself in test machines. This variable names the peer to measure there, and
+// ROWS what to measure.
+const peerVariable = "BENCH_PEER"
 
 // It answers with these lines.
-const figureLine, readyLine = "figure %s %f\n", "ready\n"
+const engineLine, figureLine, readyLine = "engine %s %s\n", "figure %s %f\n", "ready\n"
 
 // BenchmarkPeers runs the same work on ciao, Docker Swarm, Nomad and the bare engine.
-// PEERS=ciao,nomad selects columns.
+// PEERS=ciao,nomad selects columns, and ROWS=fifty,compose rows.
 //
 // In each round the peers are timed one after the other, each in a new test machine with a new
-// engine, where one cluster serves all rows. Meanwhile a second cluster of each idles in another
+// engine, where one cluster serves all rows. The Compose service has a machine of its own, so that
+// the other 50 containers do not slow it. Meanwhile a second cluster of each peer idles in another
 // test machine, and its memory is read at the end of the round.
 func BenchmarkPeers(b *testing.B) {
 	m := thisMachine(b)
-	for _, p := range peers {
-		switch p.name {
-		case os.Getenv(timeVariable):
-			p.measureTimes(b, m)
-			return
-		case os.Getenv(memoryVariable):
+	wanted := choose(b, "ROWS", rows)
+	if os.Getenv(peerVariable) != "" {
+		if p := choose(b, peerVariable, peers)[0]; slices.Contains(wanted, rowPSS) {
 			p.measureMemory(b, m)
-			return
+		} else {
+			p.measureTimes(b, m, wanted)
 		}
+		return
 	}
 	chosen := choosePeers(m)
 	var took medians
 	for b.Loop() {
 		var idle []*measurement
 		for _, p := range chosen {
-			if !slices.Contains(p.skips, rowPSS) {
-				idle = append(idle, startMeasurement(b, m, memoryVariable, p.name))
+			if slices.Contains(p.measures(wanted), rowPSS) {
+				idle = append(idle, startMeasurement(b, m, p, rowPSS))
 			}
 		}
 		for _, r := range idle {
 			r.awaitReady()
 		}
 		for _, p := range chosen {
-			startMeasurement(b, m, timeVariable, p.name).finish(&took)
+			has := p.measures(wanted)
+			if together := slices.DeleteFunc(slices.Clone(has), func(r row) bool { return r == rowPSS || r == rowCompose }); len(together) > 0 {
+				startMeasurement(b, m, p, together...).finish(&took)
+			}
+			if slices.Contains(has, rowCompose) {
+				startMeasurement(b, m, p, rowCompose).finish(&took)
+			}
 		}
 		for _, r := range idle {
 			r.finish(&took)
 		}
 	}
-	printPeers(chosen, &took)
+	printPeers(chosen, wanted, &took)
 	b.ReportMetric(0, "ns/op")
 }
 
-func choosePeers(m *machine) []peer {
-	chosen := slices.Clone(peers)
-	if list := os.Getenv("PEERS"); list != "" {
-		names := strings.Split(list, ",")
-		for _, name := range names {
-			if !slices.Contains(namesOf(peers), name) {
-				m.Fatalf("PEERS: there is no peer %q; choose from %s", name, strings.Join(namesOf(peers), ","))
-			}
-		}
-		chosen = slices.DeleteFunc(chosen, func(p peer) bool { return !slices.Contains(names, p.name) })
+// choose returns the items that an environment variable lists; all if it is empty.
+func choose[T fmt.Stringer](t testing.TB, variable string, all []T) []T {
+	list := os.Getenv(variable)
+	if list == "" {
+		return slices.Clone(all)
 	}
+	names := strings.Split(list, ",")
+	for _, name := range names {
+		if !slices.Contains(namesOf(all), name) {
+			t.Fatalf("%s: there is no %q; choose from %s", variable, name, strings.Join(namesOf(all), ","))
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(item T) bool { return !slices.Contains(names, item.String()) })
+}
+
+func choosePeers(m *machine) []peer {
+	chosen := choose(m, "PEERS", peers)
 	if _, err := findNomad(m); err != nil && slices.Contains(namesOf(chosen), "nomad") {
 		fmt.Println("Nomad is left out: put nomad or micromamba in PATH, and run `make bench` again.")
 		chosen = slices.DeleteFunc(chosen, func(p peer) bool { return p.name == "nomad" })
@@ -115,9 +146,9 @@ func choosePeers(m *machine) []peer {
 	return chosen
 }
 
-func namesOf(peers []peer) (names []string) {
-	for _, p := range peers {
-		names = append(names, p.name)
+func namesOf[T fmt.Stringer](items []T) (names []string) {
+	for _, item := range items {
+		names = append(names, item.String())
 	}
 	return names
 }
@@ -132,9 +163,9 @@ type measurement struct {
 	begun   time.Time
 }
 
-func startMeasurement(b *testing.B, m *machine, variable, peer string) *measurement {
+func startMeasurement(b *testing.B, m *machine, p peer, rows ...row) *measurement {
 	command := exec.CommandContext(b.Context(), m.program("testmachine"), os.Args[0], "-test.run=^$", "-test.bench=^BenchmarkPeers$", "-test.benchtime=1x")
-	command.Env = append(os.Environ(), variable+"="+peer)
+	command.Env = append(os.Environ(), peerVariable+"="+p.name, "ROWS="+strings.Join(namesOf(rows), ","))
 	command.Cancel = func() error { return command.Process.Signal(syscall.SIGTERM) } // so that it removes the machine
 	input, err := command.StdinPipe()
 	require.NoError(b, err)
@@ -142,7 +173,7 @@ func startMeasurement(b *testing.B, m *machine, variable, peer string) *measurem
 	require.NoError(b, err)
 	command.Stderr = os.Stderr
 	require.NoError(b, command.Start())
-	return &measurement{b, peer, command, input, bufio.NewReader(output), time.Now()}
+	return &measurement{b, p.name, command, input, bufio.NewReader(output), time.Now()}
 }
 
 func (r *measurement) awaitReady() {
@@ -167,7 +198,10 @@ func (r *measurement) finish(took *medians) {
 	}
 	fmt.Printf("%-14s", r.peer)
 	for line := range strings.Lines(string(output)) {
-		key, figure := "", 0.0
+		key, figure, version, storage := "", 0.0, "", ""
+		if _, err := fmt.Sscanf(line, engineLine, &version, &storage); err == nil {
+			fmt.Printf(" Docker %s, %s:", version, storage)
+		}
 		if _, err := fmt.Sscanf(line, figureLine, &key, &figure); err == nil {
 			took.add(r.peer+"-"+key, figure)
 			fmt.Printf(" %s=%.3g", key, figure)
@@ -177,14 +211,20 @@ func (r *measurement) finish(took *medians) {
 }
 
 // printPeers prints the medians, with ciao's figure divided by each peer's.
-func printPeers(columns []peer, took *medians) {
+func printPeers(columns []peer, rows []row, took *medians) {
 	names := namesOf(columns)
+	if slices.Contains(rows, rowPSS) {
+		rows = append(slices.Clone(rows), rowGrowth)
+	}
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(table, "\nmedian (ciao ÷ peer)\t%s\n", strings.Join(names, "\t"))
 	for _, r := range rows {
 		fmt.Fprint(table, r.title)
 		for _, name := range names {
 			key, ours := name+"-"+r.key, "ciao-"+r.key
+			if r == rowCompose && key != ours {
+				key = name + "-" + rowFifty.key
+			}
 			if took.values[key] == nil {
 				fmt.Fprint(table, "\t-")
 				continue

@@ -45,20 +45,27 @@ func (p peer) ready(b *testing.B, m *machine) bare {
 	if p.prepare != nil {
 		p.prepare(m, e)
 	}
+	info, err := e.engine.Info(b.Context())
+	require.NoError(b, err)
+	fmt.Printf(engineLine, info.ServerVersion, info.Driver)
 	time.Sleep(restTime)
 	return e
 }
 
-func (p peer) measureTimes(b *testing.B, m *machine) {
+func (p peer) measureTimes(b *testing.B, m *machine, wanted []row) {
 	record := func(r row, pause time.Duration, seconds func() float64) {
-		if !slices.Contains(p.skips, r) {
+		if slices.Contains(wanted, r) {
 			time.Sleep(pause)
 			fmt.Printf(figureLine, r.key, seconds())
 		}
 	}
 	e := p.ready(b, m)
+	start := p.start
+	if slices.Contains(wanted, rowCompose) {
+		start = p.compose
+	}
 	begun := time.Now()
-	w := newStopwatch(e, p.start(m, e))
+	w := newStopwatch(e, start(m, e))
 	up := time.Since(begun).Seconds()
 	up += w.deploy(keeper)
 	record(rowCluster, 0, func() float64 { return up })
@@ -66,7 +73,9 @@ func (p peer) measureTimes(b *testing.B, m *machine) {
 	record(rowCrash, restTime, func() float64 { return w.crash(keeper) })
 	// Stop-first is every peer's default, and the only order that Nomad has.
 	record(rowUpdate, 0, func() float64 { return w.update("web", cluster.StopFirst) })
-	record(rowFifty, 2*restTime, func() float64 { return w.deploy(service{name: "fifty", count: 50, cpus: 0.1, memoryMiB: 16}) })
+	fifty := func() float64 { return w.deploy(service{name: "fifty", count: 50, cpus: 0.1, memoryMiB: 16}) }
+	record(rowFifty, 2*restTime, fifty)
+	record(rowCompose, 2*restTime, fifty)
 }
 
 // measureMemory idles with one container until its input ends. The engine's growth is that of its
@@ -82,7 +91,6 @@ func (p peer) measureMemory(b *testing.B, m *machine) {
 	engine, daemons := memory(b)
 	growth := engine.rss - before.rss
 	fmt.Printf(figureLine, rowPSS.key, mebibytes(daemons.pss+growth))
-	fmt.Printf(figureLine, rowRSS.key, mebibytes(daemons.rss+growth))
 	fmt.Printf(figureLine, rowGrowth.key, mebibytes(growth))
 }
 

@@ -11,9 +11,10 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
 )
 
-// BenchmarkSmallMachine runs all daemons in one cgroup, whose limit includes their page cache and
-// kernel memory. It measures the first container after an idle time, when the kernel may have
-// evicted the code that starts it. The larger limit is never reached.
+// BenchmarkSmallMachine runs all daemons of `ciao init` in one cgroup, whose limit includes their
+// page cache and kernel memory. It measures the first container after an idle time, when the kernel
+// may have evicted the code that starts it. The larger limit is never reached. Run it in
+// bin/testmachine.
 func BenchmarkSmallMachine(b *testing.B) {
 	for _, mib := range []int64{120, 4096} {
 		b.Run(fmt.Sprint(mib, "MiB"), func(b *testing.B) { benchmarkWithin(b, mib) })
@@ -21,6 +22,7 @@ func BenchmarkSmallMachine(b *testing.B) {
 }
 
 func benchmarkWithin(b *testing.B, mib int64) {
+	requireTestMachine(b)
 	const group = "bench-small-machine"
 	ctx := b.Context()
 	b.Cleanup(func() { // registered first, so that it runs after the cluster's
@@ -28,17 +30,12 @@ func benchmarkWithin(b *testing.B, mib int64) {
 			b.Error(err)
 		}
 	})
-	m := newMachine(b)
 	join, err := cgroup.Make(cgroup.Root, group, cgroup.Limits{CPU: cluster.CPU(runtime.NumCPU()) * cluster.VCPU, MemoryMiB: mib, Pids: 4096})
 	if err != nil {
 		b.Fatal(err)
 	}
-	m.run("sh", append([]string{"-ec", `for procs; do echo 0 >"$procs"; done; exec "$0" setup`, m.program("singlevm")}, join...)...)
-	operator := m.operator()
-	if _, err := operator.CreateWorkload(ctx, recipe); err != nil {
-		b.Fatal(err)
-	}
-	ours := starter{b, m.tenant(ctx, operator, recipe.Name), recipe.Name}
+	m, tenant := newFirstMachine(b, join...)
+	ours := starter{b, tenant, recipe.Name}
 	inside, err := cgroup.Processes(cgroup.Root, group)
 	if err != nil {
 		b.Fatal(err)

@@ -10,7 +10,8 @@ import (
 // BenchmarkUpdate is the time of a rolling update in both orders, beside Docker Swarm with an
 // overlay network on the same engine.
 func BenchmarkUpdate(b *testing.B) {
-	m, e := newMachine(b), newBare(b)
+	m, e := thisMachine(b), newBare(b)
+	prepareInit(m, e)
 	ours, theirs := newStopwatch(e, startCiao(m, e)), newStopwatch(e, startSwarmOverlay(m, e))
 	var took medians
 	round := 0
