@@ -92,7 +92,7 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 	config := d.engineConfig(instance, ready.reference)
 	// A new root does not inherit the kept image's label, and Status needs its list of volumes.
 	config.Labels[labelKept] = keptRecord{Volumes: from.kept.Volumes}.label()
-	if err := d.requestHooked(ctx, instance, *config, *host); !errors.Is(err, errNoHook) {
+	if err := d.requestHooked(ctx, instance, *config, *host); !errors.Is(err, errUnreachable) {
 		return err
 	}
 	on, err := d.network(ctx, instance.ID, instance.Spec.DockerDNS)
@@ -101,6 +101,9 @@ func (d *Driver) make(ctx context.Context, instance driver.Instance, from source
 	}
 	host.NetworkMode = container.NetworkMode(on)
 	networks := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{on: endpoint(instance, "")}}
+	if err := d.requestWithFiles(ctx, instance.ID, config, *host, networks, etcHosts); !errors.Is(err, errUnreachable) {
+		return err
+	}
 	return d.request(ctx, instance.ID, config, host, networks)
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -36,11 +35,8 @@ const labelEndpoint = "ciao.endpoint"
 // and workloads cannot mount anything there.
 const hookTarget = "/dev/.ciao"
 
-// etcFiles are the files that the engine writes only for containers that it connects.
-var etcFiles = []string{"/etc/hostname", "/etc/hosts", "/etc/resolv.conf"}
-
-// errNoHook says that the engine cannot reach the hook.
-var errNoHook = errors.New("the Docker Engine cannot reach the node's hook")
+// errUnreachable says that the engine cannot use the hook or the driver's etcFiles.
+var errUnreachable = errors.New("the Docker Engine cannot use the launcher's files")
 
 // errHookLost is the error of a hooked container on a node that has no hook any more.
 var errHookLost = fmt.Errorf("%w: this container needs FUSE, which is unavailable on its node; no data is lost: ask an operator to restore /dev/fuse and restart the launcher",
@@ -109,44 +105,65 @@ func canHook(info system.Info) bool {
 	})
 }
 
-// needsEngineNetwork reports whether a workload needs a Docker network: for Docker's embedded DNS,
-// or for per-interface sysctls, which newer engines apply to the network endpoint.
+// needsEngineNetwork reports whether a workload cannot do without the engine's DNS server. With
+// servers of its own, 127.0.0.11 must ask them for the names that the gateway refuses, and a
+// redirection cannot do that.
 func needsEngineNetwork(instance driver.Instance) bool {
-	return instance.Spec.DockerDNS || len(instance.Spec.PortSysctls()) > 0 || !instance.Network.Gateway.IsValid()
+	return instance.Spec.DockerDNS && len(instance.Spec.DNS) > 0 || !instance.Network.Gateway.IsValid()
 }
 
-// requestHooked creates a hooked container. It returns errNoHook if that is not possible.
+// requestHooked creates a hooked container. It returns errUnreachable if that is not possible.
 func (d *Driver) requestHooked(ctx context.Context, instance driver.Instance, config container.Config, host container.HostConfig) error {
 	if needsEngineNetwork(instance) {
-		return errNoHook
-	}
-	directory, usable, err := d.hookSupport(ctx)
-	if err != nil {
-		return err
-	} else if !usable {
-		return errNoHook
+		return errUnreachable
 	}
 	config.Labels = maps.Clone(config.Labels)
 	options, _ := json.Marshal(endpoint(instance, "").DriverOpts) // it holds only strings
 	config.NetworkDisabled, config.Labels[labelEndpoint] = true, string(options)
-	host.NetworkMode = network.NetworkNone
+	host.NetworkMode, host.Sysctls = network.NetworkNone, runtimeSysctls(instance.Spec)
 	host.Mounts = append(slices.Clone(host.Mounts), mount.Mount{Type: mount.TypeBind, Source: d.ports.Source(instance.ID), Target: hookTarget, ReadOnly: true})
-	for _, target := range etcFiles {
+	return d.requestWithFiles(ctx, instance.ID, &config, host, nil, etcFiles...)
+}
+
+// requestWithFiles creates a container in which the driver writes the given etcFiles. It returns
+// errUnreachable if the engine cannot use them, or the hook.
+func (d *Driver) requestWithFiles(ctx context.Context, id string, config *container.Config, host container.HostConfig,
+	networks *network.NetworkingConfig, files ...string) error {
+	directory, usable, err := d.hookSupport(ctx)
+	if err != nil {
+		return err
+	} else if !usable {
+		return errUnreachable
+	}
+	host.Mounts = slices.Clone(host.Mounts)
+	for _, target := range files {
 		if mountsAt(host, target) { // the workload's own takes precedence
 			continue
 		}
-		source := filepath.Join(directory, instance.ID, filepath.Base(target))
+		source := filepath.Join(directory, id, filepath.Base(target))
 		if err := writeEtcFile(source, ""); err != nil { // each start fills it
 			return err
 		}
 		host.Mounts = append(host.Mounts, mount.Mount{Type: mount.TypeBind, Source: source, Target: target, ReadOnly: host.ReadonlyRootfs})
 	}
-	err = d.request(ctx, instance.ID, &config, &host, nil)
+	err = d.request(ctx, id, config, &host, networks)
 	if err != nil && (strings.Contains(err.Error(), string(d.ports)) || strings.Contains(err.Error(), directory)) {
-		d.log.Debug("the container gets an engine network", "instance", instance.ID, "reason", err)
-		return errNoHook
+		d.log.Debug("the engine sets up the container's network", "instance", id, "reason", err)
+		return errUnreachable
 	}
 	return err
+}
+
+// runtimeSysctls returns the sysctls of a hooked container. runc sets them after the mounts, when
+// eth0 exists. Since API 1.46 the engine takes names with ".eth0." for those of an endpoint of its
+// own, so these are written with slashes, as in sysctl(8).
+func runtimeSysctls(spec cluster.WorkloadSpec) map[string]string {
+	sysctls := maps.Clone(spec.Sysctls)
+	for _, name := range spec.PortSysctls() {
+		sysctls[strings.ReplaceAll(name, ".", "/")] = sysctls[name]
+		delete(sysctls, name)
+	}
+	return sysctls
 }
 
 func mountsAt(host container.HostConfig, target string) bool {
@@ -154,14 +171,14 @@ func mountsAt(host container.HostConfig, target string) bool {
 	return tmpfs || slices.ContainsFunc(host.Mounts, func(m mount.Mount) bool { return absolute(m.Target) == target })
 }
 
-// isHookMount tells the mounts that requestHooked adds from volumes and configuration, which name
+// isHookMount tells the hook and the etcFiles from volumes and configuration, which name
 // their propagation.
 func isHookMount(m mount.Mount) bool {
 	return m.Type == mount.TypeBind && (m.BindOptions == nil || m.BindOptions.Propagation == "") &&
 		(m.Target == hookTarget || slices.Contains(etcFiles, m.Target))
 }
 
-// expect writes the files of a hooked container that is about to start, and its ticket.
+// expect writes the ticket of a hooked container that is about to start.
 func (d *Driver) expect(id string, found container.InspectResponse) error {
 	if !d.ports.Exists() {
 		return errHookLost
@@ -170,17 +187,13 @@ func (d *Driver) expect(id string, found container.InspectResponse) error {
 	if err != nil {
 		return err
 	}
-	contents := etcContents(found, end)
-	for _, m := range found.HostConfig.Mounts {
-		if content, isFile := contents[m.Target]; isFile && isHookMount(m) {
-			if err := writeEtcFile(m.Source, content); err != nil {
-				return err
-			}
-		}
+	ticket := netplugin.Ticket{
+		Container: found.ID,
+		Endpoint:  end,
+		Loopback6: versions.GreaterThanOrEqualTo(d.engine().ClientVersion(), "1.45"), // as Docker 26 and newer do
+		DockerDNS: option(found, optionDockerDNS) != "",
 	}
-	// Docker 26 and newer leave IPv6 enabled on the loopback interface.
-	loopback6 := versions.GreaterThanOrEqualTo(d.engine().ClientVersion(), "1.45")
-	if err := d.ports.Expect(id, netplugin.Ticket{Container: found.ID, Endpoint: end, Loopback6: loopback6}); err != nil {
+	if err := d.ports.Expect(id, ticket); err != nil {
 		return fmt.Errorf("prepare the container's network interface: %w: %w", cluster.ErrUnavailable, err)
 	}
 	return nil
@@ -200,48 +213,6 @@ func (d *Driver) checkPassed(ctx context.Context, id string, started error) erro
 		return err
 	}
 	return fmt.Errorf("%w: the container started without its network interface and was stopped; retrying with a Docker network", cluster.ErrUnavailable)
-}
-
-// etcContents are the etcFiles as the engine would write them.
-func etcContents(found container.InspectResponse, end netplugin.Endpoint) map[string]string {
-	hosts := "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::0\tip6-localnet\n" +
-		"ff00::0\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n"
-	for _, entry := range found.HostConfig.ExtraHosts {
-		name, address, _ := strings.Cut(entry, ":")
-		hosts += address + "\t" + name + "\n"
-	}
-	names := found.Config.Hostname
-	if found.Config.Domainname != "" {
-		names += "." + found.Config.Domainname
-	}
-	if short, _, qualified := strings.Cut(names, "."); qualified {
-		names += " " + short
-	}
-	for _, address := range []netip.Prefix{end.Address, end.Address6} {
-		if address.IsValid() {
-			hosts += address.Addr().String() + "\t" + names + "\n"
-		}
-	}
-	resolver := ""
-	if domains := found.HostConfig.DNSSearch; len(domains) > 0 {
-		resolver += "search " + strings.Join(domains, " ") + "\n"
-	}
-	for _, server := range found.HostConfig.DNS {
-		resolver += "nameserver " + server + "\n"
-	}
-	return map[string]string{"/etc/hostname": found.Config.Hostname + "\n", "/etc/hosts": hosts, "/etc/resolv.conf": resolver}
-}
-
-// writeEtcFile makes a file that every user of the container can read, whatever the umask is.
-func writeEtcFile(name, content string) error {
-	err := os.MkdirAll(filepath.Dir(name), 0o700)
-	if err == nil {
-		err = os.WriteFile(name, []byte(content), 0o644)
-	}
-	if err == nil {
-		err = os.Chmod(name, 0o644)
-	}
-	return err
 }
 
 // forgetHooked removes the files and records of a deleted instance.

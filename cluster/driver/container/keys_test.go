@@ -129,12 +129,17 @@ func TestTerminal(t *testing.T) {
 func TestNetworkSysctls(t *testing.T) {
 	require.Docker(t)
 	require.Root(t)
-	c := newNode(t, "").changing(t, busybox)
-	c.instance.Spec.Sysctls = map[string]string{"net.ipv4.conf.all.secure_redirects": "0", "net.ipv4.conf.eth0.arp_ignore": "2"}
-	for range 2 {
-		c.with().want("cd /proc/sys/net/ipv4/conf; cat all/secure_redirects eth0/arp_ignore", "0 2")
+	for networks, n := range []*node{newNode(t, ""), newNetworkedNode(t)} {
+		c := n.changing(t, busybox)
+		c.instance.Spec.Sysctls = map[string]string{"net.ipv4.conf.all.secure_redirects": "0", "net.ipv4.conf.eth0.arp_ignore": "2"}
+		for range 2 {
+			c.with().want("cd /proc/sys/net/ipv4/conf; cat all/secure_redirects eth0/arp_ignore", "0 2")
+		}
+		if got := n.networks(t); got != networks {
+			t.Errorf("%d engine networks, want %d", got, networks)
+		}
+		c.delete()
 	}
-	c.delete()
 }
 
 func TestImpossibleKeys(t *testing.T) {
@@ -145,6 +150,7 @@ func TestImpossibleKeys(t *testing.T) {
 	for want, change := range map[string]func(*cluster.WorkloadSpec){
 		`no user or group "ghosts"`:      func(s *cluster.WorkloadSpec) { s.Groups = []string{"ghosts"} },
 		"sysctl net.ipv4.ip_default_ttl": func(s *cluster.WorkloadSpec) { s.Sysctls = map[string]string{"net.ipv4.ip_default_ttl": "999"} },
+		"sysctl net.ipv4.conf.eth0.none": func(s *cluster.WorkloadSpec) { s.Sysctls = map[string]string{"net.ipv4.conf.eth0.none": "1"} },
 		"this node allows at most": func(s *cluster.WorkloadSpec) {
 			s.Ulimits = map[string]cluster.Ulimit{"nofile": {Soft: 1 << 40, Hard: -1}}
 		},

@@ -66,6 +66,9 @@ func (d *Driver) start(ctx context.Context, id string) error {
 			return err
 		}
 		defer release()
+		if err := writeEtcFiles(found); err != nil {
+			return err
+		}
 	}
 	hooked := known && !found.State.Running && isHooked(found)
 	if hooked {

@@ -86,8 +86,9 @@ func (n *node) checkFirstInstruction(t *testing.T) {
 	}
 }
 
-// The spare network of an earlier container has no resolver, so it must not be used.
-func TestDockerDNS(t *testing.T) {
+// With servers of its own, a container needs the engine's resolver. The spare network of an earlier
+// container has none, so it must not be used.
+func TestDockerDNSWithOwnServers(t *testing.T) {
 	require.Docker(t)
 	n := newNetworkedNode(t)
 	plain := n.instance(t, "true")
@@ -95,11 +96,14 @@ func TestDockerDNS(t *testing.T) {
 	require.NoError(t, n.driver.Delete(t.Context(), plain.ID))
 	n.networked = false
 	n.driver = n.open(t)
-	instance := n.instance(t, "cat /etc/resolv.conf")
-	instance.Spec.DockerDNS = true
-	if got := n.output(t, instance); !strings.Contains(got, "nameserver 127.0.0.11") || !strings.Contains(got, "search tenant.test") {
-		t.Errorf("resolv.conf is\n%s", got)
+	c := n.changing(t, busybox)
+	c.instance.Spec.DockerDNS, c.instance.Spec.DNS = true, []string{"172.16.5.53"}
+	c.instance.Network.Addresses = c.instance.Network.Addresses[:1]
+	for range 2 {
+		c.with().want(ownAddresses, c.instance.Network.Addresses[0].String())
 	}
+	serveDNS(t, c.instance, map[string]string{"172.16.5.1": "db.", "172.16.5.53": "outside.test."})
+	c.want(lookUp("db")+lookUp("outside.test"), "192.0.2.7 192.0.2.7")
 }
 
 // reservesNames says whether the engine refuses the names that keep its resolver away. No engine

@@ -31,6 +31,9 @@ const optionGeneration = "ciao.generation"
 // optionEnded is the option with the end of the last run in an older generation, if there was one.
 const optionEnded = "ciao.ended"
 
+// optionDockerDNS is the option of a workload with docker_dns.
+const optionDockerDNS = "ciao.docker_dns"
+
 // optionSysctls is the engine's option with the sysctls of the endpoint's interface.
 const optionSysctls = "com.docker.network.endpoint.sysctls"
 
@@ -176,6 +179,9 @@ func endpoint(instance driver.Instance, ended string) *network.EndpointSettings 
 	options[optionGeneration] = strconv.FormatUint(instance.Generation, 10)
 	if ended != "" {
 		options[optionEnded] = ended
+	}
+	if instance.Spec.DockerDNS {
+		options[optionDockerDNS] = "true"
 	}
 	var sysctls []string
 	for _, name := range instance.Spec.PortSysctls() {

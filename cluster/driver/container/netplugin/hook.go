@@ -2,13 +2,14 @@ package netplugin
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"syscall"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -17,7 +18,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
 
-// The engine has no hook between the creation of a container's network namespace and its program.
+// The engine runs nothing between the creation of a container's network namespace and its program.
 // But the runtime resolves the sources of bind mounts from inside that namespace. So the hook is a
 // FUSE file system with a symbolic link for each instance, and reading the link blocks until the
 // reader has the instance's port. If nobody serves the hook, the mount fails, and so does the start
@@ -26,13 +27,19 @@ import (
 // The process that serves the hook must never access it: if it were killed meanwhile, it would wait
 // for its own answer forever.
 
-// Hook is the directory of a node's hook and of the records that the hook reads.
+// Hook is the directory with a node's records, and with the link to its FUSE file system.
 type Hook string
+
+// linkName is part of the configuration of existing containers.
+const linkName = "gate"
+
+// stopLimit is how long a stopping hook waits for processes that are inside its file system.
+const stopLimit = returnLimit + time.Second
 
 // HookOf returns the hook of a node.
 func HookOf(clusterName, node string) Hook { return Hook("/run/" + Name(clusterName, node) + ".ports") }
 
-// Hooks lists the directories in /run with the FUSE mounts of a cluster's nodes on this machine.
+// Hooks lists the hooks of a cluster's nodes on this machine.
 func Hooks(clusterName string) (all []Hook) {
 	names, _ := filepath.Glob(string(HookOf(clusterName, "*"))) // a cluster's name is a valid pattern
 	for _, name := range names {
@@ -42,70 +49,119 @@ func Hooks(clusterName string) (all []Hook) {
 }
 
 // Source is the path that an instance's container must bind-mount. It resolves to /dev/null.
-func (h Hook) Source(instance string) string { return filepath.Join(h.mountPoint(), instance) }
+func (h Hook) Source(instance string) string { return filepath.Join(h.link(), instance) }
 
-// Exists reports whether the hook is there. It does not access the hook.
+// Exists reports whether the hook is there. It does not access the file system.
 func (h Hook) Exists() bool {
-	entries, _ := os.ReadDir(string(h)) // a missing directory has none
-	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == filepath.Base(h.mountPoint()) })
+	_, err := os.Readlink(h.link())
+	return err == nil
 }
 
-func (h Hook) mountPoint() string { return filepath.Join(string(h), "gate") }
+func (h Hook) link() string { return filepath.Join(string(h), linkName) }
 
-// serve mounts the hook, in place of one that a killed process left, and serves it until stop.
+// serve replaces the hook of a killed process, and serves the new one until stop.
+//
+// The file system is in no mount table, where df and other tools would find it and block while this
+// process is frozen. The link leads to it through a descriptor of this process.
 func (h Hook) serve(log *slog.Logger) (stop func(), err error) {
-	h.unmount()
-	if err := os.MkdirAll(h.mountPoint(), 0o700); err != nil {
+	h.unlink()
+	if err := os.MkdirAll(string(h), 0o700); err != nil {
 		return nil, err
 	}
 	ports, err := newPorts(h, log)
 	if err != nil {
-		h.unmount()
+		h.unlink()
 		return nil, err
 	}
-	server, err := h.mount(&hookRoot{ports: ports}, log)
+	// If this process is killed, the link stays, and a tenant's process may get the same id. It
+	// cannot guess this name.
+	secret := rand.Text()
+	tree, server, err := mountDetached(string(h), secret, &hookRoot{ports: ports}, log)
 	if err != nil {
 		ports.close()
-		h.unmount()
-		return nil, fmt.Errorf("mount a FUSE file system at %s: %w", h.mountPoint(), err)
+		h.unlink()
+		return nil, fmt.Errorf("mount a FUSE file system: %w", err)
 	}
 	served := make(chan struct{})
 	go func() { defer close(served); server.Serve() }()
-	return func() {
-		if h.unmount() {
-			<-served
+	stop = func() {
+		h.unlink()
+		tree.Close()
+		select {
+		case <-served:
+			ports.close()
+		case <-time.After(stopLimit):
+			log.Warn("a process is still using the node's FUSE file system")
 		}
-		ports.close()
-	}, nil
+	}
+	if err := os.Symlink(fmt.Sprintf("/proc/%d/fd/%d/%s", os.Getpid(), tree.Fd(), secret), h.link()); err != nil {
+		stop()
+		return nil, err
+	}
+	return stop, nil
 }
 
-// mount does not leave the mount to the library. Its descriptor would be inherited by child
-// processes, and fs.Mount accesses the file system.
-func (h Hook) mount(root *hookRoot, log *slog.Logger) (*fuse.Server, error) {
-	fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
+// mountDetached returns a tmpfs with a FUSE file system in its directory name. The mounts belong to
+// no namespace, and end when tree is closed. The tmpfs answers for the descriptor, so lsof does not
+// block either.
+//
+// The library's own mount is not used: child processes would inherit its descriptor, and fs.Mount
+// accesses the file system.
+func mountDetached(scratch, name string, root *hookRoot, log *slog.Logger) (tree *os.File, server *fuse.Server, err error) {
+	device, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return nil, fmt.Errorf("open /dev/fuse: %w", err)
+		return nil, nil, fmt.Errorf("open /dev/fuse: %w", err)
 	}
-	// allow_other, because the engine may have another group. Only root can enter the directory.
-	options := fmt.Sprintf("fd=%d,rootmode=%o,user_id=0,group_id=0,allow_other", fd, unix.S_IFDIR)
-	if err := unix.Mount("ciao", h.mountPoint(), "fuse.ciao", unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
-		return nil, errors.Join(err, unix.Close(fd))
+	netns.OnThreadOfItsOwn(func() { tree, err = assemble(scratch, name, device) })
+	if err != nil {
+		return nil, nil, errors.Join(err, unix.Close(device))
 	}
-	return fuse.NewServer(fs.NewNodeFS(root, &fs.Options{}), fmt.Sprintf("/dev/fd/%d", fd), &fuse.MountOptions{
+	server, err = fuse.NewServer(fs.NewNodeFS(root, &fs.Options{}), fmt.Sprintf("/dev/fd/%d", device), &fuse.MountOptions{
 		MaxWrite: os.Getpagesize(), // keeps the buffers small
 		Logger:   slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	})
+	if err != nil {
+		return nil, nil, errors.Join(err, tree.Close())
+	}
+	return tree, server, nil
 }
 
-// unmount removes the hook, and its directory if that has no records. MNT_FORCE also disconnects
-// the copies in other mount namespaces.
-func (h Hook) unmount() (wasMounted bool) {
-	for unix.Unmount(h.mountPoint(), unix.MNT_FORCE|unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) == nil {
-		wasMounted = true
+// assemble moves its thread into a new mount namespace, mounts both file systems at the directory
+// scratch, and returns a detached copy of them.
+func assemble(scratch, name string, device int) (*os.File, error) {
+	const flags = unix.MS_NOSUID | unix.MS_NODEV
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		return nil, os.NewSyscallError("unshare", err)
 	}
-	_ = unix.Rmdir(h.mountPoint())
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+		return nil, fmt.Errorf("make the mounts private: %w", err)
+	}
+	if err := unix.Mount("ciao", scratch, "tmpfs", flags, "mode=700"); err != nil {
+		return nil, fmt.Errorf("mount a tmpfs: %w", err)
+	}
+	target := filepath.Join(scratch, name)
+	if err := os.Mkdir(target, 0o700); err != nil {
+		return nil, err
+	}
+	// allow_other, because the engine may have another group. Only root can enter the tmpfs.
+	options := fmt.Sprintf("fd=%d,rootmode=%o,user_id=0,group_id=0,allow_other", device, unix.S_IFDIR)
+	if err := unix.Mount("ciao", target, "fuse.ciao", flags, options); err != nil {
+		return nil, os.NewSyscallError("mount", err)
+	}
+	tree, err := unix.OpenTree(unix.AT_FDCWD, scratch, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_RECURSIVE)
+	if err != nil {
+		return nil, os.NewSyscallError("open_tree", err)
+	}
+	return os.NewFile(uintptr(tree), scratch), nil
+}
+
+// unlink removes the link, and its directory if that has no records. A killed launcher of release
+// 0.3 leaves a mount in the link's place.
+func (h Hook) unlink() {
+	for unix.Unmount(h.link(), unix.MNT_FORCE|unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) == nil {
+	}
+	_ = os.Remove(h.link())
 	_ = unix.Rmdir(string(h))
-	return wasMounted
 }
 
 // hookRoot has a link of every name.

@@ -67,6 +67,9 @@ func configure(link netlink.Link, ticket Ticket) error {
 			err = netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Gw: gateway.AsSlice()})
 		}
 	}
+	if err == nil && ticket.DockerDNS {
+		err = redirectDNS(e)
+	}
 	return err
 }
 

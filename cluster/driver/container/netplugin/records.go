@@ -24,6 +24,8 @@ type Ticket struct {
 	Endpoint  Endpoint `json:"endpoint"`
 	// Loopback6 keeps ::1 even if the endpoint has no IPv6 address.
 	Loopback6 bool `json:"loopback6,omitempty"`
+	// DockerDNS makes the gateway's DNS server answer at [DockerResolver], too.
+	DockerDNS bool `json:"docker_dns,omitempty"`
 }
 
 // holder is the first process of a container that has its port.
@@ -52,7 +54,7 @@ func (h Hook) Forget(instance string) error {
 // Remove removes the hook and its records, if a killed process left them.
 func (h Hook) Remove() error {
 	err := h.ForgetAll()
-	h.unmount()
+	h.unlink()
 	return err
 }
 
