@@ -18,8 +18,8 @@ import (
 const idleTime = time.Minute
 
 // BenchmarkIdle measures the daemons of a machine that `ciao init` has set up, while one container
-// runs and nobody asks for anything: CPU time, that of children that ended included, and memory. The
-// engine and the container are not counted. Run it in bin/testmachine.
+// runs and nobody asks for anything: CPU time, that of children that ended included, and memory.
+// The engine and the container are not counted. Run it in bin/testmachine.
 func BenchmarkIdle(b *testing.B) {
 	m, _ := newFirstMachine(b)
 	var took medians
