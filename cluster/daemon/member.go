@@ -49,7 +49,7 @@ func runMember(ctx context.Context, e Environment) error {
 		return err
 	}
 	defer socket.Close()
-	address := netip.MustParseAddr(settings.Address) // config has validated it
+	address := memberAddress(e.Config.Network, netip.MustParseAddr(settings.Address)) // config has validated it
 	listener, err := listenForMembers(ctx, address)
 	if err != nil {
 		return err
@@ -82,8 +82,9 @@ func runMember(ctx context.Context, e Environment) error {
 		TimeScale: e.Config.TimeScale,
 		Logger:    logger,
 	}
-	logger.Info("member runs", "address", settings.Address, "uid", os.Geteuid(), "version", e.Version)
-	return together(ctx, restart, local.Run, func(ctx context.Context) error { return edge.Run(ctx, member) })
+	logger.Info("member runs", "address", address, "uid", os.Geteuid(), "version", e.Version)
+	move := restartToMove(logger, e.Config.Network, address)
+	return together(ctx, restart, move, local.Run, func(ctx context.Context) error { return edge.Run(ctx, member) })
 }
 
 // listenForMembers also works while the machine lacks the address, such as early in a boot.

@@ -78,7 +78,12 @@ func (c *Client) Stop(ctx context.Context, r edgeapi.StopRequest) error {
 // Members returns this member, followed by those that it knows. A daemon that has just started
 // answers after its first round of gossip.
 func (c *Client) Members(ctx context.Context) ([]edgeapi.Member, error) {
-	return call[[]edgeapi.Member](ctx, c, "members", none{}, nil, nil)
+	return call[[]edgeapi.Member](ctx, c, "members", membersRequest{}, nil, nil)
+}
+
+// ProbeMembers is Members after a call to each member, which takes seconds if one is silent.
+func (c *Client) ProbeMembers(ctx context.Context) ([]edgeapi.Member, error) {
+	return call[[]edgeapi.Member](ctx, c, "members", membersRequest{Probe: true}, nil, nil)
 }
 
 // Token returns a token with which machines can join at any member. A zero lifetime means 24 hours.

@@ -196,5 +196,6 @@ func (m *member) farewellFrom(from peer.Ref) {
 		rs.edit(func(r record) bool { return r.Host.ID == from.ID }, func(r *record) { r.HostLeft = true })
 	})
 	m.book.forget(from)
+	m.roster.forget(from.ID)
 	m.reach.Left(from.ID)
 }

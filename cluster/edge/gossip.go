@@ -259,27 +259,3 @@ func (m *member) firstRound(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 }
-
-// members returns this member, and then the others by address.
-func (m *member) members(ctx context.Context) ([]edgeapi.Member, error) {
-	if err := m.firstRound(ctx); err != nil {
-		return nil, err
-	}
-	_, _ = m.refreshRoom(ctx) // without an offer there is no room
-	all := m.known()
-	slices.SortFunc(all, func(a, b known) int { return a.Addr.Compare(b.Addr) })
-	self := m.compose(func(now time.Duration, out *peer.Gossip) { out.From = m.view.Self(now) }).From
-	var members []edgeapi.Member
-	for _, k := range slices.Insert(all, 0, known{Entry: self}) {
-		members = append(members, edgeapi.Member{
-			ID:          k.ID,
-			Address:     k.Addr,
-			Free:        k.Room.Resources(),
-			CPUClass:    k.Room.Class(),
-			Age:         cluster.Duration(m.scale.Of(time.Duration(k.AgeMillis) * time.Millisecond)),
-			Self:        k.ID == m.self.ID,
-			Unreachable: k.Silent || k.Undialable,
-		})
-	}
-	return members, nil
-}

@@ -62,6 +62,7 @@ func (m *member) connect(ctx context.Context, to peer.Ref) (*peer.Conn, error) {
 // seenAt updates the stored addresses of a member that has been authenticated at an address.
 func (m *member) seenAt(at peer.Ref) {
 	m.reach.Heard(at)
+	m.roster.note(at)
 	moved := func(r record) bool { return r.Host.ID == at.ID && r.Host != at }
 	if slices.ContainsFunc(m.ledger.read().Containers, moved) {
 		m.ledger.note(func(rs *records) { rs.edit(moved, func(r *record) { r.Host = at }) })

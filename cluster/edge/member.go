@@ -29,6 +29,7 @@ type member struct {
 	logger     *slog.Logger
 	ledger     *ledger
 	book       *addressBook
+	roster     roster
 	reach      *reach.Reach
 	guests     reach.Local // nil if reach does not run
 

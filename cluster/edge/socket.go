@@ -34,8 +34,8 @@ func (m *member) serveSocket(ctx context.Context, listener net.Listener) error {
 	command(routes, "stop", func(ctx context.Context, r edgeapi.StopRequest, _ *frames) (none, error) {
 		return none{}, m.stop(ctx, r)
 	})
-	command(routes, "members", func(ctx context.Context, _ none, _ *frames) ([]edgeapi.Member, error) {
-		return m.members(ctx)
+	command(routes, "members", func(ctx context.Context, r membersRequest, _ *frames) ([]edgeapi.Member, error) {
+		return m.members(ctx, r)
 	})
 	command(routes, "token", func(_ context.Context, lifetime time.Duration, _ *frames) (string, error) {
 		if lifetime != 0 && (lifetime < minTokenLife || lifetime > maxTokenLife) {

@@ -26,7 +26,10 @@ import (
 type EdgeSettings struct {
 	// Address is this machine's own. A new member defaults to the source address of its route to
 	// the others.
-	Address   netip.Addr
+	Address netip.Addr
+	// FixedAddress keeps the member from following its link to a new address.
+	FixedAddress *bool
+
 	CPUs      *cluster.Limit // offered; a new member offers the whole machine
 	MemoryMiB *cluster.Limit
 	CPUClass  edgeapi.CPUClass
@@ -86,7 +89,7 @@ func (m Machine) becomeMember(ctx context.Context, wanted EdgeSettings, contact 
 	if err != nil {
 		return nil, err
 	}
-	own, err := chooseEdgeAddress(wanted.Address, present.Address, contact)
+	own, err := m.edgeAddress(wanted, contact)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +162,7 @@ func (m Machine) edgeKeys(present config.Edge, own ownAddress, class edgeapi.CPU
 	api := net.JoinHostPort("127.0.0.1", strconv.Itoa(config.APIPort))
 	controller := map[string]any{"listen": api, "address": api}
 	network := map[string]any{"underlay": own.link, "address": ""}
-	if own.secondary {
+	if own.fixed {
 		network["address"] = own.prefix.String()
 	}
 	if !present.Enabled() {

@@ -7,13 +7,32 @@ import (
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/edge"
 )
 
 // ownAddress is an IPv4 address of this machine.
 type ownAddress struct {
-	prefix    netip.Prefix
-	link      string
-	secondary bool // the link has another one before it
+	prefix netip.Prefix
+	link   string
+	// fixed means that the cluster file must name it. Otherwise daemons use the link's first address.
+	fixed bool
+}
+
+// edgeAddress returns the address of a new or existing member.
+func (m Machine) edgeAddress(wanted EdgeSettings, contact netip.Addr) (ownAddress, error) {
+	settings, _ := config.Load(m.ClusterFile()) // a new member has none
+	fixed := settings.Network.Address != "" && (!wanted.Address.IsValid() || wanted.Address.String() == settings.Edge.Address)
+	if wanted.FixedAddress != nil {
+		fixed = *wanted.FixedAddress
+	}
+	present := settings.Edge.Address
+	if previous, err := netip.ParseAddr(present); err == nil && (settings.Network.Address == "" || !fixed) {
+		present = edge.FollowAddress(settings.Network.Underlay, previous).String()
+	}
+	own, err := chooseEdgeAddress(wanted.Address, present, contact)
+	own.fixed = own.fixed || fixed
+	return own, err
 }
 
 // chooseEdgeAddress returns the wanted address, or else the present one, or else the source address

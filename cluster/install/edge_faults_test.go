@@ -301,15 +301,23 @@ func (e faultyEdge) packetLoss() {
 // newAddress moves a host, and changes its offer. The asker must find its container again.
 func (e faultyEdge) newAddress() {
 	host, _ := e.hostOf("here")
-	host.inside("ip addr flush dev eth0; ip addr add 10.77.0.9/24 dev eth0; ip route add default via 10.77.0.254")
-	host.edgeRefuses(2, "use one of 10.77.0.9", "create")
-	host.edge("create", "10.77.0.9", "--memory", "100")
+	host.movesTo("10.77.0.9")
+	host.edge("create", "--memory", "100")
 	if self := items[edgeapi.Member](host, "members")[0]; self.Free.MemoryMiB != 100-16 || self.Free.CPU != 16*cluster.VCPU-100 {
 		e.Errorf("the new memory and the old CPUs are not what is offered: %+v", self)
 	}
 	eventually(e, "the asker finds the host", func() bool { return e.asker.containers()["here"].Member.String() == "10.77.0.9" })
 	e.settles(e.asker)
 	e.asker.edge("stop", "here")
+	host.edge("create", "--fixed-address")
+	host.movesTo("10.77.0.8")
+	e.reboot(host)
+	eventually(e, "the fixed address stays", func() bool { return strings.HasPrefix(host.try("members", "-f", "{{.address}}").out, "10.77.0.9\n") })
+	host.edgeRefuses(2, "use one of 10.77.0.8", "create")
+	host.edge("create", "--fixed-address=false")
+	host.movesTo("10.77.0.9")
+	e.reboot(host)
+	eventually(e, "it boots with the new address", func() bool { return strings.HasPrefix(host.try("members", "-f", "{{.address}}").out, "10.77.0.9\n") })
 	e.hosts[slices.IndexFunc(e.hosts, func(c computer) bool { return c.name == host.name })].address = "10.77.0.9"
 }
 

@@ -82,6 +82,7 @@ func TestMachineEdge(t *testing.T) {
 		t.Errorf("the engine has %+v after stop", left)
 	}
 	askersAreIsolated(t, docker, first, fast)
+	fast = memberFollowsItsAddress(t, docker, first, fast)
 	if !testing.Short() {
 		colocatedPairWorks(t, first)
 	}
@@ -94,6 +95,9 @@ func TestMachineEdge(t *testing.T) {
 		shell(t, "ip link set port1 nomaster")
 	}
 	late.edge("join", fast.address, token)
+	if listed := fast.edge("members", "-f", "{{.address}} {{.silent}}"); !strings.Contains(listed, first.address+" true") {
+		t.Errorf("the lost member is not silent:\n%s", listed)
+	}
 	colocatedPairWorks(t, late)
 	server := spreadPairWorks(t, late)
 	// The client reaches published ports, but not the members themselves.
@@ -178,6 +182,9 @@ func askersAreIsolated(t *testing.T, docker *engine.Client, guest, host computer
 		})
 	}
 	probes.Wait()
+	shell(t, `ip addr add 192.168.77.1/32 dev lo; busybox httpd -f -p 192.168.77.1:80 -h "$1" >&- 2>&- & trap "kill $!; ip addr del 192.168.77.1/32 dev lo" EXIT
+		until nsenter --net=/run/netns/machine-$2 busybox nc -w 5 192.168.77.1 80 </dev/null; do sleep 0.1; done
+		! docker exec $3 nc -w 2 192.168.77.1 80 </dev/null`, t.TempDir(), host.number(), db) // a private network behind the router
 
 	own := run(host, "db")
 	if name := inside(own, "hostname"); name != "db" {
@@ -189,6 +196,22 @@ func askersAreIsolated(t *testing.T, docker *engine.Client, guest, host computer
 	reads(db, host.address, "8082", "app-of-"+host.name)
 	guest.edge("stop", "db", "app")
 	host.edge("stop", "db", "app")
+}
+
+// memberFollowsItsAddress gives a running host a new address, and returns the moved host.
+func memberFollowsItsAddress(t *testing.T, docker *engine.Client, asker, host computer) computer {
+	t.Helper()
+	asker.edge("run", "--cpu-class", "high", "--memory", "16", "--name", "moved", "-p", "8083:80", busybox, "sh", "-c", "echo moved >index.html && exec httpd -f")
+	before := inEngine(t, docker, "echo moved")[0].ID
+	host.address = "10.77.0.99"
+	host.movesTo(host.address)
+	eventually(t, "the asker lists the new address", func() bool { return asker.containers()["moved"].Member.String() == host.address })
+	serves(t, asker.containers()["moved"], "moved")
+	if own := host.edge("token", "-f", "{{.address}}"); strings.TrimSpace(own) != host.address || inEngine(t, docker, "echo moved")[0].ID != before {
+		t.Errorf("the host prints the address %s, or has replaced its guest", own)
+	}
+	asker.edge("stop", "moved")
+	return host
 }
 
 func colocatedPairWorks(t *testing.T, c computer) {

@@ -181,6 +181,12 @@ func (c computer) inside(script string) {
 	shell(c.t, `nsenter --net=/run/netns/machine-$1 sh -ec "$2"`, c.number(), script)
 }
 
+// movesTo replaces the machine's address, as a DHCP client does.
+func (c computer) movesTo(address string) {
+	c.t.Helper()
+	c.inside("ip addr flush dev eth0; ip addr add " + address + "/24 dev eth0; ip route add default via 10.77.0.254")
+}
+
 // cluster runs a command as the operator of the member's own cluster.
 func (c computer) cluster(args ...string) {
 	c.t.Helper()

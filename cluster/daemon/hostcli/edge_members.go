@@ -19,8 +19,13 @@ var memberColumns = terminal.Columns("address, free cpus, free memory, cpu class
 	"free memory": func(m edgeapi.Member) string { return fmt.Sprint(m.Free.MemoryMiB, " MiB") },
 	"seen": func(m edgeapi.Member) string {
 		seen := time.Duration(m.Age).Round(time.Second).String() + " ago"
-		if m.Self {
+		switch {
+		case m.Self:
 			seen = "self"
+		case m.Silent && m.Age == 0:
+			return "silent"
+		case m.Silent:
+			return seen + ", silent"
 		}
 		if m.Unreachable {
 			seen += ", unreachable"
@@ -34,9 +39,9 @@ func (e *edgeCommands) members() *cli.Command {
 		Name:        "members",
 		Usage:       "List this member and those that it knows",
 		UsageText:   "  sudo ciao edge members",
-		Description: "A member knows at most 64 others. One that has failed stays listed for up to 10 minutes.",
+		Description: "A member knows at most 64 others, and the hosts of its containers. It calls each, and marks those that do not answer as silent.",
 		Action: e.connected(func(run *cli.Context, daemon *edge.Client) error {
-			members, err := daemon.Members(run.Context)
+			members, err := daemon.ProbeMembers(run.Context)
 			if err != nil {
 				return err
 			}

@@ -18,13 +18,21 @@ import (
 )
 
 // memberFlags are the flags of create and join.
-type memberFlags struct{ address, cpus, memory, class string }
+type memberFlags struct {
+	address, cpus, memory, class string
+	fixed                        *bool
+}
 
 func (f *memberFlags) flags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "cpus", Destination: &f.cpus, Action: terminal.NotEmpty("cpus"), Usage: "offer this `NUMBER` of CPUs, or all; 0 hosts nothing"},
 		&cli.StringFlag{Name: "memory", Destination: &f.memory, Action: terminal.NotEmpty("memory"), Usage: "offer this `SIZE` of memory (MiB, or such as 4GiB), or all"},
 		cpuClassFlag(&f.class, "`CLASS` of this machine's CPUs: low or high"),
+		&cli.BoolFlag{
+			Name:   "fixed-address",
+			Action: func(_ *cli.Context, fixed bool) error { f.fixed = &fixed; return nil },
+			Usage:  "keep the address even if the machine gets another one",
+		},
 		&cli.StringFlag{Name: "hostIP", Aliases: []string{"hip"}, Hidden: true, Destination: &f.address}, // CARAVELA's
 	}
 }
@@ -55,6 +63,7 @@ func (f *memberFlags) settings(own []string) (s install.EdgeSettings, err error)
 	if s.MemoryMiB, err = parseOffer(f.memory, parseMemory); err != nil {
 		return s, err
 	}
+	s.FixedAddress = f.fixed
 	s.CPUClass, err = parseCPUClass(f.class)
 	return s, err
 }

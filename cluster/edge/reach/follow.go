@@ -69,13 +69,17 @@ func (r *Reach) chooseFollowed(known []peer.Ref, full bool) {
 	}
 }
 
-// Heard repeats failed calls to a member that answers again, as it does when a partition heals.
+// Heard repeats failed calls to a member that answers again, as it does when a partition heals. If
+// the member has moved, Heard closes the ports of its old address, which another machine may get.
 func (r *Reach) Heard(member peer.Ref) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, f := range r.state.Followed {
-		if f.Ref == member {
+		switch {
+		case f.Ref == member:
 			f.resume()
+		case f.Ref.ID == member.ID && f.Failures < maxFailures:
+			r.close(f)
 		}
 	}
 	for _, w := range r.state.Watchers {
@@ -94,9 +98,14 @@ func (r *Reach) Left(id string) {
 	defer r.mu.Unlock()
 	for _, f := range r.state.Followed {
 		if f.Ref.ID == id {
-			f.Ports, f.Failures, f.latest, r.dirty = nil, maxFailures, f.begun, true
+			r.close(f)
 		}
 	}
+}
+
+// close closes a member's ports until it answers again.
+func (r *Reach) close(f *followed) {
+	f.Ports, f.Failures, f.latest, r.dirty = nil, maxFailures, f.begun, true
 	r.poke()
 }
 

@@ -340,6 +340,20 @@ func TestPortsCloseWhenAMemberLeavesOrIsReplaced(t *testing.T) {
 	})
 }
 
+func TestPortsOfAnOldAddressClose(t *testing.T) {
+	inEdge(t, func(t *testing.T, e *edge) {
+		a, b := e.add(1), e.add(2, 80)
+		e.set(func() { e.known = []peer.Ref{b.Ref} })
+		b.stop()
+		b.Address = address(9)
+		b.start()
+		e.set(func() { e.known = []peer.Ref{b.Ref} })
+		a.reach.Heard(b.Ref)
+		time.Sleep(time.Second)
+		a.cnci.opens("", "2:80", "2:80 9:80", "9:80")
+	})
+}
+
 func TestLargeEdge(t *testing.T) {
 	inEdge(t, func(t *testing.T, e *edge) {
 		asker, b, c, stranger := e.add(1), e.add(2, 80), e.add(3, 90), e.add(4, 70)

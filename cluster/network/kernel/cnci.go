@@ -39,7 +39,9 @@ type SharedAddress struct {
 	Machine string     // path of the machine's namespace
 	Link    string     // the machine's link to the underlay
 	Address netip.Addr // one of several; invalid is the first
-	// private ranges that stay open although Link is point-to-point
+	// ClosePrivate closes all private ranges to tenants, as a point-to-point Link does.
+	ClosePrivate bool
+	// private ranges that stay open in both cases
 	Allowed []netip.Prefix
 	// files that name the machine's DNS servers; nil is dhcp.ResolvFiles
 	ResolvFiles []string

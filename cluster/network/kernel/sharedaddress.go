@@ -49,7 +49,7 @@ func (s *shared) adapt(wanted network.CNCI) (network.CNCI, []network.Unclaimed) 
 		wanted.Exceptions = wanted.Exceptions.On(s.address.last.Addr(), wanted)
 	}
 	wanted.Blocked = append(slices.Clone(wanted.Blocked), s.address.last.Masked())
-	if s.address.pointToPoint {
+	if s.address.pointToPoint || s.config.ClosePrivate {
 		wanted.Blocked = append(wanted.Blocked, network.PrivateRanges(s.config.Allowed)...)
 	}
 	return wanted, unable

@@ -1,0 +1,32 @@
+package edge
+
+import (
+	"cmp"
+	"net"
+	"net/netip"
+)
+
+// FollowAddress returns the previous address while a link has it, and otherwise the link's first
+// IPv4 address. A link without one, as early in a boot, leaves the previous address in place.
+func FollowAddress(link string, previous netip.Addr) netip.Addr {
+	found, err := net.InterfaceByName(link)
+	if err != nil {
+		return previous
+	}
+	addresses, _ := found.Addrs() // none if the link is gone
+	return follow(addresses, previous)
+}
+
+func follow(addresses []net.Addr, previous netip.Addr) netip.Addr {
+	var first netip.Addr
+	for _, text := range addresses {
+		prefix, _ := netip.ParsePrefix(text.String()) // an invalid one matches no case
+		switch address := prefix.Addr(); {
+		case address == previous:
+			return previous
+		case address.Is4() && address.IsGlobalUnicast():
+			first = cmp.Or(first, address)
+		}
+	}
+	return cmp.Or(first, previous)
+}
