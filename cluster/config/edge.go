@@ -12,6 +12,9 @@ type Edge struct {
 	Address   string `yaml:"address"`   // IPv4 address that other members dial; empty disables it
 	CPUClass  string `yaml:"cpu_class"` // low or high
 	Directory string `yaml:"directory"` // only root can enter it
+	// Disk space of all guests and of one, with their images. Zero is the default.
+	DiskMiB          cluster.Limit `yaml:"disk_mib,omitempty"`
+	ContainerDiskMiB cluster.Limit `yaml:"container_disk_mib,omitempty"`
 }
 
 // EdgeSocket is the name of the daemon's Unix socket in [Edge.StateDirectory].
@@ -42,5 +45,7 @@ func (e Edge) validate(problems *cluster.Problems) {
 	address, err := netip.ParseAddr(e.Address)
 	problems.AddIf(err != nil || !address.Is4(), "edge.address", "%q is not an IPv4 address such as 192.0.2.1", e.Address)
 	problems.AddIf(e.CPUClass != "low" && e.CPUClass != "high", "edge.cpu_class", "%q is not a CPU class; use low or high", e.CPUClass)
+	problems.AddIf(e.DiskMiB < cluster.Unlimited, "edge.disk_mib", "must be a number of MiB, or unlimited")
+	problems.AddIf(e.ContainerDiskMiB < cluster.Unlimited, "edge.container_disk_mib", "must be a number of MiB, or unlimited")
 	problems.AddIf(!filepath.IsAbs(e.Directory), "edge.directory", "%q must be an absolute path", e.Directory)
 }

@@ -72,11 +72,15 @@ func (n node) containers() (driver.Driver, part, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	made, err := container.New(container.Config{
+	settings := container.Config{
 		Cluster: n.Config.Name, Node: n.id, Host: n.Config.Launcher.Docker, Log: n.logger,
 		// how many fewer is the launcher's to say
 		Parallel: cmp.Or(n.Config.Launcher.MaxParallelStarts, launcher.DefaultMaxParallelStarts()),
-	})
+	}
+	if n.Config.Edge.Enabled() {
+		return n.guardedContainers(settings, plugin.Run)
+	}
+	made, err := container.New(settings)
 	return made, plugin.Run, err
 }
 

@@ -63,6 +63,7 @@ func runMember(ctx context.Context, e Environment) error {
 	local, err := host.New(host.Config{
 		Client:           tenant,
 		Directory:        "host",
+		DiskFullFile:     edgeapi.DiskFullFile,
 		ReserveMemoryMiB: e.Config.Launcher.ReserveMemoryMiB,
 		CPUClass:         edgeapi.CPUClass(settings.CPUClass),
 		TimeScale:        e.Config.TimeScale,

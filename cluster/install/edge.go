@@ -33,6 +33,9 @@ type EdgeSettings struct {
 	CPUs      *cluster.Limit // offered; a new member offers the whole machine
 	MemoryMiB *cluster.Limit
 	CPUClass  edgeapi.CPUClass
+
+	DiskMiB          *cluster.Limit // of all guests; see config.Edge
+	ContainerDiskMiB *cluster.Limit
 }
 
 // Refusals of commands that are meant for the other mode.
@@ -111,7 +114,7 @@ func (m Machine) becomeMember(ctx context.Context, wanted EdgeSettings, contact 
 	settings, authority, err := m.found(ctx, First{
 		Address:  own.prefix.Addr().String(),
 		External: config.SharedAddress,
-		keys:     m.edgeKeys(present, own, wanted.CPUClass),
+		keys:     m.edgeKeys(present, own, wanted),
 	})
 	if err != nil {
 		return nil, err
@@ -157,7 +160,7 @@ func (m Machine) edgePorts() []int {
 
 // edgeKeys returns the keys of the cluster file that differ from those of `ciao init`. The defaults
 // of a new member are the operator's to change afterwards.
-func (m Machine) edgeKeys(present config.Edge, own ownAddress, class edgeapi.CPUClass) map[string]any {
+func (m Machine) edgeKeys(present config.Edge, own ownAddress, wanted EdgeSettings) map[string]any {
 	scheduler := net.JoinHostPort("127.0.0.1", strconv.Itoa(config.SSNTPPort))
 	api := net.JoinHostPort("127.0.0.1", strconv.Itoa(config.APIPort))
 	controller := map[string]any{"listen": api, "address": api}
@@ -169,15 +172,21 @@ func (m Machine) edgeKeys(present config.Edge, own ownAddress, class edgeapi.CPU
 		network["open"] = []string{fmt.Sprint(edgeapi.Port, "/tcp")}
 		network["mtu"] = 0 // no tunnel leaves the machine, so it follows the link
 	}
+	member := map[string]any{
+		"address":   own.prefix.Addr().String(),
+		"cpu_class": cmp.Or(string(wanted.CPUClass), present.CPUClass, string(edgeapi.Low)),
+		"directory": present.Directory,
+	}
+	for key, limit := range map[string]*cluster.Limit{"disk_mib": wanted.DiskMiB, "container_disk_mib": wanted.ContainerDiskMiB} {
+		if limit != nil {
+			member[key] = limit
+		}
+	}
 	keys := map[string]any{
 		"scheduler":  map[string]any{"listen": scheduler, "addresses": []string{scheduler}},
 		"controller": controller,
 		"network":    network,
-		"edge": map[string]any{
-			"address":   own.prefix.Addr().String(),
-			"cpu_class": cmp.Or(string(class), present.CPUClass, string(edgeapi.Low)),
-			"directory": present.Directory,
-		},
+		"edge":       member,
 	}
 	if netns := m.sharedEngine(); netns != "" {
 		keys["launcher"] = map[string]any{"docker_netns": netns}

@@ -193,10 +193,13 @@ func parseEnvironment(variables []string) (environment map[string]string, err er
 }
 
 // parseMemory returns MiB, rounded up.
-func parseMemory(text string) (int64, error) {
+func parseMemory(text string) (int64, error) { return parseMiB("--memory", text) }
+
+// parseMiB rounds the size that a flag names up to MiB.
+func parseMiB(flag, text string) (int64, error) {
 	bytes, err := terminal.Size(text, "MiB")
 	if err != nil {
-		return 0, terminal.Usage("--memory: %w", err)
+		return 0, terminal.Usage("%s: %w", flag, err)
 	}
 	return (bytes-1)>>20 + 1, nil
 }

@@ -20,6 +20,7 @@ import (
 // memberFlags are the flags of create and join.
 type memberFlags struct {
 	address, cpus, memory, class string
+	disk, containerDisk          string
 	fixed                        *bool
 }
 
@@ -27,6 +28,18 @@ func (f *memberFlags) flags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "cpus", Destination: &f.cpus, Action: terminal.NotEmpty("cpus"), Usage: "offer this `NUMBER` of CPUs, or all; 0 hosts nothing"},
 		&cli.StringFlag{Name: "memory", Destination: &f.memory, Action: terminal.NotEmpty("memory"), Usage: "offer this `SIZE` of memory (MiB, or such as 4GiB), or all"},
+		&cli.StringFlag{
+			Name:        "disk",
+			Destination: &f.disk,
+			Action:      terminal.NotEmpty("disk"),
+			Usage:       "offer this `SIZE` of disk for containers and their images, or all (default: a quarter of Docker's disk)",
+		},
+		&cli.StringFlag{
+			Name:        "container-disk",
+			Destination: &f.containerDisk,
+			Action:      terminal.NotEmpty("container-disk"),
+			Usage:       "stop a container that uses more than this `SIZE` of disk (default: half of --disk, at most 10GiB)",
+		},
 		cpuClassFlag(&f.class, "`CLASS` of this machine's CPUs: low or high"),
 		&cli.BoolFlag{
 			Name:   "fixed-address",
@@ -63,6 +76,12 @@ func (f *memberFlags) settings(own []string) (s install.EdgeSettings, err error)
 	if s.MemoryMiB, err = parseOffer(f.memory, parseMemory); err != nil {
 		return s, err
 	}
+	if s.DiskMiB, err = parseOffer(f.disk, parseDisk("--disk")); err != nil {
+		return s, err
+	}
+	if s.ContainerDiskMiB, err = parseOffer(f.containerDisk, parseDisk("--container-disk")); err != nil {
+		return s, err
+	}
 	s.FixedAddress = f.fixed
 	s.CPUClass, err = parseCPUClass(f.class)
 	return s, err
@@ -81,6 +100,10 @@ func parseOffer(text string, parse func(string) (int64, error)) (*cluster.Limit,
 	return &limit, err
 }
 
+func parseDisk(flag string) func(string) (int64, error) {
+	return func(text string) (int64, error) { return parseMiB(flag, text) }
+}
+
 func parseMemberAddress(text string) (netip.Addr, error) {
 	if strings.Contains(text, "ciao1.") { // never repeat a secret
 		return netip.Addr{}, terminal.Usage("the token must be the last argument of join: ciao edge join [IP] MEMBER-IP TOKEN")
@@ -92,7 +115,7 @@ func parseMemberAddress(text string) (netip.Addr, error) {
 	return address, nil
 }
 
-const repeatedSetUp = `A new member offers the whole machine, in the class low. Repeat the command to change the offer
+const repeatedSetUp = `A new member offers all CPUs and memory, in the class low. Repeat the command to change the offer
 or the address, or to repair the member; what you omit keeps its value.`
 
 func (e *edgeCommands) create() *cli.Command {

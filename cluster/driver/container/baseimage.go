@@ -108,7 +108,7 @@ func reserved(name string) bool {
 		return false
 	}
 	first, _, nested := strings.Cut(reference.FamiliarName(named), "/")
-	return nested && (first == "ciao-uploaded" || first == "ciao-kept" || first == privateRepositories) || first == "moby-dangling" || isBuildName(name)
+	return nested && (first == "ciao-uploaded" || first == "ciao-kept" || first == PrivateRepositories) || first == "moby-dangling" || isBuildName(name)
 }
 
 func isBuildName(name string) bool {

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/docker/docker/api/types/system"
+	"github.com/docker/docker/client"
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
@@ -39,7 +40,8 @@ func (d *Driver) Full(ctx context.Context) string {
 	d.room.mu.Lock()
 	defer d.room.mu.Unlock()
 	if len(d.room.disks) == 0 {
-		for _, directory := range d.directories(ctx) {
+		_, directories := d.LocalEngine(ctx)
+		for _, directory := range directories {
 			if _, err := os.Stat(directory); err == nil {
 				d.room.disks = append(d.room.disks, disk{directory: directory})
 			}
@@ -73,20 +75,21 @@ func (d *disk) look() error {
 	return nil
 }
 
-// directories are the directories of an engine on this machine; none if it does not answer.
-func (d *Driver) directories(ctx context.Context) []string {
+// LocalEngine returns the engine's client, and the directories of its images and containers. There
+// are none if it does not answer, or is on another machine.
+func (d *Driver) LocalEngine(ctx context.Context) (*client.Client, []string) {
 	if !strings.HasPrefix(d.engine().DaemonHost(), "unix://") || d.ready(ctx) != nil {
-		return nil
+		return d.engine(), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
 	info, err := d.engine().Info(ctx)
 	if err != nil || info.DockerRootDir == "" {
-		return nil
+		return d.engine(), nil
 	}
 	// without the file, containerd has its defaults
 	configuration, _ := os.ReadFile("/etc/containerd/config.toml")
-	return directoriesOf(info, string(configuration))
+	return d.engine(), directoriesOf(info, string(configuration))
 }
 
 // directoriesOf returns where images and containers are: in the engine's directory, or in

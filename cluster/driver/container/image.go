@@ -107,9 +107,18 @@ func (s *imageStore) pull(ctx context.Context, key, anonymous string, progress f
 	})
 }
 
-// pullNow gives up when the registry sends nothing for pullSilence. login is encoded, or empty.
+// pullNow pulls an image. login is encoded, or empty.
 func (s *imageStore) pullNow(reference, login string, tell func(string)) error {
-	ctx, cancel := context.WithCancelCause(s.life)
+	download := func(ctx context.Context) error { return s.download(ctx, reference, login, tell) }
+	if s.config.WrapPull != nil {
+		return s.config.WrapPull(s.life, reference, download)
+	}
+	return download(s.life)
+}
+
+// download gives up when the registry sends nothing for pullSilence.
+func (s *imageStore) download(ctx context.Context, reference, login string, tell func(string)) error {
+	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(pullSilence, func() {
 		cancel(fmt.Errorf("the registry sent nothing for %s", pullSilence))

@@ -26,12 +26,13 @@ import (
 //   - A mark is a tag of an empty image. It says that a name REPOSITORY@DIGEST may come from a
 //     private pull. It is made before that pull, and stays until the cluster is removed.
 
-const privateRepositories = "ciao-private"
+// PrivateRepositories begins the names of grants and marks.
+const PrivateRepositories = "ciao-private"
 
-func (s *imageStore) grantRepository() string { return privateRepositories + "/" + s.config.Cluster }
+func (s *imageStore) grantRepository() string { return PrivateRepositories + "/" + s.config.Cluster }
 
 func markRepository(clusterName string) string {
-	return privateRepositories + "/" + clusterName + "/marks"
+	return PrivateRepositories + "/" + clusterName + "/marks"
 }
 
 func hashOf(parts ...string) string {

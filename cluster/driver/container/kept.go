@@ -171,7 +171,7 @@ func (d *Driver) commit(ctx context.Context, instance driver.Instance, found con
 // syncEngine flushes the engine's file systems. The engine does not sync a new layer, so a power
 // failure could otherwise keep the container's removal and lose the copy of its files.
 func (d *Driver) syncEngine(ctx context.Context) error {
-	directories := d.directories(ctx)
+	_, directories := d.LocalEngine(ctx)
 	result := make(chan error, 1)
 	go func() { // syncfs(2) cannot be cancelled
 		var errs error

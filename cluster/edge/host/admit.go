@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -25,6 +26,9 @@ func (h *Host) admit(ctx context.Context, k key, p edgeapi.Placement, all []api.
 	}
 	if _, recorded := h.ledger.open(); max(recorded, len(all))+len(p.Containers) > maxContainers {
 		return nil, refuse("a member hosts at most %d containers", maxContainers)
+	}
+	if reason, err := os.ReadFile(h.config.DiskFullFile); err == nil {
+		return nil, refuse("%s", cmp.Or(string(reason), "the host's disk is full"))
 	}
 	var need cluster.Resources
 	for _, c := range p.Containers {

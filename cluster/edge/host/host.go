@@ -27,6 +27,8 @@ type Config struct {
 	Client    *client.Client // acts for the tenant edge
 	Directory string         // of the ledger; it may be relative
 	CPUClass  edgeapi.CPUClass
+	// DiskFullFile is the path of edgeapi.DiskFullFile.
+	DiskFullFile string
 	// Machine is what the machine can give to containers. Zero means its processors, and its memory
 	// without ReserveMemoryMiB.
 	Machine          cluster.Resources

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -96,6 +97,8 @@ func (h *Host) statuses(k key, instances []api.Instance, starting bool) (all []e
 			s.Volumes = []string{"a VOLUME of " + cmp.Or(g.Image, "its image")}
 		}
 		switch {
+		case i.Cause == edgeapi.CauseDisk && i.State == cluster.Starting:
+			s.State, s.Reason = string(cluster.Stopped), strings.TrimPrefix(i.Reason, "retrying; last attempt: ")
 		case len(i.Refusals) > 0 && (i.State == cluster.Pending || i.State == cluster.Failed):
 			// The cluster looks for another node, but a member has only one.
 			s.State, s.Reason = string(cluster.Failed), i.Refusals[len(i.Refusals)-1].Reason

@@ -1,0 +1,37 @@
+package daemon
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/container"
+	"github.com/ciaocloud/ciao/cluster/edge/disk"
+	"github.com/ciaocloud/ciao/ssntp/certs"
+)
+
+// guardedContainers returns the container driver of a member of an edge, which bounds the disk use
+// of guests, and the part that runs it together with the network plugin.
+func (n node) guardedContainers(settings container.Config, plugin part) (driver.Driver, part, error) {
+	guard, err := disk.New(disk.Config{
+		Driver:          settings,
+		Limits:          disk.Limits{TotalMiB: n.Config.Edge.DiskMiB, ContainerMiB: n.Config.Edge.ContainerDiskMiB},
+		Tenant:          n.guestTenant,
+		StateFile:       filepath.Join(n.Config.Edge.Directory, "disk.json"),
+		MemberDirectory: n.Config.Edge.StateDirectory(),
+	})
+	return guard, func(ctx context.Context) error { return together(ctx, plugin, guard.Run) }, err
+}
+
+// guestTenant returns the id of the tenant edge. The launcher starts before that exists, and a
+// repair may replace it.
+func (n node) guestTenant() string {
+	c, err := certs.LoadCertificate(n.Config.PKI.EdgeTenantFile())
+	if err != nil {
+		return ""
+	}
+	if tenants := certs.Inspect(c).Tenants; len(tenants) > 0 {
+		return tenants[0]
+	}
+	return ""
+}

@@ -1,0 +1,70 @@
+package disk
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+func TestSizeCountsBlocksAndInodes(t *testing.T) {
+	root, outside := t.TempDir(), filepath.Join(t.TempDir(), "file")
+	data := bytes.Repeat([]byte("x"), 2*mib)
+	require.NoError(t, os.WriteFile(outside, data, 0o600))
+	require.NoError(t, os.Symlink(outside, root+"/link"))
+	require.NoError(t, os.WriteFile(root+"/data", data, 0o600))
+	require.NoError(t, os.Link(root+"/data", root+"/same"))
+	require.NoError(t, os.WriteFile(root+"/sparse", nil, 0o600))
+	require.NoError(t, os.Truncate(root+"/sparse", gib))
+	for i := range mib / inodeBytes {
+		require.NoError(t, os.WriteFile(fmt.Sprint(root, "/", i), nil, 0o600))
+	}
+	if size := sizeOf([]string{root, root + "/gone"}); size/mib != 3 {
+		t.Errorf("%d KiB, want a little over 3 MiB", size>>10)
+	}
+}
+
+func TestPreallocatedBlocksAreReleasedWithoutLoss(t *testing.T) {
+	root := t.TempDir()
+	file, err := os.Create(root + "/file")
+	require.NoError(t, err)
+	defer file.Close()
+	require.NoError(t, unix.Fallocate(int(file.Fd()), 0, 0, 32*mib))
+	require.NoError(t, unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 32*mib, 32*mib))
+	want := make([]byte, 32*mib)
+	for _, offset := range []int64{0, 16*mib + 1} {
+		copy(want[offset:], "data")
+		_, err = file.WriteAt([]byte("data"), offset)
+		require.NoError(t, err)
+	}
+	before := sizeOf([]string{root})
+	walk(root, releasePreallocated)
+	after := sizeOf([]string{root})
+	got, err := os.ReadFile(file.Name())
+	require.NoError(t, err)
+	if before < 64*mib || after > 8*mib || !bytes.Equal(got, want) {
+		t.Errorf("%d MiB before, %d after; same content: %t", before/mib, after/mib, bytes.Equal(got, want))
+	}
+}
+
+func TestAnnouncementFollowsNoLink(t *testing.T) {
+	directory, victim := t.TempDir(), filepath.Join(t.TempDir(), "victim")
+	name := filepath.Join(directory, edgeapi.DiskFullFile)
+	require.NoError(t, os.Symlink(victim, name))
+	require.NoError(t, os.Symlink(victim, name+".new"))
+	require.NoError(t, announce(directory, "full"))
+	text, _ := os.ReadFile(name) // empty after a failure
+	if _, err := os.Stat(victim); err == nil || string(text) != "full" {
+		t.Errorf("announced %q; the link's target: %v", text, err)
+	}
+	require.NoError(t, announce(directory, ""))
+	if _, err := os.Lstat(name); err == nil {
+		t.Error("the announcement stays")
+	}
+}

@@ -1,0 +1,249 @@
+// Package disk bounds the disk space of a member's guests: their writable layers, volumes and logs,
+// and the images that were pulled for them. Ordinary file systems have no quotas for directories,
+// so it measures them, and stops a guest that has written too much. It never deletes a guest's
+// data. It runs in the launcher, around the container driver. Start reading at [Guard.Run].
+package disk
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/container"
+	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/internal/statefile"
+)
+
+// Config configures a Guard.
+type Config struct {
+	Driver container.Config
+	Limits Limits
+	// Tenant returns the id of the guests' tenant; empty until that exists.
+	Tenant    func() string
+	StateFile string
+	// MemberDirectory gets edgeapi.DiskFullFile while new guests must be refused.
+	MemberDirectory string
+}
+
+// Guard is a container driver that bounds the disk use of one tenant. [Guard.Run] must run beside
+// it.
+type Guard struct {
+	*container.Driver
+	config Config
+	log    *slog.Logger
+	wake   chan struct{} // a guest was created or deleted
+	first  sync.Once     // the survey that must precede the first start
+
+	surveying sync.Mutex // guards the fields up to mu
+	state     state
+	policy    policy
+	layers    map[string]string // writable layers, by container
+	failing   bool
+
+	mu     sync.Mutex
+	latest verdict
+	pulls  pulls
+}
+
+// state is the content of Config.StateFile.
+type state struct {
+	// Inherited has the sizes that guests had when the guard first ran, by instance. Those bytes
+	// never count, so an upgrade stops nothing. It is nil before that.
+	Inherited map[string]int64       `json:"inherited"`
+	Images    map[string]pulledImage `json:"images"` // by id
+}
+
+// New returns a guard with its driver. It does not call the engine.
+func New(config Config) (*Guard, error) {
+	g := &Guard{
+		config: config,
+		log:    cmp.Or(config.Driver.Log, slog.New(slog.DiscardHandler)),
+		wake:   make(chan struct{}, 1),
+		policy: policy{limits: config.Limits},
+		pulls:  pulls{wanted: map[string]demand{}},
+	}
+	var err error
+	if g.state, err = statefile.ReadJSON[state](config.StateFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		g.log.Warn("cannot read the disk use of guests; counting from now", "error", err)
+		g.state = state{}
+	}
+	if g.state.Images == nil {
+		g.state.Images = map[string]pulledImage{}
+	}
+	config.Driver.WrapPull = g.wrapPull
+	g.Driver, err = container.New(config.Driver)
+	return g, err
+}
+
+// Create refuses a guest that the guard has stopped. The launcher keeps trying, so the guest
+// resumes when it may.
+func (g *Guard) Create(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
+	if instance.Tenant != g.config.Tenant() {
+		return g.Driver.Create(ctx, instance, progress)
+	}
+	g.first.Do(func() { g.survey(ctx) })
+	if reason := g.verdict().stopped[instance.ID]; reason != "" {
+		return cluster.WithCause(edgeapi.Errorf(cluster.ErrUnavailable, "%s", reason), edgeapi.CauseDisk)
+	}
+	defer g.poke()
+	defer g.demand(instance.Spec.Image)()
+	return g.Driver.Create(ctx, instance, progress)
+}
+
+// Delete also releases a guest's share of the offer.
+func (g *Guard) Delete(ctx context.Context, id string) error {
+	defer g.poke()
+	return g.Driver.Delete(ctx, id)
+}
+
+func (g *Guard) poke() {
+	select {
+	case g.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (g *Guard) verdict() verdict {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.latest
+}
+
+const (
+	poll        = 250 * time.Millisecond // of the free space, which costs one system call
+	surveyEvery = 30 * time.Second
+)
+
+// Run enforces the limits until ctx ends. A survey reads all of the guests' directories, so it is
+// repeated early only when the disk has lost enough space for some guest to have reached a limit.
+func (g *Guard) Run(ctx context.Context) error {
+	for ctx.Err() == nil {
+		began := time.Now()
+		g.survey(ctx)
+		g.awaitChange(ctx, time.Since(began))
+	}
+	return nil
+}
+
+// awaitChange returns when the next survey is due. Its pauses grow with the cost of the last one.
+func (g *Guard) awaitChange(ctx context.Context, cost time.Duration) {
+	v, began := g.verdict(), time.Now()
+	pause, previous, consumed := max(surveyEvery, 50*cost), v.space, int64(0)
+	for time.Since(began) < pause {
+		next := pause - time.Since(began)
+		if v.guests > 0 {
+			next = min(next, poll)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-g.wake:
+			pause = min(pause, max(poll, 4*cost))
+		case <-time.After(next):
+		}
+		now := spaceOf(v.directories)
+		if consumed += max(0, now.consumedSince(previous)); consumed > v.headroom {
+			pause = min(pause, cost)
+		}
+		previous = now
+	}
+}
+
+// survey measures the guests, and acts on the result. After a failure, the last verdict stands.
+func (g *Guard) survey(ctx context.Context) {
+	g.surveying.Lock()
+	defer g.surveying.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, surveyLimit)
+	defer cancel()
+	err := g.enforce(ctx)
+	if err != nil && !g.failing && ctx.Err() != context.Canceled {
+		g.log.Warn("cannot bound the disk use of guests; retrying", "error", err)
+	}
+	g.failing = err != nil
+}
+
+const surveyLimit = 10 * time.Minute
+
+func (g *Guard) enforce(ctx context.Context) error {
+	found, err := g.measure(ctx)
+	if err != nil {
+		return err
+	}
+	err = errors.Join(g.inherit(found.guests), g.collectImages(ctx, found))
+	use := usage{space: spaceOf(found.directories)}
+	use.space.used, use.space.inodes = found.space.used, found.space.inodes // what was written meanwhile is still to be found
+	for _, image := range g.state.Images {
+		use.images += image.Bytes
+	}
+	for _, c := range found.guests {
+		files := max(0, c.bytes-g.state.Inherited[c.instance])
+		use.guests = append(use.guests, guestUsage{instance: c.instance, files: files, image: g.state.Images[c.image].Bytes})
+	}
+	v := g.policy.judge(use)
+	v.directories = found.directories
+	g.mu.Lock()
+	before := g.latest
+	g.latest = v
+	g.mu.Unlock()
+	for _, c := range found.guests {
+		if reason := v.stopped[c.instance]; reason != "" && (c.running || before.stopped[c.instance] == "") {
+			err = errors.Join(err, g.stop(ctx, c, reason))
+		}
+	}
+	return errors.Join(err, announce(g.config.MemberDirectory, v.full))
+}
+
+// inherit notes the sizes of the guests that are older than the guard.
+func (g *Guard) inherit(guests []guest) error {
+	if g.state.Inherited != nil {
+		return nil
+	}
+	g.state.Inherited = map[string]int64{}
+	for _, c := range guests {
+		g.state.Inherited[c.instance] = c.bytes
+	}
+	return g.save()
+}
+
+func (g *Guard) save() error { return statefile.WriteJSON(g.config.StateFile, g.state, true) }
+
+// stop kills a guest, because it would keep writing during a grace period.
+func (g *Guard) stop(ctx context.Context, c guest, reason string) error {
+	g.log.Warn("stopping a guest", "instance", c.instance, "reason", reason)
+	if err := g.Stop(ctx, c.instance, 0); err != nil {
+		return err
+	}
+	for _, path := range c.paths {
+		walk(path, releasePreallocated)
+	}
+	g.poke()
+	return nil
+}
+
+// announce tells the member daemon whether to refuse new guests. The directory belongs to that
+// unprivileged daemon, so no existing file is opened.
+func announce(directory, full string) error {
+	root, err := os.OpenRoot(directory)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if full == "" {
+		return root.RemoveAll(edgeapi.DiskFullFile)
+	}
+	const next = edgeapi.DiskFullFile + ".new"
+	_ = root.Remove(next) // the next call reports what matters
+	file, err := root.OpenFile(next, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteString(full) // on a full disk, the empty file still counts
+	return errors.Join(err, file.Chmod(0o644), file.Close(), root.Rename(next, edgeapi.DiskFullFile))
+}

@@ -1,0 +1,112 @@
+package disk
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Limits are a member's offer of disk space, in MiB. Zero means the default.
+type Limits struct {
+	// TotalMiB bounds all guests and their images. The default is a quarter of the disk.
+	TotalMiB cluster.Limit
+	// ContainerMiB bounds one guest and its image. The default is half of the total, up to 10 GiB.
+	ContainerMiB cluster.Limit
+}
+
+const (
+	mib                 = 1 << 20
+	maxDefaultContainer = 10 << 30
+	// maxReserve bounds the free space that guests must leave on the disk, which is a tenth of it.
+	maxReserve = 2 << 30
+)
+
+// on returns the limits in bytes, for a disk of some size.
+func (l Limits) on(size int64) (total, each int64) {
+	bytes := func(limit cluster.Limit) int64 {
+		if limit == cluster.Unlimited {
+			return size
+		}
+		return min(int64(limit), size/mib) * mib
+	}
+	total = cmp.Or(bytes(l.TotalMiB), size/4)
+	return total, min(total, cmp.Or(bytes(l.ContainerMiB), min(total/2, maxDefaultContainer)))
+}
+
+// usage is what counts against the limits, in bytes.
+type usage struct {
+	space  space
+	images int64 // all that were pulled for guests
+	guests []guestUsage
+}
+
+type guestUsage struct {
+	instance     string
+	files, image int64
+}
+
+// verdict is the result of a survey.
+type verdict struct {
+	full    string            // why new guests are refused; empty if they are not
+	stopped map[string]string // why guests must not run, by instance
+	// headroom is how much can be written before the verdict may change.
+	headroom int64
+	room     int64 // for new images
+	each     int64 // the limit of one guest
+	files    int64 // of all guests
+	guests   int
+
+	space       space
+	directories []string // of the engine
+}
+
+// policy decides which guests may run.
+//
+// The member is full when a tenth of its offer, or only the reserve of its disk, is left. From then
+// on each guest may grow by an equal share of the rest. So one that fills the offer does not stop
+// the others at their next write.
+type policy struct {
+	limits   Limits
+	baseline map[string]int64  // the guests' files when the member was last not full
+	exceeded map[string]string // guests that have passed their own limit; a restart forgives them
+}
+
+func (p *policy) judge(use usage) verdict {
+	total, each := p.limits.on(use.space.size)
+	v := verdict{stopped: map[string]string{}, each: each, guests: len(use.guests), space: use.space}
+	for _, g := range use.guests {
+		v.files += g.files
+	}
+	spare, reserve := total/10, min(use.space.size/10, maxReserve)
+	offered, free := total-spare-use.images-v.files, use.space.available-reserve
+	switch v.room = max(0, min(offered, free)); {
+	case free <= 0:
+		v.full, spare = "the host's disk is nearly full", min(spare, reserve/2)
+	case offered <= 0:
+		v.full = fmt.Sprintf("the host's guests have used up the %d MiB of disk that it offers", total/mib)
+	}
+	share := spare / int64(max(1, len(use.guests)))
+	v.headroom = min(each, cmp.Or(v.room, share))
+	baseline, exceeded := map[string]int64{}, map[string]string{}
+	for _, g := range use.guests {
+		if baseline[g.instance] = p.baseline[g.instance]; v.full == "" || p.baseline == nil {
+			baseline[g.instance] = g.files
+		}
+		own, grown := each-g.files-g.image, g.files-baseline[g.instance]
+		switch {
+		case own < 0 || p.exceeded[g.instance] != "":
+			exceeded[g.instance] = cmp.Or(p.exceeded[g.instance], fmt.Sprintf("it used more than the %d MiB of disk that its host allows a container", each/mib))
+			v.stopped[g.instance] = exceeded[g.instance]
+		case grown > share:
+			v.stopped[g.instance] = "it kept writing, and " + v.full
+		case v.full != "":
+			v.headroom = min(v.headroom, own, share-grown)
+		default:
+			v.headroom = min(v.headroom, own)
+		}
+	}
+	p.baseline, p.exceeded = baseline, exceeded
+	v.headroom = max(v.headroom, mib)
+	return v
+}
