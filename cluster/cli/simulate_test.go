@@ -27,10 +27,13 @@ func TestSimulateEdge(t *testing.T) {
 	}
 	out := works(t, "simulate", "--seed", "2", "-o", "json", "edge", "--members", "100", "--use", "0.5", "--count-memory")
 	var report simulation.EdgeReport
-	if err := json.Unmarshal([]byte(out), &report); err != nil || report.Members != 100 || report.MemoryUsePercent < 45 || report.PeakMiB == 0 {
+	if err := json.Unmarshal([]byte(out), &report); err != nil || report.Members != 100 || report.MemoryUsePercent < 30 || report.PeakMiB == 0 {
 		t.Errorf("%v, from %s", err, out)
 	}
-	if out := works(t, "simulate", "edge", "--members", "5"); !strings.Contains(out, "placed at once") || !strings.Contains(out, "CPU CLASS") {
+	if out := works(t, "simulate", "edge", "--members", "5", "--count-memory=false"); !strings.Contains(out, "memory is not counted") {
+		t.Errorf("without memory: %s", out)
+	}
+	if out := works(t, "simulate", "edge", "--members", "5"); !strings.Contains(out, "% of the memory") || !strings.Contains(out, "CPU CLASS") {
 		t.Errorf("table: %s", out)
 	}
 }

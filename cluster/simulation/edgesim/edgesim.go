@@ -33,11 +33,11 @@ const (
 // Config says what to simulate.
 type Config struct {
 	Members int
-	Use     float64 // share of all CPUs that the containers should take
+	Use     float64 // share of the scarcer resource, CPUs or memory, that the containers should take
 	Churn   float64 // share of the members that leave per hour, each replaced by a new one
 	Loss    float64 // share of the messages that are lost
-	// CountMemory makes requests need memory as well as CPUs. Use then refers to the scarcer one.
-	CountMemory bool
+	// MemoryScale multiplies the memory of CARAVELA's requests. With 0 they need only CPUs.
+	MemoryScale float64
 	WarmUp      time.Duration // simulated before the measurement
 	Duration    time.Duration // of the measurement
 	Seed        uint64
@@ -53,6 +53,7 @@ func (c Config) Validate() error {
 	p.AddIf(!(c.Use > 0 && c.Use <= 1), "use", "%g must be a share above 0 and at most 1, such as 0.8", c.Use)
 	p.AddIf(!(c.Churn >= 0 && c.Churn <= 60), "churn", "%g must be from 0 to 60; 0.1 replaces a tenth of the members per hour", c.Churn)
 	p.AddIf(!(c.Loss >= 0 && c.Loss <= 0.9), "loss", "%g must be a share from 0 to 0.9", c.Loss)
+	p.AddIf(!(c.MemoryScale >= 0 && c.MemoryScale <= 10), "memory-scale", "%g must be from 0 to 10; 1 is CARAVELA's requests", c.MemoryScale)
 	p.AddIf(c.WarmUp < 0 || c.WarmUp > maxTime, "warm-up", "%s must be from 0s to %gh", c.WarmUp, maxTime.Hours())
 	p.AddIf(c.Duration < view.Interval || c.Duration > maxTime, "duration", "%s must be from %s to %gh", c.Duration, view.Interval, maxTime.Hours())
 	return p.Err()
@@ -141,6 +142,10 @@ func newWorld(c Config) *world {
 		random:  rand.New(rand.NewPCG(c.Seed, 0)),
 		members: make([]member, c.Members),
 		views:   make([]memberView, c.Members),
+	}
+	for size, s := range requestSizes {
+		w.needs[size] = s.room
+		w.needs[size].MemoryMiB = int32(math.Ceil(float64(s.room.MemoryMiB) * c.MemoryScale))
 	}
 	w.serial = network{world: w, random: w.random}
 	w.placing = w.serial

@@ -21,6 +21,7 @@ func run(t *testing.T, c edgesim.Config) edgesim.Report {
 	return r
 }
 
+// Requests need only CPUs here: with memory, chance decides too much in an edge of this size.
 func TestBusyEdgePlacesAtOnce(t *testing.T) {
 	r := run(t, edgesim.Config{Members: 1 << 13, Use: 0.8, Churn: 0.1, WarmUp: 6 * time.Minute, Duration: 3 * time.Minute, Seed: 1})
 	if math.Abs(r.CPUUsePercent-80) > 0.1 || r.AtOncePercent < 97 || r.Messages > 4 {
@@ -38,6 +39,17 @@ func TestBusyEdgePlacesAtOnce(t *testing.T) {
 	}
 }
 
+// CARAVELA's requests need more large members than its edge has.
+func TestEachFailureHasItsCause(t *testing.T) {
+	r := run(t, edgesim.Config{Members: 1 << 11, Use: 0.8, MemoryScale: 1, WarmUp: 4 * time.Minute, Duration: 2 * time.Minute, Seed: 1})
+	if sum := r.AtOncePercent + r.NoRoomPercent + r.ScarcePercent + r.MissedPercent; math.Abs(sum-100) > 1e-9 {
+		t.Errorf("the outcomes add up to %g %%: %+v", sum, r.Placements)
+	}
+	if math.Round(r.MaxUsePercent) != 35 || r.AtOncePercent > 80 || r.NoRoomPercent+r.ScarcePercent < 2*r.MissedPercent {
+		t.Errorf("the mix fits %.0f %% of the edge, and most failures should be for lack of room: %+v", r.MaxUsePercent, r.Placements)
+	}
+}
+
 func TestSeedDecidesResult(t *testing.T) {
 	c := edgesim.Config{Members: 2600, Use: 0.02, Churn: 5, Loss: 0.1, Duration: 20 * time.Second, Seed: 1} // enough for parallel rounds
 	first := run(t, c)
@@ -52,7 +64,7 @@ func TestSeedDecidesResult(t *testing.T) {
 // In a small edge, a request fails only if no member has room, however stale the views are.
 func TestSmallEdgeMissesNoRoom(t *testing.T) {
 	for _, members := range []int{1, 2, 5, 40} {
-		r := run(t, edgesim.Config{Members: members, Use: 0.9, Duration: 4 * time.Hour / time.Duration(1+members/10), Seed: 3})
+		r := run(t, edgesim.Config{Members: members, Use: 0.9, MemoryScale: 0.5, Duration: 4 * time.Hour / time.Duration(1+members/10), Seed: 3})
 		if r.AtOncePercent == 0 || r.NoRoomPercent == 0 || math.Abs(r.AtOncePercent+r.NoRoomPercent-100) > 1e-9 {
 			t.Errorf("%d members: %+v", members, r.Placements)
 		}

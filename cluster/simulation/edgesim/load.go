@@ -14,10 +14,12 @@ type load struct {
 	owed       []int // the sizes of failed requests; see repay
 	capacity   amount
 	free       amount
-	// holders counts the members that have room for each size. Only the report reads it.
-	holders  [len(requestSizes)]int
-	outcomes [len(requestSizes)]outcomes
-	placing  network
+	needs      [len(requestSizes)]view.Room
+	// For each size, the members that have room for it, and the requests that wait for one. Only
+	// the report reads them.
+	holders, seekers [len(requestSizes)]int
+	outcomes         [len(requestSizes)]outcomes
+	placing          network
 }
 
 type amount struct{ milliCPUs, memoryMiB int64 }
@@ -44,16 +46,8 @@ type request struct {
 // outcomes counts the requests of one size.
 type outcomes struct {
 	requests, atOnce, later int64
-	hopeless                int64 // not placed at once, and no member in the edge had room
+	noRoom, scarce, missed  int64 // why the others were not placed at once; see Placements
 	messages                int64
-}
-
-func (w *world) need(size int) view.Room {
-	need := requestSizes[size].room
-	if !w.config.CountMemory {
-		need.MemoryMiB = 0
-	}
-	return need
 }
 
 // use returns the shares of all CPUs and of all memory that are taken or owed.
@@ -65,10 +59,10 @@ func (w *world) use(owed amount) (cpus, memory float64) {
 func (w *world) setFree(index int, free view.Room) {
 	m := &w.members[index]
 	for size := range w.holders {
-		if m.free.Holds(w.need(size)) {
+		if m.free.Holds(w.needs[size]) {
 			w.holders[size]--
 		}
-		if free.Holds(w.need(size)) {
+		if free.Holds(w.needs[size]) {
 			w.holders[size]++
 		}
 	}
@@ -85,7 +79,7 @@ func (w *world) stopContainers() {
 		c := w.containers[i]
 		w.containers[i], w.containers = w.containers[last], w.containers[:last]
 		if w.alive(c.host) {
-			free, need := w.members[c.host.index()].free, w.need(int(c.size))
+			free, need := w.members[c.host.index()].free, w.needs[c.size]
 			free.MilliCPUs += need.MilliCPUs
 			free.MemoryMiB += need.MemoryMiB
 			w.setFree(c.host.index(), free)
@@ -105,7 +99,7 @@ func (w *world) startContainers() {
 		}
 		if size := draw(w.random, requestSizes[:]); !w.start(size) && w.owing() {
 			w.owed = append(w.owed, size)
-			owed.add(w.need(size), 1)
+			owed.add(w.needs[size], 1)
 		}
 	}
 }
@@ -123,7 +117,7 @@ func (w *world) repay() (owed amount) {
 		return !w.owing() || chance < w.turnover() || chance > 0.9 && w.start(size)
 	})
 	for _, size := range w.owed {
-		owed.add(w.need(size), 1)
+		owed.add(w.needs[size], 1)
 	}
 	return owed
 }
@@ -134,12 +128,13 @@ func (w *world) start(size int) bool {
 	r := &request{
 		asker:    w.members[asker].id,
 		size:     size,
-		search:   w.views[asker].Search(w.now, view.Request[id]{Need: w.need(size)}),
+		search:   w.views[asker].Search(w.now, view.Request[id]{Need: w.needs[size]}),
 		measured: w.now > w.config.WarmUp,
 	}
 	action := w.advance(r)
 	if action == view.Wait && !w.owing() {
 		w.waiting = append(w.waiting, r)
+		w.seekers[size]++
 	}
 	return action != view.Wait && action != view.GiveUp
 }
@@ -149,6 +144,8 @@ func (w *world) resume() {
 	for _, r := range w.waiting {
 		if w.alive(r.asker) && (r.resume > w.now || w.advance(r) == view.Wait) {
 			still = append(still, r)
+		} else {
+			w.seekers[r.size]--
 		}
 	}
 	clear(w.waiting[len(still):])
@@ -171,8 +168,13 @@ func (w *world) advance(r *request) view.Action {
 			o.later++
 		case placed:
 			o.atOnce++
-		case !r.waited && w.holders[r.size] == 0:
-			o.hopeless++
+		case r.waited:
+		case w.holders[r.size] == 0:
+			o.noRoom++
+		case w.holders[r.size] <= w.seekers[r.size]:
+			o.scarce++
+		default:
+			o.missed++
 		}
 	}
 	r.waited, r.resume = true, w.now+step.Delay
@@ -222,7 +224,7 @@ func (w *world) search(r *request) view.Step[id, id] {
 
 // host starts a container on a member, if it has room.
 func (w *world) host(on id, size int) bool {
-	free, need := w.members[on.index()].free, w.need(size)
+	free, need := w.members[on.index()].free, w.needs[size]
 	if !free.Holds(need) {
 		return false
 	}

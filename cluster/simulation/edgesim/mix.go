@@ -65,3 +65,32 @@ func draw(random *rand.Rand, sizes []size) int {
 	}
 	panic("unreachable")
 }
+
+// maxUse bounds the use at which the whole mix of requests fits, given the needs of requestSizes.
+// Each size needs room for its own requests and all larger ones, even on empty members.
+func maxUse(needs []view.Room) float64 {
+	var capacity, demand amount
+	for _, m := range memberSizes {
+		capacity.add(m.room, int64(m.weight))
+	}
+	for i, need := range needs {
+		demand.add(need, int64(requestSizes[i].weight))
+	}
+	useOfMix := max(ratio(demand.milliCPUs, capacity.milliCPUs), ratio(demand.memoryMiB, capacity.memoryMiB))
+	most := 1.0
+	for _, need := range needs {
+		var places, requests int64
+		for _, m := range memberSizes {
+			for free := m.room; free.Holds(need); free = free.Minus(need) {
+				places += int64(m.weight)
+			}
+		}
+		for i, other := range needs {
+			if other.Holds(need) {
+				requests += int64(requestSizes[i].weight)
+			}
+		}
+		most = min(most, useOfMix*ratio(places, requests))
+	}
+	return most
+}

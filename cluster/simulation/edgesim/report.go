@@ -17,6 +17,9 @@ type Report struct {
 	// The use that was reached, as a mean over time. Memory is 0 unless it is counted.
 	CPUUsePercent    float64 `json:"cpu_use_percent"`
 	MemoryUsePercent float64 `json:"memory_use_percent"`
+	// MaxUsePercent is a use above which no scheduler can place all requests, because some size
+	// runs out of members that are large enough.
+	MaxUsePercent float64 `json:"max_use_percent"`
 
 	Placements
 	// HalvesAtOncePercent is AtOncePercent for each half of the measurement. They differ only by
@@ -39,8 +42,11 @@ type Placements struct {
 	Requests      int64   `json:"requests"`
 	AtOncePercent float64 `json:"at_once_percent"` // placed in the first pass of the search
 	PlacedPercent float64 `json:"placed_percent"`  // placed before the search gave up
-	// NoRoomPercent were not placed at once, and no scheduler could have: no member had room.
-	NoRoomPercent float64 `json:"no_room_percent"`
+	// Each request that was not placed at once has one of three causes.
+	NoRoomPercent float64 `json:"no_room_percent"` // no member had room
+	// ScarcePercent found no more members with room than earlier requests of their size waiting.
+	ScarcePercent float64 `json:"scarce_percent"`
+	MissedPercent float64 `json:"missed_percent"` // there was room to spare, and the search missed it
 	// Messages are the requests, answers and dials to dead members of all searches, failed ones
 	// included, divided by the containers that were placed.
 	Messages float64 `json:"messages_per_deployment"`
@@ -109,7 +115,9 @@ func (w *world) total() (sum outcomes) {
 		sum.requests += o.requests
 		sum.atOnce += o.atOnce
 		sum.later += o.later
-		sum.hopeless += o.hopeless
+		sum.noRoom += o.noRoom
+		sum.scarce += o.scarce
+		sum.missed += o.missed
 		sum.messages += o.messages
 	}
 	return sum
@@ -135,6 +143,7 @@ func (w *world) report(m *measurement) Report {
 		DurationSeconds:  w.config.Duration.Seconds(),
 		CPUUsePercent:    100 * m.cpuUse / float64(m.ticks),
 		MemoryUsePercent: 100 * m.memoryUse / float64(m.ticks),
+		MaxUsePercent:    100 * maxUse(w.needs[:]),
 		Placements:       all.placements(),
 		HalvesAtOncePercent: [2]float64{
 			100 * ratio(m.firstHalf.atOnce, m.firstHalf.requests),
@@ -147,7 +156,7 @@ func (w *world) report(m *measurement) Report {
 		EntryAgeSeconds:     ratio(m.ageMillis, m.entries) / 1000,
 	}
 	for i, o := range w.outcomes {
-		need := w.need(i)
+		need := w.needs[i]
 		r.Sizes = append(r.Sizes, Size{
 			CPUs:       int(need.MilliCPUs / 1000),
 			MemoryMiB:  int(need.MemoryMiB),
@@ -163,7 +172,9 @@ func (o outcomes) placements() Placements {
 		Requests:      o.requests,
 		AtOncePercent: 100 * ratio(o.atOnce, o.requests),
 		PlacedPercent: 100 * ratio(o.atOnce+o.later, o.requests),
-		NoRoomPercent: 100 * ratio(o.hopeless, o.requests),
+		NoRoomPercent: 100 * ratio(o.noRoom, o.requests),
+		ScarcePercent: 100 * ratio(o.scarce, o.requests),
+		MissedPercent: 100 * ratio(o.missed, o.requests),
 		Messages:      ratio(o.messages, max(o.atOnce+o.later, 1)),
 	}
 }
