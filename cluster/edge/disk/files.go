@@ -55,17 +55,13 @@ const unmeasurable = 1 << 50
 // visitor gets a file with its open directory.
 type visitor func(directory int, name string, stat *unix.Stat_t)
 
-// walk visits a tree that a guest may be changing. It follows no link and enters no other file
-// system. It reports whether the tree is within maxDepth.
+// walk visits a tree that a guest may be changing, and follows no link. It reports whether the tree
+// is within maxDepth.
 func walk(root string, visit visitor) bool {
-	var top unix.Stat_t
-	if unix.Lstat(root, &top) != nil {
-		return true
-	}
 	var enter func(parent int, name string, depth int) bool
 	enter = func(parent int, name string, depth int) bool {
 		var stat unix.Stat_t
-		if unix.Fstatat(parent, name, &stat, unix.AT_SYMLINK_NOFOLLOW) != nil || stat.Dev != top.Dev {
+		if unix.Fstatat(parent, name, &stat, unix.AT_SYMLINK_NOFOLLOW) != nil {
 			return true
 		}
 		visit(parent, name, &stat)
