@@ -1,7 +1,8 @@
 """Raises inotify events in the guest for changes that the host made in mounted directories.
 
 Runs as root. Package ccloudvm/watch describes the protocol, and ADR 27 the design. Nothing here may
-change a file's content, size, mode or modification time.
+change a file's content, size, mode or modification time. Only the modification time of a directory
+that has just changed is moved forward.
 """
 import ctypes
 import fcntl
@@ -21,7 +22,8 @@ AT_FDCWD, AT_SYMLINK_NOFOLLOW, OPEN_TREE_CLONE = -100, 0x100, 1
 IORING_OP_WRITE, IORING_ENTER_GETEVENTS, IORING_OFF_SQES = 23, 1, 0x10000000
 IN_MODIFY, IN_ATTRIB, IN_CLOSE_WRITE, IN_ISDIR = 0x2, 0x4, 0x8, 0x40000000
 IN_ENTRY = 0x3C0  # IN_MOVED_FROM, IN_MOVED_TO, IN_CREATE and IN_DELETE
-UTIME_OMIT = (1 << 30) - 2
+UTIME_NOW, UTIME_OMIT = (1 << 30) - 1, (1 << 30) - 2
+RESTORED_SECONDS = 60  # a modification time that much older than the ctime was set on purpose
 MAX_STAND_INS = 8  # extensions in one round, and files that are tried for each
 REPORTED = 1 << 32  # ours: the host has reported this change back
 ECHO_SECONDS = 1.0  # how long the host may take to report a change that the guest made
@@ -224,11 +226,15 @@ class Mount:
             os.close(fd)
 
     def modify_directory(self, path: bytes) -> None:
-        """Raises IN_MODIFY by setting the modification time to its present value."""
+        """Raises IN_MODIFY by updating the modification time, unless tar or rsync has restored it.
+
+        Writing the present value back could undo a change that the host makes in between.
+        """
         parent, name = self.locate(path)
-        seconds, nanoseconds = divmod(os.fstat(self.pins[path]).st_mtime_ns, 10**9)
-        times = struct.pack("4l", 0, UTIME_OMIT, seconds, nanoseconds)
-        libc.utimensat(parent, name, times, AT_SYMLINK_NOFOLLOW)
+        info = os.fstat(self.pins[path])
+        if info.st_ctime - info.st_mtime > RESTORED_SECONDS:
+            return
+        libc.utimensat(parent, name, struct.pack("4l", 0, UTIME_OMIT, 0, UTIME_NOW), AT_SYMLINK_NOFOLLOW)
         self.read_events(ignored=path)
 
     def stand_in(self, missed: bytes, born: int) -> None:

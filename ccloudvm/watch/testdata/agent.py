@@ -69,7 +69,10 @@ expect("a file below it", b"-w", b"./dirlink/outside", [])
 attrib, modify = watch.IN_ATTRIB | watch.IN_ISDIR, watch.IN_MODIFY | watch.IN_ISDIR
 modified = os.stat(".").st_mtime_ns
 expect("the deletion of a temporary file", b"-x", b"./deleted", [attrib, modify])
-assert os.stat(".").st_mtime_ns == modified
+assert os.stat(".").st_mtime_ns >= modified
+os.utime(".", (1, 1))
+expect("a deletion by rsync", b"-x", b"./deleted", [attrib])
+assert os.stat(".").st_mtime == 1
 os.mkdir("made")
 expect("the guest's directory", b"da", b"./made", [])
 
