@@ -19,7 +19,7 @@ func (s *Setup) joinNodes(ctx context.Context) error {
 		return err
 	}
 	if nodes = slices.DeleteFunc(nodes, func(n node) bool { return n.member().Joined() }); len(nodes) == 0 {
-		return s.waitReady(ctx)
+		return s.waitReady(ctx, upLimit)
 	}
 	operator, err := newClient(s.layout.client(operatorName))
 	if err != nil {
@@ -42,7 +42,7 @@ func (s *Setup) joinNodes(ctx context.Context) error {
 	if err := errors.Join(err, operator.DeleteToken(ctx, token.ID), s.startDaemons(ctx)); err != nil {
 		return err
 	}
-	return s.waitReady(ctx)
+	return s.waitReady(ctx, upLimit)
 }
 
 // enroll gets a node its certificates. It replaces a former node of its number that the cluster

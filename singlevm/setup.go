@@ -228,9 +228,12 @@ func (s *Setup) daemons() ([]supervise.Daemon, error) {
 // upLimit is how long daemons that were started may take until they work.
 const upLimit = 30 * time.Second
 
+// bootLimit is upLimit during a boot, when the daemons wait for Docker and compete with all else.
+const bootLimit = 4 * upLimit
+
 // waitReady waits until the cluster can run instances.
-func (s *Setup) waitReady(ctx context.Context) error {
-	waiting, cancel := context.WithTimeout(ctx, s.scaled(upLimit))
+func (s *Setup) waitReady(ctx context.Context, limit time.Duration) error {
+	waiting, cancel := context.WithTimeout(ctx, s.scaled(limit))
 	defer cancel()
 	nodes, err := s.nodes()
 	for _, n := range nodes {
@@ -246,7 +249,7 @@ func (s *Setup) Wait(ctx context.Context) error {
 	if !exists(s.layout.clusterFile()) {
 		return errNoCluster
 	}
-	if err := s.waitReady(ctx); err != nil {
+	if err := s.waitReady(ctx, bootLimit); err != nil {
 		return err
 	}
 	return node{s.layout, 1}.member().AwaitWeb(ctx, s.supervisor)

@@ -54,7 +54,7 @@ func (s *Setup) Verify(ctx context.Context) error {
 	}
 	checks := &hostChecks{setup: s}
 	steps = append(steps,
-		step{"the nodes are ready", s.waitReady},
+		step{"the nodes are ready", func(ctx context.Context) error { return s.waitReady(ctx, upLimit) }},
 		step{"workloads and pools for containers and processes", func(ctx context.Context) error { return provided(ctx, operator) }},
 		step{"a workload for VMs", func(ctx context.Context) (err error) {
 			checks.guest, err = s.guest(ctx, operator)
