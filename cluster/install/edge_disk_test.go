@@ -52,6 +52,7 @@ func paddedImages(t *testing.T, paddingMiB map[string]int) (host string) {
 		_, _ = compressor.Write(plain.Bytes())
 		require.NoError(t, compressor.Close())
 		addImage(tag, add(packed.Bytes()), plain.Bytes())
+		served[tag+"-alias"] = served[tag]
 	}
 	const endlessBytes = 4 << 30 // far beyond the limit, and bounded in case that fails
 	endless := "sha256:" + strings.Repeat("e", 64)
@@ -85,7 +86,7 @@ func TestMachineEdgeDisk(t *testing.T) {
 	}
 	machines, docker := computers(t, 1), dockerEngine(t)
 	t.Cleanup(func() { tellFailure(t, machines) })
-	c, registry := machines[0], paddedImages(t, map[string]int{"small": 8, "large": 48})
+	c, registry := machines[0], paddedImages(t, map[string]int{"small": 8, "large": 48, "kept": 1})
 	shell(t, `docker export $(docker create --name source $1) | docker import -c 'VOLUME /data' -c 'ENV PATH=/bin' - data:1; docker rm source`, busybox)
 	run := func(name, image string, command ...string) []string {
 		return append([]string{"run", "--name", name, "--memory", "64", "--cpus", "0.1", image}, command...)
@@ -150,6 +151,11 @@ func TestMachineEdgeDisk(t *testing.T) {
 		t.Error("an image was removed although there is room")
 	}
 
+	c.edge(run("kept", registry+"/app:kept", "/busybox", "sleep", "86400")...)
+	shell(t, "docker tag $1/app:kept mine:keep", registry)
+	c.edge(run("alias", registry+"/app:kept-alias", "/busybox", "sleep", "86400")...)
+	c.edge("stop", "kept", "alias")
+
 	t.Log("a larger limit resumes a guest with its data, and the total still holds")
 	c.edge("create", "--disk", "80MiB", "--container-disk", "all")
 	machinetest.Eventually(t, "volume resumes", 3*edgeLimit, func() bool { return c.containers()["volume"].State == string(cluster.Active) })
@@ -166,5 +172,5 @@ func TestMachineEdgeDisk(t *testing.T) {
 		t.Errorf("the old guest is %+v", now)
 	}
 	c.edge("exit", "--force")
-	shell(t, "docker image inspect data:1 $1", busybox)
+	shell(t, "docker image inspect data:1 mine:keep $1", busybox)
 }

@@ -183,8 +183,8 @@ func askersAreIsolated(t *testing.T, docker *engine.Client, guest, host computer
 	}
 	probes.Wait()
 	shell(t, `ip addr add 192.168.77.1/32 dev lo; busybox httpd -f -p 192.168.77.1:80 -h "$1" >&- 2>&- & trap "kill $!; ip addr del 192.168.77.1/32 dev lo" EXIT
-		until nsenter --net=/run/netns/machine-$2 busybox nc -w 5 192.168.77.1 80 </dev/null; do sleep 0.1; done
-		! docker exec $3 nc -w 2 192.168.77.1 80 </dev/null`, t.TempDir(), host.number(), db) // a private network behind the router
+		timeout 30 nsenter --net=/run/netns/machine-$2 sh -c 'until busybox nc -w 5 192.168.77.1 80 </dev/null; do sleep 0.1; done'
+		docker exec $3 sh -c '! nc -w 2 192.168.77.1 80 </dev/null'`, t.TempDir(), host.number(), db) // a private network behind the router
 
 	own := run(host, "db")
 	if name := inside(own, "hostname"); name != "db" {

@@ -49,9 +49,6 @@ func (s space) consumedSince(before space) int64 {
 // maxDepth bounds the open directories of a walk. No path within PATH_MAX is deeper.
 const maxDepth = 2048
 
-// unmeasurable is the size of a tree that is deeper than maxDepth.
-const unmeasurable = 1 << 50
-
 // visitor gets a file with its open directory.
 type visitor func(directory int, name string, stat *unix.Stat_t)
 
@@ -74,15 +71,13 @@ func walk(root string, visit visitor) bool {
 		}
 		directory := os.NewFile(uintptr(fd), name)
 		defer directory.Close()
-		for depth < maxDepth {
+		for complete := true; depth < maxDepth; {
 			names, err := directory.Readdirnames(256)
 			for _, name := range names {
-				if !enter(fd, name, depth+1) {
-					return false
-				}
+				complete = enter(fd, name, depth+1) && complete
 			}
 			if err != nil {
-				return true
+				return complete
 			}
 		}
 		return false
@@ -90,8 +85,9 @@ func walk(root string, visit visitor) bool {
 	return enter(unix.AT_FDCWD, root, 0)
 }
 
-// sizeOf returns the space that some trees occupy. The links of a file share its blocks.
-func sizeOf(roots []string) (bytes int64) {
+// sizeOf returns the space that some trees occupy down to maxDepth, and whether one is deeper. The
+// links of a file share its blocks.
+func sizeOf(roots []string) (bytes int64, tooDeep bool) {
 	add := func(_ int, _ string, stat *unix.Stat_t) {
 		occupied := stat.Blocks * 512
 		if stat.Mode&unix.S_IFMT != unix.S_IFDIR {
@@ -100,11 +96,9 @@ func sizeOf(roots []string) (bytes int64) {
 		bytes += max(inodeBytes, occupied)
 	}
 	for _, root := range roots {
-		if !walk(root, add) {
-			return unmeasurable
-		}
+		tooDeep = !walk(root, add) || tooDeep
 	}
-	return bytes
+	return bytes, tooDeep
 }
 
 // releasePreallocated frees the blocks of a file that were reserved and never written: fallocate(2)
@@ -148,6 +142,15 @@ func processesByContainer() map[string][]string {
 	found := map[string][]string{}
 	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
 	for _, process := range processes {
+		if _, err := os.Readlink(process + "/exe"); err != nil { // its main thread may have exited before the others
+			threads, _ := os.ReadDir(process + "/task") // none if it has ended
+			for _, thread := range threads {
+				if thread.Name() != filepath.Base(process) {
+					process = "/proc/" + thread.Name()
+					break
+				}
+			}
+		}
 		groups, _ := os.ReadFile(process + "/cgroup") // the process may have ended
 		if match := containerGroup.FindStringSubmatch(string(groups)); match != nil {
 			found[match[1]] = append(found[match[1]], process)

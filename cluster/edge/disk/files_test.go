@@ -25,7 +25,7 @@ func TestSizeCountsBlocksAndInodes(t *testing.T) {
 	for i := range mib / inodeBytes {
 		require.NoError(t, os.WriteFile(fmt.Sprint(root, "/", i), nil, 0o600))
 	}
-	if size := sizeOf([]string{root, root + "/gone"}); size/mib != 3 {
+	if size, _ := sizeOf([]string{root, root + "/gone"}); size/mib != 3 {
 		t.Errorf("%d KiB, want a little over 3 MiB", size>>10)
 	}
 }
@@ -43,9 +43,9 @@ func TestPreallocatedBlocksAreReleasedWithoutLoss(t *testing.T) {
 		_, err = file.WriteAt([]byte("data"), offset)
 		require.NoError(t, err)
 	}
-	before := sizeOf([]string{root})
+	before, _ := sizeOf([]string{root})
 	walk(root, releasePreallocated)
-	after := sizeOf([]string{root})
+	after, _ := sizeOf([]string{root})
 	got, err := os.ReadFile(file.Name())
 	require.NoError(t, err)
 	if before < 64*mib || after > 8*mib || !bytes.Equal(got, want) {

@@ -10,7 +10,9 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,6 +21,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/internal/statefile"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Config configures a Guard.
@@ -40,12 +43,14 @@ type Guard struct {
 	log    *slog.Logger
 	wake   chan struct{} // a guest was created or deleted
 	first  sync.Once     // the survey that must precede the first start
+	locks  wait.Locks    // by instance; a guest must not start while its files are changed
 
-	surveying sync.Mutex // guards the fields up to mu
-	state     state
-	policy    policy
-	layers    map[string]string // writable layers, by container
-	failing   bool
+	surveying   sync.Mutex // guards the fields up to mu
+	state       state
+	policy      policy
+	layers      map[string]string // writable layers, by container
+	failing     bool
+	interrupted []string // what an earlier launcher left in state.Pulling
 
 	mu     sync.Mutex
 	latest verdict
@@ -58,6 +63,11 @@ type state struct {
 	// never count, so an upgrade stops nothing. It is nil before that.
 	Inherited map[string]int64       `json:"inherited"`
 	Images    map[string]pulledImage `json:"images"` // by id
+	// Pulling names the images whose pulls have begun and are not recorded in Images yet.
+	Pulling []string `json:"pulling,omitempty"`
+	// Baseline is that of the policy while the member is full, so that a restart grants no new
+	// share.
+	Baseline map[string]int64 `json:"baseline,omitempty"`
 }
 
 // New returns a guard with its driver. It does not call the engine.
@@ -77,6 +87,7 @@ func New(config Config) (*Guard, error) {
 	if g.state.Images == nil {
 		g.state.Images = map[string]pulledImage{}
 	}
+	g.policy.baseline, g.interrupted = g.state.Baseline, slices.Clone(g.state.Pulling)
 	config.Driver.WrapPull = g.wrapPull
 	g.Driver, err = container.New(config.Driver)
 	return g, err
@@ -89,12 +100,32 @@ func (g *Guard) Create(ctx context.Context, instance driver.Instance, progress f
 		return g.Driver.Create(ctx, instance, progress)
 	}
 	g.first.Do(func() { g.survey(ctx) })
-	if reason := g.verdict().stopped[instance.ID]; reason != "" {
-		return cluster.WithCause(edgeapi.Errorf(cluster.ErrUnavailable, "%s", reason), edgeapi.CauseDisk)
+	if err := g.refusal(instance.ID); err != nil {
+		return err
 	}
 	defer g.poke()
 	defer g.demand(instance.Spec.Image)()
 	return g.Driver.Create(ctx, instance, progress)
+}
+
+// Start refuses a guest that was stopped after its Create.
+func (g *Guard) Start(ctx context.Context, id string) error {
+	unlock, err := g.locks.Lock(ctx, id)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := g.refusal(id); err != nil {
+		return err
+	}
+	return g.Driver.Start(ctx, id)
+}
+
+func (g *Guard) refusal(id string) error {
+	if reason := g.verdict().stopped[id]; reason != "" {
+		return cluster.WithCause(edgeapi.Errorf(cluster.ErrUnavailable, "%s", reason), edgeapi.CauseDisk)
+	}
+	return nil
 }
 
 // Delete also releases a guest's share of the offer.
@@ -176,7 +207,7 @@ func (g *Guard) enforce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(g.inherit(found.guests), g.collectImages(ctx, found))
+	err = errors.Join(g.inherit(found.guests), g.recordInterrupted(ctx, found.engine), g.collectImages(ctx, found))
 	use := usage{space: spaceOf(found.directories)}
 	use.space.used, use.space.inodes = found.space.used, found.space.inodes // what was written meanwhile is still to be found
 	for _, image := range g.state.Images {
@@ -184,7 +215,7 @@ func (g *Guard) enforce(ctx context.Context) error {
 	}
 	for _, c := range found.guests {
 		files := max(0, c.bytes-g.state.Inherited[c.instance])
-		use.guests = append(use.guests, guestUsage{instance: c.instance, files: files, image: g.state.Images[c.image].Bytes})
+		use.guests = append(use.guests, guestUsage{c.instance, files, g.state.Images[c.image].Bytes, c.tooDeep})
 	}
 	v := g.policy.judge(use)
 	v.directories = found.directories
@@ -196,6 +227,14 @@ func (g *Guard) enforce(ctx context.Context) error {
 		if reason := v.stopped[c.instance]; reason != "" && (c.running || before.stopped[c.instance] == "") {
 			err = errors.Join(err, g.stop(ctx, c, reason))
 		}
+	}
+	var baseline map[string]int64
+	if v.full != "" {
+		baseline = g.policy.baseline
+	}
+	if !maps.Equal(baseline, g.state.Baseline) {
+		g.state.Baseline = baseline
+		err = errors.Join(err, g.save())
 	}
 	return errors.Join(err, announce(g.config.MemberDirectory, v.full))
 }
@@ -217,6 +256,11 @@ func (g *Guard) save() error { return statefile.WriteJSON(g.config.StateFile, g.
 // stop kills a guest, because it would keep writing during a grace period.
 func (g *Guard) stop(ctx context.Context, c guest, reason string) error {
 	g.log.Warn("stopping a guest", "instance", c.instance, "reason", reason)
+	unlock, err := g.locks.Lock(ctx, c.instance)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	if err := g.Stop(ctx, c.instance, 0); err != nil {
 		return err
 	}

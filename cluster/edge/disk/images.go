@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -25,7 +26,7 @@ import (
 // pulledImage is an image that the engine has only because of guests.
 type pulledImage struct {
 	Repository string   `json:"repository"`
-	Tags       []string `json:"tags,omitempty"` // after its last pull
+	Tags       []string `json:"tags,omitempty"` // under which guests have pulled it
 	Bytes      int64    `json:"bytes"`
 }
 
@@ -91,6 +92,9 @@ func (g *Guard) wrapPull(ctx context.Context, name string, pull func(context.Con
 	before, err := listImages(ctx, engine)
 	if err != nil {
 		return err
+	}
+	if _, err := engine.ImageInspect(ctx, name); cerrdefs.IsNotFound(err) { // else a crash would claim the operator's image
+		defer g.notePull(name)()
 	}
 	if err := g.watchPull(ctx, v, pull); err != nil {
 		if spaceOf(v.directories).consumedSince(v.space) > min(v.each, pullSlack) {
@@ -166,6 +170,43 @@ func listImages(ctx context.Context, engine *client.Client) (map[string]image.Su
 	return byID, err
 }
 
+// notePull records a pull before it begins, so that its image is counted after a crash.
+func (g *Guard) notePull(name string) (done func()) {
+	change := func(pulling func([]string) []string) {
+		g.surveying.Lock()
+		defer g.surveying.Unlock()
+		g.state.Pulling = pulling(g.state.Pulling)
+		if err := g.save(); err != nil {
+			g.log.Warn("cannot record a guest's pull", "image", name, "error", err)
+		}
+	}
+	change(func(names []string) []string { return append(names, name) })
+	return func() { change(func(names []string) []string { return without(names, name) }) }
+}
+
+func without(names []string, name string) []string {
+	return slices.DeleteFunc(names, func(other string) bool { return other == name })
+}
+
+// recordInterrupted counts the images that were pulled just before a launcher was killed.
+func (g *Guard) recordInterrupted(ctx context.Context, engine *client.Client) error {
+	if len(g.interrupted) == 0 {
+		return nil
+	}
+	for _, name := range g.interrupted {
+		found, err := engine.ImageInspect(ctx, name)
+		if err != nil && !cerrdefs.IsNotFound(err) {
+			return err
+		}
+		if len(found.RepoDigests) > 0 { // else it is missing, or the operator has built it since
+			g.countImage(ctx, engine, name, found)
+		}
+		g.state.Pulling = without(g.state.Pulling, name)
+	}
+	g.interrupted = nil
+	return g.save()
+}
+
 // recordImage counts a pulled image, unless the engine had it before. It removes one that does not
 // fit.
 func (g *Guard) recordImage(ctx context.Context, engine *client.Client, name string, before map[string]image.Summary, v verdict) error {
@@ -181,17 +222,31 @@ func (g *Guard) recordImage(ctx context.Context, engine *client.Client, name str
 	if _, existed := before[found.ID]; existed && !recorded {
 		return nil
 	}
-	after, _ := listImages(ctx, engine) // without it, the smaller size counts
-	pulled := pulledImage{Repository: repositoryOf(name), Tags: found.RepoTags, Bytes: max(found.Size, after[found.ID].Size)}
-	g.state.Images[found.ID] = pulled
 	var refusal error
-	if !recorded && pulled.Bytes > min(v.each, v.room) {
+	if bytes := g.countImage(ctx, engine, name, found); !recorded && bytes > min(v.each, v.room) {
 		refusal, err = v.tooLarge(), g.removeImage(ctx, engine, found.ID)
 	}
 	if err = errors.Join(err, g.save()); err != nil {
 		g.log.Warn("cannot record or remove a guest's image", "image", name, "error", err)
 	}
 	return refusal
+}
+
+// countImage adds an image, or one more name of it, to the state, and returns its size.
+func (g *Guard) countImage(ctx context.Context, engine *client.Client, name string, found image.InspectResponse) int64 {
+	pulled := g.state.Images[found.ID]
+	if named, err := reference.ParseDockerRef(name); err == nil {
+		pulled.Tags = append(without(pulled.Tags, reference.FamiliarString(named)), reference.FamiliarString(named))
+	}
+	// overlay2 reports the lengths of files, which can be far less than they occupy.
+	layers, tooDeep := sizeOf(append(filepath.SplitList(found.GraphDriver.Data["LowerDir"]), found.GraphDriver.Data["UpperDir"]))
+	listed, _ := listImages(ctx, engine) // without it, another size counts
+	if tooDeep {
+		g.log.Warn("cannot measure all of a guest's image", "image", name)
+	}
+	pulled.Repository, pulled.Bytes = repositoryOf(name), max(found.Size, layers, listed[found.ID].Size)
+	g.state.Images[found.ID] = pulled
+	return pulled.Bytes
 }
 
 // collectImages removes the images that no guest uses, once half of the offer is taken or the

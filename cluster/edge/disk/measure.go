@@ -25,6 +25,7 @@ type guest struct {
 	running  bool
 	paths    []string // where it can write
 	bytes    int64
+	tooDeep  bool // not all of it was measured
 }
 
 // findings are what a survey has measured.
@@ -71,7 +72,8 @@ func (g *Guard) measure(ctx context.Context) (findings, error) {
 		} else if sized, _, err := found.engine.ContainerInspectWithRaw(ctx, c.ID, true); err == nil && sized.SizeRw != nil {
 			one.bytes = *sized.SizeRw // other storage drivers, or containerd's store while it is not mounted
 		}
-		one.bytes += sizeOf(one.paths) + sizeOfDeleted(processes[c.ID])
+		files, tooDeep := sizeOf(one.paths)
+		one.bytes, one.tooDeep = one.bytes+files+sizeOfDeleted(processes[c.ID]), tooDeep
 		found.guests = append(found.guests, one)
 	}
 	g.layers = layers

@@ -44,6 +44,7 @@ type usage struct {
 type guestUsage struct {
 	instance     string
 	files, image int64
+	tooDeep      bool
 }
 
 // verdict is the result of a survey.
@@ -95,6 +96,8 @@ func (p *policy) judge(use usage) verdict {
 		}
 		own, grown := each-g.files-g.image, g.files-baseline[g.instance]
 		switch {
+		case g.tooDeep:
+			v.stopped[g.instance] = fmt.Sprintf("its directories are nested more than %d deep, so its host cannot measure them", maxDepth)
 		case own < 0 || p.exceeded[g.instance] != "":
 			exceeded[g.instance] = cmp.Or(p.exceeded[g.instance], fmt.Sprintf("it used more than the %d MiB of disk that its host allows a container", each/mib))
 			v.stopped[g.instance] = exceeded[g.instance]

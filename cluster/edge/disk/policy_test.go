@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 )
 
 const gib = 1 << 30
@@ -47,7 +48,7 @@ func TestPolicy(t *testing.T) {
 		v := p.judge(usage{
 			space:  space{size: 100 * gib, available: step.freeGiB * gib},
 			images: step.images * mib,
-			guests: []guestUsage{{"a", step.a * mib, step.images * mib}, {"b", step.b * mib, 0}},
+			guests: []guestUsage{{"a", step.a * mib, step.images * mib, false}, {"b", step.b * mib, 0, false}},
 		})
 		stopped := strings.Join(slices.Sorted(maps.Keys(v.stopped)), " ")
 		if stopped != step.stopped || !strings.Contains(v.stopped[stopped], step.becauseOf) || (v.full == "") != (step.full == "") || !strings.Contains(v.full, step.full) {
@@ -56,9 +57,24 @@ func TestPolicy(t *testing.T) {
 	}
 }
 
+func TestUnmeasurableGuestStopsNoOther(t *testing.T) {
+	var p policy
+	v := p.judge(usage{space: space{size: 100 * gib, available: 50 * gib}, guests: []guestUsage{{"a", mib, 0, true}, {"b", mib, 0, false}}})
+	if v.full != "" || len(v.stopped) != 1 || v.stopped["a"] == "" {
+		t.Errorf("%+v", v)
+	}
+}
+
+func TestStoppedGuestDoesNotStart(t *testing.T) {
+	g := &Guard{latest: verdict{stopped: map[string]string{"a": "too large"}}}
+	if err := g.Start(t.Context(), "a"); cluster.CauseOf(err) != edgeapi.CauseDisk {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestSmallerOfferStopsNoIdleGuest(t *testing.T) {
 	p := policy{limits: Limits{TotalMiB: 100, ContainerMiB: 100}}
-	v := p.judge(usage{space: space{size: 100 * gib, available: 50 * gib}, guests: []guestUsage{{"a", 90 * mib, 0}, {"b", 90 * mib, 0}}})
+	v := p.judge(usage{space: space{size: 100 * gib, available: 50 * gib}, guests: []guestUsage{{"a", 90 * mib, 0, false}, {"b", 90 * mib, 0, false}}})
 	if v.full == "" || len(v.stopped) > 0 || v.headroom != 5*mib {
 		t.Errorf("%+v", v)
 	}
