@@ -3,6 +3,7 @@ package network
 import (
 	"fmt"
 	"net/netip"
+	"reflect"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -162,6 +163,22 @@ func (c CNCI) StaleFlows(own netip.Addr) func(client netip.Addr, to netip.AddrPo
 		unready = unready || s.Lenient && backend == s.fallback()
 		return found && !unready && !slices.Contains(s.Backends, backend)
 	}
+}
+
+// KeepsFlows reports whether a change of services cannot make a flow stale: they are the same, or
+// have only gained backends beside those that they had.
+func KeepsFlows(before, now []Service) bool {
+	return slices.EqualFunc(before, now, func(a, b Service) bool {
+		kept := map[netip.Addr]bool{}
+		for _, backend := range b.Backends {
+			kept[backend] = true
+		}
+		// Unready instances of such a service get no flows.
+		if len(a.Backends) > 0 && !a.Single && !slices.ContainsFunc(a.Backends, func(backend netip.Addr) bool { return !kept[backend] }) {
+			a.Backends, a.Unready = b.Backends, b.Unready
+		}
+		return reflect.DeepEqual(a, b)
+	})
 }
 
 // checkServices checks that connections stay in the subnet, and that names are fit for dnsmasq's

@@ -3,7 +3,6 @@ package kernel
 import (
 	"net"
 	"net/netip"
-	"reflect"
 
 	"github.com/mdlayher/packet"
 	"github.com/vishvananda/netlink"
@@ -21,7 +20,8 @@ const virtualLabel = network.SubnetLink + ":vip"
 // address on the underlay.
 func (c *CNCI) followServices(wanted network.CNCI, own netip.Addr) error {
 	before := c.opened.services
-	if reflect.DeepEqual(before, wanted.Services) {
+	if network.KeepsFlows(before, wanted.Services) { // dumping the flows scans the whole node's table
+		c.opened.services = wanted.Services
 		return nil
 	}
 	if err := c.announceVirtual(before, wanted); err != nil {
