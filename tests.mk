@@ -249,9 +249,12 @@ test-qemu: ## Test the VM driver, disks and development VMs with the newest QEMU
 	@PATH="$$PWD/bin/newest/qemu/bin:$$PATH" $(MAKE) --no-print-directory test-code SLOW= LONGEST= PACKAGES='./cluster/driver/vm/... ./cluster/storage/local ./ccloudvm/...'
 	@PATH="$$PWD/bin/newest/qemu/bin:$$PATH" REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '^TestDevelopmentVM(Debian12|Layer|Verbs|Network)$$' ./ccloudvm/{create,instance,cli}
 
+# Without SYSTEMS, this also runs the tests that concern no particular system.
 .PHONY: test-systems
-test-systems: build bin/testmachine ## Boot clean Debian 12, 13 and unstable with systemd, and do there what README.md says (two hours; SYSTEMS='12|13')
-	@REQUIRE=all $(GO) $(TEST) -v -count=1 -timeout 240m -run '^TestSystem.*($(or $(SYSTEMS),.*))$$' ./singlevm/systemtest
+test-systems: build bin/testmachine ## Use, upgrade and reboot ciao in clean Debian guests with systemd (two hours; SYSTEMS=13 or '12|13' tests only those)
+	@REQUIRE=all $(GO) $(TEST) -v -count=1 -timeout 240m -run '^TestSystem$(if $(SYSTEMS),.*Debian($(SYSTEMS))$$)' ./singlevm/systemtest
+ifeq ($(SYSTEMS),)
 	@REQUIRE=all $(GO) $(TEST) -v -count=1 -timeout 60m -run '$(ENGINES)' ./ccloudvm/cli
 	@$(MACHINE) -v -run '^TestDevelopmentVMManual$$' ./singlevm
 	@$(MACHINE) -v -run '^TestVersions' ./singlevm/systemtest
+endif

@@ -3,7 +3,6 @@ package systemtest
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"sync"
@@ -158,7 +157,7 @@ func (m *member) boot(t *testing.T, files, wire string) {
 		echo %[1]s >/etc/hostname
 		echo "preserve_hostname: true" >/etc/cloud/cloud.cfg.d/99-name.cfg
 		printf "[Match]\nMACAddress=%[2]s\n[Network]\nAddress=%[3]s/24\n" >/etc/systemd/network/05-lan.network'`, m.name(), m.mac(), m.address()))
-	m.run(m.name()+" gets the files", `sudo mount -t 9p -o trans=virtio,version=9p2000.L,msize=1048576,ro checkout /mnt &&
+	m.run(m.name()+" gets the files", mountShare+` &&
 		cp -r /mnt/packages/. . && cp /mnt/tiny/*/*.qcow2 disk.qcow2 && sudo install /mnt/test /usr/local/bin/systemtest`)
 	if m.ufw {
 		m.run(m.name()+" gets a firewall", firewall)
@@ -196,13 +195,7 @@ func packed(t *testing.T) string {
 	t.Helper()
 	directory := checkout(t)
 	for _, version := range []string{olderVersion, newerVersion} {
-		t.Logf("make the package of version %s", version)
-		made := exec.CommandContext(t.Context(), "sh", "-ec",
-			`make packages VERSION=$1 PACKAGE_VERSION=$1; mkdir -p ../packages/$1; mv bin/ciao_*.deb ../packages/$1`, "sh", version)
-		made.Dir = filepath.Join(directory, "ciao")
-		if said, err := made.CombinedOutput(); err != nil {
-			t.Fatalf("make packages: %v\n%s", err, said)
-		}
+		buildPackage(t, "HEAD", version, filepath.Join(directory, "packages", version, "ciao_"+version+".deb"))
 	}
 	return directory
 }

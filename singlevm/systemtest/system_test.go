@@ -83,9 +83,20 @@ func virtualises(a qemu.Accelerator, suite string) bool {
 	return a.Kind == qemu.KVM || suite == "bookworm"
 }
 
+// sharedDirectory returns a new directory that a guest's users can read.
+func sharedDirectory(t *testing.T) string {
+	t.Helper()
+	directory := t.TempDir()
+	require.NoError(t, os.Chmod(directory, 0o755))
+	return directory
+}
+
+// mountShare mounts the directory of [sharing] in the guest.
+const mountShare = "sudo mount -t 9p -o trans=virtio,version=9p2000.L,msize=1048576,ro checkout /mnt"
+
 // clone gives a user of the guest a clean clone. The programs in it are built on this machine,
 // and `make -o build` takes them as they are.
-const clone = `sudo mount -t 9p -o trans=virtio,version=9p2000.L,msize=1048576,ro checkout /mnt &&
+const clone = mountShare + ` &&
 	tar -b 1000 -xf /mnt/ciao.tar && sudo install /mnt/test /usr/local/bin/systemtest && ` + provide
 
 // provide gives the guest the image tiny as this machine made it: there it would take minutes.
@@ -117,10 +128,7 @@ func handOver(t *testing.T, from, directory string) {
 // this test's own program and the image tiny.
 func checkout(t *testing.T) string {
 	t.Helper()
-	directory := t.TempDir()
-	if err := os.Chmod(directory, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	directory := sharedDirectory(t)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -146,7 +154,8 @@ func checkout(t *testing.T) string {
 // machine is a guest in which a user works.
 type machine struct {
 	*vmtest.Machine
-	t *testing.T
+	t     *testing.T
+	state string // commands that describe the cluster when a step fails
 }
 
 // stepLimit bounds one command of the user.
@@ -173,9 +182,19 @@ func (m *machine) try(what, line string) (said string, ok bool) {
 	if err == nil {
 		return said, true
 	}
-	logs, _ := m.Run(ctx, "systemctl --failed --no-legend; sudo journalctl --no-pager -n 60 -p warning; sudo journalctl --no-pager -n 40 -u 'ciao-*'")
-	m.t.Errorf("%s: %v\n%s", what, err, logs)
+	m.t.Errorf("%s: %v\n%s", what, err, m.diagnose())
 	return said, false
+}
+
+// diagnose returns the state and the logs of the guest. It has its own deadline, because the step's
+// may have passed.
+func (m *machine) diagnose() string {
+	ctx, cancel := context.WithTimeout(m.t.Context(), 5*time.Minute)
+	defer cancel()
+	said, _ := m.Run(ctx, `uptime; systemctl --failed --no-legend; sudo journalctl --no-pager -n 40 -p warning
+		sudo journalctl --no-pager -n 20 -u docker; sudo journalctl --no-pager -n 100 -u 'ciao-*'
+		`+m.state)
+	return said
 }
 
 // ciao runs a command as tenant blue.
