@@ -13,8 +13,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver/container/netplugin"
 )
 
-// etcHosts is the driver's even with an engine network, if possible: Docker 28.0 to 29.0.4 write
-// the address that a network plugin assigns as ::ffff:a.b.c.d.
+// The driver writes /etc/hosts even with an engine network, if possible: Docker 28.0 to 29.0.4
+// write the address that a network plugin assigns as ::ffff:a.b.c.d.
 const etcHosts = "/etc/hosts"
 
 // etcFiles are the files that the engine writes only for containers that it connects.

@@ -50,7 +50,7 @@ func isHooked(found container.InspectResponse) bool {
 type hooking struct {
 	mu        sync.Mutex
 	known     bool
-	directory string // for the files of this node's containers; empty if the engine's is not here
+	directory string // for the files of this node's containers; empty if the engine's data directory is not on this machine
 	usable    bool
 }
 
@@ -105,11 +105,27 @@ func canHook(info system.Info) bool {
 	})
 }
 
-// needsEngineNetwork reports whether a workload cannot do without the engine's DNS server. With
-// servers of its own, 127.0.0.11 must ask them for the names that the gateway refuses, and a
-// redirection cannot do that.
+// needsEngineNetwork reports whether a workload needs more than the hook can do. With DNS servers
+// of its own, 127.0.0.11 must ask them for the names that the gateway refuses, and a redirection
+// cannot do that.
 func needsEngineNetwork(instance driver.Instance) bool {
-	return instance.Spec.DockerDNS && len(instance.Spec.DNS) > 0 || !instance.Network.Gateway.IsValid()
+	spec := instance.Spec
+	return !instance.Network.Gateway.IsValid() || sysctlOrderMatters(spec) || spec.DockerDNS && (len(spec.DNS) > 0 || !netplugin.CanRedirectDNS())
+}
+
+// sysctlOrderMatters reports whether a sysctl must be set before eth0 is configured, or before
+// another sysctl. runc sets them afterwards, in random order.
+func sysctlOrderMatters(spec cluster.WorkloadSpec) bool {
+	for name := range spec.Sysctls {
+		overridden := strings.Replace(name, ".all.", ".eth0.", 1)
+		if name == "net.ipv4.ip_forward" {
+			overridden = "net.ipv4.conf.eth0.forwarding"
+		}
+		if _, set := spec.Sysctls[overridden]; set && overridden != name || strings.Contains(name, ".conf.default.") {
+			return true
+		}
+	}
+	return false
 }
 
 // requestHooked creates a hooked container. It returns errUnreachable if that is not possible.

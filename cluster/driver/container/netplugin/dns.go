@@ -4,11 +4,15 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
+	"net/netip"
+	"sync"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
 
 // DockerResolver is the address of Docker's embedded DNS server, which configurations such as
@@ -38,6 +42,22 @@ func redirectDNS(e Endpoint) error {
 	if err != nil {
 		return fmt.Errorf("add the route to %s: %w", resolver, err)
 	}
+	return translateDNS(e.Gateway)
+}
+
+// CanRedirectDNS reports whether the kernel has nftables NAT, which [Ticket.DockerDNS] needs.
+var CanRedirectDNS = sync.OnceValue(func() bool {
+	scratch, err := netns.New()
+	if err != nil {
+		return false
+	}
+	defer scratch.Close()
+	return netns.Inside(scratch, func() error { return translateDNS(netip.IPv4Unspecified()) }) == nil
+})
+
+// translateDNS adds the NAT rules of redirectDNS.
+func translateDNS(gateway netip.Addr) error {
+	resolver := net.ParseIP(DockerResolver).To4()
 	conn, err := nftables.New()
 	if err != nil {
 		return err
@@ -59,7 +79,7 @@ func redirectDNS(e Endpoint) error {
 			&expr.Cmp{Register: 1, Data: []byte{protocol}},
 			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
 			&expr.Cmp{Register: 1, Data: binary.BigEndian.AppendUint16(nil, dnsPort)},
-			&expr.Immediate{Register: 1, Data: e.Gateway.AsSlice()},
+			&expr.Immediate{Register: 1, Data: gateway.AsSlice()},
 			&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: 1},
 		}})
 	}
