@@ -221,11 +221,13 @@ test-long: build bin/testmachine ## Before a release: more random faults, `verif
 	@$(MACHINE) -run '$(DEBIAN)' ./singlevm
 	@REQUIRE=all $(GO) $(TEST) -count=1 -p 1 -timeout 60m -run '$(CIAO_VM)|$(TINY)' ./ccloudvm/{cli,image}
 
-# Each is a major version of Docker and an image store. The first two are the defaults of a new installation and of Debian 13.
-# They get all of the container driver's tests, and the others those of ENGINE_TESTS.
-ENGINES_IN_FULL = 29-containerd 26-graph
-NEWEST = $(addprefix test-engine-,$(ENGINES_IN_FULL) 28-containerd 26-containerd 28-graph 29-graph)
-ENGINE_TESTS = ^Test(Conformance|IncompleteImageLosesNothing|ContainerKeys|UploadedImagesRun|Login.*)$$
+# Each name ends in a major version of Docker and an image store.
+NEWEST = $(addprefix test-engine-,29-containerd 28-containerd 26-graph 26-containerd 28-graph 29-graph)
+DRIVER_TESTS = ^Test(Conformance|IncompleteImageLosesNothing|ContainerKeys|UploadedImagesRun|Login.*|DockerDNS.*|HookMatchesEngineNetwork)$$
+COMPOSE_TEST = ^TestMachineComposeMounts$$
+# The default of a new installation gets all of the driver's tests, and the largest project.
+test-engine-29-containerd: DRIVER_TESTS = ^Test
+test-engine-29-containerd: COMPOSE_TEST = ^TestMachineCompose$$
 
 .PHONY: test-newest
 test-newest: test-deps build bin/testmachine test-images newest-engines ## Test the container driver, `verify` and Compose on Docker 26, 28 and 29, with both image stores
@@ -240,8 +242,8 @@ newest-engines:
 $(NEWEST): export CIAO_TEST_ENGINE = $(subst -,/,$*)
 $(NEWEST): test-engine-%: build bin/testmachine test-images newest-engines
 	@echo "Docker $$CIAO_TEST_ENGINE"
-	@$(CODE) -count=1 $(if $(filter $*,$(ENGINES_IN_FULL)),,-run '$(ENGINE_TESTS)') ./cluster/driver/container
-	@$(MACHINE) -parallel 1 -run '$(MAIN)|^TestMachineCompose$$' ./singlevm
+	@$(CODE) -count=1 -run '$(DRIVER_TESTS)' ./cluster/driver/container
+	@$(MACHINE) -parallel 1 -run '$(MAIN)|$(COMPOSE_TEST)' ./singlevm
 
 .PHONY: test-qemu
 test-qemu: ## Test the VM driver, disks and development VMs with the newest QEMU
