@@ -56,7 +56,7 @@ func (m Machine) check(ctx context.Context, ports ...int) error {
 // works.
 const (
 	engineTimeout     = 5 * time.Second
-	engineInfoTimeout = time.Minute // it runs several programs for that
+	engineInfoTimeout = time.Minute // the engine runs several programs to answer /info
 	oldestAPI         = "1.41"
 )
 

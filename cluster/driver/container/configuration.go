@@ -62,7 +62,7 @@ func (d *Driver) giveFiles(ctx context.Context, instance driver.Instance) error 
 	defer release()
 	owner, err := d.userOf(ctx, found)
 	if errors.Is(err, cluster.ErrUnavailable) && misplacedConfiguration(err) == nil {
-		owner, err = userOfTwin(ctx, d, found)
+		owner, err = userOfTwin(ctx, d, instance.ID, found)
 	}
 	if err != nil {
 		return cmp.Or(misplacedConfiguration(err), err)

@@ -53,7 +53,7 @@ func (e *engineClient) ready(ctx context.Context) error {
 	return nil
 }
 
-// dial creates a client for an engine whose newest API version is offered; empty is unknown.
+// dial creates a client; offered is the engine's newest API version, or empty if unknown.
 func (e *engineClient) dial(offered string) (*client.Client, error) {
 	version := api.DefaultVersion
 	if offered != "" && versions.LessThan(offered, version) {

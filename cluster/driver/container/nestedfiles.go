@@ -35,8 +35,20 @@ func checkReadable(ctx context.Context, c *connection, found container.InspectRe
 }
 
 // userOfTwin finds a container's user in a temporary container that has the same image, and only
-// the mounts that can hold accounts.
-func userOfTwin(ctx context.Context, d *Driver, found container.InspectResponse) (prefill.User, error) {
+// the mounts that can hold accounts. It removes that container even if the caller leaves.
+func userOfTwin(ctx context.Context, d *Driver, id string, found container.InspectResponse) (prefill.User, error) {
+	var user prefill.User
+	err := d.complete(ctx, id, d.starts, slowCall, func(ctx context.Context) (err error) {
+		user, err = readTwin(ctx, d, found)
+		return err
+	})
+	if err != nil {
+		return prefill.User{}, err
+	}
+	return user, nil
+}
+
+func readTwin(ctx context.Context, d *Driver, found container.InspectResponse) (prefill.User, error) {
 	const doing = "look up the container's user"
 	temporary, host := d.images.configs, &container.HostConfig{NetworkMode: "none"}
 	for _, m := range found.HostConfig.Mounts {
