@@ -205,6 +205,17 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
+func TestLostConnectionIsExplained(t *testing.T) {
+	for state, want := range map[ccloudvm.State]string{
+		ccloudvm.StateStopped: "; tb was stopped: start it with `ccloudvm start tb`",
+		ccloudvm.StateRunning: "; tb may be shutting down or rebooting: see `ccloudvm status tb`",
+	} {
+		if got := afterLoss("tb", state); got != want {
+			t.Errorf("%s: %q", state, got)
+		}
+	}
+}
+
 func TestConcealed(t *testing.T) {
 	key, err := guest.GenerateKey("x")
 	if err != nil {

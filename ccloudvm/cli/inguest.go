@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -88,21 +89,23 @@ func untilHangup(ctx context.Context) (_ context.Context, stop func()) {
 // endLimit is how long to wait for QEMU to exit after the connection to its guest is lost.
 const endLimit = 3 * time.Second
 
-// whyLost returns why the guest stopped, if that is how the connection was lost, or "".
+// whyLost returns what became of the guest, if err is a lost connection, or "".
 func whyLost(ctx context.Context, m *instance.Manager, name string, err error) string {
 	if !errors.Is(err, guest.ErrLost) {
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, endLimit)
 	defer cancel()
+	var state ccloudvm.State
 	for {
-		found, err := m.Get(ctx, name)
-		if err == nil && found.State == ccloudvm.StateStopped && found.Reason != "" {
+		if found, err := m.Get(ctx, name); err == nil && found.State == ccloudvm.StateStopped && found.Reason != "" {
 			return "; " + found.Reason
+		} else if err == nil {
+			state = found.State
 		}
 		select {
 		case <-ctx.Done():
-			return ""
+			return afterLoss(name, state)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
@@ -131,4 +134,12 @@ func (c *command) handOver(ctx context.Context, cmd *guest.Command) (restore fun
 		}
 	})
 	return func() { cancel(); screen.Close() }, nil
+}
+
+// afterLoss explains a lost connection to a guest that has not crashed.
+func afterLoss(name string, state ccloudvm.State) string {
+	if state == ccloudvm.StateStopped || state == ccloudvm.StateSuspended {
+		return fmt.Sprintf("; %s was %s: start it with `ccloudvm start %[1]s`", name, state)
+	}
+	return fmt.Sprintf("; %s may be shutting down or rebooting: see `ccloudvm status %[1]s`", name)
 }

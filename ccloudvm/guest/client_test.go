@@ -67,6 +67,30 @@ func TestRefusalHasALimit(t *testing.T) {
 	}
 }
 
+func TestGuestHangsUpBeforeTheCommand(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	a := access(t, l.Addr().String())
+	a.HostKey = a.Key.PublicKey()
+	config := &ssh.ServerConfig{NoClientAuth: true}
+	config.AddHostKey(a.Key)
+	go func() {
+		if conn, err := l.Accept(); err == nil {
+			defer conn.Close()
+			if _, channels, _, err := ssh.NewServerConn(conn, config); err == nil {
+				<-channels
+			}
+		}
+	}()
+	client, err := guest.Dial(t.Context(), a)
+	require.NoError(t, err)
+	defer client.Close()
+	if err := client.Run(t.Context(), guest.Command{Argv: []string{"true"}}); !errors.Is(err, guest.ErrLost) || !strings.HasSuffix(err.Error(), "lost before the command started") {
+		t.Errorf("Run = %v", err)
+	}
+}
+
 func TestWaitGivesUpWithTheCause(t *testing.T) {
 	broken := errors.New("the guest broke down")
 	ctx, cancel := context.WithCancelCause(t.Context())

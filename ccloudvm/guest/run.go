@@ -180,8 +180,10 @@ func (c *Client) session(ctx context.Context) (*ssh.Session, error) {
 	}()
 	select {
 	case r := <-opened:
-		if r.err != nil {
-			return nil, c.lost(fmt.Errorf("%w: %w", ErrLost, r.err))
+		if refusal, refused := errors.AsType[*ssh.OpenChannelError](r.err); refused {
+			return nil, c.lost(fmt.Errorf("%w: %w", ErrLost, refusal))
+		} else if r.err != nil { // x/crypto/ssh reports a closed connection as an unexpected packet
+			return nil, c.lost(fmt.Errorf("%w before the command started", ErrLost))
 		}
 		return r.session, nil
 	case <-ctx.Done():
