@@ -68,7 +68,7 @@ func (c *Client) Logs(ctx context.Context, name string, options edgeapi.LogOptio
 	return err
 }
 
-// Stop deletes a container. cluster.ErrConflict means that it has data and keeps running.
+// Stop deletes a container. cluster.ErrConflict means that it has data and is unchanged.
 // cluster.ErrUnavailable means that its host does not answer, and that the daemon keeps asking.
 func (c *Client) Stop(ctx context.Context, r edgeapi.StopRequest) error {
 	_, err := call[none](ctx, c, "stop", r, nil, nil)

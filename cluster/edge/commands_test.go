@@ -167,8 +167,12 @@ func TestStopKeepsData(t *testing.T) {
 		nodes := w.edge(0, 100)
 		n := nodes[0]
 		n.mustRun(image("db", "db"))
-		wantError(t, n.stop("db"), cluster.ErrConflict, "keeps running", "--discard-data")
+		before := must(readFile[records](n.dir, recordsFile)).Containers
+		wantError(t, n.stop("db"), cluster.ErrConflict, "is unchanged", "--discard-data")
+		equal(t, "the records are unchanged", slices.Equal(must(readFile[records](n.dir, recordsFile)).Containers, before), true)
+		time.Sleep(2 * stopPause)
 		n.wantRunning("db active 2")
+		equal(t, "reason", must(n.List(t.Context()))[0].Reason, "")
 
 		// The host refuses only after --force has freed the name.
 		nodes[1].kill()
@@ -178,7 +182,7 @@ func TestStopKeepsData(t *testing.T) {
 		n.restart()
 		w.repair()
 		kept := must(n.List(t.Context()))
-		if len(kept) != 1 || !strings.HasPrefix(kept[0].Name, "db-kept-") || !strings.Contains(kept[0].Reason, "has data") {
+		if len(kept) != 1 || !strings.HasPrefix(kept[0].Name, "db-kept-") || !strings.Contains(kept[0].Reason, "has data") || strings.Contains(kept[0].Reason, "discard") {
 			t.Fatalf("listed %+v", kept)
 		}
 		equal(t, "stop", n.Stop(t.Context(), edgeapi.StopRequest{Name: kept[0].Name, DiscardData: true}), nil)

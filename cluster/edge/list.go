@@ -39,7 +39,7 @@ func (r record) status(reported []edgeapi.Status, err error) edgeapi.Status {
 		s.State, s.Reason = string(cluster.Deleting), ""
 	}
 	if r.StopRefused && s.Reason == "" && !r.Stopping {
-		s.Reason = "not stopped, because it has data; use `ciao edge stop --discard-data`"
+		s.Reason = "kept after a stop or a failed run, because it has data"
 	}
 	s.Name, s.Image, s.Member, s.Created = r.Name, r.Image, r.Host.Address, r.Created
 	return s

@@ -22,6 +22,7 @@ import (
 // member is the state of a running daemon.
 type member struct {
 	self       peer.Ref
+	dir        string
 	membership *Membership
 	host       edgeapi.LocalHost
 	dialer     peer.Dialer
@@ -90,6 +91,7 @@ func newMember(ctx context.Context, config Config) (*member, error) {
 	scale := peer.Scale(max(1, config.TimeScale))
 	m := &member{
 		self:       peer.Ref{ID: membership.ID(), Address: address},
+		dir:        config.Dir,
 		membership: membership,
 		host:       config.Host,
 		dialer:     peer.Dialer{Identity: membership.Identity, Source: address, Scale: scale, Dial: config.dial},

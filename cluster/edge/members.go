@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	"github.com/ciaocloud/ciao/cluster/edge/peer"
 	"github.com/ciaocloud/ciao/cluster/edge/view"
+	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
 // silentFor is how long a member of a small edge stays listed after the last contact.
@@ -77,7 +79,11 @@ func (m *member) members(ctx context.Context, request membersRequest) ([]edgeapi
 	}
 	self := m.compose(func(now time.Duration, out *peer.Gossip) { out.From = m.view.Self(now) }).From
 	sorted := slices.SortedFunc(maps.Values(others), func(a, b edgeapi.Member) int { return a.Address.Compare(b.Address) })
-	return slices.Insert(sorted, 0, m.describeMember(known{Entry: self})), ctx.Err()
+	own := m.describeMember(known{Entry: self})
+	if disk, err := statefile.ReadJSON[edgeapi.Disk](filepath.Join(m.dir, edgeapi.DiskUseFile)); err == nil {
+		own.Disk = &disk
+	}
+	return slices.Insert(sorted, 0, own), ctx.Err()
 }
 
 func (m *member) describeMember(k known) edgeapi.Member {

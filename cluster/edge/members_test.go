@@ -3,6 +3,8 @@ package edge
 import (
 	"net"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -42,6 +44,18 @@ func TestMembersShowsWhoIsSilent(t *testing.T) {
 		time.Sleep(time.Second)
 		equal(t, "after the host is back at a new address", asker.silent(), nil)
 		asker.wantRunning("web active 9")
+	})
+}
+
+func TestMembersShowsOwnDisk(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		n := w.edge(100, 100)[0]
+		equal(t, "before a measurement", must(n.Members(t.Context()))[0].Disk, nil)
+		report := `{"offer_mib":400,"container_mib":150,"used_mib":380,"full":true}`
+		equal(t, "write", os.WriteFile(filepath.Join(n.dir, edgeapi.DiskUseFile), []byte(report), 0o600), nil)
+		members := must(n.Members(t.Context()))
+		equal(t, "own", members[0].Disk, &edgeapi.Disk{OfferMiB: 400, ContainerMiB: 150, UsedMiB: 380, Full: true})
+		equal(t, "another's", members[1].Disk, nil)
 	})
 }
 

@@ -31,7 +31,8 @@ type record struct {
 	DiscardData bool `json:"discard_data,omitempty"`
 	// Released is when `stop --force` freed the name.
 	Released time.Time `json:"released,omitzero"`
-	// StopRefused means that the host kept the container because of its data.
+	// StopRefused means that the host kept the container because of its data, and that no `stop`
+	// has reported it.
 	StopRefused bool `json:"stop_refused,omitempty"`
 	HostLeft    bool `json:"host_left,omitempty"`
 }

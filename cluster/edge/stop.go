@@ -62,7 +62,9 @@ func (m *member) stop(ctx context.Context, request edgeapi.StopRequest) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case failures[0].hasData():
-		return edgeapi.Errorf(cluster.ErrConflict, "%s keeps running on %s, because it has data in a VOLUME of %s; to delete it with its data, add --discard-data", target.Name, address, target.Image)
+		m.ledger.note(func(rs *records) { rs.edit(target.is, func(r *record) { r.StopRefused = false }) }) // the error reports it
+		return edgeapi.Errorf(cluster.ErrConflict,
+			"%s is unchanged on %s, because it has data in a VOLUME of %s; to delete it with its data, add --discard-data", target.Name, address, target.Image)
 	case unrecorded != nil:
 		return edgeapi.Errorf(cluster.ErrUnavailable, "%s has not deleted %s (%v), and the request cannot be recorded: %v", address, target.Name, err, unrecorded)
 	case request.Force:
@@ -138,7 +140,8 @@ func (rs *records) keep(kept record) {
 		if !r.named() {
 			r.Name = keptName(*r)
 		}
-		r.Stopping, r.Released, r.StopRefused = false, time.Time{}, true
+		r.StopRefused = r.StopRefused || r.Stopping // else a concurrent request was refused first
+		r.Stopping, r.Released = false, time.Time{}
 	})
 }
 

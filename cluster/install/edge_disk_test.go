@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 	busyboxprogram "github.com/ciaocloud/ciao/internal/busybox"
 	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/singlevm/machinetest"
@@ -163,6 +164,10 @@ func TestMachineEdgeDisk(t *testing.T) {
 	sleeps("filler")
 	does("filler", write("/file", 60))
 	is("filler", cluster.Stopped, "80 MiB")
+	eventually(t, "the lender sees that its offer is used up", func() bool {
+		disk := items[edgeapi.Member](c, "members")[0].Disk
+		return disk != nil && disk.Full && disk.OfferMiB == 80 && disk.UsedMiB >= 72
+	})
 	eventually(t, "the unused image is removed", func() bool { return !hasImage("small") })
 	is("volume", cluster.Active, "")
 	if !testing.Short() { // the search takes half a minute

@@ -95,7 +95,7 @@ func (e *edgeCommands) stop() *cli.Command {
 		ArgsUsage: "CONTAINER…",
 		Usage:     "Stop containers and delete them, with their files and logs",
 		UsageText: "  sudo ciao edge stop web worker",
-		Description: `A container whose image declares a VOLUME keeps running unless you pass --discard-data.
+		Description: `A container whose image declares a VOLUME is left as it is unless you pass --discard-data.
 If a host does not answer, the command fails, and the member keeps asking in the background.`,
 		BashComplete: e.completeContainers,
 		Flags: []cli.Flag{

@@ -3,6 +3,7 @@
 package hostcli
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -20,5 +21,16 @@ func TestOnlyThisMemberIsShownAsSelf(t *testing.T) {
 		if got := seen(member); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestLenderSeesItsDisk(t *testing.T) {
+	used := terminal.Choose(memberColumns, "disk used")[0].Value
+	self := edgeapi.Member{Disk: &edgeapi.Disk{OfferMiB: 400, ContainerMiB: 150, UsedMiB: 380, Full: true}}
+	if own, other := used(self), used(edgeapi.Member{}); own != "380 of 400 MiB, full" || other != "" {
+		t.Errorf("the column has %q and %q", own, other)
+	}
+	if got := describeMember([]edgeapi.Member{self}); !strings.HasSuffix(got, "380 of 400 MiB, full; one container may use 150 MiB.") {
+		t.Errorf("create prints %q", got)
 	}
 }

@@ -14,9 +14,10 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-var memberColumns = terminal.Columns("address, free cpus, free memory, cpu class, seen, id", map[string]func(edgeapi.Member) string{
+var memberColumns = terminal.Columns("address, free cpus, free memory, disk used, cpu class, seen, id", map[string]func(edgeapi.Member) string{
 	"free cpus":   func(m edgeapi.Member) string { return m.Free.CPU.String() },
 	"free memory": func(m edgeapi.Member) string { return fmt.Sprint(m.Free.MemoryMiB, " MiB") },
+	"disk used":   func(m edgeapi.Member) string { return describeDisk(m.Disk) },
 	"seen": func(m edgeapi.Member) string {
 		seen := time.Duration(m.Age).Round(time.Second).String() + " ago"
 		switch {
@@ -33,6 +34,17 @@ var memberColumns = terminal.Columns("address, free cpus, free memory, cpu class
 		return seen
 	},
 })
+
+func describeDisk(d *edgeapi.Disk) string {
+	if d == nil {
+		return ""
+	}
+	text := fmt.Sprintf("%d of %d MiB", d.UsedMiB, d.OfferMiB)
+	if d.Full {
+		text += ", full"
+	}
+	return text
+}
 
 func (e *edgeCommands) members() *cli.Command {
 	return e.output.For(&cli.Command{

@@ -229,6 +229,9 @@ func describeMember(members []edgeapi.Member) string {
 	default:
 		text += fmt.Sprintf("; %d other members are known.", others)
 	}
+	if self.Disk != nil {
+		text += fmt.Sprintf("\nDisk used: %s; one container may use %d MiB.", describeDisk(self.Disk), self.Disk.ContainerMiB)
+	}
 	if self.Unreachable {
 		text += fmt.Sprintf("\nOthers cannot reach TCP port %d here, so this member hosts only its own containers.", edgeapi.Port)
 	}

@@ -58,12 +58,12 @@ func TestAnnouncementFollowsNoLink(t *testing.T) {
 	name := filepath.Join(directory, edgeapi.DiskFullFile)
 	require.NoError(t, os.Symlink(victim, name))
 	require.NoError(t, os.Symlink(victim, name+".new"))
-	require.NoError(t, announce(directory, "full"))
+	require.NoError(t, announce(directory, edgeapi.DiskFullFile, "full"))
 	text, _ := os.ReadFile(name) // empty after a failure
 	if _, err := os.Stat(victim); err == nil || string(text) != "full" {
 		t.Errorf("announced %q; the link's target: %v", text, err)
 	}
-	require.NoError(t, announce(directory, ""))
+	require.NoError(t, announce(directory, edgeapi.DiskFullFile, ""))
 	if _, err := os.Lstat(name); err == nil {
 		t.Error("the announcement stays")
 	}

@@ -7,6 +7,7 @@ package disk
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -31,7 +32,7 @@ type Config struct {
 	// Tenant returns the id of the guests' tenant; empty until that exists.
 	Tenant    func() string
 	StateFile string
-	// MemberDirectory gets edgeapi.DiskFullFile while new guests must be refused.
+	// MemberDirectory gets edgeapi.DiskUseFile and edgeapi.DiskFullFile.
 	MemberDirectory string
 }
 
@@ -88,6 +89,7 @@ func New(config Config) (*Guard, error) {
 		g.state.Images = map[string]pulledImage{}
 	}
 	g.policy.baseline, g.interrupted = g.state.Baseline, slices.Clone(g.state.Pulling)
+	_ = announce(config.MemberDirectory, edgeapi.DiskUseFile, "") // it may have old limits; a survey reports errors
 	config.Driver.WrapPull = g.wrapPull
 	g.Driver, err = container.New(config.Driver)
 	return g, err
@@ -236,7 +238,8 @@ func (g *Guard) enforce(ctx context.Context) error {
 		g.state.Baseline = baseline
 		err = errors.Join(err, g.save())
 	}
-	return errors.Join(err, announce(g.config.MemberDirectory, v.full))
+	report, _ := json.Marshal(v.report()) // numbers always encode
+	return errors.Join(err, announce(g.config.MemberDirectory, edgeapi.DiskFullFile, v.full), announce(g.config.MemberDirectory, edgeapi.DiskUseFile, string(report)))
 }
 
 // inherit notes the sizes of the guests that are older than the guard.
@@ -271,23 +274,23 @@ func (g *Guard) stop(ctx context.Context, c guest, reason string) error {
 	return nil
 }
 
-// announce tells the member daemon whether to refuse new guests. The directory belongs to that
-// unprivileged daemon, so no existing file is opened.
-func announce(directory, full string) error {
+// announce writes a file for the member daemon, or removes it if text is empty. The directory
+// belongs to that unprivileged daemon, so no existing file is opened.
+func announce(directory, name, text string) error {
 	root, err := os.OpenRoot(directory)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
-	if full == "" {
-		return root.RemoveAll(edgeapi.DiskFullFile)
+	if text == "" {
+		return root.RemoveAll(name)
 	}
-	const next = edgeapi.DiskFullFile + ".new"
+	next := name + ".new"
 	_ = root.Remove(next) // the next call reports what matters
 	file, err := root.OpenFile(next, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		return err
 	}
-	_, err = file.WriteString(full) // on a full disk, the empty file still counts
-	return errors.Join(err, file.Chmod(0o644), file.Close(), root.Rename(next, edgeapi.DiskFullFile))
+	_, err = file.WriteString(text) // on a full disk, the empty file still counts
+	return errors.Join(err, file.Chmod(0o644), file.Close(), root.Rename(next, name))
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
 )
 
 // Limits are a member's offer of disk space, in MiB. Zero means the default.
@@ -55,11 +56,17 @@ type verdict struct {
 	headroom int64
 	room     int64 // for new images
 	each     int64 // the limit of one guest
+	total    int64 // the limit of all
 	files    int64 // of all guests
+	images   int64 // that were pulled for guests
 	guests   int
 
 	space       space
 	directories []string // of the engine
+}
+
+func (v verdict) report() edgeapi.Disk {
+	return edgeapi.Disk{OfferMiB: v.total / mib, ContainerMiB: v.each / mib, UsedMiB: (v.files + v.images) / mib, Full: v.full != ""}
 }
 
 // policy decides which guests may run.
@@ -75,7 +82,7 @@ type policy struct {
 
 func (p *policy) judge(use usage) verdict {
 	total, each := p.limits.on(use.space.size)
-	v := verdict{stopped: map[string]string{}, each: each, guests: len(use.guests), space: use.space}
+	v := verdict{stopped: map[string]string{}, each: each, total: total, images: use.images, guests: len(use.guests), space: use.space}
 	for _, g := range use.guests {
 		v.files += g.files
 	}
@@ -99,10 +106,10 @@ func (p *policy) judge(use usage) verdict {
 		case g.tooDeep:
 			v.stopped[g.instance] = fmt.Sprintf("its directories are nested more than %d deep, so its host cannot measure them", maxDepth)
 		case own < 0 || p.exceeded[g.instance] != "":
-			exceeded[g.instance] = cmp.Or(p.exceeded[g.instance], fmt.Sprintf("it used more than the %d MiB of disk that its host allows a container", each/mib))
+			exceeded[g.instance] = cmp.Or(p.exceeded[g.instance], overLimit(total, each))
 			v.stopped[g.instance] = exceeded[g.instance]
 		case grown > share:
-			v.stopped[g.instance] = "it kept writing, and " + v.full
+			v.stopped[g.instance] = "it kept writing, and " + v.full + "; it resumes with its data when there is room"
 		case v.full != "":
 			v.headroom = min(v.headroom, own, share-grown)
 		default:
@@ -112,4 +119,13 @@ func (p *policy) judge(use usage) verdict {
 	p.baseline, p.exceeded = baseline, exceeded
 	v.headroom = max(v.headroom, mib)
 	return v
+}
+
+func overLimit(total, each int64) string {
+	flags := "--container-disk SIZE"
+	if each == total {
+		flags = "--disk SIZE " + flags
+	}
+	return fmt.Sprintf("it used more than the %d MiB of disk that its host allows a container; "+
+		"it resumes with its data if the host raises that with `ciao edge create %s`", each/mib, flags)
 }

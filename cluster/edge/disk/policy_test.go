@@ -79,3 +79,19 @@ func TestSmallerOfferStopsNoIdleGuest(t *testing.T) {
 		t.Errorf("%+v", v)
 	}
 }
+
+func TestStoppedGuestIsToldTheRemedy(t *testing.T) {
+	for limits, want := range map[Limits]string{
+		{TotalMiB: 1000, ContainerMiB: 150}: "`ciao edge create --container-disk SIZE`",
+		{TotalMiB: 150, ContainerMiB: 1000}: "`ciao edge create --disk SIZE --container-disk SIZE`",
+	} {
+		p := policy{limits: limits}
+		v := p.judge(usage{space: space{size: 100 * gib, available: 50 * gib}, images: 20 * mib, guests: []guestUsage{{"a", 160 * mib, 0, false}}})
+		if !strings.Contains(v.stopped["a"], want) {
+			t.Errorf("%+v: %q", limits, v.stopped["a"])
+		}
+		if got := v.report(); got != (edgeapi.Disk{OfferMiB: int64(limits.TotalMiB), ContainerMiB: 150, UsedMiB: 180, Full: limits.TotalMiB == 150}) {
+			t.Errorf("%+v: reported %+v", limits, got)
+		}
+	}
+}

@@ -52,7 +52,7 @@ type Host interface {
 	// active or has failed, or shortly before ctx ends.
 	Status(ctx context.Context, asker, placement string, wait bool) ([]Status, error)
 	// Stop returns once the container is gone and cannot be created by a late Place. It is
-	// idempotent. cluster.ErrConflict means that the container has data and keeps running.
+	// idempotent. cluster.ErrConflict means that the container has data and is unchanged.
 	Stop(ctx context.Context, asker string, s Stop) error
 	// Logs writes a container's output to out.
 	Logs(ctx context.Context, asker, placement, name string, options LogOptions, out io.Writer) error

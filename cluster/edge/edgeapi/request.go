@@ -145,4 +145,6 @@ type Member struct {
 	// Silent means that it did not answer the last call. Age is zero if the last contact is
 	// unknown.
 	Silent bool `json:"silent,omitempty"`
+	// Disk is set only for this member, once it has been measured.
+	Disk *Disk `json:"disk,omitempty"`
 }
