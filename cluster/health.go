@@ -192,6 +192,8 @@ func (i Instance) Unready() string {
 		return cmp.Or(i.Probe.Reason, "it fails its health check")
 	case i.Check.Fails():
 		return cmp.Or(i.Check.Reason, "it fails its health check")
+	case !i.ChecksByCommand() && (i.Spec.Health == nil || i.Spec.Health.Port == 0):
+		return cmp.Or(i.Probe.Reason, "it is not reachable on the network yet")
 	}
 	return cmp.Or(i.Check.Reason, i.Probe.Reason, "it has not passed its health check yet")
 }
