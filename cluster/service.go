@@ -288,10 +288,11 @@ func (s Service) Policy() UpdatePolicy {
 }
 
 // Lost is the service's policy for instances on missing nodes. By default it replaces only what has
-// no data or partner on its node.
+// no data or partner on its node. An ephemeral, read-only copy of an image is not data.
 func (s Service) Lost() LostPolicy {
 	spec := s.Current.Spec
-	if spec.Kind == KindVM || len(spec.Volumes) > 0 || spec.Requirements.Together != "" {
+	mayHoldData := func(v VolumeSpec) bool { return !v.Ephemeral || !v.ReadOnly || v.Image == "" }
+	if spec.Kind == KindVM || slices.ContainsFunc(spec.Volumes, mayHoldData) || spec.Requirements.Together != "" {
 		return cmp.Or(s.Spec.OnLost, WaitForLost)
 	}
 	return cmp.Or(s.Spec.OnLost, ReplaceLost)

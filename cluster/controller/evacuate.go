@@ -199,6 +199,9 @@ func abandonSteps(tx store.Tx, node, name string) (steps []func() error) {
 		switch {
 		case len(steps) > abandonsPerTransaction:
 			return steps
+		case state.Reproducible(tx, v):
+			v.Node, v.Made = "", false
+			steps = append(steps, func() error { return state.Volumes.Put(tx, v) })
 		case state.Losable(v):
 			steps = append(steps, func() error { return state.LoseVolume(tx, v, name) })
 		case !v.Stays() && v.State == cluster.VolumeAttached: // never used, so any node can create it

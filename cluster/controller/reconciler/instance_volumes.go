@@ -8,13 +8,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/ssntp"
 )
 
 // This file has what happens to volumes together with their instances.
 
 // followInstance updates the volumes of an instance that starts, leaves its node, or is found on
-// one. A volume that was used stays where it is for good. One that was not has no node once
-// its last instance has left.
+// one. A volume that was used stays where it is, unless it is reproducible. One that was not has no
+// node once its last instance has left.
 func followInstance(tx store.Tx, before, after cluster.Instance) (err error) {
 	ran := after.State != before.State && (after.State == cluster.Active || after.State == cluster.Exited)
 	left := before.Node != "" && after.Node == ""
@@ -23,7 +24,7 @@ func followInstance(tx store.Tx, before, after cluster.Instance) (err error) {
 		return nil
 	}
 	for _, v := range slices.Collect(state.Volumes.By(tx, state.ByInstance, after.ID)) {
-		if v.Made {
+		if v.Made && !(found && state.Reproducible(tx, v)) {
 			continue
 		}
 		v.Made = ran
@@ -36,6 +37,26 @@ func followInstance(tx store.Tx, before, after cluster.Instance) (err error) {
 		err = errors.Join(err, state.Volumes.Put(tx, v))
 	}
 	return err
+}
+
+// releaseCopies lets the next node of an instance create its reproducible volumes again. It returns
+// the ids of those that the previous node still has.
+func releaseCopies(tx store.Tx, instance string) (released []string, err error) {
+	for _, v := range slices.Collect(state.Volumes.By(tx, state.ByInstance, instance)) {
+		if v.Made && state.Reproducible(tx, v) {
+			v.Node, v.Made = "", false
+			released, err = append(released, v.ID), errors.Join(err, state.Volumes.Put(tx, v))
+		}
+	}
+	return released, err
+}
+
+// deleteCopies tells a node once to delete released volumes. If it misses that, they are collected
+// as strays after their instance has been deleted.
+func (r *Reconciler) deleteCopies(node string, ids []string) {
+	for _, id := range ids {
+		r.order(ssntp.Volume, node, payload.VolumeOrder{Volume: payload.Volume{ID: id}, Delete: true, Stray: true})
+	}
 }
 
 // keepUsed marks the volumes that a deleted instance has written to, so that nobody creates them

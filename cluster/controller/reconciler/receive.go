@@ -209,7 +209,17 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 			return nil, removeInstance(tx, before)
 		case changed:
 			entered, reason := after.State, after.Reason // so that after stays on the stack
-			return func() { r.recorded(node, report, entered, reason, came) }, errors.Join(putInstance(tx, before, after), followInstance(tx, before, after))
+			if err := errors.Join(putInstance(tx, before, after), followInstance(tx, before, after)); err != nil {
+				return nil, err
+			}
+			if after.Node != "" || !r.node(node).leaving() {
+				return func() { r.recorded(node, report, entered, reason, came) }, nil
+			}
+			released, err := releaseCopies(tx, after.ID)
+			return func() {
+				r.deleteCopies(node, released)
+				r.recorded(node, report, entered, reason, came)
+			}, err
 		}
 		return func() { r.answered(node, report, came) }, nil
 	}})

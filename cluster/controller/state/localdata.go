@@ -101,7 +101,7 @@ func LocalData(r store.Reader, node string) []string {
 // LocalVolumes lists the volumes that have their only copy on a node.
 func LocalVolumes(r store.Reader, node string) (items []string) {
 	for v := range Volumes.By(r, ByNode, node) {
-		if Losable(v) {
+		if Losable(v) && !Reproducible(r, v) {
 			items = append(items, fmt.Sprintf("volume %s of tenant %s", VolumeName(v), tenantName(r, v.Tenant)))
 		}
 	}

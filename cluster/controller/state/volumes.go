@@ -57,11 +57,20 @@ func LeaveVolumes(tx store.Tx, i cluster.Instance) (err error) {
 // there; empty when there is none.
 func BoundVolume(r store.Reader, instance string) string {
 	for v := range Volumes.By(r, ByInstance, instance) {
-		if v.Stays() {
+		if v.Stays() && !Reproducible(r, v) {
 			return VolumeName(v)
 		}
 	}
 	return ""
+}
+
+// Reproducible reports whether any node can create a volume again with the same content: it is an
+// ephemeral copy of an image that still exists, and has only ever been mounted read-only. A volume
+// that was once detached may have been mounted writable in between.
+func Reproducible(r store.Reader, v cluster.Volume) bool {
+	neverWritable := v.Place.ReadOnly && !v.Place.Shared && v.LastTarget == "" && v.Revision == 0
+	return v.Ephemeral && neverWritable && v.State == cluster.VolumeAttached && v.Content == cluster.ContentFiles &&
+		v.Image != nil && peek(r, Images, v.Image.ID).State == cluster.ImageActive
 }
 
 // VolumesUsage is what n times these volumes count against a quota.
