@@ -73,7 +73,7 @@ ciao-vm: deps build ## Create a development VM, bring a cluster up in it and pro
 	  '  bin/ccloudvm delete ciao                       remove it'
 
 .PHONY: bench
-bench: deps chromium build bin/testmachine ## Measure; the figures and the method are in docs/develop/performance.md
+bench: test-deps chromium build bin/testmachine test-images ## Measure; the figures and the method are in docs/develop/performance.md
 	@SUDO="$(SUDO)" singlevm/bench/run
 
 .PHONY: clean
