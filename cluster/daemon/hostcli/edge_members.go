@@ -51,7 +51,7 @@ func (e *edgeCommands) members() *cli.Command {
 		Name:        "members",
 		Usage:       "List this member and those that it knows",
 		UsageText:   "  sudo ciao edge members",
-		Description: "A member knows at most 64 others, and the hosts of its containers. It calls each, and marks those that do not answer as silent.",
+		Description: "A member knows at most 64 others, and the hosts of its containers. It calls each, and\nmarks those that do not answer as silent.",
 		Action: e.connected(func(run *cli.Context, daemon *edge.Client) error {
 			members, err := daemon.ProbeMembers(run.Context)
 			if err != nil {

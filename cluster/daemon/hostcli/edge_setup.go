@@ -32,13 +32,13 @@ func (f *memberFlags) flags() []cli.Flag {
 			Name:        "disk",
 			Destination: &f.disk,
 			Action:      terminal.NotEmpty("disk"),
-			Usage:       "offer this `SIZE` of disk for containers and their images, or all (default: a quarter of Docker's disk)",
+			Usage:       "offer this `SIZE` of disk, or all (default: a quarter of Docker's disk)",
 		},
 		&cli.StringFlag{
 			Name:        "container-disk",
 			Destination: &f.containerDisk,
 			Action:      terminal.NotEmpty("container-disk"),
-			Usage:       "stop a container that uses more than this `SIZE` of disk (default: half of --disk, at most 10GiB)",
+			Usage:       "stop a container above this `SIZE` (default: half of --disk, at most 10GiB)",
 		},
 		cpuClassFlag(&f.class, "`CLASS` of this machine's CPUs: low or high"),
 		&cli.BoolFlag{
