@@ -38,7 +38,7 @@ func (f *memberFlags) flags() []cli.Flag {
 			Name:        "container-disk",
 			Destination: &f.containerDisk,
 			Action:      terminal.NotEmpty("container-disk"),
-			Usage:       "stop a container above this `SIZE` (default: half of --disk, at most 10GiB)",
+			Usage:       "disk `SIZE` of one container (default: half of --disk, at most 10GiB)",
 		},
 		cpuClassFlag(&f.class, "`CLASS` of this machine's CPUs: low or high"),
 		&cli.BoolFlag{

@@ -33,7 +33,7 @@ the memory. Each member takes about 3 KiB. The same flags always give the same r
 			&cli.Float64Flag{Name: "use", Value: 0.8, Destination: &config.Use, Usage: "`SHARE` of the scarcer resource to fill"},
 			&cli.Float64Flag{Name: "churn", Value: 0.1, Destination: &config.Churn, Usage: "`SHARE` of the members that are replaced per hour"},
 			&cli.Float64Flag{Name: "loss", Destination: &config.Loss, Usage: "`SHARE` of the messages that are lost"},
-			&cli.BoolFlag{Name: "count-memory", Value: true, Destination: &countMemory, Usage: "requests need memory, as on real members; false counts only CPUs"},
+			&cli.BoolFlag{Name: "count-memory", Value: true, Destination: &countMemory, Usage: "count memory as well as CPUs, as real members do"},
 			&cli.Float64Flag{Name: "memory-scale", Value: 0.5, Destination: &config.MemoryScale, Usage: "`FACTOR` for the memory of CARAVELA's requests"},
 			&cli.DurationFlag{Name: "warm-up", Value: 10 * time.Minute, Destination: &config.WarmUp, Usage: "simulated `TIME` before the measurement"},
 			&cli.DurationFlag{Name: "duration", Value: 5 * time.Minute, Destination: &config.Duration, Usage: "simulated `TIME` of the measurement"},
