@@ -225,7 +225,7 @@ test-long: build bin/testmachine ## Before a release: more random faults, `verif
 NEWEST = $(addprefix test-engine-,29-containerd 28-containerd 26-graph 26-containerd 28-graph 29-graph)
 DRIVER_TESTS = ^Test(Conformance|IncompleteImageLosesNothing|ContainerKeys|UploadedImagesRun|Login.*|DockerDNS.*|HookMatchesEngineNetwork)$$
 COMPOSE_TEST = ^TestMachineComposeMounts$$
-# The default of a new installation gets all of the driver's tests, and the largest project.
+# Docker's default for new installations runs all driver tests and the largest Compose project.
 test-engine-29-containerd: DRIVER_TESTS = ^Test
 test-engine-29-containerd: COMPOSE_TEST = ^TestMachineCompose$$
 
@@ -237,7 +237,7 @@ test-newest: test-deps build bin/testmachine test-images newest-engines ## Test 
 newest-engines:
 	@singlevm/systemtest/newest bin/newest docker-{26,28,29}
 
-# A test machine refuses to start with another engine or store than this variable names.
+# A test machine refuses to start unless its engine and image store match this variable.
 .PHONY: $(NEWEST)
 $(NEWEST): export CIAO_TEST_ENGINE = $(subst -,/,$*)
 $(NEWEST): test-engine-%: build bin/testmachine test-images newest-engines

@@ -228,7 +228,7 @@ func (s *Setup) daemons() ([]supervise.Daemon, error) {
 // upLimit is how long daemons that were started may take until they work.
 const upLimit = 30 * time.Second
 
-// bootLimit is upLimit during a boot, when the daemons wait for Docker and compete with all else.
+// bootLimit replaces upLimit at boot, when the daemons wait for Docker and the machine is busy.
 const bootLimit = 4 * upLimit
 
 // waitReady waits until the cluster can run instances.

@@ -10,8 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// closedTerminal checks that a command and its child end in the guest when the terminal of run is
-// closed.
+// closedTerminal checks that closing the terminal of `run` ends the guest command and its child.
 func (p *binary) closedTerminal() {
 	t := p.t
 	run := exec.CommandContext(t.Context(), "env", "--default-signal=HUP", p.path, "run", "--",

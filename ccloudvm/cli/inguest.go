@@ -76,9 +76,9 @@ func (c *command) inGuest(ctx context.Context, m *instance.Manager, name string,
 	return err
 }
 
-// untilHangup returns a context that ends when the terminal is closed, unless nohup(1) has started
-// us. Without a pseudo-terminal, sshd leaves a command running when its client disappears. SIGHUP
-// stays caught until stop is called, because both the shell and the kernel send it.
+// untilHangup returns a context that is cancelled on SIGHUP, unless that is ignored, as under
+// nohup(1). Without a pseudo-terminal, sshd leaves a command running when its client disconnects.
+// SIGHUP stays caught until stop is called, because both the shell and the kernel send it.
 func untilHangup(ctx context.Context) (_ context.Context, stop func()) {
 	if signal.Ignored(syscall.SIGHUP) {
 		return ctx, func() {}
@@ -89,7 +89,7 @@ func untilHangup(ctx context.Context) (_ context.Context, stop func()) {
 // endLimit is how long to wait for QEMU to exit after the connection to its guest is lost.
 const endLimit = 3 * time.Second
 
-// whyLost returns what became of the guest, if err is a lost connection, or "".
+// whyLost describes the guest's state if err is a lost connection. Otherwise it returns "".
 func whyLost(ctx context.Context, m *instance.Manager, name string, err error) string {
 	if !errors.Is(err, guest.ErrLost) {
 		return ""

@@ -135,7 +135,7 @@ func (s script) afterFailure(before []string, at int, tasks map[string]bool) (nu
 	})
 }
 
-// Commands that the built-in workloads of 0.2 had: those that are gone, and the mount.
+// Patterns for commands of the built-in workloads of 0.2: the removed ones, and the old mount.
 var (
 	retired = regexp.MustCompile(`^(grep -q " \$\(hostname\)\$" /etc/hosts \|\| echo .*` +
 		`|install -d -o \S+ -m 700 \S+ && install -o \S+ -m 600 /root/.docker/config.json \S+` +

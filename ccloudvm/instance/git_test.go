@@ -40,6 +40,6 @@ func TestGitIdentityReachesTheGuest(t *testing.T) {
 	onHost("included", "user.name", "Renamed")
 	expect("user.name", "Renamed\n")
 	expect("--get-all include.path", "gitconfig.ccloudvm\n")
-	g.Write("etc/gitconfig", "") // its user opts out
+	g.Write("etc/gitconfig", "") // the guest's user opts out
 	expect("user.name", "")
 }

@@ -129,8 +129,8 @@ func (d *Draft) SetUpProxy() (p workload.Proxy, script string, err error) {
 	return p, script, err
 }
 
-// FollowHost gives the guest the caller's proxy and git identity, and tells its peers about it. It
-// does not connect if there is nothing to set or remove.
+// FollowHost copies the caller's proxy settings and git identity to the guest, and adds the guest
+// to its peers' proxy exceptions. It connects only if there is something to set or remove.
 func (d *Draft) FollowHost(ctx context.Context, report Report) error {
 	p, _ := workload.ProxyFromEnvironment(d.m.Caller.Getenv)
 	if _, err := os.Stat(d.file(proxyFile)); err != nil && p == (workload.Proxy{}) && d.m.Caller.gitIdentity(ctx) == (gitIdentity{}) {
@@ -147,8 +147,8 @@ func (d *Draft) FollowHost(ctx context.Context, report Report) error {
 	return nil
 }
 
-// followHost updates a guest's name in /etc/hosts, its proxy, its git identity, and the exceptions
-// of its peers. Failures are warnings: the instance is usable all the same.
+// followHost updates a guest's name in /etc/hosts, its proxy settings, its git identity, and its
+// peers' proxy exceptions. Failures are only warnings, because the instance is still usable.
 func (m *Manager) followHost(ctx context.Context, client *guest.Client, r *Record, resumed bool, report Report) {
 	run, _ := m.Layout.run(r.Name)
 	var said string

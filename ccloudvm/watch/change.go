@@ -97,6 +97,6 @@ func versionOf(info fs.FileInfo) version {
 	return v
 }
 
-// inPlace reports whether a path is still the same inode after the events op. For a directory, a
-// write is a change of its modification time, which the agent also causes.
+// inPlace reports whether the events in op leave a path's inode in place. On a directory, a write
+// event means that its modification time changed, which the agent also causes.
 func inPlace(op fsnotify.Op) bool { return op&^(fsnotify.Chmod|fsnotify.Write) == 0 }

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// GoRoot returns the root of the Go toolchain that the host uses in the checkout. It returns ""
-// if there is none, or if it would not work in a mount because its parts are links to other
-// directories, as in Debian's packages. Only workloads that ask for it run go(1).
+// GoRoot returns the root of the Go toolchain that the host uses in the checkout. It returns "" if
+// there is none, or if the toolchain cannot be mounted because it has symbolic links to other
+// directories, as Debian's does. go(1) runs only for workloads that call GoRoot.
 func (w Workspace) GoRoot() string {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute) // go may download a newer toolchain
 	defer cancel()

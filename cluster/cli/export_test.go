@@ -8,7 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
-// testHost keeps tests from using a cluster of the machine that they run on.
+// testHost keeps tests from using the local machine's cluster.
 type testHost struct{ hostcli.Commands }
 
 func (testHost) LocalOperator() (client.Config, bool) { return client.Config{}, false }

@@ -12,7 +12,7 @@ type Edge struct {
 	Address   string `yaml:"address"`   // IPv4 address that other members dial; empty disables it
 	CPUClass  string `yaml:"cpu_class"` // low or high
 	Directory string `yaml:"directory"` // only root can enter it
-	// Disk space of all guests and of one, with their images. Zero is the default.
+	// Disk limits for all guests and for each guest, including images. Zero selects the default.
 	DiskMiB          cluster.Limit `yaml:"disk_mib,omitempty"`
 	ContainerDiskMiB cluster.Limit `yaml:"container_disk_mib,omitempty"`
 }

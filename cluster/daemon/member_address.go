@@ -14,8 +14,8 @@ import (
 // addressCheck is how often a member checks its address.
 const addressCheck = 2 * time.Second
 
-// memberAddress returns the address at which other members reach this one, given the one that it
-// has used so far. Like the node, it follows its link unless network.address is set.
+// memberAddress returns the address at which other members reach this one. Like the node's address,
+// it follows the underlay link unless network.address is set.
 func memberAddress(settings config.Network, previous netip.Addr) netip.Addr {
 	if settings.Address != "" {
 		return previous
@@ -23,8 +23,8 @@ func memberAddress(settings config.Network, previous netip.Addr) netip.Addr {
 	return edge.FollowAddress(settings.Underlay, previous)
 }
 
-// restartToMove returns a part that ends the daemon when its address has changed. The supervisor
-// restarts it, and it then announces the new address as it does after a reboot.
+// restartToMove returns a part that stops the daemon when its address changes. The supervisor
+// restarts the daemon, which then announces the new address as it does after a reboot.
 func restartToMove(logger *slog.Logger, settings config.Network, address netip.Addr) part {
 	return func(ctx context.Context) error {
 		for wait.Sleep(ctx, addressCheck) == nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
 
-// guardedContainers returns the container driver of a member of an edge, which bounds the disk use
-// of guests, and the part that runs it together with the network plugin.
+// guardedContainers returns an edge member's container driver, which limits the disk use of guests,
+// and a part that runs both the driver's guard and the network plugin.
 func (n node) guardedContainers(settings container.Config, plugin part) (driver.Driver, part, error) {
 	guard, err := disk.New(disk.Config{
 		Driver:          settings,
@@ -23,8 +23,8 @@ func (n node) guardedContainers(settings container.Config, plugin part) (driver.
 	return guard, func(ctx context.Context) error { return together(ctx, plugin, guard.Run) }, err
 }
 
-// guestTenant returns the id of the tenant edge. The launcher starts before that exists, and a
-// repair may replace it.
+// guestTenant returns the id of the tenant "edge". The id is not cached: the launcher starts before
+// the tenant exists, and a repair may replace the tenant.
 func (n node) guestTenant() string {
 	c, err := certs.LoadCertificate(n.Config.PKI.EdgeTenantFile())
 	if err != nil {

@@ -81,7 +81,7 @@ func (c *Client) Members(ctx context.Context) ([]edgeapi.Member, error) {
 	return call[[]edgeapi.Member](ctx, c, "members", membersRequest{}, nil, nil)
 }
 
-// ProbeMembers is Members after a call to each member, which takes seconds if one is silent.
+// ProbeMembers is like Members, but calls each member first. It takes seconds if one is silent.
 func (c *Client) ProbeMembers(ctx context.Context) ([]edgeapi.Member, error) {
 	return call[[]edgeapi.Member](ctx, c, "members", membersRequest{Probe: true}, nil, nil)
 }

@@ -99,8 +99,8 @@ func (m *member) describeMember(k known) edgeapi.Member {
 	}
 }
 
-// probe swaps with the members in the view, with this member's hosts, and in a small edge with
-// those that it has met. It returns those that did not answer, by id.
+// probe gossips with the members in the view, with this member's hosts and, in a small edge, with
+// the members in the roster. It returns those that did not answer, by id.
 func (m *member) probe(ctx context.Context) map[string]edgeapi.Member {
 	inView, seen := m.known(), m.roster.read()
 	targets := map[string]netip.Addr{}

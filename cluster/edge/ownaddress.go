@@ -6,8 +6,8 @@ import (
 	"net/netip"
 )
 
-// FollowAddress returns the previous address while a link has it, and otherwise the link's first
-// IPv4 address. A link without one, as early in a boot, leaves the previous address in place.
+// FollowAddress returns previous if the link still has that address, and otherwise the link's first
+// IPv4 address. If the link has none, as early in a boot, it returns previous.
 func FollowAddress(link string, previous netip.Addr) netip.Addr {
 	found, err := net.InterfaceByName(link)
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 type ownAddress struct {
 	prefix netip.Prefix
 	link   string
-	// fixed means that the cluster file must name it. Otherwise daemons use the link's first
-	// address.
+	// fixed means that the address must be set in the cluster file. Otherwise daemons use the
+	// link's first address.
 	fixed bool
 }
 

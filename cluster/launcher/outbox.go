@@ -37,7 +37,8 @@ type outbox struct {
 	released bool            // the traces may be sent
 }
 
-// holdTime is how long routine reports wait, before the time scale, so a quick start is one report.
+// holdTime is how long routine reports are delayed, before time scaling, so that a quick start
+// produces a single report.
 const holdTime = 100 * time.Millisecond
 
 func newOutbox(hold time.Duration) *outbox {

@@ -165,8 +165,8 @@ func (c CNCI) StaleFlows(own netip.Addr) func(client netip.Addr, to netip.AddrPo
 	}
 }
 
-// KeepsFlows reports whether a change of services cannot make a flow stale: they are the same, or
-// have only gained backends beside those that they had.
+// KeepsFlows reports whether all flows stay valid after a change of services. They do if the only
+// change adds backends to services that already had some.
 func KeepsFlows(before, now []Service) bool {
 	return slices.EqualFunc(before, now, func(a, b Service) bool {
 		kept := map[netip.Addr]bool{}

@@ -28,7 +28,8 @@ func Plain(info fs.FileInfo) fs.FileInfo {
 	return plain{info}
 }
 
-// unlessLink recognises a link by its target, which is missing or has another mode.
+// unlessLink is like Plain, but leaves links unchanged. A file is a link if following it fails or
+// yields a different mode.
 func unlessLink(info fs.FileInfo, follow func() (fs.FileInfo, error)) fs.FileInfo {
 	if !irregular(info) {
 		return info

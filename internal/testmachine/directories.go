@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// own are the directories that start empty in a machine.
+// own lists the directories that start empty in a machine.
 var own = []string{"/var/lib/docker", "/var/lib/containerd", "/var/lib/ciao", "/var/log", "/tmp"}
 
 // ownDirectories replaces the directories below root that Docker and ciao write to with private

@@ -17,9 +17,9 @@ import (
 // idleTime is how long nothing happens.
 const idleTime = time.Minute
 
-// BenchmarkIdle measures the daemons of a machine that `ciao init` has set up, while one container
-// runs and nobody asks for anything: CPU time, that of children that ended included, and memory.
-// The engine and the container are not counted. Run it in bin/testmachine.
+// BenchmarkIdle measures the CPU time (including that of exited children) and memory of the daemons
+// of `ciao init`, with one running container and no requests. The engine and the container are not
+// counted. Run it in bin/testmachine.
 func BenchmarkIdle(b *testing.B) {
 	m, _ := newFirstMachine(b)
 	var took medians

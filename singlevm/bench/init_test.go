@@ -13,7 +13,7 @@ import (
 // gateway that plays the physical network.
 var firstMachine = install.Machine{Root: "/tmp/first"}
 
-// underlay gives a test machine a network card, whose cable leads nowhere.
+// underlay gives a test machine an unconnected network interface.
 const underlay = `
 [ ! -e /sys/class/net/lan0 ] || exit 0
 ip link add lan0 type veth peer name cable

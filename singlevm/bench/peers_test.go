@@ -46,7 +46,7 @@ type peer struct {
 
 func (p peer) String() string { return p.name }
 
-// measures returns the rows that the peer needs for a table of the wanted ones.
+// measures returns the rows to measure for this peer, given the rows wanted in the table.
 func (p peer) measures(wanted []row) (has []row) {
 	for _, r := range wanted {
 		if r == rowCompose && p.compose == nil {

@@ -142,7 +142,7 @@ func (h *host) eventually(line string) string {
 	return within(900, line)
 }
 
-// expect waits until each path at a published port has the content want.
+// expect waits until each path at a published port serves want.
 func (h *host) expect(what string, port int, want string, paths ...string) {
 	h.t.Helper()
 	var checks []string

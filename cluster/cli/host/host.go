@@ -37,7 +37,7 @@ type Commands interface {
 // DefaultConfig is where daemons look for the cluster file.
 const DefaultConfig = "/etc/ciao/cluster.yaml"
 
-// EnvConfig names the cluster file, where it is not the default.
+// EnvConfig is the environment variable that overrides DefaultConfig.
 const EnvConfig = "CIAO_CONFIG"
 
 // ConfigFlag is --config.
@@ -66,7 +66,8 @@ func OnThisMachine(action cli.ActionFunc, flags ...string) cli.ActionFunc {
 // BackupWriter writes a complete backup.
 type BackupWriter = func(io.Writer) error
 
-// LocalStore is the store and the CA on the controller's machine: a daemon.Environment.
+// LocalStore gives access to the store and the CA on the controller's machine. daemon.Environment
+// implements it.
 type LocalStore interface {
 	StoreName() string
 	AddAuthority(BackupWriter) BackupWriter

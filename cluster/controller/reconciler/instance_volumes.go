@@ -14,8 +14,8 @@ import (
 // This file has what happens to volumes together with their instances.
 
 // followInstance updates the volumes of an instance that starts, leaves its node, or is found on
-// one. A volume that was used stays where it is, unless it is reproducible. One that was not has no
-// node once its last instance has left.
+// one. A used volume stays on its node unless it is reproducible. An unused volume is released from
+// its node when its last instance leaves.
 func followInstance(tx store.Tx, before, after cluster.Instance) (err error) {
 	ran := after.State != before.State && (after.State == cluster.Active || after.State == cluster.Exited)
 	left := before.Node != "" && after.Node == ""
@@ -39,8 +39,8 @@ func followInstance(tx store.Tx, before, after cluster.Instance) (err error) {
 	return err
 }
 
-// releaseCopies lets the next node of an instance create its reproducible volumes again. It returns
-// the ids of those that the previous node still has.
+// releaseCopies releases an instance's reproducible volumes, so that its next node recreates them.
+// It returns their ids, because the previous node still has the old copies.
 func releaseCopies(tx store.Tx, instance string) (released []string, err error) {
 	for _, v := range slices.Collect(state.Volumes.By(tx, state.ByInstance, instance)) {
 		if v.Made && state.Reproducible(tx, v) {
@@ -51,8 +51,8 @@ func releaseCopies(tx store.Tx, instance string) (released []string, err error) 
 	return released, err
 }
 
-// deleteCopies tells a node once to delete released volumes. If it misses that, they are collected
-// as strays after their instance has been deleted.
+// deleteCopies tells a node to delete released volumes, and does not retry. If the order is lost,
+// they are collected as strays after their instance is deleted.
 func (r *Reconciler) deleteCopies(node string, ids []string) {
 	for _, id := range ids {
 		r.order(ssntp.Volume, node, payload.VolumeOrder{Volume: payload.Volume{ID: id}, Delete: true, Stray: true})

@@ -4,5 +4,5 @@ package hostcli
 
 import "github.com/ciaocloud/ciao/cluster/cli/host"
 
-// Commands are stubs where only the client is built.
+// Commands is a stub for client-only builds.
 type Commands = host.ClientOnly

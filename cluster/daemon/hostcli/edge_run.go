@@ -195,7 +195,7 @@ func parseEnvironment(variables []string) (environment map[string]string, err er
 // parseMemory returns MiB, rounded up.
 func parseMemory(text string) (int64, error) { return parseMiB("--memory", text) }
 
-// parseMiB rounds the size that a flag names up to MiB.
+// parseMiB parses a size flag and rounds it up to whole MiB.
 func parseMiB(flag, text string) (int64, error) {
 	bytes, err := terminal.Size(text, "MiB")
 	if err != nil {

@@ -75,8 +75,8 @@ func (d *disk) look() error {
 	return nil
 }
 
-// LocalEngine returns the engine's client, and the directories of its images and containers. There
-// are none if it does not answer, or is on another machine.
+// LocalEngine returns the engine's client and the directories that hold its images and containers.
+// It returns no directories if the engine is remote or does not answer.
 func (d *Driver) LocalEngine(ctx context.Context) (*client.Client, []string) {
 	if !strings.HasPrefix(d.engine().DaemonHost(), "unix://") || d.ready(ctx) != nil {
 		return d.engine(), nil

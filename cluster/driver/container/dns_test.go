@@ -14,8 +14,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// ownAddresses prints the addresses of the container's name, as hostname -i and as /etc/hosts has
-// them. It prints one word if they agree.
+// ownAddresses is a script that prints the container's addresses according to hostname -i and
+// /etc/hosts. It prints one word if they agree.
 const ownAddresses = `{ hostname -i; grep "$(hostname)" /etc/hosts | cut -f1; } | sort -u; `
 
 // lookUp is a script that prints the address of a name, from the server in /etc/resolv.conf.

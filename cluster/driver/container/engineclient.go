@@ -39,7 +39,7 @@ func newEngineClient(host string) (*engineClient, error) {
 
 func (e *engineClient) engine() *client.Client { return e.current.Load() }
 
-// ready learns the engine's API version before the first call.
+// ready pings the engine, unless it has already answered, to negotiate the API version.
 func (e *engineClient) ready(ctx context.Context) error {
 	if e.answered.Load() {
 		return nil
@@ -59,9 +59,9 @@ func (e *engineClient) dial(offered string) (*client.Client, error) {
 	if offered != "" && versions.LessThan(offered, version) {
 		version = offered
 	}
-	// One connection for each parallel call is kept.
+	// Keep enough idle connections for all parallel calls.
 	web := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 2 * DefaultParallel, IdleConnTimeout: time.Minute}, CheckRedirect: client.CheckRedirect}
-	keepWeb := func(c *client.Client) error { // the TLS option may have replaced it
+	keepWeb := func(c *client.Client) error { // the TLS option may have replaced web
 		web = c.HTTPClient()
 		return client.WithHTTPClient(web)(c)
 	}
@@ -73,7 +73,7 @@ func (e *engineClient) dial(offered string) (*client.Client, error) {
 	return made, nil
 }
 
-// replace does nothing if another response has already replaced the stale client.
+// replace swaps stale for a new client, unless another response has already done so.
 func (e *engineClient) replace(stale *client.Client, offered string) error {
 	e.replacing.Lock()
 	defer e.replacing.Unlock()
@@ -85,10 +85,10 @@ func (e *engineClient) replace(stale *client.Client, offered string) error {
 		return err
 	}
 	e.current.Store(next)
-	return stale.Close() // only its idle connections
+	return stale.Close() // closes only idle connections
 }
 
-// versionWatch is the transport of one client.
+// versionWatch is a transport that replaces its client when the engine's API version changes.
 type versionWatch struct {
 	next    http.RoundTripper
 	owner   *engineClient
@@ -106,7 +106,7 @@ func (w *versionWatch) RoundTrip(request *http.Request) (*http.Response, error) 
 		return response, nil
 	}
 	err = w.owner.replace(w.client, offered)
-	// The engine refuses a version with the status of an invalid request, which nobody would retry.
+	// The engine answers an unsupported version with 400, which callers would not retry.
 	if err == nil && response.StatusCode == http.StatusBadRequest {
 		err = errEngineChanged
 	}

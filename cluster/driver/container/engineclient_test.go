@@ -16,7 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// fakeConnection returns a connection to an engine that handler plays.
+// fakeConnection returns a connection to a fake engine that handler serves.
 func fakeConnection(t *testing.T, handler http.HandlerFunc) *connection {
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)

@@ -20,7 +20,8 @@ const etcHosts = "/etc/hosts"
 // etcFiles are the files that the engine writes only for containers that it connects.
 var etcFiles = []string{"/etc/hostname", etcHosts, "/etc/resolv.conf"}
 
-// writeEtcFiles fills the etcFiles that a container mounts from the driver, before its start.
+// writeEtcFiles writes the etcFiles that a container mounts from the driver. Call it before a
+// start.
 func writeEtcFiles(found container.InspectResponse) error {
 	mounts := slices.DeleteFunc(slices.Clone(found.HostConfig.Mounts), func(m mount.Mount) bool { return !isHookMount(m) || m.Target == hookTarget })
 	if len(mounts) == 0 {
@@ -39,7 +40,7 @@ func writeEtcFiles(found container.InspectResponse) error {
 	return nil
 }
 
-// etcContents are the etcFiles as the engine would write them.
+// etcContents returns the contents of the etcFiles as the engine would write them.
 func etcContents(found container.InspectResponse, end netplugin.Endpoint) map[string]string {
 	hosts := "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::0\tip6-localnet\n" +
 		"ff00::0\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n"

@@ -23,22 +23,22 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver/container/netplugin"
 )
 
-// A hooked container has the engine's networking disabled, which more than halves the cost of its
-// start. It gets its port at the node's hook, and its files in /etc from the driver
-// (docs/adr/0060). Other containers have an engine network (network.go).
+// A hooked container has the engine's networking disabled, which on Docker 20.10 more than halves
+// the cost of starting it. The node's hook attaches its port, and the driver writes its files in
+// /etc (docs/adr/0060). Other containers have an engine network (network.go).
 
-// labelEndpoint has the options of a hooked container's first endpoint, as JSON, because the engine
-// creates such a container without endpoints. Later ones are on the network "none".
+// labelEndpoint holds the options of a hooked container's first endpoint as JSON, because the
+// engine creates such a container without endpoints. Later endpoints are on the network "none".
 const labelEndpoint = "ciao.endpoint"
 
 // hookTarget is where a container mounts the hook. /dev is a tmpfs, so the root stays unchanged,
 // and workloads cannot mount anything there.
 const hookTarget = "/dev/.ciao"
 
-// errUnreachable says that the engine cannot use the hook or the driver's etcFiles.
+// errUnreachable means that the engine cannot use the hook or the driver's etcFiles.
 var errUnreachable = errors.New("the Docker Engine cannot use the launcher's files")
 
-// errHookLost is the error of a hooked container on a node that has no hook any more.
+// errHookLost is returned for a hooked container whose node no longer has a hook.
 var errHookLost = fmt.Errorf("%w: this container needs FUSE, which is unavailable on its node; no data is lost: ask an operator to restore /dev/fuse and restart the launcher",
 	cluster.ErrUnavailable)
 
@@ -46,15 +46,15 @@ func isHooked(found container.InspectResponse) bool {
 	return found.Config.NetworkDisabled && found.HostConfig.NetworkMode.IsNone()
 }
 
-// hooking is what is known about the engine's support for hooked containers.
+// hooking caches whether the engine supports hooked containers.
 type hooking struct {
 	mu        sync.Mutex
 	known     bool
-	directory string // for the files of this node's containers; empty if the engine's data directory is not on this machine
+	directory string // holds the containers' etcFiles; empty if the engine's data is not local
 	usable    bool
 }
 
-// forget makes the next use ask the engine, which may have been restarted with other settings.
+// forget invalidates the cache, because the engine may have restarted with other settings.
 func (g *hooking) forget() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -67,7 +67,7 @@ func (g *hooking) disable() {
 	g.usable = false
 }
 
-// hookSupport returns the directory of the containers' files, and whether new ones can be hooked.
+// hookSupport returns the directory for etcFiles, and whether new containers can be hooked.
 func (d *Driver) hookSupport(ctx context.Context) (directory string, usable bool, err error) {
 	g := &d.hooking
 	g.mu.Lock()
@@ -89,14 +89,14 @@ func (d *Driver) hookSupport(ctx context.Context) (directory string, usable bool
 	defer g.mu.Unlock()
 	g.known, g.directory, g.usable = true, "", false
 	if exists(info.DockerRootDir) {
-		// Tenants can write to the files, so they belong on the disk of the containers' roots.
+		// Tenants can write to these files, so keep them on the same disk as the containers.
 		g.directory = filepath.Join(info.DockerRootDir, netplugin.Name(d.config.Cluster, d.config.Node))
 		g.usable = canHook(info)
 	}
 	return g.directory, g.usable, nil
 }
 
-// canHook reports whether an engine's containers pass the hook and can use the driver's files.
+// canHook reports whether an engine's containers trigger the hook and can use the driver's files.
 // The hook relies on runc resolving bind mounts inside the container's network namespace.
 func canHook(info system.Info) bool {
 	return info.DefaultRuntime == "runc" && !slices.ContainsFunc(info.SecurityOptions, func(option string) bool {
@@ -105,9 +105,9 @@ func canHook(info system.Info) bool {
 	})
 }
 
-// needsEngineNetwork reports whether a workload needs more than the hook can do. With DNS servers
-// of its own, 127.0.0.11 must ask them for the names that the gateway refuses, and a redirection
-// cannot do that.
+// needsEngineNetwork reports whether a workload needs features that the hook lacks. For example, if
+// it has its own DNS servers, 127.0.0.11 must fall back to them for names that the gateway refuses,
+// which a NAT rule cannot do.
 func needsEngineNetwork(instance driver.Instance) bool {
 	spec := instance.Spec
 	return !instance.Network.Gateway.IsValid() || sysctlOrderMatters(spec) || spec.DockerDNS && (len(spec.DNS) > 0 || !netplugin.CanRedirectDNS())
@@ -141,8 +141,8 @@ func (d *Driver) requestHooked(ctx context.Context, instance driver.Instance, co
 	return d.requestWithFiles(ctx, instance.ID, &config, host, nil, etcFiles...)
 }
 
-// requestWithFiles creates a container in which the driver writes the given etcFiles. It returns
-// errUnreachable if the engine cannot use them, or the hook.
+// requestWithFiles creates a container that mounts the given etcFiles from the driver. It returns
+// errUnreachable if the engine cannot use those files or the hook.
 func (d *Driver) requestWithFiles(ctx context.Context, id string, config *container.Config, host container.HostConfig,
 	networks *network.NetworkingConfig, files ...string) error {
 	directory, usable, err := d.hookSupport(ctx)
@@ -153,7 +153,7 @@ func (d *Driver) requestWithFiles(ctx context.Context, id string, config *contai
 	}
 	host.Mounts = slices.Clone(host.Mounts)
 	for _, target := range files {
-		if mountsAt(host, target) { // the workload's own takes precedence
+		if mountsAt(host, target) { // the workload's mount takes precedence
 			continue
 		}
 		source := filepath.Join(directory, id, filepath.Base(target))
@@ -171,8 +171,8 @@ func (d *Driver) requestWithFiles(ctx context.Context, id string, config *contai
 }
 
 // runtimeSysctls returns the sysctls of a hooked container. runc sets them after the mounts, when
-// eth0 exists. Since API 1.46 the engine takes names with ".eth0." for those of an endpoint of its
-// own, so these are written with slashes, as in sysctl(8).
+// eth0 exists. Since API 1.46 the engine treats names that contain ".eth0." as endpoint settings,
+// so those names are written with slashes, as sysctl(8) allows.
 func runtimeSysctls(spec cluster.WorkloadSpec) map[string]string {
 	sysctls := maps.Clone(spec.Sysctls)
 	for _, name := range spec.PortSysctls() {
@@ -187,8 +187,8 @@ func mountsAt(host container.HostConfig, target string) bool {
 	return tmpfs || slices.ContainsFunc(host.Mounts, func(m mount.Mount) bool { return absolute(m.Target) == target })
 }
 
-// isHookMount tells the hook and the etcFiles from volumes and configuration, which name
-// their propagation.
+// isHookMount reports whether m mounts the hook or one of the etcFiles. Volumes and configuration
+// mounts differ in that they set a propagation mode.
 func isHookMount(m mount.Mount) bool {
 	return m.Type == mount.TypeBind && (m.BindOptions == nil || m.BindOptions.Propagation == "") &&
 		(m.Target == hookTarget || slices.Contains(etcFiles, m.Target))
@@ -215,8 +215,8 @@ func (d *Driver) expect(id string, found container.InspectResponse) error {
 	return nil
 }
 
-// checkPassed completes the result of a hooked container's start. A container that runs without its
-// port is killed, and the next Create replaces it by one with an engine network.
+// checkPassed checks that the hook ran during a container's start, whose result is started. A
+// container running without its port is killed; the next Create gives it an engine network.
 func (d *Driver) checkPassed(ctx context.Context, id string, started error) error {
 	switch {
 	case started != nil && strings.Contains(started.Error(), string(d.ports)):

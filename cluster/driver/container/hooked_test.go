@@ -61,7 +61,8 @@ func TestHookOutlastsLaunchers(t *testing.T) {
 	n := newNode(t, "")
 	instance := n.instance(t, "echo ran; "+untilStopped)
 	require.NoError(t, n.driver.Create(t.Context(), instance, nil))
-	// A child with the descriptor would keep a dead launcher's hook open, and starts would hang.
+	// A child that inherited the descriptor would keep a dead launcher's hook open, and hang
+	// starts.
 	if open, err := exec.Command("ls", "-l", "/proc/self/fd").Output(); err != nil || bytes.Contains(open, []byte("/dev/fuse")) {
 		t.Errorf("a child process has\n%s%v", open, err)
 	}

@@ -110,8 +110,8 @@ const noCommand = "/ciao-never-started"
 // prefix begins the names of this node's temporary containers.
 func (c *imageConfigs) prefix() string { return Name(c.node, "config") + "-" }
 
-// labels are those of a temporary container. The empty one hides a kept image's, so that the
-// container is not taken for the instance.
+// labels returns the labels of a temporary container. The empty LabelInstance overrides that of a
+// kept image, so that the container is not mistaken for the instance.
 func (c *imageConfigs) labels() map[string]string {
 	return map[string]string{LabelCluster: c.cluster, LabelInstance: ""}
 }

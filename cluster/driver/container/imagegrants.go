@@ -26,7 +26,7 @@ import (
 //   - A mark is a tag of an empty image. It says that a name REPOSITORY@DIGEST may come from a
 //     private pull. It is made before that pull, and stays until the cluster is removed.
 
-// PrivateRepositories begins the names of grants and marks.
+// PrivateRepositories is the prefix of the names of grants and marks.
 const PrivateRepositories = "ciao-private"
 
 func (s *imageStore) grantRepository() string { return PrivateRepositories + "/" + s.config.Cluster }

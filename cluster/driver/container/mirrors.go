@@ -16,10 +16,10 @@ const (
 	hubHost   = "registry-1.docker.io"
 )
 
-// resolve has the engine look a reference up in its registry. login is encoded, or empty.
+// resolve looks up a reference in its registry, through the engine. login is encoded, or empty.
 //
 // A pull tries each mirror and then Docker Hub, but before Docker 25 a look-up stops at the first
-// mirror that answers. The others are then asked under their own names.
+// mirror that answers. If that fails, resolve queries the others by their host names.
 func (s *imageStore) resolve(ctx context.Context, named reference.Named, login string) (registry.DistributionInspect, error) {
 	resolved, err := s.engine().DistributionInspect(ctx, named.String(), login)
 	if err == nil || reference.Domain(named) != hubDomain || versions.GreaterThanOrEqualTo(s.engine().ClientVersion(), "1.44") {

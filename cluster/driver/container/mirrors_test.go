@@ -41,7 +41,8 @@ func TestLoginPullsWhatAMirrorLacks(t *testing.T) {
 	blue.lacks(cluster.PullMissing, "", "shop/nowhere:1")
 }
 
-// asMirror serves a registry without a login, because containerd's store sends none to mirrors.
+// asMirror serves a registry without authentication, because containerd's image store sends no
+// credentials to mirrors.
 func asMirror(t *testing.T, r *registrytest.Registry) (address string) {
 	mirror := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(q *httputil.ProxyRequest) {
 		q.SetURL(&url.URL{Scheme: "http", Host: r.Host})

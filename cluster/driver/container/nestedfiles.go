@@ -34,8 +34,8 @@ func checkReadable(ctx context.Context, c *connection, found container.InspectRe
 	return nil
 }
 
-// userOfTwin finds a container's user in a temporary container that has the same image, and only
-// the mounts that can hold accounts. It removes that container even if the caller leaves.
+// userOfTwin looks up a container's user in a temporary container with the same image and only the
+// mounts that can hold account files. It removes that container even if ctx is cancelled.
 func userOfTwin(ctx context.Context, d *Driver, id string, found container.InspectResponse) (prefill.User, error) {
 	var user prefill.User
 	err := d.complete(ctx, id, d.starts, slowCall, func(ctx context.Context) (err error) {
@@ -65,7 +65,7 @@ func readTwin(ctx context.Context, d *Driver, found container.InspectResponse) (
 		return prefill.User{}, fmt.Errorf("%s: %w: %v", doing, cluster.ErrUnavailable, err)
 	}
 	user, err := d.userOf(ctx, container.InspectResponse{ContainerJSONBase: &container.ContainerJSONBase{ID: name}, Config: found.Config})
-	// If it was collected meanwhile, its accounts seemed to be missing.
+	// If the container was garbage-collected meanwhile, the result of the look-up is invalid.
 	if _, gone := d.engine().ContainerInspect(ctx, name); gone != nil {
 		err = fmt.Errorf("%s: %w: %v", doing, cluster.ErrUnavailable, gone)
 	}

@@ -33,9 +33,9 @@ type privateEngine struct {
 	containerdStore bool
 }
 
-// newPrivateEngine starts one with its own containerd, data, socket and bridge. (Told to have no
-// bridge, an engine removes docker0, whosever it is.) By default it has the image store of the
-// machine's engine.
+// newPrivateEngine starts an engine with its own containerd, data, socket and bridge. (An engine
+// without a bridge removes docker0, even another engine's.) By default it uses the same kind of
+// image store as the machine's engine.
 func newPrivateEngine(t *testing.T, options ...func(*privateEngine)) *privateEngine {
 	t.Helper()
 	require.Command(t, "dockerd", "containerd")

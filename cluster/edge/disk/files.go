@@ -10,13 +10,13 @@ import (
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
-// inodeBytes is the least that a file counts, so that empty files cannot use up a disk's inodes.
+// inodeBytes is the minimum size charged for a file, so that empty files cannot exhaust the inodes.
 const inodeBytes = 4096
 
 // space describes the disks of the engine, in bytes.
 type space struct {
-	size, available int64 // of the smallest, and of the fullest
-	used, inodes    int64 // of all
+	size, available int64 // size of the smallest disk, and free space of the fullest
+	used, inodes    int64 // totals of all disks
 }
 
 func spaceOf(directories []string) (s space) {
@@ -41,7 +41,7 @@ func spaceOf(directories []string) (s space) {
 	return s
 }
 
-// consumedSince returns by how much the files on the disks can have grown.
+// consumedSince returns an upper bound on the growth of disk use since before.
 func (s space) consumedSince(before space) int64 {
 	return s.used - before.used + max(0, s.inodes-before.inodes)*inodeBytes
 }
@@ -49,7 +49,7 @@ func (s space) consumedSince(before space) int64 {
 // maxDepth bounds the open directories of a walk. No path within PATH_MAX is deeper.
 const maxDepth = 2048
 
-// visitor gets a file with its open directory.
+// visitor is called for each file, with a descriptor of its parent directory.
 type visitor func(directory int, name string, stat *unix.Stat_t)
 
 // walk visits a tree that a guest may be changing, and follows no link. It reports whether the tree
@@ -85,8 +85,8 @@ func walk(root string, visit visitor) bool {
 	return enter(unix.AT_FDCWD, root, 0)
 }
 
-// sizeOf returns the space that some trees occupy down to maxDepth, and whether one is deeper. The
-// links of a file share its blocks.
+// sizeOf returns the disk use of some trees down to maxDepth, and whether any is deeper. A file's
+// blocks are divided among its hard links.
 func sizeOf(roots []string) (bytes int64, tooDeep bool) {
 	add := func(_ int, _ string, stat *unix.Stat_t) {
 		occupied := stat.Blocks * 512

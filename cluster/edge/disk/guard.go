@@ -32,7 +32,7 @@ type Config struct {
 	// Tenant returns the id of the guests' tenant; empty until that exists.
 	Tenant    func() string
 	StateFile string
-	// MemberDirectory gets edgeapi.DiskUseFile and edgeapi.DiskFullFile.
+	// MemberDirectory is where the guard writes edgeapi.DiskUseFile and edgeapi.DiskFullFile.
 	MemberDirectory string
 }
 
@@ -51,7 +51,7 @@ type Guard struct {
 	policy      policy
 	layers      map[string]string // writable layers, by container
 	failing     bool
-	interrupted []string // what an earlier launcher left in state.Pulling
+	interrupted []string // the pulls that an earlier launcher left in state.Pulling
 
 	mu     sync.Mutex
 	latest verdict
@@ -60,14 +60,14 @@ type Guard struct {
 
 // state is the content of Config.StateFile.
 type state struct {
-	// Inherited has the sizes that guests had when the guard first ran, by instance. Those bytes
-	// never count, so an upgrade stops nothing. It is nil before that.
+	// Inherited holds the guests' sizes at the guard's first run, by instance, and is nil until
+	// then. Those bytes never count, so an upgrade stops no guest.
 	Inherited map[string]int64       `json:"inherited"`
 	Images    map[string]pulledImage `json:"images"` // by id
 	// Pulling names the images whose pulls have begun and are not recorded in Images yet.
 	Pulling []string `json:"pulling,omitempty"`
-	// Baseline is that of the policy while the member is full, so that a restart grants no new
-	// share.
+	// Baseline persists policy.baseline while the member is full, so that a restart does not grant
+	// guests another share.
 	Baseline map[string]int64 `json:"baseline,omitempty"`
 }
 
@@ -95,8 +95,8 @@ func New(config Config) (*Guard, error) {
 	return g, err
 }
 
-// Create refuses a guest that the guard has stopped. The launcher keeps trying, so the guest
-// resumes when it may.
+// Create refuses a guest that the guard has stopped. The launcher keeps retrying, so the guest
+// resumes as soon as the guard allows it.
 func (g *Guard) Create(ctx context.Context, instance driver.Instance, progress func(step, message string)) error {
 	if instance.Tenant != g.config.Tenant() {
 		return g.Driver.Create(ctx, instance, progress)
@@ -150,7 +150,7 @@ func (g *Guard) verdict() verdict {
 }
 
 const (
-	poll        = 250 * time.Millisecond // of the free space, which costs one system call
+	poll        = 250 * time.Millisecond // interval between checks of the free space
 	surveyEvery = 30 * time.Second
 )
 
@@ -165,7 +165,7 @@ func (g *Guard) Run(ctx context.Context) error {
 	return nil
 }
 
-// awaitChange returns when the next survey is due. Its pauses grow with the cost of the last one.
+// awaitChange blocks until the next survey is due. The longer the last took, the longer it waits.
 func (g *Guard) awaitChange(ctx context.Context, cost time.Duration) {
 	v, began := g.verdict(), time.Now()
 	pause, previous, consumed := max(surveyEvery, 50*cost), v.space, int64(0)
@@ -211,7 +211,8 @@ func (g *Guard) enforce(ctx context.Context) error {
 	}
 	err = errors.Join(g.inherit(found.guests), g.recordInterrupted(ctx, found.engine), g.collectImages(ctx, found))
 	use := usage{space: spaceOf(found.directories)}
-	use.space.used, use.space.inodes = found.space.used, found.space.inodes // what was written meanwhile is still to be found
+	// Writes made during the measurement count towards the next survey.
+	use.space.used, use.space.inodes = found.space.used, found.space.inodes
 	for _, image := range g.state.Images {
 		use.images += image.Bytes
 	}
@@ -242,7 +243,7 @@ func (g *Guard) enforce(ctx context.Context) error {
 	return errors.Join(err, announce(g.config.MemberDirectory, edgeapi.DiskFullFile, v.full), announce(g.config.MemberDirectory, edgeapi.DiskUseFile, string(report)))
 }
 
-// inherit notes the sizes of the guests that are older than the guard.
+// inherit records the sizes of the guests that exist at the guard's first run.
 func (g *Guard) inherit(guests []guest) error {
 	if g.state.Inherited != nil {
 		return nil
@@ -286,7 +287,7 @@ func announce(directory, name, text string) error {
 		return root.RemoveAll(name)
 	}
 	next := name + ".new"
-	_ = root.Remove(next) // the next call reports what matters
+	_ = root.Remove(next) // OpenFile fails if the file remains
 	file, err := root.OpenFile(next, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		return err

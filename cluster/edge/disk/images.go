@@ -30,8 +30,8 @@ type pulledImage struct {
 	Bytes      int64    `json:"bytes"`
 }
 
-// pulls tells guests' pulls from others. The driver shares a pull among tenants, and continues it
-// after its caller has left, so only its repository identifies it.
+// pulls distinguishes guests' pulls from others. The driver shares a pull among tenants and
+// continues it after its caller has returned, so only the repository identifies a pull.
 type pulls struct {
 	wanted       map[string]demand // by repository
 	begun, ended int64
@@ -42,7 +42,7 @@ type demand struct {
 	last    time.Time
 }
 
-// demandLasts is far longer than a pull can begin after the Create that caused it.
+// demandLasts is how long a demand outlives its Create. It far exceeds any delay before the pull.
 const demandLasts = 10 * time.Minute
 
 func repositoryOf(name string) string {
@@ -53,7 +53,7 @@ func repositoryOf(name string) string {
 	return named.Name()
 }
 
-// demand notes that a guest needs an image, until done is called.
+// demand records that a guest needs an image, until done is called.
 func (g *Guard) demand(name string) (done func()) {
 	repository := repositoryOf(name)
 	count := func(change int) {
@@ -93,7 +93,8 @@ func (g *Guard) wrapPull(ctx context.Context, name string, pull func(context.Con
 	if err != nil {
 		return err
 	}
-	if _, err := engine.ImageInspect(ctx, name); cerrdefs.IsNotFound(err) { // else a crash would claim the operator's image
+	// Record only missing images, so that crash recovery cannot claim one of the operator's.
+	if _, err := engine.ImageInspect(ctx, name); cerrdefs.IsNotFound(err) {
 		defer g.notePull(name)()
 	}
 	if err := g.watchPull(ctx, v, pull); err != nil {
@@ -105,7 +106,7 @@ func (g *Guard) wrapPull(ctx context.Context, name string, pull func(context.Con
 	return g.recordImage(ctx, engine, name, before, v)
 }
 
-// pullSlack allows for a pull's temporary files, and for what the machine's programs write.
+// pullSlack allows for a pull's temporary files, and for writes by other programs.
 const pullSlack = 256 * mib
 
 // watchPull cancels a pull when the disk has lost more space than an image may take. The sizes
@@ -240,7 +241,7 @@ func (g *Guard) countImage(ctx context.Context, engine *client.Client, name stri
 	}
 	// overlay2 reports the lengths of files, which can be far less than they occupy.
 	layers, tooDeep := sizeOf(append(filepath.SplitList(found.GraphDriver.Data["LowerDir"]), found.GraphDriver.Data["UpperDir"]))
-	listed, _ := listImages(ctx, engine) // without it, another size counts
+	listed, _ := listImages(ctx, engine) // on failure, the other two sizes are used
 	if tooDeep {
 		g.log.Warn("cannot measure all of a guest's image", "image", name)
 	}

@@ -28,7 +28,7 @@ type guest struct {
 	tooDeep  bool // not all of it was measured
 }
 
-// findings are what a survey has measured.
+// findings are the measurements of a survey.
 type findings struct {
 	engine      *client.Client
 	directories []string

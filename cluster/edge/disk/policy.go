@@ -19,11 +19,11 @@ type Limits struct {
 const (
 	mib                 = 1 << 20
 	maxDefaultContainer = 10 << 30
-	// maxReserve bounds the free space that guests must leave on the disk, which is a tenth of it.
+	// Guests must leave a tenth of the disk free, or maxReserve if that is less.
 	maxReserve = 2 << 30
 )
 
-// on returns the limits in bytes, for a disk of some size.
+// on returns the limits in bytes for a disk of the given size.
 func (l Limits) on(size int64) (total, each int64) {
 	bytes := func(limit cluster.Limit) int64 {
 		if limit == cluster.Unlimited {
@@ -56,9 +56,9 @@ type verdict struct {
 	headroom int64
 	room     int64 // for new images
 	each     int64 // the limit of one guest
-	total    int64 // the limit of all
-	files    int64 // of all guests
-	images   int64 // that were pulled for guests
+	total    int64 // the limit of all guests together
+	files    int64 // size of all guests' files
+	images   int64 // size of the images pulled for guests
 	guests   int
 
 	space       space
@@ -71,13 +71,13 @@ func (v verdict) report() edgeapi.Disk {
 
 // policy decides which guests may run.
 //
-// The member is full when a tenth of its offer, or only the reserve of its disk, is left. From then
-// on each guest may grow by an equal share of the rest. So one that fills the offer does not stop
-// the others at their next write.
+// The member is full when only a tenth of its offer, or only the disk's reserve, is left. Each
+// guest may then grow by an equal share of the remainder, so a guest that fills the offer does not
+// cause the others to be stopped at their next write.
 type policy struct {
 	limits   Limits
 	baseline map[string]int64  // the guests' files when the member was last not full
-	exceeded map[string]string // guests that have passed their own limit; a restart forgives them
+	exceeded map[string]string // guests over their own limit; cleared when the launcher restarts
 }
 
 func (p *policy) judge(use usage) verdict {

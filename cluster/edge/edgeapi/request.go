@@ -142,8 +142,8 @@ type Member struct {
 	Self     bool              `json:"self,omitempty"`
 	// Unreachable means that it cannot be dialled, so it hosts nothing for others.
 	Unreachable bool `json:"unreachable,omitempty"`
-	// Silent means that it did not answer the last call. Age is zero if the last contact is
-	// unknown.
+	// Silent means that the member did not answer the last call. Age is zero if the time of the
+	// last contact is unknown.
 	Silent bool `json:"silent,omitempty"`
 	// Disk is set only for this member, once it has been measured.
 	Disk *Disk `json:"disk,omitempty"`

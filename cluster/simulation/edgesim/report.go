@@ -44,7 +44,8 @@ type Placements struct {
 	PlacedPercent float64 `json:"placed_percent"`  // placed before the search gave up
 	// Each request that was not placed at once has one of three causes.
 	NoRoomPercent float64 `json:"no_room_percent"` // no member had room
-	// ScarcePercent found no more members with room than earlier requests of their size waiting.
+	// ScarcePercent covers requests for which some members had room, but at least as many earlier
+	// requests of the same size were waiting.
 	ScarcePercent float64 `json:"scarce_percent"`
 	MissedPercent float64 `json:"missed_percent"` // there was room to spare, and the search missed it
 	// Messages are the requests, answers and dials to dead members of all searches, failed ones

@@ -15,8 +15,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
 
-// DockerResolver is the address of Docker's embedded DNS server, which configurations such as
-// nginx's name.
+// DockerResolver is the address of Docker's embedded DNS server. Configuration files, such as those
+// of nginx, often hard-code it.
 const DockerResolver = "127.0.0.11"
 
 const (
@@ -24,9 +24,9 @@ const (
 	loopbackIndex = 1 // in every namespace
 )
 
-// redirectDNS sends the current namespace's queries for DockerResolver to the gateway. The kernel
-// does that alone, so names resolve while the launcher is down, and port 53 stays free for a server
-// in the container.
+// redirectDNS redirects the current namespace's queries for DockerResolver to the gateway. No
+// process is involved, so names resolve while the launcher is down, and port 53 stays free for a
+// server in the container.
 func redirectDNS(e Endpoint) error {
 	resolver := net.ParseIP(DockerResolver).To4()
 	// This route gives the queries the container's address as their source. A loopback source would

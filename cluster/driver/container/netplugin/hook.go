@@ -24,13 +24,13 @@ import (
 // reader has the instance's port. If nobody serves the hook, the mount fails, and so does the start
 // (docs/adr/0060).
 //
-// The process that serves the hook must never access it: if it were killed meanwhile, it would wait
-// for its own answer forever.
+// The process that serves the hook must never access it: if it were killed during the access, it
+// would wait forever for its own answer.
 
-// Hook is the directory with a node's records, and with the link to its FUSE file system.
+// Hook is the directory that holds a node's records and the link to its FUSE file system.
 type Hook string
 
-// linkName is part of the configuration of existing containers.
+// linkName must not change: the configuration of existing containers refers to it.
 const linkName = "gate"
 
 // stopLimit is how long a stopping hook waits for processes that are inside its file system.
@@ -51,7 +51,7 @@ func Hooks(clusterName string) (all []Hook) {
 // Source is the path that an instance's container must bind-mount. It resolves to /dev/null.
 func (h Hook) Source(instance string) string { return filepath.Join(h.link(), instance) }
 
-// Exists reports whether the hook is there. It does not access the file system.
+// Exists reports whether the hook's link exists. It does not access the FUSE file system.
 func (h Hook) Exists() bool {
 	_, err := os.Readlink(h.link())
 	return err == nil
@@ -59,10 +59,10 @@ func (h Hook) Exists() bool {
 
 func (h Hook) link() string { return filepath.Join(string(h), linkName) }
 
-// serve replaces the hook of a killed process, and serves the new one until stop.
+// serve removes any hook that a killed process left, and serves a new one until stop is called.
 //
-// The file system is in no mount table, where df and other tools would find it and block while this
-// process is frozen. The link leads to it through a descriptor of this process.
+// The file system is kept out of all mount tables, because df and similar tools would block on it
+// while this process is frozen. The link reaches it through a file descriptor of this process.
 func (h Hook) serve(log *slog.Logger) (stop func(), err error) {
 	h.unlink()
 	if err := os.MkdirAll(string(h), 0o700); err != nil {
@@ -73,8 +73,8 @@ func (h Hook) serve(log *slog.Logger) (stop func(), err error) {
 		h.unlink()
 		return nil, err
 	}
-	// If this process is killed, the link stays, and a tenant's process may get the same id. It
-	// cannot guess this name.
+	// If this process is killed, the link remains, and a tenant's process may reuse the PID. The
+	// random name keeps that process from providing the link's target.
 	secret := rand.Text()
 	tree, server, err := mountDetached(string(h), secret, &hookRoot{ports: ports}, log)
 	if err != nil {
@@ -164,7 +164,7 @@ func (h Hook) unlink() {
 	_ = unix.Rmdir(string(h))
 }
 
-// hookRoot has a link of every name.
+// hookRoot is a directory in which every name resolves to a symbolic link.
 type hookRoot struct {
 	fs.Inode
 	ports *ports
@@ -183,8 +183,8 @@ type hookLink struct {
 	instance string
 }
 
-// unmountable exists, but the kernel refuses to bind-mount it. An error would not stop a container:
-// if runc 1.2 or newer cannot stat a source, it resolves it from outside the container instead.
+// unmountable is a path that exists but cannot be bind-mounted. Returning an error would not stop
+// the container: if runc 1.2 or newer cannot stat a source, it resolves it outside the container.
 const unmountable = "/proc/self/ns/mnt"
 
 func (l *hookLink) Readlink(ctx context.Context) ([]byte, syscall.Errno) {
