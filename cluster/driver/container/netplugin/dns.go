@@ -71,7 +71,7 @@ func translateDNS(gateway netip.Addr) error {
 		Priority: nftables.ChainPriorityNATDest,
 	})
 	for _, protocol := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
-		// ip daddr RESOLVER PROTOCOL dport 53 dnat to GATEWAY
+		// In nft syntax: ip daddr RESOLVER PROTOCOL dport 53 dnat to GATEWAY
 		conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{
 			&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 16, Len: 4},
 			&expr.Cmp{Register: 1, Data: resolver},
