@@ -8,8 +8,10 @@ VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo unve
 PROGRAMS := ./cluster/cmd/ciao ./singlevm/cmd/singlevm ./bat/cmd/bat ./ccloudvm/cmd/ccloudvm
 GO := go
 # The same flags wherever there is no race detector, so that every package is compiled once for all of them.
-# The linker would drop the debugging information anyway.
-export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false)
+# The linker would drop the debugging information anyway. Inlining adds a half to the API server's compile time, which
+# follows every change in the controller.
+export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false \
+  '-gcflags=github.com/ciaocloud/ciao/cluster/apiserver=-dwarf=false -l')
 # Compiler and linker collect less garbage. What they build runs with the defaults.
 QUICK := -toolexec 'env GOGC=400 GOMEMLIMIT=1GiB'
 export CGO_ENABLED := 0

@@ -56,7 +56,7 @@ func learn[I, O any](s *Server, op huma.Operation, do func(context.Context, *I) 
 		if err != nil {
 			return reflect.Value{}
 		}
-		return fieldOf(reflect.ValueOf(answer), "Body")
+		return reflect.Indirect(fieldOf(reflect.ValueOf(answer), "Body").Elem())
 	}}
 }
 

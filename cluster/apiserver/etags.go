@@ -9,10 +9,10 @@ import (
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
-// tagged is an answer that says which state of a thing it shows.
-type tagged[T any] struct {
+// tagged is a body with the version of the resource that it shows.
+type tagged struct {
 	ETag string `header:"ETag" doc:"version of the resource, for If-Match"`
-	Body T
+	Body any
 }
 
 // entityTag is a tag as a strong ETag; there is none for who cannot change the thing.

@@ -3,6 +3,8 @@ package apiserver
 import (
 	"context"
 	"net/http"
+	"reflect"
+	"strconv"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -47,18 +49,28 @@ func register[I, O any](s *Server, a huma.API, operation huma.Operation, do func
 	})
 }
 
-// body is a response with a body.
-type body[T any] struct{ Body T }
+// body is a response with a body. It is not generic, because the compiler emits a copy of
+// huma.Register for each pair of input and output types. withBody declares its schema.
+type body struct{ Body any }
 
 // empty is a response without one.
 type empty struct{}
 
+// withBody declares the type of an operation's response body.
+func withBody(a huma.API, operation huma.Operation, of reflect.Type) huma.Operation {
+	schema := a.OpenAPI().Components.Schemas.Schema(of, true, operation.OperationID+"Response")
+	operation.Responses = map[string]*huma.Response{
+		strconv.Itoa(operation.DefaultStatus): {Content: map[string]*huma.MediaType{"application/json": {Schema: schema}}},
+	}
+	return operation
+}
+
 // handle registers an operation whose response has a body.
 func handle[I, O any](s *Server, a huma.API, operation huma.Operation, do func(context.Context, *I) (O, error)) {
 	operation.Errors = append(operation.Errors, failures[I]()...)
-	register(s, a, operation, func(ctx context.Context, input *I) (*body[O], error) {
+	register(s, a, withBody(a, operation, reflect.TypeFor[O]()), func(ctx context.Context, input *I) (*body, error) {
 		answer, err := do(ctx, input)
-		return &body[O]{answer}, err
+		return &body{answer}, err
 	})
 }
 
@@ -72,12 +84,12 @@ func handleEmpty[I any](s *Server, a huma.API, operation huma.Operation, do func
 // handleTagged registers an operation that returns a mutable resource with its ETag.
 func handleTagged[I, O any](s *Server, a huma.API, operation huma.Operation, do func(context.Context, *I) (O, controller.Tag, error)) {
 	operation.Errors = append(operation.Errors, failures[I]()...)
-	register(s, a, operation, func(ctx context.Context, input *I) (*tagged[O], error) {
+	register(s, a, withBody(a, operation, reflect.TypeFor[O]()), func(ctx context.Context, input *I) (*tagged, error) {
 		answer, tag, err := do(ctx, input)
 		if restricted(ctx) { // a tag is a hash of the whole record, so it would confirm guessed passwords
 			tag = ""
 		}
-		return &tagged[O]{entityTag(tag), answer}, err
+		return &tagged{entityTag(tag), answer}, err
 	})
 }
 
