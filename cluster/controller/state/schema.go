@@ -105,7 +105,7 @@ var migrations = []store.Migration{
 	// A row of events may hold several, of which an older program would show only the first.
 	{Number: 8, Name: "packed events", Apply: func(context.Context, *store.RawTables) error { return nil }},
 	// It adds fields of services, instances, workloads, volumes and subnets.
-	{Number: 9, Name: "revisions", Apply: func(context.Context, *store.RawTables) error { return nil }},
+	{Number: 9, Name: "revisions", Apply: keepWaiting},
 }
 
 // Schema is what a store for a controller must be opened with.
