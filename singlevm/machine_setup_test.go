@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -31,6 +32,9 @@ func TestMachineSetupVerifyCleanup(t *testing.T) {
 	if require.RanOnOwnMachine(t) {
 		return
 	}
+	forward, err := net.Listen("tcp", "127.3.232.1:8889") // as the development VM ciao does
+	require.NoError(t, err)
+	defer forward.Close()
 	m := newMachine(t)
 	if told := m.must("setup"); !strings.Contains(told.err, "Virtual machines: ") {
 		t.Errorf("setup does not tell how virtual machines run: %s", told.err)

@@ -170,9 +170,7 @@ func TestMachineEdgeDisk(t *testing.T) {
 	})
 	eventually(t, "the unused image is removed", func() bool { return !hasImage("small") })
 	is("volume", cluster.Active, "")
-	if !testing.Short() { // the search takes half a minute
-		c.edgeRefuses(7, "80 MiB", run("late", busybox, "sleep", "86400")...)
-	}
+	c.edgeRefuses(7, "80 MiB", run("late", busybox, "sleep", "86400")...)
 	if now := inEngine(t, docker, "name=old")[0]; now.ID != old || c.containers()["old"].State != string(cluster.Active) {
 		t.Errorf("the old guest is %+v", now)
 	}

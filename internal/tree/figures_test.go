@@ -20,7 +20,8 @@ func TestREADMEQuotesCurrentFigures(t *testing.T) {
 	}
 	figure := regexp.MustCompile(`\d+(\.\d+)?\s(×|ms\b|s\b|MiB\b)`)
 	figures := func(text string) []string { return figure.FindAllString(strings.ReplaceAll(text, "\n", " "), -1) }
-	quoted, measured := figures(string(readme)), figures(string(page))
+	target := regexp.MustCompile(`[≤≥<] [\d.]+`)
+	quoted, measured := figures(string(readme)), figures(target.ReplaceAllString(string(page), ""))
 	if len(quoted) == 0 {
 		t.Error("found no figures in README.md")
 	}
