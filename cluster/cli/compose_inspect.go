@@ -181,7 +181,9 @@ func (m *composer) exec() *cli.Command {
 			if err != nil {
 				return err
 			}
-			if i.State != cluster.Active {
+			if i.State == cluster.Missing {
+				return conflict("service %s cannot be reached (%s); try again when its node is back", args[0], p.InstanceStatus(i))
+			} else if i.State != cluster.Active {
 				return conflict("service %s is not running (%s); `ciao compose up %[1]s` starts it", args[0], p.InstanceStatus(i))
 			}
 			_, keyboard := terminal.Keyboard(streams.In)

@@ -72,6 +72,8 @@ func (m mount) String() string {
 	switch {
 	case m.Target == "" && m.name == "":
 		return "no volume"
+	case m.Ephemeral && m.ReadOnly && m.Image != "":
+		return "a read-only copy"
 	case m.Ephemeral:
 		return "a temporary mount"
 	case state.PerNumber(m.VolumeSpec) && m.volume.ID == "":
