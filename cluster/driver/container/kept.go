@@ -198,8 +198,7 @@ func (d *Driver) dropSuperseded(ctx context.Context, id string) error {
 		return classify(doing, err)
 	}
 	for _, one := range found {
-		_, err := d.engine().ImageRemove(ctx, one.ID, image.RemoveOptions{PruneChildren: true})
-		if err != nil && !cerrdefs.IsNotFound(err) && !cerrdefs.IsConflict(err) {
+		if err := d.images.removeImage(ctx, one.ID); err != nil {
 			return classify(doing, err)
 		}
 	}

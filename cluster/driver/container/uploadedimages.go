@@ -103,11 +103,16 @@ func (s *imageStore) ownReference(reference string) bool {
 	return strings.HasPrefix(reference, s.repository()+":")
 }
 
+// removeImage removes an image, unless it is in use or already gone.
 func (s *imageStore) removeImage(ctx context.Context, which string) error {
 	ctx, cancel := context.WithTimeout(ctx, slowCall)
 	defer cancel()
 	_, err := s.engine().ImageRemove(ctx, which, image.RemoveOptions{PruneChildren: true})
-	if cerrdefs.IsConflict(err) || cerrdefs.IsNotFound(err) {
+	if err == nil || cerrdefs.IsConflict(err) || cerrdefs.IsNotFound(err) {
+		return nil
+	}
+	// The engine reports an internal error if another client removes the image at the same time.
+	if _, lookup := s.inspectImage(ctx, which); cerrdefs.IsNotFound(lookup) {
 		return nil
 	}
 	return classify("remove an image from the engine", err)
