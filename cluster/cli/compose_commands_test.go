@@ -185,6 +185,21 @@ volumes: {data: {}}`)
 	says(t, 0, "compose up web")
 }
 
+func TestComposeExecNamesAMissingNode(t *testing.T) {
+	a := apiservertest.NewCluster(t)
+	become(t, a)
+	enterProject(t, "shop", `services: {db: {image: db, x-ciao: {on_lost: wait}}}`)
+	says(t, 0, "compose up")
+	gone := cluster.Node{ID: "0b5c1f0e-7a52-4c52-9d5e-6f2f3c1d8a11", Hostname: "gone", State: cluster.NodeMissing}
+	id := strings.TrimSpace(works(t, "show", "instance", "shop-db-1", "-f", "{{.id}}"))
+	a.Change(func(tx store.Tx) error {
+		i, err := state.Instances.Get(tx, id)
+		i.Node, i.State = gone.ID, cluster.Missing
+		return errors.Join(err, state.Nodes.Put(tx, gone), state.Instances.Put(tx, i))
+	})
+	says(t, 4, "compose exec db true", "service db cannot be reached.*when its node is back")
+}
+
 func TestComposeUpJudgesTheEditOfAStoppedService(t *testing.T) {
 	become(t, apiservertest.NewCluster(t))
 	const text = `services: {db: {image: "simulated/volume:1", environment: [A=1]}}`
