@@ -21,13 +21,18 @@ func (d *Driver) interrupted(ctx context.Context, status driver.Status, outOfMem
 		return !outOfMemory, nil
 	}
 	engine, restored, err := d.engineStarted(ctx)
-	if err != nil || engine.IsZero() || status.Started.After(restored.Add(-slack)) {
+	if err != nil || engine.IsZero() {
 		return false, err
+	}
+	if status.Started.After(restored.Add(-slack)) {
+		d.seen.change(status.ID, func(o *observed) { o.finished = status.Finished })
+		return false, nil
 	}
 	survives, err := d.liveRestore(ctx)
 	return ending{
 		finished: status.Finished, code: *status.ExitCode,
 		engine: engine, broken: d.seen.broken(), survives: survives,
+		reported: d.seen.of(status.ID).finished.Equal(status.Finished),
 	}.interrupted(), err
 }
 
@@ -42,6 +47,7 @@ type ending struct {
 	// when the event stream of an earlier engine broke; zero if nobody saw it
 	broken   time.Time
 	survives bool // containers outlive the engine (live-restore)
+	reported bool // the earlier engine has reported this end to the driver
 }
 
 // interrupted applies these rules. A container that ended under the engine that started it ended by
@@ -55,11 +61,13 @@ type ending struct {
 //   - at another time, or when nobody saw the break: the exit code decides. 143 and 137 are the
 //     signals that an engine sends when it shuts down. 255 is unknown, as after a power loss.
 //
+// These times are imprecise, so the exit code also decides if the earlier engine reported the end.
 // With live-restore only 255 means that the machine went down.
 func (e ending) interrupted() bool {
 	switch {
 	case e.survives:
 		return e.code == 255
+	case e.reported: // the exit code decides
 	case e.finished.After(e.engine):
 		return true
 	case !e.broken.IsZero() && e.finished.After(e.broken.Add(-slack)):
@@ -83,6 +91,7 @@ type observed struct {
 	// last time that this driver stopped the instance; to is zero while it lasts
 	from, to time.Time
 	cut      time.Time // a start that the engine did not answer
+	finished time.Time // an end that was reported by the engine that started the run
 	// the end for which the kernel's log was read, and what that said
 	judged      time.Time
 	outOfMemory bool

@@ -20,6 +20,8 @@ func TestEnding(t *testing.T) {
 		"exited before the break was seen":           {ending{finished: at(-time.Hour), code: 0, broken: at(-time.Minute)}, false},
 		"failed before the break was seen":           {ending{finished: at(-time.Hour), code: 1, broken: at(-time.Minute)}, false},
 		"ended between two engines":                  {ending{finished: at(-time.Second), code: 0, broken: at(-time.Minute)}, true},
+		"exited just before the break":               {ending{finished: at(-time.Minute - time.Millisecond), code: 6, broken: at(-time.Minute), reported: true}, false},
+		"terminated just before the break":           {ending{finished: at(-time.Minute - time.Millisecond), code: 143, broken: at(-time.Minute), reported: true}, true},
 		"nobody watched, exited":                     {ending{finished: at(-time.Hour), code: 0}, false},
 		"nobody watched, terminated":                 {ending{finished: at(-time.Hour), code: 143}, true},
 		"nobody watched, killed":                     {ending{finished: at(-time.Hour), code: 137}, true},

@@ -155,6 +155,7 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 		d.discarding.Delete(id)
 	}
 	d.logs.forget(id)
+	d.seen.change(id, func(o *observed) { *o = observed{} })
 	if err := d.forgetHooked(ctx, id); err != nil {
 		return err
 	}
