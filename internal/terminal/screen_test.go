@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -94,27 +95,29 @@ func TestScreenFollowsItsSize(t *testing.T) {
 		t.Errorf("size %dx%d", width, height)
 	}
 	ctx, stop := context.WithCancel(t.Context())
-	sizes, ended := make(chan [2]int, 1), make(chan struct{})
+	sizes, ended := make(chan [2]int), make(chan struct{})
 	go func() {
 		defer close(ended)
-		screen.Follow(ctx, func(width, height int) {
-			select {
-			case sizes <- [2]int{width, height}:
-			default:
-			}
-		})
+		screen.Follow(ctx, func(width, height int) { sizes <- [2]int{width, height} })
 	}()
-	resize(t, person, 300, 70)
-	// the kernel tells only the terminal's own processes, which this is none of
-	for got := [2]int{}; got != [2]int{300, 70}; {
-		if err := syscall.Kill(os.Getpid(), syscall.SIGWINCH); err != nil {
-			t.Fatal(err)
-		}
+	expect := func(want [2]int) {
+		t.Helper()
 		select {
-		case got = <-sizes:
-		default:
+		case got := <-sizes:
+			if got != want {
+				t.Errorf("size = %v, want %v", got, want)
+			}
+		case <-time.After(time.Minute):
+			t.Fatalf("the size %v was not reported", want)
 		}
 	}
+	expect([2]int{80, 24})
+	resize(t, person, 300, 70)
+	// The kernel signals only the terminal's own processes.
+	if err := syscall.Kill(os.Getpid(), syscall.SIGWINCH); err != nil {
+		t.Fatal(err)
+	}
+	expect([2]int{300, 70})
 	stop()
 	<-ended
 }
