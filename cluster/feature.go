@@ -46,6 +46,11 @@ const (
 	FeaturePortSysctls      Feature = "port_sysctls"
 	FeatureTerminal         Feature = "terminal" // tty and stdin_open
 	FeatureUnsetEnvironment Feature = "unset_environment"
+
+	FeatureUndelete  Feature = "undelete" // it keeps deleted data
+	FeatureResize    Feature = "resize"
+	FeatureSnapshots Feature = "snapshots" // and restores
+	FeatureBackups   Feature = "backups"
 )
 
 // Features are those of this program.
@@ -58,6 +63,7 @@ func Features() []Feature {
 		FeatureEarlyPull, FeatureNewRoot,
 		FeatureLimits, FeatureContainerKeys, FeatureImageHealth, FeatureSecretTargets, FeatureSharedVolumes, FeatureSubpath,
 		FeatureDNS, FeatureImageCommand, FeaturePortSysctls, FeatureTerminal, FeatureUnsetEnvironment,
+		FeatureUndelete, FeatureResize, FeatureSnapshots, FeatureBackups,
 	}
 }
 

@@ -73,6 +73,10 @@ type Instance struct {
 	// its job keeps it only for its log and exit code; see Resources
 	Released bool `json:"released,omitempty"`
 
+	Restoring string `json:"restoring,omitempty"` // id of the unfinished Restore that replaces its data
+	Resizing  bool   `json:"resizing,omitempty"`  // its node has yet to apply Spec.Requirements
+	Purge     bool   `json:"purge,omitempty"`     // deleting: its data is erased, not kept as a Deletion
+
 	Member Membership `json:"member,omitzero"` // of its service
 
 	// results of its checks since its program last started; see Ready

@@ -58,6 +58,11 @@ type Volume struct {
 	Ephemeral bool      `json:"ephemeral,omitempty"` // goes with its instance
 	Reason    string    `json:"reason,omitempty"`
 	Created   time.Time `json:"created"`
+
+	Restoring string `json:"restoring,omitempty"` // id of the unfinished Restore that replaces its data
+	Growing   bool   `json:"growing,omitempty"`   // its disk is still smaller than SizeMiB
+	NoBackup  bool   `json:"no_backup,omitempty"` // backups leave it out
+	Purge     bool   `json:"purge,omitempty"`     // deleting: its data is erased, not kept as a Deletion
 }
 
 // MaxFolderPath bounds VolumeFolder.Path, in bytes.

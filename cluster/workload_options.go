@@ -35,6 +35,9 @@ type Options struct {
 	StdinOpen bool `json:"stdin_open,omitempty" doc:"container: keep its program's standard input open"`
 
 	UnsetEnvironment []string `json:"unset_environment,omitempty" maxItems:"256" doc:"container: variables of the image that its programs do not get"`
+
+	Snapshot *SnapshotOptions `json:"snapshot,omitempty" doc:"how snapshots and backups copy it while it runs"`
+	Backup   *bool            `json:"backup,omitempty" doc:"false leaves its instances and their volumes out of backups"`
 }
 
 func (o Options) validate(kind Kind, problems *Problems) {

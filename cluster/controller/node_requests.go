@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/stream"
 )
@@ -32,4 +33,13 @@ func (n NodeRequests) Pull(ctx context.Context, instance, image string, policy c
 		_, err = stream.Attend(ctx, conn, stream.Terminal{Output: io.Discard, Errors: io.Discard})
 	}
 	return err
+}
+
+// Task is a task.Runner.
+func (n NodeRequests) Task(ctx context.Context, node string, request task.Request, report task.Report) (task.Result, error) {
+	conn, err := n.Controller.open(ctx, cluster.Instance{Node: node, Tenant: request.Tenant}, payload.OpenStream{Task: true})
+	if err != nil {
+		return task.Result{}, err
+	}
+	return task.Call(ctx, conn, request, report)
 }

@@ -30,6 +30,9 @@ type allowance struct {
 }
 
 func allowanceOf(tenant string, open payload.OpenStream) allowance {
+	if open.Task {
+		return allowance{tenant, "tasks on data", MaxStreams}
+	}
 	if open.Forward != nil {
 		return allowance{tenant, "forwarded connections", MaxForwards}
 	}

@@ -117,16 +117,15 @@ func (e Environment) halves(db *store.DB, authority *certs.Authority, logger *sl
 			Queue: time.Duration(e.Config.Controller.Queue), CNCIIdle: time.Duration(e.Config.Controller.CNCIIdle),
 		},
 	}}
-	var nodes loop.Nodes
-	if address != "" { // otherwise nodes cannot join streams
-		nodes = controller.NodeRequests{Controller: both.Controller}
-	}
 	both.env = loop.Env{
 		StoreSize:  db.Size,
-		Nodes:      nodes,
 		Logger:     logger,
 		Site:       state.Site{SharedPorts: e.sharesPorts(), Disks: e.Config.Storage.Disks(), Volatile: e.Config.Controller.Store.Memory},
 		Overcommit: e.overcommit(),
+	}
+	if address != "" { // otherwise nodes cannot join streams
+		nodes := controller.NodeRequests{Controller: both.Controller}
+		both.env.Nodes, both.env.Tasks = nodes, nodes.Task
 	}
 	return both, nil
 }

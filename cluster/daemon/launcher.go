@@ -120,8 +120,13 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 	if err != nil {
 		return err
 	}
+	tasks, err := n.worker(volumes, disks, drivers)
+	if err != nil {
+		return err
+	}
 	service, err := launcher.New(launcher.Config{
-		Link: n.link, Directory: n.Config.Launcher.Directory, Drivers: drivers, Network: network, Watch: n.watch(network), Streams: n.streams, Images: images, Revocations: n.revoked, Storage: volumes, Ceph: disks,
+		Worker: tasks,
+		Link:   n.link, Directory: n.Config.Launcher.Directory, Drivers: drivers, Network: network, Watch: n.watch(network), Streams: n.streams, Images: images, Revocations: n.revoked, Storage: volumes, Ceph: disks,
 		Secrets: client.Node{Transport: n.streams.HTTP()}.Secrets, SecretStore: n.secretStore(),
 		Login:    client.Node{Transport: n.streams.HTTP()}.Login,
 		Hostname: n.Config.Launcher.Hostname, Version: n.Version, Labels: n.Config.Launcher.Labels,

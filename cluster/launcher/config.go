@@ -50,6 +50,8 @@ type Config struct {
 	// Ceph keeps volumes in Ceph; nil if the node does not reach it. It must also be a
 	// storage.Fencer if other nodes can have the same volumes.
 	Ceph storage.Driver
+	// Worker runs tasks on tenants' data; nil refuses them.
+	Worker Worker
 
 	Hostname string            // default os.Hostname
 	Version  string            // of the program, for people

@@ -62,6 +62,9 @@ func (l *Launcher) join(ctx context.Context, o payload.OpenStream) error {
 
 // stream connects the stream to the instance's driver.
 func (l *Launcher) stream(ctx context.Context, o payload.OpenStream, ends stream.Ends) (exitCode int, err error) {
+	if o.Task {
+		return 0, l.serveTask(ctx, ends)
+	}
 	d, err := l.driverOf(o.Instance)
 	if err != nil {
 		return 0, err

@@ -256,6 +256,8 @@ type OpenStream struct {
 	Attach *Attach `cbor:"90,keyasint,omitempty"`
 	// in place of a pointer: print the digests of the container's image, one on each line
 	ImageDigests bool `cbor:"91,keyasint,omitempty"`
+	// in place of a pointer, and without Instance: run the task that the input describes
+	Task bool `cbor:"100,keyasint,omitempty"`
 }
 
 // Attach connects to the main process of a one-off container that waits for its client.

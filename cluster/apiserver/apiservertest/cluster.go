@@ -52,7 +52,8 @@ func NewCluster(t testing.TB, options ...Option) *API {
 	a.background(func(ctx context.Context) error { return both.Run(ctx, link) })
 	a.background(link.Run)
 	env := loop.Env{Store: a.db, Logger: slog.New(slog.DiscardHandler), Site: a.Controller.Site(), Overcommit: cluster.DefaultOvercommit()}
-	env.Nodes = controller.NodeRequests{Controller: a.Controller}
+	nodes := controller.NodeRequests{Controller: a.Controller}
+	env.Nodes, env.Tasks = nodes, nodes.Task
 	a.background(func(ctx context.Context) error { return service.Run(ctx, env) })
 	a.background(func(ctx context.Context) error { return job.Run(ctx, env) })
 	a.hub = hub

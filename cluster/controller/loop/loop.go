@@ -13,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -26,6 +27,8 @@ type Env struct {
 	StoreSize func() (used, quota int64)
 	// Nodes may be nil. Services then neither pull images early nor save the logs of failures.
 	Nodes Nodes
+	// Tasks runs long tasks on nodes; nil if nodes cannot reach this controller.
+	Tasks task.Runner
 }
 
 // Nodes sends requests to the nodes of instances, which are given by id.

@@ -106,6 +106,8 @@ var migrations = []store.Migration{
 	{Number: 8, Name: "packed events", Apply: func(context.Context, *store.RawTables) error { return nil }},
 	// It adds fields of services, instances, workloads, volumes and subnets.
 	{Number: 9, Name: "revisions", Apply: keepWaiting},
+	// It adds the tables of snapshots, deletions, restores, repositories and backups.
+	{Number: 10, Name: "copies", Apply: func(context.Context, *store.RawTables) error { return nil }},
 }
 
 // Schema is what a store for a controller must be opened with.

@@ -1,0 +1,83 @@
+package cluster
+
+import "time"
+
+// Repository is a restic repository for a tenant's backups. The operator's own, which has no
+// Tenant, holds the store and the images of the whole cluster.
+type Repository struct {
+	ID      string `json:"id"`
+	Name    string `json:"name"`
+	Tenant  string `json:"tenant"`
+	Address string `json:"address"` // s3:https://HOST/BUCKET[/PATH], or a directory
+	// an operator chose Address, so it may be a private host or a directory
+	Trusted bool `json:"trusted,omitempty"`
+	// id of the cluster's repository that manages this one; its tenant can only restore from it
+	Parent string `json:"parent,omitempty"`
+	// another cluster may still write to it, so this one does not until it is taken over
+	ReadOnly bool      `json:"read_only,omitempty"`
+	Sealed   []byte    `json:"sealed"` // the encrypted password and credentials
+	Schedule string    `json:"schedule,omitempty"`
+	TimeZone string    `json:"time_zone,omitempty"`
+	Keep     Retention `json:"keep,omitzero"`
+	State    CopyState `json:"state"`
+	Reason   string    `json:"reason,omitempty"`
+	Run      BackupRun `json:"run,omitzero"` // the current or last one
+	// the start of the last run that missed nothing
+	Succeeded time.Time `json:"succeeded,omitzero"`
+	Verified  time.Time `json:"verified,omitzero"` // when it was last pruned and checked
+	Damage    string    `json:"damage,omitempty"`  // what that check found
+	Created   time.Time `json:"created"`
+}
+
+// Retention says which backups of each subject are kept. The zero value keeps all.
+type Retention struct {
+	Last    int `json:"last,omitempty"`
+	Hourly  int `json:"hourly,omitempty"`
+	Daily   int `json:"daily,omitempty"`
+	Weekly  int `json:"weekly,omitempty"`
+	Monthly int `json:"monthly,omitempty"`
+	Yearly  int `json:"yearly,omitempty"`
+}
+
+// RunResult is the outcome of a BackupRun; empty while it is unfinished.
+type RunResult string
+
+// Results of a run.
+const (
+	BackupSucceeded RunResult = "succeeded"
+	BackupPartial   RunResult = "partial" // it missed something
+	BackupFailed    RunResult = "failed"  // it backed up nothing
+)
+
+// BackupRun is one pass over everything that a repository covers.
+type BackupRun struct {
+	Number    uint64    `json:"number"`
+	Requested time.Time `json:"requested"`
+	// ids of the only instances and volumes to back up; empty is all
+	Only     []string  `json:"only,omitempty"`
+	Started  time.Time `json:"started,omitzero"`
+	Finished time.Time `json:"finished,omitzero"`
+	Result   RunResult `json:"result,omitempty"`
+	Subjects int       `json:"subjects,omitempty"`
+	Done     int       `json:"done,omitempty"`
+	Missed   []string  `json:"missed,omitempty"` // the first few subjects that failed, each with its reason
+}
+
+// Backup is a copy of a subject's data at one instant, in a repository.
+type Backup struct {
+	ID         string       `json:"id"`
+	Name       string       `json:"name"` // unique among the tenant's backups
+	Tenant     string       `json:"tenant"`
+	Repository string       `json:"repository"` // id
+	Run        uint64       `json:"run,omitempty"`
+	State      CopyState    `json:"state"`
+	Reason     string       `json:"reason,omitempty"`
+	Progress   CopyProgress `json:"progress,omitzero"`
+	Subject    Subject      `json:"subject"`
+	Parts      []Part       `json:"parts,omitempty"`    // their ids are those of restic's snapshots
+	Manifest   string       `json:"manifest,omitempty"` // id of the restic snapshot that lists the parts
+	Stored     int64        `json:"stored,omitempty"`   // bytes that it added to the repository
+	Warnings   []string     `json:"warnings,omitempty"`
+	Created    time.Time    `json:"created"`
+	Taken      time.Time    `json:"taken,omitzero"` // the instant whose data it has
+}

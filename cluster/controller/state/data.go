@@ -1,0 +1,96 @@
+package state
+
+import (
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Indexes of the tables of copies.
+const (
+	ByOriginal   = "original"   // the ids of the subject's instance and volumes
+	ByRepository = "repository" // of backups
+	BySource     = "source"     // of unfinished restores: the id of the copy
+)
+
+func subjectIndex[T any](of func(T) cluster.Subject) store.Index[T] {
+	return store.Index[T]{Name: ByOriginal, Keys: func(row T) (ids []string) {
+		subject := of(row)
+		if subject.Instance != nil {
+			ids = append(ids, subject.Instance.ID)
+		}
+		for _, v := range subject.Volumes {
+			ids = append(ids, v.ID)
+		}
+		return ids
+	}}
+}
+
+// Snapshots hold users' data, so they are never deleted with their tenant.
+var Snapshots = own(Noun[cluster.Snapshot]{
+	Table:   "snapshots",
+	Word:    "snapshot",
+	Meta:    func(s cluster.Snapshot) Meta { return Meta{ID: s.ID, Tenant: s.Tenant, Name: s.Name} },
+	Bound:   Bound{Rows: 1000, Bytes: 16 << 20},
+	Cascade: BlockTenant,
+	Indexes: []store.Index[cluster.Snapshot]{
+		index(ByNode, func(s cluster.Snapshot) string { return s.Node }),
+		index(ByState, func(s cluster.Snapshot) string { return string(s.State) }),
+		subjectIndex(func(s cluster.Snapshot) cluster.Subject { return s.Subject }),
+	},
+	Usage: func(s cluster.Snapshot) cluster.Usage { return cluster.Usage{DiskMiB: s.SizeMiB} },
+})
+
+// Deletions have no names, because several may be of subjects with the same name.
+var Deletions = own(Noun[cluster.Deletion]{
+	Table:   "deletions",
+	Word:    "deletion",
+	Meta:    func(d cluster.Deletion) Meta { return Meta{ID: d.ID, Tenant: d.Tenant} },
+	Bound:   Bound{Rows: 1000, Bytes: 16 << 20},
+	Cascade: DeleteWithTenant,
+	Indexes: []store.Index[cluster.Deletion]{
+		index(ByNode, func(d cluster.Deletion) string { return d.Node }),
+		subjectIndex(func(d cluster.Deletion) cluster.Subject { return d.Subject }),
+	},
+})
+
+// Restores stay for a while after they have finished, so that clients see the result.
+var Restores = own(Noun[cluster.Restore]{
+	Table:   "restores",
+	Word:    "restore",
+	Meta:    func(r cluster.Restore) Meta { return Meta{ID: r.ID, Tenant: r.Tenant} },
+	Bound:   Bound{Rows: 10_000, Bytes: 16 << 20},
+	Cascade: DeleteWithTenant,
+	Indexes: []store.Index[cluster.Restore]{
+		index(ByState, func(r cluster.Restore) string { return string(r.State) }),
+		index(BySource, func(r cluster.Restore) string {
+			if !r.Finished.IsZero() {
+				return ""
+			}
+			return r.Source.ID()
+		}),
+	},
+})
+
+// Repositories are only records: deleting one leaves its backups where they are stored.
+var Repositories = own(Noun[cluster.Repository]{
+	Table:   "repositories",
+	Word:    "repository",
+	Meta:    func(r cluster.Repository) Meta { return Meta{ID: r.ID, Tenant: r.Tenant, Name: r.Name} },
+	Bound:   Bound{Rows: 16, Bytes: 1 << 20},
+	Cascade: DeleteWithTenant,
+	Shared:  true,
+})
+
+// Backups are an index of the manifests in the repositories.
+var Backups = own(Noun[cluster.Backup]{
+	Table:   "backups",
+	Word:    "backup",
+	Meta:    func(b cluster.Backup) Meta { return Meta{ID: b.ID, Tenant: b.Tenant, Name: b.Name} },
+	Bound:   Bound{Rows: 20_000, Bytes: 64 << 20},
+	Cascade: DeleteWithTenant,
+	Indexes: []store.Index[cluster.Backup]{
+		index(ByRepository, func(b cluster.Backup) string { return b.Repository }),
+		index(ByState, func(b cluster.Backup) string { return string(b.State) }),
+		subjectIndex(func(b cluster.Backup) cluster.Subject { return b.Subject }),
+	},
+})

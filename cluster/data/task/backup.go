@@ -1,0 +1,63 @@
+package task
+
+import (
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Repository is all that a node needs to open a restic repository.
+type Repository struct {
+	Address  string `json:"address"`
+	Trusted  bool   `json:"trusted,omitempty"`   // see cluster.Repository
+	ReadOnly bool   `json:"read_only,omitempty"` // write nothing, not even a lock
+	Access   Access `json:"access"`
+}
+
+// Access is the secret part of a repository.
+type Access struct {
+	Password        string `json:"password"`
+	AccessKeyID     string `json:"access_key_id,omitempty"`
+	SecretAccessKey string `json:"secret_access_key,omitempty"`
+	SessionToken    string `json:"session_token,omitempty"`
+	Region          string `json:"region,omitempty"`
+	CA              string `json:"ca,omitempty"` // PEM certificates to trust beside the system's
+}
+
+// ManifestVersion is the version of the format of backups (docs/develop/formats.md).
+const ManifestVersion = 1
+
+// Manifest describes a backup in its repository. It is written last, and only it makes a backup
+// count. Anybody may have written one that is read, so validate it like a request.
+type Manifest struct {
+	Version int             `json:"version"`
+	ID      string          `json:"id"` // of the cluster.Backup
+	Name    string          `json:"name"`
+	Subject cluster.Subject `json:"subject"`
+	Parts   []cluster.Part  `json:"parts"`
+	Taken   time.Time       `json:"taken"`
+	// id of the restic snapshot that holds the manifest; set only when it is read
+	Snapshot string `json:"snapshot,omitempty"`
+}
+
+// Backup stores a capture in a repository. The node adds Parts and Taken to the manifest.
+type Backup struct {
+	Repository Repository `json:"repository"`
+	Capture    Capture    `json:"capture"`
+	Manifest   Manifest   `json:"manifest"`
+}
+
+// Maintain works on a repository itself, in the order of its fields.
+type Maintain struct {
+	Repository Repository `json:"repository"`
+	// Init creates the repository if its address is reachable and holds none.
+	Init bool `json:"init,omitempty"`
+	// Forget removes the backups with these ids: first their manifests, then their parts.
+	Forget []string `json:"forget,omitempty"`
+	// Prune removes parts without a manifest, and frees unused space. No backup may be running.
+	Prune bool `json:"prune,omitempty"`
+	// VerifyPercent checks the repository's structure, and reads this share of its data.
+	VerifyPercent int `json:"verify_percent,omitempty"`
+	// List returns all manifests.
+	List bool `json:"list,omitempty"`
+}

@@ -1,0 +1,53 @@
+// Package task describes the long tasks on tenants' data that a controller asks of a node, and
+// carries them over a stream. A task is a call: it ends when its caller leaves, and leaves either
+// its whole result or nothing. Every task can be repeated. Start reading at [Request].
+package task
+
+import (
+	"context"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Request is one task. Exactly one pointer is set. It may hold secrets, so never log it.
+type Request struct {
+	// A node runs one task with a Key at a time, so a repetition waits until its cancelled
+	// predecessor has cleaned up.
+	Key    string `json:"key"`
+	Tenant string `json:"tenant,omitempty"`
+
+	Snapshot *Snapshot `json:"snapshot,omitempty"`
+
+	DeleteSnapshot *DeleteSnapshot `json:"delete_snapshot,omitempty"`
+
+	Restore *Restore `json:"restore,omitempty"`
+
+	Backup *Backup `json:"backup,omitempty"`
+
+	Maintain *Maintain `json:"maintain,omitempty"`
+}
+
+// Result is what a task has done.
+type Result struct {
+	Parts    []cluster.Part `json:"parts,omitempty"`
+	Taken    time.Time      `json:"taken,omitzero"`
+	Pause    time.Duration  `json:"pause,omitempty"`
+	Warnings []string       `json:"warnings,omitempty"`
+
+	Manifest string `json:"manifest,omitempty"` // Backup: see cluster.Backup
+	Stored   int64  `json:"stored,omitempty"`
+
+	Manifests []Manifest `json:"manifests,omitempty"` // Maintain with List
+}
+
+// Report takes a task's progress. It never blocks, and may be called from any goroutine.
+type Report func(cluster.CopyProgress)
+
+// Func runs a task on this node.
+type Func func(ctx context.Context, request Request, report Report) (Result, error)
+
+// Runner runs a task on a node, given by its id, and returns when it has ended. A node that cannot
+// be reached, leaves or falls silent is cluster.ErrUnavailable or cluster.ErrTimeout; the task may
+// have succeeded then. Other errors are the task's own, with their class.
+type Runner func(ctx context.Context, node string, request Request, report Report) (Result, error)

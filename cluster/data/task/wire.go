@@ -1,0 +1,121 @@
+package task
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/stream"
+)
+
+// A stream's input is the request, and its output a sequence of messages, all in JSON. The node
+// repeats its progress regularly, so that the caller notices a node that has frozen.
+const (
+	reportEvery = time.Second
+	silence     = 2 * time.Minute
+	maxRequest  = 8 << 20
+	maxMessage  = 64 << 20
+)
+
+type message struct {
+	Progress cluster.CopyProgress `json:"progress,omitzero"`
+	Result   *Result              `json:"result,omitempty"`
+}
+
+// Call is the controller's end of a task. It closes the connection. report may be nil.
+func Call(ctx context.Context, conn stream.Conn, request Request, report Report) (Result, error) {
+	input, err := json.Marshal(request)
+	if err != nil {
+		conn.Close()
+		return Result{}, err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watchdog := time.AfterFunc(silence, func() {
+		cancel(fmt.Errorf("%w: the node has not reported for %s", cluster.ErrTimeout, silence))
+	})
+	defer watchdog.Stop()
+	var last message
+	output := &lines{take: func(line []byte) error {
+		watchdog.Reset(silence)
+		var next message
+		if err := json.Unmarshal(line, &next); err != nil {
+			return fmt.Errorf("%w: the node's report: %w", cluster.ErrInvalid, err)
+		}
+		if report != nil && next.Result == nil && next.Progress != last.Progress {
+			report(next.Progress)
+		}
+		last = next
+		return nil
+	}}
+	_, err = stream.Attend(ctx, conn, stream.Terminal{Input: bytes.NewReader(input), Output: output, Errors: io.Discard})
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return Result{}, context.Cause(ctx)
+	case err != nil:
+		return Result{}, err
+	case last.Result == nil:
+		return Result{}, fmt.Errorf("%w: the node ended the task without a result", cluster.ErrUnavailable)
+	}
+	return *last.Result, nil
+}
+
+// lines is a writer that passes on whole lines.
+type lines struct {
+	take    func([]byte) error
+	pending []byte
+}
+
+func (l *lines) Write(data []byte) (int, error) {
+	for piece := range bytes.Lines(data) {
+		if l.pending = append(l.pending, piece...); len(l.pending) > maxMessage {
+			return 0, fmt.Errorf("%w: the node's report has more than %d MiB", cluster.ErrTooLarge, maxMessage>>20)
+		}
+		if !bytes.HasSuffix(piece, []byte("\n")) {
+			break
+		}
+		if err := l.take(l.pending); err != nil {
+			return 0, err
+		}
+		l.pending = l.pending[:0]
+	}
+	return len(data), nil
+}
+
+// Serve is the node's end of a task.
+func Serve(ctx context.Context, ends stream.Ends, run Func) error {
+	var request Request
+	if err := json.NewDecoder(io.LimitReader(ends.Input, maxRequest)).Decode(&request); err != nil {
+		return fmt.Errorf("%w: the task's request: %w", cluster.ErrInvalid, err)
+	}
+	output := json.NewEncoder(ends.Output)
+	var latest atomic.Pointer[cluster.CopyProgress]
+	latest.Store(new(cluster.CopyProgress))
+	done := make(chan struct{})
+	var reporting sync.WaitGroup
+	reporting.Go(func() {
+		for tick := time.Tick(reportEvery); ; {
+			select {
+			case <-done:
+				return
+			case <-tick:
+				if output.Encode(message{Progress: *latest.Load()}) != nil {
+					return // the caller has left, which ends ctx
+				}
+			}
+		}
+	})
+	result, err := run(ctx, request, func(p cluster.CopyProgress) { latest.Store(&p) })
+	close(done)
+	reporting.Wait()
+	if err != nil {
+		return err
+	}
+	return output.Encode(message{Result: &result})
+}

@@ -1,0 +1,95 @@
+// Package worker runs a node's tasks on tenants' data: snapshots, backups and restores. A task
+// leaves its whole result or nothing, and no instance paused, even if the launcher is killed.
+// Start reading at [Worker.Run].
+package worker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/sandbox"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/local"
+)
+
+// Config configures a worker. Volumes and Sandbox are required.
+type Config struct {
+	Volumes *local.Driver
+	Ceph    storage.Driver // nil if the node does not reach Ceph
+	Sandbox *sandbox.Sandbox
+	Drivers []driver.Driver
+
+	TimeScale float64      // multiplies every deadline; default 1
+	Logger    *slog.Logger // nil logs nothing
+}
+
+// Worker runs tasks. It implements launcher.Worker.
+type Worker struct {
+	config  Config
+	running sync.Map // by key: a channel that is closed when the task has ended
+}
+
+// New returns a worker.
+func New(config Config) *Worker {
+	config.TimeScale = cmp.Or(config.TimeScale, 1)
+	config.Logger = cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
+	return &Worker{config: config}
+}
+
+// Run runs one task.
+func (w *Worker) Run(ctx context.Context, host driver.Host, request task.Request, report task.Report) (task.Result, error) {
+	unlock, err := w.lock(ctx, request.Key)
+	if err != nil {
+		return task.Result{}, err
+	}
+	defer unlock()
+	j := job{Config: w.config, worker: w, host: host, tenant: request.Tenant, report: report}
+	switch {
+	case request.Snapshot != nil:
+		return j.snapshot(ctx, *request.Snapshot)
+
+	case request.DeleteSnapshot != nil:
+		return task.Result{}, j.deleteSnapshot(ctx, *request.DeleteSnapshot)
+
+	case request.Restore != nil:
+		return j.restore(ctx, *request.Restore)
+
+	case request.Backup != nil:
+		return j.backup(ctx, *request.Backup)
+
+	case request.Maintain != nil:
+		return j.maintain(ctx, *request.Maintain)
+	}
+	return task.Result{}, fmt.Errorf("%w: this node's version does not support the task; upgrade the node", cluster.ErrInvalid)
+}
+
+// job is a task in progress.
+type job struct {
+	Config
+	worker *Worker
+	host   driver.Host
+	tenant string
+	report task.Report
+}
+
+// lock waits until no other task has the key.
+func (w *Worker) lock(ctx context.Context, key string) (unlock func(), err error) {
+	done := make(chan struct{})
+	for {
+		other, held := w.running.LoadOrStore(key, done)
+		if !held {
+			return func() { w.running.Delete(key); close(done) }, nil
+		}
+		select {
+		case <-other.(chan struct{}):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}

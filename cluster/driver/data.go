@@ -1,0 +1,57 @@
+package driver
+
+import (
+	"context"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/storage"
+)
+
+// OwnData is a disk or directory that belongs to an instance, and is not a volume.
+type OwnData struct {
+	Role   cluster.PartRole
+	Target string // of a directory, in the instance
+	Place  storage.Place
+}
+
+// Owner is a driver whose instances have data of their own.
+type Owner interface {
+	// OwnData lists it, without directories that a volume covers. An absent instance has none. Read
+	// disks only through a DiskCopier, because they may have backing files.
+	OwnData(ctx context.Context, id string) ([]OwnData, error)
+
+	// Adopt makes data the instance's own, in place of what has that role and target. The instance
+	// exists and does not run. A disk is a qcow2 file without a backing file. Adopt may move the
+	// data away from its place; after a crash it is called again if it has not.
+	Adopt(ctx context.Context, id string, data OwnData) error
+}
+
+// Pauser is a driver that can freeze its running instances. Both calls do nothing to an instance
+// that does not run, or is in that state already.
+type Pauser interface {
+	Pause(ctx context.Context, id string) error
+	Resume(ctx context.Context, id string) error
+}
+
+// DiskCopy copies one disk of a VM to a new qcow2 file without a backing file.
+type DiskCopy struct {
+	Role   cluster.PartRole
+	Volume string // id, for cluster.PartVolume
+	To     string
+}
+
+// DiskCopies are made at one instant.
+type DiskCopies struct {
+	Disks      []DiskCopy
+	MaxPause   time.Duration
+	GuestAgent bool
+	// Paused, if not nil, is called while the guest is paused and its writes are flushed.
+	Paused func(context.Context) error
+	Report func(cluster.CopyProgress)
+}
+
+// DiskCopier is a driver that copies the disks of an instance, running or not.
+type DiskCopier interface {
+	CopyDisks(ctx context.Context, id string, copies DiskCopies) (pause time.Duration, err error)
+}

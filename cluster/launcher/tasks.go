@@ -1,0 +1,26 @@
+package launcher
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/stream"
+)
+
+// Worker runs long tasks on tenants' data.
+type Worker interface {
+	Run(ctx context.Context, host driver.Host, request task.Request, report task.Report) (task.Result, error)
+}
+
+// serveTask runs the task that a controller sends over a stream.
+func (l *Launcher) serveTask(ctx context.Context, ends stream.Ends) error {
+	if l.config.Worker == nil {
+		return fmt.Errorf("%w: this node does not store data", cluster.ErrInvalid)
+	}
+	return task.Serve(ctx, ends, func(ctx context.Context, request task.Request, report task.Report) (task.Result, error) {
+		return l.config.Worker.Run(ctx, host{l}, request, report)
+	})
+}

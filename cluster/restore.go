@@ -1,0 +1,35 @@
+package cluster
+
+import "time"
+
+// Restore puts the data of a snapshot, a backup or a deletion into volumes and an instance, which
+// may be new. It replaces the data of all its targets or of none. While it is unfinished, its id is
+// in their field Restoring, and no instance starts with them.
+type Restore struct {
+	ID       string        `json:"id"`
+	Tenant   string        `json:"tenant"`
+	State    CopyState     `json:"state"`
+	Reason   string        `json:"reason,omitempty"`
+	Progress CopyProgress  `json:"progress,omitzero"`
+	Source   RestoreSource `json:"source"`
+	// id of the instance that gets the source's own data, if any
+	Instance string `json:"instance,omitempty"`
+	// the source's parts that are restored; Volume is the id of the target
+	Parts []Part `json:"parts"`
+	// id of the snapshot that keeps the replaced data, and must be ready first
+	After    string    `json:"after,omitempty"`
+	Node     string    `json:"node,omitempty"` // that does the work; empty until one is chosen
+	Warnings []string  `json:"warnings,omitempty"`
+	Created  time.Time `json:"created"`
+	Finished time.Time `json:"finished,omitzero"`
+}
+
+// RestoreSource names the copy that is restored. Exactly one id is set.
+type RestoreSource struct {
+	Snapshot string `json:"snapshot,omitempty"`
+	Backup   string `json:"backup,omitempty"`
+	Deletion string `json:"deletion,omitempty"`
+}
+
+// ID is the id that is set.
+func (s RestoreSource) ID() string { return s.Snapshot + s.Backup + s.Deletion }

@@ -1,0 +1,56 @@
+package local
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/internal/statefile"
+)
+
+// PlaceIn is where a directory with the layout of a volume has its content.
+func PlaceIn(directory string, content cluster.VolumeContent) storage.Place {
+	if content == cluster.ContentDisk {
+		return storage.Place{File: storage.File{Path: filepath.Join(directory, diskFile), Format: cluster.FormatQcow2}}
+	}
+	return storage.Place{Directory: filepath.Join(directory, filesName)}
+}
+
+// Area returns a directory for data that is not a volume, and creates it if necessary. It is on the
+// volumes' file system, so data moves between the two by a rename. QEMU can pass through it.
+func (d *Driver) Area(name string) (string, error) {
+	area := filepath.Join(d.directory, "."+name)
+	return area, d.classify(os.MkdirAll(area, 0o711))
+}
+
+// Stage returns a new, empty directory beside the volumes. The caller removes or renames it; after
+// a crash, Open removes it.
+func (d *Driver) Stage() (string, error) {
+	staged, err := os.MkdirTemp(d.directory, newPrefix)
+	if err == nil {
+		err = os.Chmod(staged, 0o711)
+	}
+	return staged, d.classify(err)
+}
+
+// Exchange makes a directory with the layout of a volume the content of a volume that nobody uses,
+// in one step. The directory then has the previous content, or is gone if there was none.
+func (d *Driver) Exchange(id, directory string) error {
+	if !cluster.ValidID(id) {
+		return fmt.Errorf("volume %q: %w: it is not an id", id, cluster.ErrInvalid)
+	}
+	err := unix.Renameat2(unix.AT_FDCWD, directory, unix.AT_FDCWD, d.path(id), unix.RENAME_EXCHANGE)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = os.Rename(directory, d.path(id))
+	}
+	if err == nil {
+		err = statefile.SyncDirectory(d.directory)
+	}
+	return cluster.Wrap(d.classify(err), "replace the content of volume %s", id)
+}
