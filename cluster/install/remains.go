@@ -12,6 +12,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/data/sandbox"
 	"github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/cluster/driver/container/netplugin"
 	"github.com/ciaocloud/ciao/cluster/driver/process"
@@ -131,7 +132,8 @@ func (r Remains) Networks(ctx context.Context) error {
 // Instances removes the node's processes and virtual machines, and the secrets of all its
 // instances.
 func (r Remains) Instances(ctx context.Context) error {
-	return errors.Join(r.Carriers(func(c Carriers) error { return c.Clean(ctx) }), r.Secrets())
+	sandboxes := sandbox.Collect(ctx, network.NodeNamespace(r.Cluster, r.Node))
+	return errors.Join(sandboxes, r.Carriers(func(c Carriers) error { return c.Clean(ctx) }), r.Secrets())
 }
 
 // Secrets removes the secrets of the node's instances, as a reboot does.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/runc"
 	"github.com/ciaocloud/ciao/internal/pidfd"
 )
 
@@ -97,7 +98,7 @@ func (d *Driver) Exec(ctx context.Context, id string, e driver.Execution) (int, 
 	} else {
 		err = run(command, e, direct)
 	}
-	return code(command, err, complaint(log.Name()))
+	return code(command, err, runc.Complaint(log.Name()))
 }
 
 // attend gives the runtime a terminal. The runtime passes its size on to the command's own

@@ -15,11 +15,8 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/runc"
 )
-
-// programs are the places where a node has its programs and libraries: directories, or links into
-// /usr.
-var programs = []string{"/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32"}
 
 // nodeSettings are patterns of the node's own settings in /etc that programs need. They are shared
 // as they are, so none may be a place for secrets. World-readable is not enough: pip.conf, npmrc
@@ -43,7 +40,7 @@ func (d *Driver) shared(spec cluster.WorkloadSpec) []string {
 	if spec.Image != "" {
 		return nil
 	}
-	names := slices.Clone(programs)
+	names := runc.SystemPaths()
 	for _, pattern := range nodeSettings {
 		found, _ := filepath.Glob("/etc/" + pattern) // the patterns are well formed
 		names = append(names, found...)

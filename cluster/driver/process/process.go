@@ -5,12 +5,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"os/exec"
 	"path/filepath"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
+	"github.com/ciaocloud/ciao/cluster/driver/runc"
 	"github.com/ciaocloud/ciao/cluster/driver/shim"
 	"github.com/ciaocloud/ciao/cluster/driver/subpath"
 )
@@ -67,32 +67,8 @@ func New(config Config) (*Driver, error) {
 		d.Logger.Warn("cannot remove the subpath mounts of a killed launcher", "error", err)
 	}
 	var err error
-	d.runtime, d.init, err = Programs()
+	d.runtime, d.init, err = runc.Programs()
 	return d, err
-}
-
-// Programs finds the programs that a machine needs for processes: an OCI runtime, and an init
-// without libraries. The error is of class cluster.ErrNotFound and says what to install.
-func Programs() (runtime, init string, err error) {
-	if runtime = find("runc"); runtime == "" {
-		return "", "", fmt.Errorf("%w: processes need the program runc: run `singlevm install`, or install the package runc", cluster.ErrNotFound)
-	}
-	if init = find("tini-static", "docker-init"); init == "" {
-		return "", "", fmt.Errorf("%w: processes need the program tini-static or docker-init: run `singlevm install`, or install the package tini", cluster.ErrNotFound)
-	}
-	return runtime, init, nil
-}
-
-// find also looks where only root's PATH leads.
-func find(names ...string) string {
-	for _, name := range names {
-		for _, candidate := range []string{name, "/usr/sbin/" + name, "/usr/libexec/docker/" + name} {
-			if found, err := exec.LookPath(candidate); err == nil {
-				return found
-			}
-		}
-	}
-	return ""
 }
 
 // Kind implements driver.Driver.

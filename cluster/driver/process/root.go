@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/runc"
 	"github.com/ciaocloud/ciao/cluster/imagearchive"
 	"github.com/ciaocloud/ciao/internal/child"
 )
@@ -56,7 +57,7 @@ func empty(root string) error {
 			return err
 		}
 	}
-	for _, program := range programs {
+	for _, program := range runc.SystemPaths() {
 		target, err := os.Readlink(program)
 		if err != nil {
 			continue // it is a directory, or missing

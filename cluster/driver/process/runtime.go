@@ -3,7 +3,6 @@ package process
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
+	"github.com/ciaocloud/ciao/cluster/driver/runc"
 	"github.com/ciaocloud/ciao/cluster/driver/shim"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
@@ -96,25 +96,10 @@ func (d *Driver) awaitUp(ctx context.Context, c carrier) error {
 // startError says why the runtime ended without a process. A problem that it logged would repeat;
 // after a kill a retry can help.
 func (c carrier) notUp() error {
-	if words := complaint(c.File(runtimeLog)); words != "" {
+	if words := runc.Complaint(c.File(runtimeLog)); words != "" {
 		return fmt.Errorf("%w: cannot start the process of instance %s: %s", cluster.ErrInvalid, c.ID, words)
 	}
 	return fmt.Errorf("%w: the process of instance %s did not start, because its runtime was killed; try again", cluster.ErrUnavailable, c.ID)
-}
-
-// complaint is the last error in the runtime's log.
-func complaint(log string) (words string) {
-	data, err := os.ReadFile(log)
-	if err != nil {
-		return ""
-	}
-	for line := range bytes.Lines(data) {
-		var entry struct{ Level, Msg string }
-		if json.Unmarshal(line, &entry) == nil && entry.Level == "error" {
-			words = entry.Msg
-		}
-	}
-	return words
 }
 
 // signal sends a signal to the init, which forwards it to the command. The running runtime would

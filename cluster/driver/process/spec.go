@@ -5,7 +5,6 @@ import (
 	"maps"
 	"os"
 	"path"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
+	"github.com/ciaocloud/ciao/cluster/driver/runc"
 	"github.com/ciaocloud/ciao/cluster/network/netns"
 )
 
@@ -44,7 +44,7 @@ func (d *Driver) spec(c carrier, described description, home string) (*specs.Spe
 				{Type: specs.NetworkNamespace, Path: netns.Path(d.Group(c.ID))},
 				{Type: specs.MountNamespace}, {Type: specs.PIDNamespace}, {Type: specs.IPCNamespace}, {Type: specs.UTSNamespace}, {Type: specs.CgroupNamespace},
 			},
-			Seccomp: withoutKeyrings(),
+			Seccomp: runc.WithoutKeyrings(),
 			MaskedPaths: []string{
 				"/proc/acpi", "/proc/asound", "/proc/interrupts", "/proc/kcore", "/proc/keys", "/proc/latency_stats", "/proc/sched_debug",
 				"/proc/scsi", "/proc/timer_list", "/proc/timer_stats", "/sys/firmware", "/sys/devices/virtual/powercap",
@@ -86,23 +86,6 @@ func rlimits() []specs.POSIXRlimit {
 		limits = append(limits, specs.POSIXRlimit{Type: "RLIMIT_NOFILE", Soft: most, Hard: most})
 	}
 	return limits
-}
-
-// withoutKeyrings filters out the kernel's keyrings, as the Docker Engine does. They belong to a
-// user id, which the processes of several tenants may share (user-keyring(7)).
-func withoutKeyrings() *specs.LinuxSeccomp {
-	errno := uint(unix.ENOSYS)
-	return &specs.LinuxSeccomp{
-		DefaultAction: specs.ActAllow,
-		// a program of an architecture that is not listed would be killed
-		Architectures: map[string][]specs.Arch{
-			"amd64": {specs.ArchX86_64, specs.ArchX86, specs.ArchX32},
-			"arm64": {specs.ArchAARCH64, specs.ArchARM},
-		}[runtime.GOARCH],
-		Syscalls: []specs.LinuxSyscall{
-			{Names: []string{"add_key", "keyctl", "request_key"}, Action: specs.ActErrno, ErrnoRet: &errno},
-		},
-	}
 }
 
 func environment(described description) []string {
@@ -150,7 +133,7 @@ func (d *Driver) mounts(c carrier, described description) ([]specs.Mount, error)
 		{Destination: "/dev/mqueue", Type: "mqueue", Source: "mqueue", Options: hidden},
 		{Destination: "/sys", Type: "sysfs", Source: "sysfs", Options: append([]string{"ro"}, hidden...)},
 		{Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup", Options: append([]string{"ro", "relatime"}, hidden...)},
-		readable(d.init, initPath),
+		runc.Readable(d.init, initPath),
 	}
 	inMemory, err := tmpfsMounts(c.File("root"), described)
 	if err != nil {
@@ -158,7 +141,7 @@ func (d *Driver) mounts(c carrier, described description) ([]specs.Mount, error)
 	}
 	mounts = append(mounts, inMemory...)
 	for _, shared := range d.shared(described.Spec) {
-		mounts = append(mounts, readable(shared, shared))
+		mounts = append(mounts, runc.Readable(shared, shared))
 	}
 	for _, v := range described.Mounted {
 		mounts = append(mounts, bound(v))
@@ -172,11 +155,6 @@ func (d *Driver) mounts(c carrier, described description) ([]specs.Mount, error)
 	}
 	configuration, err := configurationMounts(c, described)
 	return append(mounts, configuration...), err
-}
-
-// readable mounts a file or directory of the node for reading, without anything mounted below it.
-func readable(source, destination string) specs.Mount {
-	return specs.Mount{Destination: destination, Type: "bind", Source: source, Options: []string{"bind", "ro", "nosuid", "nodev"}}
 }
 
 // resolver is resolv.conf(5). The gateway of a subnet answers DNS queries.
