@@ -14,19 +14,33 @@ type Repository struct {
 	// id of the cluster's repository that manages this one; its tenant can only restore from it
 	Parent string `json:"parent,omitempty"`
 	// another cluster may still write to it, so this one does not until it is taken over
-	ReadOnly bool      `json:"read_only,omitempty"`
-	Sealed   []byte    `json:"sealed"` // the encrypted password and credentials
-	Schedule string    `json:"schedule,omitempty"`
-	TimeZone string    `json:"time_zone,omitempty"`
-	Keep     Retention `json:"keep,omitzero"`
-	State    CopyState `json:"state"`
-	Reason   string    `json:"reason,omitempty"`
-	Run      BackupRun `json:"run,omitzero"` // the current or last one
-	// the start of the last run that missed nothing
+	ReadOnly bool `json:"read_only,omitempty"`
+	// when this cluster began to write to it; of two clusters, the earlier one yields
+	Claimed time.Time `json:"claimed,omitzero"`
+	Sealed  []byte    `json:"sealed"` // the encrypted password and credentials
+	State   CopyState `json:"state"`  // pending until its backups are indexed, then ready
+	Created time.Time `json:"created"`
+
+	Schedule    string    `json:"schedule,omitempty"`
+	TimeZone    string    `json:"time_zone,omitempty"`
+	Keep        Retention `json:"keep,omitzero"`
+	Scheduled   time.Time `json:"scheduled,omitzero"`   // scheduled times until then need no run
+	Rescheduled time.Time `json:"rescheduled,omitzero"` // when Schedule last changed
+
+	Run      BackupRun `json:"run,omitzero"`      // the current or last one
+	Previous BackupRun `json:"previous,omitzero"` // the one before Run
+	// the start of the last run that covered everything and missed nothing
 	Succeeded time.Time `json:"succeeded,omitzero"`
-	Verified  time.Time `json:"verified,omitzero"` // when it was last pruned and checked
-	Damage    string    `json:"damage,omitempty"`  // what that check found
-	Created   time.Time `json:"created"`
+
+	Indexed   time.Time    `json:"indexed,omitzero"` // when its manifests were last listed; zero asks for that
+	Pruned    time.Time    `json:"pruned,omitzero"`
+	Verified  time.Time    `json:"verified,omitzero"`
+	Verifying bool         `json:"verifying,omitempty"` // a user has asked to verify all data
+	Damage    string       `json:"damage,omitempty"`    // what verification found
+	Progress  CopyProgress `json:"progress,omitzero"`   // of maintenance
+	Reason    string       `json:"reason,omitempty"`    // why maintenance last failed
+	Retry     time.Time    `json:"retry,omitzero"`      // when it is tried again
+	Warnings  []string     `json:"warnings,omitempty"`  // about manifests that were not indexed
 }
 
 // Retention says which backups of each subject are kept. The zero value keeps all.
@@ -61,7 +75,13 @@ type BackupRun struct {
 	Subjects int       `json:"subjects,omitempty"`
 	Done     int       `json:"done,omitempty"`
 	Missed   []string  `json:"missed,omitempty"` // the first few subjects that failed, each with its reason
+	Reason   string    `json:"reason,omitempty"` // why it waits
+	// since when it has had nothing to do but wait
+	Waiting time.Time `json:"waiting,omitzero"`
 }
+
+// Unfinished reports whether the run was requested and has no result yet.
+func (r BackupRun) Unfinished() bool { return r.Number > 0 && r.Result == "" }
 
 // Backup is a copy of a subject's data at one instant, in a repository.
 type Backup struct {
@@ -80,4 +100,10 @@ type Backup struct {
 	Warnings   []string     `json:"warnings,omitempty"`
 	Created    time.Time    `json:"created"`
 	Taken      time.Time    `json:"taken,omitzero"` // the instant whose data it has
+
+	Node    string `json:"node,omitempty"`    // that makes it
+	Origin  string `json:"origin,omitempty"`  // its id in the repository, if that is not ID
+	Managed bool   `json:"managed,omitempty"` // its repository has a Parent
+	// for each series of which it is the newest backup: when the series' subject was found deleted
+	Orphaned map[string]time.Time `json:"orphaned,omitempty"`
 }

@@ -69,6 +69,14 @@ func NameTaken(noun, name, remedy string) error {
 	return About(noun, name, fmt.Errorf("%s name %q: %w: %s", noun, name, ErrExists, remedy))
 }
 
+// Plural returns the plural of a noun.
+func Plural(noun string) string {
+	if stem, found := strings.CutSuffix(noun, "ry"); found {
+		return stem + "ries"
+	}
+	return noun + "s"
+}
+
 // DiskFull replaces an error that was caused by a full disk by one that says what to do. It returns
 // other errors unchanged.
 func DiskFull(directory string, err error) error {

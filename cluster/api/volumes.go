@@ -46,6 +46,8 @@ type Volume struct {
 	Ephemeral   bool                  `json:"ephemeral" doc:"deleted with its instance"`
 	Reason      string                `json:"reason" doc:"human-readable reason for its state"`
 	Created     time.Time             `json:"created"`
+
+	BackedUp time.Time `json:"backed_up,omitzero" doc:"the instant of its newest backup"`
 }
 
 // VolumeMount is one use of a volume by an instance.

@@ -3,6 +3,7 @@ package apiserver
 import (
 	"net/http"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller"
 )
 
@@ -18,7 +19,7 @@ func serveNoun[T, O any](s *Server, to audiences, cases controller.Resources[T],
 // serveReads is serveNoun for a noun whose deletion is a use case of its own.
 func serveReads[T, O any](s *Server, to audiences, cases controller.Resources[T], show func(T) O) {
 	plural := cases.Plural()
-	list := operation("list-"+plural, http.MethodGet, "/"+plural, "List the "+cases.Word()+"s that the tenant can use", plural)
+	list := operation("list-"+plural, http.MethodGet, "/"+plural, "List the "+cluster.Plural(cases.Word())+" that the tenant can use", plural)
 	get := operation("get-"+cases.Kind(), http.MethodGet, "/"+plural+"/{ref}", "Show one "+cases.Word(), plural)
 	handle(s, to.tenants, list, listing(cases.List, show))
 	handleThing(s, to.tenants, get, finding(cases.Get), show)

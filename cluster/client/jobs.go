@@ -9,7 +9,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
-	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 func jobPath(ref string) string { return "jobs/" + url.PathEscape(ref) }
@@ -79,18 +78,8 @@ func (c *Client) WaitRun(ctx context.Context, job api.Job) (api.Job, cluster.Run
 // followJob passes each version of a job to done, until that returns true. ErrNotFound: the job is
 // gone.
 func (c *Client) followJob(ctx context.Context, id string, done func(api.Job) bool) error {
-	for {
-		err := c.OnChange(ctx, []string{api.ChangeJob}, func() (bool, error) {
-			limited, cancel := context.WithTimeout(ctx, defaultTimeout)
-			defer cancel()
-			job, err := c.Job(limited, id)
-			return err == nil && done(job), err
-		})
-		if !passing(err) && !errors.Is(err, cluster.ErrOverQuota) { // if the tenant has no watch left, poll
-			return err
-		}
-		if wait.Sleep(ctx, reconnectTo); ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-	}
+	return c.follow(ctx, api.ChangeJob, func(ctx context.Context) (bool, error) {
+		job, err := c.Job(ctx, id)
+		return err == nil && done(job), err
+	})
 }

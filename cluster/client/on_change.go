@@ -2,8 +2,10 @@ package client
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
@@ -56,5 +58,23 @@ func (c *Client) OnChange(ctx context.Context, types []string, look func() (done
 			return err
 		}
 		_ = wait.Sleep(ctx, pause)
+	}
+}
+
+// follow is OnChange for long waits: it bounds each call of look, waits for a controller that is
+// away, and polls if the tenant has no watch left.
+func (c *Client) follow(ctx context.Context, changeType string, look func(context.Context) (done bool, err error)) error {
+	for {
+		err := c.OnChange(ctx, []string{changeType}, func() (bool, error) {
+			limited, cancel := context.WithTimeout(ctx, defaultTimeout)
+			defer cancel()
+			return look(limited)
+		})
+		if !passing(err) && !errors.Is(err, cluster.ErrOverQuota) {
+			return err
+		}
+		if wait.Sleep(ctx, reconnectTo); ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
 	}
 }

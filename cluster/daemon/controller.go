@@ -126,6 +126,11 @@ func (e Environment) halves(db *store.DB, authority *certs.Authority, logger *sl
 	if address != "" { // otherwise nodes cannot join streams
 		nodes := controller.NodeRequests{Controller: both.Controller}
 		both.env.Nodes, both.env.Tasks = nodes, nodes.Task
+		secrets, err := secret.New(db, authority)
+		if err != nil {
+			return both, err
+		}
+		both.env.Unseal = secrets.OpenRepository
 	}
 	return both, nil
 }

@@ -57,6 +57,7 @@ type API struct {
 	made       atomic.Int64 // number of users that As has created
 	db         *store.DB
 	meter      *state.Meter
+	secrets    *secret.Vault
 	t          testing.TB
 	verdicts   sync.Map // cluster.HealthStatus by instance name; see SetProbe
 	agents     sync.Map // *agent by CNCI
@@ -139,10 +140,10 @@ func newAPI(t testing.TB, memory *memstore.Memory, options ...Option) *API {
 		option(&users)
 	}
 	a.Users, a.issuer = user.New(users), users.OIDC.Issuer
-	secrets, err := secret.New(db, authority)
+	a.secrets, err = secret.New(db, authority)
 	must(t, err)
 	server := apiserver.New(apiserver.Config{
-		Secrets:    secrets,
+		Secrets:    a.secrets,
 		Users:      a.Users,
 		Audit:      audit.New(db, nil),
 		Controller: service, Snapshot: snapshots(db), ClientCAs: authority.Pool(), Admit: revoked.Check, JudgeAgain: 20 * time.Millisecond, Version: "test",

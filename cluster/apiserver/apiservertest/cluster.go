@@ -54,6 +54,7 @@ func NewCluster(t testing.TB, options ...Option) *API {
 	env := loop.Env{Store: a.db, Logger: slog.New(slog.DiscardHandler), Site: a.Controller.Site(), Overcommit: cluster.DefaultOvercommit()}
 	nodes := controller.NodeRequests{Controller: a.Controller}
 	env.Nodes, env.Tasks = nodes, nodes.Task
+	env.Unseal = a.secrets.OpenRepository
 	a.background(func(ctx context.Context) error { return service.Run(ctx, env) })
 	a.background(func(ctx context.Context) error { return job.Run(ctx, env) })
 	a.hub = hub

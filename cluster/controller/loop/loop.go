@@ -29,6 +29,8 @@ type Env struct {
 	Nodes Nodes
 	// Tasks runs long tasks on nodes; nil if nodes cannot reach this controller.
 	Tasks task.Runner
+	// Unseal is secret.Vault.OpenRepository. It is set if Tasks is.
+	Unseal func(cluster.Repository) (task.Repository, error)
 }
 
 // Nodes sends requests to the nodes of instances, which are given by id.

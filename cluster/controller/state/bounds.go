@@ -105,9 +105,9 @@ func (o *Owned[T]) checkGrowth(tx store.Tx, tenant string, before store.Tally) e
 	now := o.Held(tx, tenant)
 	switch rows, size := o.allowances(row, now); {
 	case now.Rows > before.Rows && !rows.Limit.Allows(rows.Used):
-		return rows.refuse("a tenant can store at most %s %ss, and this would make %d", rows.Limit, rows.Word, rows.Used)
+		return rows.refuse("a tenant can store at most %s %s, and this would make %d", rows.Limit, cluster.Plural(rows.Word), rows.Used)
 	case now.Bytes > before.Bytes && !size.Limit.Allows(size.Used):
-		return size.refuse("a tenant's %ss take at most %s MiB, and this would make %d MiB", size.Word, size.Limit, size.Used)
+		return size.refuse("a tenant's %s take at most %s MiB, and this would make %d MiB", cluster.Plural(size.Word), size.Limit, size.Used)
 	}
 	return nil
 }

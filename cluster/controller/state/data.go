@@ -73,9 +73,11 @@ var Restores = own(Noun[cluster.Restore]{
 
 // Repositories are only records: deleting one leaves its backups where they are stored.
 var Repositories = own(Noun[cluster.Repository]{
-	Table:   "repositories",
-	Word:    "repository",
-	Meta:    func(r cluster.Repository) Meta { return Meta{ID: r.ID, Tenant: r.Tenant, Name: r.Name} },
+	Table: "repositories",
+	Word:  "repository",
+	Meta: func(r cluster.Repository) Meta {
+		return Meta{ID: r.ID, Tenant: r.Tenant, Name: r.Name, Managed: r.Parent != ""}
+	},
 	Bound:   Bound{Rows: 16, Bytes: 1 << 20},
 	Cascade: DeleteWithTenant,
 	Shared:  true,
@@ -83,9 +85,11 @@ var Repositories = own(Noun[cluster.Repository]{
 
 // Backups are an index of the manifests in the repositories.
 var Backups = own(Noun[cluster.Backup]{
-	Table:   "backups",
-	Word:    "backup",
-	Meta:    func(b cluster.Backup) Meta { return Meta{ID: b.ID, Tenant: b.Tenant, Name: b.Name} },
+	Table: "backups",
+	Word:  "backup",
+	Meta: func(b cluster.Backup) Meta {
+		return Meta{ID: b.ID, Tenant: b.Tenant, Name: b.Name, Managed: b.Managed}
+	},
 	Bound:   Bound{Rows: 20_000, Bytes: 64 << 20},
 	Cascade: DeleteWithTenant,
 	Indexes: []store.Index[cluster.Backup]{

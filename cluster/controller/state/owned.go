@@ -26,6 +26,8 @@ type Meta struct {
 	// Hidden rows are the cluster's own. Nobody lists, finds or watches them through the noun, and
 	// they do not count against the tenant's bound.
 	Hidden bool
+	// Managed rows are made for the tenant by the cluster, and do not count against its bound.
+	Managed bool
 }
 
 // visibleTo reports whether a scope may read the row.
@@ -148,8 +150,8 @@ func (o *Owned[T]) InScope(r store.Reader, scope, index, value string) iter.Seq[
 }
 
 func (n Noun[T]) weigh(row T, stored int64) store.Tally {
-	switch {
-	case n.Meta(row).Hidden:
+	switch m := n.Meta(row); {
+	case m.Hidden, m.Managed:
 		return store.Tally{}
 	case n.Size != nil:
 		return store.Tally{Rows: 1, Bytes: n.Size(row)}

@@ -76,7 +76,7 @@ func TenantDeletedEvent(r store.Reader, tenant cluster.Tenant) cluster.Event {
 		case rows == 1:
 			held = append(held, "1 "+noun.Word())
 		case rows > 1:
-			held = append(held, fmt.Sprintf("%d %ss", rows, noun.Word()))
+			held = append(held, fmt.Sprintf("%d %s", rows, cluster.Plural(noun.Word())))
 		}
 	}
 	message := "Tenant " + tenant.Name + " was deleted"

@@ -1,0 +1,104 @@
+package api
+
+import (
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Types of the changes of repositories and backups in a watch.
+const (
+	ChangeRepository = "repository"
+	ChangeBackup     = "backup"
+)
+
+// Repository is a restic repository for backups. No response contains its password or credentials.
+type Repository struct {
+	ID       string            `json:"id" doc:"UUID"`
+	Name     string            `json:"name"`
+	Tenant   string            `json:"tenant" doc:"id of its owner; empty for the whole cluster's"`
+	Address  string            `json:"address"`
+	Trusted  bool              `json:"trusted,omitempty" doc:"an operator chose its address"`
+	Managed  bool              `json:"managed,omitempty" doc:"it is part of the whole cluster's backups, so its tenant can only restore from it"`
+	ReadOnly bool              `json:"read_only" doc:"it is attached, and not taken over"`
+	State    cluster.CopyState `json:"state" doc:"pending until its backups are listed, then ready"`
+	Created  time.Time         `json:"created"`
+
+	Schedule string            `json:"schedule"`
+	TimeZone string            `json:"time_zone,omitempty"`
+	Keep     cluster.Retention `json:"keep" doc:"empty keeps all backups"`
+	Next     time.Time         `json:"next,omitzero" doc:"the next scheduled run"`
+
+	Run       cluster.BackupRun `json:"run,omitzero" doc:"the current or last run"`
+	Previous  cluster.BackupRun `json:"previous,omitzero" doc:"the run before it"`
+	Succeeded time.Time         `json:"succeeded,omitzero" doc:"the start of the last run that backed up everything"`
+	Overdue   bool              `json:"overdue,omitempty" doc:"the schedule called for a complete run, and none has succeeded"`
+
+	Verified  time.Time            `json:"verified,omitzero"`
+	Verifying bool                 `json:"verifying,omitempty" doc:"a requested verification is unfinished"`
+	Damage    string               `json:"damage,omitempty" doc:"what verification found"`
+	Progress  cluster.CopyProgress `json:"progress,omitzero" doc:"of its maintenance"`
+	Reason    string               `json:"reason" doc:"why its maintenance last failed"`
+	Warnings  []string             `json:"warnings,omitempty"`
+}
+
+// S3Credentials open a bucket.
+type S3Credentials struct {
+	AccessKeyID     string `json:"access_key_id"`
+	SecretAccessKey string `json:"secret_access_key"`
+	SessionToken    string `json:"session_token,omitempty"`
+	Region          string `json:"region,omitempty"`
+}
+
+// RepositorySettings are the parts of a repository that can change. Omitted ones stay as they are.
+type RepositorySettings struct {
+	Password    *string            `json:"password,omitempty" doc:"opens the repository; required for a new one"`
+	Credentials *S3Credentials     `json:"credentials,omitempty" doc:"required for a new repository in S3"`
+	CA          *string            `json:"ca,omitempty" doc:"PEM certificates to trust beside the system's"`
+	Schedule    *string            `json:"schedule,omitempty" doc:"as for jobs; empty backs up only on request"`
+	TimeZone    *string            `json:"time_zone,omitempty" doc:"of the schedule, and of the periods of keep; UTC if empty"`
+	Keep        *cluster.Retention `json:"keep,omitempty" doc:"empty keeps all backups"`
+}
+
+// CreateRepository initializes a repository, or attaches an existing one read-only.
+type CreateRepository struct {
+	Name    string `json:"name" minLength:"1" maxLength:"63"`
+	Address string `json:"address" doc:"s3:https://HOST/BUCKET[/PATH]; operators may also name a directory that all nodes mount"`
+	RepositorySettings
+}
+
+// UpdateRepository changes a repository. Its address cannot change.
+type UpdateRepository struct {
+	RepositorySettings
+	TakeOver bool `json:"take_over,omitempty" doc:"write to an attached repository, and apply keep to its backups"`
+}
+
+// StartBackup requests a run. Without instances and volumes, it covers all.
+type StartBackup struct {
+	Instances []string `json:"instances,omitempty" maxItems:"32" doc:"names or ids"`
+	Volumes   []string `json:"volumes,omitempty" maxItems:"32" doc:"names or ids"`
+}
+
+// Backup is a copy of an instance's or a volume's data at one instant, in a repository.
+type Backup struct {
+	ID             string               `json:"id" doc:"UUID"`
+	Name           string               `json:"name"`
+	Tenant         string               `json:"tenant" doc:"id of its owner"`
+	Repository     string               `json:"repository" doc:"id"`
+	RepositoryName string               `json:"repository_name"`
+	Address        string               `json:"address" doc:"of its repository"`
+	Managed        bool                 `json:"managed,omitempty" doc:"it is part of the whole cluster's backups, and cannot be deleted"`
+	Run            uint64               `json:"run,omitempty" doc:"number of the repository's run that made it"`
+	State          cluster.CopyState    `json:"state" doc:"pending, running, ready, failed or deleting"`
+	Reason         string               `json:"reason" doc:"why it waits or has failed"`
+	Progress       cluster.CopyProgress `json:"progress,omitzero"`
+	SubjectKind    string               `json:"subject_kind" doc:"instance or volume"`
+	SubjectID      string               `json:"subject_id"`
+	SubjectName    string               `json:"subject_name"`
+	Parts          []cluster.Part       `json:"parts" doc:"their ids are those of restic's snapshots"`
+	Manifest       string               `json:"manifest,omitempty" doc:"id of the restic snapshot that lists the parts"`
+	Stored         int64                `json:"stored" doc:"bytes that it added to the repository; 0 if unknown"`
+	Warnings       []string             `json:"warnings,omitempty"`
+	Created        time.Time            `json:"created"`
+	Taken          time.Time            `json:"taken,omitzero" doc:"the instant whose data it has"`
+}

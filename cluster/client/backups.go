@@ -1,0 +1,155 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+)
+
+func repositoryPath(ref string) string { return "repositories/" + url.PathEscape(ref) }
+
+func backupPath(ref string) string { return "backups/" + url.PathEscape(ref) }
+
+// Repositories lists the tenant's repositories.
+func (c *Client) Repositories(ctx context.Context) ([]api.Repository, error) {
+	return all[api.Repository](ctx, c, "repositories", nil)
+}
+
+// Repository shows one, by id or name.
+func (c *Client) Repository(ctx context.Context, ref string) (api.Repository, error) {
+	return get[api.Repository](ctx, c, repositoryPath(ref), nil)
+}
+
+// CreateRepository initializes a repository, or attaches an existing one read-only. The backups of
+// an attached one are listed once [Client.AwaitRepository] has returned.
+func (c *Client) CreateRepository(ctx context.Context, request api.CreateRepository) (api.Repository, error) {
+	return exchange[api.Repository](ctx, c, http.MethodPost, "repositories", nil, request)
+}
+
+// UpdateRepository changes a repository. It refuses a password or credentials that do not open it.
+func (c *Client) UpdateRepository(ctx context.Context, ref string, request api.UpdateRepository) (api.Repository, error) {
+	return exchange[api.Repository](ctx, c, http.MethodPatch, repositoryPath(ref), nil, request)
+}
+
+// DeleteRepository forgets a repository. Its backups stay where they are stored.
+func (c *Client) DeleteRepository(ctx context.Context, ref string) error {
+	return c.call(ctx, http.MethodDelete, repositoryPath(ref), nil, nil, nil)
+}
+
+// StartBackup requests a run, which is the Run of the result. ErrConflict: one is unfinished.
+func (c *Client) StartBackup(ctx context.Context, repository string, request api.StartBackup) (api.Repository, error) {
+	return exchange[api.Repository](ctx, c, http.MethodPost, repositoryPath(repository)+"/backup", nil, request)
+}
+
+// VerifyRepository asks to read and check all data of a repository.
+func (c *Client) VerifyRepository(ctx context.Context, ref string) (api.Repository, error) {
+	return exchange[api.Repository](ctx, c, http.MethodPost, repositoryPath(ref)+"/verify", nil, nil)
+}
+
+// Backups lists the tenant's backups.
+func (c *Client) Backups(ctx context.Context) ([]api.Backup, error) {
+	return all[api.Backup](ctx, c, "backups", nil)
+}
+
+// Backup shows one, by id or name.
+func (c *Client) Backup(ctx context.Context, ref string) (api.Backup, error) {
+	return get[api.Backup](ctx, c, backupPath(ref), nil)
+}
+
+// DeleteBackup begins to remove a backup from its repository, or cancels an unfinished one.
+func (c *Client) DeleteBackup(ctx context.Context, ref string) error {
+	return c.call(ctx, http.MethodDelete, backupPath(ref), nil, nil, nil)
+}
+
+// ChooseRepositories returns the named repository, or without a name all that the tenant manages.
+// With writable, that leaves out read-only ones, unless there are no others.
+func (c *Client) ChooseRepositories(ctx context.Context, ref string, writable bool) ([]api.Repository, error) {
+	if ref != "" {
+		named, err := c.Repository(ctx, ref)
+		return []api.Repository{named}, err
+	}
+	chosen, err := c.Repositories(ctx)
+	if chosen = slices.DeleteFunc(chosen, func(r api.Repository) bool { return r.Managed }); err == nil && len(chosen) == 0 {
+		err = failed(cluster.ErrConflict, "there is no repository to back up to; create one with `ciao create repository`, or back up the store with `ciao store backup`")
+	}
+	if writable && slices.ContainsFunc(chosen, func(r api.Repository) bool { return !r.ReadOnly }) {
+		chosen = slices.DeleteFunc(chosen, func(r api.Repository) bool { return r.ReadOnly })
+	}
+	return chosen, err
+}
+
+// AwaitRepository waits until the backups of an attached repository are listed.
+func (c *Client) AwaitRepository(ctx context.Context, r api.Repository) (api.Repository, error) {
+	r, err := c.followRepository(ctx, r, nil, func(now api.Repository) bool { return now.State == cluster.CopyReady || now.Reason != "" })
+	if err == nil && r.State != cluster.CopyReady {
+		err = failed(cluster.ErrUnavailable, "repository %s is attached, but %s; the cluster keeps trying", r.Name, r.Reason)
+	}
+	return r, err
+}
+
+// AwaitBackup waits for the run that a repository shows, and fails unless it has missed nothing.
+// see, if not nil, gets each version of the repository.
+func (c *Client) AwaitBackup(ctx context.Context, r api.Repository, see func(api.Repository)) (api.Repository, error) {
+	run := r.Run
+	r, err := c.followRepository(ctx, r, see, func(now api.Repository) bool {
+		for _, seen := range []cluster.BackupRun{now.Run, now.Previous} {
+			if seen.Number == run.Number {
+				run = seen
+			}
+		}
+		return !run.Unfinished() || now.Run.Number != run.Number
+	})
+	switch {
+	case err != nil, run.Result == cluster.BackupSucceeded:
+		return r, err
+	case run.Unfinished():
+		return r, failed(cluster.ErrConflict, "later runs have replaced the result of run %d of repository %s; see `ciao list events`", run.Number, r.Name)
+	case run.Result == cluster.BackupPartial:
+		return r, fmt.Errorf("the backup to repository %s is partial; it missed:\n  %s", r.Name, strings.Join(run.Missed, "\n  "))
+	}
+	return r, fmt.Errorf("the backup to repository %s failed:\n  %s", r.Name, strings.Join(run.Missed, "\n  "))
+}
+
+// AwaitVerification waits for the verification that a repository shows, and fails unless it has
+// found all data intact.
+func (c *Client) AwaitVerification(ctx context.Context, r api.Repository, see func(api.Repository)) (api.Repository, error) {
+	before := r.Verified
+	r, err := c.followRepository(ctx, r, see, func(now api.Repository) bool { return !now.Verifying })
+	switch {
+	case err != nil:
+		return r, err
+	case r.Verified.Equal(before):
+		return r, fmt.Errorf("repository %s: %s", r.Name, r.Reason)
+	case r.Damage != "":
+		return r, fmt.Errorf("repository %s is damaged: %s; back up to a new repository now", r.Name, r.Damage)
+	}
+	return r, nil
+}
+
+func (c *Client) followRepository(ctx context.Context, r api.Repository, see func(api.Repository), done func(api.Repository) bool) (api.Repository, error) {
+	id := r.ID
+	err := c.follow(ctx, api.ChangeRepository, func(ctx context.Context) (bool, error) {
+		now, err := c.Repository(ctx, id)
+		if err != nil {
+			return false, err
+		}
+		if r = now; see != nil {
+			see(now)
+		}
+		return done(now), nil
+	})
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		err = failed(cluster.ErrTimeout, "repository %s has not finished yet; `ciao show repository %[1]s` shows its progress", r.Name)
+	case errors.Is(err, cluster.ErrNotFound):
+		err = failed(cluster.ErrNotFound, "repository %s was deleted meanwhile", r.Name)
+	}
+	return r, err
+}
