@@ -38,13 +38,15 @@ type Pauser interface {
 type DiskCopy struct {
 	Role   cluster.PartRole
 	Volume string // id, for cluster.PartVolume
-	To     string
+	// from OwnData, or the volume's file; the instance need not have that volume yet
+	From storage.File
+	To   string
 }
 
 // DiskCopies are made at one instant.
 type DiskCopies struct {
 	Disks      []DiskCopy
-	MaxPause   time.Duration
+	MaxPause   time.Duration // zero is the default
 	GuestAgent bool
 	// Paused, if not nil, is called while the guest is paused and its writes are flushed.
 	Paused func(context.Context) error

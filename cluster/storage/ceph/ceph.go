@@ -9,7 +9,6 @@ package ceph
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -100,16 +99,9 @@ func (d *Driver) Find(ctx context.Context, id string) (storage.Place, error) {
 
 // List implements storage.Driver.
 func (d *Driver) List(ctx context.Context) (ids []string, err error) {
-	said, err := d.rbd(ctx, "ls", "--format", "json", d.pool())
-	if errors.Is(err, cluster.ErrNotFound) {
-		err = d.errNoNamespace()
-	}
+	names, err := d.names(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the volumes in Ceph: %w", err)
-	}
-	var names []string
-	if err := json.Unmarshal(said, &names); err != nil {
-		return nil, fmt.Errorf("list the volumes in Ceph: %w: %w", cluster.ErrUnavailable, err)
 	}
 	for _, id := range names {
 		if !cluster.ValidID(id) {
@@ -125,6 +117,15 @@ func (d *Driver) List(ctx context.Context) (ids []string, err error) {
 		}
 	}
 	return ids, nil
+}
+
+// names lists all images.
+func (d *Driver) names(ctx context.Context) (names []string, err error) {
+	err = d.query(ctx, &names, "ls", d.pool())
+	if errors.Is(err, cluster.ErrNotFound) {
+		err = d.errNoNamespace()
+	}
+	return names, err
 }
 
 // Create implements storage.Driver.
@@ -159,16 +160,21 @@ func (d *Driver) make(ctx context.Context, volume storage.Volume, origin storage
 	if err != nil {
 		return err
 	}
+	return d.fill(ctx, volume.ID, volume.SizeMiB, source)
+}
+
+// fill creates an image with the content of source, and marks it as whole.
+func (d *Driver) fill(ctx context.Context, name string, mib int64, source options) error {
 	return d.whileRoom(ctx, func(ctx context.Context) error {
-		if _, err := d.rbd(ctx, "create", "--size", fmt.Sprintf("%dM", volume.SizeMiB), "--image-feature", "layering", d.spec(volume.ID)); err != nil {
+		if _, err := d.rbd(ctx, "create", "--size", fmt.Sprintf("%dM", mib), "--image-feature", "layering", d.spec(name)); err != nil {
 			return err
 		}
-		made, err := d.look(ctx, volume.ID)
+		made, err := d.lookAt(ctx, name)
 		if err != nil {
 			return err
 		}
 		if source != nil {
-			err = d.copy(ctx, source, volume.ID)
+			err = d.copy(ctx, source, name)
 		}
 		if err == nil {
 			_, err = d.rbd(ctx, "image-meta", "set", d.spec(made.name), made.mark(), "yes")
@@ -184,7 +190,7 @@ func (d *Driver) make(ctx context.Context, volume storage.Volume, origin storage
 func (d *Driver) clean(ctx context.Context, made image) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanLimit)
 	defer cancel()
-	found, err := d.look(ctx, made.name)
+	found, err := d.lookAt(ctx, made.name)
 	switch {
 	case errors.Is(err, cluster.ErrNotFound) || err == nil && found.ID != made.ID:
 		return nil
@@ -220,6 +226,9 @@ func (d *Driver) Delete(ctx context.Context, id string) error {
 	case err == nil && found.whole():
 		err = d.forget(ctx, found)
 	}
+	if err == nil && found.Snapshots > 0 {
+		err = d.flattenClones(ctx, id)
+	}
 	if err == nil {
 		err = d.remove(ctx, id)
 	}
@@ -243,13 +252,14 @@ const (
 	removeEvery = 500 * time.Millisecond
 )
 
-// remove removes an image and everything in it.
+// remove removes an image and everything in it. Ceph keeps an image that still has clones in its
+// trash, and removes it with the last of them.
 func (d *Driver) remove(ctx context.Context, id string) error {
 	for try := 1; ; try++ {
 		if err := d.expel(ctx, id); err != nil {
 			return err
 		}
-		_, err := d.rbd(ctx, "rm", "--no-progress", d.spec(id))
+		_, err := d.rbd(ctx, "rm", "--no-progress", "--rbd-move-parent-to-trash-on-remove=true", d.spec(id))
 		switch {
 		case err == nil, errors.Is(err, cluster.ErrNotFound):
 			return nil

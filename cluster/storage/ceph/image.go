@@ -15,7 +15,10 @@ import (
 type image struct {
 	name string
 	ID   string `json:"id"` // Ceph's own id; a new image with the same name has another one
-	meta map[string]bool
+	Size int64  `json:"size"`
+	// includes deleted RBD snapshots that still have clones
+	Snapshots int `json:"snapshot_count"`
+	meta      map[string]bool
 }
 
 // Keys of an image's metadata.
@@ -47,6 +50,11 @@ func (d *Driver) look(ctx context.Context, id string) (image, error) {
 	if !cluster.ValidID(id) {
 		return image{}, fmt.Errorf("volume %q: %w: it is not an id", id, cluster.ErrInvalid)
 	}
+	return d.lookAt(ctx, id)
+}
+
+// lookAt is look for any image, by a name that is known to be safe.
+func (d *Driver) lookAt(ctx context.Context, id string) (image, error) {
 	found := image{name: id}
 	said, err := d.rbd(ctx, "info", "--format", "json", d.spec(id))
 	if err != nil {

@@ -1,11 +1,13 @@
 package ceph
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"slices"
@@ -29,7 +31,7 @@ const (
 // rbd runs Ceph's program for images.
 func (d *Driver) rbd(ctx context.Context, args ...string) ([]byte, error) {
 	limited := ctx
-	if args[0] != "rm" { // removing a large volume takes long
+	if args[0] != "rm" && args[0] != "flatten" { // these take long for a large volume
 		var cancel context.CancelFunc
 		limited, cancel = context.WithTimeoutCause(ctx, commandLimit, errUnanswered)
 		defer cancel()
@@ -39,6 +41,15 @@ func (d *Driver) rbd(ctx context.Context, args ...string) ([]byte, error) {
 		return nil, cmp.Or(d.room(ctx), err)
 	}
 	return said, err
+}
+
+// query runs rbd, and decodes its output.
+func (d *Driver) query(ctx context.Context, out any, args ...string) error {
+	said, err := d.rbd(ctx, append(args, "--format", "json")...)
+	if err == nil && json.Unmarshal(said, out) != nil {
+		return fmt.Errorf("%w: `rbd %s` says %.100q", cluster.ErrUnavailable, args[0], said)
+	}
+	return err
 }
 
 // rados runs Ceph's program for objects.
@@ -99,9 +110,16 @@ func (d *Driver) copy(ctx context.Context, source options, id string) error {
 	return err
 }
 
-// run runs a program and classifies its error. The program ends with this process, even after a
-// kill, because nobody would know of it later. file is the program's descriptor 3.
+// run is stream for a program with little output.
 func (d *Driver) run(ctx context.Context, program string, args []string, file *os.File) ([]byte, error) {
+	var out bytes.Buffer
+	err := d.stream(ctx, program, args, file, &out)
+	return out.Bytes(), err
+}
+
+// stream runs a program and classifies its error. The program ends with this process, even after a
+// kill, because nobody would know of it later. file is the program's descriptor 3.
+func (d *Driver) stream(ctx context.Context, program string, args []string, file *os.File, w io.Writer) error {
 	command := exec.CommandContext(ctx, program, args...)
 	defer child.Tie(command)()
 	if file != nil {
@@ -111,16 +129,30 @@ func (d *Driver) run(ctx context.Context, program string, args []string, file *o
 	command.Env = append(os.Environ(), "LC_ALL=C", "CEPH_ARGS=")
 	var said strings.Builder
 	command.Stderr = &said
-	out, err := command.Output()
-	switch {
-	case err == nil:
-		return out, nil
-	case ctx.Err() != nil:
-		return nil, context.Cause(ctx)
-	case errors.Is(err, exec.ErrNotFound):
-		return nil, fmt.Errorf("%w: the node needs the program %s; install it (Debian: ceph-common, qemu-utils)", cluster.ErrInvalid, program)
+	// With Stdout set to w, WaitDelay would cut off a slow writer.
+	output, err := command.StdoutPipe()
+	if err == nil {
+		err = command.Start()
 	}
-	return nil, d.classify(program, err, said.String())
+	var unwritten error
+	if err == nil {
+		defer context.AfterFunc(ctx, func() { output.Close() })()
+		if _, unwritten = io.Copy(w, output); unwritten != nil {
+			command.Process.Kill()
+		}
+		err = command.Wait()
+	}
+	switch {
+	case err == nil && unwritten == nil:
+		return nil
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case unwritten != nil:
+		return unwritten
+	case errors.Is(err, exec.ErrNotFound):
+		return fmt.Errorf("%w: the node needs the program %s; install it (Debian: ceph-common, qemu-utils)", cluster.ErrInvalid, program)
+	}
+	return d.classify(program, err, said.String())
 }
 
 // classify gives a program's error message a class. What is not certainly the fault of the volume

@@ -1,0 +1,50 @@
+package disk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// A copy leaves this much free, or a tenth of a smaller file system, because a guest halts when the
+// file system of its disks is full.
+const (
+	reserve      = 512 << 20
+	reserveShare = 10
+	roomEvery    = 20 * time.Millisecond
+)
+
+// WhileRoom calls write, and cancels it before it fills the file system of a directory. The error
+// is then cluster.ErrNoCapacity.
+func WhileRoom(ctx context.Context, directory string, write func(context.Context) error) error {
+	full := fmt.Errorf("%w: the node's disk has no room for the copy; delete snapshots or free some space there", cluster.ErrNoCapacity)
+	if short(directory) {
+		return full
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		for tick := time.Tick(roomEvery); !short(directory); {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick:
+			}
+		}
+		cancel(full)
+	}()
+	err := write(ctx)
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return full
+	}
+	return err
+}
+
+func short(directory string) bool {
+	var s syscall.Statfs_t
+	return syscall.Statfs(directory, &s) == nil && int64(s.Bavail)*s.Bsize < min(reserve, int64(s.Blocks)*s.Bsize/reserveShare)
+}
