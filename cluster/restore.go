@@ -14,10 +14,14 @@ type Restore struct {
 	Source   RestoreSource `json:"source"`
 	// id of the instance that gets the source's own data, if any
 	Instance string `json:"instance,omitempty"`
-	// the source's parts that are restored; Volume is the id of the target
+	// the source's parts that are restored; Role, Volume, Storage and SizeMiB are those of the target
 	Parts []Part `json:"parts"`
 	// id of the snapshot that keeps the replaced data, and must be ready first
-	After    string    `json:"after,omitempty"`
+	After string `json:"after,omitempty"`
+	// ids of the instances that were told to stop for it, and have yet to be started again
+	Resume []string `json:"resume,omitempty"`
+	// the targets have usable data, so a failure finishes it; otherwise it waits for a retry
+	Intact   bool      `json:"intact,omitempty"`
 	Node     string    `json:"node,omitempty"` // that does the work; empty until one is chosen
 	Warnings []string  `json:"warnings,omitempty"`
 	Created  time.Time `json:"created"`

@@ -209,6 +209,11 @@ func abandonSteps(tx store.Tx, node, name string) (steps []func() error) {
 			steps = append(steps, func() error { return state.Volumes.Put(tx, v) })
 		}
 	}
+	for s := range state.Snapshots.By(tx, state.ByNode, node) {
+		if s.State == cluster.CopyReady && len(steps) <= abandonsPerTransaction {
+			steps = append(steps, func() error { return state.LoseSnapshot(tx, s, name) })
+		}
+	}
 	for i := range state.Instances.By(tx, state.ByNode, node) {
 		if len(steps) > abandonsPerTransaction {
 			break

@@ -39,7 +39,7 @@ func (n NodeRequests) Pull(ctx context.Context, instance, image string, policy c
 func (n NodeRequests) Task(ctx context.Context, node string, request task.Request, report task.Report) (task.Result, error) {
 	conn, err := n.Controller.open(ctx, cluster.Instance{Node: node, Tenant: request.Tenant}, payload.OpenStream{Task: true})
 	if err != nil {
-		return task.Result{}, err
+		return task.Result{}, task.Interrupted(err)
 	}
 	return task.Call(ctx, conn, request, report)
 }

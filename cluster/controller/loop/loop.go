@@ -64,6 +64,11 @@ func names(tables []store.AnyTable) (names []string) {
 // arrive together cause one round. A round that fails is logged and repeated after a pause. Follow
 // returns nil when ctx ends, and an error if the store closes.
 func Follow(ctx context.Context, env Env, round Round, tables ...store.AnyTable) error {
+	return follow(ctx, env, nil, round, tables)
+}
+
+// follow also runs a round after each nudge.
+func follow(ctx context.Context, env Env, nudges <-chan struct{}, round Round, tables []store.AnyTable) error {
 	// a round reads the newest rows, so a resync can stand for any number of commits
 	commits := env.Store.Watch(ctx, store.WatchOptions{Buffer: 1, Tables: names(tables)})
 	var alarm <-chan time.Time
@@ -72,6 +77,7 @@ func Follow(ctx context.Context, env Env, round Round, tables ...store.AnyTable)
 		case <-ctx.Done():
 			return nil
 		case <-alarm:
+		case <-nudges:
 		case _, open := <-wake:
 			if !open && ctx.Err() == nil {
 				return errClosed

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -99,6 +100,7 @@ type surroundings struct {
 	ready       bool          // its subnet's CNCI serves it and its node
 	obstacle    string        // why it is not ready
 	tooOld      string        // why its node's version cannot start it
+	restoring   string        // why its data is not ready
 	settling    time.Time     // nothing may be placed or started before
 	drained     time.Time     // it may get its service's connections until then
 }
@@ -202,7 +204,7 @@ func (d decider) pending() decision {
 // scheduled is for instances that have a node and wait for their network. The user is told what
 // they wait for once it takes longer than an answer, and they fail when it takes too long.
 func (d decider) scheduled() decision {
-	if d.s.ready || d.s.tooOld != "" || d.i.Desired == cluster.WantStopped || d.m.last.action == start && d.m.last.generation == d.i.Generation {
+	if d.s.ready || d.s.tooOld != "" || d.s.restoring != "" || d.i.Desired == cluster.WantStopped || d.m.last.action == start && d.m.last.generation == d.i.Generation {
 		return d.running(d.start())
 	}
 	until := d.m.isolated.Add(d.t.Network)
@@ -220,11 +222,12 @@ func (d decider) scheduled() decision {
 }
 
 // start tells the node to start the instance. After a restore it waits until other nodes could have
-// reported the instance as theirs. It waits for the upgrade of a node that is too old.
+// reported the instance as theirs. It waits for the upgrade of a node that is too old, and for data
+// that is being restored.
 func (d decider) start() decision {
-	if d.s.tooOld != "" {
-		if d.i.State == cluster.Scheduled && d.i.Reason != d.s.tooOld {
-			return d.mark(d.i.State, d.s.tooOld)
+	if why := cmp.Or(d.s.tooOld, d.s.restoring); why != "" {
+		if d.i.State == cluster.Scheduled && d.i.Reason != why {
+			return d.mark(d.i.State, why)
 		}
 		return decision{}
 	}

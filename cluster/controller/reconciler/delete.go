@@ -12,7 +12,7 @@ import (
 func newDelete(view store.Reader, node, instance string, generation uint64) payload.Delete {
 	command := payload.Delete{Instance: instance, Generation: generation, Listed: true}
 	for v := range state.Volumes.By(view, state.ByInstance, instance) {
-		if elsewhere := !v.Shared() && v.Node != "" && node != "" && v.Node != node; !v.Place.Shared && (!v.Made || elsewhere) {
+		if elsewhere := !v.Shared() && v.Node != "" && node != "" && v.Node != node; !v.Place.Shared && (!v.Made && v.Restoring == "" || elsewhere) {
 			command.Unused = append(command.Unused, v.ID)
 		}
 	}

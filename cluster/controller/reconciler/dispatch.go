@@ -84,7 +84,7 @@ func (m *memory) note(i cluster.Instance, s surroundings, now time.Time) {
 	if i.State == cluster.Pending && (m.waiting.IsZero() || s.company.leaving) {
 		m.waiting = now
 	}
-	if i.State != cluster.Scheduled {
+	if i.State != cluster.Scheduled || s.restoring != "" {
 		m.isolated = noTime
 	} else if m.isolated.IsZero() {
 		m.isolated = now
@@ -110,6 +110,7 @@ func (r *Reconciler) surroundings(view store.Reader, i cluster.Instance) surroun
 	}
 	if i.State == cluster.Scheduled || i.State == cluster.Starting {
 		s.tooOld, _ = tooOld(view, i, i.Node)
+		s.restoring = restoring(view, i)
 	}
 	return s
 }

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -143,4 +144,17 @@ func (r *Reconciler) volumeOf(v cluster.Volume, place cluster.VolumePlace) paylo
 		body.Image = &payload.Image{Content: *v.Image, Controller: r.address}
 	}
 	return body
+}
+
+// restoring says why an instance must not start with its data yet; empty if it may. The restore loop
+// changes the row of an instance whose restore fails, so that it is decided again.
+func restoring(view store.Reader, i cluster.Instance) string {
+	restore, waits := state.RestoreOf(view, i)
+	switch {
+	case !waits:
+		return ""
+	case restore.State == cluster.CopyFailed:
+		return fmt.Sprintf("the restore of its data failed; retry it with `ciao rollback instance %s --retry`: %s", i.Name, restore.Reason)
+	}
+	return "its data is being restored"
 }

@@ -25,6 +25,11 @@ func (r *Reconciler) observeVolumes(batch store.Commit) {
 			delete(r.ordered, row.Key) // the last order was about another state
 			r.deadlines.set(subject{ofVolume, row.Key}, noTime)
 		}
+		if row.Old.Restoring != row.New.Restoring {
+			for _, user := range row.Old.Users() {
+				r.wake(user)
+			}
+		}
 		if !row.Deleted && unfinished(row.New) {
 			r.agenda.volumes.Add(row.New.Tenant, row.Key)
 		}

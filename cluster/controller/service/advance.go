@@ -72,6 +72,7 @@ func observe(tx store.Tx, env loop.Env, id string, s situation) (situation, bool
 		m.restored = restored && m.Created.Before(restoration.Time)
 		node := locate(r, m)
 		m.unjudged = m.away || node.Impaired || cnciAway
+		_, m.restoring = state.RestoreOf(r, m.Instance)
 		m.canPull = env.Nodes != nil && slices.Contains(node.Features, cluster.FeatureEarlyPull)
 		m.evacuating = state.Leaving(node) && m.MovedByService() && !m.Retired && m.State == cluster.Active &&
 			state.NoOtherNode(r, env.Overcommit, m.Instance) == ""

@@ -16,6 +16,7 @@ type member struct {
 	evacuating bool // it can and must leave its node
 	misplaced  bool // the volumes of the current revision are on another node
 	restored   bool // its row is from a backup, so it may have been ready since
+	restoring  bool // it waits for its data
 	canPull    bool // its node can pull an image before an instance needs it
 	carries    bool // its node can carry its VOLUME directories over to a new root
 
@@ -50,7 +51,7 @@ func (m *member) outdated() bool { return m.needs > relabel }
 
 // excused reports whether it may be working although it cannot be seen to.
 func (m *member) excused() bool {
-	return m.away || m.State == cluster.Missing || m.unjudged && m.State == cluster.Active && !m.good()
+	return m.away || m.restoring || m.State == cluster.Missing || m.unjudged && m.State == cluster.Active && !m.good()
 }
 
 // data names what its deletion would discard; empty if nothing.

@@ -18,6 +18,9 @@ func BeginAsVolume(r store.Reader, volume *cluster.Volume, ref string) error {
 	if source.State != cluster.VolumeAvailable {
 		return fmt.Errorf("volume %q: %w: it is %s; only an available volume can be copied", ref, cluster.ErrConflict, source.State)
 	}
+	if err := checkNotRestoring(source); err != nil {
+		return fmt.Errorf("volume %q: %w", ref, err)
+	}
 	volume.Content, volume.Image = source.Content, source.Image
 	wanted, kept := volume.Storage, source.Storage
 	if source.Made {

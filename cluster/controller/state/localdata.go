@@ -98,11 +98,16 @@ func LocalData(r store.Reader, node string) []string {
 	return items
 }
 
-// LocalVolumes lists the volumes that have their only copy on a node.
+// LocalVolumes lists the volumes and snapshots that have their only copy on a node.
 func LocalVolumes(r store.Reader, node string) (items []string) {
 	for v := range Volumes.By(r, ByNode, node) {
 		if Losable(v) && !Reproducible(r, v) {
 			items = append(items, fmt.Sprintf("volume %s of tenant %s", VolumeName(v), tenantName(r, v.Tenant)))
+		}
+	}
+	for s := range Snapshots.By(r, ByNode, node) {
+		if s.State == cluster.CopyReady {
+			items = append(items, fmt.Sprintf("snapshot %s of tenant %s", s.Name, tenantName(r, s.Tenant)))
 		}
 	}
 	return items
@@ -145,4 +150,11 @@ func tenantName(r store.Reader, id string) string {
 		return tenant.Name
 	}
 	return id
+}
+
+// LoseSnapshot records that a ready snapshot was lost with its node.
+func LoseSnapshot(tx store.Tx, s cluster.Snapshot, node string) error {
+	s.State, s.Reason = cluster.CopyLost, "its data was on node "+node+", which is gone"
+	event := cluster.Event{Severity: cluster.Error, Tenant: s.Tenant, Node: s.Node, Reason: "SnapshotLost", Message: "Snapshot " + s.Name + " is lost: " + s.Reason + "."}
+	return errors.Join(PutEvent(tx, event), Snapshots.Put(tx, s))
 }

@@ -37,5 +37,8 @@ func Needs(r store.Reader, i cluster.Instance) []cluster.Feature {
 	if SharesVolumes(r, i.ID) { // also those that were attached beside its workload's
 		needs = append(needs, cluster.FeatureSharedVolumes)
 	}
+	if restore, waits := RestoreOf(r, i); waits && i.Node == "" {
+		needs = append(needs, RestoreFeature(restore.Source))
+	}
 	return needs
 }

@@ -85,7 +85,7 @@ func setPlaces(v *cluster.Volume, instance string, places []cluster.VolumePlace)
 // its node. It stays if another instance has it there, because that may have written to it.
 func ReleaseNode(r store.Reader, v *cluster.Volume, instance string) {
 	placed := func(m cluster.VolumeMount) bool { return peek(r, Instances, m.Instance).Node != "" }
-	if !v.Stays() && !slices.ContainsFunc(mountsOfOthers(*v, instance), placed) {
+	if !v.Stays() && v.Restoring == "" && !slices.ContainsFunc(mountsOfOthers(*v, instance), placed) {
 		v.Node = ""
 	}
 }

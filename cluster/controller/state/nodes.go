@@ -63,6 +63,10 @@ func StayOf(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) c
 	stay := cluster.Stay{Instance: i.ID, Name: i.Name, Tenant: i.Tenant}
 	movers := moversWith(r, i)
 	for _, mover := range movers {
+		if _, waits := RestoreOf(r, mover); waits && mover.State != cluster.Pending {
+			stay.Cause, stay.Volume, stay.Reason = cluster.CauseLocalData, "", fmt.Sprintf("the data of %s is being restored on this node", mover.Name)
+			return stay
+		}
 		data, volume := keptData(r, mover), BoundVolume(r, mover.ID)
 		// The flag does not help an instance with a local volume.
 		if data != "" && volume == "" {

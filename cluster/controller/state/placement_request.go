@@ -28,7 +28,7 @@ func PlacementRequest(r store.Reader, i cluster.Instance, c Company) payload.Pla
 		Kind:       i.Kind,
 		Role:       RoleOf(i),
 		Resources:  needs.Resources(),
-		Node:       cmp.Or(volumesNode(r, i.ID), needs.Node, c.Node),
+		Node:       cmp.Or(volumesNode(r, i.ID), restoreNode(r, i), needs.Node, c.Node),
 		Hostname:   cmp.Or(needs.Hostname, c.Hostname),
 		Labels:     needs.Labels,
 		Together:   needs.Together,

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -42,4 +43,44 @@ func BeginRestore(tx store.Tx, r cluster.Restore) (cluster.Restore, error) {
 	}
 	i.Restoring = r.ID
 	return r, errors.Join(Instances.Put(tx, i), Restores.Add(tx, r))
+}
+
+// RestoreOf returns the unfinished restore that an instance must wait for, because it replaces the
+// instance's own data or one of its volumes. Like peek, it costs a transaction no operation.
+func RestoreOf(r store.Reader, i cluster.Instance) (cluster.Restore, bool) {
+	if Restores.Len(r) == 0 {
+		return cluster.Restore{}, false
+	}
+	id := i.Restoring
+	for v := range Volumes.By(r, ByInstance, i.ID) {
+		id = cmp.Or(id, v.Restoring)
+	}
+	return peek(r, Restores, id), id != ""
+}
+
+// RestoreFeature is what a node needs to restore from a source.
+func RestoreFeature(source cluster.RestoreSource) cluster.Feature {
+	switch {
+	case source.Backup != "":
+		return cluster.FeatureBackups
+	case source.Deletion != "":
+		return cluster.FeatureUndelete
+	}
+	return cluster.FeatureSnapshots
+}
+
+// restoreNode is the node that has, or gets, the own data that an instance waits for.
+func restoreNode(r store.Reader, i cluster.Instance) string {
+	if i.Restoring == "" {
+		return ""
+	}
+	return peek(r, Restores, i.Restoring).Node
+}
+
+// checkNotRestoring returns ErrConflict while a volume's data is being replaced.
+func checkNotRestoring(v cluster.Volume) error {
+	if v.Restoring != "" {
+		return Conflictf("it is being restored; wait until that has finished")
+	}
+	return nil
 }

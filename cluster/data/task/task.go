@@ -47,7 +47,7 @@ type Report func(cluster.CopyProgress)
 // Func runs a task on this node.
 type Func func(ctx context.Context, request Request, report Report) (Result, error)
 
-// Runner runs a task on a node, given by its id, and returns when it has ended. A node that cannot
-// be reached, leaves or falls silent is cluster.ErrUnavailable or cluster.ErrTimeout; the task may
-// have succeeded then. Other errors are the task's own, with their class.
+// Runner runs a task on a node, given by its id, and returns when it has ended. If the node cannot
+// be reached, leaves or falls silent, the error is [Interrupted], and the task may have succeeded.
+// Other errors are the task's own, with their class.
 type Runner func(ctx context.Context, node string, request Request, report Report) (Result, error)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"sync"
@@ -26,7 +27,19 @@ const (
 type message struct {
 	Progress cluster.CopyProgress `json:"progress,omitzero"`
 	Result   *Result              `json:"result,omitempty"`
+	Failed   bool                 `json:"failed,omitempty"` // the stream's error is the task's own
 }
+
+// Interrupted marks the error of a task whose outcome is open, so that its caller must repeat it.
+// The class of the result is ErrUnavailable.
+func Interrupted(err error) error { return interrupted{err} }
+
+// IsInterrupted reports whether [Interrupted] has marked an error.
+func IsInterrupted(err error) bool { return errors.As(err, new(interrupted)) }
+
+type interrupted struct{ error }
+
+func (interrupted) Is(target error) bool { return target == cluster.ErrUnavailable }
 
 // Call is the controller's end of a task. It closes the connection. report may be nil.
 func Call(ctx context.Context, conn stream.Conn, request Request, report Report) (Result, error) {
@@ -48,7 +61,7 @@ func Call(ctx context.Context, conn stream.Conn, request Request, report Report)
 		if err := json.Unmarshal(line, &next); err != nil {
 			return fmt.Errorf("%w: the node's report: %w", cluster.ErrInvalid, err)
 		}
-		if report != nil && next.Result == nil && next.Progress != last.Progress {
+		if report != nil && next.Result == nil && !next.Failed && next.Progress != last.Progress {
 			report(next.Progress)
 		}
 		last = next
@@ -57,11 +70,13 @@ func Call(ctx context.Context, conn stream.Conn, request Request, report Report)
 	_, err = stream.Attend(ctx, conn, stream.Terminal{Input: bytes.NewReader(input), Output: output, Errors: io.Discard})
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return Result{}, context.Cause(ctx)
-	case err != nil:
+		return Result{}, Interrupted(context.Cause(ctx))
+	case err != nil && (last.Failed || errors.Is(err, cluster.ErrInvalid) || errors.Is(err, cluster.ErrTooLarge)):
 		return Result{}, err
+	case err != nil:
+		return Result{}, Interrupted(err)
 	case last.Result == nil:
-		return Result{}, fmt.Errorf("%w: the node ended the task without a result", cluster.ErrUnavailable)
+		return Result{}, Interrupted(errors.New("the node ended the task without a result"))
 	}
 	return *last.Result, nil
 }
@@ -114,7 +129,11 @@ func Serve(ctx context.Context, ends stream.Ends, run Func) error {
 	result, err := run(ctx, request, func(p cluster.CopyProgress) { latest.Store(&p) })
 	close(done)
 	reporting.Wait()
-	if err != nil {
+	switch {
+	case err != nil && (ctx.Err() != nil || IsInterrupted(err)):
+		return Interrupted(err)
+	case err != nil:
+		_ = output.Encode(message{Failed: true}) // without it, the task is repeated
 		return err
 	}
 	return output.Encode(message{Result: &result})

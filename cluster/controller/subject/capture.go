@@ -1,0 +1,185 @@
+// Package subject translates between a tenant's rows and copies of their data. It describes what a
+// snapshot or backup captures, and begins the restore of a copy into new or existing volumes and
+// instances. A copy is validated like a request, because anybody may have written a backup. Start
+// reading at [OfInstance], [CreateInstance] and [Rollback].
+package subject
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// ErrNoData ends the ErrConflict for a subject that has nothing to copy.
+var ErrNoData = errors.New("has no data")
+
+// Live is the data of a subject as it is now.
+type Live struct {
+	Subject cluster.Subject
+	Capture task.Capture
+	// Node runs the capture. If it is empty, any node that reaches Ceph can; see [ChooseNode].
+	Node    string
+	SizeMiB int64 // of its disks and volumes; VOLUME directories are measured by the node
+}
+
+// OfInstance describes an instance's own data, and its volumes that include accepts (nil is all).
+// The Subject lists the other volumes, too. Errors are ErrConflict: the data is lost or changing,
+// or there is none (ErrNoData).
+func OfInstance(r store.Reader, i cluster.Instance, include func(cluster.Volume) bool) (Live, error) {
+	volumes := volumesOf(r, i.ID)
+	included := slices.DeleteFunc(slices.Clone(volumes), func(v cluster.Volume) bool { return include != nil && !include(v) })
+	// An instance may already write while it is reported as starting.
+	unproven := i.State == cluster.Starting && (!i.Bound || slices.ContainsFunc(included, func(v cluster.Volume) bool { return !v.Made }))
+	switch {
+	case i.Desired == cluster.WantDeleted:
+		return Live{}, state.Conflictf("instance %s is being deleted", i.Name)
+	case i.Restoring != "":
+		return Live{}, state.Conflictf("instance %s is being restored; wait until that has finished", i.Name)
+	case unproven:
+		return Live{}, state.Conflictf("instance %s is still starting; wait until it is active", i.Name)
+	}
+	for _, v := range included {
+		if err := checkReadable(v); err != nil {
+			return Live{}, err
+		}
+	}
+	live := describe(r, cluster.Subject{Instance: &i, Volumes: volumes}, included, hasOwnData(i))
+	if live.empty() {
+		return live, fmt.Errorf("%w: instance %s %w: it has not started yet, or has neither volumes nor VOLUME directories", cluster.ErrConflict, i.Name, ErrNoData)
+	}
+	return live, nil
+}
+
+// OfVolume is [OfInstance] for one volume.
+func OfVolume(r store.Reader, v cluster.Volume) (Live, error) {
+	if err := checkReadable(v); err != nil {
+		return Live{}, err
+	}
+	live := describe(r, cluster.Subject{Volumes: []cluster.Volume{v}}, []cluster.Volume{v}, false)
+	if live.empty() {
+		return live, fmt.Errorf("%w: volume %s %w, because no instance has started with it yet", cluster.ErrConflict, state.VolumeName(v), ErrNoData)
+	}
+	return live, nil
+}
+
+func (l Live) empty() bool { return l.Capture.Instance == "" && len(l.Capture.Volumes) == 0 }
+
+func checkReadable(v cluster.Volume) error {
+	switch name := state.VolumeName(v); {
+	case v.Restoring != "":
+		return state.Conflictf("volume %s is being restored; wait until that has finished", name)
+	case v.State == cluster.VolumeLost:
+		return state.Conflictf("volume %s is lost: %s", name, v.Reason)
+	case v.State != cluster.VolumeAvailable && v.State != cluster.VolumeAttached:
+		return state.Conflictf("volume %s is %s; only an available or attached volume can be copied", name, v.State)
+	}
+	return nil
+}
+
+// hasOwnData reports whether an instance may have a root disk, UEFI variables or VOLUME directories.
+func hasOwnData(i cluster.Instance) bool {
+	switch {
+	case i.Node == "" || !i.Bound:
+		return false
+	case i.Kind == cluster.KindVM:
+		return !i.Spec.BootsFromVolume() || i.Spec.Firmware == cluster.UEFI
+	}
+	return i.Kind == cluster.KindContainer && i.ImageVolumes != cluster.NoImageVolumes && i.ImageVolumes != cluster.CoveredImageVolumes
+}
+
+// describe captures those of the volumes that exist.
+func describe(r store.Reader, of cluster.Subject, volumes []cluster.Volume, own bool) Live {
+	live := Live{Subject: of}
+	var users []string
+	if own {
+		users = []string{of.Instance.ID}
+		live.Capture.Instance, live.Node, live.SizeMiB = of.Instance.ID, of.Instance.Node, rootDiskMiB(*of.Instance)
+	}
+	for _, v := range volumes {
+		if !v.Made {
+			continue
+		}
+		part := cluster.Part{Role: cluster.PartVolume, Volume: v.ID, Name: v.Name, Content: v.Content, Storage: v.Storage, SizeMiB: v.SizeMiB}
+		part.Target = placeIn(v, of.Instance).Target
+		live.Capture.Volumes = append(live.Capture.Volumes, part)
+		live.Node, live.SizeMiB, users = cmp.Or(live.Node, v.Node), live.SizeMiB+v.SizeMiB, append(users, v.Users()...)
+	}
+	live.Capture.Options = map[string]cluster.SnapshotOptions{}
+	for _, id := range users {
+		user, _ := state.Instances.Get(r, id) // one in a batch has no node yet
+		live.Node = cmp.Or(live.Node, user.Node)
+		if user.Spec.Snapshot != nil {
+			live.Capture.Options[id] = *user.Spec.Snapshot
+		}
+	}
+	return live
+}
+
+// volumesOf returns each volume of an instance once, in the order of its mounts.
+func volumesOf(r store.Reader, instance string) (volumes []cluster.Volume) {
+	for _, m := range state.MountsOf(r, instance) {
+		if !slices.ContainsFunc(volumes, func(v cluster.Volume) bool { return v.ID == m.Volume.ID }) {
+			volumes = append(volumes, m.Volume)
+		}
+	}
+	return volumes
+}
+
+// placeIn is the first place of a volume in an instance. Without an instance it is any place.
+func placeIn(v cluster.Volume, i *cluster.Instance) cluster.VolumePlace {
+	if i != nil {
+		for _, place := range v.PlacesIn(i.ID) {
+			return place
+		}
+	}
+	return v.Place
+}
+
+// rootDiskMiB is the size of a VM's root disk; zero if the instance has none.
+func rootDiskMiB(i cluster.Instance) int64 {
+	if i.Kind != cluster.KindVM || i.Image == nil {
+		return 0
+	}
+	return max(i.Spec.Requirements.DiskMiB, mebibytes(max(i.Image.DiskBytes, i.Image.Bytes)))
+}
+
+func mebibytes(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
+
+// CheckNode returns ErrConflict if a node lacks a feature that a task needs.
+func CheckNode(r store.Reader, id string, feature cluster.Feature) error {
+	n, err := state.Nodes.Get(r, id)
+	if err != nil || slices.Contains(n.Features, feature) {
+		return nil
+	}
+	return state.Conflictf("node %s does not support %s; an operator must upgrade ciao there, and install the programs that its packages depend on", state.NodeName(n), feature)
+}
+
+// ChooseNode returns a connected compute node with a feature, for a task that any node can run. It
+// prefers one that is not evacuated, and then the one with most disk space beside its volumes. It
+// is empty if there is none.
+func ChooseNode(r store.Reader, feature cluster.Feature, ceph bool) (id string) {
+	var best [2]int64
+	for n := range state.Nodes.All(r) {
+		suits := slices.Contains(n.Roles, cluster.Compute) && slices.Contains(n.Features, feature) && (!ceph || n.Reaches(cluster.StorageCeph))
+		if !suits || n.State == cluster.NodeMissing {
+			continue
+		}
+		rank := [2]int64{1, n.Capacity.DiskMiB}
+		if n.Evacuated {
+			rank[0] = 0
+		}
+		for v := range state.Volumes.By(r, state.ByNode, n.ID) {
+			rank[1] -= v.SizeMiB
+		}
+		if id == "" || slices.Compare(rank[:], best[:]) > 0 {
+			id, best = n.ID, rank
+		}
+	}
+	return id
+}

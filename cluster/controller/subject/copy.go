@@ -1,0 +1,223 @@
+package subject
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Copy is a snapshot, a backup or a deletion, as the source of a restore. The transaction that
+// restores it must have read its row with Get or Find.
+type Copy struct {
+	Source  cluster.RestoreSource
+	Tenant  string
+	Title   string // in messages: snapshot before-upgrade
+	Node    string // that has its local parts
+	Subject cluster.Subject
+	Parts   []cluster.Part
+	Taken   time.Time
+
+	state cluster.CopyState
+}
+
+// FromSnapshot returns a snapshot as a Copy.
+func FromSnapshot(s cluster.Snapshot) Copy {
+	return Copy{cluster.RestoreSource{Snapshot: s.ID}, s.Tenant, "snapshot " + s.Name, s.Node, s.Subject, s.Parts, s.Taken, s.State}
+}
+
+// FromBackup returns a backup as a Copy.
+func FromBackup(b cluster.Backup) Copy {
+	return Copy{cluster.RestoreSource{Backup: b.ID}, b.Tenant, "backup " + b.Name, "", b.Subject, b.Parts, b.Taken, b.State}
+}
+
+// FromDeletion returns a deletion as a Copy.
+func FromDeletion(d cluster.Deletion) Copy {
+	noun, id, name := d.Subject.Identify()
+	c := Copy{cluster.RestoreSource{Deletion: d.ID}, d.Tenant, "deleted " + noun + " " + cmp.Or(name, id), d.Node, d.Subject, d.Parts, d.Deleted, cluster.CopyReady}
+	if d.Purging {
+		c.state = cluster.CopyDeleting
+	}
+	return c
+}
+
+// Get returns the source of a restore.
+func Get(r store.Reader, source cluster.RestoreSource) (Copy, error) {
+	switch {
+	case source.Snapshot != "":
+		s, err := state.Snapshots.Find(r, state.Operator, source.Snapshot)
+		return FromSnapshot(s), err
+	case source.Backup != "":
+		b, err := state.Backups.Find(r, state.Operator, source.Backup)
+		return FromBackup(b), err
+	}
+	d, err := state.Deletions.Find(r, state.Operator, source.Deletion)
+	return FromDeletion(d), err
+}
+
+// Find returns the tenant's snapshot or backup with a name or id. The prefixes "snapshot/" and
+// "backup/" choose between two of the same name.
+func Find(r store.Reader, tenant, ref string) (Copy, error) {
+	if tenant == state.Operator {
+		return Copy{}, fmt.Errorf("%w: snapshots and backups belong to a tenant; act as one", cluster.ErrInvalid)
+	}
+	s, noSnapshot := state.Snapshots.Find(r, tenant, strings.TrimPrefix(ref, "snapshot/"))
+	b, noBackup := state.Backups.Find(r, tenant, strings.TrimPrefix(ref, "backup/"))
+	switch {
+	case noSnapshot == nil && noBackup == nil:
+		return Copy{}, state.Conflictf("a snapshot and a backup are named %s; write snapshot/%[1]s or backup/%[1]s", ref)
+	case noSnapshot == nil:
+		return FromSnapshot(s), nil
+	case noBackup == nil:
+		return FromBackup(b), nil
+	}
+	return Copy{}, cluster.About("snapshot", ref, fmt.Errorf("snapshot or backup %q: %w", ref, cluster.ErrNotFound))
+}
+
+// CheckUnused returns ErrConflict while a tenant's snapshot, backup or deletion is being restored.
+// Call it in the transaction that begins to delete the copy.
+func CheckUnused(r store.Reader, tenant, id string) error {
+	_, _ = state.Usages.Get(r, tenant) // every new restore writes this row
+	for restore := range state.Restores.By(r, state.BySource, id) {
+		if restore.State == cluster.CopyFailed {
+			return state.Conflictf("its restore has failed and can be retried; first retry that, or delete what it was restored to")
+		}
+		return state.Conflictf("it is being restored; wait until that has finished")
+	}
+	return nil
+}
+
+// check refuses a copy that cannot be restored.
+func (c Copy) check() error {
+	if c.state != cluster.CopyReady {
+		return state.Conflictf("%s is %s; only a ready one can be restored", c.Title, c.state)
+	}
+	var problems cluster.Problems
+	problems.AddIf(len(c.Parts) > 2*cluster.MaxMountsPerInstance, "parts", "must be at most %d", 2*cluster.MaxMountsPerInstance)
+	problems.AddIf(len(c.Subject.Volumes) > cluster.MaxMountsPerInstance, "volumes", "must be at most %d", cluster.MaxMountsPerInstance)
+	seen := map[[2]string]bool{}
+	for k, part := range c.Parts {
+		key := [2]string{string(part.Role), part.Target}
+		if part.Role == cluster.PartVolume {
+			key[1] = part.Volume
+		}
+		problems.AddIf(seen[key] || !validPart(part), fmt.Sprintf("parts[%d]", k), "is malformed or repeated")
+		seen[key] = true
+	}
+	return cluster.Wrap(problems.Err(), "%s", c.Title)
+}
+
+func validPart(p cluster.Part) bool {
+	const maxText = 4096
+	var problems cluster.Problems
+	p.Storage.Check("", &problems)
+	switch {
+	case len(problems) > 0, len(p.ID)+len(p.Name)+len(p.Target) > maxText:
+		return false
+	case p.SizeMiB < 0, p.SizeMiB > cluster.MaxVolumeMiB, p.Bytes < 0, p.Bytes > cluster.MaxVolumeMiB<<20:
+		return false
+	}
+	switch p.Role {
+	case cluster.PartVolume:
+		return p.Volume != "" && (p.Content == cluster.ContentDisk || p.Content == cluster.ContentFiles && p.Storage.Keeps(p.Content))
+	case cluster.PartRootDisk:
+		return p.Content == cluster.ContentDisk && p.Target == ""
+	case cluster.PartVariables:
+		const maxVariables = 64 << 20 // the largest flash of a firmware
+		return p.Content == cluster.ContentDisk && p.Target == "" && p.Bytes <= maxVariables && p.SizeMiB<<20 <= maxVariables
+	case cluster.PartImageVolume:
+		return p.Content == cluster.ContentFiles && path.IsAbs(p.Target) && path.Clean(p.Target) == p.Target
+	}
+	return false
+}
+
+// leastMiB is the smallest volume or disk that takes a part. The quota covers all that a backup
+// brings into the cluster, although a directory may be larger than its volume's size.
+func (c Copy) leastMiB(p cluster.Part) int64 {
+	if c.Source.Backup != "" || p.Content == cluster.ContentDisk {
+		return max(1, p.SizeMiB, mebibytes(p.Bytes))
+	}
+	return max(1, p.SizeMiB)
+}
+
+// partOf returns the part that holds a volume of the subject.
+func (c Copy) partOf(volume string) (cluster.Part, bool) {
+	at := slices.IndexFunc(c.Parts, func(p cluster.Part) bool { return p.Role == cluster.PartVolume && p.Volume == volume })
+	if at < 0 {
+		return cluster.Part{}, false
+	}
+	return c.Parts[at], true
+}
+
+// ownParts returns the parts that are an instance's own data, and refuses those of another kind.
+func (c Copy) ownParts(spec cluster.WorkloadSpec) (own []cluster.Part, err error) {
+	for _, p := range c.Parts {
+		switch {
+		case p.Role == cluster.PartVolume, p.Role == cluster.PartVariables && spec.Firmware != cluster.UEFI:
+		case p.Role == cluster.PartImageVolume && spec.Kind != cluster.KindContainer,
+			p.Role == cluster.PartRootDisk && (spec.Kind != cluster.KindVM || spec.BootsFromVolume()):
+			return nil, fmt.Errorf("%w: %s has the part %s, which this %s cannot have; restore it with `ciao create volume --from --part`",
+				cluster.ErrInvalid, c.Title, PartName(p), spec.Kind)
+		default:
+			p.Volume, p.Storage = "", ""
+			own = append(own, p)
+		}
+	}
+	return own, nil
+}
+
+// PartName is what users call a part: the name of its volume, its path, or its role.
+func PartName(p cluster.Part) string {
+	if p.Role == cluster.PartVolume {
+		return cmp.Or(p.Name, p.Target, p.Volume)
+	}
+	return cmp.Or(p.Target, string(p.Role))
+}
+
+// choosePart finds a part by its name, path, volume id or role. An empty ref is the only part.
+func (c Copy) choosePart(ref string) (cluster.Part, error) {
+	var names []string
+	var found []cluster.Part
+	for _, p := range c.Parts {
+		if p.Role == cluster.PartVariables {
+			continue
+		}
+		names = append(names, PartName(p))
+		if ref == "" || slices.Contains([]string{PartName(p), p.Target, p.Volume}, ref) {
+			found = append(found, p)
+		}
+	}
+	switch {
+	case len(found) == 1:
+		return found[0], nil
+	case len(found) == 0 && ref != "":
+		return cluster.Part{}, fmt.Errorf("%w: %s has no part %.64q; choose one of: %s", cluster.ErrInvalid, c.Title, ref, strings.Join(names, ", "))
+	}
+	return cluster.Part{}, fmt.Errorf("%w: %s has %d parts; choose one with --part: %s", cluster.ErrInvalid, c.Title, len(names), strings.Join(names, ", "))
+}
+
+// local reports whether only the copy's node can read a part.
+func (c Copy) local(p cluster.Part) bool {
+	return c.Source.Backup == "" && p.Storage != cluster.StorageCeph
+}
+
+// begin stores a restore of the copy, with an event.
+func (c Copy) begin(tx store.Tx, r cluster.Restore, target string) (cluster.Restore, error) {
+	r.Tenant, r.Source = c.Tenant, c.Source
+	if slices.ContainsFunc(r.Parts, c.local) {
+		r.Node = c.Node
+		if n, err := state.Nodes.Get(tx, c.Node); err != nil || n.State == cluster.NodeMissing && n.Evacuated {
+			return r, state.Conflictf("%s is on a node that is lost", c.Title)
+		}
+	}
+	event := cluster.Event{Severity: cluster.Info, Tenant: c.Tenant, Instance: r.Instance, Reason: "Restoring", Message: "Restoring " + target + " from " + c.Title + "."}
+	r, err := state.BeginRestore(tx, r)
+	return r, errors.Join(err, state.PutEvent(tx, event))
+}
