@@ -2,6 +2,9 @@ package cluster
 
 import "time"
 
+// DefaultKeepDeleted is how long deleted data is kept, unless the cluster file says otherwise.
+const DefaultKeepDeleted = 24 * time.Hour
+
 // Deletion records the data of a deleted volume or instance, which is kept until Expires so that
 // the deletion can be undone. It counts against no quota.
 type Deletion struct {
@@ -10,6 +13,8 @@ type Deletion struct {
 	Subject Subject `json:"subject"`
 	Node    string  `json:"node,omitempty"` // that has its local parts
 	Parts   []Part  `json:"parts,omitempty"`
+	// its instance's service gives the data to the next instance that it creates with that name
+	Awaited bool `json:"awaited,omitempty"`
 	// its data is being erased
 	Purging bool      `json:"purging,omitempty"`
 	Reason  string    `json:"reason,omitempty"` // why that waits

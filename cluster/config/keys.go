@@ -1,6 +1,10 @@
 package config
 
-import "github.com/ciaocloud/ciao/cluster"
+import (
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
 
 // Cluster is the cluster file.
 type Cluster struct {
@@ -55,6 +59,8 @@ type Controller struct {
 	Store     Store  `yaml:"store"`
 	// a CNCI without instances is removed after this time
 	CNCIIdle cluster.Duration `yaml:"cnci_idle"`
+	// how long deleted data is kept, so that it can be undeleted; see KeepsDeleted
+	KeepDeleted *cluster.Duration `yaml:"keep_deleted,omitempty"`
 	// the instances of a silent node are missing after this time
 	NodeGrace cluster.Duration `yaml:"node_grace"`
 	// an instance that fits on no node fails after this time
@@ -171,4 +177,12 @@ type CNCI struct {
 	Directory   string `yaml:"directory"`
 	Certificate string `yaml:"certificate"`
 	Key         string `yaml:"key"`
+}
+
+// KeepsDeleted is how long deleted data is kept; zero erases it at once.
+func (c Controller) KeepsDeleted() time.Duration {
+	if c.KeepDeleted == nil {
+		return cluster.DefaultKeepDeleted
+	}
+	return time.Duration(*c.KeepDeleted)
 }

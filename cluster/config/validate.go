@@ -133,6 +133,8 @@ func (c *Cluster) validateAmounts(problems *cluster.Problems) {
 	problems.AddIf(outside(c.Scheduler.DiskRatio, 0.1, 16), "scheduler.disk_ratio", "must be from 0.1 to 16")
 	problems.AddIf(c.Launcher.MaxParallelStarts < 0 || c.Launcher.MaxParallelStarts > 1024, "launcher.max_parallel_starts", "must be from 0 to 1024")
 	problems.AddIf(c.Controller.MaxImage < 1 || c.Controller.MaxImage > 16<<20, "controller.max_image_mib", "must be from 1 to %d", 16<<20)
+	keep := c.Controller.KeepsDeleted()
+	problems.AddIf(keep < 0 || keep > 365*24*time.Hour, "controller.keep_deleted", "must be from 0 to 8760h")
 	problems.AddIf(c.Launcher.ImageCacheMiB < 1, "launcher.image_cache_mib", "must be at least 1")
 	problems.AddIf(c.Launcher.ReserveMemoryMiB < 0, "launcher.reserve_memory_mib", "must not be negative")
 	for path, value := range map[string]cluster.Duration{

@@ -50,6 +50,7 @@ var wholes = map[string]struct {
   directory: /pki
 controller:
   cnci_idle: 1m
+  keep_deleted: 0
   store:
     endpoints: ["https://a:2379"]
     prefix: x

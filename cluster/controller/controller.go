@@ -51,6 +51,8 @@ type Config struct {
 	Disks cluster.Storage
 	// Volatile says that the store is in memory.
 	Volatile bool
+	// KeepDeleted is how long deleted data is kept. It must be the reconciler's, too.
+	KeepDeleted time.Duration
 	// Revocations is the list of revoked certificates, which is shared with other controllers; nil
 	// is none.
 	Revocations Revocations
@@ -119,7 +121,7 @@ func New(config Config) (*Controller, error) {
 	}
 	return &Controller{
 		store: config.Store, logger: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)), meter: cmp.Or(config.Meter, &state.Meter{}),
-		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), site: state.Site{SharedPorts: config.SharedPorts, Disks: config.Disks, Volatile: config.Volatile}, address: config.Address, joinTimeout: cmp.Or(config.JoinTimeout, DefaultJoinTimeout),
+		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), site: state.Site{SharedPorts: config.SharedPorts, Disks: config.Disks, Volatile: config.Volatile, KeepDeleted: config.KeepDeleted}, address: config.Address, joinTimeout: cmp.Or(config.JoinTimeout, DefaultJoinTimeout),
 		blobs: config.Blobs, revocations: config.Revocations, revokedFile: config.RevokedFile, authority: config.Authority, maxImage: cmp.Or(config.MaxImage, DefaultMaxImage),
 		pace:      newPace(),
 		history:   newHistory(config.Store),

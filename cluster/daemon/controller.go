@@ -104,14 +104,14 @@ func (e Environment) halves(db *store.DB, authority *certs.Authority, logger *sl
 	both.Controller, err = controller.New(controller.Config{
 		Store: db, Revocations: revoked, Authority: authority, Logger: logger, Meter: meter, JoinTimeout: e.scaled(controller.DefaultJoinTimeout), Address: address,
 		Overcommit: e.overcommit(), SharedPorts: e.sharesPorts(), RevokedFile: e.Config.PKI.Revoked, Disks: e.Config.Storage.Disks(), Blobs: blobs, MaxImage: e.Config.Controller.MaxImage << 20,
-		Volatile: e.Config.Controller.Store.Memory,
+		Volatile: e.Config.Controller.Store.Memory, KeepDeleted: e.Config.Controller.KeepsDeleted(),
 	})
 	if err != nil {
 		return both, err
 	}
 	both.leadership = &leadership{config: reconciler.Config{
 		Store: db, Revocations: revoked, Authority: authority, Logger: logger, Meter: meter, Address: address, Overcommit: e.overcommit(), SharedPorts: e.sharesPorts(),
-		Lone: e.loneAddresses(),
+		Lone: e.loneAddresses(), KeepDeleted: e.Config.Controller.KeepsDeleted(),
 		Timing: reconciler.Timing{
 			Scale: e.Config.TimeScale, NodeGrace: time.Duration(e.Config.Controller.NodeGrace),
 			Queue: time.Duration(e.Config.Controller.Queue), CNCIIdle: time.Duration(e.Config.Controller.CNCIIdle),
@@ -120,7 +120,7 @@ func (e Environment) halves(db *store.DB, authority *certs.Authority, logger *sl
 	both.env = loop.Env{
 		StoreSize:  db.Size,
 		Logger:     logger,
-		Site:       state.Site{SharedPorts: e.sharesPorts(), Disks: e.Config.Storage.Disks(), Volatile: e.Config.Controller.Store.Memory},
+		Site:       both.Controller.Site(),
 		Overcommit: e.overcommit(),
 	}
 	if address != "" { // otherwise nodes cannot join streams

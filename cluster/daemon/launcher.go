@@ -26,6 +26,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/ceph"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/cluster/storage/trash"
 	"github.com/ciaocloud/ciao/cluster/stream"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
@@ -93,6 +94,7 @@ type node struct {
 	tun     string // the device of taps, if it is not where machines have it
 	revoked *certs.Revocations
 	logger  *slog.Logger
+	trash   *trash.Trash
 }
 
 // lasting is the network of a node, with what it does all the time.
@@ -120,11 +122,15 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 	if err != nil {
 		return err
 	}
+	if n.trash, err = trash.Open(volumes, n.logger); err != nil {
+		return err
+	}
 	tasks, err := n.worker(volumes, disks, drivers)
 	if err != nil {
 		return err
 	}
 	service, err := launcher.New(launcher.Config{
+		Trash:  n.trash,
 		Worker: tasks,
 		Link:   n.link, Directory: n.Config.Launcher.Directory, Drivers: drivers, Network: network, Watch: n.watch(network), Streams: n.streams, Images: images, Revocations: n.revoked, Storage: volumes, Ceph: disks,
 		Secrets: client.Node{Transport: n.streams.HTTP()}.Secrets, SecretStore: n.secretStore(),

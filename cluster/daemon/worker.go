@@ -19,6 +19,7 @@ func (n node) worker(volumes *local.Driver, disks storage.Driver, drivers []driv
 	}
 	return worker.New(worker.Config{
 		Volumes:   volumes,
+		Trash:     n.trash,
 		Ceph:      disks,
 		Sandbox:   box,
 		Drivers:   drivers,

@@ -57,3 +57,15 @@ type DiskCopies struct {
 type DiskCopier interface {
 	CopyDisks(ctx context.Context, id string, copies DiskCopies) (pause time.Duration, err error)
 }
+
+// Relinquisher is a driver whose instances' own data can be kept after they are deleted.
+type Relinquisher interface {
+	// Relinquish lists the data of an instance that is about to be deleted, without empty
+	// directories and unwritten disks. The instance may still write to it until Delete. The caller
+	// renames the files, and after a crash calls Relinquish again for the rest.
+	Relinquish(ctx context.Context, id, tenant string) ([]storage.Remains, error)
+
+	// Annex returns a directory on the file system of those files, which only root can enter. It
+	// lasts until the node is removed.
+	Annex(ctx context.Context) (string, error)
+}

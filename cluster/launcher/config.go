@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/trash"
 )
 
 // Config configures a launcher. Link, Directory, Drivers and Network are required.
@@ -47,6 +48,8 @@ type Config struct {
 	Revocations Revocations
 	// Storage keeps the node's own volumes; nil if the node has none.
 	Storage storage.Driver
+	// Trash deletes data, and keeps it for a while. It belongs to Storage; nil erases at once.
+	Trash *trash.Trash
 	// Ceph keeps volumes in Ceph; nil if the node does not reach it. It must also be a
 	// storage.Fencer if other nodes can have the same volumes.
 	Ceph storage.Driver

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/payload"
 )
 
 // engine watches one driver. It passes changes on to the owners. After the driver's engine was
@@ -187,6 +188,7 @@ func (l *Launcher) adopt(kind cluster.Kind, statuses []driver.Status) {
 		l.logger.Info("removing a carrier that has no record", "instance", status.ID, "kind", kind)
 		o := l.newOwner(record{ID: status.ID, Kind: kind, Generation: status.Generation})
 		o.orphan = true
+		o.record.dispose(payload.Disposal{})
 		o.machine.setWanted(cluster.WantDeleted, status.Generation)
 		l.report(o, o.report())
 		l.run(o)

@@ -121,6 +121,9 @@ func (l *Launcher) work(ctx context.Context) {
 	l.group.Go(func() { l.watchReach(ctx) })
 	l.group.Go(func() { l.deliver(ctx) })
 	l.group.Go(func() { l.sample(ctx) })
+	if l.config.Trash != nil {
+		l.group.Go(func() { l.config.Trash.Run(ctx, l.outbox.inventoryChanged) })
+	}
 }
 
 // run starts an owner. l.mu is held.
@@ -136,6 +139,7 @@ func (l *Launcher) retire(o *owner) {
 	l.report(o, payload.InstanceReport{})
 	delete(l.owners, o.id)
 	l.tombstones.add(o.id, o.machine.generation, o.used)
+	l.tombstones.describe(&o.record)
 	l.reportGone(o.id, o.machine.generation)
 	l.mu.Unlock()
 	wishes, _ := o.box.take()

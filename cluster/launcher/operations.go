@@ -115,7 +115,7 @@ func (j *job) do(ctx context.Context) (status driver.Status, err error) {
 			err = j.fillVolumes(ctx)
 		}
 		if err == nil {
-			err = j.driver.Delete(ctx, j.record.ID)
+			err = j.discardCarrier(ctx)
 		}
 		if err == nil {
 			err = j.dropVolumes(ctx)
@@ -154,6 +154,7 @@ func (j *job) create(ctx context.Context) error {
 			j.launcher.logger.Debug("start cancelled while it waited for a free slot", "instance", j.record.ID, "error", err)
 		}
 	}
+	j.launcher.config.Trash.Relieve(ctx)
 	instance := j.instance()
 	var err error
 	if instance.Image, err = j.image(ctx, tell); err != nil {

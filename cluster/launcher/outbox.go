@@ -94,6 +94,9 @@ func (o *outbox) traced(way payload.Trace) {
 	})
 }
 
+// inventoryChanged sends the inventory to all controllers.
+func (o *outbox) inventoryChanged() { o.change(func() { o.all, o.asked = true, nil }) }
+
 func (o *outbox) statusChanged() { o.change(func() { o.status = true }) }
 
 // report replaces an instance's waiting report, and drops its progress, which is outdated.

@@ -157,6 +157,7 @@ func (o *owner) follow(ctx context.Context, w command) {
 	case w.want == cluster.WantDeleted && !o.orphan:
 		o.noteLastVolumes(w.removal.Volumes)
 		o.spareVolumes(w.removal)
+		o.record.dispose(w.removal.Disposal)
 	}
 	if refused != nil {
 		o.act(ctx, o.machine.refuse(w.generation, refused.reason, refused.retry))
@@ -174,6 +175,7 @@ func (o *owner) accept(s *payload.Start) *refusal {
 	next.Changed, next.Heard, next.Check, next.Launched = nil, false, "", false
 	next.SecretsAt, next.Peers, next.Root = s.SecretsAt, s.Peers, s.Root
 	next.Restarts, next.Row, next.Again = 0, 0, time.Time{}
+	next.Disposal = disposal{}
 	next.Boot, next.Settled, next.ExitCode, next.Reason, next.Failure, next.Retry = "", "", nil, "", "", false
 	if err := o.launcher.records.save(&next, true); err != nil {
 		return &refusal{bounded("the node cannot write the instance's record: " + err.Error()), true}

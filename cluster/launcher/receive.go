@@ -145,7 +145,13 @@ func (l *Launcher) revoke(body payload.Revoke) {
 // reportGone reports an instance that is not here, with the volumes that it may have left. l.mu is
 // held.
 func (l *Launcher) reportGone(instance string, generation uint64) {
-	l.outbox.report(payload.InstanceReport{Instance: instance, Generation: generation, State: cluster.Gone, Volumes: l.tombstones.byInstance[instance].volumes})
+	l.outbox.report(payload.InstanceReport{
+		Instance:   instance,
+		Generation: generation,
+		State:      cluster.Gone,
+		Volumes:    l.tombstones.byInstance[instance].volumes,
+		Kept:       l.keptOf(instance),
+	})
 }
 
 // startingReport tells the controller at once whether its start was accepted.

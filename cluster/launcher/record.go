@@ -40,6 +40,8 @@ type record struct {
 	Root      uint64 `json:"root,omitempty"`  // see cluster.Instance
 	// the volumes to create the carrier with once more before it is deleted; see fillVolumes
 	Fill []payload.Volume `json:"fill,omitempty"`
+	// of an instance that is being deleted
+	Disposal disposal `json:"disposal,omitzero"`
 	// how the last change of each volume ended, in this generation
 	Changed   map[string]changeResult `json:"changed,omitempty"`
 	Subnet    string                  `json:"subnet,omitempty"`

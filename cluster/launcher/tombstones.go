@@ -1,5 +1,7 @@
 package launcher
 
+import "github.com/ciaocloud/ciao/cluster/payload"
+
 // tombstones remembers recently deleted instances, so that a start that arrives after its delete is
 // ignored, and so that the controller can ask again for the volumes that they left.
 type tombstones struct {
@@ -10,6 +12,9 @@ type tombstones struct {
 type tombstone struct {
 	generation uint64
 	volumes    []string // that the instance may have written to
+	// whose its volumes were, in case they turn out to be strays
+	tenant string
+	had    []payload.Volume
 }
 
 const maxTombstones = 4096
@@ -21,15 +26,24 @@ func (t *tombstones) add(instance string, generation uint64, volumes []string) {
 		if volumes == nil {
 			volumes = before.volumes
 		}
-		t.byInstance[instance] = tombstone{max(before.generation, generation), volumes}
+		before.generation, before.volumes = max(before.generation, generation), volumes
+		t.byInstance[instance] = before
 		return
 	}
 	if len(t.order) == maxTombstones {
 		delete(t.byInstance, t.order[0])
 		t.order = t.order[1:]
 	}
-	t.byInstance[instance] = tombstone{generation, volumes}
+	t.byInstance[instance] = tombstone{generation: generation, volumes: volumes}
 	t.order = append(t.order, instance)
+}
+
+// describe notes the tenant and volumes of an instance that has just been added.
+func (t *tombstones) describe(r *record) {
+	if one := t.byInstance[r.ID]; len(r.Volumes) > 0 {
+		one.tenant, one.had = r.Tenant, r.Volumes
+		t.byInstance[r.ID] = one
+	}
 }
 
 // covers says whether that generation of the instance has been deleted.

@@ -28,8 +28,8 @@ func (l *Launcher) volumesHere(ctx context.Context) []string {
 
 // deleteStray deletes a volume that the controller does not know, unless an instance here has it.
 // The controller deletes an unknown instance before it deletes that instance's volumes.
-func (l *Launcher) deleteStray(id string) {
-	keeper := l.config.Storage
+func (l *Launcher) deleteStray(o payload.VolumeOrder) {
+	id, keeper := o.Volume.ID, l.config.Storage
 	if keeper == nil {
 		return
 	}
@@ -45,12 +45,15 @@ func (l *Launcher) deleteStray(id string) {
 	case has:
 		report.State = cluster.VolumeAttached
 	default:
-		if err := keeper.Delete(l.life, id); err != nil {
+		if report.Kept, err = l.discardVolume(l.life, o); err != nil {
 			report.State, report.Reason = cluster.VolumeFailed, bounded(err.Error())
 			l.logger.Error("cannot delete a volume that the controller does not know; retrying", "volume", id, "error", err)
 			break
 		}
-		l.logger.Warn("deleted a volume that the controller does not know", "volume", id)
+		l.logger.Warn("deleted a volume that the controller does not know", "volume", id, "deletion", report.Kept)
+		if report.Kept != "" {
+			report.Tenant, report.Was = l.formerUse(id)
+		}
 	}
 	l.reportVolume(report)
 }

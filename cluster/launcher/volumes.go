@@ -36,14 +36,11 @@ func (l *Launcher) orderVolume(o payload.VolumeOrder) {
 	l.group.Go(func() {
 		defer l.busy.Delete(o.Volume.ID)
 		if o.Stray {
-			l.deleteStray(o.Volume.ID)
+			l.deleteStray(o)
 			return
 		}
 		report := payload.VolumeReport{Volume: o.Volume.ID, State: cluster.VolumeAvailable}
-		if o.Delete {
-			report.State = cluster.VolumeGone
-		}
-		if err := l.followOrder(l.life, o); err != nil {
+		if err := l.followOrder(l.life, o, &report); err != nil {
 			if l.life.Err() != nil || errors.Is(err, cluster.ErrUnavailable) {
 				return // the controller asks again
 			}
@@ -59,17 +56,15 @@ func (l *Launcher) reportVolume(report payload.VolumeReport) {
 	}
 }
 
-func (l *Launcher) followOrder(ctx context.Context, o payload.VolumeOrder) error {
+func (l *Launcher) followOrder(ctx context.Context, o payload.VolumeOrder, report *payload.VolumeReport) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, l.config.scaled(volumeLimit))
 	defer cancel()
 	if o.Delete {
-		keeper, err := l.keeperOf(o.Volume)
-		if err != nil {
-			return err
-		}
-		return keeper.Delete(ctx, o.Volume.ID)
+		report.State = cluster.VolumeGone
+		report.Kept, err = l.discardVolume(ctx, o)
+		return err
 	}
-	_, err := l.makeVolume(ctx, o.Volume, func(string) {})
+	_, err = l.makeVolume(ctx, o.Volume, func(string) {})
 	return err
 }
 
@@ -131,7 +126,13 @@ func (l *Launcher) fillVolume(ctx context.Context, keeper storage.Driver, v payl
 		}
 		origin.Image = &storage.Image{Path: path, Format: v.Image.Content.Format}
 	}
-	return keeper.Create(ctx, storage.Volume{ID: v.ID, Content: v.Content, SizeMiB: v.SizeMiB}, origin)
+	create := func() error {
+		return keeper.Create(ctx, storage.Volume{ID: v.ID, Content: v.Content, SizeMiB: v.SizeMiB}, origin)
+	}
+	if v.Storage == cluster.StorageCeph {
+		return create()
+	}
+	return l.config.Trash.WithRoom(ctx, create)
 }
 
 // volumes prepares the instance's volumes.

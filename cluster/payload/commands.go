@@ -115,6 +115,10 @@ type VolumeOrder struct {
 	Change *VolumeChange `cbor:"3,keyasint,omitempty"`
 	// with Delete: the controller does not know the volume
 	Stray bool `cbor:"4,keyasint,omitempty"`
+
+	Disposal Disposal `cbor:"110,keyasint,omitzero"` // with Delete
+	// with Delete: the id under which the data is kept; default the volume's
+	Deletion string `cbor:"111,keyasint,omitempty"`
 }
 
 // VolumeChange attaches a volume to a running instance, or detaches it. If the instance does not
@@ -152,6 +156,8 @@ type Delete struct {
 	// instance that never ran. Others were detached since its start, and may hold data by now.
 	Listed bool     `cbor:"11,keyasint,omitempty"`
 	Unused []string `cbor:"12,keyasint,omitempty"`
+
+	Disposal Disposal `cbor:"110,keyasint,omitzero"` // of its own data
 }
 
 // Configure is the wanted state of the receiver's networks: the one subnet of a CNCI (controller →

@@ -76,6 +76,8 @@ type Inventory struct {
 	Parts int `cbor:"5,keyasint,omitempty"`
 	// ids of the node's volumes; each part has some of them
 	Volumes []string `cbor:"6,keyasint,omitempty"`
+	// ids of deletions that the node has erased early, to make room; each part has some of them
+	Evicted []string `cbor:"110,keyasint,omitempty"`
 }
 
 // InstanceReport is the state of one instance, in the body of InstanceState (agent, netagent →
@@ -104,6 +106,8 @@ type InstanceReport struct {
 	Check Verdict `cbor:"30,keyasint,omitzero"`
 	// of Reason, if the start has failed or is being retried
 	Cause cluster.Cause `cbor:"70,keyasint,omitempty"`
+	// of an instance that is gone: its own data, if that is in the node's trash
+	Kept *Kept `cbor:"110,keyasint,omitempty"`
 }
 
 // VolumeReport is the state of one volume, in the body of VolumeState (agent → controllers).
@@ -118,6 +122,12 @@ type VolumeReport struct {
 	Revision uint64              `cbor:"4,keyasint,omitempty"` // of a VolumeChange
 	// answers an order about a stray
 	Stray bool `cbor:"5,keyasint,omitempty"`
+
+	// of one that is gone: the id of its deletion, if its data is in the node's trash
+	Kept string `cbor:"110,keyasint,omitempty"`
+	// of a kept stray, if the node knows them: its tenant and description
+	Tenant string  `cbor:"111,keyasint,omitempty"`
+	Was    *Volume `cbor:"112,keyasint,omitempty"`
 }
 
 // Progress says how far a start has come (agent, netagent → controllers).

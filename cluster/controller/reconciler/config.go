@@ -40,6 +40,8 @@ type Config struct {
 	Overcommit cluster.Overcommit
 	// SharedPorts says that published ports are ports of the machines; see controller.Config.
 	SharedPorts bool
+	// KeepDeleted is how long deleted data is kept; zero erases it at once.
+	KeepDeleted time.Duration
 	// Domain is the DNS domain of tenants' instances; empty is DefaultDomain.
 	Domain string
 	// MaxEvents is how many events are kept of each owner; 0 is DefaultMaxEvents.

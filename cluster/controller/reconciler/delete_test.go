@@ -28,7 +28,7 @@ func TestDeleteListsOnlyVolumesWithoutDataOnTheNode(t *testing.T) {
 		return err
 	})
 	require.NoError(t, err)
-	command := newDelete(db.Latest(), "here", "i", 1)
+	command := newDelete(db.Latest(), "here", "i", 1, 0)
 	if slices.Sort(command.Unused); !command.Listed || !slices.Equal(command.Unused, []string{"made-elsewhere", "new"}) {
 		t.Errorf("got %+v", command)
 	}

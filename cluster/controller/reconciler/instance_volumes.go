@@ -56,7 +56,7 @@ func releaseCopies(tx store.Tx, instance string) (released []string, err error) 
 // they are collected as strays after their instance is deleted.
 func (r *Reconciler) deleteCopies(node string, ids []string) {
 	for _, id := range ids {
-		r.order(ssntp.Volume, node, payload.VolumeOrder{Volume: payload.Volume{ID: id}, Delete: true, Stray: true})
+		r.order(ssntp.Volume, node, payload.VolumeOrder{Volume: payload.Volume{ID: id}, Delete: true, Stray: true, Disposal: payload.Disposal{Purge: true}})
 	}
 }
 
@@ -115,7 +115,7 @@ func (r *Reconciler) volumesOn(view store.Reader, instance string) (all []payloa
 // was attached to a stopped instance only with the next command, and this one is its last chance to
 // copy the covered files. An instance that only moves takes its volumes along instead.
 func (r *Reconciler) deleteOf(view store.Reader, i cluster.Instance) payload.Delete {
-	command := newDelete(view, i.Node, i.ID, i.Generation)
+	command := newDelete(view, i.Node, i.ID, i.Generation, r.keep)
 	if i.Desired != cluster.WantDeleted || !i.Bound {
 		return command
 	}

@@ -14,6 +14,7 @@ func (r *Reconciler) inventory(node string, body payload.Inventory, came time.Ti
 		r.nodeArrived(node, body.State, body.Node)
 	}
 	r.inspectVolumes(node, body.Volumes)
+	r.edits = append(r.edits, forgetEvicted(r.store.Latest(), node, body.Evicted)...)
 	known := r.node(node)
 	if body.Part == 0 || known.parts == nil {
 		known.parts = map[int][]payload.InstanceReport{}

@@ -174,6 +174,9 @@ func (r *Reconciler) notPlaced(body payload.PlacementFailure, now time.Time) {
 // report records what a node says of one instance; came is when the report arrived.
 func (r *Reconciler) report(node string, report payload.InstanceReport, came time.Time) {
 	r.edits = append(r.edits, edit{cost: reportCost, apply: func(tx store.Tx) (func(), error) {
+		if err := r.keep.recordInstance(tx, node, report); err != nil {
+			return nil, err
+		}
 		before, err := state.Instances.Get(tx, report.Instance)
 		if err != nil {
 			restored := state.Restored(tx)
@@ -273,7 +276,7 @@ func (r *Reconciler) deleteOrphan(node string, report payload.InstanceReport) {
 	r.meter.Count(func(n *state.Counters) { n.Orphans++ })
 	r.log.Info("a node has an instance that is not its own; it is told to delete it",
 		slog.String("node", node), slog.String("instance", report.Instance), slog.String("state", string(report.State)))
-	r.order(ssntp.Delete, node, newDelete(r.store.Latest(), node, report.Instance, report.Generation))
+	r.order(ssntp.Delete, node, newDelete(r.store.Latest(), node, report.Instance, report.Generation, r.keep))
 }
 
 func (r *Reconciler) nodeConnected(body payload.NodeConnected) {

@@ -30,6 +30,7 @@ type Reconciler struct {
 	timing      Timing
 	authority   *certs.Authority
 	overcommit  cluster.Overcommit
+	keep        retention
 	sharedPorts bool
 	domain      string
 	maxEvents   int
@@ -79,7 +80,7 @@ func New(config Config) (*Reconciler, error) {
 	return &Reconciler{
 		store: config.Store, box: newMailbox(), timing: config.Timing.withDefaults(), authority: config.Authority,
 		overcommit: cmp.Or(config.Overcommit, cluster.DefaultOvercommit()), sharedPorts: config.SharedPorts, domain: cmp.Or(config.Domain, DefaultDomain), maxEvents: cmp.Or(config.MaxEvents, DefaultMaxEvents),
-		address: config.Address, lone: config.Lone, revocations: config.Revocations, leads: config.Leads,
+		address: config.Address, lone: config.Lone, revocations: config.Revocations, leads: config.Leads, keep: retention(config.KeepDeleted),
 		meter: cmp.Or(config.Meter, &state.Meter{}), log: cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
 		memories: map[string]*memory{}, nodes: map[string]*node{}, networks: map[string]*network{}, cncis: map[string]string{},
 		version: rand.Uint64() >> 1, doubted: map[string]bool{}, intake: newIntake(), agenda: agenda{staying: map[string]bool{}},

@@ -103,7 +103,7 @@ func (r *Reconciler) deleteStrays(node string, ids []string) {
 			r.meter.Count(func(n *state.Counters) { n.StrayVolumes++ })
 		}
 		known.strays[id] = true
-		r.order(ssntp.Volume, node, payload.VolumeOrder{Volume: payload.Volume{ID: id}, Delete: true, Stray: true})
+		r.order(ssntp.Volume, node, r.keep.strayOrder(r.store.Latest(), node, id))
 	}
 	if len(ids) == maxStrays {
 		r.inspectAgain(node)
@@ -118,6 +118,9 @@ func (r *Reconciler) inspectAgain(node string) {
 // strayReport logs what became of a stray volume. If an unknown instance still has the volume, the
 // node is told again later.
 func (r *Reconciler) strayReport(node string, report payload.VolumeReport) {
+	if report.Kept != "" {
+		r.edits = append(r.edits, edit{cost: 4, apply: func(tx store.Tx) (func(), error) { return nil, r.keep.recordStray(tx, node, report) }})
+	}
 	level, what := slog.LevelInfo, "a node has deleted an unknown volume"
 	switch report.State {
 	case cluster.VolumeAttached:

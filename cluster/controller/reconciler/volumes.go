@@ -67,11 +67,14 @@ func (r *Reconciler) tendVolumes(view store.Reader, now time.Time) {
 		if err != nil || !unfinished(v) {
 			continue
 		}
-		if v.State == cluster.VolumeDeleting && !v.Shared() && (v.Node == "" || lostForGood(view, v.Node)) {
+		if v.State == cluster.VolumeDeleting && (r.keep.inCeph(v) || !v.Shared() && (v.Node == "" || lostForGood(view, v.Node))) {
 			r.removeVolume(id)
 			continue
 		}
 		order := payload.VolumeOrder{Volume: r.volumeOf(v, v.Place), Delete: v.State == cluster.VolumeDeleting}
+		if order.Delete {
+			order.Disposal, order.Deletion = r.keep.disposal(r.keep.keeps(v)), deletionID(v, v.Node)
+		}
 		node := v.Node
 		switch {
 		case v.State.Changing():
@@ -126,12 +129,12 @@ func (r *Reconciler) editVolume(id string, change func(store.Tx, *cluster.Volume
 }
 
 func (r *Reconciler) removeVolume(id string) {
-	r.edits = append(r.edits, edit{cost: 3, apply: func(tx store.Tx) (func(), error) {
+	r.edits = append(r.edits, edit{cost: 5, apply: func(tx store.Tx) (func(), error) {
 		v, err := state.Volumes.Get(tx, id)
 		if err != nil || v.State != cluster.VolumeDeleting {
 			return nil, nil
 		}
-		return nil, removeVolume(tx, v)
+		return nil, errors.Join(removeVolume(tx, v), r.keep.recordUnreported(tx, v))
 	}})
 }
 
@@ -152,7 +155,7 @@ func (r *Reconciler) volumeReport(node string, report payload.VolumeReport) {
 		after, what := recordVolume(before, node, report)
 		switch {
 		case what == removed:
-			return nil, removeVolume(tx, before)
+			return nil, errors.Join(removeVolume(tx, before), r.keep.recordVolume(tx, report.Kept, before, node))
 		case what == changed && before.State.Changing():
 			return nil, putChange(tx, before, after)
 		case what == changed:

@@ -24,6 +24,8 @@ type Site struct {
 	Disks cluster.Storage
 	// Volatile says that the store is in memory, so that a restart deletes all volumes.
 	Volatile bool
+	// KeepDeleted is how long deleted data is kept; zero erases it at once.
+	KeepDeleted time.Duration
 }
 
 // Template is a request for instances. Get one from [Site.Template] or [Site.Replacement].
@@ -149,6 +151,7 @@ func (t Template) batch(now time.Time) cluster.Batch {
 	i.Desired, i.State, i.Generation = cluster.WantActive, cluster.Pending, 1
 	i.Node, i.Bound, i.Underlay, i.Explanation = "", false, netip.Addr{}, ""
 	i.ImageVolumes, i.Root = "", 0
+	i.Purge = false
 	i.Probe, i.Check, i.AgentLost = cluster.Verdict{}, cluster.Verdict{}, time.Time{}
 	i.Reason, i.Cause, i.Refusals, i.ExitCode, i.Restarts = "", "", nil, nil, 0
 	i.Replaces, i.Replacement, i.Retired = "", "", false

@@ -44,9 +44,10 @@ var Snapshots = own(Noun[cluster.Snapshot]{
 var Deletions = own(Noun[cluster.Deletion]{
 	Table:   "deletions",
 	Word:    "deletion",
-	Meta:    func(d cluster.Deletion) Meta { return Meta{ID: d.ID, Tenant: d.Tenant} },
+	Meta:    deletionMeta,
 	Bound:   Bound{Rows: 1000, Bytes: 16 << 20},
 	Cascade: DeleteWithTenant,
+	Disown:  Purged,
 	Indexes: []store.Index[cluster.Deletion]{
 		index(ByNode, func(d cluster.Deletion) string { return d.Node }),
 		subjectIndex(func(d cluster.Deletion) cluster.Subject { return d.Subject }),

@@ -52,6 +52,9 @@ type Noun[T any] struct {
 	Bound   Bound // the most that one tenant may store
 	Cascade Cascade
 
+	// Disown, if not nil, replaces a row that is deleted with its tenant by a hidden one without a
+	// tenant, because a loop has yet to clean up after it.
+	Disown func(T) T
 	// Shared lets the operator own rows too. A tenant's own name hides a public one.
 	Shared bool
 	// Indexes are added to ByTenant and ByName.

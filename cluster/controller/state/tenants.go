@@ -57,7 +57,12 @@ func (o *Owned[T]) removeSome(tx store.Tx, tenant string, most int) (removed int
 		return 0, nil
 	}
 	for row := range o.By(tx, ByTenant, tenant) {
-		if err := o.Remove(tx, row); err != nil {
+		if o.noun.Disown != nil {
+			err = o.Put(tx, o.noun.Disown(row))
+		} else {
+			err = o.Remove(tx, row)
+		}
+		if err != nil {
 			return 0, err
 		}
 		if removed++; removed == most {

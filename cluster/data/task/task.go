@@ -23,6 +23,8 @@ type Request struct {
 
 	Restore *Restore `json:"restore,omitempty"`
 
+	Purge *Purge `json:"purge,omitempty"`
+
 	Backup *Backup `json:"backup,omitempty"`
 
 	Maintain *Maintain `json:"maintain,omitempty"`

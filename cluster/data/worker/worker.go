@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/cluster/storage/trash"
 )
 
 // Config configures a worker. Volumes and Sandbox are required.
@@ -24,6 +25,8 @@ type Config struct {
 	Ceph    storage.Driver // nil if the node does not reach Ceph
 	Sandbox *sandbox.Sandbox
 	Drivers []driver.Driver
+
+	Trash *trash.Trash // nil keeps no deleted data
 
 	TimeScale float64      // multiplies every deadline; default 1
 	Logger    *slog.Logger // nil logs nothing
@@ -59,6 +62,9 @@ func (w *Worker) Run(ctx context.Context, host driver.Host, request task.Request
 
 	case request.Restore != nil:
 		return j.restore(ctx, *request.Restore)
+
+	case request.Purge != nil:
+		return task.Result{}, j.purge(ctx, *request.Purge)
 
 	case request.Backup != nil:
 		return j.backup(ctx, *request.Backup)

@@ -44,6 +44,9 @@ func (d *Driver) Clean(ctx context.Context) error {
 	if err := d.forgetAllKept(ctx); err != nil {
 		return err
 	}
+	if err := d.removeVolumes(ctx, []ownVolume{{Name: d.annexName(), Target: "the trash"}}); err != nil {
+		return err
+	}
 	if err := d.images.dropAll(ctx); err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/cluster/edge/edgeapi"
+	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/internal/statefile"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -128,6 +129,14 @@ func (g *Guard) refusal(id string) error {
 		return cluster.WithCause(edgeapi.Errorf(cluster.ErrUnavailable, "%s", reason), edgeapi.CauseDisk)
 	}
 	return nil
+}
+
+// Relinquish keeps nothing of a guest, because deleted data would not count against the offer.
+func (g *Guard) Relinquish(ctx context.Context, id, tenant string) ([]storage.Remains, error) {
+	if tenant == g.config.Tenant() {
+		return nil, nil
+	}
+	return g.Driver.Relinquish(ctx, id, tenant)
 }
 
 // Delete also releases a guest's share of the offer.

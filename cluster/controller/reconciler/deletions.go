@@ -1,0 +1,173 @@
+package reconciler
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// retention is how long deleted data is kept; zero keeps none. Its methods tell nodes what to keep,
+// and record what they have kept. Package deletion does the rest.
+type retention time.Duration
+
+func (keep retention) disposal(kept bool) payload.Disposal {
+	if !kept || keep == 0 {
+		return payload.Disposal{Purge: true}
+	}
+	return payload.Disposal{Keep: time.Duration(keep)}
+}
+
+// ofInstance is the disposal of an instance's own data, also if the store does not know it.
+func (keep retention) ofInstance(view store.Reader, id string) payload.Disposal {
+	i, err := state.Instances.Get(view, id)
+	return keep.disposal(err != nil || state.KeepsOwnData(i, time.Duration(keep)))
+}
+
+func (keep retention) keeps(v cluster.Volume) bool { return state.KeepsVolume(v, time.Duration(keep)) }
+
+// inCeph reports whether a volume is deleted without a node, because its image stays.
+func (keep retention) inCeph(v cluster.Volume) bool { return v.Shared() && v.Made && keep.keeps(v) }
+
+// deletionID is the same for each repetition of an order. An undeleted volume has a new token.
+func deletionID(v cluster.Volume, node string) string {
+	return uuid.NewSHA1(uuid.Nil, fmt.Appendf(nil, "%s/%s/%d", v.ID, node, v.Token)).String()
+}
+
+// strayOrder deletes a volume that a node should not have. If it was deleted while the node was
+// away, its deletion is recorded already.
+func (keep retention) strayOrder(view store.Reader, node, id string) payload.VolumeOrder {
+	order := payload.VolumeOrder{Volume: payload.Volume{ID: id}, Delete: true, Stray: true, Deletion: uuid.NewString(), Disposal: keep.disposal(true)}
+	for d := range state.Deletions.By(view, state.ByOriginal, id) {
+		if d.Node == node && d.Subject.Instance == nil {
+			order.Deletion, order.Disposal = d.ID, keep.disposal(!d.Purging)
+		}
+	}
+	return order
+}
+
+// recordVolume records that a node, or Ceph, keeps the data of a volume.
+func (keep retention) recordVolume(tx store.Tx, id string, v cluster.Volume, node string) error {
+	if v.Shared() {
+		node = ""
+	}
+	part := cluster.Part{Role: cluster.PartVolume, Volume: v.ID, Name: v.Name, Content: v.Content, Storage: v.Storage, SizeMiB: v.SizeMiB}
+	d := cluster.Deletion{ID: id, Tenant: v.Tenant, Node: node, Subject: cluster.Subject{Volumes: []cluster.Volume{v}}, Parts: []cluster.Part{part}}
+	return keep.record(tx, d, keep.keeps(v))
+}
+
+// recordUnreported records the data of a volume that is removed without an order: in Ceph, or on a
+// lost node, which deletes it as a stray if it returns.
+func (keep retention) recordUnreported(tx store.Tx, v cluster.Volume) error {
+	if !keep.inCeph(v) && !(v.Made && v.Node != "" && state.NodeHas(tx, v.Node, cluster.FeatureUndelete)) {
+		return nil
+	}
+	return keep.recordVolume(tx, deletionID(v, v.Node), v, v.Node)
+}
+
+// recordStray records a stray that a node has kept, if its tenant is known.
+func (keep retention) recordStray(tx store.Tx, node string, report payload.VolumeReport) error {
+	v, err := state.Volumes.Get(tx, report.Volume)
+	if was := report.Was; err != nil {
+		if was == nil || !cluster.ValidID(report.Volume) || was.SizeMiB < 1 || was.SizeMiB > cluster.MaxVolumeMiB {
+			return nil
+		}
+		v = cluster.Volume{ID: report.Volume, Tenant: report.Tenant, Content: cluster.ContentFiles, SizeMiB: was.SizeMiB}
+		if was.Content == cluster.ContentDisk {
+			v.Content = was.Content
+		}
+		if was.Name != v.ID && cluster.ValidName(was.Name) {
+			v.Name = was.Name
+		}
+	}
+	v.Storage = cluster.StorageLocal
+	return keep.recordVolume(tx, report.Kept, v, node)
+}
+
+// maxParts bounds the parts that a node may report of one instance.
+const maxParts = 1024
+
+// recordInstance records the own data that a node has kept of an instance that is gone there. Call
+// it before the instance loses its volumes.
+func (keep retention) recordInstance(tx store.Tx, node string, report payload.InstanceReport) error {
+	kept := report.Kept
+	if kept == nil || len(kept.Parts) == 0 {
+		return nil
+	}
+	i, err := state.Instances.Get(tx, report.Instance)
+	if err != nil {
+		if kept.Spec == nil || kept.Spec.Validate() != nil || !cluster.ValidName(kept.Name) || !cluster.ValidID(report.Instance) {
+			return nil
+		}
+		i = cluster.Instance{ID: report.Instance, Name: kept.Name, Tenant: kept.Tenant, Kind: kept.Spec.Kind, Spec: *kept.Spec}
+		for image := range state.Images.List(tx, cmp.Or(kept.Tenant, "unknown")) {
+			if kept.Image != nil && image.ID == kept.Image.ID {
+				i.Image = new(image.Content())
+			}
+		}
+	}
+	d := cluster.Deletion{ID: kept.Deletion, Tenant: i.Tenant, Node: node, Subject: cluster.Subject{Instance: &i}}
+	for _, m := range state.MountsOf(tx, i.ID) {
+		m.Volume.SetMounts([]cluster.VolumeMount{{Instance: i.ID, Place: m.Place}})
+		m.Volume.LastMounts = nil
+		d.Subject.Volumes = append(d.Subject.Volumes, m.Volume)
+	}
+	for k, p := range kept.Parts[:min(len(kept.Parts), maxParts)] {
+		part := cluster.Part{ID: state.Clip(p.ID), Role: cluster.PartRole(state.Clip(string(p.Role))), Target: p.Target, Content: cluster.ContentFor(i.Kind)}
+		if k == min(len(kept.Parts), maxParts)-1 { // they share what the instance had reserved
+			part.SizeMiB = i.Spec.Requirements.DiskMiB
+		}
+		d.Parts = append(d.Parts, part)
+	}
+	return keep.record(tx, d, state.KeepsOwnData(i, time.Duration(keep)))
+}
+
+// record stores a deletion once, whatever the tenant's bounds. One that is not wanted is purged: its
+// node was told to keep it before the user asked to purge it.
+func (keep retention) record(tx store.Tx, d cluster.Deletion, wanted bool) error {
+	if !cluster.ValidID(d.ID) || state.Deletions.Has(tx, d.ID) {
+		return nil
+	}
+	d.Deleted = time.Now().UTC()
+	d.Expires = d.Deleted.Add(time.Duration(keep))
+	if !state.Tenants.Has(tx, d.Tenant) {
+		return nil // the node erases it in time
+	}
+	if !wanted {
+		return state.Deletions.Put(tx, state.Purged(d))
+	}
+	noun, _, _ := d.Subject.Identify()
+	event := deletionEvent(d, cluster.Info, "DataKept", fmt.Sprintf("is kept until %s; `ciao undelete %s %s` brings it back.", d.Expires.Format(time.RFC3339), noun, d.ID))
+	return errors.Join(state.PutEvent(tx, event), state.Deletions.Put(tx, d))
+}
+
+// deletionEvent is an event whose message has the deleted data as its subject.
+func deletionEvent(d cluster.Deletion, severity cluster.Severity, reason, predicate string) cluster.Event {
+	noun, id, name := d.Subject.Identify()
+	event := cluster.Event{Severity: severity, Tenant: d.Tenant, Node: d.Node, Reason: reason}
+	event.Message = fmt.Sprintf("The deleted data of %s %s %s", noun, cmp.Or(name, id), predicate)
+	return event
+}
+
+// forgetEvicted returns the edits that remove the deletions which a node has erased early.
+func forgetEvicted(view store.Reader, node string, ids []string) (edits []edit) {
+	for _, id := range slices.DeleteFunc(ids, func(id string) bool { return !state.Deletions.Has(view, id) }) {
+		edits = append(edits, edit{cost: 3, apply: func(tx store.Tx) (func(), error) {
+			d, err := state.Deletions.Get(tx, id)
+			if err != nil || d.Node != node || d.Purging {
+				return nil, nil
+			}
+			event := deletionEvent(d, cluster.Warning, "DataPurged", "was erased early, because its node's disk is short of space.")
+			return nil, errors.Join(state.PutEvent(tx, event), state.Deletions.Delete(tx, id))
+		}})
+	}
+	return edits
+}

@@ -1,0 +1,98 @@
+package launcher
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/payload"
+)
+
+// All data that a user may have written is deleted here, through the trash.
+
+// discardVolume deletes a volume, and returns the id of its deletion if its data is kept. The
+// controller itself keeps volumes in Ceph, by not ordering their deletion.
+func (l *Launcher) discardVolume(ctx context.Context, o payload.VolumeOrder) (kept string, err error) {
+	keeper, err := l.keeperOf(o.Volume)
+	if err != nil {
+		return "", err
+	}
+	if l.config.Trash == nil || o.Volume.Storage == cluster.StorageCeph {
+		return "", keeper.Delete(ctx, o.Volume.ID)
+	}
+	deletion := cmp.Or(o.Deletion, o.Volume.ID)
+	if has, err := l.config.Trash.DiscardVolume(ctx, o.Volume.ID, deletion, o.Disposal.Period()); !has {
+		return "", err
+	}
+	return deletion, nil
+}
+
+// disposal says what becomes of the own data of an instance that is being deleted.
+type disposal struct {
+	payload.Disposal
+	Deletion string `json:"deletion,omitempty"` // id, so that a restarted launcher continues it
+}
+
+// hasOwnData reports whether an instance may have data outside its volumes and its scratch space.
+func (r *record) hasOwnData() bool {
+	return r.Kind == cluster.KindVM || r.Kind == cluster.KindContainer && r.ImageVolumes != cluster.NoImageVolumes
+}
+
+// dispose records a Delete's disposal.
+func (r *record) dispose(how payload.Disposal) {
+	if r.Disposal.Disposal = how; r.Disposal.Deletion == "" && !how.Purge {
+		r.Disposal.Deletion = uuid.NewString()
+	}
+}
+
+// discardCarrier deletes an instance's carrier, after it has moved the instance's own data to the
+// trash.
+func (j *job) discardCarrier(ctx context.Context) error {
+	r, bin := &j.record, j.launcher.config.Trash
+	if source, able := j.driver.(driver.Relinquisher); able && bin != nil && r.Disposal.Deletion != "" && !r.Disposal.Purge && r.hasOwnData() {
+		remains, err := source.Relinquish(ctx, r.ID, r.Tenant)
+		if err != nil {
+			return err
+		}
+		subject := &cluster.Instance{ID: r.ID, Name: r.Name, Tenant: r.Tenant, Kind: r.Kind, Spec: *r.Spec}
+		if r.Image != nil {
+			subject.Image = &r.Image.Content
+		}
+		deletion := cluster.Deletion{ID: r.Disposal.Deletion, Tenant: r.Tenant, Subject: cluster.Subject{Instance: subject}}
+		if err := bin.DiscardRemains(ctx, deletion, r.Disposal.Period(), remains, source.Annex); err != nil {
+			return driver.Classify(err)
+		}
+	}
+	return j.driver.Delete(ctx, r.ID)
+}
+
+// keptOf describes what the trash has of an instance; nil if nothing.
+func (l *Launcher) keptOf(instance string) *payload.Kept {
+	d, found := l.config.Trash.OfInstance(instance)
+	if !found {
+		return nil
+	}
+	i := d.Subject.Instance
+	kept := &payload.Kept{Deletion: d.ID, Tenant: d.Tenant, Name: i.Name, Kind: i.Kind, Spec: &i.Spec, Image: i.Image}
+	for _, p := range d.Parts {
+		kept.Parts = append(kept.Parts, payload.KeptPart{ID: p.ID, Role: p.Role, Target: p.Target})
+	}
+	return kept
+}
+
+// formerUse returns the tenant and description of a volume that a recently deleted instance had.
+func (l *Launcher) formerUse(id string) (tenant string, volume *payload.Volume) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, t := range l.tombstones.byInstance {
+		if at := slices.IndexFunc(t.had, func(v payload.Volume) bool { return v.ID == id }); at >= 0 {
+			v := t.had[at]
+			return t.tenant, &payload.Volume{ID: v.ID, Name: v.Name, Content: v.Content, SizeMiB: v.SizeMiB, Target: v.Target}
+		}
+	}
+	return "", nil
+}

@@ -1,0 +1,42 @@
+package payload
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// Disposal says what a node does with the data that it deletes. The zero value keeps it for
+// cluster.DefaultKeepDeleted. Nodes without cluster.FeatureUndelete always erase it.
+type Disposal struct {
+	Purge bool          `cbor:"1,keyasint,omitempty" json:"purge,omitempty"`
+	Keep  time.Duration `cbor:"2,keyasint,omitempty" json:"keep,omitempty"`
+}
+
+// Period is how long the data is kept; zero if it is erased at once.
+func (d Disposal) Period() time.Duration {
+	if d.Purge {
+		return 0
+	}
+	return cmp.Or(d.Keep, cluster.DefaultKeepDeleted)
+}
+
+// Kept describes the own data of an instance that is in a node's trash. It includes the instance,
+// which the controller may no longer know.
+type Kept struct {
+	Deletion string                `cbor:"1,keyasint"` // id
+	Tenant   string                `cbor:"2,keyasint"`
+	Name     string                `cbor:"3,keyasint"`
+	Kind     cluster.Kind          `cbor:"4,keyasint"`
+	Spec     *cluster.WorkloadSpec `cbor:"5,keyasint,omitempty"`
+	Image    *cluster.ImageContent `cbor:"6,keyasint,omitempty"`
+	Parts    []KeptPart            `cbor:"7,keyasint"`
+}
+
+// KeptPart is one disk or directory of Kept; see cluster.Part.
+type KeptPart struct {
+	ID     string           `cbor:"1,keyasint"`
+	Role   cluster.PartRole `cbor:"2,keyasint"`
+	Target string           `cbor:"3,keyasint,omitempty"`
+}

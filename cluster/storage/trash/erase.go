@@ -1,0 +1,262 @@
+package trash
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+const (
+	// checkEvery is the interval between checks of the free space, while the trash has entries.
+	checkEvery = 500 * time.Millisecond
+	// lateness lets the controller expire an entry first, and a last-minute undelete finish.
+	lateness = 10 * time.Minute
+	// The trash leaves a tenth of a disk free, or maxReserve if that is less.
+	maxReserve = 2 << 30
+)
+
+// Run erases what is purged or has expired, and keeps the reserve of each disk free, until ctx
+// ends. It calls evicted when Evicted has news.
+func (t *Trash) Run(ctx context.Context, evicted func()) {
+	for ctx.Err() == nil {
+		idle := t.expire(time.Now())
+		t.Relieve(ctx)
+		t.sweep(ctx, true)
+		t.mu.Lock()
+		news := t.unreported
+		t.unreported = false
+		t.mu.Unlock()
+		if news {
+			evicted()
+		}
+		next := time.After(checkEvery)
+		if idle {
+			next = nil
+		}
+		select {
+		case <-ctx.Done():
+		case <-t.wake:
+		case <-next:
+		}
+	}
+}
+
+// expire removes the entries that have expired, and reports whether there are no others.
+func (t *Trash) expire(now time.Time) (empty bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.entries {
+		if e.holds == 0 && now.After(e.expires.Add(lateness)) {
+			if err := t.remove(e); err != nil {
+				t.logger.Error("cannot remove expired data from the trash", "deletion", e.id, "error", err)
+				e.holds++ // until the next launcher
+			}
+		}
+	}
+	return len(t.entries) == 0
+}
+
+// Relieve makes room on every disk that has deleted data and lacks its reserve.
+func (t *Trash) Relieve(ctx context.Context) {
+	if t == nil {
+		return
+	}
+	var disks []disk
+	t.mu.Lock()
+	for _, e := range t.entries {
+		if !e.evicted && !slices.ContainsFunc(disks, func(d disk) bool { return d.device == e.disk.device }) {
+			disks = append(disks, e.disk)
+		}
+	}
+	t.mu.Unlock()
+	for _, d := range disks {
+		t.MakeRoom(ctx, d.path, 0)
+	}
+}
+
+// MakeRoom erases deleted data on the file system of an existing path, the oldest first, until
+// that has so many bytes free beside its reserve, or no deleted data is left.
+func (t *Trash) MakeRoom(ctx context.Context, path string, bytes int64) {
+	if t == nil {
+		return
+	}
+	short := func() bool {
+		s, err := t.statfs(path)
+		return err == nil && ctx.Err() == nil && s.lacks(bytes)
+	}
+	for short() {
+		if t.sweep(ctx, false) && short() {
+			flush(path) // Btrfs frees the space only then
+		}
+		if !short() || !t.evict(path, 1) {
+			return
+		}
+	}
+}
+
+// WithRoom calls do, which writes beside the volumes, and repeats it after erasing more and more
+// deleted data for as long as the disk is full.
+func (t *Trash) WithRoom(ctx context.Context, do func() error) error {
+	err := do()
+	for count := 1; t != nil && errors.Is(err, cluster.ErrNoCapacity) && ctx.Err() == nil; count *= 2 {
+		if evicted := t.evict(t.directory, count); !t.sweep(ctx, false) && !evicted {
+			break
+		}
+		err = do()
+	}
+	return err
+}
+
+// evict gives up the oldest entries on the file system of a path, and reports whether there were any.
+func (t *Trash) evict(path string, count int) (found bool) {
+	device := deviceOf(path)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for range count {
+		var oldest *entry
+		for _, e := range t.entries {
+			if !e.evicted && e.holds == 0 && e.disk.device == device && (oldest == nil || e.deleted.Before(oldest.deleted)) {
+				oldest = e
+			}
+		}
+		if oldest == nil {
+			break
+		}
+		t.logger.Warn("the disk is short of space, so deleted data is erased early", "deletion", oldest.id, "disk", path)
+		if err := t.condemn(t.path(oldest), oldest.name()+evictedSuffix); err != nil {
+			t.logger.Error("cannot erase deleted data", "deletion", oldest.id, "error", err)
+			break
+		}
+		oldest.evicted, t.unreported, found = true, true, true
+	}
+	return found
+}
+
+// sweep erases all debris, and reports whether there was any. In the background it does not wait
+// for that, so that a large tree does not delay the checks of the free space.
+func (t *Trash) sweep(ctx context.Context, background bool) (found bool) {
+	t.mu.Lock()
+	found = len(t.debris) > 0
+	t.mu.Unlock()
+	if !found {
+		return false
+	}
+	select {
+	case t.sweeping <- struct{}{}:
+	default:
+		if background {
+			return true // the sweep in progress continues with newer debris
+		}
+		select {
+		case t.sweeping <- struct{}{}:
+		case <-ctx.Done():
+			return true
+		}
+	}
+	done := make(chan struct{})
+	go func() { // os.RemoveAll cannot be cancelled, and the next launcher continues it
+		defer close(done)
+		t.eraseDebris()
+	}()
+	if !background {
+		select {
+		case <-done:
+		case <-ctx.Done():
+		}
+	}
+	return true
+}
+
+// eraseDebris releases t.sweeping when none is left. What cannot be erased is tried again by the
+// next launcher.
+func (t *Trash) eraseDebris() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for len(t.debris) > 0 {
+		name := t.debris[0]
+		t.mu.Unlock()
+		if err := erase(filepath.Join(t.directory, name), strings.HasSuffix(name, goneSuffix)); err != nil {
+			t.logger.Error("cannot erase deleted data", "directory", filepath.Join(t.directory, name), "error", err)
+		}
+		t.mu.Lock()
+		t.debris = t.debris[1:]
+	}
+	<-t.sweeping
+}
+
+// erase removes the content of an entry's directory, with its parts on other file systems.
+func erase(directory string, itself bool) error {
+	found, err := os.ReadDir(directory)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, one := range found {
+		path := filepath.Join(directory, one.Name())
+		if isPart(one.Name()) {
+			if failed := os.RemoveAll(resolve(path)); failed != nil {
+				err = errors.Join(err, failed)
+				continue
+			}
+		}
+		err = errors.Join(err, os.RemoveAll(path))
+	}
+	if err == nil && itself {
+		err = os.RemoveAll(directory)
+	}
+	return err
+}
+
+// disk is a file system, with a lasting directory on it.
+type disk struct {
+	device uint64
+	path   string
+}
+
+func (t *Trash) diskOf(e *entry) disk {
+	path := t.directory
+	if target, err := os.Readlink(filepath.Join(t.path(e), "0")); err == nil {
+		path = filepath.Dir(target)
+	}
+	return disk{deviceOf(path), path}
+}
+
+// deviceOf is zero if the path does not exist.
+func deviceOf(path string) uint64 {
+	var stat unix.Stat_t
+	_ = unix.Stat(path, &stat)
+	return uint64(stat.Dev)
+}
+
+// space describes a file system. One without a limit on inodes has none.
+type space struct{ size, free, inodes, freeInodes int64 }
+
+func spaceOf(path string) (space, error) {
+	var stat unix.Statfs_t
+	err := unix.Statfs(path, &stat)
+	unit := int64(stat.Bsize)
+	return space{int64(stat.Blocks) * unit, int64(stat.Bavail) * unit, int64(stat.Files), int64(stat.Ffree)}, err
+}
+
+// lacks reports whether erasing is needed for so many bytes. It is in vain for more than the disk's size.
+func (s space) lacks(bytes int64) bool {
+	if bytes > s.size {
+		bytes = 0
+	}
+	return s.free-bytes < min(s.size/10, maxReserve) || s.freeInodes < s.inodes/100
+}
+
+func flush(path string) {
+	if directory, err := os.Open(path); err == nil {
+		_ = unix.Syncfs(int(directory.Fd())) // the free space is only read too low without it
+		directory.Close()
+	}
+}

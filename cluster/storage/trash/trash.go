@@ -1,0 +1,259 @@
+// Package trash deletes a node's data: volumes, and the disks and directories of instances. It keeps
+// them for a while, so that a deletion can be undone. Discarding is a rename, and erasing happens in
+// the background: when an entry is purged, has expired, or is the oldest on a disk that is short of
+// space. Every step survives a kill. Start reading at [Trash.DiscardVolume].
+package trash
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/internal/statefile"
+)
+
+// Trash is an area beside the volumes. ID is that of a cluster.Deletion, and the times are Unix
+// nanoseconds:
+//
+//	ID.DELETED.EXPIRES/               a volume's directory, as it was
+//	ID.DELETED.EXPIRES/deletion.json  or an instance, and the list of its parts
+//	ID.DELETED.EXPIRES/0, 1, …        its parts; a symbolic link if one is on another file system
+//	ID.DELETED.EXPIRES.evicted/       erased early; it stays, empty, so that controllers learn of it
+//	ID.DELETED.EXPIRES.gone/          being erased
+//
+// A nil Trash holds nothing.
+type Trash struct {
+	volumes   *local.Driver
+	directory string
+	logger    *slog.Logger
+	statfs    func(path string) (space, error)
+	wake      chan struct{} // for Run
+	sweeping  chan struct{} // held while files are erased
+
+	mu         sync.Mutex
+	entries    map[string]*entry // by id
+	byInstance map[string]*entry // the newest of each
+	debris     []string          // names of the directories that have files to erase
+	unreported bool              // an entry was evicted
+}
+
+type entry struct {
+	id               string
+	deleted, expires time.Time
+	evicted          bool
+	instance         string
+	disk             disk // that has its data
+	holds            int  // it is being filled or restored
+}
+
+const (
+	evictedSuffix = ".evicted"
+	goneSuffix    = ".gone"
+	recordFile    = "deletion.json"
+)
+
+// VolumePart is the id of a deleted volume's only part.
+const VolumePart = "."
+
+func newEntry(id string, keep time.Duration) *entry {
+	now := time.Now()
+	return &entry{id: id, deleted: now, expires: now.Add(keep)}
+}
+
+func (e *entry) name() string {
+	name := fmt.Sprintf("%s.%d.%d", e.id, e.deleted.UnixNano(), e.expires.UnixNano())
+	if e.evicted {
+		name += evictedSuffix
+	}
+	return name
+}
+
+func parseEntry(name string) (*entry, bool) {
+	name, evicted := strings.CutSuffix(name, evictedSuffix)
+	fields := strings.Split(name, ".")
+	if len(fields) != 3 || !cluster.ValidID(fields[0]) {
+		return nil, false
+	}
+	deleted, first := strconv.ParseInt(fields[1], 10, 64)
+	expires, second := strconv.ParseInt(fields[2], 10, 64)
+	return &entry{id: fields[0], deleted: time.Unix(0, deleted), expires: time.Unix(0, expires), evicted: evicted}, first == nil && second == nil
+}
+
+// Open returns the trash of a node's volumes. Nothing is erased until Run or MakeRoom is called.
+func Open(volumes *local.Driver, logger *slog.Logger) (*Trash, error) {
+	directory, err := volumes.Area("trash")
+	if err == nil {
+		err = os.Chmod(directory, 0o700)
+	}
+	var found []fs.DirEntry
+	if err == nil {
+		found, err = os.ReadDir(directory)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open the trash: %w", err)
+	}
+	t := &Trash{
+		volumes:    volumes,
+		directory:  directory,
+		logger:     cmp.Or(logger, slog.New(slog.DiscardHandler)),
+		statfs:     spaceOf,
+		wake:       make(chan struct{}, 1),
+		sweeping:   make(chan struct{}, 1),
+		entries:    map[string]*entry{},
+		byInstance: map[string]*entry{},
+	}
+	for _, one := range found {
+		e, ok := parseEntry(one.Name())
+		if strings.HasSuffix(one.Name(), goneSuffix) || ok && e.evicted {
+			t.debris = append(t.debris, one.Name())
+		}
+		if ok {
+			t.index(e)
+		}
+	}
+	return t, nil
+}
+
+func (t *Trash) path(e *entry) string { return filepath.Join(t.directory, e.name()) }
+
+// index adds or updates an entry whose directory exists. t.mu is held.
+func (t *Trash) index(e *entry) {
+	t.entries[e.id], e.disk = e, t.diskOf(e)
+	if d, err := t.read(e); err == nil && d.Subject.Instance != nil {
+		e.instance = d.Subject.Instance.ID
+		if other := t.byInstance[e.instance]; other == nil || other.deleted.Before(e.deleted) {
+			t.byInstance[e.instance] = e
+		}
+	}
+	t.poke()
+}
+
+func (t *Trash) read(e *entry) (cluster.Deletion, error) {
+	return statefile.ReadJSON[cluster.Deletion](filepath.Join(t.path(e), recordFile))
+}
+
+func (t *Trash) poke() {
+	select {
+	case t.wake <- struct{}{}:
+	default:
+	}
+}
+
+// OfInstance returns the newest deletion of an instance's data that the trash still has.
+func (t *Trash) OfInstance(instance string) (cluster.Deletion, bool) {
+	if t == nil {
+		return cluster.Deletion{}, false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.byInstance[instance]
+	if e == nil || e.evicted {
+		return cluster.Deletion{}, false
+	}
+	d, err := t.read(e)
+	return d, err == nil
+}
+
+// Evicted lists the deletions that were erased to make room, until they would have expired.
+func (t *Trash) Evicted() (ids []string) {
+	if t == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, e := range t.entries {
+		if e.evicted {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// Hold keeps a deletion from being evicted or expiring until release is called. part returns the
+// directory of one of its parts, which the caller may rename. ErrNotFound: it has been erased.
+func (t *Trash) Hold(id string) (part func(id string) (string, error), release func(), err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.entries[id]
+	if e == nil || e.evicted {
+		return nil, nil, fmt.Errorf("%w: its node no longer has the deleted data; a node erases it early when its disk is short of space", cluster.ErrNotFound)
+	}
+	e.holds++
+	directory := t.path(e)
+	part = func(id string) (string, error) {
+		if id != VolumePart && !isPart(id) {
+			return "", fmt.Errorf("%w: %q is not a part of a deletion", cluster.ErrInvalid, id)
+		}
+		return resolve(filepath.Join(directory, id)), nil
+	}
+	return part, func() { t.release(e) }, nil
+}
+
+func (t *Trash) release(e *entry) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e.holds--
+}
+
+func isPart(name string) bool {
+	_, err := strconv.ParseUint(name, 10, 16)
+	return err == nil
+}
+
+// resolve follows the link of a part that is on another file system.
+func resolve(part string) string {
+	if target, err := os.Readlink(part); err == nil {
+		return target
+	}
+	return part
+}
+
+// Purge removes deletions from the trash, and has their data erased in the background. It succeeds
+// for those that are not there.
+func (t *Trash) Purge(ids ...string) (err error) {
+	t.mu.Lock()
+	for _, id := range ids {
+		if e := t.entries[id]; e != nil {
+			err = errors.Join(err, t.remove(e))
+		}
+	}
+	t.mu.Unlock()
+	return cluster.Wrap(errors.Join(err, statefile.SyncDirectory(t.directory)), "purge deleted data")
+}
+
+// remove turns an entry into debris. t.mu is held.
+func (t *Trash) remove(e *entry) error {
+	if err := t.condemn(t.path(e), e.name()+goneSuffix); err != nil {
+		return err
+	}
+	delete(t.entries, e.id)
+	if t.byInstance[e.instance] == e {
+		delete(t.byInstance, e.instance)
+	}
+	return nil
+}
+
+// condemn renames a directory, if it exists, to a name whose files are erased. t.mu is held.
+func (t *Trash) condemn(directory, name string) error {
+	err := os.Rename(directory, filepath.Join(t.directory, name))
+	switch {
+	case errors.Is(err, fs.ErrNotExist): // it was undeleted
+		return nil
+	case isFull(err): // even the new name needs space
+		return erase(directory, true)
+	case err == nil:
+		t.debris = append(t.debris, name)
+		t.poke()
+	}
+	return err
+}
