@@ -98,5 +98,5 @@ func versionOf(info fs.FileInfo) version {
 }
 
 // inPlace reports whether the events in op leave a path's inode in place. On a directory, a write
-// event means that its modification time changed, which the agent also causes.
+// event means only that its modification time changed.
 func inPlace(op fsnotify.Op) bool { return op&^(fsnotify.Chmod|fsnotify.Write) == 0 }
