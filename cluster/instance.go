@@ -82,6 +82,8 @@ type Instance struct {
 	// results of its checks since its program last started; see Ready
 	Probe Verdict `json:"probe,omitzero"` // by its CNCI
 	Check Verdict `json:"check,omitzero"` // by its node
+	// its node has paused it for a copy of its data, so its checks are suspended
+	Paused bool `json:"paused,omitempty"`
 }
 
 // ImageVolumes says whether a container has anonymous volumes on its node for the VOLUME

@@ -45,6 +45,9 @@ func (o Options) validate(kind Kind, problems *Problems) {
 		o.Health.WithDefaults().validate(kind, problems)
 	}
 	o.validateSecrets(problems)
+	if o.Snapshot != nil {
+		o.Snapshot.validate(kind, problems)
+	}
 	if kind == KindVM || kind == KindProcess {
 		o.withoutContainer(kind, problems)
 	}

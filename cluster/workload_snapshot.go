@@ -1,5 +1,10 @@
 package cluster
 
+import (
+	"cmp"
+	"time"
+)
+
 // SnapshotOptions say how snapshots and backups copy a running instance.
 type SnapshotOptions struct {
 	Before     []string `json:"before,omitempty" maxItems:"64" doc:"container, process: command that runs in the instance before it is paused; if it fails, so does the copy"`
@@ -7,4 +12,39 @@ type SnapshotOptions struct {
 	MaxPause   Duration `json:"max_pause,omitempty" doc:"the copy fails rather than pause the instance for longer; 30s by default"`
 	Pause      *bool    `json:"pause,omitempty" doc:"container, process: false reads the live files between the two commands"`
 	GuestAgent bool     `json:"guest_agent,omitempty" doc:"vm: freeze its file systems through the QEMU guest agent"`
+}
+
+const (
+	defaultMaxPause = Duration(30 * time.Second)
+	minMaxPause     = Duration(100 * time.Millisecond)
+	maxMaxPause     = Duration(time.Hour)
+)
+
+// PauseLimit is MaxPause with its default.
+func (o SnapshotOptions) PauseLimit() time.Duration {
+	return time.Duration(cmp.Or(o.MaxPause, defaultMaxPause))
+}
+
+// Pauses reports whether a copy pauses the instance.
+func (o SnapshotOptions) Pauses() bool { return o.Pause == nil || *o.Pause }
+
+func (o SnapshotOptions) validate(kind Kind, problems *Problems) {
+	const onlyAgent = "is for containers and processes; a virtual machine can use guest_agent: true"
+	for _, hook := range []struct {
+		key     string
+		command []string
+	}{{"snapshot.before", o.Before}, {"snapshot.after", o.After}} {
+		switch {
+		case len(hook.command) == 0:
+		case kind == KindVM:
+			problems.Add(hook.key, onlyAgent)
+		default:
+			problems.AddIf(hook.command[0] == "", hook.key, "names no program")
+			validateArguments(hook.key, hook.command, problems)
+		}
+	}
+	problems.AddIf(!o.Pauses() && kind == KindVM, "snapshot.pause", "is for containers and processes; a virtual machine is always paused briefly")
+	problems.AddIf(!o.Pauses() && o.MaxPause != 0, "snapshot.max_pause", "has no effect with pause: false; remove one of the two")
+	problems.AddIf(o.MaxPause != 0 && (o.MaxPause < minMaxPause || o.MaxPause > maxMaxPause), "snapshot.max_pause", "must be from %s to %s", minMaxPause, maxMaxPause)
+	problems.AddIf(o.GuestAgent && kind != KindVM, "snapshot.guest_agent", "is for virtual machines; use before and after")
 }

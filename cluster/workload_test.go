@@ -54,6 +54,8 @@ func TestValidateNamesEveryField(t *testing.T) {
 		{"grace", func(s *WorkloadSpec) { s.StopGrace = Duration(time.Hour) }, []string{"stop_grace"}},
 		{"user of a container", func(s *WorkloadSpec) { s.User = "www-data:adm" }, nil},
 		{"user of a container without its group", func(s *WorkloadSpec) { s.User = "70:" }, []string{"user"}},
+		{"a limit without a pause", func(s *WorkloadSpec) { s.Snapshot = &SnapshotOptions{Pause: new(false), MaxPause: defaultMaxPause} }, []string{"snapshot.max_pause"}},
+		{"a hook without a program", func(s *WorkloadSpec) { s.Snapshot = &SnapshotOptions{After: []string{""}} }, []string{"snapshot.after"}},
 		{"unknown stop signal", func(s *WorkloadSpec) { s.StopSignal = "SIGSTAHP" }, []string{"stop_signal"}},
 		{"relative directory of a container", func(s *WorkloadSpec) { s.Directory = "app" }, []string{"directory"}},
 		{"all at once", func(s *WorkloadSpec) { s.Image, s.Requirements.Pids, s.StopGrace = "", -1, -1 }, []string{"image", "requirements.pids", "stop_grace"}},

@@ -81,6 +81,15 @@ func redactWorkload(w api.Workload) api.Workload {
 		}
 		w.Health = &health
 	}
+	if w.Snapshot != nil {
+		options := *w.Snapshot
+		for _, hook := range []*[]string{&options.Before, &options.After} {
+			if len(*hook) > 0 {
+				*hook = []string{api.Hidden}
+			}
+		}
+		w.Snapshot = &options
+	}
 	w.Files = nil
 	w.Redacted = true
 	return w

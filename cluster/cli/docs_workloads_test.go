@@ -62,6 +62,11 @@ func TestDocumentedWorkloads(t *testing.T) {
 		{"stop_signal", head + "stop_signal: %s\n", "SIGINT", "gently"},
 		{"ipv4_only", head + "ipv4_only: %s\n", "true", "perhaps"},
 		{"stop_grace", head + "stop_grace: %s\n", "10m", "10m1s"},
+		{"backup", head + "backup: %s\n", "false", "perhaps"},
+		{"snapshot.before", head + "snapshot: {before: [%s]}\n", "sync", `""`},
+		{"snapshot.max_pause", head + "snapshot: {max_pause: %s}\n", "1h", "1h1s"},
+		{"snapshot.pause", machine + "snapshot: {pause: %s}\n", "true", "false"},
+		{"snapshot.guest_agent", head + "snapshot: {guest_agent: %s}\n", "false", "true"},
 	} {
 		row, documented := rows[test.key]
 		if !documented {

@@ -206,7 +206,9 @@ func (p *probes) start(ctx context.Context, w payload.Probe, target health.Targe
 	} else {
 		// ARP notices a dead node, however long the interval of the port's check is.
 		watch(health.ARPSettings, cluster.HealthPassing, arp, &one.arp)
-		watch(h, w.Seed, port, &one.port)
+		if one.port.Status = w.Seed; !w.Paused {
+			watch(h, w.Seed, port, &one.port)
+		}
 	}
 	one.verdict = one.latest()
 	return one

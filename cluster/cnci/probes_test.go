@@ -126,3 +126,29 @@ func TestVerdictsOutliveAgentsButNotRuns(t *testing.T) {
 		is("in a new run", "")
 	})
 }
+
+// stalling passes ARP checks, and fails those of ports.
+type stalling struct{ switchable }
+
+func (*stalling) Port(health.Target, cluster.Health) health.Check {
+	return func(context.Context) health.Result { return health.Result{Outcome: health.Fail} }
+}
+
+func TestPausedInstanceKeepsItsVerdict(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newProbes(Config{Prober: &stalling{}, Directory: t.TempDir()})
+		defer p.stop()
+		for _, paused := range []bool{true, false} {
+			p.follow(t.Context(), &payload.CNCI{
+				Prefix:    netip.MustParsePrefix("172.16.0.0/24"),
+				Endpoints: []payload.Endpoint{{Instance: "i", Addresses: []netip.Addr{netip.MustParseAddr("172.16.0.2")}}},
+				Probes:    []payload.Probe{{Instance: "i", Run: "1", Port: 80, Seed: cluster.HealthPassing, Paused: paused}},
+			}, nil)
+			time.Sleep(time.Hour)
+			p.collect()
+			if got := p.all["i"].verdict.Status; (got == cluster.HealthPassing) != paused {
+				t.Errorf("paused %t: %s", paused, got)
+			}
+		}
+	})
+}

@@ -93,12 +93,16 @@ func (s *service) extension() {
 		} `yaml:"requirements"`
 		Labels map[string]string  `yaml:"labels"`
 		OnLost cluster.LostPolicy `yaml:"on_lost"`
+
+		Snapshot *cluster.SnapshotOptions `yaml:"snapshot"`
+		Backup   *bool                    `yaml:"backup"`
 	}
 	s.t.decodeExtension(s.key, s.Extensions, &x)
 	r, from := &s.spec.Requirements, x.Requirements
 	r.DiskMiB, r.Hostname, r.Labels = from.DiskMiB, from.Hostname, from.Labels
 	r.Together, r.Spread, r.Placement = from.Together, from.Spread, from.Placement
 	s.entry.Labels, s.entry.OnLost = x.Labels, x.OnLost
+	s.spec.Snapshot, s.spec.Backup = x.Snapshot, x.Backup
 }
 
 // decodeExtension reads the x-ciao of a service or volume as strictly as a manifest.

@@ -277,6 +277,7 @@ var composeKeys = map[string]string{
 	"image":                          "image build",
 	"labels":                         "x-ciao.labels",
 	"on_lost":                        "x-ciao.on_lost",
+	"snapshot":                       "x-ciao.snapshot",
 	"requirements":                   "x-ciao deploy.resources",
 	"requirements.limits.memory_mib": "mem_limit deploy.resources.limits.memory",
 	"requirements.limits.vcpus":      "cpus cpu_quota cpu_count deploy.resources.limits.cpus",

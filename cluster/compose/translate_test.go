@@ -41,7 +41,7 @@ services:
     secrets: [db_password, {source: token, target: /token}, Theirs]
     configs: [{source: conf, target: /etc/a.conf}]
     ports: ["5432", "127.0.0.1:1:1", "8000-8002:9000-9002/udp", "0.0.0.0:80:81", "[::]:80:81"]
-    x-ciao: {requirements: {labels: {disk: ssd}}}
+    x-ciao: {requirements: {labels: {disk: ssd}}, snapshot: {before: [sync], max_pause: 1m}, backup: false}
   app:
     image: app
     links: ["db_main:legacy"]
@@ -73,6 +73,8 @@ workloads:
   init: true
   read_only: true
   stop_signal: SIGINT
+  snapshot: {before: [sync], max_pause: 1m}
+  backup: false
   stop_grace: 1m
   capabilities: {add: [CHOWN], drop: [ALL]}
   shm_mib: 3072

@@ -28,7 +28,8 @@ type Owner interface {
 }
 
 // Pauser is a driver that can freeze its running instances. Both calls do nothing to an instance
-// that does not run, or is in that state already.
+// that does not run, or is in that state already. An instance may resume by itself after the
+// deadline of Pause's context, or when this process has ended.
 type Pauser interface {
 	Pause(ctx context.Context, id string) error
 	Resume(ctx context.Context, id string) error

@@ -69,7 +69,7 @@ func (o *owner) startCheck(ctx context.Context) *check {
 			report(cluster.Verdict{Status: cluster.HealthPassing})
 			return
 		}
-		health.Watch(ctx, h, seed, health.Command(healthCommand{engine, o.id, h.Command}, h.Timeout), report)
+		health.Watch(ctx, h, seed, o.outsidePauses(health.Command(healthCommand{engine, o.id, h.Command}, h.Timeout)), report)
 	})
 	return c
 }

@@ -65,7 +65,7 @@ func (l *Launcher) usesImage(digest string) bool {
 func (o *owner) needs(r record) {
 	o.launcher.mu.Lock()
 	defer o.launcher.mu.Unlock()
-	o.image, o.volumes = digestOf(r.Image), r.Volumes
+	o.image, o.volumes, o.name = digestOf(r.Image), r.Volumes, r.Name
 }
 
 func digestOf(image *payload.Image) string {

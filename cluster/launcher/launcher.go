@@ -45,6 +45,7 @@ type Launcher struct {
 	allocated  cluster.Resources // sum of what owners reported
 	copied     []string          // digests of the images that volumes are being made from, one for each
 	tombstones *tombstones
+	claims     claims
 	unreadable map[string]bool // directories that are not touched
 	sent       nodeStatus      // the status that the cluster received last
 
@@ -71,7 +72,7 @@ func New(config Config) (*Launcher, error) {
 		drivers: map[cluster.Kind]driver.Driver{}, engines: map[cluster.Kind]*engine{},
 		records: records{InstancesDirectory(config.Directory)}, outbox: newOutbox(config.scaled(holdTime)),
 		slots: newSlots(config.MaxParallelStarts), tally: newTally(),
-		owners: map[string]*owner{}, tombstones: newTombstones(), unreadable: map[string]bool{}, reach: config.firstReach(),
+		owners: map[string]*owner{}, claims: claims{}, tombstones: newTombstones(), unreadable: map[string]bool{}, reach: config.firstReach(),
 	}
 	for _, d := range config.Drivers {
 		l.drivers[d.Kind()], l.engines[d.Kind()] = d, &engine{launcher: l, driver: d, suspected: make(chan struct{}, 1)}

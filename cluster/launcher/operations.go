@@ -76,6 +76,11 @@ func (o *owner) begin(ctx context.Context, op operation) {
 // run waits for the job's turn, and then runs it. The wait does not count against limit, because
 // every job ahead of it has its own limit.
 func (j *job) run(ctx context.Context, limit time.Duration) (driver.Status, error) {
+	done, err := j.awaitHolds(ctx)
+	if err != nil {
+		return driver.Status{}, err
+	}
+	defer done()
 	release, err := j.awaitTurn(ctx)
 	if err != nil {
 		return driver.Status{}, err

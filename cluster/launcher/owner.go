@@ -46,6 +46,8 @@ type owner struct {
 	// the image's check, from the start operation to the check of that run
 	imageCheck atomic.Pointer[cluster.Health]
 
+	pause atomic.Pointer[chan struct{}] // the last one; closed when it has ended
+
 	// attachment receives the result of attaching, while a one-off container waits for its client.
 	attachment atomic.Pointer[chan error]
 
@@ -54,6 +56,7 @@ type owner struct {
 	// digest of the uploaded image that it starts from, if any; guarded by launcher.mu
 	image   string
 	volumes []payload.Volume // guarded by launcher.mu
+	name    string           // guarded by launcher.mu
 }
 
 func (l *Launcher) newOwner(r record) *owner {
@@ -67,6 +70,7 @@ func (l *Launcher) newOwner(r record) *owner {
 		heard:    r.Heard,
 		image:    digestOf(r.Image),
 		volumes:  r.Volumes,
+		name:     r.Name,
 		results:  make(chan outcome, 1),
 	}
 	o.box = newMailbox(func() { l.group.Go(func() { o.work(l.life) }) })
@@ -280,7 +284,7 @@ func (o *owner) report() payload.InstanceReport {
 		report.Resources, report.Spread = o.record.Spec.Requirements.Resources(), cmp.Or(o.record.Spec.Requirements.Spread, o.record.Peers)
 	}
 	if report.State == cluster.Active {
-		report.Check = o.verdict()
+		report.Check, report.Paused = o.verdict(), o.paused()
 	}
 	if m.once() && (report.State == cluster.Exited || report.State == cluster.Stopped) { // it is kept only for its log
 		report.Resources, report.Spread = cluster.Resources{DiskMiB: report.Resources.DiskMiB}, ""

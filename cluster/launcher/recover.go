@@ -83,6 +83,7 @@ func (l *Launcher) restoreOne(r record, carried map[cluster.Kind]map[string]driv
 	if port, wanted := r.port(); wanted && !o.machine.finished() {
 		l.fabric.adopt(port)
 	}
+	l.finishTask(o, l.drivers[r.Kind])
 	l.report(o, o.report())
 	l.run(o)
 }

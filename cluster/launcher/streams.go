@@ -69,6 +69,9 @@ func (l *Launcher) stream(ctx context.Context, o payload.OpenStream, ends stream
 	if err != nil {
 		return 0, err
 	}
+	if o.Signal != nil || o.Exec != nil || o.ExecWith != nil || o.ExecDetached != nil {
+		l.awaitResume(ctx, o.Instance)
+	}
 	switch {
 	case o.Logs != nil:
 		logger, able := d.(driver.Logger)

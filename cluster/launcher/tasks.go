@@ -21,6 +21,12 @@ func (l *Launcher) serveTask(ctx context.Context, ends stream.Ends) error {
 		return fmt.Errorf("%w: this node does not store data", cluster.ErrInvalid)
 	}
 	return task.Serve(ctx, ends, func(ctx context.Context, request task.Request, report task.Report) (task.Result, error) {
-		return l.config.Worker.Run(ctx, host{l}, request, report)
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		result, err := l.config.Worker.Run(ctx, host{l, cancel}, request, report)
+		if err != nil && ctx.Err() != nil {
+			err = context.Cause(ctx)
+		}
+		return result, err
 	})
 }

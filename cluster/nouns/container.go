@@ -12,13 +12,42 @@ import (
 
 // containerKeys are shown only if they are set. The title "hostname" is that of a requirement.
 const containerKeys = "secret targets, container hostname, read only, tmpfs, ulimits, sysctls, groups, " +
-	"hosts, dns, dns search, tty, stdin open, unset environment"
+	"hosts, dns, dns search, tty, stdin open, unset environment, snapshot, backup"
 
 func ifSet(flag bool) string {
 	if !flag {
 		return ""
 	}
 	return terminal.Text(true)
+}
+
+// ifOff shows a flag that is on by default.
+func ifOff(flag *bool) string {
+	if flag == nil || *flag {
+		return ""
+	}
+	return terminal.Text(false)
+}
+
+func snapshotOptions(w api.Workload) string {
+	o := w.Snapshot
+	if o == nil {
+		return ""
+	}
+	all := []string{"max pause " + o.PauseLimit().String()}
+	if !o.Pauses() {
+		all[0] = "no pause"
+	}
+	if len(o.Before) > 0 {
+		all = append(all, "before: "+Quoted(o.Before))
+	}
+	if len(o.After) > 0 {
+		all = append(all, "after: "+Quoted(o.After))
+	}
+	if o.GuestAgent {
+		all = append(all, "guest agent")
+	}
+	return strings.Join(all, "; ")
 }
 
 func tmpfsMounts(w api.Workload) string {

@@ -67,6 +67,8 @@ var Workloads = Noun[api.Workload]{
 		"read only":          func(w api.Workload) string { return ifSet(w.ReadOnly) },
 		"tty":                func(w api.Workload) string { return ifSet(w.TTY) },
 		"stdin open":         func(w api.Workload) string { return ifSet(w.StdinOpen) },
+		"snapshot":           snapshotOptions,
+		"backup":             func(w api.Workload) string { return ifOff(w.Backup) },
 		"tmpfs":              tmpfsMounts,
 		"ulimits":            ulimits,
 		"hosts":              hostEntries,

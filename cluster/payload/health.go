@@ -22,11 +22,12 @@ type Probe struct {
 	// the status that the controller has recorded, for an agent that has none of its own
 	Seed    cluster.HealthStatus `cbor:"10,keyasint,omitempty"`
 	Headers map[string]string    `cbor:"11,keyasint,omitempty"` // of the HTTP request
+	Paused  bool                 `cbor:"12,keyasint,omitempty"` // the port is not checked, and keeps its status
 }
 
 // Same reports whether two probes differ at most in their seeds.
 func (p Probe) Same(o Probe) bool {
-	return p.Instance == o.Instance && p.Run == o.Run && p.Guest == o.Guest &&
+	return p.Instance == o.Instance && p.Run == o.Run && p.Guest == o.Guest && p.Paused == o.Paused &&
 		p.Port == o.Port && p.Path == o.Path && maps.Equal(p.Headers, o.Headers) &&
 		p.Interval == o.Interval && p.Timeout == o.Timeout && p.Retries == o.Retries && p.StartPeriod == o.StartPeriod
 }

@@ -104,6 +104,8 @@ type InstanceReport struct {
 	ImageVolumes cluster.ImageVolumes `cbor:"13,keyasint,omitempty"`
 	// of an active instance's health command
 	Check Verdict `cbor:"30,keyasint,omitzero"`
+	// an active instance is paused for a copy of its data
+	Paused bool `cbor:"31,keyasint,omitempty"`
 	// of Reason, if the start has failed or is being retried
 	Cause cluster.Cause `cbor:"70,keyasint,omitempty"`
 	// of an instance that is gone: its own data, if that is in the node's trash

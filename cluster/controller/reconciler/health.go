@@ -46,7 +46,7 @@ func (n *network) observeProbe(i cluster.Instance) {
 		p.Run = before.Run // so that its CNCI keeps the verdict
 	}
 	if h := i.Spec.Health.WithDefaults(); h.Port != 0 {
-		p.Port, p.Path, p.Headers, p.Retries = h.Port, h.Path, h.Headers, h.Retries
+		p.Port, p.Path, p.Headers, p.Retries, p.Paused = h.Port, h.Path, h.Headers, h.Retries, i.Paused
 		p.Interval, p.Timeout, p.StartPeriod = time.Duration(h.Interval), time.Duration(h.Timeout), time.Duration(h.StartPeriod)
 	}
 	if !p.Same(before.Probe) {

@@ -83,7 +83,7 @@ func record(i cluster.Instance, node string, report payload.InstanceReport, leav
 			i.Refusals = refusedBy(i.Refusals, node, i.Reason)
 		}
 	case cluster.Active:
-		i.Bound = true
+		i.Bound, i.Paused = true, report.Paused
 	case cluster.Exited, cluster.Stopped:
 		i.Bound = i.Bound || report.State == cluster.Exited
 		i.ExitCode = report.ExitCode
@@ -190,7 +190,7 @@ func same(a, b cluster.Instance) bool {
 	}
 	return a.State == b.State && a.Reason == b.Reason && a.Bound == b.Bound && a.Node == b.Node &&
 		a.Generation == b.Generation && a.Restarts == b.Restarts && code(a.ExitCode) == code(b.ExitCode) &&
-		a.ImageVolumes == b.ImageVolumes && a.Cause == b.Cause
+		a.ImageVolumes == b.ImageVolumes && a.Cause == b.Cause && a.Paused == b.Paused
 }
 
 // changeEvent is the event of a changed instance; none, without a reason, when the change is not

@@ -38,6 +38,8 @@ var changes = map[string]change{
 	"restart":                relabel,
 	"stop_grace":             relabel,
 	"requirements.placement": relabel,
+	"snapshot":               relabel,
+	"backup":                 relabel,
 
 	"health": recheck,
 

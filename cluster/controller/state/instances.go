@@ -99,7 +99,7 @@ func WantDeleted(i *cluster.Instance, now time.Time) {
 func Enter(i *cluster.Instance, state cluster.State, reason string, now time.Time) {
 	if i.State != state {
 		i.State, i.Changed = state, now
-		i.Probe, i.Check = cluster.Verdict{}, cluster.Verdict{}
+		i.Probe, i.Check, i.Paused = cluster.Verdict{}, cluster.Verdict{}, false
 	}
 	i.Reason, i.Cause = reason, ""
 }

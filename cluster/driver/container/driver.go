@@ -45,6 +45,7 @@ type Driver struct {
 	ports      netplugin.Hook
 	hooking    hooking
 	meter      cgroup.Meter
+	freezer    cgroup.Freezer
 	seen       observedEnds
 	room       room
 	spools     spoolBudget

@@ -136,7 +136,7 @@ func (r remains) String() string {
 // schemes.
 func groupsOf(containerID string) []string {
 	var found []string
-	for _, name := range []string{"docker/" + containerID, "system.slice/docker-" + containerID + ".scope"} {
+	for _, name := range groupNames(containerID) {
 		for _, pattern := range []string{filepath.Join(cgroup.Root, name), filepath.Join(cgroup.Root, "*", name)} {
 			groups, _ := filepath.Glob(pattern) // the pattern is well formed
 			found = append(found, groups...)

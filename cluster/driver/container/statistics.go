@@ -40,7 +40,7 @@ func (d *Driver) Statistics(ctx context.Context, ids []string) ([]cluster.Instan
 }
 
 func (d *Driver) sample(ctx context.Context, containerID, reservation string) *cgroup.Sample {
-	groups := []string{"docker/" + containerID, "system.slice/docker-" + containerID + ".scope"} // the engine has two naming schemes
+	groups := groupNames(containerID)
 	if used, ok := cgroup.Read(cgroup.Root, groups...); ok {
 		reserved, _ := strconv.ParseInt(reservation, 10, 64) // containers of earlier releases have none
 		cgroup.Rank(cgroup.Root, used.Memory, reserved, groups...)

@@ -35,6 +35,7 @@ type Driver struct {
 	config        Config
 	runtime, init string // programs
 	defaults      defaultsCache
+	freezer       cgroup.Freezer
 }
 
 var (

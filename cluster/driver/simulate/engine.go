@@ -75,6 +75,7 @@ type instance struct {
 	status   driver.Status
 	failures map[int]int // how often each failure has happened
 	timer    *time.Timer // ends it by itself
+	paused   bool
 }
 
 // recipe holds only the fields of driver.Instance that the engine needs, to save memory in large
@@ -185,6 +186,7 @@ func (i *instance) end(code int, reason string) {
 	if i.timer != nil {
 		i.timer.Stop()
 	}
+	i.paused = false
 	i.status.Condition, i.status.ExitCode, i.status.Reason, i.status.Finished = driver.Ended, &code, reason, time.Now()
 }
 

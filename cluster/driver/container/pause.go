@@ -1,0 +1,44 @@
+package container
+
+import (
+	"context"
+
+	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
+)
+
+var _ driver.Pauser = (*Driver)(nil)
+
+// groupNames lists the names that the engine may have given a container's control group.
+func groupNames(containerID string) []string {
+	return []string{"docker/" + containerID, "system.slice/docker-" + containerID + ".scope"}
+}
+
+// Pause implements driver.Pauser. It bypasses the engine, so that the container resumes even if the
+// engine hangs or the launcher dies.
+func (d *Driver) Pause(ctx context.Context, id string) error {
+	found, known, err := d.inspect(ctx, id)
+	if err != nil || !known || !d.owns(found.Config.Labels) || !found.State.Running || found.State.Paused {
+		return err
+	}
+	err = d.freezer.Freeze(ctx, id, cgroup.Root, groupNames(found.ID)...)
+	if err != nil {
+		if now, known, lookup := d.inspect(ctx, id); lookup == nil && (!known || !now.State.Running) {
+			return nil // it has just ended
+		}
+	}
+	return driver.Classify(err)
+}
+
+// Resume implements driver.Pauser. It leaves a container alone that an operator has paused through
+// the engine.
+func (d *Driver) Resume(ctx context.Context, id string) error {
+	if found, err := d.freezer.Thaw(id); found {
+		return driver.Classify(err)
+	}
+	found, known, err := d.inspect(ctx, id)
+	if err != nil || !known || !d.owns(found.Config.Labels) || found.State.Paused {
+		return err
+	}
+	return driver.Classify(cgroup.Thaw(cgroup.Root, groupNames(found.ID)...))
+}
