@@ -129,10 +129,14 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 	if err != nil {
 		return err
 	}
+	if err := tasks.FinishRestores(); err != nil { // the controller repeats them, and starts nothing before
+		n.logger.Warn("cannot complete a restore", "error", err)
+	}
 	service, err := launcher.New(launcher.Config{
-		Trash:  n.trash,
-		Worker: tasks,
-		Link:   n.link, Directory: n.Config.Launcher.Directory, Drivers: drivers, Network: network, Watch: n.watch(network), Streams: n.streams, Images: images, Revocations: n.revoked, Storage: volumes, Ceph: disks,
+		Trash:    n.trash,
+		Worker:   tasks,
+		Restored: tasks,
+		Link:     n.link, Directory: n.Config.Launcher.Directory, Drivers: drivers, Network: network, Watch: n.watch(network), Streams: n.streams, Images: images, Revocations: n.revoked, Storage: volumes, Ceph: disks,
 		Secrets: client.Node{Transport: n.streams.HTTP()}.Secrets, SecretStore: n.secretStore(),
 		Login:    client.Node{Transport: n.streams.HTTP()}.Login,
 		Hostname: n.Config.Launcher.Hostname, Version: n.Version, Labels: n.Config.Launcher.Labels,

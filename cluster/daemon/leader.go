@@ -15,7 +15,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/replacement"
+	"github.com/ciaocloud/ciao/cluster/controller/restore"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
+	"github.com/ciaocloud/ciao/cluster/controller/snapshot"
 	"github.com/ciaocloud/ciao/cluster/controller/storeguard"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -27,7 +29,10 @@ var loops = []loop.Func{
 	job.Run,
 	failover.Run,
 	replacement.Run,
+	restore.Run,
 	service.Run,
+	snapshot.Run,
+	snapshot.Collect,
 	storeguard.Run,
 	user.Run,
 }

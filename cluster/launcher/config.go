@@ -55,6 +55,8 @@ type Config struct {
 	Ceph storage.Driver
 	// Worker runs tasks on tenants' data; nil refuses them.
 	Worker Worker
+	// Restored has what the worker restores for instances; nil has nothing.
+	Restored Restored
 
 	Hostname string            // default os.Hostname
 	Version  string            // of the program, for people

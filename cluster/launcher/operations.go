@@ -172,14 +172,17 @@ func (j *job) create(ctx context.Context) error {
 		return err
 	}
 	tell(string(create), "")
-	return j.driver.Create(ctx, instance, tell)
+	if err := j.driver.Create(ctx, instance, tell); err != nil {
+		return err
+	}
+	return j.adopt(ctx)
 }
 
 func (j *job) start(ctx context.Context) error {
 	if err := j.awaitClient(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(j.takeVolumes(ctx), j.awaitFills(ctx)); err != nil {
+	if err := errors.Join(j.takeVolumes(ctx), j.awaitFills(ctx), j.adopt(ctx)); err != nil {
 		return err
 	}
 	if err := j.markUsed(j.record.Volumes); err != nil {

@@ -15,6 +15,24 @@ type Worker interface {
 	Run(ctx context.Context, host driver.Host, request task.Request, report task.Report) (task.Result, error)
 }
 
+// Restored keeps the restored own data of instances until they exist on the node.
+type Restored interface {
+	// Waiting lists the data that an instance has yet to adopt.
+	Waiting(instance string) ([]driver.OwnData, error)
+	// Adopt gives that data to an instance that exists and does not run.
+	Adopt(ctx context.Context, d driver.Driver, instance string) error
+	// Forget erases it.
+	Forget(instance string) error
+}
+
+// adopt gives the instance its restored data, without which it must not start.
+func (j *job) adopt(ctx context.Context) error {
+	if j.launcher.config.Restored == nil {
+		return nil
+	}
+	return j.launcher.config.Restored.Adopt(ctx, j.driver, j.record.ID)
+}
+
 // serveTask runs the task that a controller sends over a stream.
 func (l *Launcher) serveTask(ctx context.Context, ends stream.Ends) error {
 	if l.config.Worker == nil {

@@ -174,7 +174,7 @@ func (c *Calls) notes(ctx context.Context, put func(store.Tx, Status) error) (no
 				c.env.Logger.Warn("cannot record the progress of a task", slog.Any("error", err))
 			}
 			stored = status
-			sleep(waiting, noteEvery)
+			Sleep(waiting, noteEvery)
 		}
 	})
 	note = func(status Status) {

@@ -64,7 +64,7 @@ func (w *Workers) Keep(key string, work func(context.Context) error) {
 		defer cancel()
 		if err := work(ctx); err != nil && ctx.Err() == nil {
 			w.logger.Warn("a control loop's worker failed; retrying", slog.String("work", key), slog.Any("error", err))
-			sleep(ctx, retryAfter)
+			Sleep(ctx, retryAfter)
 		}
 		w.mu.Lock()
 		delete(w.running, key)
@@ -76,7 +76,8 @@ func (w *Workers) Keep(key string, work func(context.Context) error) {
 	})
 }
 
-func sleep(ctx context.Context, d time.Duration) {
+// Sleep pauses, at most until ctx ends.
+func Sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):
 	case <-ctx.Done():

@@ -146,8 +146,7 @@ func (r *Reconciler) volumeOf(v cluster.Volume, place cluster.VolumePlace) paylo
 	return body
 }
 
-// restoring says why an instance must not start with its data yet; empty if it may. The restore loop
-// changes the row of an instance whose restore fails, so that it is decided again.
+// restoring says why an instance must not start with its data yet; empty if it may.
 func restoring(view store.Reader, i cluster.Instance) string {
 	restore, waits := state.RestoreOf(view, i)
 	switch {

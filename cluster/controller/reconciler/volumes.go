@@ -34,6 +34,11 @@ func (r *Reconciler) observeVolumes(batch store.Commit) {
 			r.agenda.volumes.Add(row.New.Tenant, row.Key)
 		}
 	}
+	for row := range state.Restores.Changes(batch) {
+		if row.New.State == cluster.CopyFailed && row.Old.State != cluster.CopyFailed {
+			r.wakeNode(row.New.Node, false) // its instances show the reason
+		}
+	}
 	for row := range state.Nodes.Changes(batch) {
 		if row.Deleted || row.New.Evacuated && row.New.State == cluster.NodeMissing {
 			r.resumeVolumes(r.store.Latest(), row.Key) // deletions need not wait for it any more

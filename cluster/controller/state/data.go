@@ -63,6 +63,7 @@ var Restores = own(Noun[cluster.Restore]{
 	Cascade: DeleteWithTenant,
 	Indexes: []store.Index[cluster.Restore]{
 		index(ByState, func(r cluster.Restore) string { return string(r.State) }),
+		unfinishedRestores,
 		index(BySource, func(r cluster.Restore) string {
 			if !r.Finished.IsZero() {
 				return ""

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"errors"
+	"iter"
 	"time"
 
 	"github.com/google/uuid"
@@ -83,4 +84,11 @@ func checkNotRestoring(v cluster.Volume) error {
 		return Conflictf("it is being restored; wait until that has finished")
 	}
 	return nil
+}
+
+var unfinishedRestores = flag("unfinished", func(r cluster.Restore) bool { return r.Finished.IsZero() })
+
+// UnfinishedRestores yields the restores that their targets wait for, also failed ones.
+func UnfinishedRestores(r store.Reader) iter.Seq[cluster.Restore] {
+	return flagged(r, Restores.Table, unfinishedRestores)
 }

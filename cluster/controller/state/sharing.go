@@ -322,3 +322,9 @@ func PeekVolume(r store.Reader, tenant, ref string) (cluster.Volume, bool) {
 	v := peek(r, Volumes, ref)
 	return v, v.ID != "" && v.Tenant == tenant
 }
+
+// PeekInstance looks an instance up by id, as peek does.
+func PeekInstance(r store.Reader, id string) (cluster.Instance, bool) {
+	i := peek(r, Instances, id)
+	return i, i.ID != ""
+}

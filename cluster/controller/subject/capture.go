@@ -112,7 +112,7 @@ func describe(r store.Reader, of cluster.Subject, volumes []cluster.Volume, own 
 	}
 	live.Capture.Options = map[string]cluster.SnapshotOptions{}
 	for _, id := range users {
-		user, _ := state.Instances.Get(r, id) // one in a batch has no node yet
+		user, _ := state.PeekInstance(r, id) // one in a batch has no node yet
 		live.Node = cmp.Or(live.Node, user.Node)
 		if user.Spec.Snapshot != nil {
 			live.Capture.Options[id] = *user.Spec.Snapshot
@@ -160,13 +160,31 @@ func CheckNode(r store.Reader, id string, feature cluster.Feature) error {
 	return state.Conflictf("node %s does not support %s; an operator must upgrade ciao there, and install the programs that its packages depend on", state.NodeName(n), feature)
 }
 
-// ChooseNode returns a connected compute node with a feature, for a task that any node can run. It
+// meets reports whether a node could run a workload if it had room.
+func meets(n cluster.Node, spec cluster.WorkloadSpec) bool {
+	needs := spec.Requirements
+	for key, value := range needs.Labels {
+		if has, found := n.Labels[key]; !found || has != value {
+			return false
+		}
+	}
+	return slices.Contains(n.Kinds, spec.Kind) && isRequired(n, needs)
+}
+
+func isRequired(n cluster.Node, needs cluster.Requirements) bool {
+	return (needs.Node == "" || needs.Node == n.ID) && (needs.Hostname == "" || cluster.IsHost(needs.Hostname, n.Hostname))
+}
+
+// ChooseNode returns a connected compute node with a feature, on which the instances could run. It
 // prefers one that is not evacuated, and then the one with most disk space beside its volumes. It
 // is empty if there is none.
-func ChooseNode(r store.Reader, feature cluster.Feature, ceph bool) (id string) {
+func ChooseNode(r store.Reader, feature cluster.Feature, ceph bool, instances ...cluster.Instance) (id string) {
 	var best [2]int64
 	for n := range state.Nodes.All(r) {
 		suits := slices.Contains(n.Roles, cluster.Compute) && slices.Contains(n.Features, feature) && (!ceph || n.Reaches(cluster.StorageCeph))
+		for _, i := range instances {
+			suits = suits && meets(n, i.Spec) && !state.Crowded(r, i, n.ID)
+		}
 		if !suits || n.State == cluster.NodeMissing {
 			continue
 		}

@@ -221,3 +221,14 @@ func (c Copy) begin(tx store.Tx, r cluster.Restore, target string) (cluster.Rest
 	r, err := state.BeginRestore(tx, r)
 	return r, errors.Join(err, state.PutEvent(tx, event))
 }
+
+// SnapshotName returns a free name for a tenant's snapshot, made of a stem and a time.
+func SnapshotName(r store.Reader, tenant, stem string, at time.Time) string {
+	const maxStem = 40
+	first := stem[:min(len(stem), maxStem)] + at.Format("-20060102-150405")
+	for name, n := first, 2; ; name, n = fmt.Sprintf("%s-%d", first, n), n+1 {
+		if _, err := state.Snapshots.Find(r, tenant, name); err != nil {
+			return name
+		}
+	}
+}

@@ -271,8 +271,7 @@ func (b *builder) adapt() error {
 	needs := &b.spec.Requirements
 	pinned, possible := needs.Node != "" || needs.Hostname != "", false
 	for n := range state.Nodes.All(b.tx) {
-		required := (needs.Node == "" || needs.Node == n.ID) && (needs.Hostname == "" || cluster.IsHost(needs.Hostname, n.Hostname))
-		possible = possible || required && (b.Node == "" || b.Node == n.ID) && !(n.State == cluster.NodeMissing && n.Evacuated)
+		possible = possible || isRequired(n, *needs) && (b.Node == "" || b.Node == n.ID) && !(n.State == cluster.NodeMissing && n.Evacuated)
 	}
 	if pinned && !possible {
 		b.warn("the node that the original required is gone or lacks the data, so the instance runs on another")

@@ -90,6 +90,9 @@ func Remaining(r store.Reader, restore cluster.Restore) cluster.Restore {
 	return restore
 }
 
+// LatestRef is what users write for the result of [Latest].
+const LatestRef = "latest"
+
 // Latest returns the tenant's newest copy that a target can be rolled back to: a snapshot or a
 // backup, or with backupsOnly a backup. It skips the snapshots that rollbacks have made.
 func Latest(r store.Reader, tenant string, t Target, backupsOnly bool) (Copy, error) {
@@ -383,6 +386,7 @@ func (p *replacement) stop(id string) error {
 func keep(tx store.Tx, r cluster.Restore, live Live) error {
 	s := cluster.Snapshot{
 		ID:      r.After,
+		Name:    SnapshotName(tx, r.Tenant, "before-rollback", r.Created),
 		Tenant:  r.Tenant,
 		State:   cluster.CopyPending,
 		Subject: live.Subject,
@@ -391,15 +395,6 @@ func keep(tx store.Tx, r cluster.Restore, live Live) error {
 		SizeMiB: live.SizeMiB,
 		Restore: r.ID,
 		Created: r.Created,
-	}
-	stem := "before-rollback-" + r.Created.Format("20060102-150405")
-	for n := 1; s.Name == ""; n++ {
-		if s.Name = stem; n > 1 {
-			s.Name = fmt.Sprintf("%s-%d", stem, n)
-		}
-		for range state.Snapshots.By(tx, state.ByName, s.Tenant+"/"+s.Name) {
-			s.Name = ""
-		}
 	}
 	err := state.Snapshots.Add(tx, s)
 	if errors.Is(err, cluster.ErrOverQuota) {

@@ -22,6 +22,7 @@ type Request struct {
 	DeleteSnapshot *DeleteSnapshot `json:"delete_snapshot,omitempty"`
 
 	Restore *Restore `json:"restore,omitempty"`
+	Collect *Collect `json:"collect,omitempty"`
 
 	Purge *Purge `json:"purge,omitempty"`
 
@@ -36,6 +37,8 @@ type Result struct {
 	Taken    time.Time      `json:"taken,omitzero"`
 	Pause    time.Duration  `json:"pause,omitempty"`
 	Warnings []string       `json:"warnings,omitempty"`
+
+	Stock Stock `json:"stock,omitzero"` // Collect
 
 	Manifest string `json:"manifest,omitempty"` // Backup: see cluster.Backup
 	Stored   int64  `json:"stored,omitempty"`

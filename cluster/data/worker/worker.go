@@ -52,6 +52,9 @@ func (w *Worker) Run(ctx context.Context, host driver.Host, request task.Request
 		return task.Result{}, err
 	}
 	defer unlock()
+	if err := w.checkAdopted(request); err != nil {
+		return task.Result{}, err
+	}
 	j := job{Config: w.config, worker: w, host: host, tenant: request.Tenant, report: report}
 	switch {
 	case request.Snapshot != nil:
@@ -62,6 +65,8 @@ func (w *Worker) Run(ctx context.Context, host driver.Host, request task.Request
 
 	case request.Restore != nil:
 		return j.restore(ctx, *request.Restore)
+	case request.Collect != nil:
+		return j.collect(ctx, *request.Collect)
 
 	case request.Purge != nil:
 		return task.Result{}, j.purge(ctx, *request.Purge)

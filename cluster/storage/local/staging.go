@@ -1,6 +1,7 @@
 package local
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -53,4 +54,13 @@ func (d *Driver) Exchange(id, directory string) error {
 		err = statefile.SyncDirectory(d.directory)
 	}
 	return cluster.Wrap(d.classify(err), "replace the content of volume %s", id)
+}
+
+// Discard removes a directory of an area. It disappears in one step, and needs no free space.
+func (d *Driver) Discard(directory string) error {
+	gone := filepath.Join(d.directory, gonePrefix+rand.Text())
+	if err := os.Rename(directory, gone); err != nil {
+		return err
+	}
+	return errors.Join(statefile.SyncDirectory(filepath.Dir(directory)), os.RemoveAll(gone))
 }

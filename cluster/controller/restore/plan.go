@@ -1,0 +1,125 @@
+package restore
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+)
+
+// situation is all that the next step of an unfinished restore depends on.
+type situation struct {
+	restore cluster.Restore    // without the targets that are gone
+	volumes []cluster.Volume   // its targets
+	users   []cluster.Instance // that have a target, and those in Resume
+	before  *cluster.Snapshot  // that keeps the replaced data; nil if there is none
+}
+
+type action int
+
+const (
+	wait    action = iota // for reason
+	stop                  // the instances, which run with the data
+	resume                // the instances, which have stopped; they wait for the data before they start
+	begin                 // nothing has the data any more
+	place                 // choose a node, and tie the targets to it
+	run                   // the task
+	fail                  // for reason
+	abandon               // no target is left
+)
+
+type step struct {
+	action    action
+	reason    string
+	instances []string
+}
+
+// plan decides the next step of a restore. It is pure.
+func plan(s situation) step {
+	r := s.restore
+	if next, due := s.quiesce(); due {
+		return next
+	}
+	switch {
+	case len(r.Parts) == 0:
+		return step{action: abandon, reason: "its targets were deleted"}
+	case r.State == cluster.CopyFailed:
+		return step{reason: r.Reason}
+	}
+	for _, v := range s.volumes {
+		if v.State == cluster.VolumeLost {
+			return step{action: fail, reason: fmt.Sprintf("volume %s is lost: %s", state.VolumeName(v), v.Reason)}
+		}
+	}
+	switch before := s.before; {
+	case r.State == cluster.CopyPending:
+		return step{action: begin}
+	case before == nil, before.State == cluster.CopyReady:
+	case before.State == cluster.CopyPending, before.State == cluster.CopyRunning:
+		return step{reason: "keeping the present data as snapshot " + before.Name}
+	default:
+		return step{action: fail, reason: "cannot keep the present data as a snapshot (--discard rolls back without one): " + before.Reason}
+	}
+	for _, i := range s.users {
+		if s.awaits(i) {
+			return step{reason: fmt.Sprintf("waiting for a node for instance %s%s", i.Name, detail(i.Reason))}
+		}
+	}
+	if r.Node == "" || slices.ContainsFunc(s.volumes, func(v cluster.Volume) bool { return !v.Shared() && v.Node == "" }) {
+		return step{action: place}
+	}
+	return step{action: run}
+}
+
+// quiesce returns the step that is due until no instance can write to the targets, and until all
+// that were stopped for that are wanted again.
+func (s situation) quiesce() (next step, due bool) {
+	r := s.restore
+	var running, stopped []string
+	for _, id := range r.Resume {
+		at := slices.IndexFunc(s.users, func(i cluster.Instance) bool { return i.ID == id })
+		if at < 0 || state.Ended(s.users[at].State) || s.users[at].Desired != cluster.WantStopped {
+			stopped = append(stopped, id)
+		}
+	}
+	for _, i := range s.users {
+		awaited := slices.Contains(r.Resume, i.ID)
+		switch {
+		case !awaited && (r.State != cluster.CopyPending || len(r.Parts) == 0):
+		case i.Desired == cluster.WantActive && (i.State == cluster.Starting || i.State == cluster.Active):
+			running = append(running, i.ID) // its node has restarted it by itself
+		case awaited || mayWrite(i):
+			next, due = step{reason: fmt.Sprintf("waiting for instance %s to stop%s", i.Name, detail(i.Reason))}, true
+		}
+	}
+	switch {
+	case len(stopped) > 0:
+		return step{action: resume, instances: stopped}, true
+	case len(running) > 0:
+		return step{action: stop, instances: running}, true
+	}
+	return next, due
+}
+
+// mayWrite reports whether an instance may be running. One that is scheduled and wanted has
+// received no start, because the rollback has stopped all that were scheduled then.
+func mayWrite(i cluster.Instance) bool {
+	waits := i.State == cluster.Scheduled && i.Desired == cluster.WantActive
+	return i.Node != "" && !state.Ended(i.State) && !waits
+}
+
+// awaits reports whether the restore depends on where an instance is about to be placed.
+func (s situation) awaits(i cluster.Instance) bool {
+	if i.State != cluster.Pending || i.Desired != cluster.WantActive {
+		return false
+	}
+	return i.ID == s.restore.Instance || slices.ContainsFunc(s.volumes, func(v cluster.Volume) bool { return !v.Shared() && v.Node == "" })
+}
+
+func detail(reason string) string {
+	if reason == "" {
+		return ""
+	}
+	return ": " + reason
+}

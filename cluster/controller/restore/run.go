@@ -1,0 +1,172 @@
+// Package restore is the loop that carries out restores, which package subject begins. It stops
+// what uses the targets, waits for the snapshot that keeps their data, and has a node replace that.
+// No instance starts with a target meanwhile, or after a failure that has left it without data.
+// Start reading at plan.
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// keepFinished is how long clients can see the result of a restore.
+const keepFinished = time.Hour
+
+type runner struct {
+	env     loop.Env
+	calls   *loop.Calls
+	expires time.Time // when finished restores are next looked at; zero if there are none
+}
+
+// Run is the loop.
+func Run(ctx context.Context, env loop.Env) error {
+	l := &runner{env: env, calls: loop.NewCalls(env)}
+	// A restore that has begun must end on a full disk, too, because instances wait for it.
+	return loop.Supervise(store.MakingRoom(ctx), env, l.round, state.Restores, state.Snapshots, state.Instances, state.Volumes, state.Nodes)
+}
+
+func (l *runner) round(ctx context.Context, workers *loop.Workers) (due time.Time, err error) {
+	view := l.env.Store.Latest()
+	for r := range state.UnfinishedRestores(view) {
+		s := look(view, r)
+		switch next := plan(s); {
+		case next.action == run:
+			// The task begins again without a target that is deleted.
+			workers.Keep(fmt.Sprint(r.ID, "/", len(s.restore.Parts)), func(ctx context.Context) error { return l.run(ctx, r.ID) })
+		case next.action == wait && state.Clip(next.reason) == r.Reason:
+		case next.action == place && s.chooseNode(view) == "" && r.Reason == s.noNode():
+		default:
+			workers.Keep(r.ID, func(ctx context.Context) error { return l.change(ctx, r.ID, advance) })
+		}
+	}
+	return l.expire(ctx, view)
+}
+
+// look reads the situation of a restore.
+func look(r store.Reader, restore cluster.Restore) situation {
+	s := situation{restore: subject.Remaining(r, restore)}
+	users := append([]string{s.restore.Instance}, restore.Resume...)
+	for _, part := range s.restore.Parts {
+		if v, found := state.PeekVolume(r, restore.Tenant, part.Volume); found {
+			s.volumes, users = append(s.volumes, v), append(users, v.Users()...)
+		}
+	}
+	slices.Sort(users)
+	for _, id := range slices.Compact(users) {
+		if i, found := state.PeekInstance(r, id); found {
+			s.users = append(s.users, i)
+		} else if id != "" && !slices.Contains(restore.Resume, id) { // it is still in its batch
+			s.users = append(s.users, cluster.Instance{ID: id, Name: id, State: cluster.Pending, Desired: cluster.WantActive})
+		}
+	}
+	if before, err := state.Snapshots.Find(r, restore.Tenant, restore.After); err == nil {
+		s.before = &before
+	}
+	return s
+}
+
+// change runs a transaction on the situation of a restore, unless that has finished.
+func (l *runner) change(ctx context.Context, id string, change func(store.Tx, situation) error) error {
+	_, err := l.env.Store.Update(ctx, func(tx store.Tx) error {
+		r, err := state.Restores.Get(tx, id)
+		if err != nil || !r.Finished.IsZero() {
+			return nil
+		}
+		return change(tx, look(tx, r))
+	})
+	return err
+}
+
+// run runs the task of a restore, and records its outcome.
+func (l *runner) run(ctx context.Context, id string) error {
+	view := l.env.Store.Latest()
+	r, err := state.Restores.Get(view, id)
+	s := look(view, r)
+	if err != nil || !r.Finished.IsZero() || plan(s).action != run {
+		return nil
+	}
+	request, failure := l.request(view, s.restore)
+	var result task.Result
+	if failure == nil {
+		result, failure = l.calls.Run(ctx, loop.Call{Node: r.Node, Request: request, Note: func(tx store.Tx, status loop.Status) error {
+			r, err := state.Restores.Get(tx, id)
+			if err != nil || r.State != cluster.CopyRunning {
+				return nil
+			}
+			r.Reason, r.Progress = status.Reason, status.Progress
+			return state.Restores.Put(tx, r)
+		}})
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return l.change(ctx, id, func(tx store.Tx, s situation) error {
+		switch {
+		case s.restore.State != cluster.CopyRunning || len(s.restore.Parts) == 0:
+			return nil
+		case errors.Is(failure, loop.ErrNodeLost):
+			return s.fail(tx, failure.Error(), unknown)
+		case failure != nil:
+			return s.fail(tx, failure.Error(), unchanged)
+		case plan(s).action != run: // the task is repeated, which changes nothing
+			return nil
+		}
+		return s.succeed(tx, result.Warnings)
+	})
+}
+
+func (l *runner) request(view store.Reader, r cluster.Restore) (task.Request, error) {
+	what := &task.Restore{ID: r.ID, Source: r.Source, Instance: r.Instance, Parts: r.Parts}
+	request := task.Request{Key: r.ID, Tenant: r.Tenant, Restore: what}
+	if r.Source.Backup == "" {
+		return request, nil
+	}
+	backup, err := state.Backups.Find(view, r.Tenant, r.Source.Backup)
+	if err != nil {
+		return request, err
+	}
+	row, err := state.Repositories.Get(view, backup.Repository)
+	if err != nil {
+		return request, fmt.Errorf("the repository of backup %s: %w", backup.Name, cluster.ErrNotFound)
+	}
+	repository, err := l.env.Unseal(row)
+	what.Repository = &repository
+	return request, err
+}
+
+// expire removes the restores that finished long ago, and returns when to do that again.
+func (l *runner) expire(ctx context.Context, view store.Reader) (time.Time, error) {
+	now := time.Now()
+	if state.Restores.Len(view) == 0 {
+		return time.Time{}, nil
+	}
+	if now.Before(l.expires) {
+		return l.expires, nil
+	}
+	old := slices.DeleteFunc(slices.Collect(state.Restores.All(view)), func(r cluster.Restore) bool {
+		return r.Finished.IsZero() || now.Sub(r.Finished) < keepFinished
+	})
+	for chunk := range slices.Chunk(old, store.MaxOperations/2) {
+		_, err := l.env.Store.Update(ctx, func(tx store.Tx) (err error) {
+			for _, r := range chunk {
+				err = errors.Join(err, state.Restores.Remove(tx, r))
+			}
+			return err
+		})
+		if err != nil {
+			return time.Time{}, err
+		}
+	}
+	l.expires = now.Add(keepFinished / 4)
+	return l.expires, nil
+}

@@ -1,0 +1,185 @@
+package restore
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// instancesPerStep keeps a transaction within the store's limits.
+const instancesPerStep = 16
+
+// advance takes the next step of a restore, unless that is its task.
+func advance(tx store.Tx, s situation) error {
+	next := plan(s)
+	next.instances = next.instances[:min(len(next.instances), instancesPerStep)]
+	r := &s.restore
+	r.Reason = state.Clip(next.reason)
+	switch next.action {
+	case run:
+		return nil
+	case stop, resume:
+		r.Resume = slices.DeleteFunc(slices.Clone(r.Resume), func(id string) bool { return slices.Contains(next.instances, id) })
+		for _, id := range next.instances {
+			if err := changeInstance(tx, id, func(i *cluster.Instance) { turn(r, i, next.action) }); err != nil {
+				return err
+			}
+		}
+	case begin:
+		r.State = cluster.CopyRunning
+	case place:
+		if err := s.place(tx); err != nil {
+			return err
+		}
+	case fail:
+		outcome := unchanged
+		if r.State == cluster.CopyRunning && (s.before == nil || s.before.State == cluster.CopyReady) {
+			outcome = unknown // its task may have run
+		}
+		return s.fail(tx, next.reason, outcome)
+	case abandon:
+		r.State, r.Progress, r.Finished = cluster.CopyFailed, cluster.CopyProgress{}, time.Now().UTC()
+	}
+	return state.Restores.Put(tx, *r)
+}
+
+// turn stops an instance for a restore, or wants it again.
+func turn(r *cluster.Restore, i *cluster.Instance, how action) {
+	switch {
+	case how == stop && i.Desired == cluster.WantActive:
+		i.Desired, r.Resume = cluster.WantStopped, append(r.Resume, i.ID)
+	case how == resume && i.Desired == cluster.WantStopped && state.Ended(i.State) && !i.Retired && !i.Member.Kept && !i.Member.Restarting:
+		state.Restart(i, time.Now().UTC())
+	}
+}
+
+func changeInstance(tx store.Tx, id string, change func(*cluster.Instance)) error {
+	i, err := state.Instances.Get(tx, id)
+	if err != nil {
+		return nil
+	}
+	change(&i)
+	return state.Instances.Put(tx, i)
+}
+
+func (s *situation) changeVolumes(tx store.Tx, change func(*cluster.Volume)) (err error) {
+	for _, v := range s.volumes {
+		change(&v)
+		err = errors.Join(err, state.Volumes.Put(tx, v))
+	}
+	return err
+}
+
+// chooseNode returns the node for a restore: where its targets are or must be, or else any that
+// suits it and its instances. It is empty if there is none.
+func (s *situation) chooseNode(r store.Reader) string {
+	node := s.restore.Node
+	for _, v := range s.volumes {
+		node = cmp.Or(node, v.Node)
+	}
+	tied := slices.ContainsFunc(s.restore.Parts, func(p cluster.Part) bool { return p.Storage != cluster.StorageCeph })
+	var users []cluster.Instance
+	for _, i := range s.users {
+		if tied && i.Desired != cluster.WantDeleted {
+			request := state.PlacementRequest(r, i, state.CompanyOf(r, i))
+			node, users = cmp.Or(node, i.Node, request.Node, request.Beside), append(users, i)
+		}
+	}
+	if node != "" {
+		return node
+	}
+	return subject.ChooseNode(r, state.RestoreFeature(s.restore.Source), slices.ContainsFunc(s.volumes, cluster.Volume.Shared), users...)
+}
+
+func (s *situation) noNode() string {
+	return fmt.Sprintf("waiting for a connected compute node that supports %s, and suits the instances with the data", state.RestoreFeature(s.restore.Source))
+}
+
+func (s *situation) place(tx store.Tx) error {
+	node := s.chooseNode(tx)
+	if node == "" {
+		s.restore.Reason = s.noNode()
+		return nil
+	}
+	s.restore.Node = node
+	return s.changeVolumes(tx, func(v *cluster.Volume) {
+		v.Made = v.Made || !s.restore.Intact // so that it is lost with its node
+		if !v.Shared() {
+			v.Node = cmp.Or(v.Node, node)
+		}
+	})
+}
+
+// succeed records that the targets have their data.
+func (s *situation) succeed(tx store.Tx, warnings []string) error {
+	r := &s.restore
+	for _, warning := range warnings[:min(len(warnings), cluster.MaxProblems)] {
+		r.Warnings = append(slices.Clip(r.Warnings), state.Clip(warning))
+	}
+	r.State, r.Reason, r.Progress, r.Finished = cluster.CopyReady, "", cluster.CopyProgress{}, time.Now().UTC()
+	return errors.Join(
+		s.changeVolumes(tx, func(v *cluster.Volume) { v.Restoring, v.Made = "", true }),
+		changeInstance(tx, r.Instance, func(i *cluster.Instance) {
+			i.Restoring, i.Node, i.Bound = "", r.Node, true
+			if i.Kind == cluster.KindContainer {
+				i.ImageVolumes = cluster.HasImageVolumes
+			}
+		}),
+		s.tell(tx, cluster.Info, "Restored", "has finished."),
+		state.Restores.Put(tx, *r))
+}
+
+// outcome says what a failed restore has done to its targets.
+type outcome bool
+
+const (
+	unchanged outcome = false
+	unknown   outcome = true
+)
+
+// fail releases the targets if they still have usable data. Otherwise they wait for a retry.
+func (s *situation) fail(tx store.Tx, reason string, targets outcome) (err error) {
+	r := &s.restore
+	r.State, r.Reason, r.Progress, r.Intact = cluster.CopyFailed, state.Clip(reason), cluster.CopyProgress{}, r.Intact && targets == unchanged
+	if !r.Intact {
+		return errors.Join(s.tell(tx, cluster.Error, "RestoreFailed", "has failed, and waits for a retry: "+r.Reason), state.Restores.Put(tx, *r))
+	}
+	r.Finished = time.Now().UTC()
+	if s.before != nil && s.before.State != cluster.CopyLost { // it has only what the targets still have
+		s.before.State = cluster.CopyDeleting
+		err = state.Snapshots.Put(tx, *s.before)
+	}
+	return errors.Join(err,
+		s.changeVolumes(tx, func(v *cluster.Volume) { v.Restoring = "" }),
+		changeInstance(tx, r.Instance, func(i *cluster.Instance) { i.Restoring = "" }),
+		s.tell(tx, cluster.Error, "RestoreFailed", "has failed, and has changed no data: "+r.Reason),
+		state.Restores.Put(tx, *r))
+}
+
+func (s *situation) tell(tx store.Tx, severity cluster.Severity, reason, predicate string) error {
+	r := s.restore
+	var target string
+	switch {
+	case r.Instance != "":
+		target = "instance " + state.InstanceName(tx, r.Instance)
+	case len(s.volumes) == 1:
+		target = "volume " + state.VolumeName(s.volumes[0])
+	default:
+		target = fmt.Sprintf("volume %s and %d more", state.VolumeName(s.volumes[0]), len(s.volumes)-1)
+	}
+	return state.PutEvent(tx, cluster.Event{
+		Severity: severity,
+		Tenant:   r.Tenant,
+		Node:     r.Node,
+		Instance: r.Instance,
+		Reason:   reason,
+		Message:  "The restore of " + target + " " + predicate,
+	})
+}

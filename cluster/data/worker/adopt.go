@@ -1,0 +1,132 @@
+package worker
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/internal/statefile"
+)
+
+// waitingArea holds restored own data until its instance exists on the node:
+//
+//	INSTANCE/KEY.json   the part; KEY follows from its role and target
+//	INSTANCE/KEY/       its data, in the layout of a volume
+const waitingArea = "waiting"
+
+// areaOf returns the directory of an id in an area. It may not exist.
+func (w *Worker) areaOf(area, id string) (string, error) {
+	if !cluster.ValidID(id) {
+		return "", fmt.Errorf("%w: %.64q is not an id", cluster.ErrInvalid, id)
+	}
+	directory, _ := w.config.Volumes.Area(area) // a full disk must fail only those who write there
+	return filepath.Join(directory, id), nil
+}
+
+// await moves a directory with the layout of a volume to where an instance's own part waits.
+func (w *Worker) await(instance string, part cluster.Part, directory string) error {
+	parent, err := w.areaOf(waitingArea, instance)
+	if err != nil {
+		return err
+	}
+	target := filepath.Join(parent, fmt.Sprintf("%.12x", sha256.Sum256([]byte(string(part.Role)+" "+part.Target))))
+	if err := errors.Join(os.MkdirAll(parent, 0o711), w.erase(target), statefile.WriteJSON(target+".json", part, true)); err != nil {
+		return err
+	}
+	if err := os.Rename(directory, target); err != nil {
+		return err
+	}
+	return errors.Join(statefile.SyncDirectory(parent), statefile.SyncDirectory(filepath.Dir(parent)))
+}
+
+// Waiting lists the restored data that an instance has yet to adopt.
+func (w *Worker) Waiting(instance string) (all []driver.OwnData, err error) {
+	parent, err := w.areaOf(waitingArea, instance)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := os.ReadDir(parent)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	for _, entry := range entries {
+		directory, isPart := strings.CutSuffix(filepath.Join(parent, entry.Name()), ".json")
+		if !isPart {
+			continue
+		}
+		part, err := statefile.ReadJSON[cluster.Part](directory + ".json")
+		if err != nil {
+			return nil, err
+		}
+		place := local.PlaceIn(directory, part.Content)
+		switch _, err := os.Lstat(place.Directory + place.File.Path); {
+		case err == nil:
+			all = append(all, driver.OwnData{Role: part.Role, Target: part.Target, Place: place})
+		case !errors.Is(err, fs.ErrNotExist): // otherwise a driver has moved it away
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// Adopt gives an instance the restored data that waits for it. The instance exists and does not run.
+func (w *Worker) Adopt(ctx context.Context, d driver.Driver, instance string) error {
+	owner, able := d.(driver.Owner)
+	if !able {
+		return nil
+	}
+	all, err := w.Waiting(instance)
+	if err != nil {
+		return fmt.Errorf("look for restored data: %w", err)
+	}
+	for _, data := range all {
+		if err := owner.Adopt(ctx, instance, data); err != nil {
+			return fmt.Errorf("put its restored data in place: %w", err)
+		}
+	}
+	return w.Forget(instance)
+}
+
+// Forget erases the restored data that waits for an instance.
+func (w *Worker) Forget(instance string) error {
+	parent, err := w.areaOf(waitingArea, instance)
+	if err != nil {
+		return err
+	}
+	return w.erase(parent)
+}
+
+// erase removes a directory of an area so that no crash leaves a part of it, or brings it back.
+func (w *Worker) erase(directory string) error {
+	if _, err := os.Lstat(directory); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return w.config.Volumes.Discard(directory)
+}
+
+// checkAdopted refuses to copy an instance whose real data still waits.
+func (w *Worker) checkAdopted(request task.Request) error {
+	var what task.Capture
+	if request.Snapshot != nil {
+		what = request.Snapshot.Capture
+	} else if request.Backup != nil {
+		what = request.Backup.Capture
+	}
+	if what.Instance == "" {
+		return nil
+	}
+	all, err := w.Waiting(what.Instance)
+	if len(all) > 0 {
+		return fmt.Errorf("%w: the instance has not started since its data was restored; start it first", cluster.ErrConflict)
+	}
+	return err
+}

@@ -1,0 +1,73 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+)
+
+// maxRestored is how many completed restores a node remembers. Only a store that is restored from
+// a backup repeats an old one.
+const maxRestored = 10_000
+
+func (j job) collect(ctx context.Context, request task.Collect) (task.Result, error) {
+	err := j.worker.forgetRestored()
+	for _, id := range request.Restores {
+		unlock, failure := j.worker.lock(ctx, id)
+		if failure != nil {
+			return task.Result{}, failure
+		}
+		err = errors.Join(err, j.discardRestore(ctx, id))
+		unlock()
+	}
+	for _, id := range request.Instances {
+		err = errors.Join(err, j.worker.Forget(id))
+	}
+	var stock task.Stock
+	for area, list := range map[string]*[]string{"snapshots": &stock.Snapshots, restoresArea: &stock.Restores, waitingArea: &stock.Instances} {
+		_, ids, failure := j.worker.list(area)
+		*list, err = ids, errors.Join(err, failure)
+	}
+	return task.Result{Stock: stock}, err
+}
+
+// list returns the directory of an area, and its entries that are ids.
+func (w *Worker) list(area string) (directory string, ids []string, err error) {
+	directory, _ = w.config.Volumes.Area(area) // one that cannot be created is empty
+	entries, err := os.ReadDir(directory)
+	if errors.Is(err, fs.ErrNotExist) {
+		return directory, nil, nil
+	}
+	for _, entry := range entries {
+		if cluster.ValidID(entry.Name()) {
+			ids = append(ids, entry.Name())
+		}
+	}
+	return directory, ids, err
+}
+
+// forgetRestored removes the oldest records of completed restores.
+func (w *Worker) forgetRestored() error {
+	area, ids, err := w.list(restoredArea)
+	if len(ids) <= maxRestored {
+		return err
+	}
+	written := map[string]time.Time{}
+	for _, id := range ids {
+		if info, err := os.Lstat(filepath.Join(area, id)); err == nil {
+			written[id] = info.ModTime()
+		}
+	}
+	slices.SortFunc(ids, func(a, b string) int { return written[b].Compare(written[a]) })
+	for _, id := range ids[maxRestored:] {
+		err = errors.Join(err, os.Remove(filepath.Join(area, id)))
+	}
+	return err
+}
