@@ -68,6 +68,8 @@ type Node struct {
 	// instances that cannot leave although the node is evacuated
 	Staying []Stay    `json:"staying,omitempty"`
 	Seen    time.Time `json:"seen"`
+	// in the result of an evacuation that restores backups: the data that has none; never stored
+	Unrestored []string `json:"-"`
 }
 
 // Reaches says whether the node's instances reach a storage.

@@ -35,6 +35,7 @@ type Node struct {
 	Underlay           []netip.Addr       `json:"underlay" nullable:"false"`
 	Version            string             `json:"version"`
 	Staying            []cluster.Stay     `json:"staying" nullable:"false" doc:"instances that stay on the evacuated node, because they have local data or no other node is suitable"`
+	Unrestored         []string           `json:"unrestored,omitempty" doc:"in the answer to an evacuation with restore: the data that is not restored, with the reason"`
 	Seen               time.Time          `json:"seen" doc:"when it last reported"`
 }
 

@@ -21,6 +21,7 @@ type evacuateNode struct {
 	Matching
 	Lost        bool `query:"lost" doc:"the node will not return: start its instances elsewhere without confirmation that they have stopped"`
 	DiscardData bool `query:"discard_data" doc:"also move instances with local data, and delete it: root disks of VMs, VOLUME directories of containers"`
+	Restore     bool `query:"restore" doc:"with lost: roll the node's data back to the latest backups, on other nodes"`
 }
 
 func (s *Server) registerNodes(to audiences) {
@@ -51,6 +52,9 @@ func (s *Server) evacuateNode(ctx context.Context, in *evacuateNode) (node clust
 		if in.Lost {
 			c.options = "--lost"
 		}
+		if in.Restore {
+			c.options += " --restore"
+		}
 		if node, err = cases.Node(ctx, in.Ref); err != nil {
 			return node, err
 		}
@@ -60,7 +64,8 @@ func (s *Server) evacuateNode(ctx context.Context, in *evacuateNode) (node clust
 			return node, err
 		}
 	}
-	if node, err = cases.Evacuate(ctx, in.Ref, controller.Evacuation{Lost: in.Lost, DiscardData: in.DiscardData}, in.match()...); err == nil {
+	how := controller.Evacuation{Lost: in.Lost, DiscardData: in.DiscardData, Restore: in.Restore}
+	if node, err = cases.Evacuate(ctx, in.Ref, how, in.match()...); err == nil {
 		c.destroyedInstances(hosted)
 	}
 	return node, err

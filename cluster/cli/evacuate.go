@@ -17,21 +17,31 @@ import (
 )
 
 func (s *session) evacuate() *cli.Command {
-	var lost, discard bool
+	var lost, discard, restore bool
 	var wait waitFlags
 	return s.output.For(&cli.Command{
 		Name: "evacuate", ArgsUsage: "NODE…", Usage: "Restart instances on other nodes, except those with local data; `ciao restore` ends it (operator)",
 		UsageText: "  ciao evacuate node-1 --wait", BashComplete: s.completeAll(nodes),
 		Flags: append(wait.flags(),
 			&cli.BoolFlag{Name: "discard-data", Destination: &discard, Usage: "also move VMs and containers with local data, and delete that data"},
-			&cli.BoolFlag{Name: "lost", Destination: &lost, Usage: "mark a disconnected node and its data as lost; restart its instances"}),
+			&cli.BoolFlag{Name: "lost", Destination: &lost, Usage: "mark a disconnected node and its data as lost; restart its instances"},
+			&cli.BoolFlag{Name: "restore", Destination: &restore, Usage: "with --lost: roll its data back to the latest backups, on other nodes"}),
 		Action: s.operator(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+			if restore && !lost {
+				return terminal.Usage("--restore rolls the data of a lost node back to its backups, so it needs --lost")
+			}
 			var stay error
 			empty := func(c *client.Client, ctx context.Context, name string) (node api.Node, err error) {
-				if discard && !lost { // a lost node's data is given up in any case
+				switch {
+				case restore:
+					node, err = c.RecoverNode(ctx, name)
+				case discard && !lost: // a lost node's data is given up in any case
 					node, err = c.EvacuateNodeDiscardingData(ctx, name)
-				} else {
+				default:
 					node, err = c.EvacuateNode(ctx, name, lost)
+				}
+				for _, data := range node.Unrestored {
+					fmt.Fprintln(streams.Err, "warning: not restored:", terminal.Printable(data))
 				}
 				switch {
 				case err != nil:

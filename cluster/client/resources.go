@@ -195,6 +195,13 @@ func (c *Client) EvacuateNodeDiscardingData(ctx context.Context, ref string) (ap
 	return exchange[api.Node](ctx, c, http.MethodPost, "nodes/"+url.PathEscape(ref)+"/evacuate", query, nil)
 }
 
+// RecoverNode marks a disconnected node as lost, and has its data restored from the latest backups
+// on other nodes. Node.Unrestored lists the data that has no backup.
+func (c *Client) RecoverNode(ctx context.Context, ref string) (api.Node, error) {
+	query := url.Values{"lost": {"true"}, "restore": {"true"}}
+	return exchange[api.Node](ctx, c, http.MethodPost, "nodes/"+url.PathEscape(ref)+"/evacuate", query, nil)
+}
+
 // RestoreNode lets an evacuated node take instances again.
 func (c *Client) RestoreNode(ctx context.Context, ref string) (api.Node, error) {
 	return exchange[api.Node](ctx, c, http.MethodPost, "nodes/"+url.PathEscape(ref)+"/restore", nil, nil)

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/recovery"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -31,11 +31,17 @@ type Evacuation struct {
 	Lost bool // see EvacuateNode
 	// DiscardData also moves instances with local data, and deletes it, until RestoreNode.
 	DiscardData bool
+	// Restore, with Lost, rolls the node's data back to the latest backups on other nodes.
+	// Node.Unrestored lists the data that has none.
+	Restore bool
 }
 
 // Evacuate is EvacuateNode with all options.
 func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, match ...Tag) (node cluster.Node, err error) {
 	lost := how.Lost
+	if how.Restore && !lost {
+		return node, fmt.Errorf("%w: --restore rolls the data of a lost node back to its backups, so it needs --lost", cluster.ErrInvalid)
+	}
 	node, err = c.changeNode(ctx, ref, match, func(tx store.Tx, n *cluster.Node) (event cluster.Event, err error) {
 		switch {
 		case lost && n.State != cluster.NodeMissing:
@@ -69,7 +75,9 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 		return event, nil
 	})
 	if err == nil && lost {
-		err = c.abandon(ctx, node.ID)
+		var report recovery.Report
+		report, err = recovery.Abandon(ctx, c.store, node.ID, how.Restore)
+		node.Unrestored = report.Unrestored
 	}
 	return node, err
 }
@@ -156,97 +164,6 @@ func needSubstitute(r store.Reader, leaving cluster.Node) error {
 		}
 	}
 	return fmt.Errorf("%w: no other node is ready to take its instances; add or restore one first", cluster.ErrConflict)
-}
-
-// abandonsPerTransaction keeps each transaction within the store's limits.
-const abandonsPerTransaction = 24
-
-// abandon takes all instances and volumes from a lost node, some at a time, and stops if the node
-// comes back. By then the node has reported what it has, and nobody would tell it to delete what is
-// taken from it later.
-func (c *Controller) abandon(ctx context.Context, node string) error {
-	for more := true; more; {
-		err := c.update(ctx, func(tx store.Tx) error {
-			n, err := findNode(tx, node)
-			if err != nil {
-				return err
-			}
-			name := state.NodeName(n)
-			if n.State != cluster.NodeMissing {
-				return fmt.Errorf("node %q: %w: it has reconnected; evacuate it without --lost, so that its instances are stopped there first",
-					name, cluster.ErrConflict)
-			}
-			steps := abandonSteps(tx, node, name)
-			more = len(steps) > abandonsPerTransaction
-			for _, step := range steps[:min(len(steps), abandonsPerTransaction)] {
-				if err := step(); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// abandonSteps are the changes that are left to make for a lost node: up to one more than a
-// transaction takes. Volumes come first, so that instances are not placed by unused ones.
-func abandonSteps(tx store.Tx, node, name string) (steps []func() error) {
-	for v := range state.Volumes.By(tx, state.ByNode, node) {
-		switch {
-		case len(steps) > abandonsPerTransaction:
-			return steps
-		case state.Reproducible(tx, v):
-			v.Node, v.Made = "", false
-			steps = append(steps, func() error { return state.Volumes.Put(tx, v) })
-		case state.Losable(v):
-			steps = append(steps, func() error { return state.LoseVolume(tx, v, name) })
-		case !v.Stays() && v.State == cluster.VolumeAttached: // never used, so any node can create it
-			v.Node = ""
-			steps = append(steps, func() error { return state.Volumes.Put(tx, v) })
-		}
-	}
-	for s := range state.Snapshots.By(tx, state.ByNode, node) {
-		if s.State == cluster.CopyReady && len(steps) <= abandonsPerTransaction {
-			steps = append(steps, func() error { return state.LoseSnapshot(tx, s, name) })
-		}
-	}
-	for i := range state.Instances.By(tx, state.ByNode, node) {
-		if len(steps) > abandonsPerTransaction {
-			break
-		}
-		steps = append(steps, func() error { return abandonInstance(tx, i, name) })
-	}
-	return steps
-}
-
-// abandonInstance takes an instance from a lost node. Its new generation outdates whatever the node
-// may still report. Subnets keep their stand-ins or get new CNCIs, because the agent of a lost one
-// may still run, and two agents must not share an identity.
-func abandonInstance(tx store.Tx, i cluster.Instance, node string) error {
-	if i.IsCNCI() {
-		return state.RemoveCNCI(tx, i)
-	}
-	reason, now := "node "+node+" was lost", time.Now().UTC()
-	event := state.DiscardEvent(i, reason)
-	state.LeaveNode(&i)
-	switch {
-	case state.Ended(i.State) || i.State == cluster.Deleting:
-	case i.Spec.OnExit == cluster.RunOnce: // it may have finished, so its job must not retry it
-		i.Desired = cluster.WantStopped
-		state.Enter(&i, cluster.Stopped, reason, now)
-	case i.Desired == cluster.WantActive && state.BoundVolume(tx, i.ID) != "":
-		state.Enter(&i, cluster.Failed, reason+", and volume "+state.BoundVolume(tx, i.ID)+" with it", now)
-	case i.Desired == cluster.WantActive:
-		i.Generation++
-		state.Enter(&i, cluster.Pending, reason, now)
-	default:
-		state.Enter(&i, cluster.Stopped, reason, now)
-	}
-	return errors.Join(state.PutEvent(tx, event), state.Instances.Put(tx, i))
 }
 
 // staying lists the instances that an evacuation leaves on a node, in order of ids.

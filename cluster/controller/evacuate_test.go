@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/recovery"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/ssntp"
 )
@@ -208,7 +209,7 @@ func TestNodeThatComesBackKeepsWhatItStillHas(t *testing.T) {
 		w.untilState(cluster.Active, 2)
 		w.fake.addNode(2)
 		// as if it had come back since its loss was judged
-		if err := w.c.abandon(w.ctx, first); !errors.Is(err, cluster.ErrConflict) {
+		if _, err := recovery.Abandon(w.ctx, w.c.store, first, false); !errors.Is(err, cluster.ErrConflict) {
 			t.Errorf("%v, want a conflict", err)
 		}
 		w.untilState(cluster.Active, 2)

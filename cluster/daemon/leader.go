@@ -33,15 +33,19 @@ var loops = []loop.Func{
 	service.Run,
 	snapshot.Run,
 	snapshot.Collect,
-	storeguard.Run,
-	user.Run,
 }
+
+// housekeeping are the loops that also run while a restored cluster waits for `ciao store settle`.
+var housekeeping = []loop.Func{storeguard.Run, user.Run}
 
 // RunLoops runs all control loops until ctx ends or one of them fails.
 func RunLoops(ctx context.Context, env loop.Env) error {
 	env.Overcommit = cmp.Or(env.Overcommit, cluster.DefaultOvercommit())
 	var parts []part
 	for _, run := range loops {
+		parts = append(parts, func(ctx context.Context) error { return loop.OnceSettled(ctx, env, run) })
+	}
+	for _, run := range housekeeping {
 		parts = append(parts, func(ctx context.Context) error { return run(ctx, env) })
 	}
 	return together(ctx, parts...)

@@ -119,6 +119,9 @@ func (r *Reconciler) resync(view store.Reader) {
 	}
 	r.observePools(view)
 	r.observeMachines(view)
+	if r.restored && !state.Restored(view) {
+		r.settled()
+	}
 	if !r.begun {
 		r.beginRestored(view)
 		r.refresh()

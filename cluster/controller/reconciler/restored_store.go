@@ -22,10 +22,18 @@ type restoredNotes struct {
 	claimants map[string]bool // nodes that claim instances of others
 	// nodes with an event about unknown volumes
 	keepers map[string]bool
+	// the cluster was restored on new machines, so nothing is placed or adopted
+	relocated bool
 }
 
 func newRestoredNotes() restoredNotes {
-	return restoredNotes{map[string]map[string]time.Time{}, map[string]store.Tx{}, map[string]bool{}, map[string]bool{}, map[string]bool{}}
+	return restoredNotes{
+		held:      map[string]map[string]time.Time{},
+		announced: map[string]store.Tx{},
+		absent:    map[string]bool{},
+		claimants: map[string]bool{},
+		keepers:   map[string]bool{},
+	}
 }
 
 // observeRestorations follows whether the store is a restored one that is not settled.
@@ -33,16 +41,29 @@ func (r *Reconciler) observeRestorations(batch store.Commit) {
 	for row := range state.Restorations.Changes(batch) {
 		r.restored = !row.Deleted
 		if row.Deleted {
-			clear(r.held)
-			clear(r.keepers)
-			r.refresh() // what was kept is reported again, and deleted
+			r.settled()
 		}
 	}
 }
 
+// settled ends what an unsettled store holds back.
+func (r *Reconciler) settled() {
+	if r.relocated {
+		for id, m := range r.memories {
+			m.waiting = noTime // it has not waited for room yet
+			r.wake(id)
+		}
+	}
+	r.restored, r.relocated = false, false
+	clear(r.held)
+	clear(r.keepers)
+	r.refresh() // what was kept is reported again, and deleted
+}
+
 // beginRestored finds out at the start whether the store is a restored one.
 func (r *Reconciler) beginRestored(view store.Reader) {
-	r.restored = state.Restored(view)
+	restoration, restored := state.LastRestoration(view)
+	r.restored, r.relocated = restored, restoration.Held
 	if r.restored {
 		r.log.Warn("the store was restored from a backup: what only nodes know is stopped and kept until `ciao store settle`")
 		// Nodes may have reported instances that were still in a batch. They report them again
@@ -54,8 +75,12 @@ func (r *Reconciler) beginRestored(view store.Reader) {
 // placeable is when instances may be placed, or started again. A restored store may not know where
 // an instance runs until its node has reported.
 func (r *Reconciler) placeable() time.Time {
-	if !r.restored {
+	const untilSettled = 100 * 365 * 24 * time.Hour
+	switch {
+	case !r.restored:
 		return noTime
+	case r.relocated:
+		return r.since.Add(untilSettled)
 	}
 	return r.since.Add(r.timing.NodeGrace)
 }
@@ -74,7 +99,7 @@ const (
 // reports that it does not have the instance. CNCIs are created again instead.
 func (r *Reconciler) believe(i cluster.Instance, node string, report payload.InstanceReport, now time.Time) belief {
 	switch {
-	case i.IsCNCI() || i.Desired != cluster.WantActive || report.State == cluster.Gone:
+	case r.relocated || i.IsCNCI() || i.Desired != cluster.WantActive || report.State == cluster.Gone:
 		return refuted
 	case i.Node == "" && i.State == cluster.Pending && report.Generation >= i.Generation:
 		return believed

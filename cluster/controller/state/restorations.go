@@ -18,6 +18,8 @@ type Restoration struct {
 	Key  string    `json:"key"` // always lastRestoration
 	Time time.Time `json:"time"`
 	Of   time.Time `json:"of"` // when the backup was made
+	// Held is set in a cluster that was restored on new machines: nothing starts until it is settled.
+	Held bool `json:"held,omitempty"`
 }
 
 const lastRestoration = "last"
@@ -29,7 +31,7 @@ var Restorations = table("restorations", func(r Restoration) string { return r.K
 // backup was made. It leaves sessions out, because some may have been ended since. It keeps jobs
 // from repeating what they may have done since, and services from discarding newer data.
 func MarkRestored(rows iter.Seq2[store.RawRow, error], now, of time.Time) iter.Seq2[store.RawRow, error] {
-	value, err := json.Marshal(Restoration{lastRestoration, now.UTC(), of.UTC()})
+	value, err := json.Marshal(Restoration{Key: lastRestoration, Time: now.UTC(), Of: of.UTC()})
 	mark := store.RawRow{Path: Restorations.Name() + "/" + lastRestoration, Value: value}
 	return func(yield func(store.RawRow, error) bool) {
 		marked := false

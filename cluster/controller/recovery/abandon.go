@@ -1,0 +1,264 @@
+// Package recovery takes instances and volumes from nodes that are lost, and has their data restored
+// from backups on request. It only changes rows: the reconciler places the instances, and the
+// restore loop fetches the data. Start reading at [Abandon]; [Relocate] applies it to every node of
+// a cluster.
+//
+// With a restore, no instance starts without data that it had. Either the data gets a Restore in the
+// transaction that frees the instance, or the instance stays stopped or failed, and the [Report]
+// names the data.
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// A transaction takes no further step once it has this many operations, which keeps it within the
+// store's limits.
+const operationsPerTransaction = 48
+
+// Report says what becomes of the data of lost nodes.
+type Report struct {
+	Restored   int       // volumes, and instances with data of their own
+	Oldest     time.Time // of the backups that they are restored from
+	Unrestored []string  // the other data, each with the reason
+}
+
+// Abandon takes all instances and volumes from a missing node, some at a time. With restore, their
+// data is rolled back to the latest backups. That also works after an Abandon without it, except for
+// instances that have started elsewhere since.
+//
+// It stops if the node comes back. By then the node has reported what it has, and nobody would tell
+// it to delete what is taken from it later.
+func Abandon(ctx context.Context, db store.Store, node string, restore bool) (Report, error) {
+	l := &loss{db: db, node: node, restore: restore}
+	err := l.abandon(ctx)
+	return l.report, state.Classify(err)
+}
+
+// loss is the loss of a node.
+type loss struct {
+	db      store.Store
+	node    string // id; empty for disks that Ceph has lost
+	restore bool
+	// the cluster's own backups are used even if a tenant has a later one
+	preferManaged bool
+	report        Report
+}
+
+func (l *loss) abandon(ctx context.Context) error {
+	volumes := func(r store.Reader) []string { return idsOf(state.Volumes, state.Volumes.By(r, state.ByNode, l.node)) }
+	instances := func(r store.Reader) []string {
+		return idsOf(state.Instances, state.Instances.By(r, state.ByNode, l.node))
+	}
+	snapshots := func(r store.Reader) []string {
+		return idsOf(state.Snapshots, state.Snapshots.By(r, state.ByNode, l.node))
+	}
+	type phase struct {
+		list   func(store.Reader) []string
+		change func(*step, string) error
+		run    func(context.Context, []string, func(*step, string) error) error
+	}
+	// Volumes come first, so that instances are not placed by unused ones, and again for those that
+	// were attached meanwhile.
+	phases := []phase{
+		{snapshots, (*step).loseSnapshot, l.inBatches},
+		{volumes, (*step).loseVolume, l.inBatches},
+		{instances, (*step).freeInstance, l.inBatches},
+		{volumes, (*step).loseVolume, l.inBatches},
+	}
+	if l.restore {
+		phases = []phase{
+			phases[0],
+			{l.interrupted, (*step).interruptRestore, l.inBatches},
+			phases[1],
+			{l.stranded, (*step).restoreStranded, l.singly},
+			{instances, (*step).freeInstance, l.singly},
+			phases[3],
+			{volumes, (*step).restoreVolume, l.singly},
+		}
+	}
+	for _, p := range phases {
+		if err := p.run(ctx, p.list(l.db.Latest()), p.change); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func idsOf[T any](table *state.Owned[T], rows iter.Seq[T]) (ids []string) {
+	for row := range rows {
+		ids = append(ids, table.Meta(row).ID)
+	}
+	return ids
+}
+
+// step is one transaction of a loss.
+type step struct {
+	*loss
+	tx   store.Tx
+	name string // of the node
+	now  time.Time
+
+	refusal    error     // why an earlier attempt could not begin its restore
+	restored   time.Time // of the backup whose restore it has begun
+	unrestored string    // the data that it has given up
+}
+
+// update runs a step, provided that the node is still missing.
+func (l *loss) update(ctx context.Context, refusal error, change func(*step) error) error {
+	var s step
+	_, err := l.db.Update(ctx, func(tx store.Tx) (err error) {
+		s = step{loss: l, tx: tx, now: time.Now().UTC(), refusal: refusal}
+		if l.node != "" {
+			if s.name, err = stillMissing(tx, l.node); err != nil {
+				return err
+			}
+		}
+		return change(&s)
+	})
+	switch {
+	case err != nil:
+	case s.unrestored != "":
+		l.report.Unrestored = append(l.report.Unrestored, s.unrestored)
+	case !s.restored.IsZero():
+		if l.report.Restored++; l.report.Restored == 1 || s.restored.Before(l.report.Oldest) {
+			l.report.Oldest = s.restored
+		}
+	}
+	return err
+}
+
+// inBatches calls change for each id, in as many transactions as necessary.
+func (l *loss) inBatches(ctx context.Context, ids []string, change func(*step, string) error) error {
+	for len(ids) > 0 {
+		var done int
+		err := l.update(ctx, nil, func(s *step) (err error) {
+			for done = 0; err == nil && done < len(ids) && s.tx.Operations() < operationsPerTransaction; done++ {
+				err = change(s, ids[done])
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		ids = ids[done:]
+	}
+	return nil
+}
+
+// singly calls change for each id in its own transaction. If a restore is refused, such as for a
+// quota, it repeats the step without it, so that one tenant's trouble does not stop the others.
+func (l *loss) singly(ctx context.Context, ids []string, change func(*step, string) error) error {
+	for _, id := range ids {
+		attempt := func(s *step) error { return change(s, id) }
+		err := l.update(ctx, nil, attempt)
+		if refused, ok := errors.AsType[refusedError](err); ok {
+			err = l.update(ctx, refused.error, attempt)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stillMissing returns the name of a node, or an error if it is connected.
+func stillMissing(tx store.Tx, node string) (string, error) {
+	n, err := state.Nodes.Get(tx, node)
+	if err != nil {
+		return "", state.NoSuch("node", node)
+	}
+	if n.State != cluster.NodeMissing {
+		return "", fmt.Errorf("node %q: %w: it has reconnected; evacuate it without --lost, so that its instances are stopped there first",
+			state.NodeName(n), cluster.ErrConflict)
+	}
+	return state.NodeName(n), nil
+}
+
+func (s *step) loseSnapshot(id string) error {
+	snapshot, err := state.Snapshots.Get(s.tx, id)
+	if err != nil || snapshot.State != cluster.CopyReady {
+		return nil
+	}
+	return state.LoseSnapshot(s.tx, snapshot, s.name)
+}
+
+// loseVolume marks a volume as lost, unless another node can create it.
+func (s *step) loseVolume(id string) error {
+	v, err := state.Volumes.Get(s.tx, id)
+	if err != nil || v.Node != s.node {
+		return nil
+	}
+	switch {
+	case state.Reproducible(s.tx, v):
+		v.Node, v.Made = "", false
+	case s.restore && s.resumes(v.Restoring) && v.State != cluster.VolumeLost:
+		v.Node = ""
+	case s.restore && s.recreatable(v):
+		v.State, v.Reason, v.Node, v.Made, v.Revision = cluster.VolumeAttached, "", "", false, 0
+	case state.Losable(v):
+		return state.LoseVolume(s.tx, v, s.name)
+	case !v.Stays() && v.State == cluster.VolumeAttached: // never used, so any node can create it
+		v.Node = ""
+	default:
+		return nil
+	}
+	return state.Volumes.Put(s.tx, v)
+}
+
+// freeInstance takes an instance from the node. Its new generation outdates whatever the node may
+// still report. Subnets keep their stand-ins or get new CNCIs, because the agent of a lost one may
+// still run, and two agents must not share an identity.
+func (s *step) freeInstance(id string) error {
+	i, err := state.Instances.Get(s.tx, id)
+	switch {
+	case err != nil || i.Node != s.node:
+		return nil
+	case i.IsCNCI():
+		return state.RemoveCNCI(s.tx, i)
+	}
+	reason, data := "node "+s.name+" was lost", state.DataOutsideVolumes(i)
+	event := state.DiscardEvent(i, reason)
+	state.LeaveNode(&i)
+	switch volume := lostVolume(s.tx, i.ID, s.node); {
+	case state.Ended(i.State) || i.State == cluster.Deleting:
+	case i.Spec.OnExit == cluster.RunOnce: // it may have finished, so its job must not retry it
+		i.Desired = cluster.WantStopped
+		state.Enter(&i, cluster.Stopped, reason, s.now)
+	case i.Desired == cluster.WantActive && volume != "":
+		state.Enter(&i, cluster.Failed, reason+", and volume "+volume+" with it", s.now)
+	case i.Desired == cluster.WantActive:
+		i.Generation++
+		state.Enter(&i, cluster.Pending, reason, s.now)
+	default:
+		state.Enter(&i, cluster.Stopped, reason, s.now)
+	}
+	if err := state.Instances.Put(s.tx, i); err != nil {
+		return err
+	}
+	if s.restore {
+		if err := s.restoreOwn(i, data); err != nil || !s.restored.IsZero() || s.unrestored != "" {
+			return err
+		}
+	}
+	return state.PutEvent(s.tx, event)
+}
+
+// lostVolume names a volume of an instance that is lost, or has its data on a lost node; empty if
+// there is none.
+func lostVolume(r store.Reader, instance, node string) string {
+	for v := range state.Volumes.By(r, state.ByInstance, instance) {
+		if v.State == cluster.VolumeLost || node != "" && v.Node == node && v.Stays() && !state.Reproducible(r, v) {
+			return state.VolumeName(v)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,152 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Site describes the machines on which a cluster is restored.
+type Site struct {
+	// InCeph are the ids of the volumes that the site's pool has; nil if it has no Ceph.
+	InCeph map[string]bool
+	// Hostname is that of the first machine. An old node of that name is deleted, so that the name
+	// stays unique.
+	Hostname string
+}
+
+// Relocation says what becomes of a cluster's data on new machines.
+type Relocation struct {
+	Report
+	Kept   int      // disks that Ceph still has
+	Pinned []string // instances that require an old node
+}
+
+// Relocate prepares the store of a backup, on which no controller runs, for new machines. All nodes
+// are lost, and their data is restored from the backups once the store is settled. Repositories
+// become read-only, because the old cluster may still use them.
+func Relocate(ctx context.Context, db store.Store, site Site) (result Relocation, err error) {
+	all := &loss{db: db, restore: true, preferManaged: true}
+	if result.Kept, err = all.loseDisks(ctx, site); err != nil {
+		return result, err
+	}
+	for _, n := range slices.Collect(state.Nodes.All(db.Latest())) {
+		if err := all.loseNode(ctx, n, site); err != nil {
+			return result, fmt.Errorf("mark node %s as lost: %w", state.NodeName(n), err)
+		}
+	}
+	r := db.Latest()
+	err = errors.Join(
+		all.singly(ctx, idsOf(state.Volumes, state.Volumes.By(r, state.ByState, string(cluster.VolumeLost))), (*step).restoreVolume),
+		all.inBatches(ctx, idsOf(state.Repositories, state.Repositories.All(r)), (*step).detachRepository),
+		all.inBatches(ctx, idsOf(state.Instances, state.Instances.All(r)), (*step).explainHold),
+		all.update(ctx, nil, (*step).hold))
+	result.Report, result.Pinned = all.report, pinned(db.Latest(), site)
+	return result, err
+}
+
+// loseDisks marks the volumes as lost that the site's Ceph does not have, and counts the others.
+func (l *loss) loseDisks(ctx context.Context, site Site) (kept int, err error) {
+	var absent []string
+	for v := range state.Volumes.All(l.db.Latest()) {
+		switch {
+		case !v.Shared():
+		case site.InCeph[v.ID]:
+			kept++
+		default:
+			absent = append(absent, v.ID)
+		}
+	}
+	return kept, l.inBatches(ctx, absent, func(s *step, id string) error {
+		v, err := state.Volumes.Get(s.tx, id)
+		if err != nil {
+			return err
+		}
+		if site.InCeph == nil {
+			v.Storage, v.Token = cluster.StorageLocal, 0
+		}
+		switch {
+		case v.State == cluster.VolumeDeleting, !v.Made && v.Source == "" && v.Shared(), s.resumes(v.Restoring):
+		case v.Ephemeral && v.Source == "", !v.Made && v.Source == "" && v.State != cluster.VolumeCreating:
+			v.Made, v.Revision = false, 0
+		default:
+			if v.State == cluster.VolumeDetaching {
+				state.DetachVolume(&v)
+			}
+			v.State, v.Reason, v.Made = cluster.VolumeLost, "the cluster was restored without the Ceph pool that had it", true
+		}
+		return state.Volumes.Put(s.tx, v)
+	})
+}
+
+func (l *loss) loseNode(ctx context.Context, n cluster.Node, site Site) error {
+	one := *l
+	one.node = n.ID
+	// Data that an operator had given up before the backup stays lost.
+	one.restore = !n.Evacuated || n.State != cluster.NodeMissing || len(state.LocalData(l.db.Latest(), n.ID)) > 0
+	n.State, n.Evacuated, n.Leaving, n.Impaired = cluster.NodeMissing, true, false, false
+	n.Reason = "it was lost before the cluster was restored"
+	err := l.update(ctx, nil, func(s *step) error { return state.Nodes.Put(s.tx, n) })
+	if err == nil {
+		err = one.abandon(ctx)
+	}
+	if l.report = one.report; err != nil || !cluster.IsHost(site.Hostname, n.Hostname) {
+		return err
+	}
+	return l.update(ctx, nil, func(s *step) error { return state.Nodes.Delete(s.tx, n.ID) })
+}
+
+// detachRepository makes a repository read-only, and ends the run that made the backup of the store.
+func (s *step) detachRepository(id string) error {
+	r, err := state.Repositories.Get(s.tx, id)
+	if err != nil {
+		return err
+	}
+	r.ReadOnly, r.Verifying, r.Indexed, r.Progress = true, false, time.Time{}, cluster.CopyProgress{}
+	if r.Run.Unfinished() {
+		r.Run = r.Previous
+	}
+	return state.Repositories.Put(s.tx, r)
+}
+
+func (s *step) explainHold(id string) error {
+	i, err := state.Instances.Get(s.tx, id)
+	if err != nil || i.State != cluster.Pending {
+		return err
+	}
+	i.Reason = "the cluster was restored, and starts nothing before `ciao store settle`"
+	return state.Instances.Put(s.tx, i)
+}
+
+func (s *step) hold() error {
+	restoration, restored := state.LastRestoration(s.tx)
+	if !restored {
+		return fmt.Errorf("%w: the store is not that of a backup", cluster.ErrConflict)
+	}
+	restoration.Held = true
+	message := fmt.Sprintf("The cluster was restored on new machines from its backup of %s. Nothing starts before `ciao store settle`.",
+		restoration.Of.Format(time.RFC3339))
+	return errors.Join(state.Restorations.Put(s.tx, restoration),
+		state.PutEvent(s.tx, cluster.Event{Severity: cluster.Warning, Reason: "ClusterRestored", Message: message}))
+}
+
+// pinned names the instances whose workload requires one particular node.
+func pinned(r store.Reader, site Site) (names []string) {
+	for i := range state.Instances.All(r) {
+		owner, _ := state.Tenants.Get(r, i.Tenant)
+		switch needs := i.Spec.Requirements; {
+		case i.Desired == cluster.WantDeleted || i.Released:
+		case needs.Node != "":
+			names = append(names, fmt.Sprintf("instance %s of tenant %s requires the old node %s; change its workload", i.Name, owner.Name, needs.Node))
+		case needs.Hostname != "" && !cluster.IsHost(needs.Hostname, site.Hostname):
+			names = append(names, fmt.Sprintf("instance %s of tenant %s requires a node named %s; join one with --name %[3]s --replace", i.Name, owner.Name, needs.Hostname))
+		}
+	}
+	return names
+}

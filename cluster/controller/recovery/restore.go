@@ -1,0 +1,202 @@
+package recovery
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// refusedError fails the transaction of a restore that cannot begin.
+type refusedError struct{ error }
+
+var errNoBackup = errors.New("it has no backup")
+
+// LatestBackup returns the latest ready backup that holds a volume, or an instance's own data. It goes
+// by ids alone, because a deleted volume of the same name had other data. With preferManaged, the
+// cluster's own backups come first.
+func LatestBackup(r store.Reader, tenant, id string, preferManaged bool) (latest cluster.Backup, found bool) {
+	for b := range state.Backups.By(r, state.ByOriginal, id) {
+		own := b.Subject.Instance != nil && b.Subject.Instance.ID == id
+		holds := slices.ContainsFunc(b.Parts, func(p cluster.Part) bool {
+			return p.Role == cluster.PartVolume && p.Volume == id || p.Role != cluster.PartVolume && own
+		})
+		better := !found || b.Taken.After(latest.Taken)
+		if found && preferManaged && b.Managed != latest.Managed {
+			better = b.Managed
+		}
+		if b.State == cluster.CopyReady && b.Tenant == tenant && holds && better {
+			latest, found = b, true
+		}
+	}
+	return latest, found
+}
+
+// rollBack begins to restore a target from the latest backup of a volume or instance, with the parts
+// that wanted accepts. If it returns a cause, it has changed nothing.
+func (s *step) rollBack(tenant, id string, target subject.Target, wanted func(cluster.Part) bool) (cause, err error) {
+	b, found := LatestBackup(s.tx, tenant, id, s.preferManaged)
+	if !found || s.refusal != nil {
+		return cmp.Or(s.refusal, errNoBackup), nil
+	}
+	if b, err = state.Backups.Get(s.tx, b.ID); err != nil { // protects it
+		return nil, err
+	}
+	source := subject.FromBackup(b)
+	source.Parts = slices.DeleteFunc(slices.Clone(b.Parts), func(p cluster.Part) bool { return !wanted(p) })
+	if _, err := subject.Rollback(s.tx, target, source, subject.RollbackOptions{Discard: true}); err != nil {
+		return nil, refusedError{fmt.Errorf("backup %s cannot be restored: %w", b.Name, err)}
+	}
+	s.restored = b.Taken
+	return nil, nil
+}
+
+// giveUp notes data that is not restored.
+func (s *step) giveUp(data, tenant string, cause error) {
+	owner, _ := state.Tenants.Get(s.tx, tenant)
+	s.unrestored = fmt.Sprintf("%s of tenant %s: %v", data, cmp.Or(owner.Name, tenant), cause)
+}
+
+// restoreVolume rolls a lost volume back, which starts its failed instances again.
+func (s *step) restoreVolume(id string) error {
+	v, err := state.Volumes.Get(s.tx, id)
+	if err != nil || v.Node != s.node || v.State != cluster.VolumeLost {
+		return nil
+	}
+	cause, err := s.rollBack(v.Tenant, id, subject.VolumeTarget(v), func(p cluster.Part) bool { return p.Volume == id })
+	if err != nil {
+		return err
+	}
+	if cause != nil {
+		s.giveUp("volume "+state.VolumeName(v), v.Tenant, cause)
+	}
+	for _, user := range v.Users() {
+		err = errors.Join(err, s.failWithoutVolume(user))
+	}
+	return err
+}
+
+// failWithoutVolume fails a pending instance that has a lost volume.
+func (s *step) failWithoutVolume(id string) error {
+	volume := lostVolume(s.tx, id, s.node)
+	if volume == "" {
+		return nil
+	}
+	i, err := state.Instances.Get(s.tx, id)
+	if err != nil || i.State != cluster.Pending || i.Node != "" {
+		return nil
+	}
+	state.Enter(&i, cluster.Failed, "volume "+volume+" is lost", s.now)
+	return state.Instances.Put(s.tx, i)
+}
+
+// restoreOwn rolls back the own data of an instance that has left the node. data names it, if the
+// instance is known to have had any. Without a backup the instance is stopped, so that it is a user
+// who starts it empty.
+func (s *step) restoreOwn(i cluster.Instance, data string) error {
+	if i.Desired == cluster.WantDeleted || i.Retired || i.Job != "" || s.resumes(i.Restoring) {
+		return nil
+	}
+	mounts := state.MountsOf(s.tx, i.ID)
+	uncovered := func(p cluster.Part) bool {
+		covers := func(m state.Mount) bool { return p.Target != "" && m.Place.Target == p.Target }
+		return p.Role != cluster.PartVolume && !slices.ContainsFunc(mounts, covers)
+	}
+	b, found := LatestBackup(s.tx, i.Tenant, i.ID, s.preferManaged)
+	cause := errNoBackup
+	switch {
+	case found && slices.ContainsFunc(b.Parts, uncovered):
+		var err error
+		if cause, err = s.rollBack(i.Tenant, i.ID, subject.Target{Instance: &i}, uncovered); cause == nil {
+			return cmp.Or(err, s.failWithoutVolume(i.ID))
+		}
+	case data == "", i.Kind == cluster.KindContainer && found: // volumes cover its directories now
+		return nil
+	}
+	data = "the " + cmp.Or(data, "data")
+	s.giveUp(data+" of instance "+i.Name, i.Tenant, cause)
+	reason := fmt.Sprintf("%s was lost with node %s, and %v; `ciao start instance %s` starts it without that data", data, s.name, cause, i.Name)
+	i.Desired, i.Member.Restarting = cluster.WantStopped, false
+	state.Enter(&i, cluster.Stopped, state.Clip(reason), s.now)
+	event := state.InstanceEvent(i, cluster.Error, "DataLost", "Instance "+i.Name+" is stopped: "+reason+".")
+	return errors.Join(state.Instances.Put(s.tx, i), state.PutEvent(s.tx, event))
+}
+
+// stranded lists the instances that an earlier Abandon has freed, and that still wait for a volume.
+func (l *loss) stranded(r store.Reader) (ids []string) {
+	for v := range state.Volumes.By(r, state.ByNode, l.node) {
+		if v.State == cluster.VolumeLost {
+			ids = append(ids, v.Users()...)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// restoreStranded restores the own data of such an instance, before its volumes let it start.
+func (s *step) restoreStranded(id string) error {
+	i, err := state.Instances.Get(s.tx, id)
+	if err != nil || i.Node != "" || i.Restoring != "" {
+		return nil
+	}
+	var data string
+	if i.Kind == cluster.KindVM && !i.Spec.BootsFromVolume() {
+		data = "disk"
+	}
+	return s.restoreOwn(i, data)
+}
+
+// recreatable reports whether a volume is ephemeral, and any node can create it as it was at first.
+func (s *step) recreatable(v cluster.Volume) bool {
+	if !v.Ephemeral || v.Instance == "" || v.Source != "" || v.Restoring != "" || !state.Losable(v) && v.State != cluster.VolumeLost {
+		return false
+	}
+	return v.Image == nil || state.Images.Has(s.tx, v.Image.ID)
+}
+
+// resumes reports whether an unfinished restore can continue on another node: it fetches a backup
+// for targets that had no data anyway.
+func (s *step) resumes(id string) bool {
+	if id == "" {
+		return false
+	}
+	r, err := state.Restores.Get(s.tx, id)
+	return err == nil && r.Source.Backup != "" && !r.Intact
+}
+
+// interrupted lists the unfinished restores whose source or targets are on the node.
+func (l *loss) interrupted(r store.Reader) (ids []string) {
+	for restore := range state.Restores.All(r) {
+		if restore.Finished.IsZero() && restore.Node == l.node {
+			ids = append(ids, restore.ID)
+		}
+	}
+	for v := range state.Volumes.By(r, state.ByNode, l.node) {
+		ids = append(ids, v.Restoring)
+	}
+	for i := range state.Instances.By(r, state.ByNode, l.node) {
+		ids = append(ids, i.Restoring)
+	}
+	ids = slices.DeleteFunc(ids, func(id string) bool { return id == "" })
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// interruptRestore lets a restore continue elsewhere, or fails it so that its targets keep waiting.
+func (s *step) interruptRestore(id string) error {
+	r, err := state.Restores.Get(s.tx, id)
+	switch {
+	case err != nil || !r.Finished.IsZero():
+		return nil
+	case s.resumes(id):
+		r.State, r.Node, r.Reason, r.Progress = cluster.CopyPending, "", "", cluster.CopyProgress{}
+	default:
+		r.State, r.Intact, r.Reason = cluster.CopyFailed, false, "node "+s.name+" was lost"
+	}
+	return state.Restores.Put(s.tx, r)
+}
