@@ -81,7 +81,7 @@ LONGEST = ./cluster/driver/container ./cluster/network/kernel ./cluster/driver/v
 # These repeat one thing thousands of times.
 EXHAUSTIVE = Test(ThousandsOfInstances|EveryByteOfTheHandshake|EveryBitOfTheHeader|IdleConnections|GroupsHoldUnderRandomRequests|AnyFrameMayBeLost|ManySubnetsOnManyNodes|TokensAreForgotten)
 # These kill or freeze a real program at every step.
-KILLING = Test(ConformanceLoss|KilledAt(EveryStep|AnyMoment)|KilledWhileAttaching|KillWriting|KillStarting|RestoreKilled|FrozenQEMUIsReported)
+KILLING = Test(ConformanceLoss|KilledAt(EveryStep|AnyMoment)|KilledWhile(Attaching|Copying)|KillWriting|KillStarting|RestoreKilled|FrozenQEMUIsReported)
 # These start many containers or guests, or write many megabytes.
 HEAVY = Test(WholeLog|ContainerKeys|ImageVolume.*|StatusReportsImageVolumes|VolumeFromImage|AnyNumberOfVolumeChanges|ImageConfiguration|TinySeed|TinyIsConfigured|RewritesDoNotFillTheQuota|RemoteConformance)
 SLOW = ($(EXHAUSTIVE)|$(KILLING)|$(HEAVY))

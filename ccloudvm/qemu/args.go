@@ -308,13 +308,9 @@ func (a *args) fsdev(id string, s Share) {
 }
 
 func (a *args) console(c Console) {
-	place := "path=" + escape(c.Socket)
-	if c.FD != 0 {
-		place = "fd=" + strconv.Itoa(c.FD)
-	}
 	switch {
 	case c.Socket != "" || c.FD != 0:
-		socket := "socket,id=serial0," + place + ",server=on,wait=off"
+		socket := "socket,id=serial0," + listener(c.Socket, c.FD) + ",server=on,wait=off"
 		if c.Log != "" {
 			socket += ",logfile=" + escape(c.Log) + ",logappend=on"
 		}
@@ -338,9 +334,17 @@ func (a *args) channels(channels []Channel) {
 	a.add("-device", "virtio-serial-pci")
 	for i, c := range channels {
 		id := "channel" + strconv.Itoa(i)
-		a.add("-chardev", "socket,id="+id+",path="+escape(c.Socket)+",server=on,wait=off",
+		a.add("-chardev", "socket,id="+id+","+listener(c.Socket, c.FD)+",server=on,wait=off",
 			"-device", "virtserialport,chardev="+id+",name="+escape(c.Name))
 	}
+}
+
+// listener names a socket by its descriptor, or by its path if that is 0.
+func listener(path string, fd int) string {
+	if fd != 0 {
+		return "fd=" + strconv.Itoa(fd)
+	}
+	return "path=" + escape(path)
 }
 
 // escape doubles commas, which separate options in QEMU's own syntax.

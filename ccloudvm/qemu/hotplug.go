@@ -277,6 +277,11 @@ func (m *Monitor) dropNode(ctx context.Context, id string) error {
 
 // closeFiles has QEMU close the files of sets, and those that were added for a disk.
 func (m *Monitor) closeFiles(ctx context.Context, id string, sets map[int]bool) error {
+	return m.closeSets(ctx, func(set int, opaque string) bool { return sets[set] || opaque == id })
+}
+
+// closeSets removes the sets of descriptors that match, by themselves or by one of their files.
+func (m *Monitor) closeSets(ctx context.Context, match func(set int, opaque string) bool) error {
 	var known []struct {
 		Set   int                       `json:"fdset-id"`
 		Files []struct{ Opaque string } `json:"fds"`
@@ -285,9 +290,9 @@ func (m *Monitor) closeFiles(ctx context.Context, id string, sets map[int]bool) 
 		return err
 	}
 	for _, one := range known {
-		ours := sets[one.Set]
+		ours := match(one.Set, "")
 		for _, file := range one.Files {
-			ours = ours || file.Opaque == id
+			ours = ours || match(one.Set, file.Opaque)
 		}
 		if !ours {
 			continue

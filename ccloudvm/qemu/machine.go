@@ -203,6 +203,7 @@ type Share struct {
 type Channel struct {
 	Name   string
 	Socket string
+	FD     int // of a listening socket in the QEMU process, instead of Socket; 0 means none
 }
 
 // Console is the first serial port of the guest.

@@ -3,6 +3,7 @@ package qemu
 import (
 	"context"
 	"errors"
+	"slices"
 )
 
 // overlaySuffix is appended to a disk's node name for an overlay that was added at run time.
@@ -28,16 +29,9 @@ func (m *Monitor) OverlayDisk(ctx context.Context, disk, path string) error {
 
 // written is the node of the block layer that a disk's device writes to.
 func (m *Monitor) written(ctx context.Context, disk string) (string, error) {
-	var nodes []struct {
-		Name string `json:"node-name"`
+	nodes, err := m.Nodes(ctx)
+	if slices.Contains(nodes, disk+overlaySuffix) {
+		disk += overlaySuffix
 	}
-	if err := m.Execute(ctx, "query-named-block-nodes", map[string]any{"flat": true}, &nodes); err != nil {
-		return "", err
-	}
-	for _, node := range nodes {
-		if node.Name == disk+overlaySuffix {
-			return node.Name, nil
-		}
-	}
-	return disk, nil
+	return disk, err
 }

@@ -105,3 +105,35 @@ func DiskSector(t testing.TB, path string) {
 		t.Fatal(err)
 	}
 }
+
+// Where the guest of CountingSector writes: number n goes to sector CountingStart + CountingStride
+// * (n % CountingSlots).
+const (
+	CountingStart  = 2048
+	CountingStride = 128
+	CountingSlots  = 256
+)
+
+// CountingSector writes a raw disk image like that of BootSector, whose guest counts from 1. It
+// writes each number, as 32 bits in little-endian order, to its first disk and then to its second.
+// Both must have 17 MiB.
+func CountingSector(t testing.TB, path string) {
+	t.Helper()
+	code := []byte{
+		0x31, 0xc0, 0x8e, 0xd8, // xor ax, ax; mov ds, ax
+		0x66, 0xff, 0x06, 0xf0, 0x7d, // 1: inc dword [number]
+		0x30, 0xe4, 0xa0, 0xf0, 0x7d, // xor ah, ah; mov al, [number]
+		0xc1, 0xe0, 0x07, 0x05, 0x00, 0x08, 0xa3, 0xe8, 0x7d, // shl ax, 7; add ax, 2048; mov [block], ax
+		// twice: mov si, request; mov ax, 0x4300; mov dl, disk; int 0x13
+		0xbe, 0xe0, 0x7d, 0xb8, 0x00, 0x43, 0xb2, 0x80, 0xcd, 0x13,
+		0xbe, 0xe0, 0x7d, 0xb8, 0x00, 0x43, 0xb2, 0x81, 0xcd, 0x13,
+		0xeb, 0xd7, // jmp 1b
+	}
+	disk := make([]byte, 1<<20)
+	copy(disk, code)
+	copy(disk[request:], []byte{0x10, 0, 1, 0, 0xf0, 0x7d}) // one sector from the number at 0:7df0
+	disk[510], disk[511] = 0x55, 0xaa
+	if err := os.WriteFile(path, disk, 0o444); err != nil {
+		t.Fatal(err)
+	}
+}

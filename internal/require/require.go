@@ -2,8 +2,8 @@
 //
 // A test that lacks what it needs is skipped with the reason, so that `go test ./...` is useful on
 // any machine. A lane that owns a need (make test does) names it in the environment variable
-// REQUIRE, a comma-separated list of root, docker, qemu, ceph, browser, commands, or all: there the
-// missing need is a failure, and nothing can be skipped unseen.
+// REQUIRE, a comma-separated list of root, docker, qemu, ceph, reflinks, browser, commands, or all:
+// there the missing need is a failure, and nothing can be skipped unseen.
 package require
 
 import (

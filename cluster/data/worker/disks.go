@@ -17,7 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 )
 
-// captureDisks is capture for a VM, or for a disk that no instance has. It does not sync the copies.
+// captureDisks is capture for a VM, or for a disk that no instance has. It syncs no copy.
 func (j job) captureDisks(ctx context.Context, what task.Capture, held []driver.Held, to destination) ([]copied, task.Result, error) {
 	c := diskCapture{job: j, what: what}
 	if len(held) > 1 {
@@ -46,6 +46,7 @@ type diskCapture struct {
 
 	copies []copied
 	files  []driver.DiskCopy // for the copies on the node
+	room   int64             // that those need, in bytes
 	inCeph []string          // ids of the other volumes
 	result task.Result
 }
@@ -89,6 +90,7 @@ func (c *diskCapture) addFile(part cluster.Part, from storage.File, to destinati
 		return err
 	}
 	place := local.PlaceIn(directory, cluster.ContentDisk)
+	c.room += disk.Room(from.Path, place.File.Path)
 	c.copies = append(c.copies, copied{part, place})
 	c.files = append(c.files, driver.DiskCopy{Role: part.Role, Volume: part.Volume, From: from, To: place.File.Path})
 	return nil
@@ -141,7 +143,9 @@ func (c *diskCapture) copyFiles(ctx context.Context, instant func(context.Contex
 	if len(c.files) == 0 {
 		return write(ctx)
 	}
-	return disk.WhileRoom(ctx, filepath.Dir(c.files[0].To), write)
+	directory := filepath.Dir(c.files[0].To)
+	c.Trash.MakeRoom(ctx, directory, c.room)
+	return disk.WhileRoom(ctx, directory, write)
 }
 
 func (j job) ceph() (*ceph.Driver, error) {
@@ -194,5 +198,6 @@ func (j job) exportDisk(ctx context.Context, from storage.Place, w io.Writer) er
 
 // importDisk creates a sparse qcow2 file from exactly size raw bytes. It does not sync the file.
 func (j job) importDisk(ctx context.Context, r io.Reader, size int64, to storage.File) error {
+	j.Trash.MakeRoom(ctx, filepath.Dir(to.Path), 0)
 	return disk.WhileRoom(ctx, filepath.Dir(to.Path), func(ctx context.Context) error { return disk.Import(ctx, r, size, to.Path) })
 }

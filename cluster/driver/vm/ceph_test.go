@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/ceph"
 	"github.com/ciaocloud/ciao/cluster/storage/ceph/cephtest"
+	"github.com/ciaocloud/ciao/internal/require"
 )
 
 // TestVolumesInCeph runs everything on one Ceph cluster, which takes seconds to make.
@@ -27,7 +29,7 @@ func TestVolumesInCeph(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, test := range map[string]func(*testing.T, cephtest.Cluster, *ceph.Driver){"Boot": testBootFromCeph, "Attach": testAttachOfCeph} {
+	for name, test := range map[string]func(*testing.T, cephtest.Cluster, *ceph.Driver){"Boot": testBootFromCeph, "Attach": testAttachOfCeph, "Copy": testCopyWithCeph} {
 		t.Run(name, func(t *testing.T) { test(t, c, disks) })
 	}
 }
@@ -138,6 +140,30 @@ func testAttachOfCeph(t *testing.T, c cephtest.Cluster, disks *ceph.Driver) {
 	}
 	b.has(t, "detached", instance.ID)
 	b.wantKeys(t, instance.ID)
+}
+
+// testCopyWithCeph: a root disk on the node and a volume in Ceph are copied at one instant.
+func testCopyWithCeph(t *testing.T, _ cephtest.Cluster, disks *ceph.Driver) {
+	v := driver.Volume{ID: uuid.NewString()}
+	require.NoError(t, disks.Create(t.Context(), storage.Volume{ID: v.ID, Content: cluster.ContentDisk, SizeMiB: countedBytes >> 20}, storage.Origin{}))
+	place, err := disks.Find(t.Context(), v.ID)
+	require.NoError(t, err)
+	v.Place = place
+	c := newCounter(t, t.TempDir(), func(instance *driver.Instance) { instance.Volumes = []driver.Volume{v} })
+	for last, changes, tries := 0, 0, 0; changes < 3; tries++ {
+		clones, err := disks.Clone(t.Context(), uuid.NewString(), []string{v.ID}, func(instant func(context.Context) error) error {
+			_, err := c.CopyDisks(t.Context(), c.instance.ID, driver.DiskCopies{Disks: c.copies.Disks[:1], Paused: instant})
+			return err
+		})
+		require.NoError(t, err)
+		var raw bytes.Buffer
+		require.NoError(t, disks.Export(t.Context(), clones[0].Place.RBD.Image, &raw))
+		if now := count(t, exported(t, c.copies.Disks[0].To), raw.Bytes()); now > last {
+			last, changes = now, changes+1
+		} else if tries > 30 {
+			t.Fatalf("the guest does not count beyond %d", last)
+		}
+	}
 }
 
 // wantKeys wants QEMU to keep the keys of these volumes.

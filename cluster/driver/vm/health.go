@@ -78,6 +78,7 @@ func (d *Driver) greet(ctx context.Context, c carrier) (monitor *qemu.Monitor, e
 // follow asks for the machine's status until the connection ends.
 func (d *Driver) follow(ctx context.Context, c carrier, monitor *qemu.Monitor) {
 	for continued := false; ctx.Err() == nil; {
+		d.recoverCopy(ctx, c)
 		var err error
 		continued, err = d.ask(ctx, c, monitor, continued)
 		if errors.Is(err, qemu.ErrUnresponsive) {

@@ -35,9 +35,10 @@ func TestMain(m *testing.M) {
 // order is what a launcher does to an instance.
 type order struct {
 	Mark, Instances string
-	Steps           []string // of create, start, stop, delete, attach
+	Steps           []string // of create, start, stop, delete, attach, copy
 	Instance        driver.Instance
 	Volume          driver.Volume // to attach
+	Copy            copyOrder
 }
 
 func launch(description string) error {
@@ -57,6 +58,7 @@ func launch(description string) error {
 			"stop":   func() error { return d.Stop(ctx, o.Instance.ID, time.Minute) },
 			"delete": func() error { return d.Delete(ctx, o.Instance.ID) },
 			"attach": func() error { return d.Attach(ctx, o.Instance.ID, o.Volume) },
+			"copy":   func() error { return o.Copy.run(ctx, d, o.Instance.ID) },
 		}[step]())
 	}
 	return err

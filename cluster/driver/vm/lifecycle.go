@@ -56,8 +56,8 @@ func (d *Driver) start(ctx context.Context, c carrier) error {
 }
 
 func (d *Driver) spawn(ctx context.Context, c carrier, described description, accelerator qemu.Accelerator, turn *shim.Turn) error {
-	for _, crash := range []qemu.Status{qemu.InternalError, qemu.Panicked} {
-		if err := os.RemoveAll(c.File(string(crash))); err != nil {
+	for _, ofLastRun := range []string{string(qemu.InternalError), string(qemu.Panicked), copyFile} {
+		if err := os.RemoveAll(c.File(ofLastRun)); err != nil {
 			return err
 		}
 	}

@@ -69,7 +69,9 @@ func (c carrier) open(described description, accelerator qemu.Accelerator, tap *
 		errs = append(errs, err)
 		return "/proc/self/fd/" + strconv.Itoa(h.add(opened))
 	}
-	if described.Base != "" {
+	if described.Base != "" && c.standalone() {
+		m.Disks = []qemu.Disk{{Path: file(diskFile, os.O_RDWR), Flat: true}}
+	} else if described.Base != "" {
 		m.Disks = []qemu.Disk{{Path: file(diskFile, os.O_RDWR), Backing: &qemu.Backing{Path: file(baseFile, os.O_RDONLY), Format: described.Base}}}
 	}
 	for _, v := range described.Volumes {
@@ -92,11 +94,15 @@ func (c carrier) open(described description, accelerator qemu.Accelerator, tap *
 		m.NICs = []qemu.NIC{{MAC: described.MAC, TapFD: h.add(tap)}}
 	}
 	monitor := func(fd int) { m.MonitorFDs = append(m.MonitorFDs, fd) }
-	for name, set := range map[string]func(fd int){
+	sockets := map[string]func(fd int){
 		monitorFile: monitor,
 		attendFile:  monitor,
 		consoleFile: func(fd int) { m.Console = qemu.Console{FD: fd, Log: qemu.FD(logFile)} },
-	} {
+	}
+	if described.GuestAgent {
+		sockets[agentFile] = func(fd int) { m.Channels = []qemu.Channel{{Name: agentPort, FD: fd}} }
+	}
+	for name, set := range sockets {
 		listener, err := c.listen(name)
 		errs = append(errs, err)
 		if err == nil {

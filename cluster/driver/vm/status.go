@@ -18,11 +18,13 @@ import (
 //
 //	machine.json  the machine; exists if and only if it was created
 //	base          its image, a hard or symbolic link
-//	disk.qcow2    its disk, an overlay on base; a machine that boots from a volume has neither
+//	disk.qcow2    its disk, an overlay on base; a machine that boots from a volume has neither,
+//	              and a restored disk stands alone, as its header says
 //	seed.iso      its NoCloud seed
 //	vars.fd       its UEFI variables
 //	internal-error, guest-panicked  exists if the last QEMU was ended in that run state
-//	qmp, attend, console  sockets of the QEMU that was started last
+//	copy          what a copy of its disks may have done to the running QEMU
+//	qmp, attend, console, agent  sockets of the QEMU that was started last
 //
 // It also has the files of QEMU's shim.
 type carrier struct{ shim.Carrier }
@@ -42,6 +44,8 @@ type description struct {
 	MAC     string          `json:"mac,omitempty"`
 	Volumes []driver.Volume `json:"volumes,omitempty"`
 	Secrets string          `json:"secrets,omitempty"` // their directory
+
+	GuestAgent bool `json:"guest_agent,omitempty"` // the machine has a port for it
 }
 
 // threads is how many processors the guest sees.
@@ -61,6 +65,8 @@ const (
 	monitorFile = "qmp"
 	attendFile  = "attend" // a second monitor, because QEMU serves one client at a time on each
 	consoleFile = "console"
+	agentFile   = "agent"
+	copyFile    = "copy"
 )
 
 // describe reads machine.json; fs.ErrNotExist means that nothing was created.

@@ -44,6 +44,7 @@ func TestCeph(t *testing.T) {
 	})
 	for name, test := range map[string]func(*testing.T, cephtest.Cluster){
 		"Fence": testFence, "DeleteCutsOff": testDeleteCutsOff, "Half": testHalf, "Late": testLate, "LargerImage": testLargerImage, "Refused": testRefused,
+		"Clone": testClone, "Replace": testReplace, "InterruptedCommit": testInterruptedCommit,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, c) })
 	}

@@ -109,7 +109,7 @@ func (d *Driver) clone(ctx context.Context, owner string, volumes []string, duri
 	var clones []Clone
 	for _, volume := range volumes {
 		name := imageName(cloned, owner, volume)
-		// In format 2, the RBD snapshot needs no protection, and Ceph keeps it as long as its clone.
+		// In format 2, the RBD snapshot needs no protection, and lasts as long as its clone.
 		if _, err := d.rbd(ctx, "clone", "--rbd-default-clone-format=2", "--image-feature", "layering", d.instant(owner, volume), d.spec(name)); err != nil {
 			return nil, fmt.Errorf("clone volume %s: %w", volume, err)
 		}

@@ -18,6 +18,15 @@ const (
 	roomEvery    = 20 * time.Millisecond
 )
 
+// Room estimates the bytes that a copy of a file needs. It may overwrite the target.
+func Room(from, to string) int64 {
+	var info syscall.Stat_t
+	if CanClone(from, to) || syscall.Stat(from, &info) != nil {
+		return 0
+	}
+	return info.Blocks * sectorSize
+}
+
 // WhileRoom calls write, and cancels it before it fills the file system of a directory. The error
 // is then cluster.ErrNoCapacity.
 func WhileRoom(ctx context.Context, directory string, write func(context.Context) error) error {

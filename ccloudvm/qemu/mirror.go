@@ -1,0 +1,171 @@
+package qemu
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// mirrorPrefix, followed by a disk's name, names a mirror's job, its target node and its file.
+const mirrorPrefix = "to-"
+
+// A mirror's memory in QEMU is about the sum of these.
+const (
+	mirrorBuffer = 4 << 20
+	mirrorCache  = 2 << 20
+)
+
+// Mirror is the state of a job that copies a disk while the guest writes to it.
+type Mirror struct {
+	Disk        string
+	Done, Total int64 // bytes; Total grows with the guest's writes
+	Ready       bool  // it has caught up once
+	Ended       bool
+	Err         error // why it has ended, unless [Monitor.FinishMirror] did that
+}
+
+// Started reports whether the mirror has found the disk's data.
+func (m Mirror) Started() bool { return m.Total > 0 || m.Ready || m.Ended }
+
+// MirrorStartsPaused reports whether the guest must be paused from [Monitor.StartMirror] until
+// [Mirror.Started]. Some releases of QEMU 8 to 10 lose writes in that time, and so may backports in
+// blocking mode ("mirror: Fix missed dirty bitmap writes during startup").
+func (m *Monitor) MirrorStartsPaused(blocking bool) bool {
+	major := m.Version.QEMU.Major
+	return major < 11 && (major >= 8 || blocking)
+}
+
+// StartMirror begins to copy a disk, with its backing files, to an empty qcow2 image of the same
+// size. The caller opens the image for reading and writing, and closes and syncs it. A target that
+// fails ends only the mirror. If blocking is set, the guest's writes wait for the target, so the
+// mirror always catches up. Call [Monitor.DropMirrors] in the end, also after an error.
+func (m *Monitor) StartMirror(ctx context.Context, disk string, target *os.File, blocking bool) error {
+	source, err := m.written(ctx, disk)
+	if err != nil {
+		return err
+	}
+	id := mirrorPrefix + disk
+	var added struct {
+		Set int `json:"fdset-id"`
+	}
+	if err := m.executeWith(ctx, target, "add-fd", map[string]any{"opaque": id}, &added); err != nil {
+		return err
+	}
+	node := Disk{Path: FD(added.Set), Flat: true, Volatile: true}.node(id)
+	node["detect-zeroes"], node["l2-cache-size"] = "unmap", mirrorCache
+	if err := m.Execute(ctx, "blockdev-add", node, nil); err != nil {
+		return err
+	}
+	job := map[string]any{"job-id": id, "device": source, "target": id, "sync": "full", "buf-size": mirrorBuffer, "auto-dismiss": false}
+	if blocking {
+		job["copy-mode"] = "write-blocking"
+	}
+	return m.Execute(ctx, "blockdev-mirror", job, nil)
+}
+
+// Mirrors lists the machine's mirrors, with those that have ended.
+func (m *Monitor) Mirrors(ctx context.Context) ([]Mirror, error) {
+	var jobs []struct {
+		ID, Status, Error string
+		Done              int64 `json:"current-progress"`
+		Total             int64 `json:"total-progress"`
+	}
+	if err := m.Execute(ctx, "query-jobs", nil, &jobs); err != nil {
+		return nil, err
+	}
+	var mirrors []Mirror
+	for _, job := range jobs {
+		disk, ours := strings.CutPrefix(job.ID, mirrorPrefix)
+		if !ours {
+			continue
+		}
+		mirror := Mirror{Disk: disk, Done: job.Done, Total: job.Total, Ready: job.Status == "ready", Ended: job.Status == "concluded"}
+		if job.Error == "No space left on device" { // QMP has only strerror(3) of it
+			mirror.Err = syscall.ENOSPC
+		} else if job.Error != "" {
+			mirror.Err = errors.New(job.Error)
+		}
+		mirrors = append(mirrors, mirror)
+	}
+	return mirrors, nil
+}
+
+// FinishMirror makes a mirror that is ready copy the rest and end. The guest keeps its disk.
+func (m *Monitor) FinishMirror(ctx context.Context, disk string) error {
+	return m.Execute(ctx, "block-job-cancel", map[string]any{"device": mirrorPrefix + disk}, nil)
+}
+
+// AwaitMirrors returns when done reports true or fails for the machine's mirrors. It reads the
+// monitor's events.
+func (m *Monitor) AwaitMirrors(ctx context.Context, done func([]Mirror) (bool, error)) error {
+	look := time.NewTicker(lookEvery / 5)
+	defer look.Stop()
+	for {
+		mirrors, err := m.Mirrors(ctx)
+		if err != nil {
+			return err
+		}
+		if over, err := done(mirrors); over || err != nil {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-m.Events():
+		case <-look.C:
+		}
+	}
+}
+
+// DropMirrors cancels all mirrors, whoever started them, and removes their jobs, nodes and files.
+// An older QEMU closes the files only if the guest runs.
+func (m *Monitor) DropMirrors(ctx context.Context) error {
+	err := m.AwaitMirrors(ctx, func(mirrors []Mirror) (bool, error) {
+		for _, mirror := range mirrors {
+			command := "job-cancel"
+			if mirror.Ended {
+				command = "job-dismiss"
+			}
+			// A job that is ending refuses to be cancelled.
+			err := m.Execute(ctx, command, map[string]any{"id": mirrorPrefix + mirror.Disk}, nil)
+			if err != nil && (mirror.Ended || !errors.As(err, new(*CommandError))) {
+				return false, err
+			}
+		}
+		return !slices.ContainsFunc(mirrors, func(mirror Mirror) bool { return !mirror.Ended }), nil
+	})
+	if err != nil {
+		return fmt.Errorf("cancel the mirrors: %w", err)
+	}
+	disks, err := m.Nodes(ctx)
+	if err != nil {
+		return err
+	}
+	for _, disk := range disks {
+		if strings.HasPrefix(disk, mirrorPrefix) {
+			if err := m.dropNode(ctx, disk); err != nil {
+				return err
+			}
+		}
+	}
+	return m.closeSets(ctx, func(_ int, opaque string) bool { return strings.HasPrefix(opaque, mirrorPrefix) })
+}
+
+// Nodes lists the names of the block layer's nodes. A disk without an ID is called disk0, disk1 and
+// so on.
+func (m *Monitor) Nodes(ctx context.Context) ([]string, error) {
+	var nodes []struct {
+		Name string `json:"node-name"`
+	}
+	err := m.Execute(ctx, "query-named-block-nodes", map[string]any{"flat": true}, &nodes)
+	var names []string
+	for _, node := range nodes {
+		names = append(names, node.Name)
+	}
+	return names, err
+}

@@ -1,0 +1,207 @@
+package vm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
+	"github.com/ciaocloud/ciao/cluster/storage/disk"
+)
+
+const (
+	// what QEMU needs for each mirror: buffers, the target's cache, a bitmap, and threads
+	mirrorMemoryMiB = 16
+	mirrorPids      = 16
+
+	turnLength = 200 * time.Millisecond // of one connection to QEMU, so that Stop gets its turn
+	stallLimit = 5 * time.Minute        // without any progress
+)
+
+// mirror returns when the mirrors are so close behind the guest that a pause can finish them.
+func (c *copier) mirror(ctx context.Context) error {
+	accelerator, err := c.driver.choose(ctx)
+	if err != nil {
+		return err
+	}
+	needed, n := limits(accelerator, c.described), int64(len(c.mirrored))
+	needed.MemoryMiB, needed.Pids = needed.MemoryMiB+n*mirrorMemoryMiB, needed.Pids+n*mirrorPids
+	if err := cgroup.Raise(cgroup.Root, c.driver.Group(c.carrier.ID), needed); err != nil {
+		return err
+	}
+	for ; ; c.blocking = true {
+		if err := c.startMirrors(ctx); err != nil {
+			return err
+		}
+		outcome, err := c.followMirrors(ctx)
+		if err != nil || outcome == caughtUp || c.blocking {
+			return err
+		}
+		c.driver.Logger.Info("the guest writes faster than its disks are copied; slowing its writes down", "instance", c.carrier.ID)
+		if err := c.driver.dropMirrors(ctx, c.carrier); err != nil {
+			return err
+		}
+	}
+}
+
+func (c *copier) startMirrors(ctx context.Context) error {
+	start := func(ctx context.Context, monitor *qemu.Monitor) error {
+		for _, one := range c.mirrored {
+			size, err := disk.Size(one.From)
+			if err != nil {
+				return err
+			}
+			target, err := disk.Create(one.To, size)
+			if err != nil {
+				return err
+			}
+			if err := errors.Join(monitor.StartMirror(ctx, nodeOf(one), target, c.blocking), target.Close()); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	needsPause := false
+	err := c.carrier.talk(ctx, func(monitor *qemu.Monitor) error {
+		if needsPause = monitor.MirrorStartsPaused(c.blocking); needsPause {
+			return nil
+		}
+		return start(ctx, monitor)
+	})
+	if err != nil || !needsPause {
+		return err
+	}
+	return c.whilePaused(ctx, false, func(ctx context.Context, monitor *qemu.Monitor) error {
+		if err := start(ctx, monitor); err != nil {
+			return err
+		}
+		return c.await(ctx, monitor, false, func(mirrors []qemu.Mirror) bool { return all(mirrors, qemu.Mirror.Started) })
+	})
+}
+
+func (c *copier) followMirrors(ctx context.Context) (outcome verdict, err error) {
+	watch := convergence{shortPause: min(time.Second, c.MaxPause/4), stallLimit: c.driver.Scaled(stallLimit)}
+	for err == nil && outcome == behind {
+		err = c.carrier.talk(ctx, func(monitor *qemu.Monitor) error {
+			if err := expect(ctx, monitor, qemu.Running); err != nil {
+				return err
+			}
+			begun := time.Now()
+			return c.await(ctx, monitor, false, func(mirrors []qemu.Mirror) bool {
+				done, total := progress(mirrors)
+				c.Report(cluster.CopyProgress{Step: "copying the disks", Done: done, Total: total})
+				outcome = watch.judge(mirrors, time.Now())
+				return outcome != behind || time.Since(begun) > turnLength
+			})
+		})
+	}
+	if outcome == stalled {
+		return outcome, fmt.Errorf("%w: QEMU has copied nothing for %s; check the node's disks", cluster.ErrTimeout, watch.stallLimit)
+	}
+	return outcome, err
+}
+
+// finishMirrors ends the mirrors of a paused guest, so that all targets equal their disks.
+func (c *copier) finishMirrors(ctx context.Context, monitor *qemu.Monitor) error {
+	if err := c.await(ctx, monitor, false, func(mirrors []qemu.Mirror) bool { return all(mirrors, isReady) }); err != nil {
+		return err
+	}
+	var refused error // if a mirror has just failed, its own error says more
+	for _, one := range c.mirrored {
+		refused = errors.Join(refused, monitor.FinishMirror(ctx, nodeOf(one)))
+	}
+	err := c.await(ctx, monitor, true, func(mirrors []qemu.Mirror) bool {
+		return refused != nil || all(mirrors, func(mirror qemu.Mirror) bool { return mirror.Ended })
+	})
+	if err != nil {
+		return err
+	}
+	return refused
+}
+
+// await waits for a state of the mirrors. It fails if one fails, is missing, or ends unasked.
+func (c *copier) await(ctx context.Context, monitor *qemu.Monitor, ending bool, done func([]qemu.Mirror) bool) error {
+	return monitor.AwaitMirrors(ctx, func(mirrors []qemu.Mirror) (bool, error) {
+		if i := slices.IndexFunc(mirrors, func(mirror qemu.Mirror) bool { return mirror.Err != nil }); i >= 0 {
+			return false, fmt.Errorf("mirror of %s: %w", mirrors[i].Disk, mirrors[i].Err)
+		}
+		if len(mirrors) != len(c.mirrored) || !ending && !all(mirrors, func(mirror qemu.Mirror) bool { return !mirror.Ended }) {
+			return false, errors.New("a mirror has ended before the pause")
+		}
+		return done(mirrors), nil
+	})
+}
+
+func all(mirrors []qemu.Mirror, is func(qemu.Mirror) bool) bool {
+	return !slices.ContainsFunc(mirrors, func(mirror qemu.Mirror) bool { return !is(mirror) })
+}
+
+func isReady(mirror qemu.Mirror) bool { return mirror.Ready }
+
+func progress(mirrors []qemu.Mirror) (done, total int64) {
+	for _, mirror := range mirrors {
+		done, total = done+mirror.Done, total+mirror.Total
+	}
+	return done, total
+}
+
+type verdict int
+
+const (
+	behind    verdict = iota
+	caughtUp          // a short pause can copy the rest
+	diverging         // the guest writes as fast as the mirrors copy
+	stalled
+)
+
+const (
+	littleLeft = 8 << 20 // bytes that any pause may have to copy
+	vainPasses = 3       // that leave over three quarters of the least rest so far
+)
+
+// convergence follows mirrors in passes. A pass copies as much as was left at its start.
+type convergence struct {
+	shortPause, stallLimit time.Duration
+
+	moved time.Time // when done last changed
+	done  int64
+
+	begun       time.Time // of the pass
+	from, until int64
+	least       int64 // left at the start of a pass
+	vain        int
+}
+
+func (v *convergence) judge(mirrors []qemu.Mirror, now time.Time) verdict {
+	done, total := progress(mirrors)
+	if v.moved.IsZero() || done != v.done {
+		v.moved, v.done = now, done
+	}
+	left := total - done
+	switch {
+	case left <= littleLeft && all(mirrors, isReady):
+		return caughtUp
+	case now.Sub(v.moved) > v.stallLimit:
+		return stalled
+	case !all(mirrors, qemu.Mirror.Started), done < v.until:
+		return behind
+	case v.begun.IsZero():
+		v.least = left
+	case left <= littleLeft:
+		return caughtUp
+	case left < v.least/4*3:
+		v.least = left
+	case float64(left)*now.Sub(v.begun).Seconds() < float64(done-v.from)*v.shortPause.Seconds():
+		return caughtUp
+	default:
+		if v.vain++; v.vain == vainPasses {
+			return diverging
+		}
+	}
+	v.begun, v.from, v.until = now, done, total
+	return behind
+}

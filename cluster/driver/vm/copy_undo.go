@@ -1,0 +1,159 @@
+package vm
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/ciaocloud/ciao/ccloudvm/qemu"
+)
+
+// copyRecord is the locked file that says what a copy may have done to a running machine. A copy
+// holds the lock throughout, so whoever gets it and finds a stage undoes that. The stage is the
+// file's size, which can be set on a full disk.
+type copyRecord struct{ *os.File }
+
+type copyStage int64
+
+const (
+	untouched copyStage = iota
+	copying             // there may be mirrors, and the guest may be paused
+	frozen              // its file systems may be frozen, too
+)
+
+const (
+	undoWait    = time.Minute
+	recordEvery = 20 * time.Millisecond
+)
+
+func (r copyRecord) set(stage copyStage) error { return r.Truncate(int64(stage)) }
+
+func (c carrier) copyStage() copyStage {
+	info, err := os.Stat(c.File(copyFile))
+	if err != nil {
+		return untouched
+	}
+	return copyStage(info.Size())
+}
+
+// lockRecord fails with syscall.EWOULDBLOCK if somebody else has the record.
+func (c carrier) lockRecord() (copyRecord, error) {
+	file, err := os.OpenFile(c.File(copyFile), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return copyRecord{}, err
+	}
+	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		return copyRecord{}, errors.Join(err, file.Close())
+	}
+	return copyRecord{file}, nil
+}
+
+func (c carrier) awaitRecord(ctx context.Context) (copyRecord, error) {
+	for tick := time.Tick(recordEvery); ; {
+		record, err := c.lockRecord()
+		if !errors.Is(err, syscall.EWOULDBLOCK) {
+			return record, err
+		}
+		select {
+		case <-ctx.Done():
+			return copyRecord{}, context.Cause(ctx)
+		case <-tick:
+		}
+	}
+}
+
+// recoverCopy undoes a copy whose launcher was killed, or that could not undo itself.
+func (d *Driver) recoverCopy(ctx context.Context, c carrier) {
+	if c.copyStage() == untouched {
+		return
+	}
+	record, err := c.lockRecord()
+	if err == nil {
+		err = errors.Join(d.undoCopy(ctx, c, record), record.Close())
+	}
+	if err != nil && !errors.Is(err, syscall.EWOULDBLOCK) {
+		d.Logger.Warn("cannot undo an interrupted copy of disks; retrying", "instance", c.ID, "error", err)
+	}
+}
+
+// undoCopy leaves the machine as it was before a copy, even if ctx has ended.
+func (d *Driver) undoCopy(ctx context.Context, c carrier, record copyRecord) error {
+	if c.copyStage() == untouched {
+		return nil
+	}
+	if err := cmp.Or(d.resume(ctx, c, record), d.dropMirrors(ctx, c)); err != nil {
+		return err
+	}
+	return record.set(untouched)
+}
+
+// resume continues a paused guest and thaws a frozen one, even if ctx has ended. It uses the socket
+// that paused the guest, so QEMU has handled all earlier commands first.
+func (d *Driver) resume(ctx context.Context, c carrier, record copyRecord) error {
+	return d.undo(ctx, c, func(ctx context.Context) error {
+		err := c.talk(ctx, func(monitor *qemu.Monitor) error {
+			status, err := monitor.Status(ctx)
+			if status == qemu.Paused {
+				err = monitor.Continue(ctx)
+			}
+			return err
+		})
+		if err != nil || c.copyStage() != frozen {
+			return err
+		}
+		guest, err := d.dialAgent(ctx, c)
+		if err == nil {
+			err = errors.Join(guest.call(ctx, "guest-fsfreeze-thaw"), guest.Close())
+		}
+		if err != nil {
+			return fmt.Errorf("the guest's file systems may still be frozen, and the node keeps trying to thaw them: %w", err)
+		}
+		return record.set(copying)
+	})
+}
+
+func (d *Driver) dropMirrors(ctx context.Context, c carrier) error {
+	return d.undo(ctx, c, func(ctx context.Context) error {
+		return c.talk(ctx, func(monitor *qemu.Monitor) error { return monitor.DropMirrors(ctx) })
+	})
+}
+
+// undo runs a step that is needless once the machine has ended.
+func (d *Driver) undo(ctx context.Context, c carrier, step func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.Scaled(undoWait))
+	defer cancel()
+	if err := step(ctx); err != nil && !d.hasEnded(c) {
+		return err
+	}
+	return nil
+}
+
+// hasEnded reports whether the machine has ended. It waits for a QEMU that no longer answers.
+func (d *Driver) hasEnded(c carrier) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), d.Scaled(quitWait))
+	defer cancel()
+	status := qemu.Off
+	err := c.talk(ctx, func(monitor *qemu.Monitor) (err error) {
+		status, err = monitor.Status(ctx)
+		return err
+	})
+	if err != nil || status == qemu.Off {
+		c.Wait(ctx)
+	}
+	running, err := c.Running()
+	return err == nil && !running
+}
+
+// talk calls f with a connection to QEMU.
+func (c carrier) talk(ctx context.Context, f func(*qemu.Monitor) error) error {
+	monitor, err := c.monitor(ctx)
+	if err != nil {
+		return err
+	}
+	defer monitor.Close()
+	return f(monitor)
+}
