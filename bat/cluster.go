@@ -146,7 +146,7 @@ func (c *Cluster) remove(ctx context.Context, tenant string) error {
 	if _, err := acting.Wait(ctx, instances, client.Deleted, nil); err != nil {
 		return err
 	}
-	if err := errors.Join(acting.DeleteVolumes(ctx), releaseExternalIPs(ctx, acting)); err != nil {
+	if err := errors.Join(acting.DeleteVolumes(ctx), acting.DeleteSnapshots(ctx), releaseExternalIPs(ctx, acting)); err != nil {
 		return err
 	}
 	if err := c.Operator.DeleteTenant(ctx, tenant); err != nil && !errors.Is(err, cluster.ErrNotFound) {

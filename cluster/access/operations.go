@@ -69,6 +69,16 @@ var least = map[string]Level{
 	"create-workload": Member,
 	"delete-workload": Member,
 
+	// Snapshots and restores
+	"list-snapshots":    Viewer,
+	"get-data-snapshot": Viewer,
+	"create-snapshot":   Member,
+	"delete-snapshot":   Member,
+	"list-restores":     Viewer,
+	"get-restore":       Viewer,
+	"rollback-instance": Member,
+	"rollback-volume":   Member,
+
 	// Images
 	"list-images":    Viewer,
 	"get-image":      Viewer,

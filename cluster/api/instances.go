@@ -52,6 +52,8 @@ type Instance struct {
 	Revision uint64               `json:"revision,omitempty" doc:"the revision of that service that it runs"`
 	Job      string               `json:"job,omitempty" doc:"name of the job that it belongs to"`
 	Run      uint64               `json:"run,omitempty" doc:"number of that job's run"`
+
+	Restore string `json:"restore,omitempty" doc:"id of the restore that it waits for before it starts"`
 }
 
 // Why returns the instance's cause, also if the controller is too old to send one.
@@ -87,7 +89,8 @@ type PublishedPort struct {
 
 // CreateInstances creates instances of one workload.
 type CreateInstances struct {
-	Workload string            `json:"workload" minLength:"1" maxLength:"64" doc:"name or id"`
+	Workload string            `json:"workload,omitempty" maxLength:"64" doc:"name or id; required without from"`
+	From     string            `json:"from,omitempty" maxLength:"80" doc:"name or id of a snapshot or backup of an instance, in place of all other fields but name"`
 	Count    int               `json:"count,omitempty" minimum:"1" maximum:"10000" default:"1" doc:"number of instances"`
 	Name     string            `json:"name,omitempty" maxLength:"63" doc:"the name, or the prefix of the names NAME-1 to NAME-count; generated if empty"`
 	Labels   map[string]string `json:"labels,omitempty" maxProperties:"64"`

@@ -29,7 +29,7 @@ type Volume struct {
 	Project     string                `json:"project,omitempty" doc:"the project that created it or took it over"`
 	Directory   string                `json:"directory,omitempty" doc:"the directory of its Compose project on the user's machine"`
 	Folder      cluster.VolumeFolder  `json:"folder,omitzero" doc:"the mounted path on that machine that it replaces"`
-	State       cluster.VolumeState   `json:"state" doc:"creating, available, attaching, attached, detaching, deleting, failed or lost"`
+	State       cluster.VolumeState   `json:"state" doc:"creating, available, attaching, attached, detaching, restoring, deleting, failed or lost"`
 	Content     cluster.VolumeContent `json:"content" doc:"disk (VMs) or filesystem (containers, processes); empty until it is first attached"`
 	Storage     cluster.Storage       `json:"storage" doc:"local (on its node) or ceph (shared); if not specified, empty until it is first attached"`
 	SizeMiB     int64                 `json:"size_mib"`
@@ -46,6 +46,8 @@ type Volume struct {
 	Ephemeral   bool                  `json:"ephemeral" doc:"deleted with its instance"`
 	Reason      string                `json:"reason" doc:"human-readable reason for its state"`
 	Created     time.Time             `json:"created"`
+
+	Restore string `json:"restore,omitempty" doc:"id of the restore that it waits for"`
 
 	BackedUp time.Time `json:"backed_up,omitzero" doc:"the instant of its newest backup"`
 }
@@ -77,6 +79,8 @@ type CreateVolume struct {
 	Volume  string          `json:"volume,omitempty" maxLength:"64" doc:"name or id of a detached volume"`
 	Storage cluster.Storage `json:"storage,omitempty" enum:"local,ceph" doc:"where it is stored; the cluster's default if empty"`
 	Project string          `json:"project,omitempty" maxLength:"63" doc:"the project that it belongs to"`
+	From    string          `json:"from,omitempty" maxLength:"80" doc:"name or id of a snapshot or backup to restore"`
+	Part    string          `json:"part,omitempty" maxLength:"255" doc:"if from has several parts: the name or path of a volume, the path of a VOLUME, or root_disk"`
 }
 
 // UpdateVolume transfers a volume to a project.

@@ -66,6 +66,9 @@ func (s *Server) listTraces(ctx context.Context, in *ofTenant) (api.List[api.Tra
 }
 
 func (s *Server) createInstances(ctx context.Context, in *creation[api.CreateInstances]) (api.List[api.Instance], error) {
+	if in.Body.From != "" {
+		return s.restoreInstance(ctx, in.Body)
+	}
 	created, err := s.config.Controller.CreateInstances(ctx, scopeOf(ctx), instanceRequestOf(in.Body))
 	return api.List[api.Instance]{Items: each(created, s.instanceOf)}, err
 }

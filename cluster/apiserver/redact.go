@@ -43,6 +43,14 @@ func redactFor(ctx context.Context, value any) any {
 		return value
 	case api.Event:
 		return redactEvent(value)
+	case api.Snapshot:
+		return redactSnapshot(value)
+	case api.List[api.Snapshot]:
+		return redactList(value, redactSnapshot)
+	case api.Restore:
+		return redactRestore(value)
+	case api.List[api.Restore]:
+		return redactList(value, redactRestore)
 	case api.Job:
 		return redactJob(value)
 	case api.List[api.Job]:
@@ -108,7 +116,8 @@ func redactInstance(i api.Instance) api.Instance {
 var harmlessEvents = []string{"Placed", "Impaired", "Unready", "Ready", "VolumeNotAttached", "VolumeNotDetached", "MappingFailed", "UnmappingFailed", "GatewayLost", "StandInRemoved"}
 
 func redactEvent(e api.Event) api.Event {
-	if e.Instance == "" || slices.Contains(harmlessEvents, e.Reason) {
+	quotesHook := e.Reason == "SnapshotFailed" || e.Reason == "RestoreFailed"
+	if e.Instance == "" && !quotesHook || slices.Contains(harmlessEvents, e.Reason) {
 		return e
 	}
 	if what, reason, found := strings.Cut(e.Message, ": "); found {

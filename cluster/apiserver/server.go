@@ -207,6 +207,7 @@ func (s *Server) register(to audiences) {
 	s.registerLogins(to)
 	s.registerImages(to)
 	s.registerVolumes(to)
+	s.registerSnapshots(to)
 	s.registerSSHKeys(to)
 	s.registerExternalIPs(to)
 	s.registerTenants(to)

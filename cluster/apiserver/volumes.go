@@ -56,6 +56,7 @@ func (s *Server) attachVolume(ctx context.Context, in *attachVolume) (cluster.Vo
 }
 
 func (s *Server) volumeOf(v cluster.Volume) api.Volume {
+	v = s.whileRestoring(v)
 	image := ""
 	if v.Image != nil {
 		image = v.Image.Name
@@ -83,6 +84,7 @@ func (s *Server) volumeOf(v cluster.Volume) api.Volume {
 		SharedBy:    sharersOf(v),
 		Ephemeral:   v.Ephemeral,
 		Reason:      v.Reason,
+		Restore:     v.Restoring,
 		Created:     v.Created,
 	}
 }

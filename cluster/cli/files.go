@@ -67,6 +67,8 @@ func printManifest(w io.Writer, format string, manifest config.Manifest) error {
 		Name       string `json:"name"`
 		SizeMiB    int64  `json:"size_mib,omitempty"`
 		Image      string `json:"image,omitempty"`
+		From       string `json:"from,omitempty"`
+		Part       string `json:"part,omitempty"`
 		AnyProject bool   `json:"any_project,omitempty"`
 	}
 	file := struct {

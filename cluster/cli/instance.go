@@ -30,13 +30,15 @@ func (s *session) createInstance() *cli.Command {
 	var environment environmentFlags
 	var wait waitFlags
 	return s.output.For(&cli.Command{
-		Name: "instance", Aliases: []string{"instances"}, ArgsUsage: "WORKLOAD", Usage: "Create instances of a workload, atomically",
+		Name: "instance", Aliases: []string{"instances"}, ArgsUsage: "[WORKLOAD]", Usage: "Create instances of a workload, atomically",
 		UsageText: `  ciao create instance busybox --instances 3 --wait
-  ciao create instance debian-12 --name db --ssh-key ~/.ssh/id_ed25519.pub --volume data`,
+  ciao create instance debian-12 --name db --ssh-key ~/.ssh/id_ed25519.pub --volume data
+  ciao create instance --from before-upgrade --name trial`,
 		BashComplete: s.complete(workloads),
 		Flags: slices.Concat([]cli.Flag{
 			&cli.IntFlag{Name: "instances", Value: 1, Destination: &request.Count, Usage: "create this `NUMBER` of instances"},
 			&cli.StringFlag{Name: "name", Destination: &request.Name, Usage: "`NAME` of the instance; several are called NAME-1, NAME-2, …"},
+			&cli.StringFlag{Name: "from", Destination: &request.From, Usage: "restore this `SNAPSHOT` or backup, in place of a workload"},
 			terminal.Repeated(&cli.StringFlag{Name: "label", Usage: "add the label `KEY=VALUE`; may be repeated"}, &labels),
 			terminal.Repeated(&cli.StringFlag{Name: "ssh-key", Usage: "authorize this key in VMs: `NAME|./FILE`; may be repeated"}, &keys),
 			terminal.Repeated(&cli.StringFlag{Name: "volume", Usage: "attach `VOLUME[:TARGET[:ro]]`; :shared shares it; repeatable"}, &given),
@@ -59,9 +61,16 @@ func (s *session) createInstance() *cli.Command {
 			if request.Count < 1 {
 				return nil, terminal.Usage("--instances must be at least 1")
 			}
-			request.Workload = args[0]
+			if request.Workload = strings.Join(args, ""); (request.Workload == "") == (request.From == "") {
+				return nil, terminal.Usage("give either a WORKLOAD, or --from with a snapshot or backup; --name names the instance")
+			}
 			if created, err = c.CreateInstances(ctx, request); err != nil {
 				return nil, hintCreate(ctx, c, request, err)
+			}
+			if request.From != "" && created[0].Restore != "" {
+				if _, err := wait.restored(ctx, c, streams, created[0].Restore); err != nil {
+					return nil, err
+				}
 			}
 			return wait.until(ctx, c, streams, "active", created, client.Ready)
 		}),

@@ -25,6 +25,8 @@ func entries() []entry {
 		{workloads, verbs{"create": (*session).createWorkload}},
 		{images, verbs{"create": (*session).createImage, "update": (*session).updateImage}},
 		{volumes, verbs{"create": (*session).createVolume, "attach": (*session).attachVolume, "detach": (*session).detachVolume}},
+		{snapshots, verbs{"create": (*session).createSnapshot}},
+		{restores, nil},
 		{secrets, verbs{"create": (*session).createSecret, "update": (*session).updateSecret}},
 		{registryLogins, verbs{"create": (*session).createRegistryLogin}},
 		{sshKeys, verbs{"create": (*session).createSSHKey}},

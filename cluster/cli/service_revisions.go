@@ -61,5 +61,11 @@ func (s *session) rollback() *cli.Command {
 		}
 		return change(run)
 	}
-	return &cli.Command{Name: "rollback", Usage: usage, UsageText: service.UsageText, Subcommands: []*cli.Command{service}}
+	instance, volume := s.rollbackData(instances, "db", (*client.Client).RollBackInstance), s.rollbackData(volumes, "data", (*client.Client).RollBackVolume)
+	return &cli.Command{
+		Name:        "rollback",
+		Usage:       "Return services to an earlier revision, or data to a snapshot or backup",
+		UsageText:   service.UsageText + "\n" + instance.UsageText,
+		Subcommands: []*cli.Command{service, instance, volume},
+	}
 }

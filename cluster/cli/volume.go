@@ -24,17 +24,20 @@ func (s *session) createVolume() *cli.Command {
 	var request api.CreateVolume
 	var wanted string
 	var intel intelVolume
+	var wait waitFlags
 	return s.output.For(&cli.Command{
-		Name: "volume", ArgsUsage: "[NAME]", Usage: "Create a volume: empty, or a copy of an image or a volume",
+		Name: "volume", ArgsUsage: "[NAME]", Usage: "Create a volume: empty, or a copy of an image, volume, snapshot or backup",
 		UsageText: `  ciao create volume data --size 10GiB
   ciao create volume copy --volume data
-  ciao create volume scratch --size 100GiB --storage local`,
+  ciao create volume trial --from before-upgrade --wait`,
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "size", Destination: &wanted, Usage: "`SIZE`, such as 512MiB or 10GiB (default that of the original)"},
 			&cli.StringFlag{Name: "image", Destination: &request.Image, Usage: "copy this uploaded `IMAGE`"},
 			&cli.StringFlag{Name: "volume", Destination: &request.Volume, Usage: "copy this `VOLUME`, which must be detached"},
+			&cli.StringFlag{Name: "from", Destination: &request.From, Usage: "restore this `SNAPSHOT` or backup"},
+			&cli.StringFlag{Name: "part", Destination: &request.Part, Usage: "its `PART`: a volume's name, a path or root_disk"},
 			&cli.StringFlag{Name: "storage", Destination: (*string)(&request.Storage), Usage: "keep it in this `STORAGE`: local or ceph (default the cluster's)"},
-		}, intel.flags()...),
+		}, append(wait.longFlags(), intel.flags()...)...),
 		Action: shown(s, user, volumes.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created api.Volume, err error) {
 			request.Name = strings.Join(args, "") // one at most
 			if err := intel.apply(&request, &wanted, streams.Err); err != nil {
@@ -43,7 +46,15 @@ func (s *session) createVolume() *cli.Command {
 			if request.SizeMiB, err = parseSize(wanted); err != nil {
 				return created, err
 			}
-			return c.CreateVolume(ctx, request)
+			if created, err = c.CreateVolume(ctx, request); err != nil || !wait.wait {
+				return created, err
+			}
+			if created.Restore != "" {
+				_, err = wait.restored(ctx, c, streams, created.Restore)
+			}
+			return settled(ctx, wait, created, err, func(ctx context.Context) (api.Volume, error) {
+				return c.AwaitVolume(ctx, created.ID, cluster.VolumeAvailable)
+			})
 		}),
 	})
 }

@@ -52,9 +52,11 @@ func (c *Client) AwaitVolume(ctx context.Context, ref string, state cluster.Volu
 		switch {
 		case err != nil || found.State == state:
 			return found, err
+		case found.State == api.VolumeRestoring && (found.Instance != "") == (state == cluster.VolumeAttached):
+			return found, nil
 		case state == cluster.VolumeAvailable && found.State == cluster.VolumeLost && found.Instance == "":
 			return found, nil // a lost volume stays lost when it is detached
-		case !found.State.Changing():
+		case !found.State.Changing() && found.State != cluster.VolumeCreating:
 			return found, fmt.Errorf("volume %s: %w: it is %s: %s", ref, cluster.ErrConflict, found.State, cmp.Or(found.Reason, "somebody else changed that"))
 		}
 		select {

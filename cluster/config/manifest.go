@@ -27,6 +27,8 @@ type Volume struct {
 	Name    string `yaml:"name"`
 	SizeMiB int64  `yaml:"size_mib"`
 	Image   string `yaml:"image"` // uploaded image that it begins as a copy of
+	From    string `yaml:"from"`  // snapshot or backup that it begins as a copy of
+	Part    string `yaml:"part"`  // of From, if that has several
 	// AnyProject accepts an existing volume that belongs to another project.
 	AnyProject bool `yaml:"any_project"`
 }
@@ -67,7 +69,7 @@ type shownList struct {
 // shownInstance is the output of `ciao show instance`. Fields that no user chooses are ignored.
 type shownInstance struct {
 	Instances
-	Shown yamlfile.Ignored `yaml:"id tenant workload_id kind state desired node mac addresses external_ips ssh ports subnet created changed reason explanation refusals exit_code generation restarts vcpus memory_mib disk_mib replaces ready unready health outage progress local_data only_copy service revision job run"`
+	Shown yamlfile.Ignored `yaml:"id tenant workload_id kind state desired node mac addresses external_ips ssh ports subnet created changed reason explanation refusals exit_code generation restarts vcpus memory_mib disk_mib replaces ready unready health outage progress local_data only_copy service revision job run restore"`
 }
 
 // LoadManifest reads a manifest.

@@ -26,7 +26,11 @@ func (r *reading) volume(v Volume, in part) {
 	}
 	r.ownerFiles["volume "+v.Name] = r.name
 	switch {
-	case v.SizeMiB == 0 && v.Image == "":
+	case v.From != "" && v.Image != "":
+		r.add(in, "from", "a volume has one source; remove image or from")
+	case v.From == "" && v.Part != "":
+		r.add(in, "part", "needs from, a snapshot or backup")
+	case v.SizeMiB == 0 && v.Image == "" && v.From == "":
 		r.add(in, "size_mib", "is required unless image is given")
 	case v.SizeMiB < 0 || v.SizeMiB > cluster.MaxVolumeMiB:
 		r.add(in, "size_mib", fmt.Sprintf("must be from 1 to %d", cluster.MaxVolumeMiB))

@@ -42,6 +42,7 @@ func (c *Controller) CreateInstances(ctx context.Context, tenant string, request
 func validateInstances(tenant string, request InstanceRequest) error {
 	var problems cluster.Problems
 	problems.AddIf(tenant == Operator, "tenant", "instances belong to a tenant; act as one")
+	problems.AddIf(request.Workload == "", "workload", "is required")
 	problems.AddIf(request.Count < 1 || request.Count > cluster.MaxBatch, "count", "must be from 1 to %d", cluster.MaxBatch)
 	if request.Name != "" { // the last name is the longest
 		checkName("name", cluster.Batch{Count: request.Count, Template: cluster.Instance{Name: request.Name}}.InstanceName(request.Count-1), &problems)

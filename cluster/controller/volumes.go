@@ -55,6 +55,8 @@ type VolumeRequest struct {
 	Volume  string          // name or id
 	Storage cluster.Storage // empty leaves it to the cluster
 	Project string          // that it belongs to, if any
+	From    string          // name or id of a snapshot or backup
+	Part    string          // of From; see subject.PartName
 }
 
 // CreateVolume creates a volume. An empty one, and a copy of an image, gets its data on the node of
@@ -75,6 +77,9 @@ func (c *Controller) addVolume(tx store.Tx, tenant string, request VolumeRequest
 	volume, err := newVolume(tx, tenant, request)
 	if err != nil {
 		return volume, err
+	}
+	if request.From != "" {
+		return restoreVolume(tx, c.site, volume, request)
 	}
 	if err := c.site.CheckVolume(volume); err != nil {
 		return volume, err
@@ -110,10 +115,13 @@ func (c *Controller) validateVolume(tenant string, request VolumeRequest) error 
 		checkName("name", request.Name, &problems)
 	}
 	copied := request.Image != "" || request.Volume != ""
+	problems.AddIf(request.Part != "" && request.From == "", "part", "needs from, a snapshot or backup")
 	switch {
+	case copied && request.From != "":
+		problems.Add("from", "a volume has one source; remove image and volume")
 	case request.Image != "" && request.Volume != "":
 		problems.Add("image", "a volume can be copied from an image or from a volume, not both")
-	case request.SizeMiB == 0 && !copied:
+	case request.SizeMiB == 0 && !copied && request.From == "":
 		problems.Add("size_mib", "is required unless an image or a volume to copy is given")
 	case request.SizeMiB < 0 || request.SizeMiB > cluster.MaxVolumeMiB:
 		problems.Add("size_mib", "must be from 1 to %d", cluster.MaxVolumeMiB)

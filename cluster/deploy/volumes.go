@@ -56,7 +56,7 @@ func (d *deployment) planVolumes(ctx context.Context, c *client.Client, files *c
 
 func volumeRequest(files *config.Files, n int) api.CreateVolume {
 	v := files.Volumes[n]
-	return api.CreateVolume{Name: v.Name, SizeMiB: v.SizeMiB, Image: v.Image, Project: files.Name}
+	return api.CreateVolume{Name: v.Name, SizeMiB: v.SizeMiB, Image: v.Image, From: v.From, Part: v.Part, Project: files.Name}
 }
 
 // supplyVolumes creates the missing volumes, and takes over those of other projects.

@@ -2,7 +2,6 @@ package reconciler
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -148,12 +147,8 @@ func (r *Reconciler) volumeOf(v cluster.Volume, place cluster.VolumePlace) paylo
 
 // restoring says why an instance must not start with its data yet; empty if it may.
 func restoring(view store.Reader, i cluster.Instance) string {
-	restore, waits := state.RestoreOf(view, i)
-	switch {
-	case !waits:
-		return ""
-	case restore.State == cluster.CopyFailed:
-		return fmt.Sprintf("the restore of its data failed; retry it with `ciao rollback instance %s --retry`: %s", i.Name, restore.Reason)
+	if restore, waits := state.RestoreOf(view, i); waits {
+		return state.RestoreReason(restore, "instance", i.Name)
 	}
-	return "its data is being restored"
+	return ""
 }

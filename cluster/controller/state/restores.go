@@ -92,3 +92,11 @@ var unfinishedRestores = flag("unfinished", func(r cluster.Restore) bool { retur
 func UnfinishedRestores(r store.Reader) iter.Seq[cluster.Restore] {
 	return flagged(r, Restores.Table, unfinishedRestores)
 }
+
+// RestoreReason says why a target of an unfinished restore, given by its noun and name, waits.
+func RestoreReason(r cluster.Restore, noun, name string) string {
+	if r.State == cluster.CopyFailed {
+		return "waits for a retry of its failed restore; see `ciao list restores`, and run `ciao rollback " + noun + " " + name + " --retry`"
+	}
+	return "waits until its data is restored"
+}

@@ -1,0 +1,149 @@
+package apiserver
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"reflect"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/restore"
+	"github.com/ciaocloud/ciao/cluster/controller/snapshot"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	copies "github.com/ciaocloud/ciao/cluster/controller/subject"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+type rollback struct {
+	ForTenant
+	Named
+	Matching
+	Body api.Rollback
+}
+
+func (s *Server) registerSnapshots(to audiences) {
+	const tag = "snapshots"
+	cases := controller.Of(s.config.Controller, state.Snapshots)
+	handle(s, to.oneTenant, operation("create-snapshot", http.MethodPost, "/snapshots", "Take a snapshot of an instance or a volume", tag), s.createSnapshot)
+	handle(s, to.tenants, operation("list-snapshots", http.MethodGet, "/snapshots", "List the tenant's snapshots", tag), listing(cases.List, snapshotOf))
+	// The id get-snapshot belongs to the backup of the store.
+	handleThing(s, to.tenants, operation("get-data-snapshot", http.MethodGet, "/snapshots/{ref}", "Show one snapshot", tag), finding(cases.Get), snapshotOf)
+	handleEmpty(s, to.tenants, operation("delete-snapshot", http.MethodDelete, "/snapshots/{ref}", "Delete a snapshot, or cancel an unfinished one", tag),
+		func(ctx context.Context, in *changeOfTenant) error {
+			_, err := cases.Change(ctx, scopeOf(ctx), in.Ref, in.match(), snapshot.Delete)
+			return err
+		})
+	watchAs(s, api.ChangeSnapshot, snapshotOf)
+
+	serveReads(s, to, controller.Of(s.config.Controller, state.Restores), s.restoreOf)
+	handle(s, to.tenants, action("rollback-instance", "/instances/{ref}/rollback", "Replace an instance's data by that of a snapshot or backup", "instances"),
+		rollingBack(s, state.Instances, copies.InstanceTarget))
+	handle(s, to.tenants, action("rollback-volume", "/volumes/{ref}/rollback", "Replace a volume's data by that of a snapshot or backup", "volumes"),
+		rollingBack(s, state.Volumes, func(_ store.Reader, v cluster.Volume) copies.Target { return copies.VolumeTarget(v) }))
+}
+
+func (s *Server) createSnapshot(ctx context.Context, in *creation[api.CreateSnapshot]) (api.Snapshot, error) {
+	var created cluster.Snapshot
+	err := s.config.Controller.Transact(ctx, scopeOf(ctx), func(tx store.Tx) (err error) {
+		created, err = snapshot.Create(tx, s.config.Controller.Site(), scopeOf(ctx), snapshot.Request(in.Body))
+		return err
+	})
+	return snapshotOf(created), err
+}
+
+func rollingBack[T any](s *Server, noun *state.Owned[T], target func(store.Reader, T) copies.Target) func(context.Context, *rollback) (api.Restore, error) {
+	return func(ctx context.Context, in *rollback) (api.Restore, error) {
+		var begun cluster.Restore
+		_, err := controller.Of(s.config.Controller, noun).Change(ctx, scopeOf(ctx), in.Ref, in.match(), func(tx store.Tx, row *T) (err error) {
+			begun, err = restore.RollBack(tx, noun.Meta(*row).Tenant, target(tx, *row), restore.Request(in.Body))
+			return err
+		})
+		return s.restoreOf(begun), err
+	}
+}
+
+// restoreInstance creates an instance from a snapshot or backup.
+func (s *Server) restoreInstance(ctx context.Context, body api.CreateInstances) (api.List[api.Instance], error) {
+	if !reflect.DeepEqual(body, api.CreateInstances{From: body.From, Name: body.Name, Count: 1}) {
+		return api.List[api.Instance]{}, fmt.Errorf("%w: from creates one instance as its copy describes it; give nothing else but a name", cluster.ErrInvalid)
+	}
+	var created cluster.Instance
+	var begun cluster.Restore
+	err := s.config.Controller.Transact(ctx, scopeOf(ctx), func(tx store.Tx) (err error) {
+		created, begun, err = restore.CreateInstance(tx, s.config.Controller.Site(), scopeOf(ctx), body.From, body.Name)
+		return err
+	})
+	shown := s.instanceOf(created)
+	shown.Restore = begun.ID // even if it has finished by now
+	return api.List[api.Instance]{Items: []api.Instance{shown}}, err
+}
+
+func snapshotOf(s cluster.Snapshot) api.Snapshot {
+	kind, id, name := s.Subject.Identify()
+	return api.Snapshot{
+		ID:          s.ID,
+		Name:        s.Name,
+		Tenant:      s.Tenant,
+		State:       s.State,
+		Reason:      s.Reason,
+		Progress:    s.Progress,
+		SubjectKind: kind,
+		SubjectID:   id,
+		SubjectName: name,
+		Parts:       list(s.Parts),
+		SizeMiB:     s.SizeMiB,
+		Node:        s.Node,
+		Pause:       s.Pause,
+		Warnings:    s.Warnings,
+		Created:     s.Created,
+		Taken:       s.Taken,
+	}
+}
+
+func (s *Server) restoreOf(r cluster.Restore) api.Restore {
+	source := controller.SourceOf(s.config.Controller, r)
+	shown := api.Restore{
+		ID:       r.ID,
+		Tenant:   r.Tenant,
+		State:    r.State,
+		Reason:   r.Reason,
+		Progress: r.Progress,
+		From:     source.Title,
+		Taken:    source.Taken,
+		Instance: r.Instance,
+		Parts:    list(r.Parts),
+		Warnings: r.Warnings,
+		Created:  r.Created,
+		Finished: r.Finished,
+	}
+	if kept := controller.Of(s.config.Controller, state.Snapshots).Latest(r.After); kept.State != cluster.CopyDeleting && kept.State != cluster.CopyFailed {
+		shown.Kept = kept.Name
+	}
+	return shown
+}
+
+// whileRestoring returns a volume with the state and reason that users see.
+func (s *Server) whileRestoring(v cluster.Volume) cluster.Volume {
+	if v.Restoring != "" && (v.State == cluster.VolumeAvailable || v.State == cluster.VolumeAttached) {
+		r := controller.Of(s.config.Controller, state.Restores).Latest(v.Restoring)
+		v.State, v.Reason = api.VolumeRestoring, state.RestoreReason(r, "volume", state.VolumeName(v))
+	}
+	return v
+}
+
+// redactSnapshot hides what a failed hook has printed.
+func redactSnapshot(s api.Snapshot) api.Snapshot {
+	if s.State == cluster.CopyFailed {
+		s.Reason = redactReason(s.Reason)
+	}
+	s.Warnings = each(s.Warnings, redactReason)
+	return s
+}
+
+// redactRestore hides the reason of a failure, which may quote that of a snapshot or an instance.
+func redactRestore(r api.Restore) api.Restore {
+	r.Reason = redactReason(r.Reason)
+	return r
+}

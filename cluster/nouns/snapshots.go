@@ -1,0 +1,82 @@
+package nouns
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+)
+
+// Snapshots are copies of data beside their originals.
+var Snapshots = Noun[api.Snapshot]{
+	Plural: "snapshots",
+	Name:   func(s api.Snapshot) string { return s.Name },
+	Tenant: func(s api.Snapshot) string { return s.Tenant },
+	Order: func(a, b api.Snapshot) int {
+		return cmp.Or(compareNames(a.SubjectName, b.SubjectName), a.Created.Compare(b.Created), compareNames(a.Name, b.Name))
+	},
+	Columns:  "name, state, of, size, age, id, reason",
+	Details:  "name, state, of, parts, size, taken, pause, progress, warnings, node, tenant, created, id, reason",
+	Optional: "pause, progress, warnings",
+	Values: map[string]func(api.Snapshot) string{
+		"of":    func(s api.Snapshot) string { return s.SubjectKind + " " + cmp.Or(s.SubjectName, s.SubjectID) },
+		"parts": func(s api.Snapshot) string { return partNames(s.Parts) },
+		"size":  func(s api.Snapshot) string { return Size(s.SizeMiB << 20) },
+		"pause": func(s api.Snapshot) string {
+			if s.Pause == 0 {
+				return ""
+			}
+			return max(time.Millisecond, time.Duration(s.Pause).Round(time.Millisecond)).String()
+		},
+		"progress": func(s api.Snapshot) string { return ProgressText(s.Progress) },
+		"warnings": func(s api.Snapshot) string { return strings.Join(s.Warnings, "; ") },
+		"age":      func(s api.Snapshot) string { return Age(s.Created) },
+	},
+	Keys:   map[string]func(api.Snapshot) int64{"size": func(s api.Snapshot) int64 { return s.SizeMiB }},
+	List:   (*client.Client).Snapshots,
+	Get:    (*client.Client).GetSnapshot,
+	Remove: (*client.Client).DeleteSnapshot,
+}
+
+// Restores put the data of copies into volumes and instances.
+var Restores = Noun[api.Restore]{
+	Plural:   "restores",
+	Name:     func(r api.Restore) string { return r.ID },
+	Tenant:   func(r api.Restore) string { return r.Tenant },
+	Order:    func(a, b api.Restore) int { return a.Created.Compare(b.Created) },
+	Columns:  "from, state, parts, instance, progress, age, id, reason",
+	Details:  "from, state, taken, parts, instance, kept, progress, warnings, tenant, created, id, reason",
+	Optional: "instance, kept, progress, warnings",
+	Values: map[string]func(api.Restore) string{
+		"parts":    func(r api.Restore) string { return partNames(r.Parts) },
+		"progress": func(r api.Restore) string { return ProgressText(r.Progress) },
+		"warnings": func(r api.Restore) string { return strings.Join(r.Warnings, "; ") },
+		"age":      func(r api.Restore) string { return Age(r.Created) },
+	},
+	List: (*client.Client).Restores,
+	Get:  (*client.Client).Restore,
+}
+
+// ProgressText says how far a copy has come; empty if nothing is known.
+func ProgressText(p cluster.CopyProgress) string {
+	switch {
+	case p.Total > 0:
+		return fmt.Sprintf("%s, %d%% of %s", p.Step, min(100, 100*p.Done/p.Total), Size(p.Total))
+	case p.Done > 0:
+		return p.Step + ", " + Size(p.Done)
+	}
+	return p.Step
+}
+
+// partNames lists the parts of a copy as --part takes them.
+func partNames(parts []cluster.Part) string {
+	names := make([]string, len(parts))
+	for n, p := range parts {
+		names[n] = cmp.Or(p.Name, p.Target, p.Volume, string(p.Role))
+	}
+	return strings.Join(names, ", ")
+}
