@@ -25,7 +25,7 @@ func Command(runner Runner, timeout cluster.Duration) Check {
 	return func(ctx context.Context) Result {
 		limited, cancel := context.WithTimeout(ctx, time.Duration(timeout))
 		defer cancel()
-		var output tail
+		var output Tail
 		code, err := runner.Run(limited, &output)
 		var result Result
 		switch {
@@ -49,13 +49,13 @@ func Command(runner Runner, timeout cluster.Duration) Check {
 // maxOutput bounds how many bytes of a command's output are kept.
 const maxOutput = 256
 
-// tail keeps the end of what is written to it.
-type tail struct {
+// Tail keeps the end of what is written to it.
+type Tail struct {
 	mu   sync.Mutex
 	text []byte
 }
 
-func (t *tail) Write(p []byte) (int, error) {
+func (t *Tail) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.text = append(t.text, p[max(0, len(p)-maxOutput):]...)
@@ -64,7 +64,7 @@ func (t *tail) Write(p []byte) (int, error) {
 }
 
 // String is the text on one line, without control characters.
-func (t *tail) String() string {
+func (t *Tail) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(string(t.text), ""), func(r rune) bool {

@@ -1,13 +1,24 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"syscall"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/precopy"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/disk"
+	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // copied is a part of a capture, with the place of its copy.
@@ -28,9 +39,322 @@ type destination struct {
 	live func(context.Context, []copied) error
 }
 
-// capture copies data at one instant. It returns no copies if it has called to.live.
+// capture copies data at one instant. It returns no copies if it has called to.live. Copies of
+// directories are on disk when it returns; those of disks are not.
 func (j job) capture(ctx context.Context, what task.Capture, to destination) ([]copied, task.Result, error) {
-	return nil, task.Result{}, errors.ErrUnsupported
+	c := &fileCapture{job: j, what: what, to: to, copies: map[string]*directoryCopy{}}
+	defer c.release()
+	if err := c.hold(ctx); err != nil {
+		return nil, task.Result{}, err
+	}
+	isDisk := func(p cluster.Part) bool { return p.Content == cluster.ContentDisk }
+	isVM := func(h driver.Held) bool { return h.Driver.Kind() == cluster.KindVM }
+	if slices.ContainsFunc(what.Volumes, isDisk) || slices.ContainsFunc(c.held, isVM) {
+		return j.captureDisks(ctx, what, c.held, to)
+	}
+	copies, err := c.run(ctx)
+	if err != nil {
+		return nil, task.Result{}, noRoom(err)
+	}
+	return copies, c.result, nil
 }
 
-var _ driver.Held
+// fileCapture is a capture of directories.
+type fileCapture struct {
+	job
+	what task.Capture
+	to   destination
+
+	held    []driver.Held
+	unhold  func()                    // nil unless they are held
+	sources []copied                  // the originals, as of the last hold
+	copies  map[string]*directoryCopy // by partName
+
+	progress cluster.CopyProgress
+	result   task.Result
+}
+
+type directoryCopy struct {
+	*precopy.Copy
+	source string
+	place  storage.Place
+	last   precopy.Result
+}
+
+func (c *fileCapture) hold(ctx context.Context) (err error) {
+	var volumes []string
+	for _, part := range c.what.Volumes {
+		volumes = append(volumes, part.Volume)
+	}
+	c.held, c.unhold, err = c.host.Hold(ctx, c.what.Instance, volumes)
+	return err
+}
+
+func (c *fileCapture) release() {
+	if c.unhold != nil {
+		c.unhold()
+		c.unhold = nil
+	}
+}
+
+// run begins with the instances held. The early passes need no hold, so nothing waits for them.
+func (c *fileCapture) run(ctx context.Context) ([]copied, error) {
+	if err := c.findSources(ctx); err != nil || len(c.sources) == 0 {
+		c.result.Taken = time.Now()
+		return nil, err
+	}
+	if c.to.live != nil && len(c.held) > 0 && !slices.ContainsFunc(c.held, c.pauses) {
+		return nil, c.betweenHooks(ctx, func(bool) error { return c.readLive(ctx) })
+	}
+	c.release()
+	if err := c.earlyPasses(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.hold(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.findSources(ctx); err != nil {
+		return nil, err
+	}
+	err := c.betweenHooks(ctx, func(prepared bool) error {
+		if prepared { // the hooks may have written a large dump
+			if err := c.earlyPasses(ctx); err != nil {
+				return err
+			}
+		}
+		return c.lastPass(ctx)
+	})
+	if c.release(); err != nil {
+		return nil, err
+	}
+	return c.flush()
+}
+
+func (c *fileCapture) pauses(h driver.Held) bool { return c.what.Options[h.ID].Pauses() }
+
+// findSources lists the directories. The instances are held.
+func (c *fileCapture) findSources(ctx context.Context) error {
+	c.sources = nil
+	for _, part := range c.what.Volumes {
+		place, err := c.Volumes.Find(ctx, part.Volume)
+		if err == nil {
+			err = prefill.Finish(ctx, place.Directory)
+		}
+		if err != nil {
+			return err
+		}
+		c.sources = append(c.sources, copied{part, place})
+	}
+	for _, h := range c.held {
+		owner, able := h.Driver.(driver.Owner)
+		if !able || h.ID != c.what.Instance {
+			continue
+		}
+		own, err := owner.OwnData(ctx, h.ID)
+		if err != nil {
+			return err
+		}
+		for _, data := range own {
+			c.sources = append(c.sources, copied{cluster.Part{Role: data.Role, Target: data.Target, Content: cluster.ContentFiles}, data.Place})
+		}
+	}
+	return nil
+}
+
+func (c *fileCapture) readLive(ctx context.Context) error {
+	c.result.Taken = time.Now()
+	var before []os.FileInfo
+	for _, source := range c.sources {
+		info, err := os.Lstat(source.place.Directory)
+		if err != nil {
+			return err
+		}
+		before = append(before, info)
+	}
+	if err := c.to.live(ctx, c.sources); err != nil {
+		return err
+	}
+	for i, source := range c.sources {
+		if err := precopy.CheckPresent(source.place.Directory, before[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *fileCapture) earlyPasses(ctx context.Context) error {
+	for passes := []precopy.Result(nil); ; {
+		again, after := precopy.Next(passes)
+		if !again {
+			return nil
+		}
+		if err := wait.Sleep(ctx, after); err != nil {
+			return context.Cause(ctx)
+		}
+		result, err := c.pass(ctx, precopy.Early, "copying files")
+		if err != nil {
+			return err
+		}
+		passes = append(passes, result)
+	}
+}
+
+// open begins the copies that have not begun.
+func (c *fileCapture) open(ctx context.Context) error {
+	for _, source := range c.sources {
+		name := partName(source.Part)
+		if c.copies[name] != nil && c.copies[name].source == source.place.Directory {
+			continue
+		}
+		directory, err := c.to.directory(source.Part)
+		if err != nil {
+			return err
+		}
+		one := &directoryCopy{source: source.place.Directory, place: local.PlaceIn(directory, cluster.ContentFiles)}
+		if one.Copy, err = precopy.Open(one.source, one.place.Directory, c.copyOptions(ctx, directory, &c.progress)); err != nil {
+			return err
+		}
+		c.copies[name] = one
+	}
+	return nil
+}
+
+func (c *fileCapture) pass(ctx context.Context, mode precopy.Mode, step string) (all precopy.Result, err error) {
+	c.step(step)
+	if err := c.open(ctx); err != nil {
+		return all, err
+	}
+	for _, source := range c.sources {
+		one := c.copies[partName(source.Part)]
+		if one.last, err = one.Pass(ctx, mode); err != nil {
+			return all, fmt.Errorf("%s: %w", describeDirectory(source.Part), err)
+		}
+		all = all.Add(one.last)
+	}
+	return all, nil
+}
+
+func (c *fileCapture) step(step string) {
+	c.progress.Step = step
+	c.report(c.progress)
+}
+
+// lastPass completes the copies while the instances are paused, except those with `pause: false`.
+func (c *fileCapture) lastPass(ctx context.Context) error {
+	mode, writers := precopy.Frozen, []driver.Held(nil)
+	for _, h := range c.held {
+		if h.Running && c.pauses(h) {
+			writers = append(writers, h)
+		} else if h.Running {
+			mode = precopy.Live
+		}
+	}
+	if err := c.open(ctx); err != nil { // it may remove an earlier copy, which takes long
+		return err
+	}
+	var err error
+	c.result.Pause, err = c.whilePaused(ctx, writers, func(ctx context.Context) error {
+		c.result.Taken = time.Now()
+		_, err := c.pass(ctx, mode, "copying the last changes")
+		return err
+	})
+	return err
+}
+
+// whilePaused calls do while instances are paused. At the least max_pause they resume, even if do
+// hangs in a system call.
+func (c *fileCapture) whilePaused(ctx context.Context, writers []driver.Held, do func(context.Context) error) (time.Duration, error) {
+	if len(writers) == 0 {
+		return 0, do(ctx)
+	}
+	limitOf := func(h driver.Held) time.Duration { return c.what.Options[h.ID].PauseLimit() }
+	strictest := slices.MinFunc(writers, func(a, b driver.Held) int { return cmp.Compare(limitOf(a), limitOf(b)) })
+	tooLong := fmt.Errorf("%w: the copy needs a pause of more than %s, so instance %s has resumed; raise snapshot.max_pause, "+
+		"keep the node's volumes on XFS or Btrfs, or write a dump in snapshot.before and set snapshot.pause: false",
+		cluster.ErrTimeout, limitOf(strictest), strictest.Name)
+	begun := time.Now()
+	paused, end := context.WithTimeoutCause(ctx, limitOf(strictest), tooLong)
+	defer end()
+	var err error
+	for _, h := range writers {
+		if err == nil {
+			err = cluster.Wrap(h.Guard.Pause(paused), "pause instance %s", h.Name)
+		}
+	}
+	resumed := make(chan error, 1)
+	context.AfterFunc(paused, func() {
+		var err error
+		for _, h := range writers {
+			err = errors.Join(err, cluster.Wrap(h.Guard.Resume(context.WithoutCancel(ctx)), "resume instance %s", h.Name))
+		}
+		resumed <- err
+	})
+	if err == nil {
+		err = do(paused)
+	}
+	// The copy counts only if nothing has resumed yet. The context's timer may be late; the clock is not.
+	if paused.Err() != nil {
+		err = context.Cause(paused)
+	} else if time.Since(begun) >= limitOf(strictest) {
+		err = tooLong
+	}
+	end()
+	err = errors.Join(err, <-resumed)
+	return time.Since(begun), err
+}
+
+// flush makes the copies count.
+func (c *fileCapture) flush() (copies []copied, err error) {
+	c.step("writing the copy to disk")
+	for _, source := range c.sources {
+		one := c.copies[partName(source.Part)]
+		if err := one.Flush(); err != nil {
+			return nil, err
+		}
+		source.place, source.Bytes = one.place, one.last.Bytes
+		if source.Role != cluster.PartVolume {
+			source.SizeMiB = (source.Bytes + 1<<20 - 1) >> 20
+		}
+		if one.last.Skipped > 0 {
+			c.warn("%s: sockets and devices are not copied, such as %.100q (%d in all)", describeDirectory(source.Part), one.last.Example, one.last.Skipped)
+		}
+		copies, c.result.Parts = append(copies, source), append(c.result.Parts, source.Part)
+	}
+	return copies, nil
+}
+
+func (c *fileCapture) warn(format string, arguments ...any) {
+	c.result.Warnings = append(c.result.Warnings, fmt.Sprintf(format, arguments...))
+}
+
+func describeDirectory(part cluster.Part) string {
+	if part.Role == cluster.PartVolume {
+		return "volume " + cmp.Or(part.Name, part.Volume)
+	}
+	return fmt.Sprintf("VOLUME %.100q", part.Target)
+}
+
+// copyOptions keep a copy into a directory from filling its disk, and report its progress.
+func (j job) copyOptions(ctx context.Context, directory string, progress *cluster.CopyProgress) precopy.Options {
+	return precopy.Options{
+		Room: func(bytes int64) error {
+			if disk.CheckRoom(directory, bytes) == nil {
+				return nil
+			}
+			j.Trash.MakeRoom(ctx, directory, bytes)
+			return disk.CheckRoom(directory, bytes)
+		},
+		Report: func(bytes int64) {
+			progress.Done += bytes
+			j.report(*progress)
+		},
+	}
+}
+
+// noRoom replaces the errors of a full disk by one sentence.
+func noRoom(err error) error {
+	if errors.Is(err, disk.ErrNoRoom) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return disk.ErrNoRoom
+	}
+	return err
+}

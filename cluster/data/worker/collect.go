@@ -31,7 +31,7 @@ func (j job) collect(ctx context.Context, request task.Collect) (task.Result, er
 		err = errors.Join(err, j.worker.Forget(id))
 	}
 	var stock task.Stock
-	for area, list := range map[string]*[]string{"snapshots": &stock.Snapshots, restoresArea: &stock.Restores, waitingArea: &stock.Instances} {
+	for area, list := range map[string]*[]string{snapshotsArea: &stock.Snapshots, restoresArea: &stock.Restores, waitingArea: &stock.Instances} {
 		_, ids, failure := j.worker.list(area)
 		*list, err = ids, errors.Join(err, failure)
 	}

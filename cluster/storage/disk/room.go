@@ -18,6 +18,9 @@ const (
 	roomEvery    = 20 * time.Millisecond
 )
 
+// ErrNoRoom is the error of a copy that would fill its file system.
+var ErrNoRoom = fmt.Errorf("%w: the node's disk has no room for the copy; delete snapshots or free some space there", cluster.ErrNoCapacity)
+
 // Room estimates the bytes that a copy of a file needs. It may overwrite the target.
 func Room(from, to string) int64 {
 	var info syscall.Stat_t
@@ -28,32 +31,39 @@ func Room(from, to string) int64 {
 }
 
 // WhileRoom calls write, and cancels it before it fills the file system of a directory. The error
-// is then cluster.ErrNoCapacity.
+// is then ErrNoRoom.
 func WhileRoom(ctx context.Context, directory string, write func(context.Context) error) error {
-	full := fmt.Errorf("%w: the node's disk has no room for the copy; delete snapshots or free some space there", cluster.ErrNoCapacity)
-	if short(directory) {
-		return full
+	if err := CheckRoom(directory, 0); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
-		for tick := time.Tick(roomEvery); !short(directory); {
+		for tick := time.Tick(roomEvery); CheckRoom(directory, 0) == nil; {
 			select {
 			case <-ctx.Done():
 				return
 			case <-tick:
 			}
 		}
-		cancel(full)
+		cancel(ErrNoRoom)
 	}()
 	err := write(ctx)
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-		return full
+		return ErrNoRoom
 	}
 	return err
 }
 
-func short(directory string) bool {
+// CheckRoom returns ErrNoRoom unless a directory's file system has so many bytes beside the reserve,
+// and some inodes.
+func CheckRoom(directory string, bytes int64) error {
 	var s syscall.Statfs_t
-	return syscall.Statfs(directory, &s) == nil && int64(s.Bavail)*s.Bsize < min(reserve, int64(s.Blocks)*s.Bsize/reserveShare)
+	if syscall.Statfs(directory, &s) != nil {
+		return nil // the copy reports it
+	}
+	if int64(s.Bavail)*s.Bsize-bytes < min(reserve, int64(s.Blocks)*s.Bsize/reserveShare) || s.Ffree < s.Files/200 {
+		return ErrNoRoom
+	}
+	return nil
 }

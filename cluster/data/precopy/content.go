@@ -1,0 +1,105 @@
+package precopy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+// chunk is how much is copied between two looks at the context and the free space.
+const chunk = 8 << 20
+
+// content copies a regular file to a free name. It shares the blocks where the file system can.
+func (p *pass) content(handle, target int, name string, size int64) error {
+	from, err := openAt(unix.AT_FDCWD, procPath(handle), unix.O_RDONLY|unix.O_NOATIME|unix.O_NONBLOCK)
+	if errors.Is(err, unix.EWOULDBLOCK) {
+		if p.mode == Early {
+			return errChanged
+		}
+		return fmt.Errorf("%w: a program holds a lease on it; stop the instance for the copy", cluster.ErrConflict)
+	}
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	to, err := openAt(target, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL)
+	if err != nil {
+		return err
+	}
+	if size > 0 {
+		err = p.blocks(from, to, size)
+	}
+	return errors.Join(err, to.Close())
+}
+
+func (p *pass) blocks(from, to *os.File, size int64) error {
+	// Writing through mmap changes the ctime only at the first write to a clean page. So the pages are
+	// cleaned between the look at the ctime and the copy. fdatasync would also flush the disk's cache.
+	if p.mode == Early {
+		if err := unix.SyncFileRange(fd(from), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT); err != nil {
+			return err
+		}
+	}
+	if !p.cannotClone {
+		err := unix.IoctlFileClone(fd(to), fd(from))
+		if err == nil {
+			p.options.Report(size)
+			return nil
+		}
+		p.cannotClone = errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EXDEV)
+	}
+	for at := int64(0); at < size; {
+		start, end, err := nextData(from, at)
+		if errors.Is(err, unix.ENXIO) { // only a hole is left
+			break
+		}
+		if err == nil {
+			err = p.extent(from, to, start, min(end, size))
+		}
+		if err != nil {
+			return err
+		}
+		at = max(end, at+1)
+	}
+	return to.Truncate(size)
+}
+
+// nextData finds the next range that is not a hole. On ext4 that also waits for a write in progress,
+// whose ctime may be long past.
+func nextData(file *os.File, at int64) (start, end int64, err error) {
+	if start, err = file.Seek(at, unix.SEEK_DATA); err == nil {
+		end, err = file.Seek(start, unix.SEEK_HOLE)
+	}
+	return start, end, err
+}
+
+func (p *pass) extent(from, to *os.File, start, end int64) error {
+	for _, file := range []*os.File{from, to} {
+		if _, err := file.Seek(start, io.SeekStart); err != nil {
+			return err
+		}
+	}
+	for at := start; at < end; at += chunk {
+		size := min(chunk, end-at)
+		if err := errors.Join(context.Cause(p.ctx), p.options.Room(size)); err != nil {
+			return err
+		}
+		if _, err := io.CopyN(to, from, size); err == io.EOF {
+			return nil // it was truncated, which its ctime shows
+		} else if err != nil {
+			return err
+		}
+		if p.mode == Early && size == chunk { // too many dirty pages would throttle the last pass
+			_ = unix.SyncFileRange(fd(to), at, size, unix.SYNC_FILE_RANGE_WRITE)
+		}
+		p.result.Copied += size
+		p.options.Report(size)
+	}
+	return nil
+}

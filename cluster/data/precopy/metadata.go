@@ -1,0 +1,101 @@
+package precopy
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// stampName is the attribute of a copy that has the version of its original. Programs without
+	// CAP_SYS_ADMIN do not see it, such as restic in its sandbox.
+	stampName    = "trusted.ciao.version"
+	selinuxLabel = "security.selinux"
+	maxAttribute = 64 << 10 // of a value, and of the list of names (xattr(7))
+)
+
+// version identifies a file as it is now.
+func version(info *unix.Stat_t) string {
+	return fmt.Sprintf("%x.%x.%x.%x", info.Dev, info.Ino, info.Ctim.Nano(), info.Size)
+}
+
+// stampOf returns the version that a name is a copy of; empty if that is unknown.
+func stampOf(directory int, name string) string {
+	var value [80]byte
+	size, err := unix.Lgetxattr(procPath(directory)+"/"+name, stampName, value[:])
+	if err != nil {
+		return ""
+	}
+	return string(value[:size])
+}
+
+// stamp records the version of a copy. If it cannot, the next pass copies the file again.
+func stamp(directory int, name string, original *unix.Stat_t) {
+	_ = unix.Lsetxattr(procPath(directory)+"/"+name, stampName, []byte(version(original)), 0)
+}
+
+// metadata gives a name what an open file has. The owner comes first, because a change of it drops
+// capabilities and the set-id bits.
+func (p *pass) metadata(handle, target int, name string, info *unix.Stat_t) error {
+	err := unix.Fchownat(target, name, int(info.Uid), int(info.Gid), unix.AT_SYMLINK_NOFOLLOW)
+	if err == nil {
+		err = p.attributes(procPath(handle), procPath(target)+"/"+name)
+	}
+	if err == nil && kind(info) != unix.S_IFLNK {
+		err = unix.Fchmodat(target, name, info.Mode&0o7777, 0)
+	}
+	if err != nil {
+		return err
+	}
+	return unix.UtimesNanoAt(target, name, []unix.Timespec{info.Atim, info.Mtim}, unix.AT_SYMLINK_NOFOLLOW)
+}
+
+// attributes copies extended attributes, which include ACLs. It removes others, such as an ACL that
+// the copy has inherited. from is the link to a descriptor, which leads to the file itself even if
+// that is a symbolic link.
+func (p *pass) attributes(from, to string) error {
+	wanted, err := p.list(unix.Listxattr, from)
+	if err != nil {
+		return err
+	}
+	present, err := p.list(unix.Llistxattr, to)
+	if err != nil {
+		return err
+	}
+	for _, name := range present {
+		if name != selinuxLabel && !slices.Contains(wanted, name) {
+			if err := unix.Lremovexattr(to, name); err != nil {
+				return fmt.Errorf("remove the attribute %.60q: %w", name, err)
+			}
+		}
+	}
+	for _, name := range wanted {
+		size, err := unix.Getxattr(from, name, p.buffer)
+		if err == nil {
+			err = unix.Lsetxattr(to, name, p.buffer[:size], 0)
+		}
+		// ENODATA: it has just been removed, which the ctime shows
+		if err != nil && !errors.Is(err, unix.ENODATA) && (name != selinuxLabel || !errors.Is(err, unix.EOPNOTSUPP)) {
+			return fmt.Errorf("the attribute %.60q: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// list returns the names of a file's attributes, without the stamp.
+func (p *pass) list(call func(string, []byte) (int, error), file string) ([]string, error) {
+	size, err := call(file, p.buffer[:1]) // the kernel allocates the whole buffer, and most files have none
+	if errors.Is(err, unix.ERANGE) {
+		size, err = call(file, p.buffer)
+	}
+	if errors.Is(err, unix.EOPNOTSUPP) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(strings.Split(string(p.buffer[:size]), "\x00"), func(name string) bool { return name == "" || name == stampName }), nil
+}

@@ -1,0 +1,224 @@
+// Package precopy copies a directory that is in use: in early passes while its writers run, and in
+// a last one while they are frozen, which copies only what has changed (docs/adr/0073).
+//
+// The source belongs to a tenant, who may change it at any time. Every name is opened relative to
+// its directory's descriptor and no symbolic link is followed, so nothing leads out of the source.
+// Memory does not grow with the number of files: each copy records in an extended attribute which
+// version of which file it is. Start reading at [Copy].
+package precopy
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/driver/prefill"
+	"github.com/ciaocloud/ciao/internal/statefile"
+)
+
+// Mode says what the source's writers do during a pass.
+type Mode int
+
+// Modes of a pass.
+const (
+	// Early prepares a later pass. It leaves out files that are changing.
+	Early Mode = iota
+	// Frozen completes the copy while nobody writes. It fails if it notices a change.
+	Frozen
+	// Live completes the copy while the writers run, so each file is of another instant.
+	Live
+)
+
+// settle is how long a file must have stayed unchanged before its ctime proves anything, because
+// two changes within a tick of the file system's clock get the same one.
+const settle = 1100 * time.Millisecond
+
+// Options configure a copy. All may be nil.
+type Options struct {
+	// Room is called before each write with its size. An error ends the pass.
+	Room func(bytes int64) error
+	// Report is called after each write with its size.
+	Report func(bytes int64)
+}
+
+// Result is what a pass has found. Work is in bytes, with a fixed amount added for each file.
+type Result struct {
+	Bytes    int64  // sum of the sizes of all files
+	Copied   int64  // work that was done
+	Deferred int64  // work that an early pass has left, because its files were changing
+	Skipped  int    // number of sockets and devices
+	Example  string // path of one of those
+}
+
+// Add returns the result of passes over two directories.
+func (r Result) Add(other Result) Result {
+	r.Bytes, r.Copied, r.Deferred = r.Bytes+other.Bytes, r.Copied+other.Copied, r.Deferred+other.Deferred
+	return r
+}
+
+const (
+	maxPasses = 3
+	fileWork  = 32 << 10 // creating a file takes about as long as copying this many bytes
+	smallWork = 16 << 20 // not worth another pass
+)
+
+// Next says whether another early pass would shorten the last one, and how long to wait before it.
+func Next(passes []Result) (again bool, after time.Duration) {
+	if len(passes) == 0 {
+		return true, 0
+	}
+	work := func(back int) int64 { r := passes[len(passes)-back]; return r.Copied + r.Deferred }
+	if len(passes) >= maxPasses || work(1) < smallWork || len(passes) > 1 && work(1) > work(2)/4*3 {
+		return false, 0
+	}
+	if passes[len(passes)-1].Deferred >= smallWork {
+		return true, settle
+	}
+	return true, 0
+}
+
+// Names beside a target.
+const (
+	linksSuffix     = ".links"     // a hard link to each copy whose original has several names
+	unflushedSuffix = ".unflushed" // exists from Open to Flush
+)
+
+// Copy is a copy in progress. It is whole after a Frozen or Live pass and Flush. It keeps owners,
+// modes, times, extended attributes, ACLs, holes, named pipes, and symbolic and hard links.
+type Copy struct {
+	source, target string
+	options        Options
+	settle         time.Duration
+	cannotClone    bool
+}
+
+// Open begins a copy of a directory. The target's parent must exist, and belongs to the copy. If the
+// target is an earlier copy that was flushed, it is updated; anything else there is replaced.
+func Open(source, target string, options Options) (*Copy, error) {
+	marker := target + unflushedSuffix
+	// After a loss of power, a file may have its attribute but not its content.
+	if _, err := os.Lstat(marker); !errors.Is(err, fs.ErrNotExist) {
+		if err := errors.Join(os.RemoveAll(target), Forget(target)); err != nil {
+			return nil, err
+		}
+	}
+	if err := os.WriteFile(marker, nil, 0o600); err != nil {
+		return nil, err
+	}
+	if options.Room == nil {
+		options.Room = func(int64) error { return nil }
+	}
+	if options.Report == nil {
+		options.Report = func(int64) {}
+	}
+	return &Copy{source: source, target: target, options: options, settle: settle}, statefile.SyncDirectory(filepath.Dir(target))
+}
+
+// Pass brings the copy up to date. After an error, the copy must be abandoned.
+func (c *Copy) Pass(ctx context.Context, mode Mode) (Result, error) {
+	source, err := openDirectory(unix.AT_FDCWD, c.source)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Result{}, errGone
+	}
+	if err != nil {
+		return Result{}, err
+	}
+	defer source.Close()
+	if mode == Early && !tracksWrites(source) {
+		return Result{}, nil
+	}
+	target, _, err := makeDirectory(unix.AT_FDCWD, c.target)
+	if err != nil {
+		return Result{}, err
+	}
+	defer target.Close()
+	p := &pass{Copy: c, ctx: ctx, mode: mode, nonce: rand.Text(), buffer: make([]byte, maxAttribute)}
+	if err := p.directory(source, target); err != nil {
+		return Result{}, fmt.Errorf("copy %.200q: %w", p.where(), err)
+	}
+	if mode == Early {
+		return p.result, c.sweepLinks()
+	}
+	opened, err := source.Stat()
+	if err != nil {
+		return Result{}, err
+	}
+	return p.result, CheckPresent(c.source, opened)
+}
+
+var errGone = fmt.Errorf("%w: the data was deleted or replaced during the copy", cluster.ErrConflict)
+
+// CheckPresent checks that a directory that was read is still in its place. A deletion renames it
+// before it removes the files, so the reader may have missed some.
+func CheckPresent(directory string, read fs.FileInfo) error {
+	if now, err := os.Lstat(directory); err != nil || !os.SameFile(read, now) {
+		return errGone
+	}
+	return nil
+}
+
+// Flush writes the copy to its disk.
+func (c *Copy) Flush() error {
+	if err := errors.Join(c.sweepLinks(), prefill.Flush(c.target)); err != nil {
+		return err
+	}
+	if err := os.Remove(c.target + unflushedSuffix); err != nil {
+		return err
+	}
+	return statefile.SyncDirectory(filepath.Dir(c.target))
+}
+
+// Forget removes what only an update of a copy needs.
+func Forget(target string) error { return os.RemoveAll(target + linksSuffix) }
+
+// Clone copies a directory that nobody writes to, and flushes the copy.
+func Clone(ctx context.Context, source, target string, options Options) (Result, error) {
+	c, err := Open(source, target, options)
+	if err != nil {
+		return Result{}, err
+	}
+	result, err := c.Pass(ctx, Frozen)
+	if err == nil {
+		err = Forget(target)
+	}
+	if err != nil {
+		return Result{}, err
+	}
+	return result, c.Flush()
+}
+
+// tracksWrites reports whether a file system changes the ctime at the first write through mmap after
+// a flush. tmpfs does not. On such a one, the last pass copies everything.
+func tracksWrites(directory *os.File) bool {
+	var info unix.Statfs_t
+	known := []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC}
+	return unix.Fstatfs(fd(directory), &info) == nil && slices.Contains(known, uint32(info.Type))
+}
+
+// sweepLinks frees the copies that have no name in the target any more.
+func (c *Copy) sweepLinks() error {
+	links, err := openDirectory(unix.AT_FDCWD, c.target+linksSuffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer links.Close()
+	return eachName(links, func(name string) error {
+		info, err := statAt(fd(links), name)
+		if err != nil || info.Nlink > 1 {
+			return err
+		}
+		return unix.Unlinkat(fd(links), name, 0)
+	})
+}
