@@ -37,6 +37,16 @@ func (n NodeRequests) Pull(ctx context.Context, instance, image string, policy c
 
 // Task is a task.Runner.
 func (n NodeRequests) Task(ctx context.Context, node string, request task.Request, report task.Report) (task.Result, error) {
+	if repository := request.Repository(); repository != nil && !repository.Trusted {
+		nodes, err := n.Controller.Nodes(ctx)
+		if err != nil {
+			return task.Result{}, task.Interrupted(err)
+		}
+		repository.Machines = nil
+		for _, node := range nodes {
+			repository.Machines = append(append(repository.Machines, node.Addresses...), node.Underlay...)
+		}
+	}
 	conn, err := n.Controller.open(ctx, cluster.Instance{Node: node, Tenant: request.Tenant}, payload.OpenStream{Task: true})
 	if err != nil {
 		return task.Result{}, task.Interrupted(err)

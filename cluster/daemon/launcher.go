@@ -147,7 +147,7 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 	if err != nil {
 		return err
 	}
-	parts = append(parts, n.openFirewall(ctx, roles)...)
+	parts = append(append(parts, tasks.Sweep), n.openFirewall(ctx, roles)...)
 	n.logger.Info("launcher runs", "node", n.id, "roles", roles.String(), "version", n.Version)
 	parts = append(parts, service.Run, serveMetrics("launcher.metrics", n.Config.Launcher.Metrics, n.logger, service.Metrics, images.Metrics))
 	return together(ctx, parts...)

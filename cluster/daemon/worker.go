@@ -1,11 +1,15 @@
 package daemon
 
 import (
+	"net/netip"
 	"path/filepath"
 
+	"github.com/ciaocloud/ciao/cluster/data/restic"
+	"github.com/ciaocloud/ciao/cluster/data/restic/proxy"
 	"github.com/ciaocloud/ciao/cluster/data/sandbox"
 	"github.com/ciaocloud/ciao/cluster/data/worker"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
@@ -17,7 +21,13 @@ func (n node) worker(volumes *local.Driver, disks storage.Driver, drivers []driv
 	if err != nil {
 		return nil, err
 	}
+	backups, err := n.restic(box, volumes)
+	if err != nil {
+		return nil, err
+	}
 	return worker.New(worker.Config{
+		Restic:    backups,
+		Instances: launcher.InstancesDirectory(n.Config.Launcher.Directory),
 		Volumes:   volumes,
 		Trash:     n.trash,
 		Ceph:      disks,
@@ -26,4 +36,21 @@ func (n node) worker(volumes *local.Driver, disks storage.Driver, drivers []driv
 		TimeScale: n.Config.TimeScale,
 		Logger:    n.logger,
 	}), nil
+}
+
+func (n node) restic(box *sandbox.Sandbox, volumes *local.Driver) (*restic.Runner, error) {
+	blocked, err := parsePrefixes("network.blocked", n.Config.Network.Blocked)
+	if err != nil {
+		return nil, err
+	}
+	allowed, err := parsePrefixes("network.allowed", n.Config.Network.Allowed)
+	if err != nil {
+		return nil, err
+	}
+	if underlay, err := netip.ParsePrefix(n.Config.Network.Address); err == nil { // the machine of an isolated node may have no address there
+		blocked = append(blocked, underlay)
+	}
+	// A full disk must not keep the launcher from starting. The runner creates the directory again.
+	caches, _ := volumes.Area("restic")
+	return restic.New(restic.Config{Sandbox: box, Directory: caches, Network: proxy.Network{Blocked: blocked, Allowed: allowed}, TimeScale: n.Config.TimeScale}), nil
 }

@@ -98,7 +98,7 @@ func (l *Launcher) status() (cluster.NodeState, payload.NodeStatus) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	status := payload.NodeStatus{
-		Hostname: l.config.Hostname, Roles: l.roles, Kinds: l.kinds(), Features: cluster.Features(),
+		Hostname: l.config.Hostname, Roles: l.roles, Kinds: l.kinds(), Features: l.config.features(),
 		Capacity: l.config.Capacity, Allocated: l.allocated, Version: l.config.Version, Labels: l.config.Labels,
 		Storages: l.reach.shared, Unreached: l.reach.unreached, Addresses: condition.Addresses,
 	}

@@ -3,6 +3,7 @@ package launcher
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/task"
@@ -47,4 +48,15 @@ func (l *Launcher) serveTask(ctx context.Context, ends stream.Ends) error {
 		}
 		return result, err
 	})
+}
+
+// features are those of this program for which the node has the parts and the programs.
+func (c Config) features() []cluster.Feature {
+	backups, ok := c.Worker.(interface{ CanBackUp() bool })
+	lacks := map[cluster.Feature]bool{
+		cluster.FeatureUndelete:  c.Worker == nil || c.Trash == nil,
+		cluster.FeatureSnapshots: c.Worker == nil,
+		cluster.FeatureBackups:   c.Worker == nil || ok && !backups.CanBackUp(),
+	}
+	return slices.DeleteFunc(cluster.Features(), func(f cluster.Feature) bool { return lacks[f] })
 }

@@ -25,6 +25,17 @@ func PrivateRanges(allowed []netip.Prefix) (closed []netip.Prefix) {
 	return closed
 }
 
+// NeverForwarded returns the destinations that every CNCI drops, however it is configured.
+func NeverForwarded() (closed []netip.Prefix) {
+	for _, prefix := range slices.Concat(neverRouted, neverRouted6) {
+		closed = append(closed, netip.MustParsePrefix(prefix))
+	}
+	for _, address := range metadata {
+		closed = append(closed, netip.PrefixFrom(address, address.BitLen()))
+	}
+	return closed
+}
+
 // subtract halves a prefix until each part is outside all holes, or inside one.
 func subtract(prefix netip.Prefix, holes []netip.Prefix) []netip.Prefix {
 	covers := func(hole netip.Prefix) bool { return hole.Bits() <= prefix.Bits() && hole.Overlaps(prefix) }

@@ -22,7 +22,7 @@ func (v *Vault) SealRepository(r *cluster.Repository, access task.Access) {
 
 // OpenRepository returns what a node needs to use a repository.
 func (v *Vault) OpenRepository(r cluster.Repository) (task.Repository, error) {
-	opened := task.Repository{Address: r.Address, Trusted: r.Trusted, ReadOnly: r.ReadOnly}
+	opened := task.Repository{ID: r.ID, Address: r.Address, Trusted: r.Trusted, ReadOnly: r.ReadOnly}
 	value, ok := v.sealer.decrypt(r.Sealed, repositoryBinding(r))
 	if !ok || json.Unmarshal(value, &opened.Access) != nil {
 		return opened, fmt.Errorf("repository %s: %w: its password was encrypted under another CA's key; "+

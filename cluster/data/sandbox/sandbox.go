@@ -38,7 +38,10 @@ type Command struct {
 	Mounts         []Mount
 	Stdin          io.Reader // an error kills the program, which would take an early end for success
 	Stdout, Stderr io.Writer
-	MemoryMiB      int64 // includes the files in /tmp; zero is 1024
+	MemoryMiB      int64  // includes the files in /tmp; zero is 1024
+	Hostname       string // empty is "ciao"
+	// Refuse names system calls that fail with ESRCH, the only error of kill(2) that the init survives.
+	Refuse []string
 	// Serve, if not nil, gets a listener on [Loopback] inside the sandbox, which is the program's
 	// only way out. It runs in its own goroutine, and must return when the listener is closed, which
 	// happens when the program has ended.

@@ -54,10 +54,14 @@ func (c Command) spec(init, group string) (*specs.Spec, error) {
 		return nil, err
 	}
 	memory := c.memoryMiB() << 20
+	filter := runc.WithoutKeyrings()
+	if len(c.Refuse) > 0 {
+		filter.Syscalls = append(filter.Syscalls, specs.LinuxSyscall{Names: c.Refuse, Action: specs.ActErrno, ErrnoRet: new(uint(unix.ESRCH))})
+	}
 	return &specs.Spec{
 		Version:  "1.0.2",
 		Root:     &specs.Root{Path: "root", Readonly: true},
-		Hostname: "ciao",
+		Hostname: cmp.Or(c.Hostname, "ciao"),
 		Process: &specs.Process{
 			Args:            slices.Concat([]string{initPath, "-p", "SIGKILL", "--", "/bin/sh", "-c", takeStreams, "sh", program}, c.Args[1:]),
 			Env:             append([]string{"PATH=" + searchPath, "HOME=/tmp"}, c.Environment...),
@@ -79,7 +83,7 @@ func (c Command) spec(init, group string) (*specs.Spec, error) {
 				{Type: specs.NetworkNamespace}, // first, for serve
 				{Type: specs.MountNamespace}, {Type: specs.PIDNamespace}, {Type: specs.IPCNamespace}, {Type: specs.UTSNamespace},
 			},
-			Seccomp: runc.WithoutKeyrings(),
+			Seccomp: filter,
 		},
 	}, nil
 }

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -8,10 +9,15 @@ import (
 
 // Repository is all that a node needs to open a restic repository.
 type Repository struct {
+	// ID is that of the cluster.Repository. A task takes a conflicting lock of another task with the
+	// same ID for abandoned, so never run Forget, Prune or VerifyPercent beside another writing task.
+	ID       string `json:"id,omitempty"`
 	Address  string `json:"address"`
 	Trusted  bool   `json:"trusted,omitempty"`   // see cluster.Repository
 	ReadOnly bool   `json:"read_only,omitempty"` // write nothing, not even a lock
 	Access   Access `json:"access"`
+	// addresses of the cluster's machines, which an untrusted Address must not lead to; a Runner sets them
+	Machines []netip.Addr `json:"machines,omitempty"`
 }
 
 // Access is the secret part of a repository.
@@ -49,7 +55,8 @@ type Backup struct {
 	Manifest   Manifest   `json:"manifest"`
 }
 
-// Maintain works on a repository itself, in the order of its fields.
+// Maintain works on a repository itself, in the order of its fields. With none of them set, it only
+// opens the repository.
 type Maintain struct {
 	Repository Repository `json:"repository"`
 	// Init creates the repository if its address is reachable and holds none.
@@ -60,6 +67,8 @@ type Maintain struct {
 	Prune bool `json:"prune,omitempty"`
 	// VerifyPercent checks the repository's structure, and reads this share of its data.
 	VerifyPercent int `json:"verify_percent,omitempty"`
-	// List returns all manifests.
-	List bool `json:"list,omitempty"`
+	// List returns the newest manifest of each backup. One that is damaged or cannot be parsed has
+	// only ID and Snapshot, and so have those of the backups in Known, which are not read.
+	List  bool     `json:"list,omitempty"`
+	Known []string `json:"known,omitempty"`
 }

@@ -31,6 +31,19 @@ type Request struct {
 	Maintain *Maintain `json:"maintain,omitempty"`
 }
 
+// Repository returns the repository that the task opens, or nil.
+func (r Request) Repository() *Repository {
+	switch {
+	case r.Backup != nil:
+		return &r.Backup.Repository
+	case r.Maintain != nil:
+		return &r.Maintain.Repository
+	case r.Restore != nil:
+		return r.Restore.Repository
+	}
+	return nil
+}
+
 // Result is what a task has done.
 type Result struct {
 	Parts    []cluster.Part `json:"parts,omitempty"`
@@ -43,7 +56,9 @@ type Result struct {
 	Manifest string `json:"manifest,omitempty"` // Backup: see cluster.Backup
 	Stored   int64  `json:"stored,omitempty"`
 
-	Manifests []Manifest `json:"manifests,omitempty"` // Maintain with List
+	Manifests   []Manifest `json:"manifests,omitempty"`   // Maintain with List
+	Initialized bool       `json:"initialized,omitempty"` // Maintain with Init: it has created the repository
+	Damage      string     `json:"damage,omitempty"`      // Maintain: what pruning or verifying has found
 }
 
 // Report takes a task's progress. It never blocks, and may be called from any goroutine.

@@ -24,6 +24,38 @@ const (
 	maxMessage  = 64 << 20
 )
 
+// Lease is how long a task outlives a caller that has frozen or is cut off. The caller renews it
+// with empty lines after the request.
+const Lease = 30 * time.Second
+
+// renewals is the endless rest of a stream's input.
+type renewals struct{ ended <-chan struct{} }
+
+func (r renewals) Read(p []byte) (int, error) {
+	select {
+	case <-r.ended:
+		return 0, io.EOF
+	case <-time.After(Lease / 10):
+		return copy(p, "\n"), nil
+	}
+}
+
+// leased returns a context that ends when the input has been silent for [Lease].
+func leased(ctx context.Context, input io.Reader) (_ context.Context, release func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	lease := time.AfterFunc(Lease, func() {
+		cancel(fmt.Errorf("%w: the controller has been silent for %s", cluster.ErrUnavailable, Lease))
+	})
+	go func() { // until the stream ends
+		for buffer := make([]byte, 64); ctx.Err() == nil; lease.Reset(Lease) {
+			if _, err := input.Read(buffer); err != nil {
+				return
+			}
+		}
+	}()
+	return ctx, func() { lease.Stop(); cancel(nil) }
+}
+
 type message struct {
 	Progress cluster.CopyProgress `json:"progress,omitzero"`
 	Result   *Result              `json:"result,omitempty"`
@@ -67,7 +99,8 @@ func Call(ctx context.Context, conn stream.Conn, request Request, report Report)
 		last = next
 		return nil
 	}}
-	_, err = stream.Attend(ctx, conn, stream.Terminal{Input: bytes.NewReader(input), Output: output, Errors: io.Discard})
+	renewed := io.MultiReader(bytes.NewReader(input), renewals{ctx.Done()})
+	_, err = stream.Attend(ctx, conn, stream.Terminal{Input: renewed, Output: output, Errors: io.Discard})
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return Result{}, Interrupted(context.Cause(ctx))
@@ -109,6 +142,8 @@ func Serve(ctx context.Context, ends stream.Ends, run Func) error {
 	if err := json.NewDecoder(io.LimitReader(ends.Input, maxRequest)).Decode(&request); err != nil {
 		return fmt.Errorf("%w: the task's request: %w", cluster.ErrInvalid, err)
 	}
+	ctx, release := leased(ctx, ends.Input)
+	defer release()
 	output := json.NewEncoder(ends.Output)
 	var latest atomic.Pointer[cluster.CopyProgress]
 	latest.Store(new(cluster.CopyProgress))

@@ -9,14 +9,17 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/restic"
 	"github.com/ciaocloud/ciao/cluster/data/sandbox"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 	"github.com/ciaocloud/ciao/cluster/storage/trash"
+	"github.com/ciaocloud/ciao/internal/wait"
 )
 
 // Config configures a worker. Volumes and Sandbox are required.
@@ -28,6 +31,9 @@ type Config struct {
 
 	Trash *trash.Trash // nil keeps no deleted data
 
+	Restic    *restic.Runner // nil makes no backups
+	Instances string         // the launcher's directory of instances, whose staging copies go with them
+
 	TimeScale float64      // multiplies every deadline; default 1
 	Logger    *slog.Logger // nil logs nothing
 }
@@ -36,13 +42,18 @@ type Config struct {
 type Worker struct {
 	config  Config
 	running sync.Map // by key: a channel that is closed when the task has ended
+
+	staged    wait.Locks // by the names in the staging area
+	hasRestic atomic.Bool
 }
 
 // New returns a worker.
 func New(config Config) *Worker {
 	config.TimeScale = cmp.Or(config.TimeScale, 1)
 	config.Logger = cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
-	return &Worker{config: config}
+	w := &Worker{config: config}
+	w.findRestic()
+	return w
 }
 
 // Run runs one task.
@@ -56,6 +67,14 @@ func (w *Worker) Run(ctx context.Context, host driver.Host, request task.Request
 		return task.Result{}, err
 	}
 	j := job{Config: w.config, worker: w, host: host, tenant: request.Tenant, report: report}
+	result, err := j.run(ctx, request)
+	if diskIsFull(err) && w.sweepStaging(true).removed {
+		return j.run(ctx, request)
+	}
+	return result, err
+}
+
+func (j job) run(ctx context.Context, request task.Request) (task.Result, error) {
 	switch {
 	case request.Snapshot != nil:
 		return j.snapshot(ctx, *request.Snapshot)

@@ -1,0 +1,213 @@
+package restic
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/sandbox"
+	"github.com/ciaocloud/ciao/internal/lazyregexp"
+)
+
+const restorePath = "/restore"
+
+// Unmeasured is the Target.Bytes of a snapshot that is trusted.
+const Unmeasured = -1
+
+var hexadecimal = lazyregexp.New(`^[0-9a-f]+$`)
+
+func validID(id string) bool { return len(id) >= 8 && len(id) <= 64 && hexadecimal.MatchString(id) }
+
+func checkID(id string) error {
+	if !validID(id) {
+		return fmt.Errorf("%w: %.70q is not the id of a restic snapshot; use another backup", ErrDamaged, id)
+	}
+	return nil
+}
+
+// Dump writes a file in a snapshot's root, and fails if it has more than limit bytes.
+func (r *Repository) Dump(ctx context.Context, id, name string, limit int64, w io.Writer) error {
+	if err := checkID(id); err != nil {
+		return err
+	}
+	tooMuch := fmt.Errorf("%w: %s has more than %d bytes; use another backup", ErrDamaged, name, limit)
+	return r.run(ctx, command{args: []string{"dump", id, "/" + name}, output: limited(w, limit, tooMuch)})
+}
+
+// Read passes a file in a snapshot's root to a function, which reads it to its end. It fails unless
+// the file has exactly size bytes.
+func (r *Repository) Read(ctx context.Context, id, name string, size int64, progress Progress, read func(context.Context, io.Reader) error) error {
+	if err := checkID(id); err != nil {
+		return err
+	}
+	output, input, err := widePipe()
+	if err != nil {
+		return err
+	}
+	file := &exactReader{from: output, size: size, ended: make(chan error, 1)}
+	var last int64
+	c := command{args: []string{"dump", id, "/" + name}, output: input, poll: func() (bool, error) {
+		before := last
+		if last = file.done.Load(); progress != nil {
+			progress(last, size)
+		}
+		return last != before, nil
+	}}
+	var dumping sync.WaitGroup
+	defer dumping.Wait()
+	defer output.Close()
+	running, cancel := context.WithCancel(ctx)
+	defer cancel()
+	dumping.Go(func() {
+		file.ended <- r.run(running, c)
+		input.Close()
+	})
+	err = read(ctx, file)
+	if file.err != nil && file.err != io.EOF {
+		return file.err // the function may have replaced it
+	} else if err == nil && file.err == nil {
+		return fmt.Errorf("%w: %s was not read to its end", ErrIncomplete, name)
+	}
+	return err
+}
+
+// exactReader reads restic's output. It ends with io.EOF only if restic has succeeded, and has
+// written the expected number of bytes.
+type exactReader struct {
+	from  io.Reader
+	size  int64
+	ended chan error
+	done  atomic.Int64
+	err   error
+}
+
+func (r *exactReader) Read(p []byte) (n int, err error) {
+	if r.err != nil {
+		return 0, r.err
+	}
+	n, r.err = r.from.Read(p)
+	done := r.done.Add(int64(n))
+	if r.err == io.EOF {
+		r.err = cmp.Or(<-r.ended, io.EOF)
+	}
+	if done > r.size || r.err == io.EOF && done < r.size {
+		n, r.err = 0, fmt.Errorf("%w: a disk does not have the %d bytes of its manifest; use another backup", ErrDamaged, r.size)
+	}
+	return n, r.err
+}
+
+// Target says where a directory is restored.
+type Target struct {
+	// Path does not exist, but its parent does. Its last component is that of Directory.Path.
+	Path string
+	// Bytes is Saved.Bytes, or Unmeasured. A snapshot with another size is refused.
+	Bytes int64
+}
+
+// Sparse reports whether Restore leaves holes in files.
+func (r *Runner) Sparse(ctx context.Context) bool {
+	minor, _ := r.version(ctx) // Restore reports the error
+	return minor >= 15
+}
+
+// Restore creates a directory from a snapshot that anybody may have written. The result has no
+// devices, and restic has checked the hash of all its data, but not synced it. After an error,
+// nothing is left.
+func (r *Repository) Restore(ctx context.Context, id string, to Target, progress Progress) error {
+	if err := checkID(id); err != nil {
+		return err
+	}
+	// restic may change the directory that it restores into, and put anything there.
+	scratch, err := os.MkdirTemp(filepath.Dir(to.Path), ".restore-")
+	if err != nil {
+		return cluster.DiskFull(filepath.Dir(to.Path), err)
+	}
+	defer os.RemoveAll(scratch)
+	g := growth{directory: scratch, limit: to.Bytes, progress: progress}
+	c := command{
+		args:    []string{"restore", id, "--target", restorePath},
+		mounts:  []sandbox.Mount{{Source: scratch, Target: restorePath, Writable: true}},
+		refuse:  []string{"fallocate"}, // a false size would fill the disk in an instant
+		poll:    g.poll,
+		problem: g.take,
+	}
+	if r.runner.Sparse(ctx) {
+		c.args = append(c.args, "--sparse")
+	}
+	err = r.run(ctx, c)
+	switch {
+	case g.full:
+		return fmt.Errorf("%w: the node's disk is full; free some space there and try again", cluster.ErrNoCapacity)
+	case g.unwritten != "" && errors.Is(err, ErrFailed):
+		return fmt.Errorf("%w: the node cannot create one of its files: %q; use another backup", ErrDamaged, r.excerpt(g.unwritten))
+	case err != nil:
+		return err
+	}
+	restored := filepath.Join(scratch, filepath.Base(to.Path))
+	size, err := measure(restored) // fails unless it is a real directory
+	switch {
+	case errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP):
+		return fmt.Errorf("%w: it has no directory %s; use another backup", ErrDamaged, filepath.Base(to.Path))
+	case err != nil:
+		return err
+	case len(size.devices) > 0: // a whiteout needs no capability
+		return fmt.Errorf("%w: it contains the device %.100q; use another backup", ErrDamaged, size.devices[0])
+	case to.Bytes != Unmeasured && size.bytes != to.Bytes:
+		return fmt.Errorf("%w: its files have %d bytes instead of %d; use another backup", ErrDamaged, size.bytes, to.Bytes)
+	}
+	return os.Rename(restored, to.Path)
+}
+
+// growth follows a restore by walking its files, because restic reports nothing before 0.16.
+type growth struct {
+	directory string
+	limit     int64
+	progress  Progress
+
+	last extent
+	next time.Time
+
+	full      bool
+	unwritten string // the first file that restic could not write
+}
+
+func (g *growth) poll() (bool, error) {
+	began := time.Now()
+	if began.Before(g.next) {
+		return false, nil
+	}
+	size, _ := measure(g.directory) // the final walk reports errors
+	g.next = began.Add(max(50*time.Since(began), time.Second/2))
+	if g.limit != Unmeasured && size.bytes > g.limit {
+		return false, fmt.Errorf("%w: its files have more than %d bytes; use another backup", ErrDamaged, g.limit)
+	}
+	if g.progress != nil {
+		g.progress(size.written, max(g.limit, 0))
+	}
+	grown := size.written != g.last.written || size.entries != g.last.entries
+	g.last = size
+	return grown, nil
+}
+
+// take keeps errors about the target out of the repository's diagnosis.
+func (g *growth) take(line []byte) bool {
+	if !bytes.Contains(line, []byte(" "+restorePath+"/")) && !bytes.HasSuffix(line, []byte(unix.EPERM.Error())) {
+		return false
+	}
+	g.full = g.full || bytes.HasSuffix(line, []byte(unix.ENOSPC.Error())) || bytes.HasSuffix(line, []byte(unix.EDQUOT.Error()))
+	if g.unwritten == "" {
+		g.unwritten = string(line)
+	}
+	return true
+}
