@@ -145,6 +145,9 @@ func (c *diskCapture) copyFiles(ctx context.Context, instant func(context.Contex
 	}
 	directory := filepath.Dir(c.files[0].To)
 	c.Trash.MakeRoom(ctx, directory, c.room)
+	if err := disk.CheckRoom(directory, c.room); err != nil {
+		return err
+	}
 	return disk.WhileRoom(ctx, directory, write)
 }
 

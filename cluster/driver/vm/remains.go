@@ -2,17 +2,15 @@ package vm
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/disk"
 )
 
 var _ driver.Relinquisher = (*Driver)(nil)
@@ -30,12 +28,11 @@ func (d *Driver) Relinquish(ctx context.Context, id, _ string) ([]storage.Remain
 	if err := c.End(ctx, 0, d.Scaled(killWait)); err != nil {
 		return nil, driver.Classify(cluster.Wrap(err, "delete the virtual machine"))
 	}
-	written, overlay := inspectDisk(c.File(diskFile))
-	if !written {
+	if disk.IsBlank(c.File(diskFile)) {
 		return nil, nil
 	}
 	root := storage.Remains{Role: cluster.PartRootDisk, Files: []storage.RemainingFile{{Path: c.File(diskFile), Kind: storage.RemainingDisk}}}
-	if overlay {
+	if !c.standalone() {
 		base := storage.RemainingQcow2Base
 		if described.Base == string(cluster.FormatRaw) {
 			base = storage.RemainingRawBase
@@ -53,30 +50,4 @@ func (d *Driver) Relinquish(ctx context.Context, id, _ string) ([]storage.Remain
 func (d *Driver) Annex(context.Context) (string, error) {
 	annex := filepath.Join(filepath.Dir(d.config.Instances), "trash")
 	return annex, os.MkdirAll(annex, 0o700)
-}
-
-// qcow2Header is the start of a qcow2 file (docs/interop/qcow2.txt of QEMU).
-type qcow2Header struct {
-	_             [8]byte
-	BackingOffset uint64
-	_             [20]byte
-	L1Entries     uint32
-	L1Offset      int64
-}
-
-// inspectDisk reports whether a qcow2 file maps any cluster, and whether it has a backing file. A
-// file that cannot be read counts as written.
-func inspectDisk(name string) (written, overlay bool) {
-	file, err := os.Open(name)
-	if err != nil {
-		return true, true
-	}
-	defer file.Close()
-	var header qcow2Header
-	if binary.Read(file, binary.BigEndian, &header) != nil {
-		return true, true
-	}
-	const maxTable = 32 << 20 // QEMU's own limit
-	table, err := io.ReadAll(io.NewSectionReader(file, header.L1Offset, min(8*int64(header.L1Entries), maxTable)))
-	return err != nil || slices.ContainsFunc(table, func(b byte) bool { return b != 0 }), header.BackingOffset != 0
 }

@@ -24,7 +24,8 @@ const (
 	dataFile    = 1 << 2          // incompatible feature: the data is in another file
 
 	sectorSize = 512
-	maxSize    = 1 << 51 // QEMU's limit for this cluster size
+	maxL1      = 32 << 20 // bytes; QEMU's limit
+	maxSize    = maxL1 / 8 * perTable * clusterSize
 )
 
 type header struct {
@@ -53,6 +54,21 @@ func readHeader(path string) (h header, err error) {
 		return header{}, fmt.Errorf("%w: %s is damaged, or not a plain qcow2 file", cluster.ErrInvalid, path)
 	}
 	return h, nil
+}
+
+// IsBlank reports whether a qcow2 file is readable, and has never been written to.
+func IsBlank(path string) bool {
+	h, err := readHeader(path)
+	if err != nil {
+		return false
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	l1, err := io.ReadAll(io.NewSectionReader(file, int64(h.L1Offset), min(8*int64(h.L1Entries), maxL1)))
+	return err == nil && len(bytes.Trim(l1, "\x00")) == 0
 }
 
 // Create replaces a file with an empty qcow2 disk, and returns it open for reading and writing.
