@@ -16,7 +16,7 @@ const mirrorPrefix = "to-"
 
 // A mirror's memory in QEMU is about the sum of these.
 const (
-	mirrorBuffer = 4 << 20
+	mirrorBuffer = 16 << 20
 	mirrorCache  = 2 << 20
 )
 

@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/ccloudvm/qemu"
 	"github.com/ciaocloud/ciao/cluster"
@@ -15,11 +18,13 @@ import (
 
 const (
 	// what QEMU needs for each mirror: buffers, the target's cache, a bitmap, and threads
-	mirrorMemoryMiB = 16
+	mirrorMemoryMiB = 32
 	mirrorPids      = 16
 
 	turnLength = 200 * time.Millisecond // of one connection to QEMU, so that Stop gets its turn
 	stallLimit = 5 * time.Minute        // without any progress
+
+	writeBehindEvery = 10 * time.Millisecond
 )
 
 // mirror returns when the mirrors are so close behind the guest that a pause can finish them.
@@ -83,7 +88,29 @@ func (c *copier) startMirrors(ctx context.Context) error {
 	})
 }
 
+// writeBehind starts the writeback of a mirror's target early, until ctx ends. Dirty pages count
+// against QEMU's memory limit, where they would stall it, and the caller's sync has less to do.
+func writeBehind(ctx context.Context, path string) {
+	file, err := os.Open(path)
+	if err != nil {
+		return
+	}
+	defer file.Close()
+	for tick := time.Tick(writeBehindEvery); unix.SyncFileRange(int(file.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) == nil; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+	}
+}
+
 func (c *copier) followMirrors(ctx context.Context) (outcome verdict, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for _, one := range c.mirrored {
+		go writeBehind(ctx, one.To)
+	}
 	watch := convergence{shortPause: min(time.Second, c.MaxPause/4), stallLimit: c.driver.Scaled(stallLimit)}
 	for err == nil && outcome == behind {
 		err = c.carrier.talk(ctx, func(monitor *qemu.Monitor) error {

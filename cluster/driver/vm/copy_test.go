@@ -214,7 +214,7 @@ func TestFailedCopiesLeaveNothing(t *testing.T) {
 	}
 	c.advances(t, last)
 
-	c.copies.Report = func(cluster.CopyProgress) { c.carrier(c.instance.ID).Kill() }
+	c.copies.Report = func(cluster.CopyProgress) { require.NoError(t, c.Stop(t.Context(), c.instance.ID, 0)) }
 	if _, err := c.CopyDisks(t.Context(), c.instance.ID, c.copies); !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), "stopped during the copy") {
 		t.Errorf("a machine that ends midway: %v", err)
 	}
