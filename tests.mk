@@ -83,7 +83,7 @@ EXHAUSTIVE = Test(ThousandsOfInstances|EveryByteOfTheHandshake|EveryBitOfTheHead
 # These kill or freeze a real program at every step.
 KILLING = Test(ConformanceLoss|KilledAt(EveryStep|AnyMoment)|KilledWhile(Attaching|Copying)|KillWriting|KillStarting|RestoreKilled|FrozenQEMUIsReported)
 # These start many containers or guests, or write many megabytes.
-HEAVY = Test(WholeLog|ContainerKeys|ImageVolume.*|StatusReportsImageVolumes|VolumeFromImage|AnyNumberOfVolumeChanges|ImageConfiguration|TinySeed|TinyIsConfigured|RewritesDoNotFillTheQuota|RemoteConformance)
+HEAVY = Test(WholeLog|ContainerKeys|ImageVolume.*|StatusReportsImageVolumes|VolumeFromImage|AnyNumberOfVolumeChanges|ImageConfiguration|TinySeed|TinySeesItsNewSize|TinyIsConfigured|RewritesDoNotFillTheQuota|RemoteConformance)
 SLOW = ($(EXHAUSTIVE)|$(KILLING)|$(HEAVY))
 
 # The packages that have a test of these names.

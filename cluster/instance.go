@@ -74,8 +74,9 @@ type Instance struct {
 	Released bool `json:"released,omitempty"`
 
 	Restoring string `json:"restoring,omitempty"` // id of the unfinished Restore that replaces its data
-	Resizing  bool   `json:"resizing,omitempty"`  // its node has yet to apply Spec.Requirements
 	Purge     bool   `json:"purge,omitempty"`     // deleting: its data is erased, not kept as a Deletion
+
+	Resize *Resize `json:"resize,omitempty"`
 
 	Member Membership `json:"member,omitzero"` // of its service
 
@@ -108,10 +109,13 @@ type Refusal struct {
 }
 
 // Resources are what the instance holds of its node and of its tenant's quota. A released one holds
-// only its disk space.
+// only its disk space, and one that is being resized holds the largest of its sizes.
 func (i Instance) Resources() Resources {
 	if i.Released {
 		return Resources{DiskMiB: i.Spec.Requirements.DiskMiB}
+	}
+	if r := i.Resize; r != nil {
+		return i.Spec.Requirements.Resources().Max(r.From.Resources).Max(r.Running)
 	}
 	return i.Spec.Requirements.Resources()
 }

@@ -48,6 +48,26 @@ func (m *Monitor) Resize(ctx context.Context, disk string, bytes int64) error {
 	return m.Execute(ctx, "block_resize", map[string]any{"node-name": node, "size": bytes}, nil)
 }
 
+// Grow is Resize to at least a size. The guest is notified even if the disk had grown already. It
+// returns false if the machine has no such disk.
+func (m *Monitor) Grow(ctx context.Context, disk string, bytes int64) (bool, error) {
+	var nodes []struct {
+		Name  string `json:"node-name"`
+		Image struct {
+			Size int64 `json:"virtual-size"`
+		}
+	}
+	if err := m.Execute(ctx, "query-named-block-nodes", map[string]any{"flat": true}, &nodes); err != nil {
+		return false, err
+	}
+	for _, node := range nodes {
+		if node.Name == disk {
+			return true, m.Resize(ctx, disk, max(bytes, node.Image.Size))
+		}
+	}
+	return false, nil
+}
+
 // SnapshotDisk keeps what a disk holds now inside its qcow2 image.
 func (m *Monitor) SnapshotDisk(ctx context.Context, disk, name string) error {
 	return m.onSnapshot(ctx, "blockdev-snapshot-internal-sync", disk, name)

@@ -35,6 +35,7 @@ var least = map[string]Level{
 	"dry-run":          Member,
 	"start-instance":   Member,
 	"stop-instance":    Member,
+	"resize-instance":  Member,
 	"delete-instance":  Member,
 	"delete-instances": Member,
 	"read-logs":        Member, // programs print their passwords
@@ -96,6 +97,8 @@ var least = map[string]Level{
 	"attach-volume": Member,
 	"detach-volume": Member,
 	"delete-volume": Member,
+
+	"configure-volume": Member,
 
 	// SSH keys
 	"list-services":       Viewer,

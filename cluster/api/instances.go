@@ -45,6 +45,8 @@ type Instance struct {
 	LocalData   string            `json:"local_data,omitempty" doc:"data on its node that is on no volume: disk (a VM's root disk), image-volumes (VOLUME directories of a container's image) or unreported (its node has not said whether it has such directories)"`
 	OnlyCopy    bool              `json:"only_copy,omitempty" doc:"no volume has a copy of its local data, so deleting it discards that"`
 
+	Resize *Resize `json:"resize,omitempty" doc:"the last change of its size, if that is pending, was refused, or needs a restart"`
+
 	Ready    bool                 `json:"ready" doc:"it runs and passes its health check"`
 	Unready  string               `json:"unready,omitempty" doc:"why an active instance is not ready"`
 	Health   cluster.HealthStatus `json:"health,omitempty" doc:"of an active instance that is checked: starting, passing, failing (not ready), or failed (twice as many failures as its retries)"`

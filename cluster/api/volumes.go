@@ -33,6 +33,8 @@ type Volume struct {
 	Content     cluster.VolumeContent `json:"content" doc:"disk (VMs) or filesystem (containers, processes); empty until it is first attached"`
 	Storage     cluster.Storage       `json:"storage" doc:"local (on its node) or ceph (shared); if not specified, empty until it is first attached"`
 	SizeMiB     int64                 `json:"size_mib"`
+	Growing     bool                  `json:"growing,omitempty" doc:"its disk does not have that size yet"`
+	NoBackup    bool                  `json:"no_backup,omitempty" doc:"backups leave it out"`
 	Image       string                `json:"image" doc:"name of the image that it was copied from"`
 	Source      string                `json:"source" doc:"id of the volume that it was copied from"`
 	Node        string                `json:"node" doc:"id of the node that it is on; empty before its first instance is placed, and for a volume in Ceph"`
@@ -81,6 +83,8 @@ type CreateVolume struct {
 	Project string          `json:"project,omitempty" maxLength:"63" doc:"the project that it belongs to"`
 	From    string          `json:"from,omitempty" maxLength:"80" doc:"name or id of a snapshot or backup to restore"`
 	Part    string          `json:"part,omitempty" maxLength:"255" doc:"if from has several parts: the name or path of a volume, the path of a VOLUME, or root_disk"`
+
+	NoBackup bool `json:"no_backup,omitempty" doc:"backups leave it out"`
 }
 
 // UpdateVolume transfers a volume to a project.

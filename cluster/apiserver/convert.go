@@ -20,6 +20,7 @@ func (s *Server) instanceOf(i cluster.Instance) api.Instance {
 		i.Reason = "it has no gateway or DNS: " + outage
 	}
 	return api.Instance{
+		Resize:  resizeOf(i.Resize),
 		Outage:  outage,
 		Restore: controller.RestoreOf(cases, i),
 		ID:      i.ID, Name: i.Name, Tenant: i.Tenant, Workload: cases.WorkloadName(i.Workload), WorkloadID: i.Workload, Kind: i.Kind, State: i.State,

@@ -46,6 +46,7 @@ func (s *Server) registerInstances(to audiences) {
 	handle(s, to.oneTenant, operation("create-instances", http.MethodPost, "/instances", "Create instances of a workload, all or none", tag), s.createInstances)
 	s.registerPlans(to)
 	s.registerExplanations(to)
+	s.registerSizes(to)
 	handle(s, to.tenants, operation("list-instances", http.MethodGet, "/instances", "List instances", tag), s.listInstances)
 	handle(s, to.tenants, operation("get-summary", http.MethodGet, "/summary", "Count instances by state and by tenant", tag), s.summary)
 	// This needs a tenant, so that omitting it never deletes the instances of all tenants.

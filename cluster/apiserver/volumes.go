@@ -72,6 +72,8 @@ func (s *Server) volumeOf(v cluster.Volume) api.Volume {
 		Content:     v.Content,
 		Storage:     storageOf(v),
 		SizeMiB:     v.SizeMiB,
+		Growing:     v.Growing,
+		NoBackup:    v.NoBackup,
 		Image:       image,
 		Source:      v.Source,
 		Node:        v.Node,

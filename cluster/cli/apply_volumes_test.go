@@ -33,21 +33,21 @@ func TestApplyVolumes(t *testing.T) {
 	volumes := func() []string {
 		return strings.Fields(works(t, "list", "volumes", "-f", `{{.Name}},{{.SizeMiB}},{{or .Project ""}}`))
 	}
-	works(t, "create", "volume", "mine", "--size", "2MiB")
+	works(t, "create", "volume", "mine", "--size", "10MiB")
 	refuses(t, 2, []string{"apply", "-f", file(t, "volumes: [{name: data}]")}, "size_mib", "is required")
 	refuses(t, 3, []string{"apply", "-f", file(t, "volumes:\n- {name: a, size_mib: 1}\n- {name: b, image: none}")}, "nothing was changed", "line 3", "none")
 	expect(changes(t, "-f", file(t, withVolumes), "--dry-run"), "volume data missing", "workload db missing", "service db missing 1 would start")
-	expect(volumes(), "mine,2,")
+	expect(volumes(), "mine,10,")
 	works(t, "apply", "-f", file(t, withVolumes), "--wait")
-	expect(changes(t, "-f", file(t, strings.ReplaceAll(withVolumes, "8", "9"))))
+	expect(changes(t, "-f", file(t, strings.ReplaceAll(withVolumes, "8", "7"))))
 	works(t, "apply", "-f", file(t, "name: shop\nservices: []"), "--prune", "--wait")
-	expect(volumes(), "data,8,shop", "db-1-c,1,shop", "mine,2,")
+	expect(volumes(), "data,8,shop", "db-1-c,1,shop", "mine,10,")
 
 	other := strings.Replace(withVolumes, "shop", "blog", 1)
 	expect(changes(t, "-f", file(t, "name: blog\nvolumes: [{name: data, size_mib: 1, any_project: true}]")))
 	refuses(t, 4, []string{"apply", "-f", file(t, other)}, "line 3", "belongs to project shop", "--take-over")
 	works(t, "apply", "-f", file(t, other), "--take-over", "--wait")
-	a.Until("the volumes are taken over", func() bool { return strings.Join(volumes(), " ") == "data,8,blog db-1-c,1,blog mine,2," })
+	a.Until("the volumes are taken over", func() bool { return strings.Join(volumes(), " ") == "data,8,blog db-1-c,1,blog mine,10," })
 }
 
 func TestNewContentOfAnEphemeralVolumeIsARevision(t *testing.T) {

@@ -64,12 +64,14 @@ func printManifest(w io.Writer, format string, manifest config.Manifest) error {
 		Project   string               `json:"-"` // the manifest's name
 	}
 	type volume struct {
-		Name       string `json:"name"`
-		SizeMiB    int64  `json:"size_mib,omitempty"`
-		Image      string `json:"image,omitempty"`
-		From       string `json:"from,omitempty"`
-		Part       string `json:"part,omitempty"`
-		AnyProject bool   `json:"any_project,omitempty"`
+		Name        string `json:"name"`
+		SizeMiB     int64  `json:"size_mib,omitempty"`
+		Image       string `json:"image,omitempty"`
+		From        string `json:"from,omitempty"`
+		Part        string `json:"part,omitempty"`
+		AnyProject  bool   `json:"any_project,omitempty"`
+		Backup      *bool  `json:"backup,omitempty"`
+		DefaultSize bool   `json:"-"`
 	}
 	file := struct {
 		Name      string               `json:"name,omitempty"`

@@ -14,7 +14,7 @@ func (s *session) create() *cli.Command {
 
 func (s *session) update() *cli.Command {
 	return &cli.Command{
-		Name: "update", Usage: "Change images, jobs, secrets, services, tenants, users and quotas", UsageText: "  ciao update quota acme instances 50\n  ciao update image web-2 --name web",
+		Name: "update", Usage: "Change instances, volumes, images, jobs, secrets, services, tenants, users, quotas, …", UsageText: "  ciao update quota acme instances 50\n  ciao update image web-2 --name web",
 		Subcommands: s.subcommands("update", s.updateQuota()),
 	}
 }

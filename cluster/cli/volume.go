@@ -37,6 +37,7 @@ func (s *session) createVolume() *cli.Command {
 			&cli.StringFlag{Name: "from", Destination: &request.From, Usage: "restore this `SNAPSHOT` or backup"},
 			&cli.StringFlag{Name: "part", Destination: &request.Part, Usage: "its `PART`: a volume's name, a path or root_disk"},
 			&cli.StringFlag{Name: "storage", Destination: (*string)(&request.Storage), Usage: "keep it in this `STORAGE`: local or ceph (default the cluster's)"},
+			backupFlag(func(on bool) { request.NoBackup = !on }),
 		}, append(wait.longFlags(), intel.flags()...)...),
 		Action: shown(s, user, volumes.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (created api.Volume, err error) {
 			request.Name = strings.Join(args, "") // one at most

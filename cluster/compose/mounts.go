@@ -117,7 +117,7 @@ func (s *service) volume(m *mount) {
 		s.attach(m, cluster.VolumeSpec{SizeMiB: volumeMiB})
 		return
 	case store.volume == "":
-		t.declare(config.Volume{Name: store.name, SizeMiB: volumeMiB}, m.key)
+		t.declare(config.Volume{Name: store.name, SizeMiB: volumeMiB, DefaultSize: true}, m.key)
 		s.attach(m, cluster.VolumeSpec{Volume: store.name, Shared: true})
 		return
 	}
@@ -127,9 +127,10 @@ func (s *service) volume(m *mount) {
 	if !t.use("volumes", m.Source) {
 		return
 	}
-	x := struct {
-		SizeMiB int64 `yaml:"size_mib"`
-	}{volumeMiB}
+	var x struct {
+		SizeMiB *int64 `yaml:"size_mib"`
+		Backup  *bool  `yaml:"backup"`
+	}
 	switch t.decodeExtension(at, v.Extensions, &x); {
 	case bool(v.External):
 		t.needs("volume", store.name, at)
@@ -137,10 +138,11 @@ func (s *service) volume(m *mount) {
 		t.refuse(at.at("driver"), "volume drivers are not available; remove driver and driver_opts to get a plain volume")
 	case len(v.DriverOpts) > 0:
 		t.refuse(at.at("driver_opts"), "nodes do not mount other file systems for a tenant; remove driver_opts to get a plain volume")
-	case x.SizeMiB < 1 || x.SizeMiB > cluster.MaxVolumeMiB:
+	case x.SizeMiB != nil && (*x.SizeMiB < 1 || *x.SizeMiB > cluster.MaxVolumeMiB):
 		t.refuse(at.at("x-ciao", "size_mib"), "must be from 1 to %d", cluster.MaxVolumeMiB)
 	default:
-		t.declare(config.Volume{Name: store.name, SizeMiB: x.SizeMiB, AnyProject: anyProject}, at)
+		size := *cmp.Or(x.SizeMiB, new(int64(volumeMiB)))
+		t.declare(config.Volume{Name: store.name, SizeMiB: size, DefaultSize: x.SizeMiB == nil, AnyProject: anyProject, Backup: x.Backup}, at)
 	}
 }
 
@@ -203,7 +205,7 @@ func (s *service) file(m *mount) {
 func (s *service) folder(m *mount) {
 	t, store := s.t, m.store
 	kind, name := t.inspect(store.path).kind, t.hostName(store.path)
-	volume := config.Volume{Name: store.name, SizeMiB: volumeMiB}
+	volume := config.Volume{Name: store.name, SizeMiB: volumeMiB, DefaultSize: true}
 	if m.nested {
 		t.note(m.key, name, nestedVolume)
 	}

@@ -31,6 +31,10 @@ type Volume struct {
 	Part    string `yaml:"part"`  // of From, if that has several
 	// AnyProject accepts an existing volume that belongs to another project.
 	AnyProject bool `yaml:"any_project"`
+	// Backup, if false, excludes the volume from backups.
+	Backup *bool `yaml:"backup"`
+	// DefaultSize says that no user wrote SizeMiB, so an existing volume does not grow to it.
+	DefaultSize bool `yaml:"-"`
 }
 
 // Instances are instances of one workload. A single one has the name itself; several have NAME-1,

@@ -34,11 +34,12 @@ func restoreVolume(tx store.Tx, site state.Site, volume cluster.Volume, request 
 		return volume, err
 	}
 	volume, _, err = subject.CreateVolume(tx, site, from, subject.VolumeOptions{
-		Name:    volume.Name,
-		Part:    request.Part,
-		SizeMiB: request.SizeMiB,
-		Storage: request.Storage,
-		Project: request.Project,
+		NoBackup: request.NoBackup,
+		Name:     volume.Name,
+		Part:     request.Part,
+		SizeMiB:  request.SizeMiB,
+		Storage:  request.Storage,
+		Project:  request.Project,
 	})
 	return volume, err
 }

@@ -57,6 +57,8 @@ type VolumeRequest struct {
 	Project string          // that it belongs to, if any
 	From    string          // name or id of a snapshot or backup
 	Part    string          // of From; see subject.PartName
+
+	NoBackup bool
 }
 
 // CreateVolume creates a volume. An empty one, and a copy of an image, gets its data on the node of
@@ -134,14 +136,15 @@ func (c *Controller) validateVolume(tenant string, request VolumeRequest) error 
 
 func newVolume(tx store.Tx, tenant string, request VolumeRequest) (volume cluster.Volume, err error) {
 	volume = cluster.Volume{
-		ID:      uuid.NewString(),
-		Name:    request.Name,
-		Tenant:  tenant,
-		Owner:   request.Project,
-		State:   cluster.VolumeAvailable,
-		SizeMiB: request.SizeMiB,
-		Storage: request.Storage,
-		Created: time.Now().UTC(),
+		ID:       uuid.NewString(),
+		Name:     request.Name,
+		Tenant:   tenant,
+		Owner:    request.Project,
+		State:    cluster.VolumeAvailable,
+		SizeMiB:  request.SizeMiB,
+		Storage:  request.Storage,
+		NoBackup: request.NoBackup,
+		Created:  time.Now().UTC(),
 	}
 	if volume.Name == "" {
 		volume.Name = fmt.Sprintf("volume-%06x", rand.IntN(1<<24))

@@ -15,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/replacement"
+	"github.com/ciaocloud/ciao/cluster/controller/resize"
 	"github.com/ciaocloud/ciao/cluster/controller/restore"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/controller/snapshot"
@@ -30,6 +31,7 @@ var loops = []loop.Func{
 	failover.Run,
 	replacement.Run,
 	restore.Run,
+	resize.Run,
 	service.Run,
 	snapshot.Run,
 	snapshot.Collect,

@@ -54,6 +54,11 @@ func (p *Plan) Apply(ctx context.Context) error {
 		}
 		p.Created = append(p.Created, created...)
 	}
+	if p.deployment != nil { // last, because the check has not counted the growth against the quota
+		if err := p.configureVolumes(ctx); err != nil {
+			return failed(err, len(p.workloads))
+		}
+	}
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -13,8 +14,9 @@ import (
 
 // volumeStep is what happens to an entry of the manifest's volumes.
 type volumeStep struct {
-	result api.PutResult // changed means taken over
-	old    api.Volume    // that has its name now, if any
+	result   api.PutResult       // changed means taken over
+	old      api.Volume          // that has its name now, if any
+	settings api.ConfigureVolume // that an existing one gets
 }
 
 // volumeDeletion bounds the wait for a deleted volume to release its name.
@@ -36,15 +38,17 @@ func (d *deployment) planVolumes(ctx context.Context, c *client.Client, files *c
 	var problems config.Errors
 	for n, wanted := range files.Volumes {
 		old, exists := existing[wanted.Name]
-		step := volumeStep{api.PutUnchanged, old}
+		step := volumeStep{result: api.PutUnchanged, old: old}
 		switch {
 		case !exists || old.State == cluster.VolumeDeleting:
 			step.result = api.PutCreated
 			d.request.Volumes = append(d.request.Volumes, volumeRequest(files, n))
 			d.volumeEntries = append(d.volumeEntries, n)
-		case old.Project == "" || old.Project == files.Name || wanted.AnyProject:
+		case old.Project == "" || old.Project == files.Name:
+			step.settings = settingsOf(wanted, old)
+		case wanted.AnyProject: // its own project configures it
 		case d.request.TakeOver:
-			step.result = api.PutChanged
+			step.result, step.settings = api.PutChanged, settingsOf(wanted, old)
 		case !problems.Full():
 			problems = append(problems, files.InVolume(n, "name", conflict(
 				"volume %s belongs to project %s; give this one another name, or use --take-over", wanted.Name, old.Project)))
@@ -56,7 +60,57 @@ func (d *deployment) planVolumes(ctx context.Context, c *client.Client, files *c
 
 func volumeRequest(files *config.Files, n int) api.CreateVolume {
 	v := files.Volumes[n]
-	return api.CreateVolume{Name: v.Name, SizeMiB: v.SizeMiB, Image: v.Image, From: v.From, Part: v.Part, Project: files.Name}
+	return api.CreateVolume{
+		Name:     v.Name,
+		SizeMiB:  v.SizeMiB,
+		Image:    v.Image,
+		From:     v.From,
+		Part:     v.Part,
+		Project:  files.Name,
+		NoBackup: v.Backup != nil && !*v.Backup,
+	}
+}
+
+// settingsOf returns the changes that an entry asks of an existing volume. Without the key backup,
+// a project's volume is backed up, and any other stays as its user has set it.
+func settingsOf(wanted config.Volume, old api.Volume) (settings api.ConfigureVolume) {
+	if wanted.SizeMiB > old.SizeMiB && !wanted.DefaultSize {
+		settings.SizeMiB = wanted.SizeMiB
+	}
+	if backup := cmp.Or(wanted.Backup, new(old.Project != "" || !old.NoBackup)); *backup == old.NoBackup {
+		settings.Backup = backup
+	}
+	return settings
+}
+
+// volumeGrowth bounds the wait for all disks to grow.
+const volumeGrowth = time.Minute
+
+// configureVolumes changes the existing volumes. One that cannot grow causes only a warning,
+// because everything else works with its present size.
+func (p *Plan) configureVolumes(ctx context.Context) error {
+	waiting, cancel := context.WithTimeout(ctx, volumeGrowth)
+	defer cancel()
+	for n := range p.deployment.volumes {
+		step := &p.deployment.volumes[n]
+		if backup := step.settings.Backup; backup != nil {
+			if _, err := p.client.ConfigureVolume(ctx, step.old.ID, api.ConfigureVolume{Backup: backup}); err != nil {
+				return p.files.InVolume(n, "backup", err)
+			}
+			p.done++
+		}
+		if step.settings.SizeMiB == 0 {
+			continue
+		}
+		grown, err := p.client.ConfigureVolume(ctx, step.old.ID, api.ConfigureVolume{SizeMiB: step.settings.SizeMiB})
+		if err != nil {
+			step.settings.SizeMiB = 0
+			p.options.Observer.Send(Warning{fmt.Sprintf("volume %s stays at %d MiB: %v", step.old.Name, step.old.SizeMiB, err)})
+		} else if _, err := p.client.AwaitGrown(waiting, grown); err != nil {
+			p.options.Observer.Send(Warning{err.Error()})
+		}
+	}
+	return ctx.Err()
 }
 
 // supplyVolumes creates the missing volumes, and takes over those of other projects.
@@ -96,6 +150,12 @@ func (d *deployment) volumeResults(files *config.Files) (list []Result) {
 		line := Result{Kind: "volume", Name: files.Volumes[n].Name, Result: string(step.result)}
 		if step.result == api.PutChanged {
 			line.Changes, line.Step.WasIn = []string{"project"}, step.old.Project
+		}
+		if step.settings.SizeMiB != 0 {
+			line.Result, line.Changes = string(api.PutChanged), append(line.Changes, "size_mib")
+		}
+		if step.settings.Backup != nil {
+			line.Result, line.Changes = string(api.PutChanged), append(line.Changes, "backup")
 		}
 		list = append(list, line)
 	}

@@ -19,12 +19,15 @@ func MemoryReservation(r cluster.Requirements) int64 {
 	return r.MemoryMiB << 20
 }
 
+// defaultShares is the kernel's default CPU weight.
+const defaultShares = 1024
+
 // CPUShares returns the weight of an instance that may use more CPU than it reserves, and 0 for any
 // other. One vCPU has the kernel's default weight.
 func CPUShares(r cluster.Requirements) int64 {
-	const perVCPU, most = 1024, 1 << 18
+	const most = 1 << 18
 	if r.Most().VCPUs == r.VCPUs {
 		return 0
 	}
-	return min(int64(r.VCPUs)*perVCPU/int64(cluster.VCPU), most)
+	return min(int64(r.VCPUs)*defaultShares/int64(cluster.VCPU), most)
 }

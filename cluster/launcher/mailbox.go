@@ -26,6 +26,7 @@ type event struct {
 	heard      bool                           // the guest has asked for its address
 	recheck    bool                           // the reason of an active instance may have changed
 	volumes    map[string]payload.VolumeOrder // changes of volumes, the newest of each
+	calls      []func()                       // to run in the owner's goroutine, for the task that holds the instance
 }
 
 // mailbox merges all events since the owner last looked into one, so its size is bounded.
@@ -57,6 +58,7 @@ func (b *mailbox) put(m event) {
 	b.rest.engineBack = b.rest.engineBack || m.engineBack
 	b.rest.heard = b.rest.heard || m.heard
 	b.rest.recheck = b.rest.recheck || m.recheck
+	b.rest.calls = append(b.rest.calls, m.calls...)
 	for _, order := range m.volumes {
 		b.rest.volumes = newest(b.rest.volumes, order)
 	}

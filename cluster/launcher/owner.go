@@ -133,6 +133,9 @@ func (o *owner) read(ctx context.Context) {
 		}
 		o.follow(ctx, w)
 	}
+	for _, call := range rest.calls {
+		call()
+	}
 	if (rest.heard || rest.recheck) && !o.machine.gone {
 		o.record.Heard = o.record.Heard || rest.heard
 		o.act(ctx, action{})
@@ -178,7 +181,7 @@ func (o *owner) accept(s *payload.Start) *refusal {
 	next.Subnet, next.MAC, next.Addresses = s.Network.Subnet.ID, s.Network.MAC, s.Network.Addresses
 	next.Changed, next.Heard, next.Check, next.Launched = nil, false, "", false
 	next.SecretsAt, next.Peers, next.Root = s.SecretsAt, s.Peers, s.Root
-	next.Restarts, next.Row, next.Again = 0, 0, time.Time{}
+	next.Restarts, next.Row, next.Again, next.Resized = 0, 0, time.Time{}, cluster.Resources{}
 	next.Disposal = disposal{}
 	next.Boot, next.Settled, next.ExitCode, next.Reason, next.Failure, next.Retry = "", "", nil, "", "", false
 	if err := o.launcher.records.save(&next, true); err != nil {
@@ -281,7 +284,7 @@ func (o *owner) report() payload.InstanceReport {
 		report.Retry = m.retry
 	case cluster.Gone:
 	default:
-		report.Resources, report.Spread = o.record.Spec.Requirements.Resources(), cmp.Or(o.record.Spec.Requirements.Spread, o.record.Peers)
+		report.Resources, report.Spread = o.record.resources(report.State), cmp.Or(o.record.Spec.Requirements.Spread, o.record.Peers)
 	}
 	if report.State == cluster.Active {
 		report.Check, report.Paused = o.verdict(), o.paused()

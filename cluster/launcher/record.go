@@ -48,6 +48,9 @@ type record struct {
 	MAC       string                  `json:"mac,omitempty"`
 	Addresses []netip.Addr            `json:"addresses,omitempty"`
 
+	// the size after a resize in this generation, or during one; see resources
+	Resized cluster.Resources `json:"resized,omitzero"`
+
 	// of a container, when its driver was last asked
 	ImageVolumes cluster.ImageVolumes `json:"image_volumes,omitempty"`
 

@@ -36,13 +36,10 @@ func (j *job) adopt(ctx context.Context) error {
 
 // serveTask runs the task that a controller sends over a stream.
 func (l *Launcher) serveTask(ctx context.Context, ends stream.Ends) error {
-	if l.config.Worker == nil {
-		return fmt.Errorf("%w: this node does not store data", cluster.ErrInvalid)
-	}
 	return task.Serve(ctx, ends, func(ctx context.Context, request task.Request, report task.Report) (task.Result, error) {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
-		result, err := l.config.Worker.Run(ctx, host{l, cancel}, request, report)
+		result, err := host{l, cancel}.run(ctx, request, report)
 		if err != nil && ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
@@ -59,4 +56,17 @@ func (c Config) features() []cluster.Feature {
 		cluster.FeatureBackups:   c.Worker == nil || ok && !backups.CanBackUp(),
 	}
 	return slices.DeleteFunc(cluster.Features(), func(f cluster.Feature) bool { return lacks[f] })
+}
+
+// run runs a task. Those that change an instance's record are the launcher's own.
+func (h host) run(ctx context.Context, request task.Request, report task.Report) (task.Result, error) {
+	switch {
+	case request.Resize != nil:
+		return h.resize(ctx, *request.Resize)
+	case request.Grow != nil:
+		return task.Result{}, h.grow(ctx, *request.Grow)
+	case h.launcher.config.Worker == nil:
+		return task.Result{}, fmt.Errorf("%w: this node does not store data", cluster.ErrInvalid)
+	}
+	return h.launcher.config.Worker.Run(ctx, h, request, report)
 }

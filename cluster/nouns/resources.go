@@ -17,7 +17,7 @@ var Instances = Noun[api.Instance]{
 	Tenant:  func(i api.Instance) string { return i.Tenant },
 	Columns: "name, state, kind, workload, addresses, age, id, reason",
 	Details: "id, name, tenant, workload, kind, state, ready, health, desired, reason, restarts, exit code, node, placement, refused by, addresses, " +
-		"external ips, mac, subnet, replaces, ssh, ports, labels, vcpus, memory, disk, generation, created, age, changed",
+		"external ips, mac, subnet, replaces, ssh, ports, labels, vcpus, memory, disk, resize, generation, created, age, changed",
 	Values: map[string]func(api.Instance) string{
 		"placement":  func(i api.Instance) string { return i.Explanation },
 		"reason":     InstanceReason,
@@ -25,6 +25,7 @@ var Instances = Noun[api.Instance]{
 		"ssh":        func(i api.Instance) string { return SSHCommand(i.SSH) },
 		"ports":      func(i api.Instance) string { return PublishedPorts(i.Ports) },
 		"memory":     func(i api.Instance) string { return MiB(i.MemoryMiB) },
+		"resize":     resize,
 		"disk":       func(i api.Instance) string { return MiB(i.DiskMiB) },
 		"age":        func(i api.Instance) string { return Age(i.Created) },
 	},
@@ -131,7 +132,7 @@ var Volumes = Noun[api.Volume]{
 	Tenant:  func(v api.Volume) string { return v.Tenant },
 	Order:   ByName(func(v api.Volume) string { return v.Name }),
 	Columns: "name, state, size, content, instance, target, age, id, reason",
-	Details: "name, state, size, content, storage, instance, target, last target, read only, subpath, shared by, ephemeral, " +
+	Details: "name, state, size, growing, no backup, content, storage, instance, target, last target, read only, subpath, shared by, ephemeral, " +
 		"copy of, node, project, directory, tenant, created, id, reason",
 	Values: map[string]func(api.Volume) string{
 		"size":     func(v api.Volume) string { return Size(v.SizeMiB << 20) },
@@ -142,6 +143,8 @@ var Volumes = Noun[api.Volume]{
 		},
 		"subpath":   func(v api.Volume) string { return ofMounts(v, func(m api.VolumeMount) string { return m.Subpath }) },
 		"shared by": sharedBy,
+		"growing":   func(v api.Volume) string { return Yes(v.Growing) },
+		"no backup": func(v api.Volume) string { return Yes(v.NoBackup) },
 		"ephemeral": func(v api.Volume) string { return Yes(v.Ephemeral) },
 		"copy of":   func(v api.Volume) string { return v.Image + v.Source },
 		"age":       func(v api.Volume) string { return Age(v.Created) },

@@ -141,3 +141,17 @@ func Of(each cluster.Resources, n int) cluster.Usage {
 func allowsCPU(limit cluster.Limit, cpu cluster.CPU) bool {
 	return limit.Allows(int64((cpu + cluster.VCPU - 1) / cluster.VCPU))
 }
+
+// CheckResize returns a *Refusal if an amount grows beyond the limits for one instance.
+func CheckResize(quota cluster.Quota, from, to cluster.Resources) error {
+	grown := cluster.Resources{CPU: ifLarger(to.CPU, from.CPU), MemoryMiB: ifLarger(to.MemoryMiB, from.MemoryMiB), DiskMiB: ifLarger(to.DiskMiB, from.DiskMiB)}
+	_, err := Reserve(quota, cluster.Usage{}, grown, 0)
+	return err
+}
+
+func ifLarger[T ~int64](amount, than T) T {
+	if amount > than {
+		return amount
+	}
+	return 0
+}

@@ -65,3 +65,10 @@ type Fencer interface {
 	// before, the volume belongs to somebody else, and the error is cluster.ErrConflict.
 	Fence(ctx context.Context, id string, token uint64) error
 }
+
+// Grower is a driver that can enlarge its volumes.
+type Grower interface {
+	// Grow gives a disk that no instance has open at least a size. It does nothing to files. A
+	// volume that does not exist is cluster.ErrNotFound.
+	Grow(ctx context.Context, id string, mib int64) error
+}

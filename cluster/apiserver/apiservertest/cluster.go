@@ -22,6 +22,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/job"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
+	"github.com/ciaocloud/ciao/cluster/controller/resize"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/simulate"
@@ -55,6 +56,7 @@ func NewCluster(t testing.TB, options ...Option) *API {
 	nodes := controller.NodeRequests{Controller: a.Controller}
 	env.Nodes, env.Tasks = nodes, nodes.Task
 	env.Unseal = a.secrets.OpenRepository
+	a.background(func(ctx context.Context) error { return resize.Run(ctx, env) })
 	a.background(func(ctx context.Context) error { return service.Run(ctx, env) })
 	a.background(func(ctx context.Context) error { return job.Run(ctx, env) })
 	a.hub = hub

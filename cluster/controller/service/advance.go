@@ -183,6 +183,11 @@ func (s step) take(tx store.Tx, env loop.Env, service cluster.Service) error {
 		}
 		return refusal{i.Number, fmt.Errorf("cannot %s %s: %w", verb, i.Name, err)}
 	}
+	if i.Revision != s.before.Revision && i.Revision == service.Current.Number {
+		if err := growVolumes(tx, service, i.Number); err != nil {
+			return refuse("grow the volumes of", err)
+		}
+	}
 	if i.ID == "" {
 		return refuse("create", env.Site.AdmitMember(tx, service, i, s.beyondQuota))
 	}
@@ -211,6 +216,9 @@ func (s step) take(tx store.Tx, env loop.Env, service cluster.Service) error {
 // lose its files by moving. One with data starts in place in any case.
 func checkRoom(env loop.Env, before, i cluster.Instance) error {
 	r := env.Store.Latest()
+	if err := checkDiskGrows(r, before, i); err != nil {
+		return err
+	}
 	grows := !i.Spec.Requirements.Resources().Fits(before.Spec.Requirements.Resources())
 	if !grows || !state.HasLocalFiles(before) || before.State == cluster.Failed || hasDataOnNode(r, before) || state.Fits(r, env.Overcommit, i) {
 		return nil

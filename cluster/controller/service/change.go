@@ -98,8 +98,10 @@ func changeOfKey(key string, from, to cluster.WorkloadSpec) change {
 		return restart // the node gets the command with the start
 	case key == "volumes" && !slices.Equal(ephemeral(from), ephemeral(to)):
 		return replace
-	case key == "requirements.disk_mib" && to.Kind == cluster.KindVM && !to.BootsFromVolume():
-		return replace // a root disk gets its size when it is created
+	case key == "volumes" && onlyResized(from, to):
+		return relabel
+	case key == "requirements.disk_mib" && hasRootDisk(to) && to.Requirements.DiskMiB < from.Requirements.DiskMiB:
+		return replace // a disk cannot shrink
 	}
 	if c, sorted := changes[key]; sorted {
 		return c

@@ -120,9 +120,12 @@ func TestVolumesWaitForTheirNumber(t *testing.T) {
 		w.expectVolumes("web-1-data@web-1/0 web-1-log web-2-data web-2-log")
 		w.ok(w.act(Delete))
 		w.settle("")
-		w.refused(w.put(container("v2", stopFirst, cluster.VolumeSpec{SizeMiB: 11, Target: "/data"}), 2), "cannot grow")
+		data.SizeMiB++
 		w.deploy(complete, container("v2", stopFirst, data, log), 2)
 		w.expectVolumes("web-1-data@web-1/0 web-1-log@web-1/1 web-2-data@web-2/0 web-2-log@web-2/1")
+		if v, _ := state.PeekVolume(w.db.Latest(), w.service().Tenant, "web-2-data"); v.SizeMiB != data.SizeMiB {
+			t.Errorf("it has not grown: %+v", v)
+		}
 	})
 }
 

@@ -150,7 +150,7 @@ func (t Template) batch(now time.Time) cluster.Batch {
 	i.ID, i.Subnet, i.MAC, i.Addresses, i.FirstPort = "", "", "", nil, 0
 	i.Desired, i.State, i.Generation = cluster.WantActive, cluster.Pending, 1
 	i.Node, i.Bound, i.Underlay, i.Explanation = "", false, netip.Addr{}, ""
-	i.ImageVolumes, i.Root = "", 0
+	i.ImageVolumes, i.Root, i.Resize = "", 0, nil
 	i.Purge = false
 	i.Probe, i.Check, i.AgentLost = cluster.Verdict{}, cluster.Verdict{}, time.Time{}
 	i.Reason, i.Cause, i.Refusals, i.ExitCode, i.Restarts = "", "", nil, nil, 0

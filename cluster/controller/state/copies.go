@@ -21,6 +21,9 @@ func BeginAsVolume(r store.Reader, volume *cluster.Volume, ref string) error {
 	if err := checkNotRestoring(source); err != nil {
 		return fmt.Errorf("volume %q: %w", ref, err)
 	}
+	if source.Growing {
+		return fmt.Errorf("volume %q: %w: it is growing; wait until that has finished", ref, cluster.ErrConflict)
+	}
 	volume.Content, volume.Image = source.Content, source.Image
 	wanted, kept := volume.Storage, source.Storage
 	if source.Made {

@@ -203,14 +203,16 @@ func (s Site) ReviseMember(tx store.Tx, i cluster.Instance) error {
 // Fits reports whether an instance's node has room for its requirements beside the others there.
 func Fits(r store.Reader, overcommit cluster.Overcommit, i cluster.Instance) bool {
 	node, err := Nodes.Get(r, i.Node)
-	if err != nil {
-		return true
-	}
+	return err != nil || i.Spec.Requirements.Resources().Fits(RoomBeside(r, overcommit, node, i.ID))
+}
+
+// RoomBeside is what the other instances on a node leave for one.
+func RoomBeside(r store.Reader, overcommit cluster.Overcommit, node cluster.Node, instance string) cluster.Resources {
 	free := overcommit.Of(node.Capacity)
-	for other := range Instances.By(r, ByNode, i.Node) {
-		if other.ID != i.ID && other.State != cluster.Failed {
+	for other := range Instances.By(r, ByNode, node.ID) {
+		if other.ID != instance && other.State != cluster.Failed {
 			free = free.Sub(other.Resources())
 		}
 	}
-	return i.Spec.Requirements.Resources().Fits(free)
+	return free
 }

@@ -56,6 +56,10 @@ func diskNames(r store.Reader, tenant, instance string, entries []cluster.Volume
 			}
 		}
 	}
+	assign(func(k, _ int, disk cluster.Volume, exists bool) bool {
+		disk.SizeMiB = cmp.Or(disk.DeclaredMiB, disk.SizeMiB)
+		return exists && describes(entries[k], disk)
+	})
 	assign(func(k, _ int, disk cluster.Volume, exists bool) bool { return exists && describes(entries[k], disk) })
 	assign(func(k, n int, _ cluster.Volume, _ bool) bool { return n == k })
 	assign(func(_, _ int, _ cluster.Volume, exists bool) bool { return !exists })
@@ -128,7 +132,7 @@ func (s Site) memberTemplate(r store.Reader, service cluster.Service, number int
 	return t, err
 }
 
-// missingVolumes returns what the volumes that the numbers still need count against the quota. It
+// missingVolumes returns what the numbers' new and grown volumes will add to the tenant's usage. It
 // refuses existing volumes that the service cannot use.
 func (s Site) missingVolumes(r store.Reader, service cluster.Service, numbers []int) (usage cluster.Usage, err error) {
 	if len(service.Current.Spec.Volumes) == 0 {
@@ -139,9 +143,9 @@ func (s Site) missingVolumes(r store.Reader, service cluster.Service, numbers []
 			return usage, err
 		}
 	}
-	own, filled := map[string]bool{}, map[int]bool{}
+	filled := map[int]bool{}
 	for i := range Instances.By(r, ByService, service.ID) {
-		own[i.ID], filled[i.Number] = true, true
+		filled[i.Number] = true
 	}
 	for _, number := range numbers {
 		t, err := s.memberTemplate(r, service, number)
@@ -154,25 +158,20 @@ func (s Site) missingVolumes(r store.Reader, service cluster.Service, numbers []
 			}
 		}
 		for _, one := range t.attached {
-			if err := checkUsable(r, service, own, one); err != nil {
+			if err := checkUsable(r, service, one); err != nil {
 				return usage, err
 			}
+			v, _ := PeekVolume(r, service.Tenant, one.Volume)
+			usage.DiskMiB += max(0, service.Current.Spec.Volumes[one.Place.Number].SizeMiB-v.SizeMiB)
 		}
 	}
 	return usage, nil
 }
 
 // checkUsable refuses an existing volume that an instance of the service could never get.
-func checkUsable(r store.Reader, service cluster.Service, own map[string]bool, one Attachment) error {
+func checkUsable(r store.Reader, service cluster.Service, one Attachment) error {
 	v, err := findVolume(r, service.Tenant, one.Volume)
 	if err != nil {
-		return err
-	}
-	refuse := func(format string, arguments ...any) error {
-		err := fmt.Errorf("volume %q: %w: %s", one.Volume, cluster.ErrConflict, fmt.Sprintf(format, arguments...))
-		if own[v.Instance] { // no pending deletion will change it
-			return Final(err)
-		}
 		return err
 	}
 	spec := service.Current.Spec
@@ -182,10 +181,10 @@ func checkUsable(r store.Reader, service cluster.Service, own map[string]bool, o
 			return fmt.Errorf("volume %q: %w", one.Volume, err)
 		}
 	}
-	switch node := spec.Requirements.Node; {
-	case entry.SizeMiB > v.SizeMiB:
-		return refuse("it has %d MiB, and volumes cannot grow; keep size_mib: %d, or add another volume", v.SizeMiB, v.SizeMiB)
-	case node != "" && v.Stays() && v.Node != node:
+	if err := checkGrowth(r, v, max(entry.SizeMiB, v.SizeMiB)); err != nil {
+		return fmt.Errorf("volume %q: %w", one.Volume, err)
+	}
+	if node := spec.Requirements.Node; node != "" && v.Stays() && v.Node != node {
 		return onOtherNode(one.Volume, v.Node, node)
 	}
 	return cluster.Wrap(checkContent(v, spec.Kind), "volume %q", one.Volume)

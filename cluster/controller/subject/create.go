@@ -21,6 +21,8 @@ type VolumeOptions struct {
 	SizeMiB int64           // zero is that of the part
 	Storage cluster.Storage // empty is that of the part; only a backup can go to another
 	Project string          // that owns it
+
+	NoBackup bool
 }
 
 // CreateVolume creates a volume of the copy's tenant, and begins to restore one part into it. A
@@ -56,6 +58,7 @@ func (c Copy) addVolume(tx store.Tx, site state.Site, part cluster.Part, options
 		SizeMiB:   options.SizeMiB,
 		Made:      true,
 		Owner:     options.Project,
+		NoBackup:  options.NoBackup,
 		Ephemeral: ephemeral,
 		Created:   time.Now().UTC(),
 	}

@@ -17,6 +17,9 @@ type Request struct {
 	Key    string `json:"key"`
 	Tenant string `json:"tenant,omitempty"`
 
+	Resize *Resize `json:"resize,omitempty"`
+	Grow   *Grow   `json:"grow,omitempty"`
+
 	Snapshot *Snapshot `json:"snapshot,omitempty"`
 
 	DeleteSnapshot *DeleteSnapshot `json:"delete_snapshot,omitempty"`
@@ -46,6 +49,9 @@ func (r Request) Repository() *Repository {
 
 // Result is what a task has done.
 type Result struct {
+	Running cluster.Resources `json:"running,omitzero"`  // Resize: what this generation runs with
+	Refusal string            `json:"refusal,omitempty"` // Resize: why the instance keeps its size
+
 	Parts    []cluster.Part `json:"parts,omitempty"`
 	Taken    time.Time      `json:"taken,omitzero"`
 	Pause    time.Duration  `json:"pause,omitempty"`

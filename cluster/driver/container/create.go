@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -187,9 +188,12 @@ func (d *Driver) adopt(ctx context.Context, instance driver.Instance, progress f
 	}
 	// The default size of /dev/shm follows the memory, and the engine cannot change that in place.
 	wanted := hostConfig(instance)
-	resized := found.HostConfig.Memory != 0 && found.HostConfig.Memory != wanted.Memory && found.HostConfig.ShmSize != wanted.ShmSize
-	// Nor can it remove a reservation or a weight.
-	reranked := found.HostConfig.MemoryReservation != wanted.MemoryReservation || found.HostConfig.CPUShares != wanted.CPUShares
+	// An upgrade alone does not replace the containers of releases that had another default.
+	reserved, recent := found.Config.Labels[labelReserved]
+	resized := (recent || found.HostConfig.Memory != 0 && found.HostConfig.Memory != wanted.Memory) && found.HostConfig.ShmSize != wanted.ShmSize
+	// Nor can it remove a reservation or a weight, or change the OOM score.
+	reranked := found.HostConfig.MemoryReservation != wanted.MemoryReservation || found.HostConfig.CPUShares != wanted.CPUShares ||
+		recent && reserved != strconv.FormatInt(wanted.MemoryReservation, 10)
 	if !usable || resized || reranked || isOldRoot(found.Config.Labels[labelRoot], instance) ||
 		!sameVolumes(found, instance) || !sameConfiguration(found, instance) {
 		progress("volume", "saving the container's files")

@@ -18,7 +18,8 @@ const (
 	LabelSubnet     = "ciao.subnet"
 )
 
-// labelReserved has a container's driver.MemoryReservation, which the engine's list lacks.
+// labelReserved has the driver.MemoryReservation that a container was created with. Containers of
+// releases before 0.3 lack it.
 const labelReserved = "ciao.reserved"
 
 // labelRoot holds the driver.Instance.Root of a container, and of its kept image.

@@ -119,9 +119,7 @@ func (d *Driver) engineConfig(instance driver.Instance, from string) *container.
 // hostConfig is what the container may use of the node. By default it has the engine's usual
 // capabilities, because tenants expect ping. The port drops forged frames.
 func hostConfig(instance driver.Instance) *container.HostConfig {
-	spec, memory, pids := instance.Spec, driver.MemoryLimit(instance.Spec.Requirements), instance.Spec.Requirements.Pids
-	// An overcommitted node may promise more CPUs than it has, but the engine refuses such a limit.
-	cpu := min(spec.Requirements.Most().VCPUs, cluster.CPU(runtime.NumCPU())*cluster.VCPU)
+	spec := instance.Spec
 	host := &container.HostConfig{
 		Privileged:     spec.Privileged,
 		SecurityOpt:    []string{"no-new-privileges"},
@@ -129,15 +127,7 @@ func hostConfig(instance driver.Instance) *container.HostConfig {
 		ShmSize:        spec.ShmBytes(),
 		ReadonlyRootfs: spec.ReadOnly,
 		GroupAdd:       spec.Groups,
-		Resources: container.Resources{
-			Memory:     memory,
-			MemorySwap: memory, // memory and swap together, so there is no swap
-			NanoCPUs:   int64(cpu) * 1e6,
-			PidsLimit:  &pids,
-
-			MemoryReservation: driver.MemoryReservation(spec.Requirements),
-			CPUShares:         driver.CPUShares(spec.Requirements),
-		},
+		Resources:      resourcesOf(spec.Requirements),
 	}
 	if host.MemoryReservation != 0 {
 		host.OomScoreAdj = cgroup.OOMScoreAdjust(host.MemoryReservation)
@@ -163,6 +153,20 @@ func hostConfig(instance driver.Instance) *container.HostConfig {
 	// The gateway refuses outside names to a container with servers of its own.
 	host.DNS, host.DNSSearch = append(host.DNS, spec.DNS...), append(host.DNSSearch, spec.DNSSearch...)
 	return host
+}
+
+func resourcesOf(r cluster.Requirements) container.Resources {
+	// An overcommitted node may promise more CPUs than it has, but the engine refuses such a limit.
+	cpu := min(r.Most().VCPUs, cluster.CPU(runtime.NumCPU())*cluster.VCPU)
+	return container.Resources{
+		Memory:     driver.MemoryLimit(r),
+		MemorySwap: driver.MemoryLimit(r), // memory and swap together, so there is no swap
+		NanoCPUs:   int64(cpu) * 1e6,
+		PidsLimit:  &r.Pids,
+
+		MemoryReservation: driver.MemoryReservation(r),
+		CPUShares:         driver.CPUShares(r),
+	}
 }
 
 // endpoint is the container's end of its port, as the engine keeps it. ended is when its last run

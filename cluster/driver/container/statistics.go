@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/docker/docker/api/types/container"
@@ -29,7 +28,7 @@ func (d *Driver) Statistics(ctx context.Context, ids []string) ([]cluster.Instan
 		return c.State != container.StateRunning || !wanted[c.Labels[LabelInstance]]
 	})
 	taken := make([]*cgroup.Sample, len(running))
-	d.each(len(running), func(i int) { taken[i] = d.sample(ctx, running[i].ID, running[i].Labels[labelReserved]) })
+	d.each(len(running), func(i int) { taken[i] = d.sample(ctx, running[i].ID) })
 	samples := map[string]cgroup.Sample{}
 	for i, sample := range taken {
 		if sample != nil {
@@ -39,11 +38,10 @@ func (d *Driver) Statistics(ctx context.Context, ids []string) ([]cluster.Instan
 	return d.meter.Compare(samples), nil
 }
 
-func (d *Driver) sample(ctx context.Context, containerID, reservation string) *cgroup.Sample {
+func (d *Driver) sample(ctx context.Context, containerID string) *cgroup.Sample {
 	groups := groupNames(containerID)
 	if used, ok := cgroup.Read(cgroup.Root, groups...); ok {
-		reserved, _ := strconv.ParseInt(reservation, 10, 64) // containers of earlier releases have none
-		cgroup.Rank(cgroup.Root, used.Memory, reserved, groups...)
+		cgroup.Rank(cgroup.Root, used.Memory, groups...)
 		return &cgroup.Sample{At: time.Now(), Used: used}
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)

@@ -103,7 +103,7 @@ func tests() map[string]func(*suite) {
 		"Console":            console,
 		"Memory":             inTurn(memory, childOutOfMemory),
 		"Pids":               inTurn(pids, pidsLimitHit, orphans),
-		"NewLimits":          newLimits,
+		"NewLimits":          inTurn(newLimits, resized),
 		"CPU":                cpu,
 	}
 }

@@ -39,7 +39,7 @@ func (d *Driver) spec(c carrier, described description, home string) (*specs.Spe
 		Mounts:   mounts,
 		Linux: &specs.Linux{
 			CgroupsPath: path.Join("/", home, d.Group(c.ID)),
-			Resources:   resources(described),
+			Resources:   resources(described.Spec.Requirements),
 			Namespaces: []specs.LinuxNamespace{
 				{Type: specs.NetworkNamespace, Path: netns.Path(d.Group(c.ID))},
 				{Type: specs.MountNamespace}, {Type: specs.PIDNamespace}, {Type: specs.IPCNamespace}, {Type: specs.UTSNamespace}, {Type: specs.CgroupNamespace},
@@ -98,8 +98,7 @@ func environment(described description) []string {
 	return lines
 }
 
-func resources(described description) *specs.LinuxResources {
-	requirements := described.Spec.Requirements
+func resources(requirements cluster.Requirements) *specs.LinuxResources {
 	memory, period := driver.MemoryLimit(requirements), uint64(cpuPeriod)
 	quota, pids := int64(requirements.Most().VCPUs)*cpuPeriod/1000, requirements.Pids
 	limits := &specs.LinuxResources{

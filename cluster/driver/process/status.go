@@ -17,6 +17,7 @@ import (
 //	carrier.json  the instance; exists if and only if it was created
 //	root          its root directory
 //	config.json   the runtime's configuration, written at every start (OCI runtime specification, config.md)
+//	resources.json  the limits of the last resize, for the runtime
 //	state         the runtime's state
 //	up            written by the runtime when the process runs
 //	runtime.log   the runtime's log

@@ -29,7 +29,9 @@ func TestVolumesInCeph(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, test := range map[string]func(*testing.T, cephtest.Cluster, *ceph.Driver){"Boot": testBootFromCeph, "Attach": testAttachOfCeph, "Copy": testCopyWithCeph} {
+	for name, test := range map[string]func(*testing.T, cephtest.Cluster, *ceph.Driver){
+		"Boot": testBootFromCeph, "Attach": testAttachOfCeph, "Copy": testCopyWithCeph, "Grow": testGrowInCeph,
+	} {
 		t.Run(name, func(t *testing.T) { test(t, c, disks) })
 	}
 }

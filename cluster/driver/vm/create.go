@@ -59,6 +59,7 @@ func (d *Driver) create(ctx context.Context, instance driver.Instance, progress 
 		MemoryMiB: instance.Spec.Requirements.MemoryMiB, Pids: instance.Spec.Requirements.Pids, Firmware: instance.Spec.Firmware, Base: before.Base,
 		Port: instance.Network.Port, MAC: instance.Network.MAC, Volumes: instance.Volumes, Secrets: instance.Secrets,
 		GuestAgent: instance.Spec.Snapshot != nil && instance.Spec.Snapshot.GuestAgent,
+		DiskMiB:    instance.Spec.Requirements.DiskMiB,
 	}
 	if err := reachable(instance.Volumes); err != nil {
 		return err

@@ -48,6 +48,9 @@ func (d *Driver) start(ctx context.Context, c carrier) error {
 		return err
 	}
 	defer turn.Close()
+	if err := c.growRoot(ctx, described); err != nil { // it may be of an older generation, or restored
+		return err
+	}
 	if err := d.spawn(ctx, c, described, accelerator, turn); err != nil {
 		return err
 	}

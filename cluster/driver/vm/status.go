@@ -36,6 +36,7 @@ type description struct {
 	Name       string           `json:"name"`
 	VCPUs      cluster.CPU      `json:"vcpus"`
 	MemoryMiB  int64            `json:"memory_mib"`
+	DiskMiB    int64            `json:"disk_mib,omitempty"` // least size of the root disk at a start
 	Pids       int64            `json:"pids"`
 	Firmware   cluster.Firmware `json:"firmware"`
 	// format of the image; empty if the machine boots from its first volume

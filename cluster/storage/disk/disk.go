@@ -94,11 +94,16 @@ func cloneRange(from, to string, length uint64) error {
 
 // Grow enlarges a qcow2 file to a virtual size, unless it is as large already.
 func Grow(ctx context.Context, path string, bytes int64) error {
+	return GrowOverlay(ctx, path, storage.File{}, bytes)
+}
+
+// GrowOverlay is Grow for a disk that may have a backing file.
+func GrowOverlay(ctx context.Context, path string, backing storage.File, bytes int64) error {
 	size, err := Size(Qcow2(path))
 	if err != nil || size >= bytes {
 		return err
 	}
-	name, err := filename(Qcow2(path), storage.File{})
+	name, err := filename(Qcow2(path), backing)
 	if err != nil {
 		return err
 	}

@@ -40,6 +40,7 @@ func Run(t *testing.T, contents []cluster.VolumeContent, open func(t *testing.T)
 	for _, content := range contents {
 		for name, test := range map[string]func(*testing.T, Harness, cluster.VolumeContent){
 			"Life": life, "FromImage": fromImage, "FromVolume": fromVolume, "Kept": kept, "Cancelled": cancelled, "Refusals": refusals,
+			"Grow": grow,
 		} {
 			t.Run(string(content)+"/"+name, func(t *testing.T) {
 				h := open(t)
@@ -134,6 +135,26 @@ func fromVolume(t *testing.T, h Harness, content cluster.VolumeContent) {
 	h.wantNote(t, other, "first")
 	require.NoError(t, h.Driver.Delete(t.Context(), source.ID))
 	h.wantNote(t, other, "first") // without its source
+}
+
+// grow: a disk gets the size and keeps its content, and never shrinks.
+func grow(t *testing.T, h Harness, content cluster.VolumeContent) {
+	grower, able := h.Driver.(storage.Grower)
+	if !able {
+		t.Skip("the driver cannot grow volumes")
+	}
+	v := volume(content)
+	if err := grower.Grow(t.Context(), v.ID, 32); !errors.Is(err, cluster.ErrNotFound) {
+		t.Errorf("before it exists: %v, want not found", err)
+	}
+	place := h.create(t, v, storage.Origin{})
+	h.Write(t, place, "kept")
+	for _, mib := range []int64{32, 32, 8} {
+		require.NoError(t, grower.Grow(t.Context(), v.ID, mib))
+	}
+	if h.wantNote(t, place, "kept"); content == cluster.ContentDisk && h.Size(t, place) != 32 {
+		t.Errorf("the disk has %d MiB, want 32", h.Size(t, place))
+	}
 }
 
 // kept: a restart changes nothing.

@@ -1,0 +1,106 @@
+package resize
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// volumeStep is the situation of a volume whose disk must grow.
+type volumeStep struct {
+	task.Grow
+	tenant string
+	made   bool
+	node   string // to ask; empty if no node has or reaches the disk
+
+	// A VM that opens a disk in Ceph while another node grows it must be told the size again.
+	instance             string
+	generation, revision uint64
+}
+
+func planVolume(r store.Reader, v cluster.Volume) (step volumeStep, due bool) {
+	step = volumeStep{Grow: task.Grow{Volume: v.ID, Storage: v.Storage, SizeMiB: v.SizeMiB}, tenant: v.Tenant, made: v.Made, revision: v.Revision}
+	if !v.Growing || v.Restoring != "" || v.State != cluster.VolumeAvailable && v.State != cluster.VolumeAttached || isCopied(r, v) {
+		return step, false
+	}
+	var i cluster.Instance
+	if v.Instance != "" {
+		i, _ = state.Instances.Get(r, v.Instance)
+	}
+	step.instance, step.generation, step.node = i.ID, i.Generation, v.Node
+	mayRun := i.Node != "" && !state.Ended(i.State)
+	switch {
+	case mayRun && !v.Made: // its start has the old size, and may yet create the disk
+		return step, false
+	case mayRun:
+		step.node = cmp.Or(v.Node, i.Node)
+	case v.Shared():
+		step.node = subject.ChooseNode(r, cluster.FeatureResize, true)
+	}
+	return step, true
+}
+
+// isCopied reports whether a copy that began before the growth still needs the disk at its old
+// size.
+func isCopied(r store.Reader, source cluster.Volume) bool {
+	for v := range state.Volumes.By(r, state.ByTenant, source.Tenant) {
+		if v.Source == source.ID && !v.Made && v.State != cluster.VolumeFailed {
+			return true
+		}
+	}
+	return false
+}
+
+// current returns the volume of a step, unless its situation has changed.
+func (s volumeStep) current(r store.Reader) (cluster.Volume, bool) {
+	v, err := state.Volumes.Get(r, s.Volume)
+	now, due := planVolume(r, v)
+	return v, err == nil && due && now == s
+}
+
+func (r resizer) grow(ctx context.Context, step volumeStep) error {
+	if _, ok := step.current(r.Store.Latest()); !ok {
+		return nil
+	}
+	explain := func(tx store.Tx, reason string) error {
+		v, ok := step.current(tx)
+		if reason = "cannot grow yet: " + reason; !ok || v.Reason == reason {
+			return nil
+		}
+		v.Reason = reason
+		return state.Volumes.Put(tx, v)
+	}
+	var failure error
+	switch {
+	case step.node != "":
+		_, failure = r.calls.Run(ctx, loop.Call{
+			Node:    step.node,
+			Request: task.Request{Key: step.Volume, Tenant: step.tenant, Grow: &step.Grow},
+			Note:    waiting(explain),
+		})
+	case step.made:
+		failure = errors.New("no connected node can reach Ceph and grow disks; see `ciao list nodes` (operator)")
+	}
+	if errors.Is(failure, cluster.ErrNotFound) && !step.made { // it will be created with its new size
+		failure = nil
+	}
+	_, err := r.Store.Update(ctx, func(tx store.Tx) error {
+		v, ok := step.current(tx)
+		switch {
+		case !ok:
+			return nil
+		case failure != nil:
+			return explain(tx, state.Clip(failure.Error()))
+		}
+		v.Growing, v.Reason = false, ""
+		return errors.Join(state.Volumes.Put(tx, v), state.PutEvent(tx, state.GrownEvent(v)))
+	})
+	return errors.Join(failure, err)
+}

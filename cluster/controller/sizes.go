@@ -1,0 +1,144 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/quota"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Sizes has the use cases that resize volumes and instances. Package resize completes them.
+type Sizes struct{ Controller *Controller }
+
+// VolumeSettings are changes of a volume. A zero field changes nothing.
+type VolumeSettings struct {
+	SizeMiB int64
+	Backup  *bool
+}
+
+// ConfigureVolume grows a volume, and includes it in backups or excludes it.
+func (s Sizes) ConfigureVolume(ctx context.Context, scope, ref string, settings VolumeSettings, match ...Tag) (cluster.Volume, error) {
+	var problems cluster.Problems
+	problems.AddIf(settings == VolumeSettings{}, "size_mib", "is required unless backup is given")
+	problems.AddIf(settings.SizeMiB < 0 || settings.SizeMiB > cluster.MaxVolumeMiB, "size_mib", "must be from 1 to %d", cluster.MaxVolumeMiB)
+	if err := problems.Err(); err != nil {
+		return cluster.Volume{}, err
+	}
+	volume, err := s.Controller.changeVolume(ctx, scope, ref, match, func(tx store.Tx, v *cluster.Volume) error {
+		if settings.Backup != nil {
+			v.NoBackup = !*settings.Backup
+		}
+		if settings.SizeMiB > v.SizeMiB {
+			v.DeclaredMiB = cmp.Or(v.DeclaredMiB, v.SizeMiB)
+		}
+		return state.GrowVolume(tx, v, cmp.Or(settings.SizeMiB, v.SizeMiB))
+	})
+	s.Controller.noteRefusal(ctx, volume.Tenant, err)
+	return volume, err
+}
+
+// ResizeInstance changes an instance's requirements; a zero amount stays. A limit that the new
+// requirement exceeds is raised to it. Until its node has answered, the instance holds both sizes.
+func (s Sizes) ResizeInstance(ctx context.Context, scope, ref string, wanted cluster.Resources, match ...Tag) (cluster.Instance, error) {
+	if wanted == (cluster.Resources{}) {
+		return cluster.Instance{}, fmt.Errorf("%w: give at least one of vcpus, memory_mib and disk_mib", cluster.ErrInvalid)
+	}
+	var tenant string
+	resized, err := s.Controller.changeInstance(ctx, scope, ref, match, func(tx store.Tx, i *cluster.Instance, _ time.Time) error {
+		tenant = i.Tenant
+		from, next := i.Spec.Requirements.Size(), *i
+		to := sizeWith(from, wanted)
+		next.Spec.Requirements = i.Spec.Requirements.WithSize(to)
+		if err := checkResizable(tx, *i, to); err != nil {
+			return err
+		}
+		if to == from {
+			if r := i.Resize; r != nil && !r.Pending() && r.Reason != "" { // the refusal was of another request
+				i.Resize = &cluster.Resize{Running: r.Running, Generation: r.Generation}
+				return state.Instances.Put(tx, *i)
+			}
+			return nil
+		}
+		if err := cmp.Or(checkSize(tx, next, from), s.checkNode(tx, *i, to)); err != nil {
+			return err
+		}
+		pending := *cmp.Or(i.Resize, &cluster.Resize{})
+		pending.From, pending.Reason = from, ""
+		next.Resize = &pending
+		*i = next
+		return state.Instances.Update(tx, next)
+	})
+	s.Controller.noteRefusal(ctx, tenant, err)
+	return resized, err
+}
+
+func sizeWith(size cluster.Size, wanted cluster.Resources) cluster.Size {
+	size.CPU, size.MemoryMiB, size.DiskMiB = cmp.Or(wanted.CPU, size.CPU), cmp.Or(wanted.MemoryMiB, size.MemoryMiB), cmp.Or(wanted.DiskMiB, size.DiskMiB)
+	if size.Limits.VCPUs != 0 {
+		size.Limits.VCPUs = max(size.Limits.VCPUs, size.CPU)
+	}
+	if size.Limits.MemoryMiB != 0 {
+		size.Limits.MemoryMiB = max(size.Limits.MemoryMiB, size.MemoryMiB)
+	}
+	return size
+}
+
+func checkResizable(r store.Reader, i cluster.Instance, to cluster.Size) error {
+	switch {
+	case i.Service != "":
+		service, _ := state.Services.Get(r, i.Service)
+		return state.Conflictf("it belongs to service %s; change the requirements in its manifest or Compose file, and apply that", service.Name)
+	case i.Job != "":
+		return state.Conflictf("it belongs to job %s; change the requirements in its manifest, and apply that", state.JobName(r, i.Job))
+	case i.Desired == cluster.WantDeleted || i.Retired:
+		return state.Conflictf("it is being deleted")
+	case to == i.Spec.Requirements.Size():
+	case i.Replacement != "" || i.Replaces != "":
+		return state.Conflictf("it is moving to another node; wait until that has finished")
+	case i.Restoring != "":
+		return state.Conflictf("it is being restored; wait until that has finished")
+	case i.Resize.Pending():
+		return state.Conflictf("it is already being resized; wait until that has finished")
+	}
+	return nil
+}
+
+// checkSize checks the new requirements of an instance by themselves.
+func checkSize(r store.Reader, i cluster.Instance, from cluster.Size) error {
+	to := i.Spec.Requirements.Resources()
+	switch {
+	case i.Spec.BootsFromVolume() && to.DiskMiB != from.DiskMiB:
+		return fmt.Errorf("%w: it boots from a volume; grow that with `ciao update volume`", cluster.ErrInvalid)
+	case i.Kind == cluster.KindVM && to.DiskMiB < from.DiskMiB:
+		return fmt.Errorf("%w: its disk has %d MiB, and disks cannot shrink", cluster.ErrInvalid, from.DiskMiB)
+	}
+	if err := i.Spec.ValidateSize(); err != nil {
+		return err
+	}
+	tenant, err := state.Tenants.Get(r, i.Tenant)
+	if err != nil {
+		return err
+	}
+	return quota.CheckResize(tenant.Quota, from.Resources, to)
+}
+
+func (s Sizes) checkNode(r store.Reader, i cluster.Instance, to cluster.Size) error {
+	node, err := state.Nodes.Get(r, i.Node)
+	switch {
+	case i.Node == "" || errors.Is(err, store.ErrNotFound):
+		return nil
+	case err != nil:
+		return err
+	case node.State == cluster.NodeMissing:
+		return state.Conflictf("its node is missing; it can be resized when the node is back")
+	case !state.NodeHas(r, i.Node, cluster.FeatureResize):
+		return state.Conflictf("its node runs a version of ciao that cannot resize instances; an operator must upgrade it first")
+	}
+	return to.CheckGrowth(i.Resources(), state.RoomBeside(s.Controller.store.Latest(), s.Controller.overcommit, node, i.ID))
+}

@@ -1,0 +1,20 @@
+package task
+
+import "github.com/ciaocloud/ciao/cluster"
+
+// Resize gives an instance another size, unless the result has a Refusal. After an error the
+// outcome is unknown. If the node does not have that generation yet, it is cluster.ErrNotFound.
+type Resize struct {
+	Instance   string       `json:"instance"`
+	Generation uint64       `json:"generation"`
+	From       cluster.Size `json:"from"`
+	To         cluster.Size `json:"to"`
+}
+
+// Grow enlarges the disk of a volume, also under a running VM. If the volume does not exist, the
+// error is cluster.ErrNotFound.
+type Grow struct {
+	Volume  string          `json:"volume"`
+	Storage cluster.Storage `json:"storage,omitempty"`
+	SizeMiB int64           `json:"size_mib"`
+}
