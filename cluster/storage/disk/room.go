@@ -55,8 +55,8 @@ func WhileRoom(ctx context.Context, directory string, write func(context.Context
 	return err
 }
 
-// CheckRoom returns ErrNoRoom unless a directory's file system has so many bytes beside the reserve,
-// and some inodes.
+// CheckRoom returns ErrNoRoom unless a directory's file system has so many bytes beside the
+// reserve, and some inodes.
 func CheckRoom(directory string, bytes int64) error {
 	var s syscall.Statfs_t
 	if syscall.Statfs(directory, &s) != nil {
