@@ -140,7 +140,7 @@ func (c *Cluster) remove(ctx context.Context, tenant string) error {
 			return err
 		}
 	}
-	if _, err := acting.DeleteInstances(ctx, client.InstanceFilter{}); err != nil {
+	if _, err := acting.Purging().DeleteInstances(ctx, client.InstanceFilter{}); err != nil {
 		return err
 	}
 	if _, err := acting.Wait(ctx, instances, client.Deleted, nil); err != nil {
@@ -161,7 +161,7 @@ func removeServices(ctx context.Context, acting *client.Client) error {
 	services, _ := acting.Services(ctx) // an older cluster has none
 	var goals []client.ServiceGoal
 	for _, s := range services {
-		if err := acting.DeleteService(ctx, s.ID); err != nil && !errors.Is(err, cluster.ErrNotFound) {
+		if err := acting.Purging().DeleteService(ctx, s.ID); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 			return err
 		}
 		goals = append(goals, client.ServiceGoal{Name: s.Name, Gone: true})

@@ -45,7 +45,7 @@ func (n *Tenant) VolumeIn(ctx context.Context, ref string, state cluster.VolumeS
 // DeleteVolumes deletes volumes and returns when their nodes have removed them.
 func (n *Tenant) DeleteVolumes(ctx context.Context, refs ...string) {
 	for _, ref := range refs {
-		n.t.Need(n.API.DeleteVolume(ctx, ref), "delete volume %s", ref)
+		n.t.Need(n.API.Purging().DeleteVolume(ctx, ref), "delete volume %s", ref)
 	}
 	n.VolumesGone(ctx, refs...)
 }

@@ -213,7 +213,7 @@ func (n *Tenant) Start(ctx context.Context, instance api.Instance) api.Instance 
 // Delete deletes instances and returns when they are gone.
 func (n *Tenant) Delete(ctx context.Context, instances ...api.Instance) {
 	for _, instance := range instances {
-		_, err := n.API.DeleteInstance(ctx, instance.ID)
+		_, err := n.API.Purging().DeleteInstance(ctx, instance.ID)
 		n.t.Need(err, "delete instance %s", instance.Name)
 	}
 	n.Await(ctx, instances, GoneTime, client.Deleted)

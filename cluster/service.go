@@ -39,6 +39,7 @@ type Service struct {
 	Address    netip.Addr `json:"address"` // virtual, IPv4
 	Awaits     Awaited    `json:"awaits,omitzero"`
 	// it is removed when its instances are gone
+	Purge    bool      `json:"purge,omitempty"` // deleting: its instances' own data is erased at once
 	Deleting bool      `json:"deleting,omitempty"`
 	Created  time.Time `json:"created"`
 }

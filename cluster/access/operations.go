@@ -100,6 +100,13 @@ var least = map[string]Level{
 
 	"configure-volume": Member,
 
+	// Deleted data
+	"list-deletions":    Viewer,
+	"get-deletion":      Viewer,
+	"delete-deletion":   Member,
+	"undelete-volume":   Member,
+	"undelete-instance": Member,
+
 	// SSH keys
 	"list-services":       Viewer,
 	"get-service":         Viewer,

@@ -57,6 +57,7 @@ type Restore struct {
 	State    cluster.CopyState    `json:"state" doc:"pending while instances stop, running, ready or failed"`
 	Reason   string               `json:"reason" doc:"why it waits or has failed"`
 	Progress cluster.CopyProgress `json:"progress,omitzero"`
+	Source   string               `json:"source" doc:"id of the snapshot, backup or deletion"`
 	From     string               `json:"from" doc:"the kind and name of its source; empty if that is gone"`
 	Taken    time.Time            `json:"taken,omitzero" doc:"the instant whose data the source has"`
 	Instance string               `json:"instance,omitempty" doc:"id of the instance that gets a root disk or VOLUME directories"`

@@ -31,6 +31,8 @@ type call struct {
 	problem *api.Problem // the body of a refusal
 	result  any          // the body of another JSON response
 
+	undos []api.Undo // for api.UndoHeader
+
 	// for the audit log
 	subject   *subject            // nil before the input is read
 	destroyed map[string][]string // names by tenant, if the operation destroys several objects
@@ -104,6 +106,9 @@ func (w *callWriter) begin(status int) {
 		return
 	}
 	w.call.status = status
+	for _, undo := range w.call.undos {
+		w.Header().Add(api.UndoHeader, undo.String())
+	}
 	// A caller must not escape the observers by hanging up.
 	ctx := context.WithoutCancel(w.call.request.Context())
 	for _, observer := range w.observers {

@@ -38,6 +38,7 @@ type listInstances struct {
 type deleteInstances struct {
 	ForTenant
 	Chosen
+	Purging
 }
 
 func (s *Server) registerInstances(to audiences) {
@@ -53,7 +54,7 @@ func (s *Server) registerInstances(to audiences) {
 	handle(s, to.oneTenant, operation("delete-instances", http.MethodDelete, "/instances", "Delete all matching instances", tag), s.deleteInstances)
 	handle(s, to.tenants, operation("list-usage", http.MethodGet, "/usage", "List the resource usage of active instances", tag), listing(cases.InstanceUsages, usageOf))
 	handleThing(s, to.tenants, operation("get-instance", http.MethodGet, "/instances/{ref}", "Show an instance", tag), finding(cases.Instance), s.instanceOf)
-	handleThing(s, to.tenants, operation("delete-instance", http.MethodDelete, "/instances/{ref}", "Delete an instance", tag), changing(cases.DeleteInstance), s.instanceOf)
+	handleThing(s, to.tenants, operation("delete-instance", http.MethodDelete, "/instances/{ref}", "Delete an instance", tag), s.deleteInstance, s.instanceOf)
 	handle(s, to.tenants, operation("list-traces", http.MethodGet, "/instances/{ref}/traces", "List traces of the latest commands to an instance, oldest first", tag), s.listTraces)
 	handleThing(s, to.tenants, action("start-instance", "/instances/{ref}/start", "Start a stopped, exited or failed instance", tag), changing(cases.StartInstance), s.instanceOf)
 	handleThing(s, to.tenants, action("stop-instance", "/instances/{ref}/stop", "Stop an instance; its name, addresses and disk are kept", tag),
@@ -140,14 +141,26 @@ func (s *Server) summary(ctx context.Context, _ *struct{ ForTenant }) (api.Summa
 	return api.Summary(counts), err
 }
 
+func (s *Server) deleteInstance(ctx context.Context, in *removal) (cluster.Instance, error) {
+	in.note(ctx)
+	i, err := controller.DeleteInstance(ctx, s.config.Controller, scopeOf(ctx), in.Ref, in.Purge, in.match()...)
+	if err == nil {
+		s.tellUndoInstances(ctx, i)
+	}
+	return i, err
+}
+
 func (s *Server) deleteInstances(ctx context.Context, in *deleteInstances) (api.Deleted, error) {
 	filter, err := s.filter(ctx, in.Chosen)
 	if err != nil {
 		return api.Deleted{}, err
 	}
+	filter.Purge = in.Purge
 	deleted, err := s.config.Controller.DeleteInstances(ctx, scopeOf(ctx), filter)
 	callOf(ctx).options = in.flags()
+	in.note(ctx)
 	callOf(ctx).destroyedInstances(deleted)
+	s.tellUndoInstances(ctx, deleted...)
 	return api.Deleted{Count: len(deleted)}, err
 }
 

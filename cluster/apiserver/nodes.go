@@ -8,6 +8,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
 type listNodes struct {
@@ -37,7 +38,9 @@ func (s *Server) registerNodes(to audiences) {
 		}, s.nodeOf)
 	handleEmpty(s, to.operators, operation("delete-node", http.MethodDelete, "/nodes/{ref}", "Delete a node that is disconnected and empty (operator)", tag),
 		func(ctx context.Context, in *changeOfCluster) error {
-			return cases.DeleteNode(ctx, in.Ref, in.match()...)
+			node, _ := cases.Node(ctx, in.Ref) // DeleteNode reports the error
+			count := s.countDeletions(state.ByNode, node.ID)
+			return tellPurged(ctx, "node", count, cases.DeleteNode(ctx, in.Ref, in.match()...))
 		})
 	handle(s, to.tenants, operation("list-cncis", http.MethodGet, "/cncis", "List the CNCIs of the tenant's subnets", "cncis"), listing(cases.CNCIs, cnciOf))
 	handle(s, to.tenants, operation("get-cnci", http.MethodGet, "/cncis/{ref}", "Show a CNCI", "cncis"), s.getCNCI)

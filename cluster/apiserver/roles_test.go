@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -39,6 +40,7 @@ var expected = map[string]string{
 		GET /usage, GET /summary, GET /history, GET /events, GET /watch, GET /workloads, GET /workloads/{},
 		GET /images, GET /images/{}, GET /volumes, GET /volumes/{}, GET /ssh-keys, GET /ssh-keys/{},
 		GET /services, GET /services/{}, GET /jobs, GET /jobs/{}, GET /secrets, GET /secrets/{},
+		GET /deletions, GET /deletions/{},
 		GET /services/{}/revisions, GET /logins, GET /logins/{},
 		GET /external-ips, GET /external-ips/{}, GET /pools, GET /pools/{}, GET /cncis, GET /cncis/{},
 		GET /tenants/{}, GET /tenants/{}/quota`,
@@ -56,6 +58,7 @@ var expected = map[string]string{
 		POST /services/{}/rollback, POST /services/{}/pause, POST /services/{}/resume,
 		POST /services/{}/revisions/{}/rollback,
 		PATCH /volumes/{}, PATCH /volumes/{}/settings, POST /instances/{}/resize,
+		DELETE /deletions/{}, POST /volumes/{}/undelete, POST /instances/{}/undelete,
 		POST /volumes/{}/attach, POST /volumes/{}/detach, POST /ssh-keys, DELETE /ssh-keys/{},
 		POST /secrets, PATCH /secrets/{}, DELETE /secrets/{}, PUT /logins/{}, DELETE /logins/{},
 		POST /external-ips, DELETE /external-ips/{}, POST /external-ips/{}/attach, POST /external-ips/{}/detach`,
@@ -315,7 +318,16 @@ func furnish(t *testing.T, a *apiservertest.API, tenant string) map[string]strin
 	a.Change(func(tx store.Tx) error {
 		return state.Logins.Add(tx, cluster.RegistryLogin{ID: login, Registry: "web", Tenant: tenant})
 	})
+	deletion := uuid.NewString()
+	a.Change(func(tx store.Tx) error {
+		v := cluster.Volume{ID: uuid.NewString(), Name: "web", Tenant: tenant, Storage: cluster.StorageCeph}
+		parts := []cluster.Part{{Role: cluster.PartVolume, Volume: v.ID}}
+		return state.Deletions.Put(tx, cluster.Deletion{
+			ID: deletion, Tenant: tenant, Subject: cluster.Subject{Volumes: []cluster.Volume{v}}, Parts: parts, Expires: time.Now().Add(time.Hour),
+		})
+	})
 	return map[string]string{
+		"deletions":    deletion,
 		"services":     service,
 		"jobs":         job,
 		"secrets":      secret,

@@ -208,6 +208,7 @@ func (s *Server) register(to audiences) {
 	s.registerImages(to)
 	s.registerVolumes(to)
 	s.registerSnapshots(to)
+	s.registerDeletions(to)
 	s.registerSSHKeys(to)
 	s.registerExternalIPs(to)
 	s.registerTenants(to)

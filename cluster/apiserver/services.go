@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -48,10 +49,7 @@ func (s *Server) registerServices(to audiences) {
 	serveReads(s, to, controller.Of(s.config.Controller, state.Services), s.serviceOf)
 	handle(s, to.tenants, operation("put-service", http.MethodPut, "/services/{ref}", "Create a service, or make it match", tag), s.putService)
 	handleEmpty(s, to.tenants, operation("delete-service", http.MethodDelete, "/services/{ref}", "Delete a service and its instances, and keep its volumes", tag),
-		func(ctx context.Context, in *changeOfTenant) error {
-			_, err := changing(service.Delete)(ctx, in)
-			return err
-		})
+		s.deleteService)
 	handleThing(s, to.tenants, action("scale-service", "/services/{ref}/scale", "Set the number of a service's instances", tag), s.scaleService, s.serviceOf)
 	handleThing(s, to.tenants, action("restart-service", "/services/{ref}/restart", "Restart a service's instances as an update does", tag), s.restartService, s.serviceOf)
 	handleThing(s, to.tenants, action("rollback-service", "/services/{ref}/rollback", "Return a service to its last good revision", tag), s.rollBackService, s.serviceOf)
@@ -107,10 +105,32 @@ func serviceApplied(result service.Result) api.Applied {
 	return applied
 }
 
+func (s *Server) deleteService(ctx context.Context, in *removal) error {
+	remove := service.Delete
+	if in.note(ctx); in.Purge {
+		remove = service.Purge
+	}
+	var members []cluster.Instance
+	row, err := s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
+		members = slices.Collect(state.Instances.By(controller.View(s.config.Controller), state.ByService, row.ID))
+		return remove(tx, row)
+	})
+	if err == nil {
+		s.tellUndoMembers(ctx, row, members)
+	}
+	return err
+}
+
 func (s *Server) scaleService(ctx context.Context, in *scaleService) (cluster.Service, error) {
-	return s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
+	var members []cluster.Instance
+	row, err := s.changeService(ctx, in.Ref, in.Matching, func(tx store.Tx, row *cluster.Service) error {
+		members = slices.Collect(state.Instances.By(controller.View(s.config.Controller), state.ByService, row.ID))
 		return service.Scale(tx, s.config.Controller.Site(), row, in.Body.Count, in.Body.Force)
 	})
+	if err == nil {
+		s.tellUndoMembers(ctx, row, members)
+	}
+	return row, err
 }
 
 func (s *Server) restartService(ctx context.Context, in *restartService) (cluster.Service, error) {

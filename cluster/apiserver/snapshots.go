@@ -107,6 +107,7 @@ func (s *Server) restoreOf(r cluster.Restore) api.Restore {
 	shown := api.Restore{
 		ID:       r.ID,
 		Tenant:   r.Tenant,
+		Source:   r.Source.ID(),
 		State:    r.State,
 		Reason:   r.Reason,
 		Progress: r.Progress,

@@ -9,6 +9,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
 type updateTenant struct {
@@ -31,7 +32,9 @@ func (s *Server) registerTenants(to audiences) {
 	handleThing(s, to.operators, operation("update-tenant", http.MethodPatch, "/tenants/{ref}", "Change a tenant (operator)", tag), s.updateTenant, tenantOf)
 	handleEmpty(s, to.operators, operation("delete-tenant", http.MethodDelete, "/tenants/{ref}", "Delete a tenant that has no instances (operator)", tag),
 		func(ctx context.Context, in *changeOfCluster) error {
-			return s.config.Controller.DeleteTenant(ctx, in.Ref, in.match()...)
+			tenant, _ := s.config.Controller.Tenant(ctx, controller.Operator, in.Ref) // DeleteTenant reports the error
+			count := s.countDeletions(state.ByTenant, tenant.ID)
+			return tellPurged(ctx, "tenant", count, s.config.Controller.DeleteTenant(ctx, in.Ref, in.match()...))
 		})
 	handleTagged(s, to.everybody, operation("get-quota", http.MethodGet, "/tenants/{ref}/quota", "Show a tenant's quotas and usage", tag), s.getQuota)
 	handleTagged(s, to.operators, operation("update-quota", http.MethodPut, "/tenants/{ref}/quota", "Change a tenant's quotas (operator)", tag), s.updateQuota)

@@ -7,6 +7,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/deletion"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 )
 
@@ -38,12 +39,22 @@ func (s *Server) registerVolumes(to audiences) {
 		"Detach a volume from a VM or a stopped instance; with a running VM, the volume is detaching until that is done", tag),
 		changing(cases.DetachVolume), s.volumeOf)
 	handleThing(s, to.tenants, operation("delete-volume", http.MethodDelete, "/volumes/{ref}", "Delete a detached volume", tag),
-		changing(cases.DeleteVolume), s.volumeOf)
+		s.deleteVolume, s.volumeOf)
 }
 
 func (s *Server) createVolume(ctx context.Context, in *creation[api.CreateVolume]) (api.Volume, error) {
 	created, err := s.config.Controller.CreateVolume(ctx, scopeOf(ctx), controller.VolumeRequest(in.Body))
 	return s.volumeOf(created), err
+}
+
+func (s *Server) deleteVolume(ctx context.Context, in *removal) (cluster.Volume, error) {
+	cases := s.config.Controller
+	in.note(ctx)
+	v, err := controller.DeleteVolume(ctx, cases, scopeOf(ctx), in.Ref, in.Purge, in.match()...)
+	if err == nil {
+		tellUndo(ctx, deletion.OfVolume(controller.View(cases), cases.Site(), v), api.Undo{Type: "volume", Name: state.VolumeName(v), How: api.UndoPlain})
+	}
+	return v, err
 }
 
 func (s *Server) updateVolume(ctx context.Context, in *updateVolume) (cluster.Volume, error) {

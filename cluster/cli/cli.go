@@ -22,6 +22,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -76,6 +77,8 @@ type session struct {
 	// rename, if set, translates each argument.
 	rename func(string) string
 
+	purge bool // see purgeFlag
+
 	shell    *shell // set for a line of `ciao shell`
 	offerIDs bool   // completion offers ids instead of names
 }
@@ -99,7 +102,7 @@ func (s *session) app(version string) *cli.App {
 		Commands: slices.Concat(
 			together("Log in to clusters, and switch between them", s.login(), s.logout(), s.contexts(), s.whoami()),
 			together("Open the web UI in your browser, or a prompt for these commands", s.web(version), s.shellCommand(version)),
-			together("Create, change and delete instances, images, volumes, tenants, …", s.create(), s.update(), s.delete()),
+			together("Create, change and delete instances, volumes, …; undo deletions", s.create(), s.update(), s.delete(), s.undelete()),
 			together("List resources, show their details, or explain placement", s.list(), s.show(), s.explain()),
 			together("Start, stop and restart instances, jobs and services", s.start(), s.stop(), s.restart()),
 			together("Apply manifests and Compose files; scale and roll back services", s.apply(), s.compose(), s.scale(), s.rollback()),
@@ -148,8 +151,15 @@ func (s *session) as(operator bool, do action) cli.ActionFunc {
 		}
 		s.names = &directory{client: c}
 		s.output.Rewrite = func(titles []string, rows [][]string) { s.names.table(ctx, titles, rows) }
+		undos := &nouns.Undos{Renewed: run.Bool("renew-anon-volumes")}
+		if c = c.OnUndo(undos.Add); s.purge {
+			c = c.Purging()
+		}
 		if err = do(ctx, c, args, terminal.StreamsOf(run)); !operator {
 			err = s.suggestAdmin(err)
+		}
+		for _, line := range undos.Sentences(s.commandLine()) {
+			tell(terminal.StreamsOf(run).Err, "%s", line)
 		}
 		return s.names.error(ctx, err, slices.Concat(args, []string{run.String("id")}))
 	}

@@ -34,7 +34,7 @@ func (m *composer) kill() *cli.Command {
 
 func (m *composer) rm() *cli.Command {
 	var force, stop, volumes bool
-	flags := append(ignoredFlags("all a"),
+	flags := append(ignoredFlags("all a"), m.purgeFlag(),
 		&cli.BoolFlag{Name: "force", Aliases: []string{"f"}, Destination: &force, Usage: "do not ask for confirmation"},
 		&cli.BoolFlag{Name: "stop", Aliases: []string{"s"}, Destination: &stop, Usage: "stop the services first"},
 		&cli.BoolFlag{Name: "volumes", Aliases: []string{"v"}, Destination: &volumes, Usage: "also delete their anonymous volumes and VOLUME data"})

@@ -51,7 +51,9 @@ func (s *session) evacuate() *cli.Command {
 				default:
 					node = obeying(ctx, c, node)
 				}
-				stay = also(stay, staying(node))
+				if stay = also(stay, staying(node)); node.DiscardData {
+					tell(streams.Err, "to undo: `ciao restore %s`, and then each tenant's `ciao undelete instance NAME --replace`", name)
+				}
 				return node, err
 			}
 			return each(ctx, c, nodes, args, (*client.Client).Node, empty, func(emptied []api.Node) error {

@@ -183,7 +183,7 @@ func (s *session) deleteInstance() *cli.Command {
 		Name: "instance", Aliases: []string{"instances"}, ArgsUsage: "[INSTANCE…]", Usage: "Delete instances and their ephemeral volumes",
 		UsageText:    "  ciao delete instance web-1 web-2 --wait\n  ciao delete instance --all --label tier=front\n  ciao delete instance --all --state failed",
 		BashComplete: s.completeAll(instances),
-		Flags:        slices.Concat(wait.flags(), []cli.Flag{allFlag}, filters),
+		Flags:        slices.Concat(wait.flags(), []cli.Flag{allFlag, s.purgeFlag()}, filters),
 		Action: func(run *cli.Context) error {
 			if err := refuseEmptyTenant(run); all && err != nil {
 				return err

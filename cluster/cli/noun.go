@@ -18,13 +18,16 @@ import (
 // The noun itself provides list, show and delete, unless they are replaced here.
 func entries() []entry {
 	return []entry{
-		{instances, verbs{"create": (*session).createInstance, "update": (*session).updateInstance, "list": (*session).listInstances, "delete": (*session).deleteInstance}},
+		{instances, verbs{"create": (*session).createInstance, "update": (*session).updateInstance,
+			"list": withDeleted("instance", (*session).listInstances), "delete": (*session).deleteInstance}},
 		{services, verbs{"create": (*session).createService, "update": (*session).updateService, "delete": (*session).deleteService}},
 		{jobs, verbs{"create": (*session).createJob, "update": (*session).updateJob, "show": (*session).showJob}},
 		{projects, nil},
 		{workloads, verbs{"create": (*session).createWorkload}},
 		{images, verbs{"create": (*session).createImage, "update": (*session).updateImage}},
-		{volumes, verbs{"create": (*session).createVolume, "update": (*session).updateVolume, "attach": (*session).attachVolume, "detach": (*session).detachVolume}},
+		{volumes, verbs{"create": (*session).createVolume, "update": (*session).updateVolume, "attach": (*session).attachVolume, "detach": (*session).detachVolume,
+			"list": withDeleted("volume", volumes.listCommand), "delete": (*session).deleteVolume}},
+		{deletions, nil},
 		{snapshots, verbs{"create": (*session).createSnapshot}},
 		{restores, nil},
 		{secrets, verbs{"create": (*session).createSecret, "update": (*session).updateSecret}},

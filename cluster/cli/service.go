@@ -75,7 +75,7 @@ func (s *session) deleteService() *cli.Command {
 		_, err := wait.until(ctx, c, streams.Err, goals)
 		return also(problem, err)
 	}))
-	command.Flags = wait.flags()
+	command.Flags = append(wait.flags(), s.purgeFlag())
 	return command
 }
 

@@ -44,6 +44,9 @@ type Client struct {
 	tenant string
 	seen   *seen // of a guarded client
 
+	purging bool
+	onUndo  func(api.Undo) // may be nil
+
 	bearer    string // a session's token or an API key
 	forwarded string // address of the browser that requests are made for
 	borrowed  bool   // another client owns the connections
@@ -187,6 +190,7 @@ func (c *Client) do(request *http.Request) (*http.Response, error) {
 	}
 	if response.StatusCode < 300 {
 		c.seen.note(response)
+		c.noteUndos(response)
 		return response, nil
 	}
 	defer response.Body.Close()
@@ -215,6 +219,9 @@ func (c *Client) request(ctx context.Context, method, path string, query url.Val
 	}
 	if c.tenant != "" {
 		query.Set("tenant", c.tenant)
+	}
+	if c.purging && method == http.MethodDelete {
+		query.Set("purge", "true")
 	}
 	target.RawQuery = query.Encode()
 	request, err := http.NewRequestWithContext(ctx, method, target.String(), reader)

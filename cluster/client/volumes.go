@@ -91,7 +91,7 @@ func (c *Client) AwaitNoVolume(ctx context.Context, ref string) error {
 	}
 }
 
-// DeleteVolumes deletes all volumes of a tenant whose instances are gone, and waits until they are
+// DeleteVolumes purges all volumes of a tenant whose instances are gone, and waits until they are
 // gone, too. One that is copied just now is refused as a conflict, and asked again.
 func (c *Client) DeleteVolumes(ctx context.Context) error {
 	for {
@@ -100,7 +100,7 @@ func (c *Client) DeleteVolumes(ctx context.Context) error {
 			return err
 		}
 		for _, v := range all {
-			if err := c.DeleteVolume(ctx, v.ID); err != nil && !errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrConflict) {
+			if err := c.Purging().DeleteVolume(ctx, v.ID); err != nil && !errors.Is(err, cluster.ErrNotFound) && !errors.Is(err, cluster.ErrConflict) {
 				return err
 			}
 		}

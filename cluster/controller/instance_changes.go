@@ -38,8 +38,14 @@ func (c *Controller) StopInstance(ctx context.Context, scope, ref string, match 
 // DeleteInstance deletes an instance. It stays in the list as deleting until its node has
 // confirmed.
 func (c *Controller) DeleteInstance(ctx context.Context, scope, ref string, match ...Tag) (cluster.Instance, error) {
+	return DeleteInstance(ctx, c, scope, ref, false, match...)
+}
+
+// DeleteInstance is [Controller.DeleteInstance]; with purge, its own data is erased at once.
+func DeleteInstance(ctx context.Context, c *Controller, scope, ref string, purge bool, match ...Tag) (cluster.Instance, error) {
 	return c.changeInstance(ctx, scope, ref, match, func(_ store.Tx, i *cluster.Instance, now time.Time) error {
 		state.WantDeleted(i, now)
+		i.Purge = i.Purge || purge
 		return nil
 	})
 }
@@ -65,7 +71,7 @@ func (c *Controller) changeInstance(ctx context.Context, scope, ref string, matc
 			return fmt.Errorf("instance %q: %w", ref, err)
 		}
 		changed = instance
-		if instance.State == before.State && instance.Desired == before.Desired && instance.Member.Restarting == before.Member.Restarting {
+		if instance.State == before.State && instance.Desired == before.Desired && instance.Member.Restarting == before.Member.Restarting && instance.Purge == before.Purge {
 			return nil
 		}
 		if before.State == cluster.Failed { // it occupies its node again
@@ -166,8 +172,9 @@ func (c *Controller) deleteSome(ctx context.Context, chunk []cluster.Instance, f
 			if err != nil || !filter.Admits(instance.State, instance.Node) {
 				continue
 			}
-			deleted = append(deleted, instance)
-			if instance.Desired == cluster.WantDeleted {
+			done := instance.Desired == cluster.WantDeleted && (instance.Purge || !filter.Purge)
+			instance.Purge = instance.Purge || filter.Purge
+			if deleted = append(deleted, instance); done {
 				continue
 			}
 			state.WantDeleted(&instance, time.Now().UTC())

@@ -70,6 +70,7 @@ type InstanceRequest struct {
 type InstanceFilter struct {
 	Page
 	catalog.Filter
+	Purge bool // DeleteInstances erases their own data at once
 }
 
 // EventFilter selects a page of events. An empty field selects all.

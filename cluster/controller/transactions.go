@@ -19,3 +19,6 @@ func (c *Controller) Transact(ctx context.Context, scope string, change func(sto
 	}
 	return err
 }
+
+// View returns the newest rows that a controller has seen, for what may be slightly out of date.
+func View(c *Controller) store.Reader { return c.store.Latest() }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/deletion"
 	"github.com/ciaocloud/ciao/cluster/controller/election"
 	"github.com/ciaocloud/ciao/cluster/controller/failover"
 	"github.com/ciaocloud/ciao/cluster/controller/job"
@@ -29,6 +30,7 @@ import (
 var loops = []loop.Func{
 	job.Run,
 	failover.Run,
+	deletion.Run,
 	replacement.Run,
 	restore.Run,
 	resize.Run,

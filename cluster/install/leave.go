@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
+	"github.com/ciaocloud/ciao/cluster/storage/trash"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -63,6 +64,16 @@ func (m Machine) Leave(ctx context.Context, force bool, save SaveBackup) (backup
 		return "", overridable(err)
 	}
 	return backup, m.dismantle(ctx, settings, !first && m.Joined(), force)
+}
+
+// Deletions returns how many deleted volumes and instances this machine still has data of. Leave
+// purges them.
+func (m Machine) Deletions() int {
+	settings, err := config.Load(m.ClusterFile())
+	if err != nil {
+		return 0
+	}
+	return trash.Count(settings.Launcher.StorageDirectory())
 }
 
 // overridable adds the remedy to a refusal.
@@ -127,6 +138,9 @@ func (m Machine) dismantle(ctx context.Context, settings config.Cluster, tell, f
 		}
 	}
 	if err := m.removeRemains(ctx, settings); err != nil {
+		return err
+	}
+	if err := trash.Remove(settings.Launcher.StorageDirectory()); err != nil { // it may be elsewhere
 		return err
 	}
 	if settings.Edge.Enabled() { // it has the edge's CA key, and may be elsewhere

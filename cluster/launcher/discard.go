@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/storage"
 )
 
 // All data that a user may have written is deleted here, through the trash.
@@ -37,11 +38,6 @@ type disposal struct {
 	Deletion string `json:"deletion,omitempty"` // id, so that a restarted launcher continues it
 }
 
-// hasOwnData reports whether an instance may have data outside its volumes and its scratch space.
-func (r *record) hasOwnData() bool {
-	return r.Kind == cluster.KindVM || r.Kind == cluster.KindContainer && r.ImageVolumes != cluster.NoImageVolumes
-}
-
 // dispose records a Delete's disposal.
 func (r *record) dispose(how payload.Disposal) {
 	if r.Disposal.Disposal = how; r.Disposal.Deletion == "" && !how.Purge {
@@ -52,9 +48,9 @@ func (r *record) dispose(how payload.Disposal) {
 // discardCarrier deletes an instance's carrier, after it has moved the instance's own data to the
 // trash.
 func (j *job) discardCarrier(ctx context.Context) error {
-	r, bin := &j.record, j.launcher.config.Trash
-	if source, able := j.driver.(driver.Relinquisher); able && bin != nil && r.Disposal.Deletion != "" && !r.Disposal.Purge && r.hasOwnData() {
-		remains, err := source.Relinquish(ctx, r.ID, r.Tenant)
+	r, config := &j.record, &j.launcher.config
+	if source, able := j.driver.(driver.Relinquisher); able && config.Trash != nil && r.Disposal.Deletion != "" && !r.Disposal.Purge {
+		remains, err := j.remains(ctx, source)
 		if err != nil {
 			return err
 		}
@@ -63,11 +59,35 @@ func (j *job) discardCarrier(ctx context.Context) error {
 			subject.Image = &r.Image.Content
 		}
 		deletion := cluster.Deletion{ID: r.Disposal.Deletion, Tenant: r.Tenant, Subject: cluster.Subject{Instance: subject}}
-		if err := bin.DiscardRemains(ctx, deletion, r.Disposal.Period(), remains, source.Annex); err != nil {
+		if err := config.Trash.DiscardRemains(ctx, deletion, r.Disposal.Period(), remains, source.Annex); err != nil {
 			return driver.Classify(err)
 		}
 	}
-	return j.driver.Delete(ctx, r.ID)
+	if err := j.driver.Delete(ctx, r.ID); err != nil || config.Restored == nil {
+		return err
+	}
+	return config.Restored.Forget(r.ID)
+}
+
+// remains lists an instance's own data. Restored data that it has yet to adopt counts instead of
+// what the carrier has in its place.
+func (j *job) remains(ctx context.Context, source driver.Relinquisher) (all []storage.Remains, err error) {
+	if j.record.Kind != cluster.KindContainer || j.record.ImageVolumes != cluster.NoImageVolumes {
+		all, err = source.Relinquish(ctx, j.record.ID, j.record.Tenant)
+	}
+	if err != nil || j.launcher.config.Restored == nil {
+		return all, err
+	}
+	waiting, err := j.launcher.config.Restored.Waiting(j.record.ID)
+	for _, data := range waiting {
+		file := storage.RemainingFile{Path: data.Place.Directory, Kind: storage.RemainingDirectory}
+		if file.Path == "" {
+			file = storage.RemainingFile{Path: data.Place.File.Path, Kind: storage.RemainingDisk}
+		}
+		all = slices.DeleteFunc(all, func(r storage.Remains) bool { return r.Role == data.Role && r.Target == data.Target })
+		all = append(all, storage.Remains{Role: data.Role, Target: data.Target, Files: []storage.RemainingFile{file}})
+	}
+	return all, err
 }
 
 // keptOf describes what the trash has of an instance; nil if nothing.

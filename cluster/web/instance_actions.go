@@ -36,7 +36,7 @@ var instanceVerbs = map[string]instanceVerb{
 	"start":   {"Start", "start-instance", "starting", "Those that are not running are started.", forEach((*client.Client).StartInstance)},
 	"stop":    {"Stop", "stop-instance", "stopping", "They keep their names, addresses and disks.", forEach((*client.Client).StopInstance)},
 	"restart": {"Restart", "stop-instance", "starting again", "Each is stopped, and then started again.", restart},
-	"delete":  {"Delete", "delete-instance", "being deleted", "Logs and all files outside volumes are deleted too. This cannot be undone.", deleteInstances},
+	"delete":  {"Delete", "delete-instance", "being deleted", "Logs and all files outside volumes are deleted too. Root disks and `VOLUME` data can be brought back for a while, with `ciao undelete instance`.", deleteInstances},
 }
 
 // changeInstances starts, stops, restarts or deletes the ticked instances, or all that match the

@@ -29,7 +29,7 @@ var volumePages = nounPages[api.Volume]{
 		return nil
 	},
 	loss: func(v api.Volume) string {
-		return "All data on this volume of " + mib(v.SizeMiB) + " will be lost. This cannot be undone."
+		return "All data on this volume of " + mib(v.SizeMiB) + " is deleted. It can be brought back for a while, with `ciao undelete volume`."
 	},
 }
 

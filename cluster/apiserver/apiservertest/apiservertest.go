@@ -95,7 +95,7 @@ func New(t testing.TB, options ...Option) *API {
 
 func (a *API) reconciler() *reconciler.Reconciler {
 	a.t.Helper()
-	made, err := reconciler.New(reconciler.Config{Store: a.db, Meter: a.meter, Address: a.Address})
+	made, err := reconciler.New(reconciler.Config{Store: a.db, Meter: a.meter, Address: a.Address, KeepDeleted: cluster.DefaultKeepDeleted})
 	must(a.t, err)
 	return made
 }
@@ -130,6 +130,7 @@ func newAPI(t testing.TB, memory *memstore.Memory, options ...Option) *API {
 	must(t, err)
 	service, err := controller.New(controller.Config{
 		Store: db, Meter: meter, Address: listener.Addr().String(), Blobs: blobs, MaxImage: 64 << 20, Authority: authority,
+		KeepDeleted: cluster.DefaultKeepDeleted,
 		Revocations: revoked, RevokedFile: filepath.Join(directory, revokedFile),
 	})
 	must(t, err)

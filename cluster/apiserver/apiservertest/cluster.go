@@ -19,11 +19,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/deletion"
 	"github.com/ciaocloud/ciao/cluster/controller/job"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/resize"
+	"github.com/ciaocloud/ciao/cluster/controller/restore"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
+	"github.com/ciaocloud/ciao/cluster/data/worker"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/simulate"
 	"github.com/ciaocloud/ciao/cluster/imagecache"
@@ -32,6 +35,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/scheduler"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/cluster/storage/trash"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
 	"github.com/ciaocloud/ciao/cluster/stream"
 	"github.com/ciaocloud/ciao/ssntp"
@@ -59,6 +63,8 @@ func NewCluster(t testing.TB, options ...Option) *API {
 	a.background(func(ctx context.Context) error { return resize.Run(ctx, env) })
 	a.background(func(ctx context.Context) error { return service.Run(ctx, env) })
 	a.background(func(ctx context.Context) error { return job.Run(ctx, env) })
+	a.background(func(ctx context.Context) error { return deletion.Run(ctx, env) })
+	a.background(func(ctx context.Context) error { return restore.Run(ctx, env) })
 	a.hub = hub
 	a.AddNode()
 	return a
@@ -132,6 +138,8 @@ func (a *API) launch(hub string) {
 	must(a.t, err)
 	volumes, err := local.Open(filepath.Join(a.t.TempDir(), "node-volumes"))
 	must(a.t, err)
+	bin, err := trash.Open(volumes, nil)
+	must(a.t, err)
 	cncis := simulate.New(simulate.NewEngine(simulate.Config{Kind: cluster.KindCNCI}))
 	machines := simulate.New(simulate.NewEngine(simulate.Config{Kind: cluster.KindVM, Failures: []simulate.Failure{
 		{Name: Clinging + "*", Step: simulate.Detach, Err: fmt.Errorf("%w: the guest does not let go of it", cluster.ErrConflict), Times: 1},
@@ -141,6 +149,8 @@ func (a *API) launch(hub string) {
 		Labels:     map[string]string{"zone": "a"},
 		Drivers:    []driver.Driver{simulate.New(simulate.NewEngine(simulate.Config{})), machines, agents{Driver: cncis, api: a, hub: hub}},
 		Statistics: 50 * time.Millisecond, Streams: streams, Images: images, Storage: volumes,
+		Trash:   bin,
+		Worker:  worker.New(worker.Config{Volumes: volumes, Trash: bin}),
 		Secrets: client.Node{Transport: transport}.Secrets,
 		Login:   client.Node{Transport: transport}.Login,
 	})

@@ -225,7 +225,7 @@ func (p planning) remove(step Step, instances iter.Seq[cluster.Instance]) {
 	switch list := service.ListSome(discarded, ", "); {
 	case list == "":
 	case p.request.Force:
-		step.Service.Notes = []string{"this data is discarded: " + list}
+		step.Service.Notes = []string{service.DiscardNote(list)}
 	default:
 		p.note(Refusal{List: RefusedPruning, Err: state.Conflictf("pruning %s %s would discard %s; use --force to allow that", step.Kind, step.Name, list)})
 	}

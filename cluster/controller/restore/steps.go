@@ -133,6 +133,7 @@ func (s *situation) succeed(tx store.Tx, warnings []string) error {
 			}
 		}),
 		s.tell(tx, cluster.Info, "Restored", "has finished."),
+		subject.Consume(tx, *r),
 		state.Restores.Put(tx, *r))
 }
 

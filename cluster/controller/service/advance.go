@@ -11,6 +11,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
@@ -189,7 +190,10 @@ func (s step) take(tx store.Tx, env loop.Env, service cluster.Service) error {
 		}
 	}
 	if i.ID == "" {
-		return refuse("create", env.Site.AdmitMember(tx, service, i, s.beyondQuota))
+		if err := env.Site.AdmitMember(tx, service, i, s.beyondQuota); err != nil {
+			return refuse("create", err)
+		}
+		return refuse("create", subject.GiveAwaited(tx, service.Tenant, state.MemberName(service, i.Number)))
 	}
 	if i.Member.HandedOver && !s.before.Member.HandedOver {
 		return refuse("replace", errors.Join(chargeShare(tx, env, service, s.before), state.Instances.Put(tx, i)))

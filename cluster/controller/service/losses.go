@@ -79,12 +79,17 @@ func ListSome(items []string, separator string) string {
 	return fmt.Sprintf("%s%sand %d more", strings.Join(items[:most], separator), separator, len(items)-most)
 }
 
+// DiscardNote tells a user who has permitted it which data outside volumes is deleted.
+func DiscardNote(list string) string {
+	return "this data is discarded: " + list + "; `ciao undelete instance NAME` brings back what its node keeps"
+}
+
 // discardOf returns the loss for deleting data outside volumes.
 func (r *roster) discardOf(data []string) loss {
 	list := ListSome(data, ", ")
 	return loss{
 		cause:   cluster.CauseLocalData,
-		refusal: fmt.Sprintf("this data would be lost: %s; %s, or use --force to discard it", list, r.wayToKeepData()),
-		note:    "this data is discarded: " + list,
+		refusal: fmt.Sprintf("this data would be deleted: %s; %s, or use --force to discard it", list, r.wayToKeepData()),
+		note:    DiscardNote(list),
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // This file has the rule for edits of mounts: a path that shows data keeps showing that data,
-// unless the request has Force. docs/use/data.md states it for users.
+// unless the request has Force. docs/use/mounts.md states it for users.
 
 // mount is an entry of a workload, as one instance gets it.
 type mount struct {

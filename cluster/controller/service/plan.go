@@ -164,6 +164,7 @@ func (p *planner) retire(m *member) {
 	}
 	m.Retired, m.Desired, m.Member.Restarting = true, cluster.WantStopped, false
 	if state.Ended(m.State) {
+		m.Purge = m.Purge || p.service.Purge
 		state.WantDeleted(&m.Instance, p.s.now)
 	}
 }

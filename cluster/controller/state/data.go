@@ -50,6 +50,7 @@ var Deletions = own(Noun[cluster.Deletion]{
 	Disown:  Purged,
 	Indexes: []store.Index[cluster.Deletion]{
 		index(ByNode, func(d cluster.Deletion) string { return d.Node }),
+		index(ByAwaited, awaitedName),
 		subjectIndex(func(d cluster.Deletion) cluster.Subject { return d.Subject }),
 	},
 })

@@ -31,3 +31,13 @@ func deletionMeta(d cluster.Deletion) Meta {
 	}
 	return Meta{ID: d.ID, Tenant: d.Tenant}
 }
+
+// ByAwaited indexes the deletions that wait for an instance of a service, by TENANT/NAME.
+const ByAwaited = "awaited"
+
+func awaitedName(d cluster.Deletion) string {
+	if !d.Awaited {
+		return ""
+	}
+	return d.Tenant + "/" + d.Subject.Instance.Name
+}

@@ -64,6 +64,9 @@ func (c Copy) addVolume(tx store.Tx, site state.Site, part cluster.Part, options
 	}
 	for _, old := range c.Subject.Volumes {
 		if old.ID == part.Volume && c.Source.Deletion != "" && old.Name == v.Name {
+			if !state.Volumes.Has(tx, old.ID) { // instances and workloads may name it by its id
+				v.ID, v.Token = old.ID, state.NextToken(old)
+			}
 			v.Service, v.Project, v.Owner, v.Directory, v.Folder = old.Service, old.Project, old.Owner, old.Directory, old.Folder
 			v.LastTarget, v.LastMounts, v.NoBackup = old.LastTarget, old.LastMounts, old.NoBackup
 		}

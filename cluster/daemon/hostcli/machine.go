@@ -137,7 +137,11 @@ func (Commands) Leave() *cli.Command {
 		Name: "leave", Usage: "Move everything off this machine, and remove ciao's daemons and files from it", UsageText: "  sudo ciao leave",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "force", Destination: &force, Usage: "delete local volumes, disks and images; leave even an unreachable cluster"}, rootFlag(&machine)},
 		Action: host.OnThisMachine(func(run *cli.Context) error {
+			deletions := machine.Deletions()
 			backup, err := machine.Leave(run.Context, force, saveBackup)
+			if err == nil && deletions > 0 {
+				fmt.Fprintf(run.App.ErrWriter, "The deleted data that this machine still had is purged (deletions: %d).\n", deletions)
+			}
 			switch {
 			case err != nil:
 			case backup != "":

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +44,8 @@ type stagedPart struct {
 	cluster.Part
 	// of its directory, which has another one after an exchange; zero in Ceph
 	Inode uint64 `json:"inode,omitempty"`
+	// its directory, if that is in the trash and not in the staging area
+	From string `json:"from,omitempty"`
 }
 
 func (j job) restore(ctx context.Context, request task.Restore) (task.Result, error) {
@@ -54,6 +57,7 @@ func (j job) restore(ctx context.Context, request task.Restore) (task.Result, er
 	if err != nil {
 		return task.Result{}, err
 	}
+	defer j.Trash.Hold(request.Source.Deletion)()
 	record, err := statefile.ReadJSON[journal](done)
 	if errors.Is(err, fs.ErrNotExist) {
 		record, err = j.stageAndCommit(ctx, request, staging, done)
@@ -141,7 +145,7 @@ func (j job) stage(ctx context.Context, request task.Restore, staging string) (j
 			j.report(cluster.CopyProgress{Step: "restoring", Done: done + min(p.Done, part.Bytes), Total: total})
 		}
 		one.report(cluster.CopyProgress{})
-		if record.Parts[n].Inode, err = one.stagePart(ctx, request, part.Part, filepath.Join(staging, strconv.Itoa(n))); err != nil {
+		if err := one.stagePart(ctx, request, &record.Parts[n], filepath.Join(staging, strconv.Itoa(n))); err != nil {
 			return record, err
 		}
 		done += part.Bytes
@@ -200,17 +204,23 @@ func ownerOf(ctx context.Context, held []driver.Held, instance string) (owningDr
 	return nil, false
 }
 
-func (j job) stagePart(ctx context.Context, request task.Restore, part cluster.Part, directory string) (inode uint64, err error) {
+func (j job) stagePart(ctx context.Context, request task.Restore, staged *stagedPart, directory string) (err error) {
+	part := staged.Part
 	inCeph := part.Storage == cluster.StorageCeph
 	if inCeph && request.Source.Snapshot != "" {
-		return 0, j.stageCeph(ctx, request.ID, part, storage.File{})
+		return j.stageCeph(ctx, request.ID, part, storage.File{})
 	}
 	if err := os.Mkdir(directory, 0o711); err != nil {
-		return 0, cluster.DiskFull(directory, err)
+		return cluster.DiskFull(directory, err)
 	}
 	switch {
 	case request.Source.Snapshot != "":
 		err = j.fetchSnapshot(ctx, request.Source.Snapshot, part, directory)
+	case request.Source.Deletion != "":
+		var from string
+		if from, err = j.fetchDeletion(ctx, request.Source.Deletion, part, directory); err == nil && from != directory {
+			staged.From, directory = from, from
+		}
 	case request.Repository != nil:
 		err = j.fetchBackup(ctx, *request.Repository, part, directory)
 	default:
@@ -219,15 +229,16 @@ func (j job) stagePart(ctx context.Context, request task.Restore, part cluster.P
 	file := local.PlaceIn(directory, part.Content).File
 	switch {
 	case err != nil:
-		return 0, err
+		return err
 	case inCeph:
-		return 0, errors.Join(j.stageCeph(ctx, request.ID, part, file), os.RemoveAll(directory))
+		return errors.Join(j.stageCeph(ctx, request.ID, part, file), os.RemoveAll(directory))
 	case part.Content == cluster.ContentDisk && part.Role != cluster.PartVariables:
 		if err := disk.Grow(ctx, file.Path, part.SizeMiB<<20); err != nil {
-			return 0, err
+			return err
 		}
 	}
-	return inodeOf(directory)
+	staged.Inode, err = inodeOf(directory)
+	return err
 }
 
 func inodeOf(name string) (uint64, error) {
@@ -257,7 +268,7 @@ func (j job) commit(ctx context.Context, id string, record journal, staging, don
 // commitLocal moves the local parts that are still staged.
 func (w *Worker) commitLocal(record journal, staging string) error {
 	for n, part := range record.Parts {
-		directory := filepath.Join(staging, strconv.Itoa(n))
+		directory := cmp.Or(part.From, filepath.Join(staging, strconv.Itoa(n)))
 		inode, err := inodeOf(directory)
 		switch {
 		case errors.Is(err, fs.ErrNotExist), err == nil && inode != part.Inode:

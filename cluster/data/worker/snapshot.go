@@ -138,14 +138,19 @@ func (j job) fetchSnapshot(ctx context.Context, snapshot string, part cluster.Pa
 	if err != nil {
 		return err
 	}
-	from, to := local.PlaceIn(filepath.Join(kept, part.ID), part.Content), local.PlaceIn(directory, part.Content)
-	progress := cluster.CopyProgress{Step: "copying the snapshot"}
+	return j.copyPart(ctx, filepath.Join(kept, part.ID), directory, result.Parts[at])
+}
+
+// copyPart copies between two directories with the layout of a volume.
+func (j job) copyPart(ctx context.Context, source, directory string, part cluster.Part) error {
+	from, to := local.PlaceIn(source, part.Content), local.PlaceIn(directory, part.Content)
+	progress := cluster.CopyProgress{Step: "copying"}
 	if part.Content == cluster.ContentDisk {
 		j.report(progress)
 		j.Trash.MakeRoom(ctx, directory, disk.Room(from.File.Path, to.File.Path))
 		return disk.WhileRoom(ctx, directory, func(ctx context.Context) error { return disk.Copy(ctx, from.File, to.File.Path) })
 	}
-	progress.Total = result.Parts[at].Bytes
-	_, err = precopy.Clone(ctx, from.Directory, to.Directory, j.copyOptions(ctx, directory, &progress))
+	progress.Total = part.Bytes
+	_, err := precopy.Clone(ctx, from.Directory, to.Directory, j.copyOptions(ctx, directory, &progress))
 	return noRoom(err)
 }

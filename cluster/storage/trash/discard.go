@@ -135,11 +135,13 @@ func moveInto(part string, files []storage.RemainingFile) error {
 	if err := os.MkdirAll(part, 0o711); err != nil {
 		return err
 	}
+	for _, whole := range []storage.RemainingKind{storage.RemainingDirectory, storage.RemainingDisk} {
+		if _, err := os.Lstat(filepath.Join(part, string(whole))); err == nil {
+			return nil // before a crash; these files are what it was about to replace
+		}
+	}
 	for _, file := range files {
 		to := filepath.Join(part, string(file.Kind))
-		if _, err := os.Lstat(to); err == nil {
-			continue
-		}
 		if err := os.Rename(file.Path, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -18,6 +18,8 @@ import (
 const (
 	// checkEvery is the interval between checks of the free space, while the trash has entries.
 	checkEvery = 500 * time.Millisecond
+	// shutdownWait bounds how long Run waits at its end for files that are being erased.
+	shutdownWait = 2 * time.Second
 	// lateness lets the controller expire an entry first, and a last-minute undelete finish.
 	lateness = 10 * time.Minute
 	// The trash leaves a tenth of a disk free, or maxReserve if that is less.
@@ -47,6 +49,11 @@ func (t *Trash) Run(ctx context.Context, evicted func()) {
 		case <-t.wake:
 		case <-next:
 		}
+	}
+	select {
+	case t.sweeping <- struct{}{}:
+		<-t.sweeping
+	case <-time.After(shutdownWait): // the next launcher continues
 	}
 }
 

@@ -57,6 +57,7 @@ type entry struct {
 }
 
 const (
+	area          = "trash"
 	evictedSuffix = ".evicted"
 	goneSuffix    = ".gone"
 	recordFile    = "deletion.json"
@@ -91,7 +92,7 @@ func parseEntry(name string) (*entry, bool) {
 
 // Open returns the trash of a node's volumes. Nothing is erased until Run or MakeRoom is called.
 func Open(volumes *local.Driver, logger *slog.Logger) (*Trash, error) {
-	directory, err := volumes.Area("trash")
+	directory, err := volumes.Area(area)
 	if err == nil {
 		err = os.Chmod(directory, 0o700)
 	}
@@ -179,24 +180,33 @@ func (t *Trash) Evicted() (ids []string) {
 	return ids
 }
 
-// Hold keeps a deletion from being evicted or expiring until release is called. part returns the
-// directory of one of its parts, which the caller may rename. ErrNotFound: it has been erased.
-func (t *Trash) Hold(id string) (part func(id string) (string, error), release func(), err error) {
+// Hold keeps a deletion, if the trash has it, from being evicted or expiring until release is called.
+func (t *Trash) Hold(id string) (release func()) {
+	if t == nil {
+		return func() {}
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	e := t.entries[id]
-	if e == nil || e.evicted {
-		return nil, nil, fmt.Errorf("%w: its node no longer has the deleted data; a node erases it early when its disk is short of space", cluster.ErrNotFound)
-	}
+	e := cmp.Or(t.entries[id], new(entry))
 	e.holds++
-	directory := t.path(e)
-	part = func(id string) (string, error) {
-		if id != VolumePart && !isPart(id) {
-			return "", fmt.Errorf("%w: %q is not a part of a deletion", cluster.ErrInvalid, id)
-		}
-		return resolve(filepath.Join(directory, id)), nil
+	return func() { t.release(e) }
+}
+
+// Part returns the directory of a held deletion's part, and whether that is on another file system
+// than the volumes. The caller may rename it. ErrNotFound: the deletion has been erased.
+func (t *Trash) Part(deletion, id string) (directory string, elsewhere bool, err error) {
+	if id != VolumePart && !isPart(id) {
+		return "", false, fmt.Errorf("%w: %.64q is not a part of a deletion", cluster.ErrInvalid, id)
 	}
-	return part, func() { t.release(e) }, nil
+	if t != nil {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if e := t.entries[deletion]; e != nil && !e.evicted {
+			path := filepath.Join(t.path(e), id)
+			return resolve(path), resolve(path) != path, nil
+		}
+	}
+	return "", false, fmt.Errorf("%w: its node no longer has the deleted data; a node erases it early when its disk is short of space", cluster.ErrNotFound)
 }
 
 func (t *Trash) release(e *entry) {
@@ -257,3 +267,18 @@ func (t *Trash) condemn(directory, name string) error {
 	}
 	return err
 }
+
+// Count returns how many deletions the trash in a directory of volumes has.
+func Count(volumes string) (count int) {
+	found, _ := os.ReadDir(filepath.Join(volumes, "."+area)) // a missing one is empty
+	for _, one := range found {
+		if e, ok := parseEntry(one.Name()); ok && !e.evicted {
+			count++
+		}
+	}
+	return count
+}
+
+// Remove erases the trash in a directory of volumes, whose launcher has ended for good. Drivers
+// remove their annexes.
+func Remove(volumes string) error { return os.RemoveAll(filepath.Join(volumes, "."+area)) }

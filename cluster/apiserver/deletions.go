@@ -1,0 +1,157 @@
+package apiserver
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/deletion"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Purging is the part of an input that deletes data.
+type Purging struct {
+	Purge bool `query:"purge" doc:"erase the data at once; otherwise it is kept for a while, and can be undeleted"`
+}
+
+// removal is the input that deletes a resource with its data.
+type removal struct {
+	ForTenant
+	Named
+	Matching
+	Purging
+}
+
+type undelete struct {
+	ForTenant
+	Named
+	Body *api.Undelete
+}
+
+func (s *Server) registerDeletions(to audiences) {
+	const tag = "deletions"
+	cases := controller.Of(s.config.Controller, state.Deletions)
+	serveReads(s, to, cases, deletionOf)
+	handleEmpty(s, to.tenants, operation("delete-deletion", http.MethodDelete, "/deletions/{ref}", "Erase deleted data now", tag),
+		func(ctx context.Context, in *changeOfTenant) error {
+			_, err := cases.Change(ctx, scopeOf(ctx), in.Ref, in.match(), deletion.Purge)
+			return err
+		})
+	for _, noun := range []string{"volume", "instance"} {
+		summary := "Bring back the newest deleted " + noun + " with this name or id, or the deletion with this id"
+		handle(s, to.oneTenant, action("undelete-"+noun, "/"+noun+"s/{ref}/undelete", summary, tag),
+			func(ctx context.Context, in *undelete) (api.Undeleted, error) { return s.undelete(ctx, noun, in) })
+	}
+}
+
+func (s *Server) undelete(ctx context.Context, noun string, in *undelete) (api.Undeleted, error) {
+	cases, tenant, body := s.config.Controller, scopeOf(ctx), cmp.Or(in.Body, &api.Undelete{})
+	transact := func(ctx context.Context, change func(store.Tx) error) error {
+		return cases.Transact(ctx, tenant, change)
+	}
+	result, err := deletion.Undelete(ctx, transact, cases.Site(), deletion.Request{Tenant: tenant, Noun: noun, Ref: in.Ref, As: body.As, Replace: body.Replace})
+	if body.Replace {
+		callOf(ctx).options = "--replace"
+	}
+	return api.Undeleted{
+		ID:        result.ID,
+		Name:      result.Name,
+		Tenant:    tenant,
+		Deletion:  deletionOf(result.Deletion),
+		Restore:   result.Restore.ID,
+		Replacing: result.Replacing,
+		Warnings:  result.Restore.Warnings,
+	}, err
+}
+
+func deletionOf(d cluster.Deletion) api.Deletion {
+	shown := api.Deletion{ID: d.ID, Tenant: d.Tenant, Awaited: d.Awaited, SizeMiB: deletion.SizeMiB(d), Node: d.Node, Deleted: d.Deleted, Expires: d.Expires}
+	shown.Type, shown.Original, shown.Name = d.Subject.Identify()
+	shown.Data = each(d.Parts, func(p cluster.Part) string {
+		if p.Role == cluster.PartVolume {
+			return string(p.Content)
+		}
+		return cmp.Or(p.Target, string(p.Role))
+	})
+	if i := d.Subject.Instance; i != nil {
+		shown.Member, shown.Project = i.Service != "", i.Labels[cluster.ComposeProjectLabel]
+	} else if len(d.Subject.Volumes) > 0 {
+		shown.Project = d.Subject.Volumes[0].Owner
+	}
+	return shown
+}
+
+// note records the flag in the audit log.
+func (p Purging) note(ctx context.Context) {
+	if c := callOf(ctx); p.Purge && c.options == "" {
+		c.options = "--purge"
+	} else if p.Purge {
+		c.options += " --purge"
+	}
+}
+
+// maxUndos bounds the values of api.UndoHeader in a response.
+const maxUndos = 20
+
+// tellUndo tells the caller how to get back data that it has deleted.
+func tellUndo(ctx context.Context, outlook deletion.Outlook, undo api.Undo) {
+	c := callOf(ctx)
+	if outlook == deletion.TooOld {
+		undo.How = api.UndoUnsupported
+	}
+	if len(c.undos) >= maxUndos {
+		undo.Name = "*"
+	}
+	if outlook != deletion.Nothing && !slices.Contains(c.undos, undo) {
+		c.undos = append(c.undos, undo)
+	}
+}
+
+func (s *Server) tellUndoInstances(ctx context.Context, deleted ...cluster.Instance) {
+	view := controller.View(s.config.Controller)
+	for _, i := range deleted {
+		undo := api.Undo{Type: "instance", Name: i.Name, How: api.UndoPlain}
+		outlook := deletion.OfInstance(view, s.config.Controller.Site(), i)
+		if outlook == deletion.Nothing {
+			continue
+		}
+		if service, err := state.Services.Get(view, i.Service); err == nil && !service.Deleting && slices.Contains(service.Numbers, i.Number) {
+			undo.How = api.UndoReplace
+		}
+		tellUndo(ctx, outlook, undo)
+	}
+}
+
+// tellUndoMembers is for the instances that a deleted or scaled service gives up.
+func (s *Server) tellUndoMembers(ctx context.Context, service cluster.Service, members []cluster.Instance) {
+	for _, i := range members {
+		if !service.Purge && (service.Deleting || !i.Member.Kept && !slices.Contains(service.Numbers, i.Number)) {
+			s.tellUndoInstances(ctx, i)
+		}
+	}
+}
+
+// tellPurged says how many deletions have gone with a tenant or a node, unless deleting that has
+// failed with err, which it returns.
+func tellPurged(ctx context.Context, noun string, count int, err error) error {
+	if count > 0 && err == nil {
+		tellUndo(ctx, deletion.Kept, api.Undo{Type: noun, Name: strconv.Itoa(count), How: api.UndoPurged})
+	}
+	return err
+}
+
+// countDeletions counts the deletions of a tenant or on a node.
+func (s *Server) countDeletions(index, id string) (count int) {
+	for d := range state.Deletions.By(controller.View(s.config.Controller), index, id) {
+		if !d.Purging {
+			count++
+		}
+	}
+	return count
+}

@@ -1,0 +1,134 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+var deletions = noun[api.Deletion]{
+	Noun:        nouns.Deletions,
+	example:     "data",
+	listUsage:   "List deleted data that can be undeleted",
+	removeUsage: "Erase deleted data now",
+}
+
+// purgeFlag is read when the command connects.
+func (s *session) purgeFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "purge", Destination: &s.purge, Usage: "erase the data at once, so that it cannot be undeleted"}
+}
+
+func (s *session) deleteVolume() *cli.Command {
+	command := volumes.deleteCommand(s)
+	command.Flags = append(command.Flags, s.purgeFlag())
+	return command
+}
+
+// deletedOf lists the deletions of volumes or instances.
+func deletedOf(word string) noun[api.Deletion] {
+	n := deletions
+	n.List = func(c *client.Client, ctx context.Context) ([]api.Deletion, error) {
+		all, err := c.Deletions(ctx)
+		return slices.DeleteFunc(all, func(d api.Deletion) bool { return d.Type != word }), err
+	}
+	return n
+}
+
+// withDeleted adds --deleted to the command that lists volumes or instances.
+func withDeleted(word string, command func(*session) *cli.Command) func(*session) *cli.Command {
+	return func(s *session) *cli.Command {
+		list := command(s)
+		list.Flags = append(list.Flags, &cli.BoolFlag{Name: "deleted", Usage: "list the deleted ones that can be undeleted"})
+		present := list.Action
+		list.Action = func(run *cli.Context) error {
+			if !run.Bool("deleted") {
+				return present(run)
+			}
+			if run.Args().Present() || slices.ContainsFunc([]string{"state", "node", "label", "watch"}, run.IsSet) {
+				return terminal.Usage("with --deleted, select by --search only; `ciao list deletions` can --watch")
+			}
+			n, query := deletedOf(word), client.Query{Search: run.String("search"), Sort: run.String("sort"), Limit: run.Int("limit"), Offset: run.Int("offset")}
+			return s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
+				items, err := n.List(c, ctx)
+				if err == nil {
+					items, _, err = n.Select(ctx, c, items, query)
+				}
+				if err != nil {
+					return err
+				}
+				return terminal.List(streams.Out, s.output, items, n.withTenant(n.ListColumns(), items))
+			})(run)
+		}
+		return list
+	}
+}
+
+func (s *session) undelete() *cli.Command {
+	return &cli.Command{
+		Name: "undelete", Usage: "Bring back deleted volumes and instances with their data",
+		UsageText:   "  ciao undelete volume data\n  ciao undelete instance db --as db-old",
+		Subcommands: []*cli.Command{undeleteCommand(s, volumes), undeleteCommand(s, instances)},
+	}
+}
+
+func undeleteCommand[T any](s *session, n noun[T]) *cli.Command {
+	var request api.Undelete
+	word := n.Singular()
+	return s.output.For(&cli.Command{
+		Name: word, Aliases: []string{n.Plural}, ArgsUsage: strings.ToUpper(word) + "…", Usage: "Bring back deleted " + n.Plural + " with their data",
+		UsageText:    "  ciao undelete " + word + " " + n.example,
+		Description:  "It takes the newest deletion of each name, or an id from `ciao list " + n.Plural + " --deleted`,\nand returns when the data is back.",
+		BashComplete: s.completeAll(deletedOf(word)),
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "as", Destination: &request.As, Action: terminal.NotEmpty("as"), Usage: "give it this `NAME`"},
+			&cli.BoolFlag{Name: "replace", Destination: &request.Replace, Usage: "take the place of the one that has its name now"},
+		},
+		Action: s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+			if request.As != "" && len(args) > 1 {
+				return terminal.Usage("--as needs a single %s", word)
+			}
+			var back []T
+			_, problem := found(ctx, c, deletedOf(word), args, func(c *client.Client, ctx context.Context, ref string) (api.Undeleted, error) {
+				result, err := c.UndeleteAndWait(ctx, word, ref, request)
+				for _, warning := range result.Warnings {
+					notes(streams.Err)(warning)
+				}
+				if err != nil || result.ID == "" {
+					return result, err
+				}
+				item, err := n.Get(c, ctx, result.ID)
+				if err == nil {
+					back = append(back, item)
+				}
+				return result, err
+			})
+			if len(back) == 0 && problem != nil {
+				return problem
+			}
+			return also(terminal.List(streams.Out, s.output, back, n.ListColumns()), problem)
+		}),
+	})
+}
+
+// commandLine is the start of a command for the same cluster and tenant as the present one.
+func (s *session) commandLine() string {
+	words := []string{"ciao"}
+	for _, flag := range [][2]string{
+		{"--context", s.config.Context}, {"--controller", s.config.Controller}, {"--cert", s.config.Certificate}, {"--ca-cert", s.config.CA}, {"--tenant", s.config.Tenant},
+	} {
+		if flag[1] != "" {
+			words = append(words, flag[0], flag[1])
+		}
+	}
+	if s.config.Admin {
+		words = append(words, "--admin")
+	}
+	return nouns.Quoted(words)
+}

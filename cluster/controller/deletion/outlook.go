@@ -1,0 +1,47 @@
+package deletion
+
+import (
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Outlook is what will become of the data of a volume or instance that is being deleted.
+type Outlook int
+
+// Outlooks.
+const (
+	Nothing Outlook = iota // it has no data, or that is purged
+	Kept
+	TooOld // its node cannot keep it
+)
+
+// OfInstance predicts what becomes of an instance's own data.
+func OfInstance(r store.Reader, site state.Site, i cluster.Instance) Outlook {
+	hasData := i.ImageVolumes.Exist() || i.Kind == cluster.KindVM && i.Bound && !i.Spec.BootsFromVolume()
+	return outlook(r, i.Node, hasData && state.KeepsOwnData(i, site.KeepDeleted))
+}
+
+// OfVolume predicts what becomes of a volume's data.
+func OfVolume(r store.Reader, site state.Site, v cluster.Volume) Outlook {
+	wanted := v.Made && state.KeepsVolume(v, site.KeepDeleted)
+	if wanted && v.Shared() {
+		return Kept
+	}
+	return outlook(r, v.Node, wanted)
+}
+
+func outlook(r store.Reader, node string, wanted bool) Outlook {
+	if !wanted {
+		return Nothing
+	}
+	switch n, err := state.Nodes.Get(r, node); {
+	case err != nil:
+		return Nothing
+	case !slices.Contains(n.Features, cluster.FeatureUndelete):
+		return TooOld
+	}
+	return Kept
+}

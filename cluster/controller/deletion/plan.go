@@ -1,0 +1,133 @@
+package deletion
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// step purges a deletion, or removes its row.
+type step struct {
+	id     string
+	forget bool   // nobody needs to be told to erase it
+	why    string // it ends before it expires; for an event
+}
+
+type decision struct {
+	steps   []step
+	erasing map[string]bool // connected nodes that have purged deletions, and inCeph
+	due     time.Time
+}
+
+// plan decides what the deletions need. It only reads.
+func plan(r store.Reader, now time.Time) decision {
+	p := decision{erasing: map[string]bool{}}
+	kept, ceph := map[string][]cluster.Deletion{}, ""
+	if state.Deletions.Len(r) > 0 {
+		ceph = cephNode(r)
+	}
+	for d := range state.Deletions.All(r) {
+		node, unknown := state.Nodes.Get(r, d.Node)
+		away, expired := d.Node != inCeph && node.State == cluster.NodeMissing, !now.Before(d.Expires)
+		switch {
+		case d.Node != inCeph && unknown != nil:
+			p.steps = append(p.steps, step{id: d.ID, forget: true, why: "its node has been removed"})
+		case away && expired: // the node erases it by itself
+			p.steps = append(p.steps, step{id: d.ID, forget: true})
+		case d.Purging && !away && (d.Node != inCeph || ceph != ""):
+			p.erasing[d.Node] = true
+		case d.Purging:
+		case beingUndone(r, d):
+			p.remind(now.Add(time.Minute))
+		case expired:
+			p.steps = append(p.steps, step{id: d.ID})
+		default:
+			kept[d.Tenant] = append(kept[d.Tenant], d)
+		}
+		if !expired {
+			p.remind(d.Expires)
+		}
+	}
+	for tenant, all := range kept {
+		p.steps = append(p.steps, excess(r, tenant, all)...)
+	}
+	return p
+}
+
+func (p *decision) remind(at time.Time) {
+	if p.due.IsZero() || at.Before(p.due) {
+		p.due = at
+	}
+}
+
+// excess purges a tenant's oldest deletions until the rest is within its bounds: the number and size
+// of their rows, and for their data as much again as its quota of disk. The newest one always stays.
+func excess(r store.Reader, id string, all []cluster.Deletion) (steps []step) {
+	tenant, _ := state.Tenants.Get(r, id)
+	limits := map[string]cluster.Limit{}
+	for _, a := range state.Allowances(r, id) {
+		limits[a.Name] = a.Limit
+	}
+	slices.SortFunc(all, newestFirst)
+	held, dataMiB := state.Deletions.Held(r, id), int64(0)
+	for _, d := range all {
+		dataMiB += SizeMiB(d)
+	}
+	for _, d := range slices.Backward(all[1:]) {
+		why := "the tenant's deleted data exceeds its quota disk_mib"
+		switch {
+		case !limits["stored_deletions"].Allows(held.Rows):
+			why = "the tenant has reached its quota stored_deletions"
+		case !limits["stored_deletions_mib"].Allows((held.Bytes + 1<<20 - 1) >> 20):
+			why = "the tenant has reached its quota stored_deletions_mib"
+		case tenant.Quota.DiskMiB.Allows(dataMiB):
+			return steps
+		}
+		row, _ := json.Marshal(d) // it was read from JSON
+		held.Rows, held.Bytes, dataMiB = held.Rows-1, held.Bytes-int64(len(row)), dataMiB-SizeMiB(d)
+		steps = append(steps, step{id: d.ID, why: why})
+	}
+	return steps
+}
+
+func newestFirst(a, b cluster.Deletion) int {
+	return cmp.Or(b.Deleted.Compare(a.Deleted), cmp.Compare(a.ID, b.ID))
+}
+
+// SizeMiB is what a deletion's data counted against the quota.
+func SizeMiB(d cluster.Deletion) (size int64) {
+	for _, p := range d.Parts {
+		size += p.SizeMiB
+	}
+	return size
+}
+
+// beingUndone reports whether a deletion is being restored. A failed restore does not count.
+func beingUndone(r store.Reader, d cluster.Deletion) bool {
+	for restore := range state.Restores.By(r, state.BySource, d.ID) {
+		if restore.State != cluster.CopyFailed {
+			return true
+		}
+	}
+	return false
+}
+
+// cephNode returns a connected node that can erase images in Ceph; empty if there is none.
+func cephNode(r store.Reader) string {
+	for n := range state.Nodes.All(r) {
+		if n.State != cluster.NodeMissing && n.Reaches(cluster.StorageCeph) && slices.Contains(n.Features, cluster.FeatureUndelete) {
+			return n.ID
+		}
+	}
+	return ""
+}
+
+func title(d cluster.Deletion) string {
+	noun, id, name := d.Subject.Identify()
+	return noun + " " + cmp.Or(name, id)
+}

@@ -1,0 +1,208 @@
+package deletion
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+type world struct {
+	*testing.T
+	db     *store.DB
+	tenant cluster.Tenant
+	now    time.Time
+}
+
+func newWorld(t *testing.T) *world {
+	db, err := memstore.New().Open(context.Background(), state.Schema(), nil)
+	require.NoError(t, err)
+	t.Cleanup(func() { db.Close() })
+	w := &world{t, db, cluster.Tenant{ID: uuid.NewString(), Name: "blue", SubnetBits: cluster.DefaultSubnetBits, Quota: cluster.NoQuota()}, time.Now()}
+	w.change(func(tx store.Tx) error {
+		here := cluster.Node{ID: "here", State: cluster.NodeReady, Features: cluster.Features(), Storages: []cluster.Storage{cluster.StorageCeph}}
+		return errors.Join(state.Tenants.Put(tx, w.tenant), state.Usages.Put(tx, state.UsageRow{Tenant: w.tenant.ID}),
+			state.ClaimName(tx, state.TenantClaim("blue"), w.tenant.ID, "tenant", "blue"),
+			state.Nodes.Put(tx, here), state.Nodes.Put(tx, cluster.Node{ID: "away", State: cluster.NodeMissing}))
+	})
+	return w
+}
+
+func (w *world) change(change func(store.Tx) error) {
+	w.Helper()
+	require.NoError(w, w.transact(w.Context(), change))
+}
+
+func (w *world) transact(ctx context.Context, change func(store.Tx) error) error {
+	_, err := w.db.Update(ctx, change)
+	return err
+}
+
+// deleted records a volume of 10 MiB that was deleted some hours ago, and is kept for 24.
+func (w *world) deleted(name, node string, hours time.Duration) cluster.Deletion {
+	v := cluster.Volume{ID: uuid.NewString(), Name: name, Tenant: w.tenant.ID, SizeMiB: 10, Content: cluster.ContentDisk, Made: true, Owner: "shop"}
+	if node == inCeph {
+		v.Storage = cluster.StorageCeph
+	}
+	d := cluster.Deletion{ID: uuid.NewString(), Tenant: v.Tenant, Node: node, Subject: cluster.Subject{Volumes: []cluster.Volume{v}}, Deleted: w.now.Add(-hours * time.Hour)}
+	d.Parts = []cluster.Part{{Role: cluster.PartVolume, Volume: v.ID, Content: v.Content, Storage: v.Storage, SizeMiB: v.SizeMiB}}
+	d.Expires = d.Deleted.Add(24 * time.Hour)
+	w.change(func(tx store.Tx) error { return state.Deletions.Put(tx, d) })
+	return d
+}
+
+func (w *world) plans(want ...string) {
+	w.Helper()
+	var got []string
+	for _, s := range plan(w.db.Latest(), w.now).steps {
+		d, _ := state.Deletions.Get(w.db.Latest(), s.id)
+		got = append(got, fmt.Sprintf("%s %s", map[bool]string{false: "purge", true: "forget"}[s.forget], d.Subject.Volumes[0].Name))
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		w.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func (w *world) undelete(request Request) (Result, error) {
+	request.Tenant = w.tenant.ID
+	return Undelete(w.Context(), w.transact, state.Site{}, request)
+}
+
+func TestExpiry(t *testing.T) {
+	w := newWorld(t)
+	young := w.deleted("young", "here", 23)
+	w.deleted("waits", "away", 1)
+	w.deleted("old", "here", 25)
+	w.deleted("old-in-ceph", inCeph, 25)
+	w.deleted("old-away", "away", 25)
+	w.deleted("of-removed-node", "removed", 1)
+	w.plans("forget of-removed-node", "forget old-away", "purge old", "purge old-in-ceph")
+	if due := plan(w.db.Latest(), w.now).due; !due.Equal(young.Expires) {
+		t.Errorf("due at %s", due)
+	}
+	_, err := w.undelete(Request{Noun: "volume", Ref: "old"})
+	require.NoError(t, err)
+	w.plans("forget of-removed-node", "forget old-away", "purge old-in-ceph")
+}
+
+func TestBoundsPurgeTheOldest(t *testing.T) {
+	w := newWorld(t)
+	for hours := range time.Duration(4) {
+		w.deleted(fmt.Sprint("age-", int(hours)), "here", hours)
+	}
+	w.plans()
+	w.change(func(tx store.Tx) error {
+		return state.SetAllowances(tx, w.tenant.ID, map[string]cluster.Limit{"stored_deletions": 3})
+	})
+	w.plans("purge age-3")
+	for quota, want := range map[cluster.Limit][]string{20: {"purge age-2", "purge age-3"}, 1: {"purge age-1", "purge age-2", "purge age-3"}} {
+		w.tenant.Quota.DiskMiB = quota
+		w.change(func(tx store.Tx) error { return state.Tenants.Put(tx, w.tenant) })
+		w.plans(want...)
+	}
+}
+
+func TestDeletedTenantsDataIsErased(t *testing.T) {
+	w := newWorld(t)
+	local, shared := w.deleted("local", "here", 1), w.deleted("shared", inCeph, 1)
+	w.change(func(tx store.Tx) error { _, err := state.DeleteTenant(tx, w.tenant); return err })
+	erased := make(chan string, 2)
+	env := loop.Env{Store: w.db, Logger: slog.New(slog.DiscardHandler)}
+	env.Tasks = func(_ context.Context, node string, r task.Request, _ task.Report) (task.Result, error) {
+		erased <- fmt.Sprint(node, r.Purge.Local, r.Purge.Ceph)
+		return task.Result{}, nil
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { ended <- Run(ctx, env) }()
+	require.NoError(t, loop.Follow(ctx, env, func(context.Context) (time.Time, error) {
+		if state.Deletions.Len(w.db.Latest()) == 0 {
+			cancel()
+		}
+		return time.Time{}, nil
+	}, state.Deletions))
+	require.NoError(t, <-ended)
+	got := []string{<-erased, <-erased}
+	if !slices.Contains(got, "here["+local.ID+"] []") || !slices.Contains(got, "here[] ["+shared.Parts[0].Volume+"]") {
+		t.Errorf("tasks: %q", got)
+	}
+}
+
+func TestUndeleteInCeph(t *testing.T) {
+	w := newWorld(t)
+	w.deleted("data", inCeph, 2)
+	newest := w.deleted("data", inCeph, 1)
+	_, err := w.undelete(Request{Noun: "volume", Ref: "data"})
+	v, _ := state.Volumes.Find(w.db.Latest(), w.tenant.ID, "data")
+	if err != nil || v.ID != newest.Parts[0].Volume || v.State != cluster.VolumeAvailable || !v.Made || v.Owner != "shop" || state.Deletions.Has(w.db.Latest(), newest.ID) {
+		t.Fatalf("got %+v, %v", v, err)
+	}
+}
+
+func TestRefusalsChangeNothing(t *testing.T) {
+	w := newWorld(t)
+	w.deleted("far", "away", 1)
+	w.deleted("large", "here", 1)
+	w.deleted("taken", "here", 1)
+	w.tenant.Quota.DiskMiB = 9
+	w.change(func(tx store.Tx) error {
+		taken := cluster.Volume{ID: uuid.NewString(), Name: "taken", Tenant: w.tenant.ID}
+		return errors.Join(state.Tenants.Put(tx, w.tenant), state.Volumes.Add(tx, taken))
+	})
+	before := w.db.Latest().Revision()
+	for request, want := range map[Request]error{
+		{Noun: "volume", Ref: "far"}:                           cluster.ErrConflict,
+		{Noun: "volume", Ref: "large"}:                         cluster.ErrOverQuota,
+		{Noun: "volume", Ref: "taken"}:                         cluster.ErrExists,
+		{Noun: "volume", Ref: "none"}:                          cluster.ErrNotFound,
+		{Noun: "instance", Ref: "large"}:                       cluster.ErrNotFound,
+		{Noun: "volume", Ref: "large", As: "No name"}:          cluster.ErrInvalid,
+		{Noun: "volume", Ref: "taken", As: "a", Replace: true}: cluster.ErrInvalid,
+	} {
+		if _, err := w.undelete(request); !errors.Is(err, want) || w.db.Latest().Revision() != before {
+			t.Errorf("%+v: got %v, want %v", request, err, want)
+		}
+	}
+}
+
+func TestCoveredDataIsNotConsumed(t *testing.T) {
+	w := newWorld(t)
+	old := cluster.Instance{ID: uuid.NewString(), Name: "db", Tenant: w.tenant.ID, Kind: cluster.KindContainer}
+	old.Spec = cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: "db"}
+	v := cluster.Volume{ID: uuid.NewString(), Name: "rows", Tenant: old.Tenant, State: cluster.VolumeAvailable, SizeMiB: 1, Made: true, Node: "here"}
+	mounted := v
+	mounted.SetMounts([]cluster.VolumeMount{{Instance: old.ID, Place: cluster.VolumePlace{Target: "/rows"}}})
+	d := cluster.Deletion{ID: uuid.NewString(), Tenant: old.Tenant, Node: "here", Subject: cluster.Subject{Instance: &old, Volumes: []cluster.Volume{mounted}}}
+	for _, target := range []string{"/rows", "/rows-log"} {
+		d.Parts = append(d.Parts, cluster.Part{ID: target, Role: cluster.PartImageVolume, Target: target, Content: cluster.ContentFiles})
+	}
+	w.change(func(tx store.Tx) error { return errors.Join(state.Volumes.Add(tx, v), state.Deletions.Put(tx, d)) })
+	for _, step := range []struct{ as, target, volumesUser string }{{"", "/rows-log", "db"}, {"hidden", "/rows", "db"}} {
+		result, err := w.undelete(Request{Noun: "instance", Ref: "db", As: step.as})
+		require.NoError(t, err)
+		r := result.Restore
+		v, _ = state.Volumes.Get(w.db.Latest(), v.ID)
+		if len(r.Parts) != 1 || r.Parts[0].Target != step.target || len(r.Warnings) != 1 || state.InstanceName(w.db.Latest(), v.Instance) != step.volumesUser {
+			t.Fatalf("as %q: %+v; volume %+v", step.as, r, v)
+		}
+		r.Finished = w.now
+		w.change(func(tx store.Tx) error { return errors.Join(subject.Consume(tx, r), state.Restores.Put(tx, r)) })
+	}
+	if d, _ = state.Deletions.Get(w.db.Latest(), d.ID); !d.Purging {
+		t.Errorf("left: %+v", d)
+	}
+}

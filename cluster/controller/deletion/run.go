@@ -1,0 +1,100 @@
+// Package deletion undoes and purges deletions. The reconciler records them; the loop here purges
+// those that have expired or exceed their tenant's bounds, and has nodes erase the purged ones.
+// Start reading at [Undelete] and [Run].
+package deletion
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+const (
+	perTransaction = 24 // each reads a row, writes it, and may add an event
+	perTask        = 96
+	// inCeph stands for the node of deletions that have none.
+	inCeph = ""
+	// retryErasing is the pause after a node has refused to erase, such as an image with clones.
+	retryErasing = time.Minute
+)
+
+// Run is a loop.Func.
+func Run(ctx context.Context, env loop.Env) error {
+	calls := loop.NewCalls(env)
+	return loop.Supervise(ctx, env, func(ctx context.Context, workers *loop.Workers) (time.Time, error) {
+		p := plan(env.Store.Latest(), time.Now())
+		for node := range p.erasing {
+			workers.Keep(node, func(ctx context.Context) error { return erase(ctx, env, calls, node) })
+		}
+		return p.due, commit(ctx, env, p.steps)
+	}, state.Deletions, state.Nodes, state.Tenants)
+}
+
+func commit(ctx context.Context, env loop.Env, steps []step) error {
+	for chunk := range slices.Chunk(steps, perTransaction) {
+		if _, err := env.Store.Update(store.MakingRoom(ctx), func(tx store.Tx) (err error) {
+			for _, s := range chunk {
+				err = errors.Join(err, s.take(tx))
+			}
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s step) take(tx store.Tx) error {
+	d, err := state.Deletions.Get(tx, s.id)
+	if err != nil || !s.forget && (d.Purging || beingUndone(tx, d)) {
+		return nil
+	}
+	if s.why != "" && !d.Purging {
+		message := fmt.Sprintf("The deleted data of %s was erased early, because %s.", title(d), s.why)
+		err = state.PutEvent(tx, cluster.Event{Severity: cluster.Warning, Tenant: d.Tenant, Node: d.Node, Reason: "DataPurged", Message: message})
+	}
+	if s.forget {
+		return errors.Join(err, state.Deletions.Delete(tx, d.ID))
+	}
+	return errors.Join(err, state.Deletions.Put(tx, state.Purged(d)))
+}
+
+// erase has some of a node's purged deletions erased, and removes their rows.
+func erase(ctx context.Context, env loop.Env, calls *loop.Calls, node string) error {
+	view := env.Store.Latest()
+	var request task.Purge
+	var done []step
+	for d := range state.Deletions.All(view) {
+		if !d.Purging || d.Node != node || len(done) == perTask {
+			continue
+		}
+		if done = append(done, step{id: d.ID, forget: true}); node == inCeph {
+			request.Ceph = append(request.Ceph, d.Parts[0].Volume)
+		} else {
+			request.Local = append(request.Local, d.ID)
+		}
+	}
+	if node == inCeph {
+		node = cephNode(view)
+	}
+	if len(done) == 0 || node == "" {
+		return nil
+	}
+	_, err := calls.Run(ctx, loop.Call{Node: node, Patience: retryErasing, Request: task.Request{Key: "purge", Purge: &request}})
+	if err == nil {
+		return commit(ctx, env, done)
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(retryErasing):
+	}
+	return fmt.Errorf("erase deleted data on node %s: %w", node, err)
+}

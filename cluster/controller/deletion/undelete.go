@@ -1,0 +1,268 @@
+package deletion
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// Request says what to undelete.
+type Request struct {
+	Tenant string
+	Noun   string // "volume" or "instance"
+	Ref    string // a name or the id of what was deleted, for its newest deletion, or the id of a deletion
+	As     string // another name
+	// Replace makes way for it: what has its name is deleted, or a volume in use is rolled back.
+	Replace bool
+}
+
+// Result is what has come back.
+type Result struct {
+	Deletion cluster.Deletion
+	ID, Name string          // of the volume or instance; ID is empty if its service has yet to create it
+	Restore  cluster.Restore // zero if there is none to wait for
+	// Replacing means that a service is about to create the instance.
+	Replacing bool
+}
+
+// Transact runs a transaction, and repeats it while pending deletions are in its way.
+type Transact func(context.Context, func(store.Tx) error) error
+
+// Undelete begins to undo a deletion, within the tenant's quota. An instance of a service returns
+// to that service, unless it gets another name.
+func Undelete(ctx context.Context, transact Transact, site state.Site, request Request) (result Result, err error) {
+	var problems cluster.Problems
+	problems.AddIf(request.Tenant == state.Operator, "tenant", "deleted data belongs to a tenant; act as one")
+	problems.AddIf(request.As != "" && !cluster.ValidName(request.As), "as", "must be 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end")
+	problems.AddIf(request.As != "" && request.Replace, "replace", "cannot be combined with another name")
+	if err := problems.Err(); err != nil {
+		return result, err
+	}
+	u := undeletion{Request: request, site: site}
+	step := func(tx store.Tx) (err error) {
+		u.tx, u.cleared = tx, false
+		result, err = u.run()
+		return err
+	}
+	if err := transact(ctx, step); err != nil || !u.cleared {
+		return result, err
+	}
+	u.Ref, u.Replace = result.Deletion.ID, false // the name is about to have a newer deletion
+	err = transact(ctx, step)
+	return result, cluster.Wrap(err, "the present %s has been deleted; to continue, run `ciao undelete %[1]s %s`", u.Noun, u.Ref)
+}
+
+type undeletion struct {
+	Request
+	site    state.Site
+	tx      store.Tx
+	cleared bool // it has only begun to delete what is in its way
+}
+
+func (u *undeletion) run() (Result, error) {
+	d, err := Find(u.tx, u.Tenant, u.Noun, u.Ref)
+	if err != nil {
+		return Result{}, err
+	}
+	_, _, name := d.Subject.Identify()
+	result := Result{Deletion: d, Name: cmp.Or(u.As, name)}
+	if err := cmp.Or(subject.CheckUnused(u.tx, d.Tenant, d.ID), checkNode(u.tx, d)); err != nil {
+		return result, state.Final(fmt.Errorf("deleted %s: %w", title(d), err))
+	}
+	if d.Subject.Instance != nil {
+		return result, u.instance(&result)
+	}
+	return result, u.volume(&result)
+}
+
+// Find returns a tenant's newest deletion of a volume or instance; see Request.Ref. ErrConflict: a
+// newer one is under way.
+func Find(r store.Reader, tenant, noun, ref string) (cluster.Deletion, error) {
+	all := slices.Collect(state.Deletions.By(r, state.ByTenant, tenant))
+	slices.SortFunc(all, newestFirst)
+	at := slices.IndexFunc(all, func(d cluster.Deletion) bool {
+		its, id, name := d.Subject.Identify()
+		return its == noun && ref != "" && (ref == d.ID || ref == id || ref == name)
+	})
+	switch {
+	case leaving(r, tenant, noun, ref):
+		return cluster.Deletion{}, fmt.Errorf("%s %q: %w: it is still being deleted; try again when it is gone", noun, ref, cluster.ErrConflict)
+	case at < 0:
+		return cluster.Deletion{}, cluster.About("deletion", "", fmt.Errorf("deleted %s %q: %w: it had no data, or that has been purged or has expired; "+
+			"`ciao list %[1]ss --deleted` shows what is kept", noun, ref, cluster.ErrNotFound))
+	}
+	return state.Deletions.Get(r, all[at].ID) // protects it
+}
+
+func leaving(r store.Reader, tenant, noun, ref string) bool {
+	if noun == "volume" {
+		v, err := state.Volumes.Find(r, tenant, ref)
+		return err == nil && v.State == cluster.VolumeDeleting
+	}
+	i, err := state.Instances.Find(r, tenant, ref)
+	if err != nil || i.Desired == cluster.WantDeleted || i.Retired {
+		return err == nil
+	}
+	s, err := state.Services.Get(r, i.Service)
+	return err == nil && (s.Deleting || !i.Member.Kept && !slices.Contains(s.Numbers, i.Number))
+}
+
+func checkNode(r store.Reader, d cluster.Deletion) error {
+	if d.Node == inCeph {
+		return nil
+	}
+	switch n, err := state.Nodes.Get(r, d.Node); {
+	case err != nil || n.State == cluster.NodeMissing:
+		return state.Conflictf("its data is on node %s, which is not connected; try again when that is back", d.Node)
+	case n.Evacuated && d.Subject.Instance != nil:
+		return state.Conflictf("its data is on node %s, which is evacuated; try again when an operator has run `ciao restore` for it", d.Node)
+	}
+	return nil
+}
+
+func (u *undeletion) taken(name string) error {
+	remedy := "use --as to give it another name, or --replace to put it in the place of the present one"
+	if u.As != "" {
+		remedy = "choose another"
+	}
+	return state.Final(cluster.NameTaken(u.Noun, name, remedy))
+}
+
+func (u *undeletion) volume(result *Result) (err error) {
+	d := result.Deletion
+	present, exists := state.PeekVolume(u.tx, u.Tenant, result.Name)
+	switch {
+	case result.Name == "" || !exists || present.State == cluster.VolumeDeleting: // Add waits for its name
+	case !u.Replace:
+		return u.taken(result.Name)
+	default:
+		return u.replaceVolume(present, result)
+	}
+	if d.Node == inCeph {
+		return u.volumeInCeph(result)
+	}
+	v, restore, err := subject.CreateVolume(u.tx, u.site, subject.FromDeletion(d), subject.VolumeOptions{Name: result.Name})
+	result.ID, result.Restore = v.ID, restore
+	return err
+}
+
+func (u *undeletion) replaceVolume(present cluster.Volume, result *Result) error {
+	v, err := state.Volumes.Get(u.tx, present.ID) // protects it
+	switch {
+	case err != nil:
+		return err
+	case v.Instance != "" && (v.Shared() || v.Node != "" && v.Node != result.Deletion.Node):
+		return state.Conflictf("instance %s uses volume %s, and the deleted data is not on its node; "+
+			"detach the volume, or delete its service (`ciao compose down` keeps volumes), and try again", state.InstanceName(u.tx, v.Instance), v.Name)
+	case v.Instance != "":
+		result.ID = v.ID
+		result.Restore, err = subject.Rollback(u.tx, subject.VolumeTarget(v), subject.FromDeletion(result.Deletion), subject.RollbackOptions{})
+		return err
+	case v.Restoring != "":
+		return state.Conflictf("volume %s is being restored; wait until that has finished, or delete it", v.Name)
+	}
+	v.State, v.Reason, u.cleared = cluster.VolumeDeleting, "", true
+	return cmp.Or(state.CheckNotCopied(u.tx, v), state.Volumes.Put(u.tx, v))
+}
+
+// volumeInCeph needs no node, because the image has stayed as it was.
+func (u *undeletion) volumeInCeph(result *Result) error {
+	v := result.Deletion.Subject.Volumes[0]
+	if v.Name != result.Name {
+		v.Name, v.Owner, v.Directory, v.Service, v.Project, v.LastMounts = result.Name, "", "", "", "", nil
+	}
+	v.State, v.Reason, v.Token, result.ID = cluster.VolumeAvailable, "", state.NextToken(v), v.ID
+	event := cluster.Event{Severity: cluster.Info, Tenant: v.Tenant, Reason: "Restored", Message: "Volume " + state.VolumeName(v) + " was undeleted."}
+	if err := cmp.Or(u.site.CheckVolume(v), state.Volumes.Add(u.tx, v)); err != nil {
+		return err
+	}
+	return errors.Join(state.Deletions.Delete(u.tx, result.Deletion.ID), state.PutEvent(u.tx, event))
+}
+
+func (u *undeletion) instance(result *Result) error {
+	d := result.Deletion
+	member := d.Subject.Instance.Service != "" && result.Name == d.Subject.Instance.Name
+	from, warnings := u.copyOf(d)
+	present, err := state.Instances.Find(u.tx, u.Tenant, result.Name)
+	switch {
+	case member && len(from.Parts) == 0:
+		return state.Conflictf("volumes covered all VOLUME data of instance %s; to read that, undelete it with --as while its service has the volumes", result.Name)
+	case err != nil, present.Desired == cluster.WantDeleted: // Admit waits for its name
+	case !u.Replace:
+		return u.taken(result.Name)
+	case member != (present.Service != ""), present.Job != "":
+		return state.Conflictf("instance %s does not belong to the same service as the deleted one; delete it, or use --as", present.Name)
+	default:
+		if err := subject.CheckCanGet(u.tx, present, d); member && err != nil {
+			return err
+		}
+		state.WantDeleted(&present, time.Now().UTC())
+		u.cleared = !member
+		if err := state.Instances.Put(u.tx, present); err != nil || !member {
+			return err
+		}
+	}
+	if old := d.Subject.Instance; member {
+		s, err := state.Services.Find(u.tx, u.Tenant, strings.TrimSuffix(old.Name, "-"+strconv.Itoa(old.Number)))
+		result.Replacing = err == nil && !s.Deleting && slices.Contains(s.Numbers, old.Number)
+		return await(u.tx, d)
+	}
+	i, restore, err := subject.CreateInstance(u.tx, u.site, from, result.Name)
+	result.ID, result.Restore = i.ID, restore
+	result.Restore.Warnings = slices.Concat(warnings, restore.Warnings)
+	return err
+}
+
+// copyOf leaves out what an undeleted instance cannot have: under another name, the volumes that are
+// gone or in use; and VOLUME data that its volumes cover, which stays in the deletion.
+func (u *undeletion) copyOf(d cluster.Deletion) (from subject.Copy, warnings []string) {
+	from, id := subject.FromDeletion(d), d.Subject.Instance.ID
+	from.Subject.Volumes = slices.DeleteFunc(slices.Clone(d.Subject.Volumes), func(old cluster.Volume) bool {
+		v, exists := state.PeekVolume(u.tx, u.Tenant, cmp.Or(old.Name, old.ID))
+		without := u.As != "" && !old.Ephemeral && (!exists || v.Instance != "" || v.Stays() && v.Node != d.Node)
+		if without {
+			warnings = append(warnings, fmt.Sprintf("it does not get volume %s, which is gone, in use or on another node", state.VolumeName(old)))
+		}
+		return without
+	})
+	from.Parts = slices.DeleteFunc(slices.Clone(d.Parts), func(p cluster.Part) bool {
+		for _, v := range from.Subject.Volumes {
+			if slices.ContainsFunc(v.PlacesIn(id), func(at cluster.VolumePlace) bool {
+				return p.Target != "" && strings.HasPrefix(p.Target+"/", at.Target+"/")
+			}) {
+				warnings = append(warnings, fmt.Sprintf("the VOLUME data in %s stays deleted, because volume %s covers it; --as gets it now", p.Target, state.VolumeName(v)))
+				return true
+			}
+		}
+		return false
+	})
+	return from, warnings
+}
+
+// await has a deletion wait for the next instance of its name, in place of any other.
+func await(tx store.Tx, d cluster.Deletion) (err error) {
+	for _, other := range slices.Collect(state.Deletions.By(tx, state.ByAwaited, d.Tenant+"/"+d.Subject.Instance.Name)) {
+		other.Awaited = false
+		err = errors.Join(err, state.Deletions.Put(tx, other))
+	}
+	d.Awaited = true
+	return errors.Join(err, state.SerializeTenant(tx, d.Tenant), state.Deletions.Put(tx, d))
+}
+
+// Purge begins to erase a deletion that the transaction has read.
+func Purge(tx store.Tx, d *cluster.Deletion) error {
+	if _, _ = state.Usages.Get(tx, d.Tenant); beingUndone(tx, *d) { // every new restore writes that row
+		return state.Conflictf("deleted %s is being undeleted; wait until that has finished", title(*d))
+	}
+	return state.Deletions.Put(tx, state.Purged(*d))
+}

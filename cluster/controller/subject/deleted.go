@@ -1,0 +1,66 @@
+package subject
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// CheckCanGet refuses an instance of a service that cannot get the own data of a deleted one.
+func CheckCanGet(r store.Reader, i cluster.Instance, d cluster.Deletion) error {
+	target := InstanceTarget(r, i)
+	for _, v := range target.Volumes {
+		if v.Stays() && !v.Ephemeral && v.Node != d.Node {
+			return state.Conflictf("volume %s of instance %s is on another node than the deleted data; undelete that with --as", state.VolumeName(v), i.Name)
+		}
+	}
+	_, err := target.match(FromDeletion(d))
+	return err
+}
+
+// GiveAwaited begins to restore the deletion, if any, that waits for the instance which a service has
+// just created with that name. If it cannot get the data, it starts without, and the deletion stays.
+func GiveAwaited(tx store.Tx, tenant, name string) error {
+	for _, d := range slices.Collect(state.Deletions.By(tx, state.ByAwaited, tenant+"/"+name)) {
+		i, err := state.Instances.Find(tx, tenant, name)
+		if _, gone := state.Deletions.Get(tx, d.ID); err != nil || gone != nil { // protects it
+			return errors.Join(err, gone)
+		}
+		if err := CheckCanGet(tx, i, d); err != nil {
+			d.Awaited = false
+			event := state.InstanceEvent(i, cluster.Warning, "NotUndeleted", fmt.Sprintf("Instance %s starts without its deleted data: %v", name, err))
+			return errors.Join(state.PutEvent(tx, event), state.Deletions.Put(tx, d))
+		}
+		for restore := range state.Restores.By(tx, state.BySource, d.ID) {
+			if len(Remaining(tx, restore).Parts) > 0 {
+				return state.Conflictf("its deleted data is being restored to another instance")
+			}
+		}
+		r, _ := InstanceTarget(tx, i).match(FromDeletion(d))
+		r.Warnings = slices.DeleteFunc(r.Warnings, func(string) bool { return len(r.Parts) == len(d.Parts) }) // only of its volumes, which stay
+		_, err = FromDeletion(d).begin(tx, r, "instance "+name)
+		return err
+	}
+	return nil
+}
+
+// Consume removes the parts that a successful restore has taken from its deletion, if it has one,
+// and purges the deletion when none is left.
+func Consume(tx store.Tx, r cluster.Restore) error {
+	d, err := state.Deletions.Get(tx, r.Source.Deletion)
+	if err != nil || d.Purging || len(r.Parts) == 0 {
+		return nil
+	}
+	d.Awaited = false
+	d.Parts = slices.DeleteFunc(slices.Clone(d.Parts), func(p cluster.Part) bool {
+		return p.Role == cluster.PartVariables || slices.ContainsFunc(r.Parts, func(taken cluster.Part) bool { return taken.ID == p.ID })
+	})
+	if len(d.Parts) == 0 {
+		d = state.Purged(d)
+	}
+	return state.Deletions.Put(tx, d)
+}

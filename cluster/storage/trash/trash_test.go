@@ -1,0 +1,246 @@
+package trash
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+type bench struct {
+	*testing.T
+	*Trash
+	root string
+	// room is how many files named data the disk holds above its reserve
+	room int64
+}
+
+func newBench(t *testing.T) *bench {
+	b := &bench{T: t, root: t.TempDir(), room: 100}
+	volumes, err := local.Open(filepath.Join(b.root, "volumes"))
+	require.NoError(t, err)
+	t.Cleanup(func() { b.sweep(context.Background(), false); volumes.Close() })
+	b.Trash = &Trash{volumes: volumes}
+	b.restart()
+	return b
+}
+
+// restart forgets all that is not on the disk, as a kill does.
+func (b *bench) restart() {
+	var err error
+	b.Trash, err = Open(b.volumes, nil)
+	require.NoError(b, err)
+	b.statfs = func(string) (space, error) {
+		return space{size: 10_000, free: 1000 + b.room - int64(len(b.contents()))}, nil
+	}
+}
+
+// contents are those of all files named data, wherever they are.
+func (b *bench) contents() (all []string) {
+	_ = filepath.WalkDir(b.root, func(path string, entry fs.DirEntry, err error) error {
+		if data, err := os.ReadFile(path); err == nil && entry.Name() == "data" {
+			all = append(all, string(data))
+		}
+		return nil
+	})
+	slices.Sort(all)
+	return all
+}
+
+func (b *bench) write(directory, text string) string {
+	require.NoError(b, errors.Join(os.MkdirAll(directory, 0o755), os.WriteFile(filepath.Join(directory, "data"), []byte(text), 0o644)))
+	return directory
+}
+
+// deleteVolume creates and discards a volume, and returns the id of its deletion.
+func (b *bench) deleteVolume(text string, keep time.Duration) string {
+	id, deletion := uuid.NewString(), uuid.NewString()
+	b.write(filepath.Join(b.root, "volumes", id, "files"), text)
+	for range 2 {
+		kept, err := b.DiscardVolume(b.Context(), id, deletion, keep)
+		if _, found := b.volumes.Find(b.Context(), id); err != nil || kept != (keep > 0) || !errors.Is(found, cluster.ErrNotFound) {
+			b.Fatalf("kept: %t, %v; the volume: %v", kept, err, found)
+		}
+	}
+	return deletion
+}
+
+func (b *bench) read(deletion, part string) string {
+	directory, _, err := b.Part(deletion, part)
+	if errors.Is(err, cluster.ErrNotFound) {
+		return ""
+	}
+	data, err := os.ReadFile(filepath.Join(directory, "files", "data"))
+	require.NoError(b, err)
+	return string(data)
+}
+
+func (b *bench) has(want ...string) {
+	b.Helper()
+	b.sweep(b.Context(), false)
+	if got := b.contents(); !slices.Equal(got, want) {
+		b.Fatalf("the disk has %q, want %q", got, want)
+	}
+}
+
+func remainsAt(target, directory string) storage.Remains {
+	return storage.Remains{Role: cluster.PartImageVolume, Target: target, Files: []storage.RemainingFile{{Path: directory, Kind: storage.RemainingDirectory}}}
+}
+
+func deletionOf(instance string) cluster.Deletion {
+	return cluster.Deletion{ID: uuid.NewString(), Subject: cluster.Subject{Instance: &cluster.Instance{ID: instance}}}
+}
+
+func TestVolumesAreKeptUntilTheyExpire(t *testing.T) {
+	b := newBench(t)
+	short, long := b.deleteVolume("short", time.Hour), b.deleteVolume("long", 3*time.Hour)
+	b.deleteVolume("purged", 0)
+	b.restart()
+	b.has("long", "short")
+	release := b.Hold(short)
+	b.expire(time.Now().Add(2 * time.Hour))
+	b.has("long", "short")
+	release()
+	b.expire(time.Now().Add(2 * time.Hour))
+	b.has("long")
+	if b.read(short, VolumePart) != "" || b.read(long, VolumePart) != "long" || Count(filepath.Join(b.root, "volumes")) != 1 {
+		t.Errorf("the trash has %v", b.entries)
+	}
+}
+
+func TestOldestDataMakesRoom(t *testing.T) {
+	b := newBench(t)
+	held, first := b.deleteVolume("0", time.Hour), b.deleteVolume("1", time.Hour)
+	second := b.deleteVolume("2", time.Hour)
+	b.deleteVolume("3", time.Hour)
+	b.deleteVolume("purged", 0)
+	b.room = 4
+	b.Relieve(t.Context())
+	b.has("0", "1", "2", "3")
+	b.MakeRoom(t.Context(), b.root, 1<<40) // no erasing could help
+	b.has("0", "1", "2", "3")
+	defer b.Hold(held)()
+	b.MakeRoom(t.Context(), b.root, 2)
+	b.has("0", "3")
+	b.restart()
+	if got, want := slices.Sorted(slices.Values(b.Evicted())), slices.Sorted(slices.Values([]string{first, second})); !slices.Equal(got, want) {
+		t.Errorf("evicted %q, want %q", got, want)
+	}
+	b.room = 1
+	ctx, cancel := context.WithCancel(t.Context())
+	b.Trash.Run(ctx, cancel)
+	if !slices.Contains(b.Evicted(), held) {
+		t.Error("Run has not kept the reserve free")
+	}
+}
+
+func TestWriteIsRepeatedWithMoreRoom(t *testing.T) {
+	b := newBench(t)
+	for _, text := range []string{"1", "2", "3", "4"} {
+		b.deleteVolume(text, time.Hour)
+	}
+	needs := func(most int) func() error {
+		return func() error {
+			if len(b.contents()) > most {
+				return cluster.ErrNoCapacity
+			}
+			return nil
+		}
+	}
+	require.NoError(t, b.WithRoom(t.Context(), needs(3)))
+	b.has("2", "3", "4")
+	if err := b.WithRoom(t.Context(), needs(-1)); !errors.Is(err, cluster.ErrNoCapacity) {
+		t.Errorf("got %v", err)
+	}
+	b.has()
+}
+
+func TestInterruptedDiscardContinues(t *testing.T) {
+	b := newBench(t)
+	d := deletionOf("db")
+	logs, rows := remainsAt("/logs", b.write(filepath.Join(b.root, "a"), "logs")), remainsAt("/rows", b.write(filepath.Join(b.root, "b"), "rows"))
+	require.NoError(t, b.DiscardRemains(t.Context(), d, time.Hour, []storage.Remains{logs}, nil))
+	b.restart()
+	logs = remainsAt("/logs", b.write(filepath.Join(b.root, "a"), "replaced"))
+	require.NoError(t, b.DiscardRemains(t.Context(), d, time.Hour, []storage.Remains{rows, logs}, nil))
+	b.restart()
+	kept, found := b.OfInstance("db")
+	if !found || kept.ID != d.ID || len(kept.Parts) != 2 {
+		t.Fatalf("got %+v", kept)
+	}
+	for _, part := range kept.Parts {
+		if got := b.read(d.ID, part.ID); "/"+got != part.Target {
+			t.Errorf("%s has %q", part.Target, got)
+		}
+	}
+}
+
+func TestDataOnAnotherFileSystem(t *testing.T) {
+	b := newBench(t)
+	other, err := os.MkdirTemp("/dev/shm", "ciao-trash-")
+	if t.Cleanup(func() { os.RemoveAll(other) }); err != nil || deviceOf(other) == deviceOf(b.root) {
+		t.Skip("it needs /dev/shm as a second file system")
+	}
+	near, d := b.deleteVolume("near", time.Hour), deletionOf("db")
+	remains := []storage.Remains{remainsAt("/rows", b.write(filepath.Join(other, "volume"), "rows"))}
+	if err := b.DiscardRemains(t.Context(), d, time.Hour, remains, func(context.Context) (string, error) { return "", syscall.EIO }); err == nil {
+		t.Fatal("the data was given up although a retry can keep it")
+	}
+	require.NoError(t, b.DiscardRemains(t.Context(), d, time.Hour, remains, func(context.Context) (string, error) { return other, nil }))
+	b.restart()
+	if directory, elsewhere, _ := b.Part(d.ID, "0"); !elsewhere || !strings.HasPrefix(directory, other) || b.read(d.ID, "0") != "rows" {
+		t.Fatalf("the part is in %s", directory)
+	}
+	b.room = -1
+	b.MakeRoom(t.Context(), other, 0)
+	if left, _ := os.ReadDir(other); len(left) > 0 || b.read(near, VolumePart) != "near" {
+		t.Errorf("left on the full disk: %v; on the other: %q", left, b.contents())
+	}
+}
+
+// The launcher may be killed after any call: nothing that is kept gets lost, and all else is erased.
+func TestRandomHistories(t *testing.T) {
+	for seed := range uint64(5) {
+		b, random, kept := newBench(t), rand.New(rand.NewPCG(seed, 0)), map[string]string{}
+		var order []string
+		for range 30 {
+			switch action := random.IntN(5); {
+			case action < 2:
+				text := uuid.NewString()
+				order = append(order, b.deleteVolume(text, time.Hour))
+				kept[order[len(order)-1]] = text
+			case action == 2 && len(order) > 0:
+				at := random.IntN(len(order))
+				require.NoError(t, b.Purge(order[at]))
+				order = slices.Delete(order, at, at+1)
+			case action == 3 && b.evict(b.root, 1):
+				order = order[1:]
+			default:
+				b.restart()
+			}
+		}
+		var want []string
+		for _, id := range order {
+			want = append(want, b.read(id, VolumePart))
+			if want[len(want)-1] != kept[id] {
+				t.Fatalf("seed %d: deletion %s has other data", seed, id)
+			}
+		}
+		slices.Sort(want)
+		b.has(want...)
+	}
+}
