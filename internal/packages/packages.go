@@ -86,6 +86,9 @@ func all() []Need {
 			names("tini", "tini-static", "docker"),
 		Need{Name: "nft", Why: "filters what tenants send", For: Cluster | Node}.names("nftables", "nftables", "nftables"),
 		Need{Name: "iptables", Why: "opens Docker's firewall rules for tenants", For: Cluster | Node}.names("iptables", "iptables-nft", "iptables-nft iptables"),
+		Need{Name: "restic", Why: "makes and restores backups", For: Cluster | Node, Optional: true}.names("restic", "restic", "restic"),
+		Need{Name: "CA certificates", Why: "verify S3 servers", For: Cluster | Node, Optional: true, has: files("/etc/ssl/certs/ca-*.crt", "/etc/pki/tls/certs/*")}.
+			names("ca-certificates", "ca-certificates", "ca-certificates"),
 		Need{Name: "ip", Why: "shows networks", For: Cluster, Optional: true}.names("iproute2", "iproute", "iproute2"),
 		Need{Name: "ping", Why: "proves networks", For: Cluster, Optional: true}.names("iputils-ping", "iputils", "iputils"),
 		Need{Name: "busybox", Why: "is in the images that come with ciao, and must be linked statically for that", For: Cluster, has: staticBusybox, replaces: "busybox"}.

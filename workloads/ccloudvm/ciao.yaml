@@ -31,6 +31,7 @@ packages:
 - ovmf
 - qemu-system-x86
 - qemu-utils
+- restic
 - rsync
 - runc
 - tcpdump

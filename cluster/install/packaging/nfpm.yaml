@@ -32,10 +32,10 @@ scripts:
 # Do not depend on runc: Docker brings it, and the copy in docker-ce conflicts with the package.
 overrides:
   deb:
-    depends: [docker.io | docker-ce, dnsmasq-base, nftables, iptables, tini | docker-ce]
+    depends: [docker.io | docker-ce, dnsmasq-base, nftables, iptables, tini | docker-ce, restic, ca-certificates]
     recommends: [qemu-system-x86, qemu-utils, ovmf, apparmor, busybox-static, iproute2, iputils-ping,
       openssh-client, mmdebstrap, debian-archive-keyring, e2fsprogs, uidmap, xz-utils]
   rpm:
     depends: [/bin/sh, (moby-engine or docker-ce), dnsmasq, nftables, iptables-nft, (tini-static or docker-ce)]
     recommends: [qemu-system-x86-core, qemu-img, edk2-ovmf, busybox, iproute, iputils,
-      openssh-clients, mmdebstrap, debian-keyring, e2fsprogs, shadow-utils, xz]
+      openssh-clients, mmdebstrap, debian-keyring, e2fsprogs, shadow-utils, xz, restic, ca-certificates]
