@@ -29,7 +29,7 @@ record-release: ## Add the commands, routes and Go names of this commit to what 
 	@for package in $(PUBLIC); do $(APIDIFF) -w $(EXPORT); done
 
 # For a lane that mostly waits, beside one that mostly computes.
-SIDE_BY_SIDE = --no-print-directory -j2 -o build -o bin/testmachine -o test-images
+SIDE_BY_SIDE = --no-print-directory -j2 -o build -o bin/testmachine -o test-images -o test-rclone
 
 # Tests have their own Docker Engines, so the machine's is not started.
 .PHONY: test-deps
@@ -51,7 +51,7 @@ test-push: test-deps build bin/testmachine test-images ## Run what CI adds to `m
 	@$(MAKE) $(SIDE_BY_SIDE) test-acceptance check test-race test-browser test-edge test-compose
 
 .PHONY: test-all
-test-all: test-deps build bin/testmachine test-images ## Prove what `make test` leaves out
+test-all: test-deps build bin/testmachine test-images test-rclone ## Prove what `make test` leaves out
 	@$(MAKE) $(SIDE_BY_SIDE) test-bat check test-race test-pages test-slow test-release test-race-rest
 	@$(MAKE) --no-print-directory test-machine test-vm
 	@$(MAKE) $(SIDE_BY_SIDE) test-ceph test-model test-fuzz test-compose-long
@@ -69,10 +69,15 @@ test-images: build
 	@bin/bat --build-images >/dev/null
 	@hash docker-registry 2>/dev/null || internal/tree/unpack-package docker-registry
 
+.PHONY: test-rclone
+test-rclone: ## Get the S3 server for the tests of backups
+	@internal/tree/get-rclone
+
 # The tests are root's, but go(1) is yours, and so is what it keeps.
 OWN = $(SUDO) bin/testmachine --caller
 AS_ROOT = $(if $(SUDO),-exec 'env GOCACHE=/tmp/go-build setpriv --reuid=0 --regid=0 --clear-groups --inh-caps=-all')
-CODE = REQUIRE=$${REQUIRE-root,docker,qemu,commands} $(OWN) $(GO) $(TEST) $(AS_ROOT) -shuffle=on -p 6 -timeout 20m
+NEEDS = root,docker,qemu,commands
+CODE = REQUIRE=$${REQUIRE-$(NEEDS)} $(OWN) $(GO) $(TEST) $(AS_ROOT) -shuffle=on -p 6 -timeout 20m
 
 PACKAGES = ./...
 # These begin first, or the others would be done long before them.
@@ -83,7 +88,7 @@ EXHAUSTIVE = Test(ThousandsOfInstances|EveryByteOfTheHandshake|EveryBitOfTheHead
 # These kill or freeze a real program at every step.
 KILLING = Test(ConformanceLoss|KilledAt(EveryStep|AnyMoment)|KilledWhile(Attaching|Copying)|KillWriting|KillStarting|RestoreKilled|FrozenQEMUIsReported)
 # These start many containers or guests, or write many megabytes.
-HEAVY = Test(WholeLog|ContainerKeys|ImageVolume.*|StatusReportsImageVolumes|VolumeFromImage|AnyNumberOfVolumeChanges|ImageConfiguration|TinySeed|TinySeesItsNewSize|TinyIsConfigured|RewritesDoNotFillTheQuota|RemoteConformance)
+HEAVY = Test(WholeLog|ContainerKeys|ImageVolume.*|StatusReportsImageVolumes|VolumeFromImage|AnyNumberOfVolumeChanges|ImageConfiguration|TinySeed|TinySeesItsNewSize|TinyIsConfigured|RewritesDoNotFillTheQuota|RemoteConformance|S3.*)
 SLOW = ($(EXHAUSTIVE)|$(KILLING)|$(HEAVY))
 
 # The packages that have a test of these names.
@@ -94,7 +99,8 @@ test-code: bin/testmachine test-images ## Test every package, except for the tes
 	@$(CODE) -skip '^$(SLOW)$$' $(LONGEST) $(PACKAGES)
 
 .PHONY: test-slow
-test-slow: bin/testmachine test-images ## Run the packages' slowest tests
+test-slow: NEEDS := $(NEEDS),s3
+test-slow: bin/testmachine test-images test-rclone ## Run the packages' slowest tests
 	@$(CODE) -run '^$(SLOW)$$' $(call having,$(SLOW))
 
 .PHONY: test-model
@@ -181,7 +187,7 @@ test-release: build bin/testmachine test-images ## Check that the release gate s
 	@$(MACHINE) -run '^TestMachine' -skip '$(GATE)|$(ACCEPTANCE)' ./bat/gatetest
 
 .PHONY: test-machine
-test-machine: build bin/testmachine test-images ## Test clusters: several nodes, bad input, killed daemons, full disks, chaos
+test-machine: build bin/testmachine test-images test-rclone ## Test clusters: several nodes, bad input, killed daemons, full disks, chaos
 	@$(MACHINE) -short -p 2 -parallel 2 -run '^TestMachine' -skip '$(MAIN)|$(DEBIAN)|$(EDGE)' ./singlevm ./cluster/install
 	@$(MACHINE) -run '$(EDGE)' ./cluster/install
 	@REQUIRE=all $(OWN) $(GO) $(TEST) $(AS_ROOT) -count=1 -timeout 20m -run '^Test(PostgreSQLKeepsEveryRow|CrashWhileVolumesChange)$$' ./cluster/driver/container

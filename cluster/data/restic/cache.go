@@ -89,8 +89,8 @@ func (r *Runner) Tidy(all bool) {
 	}
 }
 
-// fullID completes the eight digits that restic prints before 0.15, which become ambiguous in a large
-// repository. restic has just cached the snapshot.
+// fullID completes the eight digits that restic prints before 0.15, which become ambiguous in a
+// large repository. restic has just cached the snapshot.
 func (r *Repository) fullID(short string) string {
 	found, _ := filepath.Glob(filepath.Join(r.runner.caches.directory, r.cache, "restic", "*", "snapshots", short[:2], short+"*"))
 	if len(found) == 1 && validID(filepath.Base(found[0])) {

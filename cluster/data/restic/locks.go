@@ -25,7 +25,8 @@ import (
 
 const (
 	resticStale = 30 * time.Minute
-	// A task that the controller has given up ends within its lease, even on a node that is cut off.
+	// A task that the controller has given up ends within its lease, even on a node that is cut
+	// off.
 	abandonedAfter = task.Lease + 10*time.Second
 
 	unlockLimit = 10 * time.Second

@@ -15,7 +15,8 @@ import (
 // restic reads its input only when it has its lock, and no pipe holds this much.
 const beyondPipe = 2 << 20
 
-// hold returns when a backup has its lock. kill ends it, and leaves the lock as a killed launcher would.
+// hold returns when a backup has its lock. kill ends it, and leaves the lock as a killed launcher
+// would.
 func hold(t *testing.T, r *restic.Repository, directory string) (kill func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	locked, ended := make(chan struct{}), make(chan error, 1)

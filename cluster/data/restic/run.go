@@ -57,7 +57,8 @@ type command struct {
 
 	// input writes the standard input. It is called again if a stale lock stopped an attempt.
 	input func(context.Context, io.Writer) error
-	// output takes the standard output. Without it, lines does. The caller watches a file's progress.
+	// output takes the standard output. Without it, lines does. The caller watches a file's
+	// progress.
 	output io.Writer
 	// lines takes each line of the standard output, and reports whether it shows progress.
 	lines func([]byte) bool
@@ -199,7 +200,8 @@ func (r *Repository) connect(program *sandbox.Command, way *proxy.Proxy) (err er
 		"HTTPS_PROXY=http://"+sandbox.Loopback, "HTTP_PROXY=http://"+sandbox.Loopback,
 		"AWS_ACCESS_KEY_ID="+access.AccessKeyID, "AWS_SECRET_ACCESS_KEY="+access.SecretAccessKey,
 		"AWS_SESSION_TOKEN="+access.SessionToken, "AWS_DEFAULT_REGION="+access.Region)
-	// The sandbox can write only to the folder "restic" of the cache, so it cannot replace these files.
+	// The sandbox can write only to the folder "restic" of the cache, so it cannot replace these
+	// files.
 	provide := func(target, content string) error {
 		source := filepath.Join(r.runner.caches.directory, r.cache, filepath.Base(target)+"-"+digest(content, 8))
 		program.Mounts = append(program.Mounts, sandbox.Mount{Source: source, Target: target})

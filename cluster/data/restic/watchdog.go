@@ -14,11 +14,14 @@ const (
 	stallLimit = 2 * time.Minute
 	// pingLimit is for commands that a user waits for, and that never idle.
 	pingLimit = 30 * time.Second
-	// restic may compute, or read a directory, for this many stall limits without a sign of progress.
+	// restic may compute, or read a directory, for this many stall limits without a sign of
+	// progress.
 	quietFactor = 15
-	// Traffic counts as progress in these units, so a server cannot keep a command alive by dripping.
+	// Traffic counts as progress in these units, so a server cannot keep a command alive by
+	// dripping.
 	trafficUnit = 1 << 20
-	// restic retries a failed request for up to 15 minutes. This many failures are more than bad luck.
+	// restic retries a failed request for up to 15 minutes. This many failures are more than bad
+	// luck.
 	manyFailures = 5
 
 	watchEvery = 100 * time.Millisecond

@@ -23,8 +23,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/child"
 )
 
-// Mount makes a directory or file of the node visible. Symbolic links in it can be read and created,
-// but since Linux 5.10 not followed.
+// Mount makes a directory or file of the node visible. Symbolic links in it can be read and
+// created, but since Linux 5.10 not followed.
 type Mount struct {
 	Source, Target string
 	Writable       bool
@@ -40,11 +40,12 @@ type Command struct {
 	Stdout, Stderr io.Writer
 	MemoryMiB      int64  // includes the files in /tmp; zero is 1024
 	Hostname       string // empty is "ciao"
-	// Refuse names system calls that fail with ESRCH, the only error of kill(2) that the init survives.
+	// Refuse names system calls that fail with ESRCH, the only error of kill(2) that the init
+	// survives.
 	Refuse []string
 	// Serve, if not nil, gets a listener on [Loopback] inside the sandbox, which is the program's
-	// only way out. It runs in its own goroutine, and must return when the listener is closed, which
-	// happens when the program has ended.
+	// only way out. It runs in its own goroutine, and must return when the listener is closed,
+	// which happens when the program has ended.
 	Serve func(net.Listener)
 }
 

@@ -9,14 +9,16 @@ import (
 
 // Repository is all that a node needs to open a restic repository.
 type Repository struct {
-	// ID is that of the cluster.Repository. A task takes a conflicting lock of another task with the
-	// same ID for abandoned, so never run Forget, Prune or VerifyPercent beside another writing task.
+	// ID is that of the cluster.Repository. A task takes a conflicting lock of another task with
+	// the same ID for abandoned, so never run Forget, Prune or VerifyPercent beside another writing
+	// task.
 	ID       string `json:"id,omitempty"`
 	Address  string `json:"address"`
 	Trusted  bool   `json:"trusted,omitempty"`   // see cluster.Repository
 	ReadOnly bool   `json:"read_only,omitempty"` // write nothing, not even a lock
 	Access   Access `json:"access"`
-	// addresses of the cluster's machines, which an untrusted Address must not lead to; a Runner sets them
+	// addresses of the cluster's machines, which an untrusted Address must not lead to; a Runner
+	// sets them
 	Machines []netip.Addr `json:"machines,omitempty"`
 }
 

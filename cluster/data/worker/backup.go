@@ -170,8 +170,9 @@ func describePart(part cluster.Part) string {
 	return part.Target
 }
 
-// fetchBackup restores a part of a backup into an empty directory, in the layout of a volume. Anybody
-// may have written the backup, so it must have exactly part.Bytes, and cannot fill the node.
+// fetchBackup restores a part of a backup into an empty directory, in the layout of a volume.
+// Anybody may have written the backup, so it must have exactly part.Bytes, and cannot fill the
+// node.
 func (j job) fetchBackup(ctx context.Context, from task.Repository, part cluster.Part, directory string) error {
 	repository, err := j.repository(from)
 	if err != nil {
@@ -196,6 +197,9 @@ func (j job) fetchBackup(ctx context.Context, from task.Repository, part cluster
 		}
 	case !j.Restic.Sparse(ctx):
 		j.Trash.MakeRoom(ctx, directory, part.Bytes)
+		if err := disk.CheckRoom(directory, part.Bytes); err != nil {
+			return err
+		}
 	}
 	err = disk.WhileRoom(ctx, directory, fetch)
 	if errors.Is(err, restic.ErrDamaged) { // readers take no lock, so a prune may have moved the data meanwhile

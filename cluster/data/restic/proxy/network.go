@@ -94,7 +94,8 @@ func (p *Proxy) connect(ctx context.Context, host string) (net.Conn, error) {
 	return nil, fmt.Errorf("%w: port %d of %s: %s; check the repository's address, and that the server runs", ErrUnreachable, p.Address.Port, host, reason)
 }
 
-// alternate picks the first few addresses. The second is of the other family, in case one is broken.
+// alternate picks the first few addresses. The second is of the other family, in case one is
+// broken.
 func alternate(all []netip.Addr) []netip.Addr {
 	if other := slices.IndexFunc(all, func(ip netip.Addr) bool { return ip.Is4() != all[0].Is4() }); other > 1 {
 		all[1], all[other] = all[other], all[1]

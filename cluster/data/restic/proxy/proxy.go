@@ -41,7 +41,8 @@ type Proxy struct {
 	bytes, open atomic.Int64
 }
 
-// Traffic returns the bytes that have passed in both directions, and the number of open connections.
+// Traffic returns the bytes that have passed in both directions, and the number of open
+// connections.
 func (p *Proxy) Traffic() (bytes, open int64) { return p.bytes.Load(), p.open.Load() }
 
 // Serve returns when the listener is closed, and has then closed all connections.

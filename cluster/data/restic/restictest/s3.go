@@ -35,7 +35,8 @@ import (
 // Names of every [Server].
 const (
 	Bucket = "backups"
-	// Host is in the server's certificate, beside localhost and the server's address. Nothing resolves it.
+	// Host is in the server's certificate, beside localhost and the server's address. Nothing
+	// resolves it.
 	Host = "s3.example.test"
 )
 
