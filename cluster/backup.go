@@ -32,15 +32,17 @@ type Repository struct {
 	// the start of the last run that covered everything and missed nothing
 	Succeeded time.Time `json:"succeeded,omitzero"`
 
-	Indexed   time.Time    `json:"indexed,omitzero"` // when its manifests were last listed; zero asks for that
-	Pruned    time.Time    `json:"pruned,omitzero"`
-	Verified  time.Time    `json:"verified,omitzero"`
-	Verifying bool         `json:"verifying,omitempty"` // a user has asked to verify all data
-	Damage    string       `json:"damage,omitempty"`    // what verification found
-	Progress  CopyProgress `json:"progress,omitzero"`   // of maintenance
-	Reason    string       `json:"reason,omitempty"`    // why maintenance last failed
-	Retry     time.Time    `json:"retry,omitzero"`      // when it is tried again
-	Warnings  []string     `json:"warnings,omitempty"`  // about manifests that were not indexed
+	Indexed  time.Time `json:"indexed,omitzero"` // when its manifests were last listed; zero asks for that
+	Pruned   time.Time `json:"pruned,omitzero"`
+	Verified time.Time `json:"verified,omitzero"`
+	// when all its data was last verified
+	VerifiedAll time.Time    `json:"verified_all,omitzero"`
+	Verifying   bool         `json:"verifying,omitempty"` // a user has asked to verify all data
+	Damage      string       `json:"damage,omitempty"`    // what verification found
+	Progress    CopyProgress `json:"progress,omitzero"`   // of maintenance
+	Reason      string       `json:"reason,omitempty"`    // why maintenance last failed
+	Retry       time.Time    `json:"retry,omitzero"`      // when it is tried again
+	Warnings    []string     `json:"warnings,omitempty"`  // about manifests that were not indexed
 }
 
 // Retention says which backups of each subject are kept. The zero value keeps all.

@@ -135,6 +135,18 @@ var least = map[string]Level{
 	"update-secret": Member,
 	"delete-secret": Member,
 
+	// A member's credential cannot destroy the backups of what it can delete.
+	"list-repositories": Viewer,
+	"get-repository":    Viewer,
+	"create-repository": Owner,
+	"update-repository": Owner,
+	"delete-repository": Owner,
+	"verify-repository": Member,
+	"start-backup":      Member,
+	"list-backups":      Viewer,
+	"get-backup":        Viewer,
+	"delete-backup":     Owner,
+
 	"list-logins":  Viewer,
 	"get-login":    Viewer,
 	"create-login": Member,

@@ -34,12 +34,13 @@ type Repository struct {
 	Succeeded time.Time         `json:"succeeded,omitzero" doc:"the start of the last run that backed up everything"`
 	Overdue   bool              `json:"overdue,omitempty" doc:"the schedule called for a complete run, and none has succeeded"`
 
-	Verified  time.Time            `json:"verified,omitzero"`
-	Verifying bool                 `json:"verifying,omitempty" doc:"a requested verification is unfinished"`
-	Damage    string               `json:"damage,omitempty" doc:"what verification found"`
-	Progress  cluster.CopyProgress `json:"progress,omitzero" doc:"of its maintenance"`
-	Reason    string               `json:"reason" doc:"why its maintenance last failed"`
-	Warnings  []string             `json:"warnings,omitempty"`
+	Verified    time.Time            `json:"verified,omitzero"`
+	VerifiedAll time.Time            `json:"verified_all,omitzero" doc:"when all its data was last verified, and not a sample"`
+	Verifying   bool                 `json:"verifying,omitempty" doc:"a requested verification is unfinished"`
+	Damage      string               `json:"damage,omitempty" doc:"what verification found"`
+	Progress    cluster.CopyProgress `json:"progress,omitzero" doc:"of its maintenance"`
+	Reason      string               `json:"reason" doc:"why its maintenance last failed"`
+	Warnings    []string             `json:"warnings,omitempty"`
 }
 
 // S3Credentials open a bucket.

@@ -51,6 +51,14 @@ func redactFor(ctx context.Context, value any) any {
 		return redactRestore(value)
 	case api.List[api.Restore]:
 		return redactList(value, redactRestore)
+	case api.Repository:
+		return redactRepository(value)
+	case api.List[api.Repository]:
+		return redactList(value, redactRepository)
+	case api.Backup:
+		return redactBackup(value)
+	case api.List[api.Backup]:
+		return redactList(value, redactBackup)
 	case api.Job:
 		return redactJob(value)
 	case api.List[api.Job]:

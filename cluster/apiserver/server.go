@@ -31,6 +31,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/audit"
+	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/stream"
@@ -45,12 +46,13 @@ const (
 	maxHeaderBytes  = 64 << 10
 )
 
-// Config configures a server. Its first seven fields are required.
+// Config configures a server. Its first eight fields are required.
 type Config struct {
 	Controller *controller.Controller
 	Snapshot   Snapshot
 	Users      *user.Directory
 	Secrets    *secret.Vault
+	Backups    *backup.Manager
 	Audit      *audit.Log // the server runs it
 	// called for each handshake, so that the certificate can be renewed
 	Certificate func() (tls.Certificate, error)
@@ -205,6 +207,7 @@ func (s *Server) register(to audiences) {
 	s.registerJobs(to)
 	s.registerSecrets(to)
 	s.registerLogins(to)
+	s.registerBackups(to)
 	s.registerImages(to)
 	s.registerVolumes(to)
 	s.registerSnapshots(to)

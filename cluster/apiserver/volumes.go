@@ -99,6 +99,8 @@ func (s *Server) volumeOf(v cluster.Volume) api.Volume {
 		Reason:      v.Reason,
 		Restore:     v.Restoring,
 		Created:     v.Created,
+
+		BackedUp: s.config.Backups.BackedUp(v),
 	}
 }
 

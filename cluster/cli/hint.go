@@ -42,7 +42,7 @@ func hint(ctx context.Context, c *client.Client, n resource, ref string, err err
 	if near := terminal.Nearest(ref, names); len(near) > 0 {
 		return hinted{fmt.Errorf("%w; did you mean %s?", err, strings.Join(near, " or "))}
 	}
-	return hinted{fmt.Errorf("%w; `ciao list %ss` shows what there is", err, n.Singular())}
+	return hinted{fmt.Errorf("%w; `ciao list %s` shows what there is", err, cluster.Plural(n.Singular()))}
 }
 
 // nounOf finds a noun by its singular, and returns nil if there is none.

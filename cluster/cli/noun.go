@@ -31,6 +31,8 @@ func entries() []entry {
 		{snapshots, verbs{"create": (*session).createSnapshot}},
 		{restores, nil},
 		{secrets, verbs{"create": (*session).createSecret, "update": (*session).updateSecret}},
+		{repositories, verbs{"create": (*session).createRepository, "update": (*session).updateRepository, "delete": (*session).deleteRepository}},
+		{backups, verbs{"show": (*session).showBackup}},
 		{registryLogins, verbs{"create": (*session).createRegistryLogin}},
 		{sshKeys, verbs{"create": (*session).createSSHKey}},
 		{nodes, verbs{"list": (*session).listNodes}},
@@ -178,7 +180,7 @@ func (n noun[T]) listOf(s *session, source work[[]T], flags ...cli.Flag) *cli.Co
 				if err != nil {
 					return err
 				}
-				columns := n.withTenant(n.ListColumns(), items)
+				columns := n.withTenant(n.ColumnsFor(items), items)
 				if items, _, err = n.Select(ctx, c, items, query); err != nil {
 					return err
 				}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -32,7 +34,7 @@ var otherCommands = map[string]string{
 	"rmi": "delete image", "stats": "top", "load": "create image", "import": "create image", "upload": "create image",
 	"pull": "create image", "push": "create image", "build": "create image", "tag": "update image", "port": "show instance", "log": "logs", "tail": "logs",
 	"ssh": "exec -it", "shell": "exec -it", "sh": "exec -it", "enter": "exec -it", "connect": "console", "copy": "cp", "scp": "cp", "forward": "port-forward", "tunnel": "port-forward",
-	"drain": "evacuate", "cordon": "evacuate", "uncordon": "restore", "plan": "apply --dry-run", "diff": "apply --dry-run", "deploy": "apply", "backup": "store backup",
+	"drain": "evacuate", "cordon": "evacuate", "uncordon": "restore", "plan": "apply --dry-run", "diff": "apply --dry-run", "deploy": "apply",
 	"client": "shell --controller HOST:PORT", "repl": "shell", "list-nodes": "list nodes",
 	"ui": "web", "dashboard": "web", "webui": "web", "gui": "web",
 }
@@ -62,7 +64,7 @@ var otherResources = map[string]string{
 
 // resourceOf is the resource that a word means, in the singular; empty is none.
 func resourceOf(word string) string {
-	word = strings.TrimSuffix(strings.ToLower(word), "s")
+	word = nouns.Singular(strings.ToLower(word))
 	if nounOf(word) != nil {
 		return word
 	}
@@ -141,7 +143,7 @@ func sentence(verb, resource string, names []string) string {
 		verb = "show"
 	}
 	if verb == "list" {
-		resource += "s"
+		resource = cluster.Plural(resource)
 	}
 	return strings.Join(append([]string{verb, resource}, names...), " ")
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -87,7 +88,7 @@ func (c *Client) ChooseRepositories(ctx context.Context, ref string, writable bo
 
 // AwaitRepository waits until the backups of an attached repository are listed.
 func (c *Client) AwaitRepository(ctx context.Context, r api.Repository) (api.Repository, error) {
-	r, err := c.followRepository(ctx, r, nil, func(now api.Repository) bool { return now.State == cluster.CopyReady || now.Reason != "" })
+	r, err := c.followRepository(ctx, r, func(now api.Repository) bool { return now.State == cluster.CopyReady || now.Reason != "" })
 	if err == nil && r.State != cluster.CopyReady {
 		err = failed(cluster.ErrUnavailable, "repository %s is attached, but %s; the cluster keeps trying", r.Name, r.Reason)
 	}
@@ -95,10 +96,9 @@ func (c *Client) AwaitRepository(ctx context.Context, r api.Repository) (api.Rep
 }
 
 // AwaitBackup waits for the run that a repository shows, and fails unless it has missed nothing.
-// see, if not nil, gets each version of the repository.
-func (c *Client) AwaitBackup(ctx context.Context, r api.Repository, see func(api.Repository)) (api.Repository, error) {
+func (c *Client) AwaitBackup(ctx context.Context, r api.Repository) (api.Repository, error) {
 	run := r.Run
-	r, err := c.followRepository(ctx, r, see, func(now api.Repository) bool {
+	r, err := c.followRepository(ctx, r, func(now api.Repository) bool {
 		for _, seen := range []cluster.BackupRun{now.Run, now.Previous} {
 			if seen.Number == run.Number {
 				run = seen
@@ -119,13 +119,13 @@ func (c *Client) AwaitBackup(ctx context.Context, r api.Repository, see func(api
 
 // AwaitVerification waits for the verification that a repository shows, and fails unless it has
 // found all data intact.
-func (c *Client) AwaitVerification(ctx context.Context, r api.Repository, see func(api.Repository)) (api.Repository, error) {
-	before := r.Verified
-	r, err := c.followRepository(ctx, r, see, func(now api.Repository) bool { return !now.Verifying })
+func (c *Client) AwaitVerification(ctx context.Context, r api.Repository) (api.Repository, error) {
+	before := r.VerifiedAll
+	r, err := c.followRepository(ctx, r, func(now api.Repository) bool { return !now.Verifying })
 	switch {
 	case err != nil:
 		return r, err
-	case r.Verified.Equal(before):
+	case r.VerifiedAll.Equal(before):
 		return r, fmt.Errorf("repository %s: %s", r.Name, r.Reason)
 	case r.Damage != "":
 		return r, fmt.Errorf("repository %s is damaged: %s; back up to a new repository now", r.Name, r.Damage)
@@ -133,16 +133,40 @@ func (c *Client) AwaitVerification(ctx context.Context, r api.Repository, see fu
 	return r, nil
 }
 
-func (c *Client) followRepository(ctx context.Context, r api.Repository, see func(api.Repository), done func(api.Repository) bool) (api.Repository, error) {
+// FollowProgress passes a repository and its unfinished backups to see after each change, until ctx
+// ends or the watch fails. It knows only the backups that have changed since the call.
+func (c *Client) FollowProgress(ctx context.Context, r api.Repository, see func(api.Repository, []api.Backup)) {
+	var active []api.Backup
+	see(r, active)
+	for change, err := range c.Watch(ctx, api.ChangeRepository, api.ChangeBackup) {
+		var b api.Backup
+		var now api.Repository
+		switch {
+		case err != nil:
+			return
+		case change.Object == nil:
+		case change.ID == r.ID && json.Unmarshal(*change.Object, &now) == nil:
+			r = now
+		case change.Type == api.ChangeBackup && json.Unmarshal(*change.Object, &b) != nil:
+			continue
+		}
+		active = slices.DeleteFunc(active, func(old api.Backup) bool { return old.ID == change.ID })
+		if b.Repository == r.ID && (b.State == cluster.CopyPending || b.State == cluster.CopyRunning) {
+			active = append(active, b)
+			slices.SortFunc(active, func(a, b api.Backup) int { return a.Created.Compare(b.Created) })
+		}
+		see(r, active)
+	}
+}
+
+func (c *Client) followRepository(ctx context.Context, r api.Repository, done func(api.Repository) bool) (api.Repository, error) {
 	id := r.ID
 	err := c.follow(ctx, api.ChangeRepository, func(ctx context.Context) (bool, error) {
 		now, err := c.Repository(ctx, id)
 		if err != nil {
 			return false, err
 		}
-		if r = now; see != nil {
-			see(now)
-		}
+		r = now
 		return done(now), nil
 	})
 	switch {

@@ -13,12 +13,13 @@ import (
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/audit"
+	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/store"
-	"github.com/ciaocloud/ciao/cluster/store/backup"
+	storebackup "github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/ssntp"
 	"github.com/ciaocloud/ciao/ssntp/certs"
 )
@@ -170,11 +171,12 @@ func (e Environment) apiServer(service *controller.Controller, db *store.DB, aut
 	}
 	return apiserver.New(apiserver.Config{
 		Secrets:    secrets,
+		Backups:    &backup.Manager{Store: db, Vault: secrets, Tasks: controller.NodeRequests{Controller: service}.Task},
 		Users:      users,
 		Audit:      audit.New(db, logger),
 		Controller: service, Certificate: certificate(source), ClientCAs: clients, Admit: revoked.Check, Version: e.Version, Logger: logger, Full: db.Full, StoreSize: db.Size, Settings: e.shared(),
 		Snapshot: func(ctx context.Context) (func(io.Writer) error, error) {
-			return backup.Begin(ctx, e.Config.Name, db)
+			return storebackup.Begin(ctx, e.Config.Name, db)
 		},
 	}), nil
 }

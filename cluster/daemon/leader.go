@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/deletion"
 	"github.com/ciaocloud/ciao/cluster/controller/election"
 	"github.com/ciaocloud/ciao/cluster/controller/failover"
@@ -28,6 +29,7 @@ import (
 
 // loops are the control loops that the leader runs beside the reconciler.
 var loops = []loop.Func{
+	backup.Run,
 	job.Run,
 	failover.Run,
 	deletion.Run,

@@ -26,6 +26,7 @@ type Noun[T any] struct {
 	Columns  string // of lists
 	Details  string // of one item; the default is Columns
 	Optional string // those of Details that are left out when empty
+	Extra    string // a column that a list gets before its last one, if any item has a value
 	Values   map[string]func(T) string
 
 	// Keys sort the columns whose text is rounded, such as sizes. Times, ages, numbers, addresses
@@ -38,10 +39,27 @@ type Noun[T any] struct {
 }
 
 // Singular returns the noun as in commands, such as ssh-key.
-func (n Noun[T]) Singular() string { return strings.TrimSuffix(n.Plural, "s") }
+func (n Noun[T]) Singular() string { return Singular(n.Plural) }
+
+// Singular undoes cluster.Plural.
+func Singular(plural string) string {
+	if stem, found := strings.CutSuffix(plural, "ries"); found {
+		return stem + "ry"
+	}
+	return strings.TrimSuffix(plural, "s")
+}
 
 // ListColumns returns the columns of a list.
 func (n Noun[T]) ListColumns() []terminal.Column[T] { return terminal.Columns(n.Columns, n.Values) }
+
+// ColumnsFor returns the columns of a list of these items.
+func (n Noun[T]) ColumnsFor(items []T) []terminal.Column[T] {
+	columns := n.ListColumns()
+	if n.Extra != "" && slices.ContainsFunc(items, func(item T) bool { return n.Values[n.Extra](item) != "" }) {
+		return slices.Insert(columns, len(columns)-1, terminal.Columns(n.Extra, n.Values)...)
+	}
+	return columns
+}
 
 // DetailColumns returns the fields that are shown of one item.
 func (n Noun[T]) DetailColumns() []terminal.Column[T] {

@@ -133,7 +133,9 @@ var Volumes = Noun[api.Volume]{
 	Order:   ByName(func(v api.Volume) string { return v.Name }),
 	Columns: "name, state, size, content, instance, target, age, id, reason",
 	Details: "name, state, size, growing, no backup, content, storage, instance, target, last target, read only, subpath, shared by, ephemeral, " +
-		"copy of, node, project, directory, tenant, created, id, reason",
+		"copy of, node, project, directory, backed up, tenant, created, id, reason",
+	Optional: "backed up",
+	Extra:    "backed up",
 	Values: map[string]func(api.Volume) string{
 		"size":     func(v api.Volume) string { return Size(v.SizeMiB << 20) },
 		"instance": func(v api.Volume) string { return ofMounts(v, func(m api.VolumeMount) string { return m.Instance }) },
@@ -145,11 +147,15 @@ var Volumes = Noun[api.Volume]{
 		"shared by": sharedBy,
 		"growing":   func(v api.Volume) string { return Yes(v.Growing) },
 		"no backup": func(v api.Volume) string { return Yes(v.NoBackup) },
+		"backed up": func(v api.Volume) string { return Age(v.BackedUp) },
 		"ephemeral": func(v api.Volume) string { return Yes(v.Ephemeral) },
 		"copy of":   func(v api.Volume) string { return v.Image + v.Source },
 		"age":       func(v api.Volume) string { return Age(v.Created) },
 	},
-	Keys:   map[string]func(api.Volume) int64{"size": func(v api.Volume) int64 { return v.SizeMiB }},
+	Keys: map[string]func(api.Volume) int64{
+		"size":      func(v api.Volume) int64 { return v.SizeMiB },
+		"backed up": func(v api.Volume) int64 { return -v.BackedUp.Unix() },
+	},
 	List:   (*client.Client).Volumes,
 	Get:    (*client.Client).Volume,
 	Remove: (*client.Client).DeleteVolume,

@@ -21,6 +21,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/audit"
+	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
@@ -30,7 +31,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/scheduler"
 	"github.com/ciaocloud/ciao/cluster/scheduler/placement"
 	"github.com/ciaocloud/ciao/cluster/store"
-	"github.com/ciaocloud/ciao/cluster/store/backup"
+	storebackup "github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/cluster/store/etcdembed"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
 	"github.com/ciaocloud/ciao/ssntp"
@@ -163,12 +164,13 @@ func (s *simulation) startAPI(ctx context.Context) error {
 	}
 	server := apiserver.New(apiserver.Config{
 		Secrets:    secrets,
+		Backups:    &backup.Manager{Store: s.store, Vault: secrets, Tasks: controller.NodeRequests{Controller: s.controller}.Task},
 		Users:      user.New(user.Config{Store: s.store, Logger: s.logger}),
 		Audit:      audit.New(s.store, s.logger),
 		Controller: s.controller, Certificate: func() (tls.Certificate, error) { return *pair.TLS(), nil },
 		ClientCAs: s.authority.Pool(), Logger: s.logger, Settings: s.shared(),
 		Snapshot: func(ctx context.Context) (func(io.Writer) error, error) {
-			return backup.Begin(ctx, "simulation", s.store)
+			return storebackup.Begin(ctx, "simulation", s.store)
 		},
 	})
 	listener, err := listen(ctx)

@@ -103,3 +103,17 @@ groups:
     expr: increase(ciao_controller_orphans_total[15m]) + increase(ciao_controller_stray_volumes_total[15m]) > 0
     labels: {severity: warning}
     annotations: {summary: "nodes have instances or volumes that the store does not know"}
+
+  - alert: CiaoBackupOverdue
+    expr: max(ciao_controller_overdue_repositories) > 0
+    labels: {severity: critical}
+    annotations: {summary: "{{ $value }} repositories lack a scheduled backup: see `ciao list repositories --admin`"}
+  - alert: CiaoBackupFailed
+    expr: max(ciao_controller_failing_repositories) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations: {summary: "the last run or the maintenance of {{ $value }} repositories has failed"}
+  - alert: CiaoBackupDamaged
+    expr: max(ciao_controller_damaged_repositories) > 0
+    labels: {severity: critical}
+    annotations: {summary: "{{ $value }} repositories are damaged: back up to new ones"}

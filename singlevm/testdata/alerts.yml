@@ -25,6 +25,9 @@ tests:
   - {series: ciao_controller_failed_external_ips, values: 1x30}
   - {series: ciao_controller_failed_volumes, values: 0+1x30}
   - {series: ciao_controller_failed_runs, values: 1x30}
+  - {series: ciao_controller_overdue_repositories, values: 1x30}
+  - {series: ciao_controller_failing_repositories, values: 1x30}
+  - {series: ciao_controller_damaged_repositories, values: 1x30}
   - {series: ciao_controller_orphans_total, values: 0x30}
   - {series: ciao_controller_stray_volumes_total, values: 0+1x30}
   promql_expr_test:
@@ -49,6 +52,9 @@ tests:
     - {labels: '{alertname="CiaoExternalIPFailed"}', value: 1}
     - {labels: '{alertname="CiaoVolumeFailed"}', value: 1}
     - {labels: '{alertname="CiaoJobFailed"}', value: 1}
+    - {labels: '{alertname="CiaoBackupOverdue"}', value: 1}
+    - {labels: '{alertname="CiaoBackupFailed"}', value: 1}
+    - {labels: '{alertname="CiaoBackupDamaged"}', value: 1}
     - {labels: '{alertname="CiaoUnknownFound"}', value: 1}
 
 - name: a busy cluster that is well has none
@@ -75,6 +81,9 @@ tests:
   - {series: ciao_controller_failed_external_ips, values: 0x30}
   - {series: ciao_controller_failed_volumes, values: 2x30}
   - {series: ciao_controller_failed_runs, values: 0x30}
+  - {series: ciao_controller_overdue_repositories, values: 0x30}
+  - {series: ciao_controller_failing_repositories, values: 0x30}
+  - {series: ciao_controller_damaged_repositories, values: 0x30}
   - {series: ciao_controller_orphans_total, values: 4x30}
   - {series: ciao_controller_stray_volumes_total, values: 4x30}
   promql_expr_test:

@@ -25,12 +25,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/audit"
+	"github.com/ciaocloud/ciao/cluster/controller/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/backup/backuptest"
 	"github.com/ciaocloud/ciao/cluster/controller/reconciler"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/store"
-	"github.com/ciaocloud/ciao/cluster/store/backup"
+	storebackup "github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
 	"github.com/ciaocloud/ciao/internal/wait"
 	"github.com/ciaocloud/ciao/ssntp"
@@ -51,16 +53,19 @@ type API struct {
 	Controller *controller.Controller
 	Users      *user.Directory
 	Authority  *certs.Authority
-	directory  string
-	hub        string       // address of the scheduler, if there is one
-	issuer     string       // of OIDC
-	made       atomic.Int64 // number of users that As has created
-	db         *store.DB
-	meter      *state.Meter
-	secrets    *secret.Vault
-	t          testing.TB
-	verdicts   sync.Map // cluster.HealthStatus by instance name; see SetProbe
-	agents     sync.Map // *agent by CNCI
+	// Repositories are those that the nodes of NewCluster back up to.
+	Repositories backuptest.Storage
+
+	directory string
+	hub       string       // address of the scheduler, if there is one
+	issuer    string       // of OIDC
+	made      atomic.Int64 // number of users that As has created
+	db        *store.DB
+	meter     *state.Meter
+	secrets   *secret.Vault
+	t         testing.TB
+	verdicts  sync.Map // cluster.HealthStatus by instance name; see SetProbe
+	agents    sync.Map // *agent by CNCI
 }
 
 // patience is how long a test waits for what must come, on a machine that has much else to do.
@@ -104,7 +109,7 @@ func (a *API) reconciler() *reconciler.Reconciler {
 // changes by itself.
 func NewFrom(t testing.TB, saved io.Reader) *API {
 	t.Helper()
-	reader, err := backup.NewReader(saved)
+	reader, err := storebackup.NewReader(saved)
 	must(t, err)
 	memory := memstore.New()
 	_, err = store.Replace(t.Context(), memory.Backend(), reader.Rows(), false)
@@ -145,6 +150,7 @@ func newAPI(t testing.TB, memory *memstore.Memory, options ...Option) *API {
 	must(t, err)
 	server := apiserver.New(apiserver.Config{
 		Secrets:    a.secrets,
+		Backups:    &backup.Manager{Store: db, Vault: a.secrets, Tasks: controller.NodeRequests{Controller: service}.Task},
 		Users:      a.Users,
 		Audit:      audit.New(db, nil),
 		Controller: service, Snapshot: snapshots(db), ClientCAs: authority.Pool(), Admit: revoked.Check, JudgeAgain: 20 * time.Millisecond, Version: "test",
@@ -177,7 +183,7 @@ func (a *API) createTenants() {
 }
 
 func snapshots(db *store.DB) apiserver.Snapshot {
-	return func(ctx context.Context) (func(io.Writer) error, error) { return backup.Begin(ctx, "test", db) }
+	return func(ctx context.Context) (func(io.Writer) error, error) { return storebackup.Begin(ctx, "test", db) }
 }
 
 // CA is the file with the authority's certificate.

@@ -19,6 +19,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/backup"
 	"github.com/ciaocloud/ciao/cluster/controller/deletion"
 	"github.com/ciaocloud/ciao/cluster/controller/job"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
@@ -61,6 +62,7 @@ func NewCluster(t testing.TB, options ...Option) *API {
 	env.Nodes, env.Tasks = nodes, nodes.Task
 	env.Unseal = a.secrets.OpenRepository
 	a.background(func(ctx context.Context) error { return resize.Run(ctx, env) })
+	a.background(func(ctx context.Context) error { return backup.Run(ctx, env) })
 	a.background(func(ctx context.Context) error { return service.Run(ctx, env) })
 	a.background(func(ctx context.Context) error { return job.Run(ctx, env) })
 	a.background(func(ctx context.Context) error { return deletion.Run(ctx, env) })
@@ -150,7 +152,7 @@ func (a *API) launch(hub string) {
 		Drivers:    []driver.Driver{simulate.New(simulate.NewEngine(simulate.Config{})), machines, agents{Driver: cncis, api: a, hub: hub}},
 		Statistics: 50 * time.Millisecond, Streams: streams, Images: images, Storage: volumes,
 		Trash:   bin,
-		Worker:  worker.New(worker.Config{Volumes: volumes, Trash: bin}),
+		Worker:  backupWorker{worker.New(worker.Config{Volumes: volumes, Trash: bin}), &a.Repositories},
 		Secrets: client.Node{Transport: transport}.Secrets,
 		Login:   client.Node{Transport: transport}.Login,
 	})

@@ -94,6 +94,9 @@ func CheckUnused(r store.Reader, tenant, id string) error {
 	return nil
 }
 
+// CheckBackup refuses a backup whose parts could not be restored.
+func CheckBackup(b cluster.Backup) error { return FromBackup(b).check() }
+
 // check refuses a copy that cannot be restored.
 func (c Copy) check() error {
 	if c.state != cluster.CopyReady {

@@ -1,0 +1,25 @@
+package apiservertest
+
+import (
+	"context"
+
+	"github.com/ciaocloud/ciao/cluster/controller/backup/backuptest"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/data/worker"
+	"github.com/ciaocloud/ciao/cluster/driver"
+)
+
+// backupWorker is a node's worker whose repositories are in memory.
+type backupWorker struct {
+	*worker.Worker
+	storage *backuptest.Storage
+}
+
+func (backupWorker) CanBackUp() bool { return true }
+
+func (w backupWorker) Run(ctx context.Context, host driver.Host, request task.Request, report task.Report) (task.Result, error) {
+	if request.Backup == nil && request.Maintain == nil {
+		return w.Worker.Run(ctx, host, request, report)
+	}
+	return w.storage.Run(ctx, "", request, report)
+}

@@ -1,0 +1,192 @@
+package apiserver
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/metrics"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+type updateRepository struct {
+	ForTenant
+	Named
+	Matching
+	Body api.UpdateRepository
+}
+
+type startBackup struct {
+	ForTenant
+	Named
+	Matching
+	Body *api.StartBackup
+}
+
+func (s *Server) registerBackups(to audiences) {
+	const tag = "repositories"
+	backups := controller.Of(s.config.Controller, state.Backups)
+	serveReads(s, to, controller.Of(s.config.Controller, state.Repositories), repositoryOf)
+	handleThing(s, to.oneTenant, operation("create-repository", http.MethodPost, "/repositories", "Initialize a repository, or attach an existing one read-only", tag),
+		s.createRepository, repositoryOf)
+	handleThing(s, to.tenants, operation("update-repository", http.MethodPatch, "/repositories/{ref}", "Change a repository, or take it over", tag),
+		s.updateRepository, repositoryOf)
+	handleEmpty(s, to.tenants, operation("delete-repository", http.MethodDelete, "/repositories/{ref}", "Forget a repository; its backups stay where they are stored", tag),
+		s.deleteRepository)
+	handleThing(s, to.tenants, action("start-backup", "/repositories/{ref}/backup", "Back up to a repository now", tag), s.startBackup, repositoryOf)
+	handleThing(s, to.tenants, action("verify-repository", "/repositories/{ref}/verify", "Read and check all data of a repository", tag),
+		func(ctx context.Context, in *changeOfTenant) (cluster.Repository, error) {
+			return s.changeRepository(ctx, in.Ref, in.Matching, backup.Verify)
+		}, repositoryOf)
+
+	serveReads(s, to, backups, s.backupOf)
+	handleEmpty(s, to.tenants, operation("delete-backup", http.MethodDelete, "/backups/{ref}", "Remove a backup from its repository, or cancel an unfinished one", "backups"),
+		func(ctx context.Context, in *changeOfTenant) error {
+			_, err := backups.Change(ctx, scopeOf(ctx), in.Ref, in.match(), backup.Delete)
+			return err
+		})
+}
+
+func (s *Server) createRepository(ctx context.Context, in *creation[api.CreateRepository]) (cluster.Repository, error) {
+	wanted := cluster.Repository{Tenant: scopeOf(ctx), Name: in.Body.Name, Address: in.Body.Address, Trusted: callerOf(ctx).Operator}
+	return s.config.Backups.Create(ctx, wanted, settingsOf(in.Body.RepositorySettings))
+}
+
+func (s *Server) updateRepository(ctx context.Context, in *updateRepository) (cluster.Repository, error) {
+	return s.config.Backups.Update(ctx, scopeOf(ctx), in.Ref, settingsOf(in.Body.RepositorySettings), in.Body.TakeOver, repositoryMatches(in.Matching))
+}
+
+func (s *Server) deleteRepository(ctx context.Context, in *changeOfTenant) error {
+	return s.config.Backups.Delete(ctx, scopeOf(ctx), in.Ref, repositoryMatches(in.Matching))
+}
+
+func (s *Server) startBackup(ctx context.Context, in *startBackup) (cluster.Repository, error) {
+	only := cmp.Or(in.Body, &api.StartBackup{})
+	return s.changeRepository(ctx, in.Ref, in.Matching, func(tx store.Tx, r *cluster.Repository) error {
+		ids, err := s.config.Backups.Select(r.Tenant, only.Instances, only.Volumes)
+		if err != nil {
+			return err
+		}
+		return backup.Request(tx, r, ids)
+	})
+}
+
+// changeRepository runs a use case on a repository that its tenant manages.
+func (s *Server) changeRepository(ctx context.Context, ref string, m Matching, change func(store.Tx, *cluster.Repository) error) (cluster.Repository, error) {
+	return controller.Of(s.config.Controller, state.Repositories).Change(ctx, scopeOf(ctx), ref, m.match(), func(tx store.Tx, r *cluster.Repository) error {
+		if err := backup.CheckOwn(*r); err != nil {
+			return err
+		}
+		return change(tx, r)
+	})
+}
+
+func repositoryMatches(m Matching) backup.Precondition {
+	return func(found cluster.Repository) error {
+		return controller.CheckMatch("repository", found.Name, found, m.match())
+	}
+}
+
+func settingsOf(s api.RepositorySettings) backup.Settings {
+	return backup.Settings{
+		Password:    s.Password,
+		Credentials: (*backup.Credentials)(s.Credentials),
+		CA:          s.CA,
+		Schedule:    s.Schedule,
+		TimeZone:    s.TimeZone,
+		Keep:        s.Keep,
+	}
+}
+
+func repositoryOf(r cluster.Repository) api.Repository {
+	now := time.Now().UTC()
+	return api.Repository{
+		ID:          r.ID,
+		Name:        r.Name,
+		Tenant:      r.Tenant,
+		Address:     r.Address,
+		Trusted:     r.Trusted,
+		Managed:     r.Parent != "",
+		ReadOnly:    r.ReadOnly,
+		State:       r.State,
+		Created:     r.Created,
+		Schedule:    r.Schedule,
+		TimeZone:    r.TimeZone,
+		Keep:        r.Keep,
+		Next:        cmp.Or(backup.Due(r, now)),
+		Run:         r.Run,
+		Previous:    r.Previous,
+		Succeeded:   r.Succeeded,
+		Overdue:     backup.Overdue(r, now),
+		Verified:    r.Verified,
+		VerifiedAll: r.VerifiedAll,
+		Verifying:   r.Verifying,
+		Damage:      r.Damage,
+		Progress:    r.Progress,
+		Reason:      r.Reason,
+		Warnings:    r.Warnings,
+	}
+}
+
+func (s *Server) backupOf(b cluster.Backup) api.Backup {
+	repository := s.config.Backups.RepositoryOf(b)
+	kind, id, name := b.Subject.Identify()
+	return api.Backup{
+		ID:             b.ID,
+		Name:           b.Name,
+		Tenant:         b.Tenant,
+		Repository:     b.Repository,
+		RepositoryName: repository.Name,
+		Address:        repository.Address,
+		Managed:        b.Managed,
+		Run:            b.Run,
+		State:          b.State,
+		Reason:         b.Reason,
+		Progress:       b.Progress,
+		SubjectKind:    kind,
+		SubjectID:      id,
+		SubjectName:    name,
+		Parts:          append([]cluster.Part{}, b.Parts...),
+		Manifest:       b.Manifest,
+		Stored:         b.Stored,
+		Warnings:       b.Warnings,
+		Created:        b.Created,
+		Taken:          b.Taken,
+	}
+}
+
+// redactRepository hides what may quote a hook, a file name or a workload.
+func redactRepository(r api.Repository) api.Repository {
+	redact := func(missed string) string {
+		if subject, reason, found := strings.Cut(missed, ": "); found {
+			return subject + ": " + redactReason(reason)
+		}
+		return missed
+	}
+	for _, run := range []*cluster.BackupRun{&r.Run, &r.Previous} {
+		run.Missed = each(run.Missed, redact)
+	}
+	r.Warnings = each(r.Warnings, redactReason)
+	return r
+}
+
+func redactBackup(b api.Backup) api.Backup {
+	b.Reason, b.Warnings = redactReason(b.Reason), each(b.Warnings, redactReason)
+	return b
+}
+
+// reportBackups reports the repositories that need attention.
+func (s *Server) reportBackups(r metrics.Report) {
+	now := s.config.Backups.Health()
+	r.Gauge("ciao_controller_repositories", "Repositories for backups.")(float64(now.All))
+	r.Gauge("ciao_controller_overdue_repositories", "Repositories without a complete backup since a scheduled time.")(float64(now.Overdue))
+	r.Gauge("ciao_controller_failing_repositories", "Repositories whose last run missed something, or whose maintenance fails.")(float64(now.Failing))
+	r.Gauge("ciao_controller_damaged_repositories", "Repositories in which verification has found damage.")(float64(now.Damaged))
+}

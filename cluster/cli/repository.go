@@ -1,0 +1,147 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/nouns"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+var repositories = noun[api.Repository]{
+	Noun:        nouns.Repositories,
+	example:     "offsite",
+	listUsage:   "List the repositories for backups",
+	listLine:    backupListLine,
+	removeUsage: "Stop using repositories; their backups stay stored",
+}
+
+func repositoryFlags(password string, more ...cli.Flag) []cli.Flag {
+	file := func(name, usage string) cli.Flag {
+		return &cli.StringFlag{Name: name, TakesFile: true, Action: terminal.NotEmpty(name), Usage: usage}
+	}
+	return append([]cli.Flag{
+		file("password-file", password),
+		file("credentials", "env `FILE` with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"),
+		file("ca-file", "`FILE` with the certificate of the server's CA"),
+		&cli.StringFlag{Name: "schedule", Usage: "back up at these `TIMES`: five cron fields, or @daily, @hourly, …"},
+		&cli.StringFlag{Name: "time-zone", Usage: "`ZONE` of the schedule and of --keep; UTC by default"},
+		&cli.StringFlag{Name: "keep", Usage: "`RULES` such as last=3,daily=7,weekly=4,monthly=12; all by default"},
+	}, more...)
+}
+
+// repositorySettings reads the flags that were given, and their files. With generate, a missing
+// password file is created once all else is in order.
+func repositorySettings(run *cli.Context, generate bool) (settings api.RepositorySettings, err error) {
+	for name, into := range map[string]**string{"schedule": &settings.Schedule, "time-zone": &settings.TimeZone} {
+		if run.IsSet(name) {
+			*into = new(run.String(name))
+		}
+	}
+	password := func(name string) (string, error) {
+		if !generate {
+			return config.LoadPassword(name)
+		}
+		generated, err := client.GeneratePasswordFile(name)
+		if err != nil {
+			return "", err
+		} else if generated {
+			fmt.Fprintf(terminal.StreamsOf(run).Err, "Generated a password in %s. Keep a copy elsewhere: without it, nobody can read the backups.\n", name)
+		}
+		return config.LoadPassword(name)
+	}
+	readFlag(run, "keep", &settings.Keep, nouns.ParseRetention, &err)
+	var credentials *config.S3Credentials
+	readFlag(run, "credentials", &credentials, config.LoadS3Credentials, &err)
+	settings.Credentials = (*api.S3Credentials)(credentials)
+	readFlag(run, "ca-file", &settings.CA, config.LoadText, &err)
+	readFlag(run, "password-file", &settings.Password, password, &err)
+	return settings, err
+}
+
+// readFlag converts a flag that was given, unless an earlier one has failed.
+func readFlag[T any](run *cli.Context, name string, into **T, read func(string) (T, error), failure *error) {
+	if *failure == nil && run.IsSet(name) {
+		value, err := interruptible(run.Context, func() (T, error) { return read(run.String(name)) })
+		*into, *failure = &value, cluster.Wrap(err, "--%s", name)
+	}
+}
+
+func (s *session) createRepository() *cli.Command {
+	return s.output.For(&cli.Command{
+		Name:      "repository",
+		ArgsUsage: "NAME ADDRESS",
+		Usage:     "Create a repository for backups, or attach an existing one",
+		UsageText: `  ciao create repository offsite s3:https://s3.example.com/shop --credentials s3.env \
+      --password-file offsite.key --schedule '0 3 * * *' --keep daily=7,weekly=4`,
+		Description: `An existing repository is read-only until it is taken over. With --admin and --tenant, ADDRESS
+may be a private host, or a directory that all nodes mount.`,
+		Flags: repositoryFlags("`FILE` with the password; generated if it does not exist"),
+		Action: func(run *cli.Context) error {
+			if !run.IsSet("password-file") {
+				return terminal.Usage("--password-file is missing; name a new file, and a password is generated into it")
+			}
+			return shown(s, user, repositories.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (r api.Repository, err error) {
+				request := api.CreateRepository{Name: args[0], Address: args[1]}
+				if request.RepositorySettings, err = repositorySettings(run, true); err != nil {
+					return r, err
+				}
+				if r, err = c.CreateRepository(ctx, request); err != nil || !r.ReadOnly {
+					return r, err
+				}
+				fmt.Fprintf(streams.Err, "The repository exists, so it is attached read-only. If no other cluster writes to it:\n  ciao update repository %s --take-over\n", r.Name)
+				defer showRepositoryProgress(ctx, c, r, streams)()
+				return c.AwaitRepository(ctx, r)
+			})(run)
+		},
+	})
+}
+
+func (s *session) updateRepository() *cli.Command {
+	return s.output.For(&cli.Command{
+		Name:      "repository",
+		ArgsUsage: "REPOSITORY",
+		Usage:     "Change a repository's schedule, retention or credentials",
+		UsageText: `  ciao update repository offsite --schedule @hourly --keep hourly=24,daily=7
+  ciao update repository offsite --take-over`,
+		Description: "A new --keep applies at the end of the next run. An empty --schedule backs up only on request.",
+		Flags: repositoryFlags("`FILE` with another password that opens it",
+			&cli.BoolFlag{Name: "take-over", Usage: "write to an attached repository, and apply --keep to its backups"}),
+		BashComplete: s.complete(repositories),
+		Action: func(run *cli.Context) error {
+			return shown(s, user, repositories.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (r api.Repository, err error) {
+				request := api.UpdateRepository{TakeOver: run.Bool("take-over")}
+				if request.RepositorySettings, err = repositorySettings(run, false); err != nil {
+					return r, err
+				} else if request == (api.UpdateRepository{}) {
+					return r, terminal.Usage("nothing to change; give --schedule, --keep, --credentials or --take-over")
+				}
+				r, err = c.UpdateRepository(ctx, args[0], request)
+				return r, repositories.hint(ctx, c, args[0], err)
+			})(run)
+		},
+	})
+}
+
+func (s *session) deleteRepository() *cli.Command {
+	n := repositories
+	return n.withNames(s, "delete", n.removeUsage, s.user(func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) error {
+		return each(ctx, c, n, args, n.Get, func(c *client.Client, ctx context.Context, ref string) (r api.Repository, err error) {
+			if r, err = c.Repository(ctx, ref); err == nil {
+				err = c.DeleteRepository(ctx, r.ID)
+			}
+			return r, err
+		}, func(deleted []api.Repository) error {
+			for _, r := range deleted {
+				fmt.Fprintf(streams.Err, "The backups of %s stay at %s. With its password, `ciao create repository` attaches it again.\n", r.Name, r.Address)
+			}
+			return nil
+		})
+	}))
+}

@@ -1,0 +1,37 @@
+package client
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/internal/statefile"
+)
+
+// GeneratePasswordFile writes a random password to a new file that only its owner can read. It
+// leaves a file that exists alone, and then returns false.
+func GeneratePasswordFile(name string) (generated bool, err error) {
+	if _, err := os.Lstat(name); err == nil {
+		return false, nil
+	}
+	file, err := statefile.CreatePrivate(name)
+	if errors.Is(err, fs.ErrExist) {
+		return false, nil
+	} else if err != nil {
+		return false, fmt.Errorf("%w: create the password file: %w", cluster.ErrInvalid, err)
+	}
+	_, err = fmt.Fprintln(file, rand.Text()+rand.Text())
+	// Without its password a repository is lost, so the file must survive a power cut.
+	if err = errors.Join(err, file.Sync(), file.Close()); err == nil && runtime.GOOS != "windows" {
+		err = statefile.SyncDirectory(filepath.Dir(name))
+	}
+	if err != nil {
+		return false, errors.Join(fmt.Errorf("write the password file: %w", err), os.Remove(name))
+	}
+	return true, nil
+}

@@ -1,0 +1,289 @@
+// Package backup has the use cases of tenants' repositories and backups, and their control loop.
+// Start reading at [plan].
+//
+// A repository does one thing at a time: a run, whose backups are tasks on the nodes that have the
+// data, or a chore, which is a task on any node. All progress is in rows, and every task can be
+// repeated, so a new leader continues where the last one ended. A run succeeds only if it has
+// covered everything, and nothing is deleted from a repository that another cluster has claimed.
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+const (
+	// A run queues only as many backups as its tenant may run, so that their subjects are current.
+	maxQueued        = 8
+	maxQueuedPerNode = 2
+
+	// patience is how long a run waits for a node that is away, or a subject that is changing.
+	patience = time.Minute
+	// recheck is how often it looks at them meanwhile.
+	recheck = 2 * time.Second
+
+	maxMissed = 10 // subjects that a run names
+
+	week          = 7 * day
+	weeklyPercent = 5
+)
+
+// situation is all that the next step of a repository depends on.
+type situation struct {
+	repository cluster.Repository
+	backups    []cluster.Backup
+	inventory                  // only during a run
+	restored   map[string]bool // the ids of the backups that unfinished restores need
+	reading    bool            // one of those restores is running
+	unsettled  bool
+	now        time.Time
+	batch      int // the most backups that a step may change
+	// why the store has refused a subject's backup, by its id; the empty id stands for all
+	refused map[string]string
+}
+
+// step is the rows to write next. One that writes nothing may have a chore, or a time to plan again.
+type step struct {
+	repository  *cluster.Repository
+	forget      bool            // remove the repository's row
+	add         *cluster.Backup // without id and name
+	put, remove []cluster.Backup
+	event       cluster.Event
+
+	chore chore
+	at    time.Time
+}
+
+func (s step) writes() bool {
+	return s.repository != nil || s.forget || s.add != nil || len(s.put)+len(s.remove) > 0
+}
+
+// chore is maintenance of a repository. Its value completes "could not …".
+type chore string
+
+const (
+	index      chore = "list its backups"
+	forget     chore = "remove deleted backups"
+	prune      chore = "free unused space"
+	verifySome chore = "verify a sample of its data"
+	verifyAll  chore = "verify its data"
+)
+
+// plan says what a repository needs next. It is pure.
+func plan(s situation) step {
+	r := s.repository
+	switch {
+	case r.State == cluster.CopyDeleting && len(s.backups) > 0:
+		return step{remove: s.limit(s.backups)}
+	case r.State == cluster.CopyDeleting:
+		return step{forget: true, event: event(r, cluster.Info, "RepositoryDeleted", "was deleted. Its backups stay at "+r.Address+".")}
+	case s.unsettled && !r.Indexed.IsZero():
+		r.Indexed = time.Time{} // the repository may have changed since the store was saved
+		return step{repository: &r}
+	case s.unsettled:
+		return step{}
+	case r.Run.Unfinished() && !r.Run.Started.IsZero():
+		return s.running()
+	}
+	maintenance := s.maintenance()
+	if maintenance.chore != "" {
+		return maintenance
+	}
+	if r.Run.Unfinished() {
+		if failed := s.where(func(b cluster.Backup) bool { return b.State == cluster.CopyFailed }); len(failed) > 0 {
+			return step{remove: s.limit(failed)}
+		}
+		r.Run.Started = s.now
+		return step{repository: &r}
+	}
+	due, next := Due(r, s.now)
+	if !due.IsZero() {
+		r.Scheduled = due
+		request(&r, nil, s.now)
+		return step{repository: &r}
+	}
+	return step{at: earlier(next, maintenance.at)}
+}
+
+// chore is that of the plan. It needs no inventory.
+func (s situation) chore() chore {
+	if run := s.repository.Run; run.Unfinished() && !run.Started.IsZero() {
+		return ""
+	}
+	return plan(s).chore
+}
+
+// maintenance returns the chore that is due, or the time of the next one.
+func (s situation) maintenance() (next step) {
+	r := s.repository
+	// Restores take no lock, and are more urgent than all that needs one.
+	writable := !r.ReadOnly && !s.reading
+	if r.Verifying && !s.reading {
+		return step{chore: verifyAll}
+	}
+	relist := day
+	if r.ReadOnly {
+		relist = time.Hour
+	}
+	deleting := slices.ContainsFunc(s.backups, func(b cluster.Backup) bool { return b.State == cluster.CopyDeleting })
+	for _, c := range []struct {
+		chore  chore
+		wanted bool
+		last   time.Time
+		every  time.Duration
+	}{
+		{verifySome, writable, cmp.Or(r.Verified, r.Created), week},
+		{forget, writable && deleting, time.Time{}, 0},
+		{index, true, r.Indexed, relist},
+		{prune, writable && r.Damage == "", cmp.Or(r.Pruned, r.Created), week},
+	} {
+		switch due := latest(s.after(c.last, c.every), s.after(r.Retry.Add(-retryChore), retryChore)); {
+		case !c.wanted:
+		case !s.now.Before(due):
+			return step{chore: c.chore}
+		default:
+			next.at = earlier(next.at, due)
+		}
+	}
+	return next
+}
+
+// after returns the end of a wait, which is now if the clock has been set back past its beginning.
+func (s situation) after(begun time.Time, wait time.Duration) time.Time {
+	if begun.Sub(s.now) > wait {
+		return s.now
+	}
+	return begun.Add(wait)
+}
+
+// running advances the run that has started.
+func (s situation) running() step {
+	r := s.repository
+	begun := s.where(func(b cluster.Backup) bool { return b.Run == r.Run.Number })
+	var missed []string
+	queued, onNode, done := 0, map[string]int{}, 0
+	for _, b := range begun {
+		switch {
+		case unfinished(b):
+			queued++
+			onNode[b.Node]++
+		case b.State == cluster.CopyFailed:
+			missed = append(missed, label(b.Subject)+": "+b.Reason)
+		default:
+			done++
+		}
+	}
+	remaining := s.remaining(begun)
+	run := &r.Run
+	run.Subjects, run.Done, run.Reason, run.Waiting = len(begun)+len(remaining), done, "", time.Time{}
+	for _, c := range remaining {
+		_, id, _ := c.Subject.Identify()
+		refusal := cmp.Or(s.refused[id], s.refused[""])
+		if r.ReadOnly {
+			refusal = "the repository is read-only"
+		}
+		switch {
+		case refusal != "":
+			missed = append(missed, label(c.Subject)+": "+refusal)
+		case c.obstacle != "":
+			if missed = append(missed, label(c.Subject)+": "+c.obstacle); c.passing && run.Reason == "" {
+				run.Reason = label(c.Subject) + ": " + c.obstacle
+			}
+		case queued < maxQueued && onNode[c.Node] < maxQueuedPerNode:
+			return step{repository: &r, add: s.backupOf(c)}
+		}
+	}
+	if queued == 0 && run.Reason != "" {
+		run.Waiting = cmp.Or(s.repository.Run.Waiting, s.now)
+	}
+	if queued == 0 && (run.Reason == "" || !s.now.Before(s.after(run.Waiting, patience))) {
+		return s.finish(r, missed)
+	}
+	if was := s.repository.Run; was.Subjects != run.Subjects || was.Done != run.Done || was.Reason != run.Reason || !was.Waiting.Equal(run.Waiting) {
+		return step{repository: &r}
+	}
+	if run.Reason != "" {
+		return step{at: s.now.Add(recheck)}
+	}
+	return step{}
+}
+
+func (s situation) backupOf(c candidate) *cluster.Backup {
+	r := s.repository
+	return &cluster.Backup{
+		Tenant:     r.Tenant,
+		Repository: r.ID,
+		Managed:    r.Parent != "",
+		Run:        r.Run.Number,
+		State:      cluster.CopyPending,
+		Subject:    c.Subject,
+		Parts:      c.Capture.Volumes,
+		Node:       c.Node,
+		Warnings:   c.warnings,
+		Created:    s.now,
+	}
+}
+
+// finish applies retention, and then records the run's result.
+func (s situation) finish(r cluster.Repository, missed []string) step {
+	if changed := s.retain(); len(changed) > 0 {
+		return step{put: s.limit(changed)}
+	}
+	run := &r.Run
+	if len(run.Only) > 0 && run.Subjects == 0 {
+		missed = []string{"what was requested has been deleted meanwhile"}
+	}
+	run.Finished, run.Reason, run.Waiting = s.now, "", time.Time{}
+	if len(missed) == 0 {
+		if run.Result = cluster.BackupSucceeded; len(run.Only) == 0 {
+			r.Succeeded = run.Started
+		}
+		return step{repository: &r, event: event(r, cluster.Info, "BackupSucceeded", fmt.Sprintf("has finished run %d; backups made: %d.", run.Number, run.Done))}
+	}
+	if run.Result = cluster.BackupPartial; run.Done == 0 {
+		run.Result = cluster.BackupFailed
+	}
+	slices.Sort(missed)
+	run.Missed = abridge(missed)
+	var names []string // reasons may quote a hook's output, which viewers of events must not see
+	for _, line := range run.Missed {
+		name, _, _ := strings.Cut(line, ": ")
+		names = append(names, name)
+	}
+	message := fmt.Sprintf("missed %s in run %d; `ciao show repository %s` says why.", strings.Join(names, ", "), run.Number, r.Name)
+	return step{repository: &r, event: event(r, cluster.Error, "BackupIncomplete", message)}
+}
+
+// abridge keeps the first lines, and counts the others.
+func abridge(lines []string) []string {
+	if len(lines) <= maxMissed {
+		return lines
+	}
+	return append(lines[:maxMissed:maxMissed], fmt.Sprintf("and %d more", len(lines)-maxMissed))
+}
+
+func (s situation) where(holds func(cluster.Backup) bool) (found []cluster.Backup) {
+	for _, b := range s.backups {
+		if holds(b) {
+			found = append(found, b)
+		}
+	}
+	return found
+}
+
+func (s situation) limit(backups []cluster.Backup) []cluster.Backup {
+	return backups[:min(len(backups), s.batch)]
+}
+
+// earlier returns the earlier of two times; the zero time is never.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,153 @@
+package backup
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
+
+const (
+	maxKept = 10_000 // by one rule
+	day     = 24 * time.Hour
+)
+
+// rule keeps the newest backup of each of the last count periods that have one.
+type rule struct {
+	name   string
+	count  int
+	length time.Duration // of the longest period
+	// period numbers the period of a time; nil gives each backup its own
+	period func(time.Time) int
+}
+
+func rulesOf(keep cluster.Retention) []rule {
+	return []rule{
+		{"last", keep.Last, 0, nil},
+		{"hourly", keep.Hourly, time.Hour, func(t time.Time) int { return (t.Year()*366+t.YearDay())*24 + t.Hour() }},
+		{"daily", keep.Daily, day, func(t time.Time) int { return t.Year()*366 + t.YearDay() }},
+		{"weekly", keep.Weekly, 7 * day, func(t time.Time) int { year, week := t.ISOWeek(); return year*53 + week }},
+		{"monthly", keep.Monthly, 31 * day, func(t time.Time) int { return t.Year()*12 + int(t.Month()) }},
+		{"yearly", keep.Yearly, 366 * day, time.Time.Year},
+	}
+}
+
+// Kept says for each time of a series, the newest first, whether a policy keeps its backup, as
+// `restic forget` would. The newest is always kept. An empty zone is UTC.
+func Kept(keep cluster.Retention, zone string, times []time.Time) []bool {
+	location, err := time.LoadLocation(zone)
+	if err != nil || keep == (cluster.Retention{}) {
+		return slices.Repeat([]bool{true}, len(times))
+	}
+	return keptIn(keep, location, times)
+}
+
+func keptIn(keep cluster.Retention, zone *time.Location, times []time.Time) []bool {
+	kept := make([]bool, len(times))
+	for _, rule := range rulesOf(keep) {
+		for n := 0; n < len(times) && rule.count > 0; n++ {
+			if n == 0 || rule.period == nil || rule.period(times[n].In(zone)) != rule.period(times[n-1].In(zone)) {
+				kept[n] = true
+				rule.count--
+			}
+		}
+	}
+	return kept
+}
+
+// outlived reports whether the longest period of a policy, and at least a day, has passed. A policy
+// without periods is never outlived.
+func outlived(keep cluster.Retention, passed time.Duration) bool {
+	var hours float64 // a Duration cannot hold 10,000 years
+	for _, rule := range rulesOf(keep) {
+		hours = max(hours, float64(rule.count)*rule.length.Hours())
+	}
+	return hours > 0 && passed.Hours() >= max(hours, 24)
+}
+
+// A backup is in the series of its instance and in that of each of its volumes, so a volume keeps
+// its history when it changes hands. Service members and named volumes are known by their names.
+
+func instanceSeries(i cluster.Instance) string {
+	if i.Service != "" {
+		return "member/" + i.Name
+	}
+	return "instance/" + i.ID
+}
+
+func volumeSeries(v cluster.Volume) string { return "volume/" + cmp.Or(v.Name, v.ID) }
+
+func seriesOf(b cluster.Backup) (series []string) {
+	if i := b.Subject.Instance; i != nil {
+		series = append(series, instanceSeries(*i))
+	}
+	for _, v := range b.Subject.Volumes {
+		if holds(b, v.ID) {
+			series = append(series, volumeSeries(v))
+		}
+	}
+	return series
+}
+
+// retain returns the backups that retention changes, the oldest first. Those that no series keeps
+// are deleting, and the newest of a series records when its subject was found deleted.
+func (s situation) retain() (changed []cluster.Backup) {
+	r := s.repository
+	zone, err := time.LoadLocation(r.TimeZone)
+	// With damage, an old backup may be the only intact one. Without an index, rows may be stale.
+	if err != nil || r.Keep == (cluster.Retention{}) || r.Parent != "" || r.ReadOnly || r.Damage != "" || r.Indexed.IsZero() {
+		return nil
+	}
+	// A backup from a clock that was ahead must not displace those that follow it.
+	ready := slices.DeleteFunc(slices.Clone(s.backups), func(b cluster.Backup) bool { return b.State != cluster.CopyReady || b.Taken.After(s.now) })
+	slices.SortFunc(ready, func(a, b cluster.Backup) int { return cmp.Or(b.Taken.Compare(a.Taken), cmp.Compare(b.ID, a.ID)) })
+	members := map[string][]int{} // indexes into ready, by series
+	for n, b := range ready {
+		for _, series := range seriesOf(b) {
+			members[series] = append(members[series], n)
+		}
+	}
+	alive, kept, orphaned := s.aliveSeries(), map[int]bool{}, map[int]map[string]time.Time{}
+	for series, all := range members {
+		if newest := all[0]; !alive[series] {
+			since := cmp.Or(ready[newest].Orphaned[series], s.now)
+			if orphaned[newest] == nil {
+				orphaned[newest] = map[string]time.Time{}
+			}
+			if orphaned[newest][series] = since; outlived(r.Keep, s.now.Sub(since)) {
+				continue
+			}
+		}
+		times := make([]time.Time, len(all))
+		for k, n := range all {
+			times[k] = ready[n].Taken
+		}
+		for k, keep := range keptIn(r.Keep, zone, times) {
+			kept[all[k]] = kept[all[k]] || keep
+		}
+	}
+	for n, b := range slices.Backward(ready) {
+		switch {
+		case !kept[n] && !s.restored[b.ID]:
+			b.State = cluster.CopyDeleting
+		case maps.EqualFunc(b.Orphaned, orphaned[n], time.Time.Equal):
+			continue
+		}
+		b.Orphaned = orphaned[n]
+		changed = append(changed, b)
+	}
+	return changed
+}
+
+func (all inventory) aliveSeries() map[string]bool {
+	alive := map[string]bool{}
+	for _, i := range all.instances {
+		alive[instanceSeries(i)], alive["instance/"+i.ID] = true, true
+	}
+	for _, v := range all.volumes {
+		alive[volumeSeries(v)] = true
+	}
+	return alive
+}

@@ -1,0 +1,136 @@
+package backup
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/restic/restictest"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+func TestKeptAgreesWithRestic(t *testing.T) {
+	const zone = "America/New_York"
+	location, err := time.LoadLocation(zone)
+	require.NoError(t, err)
+	repository := restictest.Directory(t)
+	restic := func(args ...string) []byte {
+		command := exec.CommandContext(t.Context(), "restic", append([]string{"--no-cache", "--repo", repository.Address}, args...)...)
+		command.Env, command.Stderr = append(os.Environ(), "TZ="+zone, "RESTIC_PASSWORD="+repository.Access.Password), t.Output()
+		out, err := command.Output()
+		require.NoError(t, err)
+		return out
+	}
+	// Around the ends of hours, days, ISO weeks, months and years, and a change of the clocks.
+	var times []time.Time
+	source := t.TempDir()
+	for _, text := range []string{
+		"2021-03-15 00:00", "2021-03-14 23:59", "2021-03-14 03:00", "2021-03-14 01:59", "2021-03-14 01:00", "2021-03-01 00:00", "2021-02-28 23:59",
+		"2021-01-04 00:00", "2021-01-03 23:59", "2021-01-01 00:00", "2020-12-31 23:59", "2020-12-27 12:00", "2019-12-31 23:00", "2019-12-29 23:00",
+	} {
+		at, err := time.ParseInLocation(time.DateTime, text+":00", location)
+		require.NoError(t, err)
+		times = append(times, at.UTC())
+		restic("backup", "--quiet", "--time", text+":00", source)
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	policies := []cluster.Retention{{Last: 2}, {Hourly: 5}, {Daily: 6}, {Weekly: 6}, {Monthly: 4}, {Yearly: 3}}
+	for range 6 {
+		policies = append(policies, cluster.Retention{Last: 1, Hourly: random.IntN(4), Daily: random.IntN(5), Weekly: random.IntN(7), Monthly: random.IntN(5), Yearly: random.IntN(4)})
+	}
+	for _, keep := range policies {
+		args := []string{"forget", "--dry-run", "--no-lock", "--json"}
+		for _, rule := range rulesOf(keep) {
+			args = append(args, fmt.Sprintf("--keep-%s=%d", rule.name, rule.count))
+		}
+		var groups []struct {
+			Reasons []struct {
+				Snapshot struct{ Time time.Time }
+				Matches  []string
+			}
+		}
+		require.NoError(t, json.Unmarshal(restic(args...), &groups))
+		want := make([]bool, len(times))
+		for _, reason := range groups[0].Reasons {
+			// Since 0.17, restic also keeps the oldest snapshot while a rule has counts left.
+			want[slices.IndexFunc(times, reason.Snapshot.Time.Equal)] = slices.ContainsFunc(reason.Matches, func(m string) bool { return m[:4] != "olde" })
+		}
+		if got := Kept(keep, zone, times); !slices.Equal(got, want) {
+			t.Errorf("%+v\n  ciao keeps %v\nrestic keeps %v", keep, got, want)
+		}
+	}
+}
+
+func TestSeriesContinueByName(t *testing.T) {
+	inWorld(t, func(w *world) {
+		member := func(i *cluster.Instance) { i.Service = "service" }
+		w.create(Settings{Keep: &cluster.Retention{Last: 2}})
+		for range 4 {
+			ids := []string{w.instance("db-1", "a", ownData, member).ID, w.instance("plain", "a", ownData).ID, w.volume("data", "b").ID}
+			w.run()
+			for _, id := range ids {
+				w.remove(id)
+			}
+		}
+		w.pass(2 * week)
+		w.run()
+		// A policy without periods keeps the backups of deleted subjects.
+		w.expect(slices.Concat(slices.Repeat([]string{"instance db-1: /image-data", "volume data: data"}, 2), slices.Repeat([]string{"instance plain: /image-data"}, 4))...)
+		w.check(w.stored() == 8, "%d are stored", w.stored())
+	})
+}
+
+func TestDeletedSubjectStaysForTheLongestPeriod(t *testing.T) {
+	inWorld(t, func(w *world) {
+		db := w.instance("db", "a", ownData)
+		attached, detached := w.volume("attached", "a", in(db)), w.volume("detached", "b")
+		w.create(Settings{Schedule: new("@daily"), Keep: &cluster.Retention{Daily: 1, Weekly: 1}})
+		w.pass(day)
+		w.node("b", cluster.NodeMissing) // the period counts from the deletion, not from the last backup
+		w.pass(2 * week)
+		w.remove(attached.ID)
+		w.remove(detached.ID)
+		w.pass(week)
+		w.expect("instance db: /image-data", "instance db: /image-data attached", "volume detached: detached")
+		w.pass(2 * day)
+		w.expect("instance db: /image-data")
+	})
+}
+
+func TestRetentionSparesRestoresAndTheNewest(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.volume("data", "a")
+		w.create(Settings{Keep: &cluster.Retention{Last: 1}})
+		w.run()
+		oldest := w.backups()[0]
+		end := w.restore(oldest, cluster.CopyPending)
+		w.refused(w.deleteBackup(oldest.ID), cluster.ErrConflict, "being restored")
+		w.run()
+		w.run()
+		w.check(w.stored() == 2 && w.backups()[0].ID == oldest.ID, "%d are stored", w.stored())
+		end()
+		w.node("a", cluster.NodeMissing)
+		w.run()
+		w.run()
+		w.check(w.stored() == 1 && w.backups()[0].Run == 3, "after failed runs: %+v", w.backups())
+	})
+}
+
+func TestBackupFromTheFutureDisplacesNothing(t *testing.T) {
+	now, v := time.Now(), cluster.Volume{ID: "v"}
+	s := situation{repository: cluster.Repository{Keep: cluster.Retention{Last: 1}, Indexed: now}, now: now, inventory: inventory{volumes: []cluster.Volume{v}}}
+	for id, age := range map[string]time.Duration{"future": -day, "newest": 0, "old": day} {
+		s.backups = append(s.backups, cluster.Backup{
+			ID: id, State: cluster.CopyReady, Taken: now.Add(-age), Subject: cluster.Subject{Volumes: s.volumes}, Parts: []cluster.Part{{Volume: v.ID}},
+		})
+	}
+	if changed := s.retain(); len(changed) != 1 || changed[0].ID != "old" {
+		t.Errorf("it deletes %+v", changed)
+	}
+}

@@ -1,0 +1,212 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/loop"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+const (
+	// Timers follow the monotonic clock, and schedules the wall clock.
+	longestSleep = time.Minute
+	// longestRest is how long a repository goes without a plan.
+	longestRest = 6 * time.Hour
+	batchSize   = 32
+)
+
+// Run is the loop. It leaves the operator's repositories alone.
+func Run(ctx context.Context, env loop.Env) error {
+	ctx = store.MakingRoom(ctx) // backups must go on while the store's disk is full
+	r := &runner{env: env, calls: loop.NewCalls(env), notes: map[string]*note{}}
+	return loop.Supervise(ctx, env, r.round, state.Repositories, state.Backups, state.Restores, state.Restorations)
+}
+
+type runner struct {
+	env   loop.Env
+	calls *loop.Calls
+	notes map[string]*note // by repository
+}
+
+// note is what the loop remembers of a repository, so that a round plans only those that changed.
+type note struct {
+	seen    summary
+	chore   chore
+	until   time.Time
+	run     uint64
+	refused map[string]string // in that run; see situation
+}
+
+// summary changes whenever a repository may need another step. Only a step adds an unfinished backup.
+type summary struct {
+	row                  *cluster.Repository // the store's version
+	unfinished, deleting int
+	reading, unsettled   bool
+}
+
+// round takes one step for each repository, so tenants take turns.
+func (r *runner) round(ctx context.Context, workers *loop.Workers) (due time.Time, err error) {
+	view := r.env.Store.Latest()
+	unsettled := state.Restored(view)
+	queued, deleting, reading := map[string]int{}, map[string]int{}, map[string]bool{}
+	for _, active := range []cluster.CopyState{cluster.CopyPending, cluster.CopyRunning} {
+		for b := range state.Backups.By(view, state.ByState, string(active)) {
+			if queued[b.Repository]++; !unsettled {
+				workers.Keep("backup/"+b.ID, func(ctx context.Context) error { return r.backUp(ctx, b.ID) })
+			}
+		}
+	}
+	for b := range state.Backups.By(view, state.ByState, string(cluster.CopyDeleting)) {
+		deleting[b.Repository]++
+	}
+	for restore := range state.Restores.By(view, state.ByState, string(cluster.CopyRunning)) {
+		if b := state.Backups.Peek(view, restore.Source.Backup); b != nil {
+			reading[b.Repository] = true
+		}
+	}
+	notes := map[string]*note{}
+	for repository := range state.Repositories.All(view) {
+		id := repository.ID
+		if repository.Tenant == state.Operator {
+			continue
+		}
+		n := r.notes[id]
+		if n == nil || n.run != repository.Run.Number {
+			n = &note{run: repository.Run.Number, refused: map[string]string{}}
+		}
+		now := summary{state.Repositories.Peek(view, id), queued[id], deleting[id], reading[id], unsettled}
+		if rest := time.Until(n.until); now != n.seen || rest <= 0 || rest > longestRest {
+			n.seen = now
+			r.step(ctx, id, n)
+		}
+		if n.chore != "" {
+			workers.Keep("repository/"+id, func(ctx context.Context) error { return r.maintain(ctx, id) })
+		}
+		notes[id], due = n, earlier(due, earlier(n.until, time.Now().Add(longestSleep)))
+	}
+	r.notes = notes
+	return due, nil
+}
+
+func (r *runner) step(ctx context.Context, id string, n *note) {
+	next, err := advance(ctx, r.env.Store, id, n.refused)
+	now := time.Now().Round(0) // only the wall clock
+	switch {
+	case err != nil:
+		if n.until = now.Add(time.Second); ctx.Err() == nil {
+			r.env.Logger.Warn("cannot advance a repository; retrying", slog.String("repository", id), slog.Any("error", err))
+		}
+	case next.writes():
+		n.chore, n.until = "", now
+	default:
+		n.chore, n.until = next.chore, earlier(next.at, now.Add(longestRest))
+	}
+}
+
+// advance takes the next step of a repository. If the store refuses a backup, that is noted in
+// refused, and the step is returned as if it had been taken.
+func advance(ctx context.Context, db store.Store, id string, refused map[string]string) (next step, err error) {
+	for _, batch := range []int{batchSize, 1} {
+		_, err = db.Update(ctx, func(tx store.Tx) error {
+			s, found := situationOf(tx, id)
+			if next = (step{}); !found {
+				return nil
+			}
+			s.batch, s.refused = batch, refused
+			if r := s.repository; r.Run.Unfinished() && r.State != cluster.CopyDeleting {
+				s.inventory = inventoryOf(db.Latest(), r.Tenant) // a transaction cannot read so many rows by their keys
+			}
+			next = plan(s)
+			return take(tx, s.repository, next)
+		})
+		if !errors.Is(err, store.ErrTooLarge) {
+			break
+		}
+	}
+	switch {
+	case next.add != nil && errors.Is(err, cluster.ErrOverQuota):
+		refused[""] = sentence(err)
+	case next.add != nil && errors.Is(err, store.ErrTooLarge):
+		_, subject, _ := next.add.Subject.Identify()
+		refused[subject] = sentence(err)
+	default:
+		return next, err
+	}
+	return next, nil
+}
+
+// situationOf leaves out the inventory.
+func situationOf(r store.Reader, id string) (s situation, found bool) {
+	repository, err := state.Repositories.Get(r, id)
+	if err != nil {
+		return s, false
+	}
+	s = situation{
+		repository: repository,
+		backups:    slices.Collect(state.Backups.By(r, state.ByRepository, id)),
+		restored:   map[string]bool{},
+		unsettled:  state.Restored(r),
+		now:        time.Now().UTC(),
+		batch:      batchSize,
+	}
+	for restore := range state.Restores.By(r, state.ByTenant, repository.Tenant) {
+		if b := state.Backups.Peek(r, restore.Source.Backup); b != nil && b.Repository == id && restore.Finished.IsZero() {
+			s.restored[b.ID], s.reading = true, s.reading || restore.State == cluster.CopyRunning
+		}
+	}
+	return s, true
+}
+
+// take writes a step.
+func take(tx store.Tx, r cluster.Repository, next step) (err error) {
+	if next.add != nil {
+		b := *next.add
+		b.ID, b.Name = uuid.NewString(), freeName(tx, b.Tenant, nameOf(b.Subject, b.Created))
+		if err := state.Backups.Add(tx, b); err != nil {
+			return err
+		}
+	}
+	for _, b := range next.put {
+		if b.State == cluster.CopyDeleting {
+			err = errors.Join(err, checkUnused(tx, b)) // conflicts with a new restore
+		}
+		err = errors.Join(err, state.Backups.Put(tx, b))
+	}
+	for _, b := range next.remove {
+		err = errors.Join(err, state.Backups.Remove(tx, b))
+	}
+	switch {
+	case next.forget:
+		err = errors.Join(err, state.Repositories.Remove(tx, r))
+	case next.repository != nil:
+		err = errors.Join(err, state.Repositories.Put(tx, *next.repository))
+	}
+	return errors.Join(err, state.PutEvent(tx, next.event))
+}
+
+// nameOf names a backup after its subject and its time in UTC. The result has room for a suffix.
+func nameOf(s cluster.Subject, at time.Time) string {
+	noun, id, name := s.Identify()
+	name = cmp.Or(name, noun+"-"+id[:8])
+	return strings.TrimRight(name[:min(len(name), 40)], "-") + at.UTC().Format("-20060102-150405")
+}
+
+// freeName adds a number to a name that another of the tenant's backups has.
+func freeName(r store.Reader, tenant, wanted string) string {
+	for n, name := 2, wanted; ; n, name = n+1, fmt.Sprintf("%.56s-%d", wanted, n) {
+		if len(slices.Collect(state.Backups.By(r, state.ByName, tenant+"/"+name))) == 0 {
+			return name
+		}
+	}
+}

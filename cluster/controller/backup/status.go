@@ -1,0 +1,94 @@
+package backup
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/schedule"
+)
+
+func scheduleOf(r cluster.Repository) (schedule.Schedule, bool) {
+	if r.Schedule == "" {
+		return schedule.Schedule{}, false
+	}
+	times, err := schedule.ParseFor(r.ID, r.Schedule, r.TimeZone)
+	return times, err == nil // Validate has checked it
+}
+
+// Due returns the latest scheduled time that has passed without a run, or else the next one; either
+// may be zero. Whoever requests the run sets Scheduled to due.
+func Due(r cluster.Repository, now time.Time) (due, next time.Time) {
+	times, ok := scheduleOf(r)
+	if !ok || r.ReadOnly {
+		return due, next
+	}
+	since := cmp.Or(r.Scheduled, r.Created)
+	if since.Sub(now) > time.Hour { // the clock was set back, and an extra backup harms less than a gap
+		return now, next
+	}
+	if due = times.Latest(since, now); !due.IsZero() {
+		return due, next
+	}
+	return due, times.Next(since)
+}
+
+// Overdue reports whether a scheduled time has passed without a complete run since. A run has one
+// interval of the schedule to succeed, but at least an hour and at most twelve.
+func Overdue(r cluster.Repository, now time.Time) bool {
+	times, ok := scheduleOf(r)
+	if !ok {
+		return false
+	}
+	due := times.Next(latest(r.Succeeded, r.Created, r.Rescheduled, r.Claimed))
+	return !due.IsZero() && now.Sub(due) > min(max(times.Next(due).Sub(due), time.Hour), 12*time.Hour)
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+// Health counts repositories, for metrics.
+type Health struct {
+	All     int
+	Overdue int
+	Failing int // the last run missed something, or maintenance fails
+	Damaged int
+}
+
+// Health counts the repositories of all owners.
+func (m *Manager) Health() (h Health) {
+	count := func(n *int, holds bool) {
+		if holds {
+			*n++
+		}
+	}
+	now := time.Now()
+	for r := range state.Repositories.All(m.Store.Latest()) {
+		last := r.Run
+		if last.Unfinished() {
+			last = r.Previous
+		}
+		h.All++
+		count(&h.Overdue, Overdue(r, now))
+		count(&h.Failing, len(last.Missed) > 0 || r.Reason != "")
+		count(&h.Damaged, r.Damage != "")
+	}
+	return h
+}
+
+// BackedUp returns the instant of a volume's newest backup, or the zero time.
+func (m *Manager) BackedUp(v cluster.Volume) (newest time.Time) {
+	for b := range state.Backups.By(m.Store.Latest(), state.ByOriginal, v.ID) {
+		if b.State == cluster.CopyReady && b.Tenant == v.Tenant && holds(b, v.ID) {
+			newest = latest(newest, b.Taken)
+		}
+	}
+	return newest
+}
+
+// RepositoryOf returns the repository of a backup; it is zero if both were just deleted.
+func (m *Manager) RepositoryOf(b cluster.Backup) cluster.Repository {
+	r, _ := state.Repositories.Get(m.Store.Latest(), b.Repository)
+	return r
+}

@@ -1,0 +1,202 @@
+package nouns
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/internal/terminal"
+)
+
+// Repositories are where backups are stored.
+var Repositories = Noun[api.Repository]{
+	Plural:  "repositories",
+	Name:    func(r api.Repository) string { return r.Name },
+	Tenant:  func(r api.Repository) string { return r.Tenant },
+	Columns: "name, status, address, schedule, keep, backed up, id, reason",
+	Details: "name, status, address, schedule, time zone, keep, next, last run, missed, progress, succeeded, verified, damage, warnings, " +
+		"tenant, created, id, reason",
+	Optional: "time zone, missed, progress, damage, warnings",
+	Values: map[string]func(api.Repository) string{
+		"status":    RepositoryStatus,
+		"keep":      func(r api.Repository) string { return RetentionText(r.Keep) },
+		"backed up": func(r api.Repository) string { return Age(r.Succeeded) },
+		"last run":  func(r api.Repository) string { return runText(lastRun(r)) },
+		"missed":    func(r api.Repository) string { return strings.Join(lastRun(r).Missed, "; ") },
+		"progress":  func(r api.Repository) string { return RepositoryProgress(r, nil) },
+		"warnings":  func(r api.Repository) string { return strings.Join(r.Warnings, "; ") },
+		"reason":    repositoryReason,
+	},
+	Keys:   map[string]func(api.Repository) int64{"backed up": func(r api.Repository) int64 { return -r.Succeeded.Unix() }},
+	List:   (*client.Client).Repositories,
+	Get:    (*client.Client).Repository,
+	Remove: (*client.Client).DeleteRepository,
+}
+
+// Backups are the copies in the repositories.
+var Backups = Noun[api.Backup]{
+	Plural: "backups",
+	Name:   func(b api.Backup) string { return b.Name },
+	Tenant: func(b api.Backup) string { return b.Tenant },
+	Order: func(a, b api.Backup) int {
+		return cmp.Or(compareNames(a.SubjectName, b.SubjectName), a.Created.Compare(b.Created), compareNames(a.Name, b.Name))
+	},
+	Columns:  "name, state, of, repository, size, stored, age, id, reason",
+	Details:  "name, state, of, repository, address, parts, size, stored, taken, progress, warnings, tenant, created, id, reason",
+	Optional: "progress, warnings",
+	Values: map[string]func(api.Backup) string{
+		"of":         func(b api.Backup) string { return b.SubjectKind + " " + cmp.Or(b.SubjectName, b.SubjectID) },
+		"repository": func(b api.Backup) string { return b.RepositoryName },
+		"parts":      func(b api.Backup) string { return partNames(b.Parts) },
+		"size":       func(b api.Backup) string { return Size(backupBytes(b)) },
+		"stored":     func(b api.Backup) string { return Size(b.Stored) },
+		"progress":   func(b api.Backup) string { return ProgressText(b.Progress) },
+		"warnings":   func(b api.Backup) string { return strings.Join(b.Warnings, "; ") },
+		"age":        func(b api.Backup) string { return Age(b.Created) },
+	},
+	Keys:   map[string]func(api.Backup) int64{"size": backupBytes, "stored": func(b api.Backup) int64 { return b.Stored }},
+	List:   (*client.Client).Backups,
+	Get:    (*client.Client).Backup,
+	Remove: (*client.Client).DeleteBackup,
+}
+
+// lastRun is the last finished run.
+func lastRun(r api.Repository) cluster.BackupRun {
+	if r.Run.Unfinished() {
+		return r.Previous
+	}
+	return r.Run
+}
+
+// RepositoryStatus is one word for what matters most about a repository.
+func RepositoryStatus(r api.Repository) string {
+	switch {
+	case r.State != cluster.CopyReady:
+		return string(r.State)
+	case r.Damage != "":
+		return "damaged"
+	case r.Run.Unfinished():
+		return "running"
+	case r.Verifying:
+		return "verifying"
+	case r.ReadOnly:
+		return "read-only"
+	case len(r.Run.Missed) > 0:
+		return string(r.Run.Result)
+	case r.Overdue:
+		return "overdue"
+	}
+	return string(r.State)
+}
+
+func repositoryReason(r api.Repository) string {
+	switch missed := lastRun(r).Missed; {
+	case r.Damage != "":
+		return "it is damaged, so back up to a new repository now"
+	case r.Run.Reason != "":
+		return "waiting for " + r.Run.Reason
+	case len(missed) > 0 && r.Reason == "":
+		return "its last run missed " + missed[0]
+	}
+	return r.Reason
+}
+
+func runText(run cluster.BackupRun) string {
+	if run.Number == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s %s ago (run %d, %d of %d backed up)", run.Result, Age(run.Finished), run.Number, run.Done, run.Subjects)
+}
+
+// RepositoryProgress says in one line what a repository is doing. Its active backups add details.
+func RepositoryProgress(r api.Repository, active []api.Backup) string {
+	switch {
+	case !r.Run.Unfinished():
+		return ProgressText(r.Progress)
+	case r.Run.Started.IsZero():
+		return strings.TrimSuffix("waiting for maintenance; "+ProgressText(r.Progress), "; ")
+	}
+	line := fmt.Sprintf("%d of %d backed up", r.Run.Done, r.Run.Subjects)
+	for _, b := range active {
+		line += "; " + cmp.Or(b.SubjectName, b.SubjectKind) + ": " + cmp.Or(b.Reason, ProgressText(b.Progress), string(b.State))
+	}
+	if r.Run.Reason != "" {
+		line += "; waiting for " + r.Run.Reason
+	}
+	return line
+}
+
+func backupBytes(b api.Backup) (bytes int64) {
+	for _, part := range b.Parts {
+		bytes += part.Bytes
+	}
+	return bytes
+}
+
+type keepRule struct {
+	name  string
+	count *int
+}
+
+func keepRules(r *cluster.Retention) []keepRule {
+	return []keepRule{{"last", &r.Last}, {"hourly", &r.Hourly}, {"daily", &r.Daily}, {"weekly", &r.Weekly}, {"monthly", &r.Monthly}, {"yearly", &r.Yearly}}
+}
+
+// RetentionText writes a policy as ParseRetention reads it.
+func RetentionText(keep cluster.Retention) string {
+	var rules []string
+	for _, rule := range keepRules(&keep) {
+		if *rule.count != 0 {
+			rules = append(rules, rule.name+"="+strconv.Itoa(*rule.count))
+		}
+	}
+	return cmp.Or(strings.Join(rules, ","), "all")
+}
+
+// ParseRetention reads "all", or rules such as "daily=7,weekly=4". Errors have the class
+// cluster.ErrInvalid.
+func ParseRetention(text string) (keep cluster.Retention, err error) {
+	if text = strings.ToLower(strings.TrimSpace(text)); text == "all" {
+		return keep, nil
+	}
+	counts := map[string]*int{}
+	for _, rule := range keepRules(&keep) {
+		counts[rule.name] = rule.count
+	}
+	for rule := range strings.SplitSeq(text, ",") {
+		name, number, _ := strings.Cut(rule, "=")
+		count := counts[strings.TrimSpace(name)]
+		n, err := strconv.Atoi(strings.TrimSpace(number))
+		if count == nil || *count != 0 || err != nil || n < 1 {
+			return keep, fmt.Errorf("%w: %.40q is not a new rule; write `all`, or rules such as daily=7,weekly=4: "+
+				"last, hourly, daily, weekly, monthly and yearly, each once and at least 1", cluster.ErrInvalid, rule)
+		}
+		*count = n
+	}
+	return keep, nil
+}
+
+// ResticCommands returns the commands that read a backup without ciao; none unless it is ready.
+func ResticCommands(b api.Backup) (commands []string) {
+	if b.State != cluster.CopyReady {
+		return nil
+	}
+	commands = []string{"export RESTIC_REPOSITORY=" + terminal.Quote(b.Address) + " RESTIC_PASSWORD_FILE=FILE"}
+	if strings.HasPrefix(b.Address, "s3:") {
+		commands = append(commands, "export AWS_ACCESS_KEY_ID=KEY AWS_SECRET_ACCESS_KEY=SECRET")
+	}
+	short := func(id string) string { return terminal.Quote(id[:min(len(id), 8)]) }
+	for _, p := range b.Parts {
+		local := terminal.Quote(b.Name + "-" + strings.ReplaceAll(strings.Trim(partNames([]cluster.Part{p}), "/"), "/", "-"))
+		if p.Content == cluster.ContentDisk {
+			commands = append(commands, "restic dump "+short(p.ID)+" disk.raw > "+local+".raw")
+		} else {
+			commands = append(commands, "restic restore "+short(p.ID)+" --target "+local)
+		}
+	}
+	return append(commands, "restic dump "+short(b.Manifest)+" manifest.json")
+}
