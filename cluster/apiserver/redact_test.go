@@ -63,3 +63,11 @@ func TestViewersDoNotReadHealthCommands(t *testing.T) {
 		t.Errorf("a viewer reads %+v, and the stored check is %+v", got, w.Health)
 	}
 }
+
+func TestHooksAreRedacted(t *testing.T) {
+	var w api.Workload
+	w.Snapshot = &cluster.SnapshotOptions{Before: []string{"mysqldump", "-psecret"}}
+	if got := redactWorkload(w).Snapshot; len(got.Before) != 1 || got.Before[0] != api.Hidden || got.After != nil || len(w.Snapshot.Before) != 2 {
+		t.Errorf("a viewer sees %+v of %+v", got, w.Snapshot)
+	}
+}

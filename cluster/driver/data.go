@@ -29,7 +29,8 @@ type Owner interface {
 
 // Pauser is a driver that can freeze its running instances. Both calls do nothing to an instance
 // that does not run, or is in that state already. An instance may resume by itself after the
-// deadline of Pause's context, or when this process has ended.
+// deadline of Pause's context, or when this process has ended. Resume is cluster.ErrConflict, once,
+// if the instance has not stayed paused.
 type Pauser interface {
 	Pause(ctx context.Context, id string) error
 	Resume(ctx context.Context, id string) error
@@ -51,7 +52,9 @@ type DiskCopies struct {
 	GuestAgent bool
 	// Paused, if not nil, is called while the guest is paused and its writes are flushed.
 	Paused func(context.Context) error
-	Report func(cluster.CopyProgress)
+	// Pausing, if not nil, is called before each pause, and its result after it.
+	Pausing func() (end func())
+	Report  func(cluster.CopyProgress)
 }
 
 // DiskCopier is a driver that copies the disks of an instance, running or not.

@@ -65,6 +65,12 @@ func (g *guard) Resume(ctx context.Context) error {
 	return nil
 }
 
+// SuspendChecks implements driver.Guard.
+func (g *guard) SuspendChecks() (end func()) {
+	g.owner.setPaused(true)
+	return func() { g.owner.setPaused(false) }
+}
+
 // Defer implements driver.Guard.
 func (g *guard) Defer(command []string) error {
 	data, _ := json.Marshal(command) // it holds only strings
@@ -173,8 +179,8 @@ func (o *owner) outsidePauses(check health.Check) health.Check {
 	}
 }
 
-// awaitResume delays a command or a signal for an instance that is paused, because its runtime would
-// refuse the first, and may resume the instance for the second.
+// awaitResume delays a command or a signal for an instance that is paused, because its runtime
+// would refuse the first, and may resume the instance for the second.
 func (l *Launcher) awaitResume(ctx context.Context, instance string) {
 	l.mu.Lock()
 	o := l.owners[instance]

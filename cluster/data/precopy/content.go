@@ -39,8 +39,9 @@ func (p *pass) content(handle, target int, name string, size int64) error {
 }
 
 func (p *pass) blocks(from, to *os.File, size int64) error {
-	// Writing through mmap changes the ctime only at the first write to a clean page. So the pages are
-	// cleaned between the look at the ctime and the copy. fdatasync would also flush the disk's cache.
+	// Writing through mmap changes the ctime only at the first write to a clean page. So the pages
+	// are cleaned between the look at the ctime and the copy. fdatasync would also flush the disk's
+	// cache.
 	if p.mode == Early {
 		if err := unix.SyncFileRange(fd(from), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT); err != nil {
 			return err
@@ -70,8 +71,8 @@ func (p *pass) blocks(from, to *os.File, size int64) error {
 	return to.Truncate(size)
 }
 
-// nextData finds the next range that is not a hole. On ext4 that also waits for a write in progress,
-// whose ctime may be long past.
+// nextData finds the next range that is not a hole. On ext4 that also waits for a write in
+// progress, whose ctime may be long past.
 func nextData(file *os.File, at int64) (start, end int64, err error) {
 	if start, err = file.Seek(at, unix.SEEK_DATA); err == nil {
 		end, err = file.Seek(start, unix.SEEK_HOLE)

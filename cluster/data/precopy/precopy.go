@@ -101,8 +101,8 @@ type Copy struct {
 	cannotClone    bool
 }
 
-// Open begins a copy of a directory. The target's parent must exist, and belongs to the copy. If the
-// target is an earlier copy that was flushed, it is updated; anything else there is replaced.
+// Open begins a copy of a directory. The target's parent must exist, and belongs to the copy. If
+// the target is an earlier copy that was flushed, it is updated; anything else there is replaced.
 func Open(source, target string, options Options) (*Copy, error) {
 	marker := target + unflushedSuffix
 	// After a loss of power, a file may have its attribute but not its content.
@@ -196,8 +196,8 @@ func Clone(ctx context.Context, source, target string, options Options) (Result,
 	return result, c.Flush()
 }
 
-// tracksWrites reports whether a file system changes the ctime at the first write through mmap after
-// a flush. tmpfs does not. On such a one, the last pass copies everything.
+// tracksWrites reports whether a file system changes the ctime at the first write through mmap
+// after a flush. tmpfs does not. On such a one, the last pass copies everything.
 func tracksWrites(directory *os.File) bool {
 	var info unix.Statfs_t
 	known := []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC}

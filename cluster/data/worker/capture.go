@@ -285,21 +285,22 @@ func (c *fileCapture) whilePaused(ctx context.Context, writers []driver.Held, do
 	context.AfterFunc(paused, func() {
 		var err error
 		for _, h := range writers {
-			err = errors.Join(err, cluster.Wrap(h.Guard.Resume(context.WithoutCancel(ctx)), "resume instance %s", h.Name))
+			err = cmp.Or(err, cluster.Wrap(h.Guard.Resume(context.WithoutCancel(ctx)), "resume instance %s", h.Name))
 		}
 		resumed <- err
 	})
 	if err == nil {
 		err = do(paused)
 	}
-	// The copy counts only if nothing has resumed yet. The context's timer may be late; the clock is not.
+	// The copy counts only if nothing has resumed yet. The context's timer may be late; the clock
+	// is not.
 	if paused.Err() != nil {
 		err = context.Cause(paused)
 	} else if time.Since(begun) >= limitOf(strictest) {
 		err = tooLong
 	}
 	end()
-	err = errors.Join(err, <-resumed)
+	err = cmp.Or(err, <-resumed)
 	return time.Since(begun), err
 }
 

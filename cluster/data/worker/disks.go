@@ -126,6 +126,9 @@ func (c *diskCapture) copyFiles(ctx context.Context, instant func(context.Contex
 			return instant(ctx)
 		},
 	}
+	if c.vm.Guard != nil {
+		copies.Pausing = c.vm.Guard.SuspendChecks
+	}
 	write := func(ctx context.Context) (err error) {
 		if copier, ok := c.vm.Driver.(driver.DiskCopier); ok {
 			c.result.Pause, err = copier.CopyDisks(ctx, c.vm.ID, copies)

@@ -15,12 +15,14 @@ import (
 const (
 	beforeLimit = 6 * time.Hour // it may write a dump
 	afterLimit  = 5 * time.Minute
-	// of `after` once the task is cancelled, because a stop or the launcher's shutdown may be waiting
+	// of `after` once the task is cancelled, because a stop or the launcher's shutdown may be
+	// waiting
 	hurriedLimit = 20 * time.Second
 )
 
-// betweenHooks calls do between the hooks of the held instances that run. An instance's `after` runs
-// whenever its `before` was due, whatever has failed since. prepared says whether a `before` ran.
+// betweenHooks calls do between the hooks of the held instances that run. An instance's `after`
+// runs whenever its `before` was due, whatever has failed since. prepared says whether a `before`
+// ran.
 func (c *fileCapture) betweenHooks(ctx context.Context, do func(prepared bool) error) error {
 	var due []driver.Held
 	defer func() {

@@ -118,8 +118,10 @@ func (j job) deleteSnapshot(ctx context.Context, request task.DeleteSnapshot) er
 	if err != nil {
 		return err
 	}
-	// A snapshot that failed, or that the controller does not know, may have clones too.
-	if len(request.Parts) == 0 || slices.ContainsFunc(request.Parts, isInCeph) {
+	kept, missing := statefile.ReadJSON[keptSnapshot](filepath.Join(directory, snapshotFile))
+	parts := slices.Concat(request.Parts, kept.Result.Parts)
+	// A snapshot that has failed may have clones too. Others must not depend on Ceph being up.
+	if missing != nil && len(parts) == 0 || slices.ContainsFunc(parts, isInCeph) {
 		if err := j.dropClones(ctx, request.ID); err != nil {
 			return err
 		}

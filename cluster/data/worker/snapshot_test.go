@@ -27,7 +27,8 @@ import (
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
-// captureNode is a worker with two volumes, and the host and the driver of instances that share them.
+// captureNode is a worker with two volumes, and the host and the driver of instances that share
+// them.
 type captureNode struct {
 	driver.Driver
 	t         *testing.T
@@ -99,6 +100,8 @@ type captureGuard struct {
 	id     string
 	paused bool
 }
+
+func (g *captureGuard) SuspendChecks() func() { return func() {} }
 
 func (g *captureGuard) Defer([]string) error { return nil }
 

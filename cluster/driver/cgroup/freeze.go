@@ -51,19 +51,25 @@ func (f *Freezer) Freeze(ctx context.Context, key, root string, names ...string)
 		return fmt.Errorf("start the watchdog of a pause: %w", err)
 	}
 	thaw := func() error {
+		state, _ := os.ReadFile(control.file)
 		err := control.thaw()
+		if strings.TrimSpace(string(state)) == control.thawed {
+			err = fmt.Errorf("%w: something else has ended the pause early; try again", cluster.ErrConflict)
+		}
 		input.Close()
 		_ = guard.Wait() // it fails if the group is gone
 		return err
 	}
 	if err := control.freeze(ctx); err != nil {
-		return errors.Join(err, thaw())
+		_ = thaw() // the watchdog tries it, too
+		return err
 	}
 	f.frozen.Store(key, thaw)
 	return nil
 }
 
-// Thaw ends a Freeze of this process, and reports whether there was one.
+// Thaw ends a Freeze of this process, and reports whether there was one. If the group has not
+// stayed frozen, the error is cluster.ErrConflict.
 func (f *Freezer) Thaw(key string) (found bool, err error) {
 	thaw, found := f.frozen.LoadAndDelete(key)
 	if !found {

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -74,6 +75,8 @@ func TestWatchdogThawsAfterTheDeadline(t *testing.T) {
 	if err := f.Freeze(ctx, "key", Root, group); err != nil && ctx.Err() == nil {
 		t.Fatal(err)
 	}
-	defer f.Thaw("key")
 	echo()
+	if frozen, err := f.Thaw("key"); frozen && !errors.Is(err, cluster.ErrConflict) {
+		t.Errorf("the early end is not reported: %v", err)
+	}
 }

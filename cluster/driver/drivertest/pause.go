@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
 )
 
@@ -41,6 +42,7 @@ func pause(s *suite) {
 		s.must("resume", resumer.Resume(s.ctx, instance.ID))
 	}
 	s.eventually("writes after the last pause", func() bool { return size() > written })
+	s.refused("resume after another has", pauser.Resume(s.ctx, instance.ID), cluster.ErrConflict)
 	s.must("resume again", pauser.Resume(s.ctx, instance.ID))
 	s.remove(instance)
 	s.must("resume after the deletion", pauser.Resume(s.ctx, instance.ID))

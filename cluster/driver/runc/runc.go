@@ -20,8 +20,8 @@ func SystemPaths() []string {
 	return []string{"/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32"}
 }
 
-// Programs finds the programs that a machine needs for processes and sandboxes: an OCI runtime, and an init
-// without libraries. The error is of class cluster.ErrNotFound and says what to install.
+// Programs finds the programs that a machine needs for processes and sandboxes: an OCI runtime, and
+// an init without libraries. The error is of class cluster.ErrNotFound and says what to install.
 func Programs() (runtime, init string, err error) {
 	if runtime = find("runc"); runtime == "" {
 		return "", "", fmt.Errorf("%w: processes need the program runc: run `singlevm install`, or install the package runc", cluster.ErrNotFound)

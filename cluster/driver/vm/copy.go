@@ -156,6 +156,9 @@ func (c *copier) whilePaused(ctx context.Context, freeze bool, do func(context.C
 			return err
 		}
 	}
+	if c.Pausing != nil {
+		defer c.Pausing()()
+	}
 	begun := time.Now()
 	limited, cancel := context.WithTimeoutCause(ctx, c.MaxPause,
 		fmt.Errorf("%w: the copy needs a pause of more than %s; raise snapshot.max_pause, or try again when the guest writes less", cluster.ErrConflict, c.MaxPause))
