@@ -56,6 +56,8 @@ type Instance struct {
 	Run      uint64               `json:"run,omitempty" doc:"number of that job's run"`
 
 	Restore string `json:"restore,omitempty" doc:"id of the restore that it waits for before it starts"`
+
+	KeptFor cluster.Duration `json:"kept_for,omitempty" doc:"how long its local data can be undeleted after a deletion, at most; missing if it cannot"`
 }
 
 // Why returns the instance's cause, also if the controller is too old to send one.

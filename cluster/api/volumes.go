@@ -49,6 +49,8 @@ type Volume struct {
 	Reason      string                `json:"reason" doc:"human-readable reason for its state"`
 	Created     time.Time             `json:"created"`
 
+	KeptFor cluster.Duration `json:"kept_for,omitempty" doc:"how long it can be undeleted after a deletion, at most; missing if it cannot"`
+
 	Restore string `json:"restore,omitempty" doc:"id of the restore that it waits for"`
 
 	BackedUp time.Time `json:"backed_up,omitzero" doc:"the instant of its newest backup"`

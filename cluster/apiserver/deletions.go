@@ -87,6 +87,14 @@ func deletionOf(d cluster.Deletion) api.Deletion {
 	return shown
 }
 
+// keptFor returns how long data with an outlook is kept after its deletion.
+func (s *Server) keptFor(outlook deletion.Outlook) cluster.Duration {
+	if outlook != deletion.Kept {
+		return 0
+	}
+	return cluster.Duration(s.config.Controller.Site().KeepDeleted)
+}
+
 // note records the flag in the audit log.
 func (p Purging) note(ctx context.Context) {
 	if c := callOf(ctx); p.Purge && c.options == "" {

@@ -96,6 +96,7 @@ func (s *Server) volumeOf(v cluster.Volume) api.Volume {
 		Subpath:     v.Place.Subpath,
 		SharedBy:    sharersOf(v),
 		Ephemeral:   v.Ephemeral,
+		KeptFor:     s.keptFor(deletion.OfVolume(controller.View(s.config.Controller), s.config.Controller.Site(), v)),
 		Reason:      v.Reason,
 		Restore:     v.Restoring,
 		Created:     v.Created,
