@@ -37,7 +37,16 @@ func (c *Client) ImageDigests(ctx context.Context, ref string) ([]string, error)
 // node creates a one-off container that never starts. starting is called with each state of that
 // instance; an error from it ends the wait.
 func (c *Client) Pull(ctx context.Context, workload api.CreateWorkload, starting func(api.Instance) error) ([]string, error) {
-	job, err := c.CreateRun(context.WithoutCancel(ctx), api.CreateRun{Recipe: &workload, OneOff: cluster.OneOff{Attach: true}, Pull: true})
+	return c.pull(ctx, workload, true, starting)
+}
+
+// PullMissing is [Client.Pull], but the node asks no registry for an image that it has.
+func (c *Client) PullMissing(ctx context.Context, workload api.CreateWorkload, starting func(api.Instance) error) ([]string, error) {
+	return c.pull(ctx, workload, false, starting)
+}
+
+func (c *Client) pull(ctx context.Context, workload api.CreateWorkload, always bool, starting func(api.Instance) error) ([]string, error) {
+	job, err := c.CreateRun(context.WithoutCancel(ctx), api.CreateRun{Recipe: &workload, OneOff: cluster.OneOff{Attach: true}, Pull: always})
 	if err != nil {
 		return nil, err
 	}

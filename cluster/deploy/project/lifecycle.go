@@ -83,8 +83,21 @@ func (p *Project) stop(ctx context.Context, selected []api.Service, o stopOption
 	if err != nil {
 		return err
 	}
-	_, err = p.Client.Wait(ctx, stopping, client.Inactive, nil)
+	_, err = p.Client.Wait(ctx, stopping, client.Inactive, p.missingWarner())
 	return err
+}
+
+// missingWarner returns a function that says, once for each node, that an instance waits for it.
+func (p *Project) missingWarner() func(api.Instance) {
+	warned := map[string]bool{}
+	return func(i api.Instance) {
+		away := i.State == cluster.Missing || i.State == cluster.Deleting && i.Reason != ""
+		if away && !warned[i.Node] {
+			warned[i.Node] = true
+			p.warn("waiting for the node of %s, which does not answer; the request stays if you interrupt this, "+
+				"and an operator can give up on the node with `ciao evacuate --lost %s`", i.Name, i.Node)
+		}
+	}
 }
 
 const stopTimeout = time.Duration(cluster.MaxStopGrace) + time.Minute
@@ -116,7 +129,11 @@ func (p *Project) delete(ctx context.Context, doomed []api.Service) error {
 	if err := p.requestDeletion(ctx, doomed); err != nil {
 		return err
 	}
+	warn := p.missingWarner()
 	for _, s := range slices.Backward(doomed) {
+		for _, i := range p.Instances[s.Name] {
+			warn(i)
+		}
 		_, err := p.Client.WaitServices(ctx, []client.ServiceGoal{{Name: s.ID, Gone: true}}, func(now api.Service) {
 			p.Observer.Send(Stopping{composeName(s), now.Reason})
 		})

@@ -52,7 +52,7 @@ func (p *Project) Pull(ctx context.Context, files *compose.Project, options Pull
 			a, asked := answers[spec.Image]
 			if !asked {
 				p.Observer.Send(StatusChanged{s.Aliases[0], "pulling " + spec.Image})
-				a.digests, a.err = p.pullImage(ctx, s.Name, spec)
+				a.digests, a.err = pullImage(ctx, p.Client.Pull, s.Name, spec)
 				answers[spec.Image] = a
 			}
 			if err = a.err; err == nil {
@@ -76,8 +76,11 @@ func (p *Project) Pull(ctx context.Context, files *compose.Project, options Pull
 	return nil
 }
 
+// puller is client.Client.Pull or PullMissing.
+type puller func(context.Context, api.CreateWorkload, func(api.Instance) error) ([]string, error)
+
 // pullImage makes a node that could run a service pull its image, and returns the image's digests.
-func (p *Project) pullImage(ctx context.Context, service string, of *cluster.WorkloadSpec) ([]string, error) {
+func pullImage(ctx context.Context, pull puller, service string, of *cluster.WorkloadSpec) ([]string, error) {
 	spec := cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: of.Image, Entrypoint: []string{"true"}} // it never starts
 	spec.Requirements = cluster.Requirements{
 		VCPUs:     cluster.VCPU / 100,
@@ -87,7 +90,7 @@ func (p *Project) pullImage(ctx context.Context, service string, of *cluster.Wor
 		Labels:    of.Requirements.Labels,
 	}
 	var stuck time.Time
-	return p.Client.Pull(ctx, api.NewWorkload(service, cluster.Private, spec.WithDefaults()), func(i api.Instance) error {
+	return pull(ctx, api.NewWorkload(service, cluster.Private, spec.WithDefaults()), func(i api.Instance) error {
 		if !retrying(i) && (i.State != cluster.Pending || i.Reason == "") {
 			stuck = time.Time{}
 		} else if stuck = cmp.Or(stuck, time.Now()); time.Since(stuck) >= retryPatience {

@@ -152,6 +152,9 @@ func (u *upRun) run(ctx context.Context) (none Outcome, err error) {
 		u.describeRest()
 		return Outcome{Plan: p}, nil
 	}
+	if err := u.pullRenewed(ctx, supplies); err != nil {
+		return none, err
+	}
 	u.begun = true
 	defer u.recordDirectory(ctx)
 	if u.Abort.Enabled() {
