@@ -24,33 +24,30 @@ func OOMScoreAdjust(reserved int64) int {
 	return max(1, firstVictim-int((reserved*firstVictim+total-1)/total))
 }
 
-// Rank makes all processes of a group the OOM killer's first victims while the group as a whole
-// exceeds its soft memory limit. The kernel alone would spare a group of many small processes. A
-// group without a soft limit is left alone, and one whose soft limit is its hard limit has no rank.
-func Rank(root string, used int64, names ...string) {
-	for _, name := range names {
-		rank(filepath.Join(root, find(root, name)), "memory.low", "memory.max", used)
-		rank(filepath.Join(root, "memory", name), "memory.soft_limit_in_bytes", "memory.limit_in_bytes", used)
-	}
-}
+// Unranked is the reservation of a group that had one, and can no longer exceed it.
+const Unranked = -1
 
-func rank(group, softFile, hardFile string, used int64) {
-	reserved, _ := number(filepath.Join(group, softFile))
+// Rank makes all processes of a group the OOM killer's first victims while the group as a whole
+// exceeds its reservation. The kernel alone would spare a group of many small processes. A group
+// without a reservation is left alone.
+func Rank(root string, used, reserved int64, names ...string) {
 	if reserved == 0 {
 		return
 	}
 	score := firstVictim
-	switch limit, _ := number(filepath.Join(group, hardFile)); {
-	case reserved > limit: // version 1 has no soft limit
-		return
-	case reserved == limit:
+	switch {
+	case reserved == Unranked:
 		score = 0
 	case used <= reserved:
 		score = OOMScoreAdjust(reserved)
 	}
-	processes, _ := os.ReadFile(filepath.Join(group, "cgroup.procs"))
-	for pid := range strings.FieldsSeq(string(processes)) {
-		// it may have ended
-		_ = write(filepath.Join("/proc", pid, "oom_score_adj"), strconv.Itoa(score))
+	for _, name := range names {
+		for _, group := range []string{find(root, name), filepath.Join("memory", name)} {
+			processes, _ := os.ReadFile(filepath.Join(root, group, "cgroup.procs"))
+			for pid := range strings.FieldsSeq(string(processes)) {
+				// it may have ended
+				_ = write(filepath.Join("/proc", pid, "oom_score_adj"), strconv.Itoa(score))
+			}
+		}
 	}
 }

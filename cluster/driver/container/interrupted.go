@@ -95,6 +95,9 @@ type observed struct {
 	// the end for which the kernel's log was read, and what that said
 	judged      time.Time
 	outOfMemory bool
+	// the container whose reservation is known, and that reservation; see reservationOf
+	inspected string
+	reserved  int64
 }
 
 // change changes what is known of an instance.

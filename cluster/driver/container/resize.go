@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/cgroup"
 )
 
 var _ driver.Resizer = (*Driver)(nil)
@@ -32,7 +33,11 @@ func (d *Driver) Resize(ctx context.Context, id string, to cluster.Requirements)
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)
 	defer cancel()
-	if _, err = d.engine().ContainerUpdate(ctx, found.ID, container.UpdateConfig{Resources: wanted}); err == nil || ctx.Err() != nil {
+	_, err = d.engine().ContainerUpdate(ctx, found.ID, container.UpdateConfig{Resources: wanted})
+	if err == nil {
+		d.seen.change(id, func(o *observed) { o.inspected, o.reserved = found.ID, rankedBy(wanted) })
+	}
+	if err == nil || ctx.Err() != nil {
 		return classify(doing, err)
 	}
 	// The engine reports a limit that the kernel refuses as an internal error, and restores the old
@@ -42,4 +47,28 @@ func (d *Driver) Resize(ctx context.Context, id string, to cluster.Requirements)
 		return fmt.Errorf("%w: its memory cannot shrink while it runs; stop it first: %v", cluster.ErrConflict, err)
 	}
 	return classify(doing, err)
+}
+
+// reservationOf returns a container's reservation for cgroup.Rank. The engine's list lacks it, so
+// each container is inspected once.
+func (d *Driver) reservationOf(ctx context.Context, id, containerID string) int64 {
+	if d.seen.of(id).inspected != containerID {
+		found, err := d.existing(ctx, id)
+		if err != nil {
+			return 0
+		}
+		d.seen.change(id, func(o *observed) {
+			if o.inspected != found.ID { // otherwise a resize has been faster
+				o.inspected, o.reserved = found.ID, rankedBy(found.HostConfig.Resources)
+			}
+		})
+	}
+	return d.seen.of(id).reserved
+}
+
+func rankedBy(r container.Resources) int64 {
+	if r.MemoryReservation != 0 && r.MemoryReservation == r.Memory { // see driver.SoftLimits
+		return cgroup.Unranked
+	}
+	return r.MemoryReservation
 }

@@ -28,7 +28,12 @@ func (d *Driver) Statistics(ctx context.Context, ids []string) ([]cluster.Instan
 		return c.State != container.StateRunning || !wanted[c.Labels[LabelInstance]]
 	})
 	taken := make([]*cgroup.Sample, len(running))
-	d.each(len(running), func(i int) { taken[i] = d.sample(ctx, running[i].ID) })
+	d.each(len(running), func(i int) {
+		if taken[i] = d.sample(ctx, running[i].ID); taken[i] != nil {
+			reserved := d.reservationOf(ctx, running[i].Labels[LabelInstance], running[i].ID)
+			cgroup.Rank(cgroup.Root, taken[i].Used.Memory, reserved, groupNames(running[i].ID)...)
+		}
+	})
 	samples := map[string]cgroup.Sample{}
 	for i, sample := range taken {
 		if sample != nil {
@@ -39,9 +44,7 @@ func (d *Driver) Statistics(ctx context.Context, ids []string) ([]cluster.Instan
 }
 
 func (d *Driver) sample(ctx context.Context, containerID string) *cgroup.Sample {
-	groups := groupNames(containerID)
-	if used, ok := cgroup.Read(cgroup.Root, groups...); ok {
-		cgroup.Rank(cgroup.Root, used.Memory, groups...)
+	if used, ok := cgroup.Read(cgroup.Root, groupNames(containerID)...); ok {
 		return &cgroup.Sample{At: time.Now(), Used: used}
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickCall)

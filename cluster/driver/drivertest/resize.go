@@ -27,7 +27,7 @@ func resized(s *suite) {
 	needs := &instance.Spec.Requirements
 	resize := func(cpu cluster.CPU, memory int64) error {
 		needs.VCPUs, needs.MemoryMiB = cpu, memory
-		return s.Reopen(s.T).(driver.Resizer).Resize(s.ctx, instance.ID, *needs)
+		return s.Driver.(driver.Resizer).Resize(s.ctx, instance.ID, *needs)
 	}
 	has := func(when string, cpu cluster.CPU, memory int64) {
 		s.Helper()
@@ -52,6 +52,12 @@ func resized(s *suite) {
 	s.stop(instance)
 	s.start(instance)
 	has("in the next run", 600, 300)
+	if s.Interrupt != nil {
+		s.Interrupt(s.T)
+		s.becomes(instance, driver.Ended)
+		s.start(instance)
+		has("after a crash of its engine", 600, 300)
+	}
 	s.stop(instance)
 	instance.Generation++
 	s.run(instance)
@@ -60,8 +66,8 @@ func resized(s *suite) {
 		s.Errorf("/dev/shm does not follow the memory: %s", got)
 	}
 
-	score := func() (n int) {
-		_, err := s.Driver.(driver.Sampler).Statistics(s.ctx, []string{instance.ID})
+	score := func(d driver.Driver) (n int) {
+		_, err := d.(driver.Sampler).Statistics(s.ctx, []string{instance.ID})
 		s.must("statistics", err)
 		fmt.Sscan(s.inside(instance, "cat /proc/1/oom_score_adj"), &n)
 		return n
@@ -73,8 +79,10 @@ func resized(s *suite) {
 		least, most int
 	}{{20, 1000, 1000}, {200, 1, 999}, {300, 0, 0}} {
 		s.must("change the reservation", resize(600, step.reserved))
-		if got := score(); got < step.least || got > step.most {
-			s.Errorf("with a reservation of %d MiB its OOM score is %d", step.reserved, got)
+		for _, d := range []driver.Driver{s.Driver, s.Reopen(s.T)} {
+			if got := score(d); got < step.least || got > step.most {
+				s.Errorf("with a reservation of %d MiB its OOM score is %d", step.reserved, got)
+			}
 		}
 	}
 	has("with a limit", 600, 300)

@@ -84,7 +84,9 @@ func (d *Driver) Watch(ctx context.Context) <-chan string {
 func (d *Driver) Statistics(_ context.Context, ids []string) ([]cluster.InstanceStatistics, error) {
 	samples := d.Sample(ids)
 	for _, sample := range samples {
-		cgroup.Rank(cgroup.Root, sample.MemoryMiB<<20, d.Group(sample.Instance))
+		if described, err := d.carrier(sample.Instance).describe(); err == nil {
+			cgroup.Rank(cgroup.Root, sample.MemoryMiB<<20, driver.MemoryReservation(described.Spec.Requirements), d.Group(sample.Instance))
+		}
 	}
 	return samples, nil
 }

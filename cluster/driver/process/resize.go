@@ -48,5 +48,11 @@ func (d *Driver) limit(ctx context.Context, c carrier, from, to cluster.Requirem
 	if err := statefile.WriteJSON(file, limits, false); err != nil {
 		return err
 	}
-	return d.call(ctx, c, "update", "--resources", file, c.ID)
+	if err := d.call(ctx, c, "update", "--resources", file, c.ID); err != nil {
+		return err
+	}
+	if reservation == driver.MemoryLimit(to) {
+		cgroup.Rank(cgroup.Root, used.Memory, cgroup.Unranked, d.Group(c.ID))
+	}
+	return nil
 }
