@@ -116,6 +116,9 @@ func (j job) holdTargets(ctx context.Context, request task.Restore) ([]driver.He
 		}
 	}
 	held, release, err := j.host.Hold(ctx, request.Instance, volumes)
+	if errors.Is(err, cluster.ErrNotFound) { // a new instance reaches its node only after its data
+		held, release, err = j.host.Hold(ctx, "", volumes)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
