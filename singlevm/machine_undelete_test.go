@@ -175,7 +175,7 @@ func (u undeleter) services() {
 	back("")
 	u.do("delete service kv --wait", "ciao undelete instance kv-1")
 	back("")
-	u.apply("name: app\nworkloads:\n"+storeWorkload("kv", ""), "--prune", "--force")
+	u.apply("name: app\nworkloads:\n"+storeWorkload("unused", ""), "--prune", "--force")
 	back("")
 	const other = ", volumes: [{size_mib: 1, target: /scratch, ephemeral: true}]"
 	u.apply(manifest(other), "--force")
