@@ -49,6 +49,8 @@ var symptoms = []symptom{
 		remedy: "the node cannot verify its certificate; check the host name, or give the repository the server's CA certificate"},
 	{cause: ErrCertificate, final: true, phrases: []string{"http response to https client", "does not look like a tls handshake"},
 		remedy: "it does not speak TLS on that port; check the repository's address"},
+	{cause: proxy.ErrRefused, final: true, remedy: "the server redirects to another one; use that server's address, or the bucket's region", phrases: []string{
+		"temporary redirect", "permanent redirect", "moved permanently", "using the specified endpoint"}},
 	{cause: ErrFull, final: true, remedy: "add space, or delete backups and keep fewer", phrases: []string{
 		"no space left on device", "quota exceeded", "quotaexceeded", "exceeded your quota", "cap exceeded", "insufficient storage", "minimum free d"}},
 	{cause: ErrCredentials, final: true, remedy: "the server refuses them; check the keys, their permissions on the bucket, and the region", phrases: []string{
@@ -58,7 +60,7 @@ var symptoms = []symptom{
 		remedy: "it does not open the repository; use the password that the repository was created with"},
 	{cause: ErrLocked, code: 11, phrases: []string{"repository is already locked"},
 		remedy: "another restic is using it; try again when that has finished"},
-	{cause: ErrNoRepository, code: 10, phrases: []string{"bucket does not exist", "config file: stat: the specified key does not exist"},
+	{cause: ErrNoRepository, code: 10, final: true, phrases: []string{"bucket does not exist", "config file: stat: the specified key does not exist"},
 		remedy: "the server has none at that address; check the bucket and the path"},
 	{cause: ErrDamaged, remedy: damage, phrases: []string{
 		"ciphertext verification failed", "unexpected file size", "not found in repository", "not found in index", "unknown blob", "not found in snapshot",

@@ -104,11 +104,7 @@ func TestS3WrongSettings(t *testing.T) {
 		http.Redirect(w, r, "https://elsewhere.example.test"+r.URL.Path, http.StatusTemporaryRedirect)
 		return true
 	})
-	if err := asTenant(t, redirecting, "203.0.113.9").Ping(t.Context()); err == nil {
-		t.Error("a redirect has opened a repository")
-	} else {
-		t.Log(err)
-	}
+	expect(t, "a redirect", asTenant(t, redirecting, "203.0.113.9").Ping(t.Context()), proxy.ErrRefused)
 }
 
 func TestS3FailsMidway(t *testing.T) {
