@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/ciaocloud/ciao/cluster/storage"
 )
 
@@ -78,6 +80,9 @@ func (x *exporter) write(ctx context.Context, e extent) error {
 			if read, err = x.file.ReadAt(piece, *e.Offset+x.written-e.Start); err != nil && !errors.Is(err, io.EOF) {
 				return err
 			}
+		} else if spliced := spliceZeros(x.w, len(piece)); spliced > 0 {
+			x.written += int64(spliced)
+			continue
 		}
 		clear(x.buffer[read:max(read, x.dirty)])
 		x.dirty = read
@@ -87,4 +92,27 @@ func (x *exporter) write(ctx context.Context, e extent) error {
 		x.written += int64(len(piece))
 	}
 	return nil
+}
+
+// neverWritten is shared with pipes, which refer to its pages until they are read.
+var neverWritten [1 << 20]byte
+
+// spliceZeros puts up to size zeros into a pipe without copying them, which matters because most
+// disks are largely empty. It returns 0 if w is not a pipe, or has failed.
+func spliceZeros(w io.Writer, size int) (spliced int) {
+	file, ok := w.(*os.File)
+	if !ok {
+		return 0
+	}
+	raw, err := file.SyscallConn()
+	if err != nil {
+		return 0
+	}
+	zeros := []unix.Iovec{{Base: &neverWritten[0]}}
+	zeros[0].SetLen(min(size, len(neverWritten)))
+	_ = raw.Write(func(fd uintptr) bool { // the caller's own write reports an error
+		spliced, err = unix.Vmsplice(int(fd), zeros, unix.SPLICE_F_NONBLOCK)
+		return err != unix.EAGAIN
+	})
+	return max(spliced, 0)
 }
