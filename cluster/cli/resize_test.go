@@ -123,3 +123,17 @@ services: [{name: db, workload: db, update: {stable: 0s}}]`, data, own))
 		t.Errorf("beyond the quota: %+v", said)
 	}
 }
+
+func TestComposeGrowsOnlyToAWrittenSize(t *testing.T) {
+	become(t, apiservertest.NewCluster(t))
+	const text = `{services: {db: {image: db, volumes: ["data:/data"]}}, volumes: {data: {x-ciao: {size_mib: 10, backup: false}}}}`
+	const volume = "{{.SizeMiB}},{{or .NoBackup false}}"
+	enterProject(t, "shop", text)
+	says(t, 0, "compose up")
+	rewrite(t, text, "10", "20")
+	says(t, 0, "compose up")
+	shows(t, "20,true", volume, "list volumes")
+	rewrite(t, text, "size_mib: 10, backup: false", "")
+	says(t, 0, "compose up")
+	shows(t, "20,false", volume, "list volumes")
+}

@@ -63,12 +63,16 @@ func (c Copy) addVolume(tx store.Tx, site state.Site, part cluster.Part, options
 		Created:   time.Now().UTC(),
 	}
 	for _, old := range c.Subject.Volumes {
+		if old.ID == part.Volume && c.Source.Deletion != "" {
+			v.Growing = old.Growing // the disk returns by a rename, with the size that it had
+		}
 		if old.ID == part.Volume && c.Source.Deletion != "" && old.Name == v.Name {
 			if !state.Volumes.Has(tx, old.ID) { // instances and workloads may name it by its id
 				v.ID, v.Token = old.ID, state.NextToken(old)
 			}
 			v.Service, v.Project, v.Owner, v.Directory, v.Folder = old.Service, old.Project, old.Owner, old.Directory, old.Folder
 			v.LastTarget, v.LastMounts, v.NoBackup = old.LastTarget, old.LastMounts, old.NoBackup
+			v.DeclaredMiB = old.DeclaredMiB
 		}
 	}
 	if c.Source.Backup != "" && options.Storage == "" && site.Disks != cluster.StorageCeph {
