@@ -47,7 +47,8 @@ type situation struct {
 	refused map[string]string
 }
 
-// step is the rows to write next. One that writes nothing may have a chore, or a time to plan again.
+// step is the rows to write next. One that writes nothing may have a chore, or a time to plan
+// again.
 type step struct {
 	repository  *cluster.Repository
 	forget      bool            // remove the repository's row

@@ -48,7 +48,8 @@ type note struct {
 	refused map[string]string // in that run; see situation
 }
 
-// summary changes whenever a repository may need another step. Only a step adds an unfinished backup.
+// summary changes whenever a repository may need another step. Only a step adds an unfinished
+// backup.
 type summary struct {
 	row                  *cluster.Repository // the store's version
 	unfinished, deleting int

@@ -136,7 +136,8 @@ func (s situation) remaining(begun []cluster.Backup) (candidates []candidate) {
 	for _, v := range volumes {
 		users := slices.DeleteFunc(v.Users(), func(id string) bool { return !eligible(id) })
 		if len(users) > 0 && v.State != cluster.VolumeLost {
-			// A database with two volumes needs both at one instant, whoever else reads one of them.
+			// A database with two volumes needs both at one instant, whoever else reads one of
+			// them.
 			owner := slices.MinFunc(users, func(a, b string) int {
 				return cmp.Or(cmp.Compare(writes(b, v), writes(a, v)), len(mounted[b])-len(mounted[a]), cmp.Compare(s.instances[a].Name, s.instances[b].Name))
 			})
@@ -173,8 +174,8 @@ func writes(instance string, v cluster.Volume) int {
 	return 0
 }
 
-// locate finds the node that can back a subject up, or the obstacle. It returns false if the subject
-// has no data.
+// locate finds the node that can back a subject up, or the obstacle. It returns false if the
+// subject has no data.
 func (all inventory) locate(s cluster.Subject) (c candidate, found bool) {
 	blocked := func(passing bool, obstacle string) (candidate, bool) {
 		c.Subject, c.passing, c.obstacle = s, passing, obstacle

@@ -25,7 +25,8 @@ const (
 	maxForget  = 500 // backups in one task
 )
 
-// call runs a task with a repository. No text that it returns or notes has the repository's secrets.
+// call runs a task with a repository. No text that it returns or notes has the repository's
+// secrets.
 func (r *runner) call(ctx context.Context, repository cluster.Repository, call loop.Call, opened *task.Repository) (result task.Result, err error) {
 	if r.env.Unseal != nil { // otherwise Calls says that nodes cannot be reached
 		if *opened, err = r.env.Unseal(repository); err != nil {
@@ -234,7 +235,8 @@ func (r *runner) work(ctx context.Context, id string, due chore, request task.Ma
 	}, &request.Repository)
 }
 
-// forget removes deleted backups from a repository, unless its listing shows another cluster's claim.
+// forget removes deleted backups from a repository, unless its listing shows another cluster's
+// claim.
 func (r *runner) forget(ctx context.Context, repository cluster.Repository) error {
 	if err := r.index(ctx, repository); err != nil {
 		return err
@@ -260,7 +262,8 @@ func (r *runner) forget(ctx context.Context, repository cluster.Repository) erro
 	return nil
 }
 
-// update outlasts ctx, because the loop cancels a chore as soon as its own writes have completed it.
+// update outlasts ctx, because the loop cancels a chore as soon as its own writes have completed
+// it.
 func (r *runner) update(ctx context.Context, change func(store.Tx) error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()

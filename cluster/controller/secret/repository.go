@@ -14,7 +14,8 @@ func repositoryBinding(r cluster.Repository) []byte {
 	return fmt.Appendf(nil, "repository/%s/%s/%s", r.Tenant, r.ID, r.Address)
 }
 
-// SealRepository encrypts a password and credentials into a row that has its tenant, id and address.
+// SealRepository encrypts a password and credentials into a row that has its tenant, id and
+// address.
 func (v *Vault) SealRepository(r *cluster.Repository, access task.Access) {
 	value, _ := json.Marshal(access) // it holds only strings
 	r.Sealed = v.sealer.encrypt(value, repositoryBinding(*r))
