@@ -26,7 +26,7 @@ const (
 func withRepository(t *testing.T) (a *apiservertest.API, access []string) {
 	a = apiservertest.NewCluster(t)
 	become(t, a)
-	works(t, "create", "workload", file(t, busybox))
+	works(t, "create", "workload", file(t, "name: busybox\nkind: container\nimage: busybox\n"))
 	works(t, "create", "volume", "data", "--size", "1MiB")
 	works(t, "create", "instance", "busybox", "--name", "db", "--volume", "data:/data", "--wait")
 	refuses(t, 4, []string{"backup"}, "ciao create repository", "ciao store backup")

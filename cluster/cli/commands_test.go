@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/cli"
 	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
@@ -101,7 +102,7 @@ func TestByLabel(t *testing.T) {
 
 func TestEveryWatchedNounHasAWatch(t *testing.T) {
 	for plural := range strings.FieldsSeq(works(t, "__completeNoDesc", "list", "")) {
-		kind := controller.ChangeKind(strings.TrimSuffix(plural, "s"))
+		kind := controller.ChangeKind(nouns.Singular(plural))
 		if plural == ":4" || kind == controller.ChangeAudit {
 			continue
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/apiserver/apiservertest"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/internal/terminal"
@@ -52,7 +53,7 @@ func TestEveryNameCompletes(t *testing.T) {
 	serveNames(t)
 	words := map[string]string{}
 	for _, n := range entries() {
-		words[strings.TrimSuffix(n.command(&session{host: testHost{}}, "show").ArgsUsage, "…")] = n.Singular() + "s"
+		words[strings.TrimSuffix(n.command(&session{host: testHost{}}, "show").ArgsUsage, "…")] = cluster.Plural(n.Singular())
 	}
 	found := map[string]int{}
 	var walk func(path []string, commands []*cli.Command)
@@ -75,7 +76,7 @@ func TestEveryNameCompletes(t *testing.T) {
 			for _, flag := range command.Flags {
 				name := flag.Names()[0]
 				if documented, ok := flag.(cli.DocGenerationFlag); ok && documented.TakesValue() && nounOf(name) != nil {
-					wantsNames(t, append(path, "--"+name), name+"s")
+					wantsNames(t, append(path, "--"+name), cluster.Plural(name))
 				}
 			}
 		}
@@ -106,7 +107,7 @@ func named(path []string, argument string, words map[string]string) (plurals []s
 		case plural == "" || verb == "join":
 		case word == sshKeys.argument && (resource != sshKeys.Singular() || verb == "create"):
 		case word == registryLogins.argument && verb == "create":
-		case word == externalIPs.argument && (verb == "add" || verb == "remove"):
+		case word == externalIPs.argument && (verb == "add" || verb == "remove" || resource == repositories.Singular()):
 		default:
 			plurals = append(plurals, plural)
 		}

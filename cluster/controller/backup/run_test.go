@@ -55,6 +55,18 @@ func TestRunCoversAllDataOnce(t *testing.T) {
 	})
 }
 
+func TestRestoredRootDiskIsBackedUp(t *testing.T) {
+	inWorld(t, func(w *world) {
+		root := w.volume("root", "a", func(v *cluster.Volume) { v.Ephemeral, v.Content = true, cluster.ContentDisk })
+		w.change(root, in(w.instance("vm", "a", func(i *cluster.Instance) {
+			i.Kind, i.Spec = cluster.KindVM, cluster.WorkloadSpec{Kind: cluster.KindVM, Volumes: []cluster.VolumeSpec{{Volume: root.ID}}}
+		})))
+		w.create(Settings{})
+		w.run()
+		w.expect("instance vm: root")
+	})
+}
+
 func TestRunOfSomeSubjects(t *testing.T) {
 	inWorld(t, func(w *world) {
 		db, sidecar := w.instance("db", "a"), w.instance("sidecar", "a")

@@ -72,7 +72,7 @@ func (all inventory) volumeExcluded(v cluster.Volume) string {
 	switch {
 	case v.State == cluster.VolumeDeleting:
 		return "it is being deleted"
-	case v.Ephemeral:
+	case v.Ephemeral && !replacesRootDisk(v, all.instances[v.Instance]):
 		return "it is ephemeral"
 	case v.NoBackup:
 		return "it has `backup: false`"
@@ -83,6 +83,12 @@ func (all inventory) volumeExcluded(v cluster.Volume) string {
 		return "it has no data yet"
 	}
 	return ""
+}
+
+// replacesRootDisk reports whether an ephemeral volume is the root disk of a VM that was restored
+// without its image. A workload's own ephemeral volumes are not named by their ids.
+func replacesRootDisk(v cluster.Volume, i cluster.Instance) bool {
+	return i.Spec.BootsFromVolume() && len(i.Spec.Volumes) > 0 && i.Spec.Volumes[0].Volume == v.ID
 }
 
 // candidate is a subject that a run has yet to back up.
