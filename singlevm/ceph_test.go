@@ -113,7 +113,7 @@ func TestCephOnTwoNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"data", "late"} {
-		if err := blue.DeleteVolume(ctx, name); err != nil {
+		if err := blue.Purging().DeleteVolume(ctx, name); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -418,7 +418,8 @@ func (c *chaos) records(id string, n node, l *chaostest.Ledger) error {
 			return err
 		}
 		for _, entry := range entries {
-			if !recorded[entry.Name()] {
+			isArea := strings.HasPrefix(entry.Name(), ".") && !strings.Contains(entry.Name(), "-") // such as the trash
+			if !recorded[entry.Name()] && !isArea {
 				problems = append(problems, fmt.Errorf("node %d has %s, which is not recorded there", n.number, filepath.Join(directory, entry.Name())))
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -144,8 +145,18 @@ func (v *volumesUnderKills) nothingLeft(ctx context.Context) {
 	if used := v.used(ctx)[api.QuotaVolumes]; used != 0 {
 		v.Errorf("there are no volumes, and the quota counts %g", used)
 	}
+	kept, err := v.blue.Deletions(ctx)
+	require.NoError(v, err)
+	for _, one := range all {
+		if !slices.ContainsFunc(kept, func(d api.Deletion) bool { return d.Original == one.ID }) {
+			v.Errorf("volume %s cannot be undeleted", one.Name)
+		}
+	}
+	for _, d := range kept {
+		require.NoError(v, v.blue.PurgeDeletion(ctx, d.ID))
+	}
 	machinetest.Eventually(v, "nothing is left on the disk", settleLimit, func() bool {
-		left, err := os.ReadDir(v.directory)
+		left, err := filepath.Glob(filepath.Join(v.directory, "*", "*"))
 		return err == nil && len(left) == 0
 	})
 }

@@ -26,6 +26,10 @@ func serveNames(t *testing.T) {
 	t.Helper()
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name := someName(path.Base(r.URL.Path))
+		if path.Base(r.URL.Path) == deletions.Plural {
+			fmt.Fprintf(w, `{"items": [{"name": %q, "type": "volume"}, {"name": %[1]q, "type": "instance"}]}`, name)
+			return
+		}
 		fmt.Fprintf(w, `{"items": [{"id": %q, "name": %[1]q, "hostname": %[1]q, "address": "192.0.2.1", "project": %[2]q}]}`, name, someName("projects"))
 	}))
 	t.Cleanup(server.Close)
@@ -96,6 +100,9 @@ func TestEveryNameCompletes(t *testing.T) {
 func named(path []string, argument string, words map[string]string) (plurals []string) {
 	if path[0] == "edge" { // its tokens and images are not a cluster's
 		return nil
+	}
+	if path[0] == "undelete" {
+		return []string{deletions.Plural}
 	}
 	if path[0] == "compose" { // it takes a project's own names, which TestComposeLifecycle completes
 		return nil

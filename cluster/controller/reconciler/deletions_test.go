@@ -1,0 +1,70 @@
+package reconciler
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/cluster/store/memstore"
+	"github.com/ciaocloud/ciao/internal/require"
+)
+
+func TestWhatNodesAreToldToKeep(t *testing.T) {
+	db, day := openRows(t, memstore.New()), retention(24*time.Hour)
+	_, err := db.Update(t.Context(), func(tx store.Tx) (err error) {
+		for _, i := range []cluster.Instance{{ID: "plain"}, {ID: "purged", Purge: true}, {ID: "of-job", Job: "j"}} {
+			i.Kind = cluster.KindContainer
+			err = errors.Join(err, state.Instances.Put(tx, i))
+		}
+		return err
+	})
+	require.NoError(t, err)
+	for id, want := range map[string]retention{"plain": day, "unknown": day, "purged": 0, "of-job": 0} {
+		if got := day.ofInstance(db.Latest(), id).Period(); got != time.Duration(want) || !retention(0).ofInstance(db.Latest(), id).Purge {
+			t.Errorf("%s is kept for %s", id, got)
+		}
+	}
+	if day.keeps(cluster.Volume{Ephemeral: true}) || day.keeps(cluster.Volume{Purge: true}) || !day.keeps(cluster.Volume{}) {
+		t.Error("the wrong volumes are kept")
+	}
+}
+
+// A volume is deleted while its node is lost. The node returns, keeps it, and later needs the room.
+func TestDeletionOnALostNode(t *testing.T) {
+	db, day := openRows(t, memstore.New()), retention(24*time.Hour)
+	change := func(change func(store.Tx) error) {
+		t.Helper()
+		_, err := db.Update(t.Context(), change)
+		require.NoError(t, err)
+	}
+	v := cluster.Volume{ID: uuid.NewString(), Name: "data", Tenant: uuid.NewString(), Node: "lost", Made: true}
+	onOldNode := cluster.Volume{ID: uuid.NewString(), Tenant: v.Tenant, Node: "old", Made: true}
+	change(func(tx store.Tx) error {
+		return errors.Join(state.Tenants.Put(tx, cluster.Tenant{ID: v.Tenant, Name: "blue"}),
+			state.Nodes.Put(tx, cluster.Node{ID: "lost", Features: cluster.Features()}), state.Nodes.Put(tx, cluster.Node{ID: "old"}))
+	})
+	change(func(tx store.Tx) error {
+		return errors.Join(day.recordUnreported(tx, v), day.recordUnreported(tx, onOldNode))
+	})
+	order := day.strayOrder(db.Latest(), "lost", v.ID)
+	change(func(tx store.Tx) error {
+		return day.recordStray(tx, "lost", payload.VolumeReport{Volume: v.ID, Kept: order.Deletion})
+	})
+	if view := db.Latest(); order.Disposal.Purge || !state.Deletions.Has(view, order.Deletion) || state.Deletions.Len(view) != 1 {
+		t.Fatalf("the order is %+v, and there are %d deletions", order, state.Deletions.Len(view))
+	}
+	for _, node := range []string{"another", "lost"} {
+		for _, e := range forgetEvicted(db.Latest(), node, []string{order.Deletion, "unknown"}) {
+			change(func(tx store.Tx) error { _, err := e.apply(tx); return err })
+		}
+		if kept := state.Deletions.Has(db.Latest(), order.Deletion); kept != (node == "another") {
+			t.Errorf("after node %s has evicted it, it is kept: %t", node, kept)
+		}
+	}
+}
