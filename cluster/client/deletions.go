@@ -21,8 +21,8 @@ func (c *Client) Purging() *Client {
 	return &other
 }
 
-// OnUndo returns the same client, which calls see for the data that its requests delete. see must be
-// safe for concurrent use.
+// OnUndo returns the same client, which calls see for the data that its requests delete. see must
+// be safe for concurrent use.
 func (c *Client) OnUndo(see func(api.Undo)) *Client {
 	other := *c
 	other.onUndo = see

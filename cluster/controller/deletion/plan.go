@@ -28,7 +28,8 @@ type decision struct {
 func plan(r store.Reader, now time.Time) decision {
 	p := decision{erasing: map[string]bool{}}
 	kept, ceph := map[string][]cluster.Deletion{}, ""
-	if state.Deletions.Len(r) > 0 {
+	// A restored store does not know which images in Ceph were undeleted after its backup.
+	if state.Deletions.Len(r) > 0 && !state.Restored(r) {
 		ceph = cephNode(r)
 	}
 	for d := range state.Deletions.All(r) {
@@ -65,8 +66,9 @@ func (p *decision) remind(at time.Time) {
 	}
 }
 
-// excess purges a tenant's oldest deletions until the rest is within its bounds: the number and size
-// of their rows, and for their data as much again as its quota of disk. The newest one always stays.
+// excess purges a tenant's oldest deletions until the rest is within its bounds: the number and
+// size of their rows, and for their data as much again as its quota of disk. The newest one always
+// stays.
 func excess(r store.Reader, id string, all []cluster.Deletion) (steps []step) {
 	tenant, _ := state.Tenants.Get(r, id)
 	limits := map[string]cluster.Limit{}

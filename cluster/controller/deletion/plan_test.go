@@ -142,6 +142,15 @@ func TestDeletedTenantsDataIsErased(t *testing.T) {
 	}
 }
 
+func TestUnsettledStoreErasesNothingInCeph(t *testing.T) {
+	w := newWorld(t)
+	d := w.deleted("data", inCeph, 25)
+	w.change(func(tx store.Tx) error { return errors.Join(Purge(tx, &d), state.Unsettle(tx, "here")) })
+	if p := plan(w.db.Latest(), w.now); len(p.erasing) > 0 {
+		t.Errorf("got %+v", p)
+	}
+}
+
 func TestUndeleteInCeph(t *testing.T) {
 	w := newWorld(t)
 	w.deleted("data", inCeph, 2)

@@ -35,7 +35,7 @@ func Run(ctx context.Context, env loop.Env) error {
 			workers.Keep(node, func(ctx context.Context) error { return erase(ctx, env, calls, node) })
 		}
 		return p.due, commit(ctx, env, p.steps)
-	}, state.Deletions, state.Nodes, state.Tenants)
+	}, state.Deletions, state.Nodes, state.Tenants, state.Restorations)
 }
 
 func commit(ctx context.Context, env loop.Env, steps []step) error {

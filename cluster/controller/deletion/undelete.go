@@ -223,8 +223,8 @@ func (u *undeletion) instance(result *Result) error {
 	return err
 }
 
-// copyOf leaves out what an undeleted instance cannot have: under another name, the volumes that are
-// gone or in use; and VOLUME data that its volumes cover, which stays in the deletion.
+// copyOf leaves out what an undeleted instance cannot have: under another name, the volumes that
+// are gone or in use; and VOLUME data that its volumes cover, which stays in the deletion.
 func (u *undeletion) copyOf(d cluster.Deletion) (from subject.Copy, warnings []string) {
 	from, id := subject.FromDeletion(d), d.Subject.Instance.ID
 	from.Subject.Volumes = slices.DeleteFunc(slices.Clone(d.Subject.Volumes), func(old cluster.Volume) bool {

@@ -130,8 +130,8 @@ func (keep retention) recordInstance(tx store.Tx, node string, report payload.In
 	return keep.record(tx, d, state.KeepsOwnData(i, time.Duration(keep)))
 }
 
-// record stores a deletion once, whatever the tenant's bounds. One that is not wanted is purged: its
-// node was told to keep it before the user asked to purge it.
+// record stores a deletion once, whatever the tenant's bounds. One that is not wanted is purged:
+// its node was told to keep it before the user asked to purge it.
 func (keep retention) record(tx store.Tx, d cluster.Deletion, wanted bool) error {
 	if !cluster.ValidID(d.ID) || state.Deletions.Has(tx, d.ID) {
 		return nil

@@ -6,7 +6,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 )
 
-// KeepsOwnData reports whether deleting an instance keeps its root disk or VOLUME data, if it has any.
+// KeepsOwnData reports whether deleting an instance keeps its root disk or VOLUME data.
 func KeepsOwnData(i cluster.Instance, keep time.Duration) bool {
 	return keep > 0 && !i.Purge && i.Job == "" && (i.Kind == cluster.KindVM || i.Kind == cluster.KindContainer)
 }
@@ -16,7 +16,7 @@ func KeepsVolume(v cluster.Volume, keep time.Duration) bool {
 	return keep > 0 && !v.Purge && !v.Ephemeral
 }
 
-// Purged returns a deletion whose data is to be erased. Its row is hidden, and belongs to no tenant.
+// Purged returns a deletion whose data is to be erased. Its row is hidden, and has no tenant.
 func Purged(d cluster.Deletion) cluster.Deletion {
 	d.Purging, d.Awaited = true, false
 	if d.Subject.Instance != nil {

@@ -22,8 +22,9 @@ func CheckCanGet(r store.Reader, i cluster.Instance, d cluster.Deletion) error {
 	return err
 }
 
-// GiveAwaited begins to restore the deletion, if any, that waits for the instance which a service has
-// just created with that name. If it cannot get the data, it starts without, and the deletion stays.
+// GiveAwaited begins to restore the deletion, if any, that waits for the instance which a service
+// has just created with that name. If it cannot get the data, it starts without, and the deletion
+// stays.
 func GiveAwaited(tx store.Tx, tenant, name string) error {
 	for _, d := range slices.Collect(state.Deletions.By(tx, state.ByAwaited, tenant+"/"+name)) {
 		i, err := state.Instances.Find(tx, tenant, name)

@@ -14,8 +14,8 @@ import (
 	"github.com/ciaocloud/ciao/cluster/storage/trash"
 )
 
-// fetchDeletion returns a directory that has a part of a deletion in the layout of a volume. That is
-// the part's own, in the trash, if a rename can put it in place. Otherwise it is the given empty
+// fetchDeletion returns a directory that has a part of a deletion in the layout of a volume. That
+// is the part's own, in the trash, if a rename can put it in place. Otherwise it is the given empty
 // one, with a copy. So the trash has all the data until the restore commits.
 func (j job) fetchDeletion(ctx context.Context, deletion string, part cluster.Part, directory string) (string, error) {
 	if part.ID == "" {

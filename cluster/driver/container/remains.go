@@ -19,7 +19,8 @@ import (
 var _ driver.Relinquisher = (*Driver)(nil)
 
 // Relinquish implements driver.Relinquisher, for VOLUME directories, mounted or covered. The engine
-// removes a volume whose directory is missing. Those of an engine on another machine are not listed.
+// removes a volume whose directory is missing. Those of an engine on another machine are not
+// listed.
 func (d *Driver) Relinquish(ctx context.Context, id, _ string) (all []storage.Remains, err error) {
 	doing := "look up the VOLUME directories of instance " + id
 	if err := d.awaitPending(ctx, id); err != nil {

@@ -123,7 +123,8 @@ func (t *Trash) WithRoom(ctx context.Context, do func() error) error {
 	return err
 }
 
-// evict gives up the oldest entries on the file system of a path, and reports whether there were any.
+// evict gives up the oldest entries on the file system of a path, and reports whether there were
+// any.
 func (t *Trash) evict(path string, count int) (found bool) {
 	device := deviceOf(path)
 	t.mu.Lock()
@@ -253,7 +254,8 @@ func spaceOf(path string) (space, error) {
 	return space{int64(stat.Blocks) * unit, int64(stat.Bavail) * unit, int64(stat.Files), int64(stat.Ffree)}, err
 }
 
-// lacks reports whether erasing is needed for so many bytes. It is in vain for more than the disk's size.
+// lacks reports whether erasing is needed for so many bytes. It is in vain for more than the disk's
+// size.
 func (s space) lacks(bytes int64) bool {
 	if bytes > s.size {
 		bytes = 0

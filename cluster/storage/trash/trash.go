@@ -1,7 +1,7 @@
-// Package trash deletes a node's data: volumes, and the disks and directories of instances. It keeps
-// them for a while, so that a deletion can be undone. Discarding is a rename, and erasing happens in
-// the background: when an entry is purged, has expired, or is the oldest on a disk that is short of
-// space. Every step survives a kill. Start reading at [Trash.DiscardVolume].
+// Package trash deletes a node's data: volumes, and the disks and directories of instances. It
+// keeps them for a while, so that a deletion can be undone. Discarding is a rename, and erasing
+// happens in the background: when an entry is purged, has expired, or is the oldest on a disk that
+// is short of space. Every step survives a kill. Start reading at [Trash.DiscardVolume].
 package trash
 
 import (
@@ -180,7 +180,8 @@ func (t *Trash) Evicted() (ids []string) {
 	return ids
 }
 
-// Hold keeps a deletion, if the trash has it, from being evicted or expiring until release is called.
+// Hold keeps a deletion, if the trash has it, from being evicted or expiring until release is
+// called.
 func (t *Trash) Hold(id string) (release func()) {
 	if t == nil {
 		return func() {}

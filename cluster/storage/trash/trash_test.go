@@ -212,7 +212,8 @@ func TestDataOnAnotherFileSystem(t *testing.T) {
 	}
 }
 
-// The launcher may be killed after any call: nothing that is kept gets lost, and all else is erased.
+// The launcher may be killed after any call: nothing that is kept gets lost, and all else is
+// erased.
 func TestRandomHistories(t *testing.T) {
 	for seed := range uint64(5) {
 		b, random, kept := newBench(t), rand.New(rand.NewPCG(seed, 0)), map[string]string{}
