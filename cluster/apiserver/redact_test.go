@@ -1,7 +1,9 @@
 package apiserver
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -69,5 +71,19 @@ func TestHooksAreRedacted(t *testing.T) {
 	w.Snapshot = &cluster.SnapshotOptions{Before: []string{"mysqldump", "-psecret"}}
 	if got := redactWorkload(w).Snapshot; len(got.Before) != 1 || got.Before[0] != api.Hidden || got.After != nil || len(w.Snapshot.Before) != 2 {
 		t.Errorf("a viewer sees %+v of %+v", got, w.Snapshot)
+	}
+}
+
+func TestViewersDoNotReadTheOutputOfHooks(t *testing.T) {
+	const reason = "snapshot.before failed: the password is hunter2"
+	for _, shown := range []any{
+		redactSnapshot(api.Snapshot{State: "failed", Reason: reason, Warnings: []string{reason}}),
+		redactRestore(api.Restore{State: "failed", Reason: reason}),
+		redactEvent(api.Event{Reason: "SnapshotFailed", Message: "Snapshot s has failed: " + reason}),
+		redactEvent(api.Event{Reason: "RestoreFailed", Message: "The restore of volume v has failed: " + reason}),
+	} {
+		if text := fmt.Sprint(shown); strings.Contains(text, "hunter2") {
+			t.Errorf("a viewer reads %s", text)
+		}
 	}
 }

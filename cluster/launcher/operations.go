@@ -86,6 +86,9 @@ func (j *job) run(ctx context.Context, limit time.Duration) (driver.Status, erro
 		return driver.Status{}, err
 	}
 	defer release()
+	if j.adopts() {
+		limit += j.launcher.config.scaled(adoptLimit)
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, overdue{j.operation, limit})
 	defer cancel()
 	status, err := j.do(ctx)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/task"
@@ -24,6 +25,19 @@ type Restored interface {
 	Adopt(ctx context.Context, d driver.Driver, instance string) error
 	// Forget erases it.
 	Forget(instance string) error
+}
+
+// adoptLimit is added to the deadline of an operation that adopts restored data, which a driver may
+// have to copy to another file system.
+const adoptLimit = 12 * time.Hour
+
+// adopts reports whether the operation will adopt restored data.
+func (j *job) adopts() bool {
+	if j.launcher.config.Restored == nil || j.operation != create && j.operation != start {
+		return false
+	}
+	waiting, _ := j.launcher.config.Restored.Waiting(j.record.ID) // adopt reports an error
+	return len(waiting) > 0
 }
 
 // adopt gives the instance its restored data, without which it must not start.

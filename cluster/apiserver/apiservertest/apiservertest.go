@@ -31,6 +31,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
+	"github.com/ciaocloud/ciao/cluster/storage/local"
 	"github.com/ciaocloud/ciao/cluster/store"
 	storebackup "github.com/ciaocloud/ciao/cluster/store/backup"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
@@ -64,8 +65,9 @@ type API struct {
 	meter     *state.Meter
 	secrets   *secret.Vault
 	t         testing.TB
-	verdicts  sync.Map // cluster.HealthStatus by instance name; see SetProbe
-	agents    sync.Map // *agent by CNCI
+	verdicts  sync.Map        // cluster.HealthStatus by instance name; see SetProbe
+	agents    sync.Map        // *agent by CNCI
+	volumes   []*local.Driver // of its nodes
 }
 
 // patience is how long a test waits for what must come, on a machine that has much else to do.

@@ -27,6 +27,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/resize"
 	"github.com/ciaocloud/ciao/cluster/controller/restore"
 	"github.com/ciaocloud/ciao/cluster/controller/service"
+	"github.com/ciaocloud/ciao/cluster/controller/snapshot"
 	"github.com/ciaocloud/ciao/cluster/data/worker"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/simulate"
@@ -67,6 +68,7 @@ func NewCluster(t testing.TB, options ...Option) *API {
 	a.background(func(ctx context.Context) error { return job.Run(ctx, env) })
 	a.background(func(ctx context.Context) error { return deletion.Run(ctx, env) })
 	a.background(func(ctx context.Context) error { return restore.Run(ctx, env) })
+	a.background(func(ctx context.Context) error { return snapshot.Run(ctx, env) })
 	a.hub = hub
 	a.AddNode()
 	return a
@@ -142,6 +144,8 @@ func (a *API) launch(hub string) {
 	must(a.t, err)
 	bin, err := trash.Open(volumes, nil)
 	must(a.t, err)
+	a.volumes = append(a.volumes, volumes)
+	tasks := worker.New(worker.Config{Volumes: volumes, Trash: bin})
 	cncis := simulate.New(simulate.NewEngine(simulate.Config{Kind: cluster.KindCNCI}))
 	machines := simulate.New(simulate.NewEngine(simulate.Config{Kind: cluster.KindVM, Failures: []simulate.Failure{
 		{Name: Clinging + "*", Step: simulate.Detach, Err: fmt.Errorf("%w: the guest does not let go of it", cluster.ErrConflict), Times: 1},
@@ -151,13 +155,26 @@ func (a *API) launch(hub string) {
 		Labels:     map[string]string{"zone": "a"},
 		Drivers:    []driver.Driver{simulate.New(simulate.NewEngine(simulate.Config{})), machines, agents{Driver: cncis, api: a, hub: hub}},
 		Statistics: 50 * time.Millisecond, Streams: streams, Images: images, Storage: volumes,
-		Trash:   bin,
-		Worker:  backupWorker{worker.New(worker.Config{Volumes: volumes, Trash: bin}), &a.Repositories},
-		Secrets: client.Node{Transport: transport}.Secrets,
-		Login:   client.Node{Transport: transport}.Login,
+		Trash:    bin,
+		Worker:   backupWorker{tasks, &a.Repositories},
+		Restored: tasks,
+		Secrets:  client.Node{Transport: transport}.Secrets,
+		Login:    client.Node{Transport: transport}.Login,
 	})
 	must(a.t, err)
 	a.background(service.Run)
+}
+
+// Files returns the directory with the files of a volume, given by its id.
+func (a *API) Files(volume string) string {
+	a.t.Helper()
+	for _, volumes := range a.volumes {
+		if place, err := volumes.Find(a.t.Context(), volume); err == nil {
+			return place.Directory
+		}
+	}
+	a.t.Fatalf("no node has volume %s", volume)
+	return ""
 }
 
 // silentNetwork is a node's network that is always as wanted.

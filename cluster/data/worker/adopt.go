@@ -23,13 +23,21 @@ import (
 //	INSTANCE/KEY/       its data, in the layout of a volume
 const waitingArea = "waiting"
 
-// areaOf returns the directory of an id in an area. It may not exist.
+// areaOf returns the directory of an id in an area. It creates only the area.
 func (w *Worker) areaOf(area, id string) (string, error) {
 	if !cluster.ValidID(id) {
 		return "", fmt.Errorf("%w: %.64q is not an id", cluster.ErrInvalid, id)
 	}
 	directory, _ := w.config.Volumes.Area(area) // a full disk must fail only those who write there
 	return filepath.Join(directory, id), nil
+}
+
+// waitingFor returns the directory with an instance's waiting data. Every start looks for it.
+func (w *Worker) waitingFor(instance string) string {
+	if !cluster.ValidID(instance) {
+		instance = "none"
+	}
+	return filepath.Join(w.config.Volumes.AreaPath(waitingArea), instance)
 }
 
 // await moves a directory with the layout of a volume to where an instance's own part waits.
@@ -50,10 +58,7 @@ func (w *Worker) await(instance string, part cluster.Part, directory string) err
 
 // Waiting lists the restored data that an instance has yet to adopt.
 func (w *Worker) Waiting(instance string) (all []driver.OwnData, err error) {
-	parent, err := w.areaOf(waitingArea, instance)
-	if err != nil {
-		return nil, err
-	}
+	parent := w.waitingFor(instance)
 	entries, err := os.ReadDir(parent)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -97,13 +102,7 @@ func (w *Worker) Adopt(ctx context.Context, d driver.Driver, instance string) er
 }
 
 // Forget erases the restored data that waits for an instance.
-func (w *Worker) Forget(instance string) error {
-	parent, err := w.areaOf(waitingArea, instance)
-	if err != nil {
-		return err
-	}
-	return w.erase(parent)
-}
+func (w *Worker) Forget(instance string) error { return w.erase(w.waitingFor(instance)) }
 
 // erase removes a directory of an area so that no crash leaves a part of it, or brings it back.
 func (w *Worker) erase(directory string) error {

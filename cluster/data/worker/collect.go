@@ -40,7 +40,7 @@ func (j job) collect(ctx context.Context, request task.Collect) (task.Result, er
 
 // list returns the directory of an area, and its entries that are ids.
 func (w *Worker) list(area string) (directory string, ids []string, err error) {
-	directory, _ = w.config.Volumes.Area(area) // one that cannot be created is empty
+	directory = w.config.Volumes.AreaPath(area)
 	entries, err := os.ReadDir(directory)
 	if errors.Is(err, fs.ErrNotExist) {
 		return directory, nil, nil

@@ -26,9 +26,12 @@ func PlaceIn(directory string, content cluster.VolumeContent) storage.Place {
 // Area returns a directory for data that is not a volume, and creates it if necessary. It is on the
 // volumes' file system, so data moves between the two by a rename. QEMU can pass through it.
 func (d *Driver) Area(name string) (string, error) {
-	area := filepath.Join(d.directory, "."+name)
+	area := d.AreaPath(name)
 	return area, d.classify(os.MkdirAll(area, 0o711))
 }
+
+// AreaPath is the directory of an area, which may not exist.
+func (d *Driver) AreaPath(name string) string { return filepath.Join(d.directory, "."+name) }
 
 // Stage returns a new, empty directory beside the volumes. The caller removes or renames it; after
 // a crash, Open removes it.
