@@ -75,7 +75,9 @@ func TestSnapshotsAndRollbacks(t *testing.T) {
 	if s := ciao(t, "create", "instance", "--from", "monday", "--name", "late", "--wait"); s.code == 0 || !strings.Contains(s.err, "--retry") {
 		t.Fatalf("a failed restore: %+v", s)
 	}
-	a.Until("the instance shows the reason", func() bool { return strings.Contains(show("instance", "late", "reason"), "rollback instance late --retry") })
+	a.Until("the instance shows the reason", func() bool {
+		return strings.Contains(show("instance", "late", "reason"), "rollback instance late --retry")
+	})
 	if got := show("volume", "late-data", "state") + " " + show("instance", "late", "state"); got != "restoring scheduled" {
 		t.Errorf("the volume and the instance are %s", got)
 	}

@@ -128,8 +128,8 @@ func (l *runner) run(ctx context.Context, id string) error {
 func (l *runner) request(view store.Reader, r cluster.Restore) (task.Request, error) {
 	what := &task.Restore{ID: r.ID, Source: r.Source, Instance: r.Instance, Parts: r.Parts}
 	request := task.Request{Key: r.ID, Tenant: r.Tenant, Restore: what}
-	if r.Source.Backup == "" {
-		return request, nil
+	if err := subject.CheckNode(view, r.Node, state.RestoreFeature(r.Source)); err != nil || r.Source.Backup == "" {
+		return request, err
 	}
 	backup, err := state.Backups.Find(view, r.Tenant, r.Source.Backup)
 	if err != nil {

@@ -162,7 +162,7 @@ func liveOf(r store.Reader, s cluster.Snapshot) (live subject.Live, err error) {
 			err = errors.New(noCephNode)
 		}
 	}
-	return live, err
+	return live, cmp.Or(err, subject.CheckNode(r, live.Node, cluster.FeatureSnapshots))
 }
 
 const noCephNode = "no connected node reaches Ceph and supports snapshots"

@@ -151,10 +151,11 @@ func rootDiskMiB(i cluster.Instance) int64 {
 
 func mebibytes(bytes int64) int64 { return (bytes + 1<<20 - 1) >> 20 }
 
-// CheckNode returns ErrConflict if a node lacks a feature that a task needs.
+// CheckNode returns ErrConflict if a node lacks a feature that a task needs. A node that has yet to
+// report itself passes.
 func CheckNode(r store.Reader, id string, feature cluster.Feature) error {
 	n, err := state.Nodes.Get(r, id)
-	if err != nil || slices.Contains(n.Features, feature) {
+	if err != nil || len(n.Kinds) == 0 || slices.Contains(n.Features, feature) {
 		return nil
 	}
 	return state.Conflictf("node %s does not support %s; an operator must upgrade ciao there, and install the programs that its packages depend on", state.NodeName(n), feature)
