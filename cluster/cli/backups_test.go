@@ -54,14 +54,14 @@ func TestBackupCommands(t *testing.T) {
 	if strings.Contains(works(t, "list", "volumes"), "BACKED UP") {
 		t.Error("the list of volumes has changed although there are no backups")
 	}
-	refuses(t, 3, []string{"backup", "--instance", "bd"}, "did you mean db")
+	refuses(t, 3, []string{"backup", "--instance", "bd"}, "ciao list instances")
 	refuses(t, 3, []string{"backup", "--repository", "nothing"}, "ciao list repositories")
 	refuses(t, 2, []string{"update", "repository", "offsite", "--keep", "7"}, "daily=7")
 	refuses(t, 2, []string{"update", "repository", "offsite", "--password-file", file(t, "another-password")}, "wrong")
 	includes(t, works(t, "update", "repository", "offsite", "--schedule", "@yearly"), "last=2,daily=7", "@yearly")
 	works(t, "backup", "--wait")
 	includes(t, works(t, "list", "volumes"), "BACKED UP")
-	name := decode[[]api.Backup](t, works(t, "list", "backups", "-o", "json"))[0].Name
+	name := decode[api.List[api.Backup]](t, works(t, "list", "backups", "-o", "json")).Items[0].Name
 	includes(t, works(t, "show", "backup", name), "instance db", "RESTIC_REPOSITORY="+shopBucket, "--target "+name+"-data")
 	works(t, "backup", "--verify", "--wait")
 

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -37,6 +38,9 @@ type runner struct {
 	env   loop.Env
 	calls *loop.Calls
 	notes map[string]*note // by repository
+	// A cancelled task may still be ending, so backups share a repository's semaphore, and
+	// maintenance takes all of it.
+	inUse sync.Map // *semaphore.Weighted, by repository
 }
 
 // note is what the loop remembers of a repository, so that a round plans only those that changed.
@@ -95,6 +99,11 @@ func (r *runner) round(ctx context.Context, workers *loop.Workers) (due time.Tim
 			workers.Keep("repository/"+id, func(ctx context.Context) error { return r.maintain(ctx, id) })
 		}
 		notes[id], due = n, earlier(due, earlier(n.until, time.Now().Add(longestSleep)))
+	}
+	for id := range r.notes {
+		if notes[id] == nil {
+			r.inUse.Delete(id)
+		}
 	}
 	r.notes = notes
 	return due, nil

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
@@ -33,7 +35,16 @@ func (r *runner) call(ctx context.Context, repository cluster.Repository, call l
 			return result, err
 		}
 	}
-	access := opened.Access
+	access, share := opened.Access, int64(1)
+	if call.Request.Maintain != nil {
+		share = maxQueued
+	}
+	stored, _ := r.inUse.LoadOrStore(repository.ID, semaphore.NewWeighted(maxQueued))
+	inUse := stored.(*semaphore.Weighted)
+	if err := inUse.Acquire(ctx, share); err != nil {
+		return result, err
+	}
+	defer inUse.Release(share)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stall := time.AfterFunc(longestStall, func() { cancel(fmt.Errorf("%w: it has made no progress for %s", cluster.ErrTimeout, longestStall)) })
