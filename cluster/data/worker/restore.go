@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/driver"
+	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/disk"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
@@ -27,11 +27,13 @@ import (
 //
 //	.restores/ID/N/        part N, in the layout of a volume; later the data that it has replaced
 //	.restores/ID/journal
+//	.restores/ID/ceph      exists if the restore may have images in Ceph
 //	.restored/ID           the journal of a completed restore
 const (
 	restoresArea = "restores"
 	restoredArea = "restored"
 	journalFile  = "journal"
+	cephFile     = "ceph"
 )
 
 type journal struct {
@@ -42,9 +44,9 @@ type journal struct {
 
 type stagedPart struct {
 	cluster.Part
-	// of its directory, which has another one after an exchange; zero in Ceph
+	// Inode tells whether the staged directory has been exchanged. It is zero in Ceph.
 	Inode uint64 `json:"inode,omitempty"`
-	// its directory, if that is in the trash and not in the staging area
+	// From is the part's directory if that is still in the trash.
 	From string `json:"from,omitempty"`
 }
 
@@ -153,12 +155,7 @@ func (j job) stage(ctx context.Context, request task.Restore, staging string) (j
 		}
 		done += part.Bytes
 	}
-	directory, err := os.Open(staging)
-	if err != nil {
-		return record, err
-	}
-	defer directory.Close()
-	return record, cluster.DiskFull(staging, unix.Syncfs(int(directory.Fd())))
+	return record, cluster.DiskFull(staging, prefill.Flush(staging))
 }
 
 // planRestore chooses the parts to stage. It leaves out the directories that an existing container
@@ -210,6 +207,11 @@ func ownerOf(ctx context.Context, held []driver.Held, instance string) (owningDr
 func (j job) stagePart(ctx context.Context, request task.Restore, staged *stagedPart, directory string) (err error) {
 	part := staged.Part
 	inCeph := part.Storage == cluster.StorageCeph
+	if inCeph {
+		if err := statefile.Write(filepath.Join(filepath.Dir(directory), cephFile), nil, true); err != nil {
+			return cluster.DiskFull(directory, err)
+		}
+	}
 	if inCeph && request.Source.Snapshot != "" {
 		return j.stageCeph(ctx, request.ID, part, storage.File{})
 	}
@@ -270,8 +272,11 @@ func (j job) commit(ctx context.Context, id string, record journal, staging, don
 
 // commitLocal moves the local parts that are still staged.
 func (w *Worker) commitLocal(record journal, staging string) error {
+	if err := leaveTrash(record, staging); err != nil {
+		return err
+	}
 	for n, part := range record.Parts {
-		directory := cmp.Or(part.From, filepath.Join(staging, strconv.Itoa(n)))
+		directory := filepath.Join(staging, strconv.Itoa(n))
 		inode, err := inodeOf(directory)
 		switch {
 		case errors.Is(err, fs.ErrNotExist), err == nil && inode != part.Inode:
@@ -287,6 +292,25 @@ func (w *Worker) commitLocal(record journal, staging string) error {
 		}
 	}
 	return statefile.SyncDirectory(staging)
+}
+
+// leaveTrash moves parts from the trash onto their empty directories in the staging area, which
+// needs no free space. So the trash can neither erase them if a later step must be repeated, nor
+// get the replaced data under the name of the deletion.
+func leaveTrash(record journal, staging string) error {
+	for n, part := range record.Parts {
+		if part.From == "" {
+			continue
+		}
+		inode, err := inodeOf(part.From)
+		if err == nil && inode == part.Inode {
+			err = unix.Rename(part.From, filepath.Join(staging, strconv.Itoa(n))) // os.Rename replaces no directory
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("take %s from the trash: %w", describePart(part.Part), err)
+		}
+	}
+	return nil
 }
 
 // adoptNow gives an existing instance its own data, so that it can be copied or deleted before it
@@ -324,8 +348,11 @@ func (j job) discardRestore(ctx context.Context, id string) error {
 	if _, err := os.Lstat(staging); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := j.dropClones(context.WithoutCancel(ctx), id); err != nil {
-		return err // the directory stays, so that a collection finds it
+	// Other restores must not depend on Ceph being up.
+	if _, err := os.Lstat(filepath.Join(staging, cephFile)); !errors.Is(err, fs.ErrNotExist) {
+		if err := j.dropClones(context.WithoutCancel(ctx), id); err != nil {
+			return err // the directory stays, so that a collection finds it
+		}
 	}
 	return j.worker.erase(staging)
 }
