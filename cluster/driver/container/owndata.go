@@ -17,6 +17,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/precopy"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	disks "github.com/ciaocloud/ciao/cluster/storage/disk"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -94,7 +95,8 @@ func replaceFiles(ctx context.Context, from, to string) error {
 		case err == nil:
 			return errors.Join(statefile.SyncDirectory(filepath.Dir(to)), statefile.SyncDirectory(filepath.Dir(from)))
 		case errors.Is(err, unix.EXDEV):
-			_, err := precopy.Clone(ctx, from, to, precopy.Options{})
+			room := func(bytes int64) error { return disks.CheckRoom(filepath.Dir(to), bytes) }
+			_, err := precopy.Clone(ctx, from, to, precopy.Options{Room: room})
 			return err
 		case !errors.Is(err, unix.ENOTEMPTY) && !errors.Is(err, unix.EEXIST):
 			return err
