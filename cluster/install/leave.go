@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/data/worker"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 	"github.com/ciaocloud/ciao/cluster/storage/trash"
 	"github.com/ciaocloud/ciao/internal/statefile"
@@ -140,7 +141,11 @@ func (m Machine) dismantle(ctx context.Context, settings config.Cluster, tell, f
 	if err := m.removeRemains(ctx, settings); err != nil {
 		return err
 	}
-	if err := trash.Remove(settings.Launcher.StorageDirectory()); err != nil { // it may be elsewhere
+	volumes := settings.Launcher.StorageDirectory() // it may be elsewhere
+	if err := trash.Remove(volumes); err != nil {
+		return err
+	}
+	if err := worker.RemoveCopies(volumes); err != nil {
 		return err
 	}
 	if settings.Edge.Enabled() { // it has the edge's CA key, and may be elsewhere

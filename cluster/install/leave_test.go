@@ -27,3 +27,13 @@ func TestLeaveWithoutClusterFile(t *testing.T) {
 		}
 	}
 }
+
+func TestLeaveKeepsSnapshots(t *testing.T) {
+	require.Root(t)
+	m := install.Machine{Root: t.TempDir()}
+	part := filepath.Join(m.Root, "var/lib/ciao/launcher/volumes/.snapshots", uuid.NewString(), "part")
+	require.NoError(t, errors.Join(os.MkdirAll(part, 0o700), os.MkdirAll(filepath.Join(m.Root, "etc/ciao/pki"), 0o700)))
+	if _, err := m.Leave(t.Context(), false, nil); !errors.Is(err, cluster.ErrConflict) {
+		t.Errorf("got %v", err)
+	}
+}

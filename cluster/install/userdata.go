@@ -16,6 +16,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/data/worker"
 	"github.com/ciaocloud/ciao/cluster/edge/host"
 	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
@@ -37,6 +38,9 @@ func refuseLocalData(settings config.Cluster, cause error) error {
 	}
 	for _, id := range volumes {
 		items = append(items, "volume "+id)
+	}
+	for _, id := range worker.Snapshots(settings.Launcher.StorageDirectory()) {
+		items = append(items, "snapshot "+id)
 	}
 	if exists(settings.Controller.Directory) {
 		items = slices.Insert(items, 0, "the cluster's store and uploaded images in "+settings.Controller.Directory)

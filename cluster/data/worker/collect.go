@@ -11,7 +11,11 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/storage/local"
 )
+
+// CacheArea is the area for restic's caches.
+const CacheArea = "restic"
 
 // maxRestored is how many completed restores a node remembers. Only a store that is restored from
 // a backup repeats an old one.
@@ -51,6 +55,27 @@ func (w *Worker) list(area string) (directory string, ids []string, err error) {
 		}
 	}
 	return directory, ids, err
+}
+
+// Snapshots lists the snapshots that have data in a directory of volumes.
+func Snapshots(volumes string) (ids []string) {
+	area := filepath.Join(volumes, "."+snapshotsArea)
+	all, _ := local.IDs(area) // a missing one is empty
+	for _, id := range all {
+		if entries, err := os.ReadDir(filepath.Join(area, id)); err != nil || slices.ContainsFunc(entries, fs.DirEntry.IsDir) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// RemoveCopies removes the staging copies, caches and unfinished restores from a directory of
+// volumes whose launcher has ended for good. Snapshots stay as long as the volumes do.
+func RemoveCopies(volumes string) (err error) {
+	for _, area := range []string{stagingArea, CacheArea, restoresArea, restoredArea, waitingArea} {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(volumes, "."+area)))
+	}
+	return err
 }
 
 // forgetRestored removes the oldest records of completed restores.
