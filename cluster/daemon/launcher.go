@@ -125,7 +125,7 @@ func (n node) run(ctx context.Context, network lasting, roles ssntp.Role) error 
 	if n.trash, err = trash.Open(volumes, n.logger); err != nil {
 		return err
 	}
-	tasks, err := n.worker(volumes, disks, drivers)
+	tasks, err := n.worker(volumes, disks)
 	if err != nil {
 		return err
 	}

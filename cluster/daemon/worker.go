@@ -8,7 +8,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/restic/proxy"
 	"github.com/ciaocloud/ciao/cluster/data/sandbox"
 	"github.com/ciaocloud/ciao/cluster/data/worker"
-	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/launcher"
 	"github.com/ciaocloud/ciao/cluster/network"
 	"github.com/ciaocloud/ciao/cluster/storage"
@@ -16,7 +15,7 @@ import (
 )
 
 // worker assembles what runs a node's tasks on tenants' data.
-func (n node) worker(volumes *local.Driver, disks storage.Driver, drivers []driver.Driver) (*worker.Worker, error) {
+func (n node) worker(volumes *local.Driver, disks storage.Driver) (*worker.Worker, error) {
 	box, err := sandbox.Open(filepath.Join(n.Config.Launcher.Directory, "sandbox"), network.NodeNamespace(n.Config.Name, n.id))
 	if err != nil {
 		return nil, err
@@ -31,8 +30,6 @@ func (n node) worker(volumes *local.Driver, disks storage.Driver, drivers []driv
 		Volumes:   volumes,
 		Trash:     n.trash,
 		Ceph:      disks,
-		Sandbox:   box,
-		Drivers:   drivers,
 		TimeScale: n.Config.TimeScale,
 		Logger:    n.logger,
 	}), nil
@@ -51,6 +48,6 @@ func (n node) restic(box *sandbox.Sandbox, volumes *local.Driver) (*restic.Runne
 		blocked = append(blocked, underlay)
 	}
 	// A full disk must not keep the launcher from starting. The runner creates the directory again.
-	caches, _ := volumes.Area("restic")
+	caches, _ := volumes.Area(worker.CacheArea)
 	return restic.New(restic.Config{Sandbox: box, Directory: caches, Network: proxy.Network{Blocked: blocked, Allowed: allowed}, TimeScale: n.Config.TimeScale}), nil
 }

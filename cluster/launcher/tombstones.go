@@ -12,7 +12,7 @@ type tombstones struct {
 type tombstone struct {
 	generation uint64
 	volumes    []string // that the instance may have written to
-	// whose its volumes were, in case they turn out to be strays
+	// the tenant and the descriptions of its volumes, in case they turn out to be strays
 	tenant string
 	had    []payload.Volume
 }

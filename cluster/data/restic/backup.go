@@ -14,6 +14,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/sandbox"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 )
 
 // Host is the host name of all snapshots. restic finds a snapshot's parent by host and path, and
@@ -45,25 +46,25 @@ type Saved struct {
 
 // BackupDirectory saves a tree, without devices and sockets. A tag must not contain a comma.
 func (r *Repository) BackupDirectory(ctx context.Context, d Directory, tags []string, progress Progress) (Saved, error) {
-	size, err := measure(d.Source)
+	size, err := usage.Measure(d.Source)
 	if err != nil {
 		return Saved{}, err
 	}
-	if len(size.devices) > maxDevices {
-		return Saved{}, fmt.Errorf("%w: the directory has more than %d device files, which cannot be backed up; remove them", cluster.ErrTooLarge, maxDevices)
+	if len(size.Devices) > usage.MaxDevices {
+		return Saved{}, fmt.Errorf("%w: the directory has more than %d device files, which cannot be backed up; remove them", cluster.ErrTooLarge, usage.MaxDevices)
 	}
 	c := command{directory: path.Dir(d.Path), mounts: []sandbox.Mount{{Source: d.Source, Target: d.Path}}}
 	if d.IgnoreCtime {
 		c.args = append(c.args, "--ignore-ctime")
 	}
 	escape := strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`)
-	for _, device := range size.devices { // a restore could not create them
+	for _, device := range size.Devices { // a restore could not create them
 		c.args = append(c.args, "--exclude="+escape.Replace(path.Join(d.Path, device)))
 	}
 	c.args = append(c.args, "--", path.Base(d.Path))
 	unread := unreadFiles{directory: d}
 	c.problem = unread.take
-	saved, err := r.backup(ctx, c, size.bytes, tags, progress)
+	saved, err := r.backup(ctx, c, size.Bytes, tags, progress)
 	switch {
 	case errors.Is(err, ErrIncomplete) && unread.failed == 0 && unread.vanished > 0 && saved.ID != "":
 		saved.Warnings = append(saved.Warnings, fmt.Sprintf("%d files were deleted while the directory was read", unread.vanished))
@@ -71,10 +72,10 @@ func (r *Repository) BackupDirectory(ctx context.Context, d Directory, tags []st
 		return Saved{}, fmt.Errorf("%w: restic could not read %d files, such as %q; check them and the node's disk", ErrIncomplete, unread.failed, r.excerpt(unread.first))
 	case err != nil:
 		return Saved{}, err
-	case !d.Live && saved.Bytes != size.bytes:
-		return Saved{}, wrongSize(saved.Bytes, size.bytes)
+	case !d.Live && saved.Bytes != size.Bytes:
+		return Saved{}, wrongSize(saved.Bytes, size.Bytes)
 	}
-	if skipped := len(size.devices) + size.sockets; skipped > 0 {
+	if skipped := len(size.Devices) + size.Sockets; skipped > 0 {
 		saved.Warnings = append(saved.Warnings, fmt.Sprintf("%d devices and sockets were skipped", skipped))
 	}
 	return saved, nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 )
 
 // restic caches a repository's index, snapshots and directories, all encrypted, and sets no limit.
@@ -47,7 +48,7 @@ func (c *caches) use(name string) (directory string, release func(), err error) 
 
 // trim empties a cache that is too large.
 func (c *caches) trim(name string) {
-	if size, _ := measure(filepath.Join(c.directory, name)); size.bytes > maxCache {
+	if size, _ := usage.Measure(filepath.Join(c.directory, name)); size.Bytes > maxCache {
 		c.clear(name)
 	}
 }
@@ -77,8 +78,8 @@ func (r *Runner) Tidy(all bool) {
 	var total int64
 	for _, info := range found {
 		directory := filepath.Join(c.directory, info.Name())
-		size, _ := measure(directory)
-		if total += size.bytes; !all && total <= maxCaches && time.Since(info.ModTime()) <= maxCacheAge {
+		size, _ := usage.Measure(directory)
+		if total += size.Bytes; !all && total <= maxCaches && time.Since(info.ModTime()) <= maxCacheAge {
 			continue
 		}
 		c.mu.Lock()

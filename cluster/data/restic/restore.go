@@ -17,6 +17,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/sandbox"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 	"github.com/ciaocloud/ciao/internal/lazyregexp"
 )
 
@@ -155,16 +156,16 @@ func (r *Repository) Restore(ctx context.Context, id string, to Target, progress
 		return err
 	}
 	restored := filepath.Join(scratch, filepath.Base(to.Path))
-	size, err := measure(restored) // fails unless it is a real directory
+	size, err := usage.Measure(restored) // fails unless it is a real directory
 	switch {
 	case errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP):
 		return fmt.Errorf("%w: it has no directory %s; use another backup", ErrDamaged, filepath.Base(to.Path))
 	case err != nil:
 		return err
-	case len(size.devices) > 0: // a whiteout needs no capability
-		return fmt.Errorf("%w: it contains the device %.100q; use another backup", ErrDamaged, size.devices[0])
-	case to.Bytes != Unmeasured && size.bytes != to.Bytes:
-		return fmt.Errorf("%w: its files have %d bytes instead of %d; use another backup", ErrDamaged, size.bytes, to.Bytes)
+	case len(size.Devices) > 0: // a whiteout needs no capability
+		return fmt.Errorf("%w: it contains the device %.100q; use another backup", ErrDamaged, size.Devices[0])
+	case to.Bytes != Unmeasured && size.Bytes != to.Bytes:
+		return fmt.Errorf("%w: its files have %d bytes instead of %d; use another backup", ErrDamaged, size.Bytes, to.Bytes)
 	}
 	return os.Rename(restored, to.Path)
 }
@@ -175,7 +176,7 @@ type growth struct {
 	limit     int64
 	progress  Progress
 
-	last extent
+	last usage.Tree
 	next time.Time
 
 	full      bool
@@ -187,15 +188,15 @@ func (g *growth) poll() (bool, error) {
 	if began.Before(g.next) {
 		return false, nil
 	}
-	size, _ := measure(g.directory) // the final walk reports errors
+	size, _ := usage.Measure(g.directory) // the final walk reports errors
 	g.next = began.Add(max(50*time.Since(began), time.Second/2))
-	if g.limit != Unmeasured && size.bytes > g.limit {
+	if g.limit != Unmeasured && size.Bytes > g.limit {
 		return false, fmt.Errorf("%w: its files have more than %d bytes; use another backup", ErrDamaged, g.limit)
 	}
 	if g.progress != nil {
-		g.progress(size.written, max(g.limit, 0))
+		g.progress(size.Written, max(g.limit, 0))
 	}
-	grown := size.written != g.last.written || size.entries != g.last.entries
+	grown := size.Written != g.last.Written || size.Entries != g.last.Entries
 	g.last = size
 	return grown, nil
 }

@@ -73,11 +73,6 @@ func (j job) backup(ctx context.Context, request task.Backup) (_ task.Result, er
 	return result, nil
 }
 
-// diskIsFull reports whether an error says that the node has no room.
-func diskIsFull(err error) bool {
-	return errors.Is(err, cluster.ErrNoCapacity) && !errors.Is(err, restic.ErrFull)
-}
-
 // upload is a backup on its way to the repository.
 type upload struct {
 	job
@@ -167,7 +162,7 @@ func describePart(part cluster.Part) string {
 	case cluster.PartVariables:
 		return "the UEFI variables"
 	}
-	return part.Target
+	return fmt.Sprintf("VOLUME %.100q", part.Target)
 }
 
 // fetchBackup restores a part of a backup into an empty directory, in the layout of a volume.
@@ -196,8 +191,7 @@ func (j job) fetchBackup(ctx context.Context, from task.Repository, part cluster
 			return repository.Read(ctx, part.ID, diskName, part.Bytes, progress, write)
 		}
 	case !j.Restic.Sparse(ctx):
-		j.Trash.MakeRoom(ctx, directory, part.Bytes)
-		if err := disk.CheckRoom(directory, part.Bytes); err != nil {
+		if err := j.makeRoom(ctx, directory, part.Bytes); err != nil {
 			return err
 		}
 	}

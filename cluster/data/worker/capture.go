@@ -3,11 +3,10 @@ package worker
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
@@ -16,7 +15,6 @@ import (
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/driver/prefill"
 	"github.com/ciaocloud/ciao/cluster/storage"
-	"github.com/ciaocloud/ciao/cluster/storage/disk"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -211,7 +209,7 @@ func (c *fileCapture) open(ctx context.Context) error {
 			return err
 		}
 		one := &directoryCopy{source: source.place.Directory, place: local.PlaceIn(directory, cluster.ContentFiles)}
-		if one.Copy, err = precopy.Open(one.source, one.place.Directory, c.copyOptions(ctx, directory, &c.progress)); err != nil {
+		if one.Copy, err = precopy.Open(one.source, one.place.Directory, c.copyOptions(ctx, directory, &c.progress, c.rest)); err != nil {
 			return err
 		}
 		c.copies[name] = one
@@ -227,7 +225,7 @@ func (c *fileCapture) pass(ctx context.Context, mode precopy.Mode, step string) 
 	for _, source := range c.sources {
 		one := c.copies[partName(source.Part)]
 		if one.last, err = one.Pass(ctx, mode); err != nil {
-			return all, fmt.Errorf("%s: %w", describeDirectory(source.Part), err)
+			return all, fmt.Errorf("%s: %w", describePart(source.Part), err)
 		}
 		all = all.Add(one.last)
 	}
@@ -261,8 +259,8 @@ func (c *fileCapture) lastPass(ctx context.Context) error {
 	return err
 }
 
-// whilePaused calls do while instances are paused. At the least max_pause they resume, even if do
-// hangs in a system call.
+// whilePaused calls do while instances are paused. They resume at the smallest max_pause, even if
+// do hangs in a system call.
 func (c *fileCapture) whilePaused(ctx context.Context, writers []driver.Held, do func(context.Context) error) (time.Duration, error) {
 	if len(writers) == 0 {
 		return 0, do(ctx)
@@ -304,7 +302,7 @@ func (c *fileCapture) whilePaused(ctx context.Context, writers []driver.Held, do
 	return time.Since(begun), err
 }
 
-// flush makes the copies count.
+// flush writes the copies to disk, and adds their parts to the result.
 func (c *fileCapture) flush() (copies []copied, err error) {
 	c.step("writing the copy to disk")
 	for _, source := range c.sources {
@@ -317,7 +315,7 @@ func (c *fileCapture) flush() (copies []copied, err error) {
 			source.SizeMiB = (source.Bytes + 1<<20 - 1) >> 20
 		}
 		if one.last.Skipped > 0 {
-			c.warn("%s: sockets and devices are not copied, such as %.100q (%d in all)", describeDirectory(source.Part), one.last.Example, one.last.Skipped)
+			c.warn("%s: sockets and devices are not copied, such as %.100q (%d in all)", describePart(source.Part), one.last.Example, one.last.Skipped)
 		}
 		copies, c.result.Parts = append(copies, source), append(c.result.Parts, source.Part)
 	}
@@ -328,34 +326,11 @@ func (c *fileCapture) warn(format string, arguments ...any) {
 	c.result.Warnings = append(c.result.Warnings, fmt.Sprintf(format, arguments...))
 }
 
-func describeDirectory(part cluster.Part) string {
-	if part.Role == cluster.PartVolume {
-		return "volume " + cmp.Or(part.Name, part.Volume)
+// rest estimates how much the copies have yet to grow.
+func (c *fileCapture) rest() (bytes int64) {
+	for _, source := range c.sources {
+		// The parent has the other names of hard links.
+		bytes += allocated(source.place.Directory) - allocated(filepath.Dir(c.copies[partName(source.Part)].place.Directory))
 	}
-	return fmt.Sprintf("VOLUME %.100q", part.Target)
-}
-
-// copyOptions keep a copy into a directory from filling its disk, and report its progress.
-func (j job) copyOptions(ctx context.Context, directory string, progress *cluster.CopyProgress) precopy.Options {
-	return precopy.Options{
-		Room: func(bytes int64) error {
-			if disk.CheckRoom(directory, bytes) == nil {
-				return nil
-			}
-			j.Trash.MakeRoom(ctx, directory, bytes)
-			return disk.CheckRoom(directory, bytes)
-		},
-		Report: func(bytes int64) {
-			progress.Done += bytes
-			j.report(*progress)
-		},
-	}
-}
-
-// noRoom replaces the errors of a full disk by one sentence.
-func noRoom(err error) error {
-	if errors.Is(err, disk.ErrNoRoom) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-		return disk.ErrNoRoom
-	}
-	return err
+	return bytes
 }

@@ -63,7 +63,7 @@ func (j job) flatten(ctx context.Context, from, base storage.File, directory str
 			bytes += info.Size()
 		}
 	}
-	j.Trash.MakeRoom(ctx, directory, bytes)
+	_ = j.makeRoom(ctx, directory, bytes) // the disk may need much less
 	return disk.WhileRoom(ctx, directory, func(ctx context.Context) error { return disk.Convert(ctx, from, base, to) })
 }
 

@@ -46,7 +46,7 @@ type diskCapture struct {
 
 	copies []copied
 	files  []driver.DiskCopy // for the copies on the node
-	room   int64             // that those need, in bytes
+	room   int64             // bytes that those copies need
 	inCeph []string          // ids of the other volumes
 	result task.Result
 }
@@ -130,7 +130,8 @@ func (c *diskCapture) copyFiles(ctx context.Context, instant func(context.Contex
 		copies.Pausing = c.vm.Guard.SuspendChecks
 	}
 	write := func(ctx context.Context) (err error) {
-		if copier, ok := c.vm.Driver.(driver.DiskCopier); ok {
+		// The volumes of a VM that does not run need no driver, which may have failed to create it.
+		if copier, ok := c.vm.Driver.(driver.DiskCopier); ok && (c.vm.Running || c.what.Instance != "") {
 			c.result.Pause, err = copier.CopyDisks(ctx, c.vm.ID, copies)
 			return err
 		}
@@ -147,8 +148,7 @@ func (c *diskCapture) copyFiles(ctx context.Context, instant func(context.Contex
 		return write(ctx)
 	}
 	directory := filepath.Dir(c.files[0].To)
-	c.Trash.MakeRoom(ctx, directory, c.room)
-	if err := disk.CheckRoom(directory, c.room); err != nil {
+	if err := c.makeRoom(ctx, directory, c.room); err != nil {
 		return err
 	}
 	return disk.WhileRoom(ctx, directory, write)
@@ -204,6 +204,6 @@ func (j job) exportDisk(ctx context.Context, from storage.Place, w io.Writer) er
 
 // importDisk creates a sparse qcow2 file from exactly size raw bytes. It does not sync the file.
 func (j job) importDisk(ctx context.Context, r io.Reader, size int64, to storage.File) error {
-	j.Trash.MakeRoom(ctx, filepath.Dir(to.Path), 0)
+	j.Trash.Relieve(ctx)
 	return disk.WhileRoom(ctx, filepath.Dir(to.Path), func(ctx context.Context) error { return disk.Import(ctx, r, size, to.Path) })
 }

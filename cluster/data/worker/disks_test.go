@@ -2,16 +2,20 @@ package worker
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/disk"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 	"github.com/ciaocloud/ciao/internal/require"
 )
@@ -44,5 +48,25 @@ func TestCaptureDetachedDisk(t *testing.T) {
 	require.NoError(t, j.exportDisk(t.Context(), copies[0].place, &raw))
 	if !bytes.Equal(raw.Bytes(), content) || result.Parts[0].Bytes != 4<<20 || result.Taken.IsZero() {
 		t.Errorf("the export has %d bytes, or other data; the result is %+v", raw.Len(), result)
+	}
+}
+
+// absentVM is the driver of a VM that it has failed to create.
+type absentVM struct{ driver.Driver }
+
+func (absentVM) CopyDisks(context.Context, string, driver.DiskCopies) (time.Duration, error) {
+	return 0, cluster.ErrNotFound
+}
+
+func TestVolumeOfAFailedVMIsCopied(t *testing.T) {
+	require.Command(t, "qemu-img")
+	n := newCaptureNode(t, t.TempDir())
+	part := cluster.Part{Role: cluster.PartVolume, Volume: uuid.NewString(), Content: cluster.ContentDisk, SizeMiB: 4}
+	require.NoError(t, n.worker.config.Volumes.Create(t.Context(), storage.Volume{ID: part.Volume, Content: part.Content, SizeMiB: 4}, storage.Origin{}))
+	to := destination{directory: func(cluster.Part) (string, error) { return t.TempDir(), nil }}
+	copies, _, err := n.job("t").captureDisks(t.Context(), task.Capture{Volumes: []cluster.Part{part}}, []driver.Held{{Driver: absentVM{}}}, to)
+	require.NoError(t, err)
+	if size, err := disk.Size(copies[0].place.File); size != 4<<20 {
+		t.Errorf("the copy has %d bytes: %v", size, err)
 	}
 }

@@ -63,7 +63,7 @@ func (j job) snapshot(ctx context.Context, request task.Snapshot) (task.Result, 
 			return task.Result{}, err
 		}
 	}
-	j.Trash.MakeRoom(ctx, filepath.Dir(filepath.Dir(directory)), 0)
+	j.Trash.Relieve(ctx)
 	staged, err := j.Volumes.Stage()
 	if err != nil {
 		return task.Result{}, err
@@ -149,10 +149,13 @@ func (j job) copyPart(ctx context.Context, source, directory string, part cluste
 	progress := cluster.CopyProgress{Step: "copying"}
 	if part.Content == cluster.ContentDisk {
 		j.report(progress)
-		j.Trash.MakeRoom(ctx, directory, disk.Room(from.File.Path, to.File.Path))
+		if err := j.makeRoom(ctx, directory, disk.Room(from.File.Path, to.File.Path)); err != nil {
+			return err
+		}
 		return disk.WhileRoom(ctx, directory, func(ctx context.Context) error { return disk.Copy(ctx, from.File, to.File.Path) })
 	}
 	progress.Total = part.Bytes
-	_, err := precopy.Clone(ctx, from.Directory, to.Directory, j.copyOptions(ctx, directory, &progress))
+	rest := func() int64 { return allocated(from.Directory) - allocated(directory) }
+	_, err := precopy.Clone(ctx, from.Directory, to.Directory, j.copyOptions(ctx, directory, &progress, rest))
 	return noRoom(err)
 }

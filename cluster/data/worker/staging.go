@@ -3,7 +3,6 @@ package worker
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -24,7 +23,7 @@ import (
 // what has changed. They are a cache, and go first when the disk is short.
 //
 //	.staging/VOLUME/           in the layout of a volume
-//	.staging/INSTANCE/DIGEST/  the same for a VOLUME directory
+//	.staging/INSTANCE/PART/    the same for a VOLUME directory
 //	.staging/BACKUP.clones     marks a backup that may have clones in Ceph
 //	.staging/*.gone            is being removed
 const (
@@ -108,7 +107,7 @@ func (s *stagedBackup) directory(part cluster.Part) (string, error) {
 	directory := top
 	if part.Role != cluster.PartVolume {
 		top = filepath.Join(s.area, s.instance)
-		directory = filepath.Join(top, fmt.Sprintf("%.8x", sha256.Sum256([]byte(part.Target))))
+		directory = filepath.Join(top, partName(part))
 	}
 	if err := os.MkdirAll(directory, 0o700); err != nil {
 		return "", cluster.DiskFull(s.area, err)
@@ -116,7 +115,7 @@ func (s *stagedBackup) directory(part cluster.Part) (string, error) {
 	return directory, os.Chtimes(top, time.Time{}, time.Now())
 }
 
-// close removes the copies of disks, and with all those of directories too.
+// close removes the copies of disks. If all is set, it also removes those of directories.
 func (s *stagedBackup) close(ctx context.Context, all bool) {
 	defer s.unlock()
 	err := s.removeClones(context.WithoutCancel(ctx), s.area, s.id)
@@ -215,7 +214,7 @@ func (w *Worker) stagingEntries() (area string, entries []fs.FileInfo) {
 
 type swept struct {
 	removed bool
-	short   bool // the disk still is
+	short   bool // the disk is still short of space
 }
 
 // sweepStaging removes the copies of deleted originals, and the least recently used ones while the

@@ -13,7 +13,6 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/restic"
-	"github.com/ciaocloud/ciao/cluster/data/sandbox"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/storage"
@@ -22,12 +21,10 @@ import (
 	"github.com/ciaocloud/ciao/internal/wait"
 )
 
-// Config configures a worker. Volumes and Sandbox are required.
+// Config configures a worker. Volumes is required.
 type Config struct {
 	Volumes *local.Driver
 	Ceph    storage.Driver // nil if the node does not reach Ceph
-	Sandbox *sandbox.Sandbox
-	Drivers []driver.Driver
 
 	Trash *trash.Trash // nil keeps no deleted data
 

@@ -27,7 +27,7 @@ func (d *Driver) Resize(ctx context.Context, id string, to cluster.Requirements)
 	}
 	grown := false
 	if err == nil {
-		grown, err = c.growOpen(ctx, "disk0", to.DiskMiB)
+		grown, err = c.growOpen(ctx, rootNode, to.DiskMiB)
 	}
 	if described.DiskMiB = to.DiskMiB; err == nil && !grown {
 		err = c.growRoot(ctx, described)

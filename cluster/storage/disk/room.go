@@ -8,15 +8,10 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 )
 
-// A copy leaves this much free, or a tenth of a smaller file system, because a guest halts when the
-// file system of its disks is full.
-const (
-	reserve      = 512 << 20
-	reserveShare = 10
-	roomEvery    = 20 * time.Millisecond
-)
+const roomEvery = 20 * time.Millisecond
 
 // ErrNoRoom is the error of a copy that would fill its file system.
 var ErrNoRoom = fmt.Errorf("%w: the node's disk has no room for the copy; delete snapshots or free some space there", cluster.ErrNoCapacity)
@@ -62,7 +57,7 @@ func CheckRoom(directory string, bytes int64) error {
 	if syscall.Statfs(directory, &s) != nil {
 		return nil // the copy reports it
 	}
-	if int64(s.Bavail)*s.Bsize-bytes < min(reserve, int64(s.Blocks)*s.Bsize/reserveShare) || s.Ffree < s.Files/200 {
+	if int64(s.Bavail)*s.Bsize-bytes < usage.Reserve(int64(s.Blocks)*s.Bsize) || s.Ffree < s.Files/200 {
 		return ErrNoRoom
 	}
 	return nil

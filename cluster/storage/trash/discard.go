@@ -45,6 +45,9 @@ func (t *Trash) DiscardVolume(ctx context.Context, id, deletion string, keep tim
 }
 
 func (t *Trash) takeVolume(e *entry, directory string) (err error) {
+	if err := os.MkdirAll(t.directory, 0o700); err != nil {
+		return err
+	}
 	t.mu.Lock()
 	if earlier := t.entries[e.id]; earlier != nil { // a restored store has created the volume again
 		err = t.remove(earlier)
@@ -137,7 +140,7 @@ func moveInto(part string, files []storage.RemainingFile) error {
 	}
 	for _, whole := range []storage.RemainingKind{storage.RemainingDirectory, storage.RemainingDisk} {
 		if _, err := os.Lstat(filepath.Join(part, string(whole))); err == nil {
-			return nil // before a crash; these files are what it was about to replace
+			return nil // restored data was moved here before a crash, and supersedes these files
 		}
 	}
 	for _, file := range files {

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/storage/usage"
 )
 
 const (
@@ -27,7 +28,7 @@ const (
 )
 
 // Run erases what is purged or has expired, and keeps the reserve of each disk free, until ctx
-// ends. It calls evicted when Evicted has news.
+// ends. It calls evicted when the result of Evicted has grown.
 func (t *Trash) Run(ctx context.Context, evicted func()) {
 	for ctx.Err() == nil {
 		idle := t.expire(time.Now())
@@ -91,10 +92,14 @@ func (t *Trash) Relieve(ctx context.Context) {
 }
 
 // MakeRoom erases deleted data on the file system of an existing path, the oldest first, until
-// that has so many bytes free beside its reserve, or no deleted data is left.
+// that has so many bytes free beside its reserve, or no deleted data is left. It erases nothing for
+// bytes that would not fit even then.
 func (t *Trash) MakeRoom(ctx context.Context, path string, bytes int64) {
 	if t == nil {
 		return
+	}
+	if bytes > 0 && t.InTheWay(path, bytes) && !t.canFree(ctx, path, bytes) {
+		bytes = 0
 	}
 	short := func() bool {
 		s, err := t.statfs(path)
@@ -110,12 +115,58 @@ func (t *Trash) MakeRoom(ctx context.Context, path string, bytes int64) {
 	}
 }
 
+// InTheWay reports whether writing so many bytes to the file system of a path would erase deleted
+// data.
+func (t *Trash) InTheWay(path string, bytes int64) bool {
+	if t == nil {
+		return false
+	}
+	s, err := t.statfs(path)
+	return err == nil && s.lacks(bytes) && len(t.evictable(path)) > 0
+}
+
+// evictable returns the directories of the entries that could make room on the file system of a
+// path.
+func (t *Trash) evictable(path string) (directories []string) {
+	device := deviceOf(path)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.entries {
+		if e.canMakeRoomOn(device) {
+			directories = append(directories, t.path(e))
+		}
+	}
+	return directories
+}
+
+func (e *entry) canMakeRoomOn(device uint64) bool {
+	return !e.evicted && e.holds == 0 && e.disk.device == device
+}
+
+// canFree reports whether a copy of so many bytes would fit if all deleted data were erased.
+func (t *Trash) canFree(ctx context.Context, path string, bytes int64) bool {
+	if t.sweep(ctx, false) {
+		flush(path)
+	}
+	s, err := t.statfs(path)
+	missing := bytes + usage.Reserve(s.size) - s.free
+	for _, directory := range t.evictable(path) {
+		for _, part := range append(annexed(directory), directory) {
+			if missing > 0 && ctx.Err() == nil {
+				tree, _ := usage.Measure(part) // what cannot be measured does not count
+				missing -= tree.Allocated
+			}
+		}
+	}
+	return err == nil && missing <= 0
+}
+
 // WithRoom calls do, which writes beside the volumes, and repeats it after erasing more and more
 // deleted data for as long as the disk is full.
 func (t *Trash) WithRoom(ctx context.Context, do func() error) error {
 	err := do()
 	for count := 1; t != nil && errors.Is(err, cluster.ErrNoCapacity) && ctx.Err() == nil; count *= 2 {
-		if evicted := t.evict(t.directory, count); !t.sweep(ctx, false) && !evicted {
+		if evicted := t.evict(filepath.Dir(t.directory), count); !t.sweep(ctx, false) && !evicted {
 			break
 		}
 		err = do()
@@ -132,7 +183,7 @@ func (t *Trash) evict(path string, count int) (found bool) {
 	for range count {
 		var oldest *entry
 		for _, e := range t.entries {
-			if !e.evicted && e.holds == 0 && e.disk.device == device && (oldest == nil || e.deleted.Before(oldest.deleted)) {
+			if e.canMakeRoomOn(device) && (oldest == nil || e.deleted.Before(oldest.deleted)) {
 				oldest = e
 			}
 		}
@@ -201,6 +252,17 @@ func (t *Trash) eraseDebris() {
 	<-t.sweeping
 }
 
+// annexed returns the parts of an entry's directory that are on other file systems.
+func annexed(directory string) (parts []string) {
+	found, _ := os.ReadDir(directory) // it may have been undeleted
+	for _, one := range found {
+		if isPart(one.Name()) && one.Type() == fs.ModeSymlink {
+			parts = append(parts, resolve(filepath.Join(directory, one.Name())))
+		}
+	}
+	return parts
+}
+
 // erase removes the content of an entry's directory, with its parts on other file systems.
 func erase(directory string, itself bool) error {
 	found, err := os.ReadDir(directory)
@@ -230,7 +292,7 @@ type disk struct {
 }
 
 func (t *Trash) diskOf(e *entry) disk {
-	path := t.directory
+	path := filepath.Dir(t.directory)
 	if target, err := os.Readlink(filepath.Join(t.path(e), "0")); err == nil {
 		path = filepath.Dir(target)
 	}
@@ -254,18 +316,14 @@ func spaceOf(path string) (space, error) {
 	return space{int64(stat.Blocks) * unit, int64(stat.Bavail) * unit, int64(stat.Files), int64(stat.Ffree)}, err
 }
 
-// lacks reports whether erasing is needed for so many bytes. It is in vain for more than the disk's
-// size.
+// lacks reports whether erasing is needed for so many bytes.
 func (s space) lacks(bytes int64) bool {
-	if bytes > s.size {
-		bytes = 0
-	}
 	return s.free-bytes < min(s.size/10, maxReserve) || s.freeInodes < s.inodes/100
 }
 
 func flush(path string) {
 	if directory, err := os.Open(path); err == nil {
-		_ = unix.Syncfs(int(directory.Fd())) // the free space is only read too low without it
+		_ = unix.Syncfs(int(directory.Fd())) // after an error, the free space is merely underestimated
 		directory.Close()
 	}
 }

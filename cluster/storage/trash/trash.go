@@ -52,8 +52,8 @@ type entry struct {
 	deleted, expires time.Time
 	evicted          bool
 	instance         string
-	disk             disk // that has its data
-	holds            int  // it is being filled or restored
+	disk             disk // the file system of its data
+	holds            int  // calls that are filling or restoring it
 }
 
 const (
@@ -92,15 +92,10 @@ func parseEntry(name string) (*entry, bool) {
 
 // Open returns the trash of a node's volumes. Nothing is erased until Run or MakeRoom is called.
 func Open(volumes *local.Driver, logger *slog.Logger) (*Trash, error) {
-	directory, err := volumes.Area(area)
-	if err == nil {
-		err = os.Chmod(directory, 0o700)
-	}
-	var found []fs.DirEntry
-	if err == nil {
-		found, err = os.ReadDir(directory)
-	}
-	if err != nil {
+	// The first deletion creates the directory, so that a launcher starts on a full disk.
+	directory := volumes.AreaPath(area)
+	found, err := os.ReadDir(directory)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("open the trash: %w", err)
 	}
 	t := &Trash{
@@ -229,8 +224,8 @@ func resolve(part string) string {
 	return part
 }
 
-// Purge removes deletions from the trash, and has their data erased in the background. It succeeds
-// for those that are not there.
+// Purge removes deletions from the trash, and erases their data in the background. It ignores
+// unknown ids.
 func (t *Trash) Purge(ids ...string) (err error) {
 	t.mu.Lock()
 	for _, id := range ids {
@@ -239,7 +234,10 @@ func (t *Trash) Purge(ids ...string) (err error) {
 		}
 	}
 	t.mu.Unlock()
-	return cluster.Wrap(errors.Join(err, statefile.SyncDirectory(t.directory)), "purge deleted data")
+	if unsynced := statefile.SyncDirectory(t.directory); !errors.Is(unsynced, fs.ErrNotExist) {
+		err = errors.Join(err, unsynced)
+	}
+	return cluster.Wrap(err, "purge deleted data")
 }
 
 // remove turns an entry into debris. t.mu is held.
@@ -280,6 +278,18 @@ func Count(volumes string) (count int) {
 	return count
 }
 
-// Remove erases the trash in a directory of volumes, whose launcher has ended for good. Drivers
-// remove their annexes.
-func Remove(volumes string) error { return os.RemoveAll(filepath.Join(volumes, "."+area)) }
+// Remove erases the trash in a directory of volumes, whose launcher has ended for good, with its
+// parts on other file systems.
+func Remove(volumes string) (err error) {
+	directory := filepath.Join(volumes, "."+area)
+	found, _ := os.ReadDir(directory) // RemoveAll reports an error
+	for _, one := range found {
+		if one.IsDir() {
+			err = errors.Join(err, erase(filepath.Join(directory, one.Name()), true))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return os.RemoveAll(directory)
+}

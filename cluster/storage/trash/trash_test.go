@@ -245,3 +245,28 @@ func TestRandomHistories(t *testing.T) {
 		b.has(want...)
 	}
 }
+
+func TestNothingIsErasedInVain(t *testing.T) {
+	b := newBench(t)
+	b.deleteVolume("1", time.Hour)
+	b.statfs = func(string) (space, error) { return space{size: 100 << 30, free: 30 << 30}, nil }
+	b.MakeRoom(t.Context(), b.root, 60<<30)
+	b.has("1")
+}
+
+// A launcher must start on a full disk, where it cannot create a directory.
+func TestOpenWritesNothing(t *testing.T) {
+	b := newBench(t)
+	require.NoError(t, b.Purge(uuid.NewString()))
+	if found, err := os.ReadDir(filepath.Join(b.root, "volumes")); len(found) > 0 || err != nil {
+		t.Errorf("found %v, %v", found, err)
+	}
+}
+
+func TestRemoveErasesAnnexes(t *testing.T) {
+	b := newBench(t)
+	part := filepath.Join(b.directory, newEntry(uuid.NewString(), time.Hour).name(), "0")
+	require.NoError(t, errors.Join(os.MkdirAll(filepath.Dir(part), 0o700), os.Symlink(b.write(filepath.Join(b.root, "annex"), "rows"), part)))
+	require.NoError(t, Remove(filepath.Join(b.root, "volumes")))
+	b.has()
+}
