@@ -82,7 +82,8 @@ func checkReadable(v cluster.Volume) error {
 	return nil
 }
 
-// hasOwnData reports whether an instance may have a root disk, UEFI variables or VOLUME directories.
+// hasOwnData reports whether an instance may have a root disk, UEFI variables or VOLUME
+// directories.
 func hasOwnData(i cluster.Instance) bool {
 	switch {
 	case i.Node == "" || !i.Bound:

@@ -275,8 +275,8 @@ func (b *builder) addOwnData() error {
 	return err
 }
 
-// adapt removes what would keep the instance from running: nodes that are gone or lack its data, and
-// the groups and ports of an original that still exists.
+// adapt removes what would keep the instance from running: nodes that are gone or lack its data,
+// and the groups and ports of an original that still exists.
 func (b *builder) adapt() error {
 	needs := &b.spec.Requirements
 	pinned, possible := needs.Node != "" || needs.Hostname != "", false

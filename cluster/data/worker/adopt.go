@@ -83,7 +83,8 @@ func (w *Worker) Waiting(instance string) (all []driver.OwnData, err error) {
 	return all, nil
 }
 
-// Adopt gives an instance the restored data that waits for it. The instance exists and does not run.
+// Adopt gives an instance the restored data that waits for it. The instance exists and does not
+// run.
 func (w *Worker) Adopt(ctx context.Context, d driver.Driver, instance string) error {
 	owner, able := d.(driver.Owner)
 	if !able {

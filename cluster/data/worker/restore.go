@@ -193,7 +193,8 @@ type owningDriver interface {
 	driver.Owner
 }
 
-// ownerOf returns the driver of a held instance, if the instance exists there and can have own data.
+// ownerOf returns the driver of a held instance, if the instance exists there and can have own
+// data.
 func ownerOf(ctx context.Context, held []driver.Held, instance string) (owningDriver, bool) {
 	for _, h := range held {
 		if owner, able := h.Driver.(owningDriver); able && h.ID == instance {
