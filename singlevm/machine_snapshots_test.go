@@ -130,12 +130,12 @@ func (s *shop) rollsBackMachine() {
 	s.ciao("create", "instance", "--from", "once", "--name", "vm-copy", "--wait")
 	boots("vm-copy", "2")
 	s.ciao("stop", "instance", "vm-copy", "--wait")
-	s.ciao("restart", "instance", "vm", "--wait")
+	s.ciao("restart", "instance", "vm")
 	boots("vm", "2")
 	kept := s.ciao("rollback", "instance", "vm", "--to", "once", "--wait", "-f", "{{.kept}}")
 	machinetest.Eventually(s, "the guest counts its second boot again", guestLimit, func() bool {
 		// The log may have both boots, or only the last.
-		log := s.ciao("logs", "vm", "--tail", "-1")
+		log := s.ciao("logs", "vm")
 		return strings.Count(log, "boots: 2 and 2.") == 1+strings.Count(log, "boots: 1 and 1.")
 	})
 	s.ciao("rollback", "instance", "vm", "--to", kept, "--discard", "--wait")
