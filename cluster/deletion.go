@@ -13,7 +13,7 @@ type Deletion struct {
 	Subject Subject `json:"subject"`
 	Node    string  `json:"node,omitempty"` // that has its local parts
 	Parts   []Part  `json:"parts,omitempty"`
-	// its instance's service gives the data to the next instance that it creates with that name
+	// it is undeleted as soon as its name is free, or its service creates an instance of that name
 	Awaited bool `json:"awaited,omitempty"`
 	// its data is being erased
 	Purging bool      `json:"purging,omitempty"`

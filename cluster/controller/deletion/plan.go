@@ -68,7 +68,7 @@ func (p *decision) remind(at time.Time) {
 
 // excess purges a tenant's oldest deletions until the rest is within its bounds: the number and
 // size of their rows, and for their data as much again as its quota of disk. The newest one always
-// stays.
+// stays. Awaited ones have the same room again, so that what makes way for them cannot purge them.
 func excess(r store.Reader, id string, all []cluster.Deletion) (steps []step) {
 	tenant, _ := state.Tenants.Get(r, id)
 	limits := map[string]cluster.Limit{}
@@ -76,11 +76,19 @@ func excess(r store.Reader, id string, all []cluster.Deletion) (steps []step) {
 		limits[a.Name] = a.Limit
 	}
 	slices.SortFunc(all, newestFirst)
-	held, dataMiB := state.Deletions.Held(r, id), int64(0)
-	for _, d := range all {
-		dataMiB += SizeMiB(d)
+	held := state.Deletions.Held(r, id)
+	var purgeable []cluster.Deletion
+	var dataMiB, awaitedMiB int64
+	for n, d := range all {
+		if d.Awaited && tenant.Quota.DiskMiB.Allows(awaitedMiB+SizeMiB(d)) {
+			awaitedMiB += SizeMiB(d)
+			continue
+		}
+		if dataMiB += SizeMiB(d); n > 0 {
+			purgeable = append(purgeable, d)
+		}
 	}
-	for _, d := range slices.Backward(all[1:]) {
+	for _, d := range slices.Backward(purgeable) {
 		why := "the tenant's deleted data exceeds its quota disk_mib"
 		switch {
 		case !limits["stored_deletions"].Allows(held.Rows):

@@ -215,3 +215,46 @@ func TestCoveredDataIsNotConsumed(t *testing.T) {
 		t.Errorf("left: %+v", d)
 	}
 }
+
+func TestReplacedDataDoesNotPurgeWhatIsUndeleted(t *testing.T) {
+	w := newWorld(t)
+	wanted := w.deleted("data", "here", 2)
+	w.deleted("older", "here", 3)
+	present := cluster.Volume{ID: uuid.NewString(), Name: "data", Tenant: w.tenant.ID, SizeMiB: 10, State: cluster.VolumeAvailable}
+	w.tenant.Quota.DiskMiB = 15
+	w.change(func(tx store.Tx) error {
+		return errors.Join(state.Tenants.Put(tx, w.tenant), state.Volumes.Add(tx, present))
+	})
+	steps := 0
+	slowly := func(ctx context.Context, change func(store.Tx) error) error {
+		if steps++; steps == 2 { // the present volume is gone, and the loop comes first
+			w.change(func(tx store.Tx) error { return state.Volumes.Remove(tx, present) })
+			w.deleted("data", "here", 0)
+			w.plans("purge older")
+		}
+		return w.transact(ctx, change)
+	}
+	result, err := Undelete(w.Context(), slowly, state.Site{}, Request{Tenant: w.tenant.ID, Noun: "volume", Ref: "data", Replace: true})
+	if err != nil || steps != 2 || result.Restore.Source.Deletion != wanted.ID {
+		t.Errorf("got %+v, %v", result, err)
+	}
+}
+
+func TestInstanceIsNotUndeletedAwayFromItsVolume(t *testing.T) {
+	w := newWorld(t)
+	i := cluster.Instance{ID: uuid.NewString(), Name: "db", Tenant: w.tenant.ID, Kind: cluster.KindContainer, Desired: cluster.WantActive}
+	i.Spec = cluster.WorkloadSpec{Kind: cluster.KindContainer, Image: "db"}
+	v := cluster.Volume{ID: uuid.NewString(), Name: "rows", Tenant: i.Tenant, State: cluster.VolumeAttached, SizeMiB: 1, Made: true, Node: "away"}
+	v.SetMounts([]cluster.VolumeMount{{Instance: i.ID, Place: cluster.VolumePlace{Target: "/rows"}}})
+	d := cluster.Deletion{ID: uuid.NewString(), Tenant: i.Tenant, Node: "here", Subject: cluster.Subject{Instance: &i, Volumes: []cluster.Volume{v}}}
+	d.Parts = []cluster.Part{{ID: "0", Role: cluster.PartImageVolume, Target: "/log", Content: cluster.ContentFiles}}
+	w.change(func(tx store.Tx) error {
+		return errors.Join(state.Instances.Put(tx, i), state.Volumes.Add(tx, v), state.Deletions.Put(tx, d))
+	})
+	before := w.db.Latest().Revision()
+	if _, err := w.undelete(Request{Noun: "instance", Ref: "db", Replace: true}); !errors.Is(err, cluster.ErrConflict) || w.db.Latest().Revision() != before {
+		t.Errorf("got %v, want a refusal that changes nothing", err)
+	}
+	_, err := w.undelete(Request{Noun: "instance", Ref: "db", As: "old"})
+	require.NoError(t, err)
+}

@@ -92,9 +92,6 @@ func erase(ctx context.Context, env loop.Env, calls *loop.Calls, node string) er
 	if err == nil {
 		return commit(ctx, env, done)
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(retryErasing):
-	}
+	loop.Sleep(ctx, retryErasing)
 	return fmt.Errorf("erase deleted data on node %s: %w", node, err)
 }

@@ -51,8 +51,11 @@ func Undelete(ctx context.Context, transact Transact, site state.Site, request R
 	u := undeletion{Request: request, site: site}
 	step := func(tx store.Tx) (err error) {
 		u.tx, u.cleared = tx, false
-		result, err = u.run()
-		return err
+		if result, err = u.run(); err != nil || !u.cleared {
+			return err
+		}
+		result.Deletion.Awaited = true
+		return state.Deletions.Put(tx, result.Deletion)
 	}
 	if err := transact(ctx, step); err != nil || !u.cleared {
 		return result, err
@@ -193,6 +196,9 @@ func (u *undeletion) instance(result *Result) error {
 	d := result.Deletion
 	member := d.Subject.Instance.Service != "" && result.Name == d.Subject.Instance.Name
 	from, warnings := u.copyOf(d)
+	if err := subject.CheckVolumesOf(u.tx, from); !member && err != nil {
+		return err
+	}
 	present, err := state.Instances.Find(u.tx, u.Tenant, result.Name)
 	switch {
 	case member && len(from.Parts) == 0:

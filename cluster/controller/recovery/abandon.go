@@ -162,6 +162,8 @@ func (l *loss) singly(ctx context.Context, ids []string, change func(*step, stri
 		err := l.update(ctx, nil, attempt)
 		if refused, ok := errors.AsType[refusedError](err); ok {
 			err = l.update(ctx, refused.error, attempt)
+		} else if errors.Is(err, store.ErrTooLarge) {
+			err = l.update(ctx, err, attempt)
 		}
 		if err != nil {
 			return err

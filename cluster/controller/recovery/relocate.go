@@ -36,6 +36,11 @@ func Relocate(ctx context.Context, db store.Store, site Site) (result Relocation
 	if result.Kept, err = all.loseDisks(ctx, site); err != nil {
 		return result, err
 	}
+	if site.InCeph == nil {
+		if err := all.loseCopiesInCeph(ctx); err != nil {
+			return result, err
+		}
+	}
 	for _, n := range slices.Collect(state.Nodes.All(db.Latest())) {
 		if err := all.loseNode(ctx, n, site); err != nil {
 			return result, fmt.Errorf("mark node %s as lost: %w", state.NodeName(n), err)
@@ -49,6 +54,34 @@ func Relocate(ctx context.Context, db store.Store, site Site) (result Relocation
 		all.update(ctx, nil, (*step).hold))
 	result.Report, result.Pinned = all.report, pinned(db.Latest(), site)
 	return result, err
+}
+
+const withoutPool = "the cluster was restored without the Ceph pool that had it"
+
+// loseCopiesInCeph gives up the snapshots and deletions in Ceph, which no node could ever erase.
+func (l *loss) loseCopiesInCeph(ctx context.Context) error {
+	r := l.db.Latest()
+	return errors.Join(
+		l.inBatches(ctx, idsOf(state.Deletions, state.Deletions.All(r)), func(s *step, id string) error {
+			if d, err := state.Deletions.Get(s.tx, id); err != nil || d.Node != "" {
+				return err
+			}
+			return state.Deletions.Delete(s.tx, id)
+		}),
+		l.inBatches(ctx, idsOf(state.Snapshots, state.Snapshots.All(r)), func(s *step, id string) error {
+			snapshot, err := state.Snapshots.Get(s.tx, id)
+			if err != nil || !slices.ContainsFunc(snapshot.Subject.Volumes, cluster.Volume.Shared) {
+				return err
+			}
+			snapshot.Subject.Volumes = slices.Clone(snapshot.Subject.Volumes)
+			for k := range snapshot.Subject.Volumes {
+				snapshot.Subject.Volumes[k].Storage = cluster.StorageLocal
+			}
+			if snapshot.State == cluster.CopyReady {
+				snapshot.State, snapshot.Reason = cluster.CopyLost, withoutPool
+			}
+			return state.Snapshots.Put(s.tx, snapshot)
+		}))
 }
 
 // loseDisks marks the volumes as lost that the site's Ceph does not have, and counts the others.
@@ -79,7 +112,7 @@ func (l *loss) loseDisks(ctx context.Context, site Site) (kept int, err error) {
 			if v.State == cluster.VolumeDetaching {
 				state.DetachVolume(&v)
 			}
-			v.State, v.Reason, v.Made = cluster.VolumeLost, "the cluster was restored without the Ceph pool that had it", true
+			v.State, v.Reason, v.Made = cluster.VolumeLost, withoutPool, true
 		}
 		return state.Volumes.Put(s.tx, v)
 	})

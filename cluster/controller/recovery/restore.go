@@ -84,12 +84,12 @@ func (s *step) restoreVolume(id string) error {
 // failWithoutVolume fails a pending instance that has a lost volume.
 func (s *step) failWithoutVolume(id string) error {
 	volume := lostVolume(s.tx, id, s.node)
-	if volume == "" {
+	if i, _ := state.PeekInstance(s.tx, id); volume == "" || i.State != cluster.Pending || i.Node != "" {
 		return nil
 	}
-	i, err := state.Instances.Get(s.tx, id)
-	if err != nil || i.State != cluster.Pending || i.Node != "" {
-		return nil
+	i, err := state.Instances.Get(s.tx, id) // protects it
+	if err != nil {
+		return err
 	}
 	state.Enter(&i, cluster.Failed, "volume "+volume+" is lost", s.now)
 	return state.Instances.Put(s.tx, i)

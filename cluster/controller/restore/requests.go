@@ -19,11 +19,12 @@ type Request struct {
 // RollBack begins to replace the data of a tenant's instance or volume.
 func RollBack(tx store.Tx, tenant string, target subject.Target, request Request) (_ cluster.Restore, err error) {
 	var from subject.Copy
+	options := subject.RollbackOptions{Discard: request.Discard}
 	switch {
 	case (request.To != "") == request.Retry:
 		return cluster.Restore{}, fmt.Errorf("%w: either name a snapshot or backup, or retry a failed restore", cluster.ErrInvalid)
 	case request.Retry:
-		return subject.Retry(tx, target)
+		return subject.Retry(tx, target, options)
 	case request.To == subject.LatestRef:
 		from, err = subject.Latest(tx, tenant, target, false)
 	default:
@@ -32,7 +33,7 @@ func RollBack(tx store.Tx, tenant string, target subject.Target, request Request
 	if err != nil {
 		return cluster.Restore{}, err
 	}
-	return subject.Rollback(tx, target, from, subject.RollbackOptions{Discard: request.Discard})
+	return subject.Rollback(tx, target, from, options)
 }
 
 // CreateInstance creates an instance from a tenant's snapshot or backup. An empty name is that of

@@ -153,7 +153,8 @@ func (s *situation) fail(tx store.Tx, reason string, targets outcome) (err error
 		return errors.Join(s.tell(tx, cluster.Error, "RestoreFailed", "has failed, and waits for a retry: "+r.Reason), state.Restores.Put(tx, *r))
 	}
 	r.Finished = time.Now().UTC()
-	if s.before != nil && s.before.State != cluster.CopyLost { // it has only what the targets still have
+	// The snapshot has only what the targets still have.
+	if s.before != nil && s.before.State != cluster.CopyLost && subject.CheckUnused(tx, r.Tenant, s.before.ID) == nil {
 		s.before.State = cluster.CopyDeleting
 		err = state.Snapshots.Put(tx, *s.before)
 	}

@@ -36,7 +36,7 @@ func deletionMeta(d cluster.Deletion) Meta {
 const ByAwaited = "awaited"
 
 func awaitedName(d cluster.Deletion) string {
-	if !d.Awaited {
+	if !d.Awaited || d.Subject.Instance == nil || d.Subject.Instance.Service == "" {
 		return ""
 	}
 	return d.Tenant + "/" + d.Subject.Instance.Name

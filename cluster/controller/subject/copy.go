@@ -211,6 +211,20 @@ func (c Copy) local(p cluster.Part) bool {
 	return c.Source.Backup == "" && p.Storage != cluster.StorageCeph
 }
 
+// checkBeside refuses volumes that keep their instance away from the copy's node.
+func (c Copy) checkBeside(volumes []cluster.Volume) error {
+	remedy := "use a backup, or create a new instance with --from"
+	if c.Source.Deletion != "" {
+		remedy = "first undelete that volume with --replace, or undelete the instance with --as"
+	}
+	for _, v := range volumes {
+		if v.Stays() && !v.Ephemeral && v.Node != c.Node {
+			return state.Conflictf("volume %s is on another node than %s; %s", state.VolumeName(v), c.Title, remedy)
+		}
+	}
+	return nil
+}
+
 // begin stores a restore of the copy, with an event.
 func (c Copy) begin(tx store.Tx, r cluster.Restore, target string) (cluster.Restore, error) {
 	r.Tenant, r.Source = c.Tenant, c.Source

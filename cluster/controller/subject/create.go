@@ -230,10 +230,8 @@ func (b *builder) volumeFor(old cluster.Volume) (cluster.VolumeSpec, error) {
 		return cluster.VolumeSpec{Volume: v.ID}, err
 	}
 	if b.Source.Deletion != "" && !old.Ephemeral {
-		for _, ref := range []string{old.ID, old.Name} {
-			if v, exists := state.PeekVolume(b.tx, b.Tenant, ref); exists && v.State != cluster.VolumeDeleting {
-				return cluster.VolumeSpec{Volume: v.ID}, nil
-			}
+		if v, exists := survivor(b.tx, b.Tenant, old); exists {
+			return cluster.VolumeSpec{Volume: v.ID}, nil
 		}
 		if old.Made && old.Name != "" {
 			return cluster.VolumeSpec{}, state.Conflictf("its volume %s has been deleted, too; first run `ciao undelete volume %[1]s`, or create one of that name", old.Name)

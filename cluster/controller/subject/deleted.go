@@ -1,6 +1,7 @@
 package subject
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,13 +14,29 @@ import (
 // CheckCanGet refuses an instance of a service that cannot get the own data of a deleted one.
 func CheckCanGet(r store.Reader, i cluster.Instance, d cluster.Deletion) error {
 	target := InstanceTarget(r, i)
-	for _, v := range target.Volumes {
-		if v.Stays() && !v.Ephemeral && v.Node != d.Node {
-			return state.Conflictf("volume %s of instance %s is on another node than the deleted data; undelete that with --as", state.VolumeName(v), i.Name)
+	_, err := target.match(FromDeletion(d))
+	return cmp.Or(FromDeletion(d).checkBeside(target.Volumes), err)
+}
+
+// CheckVolumesOf refuses a deleted instance if a volume that it would get back is on another node.
+func CheckVolumesOf(r store.Reader, deleted Copy) error {
+	var volumes []cluster.Volume
+	for _, old := range deleted.Subject.Volumes {
+		if v, exists := survivor(r, deleted.Tenant, old); exists {
+			volumes = append(volumes, v)
 		}
 	}
-	_, err := target.match(FromDeletion(d))
-	return err
+	return deleted.checkBeside(volumes)
+}
+
+// survivor returns the volume that an undeleted instance gets in place of one that it had.
+func survivor(r store.Reader, tenant string, old cluster.Volume) (cluster.Volume, bool) {
+	for _, ref := range []string{old.ID, old.Name} {
+		if v, exists := state.PeekVolume(r, tenant, ref); exists && v.State != cluster.VolumeDeleting && !old.Ephemeral {
+			return v, true
+		}
+	}
+	return cluster.Volume{}, false
 }
 
 // GiveAwaited begins to restore the deletion, if any, that waits for the instance which a service

@@ -33,6 +33,8 @@ func (t Target) title() string {
 // RollbackOptions are the options of [Rollback].
 type RollbackOptions struct {
 	Discard bool // keep no snapshot of the data that is replaced
+
+	repeats bool // its first attempt has kept that data
 }
 
 // Rollback begins to replace the data of a target with that of a copy of it, or of a predecessor
@@ -52,7 +54,7 @@ func Rollback(tx store.Tx, t Target, c Copy, options RollbackOptions) (cluster.R
 }
 
 // Retry repeats the failed restore that a target waits for.
-func Retry(tx store.Tx, t Target) (cluster.Restore, error) {
+func Retry(tx store.Tx, t Target, options RollbackOptions) (cluster.Restore, error) {
 	var id string
 	if t.Instance != nil {
 		id = t.Instance.Restoring
@@ -72,7 +74,8 @@ func Retry(tx store.Tx, t Target) (cluster.Restore, error) {
 		return old, err
 	}
 	r := Remaining(tx, old)
-	return t.replace(tx, c, cluster.Restore{Instance: r.Instance, Parts: r.Parts, Warnings: r.Warnings}, RollbackOptions{Discard: true})
+	options.repeats = true
+	return t.replace(tx, c, cluster.Restore{Instance: r.Instance, Parts: r.Parts, Warnings: r.Warnings}, options)
 }
 
 // Remaining returns a restore without the targets that have been deleted, or no longer wait for it.
@@ -237,17 +240,22 @@ func (t Target) replace(tx store.Tx, c Copy, r cluster.Restore, options Rollback
 	if err := cmp.Or(p.prepareInstance(), p.resetLost(t)); err != nil {
 		return r, err
 	}
+	if t.Instance != nil && slices.ContainsFunc(r.Parts, c.local) {
+		if err := c.checkBeside(volumesOf(tx, t.Instance.ID)); err != nil {
+			return r, err
+		}
+	}
 	slices.Sort(p.users)
 	for _, id := range slices.Compact(p.users) {
 		if err := p.stop(id); err != nil {
 			return r, err
 		}
 	}
-	if err := p.checkFailedAreCovered(); err != nil {
+	if err := cmp.Or(p.checkFailedAreCovered(), p.checkFailedHaveKept(options)); err != nil {
 		return r, err
 	}
 	live := describeReplaced(tx, cluster.Subject(t), p.present)
-	if !options.Discard && !live.empty() {
+	if !options.Discard && !options.repeats && !live.empty() {
 		p.restore.After = uuid.NewString()
 	}
 	r, err := c.begin(tx, p.restore, t.title())
@@ -277,6 +285,18 @@ func (p *replacement) checkFailedAreCovered() error {
 			for _, part := range Remaining(p.tx, old).Parts {
 				return state.Conflictf("%s also waits for the failed restore; retry that with --retry, or roll back the whole instance", PartName(part))
 			}
+		}
+	}
+	return nil
+}
+
+// checkFailedHaveKept refuses to replace data that a failed restore was to keep as a snapshot, and
+// has not. Nothing copies its targets any more.
+func (p *replacement) checkFailedHaveKept(options RollbackOptions) error {
+	for _, id := range p.failed {
+		old, _ := state.Restores.Get(p.tx, id)
+		if s, _ := state.Snapshots.Get(p.tx, old.After); s.State == cluster.CopyFailed && !options.Discard {
+			return state.Conflictf("the present data could not be kept as snapshot %s; add --discard to replace it anyway", s.Name)
 		}
 	}
 	return nil
@@ -360,10 +380,16 @@ func (p *replacement) resetLost(t Target) error {
 }
 
 // stop stops an instance that may have received its start. One that has failed is started again.
+// More instances may share a volume than a transaction can change; the restore loop stops the rest.
 func (p *replacement) stop(id string) error {
-	i, err := state.Instances.Get(p.tx, id)
+	const mostOperations = store.MaxOperations * 3 / 4
+	full := p.tx.Operations() >= mostOperations
+	if !full {
+		_, _ = state.Instances.Get(p.tx, id) // protects it
+	}
+	i, found := state.PeekInstance(p.tx, id)
 	switch {
-	case err != nil, i.Desired != cluster.WantActive, i.State == cluster.Exited, i.State == cluster.Pending:
+	case !found, i.Desired != cluster.WantActive, i.State == cluster.Exited, i.State == cluster.Pending:
 		return nil
 	case i.State == cluster.Missing:
 		return state.Conflictf("instance %s may still run on a node that is not connected; wait for the node, or have an operator run `ciao evacuate --lost`", i.Name)
@@ -371,6 +397,12 @@ func (p *replacement) stop(id string) error {
 		return nil
 	case i.Job != "":
 		return state.Conflictf("instance %s is using the data; wait until it has finished, or stop it with `ciao stop job %s`", i.Name, state.JobName(p.tx, i.Job))
+	case full && i.State != cluster.Scheduled:
+		const warning = "too many instances share the data to start all failed ones again; start the others with `ciao start instance`"
+		if i.State == cluster.Failed && !slices.Contains(p.restore.Warnings, warning) {
+			p.restore.Warnings = append(p.restore.Warnings, warning)
+		}
+		return nil
 	case i.State == cluster.Failed:
 		if err := state.SerializeGroup(p.tx, i); err != nil { // it occupies its node again
 			return err

@@ -1,0 +1,68 @@
+package restore_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/restore"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+func TestRollbackOfAVolumeWithManyInstances(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.withDatabase()
+		for n := range store.MaxOperations {
+			w.ok(w.createInstance(fmt.Sprint("web-", n), "data"))
+		}
+		w.pass(3)
+		id := w.begin("data", restore.Request{To: "first"})
+		w.pass(10)
+		w.expectRestore(id, cluster.CopyReady, true)
+		for i := range state.Instances.All(w.db.Latest()) {
+			w.expect(i.Name, cluster.Active)
+		}
+	})
+}
+
+func TestRetryDiscardsNothingUnasked(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.withDatabase()
+		w.ok(w.change("db", stopped))
+		w.pass(3)
+		w.ok(w.change("db", state.LeaveNode)) // only its volumes have data
+		w.fail(failing(func(r task.Request) bool { return r.Snapshot != nil }))
+		id := w.begin("db", restore.Request{To: "first"})
+		w.pass(5)
+		w.expectRestore(id, cluster.CopyFailed, false)
+		for _, request := range []restore.Request{{Retry: true}, {To: "first"}} {
+			_, err := w.rollBack("db", request)
+			w.refused(err, "add --discard")
+		}
+		w.begin("db", restore.Request{Retry: true, Discard: true})
+		w.pass(5)
+		w.expectData("data", "first")
+	})
+}
+
+func TestFailedRollbackKeepsItsSnapshotWhileThatIsRestored(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.withDatabase()
+		id := w.begin("db", restore.Request{To: "first"})
+		w.fail(func(r task.Request, _ bool) error {
+			if r.Key == id {
+				return task.Interrupted(errFull)
+			}
+			return nil
+		})
+		w.pass(6)
+		before := w.expectRestore(id, cluster.CopyRunning, false).After
+		w.fail(failing(restores))
+		w.ok(w.createFrom("copy", before))
+		w.pass(15)
+		w.expectRestore(id, cluster.CopyFailed, true)
+		w.expectSnapshots("before-rollback:ready", "first:ready")
+	})
+}
