@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/data/restic/restictest"
+	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/internal/require"
 )
 
@@ -133,4 +135,21 @@ func TestBackupFromTheFutureDisplacesNothing(t *testing.T) {
 	if changed := s.retain(); len(changed) != 1 || changed[0].ID != "old" {
 		t.Errorf("it deletes %+v", changed)
 	}
+}
+
+func TestRetentionKeepsALostRootDisk(t *testing.T) {
+	inWorld(t, func(w *world) {
+		guest := w.instance("guest", "a", func(i *cluster.Instance) {
+			i.Kind, i.Spec = cluster.KindVM, cluster.WorkloadSpec{Kind: cluster.KindVM, Image: "linux"}
+		})
+		w.volume("data", "b", in(guest))
+		w.create(Settings{Keep: &cluster.Retention{Last: 1}})
+		w.run()
+		state.LeaveNode(&guest)
+		guest.State = cluster.Stopped
+		w.write(func(tx store.Tx) error { return state.Instances.Put(tx, guest) })
+		w.run()
+		w.run()
+		w.expect("instance guest:  data", "volume data: data") // the root disk has no name
+	})
 }

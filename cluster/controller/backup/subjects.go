@@ -91,6 +91,12 @@ func replacesRootDisk(v cluster.Volume, i cluster.Instance) bool {
 	return i.Spec.BootsFromVolume() && len(i.Spec.Volumes) > 0 && i.Spec.Volumes[0].Volume == v.ID
 }
 
+// lacksRootDisk reports whether a VM has yet to get its root disk, or has lost it. Its volumes are
+// backed up by themselves, so that retention and `latest` keep to the backups that have that disk.
+func lacksRootDisk(i cluster.Instance) bool {
+	return i.Kind == cluster.KindVM && !i.Spec.BootsFromVolume() && i.Node == "" && i.Restoring == ""
+}
+
 // candidate is a subject that a run has yet to back up.
 type candidate struct {
 	subject.Live
@@ -124,7 +130,7 @@ func (s situation) remaining(begun []cluster.Backup) (candidates []candidate) {
 	}
 	volumeRequired := func(v cluster.Volume) bool { return required(v.ID, v.Created) || slices.ContainsFunc(v.Users(), named) }
 	eligible := func(id string) bool {
-		return !covered[id] && (len(run.Only) == 0 || named(id)) && instanceExcluded(s.instances[id]) == ""
+		return !covered[id] && (len(run.Only) == 0 || named(id)) && instanceExcluded(s.instances[id]) == "" && !lacksRootDisk(s.instances[id])
 	}
 	volumes, mounted := []cluster.Volume(nil), map[string][]cluster.Volume{}
 	for _, v := range s.volumes {
