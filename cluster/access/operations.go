@@ -135,7 +135,7 @@ var least = map[string]Level{
 	"update-secret": Member,
 	"delete-secret": Member,
 
-	// A member's credential cannot destroy the backups of what it can delete.
+	// A member's credential can neither delete backups nor change their retention.
 	"list-repositories": Viewer,
 	"get-repository":    Viewer,
 	"create-repository": Owner,

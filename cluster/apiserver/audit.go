@@ -110,6 +110,13 @@ func (s *Server) audit(ctx context.Context, c *call) {
 	}
 }
 
+// noteFlag adds a flag to the call's record, if it was given.
+func (c *call) noteFlag(flag string, given bool) {
+	if given {
+		c.options = strings.TrimSpace(c.options + " " + flag)
+	}
+}
+
 func resultOf(c *call) string {
 	// To a caller without a role in it, a tenant does not exist.
 	foreign := c.problem != nil && c.problem.Kind == "tenant" && c.status == http.StatusNotFound && !c.caller.Operator

@@ -214,3 +214,17 @@ func TestWatchTellsOfAuditRecords(t *testing.T) {
 		t.Errorf("blue was told of %+v", changes)
 	}
 }
+
+func TestAuditNamesTheFlagsThatGiveUpData(t *testing.T) {
+	a, ctx := apiservertest.New(t), t.Context()
+	blue := a.Client(a.Tenant(apiservertest.Blue))
+	blue.RollBackVolume(ctx, "data", api.Rollback{Retry: true, Discard: true})
+	blue.UpdateRepository(ctx, "offsite", api.UpdateRepository{TakeOver: true, RepositorySettings: api.RepositorySettings{Keep: &cluster.Retention{Last: 1}}})
+	var got []string
+	for _, r := range sure(blue.Audit(ctx, client.AuditFilter{}))(t).Items {
+		got = append(got, r.Options)
+	}
+	if want := []string{"--keep --take-over", "--retry --discard"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

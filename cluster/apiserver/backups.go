@@ -60,6 +60,8 @@ func (s *Server) createRepository(ctx context.Context, in *creation[api.CreateRe
 }
 
 func (s *Server) updateRepository(ctx context.Context, in *updateRepository) (cluster.Repository, error) {
+	callOf(ctx).noteFlag("--keep", in.Body.Keep != nil)
+	callOf(ctx).noteFlag("--take-over", in.Body.TakeOver)
 	return s.config.Backups.Update(ctx, scopeOf(ctx), in.Ref, settingsOf(in.Body.RepositorySettings), in.Body.TakeOver, repositoryMatches(in.Matching))
 }
 

@@ -56,9 +56,7 @@ func (s *Server) undelete(ctx context.Context, noun string, in *undelete) (api.U
 		return cases.Transact(ctx, tenant, change)
 	}
 	result, err := deletion.Undelete(ctx, transact, cases.Site(), deletion.Request{Tenant: tenant, Noun: noun, Ref: in.Ref, As: body.As, Replace: body.Replace})
-	if body.Replace {
-		callOf(ctx).options = "--replace"
-	}
+	callOf(ctx).noteFlag("--replace", body.Replace)
 	return api.Undeleted{
 		ID:        result.ID,
 		Name:      result.Name,
@@ -71,7 +69,7 @@ func (s *Server) undelete(ctx context.Context, noun string, in *undelete) (api.U
 }
 
 func deletionOf(d cluster.Deletion) api.Deletion {
-	shown := api.Deletion{ID: d.ID, Tenant: d.Tenant, Awaited: d.Awaited, SizeMiB: deletion.SizeMiB(d), Node: d.Node, Deleted: d.Deleted, Expires: d.Expires}
+	shown := api.Deletion{ID: d.ID, Tenant: d.Tenant, SizeMiB: deletion.SizeMiB(d), Node: d.Node, Deleted: d.Deleted, Expires: d.Expires}
 	shown.Type, shown.Original, shown.Name = d.Subject.Identify()
 	shown.Data = each(d.Parts, func(p cluster.Part) string {
 		if p.Role == cluster.PartVolume {
@@ -81,6 +79,7 @@ func deletionOf(d cluster.Deletion) api.Deletion {
 	})
 	if i := d.Subject.Instance; i != nil {
 		shown.Member, shown.Project = i.Service != "", i.Labels[cluster.ComposeProjectLabel]
+		shown.Awaited = d.Awaited && shown.Member
 	} else if len(d.Subject.Volumes) > 0 {
 		shown.Project = d.Subject.Volumes[0].Owner
 	}
@@ -96,13 +95,7 @@ func (s *Server) keptFor(outlook deletion.Outlook) cluster.Duration {
 }
 
 // note records the flag in the audit log.
-func (p Purging) note(ctx context.Context) {
-	if c := callOf(ctx); p.Purge && c.options == "" {
-		c.options = "--purge"
-	} else if p.Purge {
-		c.options += " --purge"
-	}
-}
+func (p Purging) note(ctx context.Context) { callOf(ctx).noteFlag("--purge", p.Purge) }
 
 // maxUndos bounds the values of api.UndoHeader in a response.
 const maxUndos = 20

@@ -55,6 +55,8 @@ func (s *Server) createSnapshot(ctx context.Context, in *creation[api.CreateSnap
 
 func rollingBack[T any](s *Server, noun *state.Owned[T], target func(store.Reader, T) copies.Target) func(context.Context, *rollback) (api.Restore, error) {
 	return func(ctx context.Context, in *rollback) (api.Restore, error) {
+		callOf(ctx).noteFlag("--retry", in.Body.Retry)
+		callOf(ctx).noteFlag("--discard", in.Body.Discard)
 		var begun cluster.Restore
 		_, err := controller.Of(s.config.Controller, noun).Change(ctx, scopeOf(ctx), in.Ref, in.match(), func(tx store.Tx, row *T) (err error) {
 			begun, err = restore.RollBack(tx, noun.Meta(*row).Tenant, target(tx, *row), restore.Request(in.Body))
