@@ -80,6 +80,7 @@ type fakeNode struct {
 	volumes    map[string]string // of running instances → instance
 	changes    map[string]payload.VolumeReport
 	kept       []string // volumes on its disk, by no order; deleting one takes it away
+	snapshots  bool
 }
 
 type fakeInstance struct {
@@ -500,7 +501,7 @@ func (f *fakeCluster) status(node *fakeNode) payload.NodeStatus {
 }
 
 func (f *fakeCluster) inventory(node *fakeNode) {
-	body := payload.Inventory{State: cluster.NodeReady, Node: f.status(node)}
+	body := payload.Inventory{State: cluster.NodeReady, Node: f.status(node), HasSnapshots: node.snapshots}
 	if node.closed {
 		body.State = cluster.NodeMaintenance
 	}

@@ -233,6 +233,27 @@ func TestEmptyStoreKeepsWhatNodesHave(t *testing.T) {
 	}
 }
 
+// Snapshots may be all that a node has left. Only a settled store collects unknown ones.
+func TestEmptyStoreIsUnsettledBySnapshots(t *testing.T) {
+	inWorld(t, func(w *world) {
+		node := w.fake.order[0]
+		w.untilNode(node, cluster.NodeReady)
+		w.fake.with(func() { w.fake.nodes[node].snapshots = true })
+		for want := range 2 { // the first store knows the node
+			w.halt()
+			if want == 1 {
+				w.memory = memstore.New()
+			}
+			w.open(w.memory.Backend())
+			w.lead()
+			time.Sleep(time.Hour)
+			if got := w.hasEvent("StoreUnsettled"); got != want {
+				t.Fatalf("%d events, want %d", got, want)
+			}
+		}
+	})
+}
+
 func TestDeletionsLeaveEvents(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.unattachedVolume()

@@ -32,6 +32,7 @@ func (l *Launcher) sendInventory(ctx context.Context, to ssntp.ID) error {
 		body.Instances = partOf(reports, part, inventoryPart)
 		body.Volumes = partOf(volumes, part, inventoryVolumes)
 		body.Evicted = partOf(evicted, part, inventoryVolumes)
+		body.HasSnapshots = part == 0 && l.config.hasSnapshots()
 		if err := l.link.send(ctx, ssntp.Inventory, to, body); err != nil {
 			return err
 		}

@@ -72,6 +72,11 @@ func (c Config) features() []cluster.Feature {
 	return slices.DeleteFunc(cluster.Features(), func(f cluster.Feature) bool { return lacks[f] })
 }
 
+func (c Config) hasSnapshots() bool {
+	keeper, ok := c.Worker.(interface{ HasSnapshots() bool })
+	return ok && keeper.HasSnapshots()
+}
+
 // run runs a task. Those that change an instance's record are the launcher's own.
 func (h host) run(ctx context.Context, request task.Request, report task.Report) (task.Result, error) {
 	switch {

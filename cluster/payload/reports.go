@@ -78,6 +78,8 @@ type Inventory struct {
 	Volumes []string `cbor:"6,keyasint,omitempty"`
 	// ids of deletions that the node has erased early, to make room; each part has some of them
 	Evicted []string `cbor:"110,keyasint,omitempty"`
+	// the node has at least one snapshot; a task lists them
+	HasSnapshots bool `cbor:"111,keyasint,omitempty"`
 }
 
 // InstanceReport is the state of one instance, in the body of InstanceState (agent, netagent →

@@ -6,6 +6,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/payload"
+	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 // inventory compares what a node has with what is recorded on it.
@@ -15,6 +16,9 @@ func (r *Reconciler) inventory(node string, body payload.Inventory, came time.Ti
 	}
 	r.inspectVolumes(node, body.Volumes)
 	r.edits = append(r.edits, forgetEvicted(r.store.Latest(), node, body.Evicted)...)
+	if body.HasSnapshots { // they outlive the instances and volumes that would reveal a wrong store
+		r.edits = append(r.edits, edit{cost: 4, apply: func(tx store.Tx) (func(), error) { return nil, distrustStore(tx, node) }})
+	}
 	known := r.node(node)
 	if body.Part == 0 || known.parts == nil {
 		known.parts = map[int][]payload.InstanceReport{}

@@ -6,9 +6,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
-// A node normally deletes instances and volumes that the store does not know. But if a node has
-// such data when the store first hears of it, the store is the one that is wrong: it was wiped, or
-// the controller was given an empty one. It is then treated like a store restored from a backup.
+// A node normally deletes instances, volumes and snapshots that the store does not know. But if a
+// node has such data when the store first hears of it, the store is wrong: it was wiped, or the
+// controller was given an empty one. It is then treated like a store restored from a backup.
 
 // unchecked reports whether the store has yet to see a node's whole inventory. A node without
 // capacity has never reported.

@@ -78,7 +78,7 @@ func Unsettle(tx store.Tx, node string) error {
 		Severity: cluster.Warning,
 		Node:     node,
 		Reason:   "StoreUnsettled",
-		Message: "Node " + node + " is new to the store, but has instances or volumes. They are kept: " +
+		Message: "Node " + node + " is new to the store, but has instances, volumes or snapshots. They are kept: " +
 			"restore a backup that knows them, or delete them with `ciao store settle`.",
 	}
 	return errors.Join(Restorations.Put(tx, Restoration{Key: lastRestoration, Time: time.Now().UTC()}), PutEvent(tx, event))

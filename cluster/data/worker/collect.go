@@ -57,6 +57,12 @@ func (w *Worker) list(area string) (directory string, ids []string, err error) {
 	return directory, ids, err
 }
 
+// HasSnapshots reports whether the node may have a snapshot, which can also be one in Ceph.
+func (w *Worker) HasSnapshots() bool {
+	_, ids, err := w.list(snapshotsArea)
+	return len(ids) > 0 || err != nil
+}
+
 // Snapshots lists the snapshots that have data in a directory of volumes.
 func Snapshots(volumes string) (ids []string) {
 	area := filepath.Join(volumes, "."+snapshotsArea)

@@ -14,8 +14,11 @@ import (
 
 func TestLeavingRemovesCopiesButSnapshots(t *testing.T) {
 	n, id := newCaptureNode(t, t.TempDir()), uuid.NewString()
+	before := n.worker.HasSnapshots()
 	_, err := n.job("t").snapshot(t.Context(), task.Snapshot{ID: id, Capture: n.what})
-	require.NoError(t, err)
+	if err != nil || before || !n.worker.HasSnapshots() {
+		t.Fatalf("got %v; it had snapshots before: %t", err, before)
+	}
 	_, err = n.job("t").snapshot(t.Context(), task.Snapshot{ID: uuid.NewString()}) // like one in Ceph, it has no data here
 	require.NoError(t, err)
 	staged, err := n.job("t").stageBackup(t.Context(), uuid.NewString(), n.what)
