@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
 )
 
 const (
@@ -174,7 +175,7 @@ func (s situation) running() step {
 			queued++
 			onNode[b.Node]++
 		case b.State == cluster.CopyFailed:
-			missed = append(missed, label(b.Subject)+": "+b.Reason)
+			missed = append(missed, subject.Title(b.Subject)+": "+b.Reason)
 		default:
 			done++
 		}
@@ -190,10 +191,10 @@ func (s situation) running() step {
 		}
 		switch {
 		case refusal != "":
-			missed = append(missed, label(c.Subject)+": "+refusal)
+			missed = append(missed, subject.Title(c.Subject)+": "+refusal)
 		case c.obstacle != "":
-			if missed = append(missed, label(c.Subject)+": "+c.obstacle); c.passing && run.Reason == "" {
-				run.Reason = label(c.Subject) + ": " + c.obstacle
+			if missed = append(missed, subject.Title(c.Subject)+": "+c.obstacle); c.passing && run.Reason == "" {
+				run.Reason = subject.Title(c.Subject) + ": " + c.obstacle
 			}
 		case queued < maxQueued && onNode[c.Node] < maxQueuedPerNode:
 			return step{repository: &r, add: s.backupOf(c)}

@@ -105,11 +105,6 @@ type candidate struct {
 	warnings []string
 }
 
-func label(s cluster.Subject) string {
-	noun, id, name := s.Identify()
-	return noun + " " + cmp.Or(name, id)
-}
-
 // remaining returns what the run must still cover, given its backups so far. It follows from the
 // present rows, so a volume that changes hands during a run is still covered once. What was created
 // since the run began is not required, so every run ends.
@@ -174,7 +169,7 @@ func (s situation) remaining(begun []cluster.Backup) (candidates []candidate) {
 			candidates = append(candidates, c)
 		}
 	}
-	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Compare(label(a.Subject), label(b.Subject)) })
+	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Compare(subject.Title(a.Subject), subject.Title(b.Subject)) })
 	return candidates
 }
 
@@ -200,7 +195,7 @@ func (all inventory) locate(s cluster.Subject) (c candidate, found bool) {
 		return blocked(s.Instance != nil || s.Volumes[0].State != cluster.VolumeLost, sentence(err))
 	}
 	if c.Node == "" {
-		node, err := anyNode(all.nodes, label(s), cluster.StorageCeph)
+		node, err := anyNode(all.nodes, subject.Title(s), cluster.StorageCeph)
 		if c.Node = node.ID; err != nil {
 			return blocked(true, "no node that reaches Ceph and can make backups is connected")
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
 	"github.com/ciaocloud/ciao/cluster/store/memstore"
@@ -299,7 +300,7 @@ func (w *world) expect(want ...string) {
 	w.t.Helper()
 	var got []string
 	for _, b := range w.backups() {
-		line := label(b.Subject) + ":"
+		line := subject.Title(b.Subject) + ":"
 		var names []string
 		for _, p := range b.Parts {
 			names = append(names, " "+cmp.Or(p.Name, p.Target))

@@ -136,8 +136,3 @@ func cephNode(r store.Reader) string {
 	}
 	return ""
 }
-
-func title(d cluster.Deletion) string {
-	noun, id, name := d.Subject.Identify()
-	return noun + " " + cmp.Or(name, id)
-}

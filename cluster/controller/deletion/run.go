@@ -13,6 +13,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -58,7 +59,7 @@ func (s step) take(tx store.Tx) error {
 		return nil
 	}
 	if s.why != "" && !d.Purging {
-		message := fmt.Sprintf("The deleted data of %s was erased early, because %s.", title(d), s.why)
+		message := fmt.Sprintf("The deleted data of %s was erased early, because %s.", subject.Title(d.Subject), s.why)
 		err = state.PutEvent(tx, cluster.Event{Severity: cluster.Warning, Tenant: d.Tenant, Node: d.Node, Reason: "DataPurged", Message: message})
 	}
 	if s.forget {

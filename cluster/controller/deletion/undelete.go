@@ -80,7 +80,7 @@ func (u *undeletion) run() (Result, error) {
 	_, _, name := d.Subject.Identify()
 	result := Result{Deletion: d, Name: cmp.Or(u.As, name)}
 	if err := cmp.Or(subject.CheckUnused(u.tx, d.Tenant, d.ID), checkNode(u.tx, d)); err != nil {
-		return result, state.Final(fmt.Errorf("deleted %s: %w", title(d), err))
+		return result, state.Final(fmt.Errorf("deleted %s: %w", subject.Title(d.Subject), err))
 	}
 	if d.Subject.Instance != nil {
 		return result, u.instance(&result)
@@ -268,7 +268,7 @@ func await(tx store.Tx, d cluster.Deletion) (err error) {
 // Purge begins to erase a deletion that the transaction has read.
 func Purge(tx store.Tx, d *cluster.Deletion) error {
 	if _, _ = state.Usages.Get(tx, d.Tenant); beingUndone(tx, *d) { // every new restore writes that row
-		return state.Conflictf("deleted %s is being undeleted; wait until that has finished", title(*d))
+		return state.Conflictf("deleted %s is being undeleted; wait until that has finished", subject.Title(d.Subject))
 	}
 	return state.Deletions.Put(tx, state.Purged(*d))
 }

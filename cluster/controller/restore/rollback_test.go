@@ -66,3 +66,24 @@ func TestFailedRollbackKeepsItsSnapshotWhileThatIsRestored(t *testing.T) {
 		w.expectSnapshots("before-rollback:ready", "first:ready")
 	})
 }
+
+func TestRollbackThatMayHaveRunKeepsItsSnapshot(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.withDatabase()
+		w.ok(w.backUp("nightly", "db"))
+		id := w.begin("db", restore.Request{To: "nightly"})
+		w.fail(func(r task.Request, _ bool) error {
+			if r.Key == id {
+				return task.Interrupted(errFull)
+			}
+			return nil
+		})
+		w.pass(6)
+		w.resign()
+		w.must(func(tx store.Tx) error { return state.Repositories.Delete(tx, tenant) })
+		w.lead()
+		w.pass(5)
+		w.expectRestore(id, cluster.CopyFailed, true)
+		w.expectSnapshots("before-rollback:ready", "first:ready")
+	})
+}

@@ -97,7 +97,9 @@ func (l *runner) run(ctx context.Context, id string) error {
 	}
 	request, failure := l.request(view, s.restore)
 	var result task.Result
+	targets := unasked
 	if failure == nil {
+		targets = unchanged
 		result, failure = l.calls.Run(ctx, loop.Call{Node: r.Node, Request: request, Note: func(tx store.Tx, status loop.Status) error {
 			r, err := state.Restores.Get(tx, id)
 			if err != nil || r.State != cluster.CopyRunning {
@@ -117,7 +119,7 @@ func (l *runner) run(ctx context.Context, id string) error {
 		case errors.Is(failure, loop.ErrNodeLost):
 			return s.fail(tx, failure.Error(), unknown)
 		case failure != nil:
-			return s.fail(tx, failure.Error(), unchanged)
+			return s.fail(tx, failure.Error(), targets)
 		case plan(s).action != run: // the task is repeated, which changes nothing
 			return nil
 		}

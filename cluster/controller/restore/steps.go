@@ -138,30 +138,34 @@ func (s *situation) succeed(tx store.Tx, warnings []string) error {
 }
 
 // outcome says what a failed restore has done to its targets.
-type outcome bool
+type outcome int
 
 const (
-	unchanged outcome = false
-	unknown   outcome = true
+	unchanged outcome = iota
+	unasked           // its task could not be sent; one of an earlier leader may have run
+	unknown
 )
 
 // fail releases the targets if they still have usable data. Otherwise they wait for a retry.
 func (s *situation) fail(tx store.Tx, reason string, targets outcome) (err error) {
 	r := &s.restore
-	r.State, r.Reason, r.Progress, r.Intact = cluster.CopyFailed, state.Clip(reason), cluster.CopyProgress{}, r.Intact && targets == unchanged
+	r.State, r.Reason, r.Progress, r.Intact = cluster.CopyFailed, state.Clip(reason), cluster.CopyProgress{}, r.Intact && targets != unknown
 	if !r.Intact {
 		return errors.Join(s.tell(tx, cluster.Error, "RestoreFailed", "has failed, and waits for a retry: "+r.Reason), state.Restores.Put(tx, *r))
 	}
 	r.Finished = time.Now().UTC()
-	// The snapshot has only what the targets still have.
-	if s.before != nil && s.before.State != cluster.CopyLost && subject.CheckUnused(tx, r.Tenant, s.before.ID) == nil {
-		s.before.State = cluster.CopyDeleting
+	predicate := "has failed, and has changed no data: "
+	switch {
+	case targets == unasked:
+		predicate = "has failed: "
+	case s.before != nil && s.before.State != cluster.CopyLost && subject.CheckUnused(tx, r.Tenant, s.before.ID) == nil:
+		s.before.State = cluster.CopyDeleting // it has only what the targets still have
 		err = state.Snapshots.Put(tx, *s.before)
 	}
 	return errors.Join(err,
 		s.changeVolumes(tx, func(v *cluster.Volume) { v.Restoring = "" }),
 		changeInstance(tx, r.Instance, func(i *cluster.Instance) { i.Restoring = "" }),
-		s.tell(tx, cluster.Error, "RestoreFailed", "has failed, and has changed no data: "+r.Reason),
+		s.tell(tx, cluster.Error, "RestoreFailed", predicate+r.Reason),
 		state.Restores.Put(tx, *r))
 }
 

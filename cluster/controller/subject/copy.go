@@ -40,8 +40,7 @@ func FromBackup(b cluster.Backup) Copy {
 
 // FromDeletion returns a deletion as a Copy.
 func FromDeletion(d cluster.Deletion) Copy {
-	noun, id, name := d.Subject.Identify()
-	c := Copy{cluster.RestoreSource{Deletion: d.ID}, d.Tenant, "deleted " + noun + " " + cmp.Or(name, id), d.Node, d.Subject, d.Parts, d.Deleted, cluster.CopyReady}
+	c := Copy{cluster.RestoreSource{Deletion: d.ID}, d.Tenant, "deleted " + Title(d.Subject), d.Node, d.Subject, d.Parts, d.Deleted, cluster.CopyReady}
 	if d.Purging {
 		c.state = cluster.CopyDeleting
 	}
@@ -174,6 +173,12 @@ func (c Copy) ownParts(spec cluster.WorkloadSpec) (own []cluster.Part, err error
 		}
 	}
 	return own, nil
+}
+
+// Title is what messages call a subject: instance db.
+func Title(s cluster.Subject) string {
+	noun, id, name := s.Identify()
+	return noun + " " + cmp.Or(name, id)
 }
 
 // PartName is what users call a part: the name of its volume, its path, or its role.

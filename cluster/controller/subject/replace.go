@@ -1,0 +1,249 @@
+package subject
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// replacement prepares existing rows for a restore.
+type replacement struct {
+	tx      store.Tx
+	c       Copy
+	restore cluster.Restore
+	users   []string         // instances that have the data
+	present []cluster.Volume // targets that have data to keep
+	failed  []string         // restores that are given up
+}
+
+func (t Target) replace(tx store.Tx, c Copy, r cluster.Restore, options RollbackOptions) (cluster.Restore, error) {
+	r.Intact = true
+	p := &replacement{tx: tx, c: c, restore: r}
+	if t.Instance != nil {
+		p.users = []string{t.Instance.ID}
+	}
+	for _, part := range r.Parts {
+		if !isOwn(part) {
+			if err := p.prepareVolume(part); err != nil {
+				return r, err
+			}
+		}
+	}
+	if err := cmp.Or(p.prepareInstance(), p.resetLost(t)); err != nil {
+		return r, err
+	}
+	if t.Instance != nil && slices.ContainsFunc(r.Parts, c.local) {
+		if err := c.checkBeside(volumesOf(tx, t.Instance.ID)); err != nil {
+			return r, err
+		}
+	}
+	slices.Sort(p.users)
+	for _, id := range slices.Compact(p.users) {
+		if err := p.stop(id); err != nil {
+			return r, err
+		}
+	}
+	if err := cmp.Or(p.checkFailedAreCovered(), p.checkFailedHaveKept(options)); err != nil {
+		return r, err
+	}
+	live := describeReplaced(tx, cluster.Subject(t), p.present)
+	if !options.Discard && !options.repeats && !live.empty() {
+		p.restore.After = uuid.NewString()
+	}
+	r, err := c.begin(tx, p.restore, t.title())
+	if err != nil || r.After == "" {
+		return r, err
+	}
+	return r, keep(tx, r, live)
+}
+
+// supersede gives up the restore that a target waits for, which must have failed.
+func (p *replacement) supersede(id *string, title string) error {
+	if *id == "" {
+		return nil
+	}
+	if old, err := state.Restores.Get(p.tx, *id); err == nil && old.State != cluster.CopyFailed {
+		return state.Conflictf("%s is already being restored; wait until that has finished", title)
+	}
+	p.failed, *id, p.restore.Intact = append(p.failed, *id), "", false
+	return nil
+}
+
+// checkFailedAreCovered keeps the targets of a failed restore together, so that a retry of the rest
+// cannot mix two copies.
+func (p *replacement) checkFailedAreCovered() error {
+	for _, id := range p.failed {
+		if old, err := state.Restores.Get(p.tx, id); err == nil {
+			for _, part := range Remaining(p.tx, old).Parts {
+				return state.Conflictf("%s also waits for the failed restore; retry that with --retry, or roll back the whole instance", PartName(part))
+			}
+		}
+	}
+	return nil
+}
+
+// checkFailedHaveKept refuses to replace data that a failed restore was to keep as a snapshot, and
+// has not. Nothing copies its targets any more.
+func (p *replacement) checkFailedHaveKept(options RollbackOptions) error {
+	for _, id := range p.failed {
+		old, _ := state.Restores.Get(p.tx, id)
+		if s, _ := state.Snapshots.Get(p.tx, old.After); s.State == cluster.CopyFailed && !options.Discard {
+			return state.Conflictf("the present data could not be kept as snapshot %s; add --discard to replace it anyway", s.Name)
+		}
+	}
+	return nil
+}
+
+// checkPlace refuses a target on a node that cannot restore a part of the copy.
+func (p *replacement) checkPlace(title, node string, part cluster.Part) error {
+	if node == "" {
+		return nil
+	}
+	if p.c.local(part) && node != p.c.Node {
+		return state.Conflictf("%s and %s are on different nodes; use a backup, or create a new one with --from", title, p.c.Title)
+	}
+	return CheckNode(p.tx, node, state.RestoreFeature(p.c.Source))
+}
+
+func (p *replacement) prepareVolume(part cluster.Part) error {
+	v, err := state.Volumes.Get(p.tx, part.Volume)
+	if err != nil {
+		return err
+	}
+	title, blank := "volume "+state.VolumeName(v), v.Restoring != ""
+	if err := p.supersede(&v.Restoring, title); err != nil {
+		return err
+	}
+	switch {
+	case v.State == cluster.VolumeLost:
+		v.State, v.Reason, v.Node, v.Made, p.restore.Intact = cluster.VolumeAvailable, "", "", true, false
+		if v.Instance != "" {
+			v.State = cluster.VolumeAttached
+		}
+	case v.State != cluster.VolumeAvailable && v.State != cluster.VolumeAttached:
+		return state.Conflictf("%s is %s; only an available, attached or lost volume can be rolled back", title, v.State)
+	case v.Made && !blank:
+		p.present = append(p.present, v)
+	}
+	if err := cmp.Or(cluster.Wrap(state.CheckNotCopied(p.tx, v), "%s", title), p.checkPlace(title, v.Node, part)); err != nil {
+		return err
+	}
+	if p.c.local(part) {
+		v.Node = p.c.Node
+	}
+	v.Content, v.Storage, v.SizeMiB = part.Content, part.Storage, max(v.SizeMiB, part.SizeMiB)
+	p.users = append(p.users, v.Users()...)
+	return state.Volumes.Update(p.tx, v)
+}
+
+func (p *replacement) prepareInstance() error {
+	if p.restore.Instance == "" {
+		return nil
+	}
+	i, err := state.Instances.Get(p.tx, p.restore.Instance)
+	if err != nil {
+		return err
+	}
+	title := "instance " + i.Name
+	if i.Desired == cluster.WantDeleted || i.Retired {
+		return state.Conflictf("%s is being deleted", title)
+	}
+	p.users = append(p.users, i.ID)
+	p.restore.Intact = p.restore.Intact && i.Bound
+	own := p.restore.Parts[slices.IndexFunc(p.restore.Parts, isOwn)]
+	return cmp.Or(p.supersede(&i.Restoring, title), p.checkPlace(title, i.Node, own), state.Instances.Put(p.tx, i))
+}
+
+// resetLost replaces the lost volumes that no copy holds by new ones, so that their instance can
+// start on another node.
+func (p *replacement) resetLost(t Target) error {
+	for _, old := range t.Volumes {
+		v, err := state.Volumes.Get(p.tx, old.ID)
+		if err != nil || v.State != cluster.VolumeLost || t.Instance == nil || !v.Ephemeral && !v.NoBackup {
+			continue
+		}
+		v.State, v.Reason, v.Node, v.Made, v.Revision, v.Source = cluster.VolumeAttached, "", "", false, 0, ""
+		p.restore.Warnings = append(p.restore.Warnings, fmt.Sprintf("volume %s is lost and has no copy, so it is created anew", state.VolumeName(v)))
+		if err := state.Volumes.Put(p.tx, v); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stop stops an instance that may have received its start. One that has failed is started again.
+// More instances may share a volume than a transaction can change; the restore loop stops the rest.
+func (p *replacement) stop(id string) error {
+	const mostOperations = store.MaxOperations * 3 / 4
+	full := p.tx.Operations() >= mostOperations
+	if !full {
+		_, _ = state.Instances.Get(p.tx, id) // protects it
+	}
+	i, found := state.PeekInstance(p.tx, id)
+	switch {
+	case !found, i.Desired != cluster.WantActive, i.State == cluster.Exited, i.State == cluster.Pending:
+		return nil
+	case i.State == cluster.Missing:
+		return state.Conflictf("instance %s may still run on a node that is not connected; wait for the node, or have an operator run `ciao evacuate --lost`", i.Name)
+	case i.State == cluster.Failed && (i.Job != "" || state.Crowded(p.tx, i, i.Node)):
+		return nil
+	case i.Job != "":
+		return state.Conflictf("instance %s is using the data; wait until it has finished, or stop it with `ciao stop job %s`", i.Name, state.JobName(p.tx, i.Job))
+	case full && i.State != cluster.Scheduled:
+		const warning = "too many instances share the data to start all failed ones again; start the others with `ciao start instance`"
+		if i.State == cluster.Failed && !slices.Contains(p.restore.Warnings, warning) {
+			p.restore.Warnings = append(p.restore.Warnings, warning)
+		}
+		return nil
+	case i.State == cluster.Failed:
+		if err := state.SerializeGroup(p.tx, i); err != nil { // it occupies its node again
+			return err
+		}
+		state.Restart(&i, time.Now().UTC())
+	default:
+		i.Desired, p.restore.Resume = cluster.WantStopped, append(p.restore.Resume, i.ID)
+	}
+	return state.Instances.Put(p.tx, i)
+}
+
+// keep adds the snapshot that a restore waits for. Its parts are those to capture.
+func keep(tx store.Tx, r cluster.Restore, live Live) error {
+	s := cluster.Snapshot{
+		ID:      r.After,
+		Name:    SnapshotName(tx, r.Tenant, "before-rollback", r.Created),
+		Tenant:  r.Tenant,
+		State:   cluster.CopyPending,
+		Subject: live.Subject,
+		Node:    live.Node,
+		Parts:   live.Capture.Volumes,
+		SizeMiB: live.SizeMiB,
+		Restore: r.ID,
+		Created: r.Created,
+	}
+	err := state.Snapshots.Add(tx, s)
+	if errors.Is(err, cluster.ErrOverQuota) {
+		return fmt.Errorf("cannot keep the present data as a snapshot (--discard rolls back without one): %w", err)
+	}
+	return err
+}
+
+// Replaced describes the data that the snapshot of a rollback is to keep.
+func Replaced(r store.Reader, s cluster.Snapshot) Live {
+	volumes := slices.DeleteFunc(slices.Clone(s.Subject.Volumes), func(v cluster.Volume) bool {
+		_, kept := FromSnapshot(s).partOf(v.ID)
+		return !kept
+	})
+	return describeReplaced(r, s.Subject, volumes)
+}
+
+func describeReplaced(r store.Reader, of cluster.Subject, volumes []cluster.Volume) Live {
+	return describe(r, of, volumes, of.Instance != nil && hasOwnData(*of.Instance) && of.Instance.Restoring == "")
+}
