@@ -29,7 +29,7 @@ func TestCommandsOnPagesWork(t *testing.T) {
 	require.Command(t, "bash")
 	for _, who := range []string{"owner", "operator"} {
 		t.Run(who, func(t *testing.T) {
-			c := webtest.New(t).Fill()
+			c := webtest.New(t).Fill().FillData()
 			become(t, c.API)
 			user := c.AsOwner(apiservertest.Blue)
 			if who == "operator" {
@@ -57,9 +57,12 @@ func TestCommandsOnPagesWork(t *testing.T) {
 			}
 			slices.Sort(lines)
 			slices.Reverse(lines) // show and list before what changes things
+			undelete := slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, " undelete ") })
+			lines = slices.Concat(lines[:undelete], lines[undelete+1:], lines[undelete:undelete+1]) // it ends what another command shows
 			for _, line := range slices.Compact(lines) {
 				for _, command := range parseByShell(t, placeholders.Replace(line)) {
 					command.run(t)
+					c.AwaitRestores() // or the next command may find their targets busy
 				}
 			}
 		})
@@ -71,7 +74,7 @@ func TestCommandsOnPagesWork(t *testing.T) {
 var placeholders = strings.NewReplacer(
 	"update user NAME", "update user newcomer", "TENANT", "blue",
 	"NAME", "example", "FILE", "debian-12.qcow2", "POOL", "lab", "INSTANCE", "web-2",
-	"create volume data", "create volume more", "--cidr 198.51.100.", "--cidr 192.0.2.", "instance analytics --wait", "instance redis --wait",
+	"BUCKET", "example", "create volume data", "create volume more", "--cidr 198.51.100.", "--cidr 192.0.2.", "instance analytics --wait", "instance redis --wait",
 )
 
 // exampleFiles are the files that commands name.
@@ -82,6 +85,7 @@ func exampleFiles(t *testing.T) fstest.MapFS {
 		"debian-12.qcow2": {Data: bytes.Repeat([]byte("disk"), 1024)},
 		"id_ed25519.pub":  {Data: ssh.MarshalAuthorizedKey(key)},
 		"password.txt":    {Data: []byte("opensesame")},
+		"s3.env":          {Data: []byte("AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=secret\n")},
 		"workload.yaml":   {Data: []byte(busybox)},
 	}
 }

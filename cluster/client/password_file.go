@@ -13,6 +13,9 @@ import (
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
+// GeneratePassword returns a random password for a repository.
+func GeneratePassword() string { return rand.Text() + rand.Text() }
+
 // GeneratePasswordFile writes a random password to a new file that only its owner can read. It
 // leaves a file that exists alone, and then returns false.
 func GeneratePasswordFile(name string) (generated bool, err error) {
@@ -25,7 +28,7 @@ func GeneratePasswordFile(name string) (generated bool, err error) {
 	} else if err != nil {
 		return false, fmt.Errorf("%w: create the password file: %w", cluster.ErrInvalid, err)
 	}
-	_, err = fmt.Fprintln(file, rand.Text()+rand.Text())
+	_, err = fmt.Fprintln(file, GeneratePassword())
 	// Without its password a repository is lost, so the file must survive a power cut.
 	if err = errors.Join(err, file.Sync(), file.Close()); err == nil && runtime.GOOS != "windows" {
 		err = statefile.SyncDirectory(filepath.Dir(name))

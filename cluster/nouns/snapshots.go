@@ -72,11 +72,13 @@ func ProgressText(p cluster.CopyProgress) string {
 	return p.Step
 }
 
-// partNames lists the parts of a copy as --part takes them.
+// PartName names a part of a copy as --part takes it.
+func PartName(p cluster.Part) string { return cmp.Or(p.Name, p.Target, p.Volume, string(p.Role)) }
+
 func partNames(parts []cluster.Part) string {
 	names := make([]string, len(parts))
 	for n, p := range parts {
-		names[n] = cmp.Or(p.Name, p.Target, p.Volume, string(p.Role))
+		names[n] = PartName(p)
 	}
 	return strings.Join(names, ", ")
 }

@@ -104,15 +104,15 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", cluster.ErrInvalid, fmt.Sprintf(format, args...))
 }
 
-// confirmation is the question before something that cannot be undone.
+// confirmation is the question before something that is hard to undo.
 type confirmation struct {
-	Title      string   // Delete web-1?
-	Text       string   // what will be lost
-	Items      []string // the things concerned, if there are several
-	Lost, Kept []string // the data concerned, in prose
-	Button     string
-	Cancel     string // address
-	Command    string
+	dataFate
+	Title   string   // Delete web-1?
+	Text    string   // what will be lost
+	Items   []string // the things concerned, if there are several
+	Button  string
+	Cancel  string // address
+	Command string
 }
 
 // confirmed reports whether the form comes from the page that confirm shows.

@@ -13,22 +13,29 @@ import (
 
 func TestLinkCannotAddAFlagToACommand(t *testing.T) {
 	t.Parallel()
-	operator := webtest.New(t).Fill().AsOperator()
+	operator := webtest.New(t).Fill().FillData().AsOperator()
 	copied := regexp.MustCompile(`(?s)id="cli".*data-copy="([^"]*)"`)
 	flag := regexp.MustCompile(`(\S+) --evil`)
 	for path, fields := range map[string]string{
-		"/t/blue/create/container":        "name image labels",
-		"/t/blue/new/volume":              "name size",
-		"/t/blue/new/service":             "name workload count labels",
-		"/t/blue/services/sessions/scale": "count",
-		"/t/blue/new/image":               "name",
-		"/t/blue/new/ssh-key":             "name",
-		"/t/blue/new/external-ip":         "source instance",
-		"/t/blue/new/user":                "name",
-		"/t/blue/new/role":                "name",
-		"/t/blue/new/api-key":             "name days",
-		"/new/tenant":                     "name",
-		"/new/pool":                       "name addresses",
+		"/t/blue/create/container":                  "name image labels",
+		"/t/blue/new/volume":                        "name size",
+		"/t/blue/new/service":                       "name workload count labels",
+		"/t/blue/services/sessions/scale":           "count",
+		"/t/blue/new/image":                         "name",
+		"/t/blue/new/ssh-key":                       "name",
+		"/t/blue/new/external-ip":                   "source instance",
+		"/t/blue/new/user":                          "name",
+		"/t/blue/new/role":                          "name",
+		"/t/blue/new/api-key":                       "name days",
+		"/t/blue/new/repository":                    "name address schedule keep time_zone",
+		"/t/blue/instances/db/snapshot":             "name",
+		"/t/blue/instances/db/resize":               "vcpus memory_mib disk_mib",
+		"/t/blue/volumes/data/edit":                 "size",
+		"/t/blue/snapshots/before-upgrade/volume":   "name part",
+		"/t/blue/snapshots/before-upgrade/instance": "name",
+		"/t/blue/deletions/uploads/undelete":        "as",
+		"/new/tenant":                               "name",
+		"/new/pool":                                 "name addresses",
 	} {
 		query := url.Values{}
 		for field := range strings.FieldsSeq(fields) {

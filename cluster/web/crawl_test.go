@@ -19,7 +19,7 @@ var uuids = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 // Each role is offered only links and buttons that work for it, and sees nothing of another tenant.
 func TestCrawlAsEachRole(t *testing.T) {
 	t.Parallel()
-	c := webtest.New(t).Fill()
+	c := webtest.New(t).Fill().FillData()
 	green := map[string]bool{apiservertest.Green: true}
 	for _, p := range c.AsOwner(apiservertest.Green).Crawl() {
 		for _, id := range uuids.FindAllString(p.HTML, -1) {

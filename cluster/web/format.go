@@ -11,37 +11,40 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // functions are those that every template can call, besides asset and icon.
 var functions = template.FuncMap{
-	"ago":     ago,
-	"clock":   clock,
-	"count":   count,
-	"has":     slices.Contains[[]string],
-	"list":    func(items ...any) []any { return items },
-	"mib":     mib,
-	"number":  number,
-	"portURL": portURL,
-	"prose":   prose,
-	"span":    span,
-	"state":   state,
-	"text":    terminal.Text,
-	"pathIn":  pathIn,
-	"since":   func(t time.Time) string { return span(time.Since(t)) },
-	"until":   until,
-	"decimal": decimal,
-	"script":  func(name string) bool { return strings.HasSuffix(name, ".js") },
-	"tone":    func(state any) string { return tone(fmt.Sprint(state)) },
+	"ago":      ago,
+	"clock":    clock,
+	"count":    count,
+	"has":      slices.Contains[[]string],
+	"list":     func(items ...any) []any { return items },
+	"mib":      mib,
+	"number":   number,
+	"portURL":  portURL,
+	"progress": nouns.ProgressText,
+	"prose":    prose,
+	"span":     span,
+	"state":    state,
+	"text":     terminal.Text,
+	"pathIn":   pathIn,
+	"since":    func(t time.Time) string { return span(time.Since(t)) },
+	"until":    until,
+	"decimal":  decimal,
+	"script":   func(name string) bool { return strings.HasSuffix(name, ".js") },
+	"tone":     func(state any) string { return tone(fmt.Sprint(state)) },
 }
 
 // tones sorts the states of all nouns into five signs with their colours. The default is idle.
 var tones = map[string][]string{
 	"good": {"ok", "succeeded", "active", "ready", "attached", "mapped", "available"},
-	"busy": {"running", "pending", "scheduled", "starting", "stopping", "deleting", "creating", "attaching", "detaching", "uploading", "mapping", "unmapping", "invited", "info", "updating", "waiting"},
-	"warn": {"disabled", "full", "maintenance", "warning", "exited", "degraded", "paused", "rolling-back"},
-	"bad":  {"failed", "missing", "lost", "error", "expired", "revoked", "refused"},
+	"busy": {"running", "pending", "scheduled", "starting", "stopping", "deleting", "creating", "attaching", "detaching",
+		"uploading", "mapping", "unmapping", "invited", "info", "updating", "waiting", "restoring", "verifying"},
+	"warn": {"disabled", "full", "maintenance", "warning", "exited", "degraded", "paused", "rolling-back", "partial", "overdue"},
+	"bad":  {"failed", "missing", "lost", "error", "expired", "revoked", "refused", "damaged"},
 }
 
 func tone(state string) string {

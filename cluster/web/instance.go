@@ -39,6 +39,7 @@ func (r *request) instanceTab(tab string) (instanceHead, page, error) {
 		{title: "Overview", operation: "get-instance"},
 		{path: "log", title: "Log", operation: "read-logs"},
 		terminal,
+		{path: "data", title: "Data", operation: "list-snapshots"},
 		{path: "events", title: "Events", operation: "list-events"},
 		{path: "trace", title: "Trace", operation: "list-traces"},
 	} {
@@ -66,7 +67,10 @@ type instanceData struct {
 	Ports      []nouns.PortRange
 	SSH        string
 	Volumes    []api.Volume
-	LocalData  string // what it has on no volume
+	LocalData  string       // what it has on no volume
+	KeptFor    string       // after a deletion; empty if it is not kept
+	Resize     string       // what remains of the last change of its size
+	Restore    *api.Restore // that it waits for
 	Discarded  *api.Event
 	Attachable []api.Volume
 	Usage      usageCharts
@@ -91,9 +95,14 @@ func showInstance(r *request) (page, error) {
 		Ports:     nouns.PortRanges(head.Ports),
 		SSH:       nouns.SSHCommand(head.SSH),
 		LocalData: localData[head.LocalData],
+		Resize:    nouns.Instances.Values["resize"](head.Instance),
+		Restore:   r.awaitedRestore(head.Restore),
 
 		CheckOutput:   explanation.CheckOutput,
 		ServiceAction: nouns.ServiceAction(explanation),
+	}
+	if head.KeptFor > 0 {
+		data.KeptFor = forUpTo(head.KeptFor)
 	}
 	free := attachable(volumes, head.Kind)
 	data.Attachable = free[:min(len(free), maxAttachable)]
@@ -110,7 +119,7 @@ func showInstance(r *request) (page, error) {
 		data.Refusals = append(data.Refusals, cluster.Refusal{Node: cmp.Or(names[refusal.Node], "a node"), Reason: refusal.Reason})
 	}
 	p.template, p.Command, p.Data = "instance.html", r.command("show", "instance", head.Name), data
-	p.watch = append(p.watch, api.ChangeVolume, api.ChangeExternalIP)
+	p.watch = append(p.watch, api.ChangeVolume, api.ChangeExternalIP, api.ChangeRestore)
 	return p, nil
 }
 

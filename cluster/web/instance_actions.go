@@ -36,7 +36,7 @@ var instanceVerbs = map[string]instanceVerb{
 	"start":   {"Start", "start-instance", "starting", "Those that are not running are started.", forEach((*client.Client).StartInstance)},
 	"stop":    {"Stop", "stop-instance", "stopping", "They keep their names, addresses and disks.", forEach((*client.Client).StopInstance)},
 	"restart": {"Restart", "stop-instance", "starting again", "Each is stopped, and then started again.", restart},
-	"delete":  {"Delete", "delete-instance", "being deleted", "Logs and all files outside volumes are deleted too. Root disks and `VOLUME` data can be brought back for a while, with `ciao undelete instance`.", deleteInstances},
+	"delete":  {"Delete", "delete-instance", "being deleted", "Logs and all files outside volumes are deleted too.", deleteInstances},
 }
 
 // changeInstances starts, stops, restarts or deletes the ticked instances, or all that match the
@@ -115,7 +115,7 @@ func confirmInstances(r *request, verb instanceVerb, ids []string, all bool) (ou
 		c.Text = "In tenant " + r.Tenant.Name + ". " + c.Text
 	}
 	if r.Value("do") == "delete" {
-		if c.Lost, c.Kept, err = r.dataOfDeletion(chosen); err != nil {
+		if c.dataFate, err = r.dataOfDeletion(chosen); err != nil {
 			return outcome{}, err
 		}
 	}

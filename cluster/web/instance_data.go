@@ -18,11 +18,20 @@ var localData = map[string]string{
 	api.LocalUnreported:   "any data directories (`VOLUME`) of its image that are on no volume",
 }
 
-// dataOfDeletion lists the data that is lost with instances, and the volumes that outlive them.
-func (r *request) dataOfDeletion(instances []api.Instance) (lost, kept []string, err error) {
+// dataFate says in prose what becomes of data.
+type dataFate struct {
+	Lost, Undeletable, Kept []string
+}
+
+// forUpTo words how long the controller would keep deleted data.
+func forUpTo(kept cluster.Duration) string { return "for up to " + span(time.Duration(kept)) }
+
+// dataOfDeletion lists the data that is deleted with instances, and the volumes that outlive them.
+func (r *request) dataOfDeletion(instances []api.Instance) (dataFate, error) {
+	var lost, undeletable, kept []string
 	volumes, err := r.Client.Volumes(r.Context())
 	if err != nil {
-		return nil, nil, err
+		return dataFate{}, err
 	}
 	slices.SortStableFunc(volumes, nouns.Volumes.Order)
 	attached := volumesByInstance(volumes)
@@ -35,7 +44,11 @@ func (r *request) dataOfDeletion(instances []api.Instance) (lost, kept []string,
 		if r.Tenant.ID == "" {
 			owner = named(i.Tenant, tenants) + "/" + owner
 		}
-		if what := localData[i.LocalData]; what != "" && (i.OnlyCopy || i.Service == "") { // a service copies it to a new volume
+		switch what := localData[i.LocalData]; {
+		case what == "", !i.OnlyCopy && i.Service != "": // a service copies it to a new volume
+		case i.KeptFor > 0:
+			undeletable = append(undeletable, owner+what+", "+forUpTo(i.KeptFor))
+		default:
 			lost = append(lost, owner+what)
 		}
 		for _, v := range attached[i.ID] {
@@ -46,14 +59,14 @@ func (r *request) dataOfDeletion(instances []api.Instance) (lost, kept []string,
 			}
 		}
 	}
-	return abridged(lost), abridged(kept), nil
+	return dataFate{abridged(lost), abridged(undeletable), abridged(kept)}, nil
 }
 
 // dataOfMembers is dataOfDeletion for the instances of a service or job.
-func (r *request) dataOfMembers(filter client.InstanceFilter) (lost, kept []string, err error) {
+func (r *request) dataOfMembers(filter client.InstanceFilter) (dataFate, error) {
 	members, err := r.Client.Instances(r.Context(), filter)
 	if err != nil {
-		return nil, nil, err
+		return dataFate{}, err
 	}
 	slices.SortFunc(members, nouns.ByName(nouns.Instances.Name))
 	return r.dataOfDeletion(members)

@@ -51,7 +51,8 @@ func TestDeletionNamesTheData(t *testing.T) {
 	c, u, db := withData(t)
 	const instances = "/t/blue/instances"
 	question := u.Post(instances, "do", "delete", "all", "yes").Expect(t, http.StatusOK, "In tenant blue.")
-	expectIn(t, question, "lost", "/srv", "box: its root disk", "db: the ephemeral volume at /scratch")
+	expectIn(t, question, "lost", "box", "db: the ephemeral volume at /scratch")
+	expectIn(t, question, "undeletable", "db", "box: its root disk, which is on no volume, for up to 24 h")
 	expectIn(t, question, "kept", "/scratch", "db: the volume <code>data</code> at /srv")
 	expectIn(t, c.AsOperator().Post("/instances", "do", "delete", "id", db.ID), "kept", "box", "blue/db: the volume <code>data</code>")
 	u.Get(instances+"/box").Expect(t, http.StatusOK, "destroys its root disk")

@@ -49,6 +49,7 @@ func (v *view) Menus() (menus []menu) {
 		return []menu{{"Tenants", v.Switcher()}}
 	}
 	add("", tenantPath(tenant), tenantSections)
+	add("Data", tenantPath(tenant), dataSections)
 	add("Access", tenantPath(tenant), accessSections)
 	add("Cluster", "", operatorSections)
 	return menus
@@ -57,13 +58,16 @@ func (v *view) Menus() (menus []menu) {
 // section is the first segment of the path after the tenant, unless the page names another.
 func (v *view) section() string {
 	first, _, _ := strings.Cut(strings.TrimPrefix(v.URL.Path, tenantPath(v.Tenant.Name)+"/"), "/")
-	return cmp.Or(v.Section, first)
+	if first = cmp.Or(v.Section, first); slices.Contains(backupTabs, first) {
+		return backupTabs[0]
+	}
+	return first
 }
 
 // Switcher links to the current section in each of the caller's tenants.
 func (v *view) Switcher() (links []link) {
 	var here section
-	for _, s := range tenantSections {
+	for _, s := range slices.Concat(tenantSections, dataSections) {
 		if s.path == v.section() {
 			here = s
 		}

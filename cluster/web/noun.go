@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/nouns"
@@ -15,6 +16,9 @@ import (
 type nounPages[T any] struct {
 	nouns.Noun[T]
 	word        string // singular, as in a sentence: volume, SSH key
+	words       string // plural, if that is not word with an s
+	prefix      string // of the name, in the title of the detail page
+	byID        bool   // names are not unique, so addresses and commands have ids
 	clusterOnly bool   // it belongs to no tenant, so there are no pages below /t/
 	clusterToo  bool   // operators also create it outside tenants, and get its buttons there
 	derived     bool   // it is not stored, so it has no changes of its own to watch
@@ -26,10 +30,14 @@ type nounPages[T any] struct {
 
 	columns string   // of the list; the default is the noun's without id
 	watch   []string // types of changes besides the noun's own
+	tabs    []string // the lists that share its entry of the navigation, which is the first
+
+	progress func(item T) cluster.CopyProgress // shown below its state
 
 	buttons     func(r *request, item T) []button  // of an item and its row; it must not call the API
 	deleteVerb  string                             // the default is Delete
 	deleteInRow bool                               // the list has that button, too
+	fixed       func(item T) bool                  // nobody can delete it
 	loss        func(item T) string                // what a deletion destroys
 	members     func(item T) client.InstanceFilter // the instances that are deleted with it
 
@@ -65,7 +73,17 @@ func (n nounPages[T]) register(s *Site) {
 	}
 }
 
-func (n nounPages[T]) title() string { return capitalized(n.word) + "s" }
+func (n nounPages[T]) plural() string { return cmp.Or(n.words, n.word+"s") }
+
+func (n nounPages[T]) title() string { return capitalized(n.plural()) }
+
+// state returns a function for the word beside an item's name.
+func (n nounPages[T]) state() func(T) string {
+	if n.Has("status") {
+		return n.field("status")
+	}
+	return n.field("state")
+}
 
 // watched returns the types of changes after which its pages are drawn again.
 func (n nounPages[T]) watched() []string {
@@ -121,7 +139,7 @@ func (n nounPages[T]) commandFor(r *request, item T, words ...string) string {
 // ref returns how addresses and commands name an item: by id if it is shared, because a tenant's
 // own item of the same name would take precedence.
 func (n nounPages[T]) ref(item T) string {
-	if n.shared(item) {
+	if n.byID || n.shared(item) {
 		return n.id(item)
 	}
 	return n.Name(item)
@@ -182,7 +200,7 @@ func (n nounPages[T]) delete(r *request) (outcome, error) {
 			Command: n.commandFor(r, item, "delete", n.Singular(), ref),
 		}
 		if n.members != nil {
-			if c.Lost, c.Kept, err = r.dataOfMembers(n.members(item)); err != nil {
+			if c.dataFate, err = r.dataOfMembers(n.members(item)); err != nil {
 				return outcome{}, err
 			}
 		}

@@ -43,6 +43,9 @@ func (c cell) Labelled() bool {
 // codeColumns hold values that people copy.
 var codeColumns = []string{"addresses", "command", "digest", "directory", "entrypoint", "fingerprint", "id", "internal", "key", "ports", "target"}
 
+// agoColumns are times that are shown as ages, or as "never".
+var agoColumns = []string{"backed up", "seen", "succeeded", "verified"}
+
 // labels are the titles of columns that are not simply capitalized.
 var labels = map[string]string{
 	"id":        "ID",
@@ -50,6 +53,7 @@ var labels = map[string]string{
 	"ipv4 only": "IPv4 only",
 	"pids":      "Process limit",
 	"pull":      "Pull policy",
+	"succeeded": "Last complete run",
 	"vcpus":     "vCPUs",
 }
 
@@ -71,9 +75,9 @@ func (n nounPages[T]) cells(r *request, items []T, columns []terminal.Column[T])
 		owner := cmp.Or(r.Tenant.Name, names[tenant(item)])
 		for j, column := range columns {
 			title, text := column.Title, texts[i][j]
-			c := cell{Label: label(title), Text: text, State: title == "state", Code: slices.Contains(codeColumns, title)}
+			c := cell{Label: label(title), Text: text, State: title == "state" || title == "status", Code: slices.Contains(codeColumns, title)}
 			switch {
-			case text == "" && title != "seen":
+			case text == "" && !slices.Contains(agoColumns, title):
 			case times[j] != nil:
 				c.showTime(title, times[j](item))
 			case nouns.Refers(title) || title == "pool" || title == "project" && slices.Contains(projectParts, n.Plural):
@@ -97,7 +101,7 @@ func (c *cell) showTime(title string, t time.Time) {
 	switch {
 	case title == "age":
 		c.Text = span(time.Since(t))
-	case title == "seen":
+	case slices.Contains(agoColumns, title):
 		c.Text = ago(t)
 	case title != "valid for":
 		c.Time = t

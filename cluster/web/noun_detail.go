@@ -13,6 +13,7 @@ import (
 type nounDetail struct {
 	Item          any
 	State, Reason string
+	Progress      cluster.CopyProgress
 	Facts         []cell
 	Buttons       []button
 	More          any
@@ -24,21 +25,24 @@ func (n nounPages[T]) detail(r *request) (page, error) {
 		return page{}, err
 	}
 	columns := slices.DeleteFunc(n.DetailColumns(), func(c terminal.Column[T]) bool {
-		return slices.Contains([]string{"name", "state", "reason", "age", "tenant"}, c.Title) || slices.Contains(n.omit, c.Title)
+		return slices.Contains([]string{"name", "state", "status", "reason", "progress", "age", "tenant"}, c.Title) || slices.Contains(n.omit, c.Title)
 	})
 	if i := slices.IndexFunc(columns, func(c terminal.Column[T]) bool { return c.Title == "id" }); i >= 0 {
 		columns = slices.Concat(columns[:i], columns[i+1:], columns[i:i+1])
 	}
 	cells, names := n.cells(r, []T{item}, columns)
 	if owner := names[n.field("tenant")(item)]; owner != "" && r.Tenant.ID == "" && !n.clusterOnly {
-		return page{redirect: pathIn(owner, n.Plural, n.Name(item))}, nil // where its forms are
+		return page{redirect: pathIn(owner, n.Plural, n.ref(item))}, nil // where its forms are
 	}
 	data := nounDetail{
 		Item:    item,
-		State:   n.field("state")(item),
+		State:   n.state()(item),
 		Reason:  names.Replace(n.field("reason")(item)),
 		Facts:   slices.DeleteFunc(cells[0], func(c cell) bool { return slices.Contains([]string{"", "false", "0 MiB"}, c.Text) }),
 		Buttons: n.buttonsFor(r, item),
+	}
+	if n.progress != nil {
+		data.Progress = n.progress(item)
 	}
 	if n.more != nil {
 		if data.More, err = n.more(r, item); err != nil {
@@ -47,7 +51,7 @@ func (n nounPages[T]) detail(r *request) (page, error) {
 	}
 	return page{
 		template: cmp.Or(n.template, "noun.html"),
-		Title:    n.Name(item),
+		Title:    n.prefix + n.Name(item),
 		Crumbs:   n.crumbs(r),
 		Command:  r.command("show", n.Singular(), n.ref(item)),
 		Data:     data,
@@ -80,7 +84,7 @@ func (n nounPages[T]) buttonsFor(r *request, item T) []button {
 
 // deleteButton returns the button that deletes an item, if the caller may.
 func (n nounPages[T]) deleteButton(r *request, item T) []button {
-	if n.Remove == nil || !n.may(r, "delete-"+n.Singular(), item) {
+	if n.Remove == nil || n.fixed != nil && n.fixed(item) || !n.may(r, "delete-"+n.Singular(), item) {
 		return nil
 	}
 	return []button{{Label: cmp.Or(n.deleteVerb, "Delete") + "…", Path: r.Path(n.Plural, n.id(item), "delete"), Post: true, Class: "danger"}}

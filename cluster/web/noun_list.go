@@ -5,12 +5,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 )
 
 // nounList is the data of nouns.html.
 type nounList struct {
 	Word     string // plural, as in a sentence
+	Tabs     []link
 	Headings []heading
 	Rows     []nounRow
 	Pager    pager
@@ -42,7 +44,7 @@ func (n nounPages[T]) list(r *request) (page, error) {
 	}
 	columns := n.listColumns(r)
 	data := nounList{
-		Word:  n.word + "s",
+		Word:  n.plural(),
 		Rows:  n.rows(r, items, columns[1:], n.ambiguous(all)),
 		Pager: pager,
 		Empty: len(all) == 0,
@@ -54,6 +56,12 @@ func (n nounPages[T]) list(r *request) (page, error) {
 			key = "name" // which SortBy marks as the default
 		}
 		data.Headings = append(data.Headings, r.SortBy(key, label(column.Title)))
+	}
+	if r.text("sort") == "" && !slices.IsSortedFunc(items, nouns.ByName(n.Name)) { // the noun has an order of its own
+		data.Headings[0].Order, data.Headings[0].Address = "", r.With("sort", "name", "offset", "")
+	}
+	for _, tab := range n.tabs {
+		data.Tabs = append(data.Tabs, link{Title: capitalized(tab), Path: r.Path(tab), Current: tab == n.Plural})
 	}
 	data.Buttons = slices.ContainsFunc(data.Rows, func(row nounRow) bool { return len(row.Buttons) > 0 })
 	n.offerCreation(r, &data)
@@ -116,13 +124,16 @@ func (n nounPages[T]) rows(r *request, items []T, columns []terminal.Column[T], 
 		}
 		name := n.Name(item)
 		row := nounRow{ID: cmp.Or(id(item), name), Name: name, Reason: names.Replace(reason(item)), Cells: cells[i]}
+		if row.Reason == "" && n.progress != nil {
+			row.Reason = nouns.ProgressText(n.progress(item))
+		}
 		if n.derived { // its name is unique only within its tenant
 			row.ID = tenant(item) + "-" + name
 		}
 		switch owner := names[tenant(item)]; {
 		case r.Tenant.ID == "" && owner != "" && !n.clusterOnly:
-			row.Path = pathIn(owner, n.Plural, name)
-		case ambiguous[name] && (r.Tenant.ID == "" || tenant(item) != r.Tenant.ID):
+			row.Path = pathIn(owner, n.Plural, n.ref(item))
+		case n.byID, ambiguous[name] && (r.Tenant.ID == "" || tenant(item) != r.Tenant.ID):
 			row.Path = r.Path(n.Plural, row.ID)
 		default:
 			row.Path = r.Path(n.Plural, name)

@@ -131,7 +131,7 @@ func TestVolumeAndExternalIPForms(t *testing.T) {
 	u.Post("/t/blue/volumes/new/attach", "instance", "cache", "target", "/srv").Expect(t, 200, `<a href="/t/blue/instances/cache">cache</a>`)
 	u.Post("/t/blue/volumes/new/delete", "confirmed", "yes").Expect(t, 409, `id="problem"`, "Detach")
 	u.Post("/t/blue/volumes/new/detach").Expect(t, 200, "was detached")
-	u.Post("/t/blue/volumes/new/delete").Expect(t, 200, "can be brought back")
+	u.Post("/t/blue/volumes/new/delete").Expect(t, 200, "Delete volume new?")
 	made(u.Client.Volume(t.Context(), "new"))(t)
 	u.Post("/t/blue/volumes/new/delete", "confirmed", "yes").Expect(t, 200, "was deleted")
 

@@ -98,6 +98,7 @@ func overview(r *request) (page, error) {
 	if err := data.addInstances(r); err != nil {
 		return page{}, err
 	}
+	data.addRepositories(r)
 	if data.Usage, err = r.usageCharts(r.Client.History, data.limits, data.Summary.States[cluster.Active] > 0); err != nil {
 		return page{}, err
 	}

@@ -113,7 +113,7 @@ func confirmTeardown(r *request, t *project.Teardown) (result outcome, err error
 	for _, s := range t.Deleted {
 		doomed = append(doomed, t.Instances[s.Name]...)
 	}
-	if c.Lost, c.Kept, err = r.dataOfDeletion(doomed); err != nil {
+	if c.dataFate, err = r.dataOfDeletion(doomed); err != nil {
 		return outcome{}, err
 	}
 	for _, s := range t.Stopped {

@@ -52,7 +52,7 @@ func TestProjectDeletionKeepsImageVolumes(t *testing.T) {
 	question := u.Post(path).Expect(t, 200, "Delete 1 service and stop 1", "ciao compose -p shop down")
 	expectIn(t, question, "lost", "shop-db", "shop-app-1: the ephemeral volume")
 	expectIn(t, question, "kept", "shop-app", "shop-db is only stopped")
-	expectIn(t, u.Post("/t/blue/services/shop-db/delete"), "lost", "shop-app", "shop-db-1: its image&#39;s data directories")
+	expectIn(t, u.Post("/t/blue/services/shop-db/delete"), "undeletable", "shop-app", "shop-db-1: its image&#39;s data directories")
 
 	plain := put("plain", nil, api.CreateWorkload{Image: "simulated/volume:1"}) // a manifest's
 	holders := []api.Instance{made(u.Client.Instance(t.Context(), "shop-db-1"))(t), made(u.Client.Instance(t.Context(), "plain-1"))(t)}

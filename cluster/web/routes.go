@@ -47,12 +47,17 @@ var (
 		{"network", "Network", "list-cncis", true},
 		{"jobs", "Jobs", "list-jobs", true},
 		{"external-ips", "External IPs", "list-external-ips", true},
-		{"volumes", "Volumes", "list-volumes", true},
 		{"images", "Images", "list-images", true},
 		{"secrets", "Secrets", "list-secrets", false},
 		{"logins", "Registry logins", "list-logins", false},
 		{"ssh-keys", "SSH keys", "list-ssh-keys", false},
 		{"events", "Events", "list-events", true},
+	}
+	dataSections = []section{
+		{"volumes", "Volumes", "list-volumes", true},
+		{"snapshots", "Snapshots", "list-snapshots", true},
+		{"backups", "Backups", "list-backups", true},
+		{"deletions", "Deleted data", "list-deletions", true},
 	}
 	accessSections = []section{
 		{"quotas", "Quotas", "get-quota", false},

@@ -21,8 +21,7 @@ var servicePages = nounPages[api.Service]{
 	columns:  "name, state, ready, updated, revision, address, ports, age",
 	buttons:  serviceButtons,
 	loss: func(s api.Service) string {
-		return "Its instances will be deleted, with everything that they have written outside volumes. Volumes that are not ephemeral stay, and so do secrets. " +
-			"Root disks and `VOLUME` data can be brought back for a while, with `ciao undelete instance`."
+		return "Its instances will be deleted, with everything that they have written outside volumes. Volumes that are not ephemeral stay, and so do secrets."
 	},
 	members:  func(s api.Service) client.InstanceFilter { return client.InstanceFilter{Service: s.ID} },
 	omit:     []string{"ready", "updated", "rollout"},

@@ -156,7 +156,7 @@ func deleteTenant(r *request) (outcome, error) {
 	if !r.confirmed() {
 		return r.confirm(confirmation{
 			Title:   "Delete tenant " + r.Tenant.Name + "?",
-			Text:    "Its workloads, images, SSH keys, users, API keys and audit log are deleted with it. This cannot be undone.",
+			Text:    "Its workloads, images, SSH keys, users, API keys, audit log and deleted data are erased with it. This cannot be undone.",
 			Button:  "Delete tenant",
 			Cancel:  r.Path("settings"),
 			Command: r.command("delete", "tenant", r.Tenant.Name),

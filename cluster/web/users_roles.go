@@ -19,9 +19,11 @@ func rights() []right {
 		{"create-instances", "Create, start, stop and delete them"},
 		{"read-logs", "Read logs and environments"},
 		{"exec", "Use terminals and consoles"},
+		{"start-backup", "Take snapshots and backups, and restore them"},
+		{"create-repository", "Manage repositories, and delete backups"},
 		{"update-user", "Manage users and API keys"},
 		{"list-audit", "Read the audit log"},
-		{"create-tenant", "Manage nodes, tenants, quotas and backups"},
+		{"create-tenant", "Manage nodes, tenants, quotas and the cluster's backups"},
 	}, func(row [2]string) right {
 		least, _ := access.Least(row[0])
 		return right{row[1], mapped(cluster.Roles(), func(role cluster.Role) bool { return role.Includes(cluster.Role(least)) })}
@@ -44,6 +46,6 @@ var roleSummaries = map[cluster.Role]string{
 	"none":               "Sees nothing until an owner or an operator grants a role in a tenant.",
 	cluster.RoleViewer:   "Sees what runs, but no logs or environments. Changes nothing.",
 	cluster.RoleMember:   "Creates, changes and deletes resources, reads logs and opens terminals.",
-	cluster.RoleOwner:    "Also manages the tenant's users and API keys, and reads its audit log.",
+	cluster.RoleOwner:    "Also manages the tenant's users, API keys and repositories, and reads its audit log.",
 	cluster.RoleOperator: "Manages the whole cluster, and has every right in every tenant.",
 }

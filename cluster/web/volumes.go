@@ -17,20 +17,31 @@ var volumePages = nounPages[api.Volume]{
 	about:   "A volume keeps data when its instance is deleted, and can be attached to another one.",
 	example: []string{"create", "volume", "data", "--size", "10GiB"},
 	create:  "Create volume",
-	columns: "name, state, size, instance, target, age",
-	buttons: func(r *request, v api.Volume) []button {
-		switch {
-		case len(v.Mounts()) > 1: // it would be taken from all of them
-		case v.Instance != "":
-			return []button{{Label: "Detach", Path: r.Path("volumes", v.ID, "detach") + "?from=" + v.Instance, Post: true, operation: "detach-volume"}}
-		case v.State == cluster.VolumeAvailable:
-			return []button{{Label: "Attach", Path: r.Path("volumes", v.ID, "attach"), Class: "primary", operation: "attach-volume"}}
-		}
-		return nil
-	},
+	columns: "name, state, size, instance, target, backed up, age",
+	watch:   copyChanges,
+	buttons: volumeButtons,
 	loss: func(v api.Volume) string {
-		return "All data on this volume of " + mib(v.SizeMiB) + " is deleted. It can be brought back for a while, with `ciao undelete volume`."
+		if v.KeptFor == 0 {
+			return "This volume of " + mib(v.SizeMiB) + " is deleted with any data on it. This cannot be undone."
+		}
+		return "This volume of " + mib(v.SizeMiB) + " is deleted. You can undelete it from Deleted data " + forUpTo(v.KeptFor) + "."
 	},
+	template: "volume.html",
+	more:     func(r *request, v api.Volume) (any, error) { return r.copiesOf(subjectOfVolume(v)) },
+}
+
+func volumeButtons(r *request, v api.Volume) (buttons []button) {
+	switch {
+	case len(v.Mounts()) > 1: // it would be taken from all of them
+	case v.Instance != "":
+		buttons = []button{{Label: "Detach", Path: r.Path("volumes", v.ID, "detach") + "?from=" + v.Instance, Post: true, operation: "detach-volume"}}
+	case v.State == cluster.VolumeAvailable:
+		buttons = []button{{Label: "Attach", Path: r.Path("volumes", v.ID, "attach"), Class: "primary", operation: "attach-volume"}}
+	}
+	if r.PathValue("ref") == "" { // the list has no room for more
+		return buttons
+	}
+	return append(buttons, button{Label: "Grow or edit", Path: r.Path("volumes", v.ID, "edit"), operation: "configure-volume"})
 }
 
 func (s *Site) volumeRoutes() {
@@ -71,15 +82,24 @@ func newVolumeForm(r *request) (page, error) {
 func createVolume(r *request) (outcome, error) {
 	wanted := api.CreateVolume{Name: r.text("name"), Storage: cluster.Storage(r.text("storage"))}
 	wanted.Image, wanted.Volume = volumeSource(r)
-	if size := r.text("size"); size != "" {
-		bytes, err := terminal.Size(size, "")
-		if err != nil {
-			return outcome{}, cluster.Problems{{Path: "size", Problem: err.Error()}}
-		}
-		wanted.SizeMiB = (bytes-1)>>20 + 1
+	var err error
+	if wanted.SizeMiB, err = volumeSize(r); err != nil {
+		return outcome{}, err
 	}
 	volume, err := r.Client.CreateVolume(r.Context(), wanted)
 	return volumePages.done(r, volume, "was created"), err
+}
+
+// volumeSize returns the field size in MiB, or zero if it is empty.
+func volumeSize(r *request) (int64, error) {
+	if r.text("size") == "" {
+		return 0, nil
+	}
+	bytes, err := terminal.Size(r.text("size"), "")
+	if err != nil {
+		return 0, cluster.Problems{{Path: "size", Problem: err.Error()}}
+	}
+	return (bytes-1)>>20 + 1, nil
 }
 
 func attachVolumeForm(r *request) (page, error) {

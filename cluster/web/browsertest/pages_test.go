@@ -16,7 +16,7 @@ import (
 // first who reaches it. Without, it opens each for everybody, and saves screenshots.
 func TestEveryPage(t *testing.T) {
 	t.Parallel()
-	full, empty := webtest.New(t).Fill(), webtest.New(t)
+	full, empty := webtest.New(t).Fill().FillData(), webtest.New(t)
 	seen := map[string]bool{}
 	for _, visitor := range []struct {
 		name string

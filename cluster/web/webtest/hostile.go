@@ -84,5 +84,6 @@ func (c *Cluster) FillHostile() *Cluster {
 	instances, err := as.Instances(ctx, client.InstanceFilter{})
 	c.must(nil, err)
 	c.must(as.Wait(ctx, instances, func(i api.Instance, _ bool) (bool, error) { return i.State.Settled() || i.Service != "", nil }, nil))
+	c.hostileData(as)
 	return c
 }
