@@ -16,6 +16,7 @@ import (
 
 	"github.com/ciaocloud/ciao/bat/outside"
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/data/sandbox"
 	"github.com/ciaocloud/ciao/cluster/driver/container"
 	"github.com/ciaocloud/ciao/cluster/driver/container/netplugin"
 	"github.com/ciaocloud/ciao/cluster/install"
@@ -107,9 +108,9 @@ func (s *Setup) removeContainers(ctx context.Context) error {
 
 // removeProcesses removes what nodes have of instances that are processes.
 func (s *Setup) removeProcesses(ctx context.Context) error {
-	return s.eachNode(func(id string, n node) error {
+	return errors.Join(sandbox.Release(ctx, sandbox.ControllerMark(ClusterName)), s.eachNode(func(id string, n node) error {
 		return s.remains(id, n).Instances(ctx)
-	})
+	}))
 }
 
 // remains are what a node's launcher has made.

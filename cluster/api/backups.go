@@ -59,12 +59,15 @@ type RepositorySettings struct {
 	Schedule    *string            `json:"schedule,omitempty" doc:"as for jobs; empty backs up only on request"`
 	TimeZone    *string            `json:"time_zone,omitempty" doc:"of the schedule, and of the periods of keep; UTC if empty"`
 	Keep        *cluster.Retention `json:"keep,omitempty" doc:"empty keeps all backups"`
+
+	Proof string `json:"proof,omitempty" maxLength:"64" doc:"with secrets of the cluster's repository: shows that the caller has the CA key; the ciao command computes it"`
 }
 
 // CreateRepository initializes a repository, or attaches an existing one read-only.
 type CreateRepository struct {
 	Name    string `json:"name" minLength:"1" maxLength:"63"`
 	Address string `json:"address" doc:"s3:https://HOST/BUCKET[/PATH]; operators may also name a directory that all nodes mount"`
+	Cluster bool   `json:"cluster,omitempty" doc:"back up the whole cluster; needs an operator and a proof"`
 	RepositorySettings
 }
 

@@ -3,6 +3,7 @@ package apiserver
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
 	"time"
@@ -34,7 +35,7 @@ func (s *Server) registerBackups(to audiences) {
 	const tag = "repositories"
 	backups := controller.Of(s.config.Controller, state.Backups)
 	serveReads(s, to, controller.Of(s.config.Controller, state.Repositories), repositoryOf)
-	handleThing(s, to.oneTenant, operation("create-repository", http.MethodPost, "/repositories", "Initialize a repository, or attach an existing one read-only", tag),
+	handleThing(s, to.tenants, operation("create-repository", http.MethodPost, "/repositories", "Initialize a repository, or attach an existing one read-only", tag),
 		s.createRepository, repositoryOf)
 	handleThing(s, to.tenants, operation("update-repository", http.MethodPatch, "/repositories/{ref}", "Change a repository, or take it over", tag),
 		s.updateRepository, repositoryOf)
@@ -55,6 +56,12 @@ func (s *Server) registerBackups(to audiences) {
 }
 
 func (s *Server) createRepository(ctx context.Context, in *creation[api.CreateRepository]) (cluster.Repository, error) {
+	if in.Body.Cluster {
+		return s.createClusterRepository(ctx, in.Body)
+	}
+	if scopeOf(ctx) == controller.Operator {
+		return cluster.Repository{}, fmt.Errorf("%w: an operator must say for which tenant, with --tenant, or back up all of them with --cluster", cluster.ErrInvalid)
+	}
 	wanted := cluster.Repository{Tenant: scopeOf(ctx), Name: in.Body.Name, Address: in.Body.Address, Trusted: callerOf(ctx).Operator}
 	return s.config.Backups.Create(ctx, wanted, settingsOf(in.Body.RepositorySettings))
 }
@@ -62,16 +69,28 @@ func (s *Server) createRepository(ctx context.Context, in *creation[api.CreateRe
 func (s *Server) updateRepository(ctx context.Context, in *updateRepository) (cluster.Repository, error) {
 	callOf(ctx).noteFlag("--keep", in.Body.Keep != nil)
 	callOf(ctx).noteFlag("--take-over", in.Body.TakeOver)
+	if r, whole := s.clusterRepository(ctx, in.Ref); whole {
+		return s.updateClusterRepository(ctx, r, in)
+	}
 	return s.config.Backups.Update(ctx, scopeOf(ctx), in.Ref, settingsOf(in.Body.RepositorySettings), in.Body.TakeOver, repositoryMatches(in.Matching))
 }
 
 func (s *Server) deleteRepository(ctx context.Context, in *changeOfTenant) error {
+	if r, whole := s.clusterRepository(ctx, in.Ref); whole {
+		if err := repositoryMatches(in.Matching)(r); err != nil {
+			return err
+		}
+		return s.config.ClusterBackups.Delete(ctx, r)
+	}
 	return s.config.Backups.Delete(ctx, scopeOf(ctx), in.Ref, repositoryMatches(in.Matching))
 }
 
 func (s *Server) startBackup(ctx context.Context, in *startBackup) (cluster.Repository, error) {
 	only := cmp.Or(in.Body, &api.StartBackup{})
 	return s.changeRepository(ctx, in.Ref, in.Matching, func(tx store.Tx, r *cluster.Repository) error {
+		if r.Tenant == controller.Operator && len(only.Instances)+len(only.Volumes) > 0 {
+			return fmt.Errorf("%w: repository %s backs up the whole cluster; omit --instance and --volume", cluster.ErrInvalid, r.Name)
+		}
 		ids, err := s.config.Backups.Select(r.Tenant, only.Instances, only.Volumes)
 		if err != nil {
 			return err
@@ -80,10 +99,10 @@ func (s *Server) startBackup(ctx context.Context, in *startBackup) (cluster.Repo
 	})
 }
 
-// changeRepository runs a use case on a repository that its tenant manages.
+// changeRepository runs a use case on a repository that its tenant manages, or on the cluster's.
 func (s *Server) changeRepository(ctx context.Context, ref string, m Matching, change func(store.Tx, *cluster.Repository) error) (cluster.Repository, error) {
 	return controller.Of(s.config.Controller, state.Repositories).Change(ctx, scopeOf(ctx), ref, m.match(), func(tx store.Tx, r *cluster.Repository) error {
-		if err := backup.CheckOwn(*r); err != nil {
+		if err := backup.CheckOwn(*r); err != nil && r.Tenant != controller.Operator {
 			return err
 		}
 		return change(tx, r)

@@ -32,6 +32,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller"
 	"github.com/ciaocloud/ciao/cluster/controller/audit"
 	"github.com/ciaocloud/ciao/cluster/controller/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/clusterbackup"
 	"github.com/ciaocloud/ciao/cluster/controller/secret"
 	"github.com/ciaocloud/ciao/cluster/controller/user"
 	"github.com/ciaocloud/ciao/cluster/stream"
@@ -53,7 +54,9 @@ type Config struct {
 	Users      *user.Directory
 	Secrets    *secret.Vault
 	Backups    *backup.Manager
-	Audit      *audit.Log // the server runs it
+	// nil if the controller cannot back up its cluster
+	ClusterBackups *clusterbackup.Manager
+	Audit          *audit.Log // the server runs it
 	// called for each handshake, so that the certificate can be renewed
 	Certificate func() (tls.Certificate, error)
 	ClientCAs   *x509.CertPool // the roots of client certificates

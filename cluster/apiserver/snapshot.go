@@ -18,7 +18,7 @@ const backupType = "application/x-ndjson"
 func (s *Server) registerStore(to audiences) {
 	handleEmpty(s, to.operators, operation("settle-store", http.MethodPost, "/store/settle",
 		"Let nodes delete instances and volumes that the restored store does not know (operator)", "store"),
-		func(ctx context.Context, _ *struct{}) error { return s.config.Controller.SettleStore(ctx) })
+		s.settleStore)
 
 	op := operation("get-snapshot", http.MethodGet, "/store/snapshot", "Back up the store (operator)", "store")
 	op.Description = "A backup holds the state of all tenants. Its last line is a checksum; a response without it is incomplete."

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/cli/host"
 	"github.com/ciaocloud/ciao/cluster/client"
 	"github.com/ciaocloud/ciao/cluster/config"
 	"github.com/ciaocloud/ciao/cluster/nouns"
@@ -33,6 +34,8 @@ func repositoryFlags(password string, more ...cli.Flag) []cli.Flag {
 		&cli.StringFlag{Name: "schedule", Usage: "back up at these `TIMES`: five cron fields, or @daily, @hourly, …"},
 		&cli.StringFlag{Name: "time-zone", Usage: "`ZONE` of the schedule and of --keep; UTC by default"},
 		&cli.StringFlag{Name: "keep", Usage: "`RULES` such as last=3,daily=7,weekly=4,monthly=12; all by default"},
+		&cli.BoolFlag{Name: "cluster", Usage: "the repository of the whole cluster (root on the controller's machine)"},
+		host.ConfigFlag(new(string)),
 	}, more...)
 }
 
@@ -73,23 +76,43 @@ func readFlag[T any](run *cli.Context, name string, into **T, read func(string) 
 	}
 }
 
+// prove returns the proof that --cluster needs for a request; empty without that flag.
+func (s *session) prove(run *cli.Context, request any) (string, error) {
+	if !run.Bool("cluster") {
+		return "", nil
+	}
+	local, err := s.host.OpenLocalStore(run, run.String("config"))
+	if err != nil {
+		return "", err
+	}
+	return local.Prove(request)
+}
+
 func (s *session) createRepository() *cli.Command {
 	return s.output.For(&cli.Command{
 		Name:      "repository",
 		ArgsUsage: "NAME ADDRESS",
 		Usage:     "Create a repository for backups, or attach an existing one",
 		UsageText: `  ciao create repository offsite s3:https://s3.example.com/shop --credentials s3.env \
-      --password-file offsite.key --schedule '0 3 * * *' --keep daily=7,weekly=4`,
+      --password-file offsite.key --schedule '0 3 * * *' --keep daily=7,weekly=4
+  sudo ciao create repository vault /mnt/backup --cluster --password-file vault.key`,
 		Description: `An existing repository is read-only until it is taken over. With --admin and --tenant, ADDRESS
-may be a private host, or a directory that all nodes mount.`,
+may be a private host, or a directory that all nodes mount. So it may with --cluster, which backs
+up everything each night, and keeps last=3,daily=7,weekly=4,monthly=3 by default.`,
 		Flags: repositoryFlags("`FILE` with the password; generated if it does not exist"),
 		Action: func(run *cli.Context) error {
 			if !run.IsSet("password-file") {
 				return terminal.Usage("--password-file is missing; name a new file, and a password is generated into it")
 			}
-			return shown(s, user, repositories.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (r api.Repository, err error) {
-				request := api.CreateRepository{Name: args[0], Address: args[1]}
+			return shown(s, run.Bool("cluster"), repositories.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, streams terminal.Streams) (r api.Repository, err error) {
+				request := api.CreateRepository{Name: args[0], Address: args[1], Cluster: run.Bool("cluster")}
+				if _, err = s.prove(run, nil); err != nil { // before a password is generated
+					return r, err
+				}
 				if request.RepositorySettings, err = repositorySettings(run, true); err != nil {
+					return r, err
+				}
+				if request.Proof, err = s.prove(run, request); err != nil {
 					return r, err
 				}
 				if r, err = c.CreateRepository(ctx, request); err != nil || !r.ReadOnly {
@@ -115,12 +138,15 @@ func (s *session) updateRepository() *cli.Command {
 			&cli.BoolFlag{Name: "take-over", Usage: "write to an attached repository, and apply --keep to its backups"}),
 		BashComplete: s.complete(repositories),
 		Action: func(run *cli.Context) error {
-			return shown(s, user, repositories.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (r api.Repository, err error) {
+			return shown(s, run.Bool("cluster"), repositories.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (r api.Repository, err error) {
 				request := api.UpdateRepository{TakeOver: run.Bool("take-over")}
 				if request.RepositorySettings, err = repositorySettings(run, false); err != nil {
 					return r, err
 				} else if request == (api.UpdateRepository{}) {
 					return r, terminal.Usage("nothing to change; give --schedule, --keep, --credentials or --take-over")
+				}
+				if request.Proof, err = s.prove(run, request); err != nil {
+					return r, err
 				}
 				r, err = c.UpdateRepository(ctx, args[0], request)
 				return r, repositories.hint(ctx, c, args[0], err)

@@ -80,6 +80,9 @@ func (c *Client) ChooseRepositories(ctx context.Context, ref string, writable bo
 	if chosen = slices.DeleteFunc(chosen, func(r api.Repository) bool { return r.Managed }); err == nil && len(chosen) == 0 {
 		err = failed(cluster.ErrConflict, "there is no repository to back up to; create one with `ciao create repository`, or back up the store with `ciao store backup`")
 	}
+	if slices.ContainsFunc(chosen, func(r api.Repository) bool { return r.Tenant == "" }) { // it covers all tenants
+		chosen = slices.DeleteFunc(chosen, func(r api.Repository) bool { return r.Tenant != "" })
+	}
 	if writable && slices.ContainsFunc(chosen, func(r api.Repository) bool { return !r.ReadOnly }) {
 		chosen = slices.DeleteFunc(chosen, func(r api.Repository) bool { return r.ReadOnly })
 	}

@@ -56,7 +56,7 @@ func runController(ctx context.Context, e Environment) error {
 		return err
 	}
 	both.Controller.Attach(link)
-	server, err := e.apiServer(both.Controller, db, authority, logger)
+	server, err := e.apiServer(both, db, authority, logger)
 	if err != nil {
 		return err
 	}
@@ -132,6 +132,7 @@ func (e Environment) halves(db *store.DB, authority *certs.Authority, logger *sl
 			return both, err
 		}
 		both.env.Unseal = secrets.OpenRepository
+		both.archives = e.clusterBackups(db, authority, secrets, blobs, nodes.Task)
 	}
 	return both, nil
 }
@@ -147,8 +148,8 @@ func (e Environment) controllerLink(handler ssntp.Handler, logger *slog.Logger) 
 	return link, cluster.Wrap(err, "make the controller's link")
 }
 
-func (e Environment) apiServer(service *controller.Controller, db *store.DB, authority *certs.Authority, logger *slog.Logger) (*apiserver.Server, error) {
-	pki := e.Config.PKI
+func (e Environment) apiServer(both halves, db *store.DB, authority *certs.Authority, logger *slog.Logger) (*apiserver.Server, error) {
+	service, pki := both.Controller, e.Config.PKI
 	clients, err := certs.LoadPool(pki.CAFile())
 	if err != nil {
 		return nil, err
@@ -170,11 +171,12 @@ func (e Environment) apiServer(service *controller.Controller, db *store.DB, aut
 		return nil, err
 	}
 	return apiserver.New(apiserver.Config{
-		Secrets:    secrets,
-		Backups:    &backup.Manager{Store: db, Vault: secrets, Tasks: controller.NodeRequests{Controller: service}.Task},
-		Users:      users,
-		Audit:      audit.New(db, logger),
-		Controller: service, Certificate: certificate(source), ClientCAs: clients, Admit: revoked.Check, Version: e.Version, Logger: logger, Full: db.Full, StoreSize: db.Size, Settings: e.shared(),
+		Secrets:        secrets,
+		Backups:        &backup.Manager{Store: db, Vault: secrets, Tasks: controller.NodeRequests{Controller: service}.Task},
+		ClusterBackups: both.archives,
+		Users:          users,
+		Audit:          audit.New(db, logger),
+		Controller:     service, Certificate: certificate(source), ClientCAs: clients, Admit: revoked.Check, Version: e.Version, Logger: logger, Full: db.Full, StoreSize: db.Size, Settings: e.shared(),
 		Snapshot: func(ctx context.Context) (func(io.Writer) error, error) {
 			return storebackup.Begin(ctx, e.Config.Name, db)
 		},

@@ -5,11 +5,13 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/clusterbackup"
 	"github.com/ciaocloud/ciao/cluster/controller/deletion"
 	"github.com/ciaocloud/ciao/cluster/controller/election"
 	"github.com/ciaocloud/ciao/cluster/controller/failover"
@@ -44,11 +46,11 @@ var loops = []loop.Func{
 // housekeeping are the loops that also run while a restored cluster waits for `ciao store settle`.
 var housekeeping = []loop.Func{storeguard.Run, user.Run}
 
-// RunLoops runs all control loops until ctx ends or one of them fails.
-func RunLoops(ctx context.Context, env loop.Env) error {
+// RunLoops runs all control loops, and more, until ctx ends or one of them fails.
+func RunLoops(ctx context.Context, env loop.Env, more ...loop.Func) error {
 	env.Overcommit = cmp.Or(env.Overcommit, cluster.DefaultOvercommit())
 	var parts []part
-	for _, run := range loops {
+	for _, run := range slices.Concat(loops, more) {
 		parts = append(parts, func(ctx context.Context) error { return loop.OnceSettled(ctx, env, run) })
 	}
 	for _, run := range housekeeping {
@@ -60,9 +62,10 @@ func RunLoops(ctx context.Context, env loop.Env) error {
 // leadership runs the loops and a reconciler while this controller leads, and passes the reconciler
 // what the link brings. Each term starts them anew, because what they remember is out of date.
 type leadership struct {
-	env     loop.Env
-	config  reconciler.Config
-	present atomic.Pointer[reconciler.Reconciler] // nil while the controller stands by
+	env      loop.Env
+	config   reconciler.Config
+	archives *clusterbackup.Manager                // nil if nodes cannot reach this controller
+	present  atomic.Pointer[reconciler.Reconciler] // nil while the controller stands by
 
 	mu  sync.Mutex      // orders the beginning of a term and changes of the link
 	hub *ssntp.Identity // nil while the link is down
@@ -114,9 +117,13 @@ func (l *leadership) run(ctx context.Context, config reconciler.Config, link rec
 	defer l.present.Store(nil)
 	env := l.env
 	env.Store = config.Store
+	var more []loop.Func
+	if l.archives != nil {
+		more = append(more, l.archives.Run)
+	}
 	return together(ctx,
 		func(ctx context.Context) error { return r.Run(ctx, link) },
-		func(ctx context.Context) error { return RunLoops(ctx, env) })
+		func(ctx context.Context) error { return RunLoops(ctx, env, more...) })
 }
 
 // Connected implements ssntp.Handler.

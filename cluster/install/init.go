@@ -42,6 +42,8 @@ type First struct {
 	MTU         int                   // between the machines; defaults to that of this machine's link
 	WebURL      string                // where this machine serves the web UI
 	Tell        func(sentence string) // reports the defaults that were chosen; may be nil
+	// Restore, if not nil, makes the cluster that of a backup. Tell gets its report.
+	Restore Archive
 
 	keys map[string]any // of the cluster file; they override the rest
 }
@@ -61,6 +63,20 @@ func (m Machine) Init(ctx context.Context, first First) (address string, token a
 		return "", token, err
 	}
 	defer unlock()
+	var report []string
+	if first.Restore != nil {
+		report, err = m.restore(ctx, first)
+	} else {
+		err = m.checkNotRestoring()
+	}
+	if err != nil {
+		return "", token, err
+	}
+	if first.Tell != nil {
+		for _, line := range report {
+			first.Tell(line)
+		}
+	}
 	settings, _, err := m.found(ctx, first)
 	if err != nil {
 		return "", token, err

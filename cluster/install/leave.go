@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/cluster/data/sandbox"
 	"github.com/ciaocloud/ciao/cluster/data/worker"
 	"github.com/ciaocloud/ciao/cluster/install/supervise"
 	"github.com/ciaocloud/ciao/cluster/storage/trash"
@@ -158,6 +159,11 @@ func (m Machine) dismantle(ctx context.Context, settings config.Cluster, tell, f
 
 // removeRemains removes what the launcher has made outside its directory.
 func (m Machine) removeRemains(ctx context.Context, settings config.Cluster) error {
+	if exists(m.pki().CAKeyFile()) {
+		if err := sandbox.Release(ctx, sandbox.ControllerMark(settings.Name)); err != nil {
+			return err
+		}
+	}
 	id, err := m.member().ID()
 	if err != nil || id == "" {
 		return err
@@ -174,7 +180,7 @@ func (m Machine) removeRemains(ctx context.Context, settings config.Cluster) err
 // removeFiles removes the cluster file first: where that is missing, only files are left.
 func (m Machine) removeFiles() error {
 	problems := []error{os.RemoveAll(m.ClusterFile())}
-	for _, name := range []string{"scheduler", "controller", "launcher", "edge", "daemons", leaving, "lock"} {
+	for _, name := range []string{"scheduler", "controller", "launcher", "edge", "daemons", restoreCaches, restoreRecord, leaving, "lock"} {
 		problems = append(problems, os.RemoveAll(m.state(name)))
 	}
 	problems = append(problems, os.RemoveAll(m.AdminFile()), os.RemoveAll(m.pki().Directory))

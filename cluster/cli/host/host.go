@@ -70,6 +70,7 @@ type BackupWriter = func(io.Writer) error
 // implements it.
 type LocalStore interface {
 	StoreName() string
+	Prove(request any) (string, error)
 	AddAuthority(BackupWriter) BackupWriter
 	BackupStore(ctx context.Context, name string, wrap func(BackupWriter) BackupWriter) (backup.Summary, error)
 	CheckStore(ctx context.Context) (backup.Summary, error)

@@ -84,7 +84,7 @@ func (m *Manager) Create(ctx context.Context, r cluster.Repository, settings Set
 		return r, err
 	}
 	m.Vault.SealRepository(&r, access)
-	add := func(tx store.Tx) error { return cmp.Or(checkSettled(tx), state.Repositories.Add(tx, r)) }
+	add := func(tx store.Tx) error { return cmp.Or(CheckSettled(tx), state.Repositories.Add(tx, r)) }
 	// Refuse before anything is written to the address.
 	errTrial := errors.New("trial")
 	if err := m.update(ctx, func(tx store.Tx) error { return cmp.Or(add(tx), checkNesting(tx, r), errTrial) }); !errors.Is(err, errTrial) {
@@ -130,7 +130,7 @@ func (m *Manager) Update(ctx context.Context, scope, ref string, settings Settin
 		what := event(r, cluster.Info, "RepositoryUpdated", "was updated.")
 		if takeOver && r.ReadOnly {
 			TakeOver(&r)
-			if err := cmp.Or(checkSettled(tx), ClaimAddress(tx, r)); err != nil {
+			if err := cmp.Or(CheckSettled(tx), ClaimAddress(tx, r)); err != nil {
 				return err
 			}
 			what = event(r, cluster.Info, "RepositoryTakenOver", "was taken over.")
@@ -236,7 +236,8 @@ func CheckOwn(r cluster.Repository) error {
 	return nil
 }
 
-func checkSettled(r store.Reader) error {
+// CheckSettled refuses to work on repositories while the store is a restored one.
+func CheckSettled(r store.Reader) error {
 	if state.Restored(r) {
 		return state.Conflictf("the store was restored, so repositories are left alone until an operator runs `ciao store settle`")
 	}

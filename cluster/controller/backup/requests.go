@@ -25,7 +25,7 @@ func Request(tx store.Tx, r *cluster.Repository, only []string) error {
 		return state.Conflictf("run %d of repository %s is unfinished; `ciao show repository %[2]s` shows its progress", r.Run.Number, r.Name)
 	}
 	request(r, only, time.Now().UTC())
-	return cmp.Or(checkSettled(tx), state.Repositories.Put(tx, *r))
+	return cmp.Or(CheckSettled(tx), state.Repositories.Put(tx, *r))
 }
 
 func request(r *cluster.Repository, only []string, now time.Time) {
@@ -39,7 +39,7 @@ func readOnly(r cluster.Repository) error {
 // Verify asks to read and check all data of a repository.
 func Verify(tx store.Tx, r *cluster.Repository) error {
 	r.Verifying = true
-	return cmp.Or(checkSettled(tx), state.Repositories.Put(tx, *r))
+	return cmp.Or(CheckSettled(tx), state.Repositories.Put(tx, *r))
 }
 
 // Delete begins to remove a backup from its repository. An unfinished one is cancelled, and stays
@@ -49,7 +49,7 @@ func Delete(tx store.Tx, b *cluster.Backup) error {
 	if err != nil {
 		return state.NoSuch("backup", b.Name)
 	}
-	if err := cmp.Or(CheckOwn(r), checkSettled(tx), checkUnused(tx, *b)); err != nil {
+	if err := cmp.Or(CheckOwn(r), CheckSettled(tx), checkUnused(tx, *b)); err != nil {
 		return err
 	}
 	switch {

@@ -10,7 +10,7 @@ import (
 // and hold no data there. One that was detached may have been written by another instance, and so
 // may a shared one until the node carries the command out.
 func newDelete(view store.Reader, node, instance string, generation uint64, keep retention) payload.Delete {
-	command := payload.Delete{Instance: instance, Generation: generation, Listed: true, Disposal: keep.ofInstance(view, instance)}
+	command := payload.Delete{Instance: instance, Generation: generation, Listed: true, Disposal: keep.ofInstance(view, node, instance)}
 	for v := range state.Volumes.By(view, state.ByInstance, instance) {
 		if elsewhere := !v.Shared() && v.Node != "" && node != "" && v.Node != node; !v.Place.Shared && (!v.Made && v.Restoring == "" || elsewhere) {
 			command.Unused = append(command.Unused, v.ID)

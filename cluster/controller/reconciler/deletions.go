@@ -26,9 +26,20 @@ func (keep retention) disposal(kept bool) payload.Disposal {
 	return payload.Disposal{Keep: time.Duration(keep)}
 }
 
-// ofInstance is the disposal of an instance's own data, also if the store does not know it.
-func (keep retention) ofInstance(view store.Reader, id string) payload.Disposal {
+// unasked returns the retention of data that a lost node brings back. Nobody has asked to delete
+// it, and it may be newer than what has replaced it.
+func (keep retention) unasked(is bool) retention {
+	if is {
+		return max(keep, retention(cluster.DefaultKeepDeleted))
+	}
+	return keep
+}
+
+// ofInstance is the disposal of an instance's own data on a node, also if the store does not know
+// it.
+func (keep retention) ofInstance(view store.Reader, node, id string) payload.Disposal {
 	i, err := state.Instances.Get(view, id)
+	keep = keep.unasked(err == nil && i.Node != node)
 	return keep.disposal(err != nil || state.KeepsOwnData(i, time.Duration(keep)))
 }
 
@@ -45,9 +56,11 @@ func deletionID(v cluster.Volume, node string) string {
 // strayOrder deletes a volume that a node should not have. If it was deleted while the node was
 // away, its deletion is recorded already.
 func (keep retention) strayOrder(view store.Reader, node, id string) payload.VolumeOrder {
+	v, _ := state.Volumes.Get(view, id)
+	keep = keep.unasked(superseded(v, node))
 	order := payload.VolumeOrder{Volume: payload.Volume{ID: id}, Delete: true, Stray: true, Deletion: uuid.NewString(), Disposal: keep.disposal(true)}
 	for d := range state.Deletions.By(view, state.ByOriginal, id) {
-		if d.Node == node && d.Subject.Instance == nil {
+		if d.Node == node && d.Subject.Instance == nil && !superseded(v, node) {
 			order.Deletion, order.Disposal = d.ID, keep.disposal(!d.Purging)
 		}
 	}
@@ -89,7 +102,7 @@ func (keep retention) recordStray(tx store.Tx, node string, report payload.Volum
 		}
 	}
 	v.Storage = cluster.StorageLocal
-	return keep.recordVolume(tx, report.Kept, v, node)
+	return keep.unasked(superseded(v, node)).recordVolume(tx, report.Kept, v, node)
 }
 
 // maxParts bounds the parts that a node may report of one instance.
@@ -103,6 +116,7 @@ func (keep retention) recordInstance(tx store.Tx, node string, report payload.In
 		return nil
 	}
 	i, err := state.Instances.Get(tx, report.Instance)
+	keep = keep.unasked(err == nil && i.Node != node)
 	if err != nil {
 		if kept.Spec == nil || kept.Spec.Validate() != nil || !cluster.ValidName(kept.Name) || !cluster.ValidID(report.Instance) {
 			return nil

@@ -26,9 +26,12 @@ func TestWhatNodesAreToldToKeep(t *testing.T) {
 	})
 	require.NoError(t, err)
 	for id, want := range map[string]retention{"plain": day, "unknown": day, "purged": 0, "of-job": 0} {
-		if got := day.ofInstance(db.Latest(), id).Period(); got != time.Duration(want) || !retention(0).ofInstance(db.Latest(), id).Purge {
+		if got := day.ofInstance(db.Latest(), "", id).Period(); got != time.Duration(want) || !retention(0).ofInstance(db.Latest(), "", id).Purge {
 			t.Errorf("%s is kept for %s", id, got)
 		}
+	}
+	if got := retention(0).ofInstance(db.Latest(), "lost", "plain").Period(); got != cluster.DefaultKeepDeleted {
+		t.Errorf("the copy that a lost node brings back is kept for %s", got)
 	}
 	if day.keeps(cluster.Volume{Ephemeral: true}) || day.keeps(cluster.Volume{Purge: true}) || !day.keeps(cluster.Volume{}) {
 		t.Error("the wrong volumes are kept")

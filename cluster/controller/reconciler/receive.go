@@ -196,7 +196,7 @@ func (r *Reconciler) report(node string, report payload.InstanceReport, came tim
 			}
 		}
 		now, known := time.Now().UTC(), before
-		if i := before; i.Node != node && state.Restored(tx) {
+		if i := before; i.Node != node && state.Restored(tx) && !awaitsRestore(tx, i) {
 			switch r.believe(i, node, report, now) {
 			case believed:
 				known = adopt(i, node, now)

@@ -113,6 +113,13 @@ func (r *Reconciler) believe(i cluster.Instance, node string, report payload.Ins
 	return undecided
 }
 
+// awaitsRestore reports whether an instance is to get other data, which must not replace what a
+// node has found of it.
+func awaitsRestore(r store.Reader, i cluster.Instance) bool {
+	_, waits := state.RestoreOf(r, i)
+	return waits
+}
+
 // spoke notes that a node has reported all that it has. Instances that are recorded there and
 // missing may be elsewhere, so nodes that claimed some are asked again.
 func (r *Reconciler) spoke(node string, reports map[string]payload.InstanceReport) {

@@ -22,23 +22,26 @@ const maxStrays = store.MaxOperations / 2
 // inspectVolumes tells a node to delete volumes that have no row. A row exists before any node
 // hears of the volume, and until its node has deleted it. So a volume without one was given up
 // while its node was away. A restored store is the exception: it does not know volumes younger than
-// its backup, which nodes keep until the store is settled.
+// its backup, which nodes keep until the store is settled. Superseded copies are strays, too.
 func (r *Reconciler) inspectVolumes(node string, ids []string) {
 	var unknown []string
+	var rowless bool
 	for _, id := range ids {
 		switch v, err := state.Volumes.Get(r.store.Latest(), id); {
 		case err == nil && v.State == cluster.VolumeLost && v.Node == node:
 			r.recoverVolume(id)
-		case err != nil && cluster.ValidID(id) && len(unknown) < maxStrays:
-			unknown = append(unknown, id)
+		case isStray(r.store.Latest(), node, id) && len(unknown) < maxStrays:
+			unknown, rowless = append(unknown, id), rowless || err != nil
 		}
 	}
 	if unknown == nil {
 		return
 	}
 	r.edits = append(r.edits, edit{cost: len(unknown) + 4, apply: func(tx store.Tx) (func(), error) {
-		if err := distrustStore(tx, node); err != nil {
-			return nil, err
+		if rowless {
+			if err := distrustStore(tx, node); err != nil {
+				return nil, err
+			}
 		}
 		if state.Restored(tx) {
 			return r.leaveStrays(tx, node, unknown)
@@ -47,9 +50,24 @@ func (r *Reconciler) inspectVolumes(node string, ids []string) {
 			// the batch may still create the rows of volumes that a node has from before a restore
 			return nil, nil
 		}
-		strays := slices.DeleteFunc(slices.Clone(unknown), func(id string) bool { return state.Volumes.Has(tx, id) })
+		strays := slices.DeleteFunc(slices.Clone(unknown), func(id string) bool { return !isStray(tx, node, id) })
 		return func() { r.deleteStrays(node, strays) }, r.tellStrays(tx, node, strays)
 	}})
+}
+
+// isStray reports whether a node should not have a volume: it has no row, or it was restored
+// elsewhere while the node was lost. That copy may be the newer one, so only a node with a trash
+// gives it up.
+func isStray(r store.Reader, node, id string) bool {
+	v, err := state.Volumes.Get(r, id)
+	if err != nil {
+		return cluster.ValidID(id)
+	}
+	return superseded(v, node) && state.NodeHas(r, node, cluster.FeatureUndelete)
+}
+
+func superseded(v cluster.Volume, node string) bool {
+	return v.Made && !v.Shared() && !v.Ephemeral && v.Node != node
 }
 
 // leaveStrays records once that a node keeps volumes that a restored store does not know.

@@ -1,11 +1,11 @@
-// Package recovery takes instances and volumes from nodes that are lost, and has their data restored
-// from backups on request. It only changes rows: the reconciler places the instances, and the
-// restore loop fetches the data. Start reading at [Abandon]; [Relocate] applies it to every node of
-// a cluster.
+// Package recovery takes instances and volumes from nodes that are lost, and has their data
+// restored from backups on request. It only changes rows: the reconciler places the instances, and
+// the restore loop fetches the data. Start reading at [Abandon]; [Relocate] applies it to every
+// node of a cluster.
 //
-// With a restore, no instance starts without data that it had. Either the data gets a Restore in the
-// transaction that frees the instance, or the instance stays stopped or failed, and the [Report]
-// names the data.
+// With a restore, no instance starts without data that it had. Either the data gets a Restore in
+// the transaction that frees the instance, or the instance stays stopped or failed, and the
+// [Report] names the data.
 package recovery
 
 import (
@@ -32,8 +32,8 @@ type Report struct {
 }
 
 // Abandon takes all instances and volumes from a missing node, some at a time. With restore, their
-// data is rolled back to the latest backups. That also works after an Abandon without it, except for
-// instances that have started elsewhere since.
+// data is rolled back to the latest backups. That also works after an Abandon without it, except
+// for instances that have started elsewhere since.
 //
 // It stops if the node comes back. By then the node has reported what it has, and nobody would tell
 // it to delete what is taken from it later.
@@ -48,9 +48,8 @@ type loss struct {
 	db      store.Store
 	node    string // id; empty for disks that Ceph has lost
 	restore bool
-	// the cluster's own backups are used even if a tenant has a later one
-	preferManaged bool
-	report        Report
+	parent  string // see LatestBackup
+	report  Report
 }
 
 func (l *loss) abandon(ctx context.Context) error {

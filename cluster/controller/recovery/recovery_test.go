@@ -234,16 +234,17 @@ func TestRelocate(t *testing.T) {
 		return errors.Join(
 			state.Nodes.Put(tx, cluster.Node{ID: w.node, Hostname: "old", State: cluster.NodeReady}),
 			state.Nodes.Put(tx, cluster.Node{ID: uuid.NewString(), Hostname: "first", State: cluster.NodeReady}),
-			state.Repositories.Put(tx, cluster.Repository{ID: uuid.NewString(), Name: "vault", Run: cluster.BackupRun{Number: 2}}),
+			state.Repositories.Put(tx, cluster.Repository{ID: "child", Tenant: w.tenant, Parent: "vault"}),
+			state.Repositories.Put(tx, cluster.Repository{ID: "vault", Name: "vault", Run: cluster.BackupRun{Number: 2}}),
 			state.Snapshots.Put(tx, cluster.Snapshot{ID: uuid.NewString(), Tenant: w.tenant, Node: w.node, State: cluster.CopyReady}))
 	})
 	guest := w.instance("guest", vm, func(i *cluster.Instance) { i.Spec.Requirements.Hostname = "old" })
 	kept, gone := w.volume("kept", guest.ID, inCeph), w.volume("gone", guest.ID, inCeph)
 	w.volume("nowhere", "", inCeph)
-	w.backUp(1, &guest, []cluster.Volume{kept, gone}, func(b *cluster.Backup) { b.Managed = true })
+	w.backUp(1, &guest, []cluster.Volume{kept, gone}, func(b *cluster.Backup) { b.Repository = "child" })
 	w.backUp(2, &guest, []cluster.Volume{kept, gone}) // its tenant may have deleted it since
 
-	got, err := Relocate(t.Context(), w.db, Site{InCeph: map[string]bool{kept.ID: true}, Hostname: "first"})
+	got, err := Relocate(t.Context(), w.db, Site{InCeph: map[string]bool{kept.ID: true}, Hostname: "first", Repository: "vault"})
 	require.NoError(t, err)
 	want := Relocation{
 		Report: Report{Restored: 2, Oldest: midnight.Add(time.Hour), Unrestored: []string{"volume nowhere of tenant blue: it has no backup"}},
@@ -281,7 +282,8 @@ func TestRelocateWithoutCephRestoresDisksOnNodes(t *testing.T) {
 	}
 }
 
-// Each datum is either being restored or named, and no instance can start without one that is named.
+// Each datum is either being restored or named, and no instance can start without one that is
+// named.
 func TestRandomNodes(t *testing.T) {
 	for seed := range uint64(20) {
 		w, random := newWorld(t), rand.New(rand.NewPCG(seed, 0))

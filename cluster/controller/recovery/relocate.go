@@ -19,6 +19,8 @@ type Site struct {
 	// Hostname is that of the first machine. An old node of that name is deleted, so that the name
 	// stays unique.
 	Hostname string
+	// Repository is the id of the cluster's repository that the store was restored from.
+	Repository string
 }
 
 // Relocation says what becomes of a cluster's data on new machines.
@@ -32,7 +34,7 @@ type Relocation struct {
 // are lost, and their data is restored from the backups once the store is settled. Repositories
 // become read-only, because the old cluster may still use them.
 func Relocate(ctx context.Context, db store.Store, site Site) (result Relocation, err error) {
-	all := &loss{db: db, restore: true, preferManaged: true}
+	all := &loss{db: db, restore: true, parent: site.Repository}
 	if result.Kept, err = all.loseDisks(ctx, site); err != nil {
 		return result, err
 	}
@@ -135,7 +137,7 @@ func (l *loss) loseNode(ctx context.Context, n cluster.Node, site Site) error {
 	return l.update(ctx, nil, func(s *step) error { return state.Nodes.Delete(s.tx, n.ID) })
 }
 
-// detachRepository makes a repository read-only, and ends the run that made the backup of the store.
+// detachRepository makes a repository read-only, and ends its run.
 func (s *step) detachRepository(id string) error {
 	r, err := state.Repositories.Get(s.tx, id)
 	if err != nil {
@@ -143,7 +145,7 @@ func (s *step) detachRepository(id string) error {
 	}
 	r.ReadOnly, r.Verifying, r.Indexed, r.Progress = true, false, time.Time{}, cluster.CopyProgress{}
 	if r.Run.Unfinished() {
-		r.Run = r.Previous
+		r.Run.Result, r.Run.Finished, r.Run.Missed = cluster.BackupFailed, s.now, []string{"the cluster was restored"}
 	}
 	return state.Repositories.Put(s.tx, r)
 }

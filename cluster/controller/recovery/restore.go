@@ -17,18 +17,23 @@ type refusedError struct{ error }
 
 var errNoBackup = errors.New("it has no backup")
 
-// LatestBackup returns the latest ready backup that holds a volume, or an instance's own data. It goes
-// by ids alone, because a deleted volume of the same name had other data. With preferManaged, the
-// cluster's own backups come first.
-func LatestBackup(r store.Reader, tenant, id string, preferManaged bool) (latest cluster.Backup, found bool) {
+// LatestBackup returns the latest ready backup that holds a volume, or an instance's own data. It
+// goes by ids alone, because a deleted volume of the same name had other data. If parent is the id
+// of a repository of the whole cluster, its backups come first: a tenant may have deleted others
+// since.
+func LatestBackup(r store.Reader, tenant, id, parent string) (latest cluster.Backup, found bool) {
+	preferred := func(b cluster.Backup) bool {
+		repository, _ := state.Repositories.Get(r, b.Repository)
+		return repository.Parent == parent
+	}
 	for b := range state.Backups.By(r, state.ByOriginal, id) {
 		own := b.Subject.Instance != nil && b.Subject.Instance.ID == id
 		holds := slices.ContainsFunc(b.Parts, func(p cluster.Part) bool {
 			return p.Role == cluster.PartVolume && p.Volume == id || p.Role != cluster.PartVolume && own
 		})
 		better := !found || b.Taken.After(latest.Taken)
-		if found && preferManaged && b.Managed != latest.Managed {
-			better = b.Managed
+		if found && parent != "" && preferred(b) != preferred(latest) {
+			better = preferred(b)
 		}
 		if b.State == cluster.CopyReady && b.Tenant == tenant && holds && better {
 			latest, found = b, true
@@ -37,10 +42,10 @@ func LatestBackup(r store.Reader, tenant, id string, preferManaged bool) (latest
 	return latest, found
 }
 
-// rollBack begins to restore a target from the latest backup of a volume or instance, with the parts
-// that wanted accepts. If it returns a cause, it has changed nothing.
+// rollBack begins to restore a target from the latest backup of a volume or instance, with the
+// parts that wanted accepts. If it returns a cause, it has changed nothing.
 func (s *step) rollBack(tenant, id string, target subject.Target, wanted func(cluster.Part) bool) (cause, err error) {
-	b, found := LatestBackup(s.tx, tenant, id, s.preferManaged)
+	b, found := LatestBackup(s.tx, tenant, id, s.parent)
 	if !found || s.refusal != nil {
 		return cmp.Or(s.refusal, errNoBackup), nil
 	}
@@ -107,7 +112,7 @@ func (s *step) restoreOwn(i cluster.Instance, data string) error {
 		covers := func(m state.Mount) bool { return p.Target != "" && m.Place.Target == p.Target }
 		return p.Role != cluster.PartVolume && !slices.ContainsFunc(mounts, covers)
 	}
-	b, found := LatestBackup(s.tx, i.Tenant, i.ID, s.preferManaged)
+	b, found := LatestBackup(s.tx, i.Tenant, i.ID, s.parent)
 	cause := errNoBackup
 	switch {
 	case found && slices.ContainsFunc(b.Parts, uncovered):

@@ -18,7 +18,7 @@ type Restoration struct {
 	Key  string    `json:"key"` // always lastRestoration
 	Time time.Time `json:"time"`
 	Of   time.Time `json:"of"` // when the backup was made
-	// Held is set in a cluster that was restored on new machines: nothing starts until it is settled.
+	// the cluster was restored on new machines, so nothing starts until it is settled
 	Held bool `json:"held,omitempty"`
 }
 

@@ -178,8 +178,8 @@ func isRequired(n cluster.Node, needs cluster.Requirements) bool {
 }
 
 // ChooseNode returns a connected compute node with a feature, on which the instances could run. It
-// prefers one that is not evacuated, and then the one with most disk space beside its volumes. It
-// is empty if there is none.
+// prefers the one with most disk space beside its volumes. An evacuated node is the last resort for
+// work in Ceph, and gets no data. It is empty if there is none.
 func ChooseNode(r store.Reader, feature cluster.Feature, ceph bool, instances ...cluster.Instance) (id string) {
 	var best [2]int64
 	for n := range state.Nodes.All(r) {
@@ -187,7 +187,7 @@ func ChooseNode(r store.Reader, feature cluster.Feature, ceph bool, instances ..
 		for _, i := range instances {
 			suits = suits && meets(n, i.Spec) && !state.Crowded(r, i, n.ID)
 		}
-		if !suits || n.State == cluster.NodeMissing {
+		if !suits || n.State == cluster.NodeMissing || n.Evacuated && !ceph {
 			continue
 		}
 		rank := [2]int64{1, n.Capacity.DiskMiB}

@@ -30,9 +30,10 @@ func rootFlag(m *install.Machine) cli.Flag {
 func (Commands) Init() *cli.Command {
 	var machine install.Machine
 	var first install.First
+	var restore restoreFlags
 	return &cli.Command{
-		Name: "init", Usage: "Create a cluster on this machine, or repair it", UsageText: "  sudo ciao init",
-		Flags: []cli.Flag{
+		Name: "init", Usage: "Create a cluster on this machine, or repair it", UsageText: "  sudo ciao init\n  sudo ciao init --restore /mnt/backup --password-file vault.key",
+		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "address", Destination: &first.Address, Usage: "`NAME` or address by which other machines reach this one"},
 			terminal.Repeated(&cli.StringFlag{Name: "api-name", Usage: "another `NAME` or address at which users reach the API; may be repeated"}, &first.APINames),
 			&cli.StringFlag{Name: "name", Destination: &first.Name, Usage: "`NAME` of the cluster (" + install.DefaultName + ")"},
@@ -42,8 +43,11 @@ func (Commands) Init() *cli.Command {
 			&cli.BoolFlag{Name: "memory-store", Usage: "keep the state in memory: a restart deletes all instances"},
 			&cli.StringFlag{Name: "web-url", Destination: &first.WebURL, Usage: "let users log in to the web UI at `URL`, such as https://HOST:8893"},
 			rootFlag(&machine),
-		},
-		Action: func(run *cli.Context) error {
+		}, restore.flags()...),
+		Action: func(run *cli.Context) (err error) {
+			if first.Restore, err = restore.archive(run); err != nil {
+				return err
+			}
 			if run.IsSet("memory-store") {
 				first.MemoryStore = new(run.Bool("memory-store"))
 			}
@@ -59,6 +63,9 @@ func (Commands) Init() *cli.Command {
 				command = "sudo " + command
 			}
 			fmt.Fprintf(run.App.Writer, "To open the web UI, run\n  %s\n%s", command, machine.DescribeWeb())
+			if first.Restore != nil {
+				fmt.Fprint(run.App.Writer, afterRestore)
+			}
 			tellOfBoot(run)
 			return nil
 		},

@@ -95,6 +95,14 @@ func Collect(ctx context.Context, mark string) error {
 	return errors.Join(problems...)
 }
 
+// ControllerMark is the mark of the sandbox in which a cluster's controller runs restic.
+func ControllerMark(cluster string) string { return "ciao-" + cluster + "-controller" }
+
+// Release removes all control groups of a sandbox that is not a node's.
+func Release(ctx context.Context, mark string) error {
+	return errors.Join(Collect(ctx, mark), cgroup.Leave(ctx, mark))
+}
+
 func groupOf(mark, name string) string { return mark + "-sandbox-" + name }
 
 // Run returns when the program and all its children have ended. A program that fails is an

@@ -74,3 +74,8 @@ type Maintain struct {
 	List  bool     `json:"list,omitempty"`
 	Known []string `json:"known,omitempty"`
 }
+
+// Probe fails with cluster.ErrNotFound unless a file exists. It shows that a node has a mount.
+type Probe struct {
+	Path string `json:"path"`
+}

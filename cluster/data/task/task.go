@@ -32,6 +32,7 @@ type Request struct {
 	Backup *Backup `json:"backup,omitempty"`
 
 	Maintain *Maintain `json:"maintain,omitempty"`
+	Probe    *Probe    `json:"probe,omitempty"`
 }
 
 // Repository returns the repository that the task opens, or nil.

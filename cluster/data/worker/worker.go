@@ -92,6 +92,8 @@ func (j job) run(ctx context.Context, request task.Request) (task.Result, error)
 
 	case request.Maintain != nil:
 		return j.maintain(ctx, *request.Maintain)
+	case request.Probe != nil:
+		return task.Result{}, probe(ctx, *request.Probe)
 	}
 	return task.Result{}, fmt.Errorf("%w: this node's version does not support the task; upgrade the node", cluster.ErrInvalid)
 }

@@ -1,0 +1,60 @@
+package apiserver
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/api"
+	"github.com/ciaocloud/ciao/cluster/controller"
+	"github.com/ciaocloud/ciao/cluster/controller/clusterbackup"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+)
+
+// createClusterRepository needs an operator, and the proof of root on the controller's machine.
+func (s *Server) createClusterRepository(ctx context.Context, request api.CreateRepository) (cluster.Repository, error) {
+	switch err := operator(ctx); {
+	case err != nil:
+		return cluster.Repository{}, err
+	case scopeOf(ctx) != controller.Operator:
+		return cluster.Repository{}, fmt.Errorf("%w: the cluster's repository belongs to no tenant; omit --tenant", cluster.ErrInvalid)
+	case s.config.ClusterBackups == nil:
+		return cluster.Repository{}, fmt.Errorf("%w: nodes cannot reach this controller; set controller.address in the cluster file", cluster.ErrUnavailable)
+	}
+	proof := request.Proof
+	request.Proof = ""
+	if err := s.config.ClusterBackups.CheckProof(request, proof); err != nil {
+		return cluster.Repository{}, err
+	}
+	return s.config.ClusterBackups.Create(ctx, request.Name, request.Address, settingsOf(request.RepositorySettings))
+}
+
+// clusterRepository returns the repository that a request names, if that is the cluster's. Only
+// operators find one.
+func (s *Server) clusterRepository(ctx context.Context, ref string) (cluster.Repository, bool) {
+	r, err := controller.Of(s.config.Controller, state.Repositories).Get(ctx, scopeOf(ctx), ref)
+	return r, err == nil && r.Tenant == controller.Operator && s.config.ClusterBackups != nil
+}
+
+func (s *Server) updateClusterRepository(ctx context.Context, r cluster.Repository, in *updateRepository) (cluster.Repository, error) {
+	request, settings := in.Body, settingsOf(in.Body.RepositorySettings)
+	request.Proof = ""
+	if err := repositoryMatches(in.Matching)(r); err != nil {
+		return r, err
+	}
+	if clusterbackup.HasSecrets(settings) {
+		if err := s.config.ClusterBackups.CheckProof(request, in.Body.Proof); err != nil {
+			return r, err
+		}
+	}
+	return s.config.ClusterBackups.Update(ctx, r, settings, request.TakeOver)
+}
+
+func (s *Server) settleStore(ctx context.Context, _ *struct{}) error {
+	if s.config.ClusterBackups != nil {
+		if err := s.config.ClusterBackups.CheckMounts(ctx); err != nil {
+			return err
+		}
+	}
+	return s.config.Controller.SettleStore(ctx)
+}

@@ -1,0 +1,237 @@
+package clusterbackup
+
+import (
+	"errors"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/data/restic"
+	"github.com/ciaocloud/ciao/cluster/store"
+	"github.com/ciaocloud/ciao/internal/require"
+	"github.com/ciaocloud/ciao/ssntp/certs"
+)
+
+func TestNightlyRunCoversLaterTenants(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create(nil)
+		w.volume(w.tenant("blue"))
+		w.volume(w.tenant("green"))
+		w.tenant("empty")
+		if r := w.after(24 * time.Hour); r.Run.Number != 1 || r.Run.Result != cluster.BackupSucceeded || r.Run.Done != 2 || r.Succeeded.Hour() != 2 {
+			w.Fatalf("after a day the repository is %+v", r)
+		}
+		tenants := w.archives()[0].Tenants
+		if len(tenants) != 2 || tenants[0].Password == tenants[1].Password {
+			w.Fatalf("the archive has the tenants %+v, want two with their own passwords", tenants)
+		}
+		for _, tenant := range tenants {
+			if r := w.repositories[bucket+"/"+tenant.Folder]; r.password != tenant.Password || len(tenant.Backups) != 1 || len(r.manifests) != 1 {
+				w.Errorf("the archive does not lead to the backup of %+v", tenant)
+			}
+		}
+	})
+}
+
+func TestFailedTenantMakesTheRunPartial(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create(&cluster.Retention{Last: 1})
+		blue := w.tenant("blue")
+		w.volume(blue)
+		w.backUp()
+		first := w.archives()[0]
+		w.failing[blue] = true
+		run := w.backUp()
+		if run.Result != cluster.BackupPartial || len(run.Missed) != 1 || !strings.HasPrefix(run.Missed[0], "tenant blue, volume ") {
+			w.Errorf("the run is %+v", run)
+		}
+		archives := w.archives()
+		if len(archives) != 1 || !archives[0].Taken.After(first.Taken) || archives[0].Tenants[0].Backups[0].ID != first.Tenants[0].Backups[0].ID {
+			w.Errorf("the archives are %+v, want a new one with the earlier backup", archives)
+		}
+	})
+}
+
+func TestMissingRepositoryIsNotCreatedAgain(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create(nil)
+		w.volume(w.tenant("blue"))
+		clear(w.repositories)
+		if run := w.backUp(); run.Result != cluster.BackupFailed || len(w.repositories) > 0 {
+			w.Errorf("the run is %+v, and has created %d repositories", run, len(w.repositories))
+		}
+	})
+}
+
+// Through failures, deletions and changes of the leader, each kept archive has all that it needs,
+// and nothing else stays.
+func TestRetentionKeepsWhatArchivesNeed(t *testing.T) {
+	for seed := range uint64(3) {
+		inWorld(t, func(w *world) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			w.create(&cluster.Retention{Daily: 2, Weekly: 2})
+			tenants := []string{w.tenant("blue"), w.tenant("green")}
+			volumes := []cluster.Volume{w.volume(tenants[0]), w.volume(tenants[1])}
+			for day := range 16 {
+				tenant := tenants[random.IntN(2)]
+				switch k := random.IntN(len(volumes)); {
+				case random.IntN(3) == 0:
+					w.failing[tenant] = !w.failing[tenant]
+				case len(volumes) > 1 && random.IntN(2) == 0:
+					w.update(func(tx store.Tx) error { return state.Volumes.Remove(tx, volumes[k]) })
+					volumes = slices.Delete(volumes, k, k+1)
+				default:
+					volumes = append(volumes, w.volume(tenant))
+				}
+				lapse := 2*time.Hour + time.Duration(random.IntN(120))*time.Second // often during the run
+				w.after(lapse)
+				w.stop()
+				w.lead()
+				if r := w.after(24*time.Hour - lapse); r.Run.Number != uint64(day+1) || r.Run.Unfinished() || r.Reason != "" {
+					w.Fatalf("seed %d, day %d: the repository is %+v", seed, day, r)
+				}
+				archives, needed, stored := w.archives(), map[string]bool{}, 0
+				for _, archive := range archives {
+					for _, tenant := range archive.Tenants {
+						for _, b := range tenant.Backups {
+							if needed[b.ID] = true; w.repositories[bucket+"/"+tenant.Folder].manifests[b.ID].ID == "" {
+								w.Fatalf("seed %d, day %d: the archive of %s has lost backup %s", seed, day, archive.Taken, b.Name)
+							}
+						}
+					}
+				}
+				for _, r := range w.repositories {
+					stored += len(r.manifests)
+				}
+				if stored != len(needed) || len(archives) > 3 || len(archives) < min(day+1, 2) {
+					w.Fatalf("seed %d, day %d: %d archives need %d backups, and %d are stored", seed, day, len(archives), len(needed), stored)
+				}
+			}
+		})
+	}
+}
+
+func TestDamagedArchiveDeletesNoBackup(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create(&cluster.Retention{Last: 2})
+		w.volume(w.tenant("blue"))
+		w.backUp()
+		w.backUp()
+		vault := w.repositories[bucket]
+		vault.files[vault.archives[1].ID] = []byte("{")
+		w.backUp()
+		if r, backups := w.after(0), state.Backups.Len(w.Store.Latest()); backups != 3 || r.Reason == "" {
+			w.Errorf("%d backups are left, and the repository says %q", backups, r.Reason)
+		}
+	})
+}
+
+func TestNewCredentialsReachTheTenants(t *testing.T) {
+	inWorld(t, func(w *world) {
+		r := w.create(nil)
+		w.volume(w.tenant("blue"))
+		w.backUp()
+		w.secretKey = "second"
+		if _, err := w.Update(w.Context(), r, backup.Settings{Credentials: credentials("wrong")}, false); !errors.Is(err, restic.ErrCredentials) {
+			w.Errorf("wrong credentials: %v", err)
+		}
+		_, err := w.Update(w.Context(), r, backup.Settings{Credentials: credentials("second")}, false)
+		require.NoError(w, err)
+		if opened, _ := w.Vault.OpenRepository(childrenOf(w.Store.Latest(), r.ID)[0]); opened.Access.SecretAccessKey != "second" {
+			w.Error("the tenant's repository has the old credentials")
+		}
+	})
+}
+
+func TestOnlyOneClusterWrites(t *testing.T) {
+	stranger, err := certs.NewAuthority("other", 0)
+	require.NoError(t, err)
+	inWorld(t, func(w *world) {
+		w.create(nil)
+		w.backUp()
+		settings := backup.Settings{Password: new("sesame"), Credentials: credentials("first")}
+		if _, err := newWorld(w.T, stranger, w.server).Create(w.Context(), "vault", bucket, settings); !errors.Is(err, cluster.ErrConflict) {
+			w.Errorf("another cluster creates the repository: %v", err)
+		}
+		copied := newWorld(w.T, w.Keys, w.server)
+		r := copied.create(nil)
+		if !r.ReadOnly {
+			w.Error("a copy of the cluster may write at once")
+		}
+		_, err := copied.Update(w.Context(), r, backup.Settings{}, true)
+		require.NoError(w, err)
+		copied.backUp()
+		if run := w.backUp(); run.Result != cluster.BackupFailed || !w.after(0).ReadOnly || len(w.archives()) != 2 {
+			w.Errorf("the first cluster has not yielded: %+v", run)
+		}
+	})
+}
+
+func TestDeletedRepositoryCanBeAttachedAgain(t *testing.T) {
+	inWorld(t, func(w *world) {
+		r := w.create(nil)
+		w.volume(w.tenant("blue"))
+		w.backUp()
+		require.NoError(w, w.Delete(w.Context(), r))
+		if w.after(time.Minute); state.Repositories.Len(w.Store.Latest())+state.Backups.Len(w.Store.Latest()) > 0 {
+			w.Fatal("rows are left")
+		}
+		_, err := w.Update(w.Context(), w.create(nil), backup.Settings{}, true)
+		require.NoError(w, err)
+		if run := w.backUp(); run.Result != cluster.BackupSucceeded || state.Backups.Len(w.Store.Latest()) != 2 {
+			w.Errorf("the run is %+v, with %d backups", run, state.Backups.Len(w.Store.Latest()))
+		}
+	})
+}
+
+func TestVerificationCoversTheTenants(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.create(nil)
+		blue := w.tenant("blue")
+		w.volume(blue)
+		w.backUp()
+		verify := func() cluster.Repository {
+			r := w.after(time.Second)
+			w.update(func(tx store.Tx) error { return backup.Verify(tx, &r) })
+			return w.after(time.Minute)
+		}
+		intact := verify()
+		delete(w.repositories, bucket+"/"+folderOf(blue))
+		if r := verify(); intact.VerifiedAll.IsZero() || r.VerifiedAll != intact.VerifiedAll || r.Verifying || !strings.Contains(r.Reason, "tenant blue") {
+			w.Errorf("verified at %s, and then %+v", intact.VerifiedAll, r)
+		}
+	})
+}
+
+func TestDirectoryThatANodeLacksIsRefused(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.node("blind")
+		directory := filepath.Join(w.TempDir(), "vault")
+		_, err := w.Create(w.Context(), "vault", directory, backup.Settings{Password: new("sesame")})
+		if _, left := os.Stat(directory); !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), "on blind as") || left == nil {
+			w.Errorf("%v; the directory: %v", err, left)
+		}
+	})
+}
+
+func TestProofIsOfOneRequestAndOneKey(t *testing.T) {
+	stranger, err := certs.NewAuthority("other", 0)
+	require.NoError(t, err)
+	inWorld(t, func(w *world) {
+		proof, _ := Prove(w.Keys, "here")
+		foreign, _ := Prove(stranger, "here")
+		require.NoError(w, w.CheckProof("here", proof))
+		for _, err := range []error{w.CheckProof("there", proof), w.CheckProof("here", foreign), w.CheckProof("here", "")} {
+			if !errors.Is(err, cluster.ErrPermission) {
+				w.Errorf("a wrong proof: %v", err)
+			}
+		}
+	})
+}

@@ -1,0 +1,281 @@
+// Package clusterbackup backs up a whole cluster to one address. Start reading at [Manager.Run].
+//
+// A run has package backup save each tenant into a managed repository below the address, and then
+// saves an archive into the repository at the address itself: the store with the CA key, the
+// images, and the passwords of the managed repositories. Only the controller's machine ever opens
+// that repository. Retention applies to archives, and a tenant's backup stays while an archive
+// needs it.
+package clusterbackup
+
+import (
+	"cmp"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/controller/backup"
+	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
+	"github.com/ciaocloud/ciao/cluster/data/restic"
+	"github.com/ciaocloud/ciao/cluster/data/restic/address"
+	"github.com/ciaocloud/ciao/cluster/data/task"
+	"github.com/ciaocloud/ciao/cluster/store"
+)
+
+// DefaultSchedule is that of a repository that is given none.
+const DefaultSchedule = "0 2 * * *"
+
+var defaultKeep = cluster.Retention{Last: 3, Daily: 7, Weekly: 4, Monthly: 3}
+
+// Keys derives keys from the CA's; *certs.Authority is one.
+type Keys interface {
+	DeriveKey(purpose string) ([]byte, error)
+}
+
+// Restic is a repository as the controller's machine reaches it; *restic.Repository is one.
+type Restic interface {
+	Init(context.Context) (created bool, err error)
+	Snapshots(context.Context) (restic.Listing, error)
+	BackupDirectory(ctx context.Context, d restic.Directory, tags []string, progress restic.Progress) (restic.Saved, error)
+	Dump(ctx context.Context, id, name string, limit int64, w io.Writer) error
+	Forget(ctx context.Context, ids []string) error
+	Prune(context.Context) error
+	Check(ctx context.Context, percent int) error
+}
+
+// Manager has the use cases of the cluster's repositories, and their control loop.
+type Manager struct {
+	Store store.Store
+	Vault backup.Vault
+	Keys  Keys
+	Tasks task.Runner
+	Open  func(task.Repository) (Restic, error)
+	Files Files
+
+	staging sync.Mutex // one archive is saved at a time
+}
+
+// Prove returns the proof that whoever makes a request can read the CA key. Whoever chooses the
+// address or the password of the cluster's repository gets that key and all secrets, which an
+// operator's certificate alone must not allow.
+func Prove(keys Keys, request any) (string, error) {
+	key, err := keys.DeriveKey("ciao cluster repository proof 1")
+	if err != nil {
+		return "", err
+	}
+	mac := hmac.New(sha256.New, key)
+	err = json.NewEncoder(mac).Encode(request)
+	return hex.EncodeToString(mac.Sum(nil)), err
+}
+
+// CheckProof refuses a request without the proof of [Prove].
+func (m *Manager) CheckProof(request any, proof string) error {
+	want, err := Prove(m.Keys, request)
+	if err == nil && !hmac.Equal([]byte(want), []byte(proof)) {
+		err = fmt.Errorf("%w: the cluster's repository holds the CA key, so only root on the controller's machine can create it or change its secrets; "+
+			"run the command there, with sudo and --cluster", cluster.ErrPermission)
+	}
+	return err
+}
+
+// requestTimeout is shorter than the API's timeouts.
+const requestTimeout = 50 * time.Second
+
+// Create initializes the cluster's repository at an address, or attaches one of this cluster
+// read-only. The caller has checked the proof.
+func (m *Manager) Create(ctx context.Context, name, text string, settings backup.Settings) (cluster.Repository, error) {
+	now := time.Now().UTC()
+	r := cluster.Repository{ID: uuid.NewString(), Name: name, Trusted: true, State: cluster.CopyReady, Created: now, Claimed: now}
+	where, err := address.Parse(text, true)
+	if err != nil {
+		return r, err
+	}
+	r.Address = where.String()
+	settings.Schedule, settings.Keep = cmp.Or(settings.Schedule, new(DefaultSchedule)), cmp.Or(settings.Keep, &defaultKeep)
+	access, err := settings.Access(task.Access{}, where)
+	if err := cmp.Or(settings.ApplyTo(&r, now), err); err != nil {
+		return r, err
+	}
+	m.Vault.SealRepository(&r, access)
+	add := func(tx store.Tx) error {
+		return cmp.Or(backup.CheckSettled(tx), state.Repositories.Add(tx, r), backup.ClaimAddress(tx, r))
+	}
+	errTrial := errors.New("trial") // refuse before anything is written to the address
+	if err := update(ctx, m.Store, func(tx store.Tx) error { return cmp.Or(add(tx), errTrial) }); !errors.Is(err, errTrial) {
+		return r, err
+	}
+	limited, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if r.ReadOnly, err = m.initialize(limited, r, where); err != nil {
+		return r, fmt.Errorf("repository %s: %w", name, err)
+	}
+	return r, update(context.WithoutCancel(ctx), m.Store, func(tx store.Tx) error {
+		return cmp.Or(add(tx), state.PutEvent(tx, event(r, cluster.Info, "RepositoryCreated", "was created for the whole cluster.")))
+	})
+}
+
+// initialize creates a repository unless one exists, and reports whether it has archives.
+func (m *Manager) initialize(ctx context.Context, r cluster.Repository, where address.Address) (used bool, err error) {
+	if where.Directory != "" {
+		if err := m.checkShared(ctx, where.Directory); err != nil {
+			return false, err
+		}
+	}
+	repository, err := m.open(r)
+	if err != nil {
+		return false, err
+	}
+	if created, err := repository.Init(ctx); created || err != nil {
+		return false, err
+	}
+	listing, err := repository.Snapshots(ctx)
+	if err != nil {
+		return false, err
+	}
+	identity, err := m.identity()
+	if err == nil && slices.ContainsFunc(listing.Snapshots, func(s restic.Snapshot) bool { return s.Tag(clusterTag) != identity }) {
+		err = fmt.Errorf("%w: it holds the backups of another cluster or of a tenant; choose an empty address, or restore that cluster with `ciao init --restore`",
+			cluster.ErrConflict)
+	}
+	return len(listing.Snapshots) > 0, err
+}
+
+// identity tells the archives of this cluster, also after a restore, from those of others.
+func (m *Manager) identity() (string, error) {
+	key, err := m.Keys.DeriveKey("ciao cluster identity 1")
+	return hex.EncodeToString(key[:min(len(key), 8)]), err
+}
+
+func (m *Manager) open(r cluster.Repository) (Restic, error) {
+	opened, err := m.Vault.OpenRepository(r)
+	if err != nil {
+		return nil, err
+	}
+	return m.Open(opened)
+}
+
+// Update changes the cluster's repository. If the settings have secrets, the caller has checked the
+// proof. They must open the repository.
+func (m *Manager) Update(ctx context.Context, r cluster.Repository, settings backup.Settings, takeOver bool) (cluster.Repository, error) {
+	if err := settings.ApplyTo(&r, time.Now()); err != nil {
+		return r, err
+	}
+	sealed, err := m.reseal(ctx, r, settings)
+	if err != nil {
+		return r, fmt.Errorf("repository %s: %w", r.Name, err)
+	}
+	id := r.ID
+	err = update(ctx, m.Store, func(tx store.Tx) error {
+		if r, err = state.Repositories.Find(tx, state.Operator, id); err != nil {
+			return err
+		}
+		if sealed != nil {
+			r.Sealed = sealed
+		}
+		what := event(r, cluster.Info, "RepositoryUpdated", "was updated.")
+		if takeOver {
+			backup.TakeOver(&r)
+			what, err = event(r, cluster.Info, "RepositoryTakenOver", "was taken over."), cmp.Or(backup.CheckSettled(tx), backup.ClaimAddress(tx, r))
+		}
+		return cmp.Or(err, settings.ApplyTo(&r, time.Now().UTC()), state.Repositories.Update(tx, r), state.PutEvent(tx, what))
+	})
+	if err != nil {
+		return r, err
+	}
+	return r, m.alignAll(ctx, m.Store, r.ID)
+}
+
+// HasSecrets reports whether a change needs the proof of [Prove].
+func HasSecrets(s backup.Settings) bool {
+	return s.Password != nil || s.Credentials != nil || s.CA != nil
+}
+
+// reseal returns the sealed result of new secrets that open the repository; nil if there are none.
+func (m *Manager) reseal(ctx context.Context, r cluster.Repository, settings backup.Settings) ([]byte, error) {
+	if !HasSecrets(settings) {
+		return nil, nil
+	}
+	opened, err := m.Vault.OpenRepository(r)
+	if err != nil {
+		return nil, err
+	}
+	where, _ := address.Parse(r.Address, true) // Create has validated it
+	if opened.Access, err = settings.Access(opened.Access, where); err != nil {
+		return nil, err
+	}
+	repository, err := m.Open(opened)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	_, err = repository.Snapshots(ctx)
+	m.Vault.SealRepository(&r, opened.Access)
+	return r.Sealed, err
+}
+
+// Delete removes the cluster's repository and its managed ones, and nothing at its address.
+func (m *Manager) Delete(ctx context.Context, r cluster.Repository) error {
+	ctx = store.MakingRoom(ctx)
+	view := m.Store.Latest()
+	for _, child := range childrenOf(view, r.ID) {
+		for b := range state.Backups.By(view, state.ByRepository, child.ID) {
+			if err := subject.CheckUnused(view, b.Tenant, b.ID); err != nil {
+				return fmt.Errorf("backup %s: %w", b.Name, err)
+			}
+		}
+	}
+	if err := change(ctx, m.Store, r.ID, func(r *cluster.Repository) cluster.Event { r.State = cluster.CopyDeleting; return cluster.Event{} }); err != nil {
+		return err
+	}
+	return remove(ctx, m.Store, r.ID)
+}
+
+// remove ends the deletion of the cluster's repository. The loop of package backup removes the rows
+// of the managed ones.
+func remove(ctx context.Context, db store.Store, id string) error {
+	for _, child := range childrenOf(db.Latest(), id) {
+		if err := change(ctx, db, child.ID, func(r *cluster.Repository) cluster.Event { r.State = cluster.CopyDeleting; return cluster.Event{} }); err != nil {
+			return err
+		}
+	}
+	return update(ctx, db, func(tx store.Tx) error {
+		r, err := state.Repositories.Get(tx, id)
+		if err != nil {
+			return nil
+		}
+		return cmp.Or(state.Repositories.Remove(tx, r), state.PutEvent(tx, event(r, cluster.Info, "RepositoryDeleted", "was deleted. Its backups stay at "+r.Address+".")))
+	})
+}
+
+func update(ctx context.Context, db store.Store, change func(store.Tx) error) error {
+	_, err := db.Update(ctx, change)
+	return state.Classify(err)
+}
+
+// change edits a repository that still exists.
+func change(ctx context.Context, db store.Store, id string, edit func(*cluster.Repository) cluster.Event) error {
+	return update(ctx, db, func(tx store.Tx) error {
+		r, err := state.Repositories.Get(tx, id)
+		if err != nil {
+			return nil
+		}
+		happened := edit(&r)
+		return errors.Join(state.Repositories.Put(tx, r), state.PutEvent(tx, happened))
+	})
+}
+
+func event(r cluster.Repository, severity cluster.Severity, reason, what string) cluster.Event {
+	return cluster.Event{Severity: severity, Reason: reason, Message: "Repository " + r.Name + " " + what}
+}

@@ -1,0 +1,140 @@
+package install
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/config"
+	"github.com/ciaocloud/ciao/internal/statefile"
+)
+
+// Archive is a backup of a whole cluster; *daemon.Archive is one.
+type Archive interface {
+	// Origin tells one restore from another.
+	Origin() string
+	// Open returns the cluster file of the backup. It may keep files in the directory.
+	Open(ctx context.Context, directory string, timeScale float64) ([]byte, error)
+	// Occupied reports whether the store that a cluster file names exists.
+	Occupied(context.Context, config.Cluster) (bool, error)
+	// Restore replaces the machine's store, CA and images, and returns a report.
+	Restore(context.Context, config.Cluster) ([]string, error)
+	Close(context.Context) error
+}
+
+// Files of a restore, in the machine's state.
+const (
+	restoreCaches = "restore"
+	restoreRecord = "restore.json"
+)
+
+// restoration records that the machine's store and CA are those of a restore. Until it has a
+// report, they are incomplete, and the next attempt replaces them.
+type restoration struct {
+	Origin string   `json:"origin"`
+	Store  string   `json:"store"` // where it is
+	Report []string `json:"report,omitempty"`
+}
+
+// clusterKeys are the keys of the cluster file that describe the cluster, and not its machines.
+var clusterKeys = []string{
+	"scheduler.cpu_ratio", "scheduler.memory_ratio", "scheduler.disk_ratio", "scheduler.placement",
+	"controller.cnci_idle", "controller.node_grace", "controller.queue", "controller.max_image_mib", "controller.keep_deleted",
+	"network.blocked", "network.allowed", "storage.ceph",
+}
+
+// restore gives a machine without a cluster the cluster file, the CA and the store of a backup. A
+// restore that has finished is never repeated, because the cluster may have changed since.
+func (m Machine) restore(ctx context.Context, first First) (report []string, err error) {
+	archive := first.Restore
+	record, err := statefile.ReadJSON[restoration](m.state(restoreRecord))
+	begun, origin := err == nil, archive.Origin()
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return nil, err
+	case record.Report != nil && record.Origin == origin:
+		return record.Report, nil
+	case record.Report != nil, m.has(config.ControllerCertificate), m.Joined(), !begun && exists(m.pki().CAFile()):
+		return nil, errHasCluster
+	}
+	defer func() {
+		err = errors.Join(err, archive.Close(context.WithoutCancel(ctx)), os.RemoveAll(m.state(restoreCaches)))
+	}()
+	saved, err := archive.Open(ctx, m.state(restoreCaches), TimeScale())
+	if err != nil {
+		return nil, err
+	}
+	if err := first.inherit(saved, !exists(m.ClusterFile())); err != nil {
+		return nil, err
+	}
+	settings, err := m.settle(ctx, first)
+	switch {
+	case err != nil:
+		return nil, err
+	case settings.Controller.Store.Memory:
+		return nil, fmt.Errorf("%w: a store in memory cannot be restored; remove controller.store.memory from %s", cluster.ErrInvalid, m.ClusterFile())
+	}
+	// The cluster file may have been edited since an earlier attempt, and name another cluster's
+	// etcd.
+	store := fmt.Sprint(settings.Controller.Directory, settings.Controller.Store.Endpoints, settings.Controller.Store.Prefix)
+	if occupied, err := archive.Occupied(ctx, settings); err != nil {
+		return nil, err
+	} else if occupied && record.Store != store {
+		return nil, fmt.Errorf("%w: the store that %s names is not empty; name another, or remove the cluster with `ciao leave`", cluster.ErrConflict, m.ClusterFile())
+	}
+	record = restoration{Origin: origin, Store: store}
+	if err := statefile.WriteJSON(m.state(restoreRecord), record, true); err != nil {
+		return nil, err
+	}
+	if record.Report, err = archive.Restore(ctx, settings); err != nil {
+		return nil, err
+	}
+	return record.Report, statefile.WriteJSON(m.state(restoreRecord), record, true)
+}
+
+var errHasCluster = fmt.Errorf("%w: this machine already has a cluster; restore on another machine, or remove that cluster with `ciao leave`", cluster.ErrConflict)
+
+// checkNotRestoring keeps a plain init from starting a cluster with half of a backup.
+func (m Machine) checkNotRestoring() error {
+	if record, err := statefile.ReadJSON[restoration](m.state(restoreRecord)); err == nil && record.Report == nil {
+		return fmt.Errorf("%w: a restore on this machine is unfinished; repeat `ciao init --restore`, or give it up with `ciao leave --force`", cluster.ErrConflict)
+	}
+	return nil
+}
+
+// inherit takes the name and the egress mode from the cluster file of a backup, because the store
+// depends on them. With all, it also takes the cluster's other settings.
+func (f *First) inherit(saved []byte, all bool) error {
+	old, err := config.Parse("the backup's cluster file", saved)
+	switch {
+	case err != nil:
+		return err
+	case f.Name != "" && f.Name != old.Name:
+		return fmt.Errorf("%w: the backup is of cluster %s, and a cluster cannot be renamed; omit --name", cluster.ErrInvalid, old.Name)
+	case f.External != "" && f.External != old.Network.External:
+		return fmt.Errorf("%w: the backup's cluster has the egress mode %s, which cannot be changed; omit --external", cluster.ErrInvalid, old.Network.External)
+	}
+	f.Name, f.External, f.keys = old.Name, old.Network.External, map[string]any{}
+	var sections map[string]any
+	if err := yaml.Load(saved, &sections); err != nil || !all {
+		return err
+	}
+	for _, path := range clusterKeys {
+		name, key, _ := strings.Cut(path, ".")
+		section, _ := sections[name].(map[string]any)
+		if section[key] == nil || key == "placement" && f.Placement != "" {
+			continue
+		}
+		if f.keys[name] == nil {
+			f.keys[name] = map[string]any{}
+		}
+		f.keys[name].(map[string]any)[key] = section[key]
+	}
+	return nil
+}
