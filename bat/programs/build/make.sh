@@ -74,11 +74,11 @@ finish() {
 }
 
 begin postgresql postgres 999 /var/lib/postgresql /var/lib/postgresql/data /run/postgresql
-for tool in postgres initdb psql pg_isready; do
+for tool in postgres initdb psql pg_isready pgbench; do
 	programs "$postgresql/bin/$tool"
 	ln -s "$postgresql/bin/$tool" "$root/usr/local/bin/"
 done
-programs $postgresql/lib/plpgsql.so $postgresql/lib/dict_snowball.so
+programs $postgresql/lib/plpgsql.so $postgresql/lib/dict_snowball.so $postgresql/lib/amcheck.so
 copy /usr/share/postgresql/15 /usr/share/zoneinfo/UTC
 rm -r "$root/usr/share/postgresql/15/man"
 finish '"Volumes": {"/var/lib/postgresql/data": {}}, "StopSignal": "SIGINT"'

@@ -8,7 +8,7 @@ if [ "$(id -u)" = 0 ]; then
 fi
 chmod 700 "$PGDATA"
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
-	initdb --username postgres --auth trust --no-locale --no-sync --no-instructions --wal-segsize 1
+	initdb --username postgres --auth trust --no-locale --no-sync --no-instructions --wal-segsize 1 --data-checksums
 	echo 'host all all all trust' >>"$PGDATA/pg_hba.conf"
 fi
 # After a crash, syncfs replaces one fsync for each of a thousand files.
