@@ -175,7 +175,7 @@ test-compose-long: build bin/testmachine test-images ## The same, with more and 
 	@$(MACHINE) ./singlevm/composetest
 
 .PHONY: test-acceptance
-test-acceptance: build bin/testmachine ## Run bat's suites of networks, isolation, access and services on three nodes
+test-acceptance: build bin/testmachine ## Run bat's suites of networks, isolation, access, services and data on three nodes
 	@$(MACHINE) -run '$(ACCEPTANCE)' ./bat/gatetest
 
 .PHONY: test-bat

@@ -23,6 +23,7 @@ type Config struct {
 	Singlevm string // path of the singlevm program; may be empty
 	Image    string // a container image with busybox's commands, in place of our own
 	Outside  string // host:port outside the cluster that instances must reach; may be empty
+	Backups  string // a directory that all nodes and this machine mount; may be empty
 
 	Disruptive bool // allows tests that affect other users on any cluster
 }
@@ -98,8 +99,8 @@ func randomWord(n int) string {
 	return string(word)
 }
 
-// Sweep deletes the tenants, public workloads and operator's images that tests created under a
-// prefix, and returns the number of tenants.
+// Sweep deletes the tenants, public workloads, operator's images and backups that tests created
+// under a prefix, and returns the number of tenants.
 func (c *Cluster) Sweep(ctx context.Context, prefix string) (int, error) {
 	tenants, err := c.Operator.Tenants(ctx)
 	if err != nil {
@@ -117,7 +118,7 @@ func (c *Cluster) Sweep(ctx context.Context, prefix string) (int, error) {
 			problems = append(problems, c.Operator.DeleteWorkload(ctx, workload.ID))
 		}
 	}
-	problems = append(problems, c.removeImages(ctx, prefix))
+	problems = append(problems, c.removeImages(ctx, prefix), c.removeBackups(prefix))
 	return len(tenants), errors.Join(problems...)
 }
 

@@ -24,11 +24,19 @@ type Key struct {
 
 // Key generates a key.
 func (t *T) Key(user string) Key {
+	key, err := NewKey(user)
+	t.Need(err, "generate a key")
+	return key
+}
+
+// NewKey generates a key outside a test.
+func NewKey(user string) (Key, error) {
 	_, private, err := ed25519.GenerateKey(nil)
-	t.Need(err, "generate a key")
+	if err != nil {
+		return Key{}, err
+	}
 	signer, err := ssh.NewSignerFromKey(private)
-	t.Need(err, "generate a key")
-	return Key{user, signer}
+	return Key{user, signer}, err
 }
 
 // Public is the key's line for authorized_keys.

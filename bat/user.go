@@ -23,7 +23,7 @@ func (t *T) User(ctx context.Context) (User, *client.Client) {
 	if i := slices.IndexFunc(c.Users, User.ofOneTenant); i >= 0 {
 		user = c.Users[i]
 	} else {
-		user = t.newUser(ctx)
+		user = t.Tenant(ctx).User(ctx)
 	}
 	acting, err := client.New(client.Config{Controller: c.Controller, CA: c.CA, Certificate: user.Certificate, Tenant: user.Tenant, Origin: c.Origin})
 	t.Need(err, "create the user's client")
@@ -36,17 +36,19 @@ func (u User) ofOneTenant() bool {
 	return err == nil && len(certificate.Subject.Organization) == 1 && certificate.Subject.Organization[0] != "admin"
 }
 
-func (t *T) newUser(ctx context.Context) User {
+// User returns a new member of the tenant, with a short-lived certificate. The test is skipped if
+// the cluster cannot sign one.
+func (n *Tenant) User(ctx context.Context) User {
+	t := n.t
 	key, err := certs.NewKey()
 	t.Need(err, "generate a key")
 	request, err := certs.NewRequest(key)
 	t.Need(err, "create a certificate request")
 	private, err := x509.MarshalPKCS8PrivateKey(key)
 	t.Need(err, "encode a key")
-	tenant := t.Tenant(ctx)
 	signed, err := t.Cluster.Operator.CreateCertificate(ctx, api.CreateCertificate{
 		Name:     t.Name("user"),
-		Tenants:  []string{tenant.ID},
+		Tenants:  []string{n.ID},
 		Request:  string(request),
 		ValidFor: userLifetime,
 	})
@@ -55,7 +57,7 @@ func (t *T) newUser(ctx context.Context) User {
 	}
 	t.Need(err, "create a user's certificate")
 	both := append([]byte(signed.Certificate), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
-	return User{Certificate: t.File("user.pem", both), Tenant: tenant.ID}
+	return User{Certificate: t.File("user.pem", both), Tenant: n.ID}
 }
 
 // userLifetime outlasts any test. The certificate's tenant and key are deleted with the test.

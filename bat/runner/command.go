@@ -127,6 +127,7 @@ func (c *command) flags() []cli.Flag {
 		&cli.BoolFlag{Name: "fail-fast", Destination: &c.options.failFast, Usage: "stop at the first failure"},
 		&cli.StringFlag{Name: "image", Destination: &c.config.Image, Usage: "container `IMAGE` with busybox's commands (default bat's own)"},
 		&cli.StringFlag{Name: "outside", Destination: &c.config.Outside, Usage: "TCP `HOST:PORT` outside the cluster that instances must reach"},
+		&cli.StringFlag{Name: "backups", Destination: &c.config.Backups, Usage: "`DIRECTORY` for the tests' backups, which all nodes and this machine mount"},
 		&cli.StringFlag{Name: "context", Destination: &c.context, Action: terminal.NotEmpty("context"), Usage: "test the cluster of the context with this `NAME`"},
 		&cli.StringFlag{Name: "singlevm", Value: bat.SinglevmDirectory, Destination: &c.directory, Usage: "`DIRECTORY` of the singlevm cluster"},
 		&cli.BoolFlag{Name: "sweep", Destination: &c.sweep, Usage: "delete what killed runs left behind, and exit"},

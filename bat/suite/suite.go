@@ -5,6 +5,7 @@ import (
 	"github.com/ciaocloud/ciao/bat"
 	"github.com/ciaocloud/ciao/bat/suite/access"
 	"github.com/ciaocloud/ciao/bat/suite/api"
+	"github.com/ciaocloud/ciao/bat/suite/data"
 	"github.com/ciaocloud/ciao/bat/suite/image"
 	"github.com/ciaocloud/ciao/bat/suite/instance"
 	"github.com/ciaocloud/ciao/bat/suite/job"
@@ -26,7 +27,7 @@ import (
 func All() []bat.Suite {
 	return []bat.Suite{
 		smoke.Suite(), api.Suite(), tenant.Suite(), access.Suite(), workload.Suite(), instance.Suite(), instance.SuiteOf(cluster.KindProcess),
-		instance.SuiteOf(cluster.KindVM), quota.Suite(), image.Suite(), volume.Suite(), secret.Suite(),
+		instance.SuiteOf(cluster.KindVM), quota.Suite(), image.Suite(), volume.Suite(), data.Suite(), secret.Suite(),
 		programs.Suite(), network.Suite(), network.Isolation(), service.Suite(), job.Suite(), recovery.Suite(), nodes.Suite(),
 	}
 }
