@@ -172,7 +172,7 @@ func (v bareVM) greeted(ctx context.Context, count int) (spawned, banner time.Du
 	processes := make([]qemu.Process, count)
 	for i := range count {
 		all.Go(func() (err error) {
-			processes[i], monitors[i], err = v.start(ctx, directories[i], addresses[i])
+			processes[i], monitors[i], err = v.start(ctx, directories[i], addresses[i], "")
 			return err
 		})
 	}
@@ -193,7 +193,10 @@ func (v bareVM) greeted(ctx context.Context, count int) (spawned, banner time.Du
 	return spawned, banner
 }
 
-func (v bareVM) start(ctx context.Context, directory string, address netip.AddrPort) (qemu.Process, string, error) {
+// bareConsole is the file in a bare machine's directory that gets its console's output.
+const bareConsole = "console.log"
+
+func (v bareVM) start(ctx context.Context, directory string, address netip.AddrPort, userData string) (qemu.Process, string, error) {
 	const mac = "02:00:00:00:00:01"
 	disk, iso := filepath.Join(directory, "disk.qcow2"), filepath.Join(directory, "seed.iso")
 	sockets, err := qemu.SocketDir(directory)
@@ -201,7 +204,7 @@ func (v bareVM) start(ctx context.Context, directory string, address netip.AddrP
 		err = image.Overlay(ctx, v.tiny, disk, 0)
 	}
 	if err == nil {
-		err = seed.Write(iso, seed.Seed{InstanceID: "bench", Hostname: "bench", Interface: seed.Interface{Name: "eth0", MAC: mac}})
+		err = seed.Write(iso, seed.Seed{InstanceID: "bench", Hostname: "bench", UserData: []byte(userData), Interface: seed.Interface{Name: "eth0", MAC: mac}})
 	}
 	if err != nil {
 		return qemu.Process{}, "", err
@@ -209,7 +212,7 @@ func (v bareVM) start(ctx context.Context, directory string, address netip.AddrP
 	monitor := filepath.Join(sockets, "qmp")
 	process, err := qemu.Start(ctx, qemu.Launch{Dir: directory, Machine: qemu.Machine{
 		Name: "bench", Accelerator: v.accelerator, VCPUs: 1, MemoryMiB: 128, Balloon: true, PanicExit: true,
-		Disks: []qemu.Disk{{Path: disk}}, Seed: iso, Monitors: []string{monitor},
+		Disks: []qemu.Disk{{Path: disk}}, Seed: iso, Monitors: []string{monitor}, Console: qemu.Console{Log: filepath.Join(directory, bareConsole)},
 		NICs: []qemu.NIC{{MAC: mac, User: &qemu.UserNet{Forwards: []qemu.Forward{{Host: address, Guest: 22}}}}},
 	}})
 	return process, monitor, err
