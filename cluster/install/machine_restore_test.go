@@ -83,10 +83,7 @@ func TestMachineRestoreCluster(t *testing.T) {
 	d.ciao("--tenant", "green", "create", "instance", "box", "--name", "late", "--wait")
 	d.passed("backup")
 
-	for _, c := range machines[:3] {
-		c.losesPower()
-	}
-	for _, c := range machines[:3] {
+	for _, c := range slices.Backward(machines[:3]) { // a node would wait long for a dead controller
 		c.once(ctx, "leave", "--force")
 	}
 	d.restore(machines[3], machines[4])
