@@ -149,7 +149,7 @@ func (d dataCluster) deletion(alsoPurge bool) {
 		for _, size := range []struct {
 			name           string
 			files, repeats int
-		}{{"small-ms", 1, repeats}, {"large-ms", manyFiles / 4, 3}} {
+		}{{"small-ms", 1, repeats}, {"small-ms", 1, repeats}, {"large-ms", manyFiles / 4, 3}, {"small-ms", 1, repeats}} {
 			volumes, user := d.mounted(size.repeats * len(ways))
 			d.remove(user)
 			for range size.repeats {
