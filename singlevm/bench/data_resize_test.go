@@ -39,7 +39,7 @@ func (d dataCluster) resizeContainer() {
 	took.report(d.B)
 }
 
-// printsSizes makes a guest print the sectors of its root disk whenever its kernel reports a change.
+// printsSizes makes a guest print the sectors of its root disk after each change.
 const printsSizes = `#cloud-config
 bootcmd:
 - |
