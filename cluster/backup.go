@@ -38,7 +38,7 @@ type Repository struct {
 	// when all its data was last verified
 	VerifiedAll time.Time    `json:"verified_all,omitzero"`
 	Verifying   bool         `json:"verifying,omitempty"` // a user has asked to verify all data
-	Damage      string       `json:"damage,omitempty"`    // what verification found
+	Damage      string       `json:"damage,omitempty"`    // what verification or a restore found
 	Progress    CopyProgress `json:"progress,omitzero"`   // of maintenance
 	Reason      string       `json:"reason,omitempty"`    // why maintenance last failed
 	Retry       time.Time    `json:"retry,omitzero"`      // when it is tried again

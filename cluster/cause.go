@@ -32,6 +32,12 @@ const (
 	CauseClaimedVolume Cause = "claimed-volume" // another service uses the volume
 )
 
+// Causes of a failure with a repository.
+const (
+	CauseDamage   Cause = "damage"   // stored data is missing or corrupt
+	CausePassword Cause = "password" // the password does not open an existing repository
+)
+
 // OfPull reports whether a pull has failed.
 func (c Cause) OfPull() bool { return c == CausePull || c == CauseLogin }
 

@@ -17,7 +17,6 @@ type Deletion struct {
 	Awaited bool `json:"awaited,omitempty"`
 	// its data is being erased
 	Purging bool      `json:"purging,omitempty"`
-	Reason  string    `json:"reason,omitempty"` // why that waits
 	Deleted time.Time `json:"deleted"`
 	Expires time.Time `json:"expires"`
 }

@@ -70,6 +70,7 @@ type Node struct {
 	Seen    time.Time `json:"seen"`
 	// in the result of an evacuation that restores backups: the data that has none; never stored
 	Unrestored []string `json:"-"`
+	Restores   []string `json:"-"` // likewise: the ids of the restores that it has begun
 }
 
 // Reaches says whether the node's instances reach a storage.

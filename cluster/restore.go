@@ -12,6 +12,8 @@ type Restore struct {
 	Reason   string        `json:"reason,omitempty"`
 	Progress CopyProgress  `json:"progress,omitzero"`
 	Source   RestoreSource `json:"source"`
+	From     string        `json:"from,omitempty"`   // the source, for people: backup db-20270101-030000
+	Target   string        `json:"target,omitempty"` // for people: instance db
 	// id of the instance that gets the source's own data, if any
 	Instance string `json:"instance,omitempty"`
 	// the source's parts that are restored; Role, Volume, Storage and SizeMiB are those of the target

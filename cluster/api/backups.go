@@ -37,7 +37,7 @@ type Repository struct {
 	Verified    time.Time            `json:"verified,omitzero"`
 	VerifiedAll time.Time            `json:"verified_all,omitzero" doc:"when all its data was last verified, and not a sample"`
 	Verifying   bool                 `json:"verifying,omitempty" doc:"a requested verification is unfinished"`
-	Damage      string               `json:"damage,omitempty" doc:"what verification found"`
+	Damage      string               `json:"damage,omitempty" doc:"what verification or a restore found"`
 	Progress    cluster.CopyProgress `json:"progress,omitzero" doc:"of its maintenance"`
 	Reason      string               `json:"reason" doc:"why its maintenance last failed"`
 	Warnings    []string             `json:"warnings,omitempty"`
@@ -94,7 +94,7 @@ type Backup struct {
 	Managed        bool                 `json:"managed,omitempty" doc:"it is part of the whole cluster's backups, and cannot be deleted"`
 	Run            uint64               `json:"run,omitempty" doc:"number of the repository's run that made it"`
 	State          cluster.CopyState    `json:"state" doc:"pending, running, ready, failed or deleting"`
-	Reason         string               `json:"reason" doc:"why it waits or has failed"`
+	Reason         string               `json:"reason" doc:"why it waits, has failed, or may not be restorable"`
 	Progress       cluster.CopyProgress `json:"progress,omitzero"`
 	SubjectKind    string               `json:"subject_kind" doc:"instance or volume"`
 	SubjectID      string               `json:"subject_id"`

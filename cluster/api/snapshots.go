@@ -58,7 +58,8 @@ type Restore struct {
 	Reason   string               `json:"reason" doc:"why it waits or has failed"`
 	Progress cluster.CopyProgress `json:"progress,omitzero"`
 	Source   string               `json:"source" doc:"id of the snapshot, backup or deletion"`
-	From     string               `json:"from" doc:"the kind and name of its source; empty if that is gone"`
+	From     string               `json:"from" doc:"the kind and name of its source"`
+	Target   string               `json:"target" doc:"the kind and name of what is restored"`
 	Taken    time.Time            `json:"taken,omitzero" doc:"the instant whose data the source has"`
 	Instance string               `json:"instance,omitempty" doc:"id of the instance that gets a root disk or VOLUME directories"`
 	Parts    []cluster.Part       `json:"parts" doc:"with the volumes that get them"`

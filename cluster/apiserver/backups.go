@@ -159,6 +159,9 @@ func repositoryOf(r cluster.Repository) api.Repository {
 func (s *Server) backupOf(b cluster.Backup) api.Backup {
 	repository := s.config.Backups.RepositoryOf(b)
 	kind, id, name := b.Subject.Identify()
+	if b.State == cluster.CopyReady && repository.Damage != "" {
+		b.Reason = "its repository is damaged, so it may not be restorable"
+	}
 	return api.Backup{
 		ID:             b.ID,
 		Name:           b.Name,
@@ -209,5 +212,5 @@ func (s *Server) reportBackups(r metrics.Report) {
 	r.Gauge("ciao_controller_repositories", "Repositories for backups.")(float64(now.All))
 	r.Gauge("ciao_controller_overdue_repositories", "Repositories without a complete backup since a scheduled time.")(float64(now.Overdue))
 	r.Gauge("ciao_controller_failing_repositories", "Repositories whose last run missed something, or whose maintenance fails.")(float64(now.Failing))
-	r.Gauge("ciao_controller_damaged_repositories", "Repositories in which verification has found damage.")(float64(now.Damaged))
+	r.Gauge("ciao_controller_damaged_repositories", "Repositories in which verification or a restore has found damage.")(float64(now.Damaged))
 }

@@ -182,6 +182,7 @@ func (s *Server) nodeOf(n cluster.Node) api.Node {
 		DiskMiB: n.Capacity.DiskMiB, DiskMiBLimit: n.Limit.DiskMiB, DiskMiBAllocated: n.Allocated.DiskMiB, Load: load,
 		Evacuated: n.Evacuated, DiscardData: n.DiscardData, Instances: n.Instances, Running: n.Running, Underlay: list(n.Underlay), Version: n.Version, Staying: list(n.Staying), Seen: n.Seen,
 		Unrestored: n.Unrestored,
+		Restores:   n.Restores,
 	}
 }
 

@@ -45,7 +45,12 @@ func (s *session) backup() *cli.Command {
 			wait.limit(24*time.Hour, "longest `TIME` to wait"),
 		},
 		Action: s.user(func(ctx context.Context, c *client.Client, _ []string, streams terminal.Streams) error {
-			start := func(r api.Repository) (api.Repository, error) { return c.StartBackup(ctx, r.ID, request) }
+			start := func(r api.Repository) (api.Repository, error) {
+				if !wait.wait {
+					return c.StartBackup(ctx, r.ID, request)
+				}
+				return settled(ctx, wait, r, nil, func(ctx context.Context) (api.Repository, error) { return c.StartBackupInTurn(ctx, r, request) })
+			}
 			await := c.AwaitBackup
 			if verify {
 				start, await = func(r api.Repository) (api.Repository, error) { return c.VerifyRepository(ctx, r.ID) }, c.AwaitVerification
@@ -70,7 +75,12 @@ func (s *session) backup() *cli.Command {
 					defer showRepositoryProgress(ctx, c, r, streams)()
 					return await(ctx, r)
 				})
-				problem = also(problem, err)
+				if problem = also(problem, err); wait.wait && !verify {
+					warnings, _ := c.RunWarnings(ctx, r) // `show backup` has them, too
+					for _, warning := range warnings {
+						tell(streams.Err, "warning: %s", terminal.Printable(warning))
+					}
+				}
 			}
 			if len(started) == 0 {
 				return problem

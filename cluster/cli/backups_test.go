@@ -118,3 +118,54 @@ func TestOnlyOperatorsNameDirectories(t *testing.T) {
 	works(t, "update", "repository", "local", "--keep", "all")
 	includes(t, works(t, "backup", "--wait"), "local", "offsite")
 }
+
+func TestWayBackFromADamagedRepository(t *testing.T) {
+	a, access := withRepository(t)
+	a.Repositories.With(shopBucket, func(r *backuptest.Repository) { r.Damage = "a pack is missing" })
+	for _, args := range [][]string{{"backup", "--verify", "--wait"}, {"backup", "--wait"}} {
+		if got := ciao(t, args...); got.code != 1 || !strings.Contains(got.err, "new repository") {
+			t.Errorf("%q: %+v", args, got)
+		}
+	}
+	includes(t, works(t, "list", "backups"), "may not be restorable")
+	works(t, append([]string{"create", "repository", "fresh", shopBucket + "2"}, access...)...)
+	works(t, "backup", "--repository", "fresh", "--wait")
+	works(t, "delete", "repository", "offsite")
+	works(t, append([]string{"create", "repository", "old", shopBucket}, access...)...)
+	works(t, "backup", "--wait")
+	includes(t, works(t, "list", "backups"), "old", "fresh")
+}
+
+func TestBackupsWaitTheirTurn(t *testing.T) {
+	a, _ := withRepository(t)
+	c, began, release := a.Client(a.Tenant(apiservertest.Blue)), make(chan struct{}), make(chan struct{})
+	go a.Repositories.With(shopBucket, func(*backuptest.Repository) { close(began); <-release }) // no backup can finish
+	<-began
+	works(t, "backup")
+	refuses(t, 4, []string{"backup"}, "unfinished")
+	got := ciao(t, "backup", "--wait", "--timeout", "100ms")
+	if close(release); !strings.Contains(got.err, "not finished yet") {
+		t.Errorf("it has not waited: %+v", got)
+	}
+	works(t, "backup", "--wait")
+	if r, err := c.Repository(t.Context(), "offsite"); err != nil || r.Run.Number != 2 {
+		t.Errorf("got %+v, %v", r.Run, err)
+	}
+}
+
+func TestMistakesWithBackups(t *testing.T) {
+	a, access := withRepository(t)
+	typo := filepath.Join(t.TempDir(), "typo")
+	refuses(t, 2, []string{"create", "repository", "again", shopBucket, access[0], access[1], access[2], typo}, typo+" does not")
+	if _, err := os.Stat(typo); err == nil {
+		t.Error("the useless password has stayed")
+	}
+	refuses(t, 3, strings.Fields("rollback volume date --to latest"), "undelete volume")
+
+	a.Repositories.With(shopBucket, func(r *backuptest.Repository) { r.Warnings = []string{"it has holes"} })
+	includes(t, ciao(t, "backup", "--volume", "data", "--wait").err, "it has holes")
+	name := strings.TrimSpace(works(t, "list", "backups", "-f", "{{.name}}"))
+	refuses(t, 2, []string{"rollback", "instance", "db", "--to", name}, "create volume --from")
+	works(t, "update", "volume", "data", "--backup=false")
+	refuses(t, 4, strings.Fields("backup --instance db"), "volume data is left out")
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
 	"github.com/ciaocloud/ciao/cluster/client"
+	"github.com/ciaocloud/ciao/cluster/nouns"
 	"github.com/ciaocloud/ciao/internal/terminal"
 	"github.com/ciaocloud/ciao/internal/wait"
 )
@@ -43,6 +44,9 @@ func (s *session) evacuate() *cli.Command {
 				for _, data := range node.Unrestored {
 					fmt.Fprintln(streams.Err, "warning: not restored:", terminal.Printable(data))
 				}
+				if restore && err == nil {
+					err = wait.recovered(ctx, c, streams, node)
+				}
 				switch {
 				case err != nil:
 					return node, err
@@ -66,6 +70,17 @@ func (s *session) evacuate() *cli.Command {
 			})
 		}),
 	})
+}
+
+// recovered prints the restores of a lost node's data. If asked, it waits for them.
+func (w *waitFlags) recovered(ctx context.Context, c *client.Client, streams terminal.Streams, node api.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, w.timeout)
+	defer cancel()
+	line := newProgress(streams.Err)
+	defer line.end()
+	return c.FollowRecovery(ctx, node, w.wait, func(r api.Restore) {
+		tell(streams.Err, "restoring %s from %s, which is %s old", r.Target, r.From, nouns.Age(r.Taken))
+	}, line.copying)
 }
 
 // maxNamed is how many of those that stay are named in a message.

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"os"
 
 	"github.com/urfave/cli/v2"
 
@@ -39,23 +40,19 @@ func repositoryFlags(password string, more ...cli.Flag) []cli.Flag {
 	}, more...)
 }
 
-// repositorySettings reads the flags that were given, and their files. With generate, a missing
-// password file is created once all else is in order.
-func repositorySettings(run *cli.Context, generate bool) (settings api.RepositorySettings, err error) {
+// repositorySettings reads the flags that were given, and their files. If generated is not nil,
+// a missing password file is created once all else is in order, and generated says so.
+func repositorySettings(run *cli.Context, generated *bool) (settings api.RepositorySettings, err error) {
 	for name, into := range map[string]**string{"schedule": &settings.Schedule, "time-zone": &settings.TimeZone} {
 		if run.IsSet(name) {
 			*into = new(run.String(name))
 		}
 	}
-	password := func(name string) (string, error) {
-		if !generate {
-			return config.LoadPassword(name)
-		}
-		generated, err := client.GeneratePasswordFile(name)
-		if err != nil {
-			return "", err
-		} else if generated {
-			fmt.Fprintf(terminal.StreamsOf(run).Err, "Generated a password in %s. Keep a copy elsewhere: without it, nobody can read the backups.\n", name)
+	password := func(name string) (_ string, err error) {
+		if generated != nil {
+			if *generated, err = client.GeneratePasswordFile(name); err != nil {
+				return "", err
+			}
 		}
 		return config.LoadPassword(name)
 	}
@@ -109,13 +106,23 @@ up everything each night, and keeps last=3,daily=7,weekly=4,monthly=3 by default
 				if _, err = s.prove(run, nil); err != nil { // before a password is generated
 					return r, err
 				}
-				if request.RepositorySettings, err = repositorySettings(run, true); err != nil {
+				var generated bool
+				if request.RepositorySettings, err = repositorySettings(run, &generated); err != nil {
 					return r, err
 				}
 				if request.Proof, err = s.prove(run, request); err != nil {
 					return r, err
 				}
-				if r, err = c.CreateRepository(ctx, request); err != nil || !r.ReadOnly {
+				r, err = c.CreateRepository(ctx, request)
+				switch file := run.String("password-file"); {
+				case generated && cluster.CauseOf(err) == cluster.CausePassword:
+					return r, also(fmt.Errorf("%w: a repository exists at that address, but %s does not; name the file with its password", cluster.ErrInvalid, file), os.Remove(file))
+				case generated && err != nil: // the repository may have been initialized with it
+					fmt.Fprintf(streams.Err, "%s did not exist, so it now has a new password. That opens no earlier repository.\n", file)
+				case generated:
+					fmt.Fprintf(streams.Err, "Generated a password in %s. Keep a copy elsewhere: without it, nobody can read the backups.\n", file)
+				}
+				if err != nil || !r.ReadOnly {
 					return r, err
 				}
 				fmt.Fprintf(streams.Err, "The repository exists, so it is attached read-only. If no other cluster writes to it:\n  ciao update repository %s --take-over\n", r.Name)
@@ -140,7 +147,7 @@ func (s *session) updateRepository() *cli.Command {
 		Action: func(run *cli.Context) error {
 			return shown(s, run.Bool("cluster"), repositories.DetailColumns(), func(ctx context.Context, c *client.Client, args []string, _ terminal.Streams) (r api.Repository, err error) {
 				request := api.UpdateRepository{TakeOver: run.Bool("take-over")}
-				if request.RepositorySettings, err = repositorySettings(run, false); err != nil {
+				if request.RepositorySettings, err = repositorySettings(run, nil); err != nil {
 					return r, err
 				} else if request == (api.UpdateRepository{}) {
 					return r, terminal.Usage("nothing to change; give --schedule, --keep, --credentials or --take-over")

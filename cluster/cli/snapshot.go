@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -88,7 +89,10 @@ func (s *session) rollbackData(of resource, example string, begin func(*client.C
 				return api.Restore{}, terminal.Usage("give either --to with a snapshot, a backup or latest, or --retry")
 			}
 			begun, err := begin(c, ctx, args[0], request)
-			if err != nil {
+			if problem, ok := errors.AsType[*api.Problem](err); ok && errors.Is(err, cluster.ErrNotFound) && problem.Kind == of.Singular() {
+				// A similar name would direct the rollback at other data.
+				return begun, fmt.Errorf("%w; if it was deleted, use `ciao undelete %s` or `ciao create %[2]s --from`", err, of.Singular())
+			} else if err != nil {
 				return begun, of.hint(ctx, c, args[0], err)
 			}
 			return wait.restored(ctx, c, streams, begun.ID)
@@ -113,7 +117,7 @@ func (w *waitFlags) restored(ctx context.Context, c *client.Client, streams term
 	}
 	starting, err := c.RestoredInstances(ctx, r)
 	if err == nil {
-		_, err = (&waitFlags{true, min(w.timeout, 5*time.Minute)}).until(ctx, c, streams, "active", starting, client.Ready)
+		_, err = (&waitFlags{true, min(w.timeout, 5*time.Minute)}).until(ctx, c, streams, "active", starting, client.Resumed)
 	}
 	return r, cluster.Wrap(err, "the data is restored")
 }

@@ -49,6 +49,36 @@ func (c *Client) StartBackup(ctx context.Context, repository string, request api
 	return exchange[api.Repository](ctx, c, http.MethodPost, repositoryPath(repository)+"/backup", nil, request)
 }
 
+// StartBackupInTurn is [Client.StartBackup] that waits for unfinished runs.
+func (c *Client) StartBackupInTurn(ctx context.Context, r api.Repository, request api.StartBackup) (api.Repository, error) {
+	for {
+		idle, err := c.followRepository(ctx, r, func(now api.Repository) bool { return !now.Run.Unfinished() })
+		if err != nil {
+			return idle, err
+		}
+		started, err := c.StartBackup(ctx, r.ID, request)
+		if !errors.Is(err, cluster.ErrConflict) {
+			return started, err
+		}
+		if now, unknown := c.Repository(ctx, r.ID); unknown != nil || now.Run.Number == idle.Run.Number { // no other run came first
+			return started, err
+		}
+	}
+}
+
+// RunWarnings returns the warnings of the backups that a repository's run has made.
+func (c *Client) RunWarnings(ctx context.Context, r api.Repository) (warnings []string, err error) {
+	backups, err := c.Backups(ctx)
+	for _, b := range backups {
+		for _, warning := range b.Warnings {
+			if b.Repository == r.ID && b.Run == r.Run.Number {
+				warnings = append(warnings, "backup "+b.Name+": "+warning)
+			}
+		}
+	}
+	return warnings, err
+}
+
 // VerifyRepository asks to read and check all data of a repository.
 func (c *Client) VerifyRepository(ctx context.Context, ref string) (api.Repository, error) {
 	return exchange[api.Repository](ctx, c, http.MethodPost, repositoryPath(ref)+"/verify", nil, nil)
@@ -131,7 +161,7 @@ func (c *Client) AwaitVerification(ctx context.Context, r api.Repository) (api.R
 	case r.VerifiedAll.Equal(before):
 		return r, fmt.Errorf("repository %s: %s", r.Name, r.Reason)
 	case r.Damage != "":
-		return r, fmt.Errorf("repository %s is damaged: %s; back up to a new repository now", r.Name, r.Damage)
+		return r, fmt.Errorf("repository %s is damaged: %s; until a verification passes, back up to a new repository", r.Name, r.Damage)
 	}
 	return r, nil
 }

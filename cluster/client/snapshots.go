@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/api"
@@ -94,6 +95,46 @@ func (c *Client) AwaitRestore(ctx context.Context, id string, see func(reason st
 		err = fmt.Errorf("%w; nothing starts with its data until `ciao rollback --retry` has repeated it", err)
 	}
 	return r, err
+}
+
+// FollowRecovery passes each restore that [Client.RecoverNode] has begun to announce. With await,
+// it then waits for them, and fails unless all data of the node is restored. see may be nil.
+func (c *Client) FollowRecovery(ctx context.Context, node api.Node, await bool, announce func(api.Restore), see func(string, cluster.CopyProgress)) error {
+	var begun []api.Restore
+	for _, id := range node.Restores {
+		r, err := c.Restore(ctx, id)
+		if err != nil {
+			return err
+		}
+		announce(r)
+		begun = append(begun, r)
+	}
+	if !await {
+		return nil
+	}
+	var missed []string
+	for _, r := range begun {
+		switch _, err := c.AwaitRestore(ctx, r.ID, see); {
+		case err == nil, errors.Is(err, cluster.ErrNotFound): // a failed one would still wait for its retry
+		case ctx.Err() != nil:
+			return err
+		default:
+			missed = append(missed, r.Target+": "+err.Error())
+		}
+	}
+	if missed = append(missed, node.Unrestored...); len(missed) > 0 {
+		return fmt.Errorf("some data of node %s is not restored:\n  %s", node.Hostname, strings.Join(missed, "\n  "))
+	}
+	return nil
+}
+
+// Resumed is [Ready] for an instance whose data was restored. A service may replace its instance
+// as soon as the restore has finished.
+func Resumed(instance api.Instance, gone bool) (bool, error) {
+	if instance.Service != "" && (gone || instance.Desired == cluster.WantDeleted) {
+		return true, nil
+	}
+	return Ready(instance, gone)
 }
 
 // RestoredInstances returns the instances that have the data of a restore, and are starting.

@@ -77,7 +77,7 @@ func (c *Controller) Evacuate(ctx context.Context, ref string, how Evacuation, m
 	if err == nil && lost {
 		var report recovery.Report
 		report, err = recovery.Abandon(ctx, c.store, node.ID, how.Restore)
-		node.Unrestored = report.Unrestored
+		node.Unrestored, node.Restores = report.Unrestored, report.Restores
 	}
 	return node, err
 }

@@ -28,6 +28,9 @@ func TestTasksLearnTheAddressesOfMachines(t *testing.T) {
 		require.NoError(w.t, err)
 		received := make(chan []netip.Addr, 1)
 		run := func(_ context.Context, request task.Request, _ task.Report) (task.Result, error) {
+			if request.Repository() == nil {
+				return task.Result{}, cluster.WithCause(cluster.ErrInvalid, cluster.CauseDamage)
+			}
 			received <- request.Repository().Machines
 			return task.Result{}, nil
 		}
@@ -36,6 +39,9 @@ func TestTasksLearnTheAddressesOfMachines(t *testing.T) {
 				w.join(node, o.Stream, o.Secret, func(ctx context.Context, ends stream.Ends) (int, error) { return 0, task.Serve(ctx, ends, run) })
 			}
 		})
+		if _, err := (NodeRequests{w.c}).Task(w.ctx, instance.Node, task.Request{}, nil); cluster.CauseOf(err) != cluster.CauseDamage {
+			w.t.Errorf("the error %v has lost its cause", err)
+		}
 		for _, request := range []task.Request{{Backup: &task.Backup{}}, {Maintain: &task.Maintain{}}, {Restore: &task.Restore{Repository: &task.Repository{}}}} {
 			_, err := NodeRequests{w.c}.Task(w.ctx, instance.Node, request, nil)
 			require.NoError(w.t, err)

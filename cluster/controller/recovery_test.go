@@ -36,7 +36,7 @@ func TestCopyOfALostNodeIsKeptAndNotAdopted(t *testing.T) {
 		w.until("the copy has left the node's volumes", func() bool { return len(w.kept(node)) == 0 })
 		w.fake.with(func() {
 			last := w.fake.orders[slices.IndexFunc(w.fake.orders, func(o volumeOrder) bool { return o.Stray })]
-			if last.Disposal.Period() < cluster.DefaultKeepDeleted {
+			if last.Disposal.Period() < 30*24*time.Hour { // its restore has not finished
 				t.Errorf("the copy is kept for %s", last.Disposal.Period())
 			}
 		})

@@ -3,7 +3,9 @@ package launcher
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"syscall"
 
 	"github.com/google/uuid"
 
@@ -80,14 +82,43 @@ func (j *job) remains(ctx context.Context, source driver.Relinquisher) (all []st
 	}
 	waiting, err := j.launcher.config.Restored.Waiting(j.record.ID)
 	for _, data := range waiting {
-		file := storage.RemainingFile{Path: data.Place.Directory, Kind: storage.RemainingDirectory}
-		if file.Path == "" {
-			file = storage.RemainingFile{Path: data.Place.File.Path, Kind: storage.RemainingDisk}
-		}
 		all = slices.DeleteFunc(all, func(r storage.Remains) bool { return r.Role == data.Role && r.Target == data.Target })
-		all = append(all, storage.Remains{Role: data.Role, Target: data.Target, Files: []storage.RemainingFile{file}})
+		all = append(all, remainsOf(data))
 	}
 	return all, err
+}
+
+func remainsOf(waiting driver.OwnData) storage.Remains {
+	file := storage.RemainingFile{Path: waiting.Place.Directory, Kind: storage.RemainingDirectory}
+	if file.Path == "" {
+		file = storage.RemainingFile{Path: waiting.Place.File.Path, Kind: storage.RemainingDisk}
+	}
+	return storage.Remains{Role: waiting.Role, Target: waiting.Target, Files: []storage.RemainingFile{file}}
+}
+
+// discardWaiting deletes the restored data of an instance that has never been started on the node.
+// The controller knows the rest of its deletion, whose id is the same for each repetition.
+func (l *Launcher) discardWaiting(d payload.Delete) error {
+	if l.config.Restored == nil {
+		return nil
+	}
+	waiting, err := l.config.Restored.Waiting(d.Instance)
+	if err != nil || len(waiting) == 0 {
+		return err
+	}
+	if l.config.Trash != nil && !d.Disposal.Purge {
+		var remains []storage.Remains
+		for _, data := range waiting {
+			remains = append(remains, remainsOf(data))
+		}
+		id := uuid.NewSHA1(uuid.Nil, fmt.Appendf(nil, "%s/%d", d.Instance, d.Generation)).String()
+		deletion := cluster.Deletion{ID: id, Subject: cluster.Subject{Instance: &cluster.Instance{ID: d.Instance}}}
+		noAnnex := func(context.Context) (string, error) { return "", syscall.EXDEV } // the data waits beside the trash
+		if err := l.config.Trash.DiscardRemains(l.life, deletion, d.Disposal.Period(), remains, noAnnex); err != nil {
+			return err
+		}
+	}
+	return l.config.Restored.Forget(d.Instance)
 }
 
 // keptOf describes what the trash has of an instance; nil if nothing.

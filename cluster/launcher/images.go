@@ -49,8 +49,13 @@ func (l *Launcher) keepImage(digest string) (release func()) {
 	}
 }
 
-// usesImage says whether an instance or a volume of the node starts from a content, or is about to.
+// usesImage says whether an instance or a volume of the node starts from a content, or is about to,
+// or whether a deleted disk needs it.
 func (l *Launcher) usesImage(digest string) bool {
+	return l.startsFrom(digest) || l.config.Trash.NeedsImage(digest) // in the order in which a disk moves
+}
+
+func (l *Launcher) startsFrom(digest string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, o := range l.owners {

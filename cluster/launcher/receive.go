@@ -127,6 +127,13 @@ func (l *Launcher) command(instance string, w command) {
 	}
 	if w.want == cluster.WantDeleted && cluster.ValidID(instance) {
 		l.tombstones.add(instance, w.generation, nil)
+		l.mu.Unlock()
+		err := l.discardWaiting(w.removal) // commands arrive one at a time, so no start overtakes it
+		l.mu.Lock()
+		if err != nil {
+			l.logger.Error("cannot delete the restored data of an instance; retrying", "instance", instance, "error", err)
+			return // the controller repeats the command
+		}
 	}
 	l.reportGone(instance, w.generation)
 }

@@ -48,8 +48,8 @@ var Restores = Noun[api.Restore]{
 	Name:     func(r api.Restore) string { return r.ID },
 	Tenant:   func(r api.Restore) string { return r.Tenant },
 	Order:    func(a, b api.Restore) int { return a.Created.Compare(b.Created) },
-	Columns:  "from, state, parts, instance, progress, age, id, reason",
-	Details:  "from, state, taken, parts, instance, kept, progress, warnings, tenant, created, id, reason",
+	Columns:  "from, target, state, parts, progress, age, id, reason",
+	Details:  "from, target, state, taken, parts, instance, kept, progress, warnings, tenant, created, id, reason",
 	Optional: "instance, kept, progress, warnings",
 	Values: map[string]func(api.Restore) string{
 		"parts":    func(r api.Restore) string { return partNames(r.Parts) },

@@ -27,7 +27,7 @@ var restorePages = nounPages[api.Restore]{
 		}
 		return []button{{Label: "Retry", Path: r.Path("restores", restore.ID, "retry"), Post: true, Class: "primary", operation: "rollback-volume"}}
 	},
-	omit:     []string{"from", "instance", "kept", "warnings"},
+	omit:     []string{"from", "target", "instance", "kept", "warnings"},
 	template: "restore.html",
 	more:     func(r *request, restore api.Restore) (any, error) { return r.targetsOf(restore) },
 }

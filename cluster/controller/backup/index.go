@@ -24,7 +24,7 @@ func originOf(b cluster.Backup) string { return cmp.Or(b.Origin, b.ID) }
 func (r *runner) index(ctx context.Context, repository cluster.Repository) error {
 	request, known := task.Maintain{List: true}, map[string]cluster.Backup{}
 	for b := range state.Backups.By(r.env.Store.Latest(), state.ByRepository, repository.ID) {
-		if b.State == cluster.CopyReady || b.State == cluster.CopyDeleting {
+		if stored(b) || b.State == cluster.CopyDeleting {
 			request.Known, known[originOf(b)] = append(request.Known, originOf(b)), b
 		}
 	}

@@ -231,6 +231,10 @@ func (s situation) backupOf(c candidate) *cluster.Backup {
 	}
 }
 
+// Unreliable is what every run to a damaged repository misses: restic does not store data again
+// that its index lists, even if that data is corrupt.
+const Unreliable = "a reliable copy: the repository is damaged, and new backups may share its damaged data; create a new repository, and back up to it"
+
 // finish applies retention, and then records the run's result.
 func (s situation) finish(r cluster.Repository, missed []string) step {
 	if changed := s.retain(); len(changed) > 0 {
@@ -239,6 +243,9 @@ func (s situation) finish(r cluster.Repository, missed []string) step {
 	run := &r.Run
 	if len(run.Only) > 0 && run.Subjects == 0 {
 		missed = []string{"what was requested has been deleted meanwhile"}
+	}
+	if r.Damage != "" {
+		missed = append(missed, Unreliable)
 	}
 	run.Finished, run.Reason, run.Waiting = s.now, "", time.Time{}
 	if len(missed) == 0 {

@@ -89,7 +89,12 @@ func (m *Manager) Select(tenant string, instances, volumes []string) (ids []stri
 		if why := instanceExcluded(i); why != "" {
 			return nil, state.Conflictf("instance %s is not backed up: %s", i.Name, why)
 		}
-		if _, err := subject.OfInstance(r, i, func(v cluster.Volume) bool { return all.volumeExcluded(v) == "" }); errors.Is(err, subject.ErrNoData) {
+		if live, err := subject.OfInstance(r, i, func(v cluster.Volume) bool { return all.volumeExcluded(v) == "" }); errors.Is(err, subject.ErrNoData) {
+			for _, v := range live.Subject.Volumes {
+				if why := all.volumeExcluded(v); why != "" {
+					return nil, state.Conflictf("instance %s has nothing to back up, and its volume %s is left out: %s", i.Name, state.VolumeName(v), why)
+				}
+			}
 			return nil, state.Final(err)
 		}
 		ids = append(ids, i.ID)

@@ -77,10 +77,11 @@ func (m *Manager) Health() (h Health) {
 	return h
 }
 
-// BackedUp returns the instant of a volume's newest backup, or the zero time.
+// BackedUp returns the instant of a volume's newest backup outside damaged repositories, or the
+// zero time.
 func (m *Manager) BackedUp(v cluster.Volume) (newest time.Time) {
 	for b := range state.Backups.By(m.Store.Latest(), state.ByOriginal, v.ID) {
-		if b.State == cluster.CopyReady && b.Tenant == v.Tenant && holds(b, v.ID) {
+		if b.State == cluster.CopyReady && b.Tenant == v.Tenant && holds(b, v.ID) && m.RepositoryOf(b).Damage == "" {
 			newest = latest(newest, b.Taken)
 		}
 	}

@@ -42,8 +42,6 @@ func inventoryOf(r store.Reader, tenant string) inventory {
 	return all
 }
 
-func optedOut(i cluster.Instance) bool { return i.Spec.Backup != nil && !*i.Spec.Backup }
-
 // instanceExcluded says why an instance is never a subject; empty if it may be.
 func instanceExcluded(i cluster.Instance) string {
 	switch {
@@ -51,7 +49,7 @@ func instanceExcluded(i cluster.Instance) string {
 		return "it is being deleted"
 	case i.Job != "":
 		return "it belongs to a job"
-	case optedOut(i):
+	case subject.OptedOut(i):
 		return "its workload has `backup: false`"
 	}
 	return ""
@@ -76,7 +74,7 @@ func (all inventory) volumeExcluded(v cluster.Volume) string {
 		return "it is ephemeral"
 	case v.NoBackup:
 		return "it has `backup: false`"
-	case v.Instance != "" && !slices.ContainsFunc(v.Users(), func(id string) bool { return !optedOut(all.instances[id]) }):
+	case subject.UsersOptedOut(v, func(id string) cluster.Instance { return all.instances[id] }):
 		return "the workload of its instance has `backup: false`"
 	case v.State == cluster.VolumeLost, v.Restoring != "":
 	case v.State == cluster.VolumeFailed, !v.Made:
@@ -192,7 +190,8 @@ func (all inventory) locate(s cluster.Subject) (c candidate, found bool) {
 	if c.Live, err = all.describe(s); errors.Is(err, subject.ErrNoData) {
 		return c, false
 	} else if err != nil {
-		return blocked(s.Instance != nil || s.Volumes[0].State != cluster.VolumeLost, sentence(err))
+		lost := s.Instance == nil && s.Volumes[0].State == cluster.VolumeLost
+		return blocked(!lost && !errors.Is(err, subject.ErrRestoreFailed), sentence(err))
 	}
 	if c.Node == "" {
 		node, err := anyNode(all.nodes, subject.Title(s), cluster.StorageCeph)

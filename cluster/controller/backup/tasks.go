@@ -39,8 +39,8 @@ func (r *runner) call(ctx context.Context, repository cluster.Repository, call l
 	if call.Request.Maintain != nil {
 		share = maxQueued
 	}
-	stored, _ := r.inUse.LoadOrStore(repository.ID, semaphore.NewWeighted(maxQueued))
-	inUse := stored.(*semaphore.Weighted)
+	shared, _ := r.inUse.LoadOrStore(repository.ID, semaphore.NewWeighted(maxQueued))
+	inUse := shared.(*semaphore.Weighted)
 	if err := inUse.Acquire(ctx, share); err != nil {
 		return result, err
 	}
@@ -174,12 +174,12 @@ func (r *runner) maintain(ctx context.Context, id string) error {
 	case prune:
 		// Another cluster may have taken over, and be in the middle of a backup.
 		if failure = r.index(ctx, s.repository); failure == nil {
-			_, failure = r.work(ctx, id, due, task.Maintain{Prune: true})
+			result, failure = r.work(ctx, id, due, task.Maintain{Prune: true})
 		}
 	case verifySome:
-		result, failure = r.work(ctx, id, due, task.Maintain{VerifyPercent: weeklyPercent})
+		result, failure = r.verify(ctx, id, due, weeklyPercent)
 	case verifyAll:
-		result, failure = r.work(ctx, id, due, task.Maintain{VerifyPercent: 100})
+		result, failure = r.verify(ctx, id, due, 100)
 	}
 	cancelled := failure != nil && ctx.Err() != nil
 	return r.change(ctx, id, func(repository *cluster.Repository) cluster.Event {
@@ -199,13 +199,13 @@ func recordChore(r *cluster.Repository, done chore, damage string, failure error
 		if r.Reason == "" {
 			happened = event(*r, cluster.Error, "RepositoryFailing", fmt.Sprintf("could not %s: %s", done, sentence(failure)))
 		}
-		r.Reason, r.Retry = fmt.Sprintf("it could not %s: %s", done, sentence(failure)), now.Add(retryChore)
+		r.Reason, r.Retry = Failure(string(done), now, failure), now.Add(retryChore)
 		return happened
 	}
 	r.Reason, r.Retry = "", time.Time{}
 	switch done {
 	case prune:
-		r.Pruned = now
+		r.Pruned, r.Damage = now, cmp.Or(damage, r.Damage)
 	case verifySome:
 		r.Verified, r.Damage = now, cmp.Or(damage, r.Damage) // a sample may miss known damage
 	case verifyAll:
@@ -216,6 +216,16 @@ func recordChore(r *cluster.Repository, done chore, damage string, failure error
 		return event(*r, cluster.Error, "RepositoryDamaged", "is damaged, so back up to a new one now: "+damage)
 	}
 	return happened
+}
+
+// Failure is the Reason of a repository whose maintenance has failed. It has a time, because it
+// stays after its cause is gone.
+func Failure(what string, at time.Time, err error) string {
+	reason := fmt.Sprintf("it could not %s at %s: %s", what, at.UTC().Format(time.RFC3339), sentence(err))
+	if chore(what) == verifyAll { // all else is retried
+		reason += "; then run `ciao backup --verify` again"
+	}
+	return reason
 }
 
 // work runs a maintenance task on any node. It does nothing that would write to a repository that

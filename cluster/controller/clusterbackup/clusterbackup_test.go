@@ -235,3 +235,10 @@ func TestProofIsOfOneRequestAndOneKey(t *testing.T) {
 		}
 	})
 }
+
+func TestNoRunToADamagedRepositorySucceeds(t *testing.T) {
+	r := cluster.Repository{Damage: damaged}
+	if finish(&r, nil, true, time.Now()); r.Run.Result != cluster.BackupPartial {
+		t.Errorf("got %+v", r.Run)
+	}
+}

@@ -14,13 +14,14 @@ import (
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/data/restic"
+	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
 
 const (
 	week          = 7 * 24 * time.Hour
 	weeklyPercent = 5
-	damaged       = "data in the repository is missing or corrupt; `restic check --read-data` names it, and says how to repair it"
+	damaged       = task.Damaged
 )
 
 // maintain follows a run that has saved its archive. Once a week it also verifies and prunes. What
@@ -56,7 +57,7 @@ func (j *job) maintain(ctx context.Context, repository Restic) error {
 // record ends maintenance.
 func record(r *cluster.Repository, chore, damage string, failure error) (happened cluster.Event) {
 	if r.Progress, r.Reason = (cluster.CopyProgress{}), ""; failure != nil {
-		r.Reason = state.Clip(fmt.Sprintf("it could not %s: %v", chore, failure))
+		r.Reason = state.Clip(backup.Failure(chore, time.Now(), failure))
 		happened = event(*r, cluster.Error, "RepositoryFailing", strings.TrimPrefix(r.Reason, "it "))
 	}
 	if damage != "" && damage != r.Damage {
@@ -102,7 +103,7 @@ func (j *job) retain(ctx context.Context, repository Restic) error {
 			continue
 		}
 		for b := range state.Backups.By(view, state.ByRepository, child.ID) {
-			if b.State == cluster.CopyReady && !needed[originOf(b)] {
+			if (b.State == cluster.CopyReady || b.State == cluster.CopyLost) && !needed[originOf(b)] {
 				if err := j.expire(ctx, b.ID); err != nil {
 					return err
 				}
@@ -140,7 +141,7 @@ func originOf(b cluster.Backup) string { return cmp.Or(b.Origin, b.ID) }
 func (j *job) expire(ctx context.Context, id string) error {
 	return update(ctx, j.env.Store, func(tx store.Tx) error {
 		b, err := state.Backups.Get(tx, id)
-		if err != nil || b.State != cluster.CopyReady || subject.CheckUnused(tx, b.Tenant, b.ID) != nil {
+		if err != nil || b.State != cluster.CopyReady && b.State != cluster.CopyLost || subject.CheckUnused(tx, b.Tenant, b.ID) != nil {
 			return nil
 		}
 		b.State = cluster.CopyDeleting

@@ -154,6 +154,9 @@ func (j *job) claim(ctx context.Context) (Restic, error) {
 // finish records the result of a run. saved says that it has written its archive.
 func finish(r *cluster.Repository, missed []string, saved bool, now time.Time) cluster.Event {
 	run := &r.Run
+	if r.Damage != "" {
+		missed = slices.Insert(missed, 0, backup.Unreliable)
+	}
 	run.Finished, run.Missed, run.Reason = now, missed, ""
 	switch {
 	case len(missed) == 0:

@@ -26,7 +26,9 @@ func OfInstance(r store.Reader, site state.Site, i cluster.Instance) Outlook {
 
 // OfVolume predicts what becomes of a volume's data.
 func OfVolume(r store.Reader, site state.Site, v cluster.Volume) Outlook {
-	wanted := v.Made && state.KeepsVolume(v, site.KeepDeleted)
+	restore := state.Restores.Peek(r, v.Restoring)
+	blank := restore != nil && !restore.Intact && restore.After == "" // it has yet to get its data
+	wanted := v.Made && !blank && state.KeepsVolume(v, site.KeepDeleted)
 	if wanted && v.Shared() {
 		return Kept
 	}

@@ -258,3 +258,30 @@ func TestInstanceIsNotUndeletedAwayFromItsVolume(t *testing.T) {
 	_, err := w.undelete(Request{Noun: "instance", Ref: "db", As: "old"})
 	require.NoError(t, err)
 }
+
+// A lost node has returned with a volume whose restore has failed.
+func TestUndeleteReplacesAFailedRestore(t *testing.T) {
+	w := newWorld(t)
+	present := w.deleted("data", "here", 1).Subject.Volumes[0]
+	failed := cluster.Restore{ID: "failed", Tenant: w.tenant.ID, State: cluster.CopyFailed}
+	present.State, present.Node, present.Made, present.Restoring = cluster.VolumeAvailable, "here", true, failed.ID
+	w.change(func(tx store.Tx) error {
+		return errors.Join(state.Restores.Add(tx, failed), state.Volumes.Add(tx, present))
+	})
+	if got := OfVolume(w.db.Latest(), state.Site{KeepDeleted: time.Hour}, present); got != Nothing {
+		t.Errorf("the outlook of a volume without data is %d", got)
+	}
+	transact := func(ctx context.Context, change func(store.Tx) error) error {
+		w.change(func(tx store.Tx) error { // as the reconciler would
+			if v, _ := state.Volumes.Get(tx, present.ID); v.State == cluster.VolumeDeleting {
+				return state.Volumes.Remove(tx, v)
+			}
+			return nil
+		})
+		return w.transact(ctx, change)
+	}
+	result, err := Undelete(t.Context(), transact, state.Site{}, Request{Tenant: w.tenant.ID, Noun: "volume", Ref: "data", Replace: true})
+	if err != nil || result.Restore.Source.Deletion == "" || result.Restore.From != "deleted volume data" {
+		t.Errorf("got %+v, %v", result.Restore, err)
+	}
+}

@@ -161,6 +161,7 @@ func (u *undeletion) volume(result *Result) (err error) {
 
 func (u *undeletion) replaceVolume(present cluster.Volume, result *Result) error {
 	v, err := state.Volumes.Get(u.tx, present.ID) // protects it
+	restore, _ := state.Restores.Get(u.tx, v.Restoring)
 	switch {
 	case err != nil:
 		return err
@@ -171,7 +172,7 @@ func (u *undeletion) replaceVolume(present cluster.Volume, result *Result) error
 		result.ID = v.ID
 		result.Restore, err = subject.Rollback(u.tx, subject.VolumeTarget(v), subject.FromDeletion(result.Deletion), subject.RollbackOptions{})
 		return err
-	case v.Restoring != "":
+	case v.Restoring != "" && restore.State != cluster.CopyFailed:
 		return state.Conflictf("volume %s is being restored; wait until that has finished, or delete it", v.Name)
 	}
 	v.State, v.Reason, u.cleared = cluster.VolumeDeleting, "", true

@@ -35,6 +35,18 @@ func (keep retention) unasked(is bool) retention {
 	return keep
 }
 
+// keepUnreplaced is the least retention of such data while the restore that is to replace it has
+// not succeeded. It may be the only copy.
+const keepUnreplaced = retention(30 * 24 * time.Hour)
+
+// ofStray returns the retention of a volume that a node should not have.
+func (keep retention) ofStray(v cluster.Volume, node string) retention {
+	if superseded(v, node) && v.Restoring != "" {
+		return max(keep, keepUnreplaced)
+	}
+	return keep.unasked(superseded(v, node))
+}
+
 // ofInstance is the disposal of an instance's own data on a node, also if the store does not know
 // it.
 func (keep retention) ofInstance(view store.Reader, node, id string) payload.Disposal {
@@ -57,7 +69,7 @@ func deletionID(v cluster.Volume, node string) string {
 // away, its deletion is recorded already.
 func (keep retention) strayOrder(view store.Reader, node, id string) payload.VolumeOrder {
 	v, _ := state.Volumes.Get(view, id)
-	keep = keep.unasked(superseded(v, node))
+	keep = keep.ofStray(v, node)
 	order := payload.VolumeOrder{Volume: payload.Volume{ID: id}, Delete: true, Stray: true, Deletion: uuid.NewString(), Disposal: keep.disposal(true)}
 	for d := range state.Deletions.By(view, state.ByOriginal, id) {
 		if d.Node == node && d.Subject.Instance == nil && !superseded(v, node) {
@@ -102,7 +114,7 @@ func (keep retention) recordStray(tx store.Tx, node string, report payload.Volum
 		}
 	}
 	v.Storage = cluster.StorageLocal
-	return keep.unasked(superseded(v, node)).recordVolume(tx, report.Kept, v, node)
+	return keep.ofStray(v, node).recordVolume(tx, report.Kept, v, node)
 }
 
 // maxParts bounds the parts that a node may report of one instance.

@@ -27,6 +27,7 @@ const operationsPerTransaction = 48
 // Report says what becomes of the data of lost nodes.
 type Report struct {
 	Restored   int       // volumes, and instances with data of their own
+	Restores   []string  // the ids of their restores
 	Oldest     time.Time // of the backups that they are restored from
 	Unrestored []string  // the other data, each with the reason
 }
@@ -108,6 +109,7 @@ type step struct {
 
 	refusal    error     // why an earlier attempt could not begin its restore
 	restored   time.Time // of the backup whose restore it has begun
+	begun      string    // the id of that restore
 	unrestored string    // the data that it has given up
 }
 
@@ -123,6 +125,9 @@ func (l *loss) update(ctx context.Context, refusal error, change func(*step) err
 		}
 		return change(&s)
 	})
+	if err == nil && s.begun != "" {
+		l.report.Restores = append(l.report.Restores, s.begun)
+	}
 	switch {
 	case err != nil:
 	case s.unrestored != "":

@@ -151,8 +151,14 @@ func TestLostNodeIsRolledBackToTheLatestBackups(t *testing.T) {
 	w.backUp(7, &asleep, nil)
 	w.backUp(8, nil, []cluster.Volume{loose})
 
-	if diff := cmp.Diff(Report{Restored: 5, Oldest: midnight.Add(2 * time.Hour)}, w.abandon(true)); diff != "" {
-		t.Error(diff)
+	report := w.abandon(true)
+	for _, id := range report.Restores {
+		if r, _ := state.Restores.Get(w.db.Latest(), id); r.Target == "" || r.From == "" {
+			t.Errorf("restore %s is %+v", id, r)
+		}
+	}
+	if len(report.Restores) != 5 || report.Restored != 5 || !report.Oldest.Equal(midnight.Add(2*time.Hour)) || len(report.Unrestored) > 0 {
+		t.Errorf("got %+v", report)
 	}
 	want := map[string]string{
 		"db": "pending from at-2", "data": "attached from at-3", "cache": "attached", "web": "pending",
@@ -251,6 +257,7 @@ func TestRelocate(t *testing.T) {
 		Kept:   1,
 		Pinned: []string{"instance guest of tenant blue requires a node named old; join one with --name old --replace"},
 	}
+	got.Restores = nil
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
@@ -323,4 +330,13 @@ func TestRandomNodes(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestOutdatedBackupIsNotRestoredUnasked(t *testing.T) {
+	w := newWorld(t)
+	w.backUp(1, nil, []cluster.Volume{w.volume("cache", "", func(v *cluster.Volume) { v.NoBackup = true })})
+	if report := w.abandon(true); len(report.Unrestored) != 1 || report.Restored > 0 {
+		t.Errorf("got %+v", report)
+	}
+	w.expect(map[string]string{"cache": "lost"})
 }

@@ -15,7 +15,10 @@ import (
 // refusedError fails the transaction of a restore that cannot begin.
 type refusedError struct{ error }
 
-var errNoBackup = errors.New("it has no backup")
+var (
+	errNoBackup = errors.New("it has no backup")
+	errLeftOut  = errors.New("it has `backup: false`, so any backup of it is outdated; `ciao rollback` can restore one")
+)
 
 // LatestBackup returns the latest ready backup that holds a volume, or an instance's own data. It
 // goes by ids alone, because a deleted volume of the same name had other data. If parent is the id
@@ -54,10 +57,11 @@ func (s *step) rollBack(tenant, id string, target subject.Target, wanted func(cl
 	}
 	source := subject.FromBackup(b)
 	source.Parts = slices.DeleteFunc(slices.Clone(b.Parts), func(p cluster.Part) bool { return !wanted(p) })
-	if _, err := subject.Rollback(s.tx, target, source, subject.RollbackOptions{Discard: true}); err != nil {
+	r, err := subject.Rollback(s.tx, target, source, subject.RollbackOptions{Discard: true})
+	if err != nil {
 		return nil, refusedError{fmt.Errorf("backup %s cannot be restored: %w", b.Name, err)}
 	}
-	s.restored = b.Taken
+	s.restored, s.begun = b.Taken, r.ID
 	return nil, nil
 }
 
@@ -73,9 +77,11 @@ func (s *step) restoreVolume(id string) error {
 	if err != nil || v.Node != s.node || v.State != cluster.VolumeLost {
 		return nil
 	}
-	cause, err := s.rollBack(v.Tenant, id, subject.VolumeTarget(v), func(p cluster.Part) bool { return p.Volume == id })
-	if err != nil {
-		return err
+	cause := errLeftOut
+	if !v.NoBackup {
+		if cause, err = s.rollBack(v.Tenant, id, subject.VolumeTarget(v), func(p cluster.Part) bool { return p.Volume == id }); err != nil {
+			return err
+		}
 	}
 	if cause != nil {
 		s.giveUp("volume "+state.VolumeName(v), v.Tenant, cause)

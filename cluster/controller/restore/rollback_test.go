@@ -2,10 +2,13 @@ package restore_test
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/restore"
+	"github.com/ciaocloud/ciao/cluster/controller/snapshot"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
@@ -85,5 +88,60 @@ func TestRollbackThatMayHaveRunKeepsItsSnapshot(t *testing.T) {
 		w.pass(5)
 		w.expectRestore(id, cluster.CopyFailed, true)
 		w.expectSnapshots("before-rollback:ready", "first:ready")
+	})
+}
+
+func TestRestoreThatMeetsDamageMarksTheRepository(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.withDatabase()
+		w.ok(w.backUp("nightly", "db"))
+		for _, cause := range []cluster.Cause{"", cluster.CauseDamage} {
+			w.fail(func(r task.Request, after bool) error {
+				if r.Restore != nil && !after {
+					return cluster.WithCause(errFull, cause)
+				}
+				return nil
+			})
+			id := w.begin("db", restore.Request{To: "nightly", Discard: true})
+			w.pass(10)
+			w.expectRestore(id, cluster.CopyFailed, true)
+			if r, _ := state.Repositories.Get(w.db.Latest(), tenant); (r.Damage != "") != (cause != "") || r.Verifying != (cause != "") {
+				t.Errorf("after the cause %q, the repository is %+v", cause, r)
+			}
+		}
+	})
+}
+
+func TestLatestSkipsASnapshotOnAnotherNode(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.withDatabase()
+		w.ok(w.backUp("nightly", "db"))
+		w.pass(2)
+		w.ok(w.snapshot(snapshot.Request{Name: "newer", Instance: "db"}))
+		w.pass(4)
+		w.must(func(tx store.Tx) error {
+			s, _ := state.Snapshots.Find(tx, tenant, "newer")
+			s.Node = map[string]string{"a": "b", "b": "a"}[s.Node]
+			return state.Snapshots.Put(tx, s)
+		})
+		if r, err := w.rollBack("db", restore.Request{To: "latest"}); err != nil || r.From != "backup nightly" || r.Target != "instance db" {
+			t.Errorf("got %+v, %v", r, err)
+		}
+	})
+}
+
+func TestRollbackWarnsThatAVolumeGrows(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.withDatabase()
+		w.ok(w.backUp("nightly", "db"))
+		w.must(func(tx store.Tx) error {
+			b, _ := state.Backups.Find(tx, tenant, "nightly")
+			b.Parts = slices.Clone(b.Parts)
+			b.Parts[slices.IndexFunc(b.Parts, func(p cluster.Part) bool { return p.Name == "data" })].Bytes = 1 << 34
+			return state.Backups.Put(tx, b)
+		})
+		if r, err := w.rollBack("data", restore.Request{To: "nightly"}); err != nil || !strings.Contains(fmt.Sprint(r.Warnings), "to 16384 MiB") {
+			t.Errorf("got %q, %v", r.Warnings, err)
+		}
 	})
 }

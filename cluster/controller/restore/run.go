@@ -118,6 +118,8 @@ func (l *runner) run(ctx context.Context, id string) error {
 			return nil
 		case errors.Is(failure, loop.ErrNodeLost):
 			return s.fail(tx, failure.Error(), unknown)
+		case cluster.CauseOf(failure) == cluster.CauseDamage:
+			return errors.Join(markDamaged(tx, s.restore.Source.Backup, failure), s.fail(tx, failure.Error(), targets))
 		case failure != nil:
 			return s.fail(tx, failure.Error(), targets)
 		case plan(s).action != run: // the task is repeated, which changes nothing
@@ -125,6 +127,20 @@ func (l *runner) run(ctx context.Context, id string) error {
 		}
 		return s.succeed(tx, result.Warnings)
 	})
+}
+
+// markDamaged marks the repository of a backup that could not be restored. It asks for a full
+// verification, which removes the mark if the fault was not the repository's.
+func markDamaged(tx store.Tx, backup string, failure error) error {
+	b, _ := state.Backups.Get(tx, backup)
+	r, err := state.Repositories.Get(tx, b.Repository)
+	if err != nil || r.Damage != "" || r.ReadOnly && errors.Is(failure, cluster.ErrNotFound) { // its owner may have deleted the backup
+		return nil
+	}
+	r.Damage, r.Verifying = "the restore of backup "+b.Name+" has met missing or corrupt data", !r.ReadOnly
+	message := "Repository " + r.Name + " is damaged, so back up to a new one now: " + r.Damage
+	return errors.Join(state.Repositories.Put(tx, r),
+		state.PutEvent(tx, cluster.Event{Severity: cluster.Error, Tenant: r.Tenant, Reason: "RepositoryDamaged", Message: message}))
 }
 
 func (l *runner) request(view store.Reader, r cluster.Restore) (task.Request, error) {

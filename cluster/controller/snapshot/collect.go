@@ -10,6 +10,7 @@ import (
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/loop"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	"github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -79,8 +80,8 @@ func (l runner) collect(ctx context.Context, node string) error {
 			return err
 		}
 	}
-	if len(unknown.Restores)+len(unknown.Instances) > 0 {
-		_, err = call(task.Request{Key: "collect", Collect: &task.Collect{Restores: unknown.Restores, Instances: unknown.Instances}})
+	if len(unknown.Restores)+len(unknown.Instances)+len(unknown.Staged) > 0 {
+		_, err = call(task.Request{Key: "collect", Collect: &task.Collect{Restores: unknown.Restores, Instances: unknown.Instances, Staged: unknown.Staged}})
 	}
 	return err
 }
@@ -124,5 +125,21 @@ func leftovers(r store.Reader, node string, stock task.Stock) (unknown task.Stoc
 			unknown.Instances = append(unknown.Instances, id)
 		}
 	}
+	unknown.Staged = slices.DeleteFunc(slices.Clone(stock.Staged), func(id string) bool { return backedUp(r, id) })
 	return unknown
+}
+
+// backedUp reports whether a volume or an instance may be backed up again.
+func backedUp(r store.Reader, id string) bool {
+	instance := func(id string) cluster.Instance { i, _ := state.PeekInstance(r, id); return i }
+	tenant, wanted := instance(id).Tenant, !subject.OptedOut(instance(id))
+	if v := state.Volumes.Peek(r, id); v != nil {
+		tenant, wanted = v.Tenant, !v.NoBackup && !subject.UsersOptedOut(*v, instance)
+	}
+	for repository := range state.Repositories.By(r, state.ByTenant, tenant) {
+		if !repository.ReadOnly {
+			return wanted && tenant != ""
+		}
+	}
+	return false
 }

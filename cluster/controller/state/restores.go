@@ -81,7 +81,7 @@ func restoreNode(r store.Reader, i cluster.Instance) string {
 // checkNotRestoring returns ErrConflict while a volume's data is being replaced.
 func checkNotRestoring(v cluster.Volume) error {
 	if v.Restoring != "" {
-		return Conflictf("it is being restored; wait until that has finished")
+		return Conflictf("it is being restored; wait until that has finished, or run `ciao rollback volume %s --retry` if it has failed", VolumeName(v))
 	}
 	return nil
 }
@@ -95,8 +95,12 @@ func UnfinishedRestores(r store.Reader) iter.Seq[cluster.Restore] {
 
 // RestoreReason says why a target of an unfinished restore, given by its noun and name, waits.
 func RestoreReason(r cluster.Restore, noun, name string) string {
-	if r.State == cluster.CopyFailed {
-		return "waits for a retry of its failed restore; see `ciao list restores`, and run `ciao rollback " + noun + " " + name + " --retry`"
+	if r.State != cluster.CopyFailed {
+		return "waits until its data is restored"
 	}
-	return "waits until its data is restored"
+	reason := "waits for a retry of its failed restore; see `ciao list restores`, and run `ciao rollback " + noun + " " + name + " --retry`"
+	if r.Source.Backup != "" {
+		reason += ", or `ciao undelete " + noun + " " + name + " --replace` if a lost node has returned with its data"
+	}
+	return reason
 }

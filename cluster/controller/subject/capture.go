@@ -19,6 +19,9 @@ import (
 // ErrNoData ends the ErrConflict for a subject that has nothing to copy.
 var ErrNoData = errors.New("has no data")
 
+// ErrRestoreFailed is in the ErrConflict for a subject that waits until a user retries its restore.
+var ErrRestoreFailed = errors.New("waits for a retry of its failed restore")
+
 // Live is the data of a subject as it is now.
 type Live struct {
 	Subject cluster.Subject
@@ -40,12 +43,12 @@ func OfInstance(r store.Reader, i cluster.Instance, include func(cluster.Volume)
 	case i.Desired == cluster.WantDeleted:
 		return Live{}, state.Conflictf("instance %s is being deleted", i.Name)
 	case i.Restoring != "":
-		return Live{}, state.Conflictf("instance %s is being restored; wait until that has finished", i.Name)
+		return Live{}, beingRestored(r, i.Restoring, "instance", i.Name)
 	case unproven:
 		return Live{}, state.Conflictf("instance %s is still starting; wait until it is active", i.Name)
 	}
 	for _, v := range included {
-		if err := checkReadable(v); err != nil {
+		if err := checkReadable(r, v); err != nil {
 			return Live{}, err
 		}
 	}
@@ -58,7 +61,7 @@ func OfInstance(r store.Reader, i cluster.Instance, include func(cluster.Volume)
 
 // OfVolume is [OfInstance] for one volume.
 func OfVolume(r store.Reader, v cluster.Volume) (Live, error) {
-	if err := checkReadable(v); err != nil {
+	if err := checkReadable(r, v); err != nil {
 		return Live{}, err
 	}
 	live := describe(r, cluster.Subject{Volumes: []cluster.Volume{v}}, []cluster.Volume{v}, false)
@@ -70,10 +73,25 @@ func OfVolume(r store.Reader, v cluster.Volume) (Live, error) {
 
 func (l Live) empty() bool { return l.Capture.Instance == "" && len(l.Capture.Volumes) == 0 }
 
-func checkReadable(v cluster.Volume) error {
+func beingRestored(r store.Reader, id, noun, name string) error {
+	if restore := state.Restores.Peek(r, id); restore != nil && restore.State == cluster.CopyFailed {
+		return fmt.Errorf("%w: %s %s %w; run `ciao rollback %[2]s %[3]s --retry`, or delete it", cluster.ErrConflict, noun, name, ErrRestoreFailed)
+	}
+	return state.Conflictf("%s %s is being restored; wait until that has finished", noun, name)
+}
+
+// OptedOut reports whether an instance's workload has `backup: false`.
+func OptedOut(i cluster.Instance) bool { return i.Spec.Backup != nil && !*i.Spec.Backup }
+
+// UsersOptedOut reports whether a volume is attached, and only to instances that have opted out.
+func UsersOptedOut(v cluster.Volume, instance func(id string) cluster.Instance) bool {
+	return v.Instance != "" && !slices.ContainsFunc(v.Users(), func(id string) bool { return !OptedOut(instance(id)) })
+}
+
+func checkReadable(r store.Reader, v cluster.Volume) error {
 	switch name := state.VolumeName(v); {
 	case v.Restoring != "":
-		return state.Conflictf("volume %s is being restored; wait until that has finished", name)
+		return beingRestored(r, v.Restoring, "volume", name)
 	case v.State == cluster.VolumeLost:
 		return state.Conflictf("volume %s is lost: %s", name, v.Reason)
 	case v.State != cluster.VolumeAvailable && v.State != cluster.VolumeAttached:

@@ -232,7 +232,7 @@ func (c Copy) checkBeside(volumes []cluster.Volume) error {
 
 // begin stores a restore of the copy, with an event.
 func (c Copy) begin(tx store.Tx, r cluster.Restore, target string) (cluster.Restore, error) {
-	r.Tenant, r.Source = c.Tenant, c.Source
+	r.Tenant, r.Source, r.From, r.Target = c.Tenant, c.Source, c.Title, target
 	if slices.ContainsFunc(r.Parts, c.local) {
 		r.Node = c.Node
 		if n, err := state.Nodes.Get(tx, c.Node); err != nil || n.State == cluster.NodeMissing && n.Evacuated {

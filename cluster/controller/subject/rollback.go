@@ -95,7 +95,7 @@ func Latest(r store.Reader, tenant string, t Target, backupsOnly bool) (Copy, er
 	var latest Copy
 	consider := func(c Copy) {
 		if c.state == cluster.CopyReady && c.Taken.After(latest.Taken) && t.isOf(c) {
-			if _, err := t.match(c); err == nil {
+			if r, err := t.match(c); err == nil && !t.awayFrom(c, r) {
 				latest = c
 			}
 		}
@@ -112,6 +112,22 @@ func Latest(r store.Reader, tenant string, t Target, backupsOnly bool) (Copy, er
 		return latest, fmt.Errorf("%w: %s has no snapshot or backup that is ready", cluster.ErrNotFound, t.title())
 	}
 	return Get(r, latest.Source) // protects it
+}
+
+// awayFrom reports whether a target of a restore is on another node than its part of the copy.
+func (t Target) awayFrom(c Copy, r cluster.Restore) bool {
+	return slices.ContainsFunc(r.Parts, func(part cluster.Part) bool {
+		var node string
+		if isOwn(part) {
+			node = t.Instance.Node
+		}
+		for _, v := range t.Volumes {
+			if v.ID == part.Volume && v.State != cluster.VolumeLost {
+				node = v.Node
+			}
+		}
+		return c.local(part) && node != "" && node != c.Node
+	})
 }
 
 func sameVolume(a, b cluster.Volume) bool { return a.ID == b.ID || a.Name != "" && a.Name == b.Name }
@@ -149,7 +165,10 @@ func (t Target) predecessor(c Copy, v cluster.Volume) (cluster.Volume, bool) {
 // match directs the parts of a copy to a target. It is pure.
 func (t Target) match(c Copy) (r cluster.Restore, err error) {
 	if !t.isOf(c) {
-		noun, _, _ := cluster.Subject(t).Identify()
+		noun := "volume"
+		if t.Instance != nil && c.Subject.Instance != nil {
+			noun = "instance"
+		}
 		return r, fmt.Errorf("%w: %s is not a copy of %s; to use its data, run `ciao create %s --from`", cluster.ErrInvalid, c.Title, t.title(), noun)
 	}
 	used := map[string]bool{}
@@ -170,6 +189,9 @@ func (t Target) match(c Copy) (r cluster.Restore, err error) {
 			v.Storage = part.Storage
 		case c.Source.Backup == "" && v.Shared() == c.local(part):
 			return r, fmt.Errorf("%w: volume %s and %s are in different storages; use `ciao create volume --from`", cluster.ErrInvalid, state.VolumeName(v), c.Title)
+		}
+		if least := c.leastMiB(part); least > v.SizeMiB {
+			r.Warnings = append(r.Warnings, fmt.Sprintf("volume %s grows from %d to %d MiB, the full size of its data in %s", state.VolumeName(v), v.SizeMiB, least, c.Title))
 		}
 		v.SizeMiB, used[old.ID] = max(v.SizeMiB, c.leastMiB(part)), true
 		r.Parts = append(r.Parts, into(part, v))

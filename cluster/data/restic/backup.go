@@ -46,7 +46,8 @@ type Saved struct {
 
 // BackupDirectory saves a tree, without devices and sockets. A tag must not contain a comma.
 func (r *Repository) BackupDirectory(ctx context.Context, d Directory, tags []string, progress Progress) (Saved, error) {
-	size, err := usage.Measure(d.Source)
+	var lost losses
+	size, err := usage.Inspect(d.Source, lost.visit)
 	if err != nil {
 		return Saved{}, err
 	}
@@ -78,6 +79,8 @@ func (r *Repository) BackupDirectory(ctx context.Context, d Directory, tags []st
 	if skipped := len(size.Devices) + size.Sockets; skipped > 0 {
 		saved.Warnings = append(saved.Warnings, fmt.Sprintf("%d devices and sockets were skipped", skipped))
 	}
+	minor, _ := r.runner.version(ctx) // the backup has checked it
+	saved.Warnings = append(saved.Warnings, lost.warnings(size, minor)...)
 	return saved, nil
 }
 

@@ -20,7 +20,7 @@ import (
 // Causes of failures.
 var (
 	ErrNoRepository = fmt.Errorf("%w: no repository", cluster.ErrInvalid)
-	ErrPassword     = fmt.Errorf("%w: wrong password", cluster.ErrInvalid)
+	ErrPassword     = withCause(cluster.ErrInvalid, "wrong password", cluster.CausePassword)
 	ErrCredentials  = fmt.Errorf("%w: wrong S3 credentials", cluster.ErrInvalid)
 	ErrCertificate  = fmt.Errorf("%w: untrusted S3 server", cluster.ErrInvalid)
 	ErrFull         = fmt.Errorf("%w: the repository is full", cluster.ErrNoCapacity)
@@ -28,9 +28,15 @@ var (
 	ErrStalled      = fmt.Errorf("%w: the repository does not respond", cluster.ErrTimeout)
 	ErrFailed       = fmt.Errorf("%w: restic failed", cluster.ErrUnavailable)
 	ErrIncomplete   = fmt.Errorf("%w: the backup is incomplete", cluster.ErrConflict)
-	ErrDamaged      = fmt.Errorf("%w: damaged backup", cluster.ErrInvalid)
-	ErrNoSnapshot   = fmt.Errorf("%w: the backup is no longer in the repository", cluster.ErrNotFound)
+	ErrDamaged      = withCause(cluster.ErrInvalid, "damaged backup", cluster.CauseDamage)
+	ErrNoSnapshot   = withCause(cluster.ErrNotFound, "the backup is no longer in the repository", cluster.CauseDamage)
 )
+
+// withCause returns an error whose cause reaches the controller. The outer wrapper makes it
+// comparable, for errors.Is.
+func withCause(class error, text string, cause cluster.Cause) error {
+	return fmt.Errorf("%w", cluster.WithCause(fmt.Errorf("%w: %s", class, text), cause))
+}
 
 // symptom is a cause that restic shows only as text. Before 0.17 it has one exit code for nearly
 // all failures, and no version has codes for S3 or for damage.
@@ -73,7 +79,7 @@ var symptoms = []symptom{
 		"invalid data returned", "wrong data returned", "does not match", "repository contains errors", "loadindex returned errors"}},
 }
 
-const damage = "data in the repository is missing or corrupt; use another backup, and run `restic check --read-data` on the repository"
+const damage = "data in the repository is missing or corrupt; use another backup"
 
 // outages are phrases of requests that failed on their way. Data that restic could not load is not
 // damaged.
@@ -200,6 +206,11 @@ func (r *Repository) excerpt(text string) string {
 		if secret != "" {
 			text = strings.ReplaceAll(text, secret, "***")
 		}
+	}
+	if _, port, _ := strings.Cut(sandbox.Loopback, ":"); r.address.Loopback() { // restic knows only the proxy's port
+		text = strings.ReplaceAll(text, ":"+port, fmt.Sprint(":", r.address.Port))
+	} else {
+		text = strings.ReplaceAll(text, sandbox.Loopback, "the node's proxy")
 	}
 	printable := slices.DeleteFunc([]rune(strings.Join(strings.Fields(text), " ")), func(r rune) bool { return !unicode.IsPrint(r) })
 	if len(printable) > maxExcerpt {

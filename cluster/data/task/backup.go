@@ -32,6 +32,9 @@ type Access struct {
 	CA              string `json:"ca,omitempty"` // PEM certificates to trust beside the system's
 }
 
+// Damaged describes a repository in which verification has found damage.
+const Damaged = "data in the repository is missing or corrupt; `restic check --read-data` names it"
+
 // ManifestVersion is the version of the format of backups (docs/develop/formats.md).
 const ManifestVersion = 1
 
@@ -69,6 +72,8 @@ type Maintain struct {
 	Prune bool `json:"prune,omitempty"`
 	// VerifyPercent checks the repository's structure, and reads this share of its data.
 	VerifyPercent int `json:"verify_percent,omitempty"`
+	// Expect names restic snapshots. The result lists those that the repository lacks.
+	Expect []string `json:"expect,omitempty"`
 	// List returns the newest manifest of each backup. One that is damaged or cannot be parsed has
 	// only ID and Snapshot, and so have those of the backups in Known, which are not read.
 	List  bool     `json:"list,omitempty"`

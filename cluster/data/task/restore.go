@@ -17,6 +17,7 @@ type Restore struct {
 type Collect struct {
 	Restores  []string `json:"restores,omitempty"`  // that nobody will repeat
 	Instances []string `json:"instances,omitempty"` // that will never start on the node
+	Staged    []string `json:"staged,omitempty"`    // volumes and instances that are no longer backed up
 }
 
 // Stock lists, by id, what tasks have left on a node.
@@ -24,4 +25,5 @@ type Stock struct {
 	Snapshots []string `json:"snapshots,omitempty"`
 	Restores  []string `json:"restores,omitempty"`  // with staged parts
 	Instances []string `json:"instances,omitempty"` // with own data that waits for them
+	Staged    []string `json:"staged,omitempty"`    // volumes and instances with a copy for their next backup
 }

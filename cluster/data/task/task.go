@@ -66,6 +66,7 @@ type Result struct {
 	Manifests   []Manifest `json:"manifests,omitempty"`   // Maintain with List
 	Initialized bool       `json:"initialized,omitempty"` // Maintain with Init: it has created the repository
 	Damage      string     `json:"damage,omitempty"`      // Maintain: what pruning or verifying has found
+	Missing     []string   `json:"missing,omitempty"`     // Maintain with Expect
 }
 
 // Report takes a task's progress. It never blocks, and may be called from any goroutine.
@@ -76,5 +77,5 @@ type Func func(ctx context.Context, request Request, report Report) (Result, err
 
 // Runner runs a task on a node, given by its id, and returns when it has ended. If the node cannot
 // be reached, leaves or falls silent, the error is [Interrupted], and the task may have succeeded.
-// Other errors are the task's own, with their class.
+// Other errors are the task's own, with their class and cause.
 type Runner func(ctx context.Context, node string, request Request, report Report) (Result, error)

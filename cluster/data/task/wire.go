@@ -60,6 +60,7 @@ type message struct {
 	Progress cluster.CopyProgress `json:"progress,omitzero"`
 	Result   *Result              `json:"result,omitempty"`
 	Failed   bool                 `json:"failed,omitempty"` // the stream's error is the task's own
+	Cause    cluster.Cause        `json:"cause,omitempty"`  // of that error
 }
 
 // Interrupted marks the error of a task whose outcome is open, so that its caller must repeat it.
@@ -105,7 +106,7 @@ func Call(ctx context.Context, conn stream.Conn, request Request, report Report)
 	case err != nil && ctx.Err() != nil:
 		return Result{}, Interrupted(context.Cause(ctx))
 	case err != nil && (last.Failed || errors.Is(err, cluster.ErrInvalid) || errors.Is(err, cluster.ErrTooLarge)):
-		return Result{}, err
+		return Result{}, cluster.WithCause(err, last.Cause)
 	case err != nil:
 		return Result{}, Interrupted(err)
 	case last.Result == nil:
@@ -168,7 +169,7 @@ func Serve(ctx context.Context, ends stream.Ends, run Func) error {
 	case err != nil && (ctx.Err() != nil || IsInterrupted(err)):
 		return Interrupted(err)
 	case err != nil:
-		_ = output.Encode(message{Failed: true}) // without it, the task is repeated
+		_ = output.Encode(message{Failed: true, Cause: cluster.CauseOf(err)}) // without it, the task is repeated
 		return err
 	}
 	return output.Encode(message{Result: &result})

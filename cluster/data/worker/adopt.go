@@ -113,20 +113,44 @@ func (w *Worker) erase(directory string) error {
 	return w.config.Volumes.Discard(directory)
 }
 
-// checkAdopted refuses to copy an instance whose real data still waits.
-func (w *Worker) checkAdopted(request task.Request) error {
-	var what task.Capture
-	if request.Snapshot != nil {
-		what = request.Snapshot.Capture
-	} else if request.Backup != nil {
-		what = request.Backup.Capture
+// unadopted returns the own data of an instance that was restored and has not been created on the
+// node yet. It refuses an instance that exists, and may have adopted only some of its parts.
+func (j job) unadopted(ctx context.Context, instance string) ([]driver.OwnData, error) {
+	if waiting, err := j.worker.Waiting(instance); err != nil || len(waiting) == 0 {
+		return nil, err
 	}
-	if what.Instance == "" {
-		return nil
+	held, release, err := j.host.Hold(ctx, instance, nil)
+	if err == nil {
+		defer release()
+	} else if !errors.Is(err, cluster.ErrNotFound) {
+		return nil, err
 	}
-	all, err := w.Waiting(what.Instance)
-	if len(all) > 0 {
-		return fmt.Errorf("%w: the instance has not started since its data was restored; start it first", cluster.ErrConflict)
+	waiting, err := j.worker.Waiting(instance) // the hold may have waited for its start
+	if _, exists := ownerOf(ctx, held, instance); exists && len(waiting) > 0 {
+		return nil, fmt.Errorf("%w: the instance has not started since its data was restored; start it first", cluster.ErrConflict)
 	}
-	return err
+	return waiting, err
 }
+
+// captureUnadopted is capture for an instance whose own data waits. Nothing keeps the instance from
+// starting meanwhile, but that removes the waiting data first, and so fails the copy.
+func (j job) captureUnadopted(ctx context.Context, what task.Capture, to destination, waiting []driver.OwnData) ([]copied, task.Result, error) {
+	var before []os.FileInfo
+	for _, data := range waiting {
+		info, err := os.Lstat(data.Place.Directory + data.Place.File.Path)
+		if err != nil {
+			return nil, task.Result{}, errAdopted
+		}
+		before = append(before, info)
+	}
+	what.Instance = ""
+	copies, result, err := j.captureWith(ctx, what, to, waiting)
+	for n, data := range waiting {
+		if now, gone := os.Lstat(data.Place.Directory + data.Place.File.Path); gone != nil || !os.SameFile(now, before[n]) {
+			return nil, task.Result{}, errAdopted
+		}
+	}
+	return copies, result, err
+}
+
+var errAdopted = fmt.Errorf("%w: the instance was started or changed during the copy; try again", cluster.ErrConflict)

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/google/uuid"
+	"golang.org/x/sys/unix"
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/data/restic"
@@ -248,5 +249,65 @@ func TestStagingCopiesAreACache(t *testing.T) {
 	}
 	if _, err := n.run(task.Request{Snapshot: &task.Snapshot{ID: uuid.NewString(), Capture: n.what}}); err != nil || n.staged() > 0 {
 		t.Errorf("a snapshot that needs the room: %v, and %d staging copies", err, n.staged())
+	}
+}
+
+func TestWayBackFromDamage(t *testing.T) {
+	t.Parallel()
+	n, rows := newBackupNode(t, t.TempDir()), noise(1<<20)
+	n.what.Volumes = n.what.Volumes[:1]
+	require.NoError(t, os.WriteFile(n.places[0]+"/rows", rows, 0o600))
+	first, err := n.backUp(uuid.NewString())
+	require.NoError(t, err)
+	packs, _ := filepath.Glob(n.repository.Address + "/data/*/*")
+	for _, pack := range packs {
+		if data, _ := os.ReadFile(pack); len(data) > len(rows) {
+			clear(data[1000:1050])
+			require.NoError(t, os.WriteFile(pack, data, 0o600))
+		}
+	}
+	later, err := n.backUp(uuid.NewString())
+	require.NoError(t, err)
+	if _, err := n.download(later.Parts[0]); cluster.CauseOf(err) != cluster.CauseDamage || n.maintain(task.Maintain{VerifyPercent: 100}).Damage == "" {
+		t.Errorf("a backup that shares damaged data: %v", err)
+	}
+
+	n.repository = restictest.Directory(t)
+	fresh, err := n.backUp(uuid.NewString())
+	require.NoError(t, err)
+	place, err := n.download(fresh.Parts[0])
+	if got, _ := os.ReadFile(place.Directory + "/rows"); err != nil || !bytes.Equal(got, rows) {
+		t.Errorf("from a new repository: %d bytes, %v", len(got), err)
+	}
+	result := n.maintain(task.Maintain{VerifyPercent: 100, Expect: []string{fresh.Manifest, fresh.Parts[0].ID[:8], first.Manifest}})
+	if result.Damage != "" || !slices.Equal(result.Missing, []string{first.Manifest}) {
+		t.Errorf("verified %+v", result)
+	}
+	if _, err := n.download(first.Parts[0]); cluster.CauseOf(err) != cluster.CauseDamage {
+		t.Errorf("a missing snapshot: %v", err)
+	}
+}
+
+func TestBackupWarnsOfWhatItAlters(t *testing.T) {
+	t.Parallel()
+	n := newBackupNode(t, t.TempDir())
+	odd := n.places[0]
+	require.NoError(t, errors.Join(os.Symlink("bad\xff", odd+"/link"), os.WriteFile(odd+"/sparse", nil, 0o600), os.Truncate(odd+"/sparse", 64<<20)))
+	require.NoError(t, errors.Join(os.WriteFile(n.places[1]+"/plain", noise(100), 0o600), os.Symlink("plain", n.places[1]+"/link")))
+	want := []string{"64 MiB of holes"}
+	if unix.Setxattr(odd+"/sparse", "trusted.note", []byte("x"), 0) == nil {
+		want = append(want, `trusted.* or not in UTF-8 are not preserved, such as on "sparse" (1 files`)
+	}
+	result, err := n.backUp(uuid.NewString())
+	require.NoError(t, err)
+	place, err := n.download(result.Parts[0])
+	require.NoError(t, err)
+	if target, _ := os.Readlink(place.Directory + "/link"); target != "bad\xff" {
+		want = append(want, `not UTF-8, such as "link"`)
+	}
+	for _, text := range want {
+		if all := strings.Join(result.Warnings, "\n"); !strings.Contains(all, text) || strings.Contains(all, "volume log") {
+			t.Errorf("want %q only of volume data, got\n%s", text, all)
+		}
 	}
 }

@@ -40,15 +40,26 @@ type destination struct {
 // capture copies data at one instant. It returns no copies if it has called to.live. Copies of
 // directories are on disk when it returns; those of disks are not.
 func (j job) capture(ctx context.Context, what task.Capture, to destination) ([]copied, task.Result, error) {
-	c := &fileCapture{job: j, what: what, to: to, copies: map[string]*directoryCopy{}}
+	switch waiting, err := j.unadopted(ctx, what.Instance); {
+	case err != nil:
+		return nil, task.Result{}, err
+	case len(waiting) > 0:
+		return j.captureUnadopted(ctx, what, to, waiting)
+	}
+	return j.captureWith(ctx, what, to, nil)
+}
+
+// captureWith also copies own data that no driver has.
+func (j job) captureWith(ctx context.Context, what task.Capture, to destination, own []driver.OwnData) ([]copied, task.Result, error) {
+	c := &fileCapture{job: j, what: what, to: to, own: own, copies: map[string]*directoryCopy{}}
 	defer c.release()
 	if err := c.hold(ctx); err != nil {
 		return nil, task.Result{}, err
 	}
 	isDisk := func(p cluster.Part) bool { return p.Content == cluster.ContentDisk }
 	isVM := func(h driver.Held) bool { return h.Driver.Kind() == cluster.KindVM }
-	if slices.ContainsFunc(what.Volumes, isDisk) || slices.ContainsFunc(c.held, isVM) {
-		return j.captureDisks(ctx, what, c.held, to)
+	if slices.ContainsFunc(what.Volumes, isDisk) || slices.ContainsFunc(c.held, isVM) || len(own) > 0 && own[0].Place.Directory == "" {
+		return j.captureDisks(ctx, what, c.held, to, own...)
 	}
 	copies, err := c.run(ctx)
 	if err != nil {
@@ -62,6 +73,7 @@ type fileCapture struct {
 	job
 	what task.Capture
 	to   destination
+	own  []driver.OwnData // that no driver has
 
 	held    []driver.Held
 	unhold  func()                    // nil unless they are held
@@ -143,18 +155,20 @@ func (c *fileCapture) findSources(ctx context.Context) error {
 		}
 		c.sources = append(c.sources, copied{part, place})
 	}
+	own := slices.Clone(c.own)
 	for _, h := range c.held {
 		owner, able := h.Driver.(driver.Owner)
 		if !able || h.ID != c.what.Instance {
 			continue
 		}
-		own, err := owner.OwnData(ctx, h.ID)
+		its, err := owner.OwnData(ctx, h.ID)
 		if err != nil {
 			return err
 		}
-		for _, data := range own {
-			c.sources = append(c.sources, copied{cluster.Part{Role: data.Role, Target: data.Target, Content: cluster.ContentFiles}, data.Place})
-		}
+		own = append(own, its...)
+	}
+	for _, data := range own {
+		c.sources = append(c.sources, copied{cluster.Part{Role: data.Role, Target: data.Target, Content: cluster.ContentFiles}, data.Place})
 	}
 	return nil
 }

@@ -34,8 +34,12 @@ func (j job) collect(ctx context.Context, request task.Collect) (task.Result, er
 	for _, id := range request.Instances {
 		err = errors.Join(err, j.worker.Forget(id))
 	}
+	for _, id := range request.Staged {
+		j.worker.expireStaged(id)
+	}
 	var stock task.Stock
-	for area, list := range map[string]*[]string{snapshotsArea: &stock.Snapshots, restoresArea: &stock.Restores, waitingArea: &stock.Instances} {
+	areas := map[string]*[]string{snapshotsArea: &stock.Snapshots, restoresArea: &stock.Restores, waitingArea: &stock.Instances, stagingArea: &stock.Staged}
+	for area, list := range areas {
 		_, ids, failure := j.worker.list(area)
 		*list, err = ids, errors.Join(err, failure)
 	}

@@ -18,14 +18,14 @@ import (
 )
 
 // captureDisks is capture for a VM, or for a disk that no instance has. It syncs no copy.
-func (j job) captureDisks(ctx context.Context, what task.Capture, held []driver.Held, to destination) ([]copied, task.Result, error) {
+func (j job) captureDisks(ctx context.Context, what task.Capture, held []driver.Held, to destination, own ...driver.OwnData) ([]copied, task.Result, error) {
 	c := diskCapture{job: j, what: what}
 	if len(held) > 1 {
 		return nil, task.Result{}, fmt.Errorf("%w: the disks belong to both %s and %s; try again", cluster.ErrConflict, held[0].Name, held[1].Name)
 	} else if len(held) == 1 {
 		c.vm = held[0]
 	}
-	err := c.plan(ctx, to)
+	err := c.plan(ctx, to, own)
 	if err == nil {
 		err = c.run(ctx, to.id)
 	}
@@ -52,16 +52,15 @@ type diskCapture struct {
 }
 
 // plan lists the parts, with their sources and targets.
-func (c *diskCapture) plan(ctx context.Context, to destination) error {
+func (c *diskCapture) plan(ctx context.Context, to destination, own []driver.OwnData) (err error) {
 	if owner, ok := c.vm.Driver.(driver.Owner); ok && c.what.Instance != "" {
-		own, err := owner.OwnData(ctx, c.vm.ID)
-		if err != nil {
+		if own, err = owner.OwnData(ctx, c.vm.ID); err != nil {
 			return err
 		}
-		for _, data := range own {
-			if err := c.addFile(cluster.Part{Role: data.Role, Content: cluster.ContentDisk}, data.Place.File, to); err != nil {
-				return err
-			}
+	}
+	for _, data := range own {
+		if err := c.addFile(cluster.Part{Role: data.Role, Content: cluster.ContentDisk}, data.Place.File, to); err != nil {
+			return err
 		}
 	}
 	for _, part := range c.what.Volumes {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -32,7 +33,7 @@ func (j job) maintain(ctx context.Context, request task.Maintain) (task.Result, 
 		return task.Result{}, err
 	}
 	m := maintenance{job: j, Repository: repository, request: request}
-	listing := len(request.Forget) > 0 || request.Prune || request.List
+	listing := len(request.Forget) > 0 || request.Prune || request.List || len(request.Expect) > 0
 	for _, step := range []struct {
 		wanted bool
 		name   string
@@ -85,10 +86,24 @@ func (m *maintenance) list(ctx context.Context) error {
 			m.parts = append(m.parts, s)
 		}
 	}
+	m.result.Missing = missing(m.request.Expect, listing.Snapshots)
 	if m.unreadable = listing.Unreadable; m.unreadable > 0 {
 		m.result.Warnings = append(m.result.Warnings, fmt.Sprintf("%d snapshots in the repository cannot be read; run `restic check` on it", m.unreadable))
 	}
 	return err
+}
+
+// missing returns the ids that no snapshot has. restic 0.14 may have reported only their start.
+func missing(ids []string, snapshots []restic.Snapshot) []string {
+	var present []string
+	for _, s := range snapshots {
+		present = append(present, s.ID)
+	}
+	slices.Sort(present)
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
+		at, _ := slices.BinarySearch(present, id)
+		return at < len(present) && strings.HasPrefix(present[at], id)
+	})
 }
 
 // forget removes manifests before their parts, so that no listed backup ever lacks a part.
@@ -127,7 +142,7 @@ func (m *maintenance) noteDamage(err error) error {
 	if !errors.Is(err, restic.ErrDamaged) {
 		return err
 	}
-	m.result.Damage = "data in the repository is missing or corrupt; `restic check --read-data` names it, and says how to repair it"
+	m.result.Damage = task.Damaged
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -277,6 +278,7 @@ func (w *Worker) commitLocal(record journal, staging string) error {
 		return err
 	}
 	for n, part := range record.Parts {
+		w.expireStaged(cmp.Or(part.Volume, record.Instance)) // it has the replaced data
 		directory := filepath.Join(staging, strconv.Itoa(n))
 		inode, err := inodeOf(directory)
 		switch {

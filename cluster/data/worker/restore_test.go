@@ -1,12 +1,14 @@
 package worker
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -14,7 +16,9 @@ import (
 	"github.com/ciaocloud/ciao/cluster/data/task"
 	"github.com/ciaocloud/ciao/cluster/driver"
 	"github.com/ciaocloud/ciao/cluster/storage"
+	"github.com/ciaocloud/ciao/cluster/storage/disk"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
+	"github.com/ciaocloud/ciao/internal/require"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
 
@@ -177,8 +181,9 @@ func TestOwnDataWaitsForItsInstance(t *testing.T) {
 	n.status = driver.Absent
 	n.ok(n.restore())
 	n.expect("monday", "tuesday")
-	_, err := n.run(task.Request{Snapshot: &task.Snapshot{ID: uuid.NewString(), Capture: task.Capture{Instance: n.request.Instance}}})
-	if !errors.Is(err, cluster.ErrConflict) {
+	snapshot := task.Request{Snapshot: &task.Snapshot{ID: uuid.NewString(), Capture: task.Capture{Instance: n.request.Instance}}}
+	n.status = driver.Created
+	if _, err := n.run(snapshot); !errors.Is(err, cluster.ErrConflict) {
 		t.Errorf("a snapshot without the waiting data: %v", err)
 	}
 	n.ok(n.worker.Adopt(t.Context(), n, n.request.Instance))
@@ -187,9 +192,88 @@ func TestOwnDataWaitsForItsInstance(t *testing.T) {
 	n.ok(n.worker.Adopt(t.Context(), n, n.request.Instance))
 	n.expect("wednesday", "wednesday")
 
-	n.request.ID = uuid.NewString()
+	n.request.ID, n.status = uuid.NewString(), driver.Absent
 	n.ok(n.restore())
 	if waiting := n.collect(task.Collect{}).Instances; len(waiting) != 1 || len(n.collect(task.Collect{Instances: waiting}).Instances) > 0 {
 		t.Errorf("the data for %v is not collected", waiting)
+	}
+}
+
+// absent is the host of a node on which no instance has started.
+type absent struct{}
+
+func (absent) Hold(_ context.Context, instance string, _ []string) ([]driver.Held, func(), error) {
+	if instance != "" {
+		return nil, nil, cluster.ErrNotFound
+	}
+	return nil, func() {}, nil
+}
+
+func TestWaitingDataIsCopied(t *testing.T) {
+	n := newRestoreNode(t)
+	n.status = driver.Absent
+	n.ok(n.restore())
+	request := task.Snapshot{ID: uuid.NewString(), Capture: task.Capture{Instance: n.request.Instance, Volumes: n.request.Parts[:2]}}
+	result, err := n.worker.Run(t.Context(), absent{}, task.Request{Snapshot: &request}, func(cluster.CopyProgress) {})
+	if err != nil || len(result.Parts) != 3 || result.Parts[2].Target != "/db" {
+		t.Fatalf("got %+v, %v", result, err)
+	}
+	if day, err := os.ReadFile(filepath.Join(n.worker.config.Volumes.AreaPath(snapshotsArea), request.ID, result.Parts[2].ID, "files/day")); string(day) != "monday" {
+		t.Errorf("the snapshot has %q, %v", day, err)
+	}
+
+	request.ID = uuid.NewString()
+	_, err = n.worker.Run(t.Context(), absent{}, task.Request{Snapshot: &request}, func(p cluster.CopyProgress) {
+		if p.Step == "writing the copy to disk" {
+			n.ok(n.worker.Adopt(t.Context(), n, n.request.Instance))
+		}
+	})
+	if !errors.Is(err, errAdopted) {
+		t.Errorf("the instance starts during the copy: %v", err)
+	}
+}
+
+func TestWaitingRootDiskIsCopied(t *testing.T) {
+	require.QEMU(t)
+	n, content := newRestoreNode(t), noise(1<<20)
+	staged, err := n.worker.config.Volumes.Stage()
+	n.ok(errors.Join(err, disk.Import(t.Context(), bytes.NewReader(content), 1<<20, local.PlaceIn(staged, cluster.ContentDisk).File.Path)))
+	n.ok(n.worker.await(n.request.Instance, cluster.Part{Role: cluster.PartRootDisk, Content: cluster.ContentDisk}, staged))
+	request := task.Snapshot{ID: uuid.NewString(), Capture: task.Capture{Instance: n.request.Instance}}
+	result, err := n.worker.Run(t.Context(), absent{}, task.Request{Snapshot: &request}, func(cluster.CopyProgress) {})
+	if err != nil || len(result.Parts) != 1 || result.Parts[0].Role != cluster.PartRootDisk {
+		t.Fatalf("got %+v, %v", result, err)
+	}
+	var copied bytes.Buffer
+	directory := filepath.Join(n.worker.config.Volumes.AreaPath(snapshotsArea), request.ID, result.Parts[0].ID)
+	if n.ok(disk.Export(t.Context(), local.PlaceIn(directory, cluster.ContentDisk).File, &copied)); !bytes.Equal(copied.Bytes(), content) {
+		t.Error("the copy differs")
+	}
+}
+
+func TestStagingCopyGoesWithReplacedData(t *testing.T) {
+	n := newRestoreNode(t)
+	n.worker.config.Instances = t.TempDir()
+	n.ok(os.Mkdir(filepath.Join(n.worker.config.Instances, n.request.Instance), 0o700))
+	for _, id := range append([]string{n.request.Instance}, n.volumes...) {
+		n.ok(os.MkdirAll(filepath.Join(n.worker.config.Volumes.AreaPath(stagingArea), id), 0o700))
+	}
+	expired := func() (ids []string) {
+		_, entries := n.worker.stagingEntries()
+		for _, entry := range entries {
+			if time.Since(entry.ModTime()) > maxStagingAge {
+				ids = append(ids, entry.Name())
+			}
+		}
+		return ids
+	}
+	n.request.Parts = n.request.Parts[1:]
+	n.ok(n.restore())
+	if ids := expired(); len(ids) != 2 || slices.Contains(ids, n.volumes[0]) {
+		t.Errorf("the copies of %v have expired", ids)
+	}
+	n.collect(task.Collect{Staged: n.volumes[:1]})
+	if n.worker.sweepStaging(false); len(n.collect(task.Collect{}).Staged) > 0 {
+		t.Error("a copy has stayed")
 	}
 }

@@ -157,6 +157,14 @@ func removeStaged(directory string) error {
 	return os.RemoveAll(gone)
 }
 
+// expireStaged has the next sweep remove the copy of a volume or an instance, as soon as no backup
+// reads it.
+func (w *Worker) expireStaged(id string) {
+	if cluster.ValidID(id) {
+		_ = os.Chtimes(filepath.Join(w.config.Volumes.AreaPath(stagingArea), id), time.Time{}, time.Unix(1, 0)) // most have none
+	}
+}
+
 // CanBackUp reports whether the node has the programs for backups. It notices their installation.
 func (w *Worker) CanBackUp() bool { return w.hasRestic.Load() }
 

@@ -60,9 +60,6 @@ func (w *Worker) Run(ctx context.Context, host driver.Host, request task.Request
 		return task.Result{}, err
 	}
 	defer unlock()
-	if err := w.checkAdopted(request); err != nil {
-		return task.Result{}, err
-	}
 	j := job{Config: w.config, worker: w, host: host, tenant: request.Tenant, report: report}
 	result, err := j.run(ctx, request)
 	if diskIsFull(err) && w.sweepStaging(true).removed {

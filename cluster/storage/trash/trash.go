@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ciaocloud/ciao/cluster"
+	"github.com/ciaocloud/ciao/cluster/storage"
 	"github.com/ciaocloud/ciao/cluster/storage/local"
 	"github.com/ciaocloud/ciao/internal/statefile"
 )
@@ -52,8 +53,9 @@ type entry struct {
 	deleted, expires time.Time
 	evicted          bool
 	instance         string
-	disk             disk // the file system of its data
-	holds            int  // calls that are filling or restoring it
+	image            string // the digest of the cached image that its disk only links to
+	disk             disk   // the file system of its data
+	holds            int    // calls that are filling or restoring it
 }
 
 const (
@@ -127,11 +129,42 @@ func (t *Trash) index(e *entry) {
 	t.entries[e.id], e.disk = e, t.diskOf(e)
 	if d, err := t.read(e); err == nil && d.Subject.Instance != nil {
 		e.instance = d.Subject.Instance.ID
+		if image := d.Subject.Instance.Image; image != nil && t.linksToBase(e, d.Parts) {
+			e.image = image.Digest
+		}
 		if other := t.byInstance[e.instance]; other == nil || other.deleted.Before(e.deleted) {
 			t.byInstance[e.instance] = e
 		}
 	}
 	t.poke()
+}
+
+// linksToBase reports whether the base of a disk is a symbolic link, because the cache of images is
+// on another file system than its instance was.
+func (t *Trash) linksToBase(e *entry, parts []cluster.Part) bool {
+	for _, part := range parts {
+		for _, kind := range []storage.RemainingKind{storage.RemainingQcow2Base, storage.RemainingRawBase} {
+			if _, err := os.Readlink(filepath.Join(t.path(e), part.ID, string(kind))); err == nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// NeedsImage reports whether a deleted disk can be undeleted only while the node caches an image.
+func (t *Trash) NeedsImage(digest string) bool {
+	if t == nil || digest == "" {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.entries {
+		if e.image == digest && !e.evicted {
+			return true
+		}
+	}
+	return false
 }
 
 func (t *Trash) read(e *entry) (cluster.Deletion, error) {

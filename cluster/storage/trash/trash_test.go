@@ -270,3 +270,21 @@ func TestRemoveErasesAnnexes(t *testing.T) {
 	require.NoError(t, Remove(filepath.Join(b.root, "volumes")))
 	b.has()
 }
+
+func TestLinkedImageIsNeededUntilItsDiskIsErased(t *testing.T) {
+	b := newBench(t)
+	d, base, overlay := deletionOf(uuid.NewString()), filepath.Join(b.root, "base"), filepath.Join(b.root, "overlay")
+	d.Subject.Instance.Image = &cluster.ImageContent{Digest: "digest"}
+	require.NoError(t, errors.Join(os.Symlink(filepath.Join(b.root, "cached"), base), os.WriteFile(overlay, nil, 0o600)))
+	files := []storage.RemainingFile{{Path: base, Kind: storage.RemainingQcow2Base}, {Path: overlay, Kind: storage.RemainingOverlay}}
+	require.NoError(t, b.DiscardRemains(t.Context(), d, time.Hour, []storage.Remains{{Role: cluster.PartRootDisk, Files: files}}, nil))
+	for range 2 {
+		if !b.NeedsImage("digest") || b.NeedsImage("other") {
+			t.Fatal("the wrong image is needed")
+		}
+		b.restart()
+	}
+	if require.NoError(t, b.Purge(d.ID)); b.NeedsImage("digest") {
+		t.Error("a purged disk needs its image")
+	}
+}

@@ -31,12 +31,20 @@ type Tree struct {
 	Entries   int64
 	Sockets   int
 	Devices   []string // the first few, relative to the tree
+
+	visit Visit
 }
+
+// Visit takes an entry of a tree: a name in an open directory, whose path in the tree is prefix.
+type Visit func(directory int, prefix, name string, stat *unix.Stat_t)
 
 // Measure walks a tree that may be changing. It follows no link, and its memory does not grow with
 // the number of files.
-func Measure(directory string) (Tree, error) {
-	var t Tree
+func Measure(directory string) (Tree, error) { return Inspect(directory, nil) }
+
+// Inspect is [Measure] that also passes each entry to visit.
+func Inspect(directory string, visit Visit) (Tree, error) {
+	t := Tree{visit: visit}
 	err := t.add(unix.AT_FDCWD, directory, "")
 	return t, err
 }
@@ -71,7 +79,9 @@ func (t *Tree) addEntry(parent int, name, prefix string) error {
 	if err := unix.Fstatat(parent, name, &stat, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return err
 	}
-	t.Entries++
+	if t.Entries++; t.visit != nil {
+		t.visit(parent, prefix, name, &stat)
+	}
 	if stat.Mode&unix.S_IFMT == unix.S_IFDIR {
 		stat.Nlink = 1
 	}

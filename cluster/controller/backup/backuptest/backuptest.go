@@ -27,6 +27,7 @@ type Repository struct {
 	Manifests map[string]task.Manifest // by id
 	Damage    string                   // what a verification finds
 	Failure   error                    // of every backup
+	Warnings  []string                 // of every backup
 }
 
 // With passes the repository at an address to use; it is nil if there is none.
@@ -58,7 +59,7 @@ func (s *Storage) Run(_ context.Context, _ string, request task.Request, _ task.
 	case r == nil:
 		return result, fmt.Errorf("%w: there is no repository at its address", cluster.ErrInvalid)
 	case r.Password != where.Access.Password: // it quotes the secret, as a careless program would
-		return result, fmt.Errorf("%w: the password %s is wrong", cluster.ErrInvalid, where.Access.Password)
+		return result, cluster.WithCause(fmt.Errorf("%w: the password %s is wrong", cluster.ErrInvalid, where.Access.Password), cluster.CausePassword)
 	case where.ReadOnly && (request.Backup != nil || m.Prune || len(m.Forget) > 0):
 		panic("backuptest: a write to a read-only repository")
 	case request.Backup != nil:
@@ -66,6 +67,12 @@ func (s *Storage) Run(_ context.Context, _ string, request task.Request, _ task.
 	}
 	for _, id := range m.Forget {
 		delete(r.Manifests, id)
+	}
+	result.Missing = slices.Clone(m.Expect)
+	for _, manifest := range r.Manifests {
+		result.Missing = slices.DeleteFunc(result.Missing, func(id string) bool {
+			return id == manifest.Snapshot || slices.ContainsFunc(manifest.Parts, func(p cluster.Part) bool { return p.ID == id })
+		})
 	}
 	if m.VerifyPercent > 0 {
 		result.Damage = r.Damage
@@ -103,5 +110,5 @@ func (s *Storage) backUp(r *Repository, request task.Backup) (task.Result, error
 		err = json.Unmarshal(text, &stored)
 	}
 	r.Manifests[m.ID] = stored
-	return task.Result{Parts: m.Parts, Taken: m.Taken, Manifest: m.Snapshot, Stored: 4 << 10}, err
+	return task.Result{Parts: m.Parts, Taken: m.Taken, Manifest: m.Snapshot, Stored: 4 << 10, Warnings: slices.Clone(r.Warnings)}, err
 }
