@@ -16,7 +16,7 @@ type Restore struct {
 	Target   string        `json:"target,omitempty"` // for people: instance db
 	// id of the instance that gets the source's own data, if any
 	Instance string `json:"instance,omitempty"`
-	// the source's parts that are restored; Role, Volume, Storage and SizeMiB are those of the target
+	// the source's parts that are restored, with the target's Role, Volume, Storage and SizeMiB
 	Parts []Part `json:"parts"`
 	// id of the snapshot that keeps the replaced data, and must be ready first
 	After string `json:"after,omitempty"`

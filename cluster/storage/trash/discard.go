@@ -120,7 +120,7 @@ func (t *Trash) fill(ctx context.Context, e *entry, d cluster.Deletion, remains 
 	if err := statefile.WriteJSON(filepath.Join(t.path(e), recordFile), d, true); err != nil {
 		return err
 	}
-	// A journal commits in order, so the driver's removal of the rest cannot overtake these renames.
+	// A journal commits in order, so the driver's removal of the rest cannot overtake the renames.
 	for k, r := range remains {
 		part := filepath.Join(t.path(e), ids[k])
 		err := moveInto(resolve(part), r.Files)
