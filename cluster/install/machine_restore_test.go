@@ -387,4 +387,21 @@ func (d *disaster) loseNode(victim computer) {
 	if newer, live := green("exec", "reader", "--", "cat", "/data/note"), green("exec", "saved", "--", "cat", "/data/note"); newer != "new" || live != "old" {
 		d.Errorf("the returned copy has %q and the volume %q, want new and old", newer, live)
 	}
+
+	// It is lost again, and is then the only node that the restore can use.
+	d.ciao("backup", "--repository", "vault", "--wait")
+	green("exec", "reader", "--", "sh", "-c", "echo newest >/data/note; sync")
+	d.ciao("evacuate", first)
+	victim.losesPower()
+	d.until("missing", "show", "node", victim.name, "-f", "{{.state}}")
+	d.fails("restoring volume newer", "evacuate", "--lost", "--restore", victim.name, "--wait", "--timeout", "5s")
+	d.ciao("restore", victim.name)
+	victim.once(d.ctx, d.join(victim)...)
+	d.until("^new$", "--tenant", "green", "exec", "reader", "--", "cat", "/data/note")
+	d.until("(?m)^newer$", "--tenant", "green", "list", "deletions", "-f", "{{.name}}")
+	green("undelete", "volume", "newer", "--as", "newest")
+	green("create", "instance", "box", "--name", "last", "--volume", "newest:/data", "--wait")
+	if kept := green("exec", "last", "--", "cat", "/data/note"); kept != "newest" {
+		d.Errorf("the copy that the restore has replaced has %q", kept)
+	}
 }

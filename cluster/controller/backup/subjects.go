@@ -70,7 +70,7 @@ func (all inventory) volumeExcluded(v cluster.Volume) string {
 	switch {
 	case v.State == cluster.VolumeDeleting:
 		return "it is being deleted"
-	case v.Ephemeral && !replacesRootDisk(v, all.instances[v.Instance]):
+	case v.Ephemeral && !subject.ReplacesRootDisk(v, all.instances[v.Instance]):
 		return "it is ephemeral"
 	case v.NoBackup:
 		return "it has `backup: false`"
@@ -81,12 +81,6 @@ func (all inventory) volumeExcluded(v cluster.Volume) string {
 		return "it has no data yet"
 	}
 	return ""
-}
-
-// replacesRootDisk reports whether an ephemeral volume is the root disk of a VM that was restored
-// without its image. A workload's own ephemeral volumes are not named by their ids.
-func replacesRootDisk(v cluster.Volume, i cluster.Instance) bool {
-	return i.Spec.BootsFromVolume() && len(i.Spec.Volumes) > 0 && i.Spec.Volumes[0].Volume == v.ID
 }
 
 // lacksRootDisk reports whether a VM has yet to get its root disk, or has lost it. Its volumes are

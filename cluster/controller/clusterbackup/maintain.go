@@ -81,9 +81,6 @@ func (j *job) retain(ctx context.Context, repository Restic) error {
 		return nil
 	}
 	kept, expired := divide(j.r, listing.Snapshots, time.Now())
-	if err := repository.Forget(ctx, expired); err != nil {
-		return err
-	}
 	needed := map[string]bool{}
 	for _, id := range kept {
 		manifest, err := ReadManifest(ctx, repository, id)
@@ -95,6 +92,10 @@ func (j *job) retain(ctx context.Context, repository Restic) error {
 				needed[b.ID] = true
 			}
 		}
+	}
+	// Only now, because an expired archive may be the last readable one.
+	if err := repository.Forget(ctx, expired); err != nil {
+		return err
 	}
 	view := j.env.Store.Latest()
 	for _, child := range childrenOf(view, j.r.ID) {

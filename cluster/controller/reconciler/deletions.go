@@ -11,6 +11,7 @@ import (
 
 	"github.com/ciaocloud/ciao/cluster"
 	"github.com/ciaocloud/ciao/cluster/controller/state"
+	copies "github.com/ciaocloud/ciao/cluster/controller/subject"
 	"github.com/ciaocloud/ciao/cluster/payload"
 	"github.com/ciaocloud/ciao/cluster/store"
 )
@@ -35,23 +36,39 @@ func (keep retention) unasked(is bool) retention {
 	return keep
 }
 
-// keepUnreplaced is the least retention of such data while the restore that is to replace it has
-// not succeeded. It may be the only copy.
-const keepUnreplaced = retention(30 * 24 * time.Hour)
-
 // ofStray returns the retention of a volume that a node should not have.
 func (keep retention) ofStray(v cluster.Volume, node string) retention {
 	if superseded(v, node) && v.Restoring != "" {
-		return max(keep, keepUnreplaced)
+		return max(keep, retention(copies.KeepUnreplaced))
 	}
 	return keep.unasked(superseded(v, node))
+}
+
+// ofCopy returns the retention of the own data that a node has of an instance.
+func (keep retention) ofCopy(view store.Reader, i cluster.Instance, node string) retention {
+	if supersededByRestore(view, i, node) {
+		return max(keep, retention(copies.KeepUnreplaced))
+	}
+	return keep.unasked(i.Node != node)
+}
+
+// supersededByRestore reports whether a node's copy of an instance is from before a loss that a
+// restore has yet to repair. That restore waits until the copy is deleted.
+func supersededByRestore(view store.Reader, i cluster.Instance, node string) bool {
+	if !copies.Superseded(i, node) {
+		return false
+	}
+	restore, waits := state.RestoreOf(view, i)
+	return waits && !restore.Intact
 }
 
 // ofInstance is the disposal of an instance's own data on a node, also if the store does not know
 // it.
 func (keep retention) ofInstance(view store.Reader, node, id string) payload.Disposal {
 	i, err := state.Instances.Get(view, id)
-	keep = keep.unasked(err == nil && i.Node != node)
+	if err == nil {
+		keep = keep.ofCopy(view, i, node)
+	}
 	return keep.disposal(err != nil || state.KeepsOwnData(i, time.Duration(keep)))
 }
 
@@ -81,12 +98,7 @@ func (keep retention) strayOrder(view store.Reader, node, id string) payload.Vol
 
 // recordVolume records that a node, or Ceph, keeps the data of a volume.
 func (keep retention) recordVolume(tx store.Tx, id string, v cluster.Volume, node string) error {
-	if v.Shared() {
-		node = ""
-	}
-	part := cluster.Part{Role: cluster.PartVolume, Volume: v.ID, Name: v.Name, Content: v.Content, Storage: v.Storage, SizeMiB: v.SizeMiB}
-	d := cluster.Deletion{ID: id, Tenant: v.Tenant, Node: node, Subject: cluster.Subject{Volumes: []cluster.Volume{v}}, Parts: []cluster.Part{part}}
-	return keep.record(tx, d, keep.keeps(v))
+	return copies.RecordDeletion(tx, copies.DeletedVolume(id, v, node), time.Duration(keep), keep.keeps(v))
 }
 
 // recordUnreported records the data of a volume that is removed without an order: in Ceph, or on a
@@ -128,8 +140,9 @@ func (keep retention) recordInstance(tx store.Tx, node string, report payload.In
 		return nil
 	}
 	i, err := state.Instances.Get(tx, report.Instance)
-	keep = keep.unasked(err == nil && i.Node != node)
-	if err != nil {
+	if err == nil {
+		keep = keep.ofCopy(tx, i, node)
+	} else {
 		if kept.Spec == nil || kept.Spec.Validate() != nil || !cluster.ValidName(kept.Name) || !cluster.ValidID(report.Instance) {
 			return nil
 		}
@@ -153,34 +166,7 @@ func (keep retention) recordInstance(tx store.Tx, node string, report payload.In
 		}
 		d.Parts = append(d.Parts, part)
 	}
-	return keep.record(tx, d, state.KeepsOwnData(i, time.Duration(keep)))
-}
-
-// record stores a deletion once, whatever the tenant's bounds. One that is not wanted is purged:
-// its node was told to keep it before the user asked to purge it.
-func (keep retention) record(tx store.Tx, d cluster.Deletion, wanted bool) error {
-	if !cluster.ValidID(d.ID) || state.Deletions.Has(tx, d.ID) {
-		return nil
-	}
-	d.Deleted = time.Now().UTC()
-	d.Expires = d.Deleted.Add(time.Duration(keep))
-	if !state.Tenants.Has(tx, d.Tenant) {
-		return nil // the node erases it in time
-	}
-	if !wanted {
-		return state.Deletions.Put(tx, state.Purged(d))
-	}
-	noun, _, _ := d.Subject.Identify()
-	event := deletionEvent(d, cluster.Info, "DataKept", fmt.Sprintf("is kept until %s; `ciao undelete %s %s` brings it back.", d.Expires.Format(time.RFC3339), noun, d.ID))
-	return errors.Join(state.PutEvent(tx, event), state.Deletions.Put(tx, d))
-}
-
-// deletionEvent is an event whose message has the deleted data as its subject.
-func deletionEvent(d cluster.Deletion, severity cluster.Severity, reason, predicate string) cluster.Event {
-	noun, id, name := d.Subject.Identify()
-	event := cluster.Event{Severity: severity, Tenant: d.Tenant, Node: d.Node, Reason: reason}
-	event.Message = fmt.Sprintf("The deleted data of %s %s %s", noun, cmp.Or(name, id), predicate)
-	return event
+	return copies.RecordDeletion(tx, d, time.Duration(keep), state.KeepsOwnData(i, time.Duration(keep)))
 }
 
 // forgetEvicted returns the edits that remove the deletions which a node has erased early.
@@ -191,7 +177,7 @@ func forgetEvicted(view store.Reader, node string, ids []string) (edits []edit) 
 			if err != nil || d.Node != node || d.Purging {
 				return nil, nil
 			}
-			event := deletionEvent(d, cluster.Warning, "DataPurged", "was erased early, because its node's disk is short of space.")
+			event := copies.DeletionEvent(d, cluster.Warning, "DataPurged", "was erased early, because its node's disk is short of space.")
 			return nil, errors.Join(state.PutEvent(tx, event), state.Deletions.Delete(tx, id))
 		}})
 	}

@@ -71,3 +71,20 @@ func TestDeletionOnALostNode(t *testing.T) {
 		}
 	}
 }
+
+// An instance is placed on the node that it was lost with, before that has reported its old copy.
+func TestOldCopyOfAnInstanceIsDeletedForItsRestore(t *testing.T) {
+	db := openRows(t, memstore.New())
+	i := cluster.Instance{ID: uuid.NewString(), Kind: cluster.KindVM, Node: "back", State: cluster.Scheduled, Generation: 2, Restoring: "r"}
+	for _, bound := range []bool{false, true} {
+		i.Bound = bound
+		_, err := db.Update(t.Context(), func(tx store.Tx) error {
+			return errors.Join(state.Instances.Put(tx, i), state.Restores.Put(tx, cluster.Restore{ID: "r"}))
+		})
+		require.NoError(t, err)
+		kept := retention(0).ofInstance(db.Latest(), "back", i.ID).Period()
+		if old := supersededByRestore(db.Latest(), i, "back"); old == bound || old != (kept > cluster.DefaultKeepDeleted) {
+			t.Errorf("bound %t: superseded %t, kept for %s", bound, old, kept)
+		}
+	}
+}

@@ -77,7 +77,7 @@ func (l *loss) abandon(ctx context.Context) error {
 	if l.restore {
 		phases = []phase{
 			phases[0],
-			{l.interrupted, (*step).interruptRestore, l.inBatches},
+			{l.interrupted, (*step).interruptRestore, l.singly},
 			phases[1],
 			{l.stranded, (*step).restoreStranded, l.singly},
 			{instances, (*step).freeInstance, l.singly},

@@ -340,3 +340,25 @@ func TestOutdatedBackupIsNotRestoredUnasked(t *testing.T) {
 	}
 	w.expect(map[string]string{"cache": "lost"})
 }
+
+func TestBackupsFromBeforeAWorkloadOptedOutAreNotRestored(t *testing.T) {
+	w := newWorld(t)
+	db := w.instance("db", withImageVolume, func(i *cluster.Instance) { i.Spec.Backup = new(false) })
+	w.backUp(1, &db, []cluster.Volume{w.volume("data", db.ID)})
+	if got := w.abandon(true); got.Restored != 0 || len(got.Unrestored) != 2 {
+		t.Errorf("got %+v", got)
+	}
+	w.expect(map[string]string{"db": "stopped", "data": "lost"})
+}
+
+func TestEphemeralRootDiskIsRestoredAndNotRecreated(t *testing.T) {
+	for _, storage := range []func(*cluster.Volume){inCeph, func(*cluster.Volume) {}} {
+		w, id := newWorld(t), uuid.NewString()
+		guest := w.instance("guest", func(i *cluster.Instance) { i.Kind, i.Spec.Volumes = cluster.KindVM, []cluster.VolumeSpec{{Volume: id}} })
+		root := w.volume("root", guest.ID, storage, func(v *cluster.Volume) { v.ID, v.Ephemeral, v.Content = id, true, cluster.ContentDisk })
+		w.backUp(1, nil, []cluster.Volume{root})
+		_, err := Relocate(t.Context(), w.db, Site{})
+		require.NoError(t, err)
+		w.expect(map[string]string{"guest": "pending", "root": "attached from at-1"})
+	}
+}

@@ -108,7 +108,7 @@ func (l *loss) loseDisks(ctx context.Context, site Site) (kept int, err error) {
 		}
 		switch {
 		case v.State == cluster.VolumeDeleting, !v.Made && v.Source == "" && v.Shared(), s.resumes(v.Restoring):
-		case v.Ephemeral && v.Source == "", !v.Made && v.Source == "" && v.State != cluster.VolumeCreating:
+		case s.scratch(v), !v.Made && v.Source == "" && v.State != cluster.VolumeCreating:
 			v.Made, v.Revision = false, 0
 		default:
 			if v.State == cluster.VolumeDetaching {

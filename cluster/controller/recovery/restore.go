@@ -78,7 +78,7 @@ func (s *step) restoreVolume(id string) error {
 		return nil
 	}
 	cause := errLeftOut
-	if !v.NoBackup {
+	if !v.NoBackup && !subject.UsersOptedOut(v, s.instance) {
 		if cause, err = s.rollBack(v.Tenant, id, subject.VolumeTarget(v), func(p cluster.Part) bool { return p.Volume == id }); err != nil {
 			return err
 		}
@@ -121,6 +121,8 @@ func (s *step) restoreOwn(i cluster.Instance, data string) error {
 	b, found := LatestBackup(s.tx, i.Tenant, i.ID, s.parent)
 	cause := errNoBackup
 	switch {
+	case found && subject.OptedOut(i) && slices.ContainsFunc(b.Parts, uncovered):
+		cause = errLeftOut
 	case found && slices.ContainsFunc(b.Parts, uncovered):
 		var err error
 		if cause, err = s.rollBack(i.Tenant, i.ID, subject.Target{Instance: &i}, uncovered); cause == nil {
@@ -162,9 +164,19 @@ func (s *step) restoreStranded(id string) error {
 	return s.restoreOwn(i, data)
 }
 
+func (s *step) instance(id string) cluster.Instance {
+	i, _ := state.PeekInstance(s.tx, id)
+	return i
+}
+
+// scratch reports whether a volume is ephemeral, and began without data that only a backup has.
+func (s *step) scratch(v cluster.Volume) bool {
+	return v.Ephemeral && v.Source == "" && !subject.ReplacesRootDisk(v, s.instance(v.Instance))
+}
+
 // recreatable reports whether a volume is ephemeral, and any node can create it as it was at first.
 func (s *step) recreatable(v cluster.Volume) bool {
-	if !v.Ephemeral || v.Instance == "" || v.Source != "" || v.Restoring != "" || !state.Losable(v) && v.State != cluster.VolumeLost {
+	if !s.scratch(v) || v.Instance == "" || v.Restoring != "" || !state.Losable(v) && v.State != cluster.VolumeLost {
 		return false
 	}
 	return v.Image == nil || state.Images.Has(s.tx, v.Image.ID)
@@ -206,6 +218,8 @@ func (s *step) interruptRestore(id string) error {
 		return nil
 	case s.resumes(id):
 		r.State, r.Node, r.Reason, r.Progress = cluster.CopyPending, "", "", cluster.CopyProgress{}
+		b, _ := state.Backups.Get(s.tx, r.Source.Backup)
+		s.restored, s.begun = b.Taken, id
 	default:
 		r.State, r.Intact, r.Reason = cluster.CopyFailed, false, "node "+s.name+" was lost"
 	}

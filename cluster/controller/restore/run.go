@@ -96,18 +96,14 @@ func (l *runner) run(ctx context.Context, id string) error {
 		return nil
 	}
 	request, failure := l.request(view, s.restore)
+	if failure == nil {
+		request.Restore.Spare, failure = l.setAside(ctx, r)
+	}
 	var result task.Result
 	targets := unasked
 	if failure == nil {
 		targets = unchanged
-		result, failure = l.calls.Run(ctx, loop.Call{Node: r.Node, Request: request, Note: func(tx store.Tx, status loop.Status) error {
-			r, err := state.Restores.Get(tx, id)
-			if err != nil || r.State != cluster.CopyRunning {
-				return nil
-			}
-			r.Reason, r.Progress = status.Reason, status.Progress
-			return state.Restores.Put(tx, r)
-		}})
+		result, failure = l.calls.Run(ctx, loop.Call{Node: r.Node, Request: request, Note: noteOn(id)})
 	}
 	if ctx.Err() != nil {
 		return nil
@@ -127,6 +123,18 @@ func (l *runner) run(ctx context.Context, id string) error {
 		}
 		return s.succeed(tx, result.Warnings)
 	})
+}
+
+// noteOn stores the status of a restore's task.
+func noteOn(id string) func(store.Tx, loop.Status) error {
+	return func(tx store.Tx, status loop.Status) error {
+		r, err := state.Restores.Get(tx, id)
+		if err != nil || r.State != cluster.CopyRunning {
+			return nil
+		}
+		r.Reason, r.Progress = status.Reason, status.Progress
+		return state.Restores.Put(tx, r)
+	}
 }
 
 // markDamaged marks the repository of a backup that could not be restored. It asks for a full

@@ -42,6 +42,8 @@ type world struct {
 	restored map[string]bool
 	running  map[string]bool
 	writes   int
+	// the ids of the volumes and instances of which every node has a copy from before a loss
+	superseded []string
 	// fault, if not nil, is asked before and after the work of each task.
 	fault func(request task.Request, after bool) error
 }
@@ -124,6 +126,9 @@ func (w *world) fail(fault func(request task.Request, after bool) error) {
 
 // run is the nodes' side of a task, which takes a second.
 func (w *world) run(ctx context.Context, node string, request task.Request, _ task.Report) (result task.Result, err error) {
+	if request.SetAside != nil {
+		return w.setAside(*request.SetAside), nil
+	}
 	if loop.Sleep(ctx, time.Second); ctx.Err() != nil {
 		return result, task.Interrupted(ctx.Err())
 	}
@@ -156,6 +161,20 @@ func (w *world) run(ctx context.Context, node string, request task.Request, _ ta
 		}
 	}
 	return result, lostAnswer
+}
+
+func (w *world) setAside(request task.SetAside) (result task.Result) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, id := range w.superseded {
+		if slices.Contains(request.Instances, id) {
+			return task.Result{Refusal: "it has the instance"}
+		}
+		if request.Deletions[id] != "" {
+			result.Kept = append(result.Kept, id)
+		}
+	}
+	return result
 }
 
 func (w *world) capture(id string, what task.Capture) []cluster.Part {

@@ -88,6 +88,12 @@ func UsersOptedOut(v cluster.Volume, instance func(id string) cluster.Instance) 
 	return v.Instance != "" && !slices.ContainsFunc(v.Users(), func(id string) bool { return !OptedOut(instance(id)) })
 }
 
+// ReplacesRootDisk reports whether an ephemeral volume is the root disk of a VM that was restored
+// without its image. A workload's own ephemeral volumes are not named by their ids.
+func ReplacesRootDisk(v cluster.Volume, i cluster.Instance) bool {
+	return i.Spec.BootsFromVolume() && len(i.Spec.Volumes) > 0 && i.Spec.Volumes[0].Volume == v.ID
+}
+
 func checkReadable(r store.Reader, v cluster.Volume) error {
 	switch name := state.VolumeName(v); {
 	case v.Restoring != "":

@@ -167,7 +167,7 @@ func (p *replacement) prepareInstance() error {
 func (p *replacement) resetLost(t Target) error {
 	for _, old := range t.Volumes {
 		v, err := state.Volumes.Get(p.tx, old.ID)
-		if err != nil || v.State != cluster.VolumeLost || t.Instance == nil || !v.Ephemeral && !v.NoBackup {
+		if err != nil || v.State != cluster.VolumeLost || t.Instance == nil || !v.Ephemeral && !v.NoBackup || ReplacesRootDisk(v, *t.Instance) {
 			continue
 		}
 		v.State, v.Reason, v.Node, v.Made, v.Revision, v.Source = cluster.VolumeAttached, "", "", false, 0, ""

@@ -1,6 +1,10 @@
 package task
 
-import "github.com/ciaocloud/ciao/cluster"
+import (
+	"time"
+
+	"github.com/ciaocloud/ciao/cluster"
+)
 
 // Restore stages all parts, and only then replaces or creates their volumes. An instance's own data
 // waits on the node if the instance does not exist there yet. After an error that is not
@@ -11,6 +15,18 @@ type Restore struct {
 	Repository *Repository           `json:"repository,omitempty"` // of a backup
 	Instance   string                `json:"instance,omitempty"`
 	Parts      []cluster.Part        `json:"parts"` // as in cluster.Restore
+	// deletions that are not erased to make room for it
+	Spare []string `json:"spare,omitempty"`
+}
+
+// SetAside precedes a restore of targets that are new or were lost. It moves the node's copies of
+// their volumes to the trash, unless they are the result of that restore.
+type SetAside struct {
+	Restore   string            `json:"restore"`
+	Deletions map[string]string `json:"deletions,omitempty"` // their ids, by volume
+	Keep      time.Duration     `json:"keep"`
+	// The task refuses, and changes nothing, while the node has one of these.
+	Instances []string `json:"instances,omitempty"`
 }
 
 // Collect erases leftovers of restores, and then returns the node's Stock.

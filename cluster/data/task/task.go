@@ -27,6 +27,8 @@ type Request struct {
 	Restore *Restore `json:"restore,omitempty"`
 	Collect *Collect `json:"collect,omitempty"`
 
+	SetAside *SetAside `json:"set_aside,omitempty"`
+
 	Purge *Purge `json:"purge,omitempty"`
 
 	Backup *Backup `json:"backup,omitempty"`
@@ -51,7 +53,7 @@ func (r Request) Repository() *Repository {
 // Result is what a task has done.
 type Result struct {
 	Running cluster.Resources `json:"running,omitzero"`  // Resize: what this generation runs with
-	Refusal string            `json:"refusal,omitempty"` // Resize: why the instance keeps its size
+	Refusal string            `json:"refusal,omitempty"` // Resize: why the instance keeps its size; SetAside: why not yet
 
 	Parts    []cluster.Part `json:"parts,omitempty"`
 	Taken    time.Time      `json:"taken,omitzero"`
@@ -59,6 +61,8 @@ type Result struct {
 	Warnings []string       `json:"warnings,omitempty"`
 
 	Stock Stock `json:"stock,omitzero"` // Collect
+
+	Kept []string `json:"kept,omitempty"` // SetAside: the volumes whose copies the trash has
 
 	Manifest string `json:"manifest,omitempty"` // Backup: see cluster.Backup
 	Stored   int64  `json:"stored,omitempty"`

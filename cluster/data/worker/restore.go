@@ -61,6 +61,9 @@ func (j job) restore(ctx context.Context, request task.Restore) (task.Result, er
 		return task.Result{}, err
 	}
 	defer j.Trash.Hold(request.Source.Deletion)()
+	for _, deletion := range request.Spare {
+		defer j.Trash.Hold(deletion)()
+	}
 	record, err := statefile.ReadJSON[journal](done)
 	if errors.Is(err, fs.ErrNotExist) {
 		record, err = j.stageAndCommit(ctx, request, staging, done)

@@ -78,6 +78,8 @@ func (j job) run(ctx context.Context, request task.Request) (task.Result, error)
 
 	case request.Restore != nil:
 		return j.restore(ctx, *request.Restore)
+	case request.SetAside != nil:
+		return j.setAside(ctx, *request.SetAside)
 	case request.Collect != nil:
 		return j.collect(ctx, *request.Collect)
 
